@@ -18,8 +18,12 @@ int authors_fetch_keys(struct ctl *ctl, uint64_t member, struct key_view *ret)
 	struct key_view view;
 	*ret = (struct key_view){.list = NULL};
 	int code = ctl_ask(ctl, &(struct ctl_query){.member = member, .type = KV_REQUEST_KEYS, .handles_rejection = true});
-	if (code == CTL_OK && ctl->answer.answer == KV_ANSWER_OK && key_view_decode(ctl->answer.data, ctl->answer.size, &view))
+	if (code != CTL_OK || ctl->answer.answer != KV_ANSWER_OK)
+		return code;
+	if (key_view_decode(ctl->answer.data, ctl->answer.size, &view))
 		*ret = view;
+	else
+		ctl_warn_unread(member, "credentials");
 	return code;
 }
 

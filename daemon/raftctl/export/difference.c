@@ -88,6 +88,11 @@ static struct line_word common_prefix(struct line_word a, struct line_word b)
 	return (struct line_word){a.data, size};
 }
 
+void difference_include(struct difference *difference, struct line_word prefix)
+{
+	difference->prefix = difference->prefix.data != NULL ? common_prefix(difference->prefix, prefix) : prefix;
+}
+
 static struct line_word range_of(const struct key_file *file, struct line_word prefix)
 {
 	if (file->n_keys == 0)

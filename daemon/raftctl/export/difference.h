@@ -10,11 +10,14 @@
 
 enum change_kind {
 	CHANGE_WRITE,
-	CHANGE_REVERT, /* The change is written, although the key has changed after the file's revision. */
+	CHANGE_REVERT,	/* The change is written, although the key has changed after the file's revision. */
+	CHANGE_OUTSIDE, /* The key is deleted, although --prefix does not cover it. */
 	/* The remaining kinds are reported, but not written. */
 	CHANGE_HELD,
 	CHANGE_MAY_BE_LOCK,
 	CHANGE_CONFLICT,
+	CHANGE_SURPLUS,	 /* The key belongs to an array of the file, which no longer has it. */
+	CHANGE_EXPIRING, /* The key has the value of the file's setting, but also a TTL. */
 };
 
 struct change {
@@ -52,7 +55,7 @@ struct difference {
 
 static inline bool change_is_written(const struct change *change)
 {
-	return change->kind == CHANGE_WRITE || change->kind == CHANGE_REVERT;
+	return change->kind == CHANGE_WRITE || change->kind == CHANGE_REVERT || change->kind == CHANGE_OUTSIDE;
 }
 
 static inline bool change_deletes(const struct change *change)
@@ -60,6 +63,8 @@ static inline bool change_deletes(const struct change *change)
 	return change->wanted.value.data == NULL;
 }
 
+/* Shortens difference->prefix, or sets it, so that the keys with this prefix are compared, too. */
+void difference_include(struct difference *difference, struct line_word prefix);
 /* Compares the file with the leader's present state. */
 int difference_read(struct difference *difference) __attribute__((warn_unused_result));
 int difference_add(struct difference *difference, enum change_kind kind, const struct file_key *wanted, const struct stored_key *old)

@@ -165,6 +165,9 @@ static void receive_outcome(void *arg, const struct answer *answer)
 			batch->code = ctl_fail(CTL_TIMEOUT, "no leader replied in time. Run 'raftctl status', or raise --timeout");
 		else
 			batch->code = ctl_fail(error == LINE_E_BUSY ? CTL_TIMEOUT : CTL_FAILED, "%s", answer->problem->text);
+		if ((error == LINE_E_QUOTA || error == LINE_E_STORE_FULL) && batch->difference->n_deleted > 0)
+			ctl_note("the deletions of this %s make no space for its writes. Delete those keys first, in a separate step",
+				 batch->difference->ctl->command);
 		return;
 	}
 	batch->revision = answer->number;

@@ -8,13 +8,13 @@
 #include "daemon/raftctl/export/difference.h"
 #include "daemon/raftctl/files.h"
 #include "daemon/raftctl/progress.h"
+#include "daemon/raftctl/terminal.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdlib.h>
-#include <strings.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -73,11 +73,25 @@ static void ignore_signal(int number)
 	(void)number;
 }
 
-/* The shell splits the variable, which may have arguments. The path is passed as a word of its own. */
+/* VISUAL comes first, as for git, but only for a person. A script that sets EDITOR must not get the VISUAL of its user's profile. */
+static const char *choose_editor(const struct ctl_options *options)
+{
+	bool is_interactive = !options->yes && isatty(STDIN_FILENO) == 1;
+	const char *const variables[] = {"VISUAL", "EDITOR", "VISUAL"};
+	for (size_t k = is_interactive ? 0 : 1; k < sizeof variables / sizeof variables[0]; k++) {
+		const char *editor = getenv(variables[k]);
+		if (editor != NULL && editor[0] != '\0')
+			return editor;
+	}
+	return "\"$(command -v editor || command -v nano || echo vi)\"";
+}
+
+/* The editor is a shell command, and gets the path as a word of its own. The trap lets the shell survive a Ctrl-C for the editor. */
 static int run_editor(struct edit_command *edit)
 {
-	char script[] = "eval \"exec ${EDITOR:-${VISUAL:-$(command -v editor || command -v nano || echo vi)}} \\\"\\$1\\\"\"";
-	char shell[] = "/bin/sh", option[] = "-c", *argv[] = {shell, option, script, shell, edit->path.text, NULL};
+	char script[] = "trap : INT; eval \"$2 \\\"\\$1\\\"\"";
+	char *editor = (char *)(uintptr_t)choose_editor(&edit->ctl->options); /* posix_spawn does not change the arguments. */
+	char shell[] = "/bin/sh", option[] = "-c", *argv[] = {shell, option, script, shell, edit->path.text, editor, NULL};
 	struct sigaction before;
 	pid_t pid;
 	int status = 0;
@@ -92,23 +106,20 @@ static int run_editor(struct edit_command *edit)
 	if (error != 0)
 		return ctl_fail(CTL_FAILED, "cannot start %s for the editor: %s. Use export and import instead", shell, strerror(error));
 	if (status != 0)
-		return ctl_fail(CTL_FAILED, "the editor failed or was cancelled; the variable EDITOR selects it. Nothing was changed");
+		return ctl_fail(CTL_FAILED,
+				"the editor failed or was cancelled; the variables VISUAL and EDITOR select it. Nothing was changed");
 	return CTL_OK;
 }
 
 /* The end of the input and Ctrl-C mean no, so that the user learns where the text is. */
 static bool confirm(struct edit_command *edit, const char *question)
 {
-	char line[256], word[8] = "";
 	struct sigaction before;
 	links_close(&edit->ctl->links);
 	(void)sigaction(SIGINT, &(struct sigaction){.sa_handler = ignore_signal}, &before);
-	(void)fprintf(stderr, "%s [y/N] ", question);
-	bool has_line = fgets(line, sizeof line, stdin) != NULL;
+	bool is_confirmed = terminal_confirm(question);
 	(void)sigaction(SIGINT, &before, NULL);
-	if (!has_line || isatty(STDIN_FILENO) != 1)
-		(void)fputc('\n', stderr);
-	return has_line && sscanf(line, "%7s", word) == 1 && (strcasecmp(word, "y") == 0 || strcasecmp(word, "yes") == 0);
+	return is_confirmed;
 }
 
 /* The changes ----------------------------------------------------------------------------------------- */
@@ -181,7 +192,8 @@ static int edit_and_write(struct edit_command *edit)
 	if (code != CTL_OK)
 		return code;
 	if (difference->n_changes == 0) {
-		ctl_note("there are no changes to write");
+		ctl_note("there are no changes to write. If your editor is still open, saving there has no effect: it must wait for its "
+			 "window, as 'code --wait' and 'gvim -f' do");
 		return CTL_OK;
 	}
 	difference_print(difference);

@@ -58,7 +58,7 @@ static void write_json_key(FILE *file, const struct file_key *key)
 	json_bytes(&json, "value", key->value.data, key->value.size);
 	json_u64_or_null(&json, "expires_ms", key->time != 0, key->time);
 	if (key->flags != 0)
-		(void)fprintf(file, ",\"flags\":\"%" PRIu64 "\"", key->flags);
+		json_u64_string(&json, "flags", key->flags);
 	if (key->is_lock)
 		json_u64(&json, "lock_index", 0);
 	json_end_object(&json);

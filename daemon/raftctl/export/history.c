@@ -5,6 +5,7 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
+#include "common/base/assert.h"
 #include "common/json/json.h"
 #include "daemon/raftctl/export/authors.h"
 #include "daemon/raftctl/export/replay.h"
@@ -106,8 +107,8 @@ static void print_changes(void *arg, const struct kv_log_item *entry)
 {
 	struct history *history = arg;
 	struct kv_changes_reader reader;
-	if (kv_command_decode(entry->data, entry->size, &history->command) != KV_DECODE_OK)
-		return; /* A malformed command has changed nothing. */
+	bool is_decoded = kv_command_decode(entry->data, entry->size, &history->command) == KV_DECODE_OK;
+	raft_assert(is_decoded); /* The replay stops at any other entry. */
 	history->time_ms = entry->time_ms;
 	kv_changes_read(history->replay.store, entry->index - 1, &reader);
 	(void)kv_changes_visit(&reader, entry->index, entry->data, entry->size, print_event, history);

@@ -4,11 +4,15 @@
  * Keys that already have the file's value, flags and TTL are not written, so their revisions stay and watchers are not woken. For the same
  * reason an import that failed halfway can simply be run again.
  */
+#include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "daemon/raftctl/export/later_changes.h"
+#include "daemon/raftctl/terminal.h"
 
 #include <inttypes.h>
 #include <strings.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 /* Consul's clients keep the holders of a semaphore in an ordinary key with these flags. */
 #define SEMAPHORE_FLAGS UINT64_C(16210313421097356768)
@@ -39,7 +43,7 @@ static bool may_be_lock(const struct difference *difference, const struct file_k
 /* A key that this cluster has exported and no longer has may be a lock that its holder has released. */
 static bool may_revive_lock(const struct difference *difference, const struct file_key *line)
 {
-	return line != NULL && is_own_export(difference) && difference->file->origin.cluster != 0 && may_be_lock(difference, line);
+	return is_own_export(difference) && difference->file->origin.cluster != 0 && may_be_lock(difference, line);
 }
 
 static bool overrides_writes(const struct difference *difference, const struct change *change)
@@ -51,34 +55,60 @@ static bool overrides_writes(const struct difference *difference, const struct c
 static bool is_users_line(const struct difference *difference, const struct file_key *line, const struct file_key *old)
 {
 	const struct key_file *file = difference->file;
+	if (key_file_has_settings(file))
+		return true;
 	if (!file->is_export)
 		return file->has_ttls && line->deadline != KV_DEADLINE_AT && old->deadline == KV_DEADLINE_AT;
 	return is_own_export(difference) && old->revision <= file->origin.revision && !file_key_same_data(line, old);
 }
 
+static bool is_covered_by_delete(const struct ctl_options *options, struct line_word key)
+{
+	return options->delete_prefix != NULL && key_has_prefix(key.data, key.size, word_of_text(options->delete_prefix));
+}
+
+/* Decides about a stored key that the file lacks. */
+static int compare_missing_key(struct difference *difference, const struct stored_key *old)
+{
+	const struct ctl_options *options = &difference->ctl->options;
+	const struct line_word key = old->content.key;
+	enum change_kind kind = CHANGE_WRITE;
+	if (old->is_held && old->is_ephemeral)
+		return CTL_OK;
+	if (!is_covered_by_delete(options, key))
+		return key_file_is_in_array(difference->file, key) ? difference_add(difference, CHANGE_SURPLUS, NULL, old) : CTL_OK;
+	if (old->is_held)
+		kind = CHANGE_HELD;
+	else if (may_be_lock(difference, &old->content))
+		kind = CHANGE_MAY_BE_LOCK;
+	else if (!options->yes && !key_has_prefix(key.data, key.size, difference->file->added_prefix))
+		kind = CHANGE_OUTSIDE;
+	return difference_add(difference, kind, NULL, old);
+}
+
 static int compare_key(struct difference *difference, const struct file_key *line, const struct stored_key *old)
 {
 	const struct key_file *file = difference->file;
-	struct file_key wanted;
-	if (line != NULL && line->is_skipped)
+	if (line == NULL)
+		return compare_missing_key(difference, old);
+	if (line->is_skipped)
 		return CTL_OK;
 	if (old == NULL)
 		return difference_add(difference, may_revive_lock(difference, line) ? CHANGE_MAY_BE_LOCK : CHANGE_WRITE, line, NULL);
-	if (line != NULL) {
-		wanted = *line;
-		wanted.flags = line->has_flags ? line->flags : old->content.flags;
-		if (file_key_same_data(&wanted, &old->content) && (!file->has_ttls || file_key_same_ttl(&wanted, &old->content)))
-			return CTL_OK;
-		line = &wanted;
+	struct file_key wanted = *line;
+	wanted.flags = line->has_flags ? line->flags : old->content.flags;
+	if (file_key_same_data(&wanted, &old->content) && (!file->has_ttls || file_key_same_ttl(&wanted, &old->content))) {
+		bool setting_expires = key_file_has_settings(file) && old->content.deadline != KV_DEADLINE_NONE;
+		return setting_expires ? difference_add(difference, CHANGE_EXPIRING, &wanted, old) : CTL_OK;
 	}
-	if (old->is_held && line != NULL && file->has_ttls && !file->is_export)
+	if (old->is_held && file->has_ttls && !file->is_export)
 		return key_file_reject(file, line, "a client holds this key as a lock. Remove the key from the file, or stop the client");
 	if (old->is_held)
-		return line == NULL && old->is_ephemeral ? CTL_OK : difference_add(difference, CHANGE_HELD, line, old);
+		return difference_add(difference, CHANGE_HELD, &wanted, old);
 	bool is_spared = may_be_lock(difference, &old->content);
-	int code = difference_add(difference, is_spared ? CHANGE_MAY_BE_LOCK : CHANGE_WRITE, line, old);
-	if (code == CTL_OK && is_spared && line != NULL)
-		difference->changes[difference->n_changes - 1].is_edit = is_users_line(difference, line, &old->content);
+	int code = difference_add(difference, is_spared ? CHANGE_MAY_BE_LOCK : CHANGE_WRITE, &wanted, old);
+	if (code == CTL_OK && is_spared)
+		difference->changes[difference->n_changes - 1].is_edit = is_users_line(difference, &wanted, &old->content);
 	return code;
 }
 
@@ -111,6 +141,11 @@ static void print_notes(const struct import *import)
 	difference_name_keys(difference, CHANGE_HELD, "skipping keys that clients hold as locks");
 	difference_name_keys(difference, CHANGE_MAY_BE_LOCK,
 			     "skipping keys that may be locks, because they have a TTL or belong to a semaphore; --force includes them");
+	difference_name_keys(difference, CHANGE_OUTSIDE, "warning: --delete reaches beyond --prefix, and removes these keys, too");
+	difference_name_keys(difference, CHANGE_SURPLUS,
+			     "the file's arrays no longer have these keys, which stay in the store; --delete PREFIX removes them");
+	difference_name_keys(difference, CHANGE_EXPIRING,
+			     "these keys have the file's value, but will expire; 'raftctl expire KEY never' keeps them");
 	difference_name_keys(difference, CHANGE_REVERT,
 			     "the import reverts keys that changed after the file's revision; --if-unchanged prevents that");
 	if (import->lacks_log)
@@ -139,21 +174,52 @@ static bool skips_edit(const struct difference *difference)
 	return false;
 }
 
+/* Counts the file's keys that the store had already. A skipped key is not among them. */
+static size_t count_unchanged(const struct difference *difference)
+{
+	size_t n_keys = 0, n_different = 0;
+	for (size_t k = 0; k < difference->file->n_keys; k++)
+		n_keys += !difference->file->keys[k].is_skipped;
+	for (size_t k = 0; k < difference->n_changes; k++)
+		n_different += !change_deletes(&difference->changes[k]) && difference->changes[k].kind != CHANGE_EXPIRING;
+	raft_assert(n_different <= n_keys);
+	return n_keys - n_different;
+}
+
+/* A job in the background, as under timeout(1), would be stopped if it read from the terminal. */
+static bool can_ask(void)
+{
+	return isatty(STDERR_FILENO) == 1 && tcgetpgrp(STDIN_FILENO) == getpgrp() && feof(stdin) == 0;
+}
+
+/* A script only gets the warning of print_notes, because release 0.7 deleted these keys without --yes. */
+static int confirm_outside_keys(struct difference *difference)
+{
+	const struct ctl_options *options = &difference->ctl->options;
+	if (options->delete_prefix == NULL || options->added_prefix == NULL || options->yes || !can_ask())
+		return CTL_OK;
+	int code = difference_read(difference);
+	if (code != CTL_OK || difference_name_keys(difference, CHANGE_OUTSIDE, "--delete covers these keys, but --prefix does not") == 0)
+		return code;
+	links_close(&difference->ctl->links);
+	return terminal_confirm("Delete them, too?") ? CTL_OK
+						     : ctl_fail(CTL_NEGATIVE, "give --delete the same prefix. Nothing was changed");
+}
+
 static int run(struct import *import)
 {
 	struct difference *difference = &import->difference;
-	size_t n_keys = 0;
-	int code = difference_apply(difference);
+	int code = confirm_outside_keys(difference);
+	if (code == CTL_OK)
+		code = difference_apply(difference);
 	if (code == CTL_OK || import->ctl->wrote)
 		print_notes(import);
 	if (code != CTL_OK)
 		return code;
 	if (skips_edit(difference))
 		return ctl_fail(CTL_NEGATIVE, "all keys were imported except those named above. If they are not locks, add --force");
-	for (size_t k = 0; k < import->file.n_keys; k++)
-		n_keys += !import->file.keys[k].is_skipped;
 	printf("OK revision %" PRIu64 ", %zu added, %zu changed, %zu deleted, %zu unchanged\n", difference->source.revision,
-	       difference->n_added, difference->n_changed, difference->n_deleted, n_keys - difference->n_added - difference->n_changed);
+	       difference->n_added, difference->n_changed, difference->n_deleted, count_unchanged(difference));
 	return CTL_OK;
 }
 
@@ -179,17 +245,15 @@ static int check_intent(const struct import *import)
 {
 	const struct ctl_options *options = &import->ctl->options;
 	bool has_key = false;
-	bool is_blank = strspn((const char *)import->file.text, " \t\n") == import->file.size;
-	if (is_blank && !options->yes)
+	if (import->file.is_blank && !options->yes)
 		return ctl_fail(CTL_USAGE, "%s is empty, as after an export that failed. If that is intended, add --yes",
 				import->file.name);
 	if (options->delete_prefix == NULL || options->yes || options->dry_run)
 		return CTL_OK;
-	if (import->difference.prefix.size == 0)
+	if (options->delete_prefix[0] == '\0')
 		return ctl_fail(CTL_USAGE, "an empty prefix means all keys. To delete every key that the file lacks, add --yes");
 	for (size_t k = 0; k < import->file.n_keys && !has_key; k++)
-		has_key = !import->file.keys[k].is_skipped &&
-			  key_has_prefix(import->file.keys[k].key.data, import->file.keys[k].key.size, import->difference.prefix);
+		has_key = !import->file.keys[k].is_skipped && is_covered_by_delete(options, import->file.keys[k].key);
 	if (has_key)
 		return CTL_OK;
 	return ctl_fail(CTL_USAGE,
@@ -197,17 +261,29 @@ static int check_intent(const struct import *import)
 			import->file.name);
 }
 
-static int select_format(const struct ctl_options *options, struct key_file *file)
+static int parse_format(const char *name, enum key_file_format *ret)
 {
-	static const char *const names[] = {[KEY_FILE_CONSUL] = "consul", [KEY_FILE_ENV] = "env", [KEY_FILE_NESTED_JSON] = "json"};
-	for (enum key_file_format format = KEY_FILE_CONSUL; format < sizeof names / sizeof names[0]; format++)
-		if (strcasecmp(options->format, names[format]) == 0)
-			file->format = format;
-	if (file->format == KEY_FILE_DETECT)
-		return ctl_fail(CTL_USAGE, "--format must be env, json or consul. Exports and etcd's JSON are recognised without it");
-	if (file->format != KEY_FILE_CONSUL && options->added_prefix == NULL)
-		return ctl_fail(CTL_USAGE, "--format %s reads settings, and needs --prefix for their keys, such as --prefix shop/",
-				options->format);
+	static const char *const names[] = {
+		[KEY_FILE_CONSUL] = "consul", [KEY_FILE_ENV] = "env", [KEY_FILE_NESTED_JSON] = "json", [KEY_FILE_DIRECTORY] = "files"};
+	for (*ret = KEY_FILE_CONSUL; *ret < sizeof names / sizeof names[0]; (*ret)++)
+		if (strcasecmp(name, names[*ret]) == 0)
+			return CTL_OK;
+	return ctl_fail(CTL_USAGE, "--format must be files, env, json or consul. Exports and etcd's JSON are recognised without it");
+}
+
+static int select_format(const struct ctl_options *options, const char *path, struct key_file *file)
+{
+	struct stat status;
+	bool is_directory = strcmp(path, "-") != 0 && stat(path, &status) == 0 && S_ISDIR(status.st_mode);
+	file->format = is_directory ? KEY_FILE_DIRECTORY : KEY_FILE_DETECT;
+	if (options->format != NULL && parse_format(options->format, &file->format) != CTL_OK)
+		return CTL_USAGE;
+	if (is_directory && file->format != KEY_FILE_DIRECTORY)
+		return ctl_fail(CTL_USAGE, "%s is a directory. Name a file in it, or leave out --format to make each file a key", path);
+	if (!is_directory && file->format == KEY_FILE_DIRECTORY)
+		return ctl_fail(CTL_USAGE, "--format files reads a directory, but %s is none", path);
+	if (key_file_has_settings(file) && options->added_prefix == NULL)
+		return ctl_fail(CTL_USAGE, "an import of settings needs --prefix for their keys, such as --prefix shop/");
 	return CTL_OK;
 }
 
@@ -228,7 +304,7 @@ int ctl_import(struct ctl *ctl)
 	if (options->id != 0)
 		return ctl_fail(CTL_USAGE, "import writes through the leader. Leave out --id");
 	if ((prefix != NULL && ctl_check_prefix(prefix) != CTL_OK) || ctl_check_prefix(added) != CTL_OK ||
-	    (options->format != NULL && select_format(options, &import.file) != CTL_OK))
+	    select_format(options, ctl->arguments[0], &import.file) != CTL_OK)
 		return CTL_USAGE;
 	int code = key_file_read(&import.file, ctl->arguments[0]);
 	if (code == CTL_OK)
@@ -237,6 +313,8 @@ int ctl_import(struct ctl *ctl)
 		skip_expired(&import.file, clock_ms(CLOCK_REALTIME));
 		code = check_intent(&import);
 	}
+	for (size_t k = 0; import.file.arrays != NULL && k < import.file.arrays->n_keys; k++)
+		difference_include(&import.difference, import.file.arrays->keys[k].key);
 	if (code == CTL_OK)
 		code = options->dry_run ? run_dry(&import) : run(&import);
 	difference_free(&import.difference);

@@ -3,11 +3,10 @@
 
 #include "daemon/raftctl/export/state_reader.h"
 #include "daemon/raftctl/progress.h"
+#include "kv/protocol/log_reader.h"
 
 #include <inttypes.h>
 #include <unistd.h>
-
-#define PAGE_ENTRIES_MAX 4096u
 
 static bool has_data_here(const struct ctl *ctl, uint64_t id)
 {
@@ -24,6 +23,17 @@ static uint64_t choose_member(const struct ctl *ctl, uint64_t leader)
 		if (links_describe(&ctl->links, k).up && has_data_here(ctl, ctl->links.links[k].member->id))
 			return ctl->links.links[k].member->id;
 	return leader;
+}
+
+struct history_point replay_find_base(struct ctl *ctl, const struct survey *survey)
+{
+	struct replay replay = {.ctl = ctl, .member = choose_member(ctl, survey->leader->id), .status = *survey->leader};
+	for (unsigned k = 0; k < survey->n_members; k++)
+		if (survey->members[k].has_status && survey->members[k].id == replay.member)
+			replay.status = survey->members[k].status;
+	if (replay.status.first <= 1)
+		return (struct history_point){0};
+	return replay_peek_snapshot(&replay) ? replay.base : (struct history_point){.revision = replay.status.first - 1};
 }
 
 /* Reads the member's status, and waits until the member knows that `revision` is committed. */
@@ -76,7 +86,7 @@ static int fetch_page(struct replay *replay, struct kv_log_page *ret_page)
 {
 	struct ctl *ctl = replay->ctl;
 	uint8_t body[KV_LOG_BODY_SIZE];
-	kv_log_encode(body, replay->revision + 1, PAGE_ENTRIES_MAX);
+	kv_log_encode(body, replay->revision + 1, KV_LOG_PAGE_ENTRIES);
 	int code = ctl_ask(ctl, &(struct ctl_query){.member = replay->member, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body});
 	if (code != CTL_OK)
 		return code;
@@ -88,6 +98,15 @@ static int fetch_page(struct replay *replay, struct kv_log_page *ret_page)
 				" in the meantime. Run the command again",
 				replay->member, replay->revision);
 	return CTL_OK;
+}
+
+/* Returns false if this program cannot decode the entry. A leader appends only commands that it can decode itself. */
+static bool apply_entry(struct replay *replay, const struct kv_log_item *entry)
+{
+	if (entry->type != RAFT_ENTRY_COMMAND)
+		return false;
+	struct kv_reply reply = kv_store_apply(replay->store, entry->index, entry->time_ms, entry->data, entry->size);
+	return reply.status != KV_BAD_COMMAND || kv_command_decode(entry->data, entry->size, &(struct kv_command){0}) == KV_DECODE_OK;
 }
 
 int replay_run(struct replay *replay, struct history_point end, void (*applied)(void *arg, const struct kv_log_item *entry), void *arg)
@@ -103,11 +122,15 @@ int replay_run(struct replay *replay, struct history_point end, void (*applied)(
 		}
 		if (!kv_log_item_decode(&page, &entry) || entry.index != replay->revision + 1)
 			return ctl_unreadable_answer();
-		if (entry.type != RAFT_ENTRY_COMMAND)
+		if (entry.type == RAFT_ENTRY_NOOP || entry.type == RAFT_ENTRY_CONFIG)
 			continue;
 		if (entry.time_ms > end.time_ms)
 			break;
-		(void)kv_store_apply(replay->store, entry.index, entry.time_ms, entry.data, entry.size);
+		if (!apply_entry(replay, &entry))
+			return ctl_fail(CTL_FAILED,
+					"cannot read log entry %" PRIu64
+					", which a newer version may have written. Upgrade raftctl on this host",
+					entry.index);
 		/* The store may have been larger in the past than the check at the start could know. */
 		if (kv_store_memory(replay->store) > replay->memory_max)
 			return replay_lacks_memory(replay, kv_store_memory(replay->store));

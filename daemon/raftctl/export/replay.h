@@ -8,6 +8,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_REPLAY_H
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_REPLAY_H
 
+#include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/export/dates.h"
 #include "daemon/raftctl/raftctl.h"
 #include "kv/store/store.h"
@@ -30,6 +31,10 @@ int replay_open(struct ctl *ctl, struct replay *ret) __attribute__((warn_unused_
 int replay_run(struct replay *replay, struct history_point end, void (*applied)(void *arg, const struct kv_log_item *entry), void *arg)
 	__attribute__((warn_unused_result));
 
+/* Finds the base that replay_open would load on this host, without loading it. If only other hosts have the snapshot, the time is 0.
+ * The survey must have a leader. */
+struct history_point replay_find_base(struct ctl *ctl, const struct survey *survey);
+
 /* Returns how much memory a replay may take beside the programs of this host. `member_bytes` is the memory of a member that may share this
  * process's cgroup. The functions below are in replay_base.c. */
 uint64_t replay_memory_max(uint64_t member_bytes);
@@ -39,5 +44,7 @@ int replay_lacks_memory(const struct replay *replay, uint64_t needed);
 int replay_load_backup(struct replay *replay) __attribute__((warn_unused_result));
 /* Sets replay->store and replay->base from the oldest snapshot on this host that the member's log continues. */
 int replay_load_snapshot(struct replay *replay) __attribute__((warn_unused_result));
+/* Sets only replay->base from that snapshot's header. Returns false, and prints nothing, if it cannot be read. */
+bool replay_peek_snapshot(struct replay *replay);
 
 #endif

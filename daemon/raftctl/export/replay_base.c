@@ -123,7 +123,16 @@ static uint64_t find_oldest(const char *directory, uint64_t index_min)
 	return oldest;
 }
 
-/* Returns what is wrong, or NULL. */
+static bool find_snapshot(const struct replay *replay, struct path *ret)
+{
+	const struct config_member *member = config_find_member(&replay->ctl->known, replay->member);
+	uint64_t index = member != NULL ? find_oldest(member->data, replay->status.first - 1) : 0;
+	if (index != 0)
+		*ret = path_format("%s/" SNAPSHOT_PREFIX "%016" PRIx64, member->data, index);
+	return index != 0;
+}
+
+/* Returns what is wrong, or NULL. Without a loader, it stops after the header. */
 static const char *read_snapshot(struct replay *replay, int fd, struct kv_store_loader *loader)
 {
 	static uint8_t block[SNAPSHOT_BLOCK_SIZE];
@@ -132,7 +141,8 @@ static const char *read_snapshot(struct replay *replay, int fd, struct kv_store_
 	int r = KV_LOAD_OK;
 	while (r == KV_LOAD_OK && !parser.done) {
 		struct snapshot_found found;
-		progress_show("MiB of the snapshot loaded", parser.chain.offset / MIB, 0);
+		if (loader != NULL)
+			progress_show("MiB of the snapshot loaded", parser.chain.offset / MIB, 0);
 		ssize_t size = pread(fd, block, sizeof block, (off_t)parser.chain.offset);
 		if (size < 0)
 			return strerror(errno);
@@ -147,23 +157,34 @@ static const char *read_snapshot(struct replay *replay, int fd, struct kv_store_
 		if (is_other_cluster(replay, parser.header.cluster_id, config.identity))
 			return "it belongs to another cluster";
 		replay->base.revision = parser.header.index;
+		if (loader == NULL)
+			return NULL;
 		kv_store_load_between(loader, 0, parser.header.index);
 	}
 	r = kv_store_load_finish(loader, &replay->store);
 	return r == KV_LOAD_OK ? NULL : r == KV_LOAD_MEMORY ? "this host has too little free memory" : kv_load_result_name(r);
 }
 
+bool replay_peek_snapshot(struct replay *replay)
+{
+	struct path path;
+	int fd = find_snapshot(replay, &path) ? open(path.text, O_RDONLY | O_CLOEXEC) : -1;
+	if (fd < 0)
+		return false;
+	const char *problem = read_snapshot(replay, fd, NULL);
+	(void)close(fd);
+	return problem == NULL;
+}
+
 int replay_load_snapshot(struct replay *replay)
 {
-	const struct config_member *member = config_find_member(&replay->ctl->known, replay->member);
-	uint64_t index = member != NULL ? find_oldest(member->data, replay->status.first - 1) : 0;
-	if (index == 0)
+	struct path path;
+	if (!find_snapshot(replay, &path))
 		return ctl_fail(
 			CTL_FAILED,
 			"the log begins after revision %" PRIu64 ", so this needs a member's snapshot, and none can be read here. Run the "
 			"command as root on the host of a running member, or add --backup FILE with a backup from that revision or later",
 			replay->status.first - 1);
-	const struct path path = path_format("%s/" SNAPSHOT_PREFIX "%016" PRIx64, member->data, index);
 	int code = check_memory(replay, path.text);
 	if (code != CTL_OK)
 		return code;

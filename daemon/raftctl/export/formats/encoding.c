@@ -92,11 +92,3 @@ int encoding_normalize(struct key_file *file)
 	file->size = size;
 	return CTL_OK;
 }
-
-bool encoding_is_utf8(const uint8_t *text, size_t len)
-{
-	for (size_t at = 0, size; at < len; at += size)
-		if ((size = text[at] < 0x80 ? 1 : line_utf8_length(text + at, len - at)) == 0)
-			return false;
-	return true;
-}

@@ -10,6 +10,4 @@
  * not text, and says what it is. */
 int encoding_normalize(struct key_file *file) __attribute__((warn_unused_result));
 
-bool encoding_is_utf8(const uint8_t *text, size_t len);
-
 #endif

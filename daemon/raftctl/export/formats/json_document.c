@@ -62,6 +62,8 @@ json_t *json_document_load(const struct key_file *file)
 	if (json_error_code(&error) == json_error_premature_end_of_input ||
 	    ((size_t)error.position == file->size && strchr("]}", file->text[file->size - 1]) == NULL))
 		cause = ". The file is truncated";
+	else if (file->format == KEY_FILE_DETECT && error.position > 0 && file->text[error.position - 1] == '/')
+		cause = ". For settings with comments, add --format json --prefix PREFIX";
 	for (char *c = error.text; *c != '\0'; c++) /* The text quotes the file, which must not control the terminal. */
 		*c = *c >= ' ' && *c <= '~' ? *c : '?';
 	key_file_reject(file, &(struct file_key){.line = error.line > 0 ? (uint32_t)error.line : 1}, "invalid JSON at column %d: %s%s",

@@ -14,6 +14,9 @@
  * document's numbers can only be read with json_document_text. */
 json_t *json_document_load(const struct key_file *file);
 
+/* Overwrites comments and trailing commas in file->text with spaces, so that errors keep their lines. */
+int json_document_blank_comments(struct key_file *file) __attribute__((warn_unused_result));
+
 /* Returns the content of a string, or a number or Boolean as it was written. The result is empty for any other value. */
 struct line_word json_document_text(const struct key_file *file, const json_t *value);
 

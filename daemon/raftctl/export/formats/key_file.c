@@ -13,7 +13,6 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#define FILE_SIZE_MAX (UINT64_C(1) << 30)
 #define BLOCK_SIZE_MIN 65536u
 
 struct key_file_block {
@@ -64,15 +63,28 @@ int key_file_reject(const struct key_file *file, const struct file_key *where, c
 	return ctl_fail(CTL_USAGE, "%s%s%s: %s. Nothing was changed", file->name, line, entry, text);
 }
 
-int key_file_add(struct key_file *file, const struct file_key *key)
+int key_file_too_large(const struct key_file *file)
 {
-	const struct line_word prefix = file->added_prefix;
-	size_t key_size = prefix.size + key->key.size;
+	return ctl_fail(CTL_USAGE, "%s is larger than 1 GiB, the limit of an import. Split it by prefix", file->name);
+}
+
+int key_file_check_sizes(const struct key_file *file, const struct file_key *key)
+{
+	size_t key_size = file->added_prefix.size + key->key.size;
 	if (key_size == 0 || key_size > KV_KEY_SIZE_MAX)
 		return key_file_reject(file, key, "the key has %zu bytes, but 1 to %u are allowed", key_size, KV_KEY_SIZE_MAX);
 	if (key->value.size > KV_VALUE_SIZE_MAX)
 		return key_file_reject(file, key, "the value has %zu bytes, but at most %u are allowed", key->value.size,
 				       KV_VALUE_SIZE_MAX);
+	return CTL_OK;
+}
+
+int key_file_add(struct key_file *file, const struct file_key *key)
+{
+	const struct line_word prefix = file->added_prefix;
+	size_t key_size = prefix.size + key->key.size;
+	if (key_file_check_sizes(file, key) != CTL_OK)
+		return CTL_USAGE;
 	if (key->deadline == KV_DEADLINE_AT && date_is_in_seconds(key->time))
 		return key_file_reject(file, key, DATE_IN_SECONDS_TEXT);
 	if (file->n_keys == file->capacity) {
@@ -97,9 +109,9 @@ int key_file_add(struct key_file *file, const struct file_key *key)
 static int read_all(struct key_file *file, FILE *input)
 {
 	struct stat status;
-	bool too_large = fstat(fileno(input), &status) == 0 && (uint64_t)status.st_size > FILE_SIZE_MAX;
-	for (size_t capacity = 0; !too_large && file->size == capacity; too_large = file->size > FILE_SIZE_MAX) {
-		capacity = min_u64(2 * capacity + 65536, FILE_SIZE_MAX + 1);
+	bool too_large = fstat(fileno(input), &status) == 0 && (uint64_t)status.st_size > KEY_FILE_SIZE_MAX;
+	for (size_t capacity = 0; !too_large && file->size == capacity; too_large = file->size > KEY_FILE_SIZE_MAX) {
+		capacity = min_u64(2 * capacity + 65536, KEY_FILE_SIZE_MAX + 1);
 		uint8_t *text = realloc(file->text, capacity);
 		if (text == NULL)
 			return ctl_out_of_memory();
@@ -107,7 +119,7 @@ static int read_all(struct key_file *file, FILE *input)
 		file->size += fread(text + file->size, 1, capacity - file->size, input);
 	}
 	if (too_large)
-		return ctl_fail(CTL_USAGE, "%s is larger than 1 GiB, the limit of an import. Split it by prefix", file->name);
+		return key_file_too_large(file);
 	return ferror(input) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot read %s: %s", file->name, strerror(errno));
 }
 
@@ -159,7 +171,17 @@ struct file_key *key_file_find(const struct key_file *file, struct line_word key
 	return file->n_keys > 0 ? bsearch(&(struct file_key){.key = key}, file->keys, file->n_keys, sizeof *file->keys, by_key) : NULL;
 }
 
-int key_file_read(struct key_file *file, const char *path)
+bool key_file_is_in_array(const struct key_file *file, struct line_word key)
+{
+	for (size_t size = 1; file->arrays != NULL && size < key.size; size++) {
+		bool index_follows = key.data[size - 1] == '/' && key.data[size] >= '0' && key.data[size] <= '9';
+		if (index_follows && key_file_find(file->arrays, (struct line_word){key.data, size}) != NULL)
+			return true;
+	}
+	return false;
+}
+
+static int read_text(struct key_file *file, const char *path)
 {
 	bool is_stdin = strcmp(path, "-") == 0;
 	file->name = is_stdin ? "standard input" : path;
@@ -171,8 +193,17 @@ int key_file_read(struct key_file *file, const char *path)
 		(void)fclose(input); /* The file was only read, so an error does not matter. */
 	if (code == CTL_OK)
 		code = encoding_normalize(file);
-	if (code == CTL_OK && file->size > 0)
-		code = parse(file);
+	if (code != CTL_OK)
+		return code;
+	file->is_blank = strspn((const char *)file->text, " \t\n") == file->size;
+	return file->size > 0 ? parse(file) : CTL_OK;
+}
+
+int key_file_read(struct key_file *file, const char *path)
+{
+	int code = file->format == KEY_FILE_DIRECTORY ? key_file_read_directory(file, path) : read_text(file, path);
+	if (code == CTL_OK && file->arrays != NULL)
+		qsort(file->arrays->keys, file->arrays->n_keys, sizeof *file->arrays->keys, by_key);
 	return code == CTL_OK ? sort_keys(file) : code;
 }
 
@@ -182,6 +213,9 @@ void key_file_free(struct key_file *file)
 		next = block->next;
 		free(block);
 	}
+	if (file->arrays != NULL)
+		key_file_free(file->arrays);
+	free(file->arrays);
 	free(file->text);
 	free(file->keys);
 	*file = (struct key_file){0};

@@ -28,7 +28,9 @@ struct export_origin {
 	uint64_t cluster; /* The cluster ID is 0 if it is not known. */
 };
 
-enum key_file_format { KEY_FILE_DETECT, KEY_FILE_CONSUL, KEY_FILE_ENV, KEY_FILE_NESTED_JSON };
+enum key_file_format { KEY_FILE_DETECT, KEY_FILE_CONSUL, KEY_FILE_ENV, KEY_FILE_NESTED_JSON, KEY_FILE_DIRECTORY };
+
+#define KEY_FILE_SIZE_MAX (UINT64_C(1) << 30)
 
 struct key_file {
 	/* The caller may set these two fields before key_file_read. */
@@ -36,11 +38,13 @@ struct key_file {
 	struct line_word added_prefix;
 
 	const char *name; /* The name is for messages. */
-	uint8_t *text;	  /* The text is UTF-8, and is followed by a NUL. */
+	uint8_t *text;	  /* The text is UTF-8, and is followed by a NUL. A directory has none. */
 	size_t size;
 	struct file_key *keys; /* The keys are sorted and unique after key_file_read. */
 	size_t n_keys, capacity;
 	struct key_file_block *blocks; /* The blocks hold the keys and values that do not point into the text. */
+	struct key_file *arrays;       /* Its keys are the paths of nested JSON's outermost arrays and plain values. It may be NULL. */
+	bool is_blank;		       /* The file has only white space, or the directory has no files. */
 	bool has_ttls;		       /* The format can express a TTL. */
 	bool is_export;		       /* The file names its origin. */
 	struct export_origin origin;
@@ -50,6 +54,8 @@ struct key_file {
 int key_file_read(struct key_file *file, const char *path) __attribute__((warn_unused_result));
 void key_file_free(struct key_file *file);
 struct file_key *key_file_find(const struct key_file *file, struct line_word key); /* Returns NULL if the file lacks the key. */
+/* Returns true if the key would be an element of one of the file's arrays, or a part of an element. */
+bool key_file_is_in_array(const struct key_file *file, struct line_word key);
 
 /* Prints an error about the key's position in the file, and returns CTL_USAGE. `where` is NULL for an error about the whole file. */
 int key_file_reject(const struct key_file *file, const struct file_key *where, const char *format, ...)
@@ -67,6 +73,9 @@ struct line_word key_file_copy(struct key_file *file, struct line_word word);
 
 /* The parsers may decode file->text in place, and call key_file_add for each key. */
 int key_file_add(struct key_file *file, const struct file_key *key) __attribute__((warn_unused_result));
+int key_file_check_sizes(const struct key_file *file, const struct file_key *key) __attribute__((warn_unused_result));
+int key_file_too_large(const struct key_file *file);
+int key_file_read_directory(struct key_file *file, const char *path) __attribute__((warn_unused_result));
 int key_file_parse_text(struct key_file *file) __attribute__((warn_unused_result));
 int key_file_parse_json(struct key_file *file) __attribute__((warn_unused_result));
 int key_file_parse_nested_json(struct key_file *file) __attribute__((warn_unused_result));
@@ -76,6 +85,12 @@ int key_file_parse_env(struct key_file *file) __attribute__((warn_unused_result)
 void key_file_write_header(FILE *out, const struct export_origin *origin);
 void key_file_write_line(FILE *out, const struct file_key *key);
 void key_file_write_end(FILE *out, const struct export_origin *origin);
+
+/* Returns true for the formats in which people keep settings, as opposed to the exports of a store. */
+static inline bool key_file_has_settings(const struct key_file *file)
+{
+	return file->format == KEY_FILE_ENV || file->format == KEY_FILE_NESTED_JSON || file->format == KEY_FILE_DIRECTORY;
+}
 
 static inline bool file_key_same_data(const struct file_key *a, const struct file_key *b)
 {

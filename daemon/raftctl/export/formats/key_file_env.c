@@ -1,20 +1,105 @@
 /*
- * Parses a .env file: lines of `[export] NAME=VALUE`, and comments after #. A quoted value can span lines.
+ * Parses a .env file: lines of `[export] NAME=VALUE`, and comments. A quoted value can span lines.
  *
- * The readers of this format disagree about ${NAME}, so it is rejected unless it is quoted as literal text.
+ * Shells, systemd and the dotenv libraries all read this format, and disagree about parts of it. Those parts are rejected. ${NAME} refers
+ * only to an earlier line, so that the result never depends on raftctl's own environment.
  */
-#include "daemon/raftctl/export/formats/encoding.h"
+#include "common/base/utf8.h"
+#include "daemon/raftctl/export/formats/key_file.h"
 #include "daemon/raftctl/fail.h"
 
-#define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_.-/"
+#include <inttypes.h>
+#include <search.h>
+#include <stdlib.h>
 
-static const char has_variable[] =
-	"variables such as ${NAME} are not expanded. Write the value itself, or keep the text with single quotes";
+#define SHELL_NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"
+#define NAME_CHARACTERS SHELL_NAME_CHARACTERS ".-/"
+#define EXPANDED_MIB_MAX 64U /* Without a limit, a few lines that refer to each other could fill the memory. */
+
+struct env_variable {
+	struct line_word name, value;
+};
 
 struct env_parser {
-	char *at;
+	struct key_file *file;
+	const char *at;
 	uint32_t line;
+	struct file_key key; /* This assignment is being read. */
+	uint8_t *value;	     /* The buffer has KV_VALUE_SIZE_MAX bytes. key.value.size also counts those that did not fit. */
+	void *variables;     /* This is a tree of struct env_variable, for tsearch. */
+	size_t expanded_size;
+	uint32_t unexpanded_line; /* This is the first line with a known $NAME without braces, or 0. */
 };
+
+static int reject(const struct env_parser *parser, const char *problem)
+{
+	return key_file_reject(parser->file, &parser->key, "%s", problem);
+}
+
+static struct line_word span_of(const char *text, const char *characters)
+{
+	return (struct line_word){(const uint8_t *)text, strspn(text, characters)};
+}
+
+static void append(struct env_parser *parser, const void *data, size_t size)
+{
+	if (parser->key.value.size + size <= KV_VALUE_SIZE_MAX)
+		memcpy(parser->value + parser->key.value.size, data, size);
+	parser->key.value.size += size;
+}
+
+/* Variables -------------------------------------------------------------------------------------------- */
+
+static int by_name(const void *a, const void *b)
+{
+	return line_compare(&((const struct env_variable *)a)->name, &((const struct env_variable *)b)->name);
+}
+
+static const struct env_variable *find_variable(const struct env_parser *parser, struct line_word name)
+{
+	const struct env_variable *const *found = tfind(&(struct env_variable){.name = name}, &parser->variables, by_name);
+	return found != NULL ? *found : NULL;
+}
+
+/* A name that appears twice is rejected later, as in every format. */
+static int define_variable(struct env_parser *parser)
+{
+	struct env_variable *variable = malloc(sizeof *variable);
+	if (variable == NULL)
+		return ctl_out_of_memory();
+	*variable = (struct env_variable){parser->key.key, parser->key.value};
+	struct env_variable *const *stored = tsearch(variable, &parser->variables, by_name);
+	if (stored == NULL || *stored != variable)
+		free(variable);
+	return stored != NULL ? CTL_OK : ctl_out_of_memory();
+}
+
+static int expand_variable(struct env_parser *parser)
+{
+	const struct line_word name = span_of(parser->at + strlen("${"), NAME_CHARACTERS);
+	if (name.size == 0 || name.data[name.size] != '}')
+		return reject(parser, "only ${NAME} is expanded, and no other form such as ${NAME:-default}. Write the value itself, or "
+				      "keep the text with single quotes");
+	const struct env_variable *variable = find_variable(parser, name);
+	if (variable == NULL)
+		return key_file_reject(parser->file, &parser->key,
+				       "no earlier line defines ${%.100s}, and the environment is not read. Define it above, or keep the "
+				       "text with single quotes",
+				       key_quote(name).text);
+	parser->expanded_size += variable->value.size;
+	if (parser->expanded_size > (size_t)EXPANDED_MIB_MAX << 20U)
+		return key_file_reject(parser->file, &parser->key, "the variables expand to more than %u MiB in all", EXPANDED_MIB_MAX);
+	append(parser, variable->value.data, variable->value.size);
+	parser->at += strlen("${}") + name.size;
+	return CTL_OK;
+}
+
+/* Values ----------------------------------------------------------------------------------------------- */
+
+static bool is_at(const struct env_parser *parser, const char *text)
+{
+	return strncmp(parser->at, text, strlen(text)) == 0;
+}
 
 static bool is_blank(char c)
 {
@@ -26,75 +111,124 @@ static void skip_blanks(struct env_parser *parser)
 	parser->at += strspn(parser->at, " \t");
 }
 
-static bool is_at_comment_or_end(const struct env_parser *parser)
+static bool is_comment_or_end(char c)
 {
-	return *parser->at == '#' || *parser->at == '\n' || *parser->at == '\0';
+	return c == '#' || c == '\n' || c == '\0';
 }
 
-/* Each of the next three functions returns what is wrong, or NULL. */
-static const char *parse_unquoted(struct env_parser *parser, struct line_word *ret)
+/* Reads a character or a variable outside single quotes. */
+static int read_expanding(struct env_parser *parser)
 {
-	const char *begin = parser->at, *end = begin;
-	for (; !is_at_comment_or_end(parser) || (*parser->at == '#' && !is_blank(parser->at[-1])); parser->at++)
-		if (!is_blank(*parser->at))
-			end = parser->at + 1;
-	*ret = (struct line_word){(const uint8_t *)begin, (size_t)(end - begin)};
-	return memmem(begin, ret->size, "${", 2) != NULL ? has_variable : NULL;
+	if (is_at(parser, "${"))
+		return expand_variable(parser);
+	if (is_at(parser, "$${") || is_at(parser, "\\${"))
+		return reject(parser,
+			      "readers disagree about whether a $ or a backslash escapes ${NAME}. Keep the text with single quotes");
+	if (is_at(parser, "\\\n") && parser->at[2] != '\0')
+		return key_file_reject(parser->file, &(struct file_key){.line = parser->line},
+				       "the line ends in a backslash, which continues it for systemd and shells, but not for dotenv. Join "
+				       "the lines, or keep the backslash with single quotes");
+	if (is_at(parser, "$") && parser->unexpanded_line == 0 &&
+	    find_variable(parser, span_of(parser->at + 1, SHELL_NAME_CHARACTERS)) != NULL)
+		parser->unexpanded_line = parser->line;
+	/* The second of two backslashes escapes nothing. */
+	size_t size = is_at(parser, "\\\\") ? 2 : 1;
+	append(parser, parser->at, size);
+	parser->at += size;
+	return CTL_OK;
 }
 
-static const char *parse_quoted(struct env_parser *parser, struct line_word *ret)
+static int read_unquoted(struct env_parser *parser)
 {
-	static const char escapes[] = "nrt\"\\$", meanings[] = "\n\r\t\"\\$";
-	char quote = *parser->at, *begin = parser->at + 1, *at = begin, *out = begin;
-	for (; *at != quote; at++) {
-		if (*at == '\0')
-			return "the value has no closing quote";
-		if (quote == '"' && at[0] == '$' && at[1] == '{')
-			return has_variable;
-		parser->line += *at == '\n';
-		const char *escape = quote == '"' && *at == '\\' ? memchr(escapes, at[1], sizeof escapes - 1) : NULL;
-		*out++ = escape != NULL ? meanings[escape - escapes] : *at;
-		at += escape != NULL;
+	const char *end = parser->at;
+	int code = CTL_OK;
+	for (const char *c = parser->at; !is_comment_or_end(*c) || (*c == '#' && !is_blank(c[-1])); c++)
+		if (!is_blank(*c))
+			end = c + 1;
+	while (code == CTL_OK && parser->at < end)
+		code = read_expanding(parser);
+	return code;
+}
+
+static int read_in_double_quotes(struct env_parser *parser)
+{
+	static const char escapes[] = "nrt\"\\$`", meanings[] = "\n\r\t\"\\$`";
+	const char *escape = is_at(parser, "\\") ? memchr(escapes, parser->at[1], sizeof escapes - 1) : NULL;
+	if (escape == NULL)
+		return read_expanding(parser);
+	append(parser, &meanings[escape - escapes], 1);
+	parser->at += 2;
+	return CTL_OK;
+}
+
+static int read_quoted(struct env_parser *parser)
+{
+	char quote = *parser->at++;
+	while (*parser->at != quote) {
+		if (*parser->at == '\0')
+			return reject(parser, "the value has no closing quote");
+		parser->line += *parser->at == '\n';
+		if (quote == '\'')
+			append(parser, parser->at++, 1);
+		else if (read_in_double_quotes(parser) != CTL_OK)
+			return CTL_USAGE;
 	}
-	*ret = (struct line_word){(const uint8_t *)begin, (size_t)(out - begin)};
-	parser->at = at + 1;
+	bool seems_escaped = quote == '\'' && parser->at[-1] == '\\';
+	parser->at++;
 	skip_blanks(parser);
-	return is_at_comment_or_end(parser) ? NULL : "text follows the closing quote; put the whole value into one pair of quotes";
+	if (is_comment_or_end(*parser->at))
+		return CTL_OK;
+	if (seems_escaped)
+		return reject(parser, "readers disagree about \\' in single quotes. Put the value into double quotes");
+	return reject(parser, "text follows the closing quote; put the whole value into one pair of quotes");
 }
 
-static const char *parse_assignment(struct env_parser *parser, struct file_key *key)
+/* Lines ------------------------------------------------------------------------------------------------ */
+
+static int read_assignment(struct env_parser *parser)
 {
-	if (strncmp(parser->at, "export", strlen("export")) == 0 && is_blank(parser->at[strlen("export")]))
+	struct file_key *key = &parser->key;
+	if (is_at(parser, "export ") || is_at(parser, "export\t"))
 		parser->at += strlen("export");
 	skip_blanks(parser);
-	key->key = (struct line_word){(const uint8_t *)parser->at, strspn(parser->at, NAME_CHARACTERS)};
+	*key = (struct file_key){.line = parser->line, .key = span_of(parser->at, NAME_CHARACTERS), .value.data = parser->value};
 	parser->at += key->key.size;
 	skip_blanks(parser);
 	if (key->key.size == 0 || *parser->at != '=')
-		return "a line must be NAME=VALUE or a comment that begins with #, and a name has only ASCII letters, digits and _.-/";
+		return reject(
+			parser,
+			"a line must be NAME=VALUE or a comment that begins with #, and a name has only ASCII letters, digits and _.-/");
 	parser->at++;
 	skip_blanks(parser);
-	const char *problem =
-		*parser->at == '"' || *parser->at == '\'' ? parse_quoted(parser, &key->value) : parse_unquoted(parser, &key->value);
-	if (problem == NULL && !encoding_is_utf8(key->value.data, key->value.size))
-		return "the value is not valid UTF-8. Save the file as UTF-8";
-	return problem;
+	int code = is_at(parser, "\"") || is_at(parser, "'") ? read_quoted(parser) : read_unquoted(parser);
+	if (code == CTL_OK)
+		code = key_file_check_sizes(parser->file, key);
+	if (code != CTL_OK)
+		return code;
+	if (!utf8_is_valid(key->value.data, key->value.size))
+		return reject(parser, "the value is not valid UTF-8. Save the file as UTF-8");
+	key->value = key_file_copy(parser->file, key->value);
+	code = key_file_add(parser->file, key);
+	return code == CTL_OK ? define_variable(parser) : code;
 }
 
 int key_file_parse_env(struct key_file *file)
 {
-	struct env_parser parser = {.at = (char *)file->text, .line = 1};
-	int code =
-		strlen(parser.at) == file->size ? CTL_OK : key_file_reject(file, NULL, "the file is corrupt or binary: it has a zero byte");
+	struct env_parser parser = {
+		.file = file, .at = (const char *)file->text, .line = 1, .value = key_file_allocate(file, KV_VALUE_SIZE_MAX)};
+	int code = CTL_OK;
+	if (strlen(parser.at) != file->size)
+		return key_file_reject(file, NULL, "the file is corrupt or binary: it has a zero byte");
 	for (; code == CTL_OK && *parser.at != '\0'; parser.line++) {
-		struct file_key key = {.line = parser.line};
 		skip_blanks(&parser);
-		if (!is_at_comment_or_end(&parser)) {
-			const char *problem = parse_assignment(&parser, &key);
-			code = problem != NULL ? key_file_reject(file, &key, "%s", problem) : key_file_add(file, &key);
-		}
+		if (!is_comment_or_end(*parser.at) && *parser.at != ';')
+			code = read_assignment(&parser);
 		parser.at = strchrnul(parser.at, '\n');
 		parser.at += *parser.at == '\n';
 	}
+	if (code == CTL_OK && parser.unexpanded_line != 0)
+		ctl_note("warning: %s, line %" PRIu32 ": $NAME stays as it is, although a shell would expand it. Write ${NAME} for that",
+			 file->name, parser.unexpanded_line);
+	tdestroy(parser.variables, free);
 	return code;
 }

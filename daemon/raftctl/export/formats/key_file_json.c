@@ -10,7 +10,7 @@
  * Field names are case-insensitive, as in Consul. Unknown fields are rejected, because a misspelt name must not drop a value or a TTL.
  */
 #include "common/base/base64.h"
-#include "daemon/raftctl/export/formats/encoding.h"
+#include "common/base/utf8.h"
 #include "daemon/raftctl/export/formats/json_document.h"
 #include "daemon/raftctl/fail.h"
 
@@ -143,7 +143,7 @@ static bool is_text(struct line_word word)
 	for (size_t k = 0; k < word.size; k++)
 		if (word.data[k] < ' ' && word.data[k] != '\t' && word.data[k] != '\n' && word.data[k] != '\r')
 			return false;
-	return encoding_is_utf8(word.data, word.size);
+	return utf8_is_valid(word.data, word.size);
 }
 
 static int read_foreign_entry(struct json_parser *parser, json_t *entry, struct file_key *key)

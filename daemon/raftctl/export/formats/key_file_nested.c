@@ -4,12 +4,36 @@
 #include "daemon/raftctl/export/formats/json_document.h"
 #include "daemon/raftctl/fail.h"
 
+#include <stdlib.h>
+
 struct nested_parser {
 	struct key_file *file;
 	uint8_t path[KV_KEY_SIZE_MAX + 1];
+	unsigned n_open_arrays;
 };
 
 static int add_members(struct nested_parser *parser, size_t path_size, json_t *container);
+
+/* Records the path, so that an import can find the elements that a longer array has left in the store. */
+static int remember_array(struct key_file *file, struct line_word path)
+{
+	if (file->added_prefix.size + path.size >= KV_KEY_SIZE_MAX)
+		return CTL_OK; /* No key is long enough to be an element. */
+	if (file->arrays == NULL)
+		file->arrays = calloc(1, sizeof *file->arrays);
+	if (file->arrays == NULL)
+		return ctl_out_of_memory();
+	file->arrays->added_prefix = file->added_prefix;
+	return key_file_add(file->arrays, &(struct file_key){.key = key_file_copy(file, path)});
+}
+
+static int add_array(struct nested_parser *parser, size_t path_size, json_t *array)
+{
+	parser->n_open_arrays++;
+	int code = add_members(parser, path_size, array);
+	parser->n_open_arrays--;
+	return code;
+}
 
 static int add_value(struct nested_parser *parser, size_t path_size, struct line_word name, json_t *value)
 {
@@ -19,11 +43,15 @@ static int add_value(struct nested_parser *parser, size_t path_size, struct line
 				       KV_KEY_SIZE_MAX);
 	memcpy(parser->path + path_size, name.data, name.size);
 	path_size += name.size;
+	parser->path[path_size] = '/';
+	/* A plain value may have replaced an array. The path of an outer array covers everything in it. */
+	bool may_leave_elements = !json_is_object(value) && parser->n_open_arrays == 0;
+	if (may_leave_elements && remember_array(file, (struct line_word){parser->path, path_size + 1}) != CTL_OK)
+		return CTL_FAILED;
 	if (!json_is_object(value) && !json_is_array(value))
 		return key_file_add(file, &(struct file_key){.key = key_file_copy(file, (struct line_word){parser->path, path_size}),
 							     .value = key_file_copy(file, json_document_text(file, value))});
-	parser->path[path_size] = '/';
-	return add_members(parser, path_size + 1, value);
+	return json_is_array(value) ? add_array(parser, path_size + 1, value) : add_members(parser, path_size + 1, value);
 }
 
 static int add_members(struct nested_parser *parser, size_t path_size, json_t *container)
@@ -45,7 +73,7 @@ static bool is_list_of_keys(const json_t *root)
 
 int key_file_parse_nested_json(struct key_file *file)
 {
-	json_t *root = json_document_load(file);
+	json_t *root = json_document_blank_comments(file) == CTL_OK ? json_document_load(file) : NULL;
 	if (root == NULL)
 		return CTL_USAGE;
 	int code =

@@ -8,7 +8,8 @@
  * line.
  */
 #include "common/base/minmax.h"
-#include "daemon/raftctl/export/formats/encoding.h"
+#include "common/base/utf8.h"
+#include "daemon/raftctl/export/formats/key_file.h"
 #include "daemon/raftctl/raftctl.h"
 
 #include <inttypes.h>
@@ -211,7 +212,7 @@ static int parse_line(struct text_parser *parser, uint8_t *text, size_t len, uin
 	}
 	replace_tabs_outside_quotes(text, len);
 	/* An export escapes all bytes that are not UTF-8, so such bytes show that an editor has saved the file in another encoding. */
-	if (!encoding_is_utf8(text, len))
+	if (!utf8_is_valid(text, len))
 		return key_file_reject(file, &key,
 				       "the line is not valid UTF-8. Save the file as UTF-8, or write bytes in quotes as \\xHH");
 	bool has_equals_sign = memchr(text, '=', len) != NULL;
@@ -229,8 +230,9 @@ static int parse_line(struct text_parser *parser, uint8_t *text, size_t len, uin
 		return key_file_reject(file, &key, "a file only lists keys. To delete a key, remove its line and add --delete PREFIX");
 	if (!is_lock && !is_command(&command, "put"))
 		return key_file_reject(file, &key, "a line must be put [-t TTL] [-f FLAGS] KEY VALUE, or a comment that begins with #. %s",
-				       has_equals_sign ? "For a .env file, import with --format env --prefix PREFIX"
-						       : "JSON must have nothing before its first bracket");
+				       has_equals_sign
+					       ? "For a .env file, import with --format env --prefix PREFIX"
+					       : "JSON must have nothing before its first bracket, except comments with --format json");
 	const char *problem = parse_put(text, len, at, is_lock, &key);
 	key.has_flags |= parser->lists_flags;
 	return problem != NULL ? key_file_reject(file, &key, "%s", problem) : key_file_add(file, &key);

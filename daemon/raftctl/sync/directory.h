@@ -1,0 +1,38 @@
+/* The versions in DIR, and the link that selects one of them. README.md shows the layout. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_DIRECTORY_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_DIRECTORY_H
+
+#include "daemon/raftctl/sync/formats.h"
+
+#define SYNC_CURRENT "current"
+
+struct sync_directory {
+	struct path path; /* The path is absolute. */
+	int lock;
+	uint64_t version; /* This is the version that the link selects, or 0. The candidate has the next number. */
+};
+
+/* Creates the directory if necessary, and locks it. The caller closes it in any case. */
+int sync_directory_open(struct sync_directory *ret, const char *path, struct sync_problem *problem) __attribute__((warn_unused_result));
+void sync_directory_close(struct sync_directory *directory);
+
+/* These functions describe the current version. */
+bool sync_directory_has_files(const struct sync_directory *directory);
+bool sync_directory_equals(const struct sync_directory *directory, const struct sync_contents *contents);
+size_t sync_directory_count_lost(const struct sync_directory *directory, const struct sync_keys *keys);
+bool sync_directory_needs_reload(const struct sync_directory *directory);
+
+/* Writes the candidate, and waits until it is durable. */
+int sync_directory_prepare(struct sync_directory *directory, const struct sync_contents *contents, bool needs_reload,
+			   struct sync_problem *problem) __attribute__((warn_unused_result));
+struct path sync_directory_candidate(const struct sync_directory *directory);
+/* Makes the candidate the current version. */
+int sync_directory_switch(struct sync_directory *directory, struct sync_problem *problem) __attribute__((warn_unused_result));
+/* Remembers the unit's invocation at the first call for this version. Returns true if it has another one now, which has the current files.
+ */
+bool sync_directory_track_invocation(const struct sync_directory *directory, const char *invocation);
+void sync_directory_record_reload(const struct sync_directory *directory);
+/* Removes all versions but the current one, and the previous one, in which a reader may still be. */
+void sync_directory_prune(const struct sync_directory *directory);
+
+#endif

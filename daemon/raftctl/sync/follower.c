@@ -1,0 +1,142 @@
+/* See follower.h. */
+#include "daemon/raftctl/sync/follower.h"
+
+#include "common/base/clock.h"
+#include "kv/store/http/layout.h"
+
+#define KEYS_MAX 20000U
+#define SIZE_MAX_MIB 64U
+#define PARTIAL_LINE_MS 10000U
+
+struct words {
+	uint8_t *text;
+	size_t size, at;
+};
+
+static bool next_word(struct words *words, struct line_word *ret)
+{
+	return line_next_word(words->text, words->size, &words->at, ret) == LINE_OK && ret->data != NULL;
+}
+
+/* Reads the details of a key. Locks and leased keys are no configuration, and would cause a reload whenever their holder changes. */
+static bool is_lock_or_leased(struct words *words)
+{
+	struct line_word name, value;
+	while (next_word(words, &name) && next_word(words, &value))
+		if (line_word_is(&name, "lease") || line_word_is(&name, "mode") || line_word_is(&name, "lock_index"))
+			return true;
+	return false;
+}
+
+/* Applies a line that begins with AT, PUT, DELETE or EXPIRE. Returns false if it is malformed. */
+static bool apply(struct sync_follower *follower, struct words words)
+{
+	const size_t prefix_size = strlen(follower->prefix);
+	struct line_word event, revision, key, value;
+	if (!next_word(&words, &event) || !next_word(&words, &revision))
+		return false;
+	if (line_word_is(&event, "AT")) {
+		follower->state = SYNC_WATCH_FOLLOWING;
+		return line_read_u64(&revision, &follower->revision);
+	}
+	if (!next_word(&words, &key) || key.size < prefix_size)
+		return false;
+	const struct line_word name = {key.data + prefix_size, key.size - prefix_size};
+	if (line_word_is(&event, "DELETE") || line_word_is(&event, "EXPIRE")) {
+		sync_keys_delete(&follower->keys, name);
+		return true;
+	}
+	if (!line_word_is(&event, "PUT") || !next_word(&words, &value))
+		return false;
+	bool is_reserved = memmem(key.data, key.size, KV_HTTP_ROOT, strlen(KV_HTTP_ROOT)) != NULL;
+	bool marks_folder = value.size == 0 && key.size > 0 && key.data[key.size - 1] == '/'; /* Consul's web page creates such keys. */
+	if (is_reserved || marks_folder || is_lock_or_leased(&words))
+		sync_keys_delete(&follower->keys, name);
+	else
+		sync_keys_put(&follower->keys, name, value);
+	return true;
+}
+
+static int receive(struct sync_follower *follower, char *line, struct sync_problem *problem)
+{
+	if (begins(line, "ERR ")) {
+		bool is_temporary = connection_is_temporary_error(line) || begins(line, "ERR compacted ");
+		return sync_fail(problem, is_temporary ? CTL_UNREACHABLE : CTL_FAILED, "cannot read the keys: %s",
+				 connection_explain(line));
+	}
+	if (follower->state == SYNC_WATCH_ENDING) {
+		if (begins(line, "OK "))
+			follower->state = SYNC_WATCH_LISTING;
+		return CTL_OK;
+	}
+	if (begins(line, "OK "))
+		return sync_fail(problem, CTL_UNREACHABLE, "the bridge has stopped");
+	if (!apply(follower, (struct words){.text = (uint8_t *)line, .size = strlen(line)}))
+		return sync_fail(problem, CTL_FAILED, "the bridge sent a change that this version of raftctl cannot read");
+	if (follower->keys.n > KEYS_MAX)
+		return sync_fail(problem, CTL_NEGATIVE, "the prefix has more than %u keys, which is the limit. Use a longer prefix",
+				 KEYS_MAX);
+	if (follower->keys.size > (size_t)SIZE_MAX_MIB << 20)
+		return sync_fail(problem, CTL_NEGATIVE, "the prefix has more than %u MiB, which is the limit. Use a longer prefix",
+				 SIZE_MAX_MIB);
+	return CTL_OK;
+}
+
+/* A failure shows at the next read, which may still find the bridge's reason for closing the connection. */
+static void request_watch(struct sync_follower *follower, enum sync_watch_state state)
+{
+	follower->state = state;
+	sync_keys_clear(&follower->keys);
+	(void)connection_send(&follower->connection, "watch -i -x --", follower->prefix, NULL);
+}
+
+static int ms_until(uint64_t end_ms)
+{
+	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC);
+	return now_ms < end_ms ? (int)(end_ms - now_ms) : 0;
+}
+
+static int read_state(struct sync_follower *follower, uint64_t end_ms, struct sync_problem *problem)
+{
+	struct bridge_connection *connection = &follower->connection;
+	while (!connection_is_silent(connection, ms_until(end_ms))) {
+		char *line = connection_read(connection);
+		if (line == NULL)
+			return sync_fail(problem, CTL_UNREACHABLE, "%s", connection->error_text);
+		bool is_complete = begins(line, "AT ") && follower->state != SYNC_WATCH_ENDING;
+		int code = receive(follower, line, problem);
+		if (code != CTL_OK)
+			return code;
+		/* Of the states that have queued up during a reload, only the newest matters. */
+		if (is_complete && (connection_is_silent(connection, 0) || ms_until(end_ms) == 0))
+			return CTL_OK;
+	}
+	return CTL_TIMEOUT;
+}
+
+int sync_follower_wait(struct sync_follower *follower, uint64_t ms, struct sync_problem *problem)
+{
+	if (follower->connection.fd < 0) {
+		if (!connection_open(&follower->connection, follower->options))
+			return sync_fail(problem, CTL_UNREACHABLE, "%s", follower->connection.error_text);
+		connection_limit(&follower->connection, PARTIAL_LINE_MS);
+		request_watch(follower, SYNC_WATCH_LISTING);
+	}
+	int code = read_state(follower, clock_ms(CLOCK_MONOTONIC) + ms, problem);
+	if (code != CTL_OK && code != CTL_TIMEOUT)
+		sync_follower_close(follower);
+	return code;
+}
+
+/* The connection stays, because an application may be allowed only one. */
+void sync_follower_read_again(struct sync_follower *follower)
+{
+	if (follower->connection.fd >= 0 && follower->state == SYNC_WATCH_FOLLOWING)
+		request_watch(follower, SYNC_WATCH_ENDING);
+}
+
+void sync_follower_close(struct sync_follower *follower)
+{
+	connection_close(&follower->connection);
+	sync_keys_clear(&follower->keys);
+}

@@ -1,0 +1,48 @@
+/* See settings.h. */
+#include "daemon/raftctl/sync/settings.h"
+
+#include <strings.h>
+
+#define COMMAND_MS_DEFAULT 120000U
+#define COMMAND_MS_MAX (24U * 3600000U)
+
+static int read_format(const char *text, enum sync_format *ret)
+{
+	static const char *const names[] = {[SYNC_FORMAT_FILES] = "files", [SYNC_FORMAT_ENV] = "env", [SYNC_FORMAT_JSON] = "json"};
+	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++) {
+		if (strcasecmp(text, names[k]) == 0) {
+			*ret = (enum sync_format)k;
+			return CTL_OK;
+		}
+	}
+	return ctl_fail(CTL_USAGE, "--format must be files, env or json");
+}
+
+static int read_duration(const char *text, uint64_t *ret_ms)
+{
+	uint8_t kind = KV_DEADLINE_NONE;
+	bool is_duration =
+		line_read_ttl(&(struct line_word){(const uint8_t *)text, strlen(text)}, &kind, ret_ms) == NULL && kind == KV_DEADLINE_AFTER;
+	if (!is_duration || *ret_ms == 0 || *ret_ms > COMMAND_MS_MAX)
+		return ctl_fail(CTL_USAGE, "--command-timeout must be a time such as 30s or 10m, and at most a day");
+	return CTL_OK;
+}
+
+int sync_settings_read(const struct ctl *ctl, const char *prefix, struct sync_settings *ret)
+{
+	const struct ctl_options *options = &ctl->options;
+	*ret = (struct sync_settings){.options = options,
+				      .prefix = prefix,
+				      .allow_empty = options->allow_empty,
+				      .check = options->check_command,
+				      .command = ctl->program,
+				      .command_ms = COMMAND_MS_DEFAULT};
+	if (ret->command != NULL && ret->command[0] == NULL)
+		return ctl_fail(CTL_USAGE, "a command must follow --");
+	int code = ctl_check_prefix(prefix);
+	if (code == CTL_OK && options->sync_format != NULL)
+		code = read_format(options->sync_format, &ret->format);
+	if (code == CTL_OK && options->command_timeout != NULL)
+		code = read_duration(options->command_timeout, &ret->command_ms);
+	return code;
+}

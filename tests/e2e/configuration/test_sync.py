@@ -1,0 +1,378 @@
+"""`raftctl sync` without systemd: formats, checks, commands, and the faults that must leave the last good files."""
+
+import json
+import os
+import pathlib
+import random
+import shutil
+import subprocess
+
+import pytest
+from cluster import Skip, wait_for, words_ok
+from kvclient import ask_all, join
+from operating.applications import AppCluster, app
+from operating.unprivileged_user import NOBODY, User
+
+pytestmark = pytest.mark.cluster(n_members=1)
+TIMEOUT_S = 90
+
+
+def files_in(folder):
+    folder = folder.resolve()
+    return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def need_root():
+    if os.geteuid() != 0:
+        raise Skip("only root can mount, and act as another user")
+
+
+class Sync:
+    """Copies the prefix c/ into a directory. `record` is a command that saves the files that each reload finds."""
+
+    def __init__(self, cluster):
+        self.cluster, self.home, self.process = cluster, pathlib.Path(cluster.dir), None
+        self.dir = self.home / "out"
+        (self.home / "seen").mkdir()
+        self.record = ["--", "sh", "-c", f'cd {self.home} && cp -rH "$RAFT_SYNC_DIR" copy && mv copy seen/$(ls seen | wc -l)']
+
+    def put(self, values):
+        with self.cluster.connect() as client:
+            words_ok(client.ask("txn", *(word for name, value in values.items() for word in ("put", os.fsencode(f"c/{name}"), value))))
+
+    def put_many(self, n, value):
+        for reply in ask_all(self.cluster.socket, [join("put", f"c/K{k}", value) for k in range(n)], connections=1):
+            words_ok(reply)
+
+    def once(self, *words, status=0):
+        result = self.cluster.raftctl("sync", "--once", "--timeout", 30000, "c/", self.dir, *words, timeout=TIMEOUT_S)
+        assert result.returncode == status, result
+        return (result.stdout + result.stderr).decode()
+
+    def start(self, *words):
+        self.process = self.cluster.launch("sync", self.cluster.raftctl_command("sync", "c/", self.dir, *words))
+
+    def files(self):
+        return files_in(self.dir / "current")
+
+    def reloads(self):
+        return [files_in(path) for path in sorted((self.home / "seen").iterdir(), key=lambda path: int(path.name))]
+
+    def wait_reload(self, files):
+        wait_for(lambda: self.reloads()[-1:] == [files], TIMEOUT_S, "the reload", interval=0.1)
+
+    def wait_log(self, text):
+        wait_for(lambda: text in self.process.log_since_start(), TIMEOUT_S, f"the line {text!r}", interval=0.05)
+
+
+@pytest.fixture
+def sync(cluster):
+    return Sync(cluster)
+
+
+@pytest.mark.quick
+def test_once(sync):
+    """--once writes private files with the exact bytes, reloads only after a change, and repairs edited files."""
+    values = {"a/b/c": bytes(range(256)) * 300, "a.b": b"", ".hidden": b"1", "grün und $(x)": b"2\r\n"}
+    sync.put(values)
+    sync.once(*sync.record)
+    assert "nothing was changed" in sync.once(*sync.record)
+    assert "--id" in sync.once("--id", 1), "an ignored option gets a warning"
+    assert sync.reloads() == [values]
+    assert [path.stat().st_mode & 0o777 for path in (sync.dir, sync.dir / "current/a", sync.dir / "current/a.b")] == [0o700, 0o750, 0o640]
+    for name in ("a.b", "surplus"):
+        (sync.dir / "current" / name).write_text("edited")
+        sync.once()
+        assert sync.files() == values
+    assert sorted(os.listdir(sync.dir)) == ["current", "sync.lock", "version-2", "version-3"]
+    assert (sync.dir / "current/a/b/c").samefile(sync.dir / "version-2/current/a/b/c")
+
+
+def test_json_is_nested(sync):
+    """Folders become objects, also when other keys lie between theirs, and all values stay strings."""
+    sync.put({"db/hosts/0": b"a", "db.x": b'"\\\n\x01', "db/port": b"5432", "db0": "é".encode(), "db/": b""})
+    sync.once("--format", "json")
+    assert json.loads(sync.files()["config.json"]) == {"db": {"hosts": {"0": "a"}, "port": "5432"}, "db.x": '"\\\n\x01', "db0": "é"}
+
+
+@pytest.mark.parametrize("kind, name", [("files", ""), ("env", "env"), ("json", "config.json")])
+def test_the_files_import_back(cluster, sync, kind, name):
+    """Importing what sync has written gives the same keys."""
+    rng = random.Random(1)
+    pieces = [*"\\\"'`$#;= \t\nné\x85\ufeff", "${V0}", "//", "/*", ",}"]
+    sync.put({f"V{k}": "".join(rng.choices(pieces, k=k % 12)).encode() for k in range(90)})
+    sync.once("--format", kind)
+    result = cluster.raftctl("import", "--prefix", "d/", *(["--format", kind] if name else []), sync.dir / "current" / name)
+    assert result.returncode == 0, result
+    assert cluster.raftctl("scan", "d/").stdout.replace(b"d/V", b"c/V") == cluster.raftctl("scan", "c/").stdout
+
+
+UNFIT = {
+    "files": [("../../../x", b"1", "the part . or .."), ("x/./y", b"1", "the part . or .."), ("x//y", b"1", "empty part"),
+              ("x/", b"1", "empty part"), ("/x", b"1", "begins with a slash"), ("", b"1", "equals the prefix"),
+              ("x\0y", b"1", "control character"), ("x\ny", b"1", "control character"), ("x" * 256, b"1", "255 bytes"),
+              ("x/" * 32 + "x", b"1", "32 parts"), ("A/x", b"1", "also the folder")],
+    "env": [("X=1\nY", b"1", "variable's name"), ("1X", b"1", "variable's name"), ("X", b"\0", "control character"),
+            ("X", b"a\r\n", "carriage return"), ("X", b"\xff", "UTF-8"), ("X", "\ufdd0".encode(), "UTF-8"),
+            ("X", "\U0001ffff".encode(), "UTF-8"), ("X", b"x" * 127 * 1024, "127 KiB")],
+    "json": [("A/x", b"1", "also the folder"), ("x", b"\xff", "UTF-8"), ("x", b"\0", "UTF-8"), ("\udcff", b"1", "UTF-8")],
+}
+
+
+@pytest.mark.parametrize("kind", UNFIT)
+def test_a_key_that_does_not_fit(sync, client, kind):
+    """A key that the format cannot carry is named, and nothing of that state is written."""
+    sync.put({"A": b"old"})
+    sync.once("--format", kind)
+    before = files_in(sync.dir)
+    sync.put({"A": b"new"} if kind == "env" else {"A": b"new", "A.x": b"The store sorts this between A and A/x."})
+    for name, value, reason in UNFIT[kind]:
+        sync.put({name: value})
+        said = sync.once("--format", kind, status=1)
+        assert reason in said and "the key c/" in said.replace('"', "") and said.count("\n") == 1, name
+        assert files_in(sync.dir) == before and not (sync.home / "x").exists()
+        words_ok(client.ask("delete", os.fsencode(f"c/{name}")))
+
+
+@pytest.mark.parametrize("kind, n, size, limit", [("json", 20000, 1, "20000 keys"), ("env", 10, 100000, "1 MiB"), ("files", 67, 1000000, "64 MiB")])
+def test_limits(sync, kind, n, size, limit):
+    """A prefix within the limits is written, and one more key is rejected."""
+    sync.put_many(n, "v" * size)
+    sync.once("--format", kind)
+    sync.put({"MORE": "v" * size})
+    assert f"more than {limit}" in sync.once("--format", kind, status=1)
+    assert os.readlink(sync.dir / "current") == "version-1/current"
+
+
+@pytest.mark.quick
+def test_transactions_appear_together(sync):
+    """Every reload finds the keys of one transaction, and the last one finds the last."""
+    sync.start(*sync.record)
+    for k in range(100):
+        values = dict.fromkeys("abcdefgh", b"%d" % k * 1000)
+        sync.put(values)
+        if k % 33 == 0:
+            sync.wait_reload(values)
+    assert all(len(files) == 8 and len(set(files.values())) == 1 for files in sync.reloads())
+
+
+def test_locks_and_leases_are_left_out(cluster, sync, client):
+    """Locks, leased keys and reserved keys are no files."""
+    sync.put({"a": b"1", ".raft-http/catalog/x": b"1"})
+    for request in ("lease grant c/lease 600", "put -l c/lease c/leased 1", "put -l c/lease -m linger c/lingers 1", "put -i 0 c/released 1",
+                    "put -f 7 -t 600 c/b 2"):
+        words_ok(client.ask(request))
+    result = cluster.raftctl("lock", "c/lock", "--", *cluster.raftctl_command("sync", "--once", "c/", sync.dir))
+    assert result.returncode == 0 and sync.files() == {"a": b"1", "b": b"2"}, result
+
+
+def test_an_emptied_prefix(cluster, sync):
+    """Neither the steps of a large deletion nor its empty result reach the service."""
+    sync.put_many(3500, "v")
+    sync.start("--format", "json", *sync.record)
+    before = wait_for(sync.reloads, TIMEOUT_S, "the first reload")
+    assert cluster.raftctl("delete", "-p", "--yes", "c/").returncode == 0
+    sync.wait_log("keeping the last files: the prefix c/ has no keys")
+    sync.process.stop()
+    sync.once("--format", "json", status=1)
+    assert sync.reloads() == before == [sync.files()]
+    sync.once("--format", "json", "--allow-empty")
+    assert sync.files() == {"config.json": b"{}\n"}
+
+
+def test_an_outage_during_a_deletion(cluster, sync, client):
+    """The wait after a deletion does not run out without a quorum. Sync reports the outage, and catches up."""
+    values = dict.fromkeys("abc", b"1")
+    sync.put(values)
+    sync.start(*sync.record)
+    sync.wait_reload(values)
+    words_ok(client.ask("delete", "c/a"))
+    cluster.members[1].pause()
+    sync.wait_log("quorum")
+    assert "another 'raftctl sync' is using" in sync.once(status=4)
+    assert sync.files() == values
+    cluster.members[1].resume()
+    sync.wait_log("the keys can be read again")
+    words_ok(client.ask("delete", "c/b"))
+    sync.wait_reload({"c": b"1"})
+    assert len(sync.reloads()) == 2
+
+
+def test_a_new_cluster(cluster, sync):
+    """The files outlast the loss of all data, and then follow a cluster whose revisions begin again."""
+    sync.put({"a": b"1"})
+    sync.start(*sync.record)
+    sync.wait_reload({"a": b"1"})
+    cluster.bridge.kill()
+    cluster.members[1].stop()
+    assert cluster.raftctl("sync", "--once", "--timeout", 100, "c/", sync.home / "other").returncode == 3
+    cluster.wipe(1)
+    cluster.members[1].start()
+    cluster.bridge.start()
+    sync.wait_log("has no keys")
+    sync.put({"a": b"2"})
+    sync.wait_reload({"a": b"2"})
+    assert len(sync.reloads()) == 2
+
+
+def test_only_the_check_sees_the_candidate(sync):
+    """The check finds the new files at the usual path, even the first ones, while everybody else finds the old ones."""
+    need_root()
+    path = f"{sync.dir}/current/a"
+    check = ["--check", f"echo inside=$(cat {path}) outside=$(cat /proc/{os.getpid()}/root{path}).; grep -q good {path}"]
+    sync.put({"a": b"bad"})
+    assert "inside=bad outside=." in sync.once(*check, *sync.record, status=1)
+    assert os.listdir(sync.dir) == ["sync.lock"]
+    sync.put({"a": b"good"})
+    sync.once(*check, *sync.record)
+    sync.put({"a": b"bad"})
+    assert "inside=bad outside=good." in sync.once(*check, *sync.record, status=1)
+    assert "did not finish" in sync.once("--check", "sleep 600", "--command-timeout", "100ms", status=1)
+    assert sync.reloads() == [sync.files()] == [{"a": b"good"}]
+
+
+def test_a_check_without_privileges(cluster, sync):
+    """An ordinary user's check gets the candidate in a variable, and one that ignores the variable fails."""
+    need_root()
+    user = User(cluster)
+    sync.dir.mkdir(0o700)
+    os.chown(sync.dir, NOBODY, NOBODY)
+    sync.put({"a": b"good"})
+    result = user.run("sync", "--once", "c/", sync.dir, "--check", "true")
+    assert result.returncode == 1 and b"would see the old files" in result.stderr
+    assert user.run("sync", "--once", "c/", sync.dir, "--check", 'grep good "$RAFT_SYNC_DIR/a"').returncode == 0
+
+
+def test_a_failed_reload_is_repeated(sync):
+    """A reload that hangs or fails is repeated by the next process, until it succeeds."""
+    sync.put({"a": b"1"})
+    assert "did not finish" in sync.once("--command-timeout", "100ms", "--", "sleep", 600, status=4)
+    sync.start("--", "rmdir", sync.home / "needed")
+    sync.wait_log("the reload will be tried again: the command failed with exit status 1")
+    (sync.home / "needed").mkdir()
+    sync.wait_log("the reload has succeeded")
+    sync.process.stop()
+    assert "nothing was changed" in sync.once("--", "false")
+
+
+SLOW_SYSTEMCTL = """#!/bin/sh
+cd "$(dirname "$0")"
+case "$*" in
+show*) printf 'ActiveState=%s\\nInvocationID=%s\\n' "$(cat state)" "$(wc -l <restarts)" ;;
+*restart*) echo activating >state; echo >>restarts; exec sleep 600 ;;
+esac
+"""
+
+
+def test_a_slow_restart_is_not_repeated(sync, monkeypatch):
+    """A unit whose restart outlasts the wait for it may finish its start, and is not restarted again for the same files."""
+    state, restarts, systemctl = (sync.home / name for name in ("state", "restarts", "systemctl"))
+    state.write_text("active")
+    restarts.touch()
+    systemctl.write_text(SLOW_SYSTEMCTL)
+    systemctl.chmod(0o755)
+    monkeypatch.setenv("PATH", str(sync.home), prepend=":")
+    sync.put({"a": b"1"})
+    sync.start("--restart", "slow")
+    wait_for(restarts.read_text, TIMEOUT_S, "the restart")
+    sync.process.stop()
+    assert "slow is still starting" in sync.once("--restart", "slow", "--command-timeout", "30s", status=4)
+    state.write_text("active")
+    sync.once("--restart", "slow")
+    assert restarts.read_text() == "\n"
+
+
+def test_an_emptied_directory(sync):
+    """A running sync writes deleted files again, and its successor still accepts the directory."""
+    sync.put({"a": b"1"})
+    sync.start()
+    sync.wait_log("updated")
+    for name in ("sync.lock", "current"):
+        (sync.dir / name).unlink()
+    wait_for(lambda: sync.files() == {"a": b"1"}, TIMEOUT_S, "the files", interval=0.1)
+    sync.process.stop()
+    assert "nothing was changed" in sync.once()
+
+
+def test_a_full_disk(sync):
+    """A full disk leaves the files, and the change arrives when there is space."""
+    need_root()
+    sync.dir.mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k,mode=700", "tmpfs", sync.dir], check=True)
+    try:
+        sync.put({"a": b"1", "b": b"1"})
+        sync.start(*sync.record)
+        sync.wait_reload({"a": b"1", "b": b"1"})
+        large = {"a": b"2", "b": b"2" * 100000}
+        sync.put(large)
+        sync.wait_log("No space left on device")
+        assert sync.files() == {"a": b"1", "b": b"1"}
+        subprocess.run(["mount", "-o", "remount,size=1m", sync.dir], check=True)
+        sync.wait_reload(large)
+    finally:
+        subprocess.run(["umount", "--lazy", sync.dir], check=True)
+
+
+@pytest.mark.parametrize("call", ["mkdir", "write", "fsync", "symlink", "rename", "clone", "unlink"])
+def test_killed_at_every_step(cluster, sync, call):
+    """SIGKILL before any system call that changes something leaves one whole version, and the next run finishes with the reload."""
+    if not shutil.which("strace"):
+        raise Skip("there is no strace here")
+    old = {"a": b"0", "b/c": b"0"}
+    sync.put(old)
+    sync.once()
+    for k in range(1, 100):
+        new = dict.fromkeys(old, b"%d" % k)
+        sync.put(new)
+        killer = ["strace", "-o", os.devnull, "-E", "ASAN_OPTIONS=detect_leaks=0", "-e", f"inject=/^{call}:signal=KILL:when={k}"]
+        command = cluster.raftctl_command("sync", "--once", "c/", sync.dir, *sync.record)
+        status = subprocess.run([*killer, *command], capture_output=True, timeout=TIMEOUT_S, check=False).returncode
+        assert status in (0, -9) and sync.files() in (old, new)
+        sync.once(*sync.record)
+        assert sync.files() == sync.reloads()[-1] == new and len(os.listdir(sync.dir)) == 4
+        if status == 0:
+            break
+        old = new
+    assert status == 0 and k > 1
+
+
+def test_the_directory(sync):
+    """A directory with other files or other writers is rejected. The files get the group of a prepared one."""
+    need_root()
+    sync.put({"a/b": b"1"})
+    (sync.dir / "version-9").mkdir(parents=True)
+    assert "has other files" in sync.once(status=2)
+    (sync.dir / "version-9").rmdir()
+    sync.dir.chmod(0o770)
+    assert "other users can write" in sync.once(status=2)
+    sync.dir.chmod(0o750)
+    sync.once()
+    os.chown(sync.dir, 0, NOBODY)
+    sync.put({"other": b"1"})
+    sync.once()
+    assert (sync.dir / "current/a/b").stat().st_gid == NOBODY
+
+
+@pytest.mark.parametrize("words, message", [
+    ("--format yaml", "files, env or json"), ("--format env --reload a", "Use --restart"), ("--restart a -- true", "only one of"),
+    ("--reload a*", "one unit"), ("--command-timeout soon", "such as 30s"), ("true", "-- before a command"), ("--", "command")])
+def test_usage(env, tmp_path, words, message):
+    """A wrong command line is explained before anything is created."""
+    command = [f"{env.bin}/raftctl", "--socket", tmp_path / "socket", "sync", "--once", "c/", tmp_path / "out", *words.split()]
+    result = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    assert result.returncode == 2 and message in result.stderr and not os.listdir(tmp_path), result
+
+
+def test_through_the_socket_of_an_application(env):
+    """A read-only application with one connection gets its own keys, also after a deletion."""
+    with AppCluster(env, n_members=1) as cluster:
+        app(cluster, "add", "c", "--access", "read", "--connections", 1)
+        sync = Sync(cluster)
+        sync.put({"a": b"1", "b": b"2"})
+        assert cluster.raftctl("put", "other", "1").returncode == 0
+        assert "denied" in sync.once("--socket", cluster.app_socket, status=4)
+        command = cluster.raftctl_command("sync", "--socket", cluster.app_socket, "", sync.dir, *sync.record)
+        cluster.launch("sync", [*cluster.in_group("c"), *command])
+        sync.wait_reload({"a": b"1", "b": b"2"})
+        assert cluster.raftctl("delete", "c/a").returncode == 0
+        sync.wait_reload({"b": b"2"})
