@@ -3,6 +3,7 @@
 
 #include "daemon/raftctl/progress.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -30,6 +31,16 @@ int ctl_fail(enum ctl_exit code, const char *format, ...)
 	print_line(format, arguments);
 	va_end(arguments);
 	return (int)code;
+}
+
+void ctl_warn_ignored(const char *command, const char *option)
+{
+	ctl_note("warning: '%s' ignores --%s", command, option);
+}
+
+void ctl_warn_unread(uint64_t member, const char *what)
+{
+	ctl_note("warning: cannot read the %s of member %" PRIu64 ", so the result is incomplete", what, member);
 }
 
 int ctl_out_of_memory(void)

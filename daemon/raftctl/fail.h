@@ -4,7 +4,9 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_FAIL_H
 #define RAFT_KV_DAEMON_RAFTCTL_FAIL_H
 
-/* The exit statuses of raftctl. They are documented in raftctl(1) and `raftctl help`. */
+#include <stdint.h>
+
+/* The exit statuses of raftctl. They are documented in raftctl(1). */
 enum ctl_exit {
 	CTL_OK = 0,
 	/* The result is negative: a key is missing, no member leads, copies differ, a member is unhealthy, or data is corrupt. */
@@ -22,6 +24,10 @@ enum ctl_exit {
 void ctl_note(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Prints the text like ctl_note, and returns `code`. */
 int ctl_fail(enum ctl_exit code, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Warns that the command, or this form of it, does not use the option. The option's name has no dashes. */
+void ctl_warn_ignored(const char *command, const char *option);
+/* Warns that the result is incomplete, because the member's reply about `what` is missing or cannot be decoded. */
+void ctl_warn_unread(uint64_t member, const char *what);
 
 /* Each of the next functions prints the error that its name describes, and returns the exit status for that error. */
 int ctl_out_of_memory(void);

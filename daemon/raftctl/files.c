@@ -1,6 +1,7 @@
 /* See files.h. */
 #include "daemon/raftctl/files.h"
 
+#include "common/files/atomic_file.h"
 #include "daemon/raftctl/fail.h"
 
 #include <dirent.h>
@@ -80,23 +81,8 @@ static const char *advice(int error)
  * operator may be preparing a new configuration in it. */
 static int create(const char *path, mode_t mode, const struct file_text *text)
 {
-	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-	FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
-	if (file == NULL) {
-		int error = errno;
-		if (fd >= 0)
-			close(fd);
-		return ctl_fail(CTL_FAILED, "cannot create %s: %s%s", path, strerror(error), advice(error));
-	}
-	/* fchmod overrides root's umask, because members and the bridge run as other users and must read some files that raftctl
-	 * creates. */
-	bool failed = fwrite(text->bytes, 1, text->len, file) != text->len || fchmod(fd, mode) < 0 || fflush(file) != 0 || fsync(fd) < 0;
-	int error = errno;
-	failed = fclose(file) != 0 || failed;
-	if (!failed)
-		return CTL_OK;
-	(void)unlink(path);
-	return ctl_fail(CTL_FAILED, "cannot write %s: %s", path, strerror(error));
+	int r = atomic_file_prepare(path, &(struct atomic_file){.bytes = text->bytes, .size = text->len, .mode = mode, .durable = true});
+	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot create %s: %s%s", path, strerror(-r), advice(-r));
 }
 
 /* Follows symbolic links to the name that they end at, which need not exist. */

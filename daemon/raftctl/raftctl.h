@@ -1,7 +1,7 @@
 /*
  * The options and the commands of raftctl.
  *
- * raftctl.c parses the command line and calls a command. ask.c sends the command's requests through the engine. raftctl has no event
+ * raftctl.c calls a command of the table in cli/. ask.c sends the command's requests through the engine. raftctl has no event
  * loop: it asks, prints and exits.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_RAFTCTL_H
@@ -13,6 +13,14 @@
 #include "kv/protocol/admin.h"
 
 #include <stdio.h>
+
+#define CTL_WORDS_MAX 64U
+
+/* The values of an option that can be repeated. */
+struct ctl_words {
+	unsigned n;
+	const char *words[CTL_WORDS_MAX];
+};
 
 struct ctl_options {
 #define OPTION(type, member, ...) type member;
@@ -31,10 +39,11 @@ struct ctl {
 	struct config config;
 	struct config known;		 /* The members of `config`, plus those that appear only in raft.conf. */
 	struct kv_membership membership; /* membership.count is 0 if no member has replied. */
-	const char *command;
-	bool asks_bridge; /* Requests go to the bridge instead of the members. */
-	int n_arguments;  /* The arguments exclude the command's name and all options. */
+	const char *command;		 /* This is the whole name, such as "member add". */
+	bool asks_bridge;		 /* Requests go to the bridge instead of the members. */
+	int n_arguments;		 /* The arguments exclude the command, the subcommand and all options. */
 	char **arguments;
+	char **program; /* The words of the program to run end with NULL. This is NULL if there are none. */
 	struct links links;
 	uint64_t deadline_us; /* Requests to the members fail at this time. */
 	bool wrote;   /* An earlier request has already modified the cluster, so error messages must not say "Nothing was changed". */
@@ -71,6 +80,8 @@ enum ctl_list {
 /* Asks the members in raft.conf for the cluster's current members, and stores these in ctl->config. If no member replies, ctl->links stays
  * open. */
 void ctl_discover(struct ctl *ctl, enum ctl_list which);
+/* Updates the members and the credentials for a command that runs for long. It closes ctl->links only if they are outdated or dead. */
+void ctl_follow_members(struct ctl *ctl);
 
 /* Submits a request on ctl->links with ctl->deadline_us. Returns CTL_OK once `take` has got the engine's reply or error. Prints an error if
  * no member can be reached. */
@@ -121,10 +132,15 @@ int ctl_watch_cluster(struct ctl *ctl);
 int ctl_kv(struct ctl *ctl); /* This function runs get, put and the other commands for keys. */
 int ctl_lock(struct ctl *ctl);
 int ctl_locks(struct ctl *ctl);
-int ctl_lease(struct ctl *ctl);
+int ctl_lease_change(struct ctl *ctl);
+int ctl_lease_keep_alive(struct ctl *ctl);
+int ctl_lease_show(struct ctl *ctl);
+int ctl_lease_list(struct ctl *ctl);
 int ctl_watch_keys(struct ctl *ctl);
 int ctl_transfer(struct ctl *ctl);
-int ctl_time(struct ctl *ctl);
+int ctl_time_show(struct ctl *ctl);
+int ctl_time_passed(struct ctl *ctl);
+int ctl_time_was_wrong(struct ctl *ctl);
 int ctl_upgrade_http(struct ctl *ctl);
 int ctl_dump(struct ctl *ctl);
 int ctl_log(struct ctl *ctl);
@@ -132,8 +148,23 @@ int ctl_export(struct ctl *ctl);
 int ctl_import(struct ctl *ctl);
 int ctl_edit(struct ctl *ctl);
 int ctl_history(struct ctl *ctl);
-int ctl_app(struct ctl *ctl);
-int ctl_member(struct ctl *ctl);
+int ctl_sync(struct ctl *ctl);
+int ctl_connect_service(struct ctl *ctl);
+int ctl_disconnect_service(struct ctl *ctl);
+int ctl_app_add(struct ctl *ctl);
+int ctl_app_set(struct ctl *ctl);
+int ctl_app_remove(struct ctl *ctl);
+int ctl_app_list(struct ctl *ctl);
+int ctl_app_grant(struct ctl *ctl);
+int ctl_app_revoke(struct ctl *ctl);
+int ctl_app_http(struct ctl *ctl);
+int ctl_app_token(struct ctl *ctl);
+int ctl_member_list(struct ctl *ctl);
+int ctl_member_add(struct ctl *ctl);
+int ctl_member_remove(struct ctl *ctl);
+int ctl_member_promote(struct ctl *ctl);
+int ctl_member_replace(struct ctl *ctl);
+int ctl_member_move(struct ctl *ctl);
 int ctl_bootstrap(struct ctl *ctl);
 int ctl_snapshot(struct ctl *ctl);
 int ctl_reload(struct ctl *ctl);
@@ -144,9 +175,17 @@ int ctl_check(struct ctl *ctl);
 int ctl_recover(struct ctl *ctl);
 int ctl_restart(struct ctl *ctl);
 int ctl_init(struct ctl *ctl);
-int ctl_key(struct ctl *ctl);
+int ctl_key_new(struct ctl *ctl);
+int ctl_key_show(struct ctl *ctl);
+int ctl_key_add(struct ctl *ctl);
+int ctl_key_remove(struct ctl *ctl);
+int ctl_key_adopt(struct ctl *ctl);
+int ctl_key_save(struct ctl *ctl);
 int ctl_invite(struct ctl *ctl);
 int ctl_join(struct ctl *ctl);
+
+/* Returns how many of the words form the operations of a transaction. Options follow them. */
+int ctl_txn_count_arguments(char **words, int n_words);
 
 /* Waits until the leader hears from the member, or has not heard from it for ten seconds. */
 int ctl_member_is_gone(struct ctl *ctl, const struct kv_member *member, bool *ret_gone) __attribute__((warn_unused_result));

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
@@ -75,6 +76,16 @@ void terminal_wrap(FILE *file, const char *text, unsigned indent, unsigned colum
 		text += size;
 	}
 	(void)fputc('\n', file);
+}
+
+bool terminal_confirm(const char *question)
+{
+	char line[256], word[8] = "";
+	(void)fprintf(stderr, "%s [y/N] ", question);
+	bool has_line = fgets(line, sizeof line, stdin) != NULL;
+	if (!has_line || isatty(STDIN_FILENO) != 1)
+		(void)fputc('\n', stderr);
+	return has_line && sscanf(line, "%7s", word) == 1 && (strcasecmp(word, "y") == 0 || strcasecmp(word, "yes") == 0);
 }
 
 static struct ctl_span format_span(const char *sign, uint64_t s)

@@ -4,6 +4,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_TERMINAL_H
 #define RAFT_KV_DAEMON_RAFTCTL_TERMINAL_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -18,6 +19,9 @@ void terminal_cut(char *text, unsigned columns);
 /* Prints the text wrapped at spaces to `columns` characters, with `indent` spaces before each line. Empty lines are kept. Other line breaks
  * in the text become spaces. */
 void terminal_wrap(FILE *file, const char *text, unsigned indent, unsigned columns);
+
+/* Asks on stderr, and reads the answer from stdin. Everything but "y" and "yes" means no. */
+bool terminal_confirm(const char *question);
 
 /* Holds a duration as text, in at most two units: 45s, 3m20s, 8h00m, 2d05h. */
 struct ctl_span {

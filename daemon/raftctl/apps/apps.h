@@ -1,4 +1,4 @@
-/* `raftctl app`. table.c changes the cluster's table, access.c and gateway.c change this host, and app.c chooses between them. */
+/* `raftctl app`. table.c changes the cluster's table, access.c and gateway.c change this host, and app.c has what they share. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_APPS_APPS_H
 #define RAFT_KV_DAEMON_RAFTCTL_APPS_APPS_H
 
@@ -25,6 +25,8 @@ int app_revoke(struct app_command *command);
 int app_http(struct app_command *command);
 int app_token(struct app_command *command);
 
+/* Returns the path of the token of an application's gateway. */
+struct path app_token_path(const char *name);
 /* Prints an error unless the cluster has the application. */
 int app_check_exists(const struct app_command *command) __attribute__((warn_unused_result));
 /* Prints the result of a successful change: the text, or with --json the name and whether anything has changed. Returns CTL_OK. */
@@ -35,8 +37,10 @@ int app_report(const struct app_command *command, const char *format, ...) __att
 struct path app_group(const char *name);
 /* Creates the application's group if it is missing. */
 int app_ensure_group(struct app_command *command) __attribute__((warn_unused_result));
-/* Runs a program with a NULL-terminated list of arguments, and discards its output. */
-int app_run(const char *program, const char *const *arguments);
+/* Returns true if systemd manages this host. */
+bool app_has_systemd(void);
+/* Returns the unit if the path is that of a drop-in of `raftctl app`, and otherwise "". */
+struct path app_unit_of_drop_in(const char *path);
 /* Returns the text of the drop-in that `raftctl app` keeps for the unit, or "". */
 struct path app_read_drop_in(const char *unit);
 /* Gives that drop-in the text, or removes it if the text is "", and makes systemd read it. */

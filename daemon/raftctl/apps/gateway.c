@@ -1,6 +1,8 @@
 /* `raftctl app http` and `app token` set up an application's own HTTP gateway, the unit raft-http@NAME. */
 #include "daemon/raftctl/apps/apps.h"
 
+#include "daemon/raftctl/units.h"
+
 #include <errno.h>
 #include <grp.h>
 #include <netinet/in.h>
@@ -14,7 +16,7 @@
 
 /* The token -------------------------------------------------------------------------------------------- */
 
-static struct path token_path(const char *name)
+struct path app_token_path(const char *name)
 {
 	return path_format(TOKEN_FOLDER "%s.token", name);
 }
@@ -30,7 +32,7 @@ static int give_to_group(void *arg, const char *path)
 
 static int ensure_token(struct app_command *command)
 {
-	const struct path path = token_path(command->name);
+	const struct path path = app_token_path(command->name);
 	uint8_t random[TOKEN_BYTES];
 	char token[2 * TOKEN_BYTES + 1];
 	int code = app_ensure_group(command);
@@ -54,7 +56,7 @@ static int ensure_token(struct app_command *command)
 int app_token(struct app_command *command)
 {
 	int code = ensure_token(command);
-	return code == CTL_OK ? app_report(command, "the token of %s is in %s", command->name, token_path(command->name).text) : code;
+	return code == CTL_OK ? app_report(command, "the token of %s is in %s", command->name, app_token_path(command->name).text) : code;
 }
 
 /* The units -------------------------------------------------------------------------------------------- */
@@ -86,7 +88,7 @@ static int set_port(struct app_command *command, const char *unit, uint16_t port
 		return CTL_OK;
 	int code = check_port_is_free(port);
 	if (code == CTL_OK)
-		code = app_run("systemctl", (const char *[]){"stop", unit, NULL}); /* This stops the gateway, too. */
+		code = units_run("systemctl", (const char *[]){"stop", unit, NULL}); /* This stops the gateway, too. */
 	return code == CTL_OK ? app_write_drop_in(command, unit, text.text) : code;
 }
 
@@ -98,19 +100,19 @@ static int turn_on(struct app_command *command, const char *unit, uint16_t port)
 		code = set_port(command, unit, port);
 	command->changed |= !is_enabled(unit) || !path_exists(socket_path);
 	if (code == CTL_OK)
-		code = app_run("systemctl", (const char *[]){"enable", "--quiet", "--now", unit, NULL});
+		code = units_run("systemctl", (const char *[]){"enable", "--quiet", "--now", unit, NULL});
 	if (code != CTL_OK)
 		return code;
 	const struct path address = port != 0 ? path_format("http://127.0.0.1:%u", port) : path_format("unix://%s", socket_path.text);
 	return app_report(command, "%s has a gateway at %s, and its token is in %s", command->name, address.text,
-			  token_path(command->name).text);
+			  app_token_path(command->name).text);
 }
 
 static int turn_off(struct app_command *command, const char *unit)
 {
-	const struct path token = token_path(command->name);
+	const struct path token = app_token_path(command->name);
 	command->changed = is_enabled(unit) || path_exists(token);
-	int code = app_run("systemctl", (const char *[]){"disable", "--quiet", "--now", unit, NULL});
+	int code = units_run("systemctl", (const char *[]){"disable", "--quiet", "--now", unit, NULL});
 	if (code == CTL_OK)
 		code = app_write_drop_in(command, unit, "");
 	if (code == CTL_OK && unlink(token.text) < 0 && errno != ENOENT)
@@ -125,7 +127,7 @@ int app_http(struct app_command *command)
 	uint64_t port = 0;
 	if (command->argument != NULL && !is_off && !config_parse_u64(command->argument, 1, UINT16_MAX, &port))
 		return ctl_fail(CTL_USAGE, "the port must be a number from 1 to 65535, or 'off'. The gateway listens only on 127.0.0.1");
-	if (app_run("systemctl", (const char *[]){"cat", unit.text, NULL}) != CTL_OK)
+	if (units_run("systemctl", (const char *[]){"cat", unit.text, NULL}) != CTL_OK)
 		return ctl_fail(CTL_FAILED, "a gateway needs systemd and the package raft-kv-http");
 	return is_off ? turn_off(command, unit.text) : turn_on(command, unit.text, (uint16_t)port);
 }

@@ -3,9 +3,11 @@
 
 #include "common/config/parse.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/apps/grants.h"
 #include "kv/protocol/applications.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define CONNECTIONS_MAX 1000000U
@@ -61,7 +63,16 @@ static const char *prefix_of(const struct kv_app *app)
 	return app->prefix[0] != '\0' ? app->prefix : "*";
 }
 
-static void print_row(const struct kv_app *app, const struct kv_application *usage)
+static void print_grants(const struct kv_app *app, const struct app_grants *grants)
+{
+	size_t n = 0;
+	for (size_t k = 0; k < grants->n; k++)
+		if (strcmp(grants->rows[k].application, app->name) == 0)
+			printf("%s%s", n++ > 0 ? "," : "", grants->rows[k].who);
+	puts(n > 0 ? "" : "-");
+}
+
+static void print_row(const struct kv_app *app, const struct kv_application *usage, const struct app_grants *grants)
 {
 	char memory[CTL_BYTES_TEXT_SIZE], quota[CTL_BYTES_TEXT_SIZE] = "-", connections[16] = "-";
 	ctl_format_bytes(memory, usage->bytes);
@@ -69,11 +80,12 @@ static void print_row(const struct kv_app *app, const struct kv_application *usa
 		ctl_format_bytes(quota, app->quota);
 	if (app->connections_max != 0)
 		(void)snprintf(connections, sizeof connections, "%" PRIu32, app->connections_max);
-	printf("%-20s %-6s %10" PRIu64 " %10s %10s %12" PRIu64 " %9s  %s\n", app->name, access_of(app), usage->keys, memory, quota,
+	printf("%-20s %-6s %10" PRIu64 " %10s %10s %12" PRIu64 " %9s  %-21s ", app->name, access_of(app), usage->keys, memory, quota,
 	       usage->connections, connections, prefix_of(app));
+	print_grants(app, grants);
 }
 
-static void write_row(struct json *json, const struct kv_app *app, const struct kv_application *usage)
+static void write_row(struct json *json, const struct kv_app *app, const struct kv_application *usage, const struct app_grants *grants)
 {
 	json_begin_object(json, NULL);
 	json_string(json, "name", app->name);
@@ -84,6 +96,11 @@ static void write_row(struct json *json, const struct kv_app *app, const struct 
 	json_u64(json, "keys", usage->keys);
 	json_u64(json, "bytes", usage->bytes);
 	json_u64(json, "connections", usage->connections);
+	json_begin_array(json, "grants");
+	for (size_t k = 0; k < grants->n; k++)
+		if (strcmp(grants->rows[k].application, app->name) == 0)
+			json_string(json, NULL, grants->rows[k].who);
+	json_end_array(json);
 	json_end_object(json);
 }
 
@@ -108,19 +125,25 @@ int app_list(struct app_command *command)
 		return code;
 	if (!kv_applications_decode(ctl->answer.data, ctl->answer.size, &usage))
 		return ctl_unreadable_answer();
+	const struct app_grants grants = app_grants_collect();
 	if (ctl->options.json) {
 		struct json json = ctl_json_begin();
 		json_begin_array(&json, "applications");
 		for (unsigned k = 0; k < table.n; k++)
-			write_row(&json, &table.rows[k], usage_of(&usage, &table.rows[k]));
+			write_row(&json, &table.rows[k], usage_of(&usage, &table.rows[k]), &grants);
 		json_end_array(&json);
 		ctl_json_end(&json);
-		return CTL_OK;
+	} else {
+		printf("%-20s %-6s %10s %10s %10s %12s %9s  %-21s %s\n", "application", "access", "keys", "memory", "quota", "connections",
+		       "max/host", "prefix", "grants");
+		for (unsigned k = 0; k < table.n; k++)
+			print_row(&table.rows[k], usage_of(&usage, &table.rows[k]), &grants);
 	}
-	printf("%-20s %-6s %10s %10s %10s %12s %9s  %s\n", "application", "access", "keys", "memory", "quota", "connections", "max/host",
-	       "prefix");
-	for (unsigned k = 0; k < table.n; k++)
-		print_row(&table.rows[k], usage_of(&usage, &table.rows[k]));
+	for (size_t k = 0; k < grants.n; k++)
+		if (kv_app_table_find(&table, grants.rows[k].application) == NULL)
+			ctl_note("%s has a grant for %s, which is no application of this cluster", grants.rows[k].who,
+				 grants.rows[k].application);
+	free(grants.rows);
 	return CTL_OK;
 }
 

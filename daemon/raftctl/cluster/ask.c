@@ -183,6 +183,30 @@ void ctl_discover(struct ctl *ctl, enum ctl_list which)
 	list_known_members(ctl, &file);
 }
 
+void ctl_follow_members(struct ctl *ctl)
+{
+	struct links *links = &ctl->links;
+	struct kv_membership newest = ctl->membership, reported;
+	unsigned n_replies = 0;
+	if (ctl_connect(ctl, 0) != CTL_OK)
+		return;
+	/* A majority knows each committed change, so a dead member causes no wait. */
+	links_ask_all(links, KV_REQUEST_MEMBERS, links->connect_us, links->connect_us);
+	links->leader_will_do = true;
+	for (const struct link *link; n_replies <= links->n / 2 && (link = links_next_answer(links)) != NULL; n_replies++)
+		if (membership_from_answer(&link->answer, &reported) && reported.index > newest.index)
+			newest = reported;
+	if (links_count_up(links) == 0) {
+		ctl->membership = (struct kv_membership){.count = 0};
+		ctl_discover(ctl, CTL_LIST_FIRST);
+	} else if (newest.index != ctl->membership.index) {
+		links_close(links);
+		ctl->membership = newest;
+		membership_to_config(&newest, &ctl->config);
+		(void)ctl_read_access(ctl); /* The next connection reports a missing key. */
+	}
+}
+
 /* Requests ------------------------------------------------------------------------------------------- */
 
 int ctl_submit(struct ctl *ctl, struct request_call *request, void (*take)(void *arg, const struct answer *answer), void *arg)

@@ -19,15 +19,20 @@
 
 #define READ_SIZE 65536u
 
-bool connection_open(struct bridge_connection *connection, const struct ctl_options *options)
+const char *connection_path(const struct ctl_options *options)
 {
 	static struct config config;
+	if (options->socket_path != NULL)
+		return options->socket_path;
+	return config_read(options->config_path, &config, ctl_ignore_error, NULL) == 0 ? config.bridge_socket : "/run/raft/kv.sock";
+}
+
+bool connection_open(struct bridge_connection *connection, const struct ctl_options *options)
+{
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	if (connection->fd >= 0)
 		return true;
-	const char *path = options->socket_path;
-	if (path == NULL)
-		path = config_read(options->config_path, &config, ctl_ignore_error, NULL) == 0 ? config.bridge_socket : "/run/raft/kv.sock";
+	const char *path = connection_path(options);
 	if (strlen(path) >= sizeof address.sun_path) {
 		(void)snprintf(connection->error_text, sizeof connection->error_text, "the path of the socket is too long");
 		return false;
@@ -39,11 +44,12 @@ bool connection_open(struct bridge_connection *connection, const struct ctl_opti
 		return true;
 	}
 	connection->last_errno = errno;
-	(void)snprintf(connection->error_text, sizeof connection->error_text, "cannot connect to %.110s: %s%s", path, strerror(errno),
-		       errno == EACCES
-			       ? ". Run raftctl as root. Users in the group raft-client can run it, too, and can "
-				 "read and write all data. For one application, add --socket /run/raft/app/kv.sock; see raft-bridge(8)"
-			       : "");
+	(void)snprintf(
+		connection->error_text, sizeof connection->error_text, "cannot connect to %.110s: %s%s", path, strerror(errno),
+		errno == EACCES
+			? ". Run raftctl as root. Users in the group raft-client can run it, too, and can "
+			  "read and write all data. For one application, add --socket /run/raft/app/kv.sock; see raft-kv-applications(7)"
+			: "");
 	if (fd >= 0)
 		(void)close(fd);
 	return false;

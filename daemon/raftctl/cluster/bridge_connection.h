@@ -23,7 +23,9 @@ struct bridge_connection {
 	int last_errno; /* the errno of the last failure; 0 if the bridge closed the connection */
 };
 
-/* Connects to the bridge's socket that --socket or raft.conf names. Also returns true if the connection is already open. */
+/* Returns the bridge's socket that --socket or raft.conf names. */
+const char *connection_path(const struct ctl_options *options);
+/* Connects to that socket. Also returns true if the connection is already open. */
 bool connection_open(struct bridge_connection *connection, const struct ctl_options *options);
 void connection_close(struct bridge_connection *connection);
 /* Sets the timeout for sending and receiving. After a timeout the connection counts as broken. 0 means no timeout. */

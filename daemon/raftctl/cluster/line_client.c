@@ -79,8 +79,10 @@ static char *ask_bridge(struct line_client *client, const struct file_text *requ
 	 * asked. */
 	enum ctl_exit without_bridge = strcmp(client->ctl->command, "status") == 0 ? CTL_FAILED : CTL_UNREACHABLE;
 	char *line;
-	do {
+	/* The connection is reused, because an application at its limit might get no other. Any input means that it is no longer usable. */
+	if (!connection_is_silent(&client->connection, 0))
 		connection_close(&client->connection);
+	do {
 		if (!connection_open(&client->connection, options))
 			return line_client_give_up(client, ctl_fail(without_bridge, "%s", client->connection.error_text));
 		/* Without --timeout, raftctl waits longer so that the bridge times out first. Only the bridge's reply can say whether a
@@ -89,6 +91,7 @@ static char *ask_bridge(struct line_client *client, const struct file_text *requ
 		if (connection_write(&client->connection, request->bytes, request->len) &&
 		    (line = connection_read(&client->connection)) != NULL)
 			return line;
+		connection_close(&client->connection);
 	} while (connection_is_unread(&client->connection) && clock_us(CLOCK_MONOTONIC) < end_us);
 	return line_client_give_up(client, line_client_report(client, NULL));
 }

@@ -354,8 +354,10 @@ static bool read_header(int directory, const char *name, struct kv_backup_header
 static bool add_old_backup(struct old_backups *old, int directory, const char *name, uint64_t identity)
 {
 	struct old_backup backup;
-	if (!read_header(directory, name, &backup.header))
+	if (!read_header(directory, name, &backup.header)) {
+		ctl_note("warning: %s cannot be read as a backup, so it is neither counted nor deleted", name);
 		return true;
+	}
 	old->n_without_identity += backup.header.identity == 0;
 	if (backup.header.identity == 0 || backup.header.identity != identity)
 		return true;

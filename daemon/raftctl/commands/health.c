@@ -6,6 +6,7 @@
 
 #include "daemon/raftctl/commands/service_checks.h"
 #include "daemon/raftctl/commands/sessions.h"
+#include "daemon/raftctl/services/services.h"
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/commands/quotas.h"
@@ -173,9 +174,10 @@ int ctl_health(struct ctl *ctl)
 	if (ctl->options.live && ctl->options.ready)
 		return ctl_fail(CTL_USAGE, "--live and --ready cannot be used together");
 	if (ctl_needs_bridge(ctl))
-		return ctl_fail(CTL_FAILED,
-				"health needs a credential of this host, which this user cannot read. Run it as root. For monitoring "
-				"without root, use the exit status of 'raftctl status', or /readyz at metrics_listen; see raft-kv(7)");
+		return ctl_fail(
+			CTL_FAILED,
+			"health needs a credential of this host, which this user cannot read. Run it as root. For monitoring "
+			"without root, use the exit status of 'raftctl status', or /readyz at metrics_listen; see raft-kv-monitoring(7)");
 	if (survey_take(ctl, &health.survey) != CTL_OK)
 		return CTL_FAILED;
 	bool whole_cluster = !ctl->options.live && ctl->options.id == 0, is_healthy;
@@ -191,6 +193,7 @@ int ctl_health(struct ctl *ctl)
 			quotas_report(ctl, survey, &json);
 		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, &json);
 		is_healthy &= !checks_service || service_report(ctl, survey, &json);
+		is_healthy &= !checks_service || services_report_health(ctl, &json);
 		if (checks_service)
 			sessions_report(ctl, survey, &json);
 		ctl_json_end(&json);
@@ -200,6 +203,7 @@ int ctl_health(struct ctl *ctl)
 			quotas_report(ctl, survey, NULL);
 		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, NULL);
 		is_healthy &= !checks_service || service_report(ctl, survey, NULL);
+		is_healthy &= !checks_service || services_report_health(ctl, NULL);
 		if (checks_service)
 			sessions_report(ctl, survey, NULL);
 	}

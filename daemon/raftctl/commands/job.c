@@ -122,6 +122,8 @@ struct keeper {
 
 static _Noreturn void run_command(const struct job_options *options, pid_t keeper)
 {
+	if (options->prepare != NULL)
+		options->prepare(options->prepare_arg);
 	(void)sigprocmask(SIG_SETMASK, options->signal_mask, NULL);
 	(void)signal(SIGPIPE, options->on_pipe);
 	/* The command gets SIGTERM even if raftctl and the keeper are both killed. */
@@ -235,6 +237,8 @@ bool job_start(struct job *job, const struct job_options *options)
 		keep(options, sockets[1], self);
 	}
 	(void)close(sockets[1]);
+	if (keeper < 0)
+		(void)close(sockets[0]);
 	*job = (struct job){.keeper = keeper > 0 ? keeper : 0, .orders = sockets[0]};
 	return keeper > 0;
 }

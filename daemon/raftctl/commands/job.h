@@ -25,6 +25,9 @@ struct job_options {
 	void (*on_pipe)(int);	     /* The command starts with this SIGPIPE handler. */
 	uint64_t grace_ms;	     /* SIGKILL follows SIGTERM after at most this long. */
 	struct job_deadlines deadlines;
+	/* This optional function runs in the process of the command, before the command does. */
+	void (*prepare)(const void *arg);
+	const void *prepare_arg;
 	int guarded_fd; /* The job's keeper process holds this descriptor open until the job has ended, even if raftctl is killed. */
 };
 

@@ -99,6 +99,15 @@ static struct operation_arguments next_operation(const struct ctl *ctl, int *at)
 	return *at <= ctl->n_arguments ? found : (struct operation_arguments){0};
 }
 
+int ctl_txn_count_arguments(char **words, int n_words)
+{
+	const struct ctl ctl = {.arguments = words, .n_arguments = n_words};
+	int at = argument_is(&ctl, 0, " -s ");
+	while (at < n_words && words[at][0] != '-')
+		(void)next_operation(&ctl, &at);
+	return at < n_words ? at : n_words;
+}
+
 /* Reads standard input if the value of put, or one value in the operations of txn, is "-". */
 static int read_input(struct key_value_client *client)
 {
@@ -365,6 +374,30 @@ static int print_key(struct key_value_client *client, const char *tag, char *tex
 	return CTL_OK;
 }
 
+/* The reply to ttl is only about the key's own TTL, but a lease can end the key, too. An older bridge rejects the request. */
+static void mention_lease(struct key_value_client *client)
+{
+	struct file_text request;
+	struct line line;
+	struct kv_details details;
+	FILE *file = file_text_open(&request);
+	add_option(file, "inspect --", client->ctl->arguments[0]);
+	(void)fputc('\n', file);
+	file_text_close(file);
+	(void)fflush(stdout); /* The note follows the TTL also in a pipe. raftctl checks stdout before it exits. */
+	char *text = line_client_ask(&client->line, &request);
+	free(request.bytes);
+	if (text == NULL || !begins(text, "KEY ") || !line_split_details((uint8_t *)text, strlen(text), &line, &details))
+		return;
+	if (details.lease == 0 || details.attributes.attachment == KV_ATTACH_DETACH)
+		return;
+	if (details.lease_left_ms == KV_LEASE_ENDLESS)
+		ctl_note("this is the key's own TTL. It also ends with its lease, which has no TTL");
+	else
+		ctl_note("this is the key's own TTL. It also ends with its lease, which has %s left unless it is renewed",
+			 ctl_span(details.lease_left_ms).text);
+}
+
 static int print_single(struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
@@ -392,6 +425,7 @@ static int print_single(struct key_value_client *client)
 	} else if (is_ttl) {
 		/* The reply's third word is either the TTL as a number or the word "never". */
 		print_ttl(ctl, revision, line.words[2].data[0] != 'n', number);
+		mention_lease(client);
 	} else {
 		printf(ctl->options.json ? "{\"revision\":%" PRIu64 "}\n" : "OK %" PRIu64 "\n", revision);
 	}

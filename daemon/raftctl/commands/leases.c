@@ -6,6 +6,7 @@
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/export/formats/key_file.h"
 #include "daemon/raftctl/terminal.h"
+#include "kv/catalog/names.h"
 #include "kv/client/base/line_details.h"
 #include "kv/store/http/layout.h"
 
@@ -24,7 +25,8 @@ struct lease_client {
 	struct line_client line;
 	struct json json;
 	uint64_t n_printed;
-	void *names; /* a tree of struct lease_name, for tsearch */
+	bool outlasts_full_disks; /* A full disk counts as a timeout, after which the request is repeated. */
+	void *names;		  /* a tree of struct lease_name, for tsearch */
 
 	/* These fields hold the line of the reply that was read last. */
 	struct line reply;
@@ -61,15 +63,17 @@ static struct quoted_key quote_argument(const struct lease_client *client, int n
 static int no_lease(const struct lease_client *client)
 {
 	return ctl_fail(CTL_NEGATIVE, "there is no lease %s: it has expired, was revoked, or never existed",
-			quote_argument(client, 1).text);
+			quote_argument(client, 0).text);
 }
 
 static int parse_reply(struct lease_client *client, char *text)
 {
 	if (text == NULL)
 		return client->line.exit_code;
-	if (begins(text, "ERR "))
-		return line_client_report(&client->line, text);
+	if (begins(text, "ERR ")) {
+		int code = line_client_report(&client->line, text);
+		return client->outlasts_full_disks && begins(text, "ERR disk_full ") ? CTL_TIMEOUT : code;
+	}
 	if (!line_split_details((uint8_t *)text, strlen(text), &client->reply, &client->details))
 		return line_client_report(&client->line, "");
 	return reply_is(client, "NOT_FOUND") ? no_lease(client) : CTL_OK;
@@ -96,11 +100,11 @@ static char *send_request(struct lease_client *client, const char *command, cons
 	return text;
 }
 
-/* Sends the command with the arguments that follow the verb on the command line. */
+/* Sends the command with the arguments of the command line. */
 static int ask(struct lease_client *client, const char *command)
 {
 	const struct ctl *ctl = client->ctl;
-	return parse_reply(client, send_request(client, command, (const char *const *)ctl->arguments + 1, ctl->n_arguments - 1));
+	return parse_reply(client, send_request(client, command, (const char *const *)ctl->arguments, ctl->n_arguments));
 }
 
 /* Calls `visit` for each item on all pages of a listing. */
@@ -166,10 +170,10 @@ static int run_change(struct lease_client *client, const char *command)
 		return code;
 	if (reply_is(client, "MISMATCH"))
 		return ctl_fail(CTL_NEGATIVE, "%s exists already, as a lease or as a key. Choose another name",
-				quote_argument(client, 1).text);
+				quote_argument(client, 0).text);
 	if (reply_is(client, "HELD"))
 		return ctl_fail(CTL_HELD, "%s exists, and this lease does not hold it. See 'raftctl locks'",
-				quote_argument(client, 2).text);
+				quote_argument(client, 1).text);
 	printf(ctl->options.json ? "{\"revision\":%" PRIu64 "}\n" : "OK %" PRIu64 "\n", reply_number(client, WORD_REVISION));
 	return CTL_OK;
 }
@@ -192,8 +196,11 @@ static int run_keep_alive(struct lease_client *client, const char *command)
 {
 	uint64_t id = 0;
 	client->line.may_write = false; /* A renewal with an unknown outcome needs no check before it is repeated. */
+	client->outlasts_full_disks = true;
 	for (;;) {
 		uint64_t sent_ms = clock_us(CLOCK_MONOTONIC) / 1000, pause_ms = CONNECTION_RETRY_US / 1000;
+		if (!client->ctl->asks_bridge)
+			ctl_follow_members(client->ctl);
 		int code = check_same_lease(client, &id);
 		if (code == CTL_OK)
 			code = ask(client, command);
@@ -237,7 +244,7 @@ static int print_lease(struct lease_client *client)
 
 static int run_list(struct lease_client *client, const char *command)
 {
-	return print_list(client, command, client->ctl->n_arguments > 1 ? client->ctl->arguments[1] : "", print_lease);
+	return print_list(client, command, client->ctl->n_arguments > 0 ? client->ctl->arguments[0] : "", print_lease);
 }
 
 static int print_leased_key(struct lease_client *client)
@@ -263,7 +270,7 @@ static int run_show(struct lease_client *client, const char *command)
 	begin_lease(client);
 	if (client->ctl->options.json)
 		json_begin_array(&client->json, "keys");
-	code = for_each(client, "lease keys", client->ctl->arguments[1], print_leased_key);
+	code = for_each(client, "lease keys", client->ctl->arguments[0], print_leased_key);
 	if (code == CTL_OK && client->ctl->options.json) {
 		json_end_array(&client->json);
 		ctl_json_end(&client->json);
@@ -271,39 +278,36 @@ static int run_show(struct lease_client *client, const char *command)
 	return code;
 }
 
-int ctl_lease(struct ctl *ctl)
+static int run_with_client(struct ctl *ctl, int (*run)(struct lease_client *client, const char *command), const char *command)
 {
-	static const struct lease_verb {
-		const char *name, *synopsis, *command;
-		int arguments_min, arguments_max;
-		int (*run)(struct lease_client *client, const char *command);
-	} verbs[] = {
-		{"grant", "[--json] NAME TTL. NAME is a new key of your choice", "lease grant", 2, 2, run_change},
-		{"renew", "[--json] NAME", "lease renew", 1, 1, run_change},
-		{"revoke", "[--json] NAME", "lease revoke", 1, 1, run_change},
-		{"lock", "[--json] NAME KEY VALUE", "lease lock", 3, 3, run_change},
-		{"keep-alive", "NAME", "lease renew", 1, 1, run_keep_alive},
-		{"show", "[--json] NAME", "inspect", 1, 1, run_show},
-		{"list", "[--json] [PREFIX]", "lease list -k", 0, 1, run_list},
-	};
-	for (const struct lease_verb *verb = verbs; verb < verbs + (sizeof verbs / sizeof *verbs); verb++) {
-		if (strcmp(ctl->arguments[0], verb->name) != 0)
-			continue;
-		if (ctl->n_arguments - 1 > verb->arguments_max && strcmp(ctl->arguments[ctl->n_arguments - 1], "--json") == 0) {
-			ctl->options.json = true;
-			ctl->n_arguments--;
-		}
-		if (ctl->n_arguments - 1 < verb->arguments_min || ctl->n_arguments - 1 > verb->arguments_max)
-			return ctl_fail(CTL_USAGE, "usage: raftctl lease %s %s", verb->name, verb->synopsis);
-		if (ctl->options.id != 0)
-			return ctl_fail(CTL_USAGE, "this command goes to the leader. Leave out --id");
-		struct lease_client client = {.ctl = ctl, .json.file = stdout};
-		line_client_init(&client.line, ctl, verb->run == run_change);
-		int code = verb->run(&client, verb->command);
-		line_client_fini(&client.line);
-		return code;
-	}
-	return ctl_fail(CTL_USAGE, "unknown subcommand %s. Use grant, renew, keep-alive, revoke, lock, show or list", ctl->arguments[0]);
+	if (ctl->options.id != 0)
+		return ctl_fail(CTL_USAGE, "this command goes to the leader. Leave out --id");
+	struct lease_client client = {.ctl = ctl, .json.file = stdout};
+	line_client_init(&client.line, ctl, run == run_change);
+	int code = run(&client, command);
+	line_client_fini(&client.line);
+	return code;
+}
+
+/* grant, renew, revoke and lock have the same names in the line protocol. */
+int ctl_lease_change(struct ctl *ctl)
+{
+	return run_with_client(ctl, run_change, ctl->command);
+}
+
+int ctl_lease_keep_alive(struct ctl *ctl)
+{
+	return run_with_client(ctl, run_keep_alive, "lease renew");
+}
+
+int ctl_lease_show(struct ctl *ctl)
+{
+	return run_with_client(ctl, run_show, "inspect");
+}
+
+int ctl_lease_list(struct ctl *ctl)
+{
+	return run_with_client(ctl, run_list, "lease list -k");
 }
 
 /* raftctl locks ---------------------------------------------------------------------------------------- */
@@ -350,7 +354,9 @@ static void print_lock_row(struct lease_client *client, const char *kind, struct
 static int print_lock(struct lease_client *client)
 {
 	const struct kv_attributes *attributes = &client->details.attributes;
-	if (attributes->attachment == KV_ATTACH_ANCHOR || attributes->attachment == KV_ATTACH_LINGER)
+	const struct line_word key = client->reply.words[WORD_KEY];
+	bool is_instance = key.size >= strlen(CATALOG_PREFIX) && memcmp(key.data, CATALOG_PREFIX, strlen(CATALOG_PREFIX)) == 0;
+	if (is_instance || attributes->attachment == KV_ATTACH_ANCHOR || attributes->attachment == KV_ATTACH_LINGER)
 		return CTL_OK;
 	struct line_word name = name_of(client, client->details.lease), value = client->reply.words[WORD_VALUE], holder = name;
 	const char *kind = attributes->attachment == KV_ATTACH_NONE ? "hold" : "lease";

@@ -339,7 +339,7 @@ static int keep_lock(struct lock *lock)
 static bool start_job(struct lock *lock, const sigset_t *signal_mask, void (*on_pipe)(int))
 {
 	char token[32];
-	const struct job_options options = {.command = lock->ctl->arguments + 1,
+	const struct job_options options = {.command = lock->ctl->program,
 					    .signal_mask = signal_mask,
 					    .on_pipe = on_pipe,
 					    .grace_ms = lock->ctl->options.timeout_ms,
@@ -414,7 +414,7 @@ int ctl_lock(struct ctl *ctl)
 {
 	struct lock lock = {.ctl = ctl, .key = ctl->arguments[0], .value = ctl->options.value, .connection = {.fd = -1}};
 	const sigset_t deferred = command_signals();
-	bool has_command = ctl->n_arguments > 1;
+	bool has_command = ctl->program != NULL;
 	sigset_t before;
 	int code = ctl_check_key(lock.key);
 	if (code != CTL_OK)

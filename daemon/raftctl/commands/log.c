@@ -13,17 +13,17 @@
 #include "daemon/raftctl/offline/data_directory.h"
 #include "common/base/minmax.h"
 #include "daemon/storage/storage.h"
+#include "kv/protocol/log_reader.h"
 #include "kv/store/commands/transaction.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#define PAGE_ENTRIES_MAX 4096u
-
 struct log_view {
 	bool values;
 	bool has_printed;
+	uint64_t n_unreadable;
 	uint64_t next, last; /* The entries from `next` to `last` remain to be printed. */
 };
 
@@ -135,6 +135,15 @@ static void print_command(struct log_view *view, const struct kv_command *comman
 		printf(" %" PRIu64 " %" PRIu32 "ms", command->expected, kv_command_lease_ms(command));
 }
 
+static void print_unreadable(struct log_view *view, const struct raft_entry *entry)
+{
+	view->n_unreadable++;
+	if (entry->type != RAFT_ENTRY_COMMAND)
+		printf("- unknown-type-%u %" PRIu32, entry->type, entry->size);
+	else
+		printf("- undecodable %" PRIu32, entry->size);
+}
+
 /* Fails only to end the walk through the log. raftctl reports the failure of stdout before it exits. */
 static int print_entry(void *arg, uint64_t index, const struct raft_entry *entry)
 {
@@ -146,10 +155,8 @@ static int print_entry(void *arg, uint64_t index, const struct raft_entry *entry
 		(void)fputs("- leader", stdout);
 	else if (entry->type == RAFT_ENTRY_CONFIG)
 		printf("- members %" PRIu32, entry->size);
-	else if (entry->type != RAFT_ENTRY_COMMAND)
-		printf("- unknown-type-%u %" PRIu32, entry->type, entry->size);
-	else if (kv_command_decode(entry->data, entry->size, &command) != KV_DECODE_OK)
-		printf("- undecodable %" PRIu32, entry->size);
+	else if (entry->type != RAFT_ENTRY_COMMAND || kv_command_decode(entry->data, entry->size, &command) != KV_DECODE_OK)
+		print_unreadable(view, entry);
 	else
 		print_command(view, &command);
 	(void)putchar('\n');
@@ -219,15 +226,20 @@ static int log_of_member(struct ctl *ctl, struct log_view *view)
 	while (view->next <= view->last && ferror(stdout) == 0) {
 		uint8_t body[KV_LOG_BODY_SIZE];
 		uint64_t left = view->last - view->next + 1;
-		kv_log_encode(body, view->next, left < PAGE_ENTRIES_MAX ? (uint32_t)left : PAGE_ENTRIES_MAX);
+		kv_log_encode(body, view->next, left < KV_LOG_PAGE_ENTRIES ? (uint32_t)left : KV_LOG_PAGE_ENTRIES);
 		code = ctl_ask(ctl,
 			       &(struct ctl_query){.member = ctl->options.id, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body});
 		if (code != CTL_OK)
 			return code;
 		struct kv_log_page page;
 		bool good = kv_log_page_decode(ctl->answer.data, ctl->answer.size, &page);
-		if (good && page.count == 0 && page.last < view->next)
-			break; /* The member has removed the remaining entries from its log since printing began. */
+		if (good && page.count == 0 && page.last < view->next) {
+			ctl_note("warning: the member has removed the entries from %" PRIu64 " on in the meantime", view->next);
+			break;
+		}
+		if (good && page.first > view->next)
+			ctl_note("warning: the member has compacted entries %" PRIu64 " to %" PRIu64 " in the meantime", view->next,
+				 page.first - 1);
 		if (!good || !print_page(view, &page))
 			return ctl_unreadable_answer();
 	}
@@ -264,5 +276,7 @@ int ctl_log(struct ctl *ctl)
 	if (ctl->options.to != 0 && ctl->options.to < ctl->options.from)
 		return ctl_fail(CTL_USAGE, "--to must not be less than --from");
 	int code = ctl->options.data != NULL ? log_by_directory(ctl, &view) : log_of_member(ctl, &view);
+	if (view.n_unreadable > 0)
+		ctl_note("warning: entries that this version of raftctl cannot decode: %" PRIu64, view.n_unreadable);
 	return code != CTL_OK && view.has_printed ? ctl_mark_incomplete(code) : code;
 }

@@ -63,11 +63,9 @@ static void print_table(const struct kv_membership *membership)
 	printf("The last change is entry %" PRIu64 "%s.\n", membership->index, membership->committed ? "" : ", which is not committed yet");
 }
 
-static int list(struct ctl *ctl)
+int ctl_member_list(struct ctl *ctl)
 {
 	struct kv_membership membership;
-	if (ctl->n_arguments > 1)
-		return ctl_fail(CTL_USAGE, "member list has no arguments");
 	int code = ctl_ask_membership(ctl, &membership);
 	if (code != CTL_OK)
 		return code;
@@ -401,62 +399,70 @@ static int parse_id(const char *text, uint64_t *ret)
 							 : ctl_fail(CTL_USAGE, "the id of a member must be a number from 1, not %s", text);
 }
 
-static const struct member_command {
-	const char *name;
-	enum kv_change_type type;
-	int n_arguments;
-	int id_position;
-} member_commands[] = {
-	{"add", KV_CHANGE_ADD, 3, 1},	  {"remove", KV_CHANGE_REMOVE, 1, 1}, {"promote", KV_CHANGE_PROMOTE, 1, 1},
-	{"replace", KV_CHANGE_ADD, 4, 2}, {"move", KV_CHANGE_MOVE, 3, 1},
-};
-
-/* Parses the arguments into *ret. Returns CTL_OK or CTL_USAGE. */
-static int parse_change(const struct ctl *ctl, struct kv_change *ret)
+/* Parses the arguments ID PEER CLIENT. */
+static int parse_member(char *const *arguments, struct kv_change *change)
 {
-	const struct member_command *command = NULL;
-	for (size_t k = 0; k < sizeof member_commands / sizeof member_commands[0]; k++)
-		if (strcmp(member_commands[k].name, ctl->arguments[0]) == 0)
-			command = &member_commands[k];
-	if (command == NULL)
-		return ctl_fail(CTL_USAGE, "member must be followed by list, add, remove, replace, promote or move, not %s",
-				ctl->arguments[0]);
-	if (ctl->n_arguments != 1 + command->n_arguments)
-		return ctl_fail(CTL_USAGE, "member %s needs these arguments: %s", command->name,
-				command->n_arguments == 1   ? "ID"
-				: command->n_arguments == 3 ? "ID PEER-ENDPOINT CLIENT-ENDPOINT"
-							    : "OLD-ID ID PEER-ENDPOINT CLIENT-ENDPOINT");
-	*ret = (struct kv_change){.type = (uint8_t)command->type, .flags = ctl->options.learner ? KV_CHANGE_STAY_LEARNER : 0};
-	if (parse_id(ctl->arguments[command->id_position], &ret->id) != CTL_OK)
-		return CTL_USAGE;
-	if (ctl->options.learner && strcmp(command->name, "add") != 0)
-		return ctl_fail(CTL_USAGE, "--learner can only be used with member add");
-	if (command->n_arguments == 1)
-		return CTL_OK;
-	int code = set_endpoint(ret->peer, ctl->arguments[command->id_position + 1]);
-	return code == CTL_OK ? set_endpoint(ret->client, ctl->arguments[command->id_position + 2]) : code;
+	int code = parse_id(arguments[0], &change->id);
+	if (code == CTL_OK)
+		code = set_endpoint(change->peer, arguments[1]);
+	return code == CTL_OK ? set_endpoint(change->client, arguments[2]) : code;
 }
 
-int ctl_member(struct ctl *ctl)
+static int place_member(struct ctl *ctl, struct kv_change *change)
 {
-	struct kv_change change = {0};
+	int code = parse_member(ctl->arguments, change);
+	if (code == CTL_OK)
+		code = ask_change(ctl, change);
+	if (code == CTL_OK)
+		check_new_address(ctl, change);
+	return code;
+}
+
+/* The keys are not removed automatically: the member needs its key to learn of its removal, and may be added again. */
+static void mention_credentials(const struct ctl *ctl, const char *id)
+{
+	if (ctl->config.keyed_ports.n_ranges > 0)
+		ctl_note("the host of member %s still has its credentials. To revoke them, run: raftctl key remove member %s", id, id);
+}
+
+int ctl_member_add(struct ctl *ctl)
+{
+	return place_member(ctl, &(struct kv_change){.type = KV_CHANGE_ADD, .flags = ctl->options.learner ? KV_CHANGE_STAY_LEARNER : 0});
+}
+
+int ctl_member_move(struct ctl *ctl)
+{
+	return place_member(ctl, &(struct kv_change){.type = KV_CHANGE_MOVE});
+}
+
+int ctl_member_promote(struct ctl *ctl)
+{
+	struct kv_change change = {.type = KV_CHANGE_PROMOTE};
+	int code = parse_id(ctl->arguments[0], &change.id);
+	return code == CTL_OK ? ask_change(ctl, &change) : code;
+}
+
+int ctl_member_remove(struct ctl *ctl)
+{
+	struct kv_change change = {.type = KV_CHANGE_REMOVE};
+	int code = parse_id(ctl->arguments[0], &change.id);
+	if (code == CTL_OK)
+		code = ask_change(ctl, &change);
+	if (code == CTL_OK)
+		mention_credentials(ctl, ctl->arguments[0]);
+	return code;
+}
+
+int ctl_member_replace(struct ctl *ctl)
+{
+	struct kv_change add = {.type = KV_CHANGE_ADD};
 	uint64_t old = 0;
-	bool replaces = strcmp(ctl->arguments[0], "replace") == 0;
-	if (strcmp(ctl->arguments[0], "list") == 0)
-		return list(ctl);
-	if (parse_change(ctl, &change) != CTL_OK || (replaces && parse_id(ctl->arguments[1], &old) != CTL_OK))
+	if (parse_member(ctl->arguments + 1, &add) != CTL_OK || parse_id(ctl->arguments[0], &old) != CTL_OK)
 		return CTL_USAGE;
-	int code = replaces ? replace_member(ctl, &change, old) : ask_change(ctl, &change);
-	if (code != CTL_OK)
-		return code;
-	if (!replaces && (change.type == KV_CHANGE_ADD || change.type == KV_CHANGE_MOVE))
-		check_new_address(ctl, &change);
-	/* The keys are not removed automatically: the member needs its key to learn of its removal, and may be added again. */
-	if ((replaces || change.type == KV_CHANGE_REMOVE) && ctl->config.keyed_ports.n_ranges > 0)
-		ctl_note("the host of member %s still has its credentials. To revoke them, run: raftctl key remove "
-			 "member %s",
-			 ctl->arguments[1], ctl->arguments[1]);
-	return CTL_OK;
+	int code = replace_member(ctl, &add, old);
+	if (code == CTL_OK)
+		mention_credentials(ctl, ctl->arguments[0]);
+	return code;
 }
 
 /* bootstrap, snapshot, reload ---------------------------------------------------------------------------------- */
@@ -478,7 +484,7 @@ int ctl_bootstrap(struct ctl *ctl)
 {
 	static const struct neighbour_advice advice = {
 		.text = "The cluster already exists, and bootstrap would create a second, empty one. Start the other "
-			"members. If most members have lost their data for good, see \"Recover from quorum loss\" in raft-kv(7)"};
+			"members. If most members have lost their data for good, see \"Recover from quorum loss\" in raft-kv-recovery(7)"};
 	int code = ctl->options.id != 0 ? ctl_check_neighbours(ctl, ctl->options.id, &advice) : CTL_OK;
 	return code != CTL_OK ? code : ask_one(ctl, KV_REQUEST_BOOTSTRAP, "the cluster is created");
 }

@@ -142,7 +142,7 @@ static void check_accepted(struct ctl *ctl, uint64_t id, const struct keyring *o
 }
 
 /* Returns false if the member could not start with the keys on this host, or if other members would reject its keys. raftctl cannot check
- * an encrypted key, because only systemd can decrypt it. See "Encrypt private keys" in raft-kv(7). */
+ * an encrypted key, because only systemd can decrypt it. See "Encrypt private keys" in raft-kv-security(7). */
 static bool check_keys(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 {
 	const char *config_path = ctl->options.config_path;

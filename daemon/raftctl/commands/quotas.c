@@ -2,12 +2,14 @@
 #include "daemon/raftctl/commands/quotas.h"
 
 #include "kv/protocol/applications.h"
+#include "kv/store/lease_owners.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #define FULL_PERCENT 95U
+#define MANY_LEASES_PERCENT 80U /* These limits cannot be raised, so the warning comes earlier. */
 
 /* A source has the applications that one member knows, or those in the raft.conf of this host. */
 struct source {
@@ -36,8 +38,8 @@ static void fetch_table(struct ctl *ctl, const struct survey *survey, struct sou
 		return;
 	const struct kv_answer_body *answer =
 		links_ask_one(&ctl->links, survey->leader->id, KV_REQUEST_APP_TABLE, ctl->options.timeout_ms * UINT64_C(1000));
-	if (answer != NULL)
-		(void)kv_app_table_decode(answer->data, answer->size, &sources->table); /* After an error the table stays empty. */
+	if (answer == NULL || !kv_app_table_decode(answer->data, answer->size, &sources->table))
+		ctl_warn_unread(survey->leader->id, "applications");
 }
 
 static void gather(struct ctl *ctl, const struct survey *survey, struct sources *sources)
@@ -57,8 +59,10 @@ static void gather(struct ctl *ctl, const struct survey *survey, struct sources 
 		if (kv_status_has(&member->status, KV_FACT_identity)) {
 			const struct kv_answer_body *answer =
 				links_ask_one(&ctl->links, member->id, KV_REQUEST_APPLICATIONS, ctl->options.timeout_ms * UINT64_C(1000));
-			if (answer == NULL || !kv_applications_decode(answer->data, answer->size, &source->applications))
+			if (answer == NULL || !kv_applications_decode(answer->data, answer->size, &source->applications)) {
+				ctl_warn_unread(member->id, "quotas");
 				continue;
+			}
 		}
 		if (survey->leader != NULL && survey->leader->id == member->id)
 			sources->leader = source;
@@ -147,6 +151,45 @@ static void report_full(const struct sources *sources, struct json *json)
 	}
 }
 
+static const char *name_of_owner(const struct sources *sources, uint64_t owner)
+{
+	for (const struct source *source = sources->all; source < sources->all + sources->n; source++) {
+		for (unsigned k = 0; k < source->applications.n; k++) {
+			const char *name = source->applications.rows[k].name;
+			if (kv_lease_owner_id(name, strlen(name)) == owner)
+				return name;
+		}
+	}
+	return "an application that was removed, or is defined on another host,";
+}
+
+static void report_leases(const struct sources *sources, const struct kv_member_status *leader, struct json *json)
+{
+	static const char find_leak[] = "look for leaked ones with 'raftctl lease list'";
+	if (leader == NULL)
+		return;
+	const struct lease_usage {
+		const char *key, *user, *what, *advice;
+		uint64_t count;
+		unsigned max;
+	} limits[] = {
+		{"application", name_of_owner(sources, leader->top_app_hash), "leases and sessions", find_leak, leader->top_app_leases,
+		 KV_APP_LEASES_MAX},
+		{"cluster", "the cluster", "leases and sessions", find_leak, leader->client_leases, KV_CLIENT_LEASES_MAX},
+		{"delays", "the cluster", "lock-delays", "let clients reuse their sessions", leader->lease_delays, KV_LEASE_DELAYS_MAX},
+		{"bridges", "the cluster", "leases of bridges", "hold keys on fewer hosts", leader->leases, KV_LEASES_MAX},
+	};
+	for (const struct lease_usage *usage = limits; usage < limits + (sizeof limits / sizeof *limits); usage++) {
+		if (usage->count * 100 / usage->max < MANY_LEASES_PERCENT)
+			continue;
+		if (json != NULL)
+			json_string(json, NULL, usage->key);
+		else
+			printf("quotas: [!]leases: %s has %" PRIu64 " of at most %u %s; %s\n", usage->user, usage->count, usage->max,
+			       usage->what, usage->advice);
+	}
+}
+
 void quotas_report(struct ctl *ctl, const struct survey *survey, struct json *json)
 {
 	static struct sources sources; /* too large for the stack */
@@ -156,6 +199,7 @@ void quotas_report(struct ctl *ctl, const struct survey *survey, struct json *js
 	if (json == NULL) {
 		report_differences(&sources, NULL);
 		report_full(&sources, NULL);
+		report_leases(&sources, survey->leader, NULL);
 		return;
 	}
 	json_begin_array(json, "quotas_differ");
@@ -163,5 +207,8 @@ void quotas_report(struct ctl *ctl, const struct survey *survey, struct json *js
 	json_end_array(json);
 	json_begin_array(json, "quotas_full");
 	report_full(&sources, json);
+	json_end_array(json);
+	json_begin_array(json, "lease_limits");
+	report_leases(&sources, survey->leader, json);
 	json_end_array(json);
 }

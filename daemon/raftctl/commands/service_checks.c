@@ -14,7 +14,7 @@ uint64_t service_rejects_writes(const struct status_member *member)
 
 /* Returns why the bridge on this host is stuck, or NULL. It is no error if the host has no bridge, if this user may not use it, or if its
  * release does not know the request. */
-static const char *ask_bridge(const struct ctl *ctl)
+static const char *ask_bridge(const struct ctl *ctl, bool *ret_has_old_gateway)
 {
 	static const char request[] = "health\n";
 	static const char stuck[] = "STUCK ";
@@ -26,6 +26,7 @@ static const char *ask_bridge(const struct ctl *ctl)
 	connection_close(&connection);
 	if (answer == NULL)
 		return connection.last_errno == EAGAIN ? "it does not reply; see 'systemctl status raft-bridge'" : NULL;
+	*ret_has_old_gateway = begins(answer, "OK old_gateway");
 	return begins(answer, stuck) ? answer + strlen(stuck) : NULL;
 }
 
@@ -35,7 +36,8 @@ bool service_report(const struct ctl *ctl, const struct survey *survey, struct j
 	for (unsigned k = 0; k < survey->n && survey->leader != NULL; k++)
 		if (survey->members[k].id == survey->leader->id)
 			alarm = service_rejects_writes(&survey->members[k]);
-	const char *stuck = ask_bridge(ctl);
+	bool has_old_gateway = false;
+	const char *stuck = ask_bridge(ctl, &has_old_gateway);
 	if (alarm != 0 && json != NULL)
 		json_string(json, "writes_rejected", kv_alarm_name(alarm));
 	else if (alarm != 0)
@@ -45,5 +47,11 @@ bool service_report(const struct ctl *ctl, const struct survey *survey, struct j
 		json_string(json, "bridge_stuck", stuck);
 	else if (stuck != NULL)
 		printf("bridge on this host: [-]stuck: %s\n", stuck);
+	/* This is only a warning, because any application could cause it. */
+	if (has_old_gateway && json != NULL)
+		json_bool(json, "gateway_too_old", true);
+	else if (has_old_gateway)
+		puts("gateway on this host: [!]too old: the cluster rejects the requests of raft-http 0.6; upgrade the package "
+		     "raft-kv-http");
 	return alarm == 0 && stuck == NULL;
 }

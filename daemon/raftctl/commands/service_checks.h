@@ -8,8 +8,8 @@
 
 /* Returns the alarm that makes this member reject writes while it leads, or 0. */
 uint64_t service_rejects_writes(const struct status_member *member);
-/* Reports that the cluster rejects writes, or that the bridge on this host is stuck. Prints text if `json` is NULL. Returns true if there
- * is nothing to report. */
+/* Reports that the cluster rejects writes, or that the bridge on this host is stuck. Prints text if `json` is NULL. Returns true if
+ * neither is the case. It also warns of a gateway that is too old. */
 bool service_report(const struct ctl *ctl, const struct survey *survey, struct json *json);
 
 #endif

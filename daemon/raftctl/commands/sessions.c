@@ -55,7 +55,7 @@ static char *request_page(struct line_client *client, struct line_word after)
 	return text;
 }
 
-/* An error only ends the report, because the other checks say why the cluster serves no reads. */
+/* An error is only a warning, because the other checks say why the cluster serves no reads. */
 void sessions_report(struct ctl *ctl, const struct survey *survey, struct json *json)
 {
 	if (survey->leader == NULL || survey->leader->client_leases == 0)
@@ -65,16 +65,20 @@ void sessions_report(struct ctl *ctl, const struct survey *survey, struct json *
 	struct line line;
 	struct kv_details details;
 	line_client_init(&client, ctl, false);
+	bool is_complete = false;
 	char *text = request_page(&client, (struct line_word){0});
 	while (text != NULL && line_split_details((uint8_t *)text, strlen(text), &line, &details)) {
 		if (line_word_is(&line.words[0], "KEY")) {
 			report_key(&report, line.words[2], &details);
 			text = line_client_read_next(&client);
 		} else {
+			is_complete = line_word_is(&line.words[0], "OK");
 			text = line_word_is(&line.words[0], "MORE") ? request_page(&client, line.words[2]) : NULL;
 		}
 	}
 	line_client_fini(&client);
+	if (!is_complete)
+		ctl_warn_unread(survey->leader->id, "sessions");
 	if (json != NULL && report.n_leases > 0)
 		json_end_array(json);
 }

@@ -5,6 +5,7 @@
 
 #include "daemon/raftctl/setup/hosts.h"
 #include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/export/replay.h"
 #include "daemon/raftctl/terminal.h"
 #include "common/json/json.h"
 
@@ -49,11 +50,15 @@ static void print_level(const struct survey *survey, uint64_t level)
  * older than version 0.5. */
 static void ask_applications(struct ctl *ctl, const struct kv_member_status *leader, struct kv_applications *ret)
 {
-	const struct kv_answer_body *answer = NULL;
-	if (leader != NULL && kv_status_has(leader, KV_FACT_identity))
-		answer = links_ask_one(&ctl->links, leader->id, KV_REQUEST_APPLICATIONS, ctl->options.timeout_ms * 1000u);
-	if (answer == NULL || !kv_applications_decode(answer->data, answer->size, ret))
+	ret->n = 0;
+	if (leader == NULL || !kv_status_has(leader, KV_FACT_identity))
+		return;
+	const struct kv_answer_body *answer =
+		links_ask_one(&ctl->links, leader->id, KV_REQUEST_APPLICATIONS, ctl->options.timeout_ms * 1000u);
+	if (answer == NULL || !kv_applications_decode(answer->data, answer->size, ret)) {
 		ret->n = 0;
+		ctl_warn_unread(leader->id, "applications");
+	}
 }
 
 /* Returns the width of the columns that show log indexes. After a restore, an index has 13 digits. */
@@ -240,8 +245,29 @@ static void print_tolerance(const struct survey *survey)
 		       quorum.healthy, quorum.voters);
 }
 
-static void print_table(const struct config *config, const struct survey *survey, const struct kv_applications *applications)
+static void print_history(struct history_point oldest, uint64_t now_ms)
 {
+	uint64_t age_ms = now_ms > oldest.time_ms ? now_ms - oldest.time_ms : 0;
+	if (oldest.revision == 0)
+		printf("the history reaches back to the creation of the cluster\n");
+	else if (oldest.time_ms == 0)
+		printf("the history reaches back to revision %" PRIu64 "; root on a member's host also sees its time\n", oldest.revision);
+	else
+		printf("the history reaches back %s, to revision %" PRIu64 " (%s)\n", ctl_span(age_ms).text, oldest.revision,
+		       date_format(oldest.time_ms).text);
+}
+
+static void write_history(struct json *json, struct history_point oldest)
+{
+	json_begin_object(json, "history");
+	json_u64(json, "oldest_revision", oldest.revision);
+	json_u64_or_null(json, "oldest_time_ms", oldest.time_ms != 0, oldest.time_ms);
+	json_end_object(json);
+}
+
+static void print_table(struct ctl *ctl, const struct survey *survey, const struct kv_applications *applications)
+{
+	const struct config *config = &ctl->config;
 	const struct kv_member_status *leader = survey->leader;
 	int width = index_width(survey);
 	print_headline(config, survey);
@@ -250,6 +276,8 @@ static void print_table(const struct config *config, const struct survey *survey
 		print_level(survey, status_level(leader));
 	print_clocks(survey);
 	print_timeouts(survey, config->election_timeout_min_ms);
+	if (leader != NULL)
+		print_history(replay_find_base(ctl, survey), leader->time_ms);
 	printf("\n%6s  %-13s %8s %6s %*s %*s %*s %8s %10s %10s %10s %8s %8s  %s\n", "member", "role", "version", "term", width, "snapshot",
 	       width, "commit", width, "applied", "lag", "keys", "disk", "rss", "uptime", "pid", "state");
 	for (unsigned k = 0; k < survey->n; k++) {
@@ -308,13 +336,13 @@ static void advise(const struct ctl *ctl, const struct survey *survey)
 	if (n > 0 && has_data && !has_leader && quorum.reachable <= (quorum.voters > 0 ? quorum.voters : survey->n_members) / 2)
 		printf("\na leader needs a quorum, which is more than half of the voters. Start the missing members, or repair the "
 		       "network.\n"
-		       "If they are lost for good, see \"Recover from quorum loss\" in raft-kv(7).\n");
+		       "If they are lost for good, see \"Recover from quorum loss\" in raft-kv-recovery(7).\n");
 	(void)fflush(stdout); /* The table must appear before the advice. */
 	if (n > 0 && !has_data && ctl->config.bootstrap == 0)
 		ctl_note("no member that responds has data, and with bootstrap = no they wait for a leader. Start the other members. If "
 			 "raft.conf does not list them, run 'raftctl init --from-cluster tcp://HOST:%u' with the address of one, and "
 			 "restart "
-			 "the member on this host. If all data are lost, see \"Restore a backup\" in raft-kv(7)",
+			 "the member on this host. If all data are lost, see \"Restore a backup\" in raft-kv-recovery(7)",
 			 port_of_clients(&ctl->config));
 	else if (n > 0 && !has_data)
 		ctl_note("no member that responds has data. A new cluster bootstraps when all members in raft.conf are running and reach "
@@ -341,9 +369,11 @@ int ctl_status(struct ctl *ctl)
 		struct json json = ctl_json_begin();
 		status_write_members(&json, ctl->config.cluster_name, survey.members, survey.n_members);
 		status_write_applications(&json, &applications);
+		if (survey.leader != NULL)
+			write_history(&json, replay_find_base(ctl, &survey));
 		ctl_json_end(&json);
 	} else {
-		print_table(&ctl->config, &survey, &applications);
+		print_table(ctl, &survey, &applications);
 	}
 	if (!ctl->options.json && ctl->options.id == 0)
 		advise(ctl, &survey);

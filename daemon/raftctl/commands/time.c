@@ -141,13 +141,11 @@ static int correct(struct ctl *ctl, const struct kv_member_status *leader, bool 
 	return ctl->options.yes ? ask_step(ctl, &step) : ctl_fail(CTL_USAGE, "nothing was changed. Add --yes to do it");
 }
 
-int ctl_time(struct ctl *ctl)
+enum time_action { TIME_SHOW, TIME_PASSED, TIME_WAS_WRONG };
+
+static int run_with_survey(struct ctl *ctl, enum time_action action)
 {
-	const char *verb = ctl->n_arguments > 0 ? ctl->arguments[0] : "show";
-	bool shows = strcmp(verb, "show") == 0, was_wrong = strcmp(verb, "was-wrong") == 0;
 	struct survey survey;
-	if (!shows && !was_wrong && strcmp(verb, "passed") != 0)
-		return ctl_fail(CTL_USAGE, "time must be followed by show, passed or was-wrong, not by '%s'", verb);
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "time queries all members, and takes no --id");
 	if (survey_take(ctl, &survey) != CTL_OK)
@@ -156,5 +154,20 @@ int ctl_time(struct ctl *ctl)
 		return ctl_fail(CTL_UNREACHABLE, "no member replies; see 'raftctl status'");
 	if (survey.leader == NULL)
 		return ctl_fail(CTL_NEGATIVE, "the cluster has no leader; see 'raftctl status'");
-	return shows ? show(&survey, survey.leader) : correct(ctl, survey.leader, was_wrong);
+	return action == TIME_SHOW ? show(&survey, survey.leader) : correct(ctl, survey.leader, action == TIME_WAS_WRONG);
+}
+
+int ctl_time_show(struct ctl *ctl)
+{
+	return run_with_survey(ctl, TIME_SHOW);
+}
+
+int ctl_time_passed(struct ctl *ctl)
+{
+	return run_with_survey(ctl, TIME_PASSED);
+}
+
+int ctl_time_was_wrong(struct ctl *ctl)
+{
+	return run_with_survey(ctl, TIME_WAS_WRONG);
 }

@@ -41,6 +41,7 @@ struct watched_member {
 	bool lacks_events;     /* Members before version 0.3 keep no events. */
 	/* The member is older than version 0.2, so it keeps no record of heartbeats. raftctl has already told the user so. */
 	bool lacks_heartbeats;
+	bool is_unreadable; /* raftctl has warned of a reply that it cannot decode. */
 	uint64_t events_asked_us;
 	uint64_t last_event_number;
 	uint8_t query[KV_BEATS_BODY_SIZE];
@@ -297,6 +298,13 @@ static void show_heartbeats(struct cluster_watch *watch, struct watched_member *
 
 /* Asking the members ---------------------------------------------------------------------------------- */
 
+static void warn_once(struct cluster_watch *watch, unsigned k, const char *what)
+{
+	if (!watch->members[k].is_unreadable)
+		ctl_warn_unread(watch->links->links[k].member->id, what);
+	watch->members[k].is_unreadable = true;
+}
+
 static void receive_events(struct cluster_watch *watch, unsigned k, const struct kv_answer_body *answer)
 {
 	struct watched_member *member = &watch->members[k];
@@ -304,10 +312,9 @@ static void receive_events(struct cluster_watch *watch, unsigned k, const struct
 	member->asked_for_events = false;
 	member->sent_history = true;
 	member->lacks_events = answer->answer == KV_ANSWER_BAD_REQUEST;
-	if (answer->answer == KV_ANSWER_OK)
-		/* A malformed reply adds no events. */
-		(void)kv_event_log_merge(&watch->event_log, id, answer->data, answer->size, clock_ms(CLOCK_MONOTONIC),
-					 &member->last_event_number);
+	if (answer->answer == KV_ANSWER_OK &&
+	    !kv_event_log_merge(&watch->event_log, id, answer->data, answer->size, clock_ms(CLOCK_MONOTONIC), &member->last_event_number))
+		warn_once(watch, k, "events");
 }
 
 static void receive_heartbeats(struct cluster_watch *watch, unsigned k, const struct kv_answer_body *answer)
@@ -319,8 +326,12 @@ static void receive_heartbeats(struct cluster_watch *watch, unsigned k, const st
 		ctl_note("member %llu is too old to be watched: it runs version 0.1, and 0.2 is needed",
 			 (unsigned long long)watch->links->links[k].member->id);
 	}
-	if (answer->answer != KV_ANSWER_OK || !kv_beats_decode(answer->data, answer->size, &beats))
+	if (answer->answer != KV_ANSWER_OK)
 		return;
+	if (!kv_beats_decode(answer->data, answer->size, &beats)) {
+		warn_once(watch, k, "heartbeats");
+		return;
+	}
 	if (watch->n_heartbeats_shown == 0 && !member->has_replied)
 		member->last_heartbeat_number = beats.newest; /* skips the heartbeats that were sent before raftctl started */
 	if (!member->has_replied || member->role != beats.role || member->term != beats.term) {

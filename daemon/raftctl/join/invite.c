@@ -201,8 +201,8 @@ static int revoke_invitation(struct invite *invite)
 		return code;
 	if (invitation_is_used(&invite->line))
 		return ctl_fail(CTL_NEGATIVE,
-				"invitation %s was already used by %s, whose keys stay valid. See \"Revoke access\" in raft-kv(7)", id,
-				invite->line.host);
+				"invitation %s was already used by %s, whose keys stay valid. See \"Revoke access\" in raft-kv-security(7)",
+				id, invite->line.host);
 	printf("invitation %s is revoked\n", id);
 	return CTL_OK;
 }
@@ -353,6 +353,8 @@ static int check_options(const struct ctl_options *options)
 		return ctl_fail(CTL_USAGE, "--uses needs --client, because the token of a member is for one id");
 	if ((options->ttl != NULL && !adds) || (options->id != 0 && (!adds || options->client)))
 		return ctl_fail(CTL_USAGE, "--ttl is only for a new invitation, and --id only for that of a member");
+	if (options->json && options->revoke != NULL)
+		ctl_warn_ignored("invite --revoke", "json");
 	return CTL_OK;
 }
 
@@ -364,8 +366,8 @@ int ctl_invite(struct ctl *ctl)
 	    parse_ttl(ctl->options.ttl != NULL ? ctl->options.ttl : TTL_DEFAULT, &ttl_ms) != CTL_OK || ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
 	if (ctl->config.keyed_ports.n_ranges == 0)
-		return ctl_fail(CTL_FAILED,
-				"a token needs a cluster with credentials. See \"Add credentials to a running cluster\" in raft-kv(7)");
+		return ctl_fail(CTL_FAILED, "a token needs a cluster with credentials. See \"Add credentials to a running cluster\" in "
+					    "raft-kv-older-installations(7)");
 	ctl_discover(ctl, CTL_LIST_NEWEST);
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	int code = fetch_list(&invite);
@@ -375,7 +377,5 @@ int ctl_invite(struct ctl *ctl)
 						     : add_invitation(&invite, ttl_ms);
 	(void)keyring_free(invite.list);
 	(void)keyring_free(invite.before);
-	if (fflush(stdout) != 0 || ferror(stdout) != 0)
-		return ctl_fail(CTL_FAILED, "cannot write the output");
 	return code;
 }

@@ -212,6 +212,26 @@ static int check_previous_members(struct join *join)
 	return CTL_OK;
 }
 
+/* --force replaces only files. The member of another cluster would keep the ports, and perhaps the directory, that the new one needs. */
+static int report_other_cluster(const struct previous_setup *previous, int code)
+{
+	const struct config_member *member = previous->running != NULL ? previous->running : previous->with_data;
+	ctl_note("member %" PRIu64
+		 " of cluster %s %s on this host, and its credentials do not match the token. Nothing was changed. If that "
+		 "cluster is no longer needed, stop the member, move its data aside, and repeat the command with --force:",
+		 member->id, previous->config.cluster_name, previous->running != NULL ? "is running" : "has data");
+	for (unsigned k = 0; k < previous->config.n_members; k++) {
+		member = &previous->config.members[k];
+		if (!directory_has_files(member->data))
+			continue;
+		const struct path data = path_quote(member->data);
+		if (hosts_is_usual(previous->config_path))
+			(void)fprintf(stderr, "     systemctl stop raft@%" PRIu64 "\n", member->id);
+		(void)fprintf(stderr, "     mv %s/* \"$(mktemp -d %s/../old-XXXXXX)\"\n", data.text, data.text);
+	}
+	return code;
+}
+
 static int check_host(struct join *join)
 {
 	struct previous_setup *previous = &join->previous;
@@ -224,12 +244,18 @@ static int check_host(struct join *join)
 	int address_code = choose_address(join);
 	if (address_code == CTL_OK && replaces_running_member(join))
 		return CTL_OK;
+	bool has_other_cluster = !join->is_same_cluster && previous->with_data != NULL;
+	if (has_other_cluster && !previous->has_sample_settings && !join->ctl->options.force)
+		return report_other_cluster(previous, CTL_FAILED);
 	int code = previous_check(previous, join->ctl->options.force || is_harmless);
 	if (code == CTL_OK)
 		code = check_previous_members(join);
 	if (code == CTL_OK)
 		code = address_code;
-	return code == CTL_OK && join->own.id != 0 ? start_check_endpoints(join->own.peer, join->own.client) : code;
+	if (code != CTL_OK || join->own.id == 0)
+		return code;
+	code = start_check_endpoints(join->own.peer, join->own.client);
+	return code != CTL_OK && has_other_cluster && previous->running != NULL ? report_other_cluster(previous, code) : code;
 }
 
 /* The members are not known yet, so the trial has only this host. */
@@ -408,7 +434,7 @@ static int report_other_address(enum ctl_exit code, const struct config_member *
 	endpoint_get_host(own->peer, host);
 	return ctl_fail(code,
 			"member %" PRIu64 " has joined with the address %s. To correct it, follow \"Change the address of a host\" in "
-			"raft-kv(7), then run this command again",
+			"raft-kv-operations(7), then run this command again",
 			own->id, host);
 }
 

@@ -327,6 +327,18 @@ static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
 	return code == CTL_OK ? key_list_refresh(ctl) : code;
 }
 
+static void warn_of_unused_options(const struct ctl_options *options)
+{
+	if (options->rolling && !options->keys)
+		ctl_note("warning: --rolling is ignored without --keys");
+	if (options->id != 0 && !options->add && !options->keys && !options->from_cluster)
+		ctl_note("warning: --id is ignored without --add");
+	if (options->name != NULL && options->add)
+		ctl_warn_ignored("init --add", "name");
+	if (options->force && options->from_cluster)
+		ctl_warn_ignored("init --from-cluster", "force");
+}
+
 static int run_init(struct ctl *ctl)
 {
 	static struct host_files files;
@@ -338,6 +350,7 @@ static int run_init(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "--ignore-peers needs --start");
 	if (n_modes == 0 && ctl->n_arguments == 0)
 		return ctl_fail(CTL_USAGE, "init needs the number of members on this host, or the address of each host");
+	warn_of_unused_options(options);
 	files = (struct host_files){
 		.config_path = options->config_path, .cluster_name = ctl->config.cluster_name, .replace = options->force};
 	ctl->changed = options->keys || options->add;

@@ -304,7 +304,7 @@ static int make_member_config(const struct ctl *ctl, const struct kv_member *mem
 	if (config_find_member(&ctl->config, member->id) != NULL)
 		return ctl_fail(CTL_USAGE,
 				"the cluster already has a member %" PRIu64
-				". If its host was lost or reinstalled, see \"Replace a host\" in raft-kv(7)",
+				". If its host was lost or reinstalled, see \"Replace a host\" in raft-kv-operations(7)",
 				member->id);
 	if (ctl->config.n_members == RAFT_MEMBERS_MAX)
 		return ctl_fail(CTL_USAGE, "the cluster has %u members, and cannot have more", RAFT_MEMBERS_MAX);

@@ -23,7 +23,7 @@ int key_parse_role(const struct ctl *ctl, int *at, struct key_line *ret)
 		ret->role++;
 	if (ret->role > KEY_OPERATOR)
 		return ctl_fail(CTL_USAGE, "'%s' is not a role. The roles are: cluster, member N, %s, operator", word,
-				strcmp(ctl->arguments[0], "new") == 0 ? "bridge" : "client");
+				strcmp(ctl->command, "key new") == 0 ? "bridge" : "client");
 	if (ret->role != KEY_MEMBER)
 		return CTL_OK;
 	const char *id = *at < ctl->n_arguments ? ctl->arguments[(*at)++] : "";
@@ -166,7 +166,7 @@ static int key_add(struct key_list *list)
 	const struct ctl *ctl = list->ctl;
 	struct key_line line = {0};
 	char text[KEY_TEXT_SIZE];
-	int at = 1;
+	int at = 0;
 	int code = key_parse_role(ctl, &at, &line);
 	if (code != CTL_OK)
 		return code;
@@ -235,15 +235,15 @@ static void find_host(const struct keyring *ring, struct choice *choice)
 
 static int parse_choice(const struct ctl *ctl, struct choice *ret)
 {
-	if (ctl->n_arguments == 3 && strcmp(ctl->arguments[1], "member") == 0) {
+	if (ctl->n_arguments == 2 && strcmp(ctl->arguments[0], "member") == 0) {
 		struct key_line line;
-		int at = 1, code = key_parse_role(ctl, &at, &line);
+		int at = 0, code = key_parse_role(ctl, &at, &line);
 		ret->member = line.member;
 		return code;
 	}
-	if (ctl->n_arguments != 2)
+	if (ctl->n_arguments != 1)
 		return ctl_fail(CTL_USAGE, "remove takes a public key, a name, a host, or 'member N'");
-	ret->word = ctl->arguments[1];
+	ret->word = ctl->arguments[0];
 	ret->is_key = key_parse(ret->word, strlen(ret->word), &ret->key);
 	return CTL_OK;
 }
@@ -382,7 +382,7 @@ static int key_remove(struct key_list *list)
 static int key_adopt(struct key_list *list)
 {
 	uint64_t id = 0;
-	if (list->ctl->n_arguments != 2 || !config_parse_u64(list->ctl->arguments[1], 1, INT64_MAX, &id))
+	if (!config_parse_u64(list->ctl->arguments[0], 1, INT64_MAX, &id))
 		return ctl_fail(CTL_USAGE, "adopt takes the id of the member whose list the cluster should use");
 	int code = key_list_adopt(list, id);
 	if (code == CTL_OK)
@@ -414,29 +414,44 @@ static int save_from_data(struct ctl *ctl)
 	return id != 0 ? key_list_save_from_data(ctl, ctl->options.data, id) : CTL_USAGE;
 }
 
-/* Choosing the verb ----------------------------------------------------------------------------------- */
+/* The subcommands ------------------------------------------------------------------------------------- */
 
-int ctl_key(struct ctl *ctl)
+static int run_with_list(struct ctl *ctl, int (*run)(struct key_list *list))
 {
-	static const struct {
-		const char *name;
-		int (*run)(struct key_list *list);
-	} verbs[] = {{"new", key_new},	     {"show", key_show},   {"add", key_add},
-		     {"remove", key_remove}, {"adopt", key_adopt}, {"save", key_save}};
 	static struct key_list list;
-	const size_t n_verbs = sizeof verbs / sizeof verbs[0];
-	size_t k = 0;
-	while (k < n_verbs && strcmp(ctl->arguments[0], verbs[k].name) != 0)
-		k++;
-	if (k == n_verbs)
-		return ctl_fail(CTL_USAGE, "'key %s' is not a command. Use new, show, add, remove, adopt or save", ctl->arguments[0]);
-	if ((verbs[k].run == key_show || verbs[k].run == key_save) && ctl->n_arguments > 1)
-		return ctl_fail(CTL_USAGE, "unexpected argument %s", ctl->arguments[1]);
-	if (ctl->options.data != NULL)
-		return verbs[k].run == key_save ? save_from_data(ctl) : ctl_fail(CTL_USAGE, "only 'key save' takes --data");
 	int code = key_list_open(ctl, &list);
 	if (code == CTL_OK)
-		code = verbs[k].run(&list);
+		code = run(&list);
 	key_list_close(&list);
 	return code;
+}
+
+int ctl_key_new(struct ctl *ctl)
+{
+	return run_with_list(ctl, key_new);
+}
+
+int ctl_key_show(struct ctl *ctl)
+{
+	return run_with_list(ctl, key_show);
+}
+
+int ctl_key_add(struct ctl *ctl)
+{
+	return run_with_list(ctl, key_add);
+}
+
+int ctl_key_remove(struct ctl *ctl)
+{
+	return run_with_list(ctl, key_remove);
+}
+
+int ctl_key_adopt(struct ctl *ctl)
+{
+	return run_with_list(ctl, key_adopt);
+}
+
+int ctl_key_save(struct ctl *ctl)
+{
+	return ctl->options.data != NULL ? save_from_data(ctl) : run_with_list(ctl, key_save);
 }

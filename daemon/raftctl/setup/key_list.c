@@ -33,8 +33,10 @@ void key_views_ask(struct ctl *ctl, uint64_t connect_us, struct key_views *membe
 	links_ask_all(links, KV_REQUEST_KEYS, connect_us, connect_us + links->connect_us);
 	for (const struct link *link; (link = links_next_answer(links)) != NULL;) {
 		struct key_view *view = &members->views[members->n];
-		if (!key_view_decode(link->answer.data, link->answer.size, view))
+		if (!key_view_decode(link->answer.data, link->answer.size, view)) {
+			ctl_warn_unread(link->member->id, "credentials");
 			continue;
+		}
 		members->ids[members->n++] = link->member->id;
 		if (members->stop_at_first_log_list && view->is_current && version_of(view->list) > 0)
 			break;
@@ -169,10 +171,11 @@ int key_list_open(struct ctl *ctl, struct key_list *ret)
 	if (key_path(ctl->options.config_path, "authorized_keys", ret->file_path) == NULL)
 		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
 	if (access(ret->file_path, F_OK) != 0)
-		return ctl_fail(CTL_NEGATIVE,
-				"there is no %s: this cluster has no credentials. 'man raft-kv', \"Add credentials to a "
-				"running cluster\", has the steps",
-				ret->file_path);
+		return ctl_fail(
+			CTL_NEGATIVE,
+			"there is no %s: this cluster has no credentials. 'man raft-kv-older-installations', \"Add credentials to a "
+			"running cluster\", has the steps",
+			ret->file_path);
 	int code = keyfiles_read_ring(ret->file_path, &ret->file);
 	if (code != CTL_OK)
 		return code;

@@ -28,16 +28,16 @@ struct fresh {
 /* Parses the arguments of `raftctl key new`. The argument "bridge" stands for a key with the role "client". */
 static int parse(const struct ctl *ctl, struct fresh *ret)
 {
-	int at = 1, code = CTL_OK;
-	if (ctl->n_arguments > 1 && strcmp(ctl->arguments[1], "bridge") == 0) {
+	int at = 0, code = CTL_OK;
+	if (strcmp(ctl->arguments[0], "bridge") == 0) {
 		ret->line.role = KEY_CLIENT;
-		at = 2;
+		at = 1;
 	} else {
 		code = key_parse_role(ctl, &at, &ret->line);
 	}
 	if (code != CTL_OK)
 		return code;
-	if (ret->line.role == KEY_CLIENT && strcmp(ctl->arguments[1], "bridge") != 0)
+	if (ret->line.role == KEY_CLIENT && strcmp(ctl->arguments[0], "bridge") != 0)
 		return ctl_fail(CTL_USAGE, "clients have their keys on their own hosts. There, run: raftctl key new bridge");
 	ret->name = keyfiles_name(ret->line.role, ret->line.member);
 	ret->final_path = path_format("%sprivate/%s", path_folder(ctl->options.config_path).text, ret->name.text);
@@ -78,7 +78,8 @@ static int check_encrypted(struct fresh *fresh)
 	const struct path path = path_format("%s.encrypted", fresh->final_path.text);
 	fresh->is_encrypted = path_exists(path);
 	if (fresh->is_encrypted && !fresh->has_old_key)
-		return ctl_fail(CTL_FAILED, "%s is in use. Decrypt it first, as raft-kv(7) says under \"Encrypt private keys\"", path.text);
+		return ctl_fail(CTL_FAILED, "%s is in use. Decrypt it first, as raft-kv-security(7) says under \"Encrypt private keys\"",
+				path.text);
 	return CTL_OK;
 }
 

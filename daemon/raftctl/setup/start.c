@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define AGENT_SOCKET_PATH "/run/raft/agent.sock"
 #define ENABLED_MEMBERS_FOLDER "/etc/systemd/system/raft.target.wants/"
 #define UNIT_STATES_SIZE 512U
 #define SYSTEMCTL_US 240000000U /* A member may wait for the network and for the clock before it starts. */
@@ -49,7 +50,9 @@ int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster)
 		(void)unlink(CTL_BRIDGE_STATE_FOLDER "cluster");
 		(void)unlink(CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
 	}
-	return run_systemctl((const char *[]){"try-restart", "raft-bridge.service", NULL});
+	/* The agent derives this host's address from raft.conf. systemctl would reject the unit where it is not installed. */
+	const char *agent = access(AGENT_SOCKET_PATH, F_OK) == 0 ? "raft-agent.service" : NULL;
+	return run_systemctl((const char *[]){"try-restart", "raft-bridge.service", agent, NULL});
 }
 
 int start_disable_previous(const struct previous_setup *previous)
@@ -162,7 +165,7 @@ int start_cluster(struct ctl *ctl, uint64_t id)
 	if (!is_new && status.term == 0)
 		return ctl_fail(CTL_FAILED,
 				"cluster %s was created before, and member %" PRIu64 " has no data now. No second cluster was created. See "
-				"\"Replace a lost disk\" or \"Restore a backup\" in raft-kv(7)",
+				"\"Replace a lost disk\" in raft-kv-operations(7), or \"Restore a backup\" in raft-kv-recovery(7)",
 				ctl->config.cluster_name, id);
 	if (!is_new) {
 		printf("Member %" PRIu64 " of cluster %s runs.%s\n", id, ctl->config.cluster_name,

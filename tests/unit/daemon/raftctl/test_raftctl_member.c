@@ -22,6 +22,7 @@
 
 struct fixture {
 	char dir[64];
+	const char *command;
 	struct zmq_context *context;
 	struct zmq_socket *member; /* leads */
 	struct kv_frame frame;
@@ -49,7 +50,7 @@ static struct kv_membership membership(const struct fixture *f, uint64_t index, 
 static void setup(struct fixture *f)
 {
 	char path[128];
-	*f = (struct fixture){.dir = "/tmp/raftctl-test-XXXXXX"};
+	*f = (struct fixture){.dir = "/tmp/raftctl-test-XXXXXX", .command = "member"};
 	assert_non_null(mkdtemp(f->dir));
 	snprintf(path, sizeof path, "%s/raft.conf", f->dir);
 	FILE *file = fopen(path, "w");
@@ -81,7 +82,7 @@ static int begin(struct fixture *f, pid_t *ret_pid, const char *verb, const char
 		dup2(out[1], STDERR_FILENO);
 		close(out[0]);
 		close(out[1]);
-		execl(program, "raftctl", "--config", config, "member", verb, id, f->more[0], f->more[1], f->more[2],
+		execl(program, "raftctl", "--config", config, f->command, verb, id, f->more[0], f->more[1], f->more[2],
 		      (char *)NULL);
 		_exit(127);
 	}
@@ -116,7 +117,7 @@ static void answer(struct fixture *f, const struct kv_frame_item *item)
 		body.data = data;
 		body.size = (uint32_t)kv_membership_size(shown);
 	} else if (item->type == KV_REQUEST_STATUS) {
-		kv_status_encode(data, &(struct kv_member_status){.id = 1});
+		kv_status_encode(data, &(struct kv_member_status){.id = 1, .first = 1, .last = 1, .commit = 1});
 		body.data = data;
 		body.size = KV_STATUS_SIZE;
 	} else if (item->type == KV_REQUEST_REPLICATION) {
@@ -125,7 +126,14 @@ static void answer(struct fixture *f, const struct kv_frame_item *item)
 		kv_replication_encode(data, &seen);
 		body.data = data;
 		body.size = (uint32_t)kv_replication_size(&seen);
-	} else {
+	} else if (item->type == KV_REQUEST_LOG) {
+		const struct kv_log_item entry = {
+			.index = 1, .term = 1, .type = RAFT_ENTRY_COMMAND, .data = (const uint8_t *)"future", .size = 6};
+		kv_log_page_encode(data, &(struct kv_log_page){.first = 1, .last = 1, .commit = 1, .count = 1});
+		kv_log_item_encode(data + KV_LOG_PAGE_HEADER_SIZE, &entry);
+		body.data = data;
+		body.size = (uint32_t)(KV_LOG_PAGE_HEADER_SIZE + KV_LOG_ITEM_SIZE(entry.size));
+	} else if (item->type != KV_REQUEST_KEYS) { /* An empty reply is no valid list of credentials. */
 		assert_int_equal(item->type, KV_REQUEST_LEADER);
 	}
 	uint8_t *room = kv_frame_add(&f->frame, item->id, 0, KV_REPLY_BODY_SIZE(body.size));
@@ -294,6 +302,27 @@ static void test_replace_removes_nobody_for_an_impossible_member(void **state)
 	teardown(&f);
 }
 
+static void test_what_cannot_be_decoded_is_not_passed_over(void **state)
+{
+	static const struct {
+		const char *command, *words[2], *message;
+		int status;
+	} cases[] = {{"history", {"k"}, "cannot read log entry 1", 4},
+		     {"history", {"k"}, "cannot read the credentials of member 1", 4},
+		     {"export", {"k", "--at=1"}, "cannot read log entry 1", 4},
+		     {"log", {NULL}, "cannot decode: 1", 0}};
+	(void)state;
+	for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
+		struct fixture f;
+		setup(&f);
+		f.command = cases[k].command;
+		f.more[0] = cases[k].words[1];
+		assert_int_equal(run(&f, "--id=1", cases[k].words[0]), cases[k].status);
+		assert_non_null(strstr(f.output, cases[k].message));
+		teardown(&f);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -303,6 +332,7 @@ int main(void)
 		cmocka_unit_test(test_replace_finds_a_member_that_only_the_cluster_knows),
 		cmocka_unit_test(test_the_reason_of_a_refusal_is_named),
 		cmocka_unit_test(test_replace_removes_nobody_for_an_impossible_member),
+		cmocka_unit_test(test_what_cannot_be_decoded_is_not_passed_over),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

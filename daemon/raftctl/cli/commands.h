@@ -1,0 +1,90 @@
+/* The tables of raftctl's commands and options. Parsing, help and shell completion come from them. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_CLI_COMMANDS_H
+#define RAFT_KV_DAEMON_RAFTCTL_CLI_COMMANDS_H
+
+#include "daemon/raftctl/raftctl.h"
+
+enum option_id {
+	OPTION_NONE,
+#define OPTION(type, member, ...) OPTION_##member,
+#include "daemon/raftctl/options.def"
+#undef OPTION
+	OPTION_END
+};
+
+enum option_type { OPTION_TYPE_FLAG, OPTION_TYPE_NUMBER, OPTION_TYPE_TEXT, OPTION_TYPE_WORDS };
+
+struct option_row {
+	const char *name;	/* The name has no leading "--". It is NULL if the option has only a letter. */
+	const char *value;	/* The help shows this placeholder for the value. */
+	const char *completion; /* This has the form of ctl_command.completions. */
+	const char *preset;	/* This value applies if the option is not given. */
+	const char *must_be;	/* This describes the valid numbers, for the error message. */
+	const char *help;	/* This applies to commands that have no text of their own for the option. */
+	uint64_t max;
+	size_t offset; /* The value is stored at this offset in struct ctl_options. */
+	enum option_type type;
+	char letter;
+	bool everywhere; /* All commands accept the option. */
+};
+
+enum command_flag {
+	/* The required arguments are keys or values, so those after the first are never taken for options. */
+	COMMAND_TAKES_KEY = 1U << 0,
+	/* An argument after the first may begin with a dash, unless it is an option of this command. */
+	COMMAND_ALLOWS_DASHES = 1U << 1,
+	COMMAND_RUNS_PROGRAM = 1U << 2,	      /* After the arguments, "--" introduces ctl->program. */
+	COMMAND_OPTIONAL_SEPARATOR = 1U << 3, /* That "--" may be left out. */
+	COMMAND_READS_CONFIG = 1U << 4,	      /* The command reads or creates raft.conf itself, if it needs that file. */
+	/* The command is a client of the bridge. If raft.conf is unreadable, it uses the default socket. */
+	COMMAND_ASKS_BRIDGE = 1U << 5,
+	COMMAND_MAY_ASK_BRIDGE = 1U << 6, /* The command uses the bridge if the user has no credential. */
+	COMMAND_MAY_READ_FILE = 1U << 7,  /* With arguments, the command reads a backup and needs neither a member nor raft.conf. */
+	COMMAND_IS_HELP = 1U << 8,	  /* The command reads only these tables. */
+	COMMAND_ASKS_AGENT = 1U << 9,	  /* The command needs raft.conf, but neither a member nor a credential. */
+};
+
+#define COMMAND_OPTIONS_MAX 16U
+#define COMMAND_IGNORED_MAX 2U
+#define COMMAND_COMPLETIONS_MAX 3U
+
+struct command_option {
+	enum option_id id;
+	const char *help; /* NULL selects the text in options.def. */
+};
+
+struct ctl_command {
+	const char *group; /* The first command of each group has the group's title. */
+	const char *name;  /* A subcommand has two words, and follows the row of its parent. */
+	const char *usage; /* Each line shows the arguments of one form of the command. */
+	const char *summary, *details, *example;
+	const char *missing_hint, *surplus_hint; /* These follow the error about a missing or a surplus argument. */
+	int arguments_min, arguments_max;
+	unsigned flags;
+	struct command_option options[COMMAND_OPTIONS_MAX];
+	enum option_id ignored[COMMAND_IGNORED_MAX]; /* Earlier releases accepted these options, so they get only a warning. */
+	/* The candidates for each argument: words with spaces between them, or one of the kinds that complete.c lists. */
+	const char *completions[COMMAND_COMPLETIONS_MAX];
+	/* If the arguments have a grammar of their own, this function returns how many of the words belong to it. */
+	int (*count_arguments)(char **words, int n_words);
+	int (*run)(struct ctl *ctl); /* This is NULL for a parent that needs a subcommand. */
+};
+
+extern const struct option_row option_rows[OPTION_END];
+extern const struct ctl_command ctl_commands[]; /* The last row has no name. */
+
+/* In the following functions, the command or parent NULL stands for raftctl itself. */
+
+/* Returns the parent's next subcommand, or the first one if `previous` is NULL. Returns NULL after the last one. */
+const struct ctl_command *command_next(const struct ctl_command *parent, const struct ctl_command *previous);
+const struct ctl_command *command_find(const struct ctl_command *parent, const char *word);
+const char *command_last_word(const struct ctl_command *command);
+bool command_has_flag(const struct ctl_command *command, unsigned flags); /* Returns true if it has any of them. */
+bool command_lists(const struct ctl_command *command, enum option_id id); /* Returns true if the option is in .options. */
+bool command_ignores(const struct ctl_command *command, enum option_id id);
+/* Returns true if the command or one of its subcommands lists the option. */
+bool command_family_lists(const struct ctl_command *command, enum option_id id);
+/* Returns true if the command lists or ignores the option, or if all commands accept it. */
+bool command_accepts(const struct ctl_command *command, enum option_id id);
+
+#endif

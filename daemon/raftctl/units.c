@@ -1,0 +1,74 @@
+/* See units.h. */
+#include "daemon/raftctl/units.h"
+
+#include "common/base/clock.h"
+#include "daemon/raftctl/fail.h"
+#include "daemon/raftctl/systemctl.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <string.h>
+#include <unistd.h>
+
+#define PROGRAM_US 60000000U
+
+int units_capture(const char *program, const char *const *arguments, char *ret_output, size_t size)
+{
+	int code = ctl_run_program(program, arguments, clock_us(CLOCK_MONOTONIC) + PROGRAM_US, ret_output, size);
+	return code == CTL_TIMEOUT ? ctl_fail(CTL_TIMEOUT, "%s has not finished in a minute", program) : code;
+}
+
+int units_run(const char *program, const char *const *arguments)
+{
+	char output[1];
+	return units_capture(program, arguments, output, sizeof output);
+}
+
+int units_ensure_group(const char *group, bool *changed)
+{
+	if (getgrnam(group) != NULL)
+		return CTL_OK;
+	*changed = true;
+	return units_run("/usr/sbin/groupadd", (const char *[]){"--system", "--force", group, NULL});
+}
+
+static struct path drop_in_path(const char *unit, const char *name)
+{
+	return path_format(UNITS_FOLDER "%s.d/%s", unit, name);
+}
+
+struct path units_read_drop_in(const char *unit, const char *name)
+{
+	struct path content = {""};
+	FILE *file = fopen(drop_in_path(unit, name).text, "re");
+	if (file != NULL) {
+		content.text[fread(content.text, 1, sizeof content.text - 1, file)] = '\0';
+		(void)fclose(file);
+	}
+	return content;
+}
+
+static int write_or_remove(const char *path, struct path content)
+{
+	const struct path folder = path_folder(path);
+	if (content.text[0] == '\0') {
+		if (unlink(path) < 0)
+			return ctl_fail(CTL_FAILED, "cannot delete %s: %s", path, strerror(errno));
+		(void)rmdir(folder.text); /* The folder stays if it has other drop-ins. */
+		return CTL_OK;
+	}
+	if (!path_exists(folder) && file_make_directory(folder.text, 0755) != CTL_OK)
+		return CTL_FAILED;
+	file_remove_unfinished(path);
+	return file_write(&(struct new_file){.path = path, .mode = 0644, .replace = true},
+			  &(struct file_text){content.text, strlen(content.text)});
+}
+
+int units_write_drop_in(const char *unit, const char *name, const char *text, bool *changed)
+{
+	if (strcmp(units_read_drop_in(unit, name).text, text) == 0)
+		return CTL_OK;
+	*changed = true;
+	int code = write_or_remove(drop_in_path(unit, name).text, path_format("%s", text));
+	return code == CTL_OK ? units_run("systemctl", (const char *[]){"daemon-reload", NULL}) : code;
+}

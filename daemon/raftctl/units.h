@@ -1,0 +1,20 @@
+/* Changes this host's groups, and the drop-ins of its units. The functions print their errors, and return an exit status. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_UNITS_H
+#define RAFT_KV_DAEMON_RAFTCTL_UNITS_H
+
+#include "daemon/raftctl/files.h"
+
+#define UNITS_FOLDER "/etc/systemd/system/"
+
+/* Runs a program with a NULL-terminated list of arguments for at most a minute, and discards its output. */
+int units_run(const char *program, const char *const *arguments);
+/* Does the same, but stores the output as a string. */
+int units_capture(const char *program, const char *const *arguments, char *ret_output, size_t size);
+/* Creates a system group if it is missing, and then sets *changed. */
+int units_ensure_group(const char *group, bool *changed) __attribute__((warn_unused_result));
+/* Returns the text of the unit's drop-in with this file name, or "". */
+struct path units_read_drop_in(const char *unit, const char *name);
+/* Gives the drop-in the text, or removes it if the text is "". If that changes it, sets *changed and makes systemd read it. */
+int units_write_drop_in(const char *unit, const char *name, const char *text, bool *changed);
+
+#endif
