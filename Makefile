@@ -9,7 +9,7 @@ PREFIX   ?= /usr/local
 SAN      ?=
 # CI sets this to -Werror. Elsewhere a warning of a newer compiler must not stop the build.
 WERROR   ?=
-PKGS     := libzmq libevent libsystemd libxxhash jansson
+PKGS     := libzmq libevent libsystemd libxxhash jansson ldns
 PKGCONF  ?= pkg-config
 
 # A sanitizer build has its own object directory.
@@ -22,7 +22,7 @@ else
 OUT      := $(BUILD)
 SANFLAGS :=
 endif
-VERSION  := 0.7.0
+VERSION  := 0.8.0
 # Raise this number when a change of replicator.h breaks the ABI.
 SONAME   := libreplicator.so.0
 
@@ -53,6 +53,7 @@ EVENT_LIBS = $(eval EVENT_LIBS := $$(call pkg_libs,libevent_core))$(EVENT_LIBS)
 HTTP_LIBS  = $(eval HTTP_LIBS := $$(call pkg_libs,libevent_extra))$(HTTP_LIBS)
 SD_LIBS    = $(eval SD_LIBS := $$(call pkg_libs,libsystemd))$(SD_LIBS)
 JSON_LIBS  = $(eval JSON_LIBS := $$(call pkg_libs,jansson))$(JSON_LIBS)
+LDNS_LIBS  = $(eval LDNS_LIBS := $$(call pkg_libs,ldns))$(LDNS_LIBS)
 CMOCKA_LIBS = $(eval CMOCKA_LIBS := $$(call pkg_libs,cmocka))$(CMOCKA_LIBS)
 # Debian 12 ships no .pc file for iniparser. Only programs can be linked with its static library.
 INI_LIBS   = -liniparser
@@ -77,10 +78,12 @@ KV         := $(call sources,kv)
 REPLICATOR := $(call sources,daemon/raft daemon/storage daemon/replicator)
 RAFTD      := $(call sources,daemon/raftd)
 RAFTCTL    := $(call sources,daemon/raftctl)
+LINK       := $(call sources,bridge/link)
 GATEWAY    := $(call sources,bridge/http)
-BRIDGE     := $(filter-out $(GATEWAY),$(call sources,bridge))
+AGENT      := $(call sources,bridge/agent)
+BRIDGE     := $(filter-out $(LINK) $(GATEWAY) $(AGENT),$(call sources,bridge))
 
-PROGRAMS := $(addprefix $(OUT)/,raftd raft-bridge raft-http raftctl)
+PROGRAMS := $(addprefix $(OUT)/,raftd raft-bridge raft-http raft-agent raftctl)
 
 # `programs` is what gets installed. The included files add the tools for tests and benchmarks to `all`.
 .PHONY: all programs
@@ -108,11 +111,13 @@ $(OUT)/raftd: $(call obj,$(RAFTD)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(SERVICE_LIBS))
 $(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(SERVICE_LIBS))
-$(OUT)/raft-http: $(call obj,$(GATEWAY)) $(LIBKV) $(LIBCOMMON)
+$(OUT)/raft-http: $(call obj,$(GATEWAY) $(LINK)) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(HTTP_LIBS) $(EVENT_LIBS) $(JSON_LIBS) $(SD_LIBS) $(XXH_LIBS) -lpthread)
+$(OUT)/raft-agent: $(call obj,$(AGENT) $(LINK) bridge/front/app_groups.c bridge/http/base/arena.c bridge/http/base/target.c) $(LIBKV) $(LIBCOMMON)
+	$(call link,$(HTTP_LIBS) $(EVENT_LIBS) $(JSON_LIBS) $(LDNS_LIBS) $(SD_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread)
 # raftctl needs the storage and the codec of configurations, because it reads and creates the data directories of stopped members.
 $(OUT)/raftctl: $(call obj,$(RAFTCTL)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
-	$(call link,$(JSON_LIBS) $(BASE_LIBS))
+	$(call link,$(JSON_LIBS) $(SD_LIBS) $(BASE_LIBS))
 
 # The library has the same objects as raftd, and exports only what replicator.h declares. It cannot use INI_LIBS, which may be static.
 LIBRARY_FLAGS = -shared -Wl,-soname,$(SONAME) -Wl,--version-script=daemon/replicator/libreplicator.map $(if $(SAN),,-Wl$(comma)-z$(comma)defs)
@@ -159,7 +164,7 @@ DIR   ?= $(BUILD)/run
 help:
 	@echo 'Build, run and install:'
 	@echo '  make                          Builds everything, optimised and with assertions.'
-	@echo '  make run [NODES=5 DIR=…]      Installs missing packages, builds, and starts a local cluster with a bridge and an HTTP gateway.'
+	@echo '  make run [NODES=5 DIR=…]      Installs missing packages, builds, and starts a local cluster with a bridge, a gateway and an agent.'
 	@echo '  make SAN=address,undefined    Builds with sanitizers (also SAN=thread), into $(BUILD)/san-….'
 	@echo '  make deb | rpm                Builds the packages, into $(BUILD)/deb and $(BUILD)/rpm.'
 	@echo '  make image                    Builds a container image, $(BUILD)/raft-kv-image.tar.'
@@ -185,13 +190,15 @@ help:
 	@echo '  make bench DISTURBED=1        Measures the added latency during snapshots, joins, expiry and scans.'
 	@echo '  make bench FAILOVER=1         Measures how long clients wait for a new leader.'
 	@echo '  make bench FLEET=1            Measures what 20 and 200 bridges cost the leader, and how soon they recover from failures.'
+	@echo '  make bench SYNC=1             Measures how soon raftctl sync reloads a service, and its memory, with up to 10,000 keys.'
 	@echo '  make bench BUSY=1             Counts leader changes and failed requests of raft-kv and etcd beside CPU and disk hogs.'
 	@echo '  make bench REDIS=1            Runs redis-benchmark on raft-kv and redis-server, and the same loads over the line protocol.'
 	@echo '  make bench HTTP=1             Measures puts, gets and blocking queries through raft-http, and compares with Consul.'
+	@echo '  make bench DISCOVERY=1        Measures DNS queries and memory with up to 10,000 instances, and compares with Consul.'
 	@echo '  make bench-calls              Counts the system calls of a put, and of an idle cluster.'
 	@echo '  make bench-large [KEYS=N]     Measures memory, disk, snapshots, a join and a restart with N keys, by default a million.'
 	@echo 'Check the sources:'
-	@echo '  make lint                     Runs clang-tidy, pyflakes and mypy on the files that tests/older-files.txt does not list.'
+	@echo '  make lint                     Runs clang-tidy, pyflakes, mypy, shellcheck and ESLint on the files that tests/older-files.txt does not list.'
 	@echo '  make tidy | format            Runs only clang-tidy, or formats the C files.'
 	@echo '  make check-layering | check-journal | check-style | check-docs | check-format   Runs one static check.'
 	@echo '  make compile_commands.json    Writes the compilation database for clangd and other tools.'

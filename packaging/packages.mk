@@ -38,6 +38,7 @@ install-programs: $(PROGRAMS)
 	$(INSTALL_PROGRAM) $(OUT)/raftd $(DEST)$(SBINDIR)/raftd
 	$(INSTALL_PROGRAM) $(OUT)/raft-bridge $(DEST)$(SBINDIR)/raft-bridge
 	$(INSTALL_PROGRAM) $(OUT)/raft-http $(DEST)$(SBINDIR)/raft-http
+	$(INSTALL_PROGRAM) $(OUT)/raft-agent $(DEST)$(SBINDIR)/raft-agent
 	$(INSTALL_PROGRAM) $(OUT)/raftctl $(DEST)$(BINDIR)/raftctl
 
 # The units name /usr/sbin, /usr/bin and /etc/raft, which are replaced by the actual installation paths.

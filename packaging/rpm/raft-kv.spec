@@ -9,7 +9,7 @@
 %bcond_without check
 
 Name:           raft-kv
-Version:        0.7.0
+Version:        0.8.0
 Release:        1%{?dist}
 Summary:        Replicated key-value store for hosts with systemd
 License:        MIT
@@ -31,6 +31,7 @@ BuildRequires:  systemd-devel
 BuildRequires:  iniparser-devel
 BuildRequires:  xxhash-devel
 BuildRequires:  jansson-devel
+BuildRequires:  ldns-devel
 %if %{with check}
 BuildRequires:  libcmocka-devel
 %endif
@@ -62,6 +63,18 @@ Requires(post): coreutils grep
 Serves the keys of a cluster over HTTP, with the key-value, session and
 transaction requests of Consul's API. The gateway listens on 127.0.0.1:8500,
 and requires the token that the installation creates.
+
+%package agent
+Summary:        Service discovery for the replicated key-value store
+Requires:       %{name} >= %{version}
+Requires:       dbus
+Requires:       iproute
+Requires(post): grep systemd
+%{?systemd_requires}
+
+%description agent
+Publishes the services of this host while their units run and their checks
+pass, and answers DNS queries for the services of all hosts on 127.0.0.1:8600.
 
 %package -n libreplicator0
 Summary:        Embeddable Raft replicator
@@ -95,6 +108,7 @@ export CFLAGS="%{?build_cflags}%{!?build_cflags:%{optflags}}" LDFLAGS="%{?build_
 %install
 export CFLAGS="%{?build_cflags}%{!?build_cflags:%{optflags}}" LDFLAGS="%{?build_ldflags}"
 make install %{places} DESTDIR=%{buildroot}
+install -d %{buildroot}%{_sysconfdir}/raft/services
 gzip -9n %{buildroot}%{_mandir}/man*/*
 
 %if %{with check}
@@ -146,12 +160,13 @@ if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
 fi
 %endif
 if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
-  systemctl stop 'raft@*.service' 'raft-socket@*.socket' || :
+  systemctl stop 'raft-sync@*.service' 'raft@*.service' 'raft-socket@*.socket' || :
 fi
 
 # After an upgrade has removed the old files, the running members are restarted one at a time, and the bridge last.
 %postun
 if [ $1 -ge 1 ] && [ -d /run/systemd/system ]; then
+  systemctl try-restart --no-block 'raft-sync@*.service' || :
   raftctl restart --rolling --bridge || cat >&2 <<MESSAGE
 raft-kv: the rolling restart did not finish, so some services on this host still run the previous version.
 When "raftctl status" shows a healthy cluster, run "raftctl restart --rolling --bridge".
@@ -168,7 +183,7 @@ if [ $1 -eq 1 ]; then
   # At boot, an enabled socket would take the port from the program that has it now. 2134 is 8500, and the state 0A is "listening".
   if [ -L %{_sysconfdir}/systemd/system/multi-user.target.wants/consul.service ] || grep -qs ':2134 0*:0000 0A ' /proc/net/tcp /proc/net/tcp6; then
     echo 'raft-kv-http: raft-http.socket is disabled, because Consul or another program uses port 8500.' >&2
-    echo 'To enable it, see "Change the address" or "Move from Consul" in raft-kv(7).' >&2
+    echo 'To enable it, see "Change the address" or "Move from Consul" in raft-kv-http(7).' >&2
   else
     systemctl --no-reload preset raft-http.socket || :
   fi
@@ -185,6 +200,32 @@ fi
 if [ $1 -ge 1 ] && [ -d /run/systemd/system ]; then
   systemctl daemon-reload || :
   systemctl try-restart raft-http.service 'raft-http@*.service' || :
+fi
+
+%post agent
+systemd-sysusers raft-kv-agent.conf || :
+if [ $1 -eq 1 ]; then
+  # The rule is that of the gateway's port. 2198 is 8600.
+  if [ -L %{_sysconfdir}/systemd/system/multi-user.target.wants/consul.service ] || grep -qs ':2198 0*:0000 ' /proc/net/tcp* /proc/net/udp*; then
+    echo 'raft-kv-agent: the agent is disabled, because Consul or another program uses port 8600.' >&2
+    echo 'When the port is free, run "systemctl enable --now raft-agent".' >&2
+  else
+    systemctl --no-reload preset raft-agent.socket raft-agent.service || :
+  fi
+fi
+
+# An agent that merely stops leaves its services in DNS. The signal withdraws them.
+%preun agent
+if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
+  raftctl service resolver --off >/dev/null || :
+  systemctl kill --signal=USR1 raft-agent.service 2>/dev/null || :
+  systemctl --no-reload disable --now raft-agent.socket raft-agent.service || :
+fi
+
+%postun agent
+if [ $1 -ge 1 ] && [ -d /run/systemd/system ]; then
+  systemctl daemon-reload || :
+  systemctl try-restart raft-agent.service || :
 fi
 
 %post -n libreplicator0 -p /sbin/ldconfig
@@ -205,6 +246,7 @@ fi
 %{_unitdir}/raft-bridge.*
 %{_unitdir}/raft-clock.service
 %{_unitdir}/raft-socket@.socket
+%{_unitdir}/raft-sync@.service
 %{_sysusersdir}/raft-kv.conf
 %{_tmpfilesdir}/raft-kv.conf
 %{_presetdir}/50-raft.preset
@@ -216,7 +258,7 @@ fi
 %{_datadir}/zsh/site-functions/_raftctl
 %{_mandir}/man1/raftctl.1*
 %{_mandir}/man5/raft.conf.5*
-%{_mandir}/man7/raft-kv.7*
+%{_mandir}/man7/raft-kv*.7*
 %{_mandir}/man7/raft-redis.7*
 %{_mandir}/man8/raft-bridge.8*
 %{_mandir}/man8/raftd.8*
@@ -226,6 +268,13 @@ fi
 %{_sbindir}/raft-http
 %{_unitdir}/raft-http*
 %{_mandir}/man8/raft-http.8*
+
+%files agent
+%dir %{_sysconfdir}/raft/services
+%{_sbindir}/raft-agent
+%{_unitdir}/raft-agent*
+%{_sysusersdir}/raft-kv-agent.conf
+%{_mandir}/man8/raft-agent.8*
 
 %files -n libreplicator0
 %license LICENSE
@@ -239,7 +288,11 @@ fi
 %{_mandir}/man3/replicator.3*
 
 %changelog
-* Sun Dec 27 2026 raft-kv authors - 0.7.0-1
+* Mon Dec 28 2026 raft-kv authors - 0.8.0-1
+- Feature level 8 begins when all members run 0.8. From then on 0.7 rejects
+  the data directories
+
+* Mon Dec 28 2026 raft-kv authors - 0.7.0-1
 - Feature level 7 begins when all members run 0.7. From then on 0.6 rejects
   the data directories
 
@@ -257,7 +310,7 @@ fi
   refused until a majority of the configured members runs
 - Writes cannot pass store_max, and expensive requests do not stall a member.
   A store is full 5 %%, at most 2 MiB, below store_max. Small keys count up to
-  half as much again: see "Upgrade" in raft-kv(7) first
+  half as much again: see "Upgrade" in raft-kv-upgrading(7) first
 - An application can have a quota (max in its socket's section). raftctl
   status shows what each one uses
 - raftctl lock ends the whole job before another host gets the key. A job that

@@ -1,4 +1,4 @@
-# Prometheus alerts for a raft-kv cluster. "Monitor with Prometheus" in raft-kv(7) explains the setup.
+# Prometheus alerts for a raft-kv cluster. "Monitor with Prometheus" in raft-kv-monitoring(7) explains the setup.
 
 groups:
   - name: raft-kv
@@ -25,7 +25,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has acknowledged writes that the leader lacks"
-          description: "Keep this member's data. See log_conflict in raft-kv(7)."
+          description: "Keep this member's data. See log_conflict in raft-kv-troubleshooting(7)."
 
       - alert: RaftMemberNotHeard
         expr: raftkv_peer_silent{job="raft-kv"} == 1
@@ -41,7 +41,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: alarm {{ $labels.alarm }}"
-          description: "The section ALARMS in raft-kv(7) says what to do."
+          description: "The section ALARMS in raft-kv-troubleshooting(7) says what to do."
 
       - alert: RaftMemberBehind
         expr: >-
@@ -67,6 +67,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the disk takes {{ $value | humanizeDuration }} for a write"
           description: "Every write waits for the disks of a quorum. Use faster disks, or move other load away."
+
+      - alert: RaftManyLeases
+        expr: >-
+          max by (job) (raftkv_top_application_leases{job="raft-kv"}) / 8192 >= 0.8
+          or max by (job) (raftkv_client_leases{job="raft-kv"}) / 32768 >= 0.8
+          or max by (job) (raftkv_lease_delays{job="raft-kv"}) / 65536 >= 0.8
+          or max by (job) (raftkv_leases{job="raft-kv"}) / 4096 >= 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of a limit for leases and sessions is in use"
+          description: "At the limit, clients get no new ones. raftctl health names the limit and the application."
 
       - alert: RaftHttpOutage
         expr: raftkv_http_outage{job="raft-kv-http"} == 1
