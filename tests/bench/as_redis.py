@@ -10,6 +10,8 @@ import statistics
 import subprocess
 import sys
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+
 import script
 from cluster import end_with_parent
 from script import Failure

@@ -3,8 +3,11 @@
 .PHONY: bench bench-calls bench-large
 
 all: $(OUT)/raft-bench $(OUT)/raft-delay
-$(OUT)/raft-bench: $(call obj,$(call sources,tests/bench/load)) $(LIBKV)
+LOAD_GENERATOR := $(call sources,tests/bench/load)
+$(OUT)/raft-bench: $(call obj,$(filter-out %/channel_tls.c,$(LOAD_GENERATOR))) $(LIBKV)
 	$(call link,$(EVENT_LIBS) $(XXH_LIBS) -lm -lpthread)
+$(OUT)/raft-bench-tls: $(call obj,$(filter-out %/channel_plain.c,$(LOAD_GENERATOR))) $(LIBKV)
+	$(call link,$(call pkg_libs,openssl) $(EVENT_LIBS) $(XXH_LIBS) -lm -lpthread)
 $(OUT)/raft-delay: $(call obj,$(call sources,tests/bench/delay))
 	$(call link)
 
@@ -14,13 +17,17 @@ $(OUT)/raft-delay: $(call obj,$(call sources,tests/bench/delay))
 BASE_BIN = $(BUILD)/revisions/$(subst /,-,$(BASE))
 bench: build-deps
 	+@tests/steps 'compile=all'
+ifneq ($(HOSTS)$(findstring etcd-tls,$(PEER)),)
+	@packaging/install-deps bench
+	+@tests/steps 'compile=$(OUT)/raft-bench-tls'
+endif
 ifneq ($(BASE),)
 	@echo 'compile $(BASE)'
 	@tests/build-revision '$(BASE)' '$(BASE_BIN)'
 	python3 tests/bench/compare.py --bin $(OUT) --base '$(BASE_BIN)' --json $(BUILD)/bench-base.json $(BENCH_OPTIONS)
 else ifneq ($(HOSTS),)
 	@packaging/install-deps image
-	python3 tests/bench/bench.py --bin $(OUT) --hosts --peer etcd --json $(BUILD)/bench-hosts.json $(BENCH_OPTIONS)
+	python3 tests/bench/bench.py --bin $(OUT) --hosts --peer etcd,etcd-tls --json $(BUILD)/bench-hosts.json $(BENCH_OPTIONS)
 else ifneq ($(ENCRYPTED),)
 	python3 tests/bench/compare.py --bin $(OUT) --encrypted --only speed --json $(BUILD)/bench-encrypted.json $(BENCH_OPTIONS)
 else ifneq ($(WATCHERS),)
@@ -31,11 +38,16 @@ else ifneq ($(FAILOVER),)
 	python3 tests/bench/failover.py --bin $(OUT) --json $(BUILD)/bench-failover.json $(BENCH_OPTIONS)
 else ifneq ($(FLEET),)
 	python3 tests/bench/fleet.py --bin $(OUT) --json $(BUILD)/bench-fleet.json $(BENCH_OPTIONS)
+else ifneq ($(SYNC),)
+	python3 tests/bench/sync.py --bin $(OUT) --json $(BUILD)/bench-sync.json $(BENCH_OPTIONS)
 else ifneq ($(BUSY),)
 	python3 tests/bench/busy.py --bin $(OUT) --json $(BUILD)/bench-busy.json $(BENCH_OPTIONS)
 else ifneq ($(HTTP),)
 	@packaging/install-deps bench
 	python3 tests/bench/http_gateway.py --bin $(OUT) --json $(BUILD)/bench-http.json $(BENCH_OPTIONS)
+else ifneq ($(DISCOVERY),)
+	@packaging/install-deps bench
+	python3 tests/bench/discovery.py --bin $(OUT) --json $(BUILD)/bench-discovery.json $(BENCH_OPTIONS)
 else ifneq ($(REDIS),)
 	python3 tests/bench/as_redis.py --bin $(OUT) --json $(BUILD)/bench-redis.json $(BENCH_OPTIONS)
 else

@@ -12,12 +12,14 @@ import subprocess
 import sys
 import time
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+
 import script
 from between_hosts import on_client_host, physical_limit_us, unpack_etcd
-from stores import (LOADS, MORE_LOADS, Etcd, RaftKv, Redis, choose_loads, describe_disk, fill_arguments, load_arguments, measure_disk,
+from stores import (LOADS, MORE_LOADS, Etcd, EtcdTls, RaftKv, Redis, choose_loads, describe_disk, fill_arguments, load_arguments, measure_disk,
                     run_bench, server_cpu)
 
-PEERS = {"etcd": Etcd, "redis": Redis}
+PEERS = {"etcd": Etcd, "etcd-tls": EtcdTls, "redis": Redis}
 COLUMNS = [("load", "<10"), ("ops/s", ">10", "{:,.0f}"), ("p50", ">9", "{:.3f}"), ("p99", ">9", "{:.3f}"), ("p99.9", ">9", "{:.3f}"),
            ("max ms", ">9", "{:.2f}"), (" |", ""),
            ("leader", ">8", "{:.2f}"), ("others", ">8", "{:.2f}"), ("bridge", ">8", "{:.2f}"), ("sum", ">8", "{:.2f}"), ("load", ">7", "{:.2f}"),
@@ -30,7 +32,7 @@ def measure_load(options, store, load, hosts):
     for seed in range(1, options.runs + 1):
         arguments = store.begin_load() + load_arguments(options, load, seed)
         with hosts.sample_round_trips() if hosts else contextlib.nullcontext() as round_trips:
-            row = run_bench(options, arguments)
+            row = run_bench(options, arguments, tls=isinstance(store, EtcdTls))
         if round_trips:
             row["round_trip_us"] = statistics.median(round_trips)
         store.end_load(row)
@@ -49,7 +51,7 @@ def measure_store(options, store_class, loads, settings):
         store = store_class(options, directory, launcher, **settings)
         store.start()
         table = print_store(store.name, options, result["disk_before"])
-        result["fill"] = run_bench(options, store.begin_load() + fill_arguments(options))
+        result["fill"] = run_bench(options, store.begin_load() + fill_arguments(options), tls=isinstance(store, EtcdTls))
         result["loads"] = []
         for load in loads:
             if store_class is Redis and load in MORE_LOADS:
@@ -104,7 +106,7 @@ def print_limits(options, result, round_trip_us):
 
 def print_comparison(results, peer):
     print()
-    table = script.Table(("raft-kv to " + peer, "<16"), *((head, ">9", "{:.2f}x") for head in ("ops/s", "p50", "p99", "CPU/op")))
+    table = script.Table(("raft-kv to " + peer, "<20"), *((head, ">9", "{:.2f}x") for head in ("ops/s", "p50", "p99", "CPU/op")))
     for theirs in results[peer]["loads"]:
         ours = next(row for row in results["raft-kv"]["loads"] if row["load"] == theirs["load"])
         table.line(ours["load"], ours["ops_per_second"] / theirs["ops_per_second"], ours["all"]["p50_us"] / theirs["all"]["p50_us"],
@@ -136,14 +138,14 @@ def parse_options():
 def make_hosts(options, results, stack):
     """Returns the arguments that put each store on the hosts."""
     etcd = None
-    if Etcd.name in options.peers:
+    if Etcd.name in options.peers or EtcdTls.name in options.peers:
         etcd = unpack_etcd(options.bin)  # first, while this process can reach apt's mirrors
         results["etcd_version"] = subprocess.run([etcd, "--version"], stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()[0]
         print(results["etcd_version"])
     hosts = stack.enter_context(on_client_host(options))
     results["round_trip_us"] = hosts.idle_us
     print(f"a host for each member and one for the clients; round trip without load: {results['round_trip_us']:.0f} us")
-    return {RaftKv: {"network": hosts}, Etcd: {"network": hosts, "program": etcd}}
+    return {RaftKv: {"network": hosts}, Etcd: {"network": hosts, "program": etcd}, EtcdTls: {"network": hosts, "program": etcd}}
 
 
 def measure(options, loads):

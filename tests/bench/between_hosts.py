@@ -7,7 +7,7 @@ import subprocess
 import threading
 import time
 
-from hosts import DelayedNetwork
+from namespaces.hosts import DelayedNetwork
 
 APT_SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "packaging", "apt-sources")
 ETCD_RELEASE = "trixie"  # Debian 13

@@ -13,6 +13,8 @@ import subprocess
 import sys
 import time
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+
 import script
 from script import Failure
 from stores import RaftKv, fill_arguments, run_bench, sizes

@@ -16,9 +16,11 @@ import sys
 import tempfile
 import time
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+
 import script
 from script import Failure
-from stores import LOADS, RaftKv, choose_loads, fill_arguments, load_arguments, run_bench, server_cpu, sizes
+from stores import LOADS, MORE_LOADS, RaftKv, choose_loads, fill_arguments, load_arguments, run_bench, server_cpu, sizes
 
 SIDES = ("base", "this")
 # Columns: name, connections, pipeline depth, percentage of gets, number of operations.
@@ -260,14 +262,14 @@ def parse_options():
     against = parser.add_mutually_exclusive_group(required=True)
     against.add_argument("--base", help="where the other revision's programs are")
     against.add_argument("--encrypted", action="store_true", help="this tree with keys against this tree without")
-    parser.add_argument("--loads", help="comma-separated names: " + ", ".join(load[0] for load in LOADS))
+    parser.add_argument("--loads", help="comma-separated names: " + ", ".join(load[0] for load in LOADS + MORE_LOADS))
     parser.add_argument("--only", choices=["speed", "instructions"], help="one of the two tables")
     parser.set_defaults(distribution="uniform")
     options = script.parse(parser)
     if options.encrypted and not options.access_keys:
         parser.error("--encrypted measures both with and without credentials, so it cannot be combined with --no-keys")
     options.base = os.path.abspath(options.base or options.bin)
-    return options, choose_loads(options, parser)
+    return options, choose_loads(options, parser, LOADS + MORE_LOADS if options.loads else LOADS)
 
 
 def measure(options, loads):

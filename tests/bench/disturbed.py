@@ -7,12 +7,15 @@ The kinds of background work are: the leader writes snapshots; an empty member j
 a client keeps sending pipelines of requests that are cheap to send and expensive to serve.
 """
 import argparse
+import os
 import socket
 import statistics
 import subprocess
 import sys
 import time
 from collections.abc import Callable
+
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
 
 import script
 from members import Load, Members

@@ -7,12 +7,15 @@ One client writes through the bridge, as an application would. The cluster uses 
 """
 import argparse
 import concurrent.futures
+import os
 import signal
 import socket
 import statistics
 import sys
 import threading
 import time
+
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
 
 import script
 from script import Failure

@@ -6,12 +6,15 @@
 Each bridge has its own credential, one lock and one watch. Each trial starts a new cluster with the default timeouts.
 """
 import argparse
+import os
 import statistics
 import sys
 import time
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+
 import script
-from client_hosts import ClientHosts
+from store_clients.client_hosts import ClientHosts
 from cluster import cpu_seconds
 from stores import RaftKv
 
@@ -23,8 +26,8 @@ AFTERMATH_SECONDS = 3.5
 
 # Each row has its key in a trial, a title, a number format, and the function that combines the trials.
 ROWS = [
-    ("idle_cpu_us", "leader's CPU for each idle bridge, us/s", "{:,.0f}", statistics.median),
-    ("idle_memory_kib", "leader's memory for each idle bridge, KiB", "{:,.0f}", statistics.median),
+    ("idle_cpu_us", "leader's CPU for each bridge, us/s", "{:,.0f}", statistics.median),
+    ("idle_memory_kib", "leader's memory for each bridge, KiB", "{:,.0f}", statistics.median),
     ("change_ms", "a change reaches all, ms", "{:,.1f}", statistics.median),
     ("failover_ms", "all serve after the leader is killed, ms", "{:,.0f}", statistics.median),
     ("failover_elections", "  elections, in the worst trial", "{}", max),

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Measures raft-http beside Consul: puts, consistent gets, a contended lock, long lists, and the cost of many blocking queries.
 
-wrk makes the puts and gets, and the two stores take turns. Consul gets its load directly at its leader, which is its best case, and does not encrypt.
+wrk makes the puts and gets, and the stores take turns. Consul gets its load directly at its leader, which is its best case, and does not encrypt.
 """
+import argparse
 import contextlib
 import json
 import os
@@ -16,12 +17,14 @@ import subprocess
 import sys
 import time
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+
 import script
 from cluster import Skip, cpu_seconds, end_with_parent, free_ports, process_field
-from conda_programs import conda_program
+from third_party.conda_programs import conda_program
 from gateway import Gateway
-from http_scenarios import fill, handovers_per_second, list_ms
-from other_products import consul_settings, fetch, isolated
+from http_scenarios import fill, handovers_per_second, json_value, list_ms
+from third_party.other_products import consul_settings, fetch, isolated
 from script import Failure
 from stores import RaftKv
 
@@ -30,9 +33,8 @@ WAKE_UPS = 100
 
 
 class RaftHttp:
-    name = "raft-kv"
-
-    def __init__(self, options, directory, launcher):
+    def __init__(self, options, directory, launcher, name="raft-kv"):
+        self.name = name
         store = RaftKv(options, directory, launcher)
         store.start()
         gateway = Gateway(launcher, socket=store.socket)
@@ -97,15 +99,8 @@ def measure_loads(options, stores):
     return results
 
 
-def measure_scenarios(options, stores):
+def measure_scenarios(options, stores, scenarios):
     """Returns {scenario: {store: the median of the rounds}}."""
-    n_clients, n_keys = options.contenders, options.listed_keys
-    scenarios = {f"lock with {n_clients} clients, handovers/s": lambda store: handovers_per_second(store, n_clients, options.duration),
-                 f"list of {n_keys:,} keys and values, ms": lambda store: list_ms(store, "listed/?recurse", n_keys),
-                 f"list of {n_keys:,} keys, ms": lambda store: list_ms(store, "listed/?keys", n_keys)}
-    for store in stores:
-        fill(store, "listed/", n_keys, options.value_size)
-        wait_idle(store)
     print()
     table = script.Table(("scenario", "<40"), ("store", "<10"), ("median", ">10", "{:,.1f}"), ("   rounds", ""))
     results = {}
@@ -115,6 +110,24 @@ def measure_scenarios(options, stores):
             median = results.setdefault(name, {})[store.name] = statistics.median(figures)
             table.line(name, store.name, median, "   " + " ".join(f"{figure:,.1f}" for figure in figures))
     return results
+
+
+def measure_lock(options, stores):
+    name = f"lock with {options.contenders} clients, handovers/s"
+    return measure_scenarios(options, stores, {name: lambda store: handovers_per_second(store, options.contenders, options.duration)})
+
+
+def measure_lists(options, stores):
+    n_keys = options.listed_keys
+    documents = [json_value(k, options.value_size) for k in range(n_keys)]
+    for store in stores:
+        fill(store, "listed/", [b"x" * options.value_size] * n_keys)
+        fill(store, "quoted/", documents)
+        wait_idle(store)
+    return measure_scenarios(options, stores, {
+        f"list of {n_keys:,} plain values, ms": lambda store: list_ms(store, "listed/?recurse", n_keys),
+        f"list of {n_keys:,} JSON values, ms": lambda store: list_ms(store, "quoted/?recurse", n_keys),
+        f"list of {n_keys:,} names, ms": lambda store: list_ms(store, "listed/?keys", n_keys)})
 
 
 def wait_idle(store):
@@ -127,9 +140,9 @@ def wait_idle(store):
     raise Failure(f"{store.name} is still busy 30 seconds after the last blocking query")
 
 
-def measure_blocking(options, store):
+def hold_queries(options, store):
     """Holds many blocking queries. The wake-up latency runs from sending a put until all waiters of its key have their reply."""
-    fill(store, "waiting/", options.watched_keys)  # The keys must exist, because Consul wakes the waiters of all missing keys together.
+    fill(store, "waiting/", [b""] * options.watched_keys)  # The keys must exist, because Consul wakes the waiters of all missing keys together.
     index = fetch(store.port, "GET", "/v1/kv/?keys&separator=/", None, {"X-Consul-Token": store.token})[2]["X-Consul-Index"]
     before = [process_field(pid, "VmRSS") for pid in store.pids]
     headers = f"HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Consul-Token: {store.token}\r\n"
@@ -160,28 +173,42 @@ def measure_blocking(options, store):
     return {"rss_before": before, "rss_after": after, "wake_up_p50_ms": statistics.median(latencies), "wake_up_max_ms": max(latencies)}
 
 
-def measure(options):
-    if not shutil.which("wrk"):
-        raise Failure("wrk is missing; packaging/install-deps bench installs it")
-    try:
-        consul = options.consul or conda_program("consul")
-    except Skip as reason:
-        consul = None
-        print(f"Consul is left out: {reason}. --consul names the program.")
-    print(f"{options.members} servers, values of {options.value_size} bytes; {script.describe_machine()}")
-    with script.workspace(options) as (directory, launcher):
-        stores = [RaftHttp(options, directory, launcher), *([Consul(options, directory, launcher, consul)] if consul else [])]
-        results = {"options": vars(options), "loads": measure_loads(options, stores), "blocking": {}}
-        print(f"\n{options.queries:,} blocking queries on {options.watched_keys:,} keys")
-        for store in stores:
-            row = results["blocking"][store.name] = measure_blocking(options, store)
-            growth = (sum(row["rss_after"]) - sum(row["rss_before"])) / 2**20
-            own = f" (raft-http has {row['rss_after'][0] / 2**20:.0f} MiB in all)" if isinstance(store, RaftHttp) else ""
-            print(f"{store.name:<10}all processes grew by {growth:.0f} MiB{own}; "
-                  f"wake-up: median {row['wake_up_p50_ms']:.1f} ms, slowest {row['wake_up_max_ms']:.1f} ms", flush=True)
-        # The lists come last, because the blocking queries would reuse their memory and seem to need less.
-        results["scenarios"] = measure_scenarios(options, stores)
+def measure_blocking(options, stores):
+    print(f"\n{options.queries:,} blocking queries on {options.watched_keys:,} keys")
+    results = {}
+    for store in stores:
+        row = results[store.name] = hold_queries(options, store)
+        growth = (sum(row["rss_after"]) - sum(row["rss_before"])) / 2**20
+        own = f" (raft-http has {row['rss_after'][0] / 2**20:.0f} MiB in all)" if isinstance(store, RaftHttp) else ""
+        print(f"{store.name:<10}all processes grew by {growth:.0f} MiB{own}; "
+              f"wake-up: median {row['wake_up_p50_ms']:.1f} ms, slowest {row['wake_up_max_ms']:.1f} ms", flush=True)
     return results
+
+
+# The lists come last, because the blocking queries would reuse their memory and seem to need less.
+PARTS = {"loads": measure_loads, "blocking": measure_blocking, "lock": measure_lock, "lists": measure_lists}
+
+
+def start_stores(options, stack):
+    directory, launcher = stack.enter_context(script.workspace(options))
+    ours = RaftHttp(options, directory, launcher)
+    if options.base:
+        base = argparse.Namespace(**vars(options) | {"bin": options.base})
+        return [ours, RaftHttp(base, *stack.enter_context(script.workspace(base)), name="base")]
+    try:
+        return [ours, Consul(options, directory, launcher, options.consul or conda_program("consul"))]
+    except Skip as reason:
+        print(f"Consul is left out: {reason}. --consul names the program.")
+        return [ours]
+
+
+def measure(options):
+    if "loads" in options.only and not shutil.which("wrk"):
+        raise Failure("wrk is missing; packaging/install-deps bench installs it")
+    print(f"{options.members} servers, values of {options.value_size} bytes; {script.describe_machine()}")
+    with contextlib.ExitStack() as stack:
+        stores = start_stores(options, stack)
+        return {"options": vars(options)} | {name: part(options, stores) for name, part in PARTS.items() if name in options.only}
 
 
 def parse_options():
@@ -192,7 +219,12 @@ def parse_options():
     parser.add_argument("--queries", type=int, default=10000, help="blocking queries")
     parser.add_argument("--watched-keys", type=int, default=5000, help="keys of the blocking queries; 10,000 need a limit of 30,000 open files")
     parser.add_argument("--consul", type=os.path.abspath, help="the consul program; default: the one from conda-forge, through micromamba")
+    parser.add_argument("--base", type=os.path.abspath, help="compare with the programs of another revision in this folder, instead of Consul")
+    parser.add_argument("--only", default=",".join(PARTS), help="some of: %(default)s")
     options = script.parse(parser)
+    options.only = [name.strip() for name in options.only.split(",")]
+    if not set(options.only) <= set(PARTS):
+        parser.error(f"--only takes some of: {', '.join(PARTS)}")
     options.watched_keys = min(options.watched_keys, options.queries)
     if min(options.watched_keys, options.connections, options.keys, options.listed_keys, options.duration) < 1:
         parser.error("--queries, --watched-keys, --connections, --keys, --listed-keys and --duration must be at least 1")

@@ -1,15 +1,17 @@
 """The loads of http_gateway.py that wrk cannot make: a contended lock, and a long list. Both check the replies that they time."""
-import base64
 import concurrent.futures
 import contextlib
 import http.client
 import itertools
 import json
+import random
 import secrets
 import statistics
+import string
 import threading
 import time
 
+from gateway import operation
 from script import Failure
 
 TRANSACTION_SIZE = 64
@@ -37,11 +39,20 @@ class Client:
         return json.loads(self.request(method, path, body))
 
 
-def fill(store, prefix, n_keys, value_size=0):
-    value = base64.b64encode(b"x" * value_size).decode()
-    operations = [{"KV": {"Verb": "set", "Key": f"{prefix}{k:06}", "Value": value}} for k in range(n_keys)]
+def json_value(seed, size):
+    """Returns a JSON object on one line. Its fields vary, so that the processor cannot learn where the quotes are."""
+    rng, fields = random.Random(seed), {}
+    while len(json.dumps(fields)) < size - 48:
+        name, text = ("".join(rng.choices(string.ascii_lowercase, k=rng.randint(3, 14))) for _ in range(2))
+        fields[name] = rng.choice((text, text, rng.randrange(65536), True))
+    fields["note"] = "x" * (size - len(json.dumps(fields | {"note": ""})))
+    return json.dumps(fields).encode()
+
+
+def fill(store, prefix, values):
+    operations = [operation("set", f"{prefix}{k:06}", value or None) for k, value in enumerate(values)]
     with contextlib.closing(Client(store)) as client:
-        for first in range(0, n_keys, TRANSACTION_SIZE):
+        for first in range(0, len(values), TRANSACTION_SIZE):
             client.request("PUT", "txn", operations[first:first + TRANSACTION_SIZE])
 
 

@@ -11,6 +11,8 @@ import shutil
 import sys
 import threading
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+
 import script
 from members import CATCH_UP_SECONDS, Load, Members
 from stores import describe_disk, measure_disk, run_bench

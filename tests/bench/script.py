@@ -1,6 +1,4 @@
-"""Shared code of the benchmark scripts: common options, temporary directories, signal handling, and output as tables or JSON.
-
-Import this first, because it makes the modules of tests/e2e/lib available."""
+"""Shared code of the benchmark scripts: common options, temporary directories, signal handling, and output as tables or JSON."""
 import argparse
 import contextlib
 import json
@@ -10,8 +8,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-
-sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
 
 from cluster import Launcher, Process, Skip, end_with_parent, raise_file_limit
 

@@ -3,6 +3,7 @@ import json
 import os
 import shutil
 import socket
+import ssl
 import subprocess
 import types
 import urllib.request
@@ -20,7 +21,7 @@ LOADS = [
     ("get 50x16", 50, 16, 100),
     ("mix 50x16", 50, 16, 50),
 ]
-# Only bench.py runs these loads, because Redis and raft-kv before 0.3 do not support them.
+# Only bench.py runs these loads by default, because Redis and raft-kv before 0.3 do not support them.
 MORE_LOADS = [("txn 50x16", 50, 16, 0), ("scan 64", 64, 1, 100)]
 LOAD_OPTIONS = {"txn 50x16": ["--transactions"], "scan 64": ["--page", "100"]}
 READY_SECONDS = 30
@@ -115,6 +116,7 @@ class RaftKv(Cluster):
 class Etcd:
     """An etcd cluster from the distribution's package, with default settings. The load goes to the leader over gRPC."""
     name = "etcd"
+    scheme, tls_context = "http", None
 
     def __init__(self, options, directory, launcher, program="etcd", network=None):
         self.options = options
@@ -123,12 +125,16 @@ class Etcd:
         self.program = program
         self.network = network
         self.clients, self.peers = zip(*endpoints_on(network, range(1, options.members + 1)).values())
+        self.http_endpoints = list(self.clients)
+
+    def more_flags(self, k):
+        return []
 
     def start(self):
         if shutil.which(self.program) is None:
             raise Failure("--peer etcd needs etcd: apt-get install etcd-server")
-        client = [f"http://{endpoint}" for endpoint in self.clients]
-        peer = [f"http://{endpoint}" for endpoint in self.peers]
+        client = [f"{self.scheme}://{endpoint}" for endpoint in self.clients]
+        peer = [f"{self.scheme}://{endpoint}" for endpoint in self.peers]
         cluster = ",".join(f"m{k}={url}" for k, url in enumerate(peer))
         self.pids = []
         for k in range(self.options.members):
@@ -136,18 +142,18 @@ class Etcd:
                 *enter(self.network, k + 1), self.program, "--name", f"m{k}", "--data-dir", os.path.join(self.directory, f"etcd-{k}"),
                 "--listen-client-urls", client[k], "--advertise-client-urls", client[k],
                 "--listen-peer-urls", peer[k], "--initial-advertise-peer-urls", peer[k],
-                "--initial-cluster", cluster, "--logger", "zap", "--log-level", "error"]).pid)
+                "--initial-cluster", cluster, "--logger", "zap", "--log-level", "error", *self.more_flags(k)]).pid)
         self.wait_leader()
 
     def wait_leader(self):
-        self.leader = self.clients.index(self.launcher.wait("etcd's leader", self.find_leader))
+        self.leader = self.http_endpoints.index(self.launcher.wait("etcd's leader", self.find_leader))
 
     def find_leader(self):
         found = None
-        for endpoint in self.clients:
+        for endpoint in self.http_endpoints:
             try:
-                request = urllib.request.Request(f"http://{endpoint}/v3/maintenance/status", data=b"{}")
-                with urllib.request.urlopen(request, timeout=1) as reply:
+                request = urllib.request.Request(f"{self.scheme}://{endpoint}/v3/maintenance/status", data=b"{}")
+                with urllib.request.urlopen(request, timeout=1, context=self.tls_context) as reply:
                     status = json.load(reply)
             except (OSError, ValueError):
                 return None
@@ -157,7 +163,7 @@ class Etcd:
 
     def syncs(self):
         count = seconds = 0.0
-        with urllib.request.urlopen(f"http://{self.clients[self.leader]}/metrics", timeout=5) as reply:
+        with urllib.request.urlopen(f"{self.scheme}://{self.http_endpoints[self.leader]}/metrics", timeout=5, context=self.tls_context) as reply:
             for line in reply.read().decode().splitlines():
                 if line.startswith("etcd_disk_wal_fsync_duration_seconds_count "):
                     count = float(line.split()[1])
@@ -183,6 +189,23 @@ class Etcd:
 
     def end(self):
         pass
+
+
+class EtcdTls(Etcd):
+    """The same with TLS for clients and between the members. etcd makes self-signed certificates for that."""
+    name = "etcd-tls"
+    scheme, tls_context = "https", ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls_context.check_hostname = False
+    tls_context.verify_mode = ssl.CERT_NONE
+
+    def more_flags(self, k):
+        """With TLS, gRPC takes a slower path if it shares its port with HTTP. So HTTP gets its own port, if this etcd offers that."""
+        flags = ["--auto-tls", "--peer-auto-tls"]
+        usage = subprocess.run([self.program, "--help"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False).stdout
+        if b"--listen-client-http-urls" in usage:
+            self.http_endpoints[k] = endpoints_on(self.network, [k + 1])[k + 1][0]
+            flags += ["--listen-client-http-urls", f"https://{self.http_endpoints[k]}"]
+        return flags
 
 
 class Redis:
@@ -223,8 +246,8 @@ class Redis:
         pass
 
 
-def run_bench(options, arguments):
-    command = [os.path.join(options.bin, "raft-bench"), "--json"] + arguments
+def run_bench(options, arguments, tls=False):
+    command = [os.path.join(options.bin, "raft-bench-tls" if tls else "raft-bench"), "--json"] + arguments
     done = subprocess.run(command, stdout=subprocess.PIPE, check=False, preexec_fn=end_with_parent)
     if done.returncode != 0:
         raise Failure(f"{' '.join(command)} ended with {done.returncode}")

@@ -3,8 +3,11 @@
 
 raft-kv and etcd are measured alternately, several times. The latency is the time from sending a put until the last watcher has read it.
 """
+import os
 import statistics
 import sys
+
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
 
 import script
 from script import Failure

@@ -1,7 +1,7 @@
 /*
- * raft-delay MICROSECONDS FD...: the network between the hosts of tests/e2e/lib/hosts.py. Each FD is the TUN device of one host. The last
- * byte of a host's address is its position among the arguments, from 1. Every IPv4 packet reaches its destination after the delay, in
- * order.
+ * raft-delay MICROSECONDS FD...: the network between the hosts of tests/e2e/lib/namespaces/hosts.py. Each FD is the TUN device of one host.
+ * The last byte of a host's address is its position among the arguments, from 1. Every IPv4 packet reaches its destination after the delay,
+ * in order.
  *
  * netem would do the same, but not every kernel has it.
  */

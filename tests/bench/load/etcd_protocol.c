@@ -128,10 +128,10 @@ static const char *path_of(const struct bench_options *options, bool get)
 	return options->transactions ? "/etcdserverpb.KV/Txn" : "/etcdserverpb.KV/Put";
 }
 
-static uint8_t *put_headers(uint8_t *out, const char *path, bool first)
+static uint8_t *put_headers(uint8_t *out, const char *path, bool first, bool tls)
 {
 	*out++ = 0x83; /* :method POST */
-	*out++ = 0x86; /* :scheme http */
+	*out++ = tls ? 0x87 : 0x86; /* :scheme https or http */
 	*out++ = 0x04; /* :path, not to be remembered */
 	out = put_string(out, path);
 	if (!first) {
@@ -230,7 +230,7 @@ static int etcd_request(struct load *load, struct connection *connection, const 
 	if (start == NULL)
 		return -ENOMEM;
 	uint8_t *headers = start + FRAME_HEADER_SIZE;
-	uint8_t *out = put_headers(headers, path_of(load->options, op->get), etcd->next_stream == 1);
+	uint8_t *out = put_headers(headers, path_of(load->options, op->get), etcd->next_stream == 1, connection->tls != NULL);
 	(void)put_frame_header(start, (uint32_t)(out - headers), FRAME_HEADERS, FLAG_END_HEADERS, etcd->next_stream);
 	out = put_frame_header(out, body, FRAME_DATA, FLAG_END_STREAM, etcd->next_stream);
 	*out++ = 0; /* not compressed */

@@ -5,6 +5,7 @@
 #include "tests/bench/load/load.h"
 
 #include "common/base/assert.h"
+#include "tests/bench/load/channel.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -95,7 +96,7 @@ static void close_connection(struct load *load, struct connection *connection, c
 {
 	if (load->issuing || connection->outstanding > 0)
 		note_error(load, (const uint8_t *)why, strlen(why));
-	(void)close(connection->fd); /* nothing is owed */
+	channel_close(connection); /* nothing is owed */
 	connection->fd = -1;
 	load->outstanding -= connection->outstanding;
 	load->result->unanswered += connection->outstanding;
@@ -138,7 +139,7 @@ static void flush(struct load *load, struct connection *connection)
 {
 	size_t left = connection->out_size - connection->out_sent;
 	if (left > 0) {
-		ssize_t n = send(connection->fd, connection->out + connection->out_sent, left, MSG_NOSIGNAL);
+		ssize_t n = channel_send(connection, connection->out + connection->out_sent, left);
 		if (n < 0 && errno != EAGAIN && errno != EINTR) {
 			close_connection(load, connection, "the server closed a connection");
 			return;
@@ -159,7 +160,7 @@ static void flush(struct load *load, struct connection *connection)
 static int serve(struct load *load, struct connection *connection, uint32_t events)
 {
 	if ((events & ~(uint32_t)EPOLLOUT) != 0) {
-		ssize_t n = recv(connection->fd, load->input, INPUT_SIZE, 0);
+		ssize_t n = channel_receive(connection, load->input, INPUT_SIZE);
 		load->now_ns = bench_now_ns();
 		if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
 			close_connection(load, connection, "the server closed a connection");
@@ -239,10 +240,15 @@ static int open_connection(struct load *load, struct connection *connection)
 	load->n_open++;
 	if (connection->slots == NULL)
 		return -ENOMEM;
+	int r = channel_open(connection);
+	if (r < 0)
+		return r;
 	if (fcntl(fd, F_SETFL, O_NONBLOCK) < 0)
 		return -errno;
 	watch(load, connection, EPOLL_CTL_ADD);
-	return load->protocol->begin(load, connection);
+	r = load->protocol->begin(load, connection);
+	flush(load, connection); /* etcd would not wait for the preface until all other handshakes are done. */
+	return r == 0 && connection->fd < 0 ? -ECONNRESET : r;
 }
 
 static int open_connections(struct load *load)
@@ -374,7 +380,7 @@ static void close_all(struct load *load)
 {
 	for (unsigned k = 0; load->connections != NULL && k < load->options->connections; k++) {
 		if (load->connections[k].fd >= 0)
-			(void)close(load->connections[k].fd); /* nothing is owed */
+			channel_close(&load->connections[k]); /* nothing is owed */
 		free(load->connections[k].out);
 		free(load->connections[k].slots);
 	}

@@ -45,6 +45,7 @@ struct etcd_state {
 
 struct connection {
 	int fd; /* -1: closed */
+	struct ssl_st *tls;
 	bool waits_for_room;
 	uint8_t *out;
 	size_t out_size, out_sent, out_capacity;
