@@ -6,7 +6,7 @@ FUZZ            := $(wildcard tests/fuzz/fuzz_*.c)
 UNIT_SOURCES    := $(call sources,tests/unit)
 UNIT            := $(foreach f,$(UNIT_SOURCES),$(if $(filter test_%,$(notdir $(f))),$(f)))
 FIXTURES        := $(filter-out $(UNIT),$(UNIT_SOURCES))
-SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $(GATEWAY) $(SIM) $(UNIT_SOURCES) $(FUZZ) \
+SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $(LINK) $(GATEWAY) $(AGENT) $(SIM) $(UNIT_SOURCES) $(FUZZ) \
                    $(call sources,tests/bench tests/linearizability tests/soak)
 
 .PHONY: check check-all check-on tests unit unit-quick unit-slow sanitized unit-sanitized with-clang \
@@ -19,7 +19,7 @@ all: $(OUT)/raft-sim $(OUT)/raft-linearizability
 
 # The bridge without its system calls, and the parts of raftd that need no server. The simulator and the unit tests link them.
 $(OUT)/libfront.a: $(call obj,$(filter-out %/socket.c %/socket_events.c %/socket_file.c %/stop.c %/listen.c %/admit.c bridge/front/app_%.c,$(call sources,bridge/front bridge/resp)))
-$(OUT)/libshared.a: $(call obj,$(addprefix daemon/raftd/,limits/admission.c operations/answers.c requests/watches.c requests/expiry.c))
+$(OUT)/libshared.a: $(call obj,$(addprefix daemon/raftd/,limits/admission.c operations/answers.c requests/watches.c requests/expiry.c requests/stall.c))
 $(OUT)/liblinearizability.a: $(call obj,$(LINEARIZABILITY))
 $(OUT)/libunit.a: $(call obj,$(FIXTURES) $(addprefix daemon/raftctl/,commands/compare.c commands/rolling.c join/token.c terminal.c))
 
@@ -39,8 +39,12 @@ $(call obj,$(UNIT_SOURCES)): ALL_CPPFLAGS += $(shell $(PKGCONF) --cflags cmocka)
 # These also link the part of the simulator, or of a program, that they test.
 $(OUT)/tests/test_sim_plan: $(call obj,tests/sim/plan.c tests/sim/world.c)
 $(OUT)/tests/test_applications: $(call obj,daemon/raftd/limits/applications.c daemon/raftd/limits/admission.c)
+$(OUT)/tests/test_stall: $(call obj,daemon/raftd/requests/stall.c)
+$(OUT)/tests/test_catalog_copy: $(call obj,$(filter bridge/agent/copy/%,$(AGENT)))
 $(OUT)/tests/test_writes: $(call obj,$(filter-out %/main.c %/writes.c,$(RAFTD)))
-HTTP_PURE := $(addprefix bridge/http/,arena.c decode.c encode.c leases.c plan.c preview.c records.c side_keys.c)
+HTTP_PURE := $(call sources,bridge/http/model bridge/http/side_keys common/json) $(wildcard bridge/http/*/decode.c bridge/http/*/encode.c) \
+             $(addprefix bridge/http/,base/arena.c base/body.c base/target.c server/preview.c) bridge/link/words.c
+$(OUT)/tests/test_key_set: $(call obj,bridge/http/store/key_set.c)
 $(OUT)/tests/test_http: $(call obj,$(HTTP_PURE))
 # Unit tests are linked after every change, so they use the linker that takes a quarter of the time.
 FAST_LINKER = $(eval FAST_LINKER := $$(if $$(shell command -v ld.gold),-fuse-ld=gold))$(FAST_LINKER)
@@ -126,7 +130,7 @@ format:
 
 # The linters check only the files that older-files.txt does not list. Some of these include generated files.
 lint: $(GENERATED)
-	@tests/lint $(ALL_CPPFLAGS)
+	@BUILD='$(BUILD)' tests/lint $(ALL_CPPFLAGS)
 tidy: $(GENERATED)
 	clang-tidy --quiet $(SOURCES) -- -std=gnu11 $(ALL_CPPFLAGS)
 

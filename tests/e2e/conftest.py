@@ -1,4 +1,4 @@
-"""Configures pytest for the end-to-end tests: the options, the fixture `env`, the order of the tests, and the report."""
+"""Configures pytest for the end-to-end tests: the options, the fixtures, the order of the tests, and the report."""
 
 import dataclasses
 import os
@@ -7,10 +7,14 @@ import resource
 import tempfile
 
 import pytest
-from cluster import raise_file_limit, share_ports
+from agent import Agent
+from cluster import Cluster, raise_file_limit, share_ports
+from gateway import Gateway
 from machine import end_of_run
 
 FULL_TEST_TIMEOUT_S = 3600
+PASSED = pytest.StashKey()
+CPU_AT_START = pytest.StashKey()
 
 
 @dataclasses.dataclass
@@ -65,6 +69,35 @@ def env(pytestconfig):
     )
 
 
+@pytest.fixture
+def cluster(env, request):
+    """A running cluster of three members. The marker `cluster` has other arguments for Cluster."""
+    marker = request.node.get_closest_marker("cluster")
+    with Cluster(env, **{"n_members": 3, **(marker.kwargs if marker else {})}) as started:
+        yield started
+        if not request.node.stash.get(PASSED, False):
+            # The test has been reported already, and may have left its processes in any state.
+            started.kill_all()
+            started.processes.clear()
+
+
+@pytest.fixture
+def client(cluster):
+    """A connection that speaks the line protocol to the cluster's bridge."""
+    with cluster.connect() as connection:
+        yield connection
+
+
+@pytest.fixture
+def gateway(cluster):
+    return Gateway(cluster)
+
+
+@pytest.fixture
+def agent(cluster):
+    return Agent(cluster)
+
+
 @pytest.fixture(scope="session", autouse=True)
 def shared_machines():
     with end_of_run:
@@ -104,13 +137,22 @@ def cpu_used():
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_call(item):
-    began = cpu_used()
+def pytest_runtest_setup(item):
+    item.stash[CPU_AT_START] = cpu_used()
     yield
-    item.user_properties.append(("cpu", cpu_used() - began))
-    if "env" in item.funcargs:
-        item.user_properties.append(("notes", "; ".join(item.funcargs["env"].notes)))
-        item.add_report_section("call", "journals", "\n".join(item.funcargs["env"].logs))
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item, call):
+    """Adds the CPU time and the notes to the report of each phase, and the journals to that of a failure."""
+    report = (yield).get_result()
+    env, cluster = item.funcargs.get("env"), item.funcargs.get("cluster")
+    report.user_properties += [("cpu", cpu_used() - item.stash[CPU_AT_START]), ("notes", "; ".join(env.notes) if env else "")]
+    if call.when == "call":
+        item.stash[PASSED] = report.passed
+    if report.failed and env:
+        running = [cluster.log_tails()] if cluster and call.when != "teardown" else []
+        report.sections.append(("journals", "\n".join(env.logs + running)))
 
 
 class Report:
@@ -118,6 +160,7 @@ class Report:
 
     def __init__(self, config):
         self.config = config
+        self.phases = {}
 
     def write(self, line):
         terminal = self.config.pluginmanager.get_plugin("terminalreporter")
@@ -137,10 +180,14 @@ class Report:
         return report.outcome, "", "" if report.passed else report.outcome.upper()
 
     def pytest_runtest_logreport(self, report):
-        if report.when == "call":
+        self.phases.setdefault(report.nodeid, []).append(report)
+        if report.when == "teardown":
+            phases = self.phases.pop(report.nodeid)
+            outcome = next((phase.outcome for phase in phases if not phase.passed), "passed")
+            duration = sum(phase.duration for phase in phases)
             details = dict(report.user_properties)
             notes = f" [{details['notes']}]" if details.get("notes") else ""
-            self.write(f"{report.outcome:7} {report.duration:5.1f} s, CPU {details.get('cpu', 0):4.1f} s  {short_name(report.nodeid)}{notes}")
+            self.write(f"{outcome:7} {duration:5.1f} s, CPU {details.get('cpu', 0):4.1f} s  {short_name(report.nodeid)}{notes}")
 
     def pytest_terminal_summary(self, terminalreporter):
         passed, failed, errors, skipped = (terminalreporter.stats.get(key, []) for key in ("passed", "failed", "error", "skipped"))

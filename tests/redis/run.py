@@ -25,7 +25,7 @@ sys.dont_write_bytecode = True
 
 from cluster import Cluster  # noqa: E402 (the path must be set first)
 from comparison import Comparison, report  # noqa: E402
-from redis_server import RedisServer  # noqa: E402
+from third_party.redis_server import RedisServer  # noqa: E402
 
 
 def parse_arguments():

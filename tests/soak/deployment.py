@@ -1,13 +1,15 @@
 """A cluster that is set up as the README's installation is: `raftctl init`, a copy of the files for each host, and default settings."""
 
 import json
+import os
 import pathlib
 import subprocess
 
+from agent import Agent
 from cluster import Launcher, built, wait_for
 from gateway import Gateway
-from hosts import address
-from slow_disk import SlowDisk
+from namespaces.hosts import address
+from injection.slow_disk import SlowDisk
 
 MEMBERS = (1, 2, 3)  # Member N runs on host N.
 CLIENT_HOST = 4  # This host has only a bridge.
@@ -26,7 +28,7 @@ class Deployment(Launcher):
     def __init__(self, programs, tools, directory, network):
         super().__init__(programs, pathlib.Path(directory))
         self.tools, self.network = tools, network
-        self.members, self.bridges, self.gateways, self.disks = {}, {}, {}, {}
+        self.members, self.bridges, self.gateways, self.agents, self.disks = {}, {}, {}, {}, {}
 
     def folder(self, host):
         return self.dir / f"host{host}"
@@ -70,6 +72,9 @@ class Deployment(Launcher):
             socket = self.app_socket(host) if host == APP_GATEWAY else self.socket(host)
             # The gateway listens on a Unix socket, because the clients run outside the host's network namespace.
             self.gateways[host] = Gateway(self, f"gateway-{host}", socket, self.http_socket(host), self.network[host].inside()).process
+        if os.path.exists(self.program("raft-agent")):  # Releases before 0.8 have none.
+            for host in BRIDGES:
+                self.agents[host] = Agent(self, f"host{host}", address(host), self.socket(host), self.network[host])
 
     def install(self, host):
         """Moves the files that `raftctl init` made for a host to that host, and points data and socket into its folder."""
@@ -115,6 +120,6 @@ class Deployment(Launcher):
 
     def mark_logs(self, text):
         """Appends a line to the logs, to show where a fault began or ended."""
-        for process in (*self.members.values(), *self.bridges.values(), *self.gateways.values()):
+        for process in (*self.members.values(), *self.bridges.values(), *self.gateways.values(), *(agent.process for agent in self.agents.values())):
             with open(process.log_path, "a", encoding="utf-8") as log:
                 log.write(f"-- soak: {text}\n")

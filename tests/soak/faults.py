@@ -9,7 +9,7 @@ import signal
 import typing
 
 from deployment import BRIDGES, CLIENT_HOST, MEMBERS, SPARE_HOST, SPARE_MEMBER, Deployment
-from hosts import LARGE_PACKETS, address
+from namespaces.hosts import LARGE_PACKETS, address
 from protocols import Failed, LineClient
 from registers import FILLER
 from workload import Workload
@@ -130,6 +130,13 @@ def kill_gateway(scene):
     host = scene.rng.choice(sorted(scene.deployment.gateways))
     with killed(scene.deployment.gateways[host]):
         yield f"host {host}"
+
+
+@fault((0.2, 3))
+def kill_agents(scene):
+    agents = [agent for agent in scene.deployment.agents.values() if scene.rng.random() < 0.6]
+    with killed(*(agent.process for agent in agents)):
+        yield ", ".join(agent.node for agent in agents) or "none"
 
 
 @fault((1, 12))
@@ -348,7 +355,7 @@ def restored_member(scene, host, member):
         config, data = folder / "etc/raft.conf", folder / "data" / str(member)
         data.mkdir()
         deployment.must(1, "backup", folder / "backup")
-        deployment.must(host, "--id", member, "restore", "--force", "--data", data, folder / "backup", config=config)
+        deployment.must(host, "--id", member, "restore", "--no-wait", "--force", "--data", data, folder / "backup", config=config)
         yield deployment.new_member("restored", host, config, member)
 
 

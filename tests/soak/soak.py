@@ -26,7 +26,7 @@ sys.path += [str(TESTS / "e2e/lib"), str(TESTS / "redis")]
 from cluster import Skip
 from deployment import BRIDGES, Deployment
 from faults import FAULTS, Scene
-from hosts import DelayedNetwork, need_programs
+from namespaces.hosts import DelayedNetwork, need_programs
 from imports import SHAPES
 from protocols import Failed
 from workload import CONTENDERS, Workload

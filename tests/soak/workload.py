@@ -10,6 +10,7 @@ import traceback
 
 import ledger
 from deployment import APP_GATEWAY, APP_PREFIX, BRIDGES, CLIENT_HOST, GATEWAYS
+from discovery import Discovery
 from history import History
 from holders import Hold, Lease, Session
 from http_clients import FOLLOWED, Follower, HttpClient
@@ -36,6 +37,7 @@ class Workload:
         self.locks = Locks(clock, self.stopping)
         self.editor = Editor(deployment, self.stopping)
         self.followers = [Follower(f"the blocking query on host {host}", self.http_client(host)) for host in GATEWAYS]
+        self.discovery = Discovery(deployment.agents, clock)
         self.jobs = Jobs(deployment)
         self.importers = {host: Importer(host, deployment.socket(host)) for host in BRIDGES}
         self.threads, self.imports = [], []
@@ -69,6 +71,11 @@ class Workload:
             self.repeat(f"{name}-follower", 0, follower.poll)
         self.repeat("large-values", 0.3, self.large_operation, RegisterClient(self.history, self.rng("large-values")))
         self.start_contenders()
+        self.discovery.register()
+        self.check_switchover()
+        for host in self.deployment.agents:
+            self.repeat(f"dns-{host}", 0.25, self.discovery.check_answers, host)
+            self.repeat(f"dns-{host}-writes", 0.25, self.discovery.write, host, self.client(host))
 
     def start_contenders(self):
         """Each kind of holder runs on every host, and uses the main socket on some and the application's socket on others."""
@@ -202,6 +209,12 @@ class Workload:
             watcher.check(entries)
         if not slow:
             self.check_gateways()
+            self.check_switchover()
+
+    def check_switchover(self):
+        if self.deployment.agents:
+            self.discovery.switch_over()
+            self.retry("a switchover did not show in DNS", self.discovery.expect_current)
 
     def check_large_writes(self, hosts):
         """Checks that these bridges serve writes that need full-size packets."""
@@ -257,7 +270,7 @@ class Workload:
         counts = self.locks.count()
         holders = ", ".join(f"{counts.get(each.kind, 0)} {each.kind}" for each in (Hold, Lease, Session))
         holders = f"lock holders ({holders}) beside {self.editor.n_imports} imported files"
-        return f"{writes} acknowledged writes, {holders}, {self.jobs.check()} jobs; history: {self.check_history()}"
+        return f"{writes} acknowledged writes, {holders}, {self.jobs.check()} jobs, {self.discovery.n_answers} DNS answers; history: {self.check_history()}"
 
     def check_history(self):
         path = self.deployment.dir / "history.txt"

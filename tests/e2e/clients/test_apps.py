@@ -8,10 +8,10 @@ import time
 
 import pytest
 import zmtp
-from applications import UID, AppCluster, app, listed
+from operating.applications import UID, AppCluster, app, listed
 from cluster import Cluster, words_error, words_ok, words_value
 from gateway import Gateway
-from hosts import HostsCluster
+from namespaces.hosts import HostsCluster
 from kvclient import Connection
 from scrape import Metrics, exchange
 
@@ -84,14 +84,14 @@ def test_app_commands_can_be_repeated_and_run_in_parallel(env):
         fails(cluster, 4, "other settings", "app", "add", "billing")
         fails(cluster, 4, "cannot change", "app", "set", "billing", "--prefix", "other/")
         fails(cluster, 1, "no application gone", "app", "set", "gone", "--quota", "none")
-        fails(cluster, 2, "Write: raftctl app remove NAME", "app", "remove", "billing", "--quota", "none")
+        fails(cluster, 2, "unknown option --quota", "app", "remove", "billing", "--quota", "none")
         fails(cluster, 2, "Leave out --socket", "--socket", cluster.socket, "app", "list")
         for name in ("", "Billing", "a/b", "x" * 21):
             fails(cluster, 2, "lowercase letters", "app", "add", name)
         for option, values in {"--quota": ("64MB", "1KiB"), "--prefix": ("", "a/*", "a\r", "p" * 256), "--access": ("ro",), "--connections": (0,)}.items():
             for value in values:
                 fails(cluster, 2, f"{option} must be", "app", "add", "new", option, value)
-        expected = {"name": "billing", "prefix": "billing/", "access": "read", "quota": 2**20, "connections_max": 5, "keys": 0, "bytes": 0, "connections": 0}
+        expected = {"name": "billing", "prefix": "billing/", "access": "read", "quota": 2**20, "connections_max": 5, "keys": 0, "bytes": 0, "connections": 0, "grants": []}
         assert listed(cluster) == {"billing": expected}
 
         fails(cluster, 0, "shares keys with billing", "app", "add", "everything", "--prefix", "*")

@@ -5,11 +5,12 @@ import json
 import os
 import pathlib
 
-import full_frames
+from injection import full_frames
 import zmtp
+import pytest
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
-from full_frames import FRAME_HEADER, FRAME_MAX, ITEM_HEADER, KEYS, STEPS_SIZE_MAX, VALUE_MAX, text
-from membership_commands import Unstarted, done, refused
+from injection.full_frames import FRAME_HEADER, FRAME_MAX, ITEM_HEADER, KEYS, STEPS_SIZE_MAX, VALUE_MAX, text
+from operating.membership_commands import Unstarted, done, refused
 
 KEY_MAX, STEPS_MAX, RETURNED_MAX = 1024, 4096, VALUE_MAX + 4096  # from kv/store/limits.h
 MEMBER_FRAME_MAX = 8 << 20  # from common/transport/transport.h
@@ -62,49 +63,49 @@ def test_full_frames_during_a_failover(env):
         cluster.wait_agreement()
 
 
-def test_keys_and_values(env):
+@pytest.mark.cluster(bridge=PATIENT)
+def test_keys_and_values(cluster, client):
     """The longest key with the largest value is replicated. One byte more of either is rejected."""
-    with Cluster(env, n_members=3, bridge=PATIENT) as cluster, cluster.connect() as client:
-        for less in (1, 0):
-            key, value = text(KEY_MAX - less), text(VALUE_MAX - less)
-            revision = words_ok(client.ask("put", key, value))
-            assert words_value(client.ask("get", key)) == (revision, value)
-        words_error(client.ask("put", key + b"k", b"v"), "too_big")
-        words_error(client.ask("put", key, value + b"v"), "too_big")
+    for less in (1, 0):
+        key, value = text(KEY_MAX - less), text(VALUE_MAX - less)
+        revision = words_ok(client.ask("put", key, value))
         assert words_value(client.ask("get", key)) == (revision, value)
-        cluster.wait_agreement()
+    words_error(client.ask("put", key + b"k", b"v"), "too_big")
+    words_error(client.ask("put", key, value + b"v"), "too_big")
+    assert words_value(client.ask("get", key)) == (revision, value)
+    cluster.wait_agreement()
 
 
-def test_transactions(env):
+@pytest.mark.cluster(bridge=PATIENT)
+def test_transactions(cluster, client):
     """Transactions are replicated up to their limits for operations, bytes and returned bytes. Beyond those, the error names the limit."""
-    with Cluster(env, n_members=3, bridge=PATIENT) as cluster, cluster.connect() as client:
 
-        def ask_puts(count):
-            return client.ask("txn", *(word for k in range(count) for word in ("put", b"%d/%d" % (count, k), b"v")))
+    def ask_puts(count):
+        return client.ask("txn", *(word for k in range(count) for word in ("put", b"%d/%d" % (count, k), b"v")))
 
-        for count in (STEPS_MAX - 1, STEPS_MAX):
-            words_ok(ask_puts(count))
-            assert client.ask("count", b"%d/" % count)[-1] == b"%d" % count
-        assert "4096" in words_error(ask_puts(STEPS_MAX + 1), "too_big")
-        assert client.ask("count", b"%d/" % (STEPS_MAX + 1))[-1] == b"0"
+    for count in (STEPS_MAX - 1, STEPS_MAX):
+        words_ok(ask_puts(count))
+        assert client.ask("count", b"%d/" % count)[-1] == b"%d" % count
+    assert "4096" in words_error(ask_puts(STEPS_MAX + 1), "too_big")
+    assert client.ask("count", b"%d/" % (STEPS_MAX + 1))[-1] == b"0"
 
-        for size in (STEPS_SIZE_MAX - 1, STEPS_SIZE_MAX):
-            words = full_frames.transaction_of(size)
-            words_ok(client.ask(*words))
-        assert "1 MiB" in words_error(client.ask(*full_frames.transaction_of(STEPS_SIZE_MAX + 1)), "too_big")
-        assert words_value(client.ask("get", KEYS[1]))[1] == words[-1]
+    for size in (STEPS_SIZE_MAX - 1, STEPS_SIZE_MAX):
+        words = full_frames.transaction_of(size)
+        words_ok(client.ask(*words))
+    assert "1 MiB" in words_error(client.ask(*full_frames.transaction_of(STEPS_SIZE_MAX + 1)), "too_big")
+    assert words_value(client.ask("get", KEYS[1]))[1] == words[-1]
 
-        def ask_gets(size):
-            values = [text(VALUE_MAX), text(size - VALUE_MAX)]
-            for key, value in zip(KEYS, values):
-                words_ok(client.ask("put", key, value))
-            return values, client.ask_lines("txn", "get", KEYS[0], "get", KEYS[1])
+    def ask_gets(size):
+        values = [text(VALUE_MAX), text(size - VALUE_MAX)]
+        for key, value in zip(KEYS, values):
+            words_ok(client.ask("put", key, value))
+        return values, client.ask_lines("txn", "get", KEYS[0], "get", KEYS[1])
 
-        for size in (RETURNED_MAX - 1, RETURNED_MAX):
-            values, lines = ask_gets(size)
-            assert [line[-1] for line in lines[:-1]] == values and lines[-1][0] == b"OK"
-        assert "1 MiB" in words_error(ask_gets(RETURNED_MAX + 1)[1][-1], "partial")
-        cluster.wait_agreement()
+    for size in (RETURNED_MAX - 1, RETURNED_MAX):
+        values, lines = ask_gets(size)
+        assert [line[-1] for line in lines[:-1]] == values and lines[-1][0] == b"OK"
+    assert "1 MiB" in words_error(ask_gets(RETURNED_MAX + 1)[1][-1], "partial")
+    cluster.wait_agreement()
 
 
 def snapshot_size(directory):

@@ -87,55 +87,57 @@ def test_copy_from_etcd(env):
         assert result.returncode == 2 and "secret" not in result.stderr, result
 
 
-def test_follow_configuration(env):
+def test_follow_configuration(cluster):
     """follow-configuration mirrors keys to a file and runs its command after each change.
     It catches up after the bridge was down, and after the cluster was recreated."""
-    with Cluster(env, n_members=3) as cluster:
-        path, log = os.path.join(cluster.dir, "config.json"), os.path.join(cluster.dir, "reloads")
-        command = [sys.executable, EXAMPLES / "follow-configuration/follow-configuration", "--socket", cluster.socket, "config/", path]
-        follower = Process("follower", [*command, "sh", "-c", f"echo reload >> {log}"], os.path.join(cluster.dir, "follower.log"), lambda _: os.path.exists(log))
+    path, log = os.path.join(cluster.dir, "config.json"), os.path.join(cluster.dir, "reloads")
+    command = [sys.executable, EXAMPLES / "follow-configuration/follow-configuration", "--socket", cluster.socket, "config/", path]
+    follower = Process("follower", [*command, "sh", "-c", f"echo reload >> {log}"], os.path.join(cluster.dir, "follower.log"), lambda _: os.path.exists(log))
 
-        def wait_file(expected):
-            def reached():
-                with open(path, encoding="utf-8") as file:
-                    return json.load(file) == expected
+    def wait_file(expected):
+        def reached():
+            with open(path, encoding="utf-8") as file:
+                return json.load(file) == expected
 
-            wait_for(reached, 20, f"{path} to be {expected}")
+        wait_for(reached, 20, f"{path} to be {expected}")
 
-        text = 'two\nlines, a "word" and é'
-        with cluster.connect() as client:
-            words_ok(client.ask("put", b"config/text", text.encode()))
-            words_ok(client.ask("put", b"config/old", b"1"))
-            words_ok(client.ask("put", b"other", b"1"))
-            follower.start()
-            try:
-                wait_file({"text": text, "old": "1"})
-                os.chmod(path, 0o640)
-                cluster.members[cluster.wait_leader()].kill()
-                words_ok(client.ask("put", b"config/new", b"2"))
-                wait_file({"text": text, "old": "1", "new": "2"})
-                assert os.stat(path).st_mode & 0o777 == 0o640, "a private file stays private"
-                cluster.bridge.kill()
-                assert cluster.raftctl("delete", "config/old").returncode == 0
-                cluster.bridge.start()
-                wait_file({"text": text, "new": "2"})
-                cluster.bridge.stop()  # Unlike a killed bridge, a stopped bridge ends each watch with a final line and removes its socket.
-                assert cluster.raftctl("put", "config/new", "3").returncode == 0
-                cluster.bridge.start()
-                wait_file({"text": text, "new": "3"})
-                wait_for(lambda: pathlib.Path(log).read_text(encoding="utf-8") == "reload\n" * 4, 20, "the command to run after each change")
-                with cluster.connect() as other:
-                    for k in range(100):  # Raises the revision, so that the recreated cluster will have lower revisions than this one.
-                        words_ok(other.ask("put", b"config/new", b"%d" % k))
-                wait_file({"text": text, "new": "99"})
-                cluster.bridge.stop()
-                for id_, member in cluster.members.items():
-                    if member.running():
-                        member.stop()
-                    cluster.wipe(id_)
-                for member in cluster.members.values():
-                    member.start()
-                cluster.bridge.start()
-                wait_file({})
-            finally:
-                follower.kill()
+    text = 'two\nlines, a "word" and é'
+    with cluster.connect() as client:
+        words_ok(client.ask("put", b"config/text", text.encode()))
+        words_ok(client.ask("put", b"config/old", b"1"))
+        words_ok(client.ask("put", b"other", b"1"))
+        follower.start()
+        try:
+            wait_file({"text": text, "old": "1"})
+            os.chmod(path, 0o640)
+            cluster.members[cluster.wait_leader()].kill()
+            words_ok(client.ask("put", b"config/new", b"2"))
+            wait_file({"text": text, "old": "1", "new": "2"})
+            assert os.stat(path).st_mode & 0o777 == 0o640, "a private file stays private"
+            cluster.bridge.kill()
+            assert cluster.raftctl("delete", "config/old").returncode == 0
+            cluster.bridge.start()
+            wait_file({"text": text, "new": "2"})
+            cluster.bridge.stop()  # Unlike a killed bridge, a stopped bridge ends each watch with a final line and removes its socket.
+            assert cluster.raftctl("put", "config/new", "3").returncode == 0
+            cluster.bridge.start()
+            wait_file({"text": text, "new": "3"})
+            wait_for(lambda: pathlib.Path(log).read_text(encoding="utf-8") == "reload\n" * 4, 20, "the command to run after each change")
+            with cluster.connect() as other:
+                for k in range(100):  # Raises the revision, so that the recreated cluster will have lower revisions than this one.
+                    words_ok(other.ask("put", b"config/new", b"%d" % k))
+            wait_file({"text": text, "new": "99"})
+            cluster.bridge.stop()
+            for id_, member in cluster.members.items():
+                if member.running():
+                    member.stop()
+                cluster.wipe(id_)
+            for member in cluster.members.values():
+                member.start()
+            cluster.bridge.start()
+            wait_for(lambda: "the prefix is empty" in follower.log_since_start(), 30, "the empty cluster to be noticed")
+            wait_file({"text": text, "new": "99"})
+            assert cluster.raftctl("put", "config/new", "4").returncode == 0
+            wait_file({"new": "4"})
+        finally:
+            follower.kill()

@@ -1,4 +1,4 @@
-"""Runs the protocol examples of raft-kv(7) and compares the replies with the manual. Also runs the watcher program of raft-redis(7)."""
+"""Runs the protocol examples of raft-kv-line-protocol(7) and compares the replies with the manual. Also runs the watcher program of raft-redis(7)."""
 
 import pathlib
 import re
@@ -9,7 +9,7 @@ from cluster import Cluster, wait_for
 from kvclient import Connection
 from system_python import PYTHON
 
-WITHOUT_EXAMPLE = {"help", "status", "health", "ping", "quit"}  # These requests take no arguments, so the manual describes only their replies.
+WITHOUT_EXAMPLE = {"help", "status", "health", "ping", "quit", "whoami"}  # These requests take no arguments, so the manual describes only their replies.
 
 
 def protocol():
@@ -66,7 +66,7 @@ def compare(revisions, written, real):
 
 
 def test_the_examples_of_the_manual(env):
-    """Every request that takes arguments has an example in raft-kv(7), and each example gets the reply that the manual shows."""
+    """Every request that takes arguments has an example in raft-kv-line-protocol(7), and each example gets the reply that the manual shows."""
     dialogues = examples()
     requests = {term.split()[0] for term in manual.terms(protocol())} - set(manual.terms(manual.section("line-protocol", "Errors")))
     shown = {request.split()[0] for dialogue in dialogues for request, _ in dialogue}

@@ -9,7 +9,7 @@ import pytest
 from cluster import Cluster, wait_for, words_error, words_ok
 from kvclient import Connection, join, split
 
-LEASE_S = 10  # According to raft-kv(7), the keys that a dead host held are deleted after this time.
+LEASE_S = 10  # According to the manual, the keys that a dead host held are deleted after this time.
 
 
 class Hosts:

@@ -9,10 +9,10 @@ import time
 import pytest
 import manual
 from cluster import Cluster, wait_for
-from gateway import Gateway
+from gateway import SIDE_KEYS, Gateway
 from kvclient import Connection, ask_all
-from membership_commands import done
-from unprivileged_user import User
+from operating.membership_commands import done
+from operating.unprivileged_user import User
 
 SOCKETS = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}, "reader": {"prefix": "app/", "access": "read", "path": "{dir}/reader.sock"}}
 
@@ -232,22 +232,89 @@ def test_keep_alive_follows_one_lease(env):
         assert b'"\\x1b"' in cluster.raftctl("lease", "show", "\x1b").stderr
 
 
-def test_a_backup_keeps_leases(env):
-    """After a restore, a lease has its keys and their details, and can be renewed and revoked."""
-    with with_leases(env) as (cluster, client):
-        expect(client, "txn lease grant l 1h put -l l a 1 put -l l -m detach -f 2 -i 3 -o me b 4", "OK #")
-        done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
-        cluster.members[1].stop()
+def start_anew(cluster, command, *options):
+    """Restores or recovers the only member with its present state. Returns the command's messages and the seconds that it took."""
+    backup = f"{cluster.dir}/backup"
+    done(cluster.raftctl("backup", "--force", backup))
+    cluster.members[1].stop()
+    if command == "restore":
         cluster.wipe(1)
-        done(cluster.raftctl("restore", "--data", cluster.data(1), f"{cluster.dir}/backup"))
-        cluster.members[1].start()
-        cluster.restart_bridge()
+    began = time.monotonic()
+    result = cluster.raftctl(command, "--data", cluster.data(1), *options, backup if command == "restore" else "--yes", timeout=50)
+    seconds = time.monotonic() - began
+    done(result)
+    cluster.members[1].start()
+    cluster.restart_bridge()
+    return result.stderr.decode(), seconds
+
+
+@pytest.mark.parametrize("command", ["restore", "recover"])
+def test_a_new_cluster_inherits_only_endless_leases(env, command):
+    """Leases with a TTL have ended with all their keys, and their tokens are void. Endless leases stay, and are listed."""
+    with with_leases(env) as (cluster, client):
+        expect(client, 'txn lease grant "e\\x1b" never put -l "e\\x1b" kept 1', "OK #")
+        (token,) = expect(client, "txn lease grant -d 60 l 1h put -l l -m linger a 1 put -l l -m detach -f 2 -i 3 -o me z 4", "OK #")
+        fill(cluster, b"put -l l many/%d v", 2100)
+        messages, _ = start_anew(cluster, command, "--no-wait")
+        assert """'raftctl lease revoke NAME':\n  "e\\x1b"\n""" in messages and "ending 1 lease" in messages
         with cluster.connect() as restored:
-            wait_for(lambda: restored.ask("lease renew l")[0] == b"TTL", 30, "a renewal")
-            expect(restored, "inspect b", "KEY # b 4 flags 2 lock_index 3 holder me lease # mode detach left #")
-            expect(restored, "lease keys l", "LEASED a", "LEASED b", "OK #")
-            expect(restored, "lease revoke l", "OK #")
-            expect(restored, 'scan -x ""', "KEY # b 4 flags 2 lock_index 3", "OK #")
+            wait_for(lambda: restored.ask("lease", "renew", b"e\x1b")[0] == b"TTL", 30, "a renewal")
+            expect(restored, "lease renew l", "NOT_FOUND")
+            expect(restored, 'scan -x ""', "KEY .* mode anchor left never", "KEY # kept 1 lease .*", "KEY # z 4 flags 2 lock_index 3", "OK #")
+            expect(restored, f"txn if z {token} put fenced 1", "MISMATCH # z")
+
+
+@pytest.mark.parametrize("command", ["restore", "recover"])
+@pytest.mark.cluster(n_members=1, raft=SIDE_KEYS)
+def test_a_new_cluster_inherits_no_unconverted_sessions(cluster, client, gateway, command):
+    """Sessions in side keys end too, and their locks are free. A key that another protocol has overwritten stays."""
+    releasing, deleting = (gateway.session(TTL="1h", LockDelay="60s", Behavior=behavior) for behavior in ("release", "delete"))
+    for key, session in ("released", releasing), ("deleted", deleting), ("overwritten", deleting):
+        assert gateway.put(f"{key}?flags=7&acquire={session}", b"1")
+    expect(client, "put overwritten 2", "OK #")
+    messages, _ = start_anew(cluster, command, "--no-wait")
+    assert "ending 2 leases or sessions" in messages
+    wait_for(lambda: gateway.renew(releasing).status == 404, 30, "the session to be unknown")
+    with cluster.connect() as restored:
+        expect(restored, "get deleted", "NOT_FOUND")
+        assert restored.ask("get overwritten")[2] == b"2"
+    entry = gateway.get("released")
+    assert entry["Flags"] == 7 and "Session" not in entry
+    rival = gateway.session(TTL="1h")
+    assert all(gateway.put(f"{key}?acquire={rival}") for key in ("released", "deleted", "overwritten"))
+
+
+@pytest.mark.cluster(n_members=1, raft=SIDE_KEYS)
+def test_a_restore_waits_for_unconverted_sessions(cluster, gateway):
+    """As after the conversion, a session counts with twice its TTL plus its lock-delay."""
+    session = gateway.session(TTL="5m", LockDelay="17s")
+    done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
+    cluster.members[1].stop()
+    cluster.wipe(1)
+    restore = cluster.raftctl_command("restore", "--data", cluster.data(1), f"{cluster.dir}/backup")
+    with subprocess.Popen(restore, stderr=subprocess.PIPE, text=True) as waiting:
+        lines = [waiting.stderr.readline() for _ in range(4)]
+        waiting.kill()
+    assert lines[2].split() == ["10m17s", f".raft-http/id/{session}"] and "waiting 60 s" in lines[3], lines
+
+
+def test_a_restore_waits_for_holders(env):
+    """It waits for the longest TTL plus delay, and names leases above a minute. An interrupted wait leaves no cluster behind."""
+    with with_leases(env) as (cluster, client):
+        expect(client, "txn lease grant -d 2 short 8 lease grant -d 30 long 40", "OK #")
+        done(cluster.raftctl("backup", f"{cluster.dir}/long"))
+        expect(client, "lease revoke long", "OK #")
+        messages, seconds = start_anew(cluster, "restore")
+        assert "waiting 10 s" in messages and seconds >= 10
+        cluster.members[1].stop()
+        restore = ["restore", "--data", cluster.data(1), f"{cluster.dir}/long"]
+        assert b"is not empty" in cluster.raftctl(*restore).stderr, "errors come before the wait"
+        cluster.wipe(1)
+        with subprocess.Popen(cluster.raftctl_command(*restore), stderr=subprocess.PIPE, text=True) as waiting:
+            lines = [waiting.stderr.readline() for _ in range(4)]
+            waiting.kill()
+        assert lines[2].split() == ["1m10s", "long"] and "waiting 60 s" in lines[3], lines
+        done(cluster.raftctl(*restore, "--no-wait"))
 
 
 def test_raftctl_shows_leases_and_breaks_locks(env):

@@ -9,7 +9,7 @@ import sys
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
-from hosts import unshare
+from namespaces.hosts import unshare
 from scrape import Metrics
 
 ONCE_A_DAY = pathlib.Path(__file__).resolve().parents[3] / "packaging/examples/locks/once-a-day"

@@ -6,7 +6,7 @@ import pytest
 from cluster import Cluster, wait_for, words_ok
 from kvclient import Connection, join
 from scrape import Metrics, exchange
-from slow_disk import SlowDisks
+from injection.slow_disk import SlowDisks
 
 QUOTA = 256 * 1024
 VALUE = b"v" * 1000

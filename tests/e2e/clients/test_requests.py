@@ -10,7 +10,7 @@ from history import History
 from kvclient import Connection
 from load import Load, Worker
 from scrape import Metrics
-from cluster_faults import kill_all, kill_leader, lose_majority, pause_leader, restart_follower
+from injection.cluster_faults import kill_all, kill_leader, lose_majority, pause_leader, restart_follower
 
 KEYS = [b"account/%d" % k for k in range(5)]
 CLIENTS = 6

@@ -12,7 +12,7 @@ import zmtp
 from cluster import Cluster, Skip, raise_file_limit, wait_for
 from kvclient import Connection, join, split
 from load import Load, Worker
-from watcher import Watcher
+from store_clients.watcher import Watcher
 
 SPACES = {"billing": {"prefix": "billing/", "path": "{dir}/billing.sock"}}
 

@@ -10,7 +10,7 @@ import pytest
 from cluster import Cluster, Skip, words_ok, words_value
 from history import History
 from load import Load, Worker
-from membership_commands import add, done, remove
+from operating.membership_commands import add, done, remove
 
 N_WORKERS = 8
 DISK_BYTES = 48 << 20  # of the small disk: one that the load fills

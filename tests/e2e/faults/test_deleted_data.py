@@ -5,7 +5,7 @@ import shutil
 
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
 from load import Load, Worker
-from membership_commands import done
+from operating.membership_commands import done
 
 ADVICE = "save the data with 'raftctl --id {} backup FILE'"
 SMALL_LOG = {"snapshot_log_size": "64KiB", "segment_size": "4MiB"}

@@ -6,7 +6,7 @@ import time
 from cluster import Cluster
 from history import History
 from load import Load, Worker
-from cluster_faults import CLIENTS, kill_all, kill_leader, lose_majority, pause_leader, restart_follower
+from injection.cluster_faults import CLIENTS, kill_all, kill_leader, lose_majority, pause_leader, restart_follower
 
 KEYS = [b"key-%d" % k for k in range(4)]
 SEED = 20

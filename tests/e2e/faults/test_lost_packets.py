@@ -1,7 +1,7 @@
 """Tests a cluster in which one host drops large packets, as behind a tunnel with a wrong MTU."""
 
 from cluster import wait_for
-from hosts import LARGE_PACKETS, HostsCluster
+from namespaces.hosts import LARGE_PACKETS, HostsCluster
 
 
 def test_a_leader_that_loses_large_packets_steps_down(env):

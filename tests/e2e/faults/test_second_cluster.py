@@ -6,7 +6,7 @@ import shutil
 
 import manual
 from cluster import Cluster, Process, member_ready, wait_for, words_ok
-from membership_commands import done
+from operating.membership_commands import done
 
 
 def use_state_directory(bridge, directory):
@@ -150,7 +150,7 @@ def test_fence_and_bridge_outlast_restarts_until_they_are_undone(env):
         wait_for(lambda: "This bridge has left that cluster" in cluster.bridge.log_since_start(), 30, "the bridge to meet the old leader")
         assert value_of(cluster, b"k") is None
 
-        assert manual.commands("backup", "Recover from split brain")[-2:] == ["rm -f /var/lib/raft-bridge/cluster", "systemctl restart raft-bridge"]
+        assert manual.commands("recovery", "Recover from split brain")[-2:] == ["rm -f /var/lib/raft-bridge/cluster", "systemctl restart raft-bridge"]
         os.unlink(f"{cluster.dir}/state/cluster")
         cluster.bridge.stop()
         cluster.bridge.start()

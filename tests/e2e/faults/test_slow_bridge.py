@@ -5,9 +5,9 @@ import json
 import threading
 
 from cluster import wait_for, words_error, words_ok, words_value
-from hosts import HostsCluster
+from namespaces.hosts import HostsCluster
 from scrape import Metrics
-from watcher import Watcher
+from store_clients.watcher import Watcher
 
 LARGE = b"x" * 1000000
 NEGATIVE = 1

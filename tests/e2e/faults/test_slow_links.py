@@ -7,7 +7,7 @@ import time
 
 import zmtp
 from cluster import wait_for
-from hosts import CLIENT_PORT, PEER_PORT, Capture, HostsCluster
+from namespaces.hosts import CLIENT_PORT, PEER_PORT, Capture, HostsCluster
 
 REQUEST_GET, REQUEST_LEADER = 2, 7  # from kv/protocol/request.h
 MEMBER_HOST, BRIDGE_HOST = 1, 2

@@ -3,9 +3,9 @@
 import socket
 import time
 
-from cluster import Cluster, wait_for, words_ok
-from hosts import HostsCluster
-from slow_disk import SlowDisks
+from cluster import wait_for, words_ok
+from namespaces.hosts import HostsCluster
+from injection.slow_disk import SlowDisks
 
 PATIENT = {"request_timeout_ms": 60000}
 LARGE = 1000000
@@ -22,23 +22,22 @@ def settle(cluster):
     return cluster.wait_leader()
 
 
-def test_short_pauses_cause_no_election(env):
+def test_short_pauses_cause_no_election(cluster, client):
     """A leader that is paused for half a second keeps its term. After a long pause, its log and health name the cause."""
-    with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
-        leader = settle(cluster)
-        before = leadership(cluster)
-        for _ in range(3):
-            cluster.members[leader].pause()
-            time.sleep(0.5)
-            cluster.members[leader].resume()
-            words_ok(client.ask("put", b"k", b"v"))
-        assert leadership(cluster) == before
-
+    leader = settle(cluster)
+    before = leadership(cluster)
+    for _ in range(3):
         cluster.members[leader].pause()
-        time.sleep(1.5)
+        time.sleep(0.5)
         cluster.members[leader].resume()
-        wait_for(lambda: b"[!]slow_cpu: " in cluster.raftctl("health").stdout, 10, "the alarm")
-        assert cluster.members[leader].log_since_start().count("this member did not run for") == 1
+        words_ok(client.ask("put", b"k", b"v"))
+    assert leadership(cluster) == before
+
+    cluster.members[leader].pause()
+    time.sleep(1.5)
+    cluster.members[leader].resume()
+    wait_for(lambda: b"[!]slow_cpu: " in cluster.raftctl("health").stdout, 10, "the alarm")
+    assert cluster.members[leader].log_since_start().count("this member did not run for") == 1
 
 
 def test_a_leader_with_the_only_slow_disk_hands_over(env):

@@ -7,7 +7,7 @@ import time
 
 from cluster import Cluster, wait_for, words_ok
 from scrape import Metrics
-from membership_commands import done, refused
+from operating.membership_commands import done, refused
 
 HOUR_S = 3600
 DAY_S = 24 * HOUR_S

@@ -8,11 +8,8 @@ import subprocess
 import pytest
 from cluster import Cluster, wait_for, words_ok
 from kvclient import join
-import redis_server  # This import adds tests/redis to sys.path for the next import.
 import resp
-from watcher import Watcher
-
-assert redis_server
+from store_clients.watcher import Watcher
 
 
 @contextlib.contextmanager

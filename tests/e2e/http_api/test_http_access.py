@@ -39,29 +39,28 @@ def gauge(http, name):
 
 
 @pytest.mark.quick
-def test_http_access(env):
+@pytest.mark.cluster(n_members=1)
+def test_http_access(cluster, gateway):
     """Without the token, from a web page, or under a foreign host name, a request is rejected and has no effect."""
-    with Cluster(env, n_members=1) as cluster:
-        http = Gateway(cluster)
-        right = {"X-Consul-Token": http.token}
-        for headers in ({}, {"X-Consul-Token": ""}, {"X-Consul-Token": http.token[:-1]}, {"X-Consul-Token": http.token * 2}, {"Authorization": "Bearer x"},
-                        right | {"Origin": "http://127.0.0.1"}, right | {"Sec-Fetch-Site": "cross-site"}, right | {"Host": f"rebound.example:{http.port}"},
-                        right | {"Host": "localhost.example"}):
-            for method, path in (("PUT", "/v1/kv/a"), ("GET", "/v1/agent/self"), ("OPTIONS", "/v1/kv/a")):
-                reply = http.request(method, path, headers=headers)
-                assert reply.status == 403 and reply.body.startswith(b"Permission denied"), (headers, reply)
-        for query, headers in (("", {"Authorization": f"Bearer {http.token}"}), (f"?token={http.token}", {}), ("", right | {"Host": "LocalHost:1"}),
-                               ("", right | {"Host": "[::1]:8500"})):
-            assert http.request("GET", f"/v1/kv/a{query}", headers=headers).status == 404
-        assert http.token not in http.process.log_since_start()
+    right = {"X-Consul-Token": gateway.token}
+    for headers in ({}, {"X-Consul-Token": ""}, {"X-Consul-Token": gateway.token[:-1]}, {"X-Consul-Token": gateway.token * 2}, {"Authorization": "Bearer x"},
+                    right | {"Origin": "http://127.0.0.1"}, right | {"Sec-Fetch-Site": "cross-site"}, right | {"Host": f"rebound.example:{gateway.port}"},
+                    right | {"Host": "localhost.example"}):
+        for method, path in (("PUT", "/v1/kv/a"), ("GET", "/v1/agent/self"), ("OPTIONS", "/v1/kv/a")):
+            reply = gateway.request(method, path, headers=headers)
+            assert reply.status == 403 and reply.body.startswith(b"Permission denied"), (headers, reply)
+    for query, headers in (("", {"Authorization": f"Bearer {gateway.token}"}), (f"?token={gateway.token}", {}), ("", right | {"Host": "LocalHost:1"}),
+                           ("", right | {"Host": "[::1]:8500"})):
+        assert gateway.request("GET", f"/v1/kv/a{query}", headers=headers).status == 404
+    assert gateway.token not in gateway.process.log_since_start()
 
-        local = Gateway(cluster, "local", path=f"{cluster.dir}/http.sock")
-        assert stat.S_IMODE(os.stat(local.path).st_mode) == 0o660 and local.request("PUT", "/v1/kv/a", headers={}).json()
-        local.process.kill()
-        local.process.start()
-        assert local.get("a")
-        local.process.stop()
-        assert not os.path.exists(local.path)
+    local = Gateway(cluster, "local", path=f"{cluster.dir}/http.sock")
+    assert stat.S_IMODE(os.stat(local.path).st_mode) == 0o660 and local.request("PUT", "/v1/kv/a", headers={}).json()
+    local.process.kill()
+    local.process.start()
+    assert local.get("a")
+    local.process.stop()
+    assert not os.path.exists(local.path)
 
 
 def test_http_start(env):
@@ -76,9 +75,11 @@ def test_http_start(env):
 
         expect(78, "a token is required")
         expect(78, "cannot read the token", "--token-file", token)
-        for wrong in (b"", b"short\n", f"{TOKEN}\n{TOKEN}\n".encode(), b"x" * 257):
+        for wrong in (b"", b"short\n", f"{TOKEN}\nshort\n".encode(), b"x" * 257):
             token.write_bytes(wrong)
             expect(78, "16 to 256", "--token-file", token)
+        token.write_text(f"{TOKEN}\n" * 65)
+        expect(78, "more than 64 tokens", "--token-file", token)
         token.write_bytes(TOKEN.encode("utf-16"))
         expect(78, "UTF-16", "--token-file", token)
         token.write_bytes(f"\ufeff{TOKEN} \r\n".encode())
@@ -214,11 +215,26 @@ def test_http_stop_finishes_replies(env):
         http.process.wait_exit(0)
 
 
+def documented_routes():
+    """Returns the paths in the first column of the tables in raft-http(8). A heading such as `GET /v1/…` is the prefix of its rows."""
+    routes, prefix = set(), ""
+    for cell in re.findall(r"^\| (.*?) \|", manual.page("raft-http"), re.M):
+        if heading := re.fullmatch(r"`[A-Z]+ (/v1/[a-z/]*)…`", cell):
+            prefix = heading[1]
+        elif prefix and cell != "Request":
+            routes.update(prefix + path for path in re.findall(r"`([a-z/]+)", cell))
+        else:
+            prefix = ""
+    return routes | set(re.findall(r"`[A-Z]+ (/v1/[a-z/]+)[^`…]*`", manual.page("raft-http")))
+
+
 def test_http_page(env):
-    """raft-http(8) has the options of --help and the endpoints of the program."""
+    """raft-http(8) has the options of --help, and the endpoints of the gateway and the agent."""
     def options(text):
         return set(re.findall(r"--[a-z-]+", text))
 
     assert options(manual.section("raft-http", "Synopsis")) == options(run(env, "--help").stdout)
-    source = (pathlib.Path(__file__).resolve().parents[3] / "bridge/http/endpoints.c").read_text(encoding="utf-8")
-    assert set(re.findall(r"`[A-Z]+ (/v1/[a-z/]+)", manual.page("raft-http"))) == set(re.findall(r'\{"(/v1/[a-z/]+)"', source))
+    top = pathlib.Path(__file__).resolve().parents[3]
+    tables = [*top.glob("bridge/http/*/api.c"), top / "bridge/agent/api/routes.c"]
+    routes = {route for table in tables for route in re.findall(r'\{"(/v1/[a-z/]+)", \.', table.read_text(encoding="utf-8"))}
+    assert documented_routes() == routes

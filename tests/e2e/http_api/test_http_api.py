@@ -223,34 +223,33 @@ def test_http_session_expiry(env, raft):
 
 
 @pytest.mark.quick
-def test_http_blocking_queries(env):
+@pytest.mark.cluster(n_members=1)
+def test_http_blocking_queries(cluster, client, gateway):
     """A blocking query returns after a change of its keys, also one made before it began, and otherwise at its timeout with the same index."""
-    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
-        http = Gateway(cluster)
-        waiting = [http.send("GET", f"/v1/kv/{path}index={http.read(path).index}") for path in ("key?", "key?keys&")]
-        assert not select.select(waiting, [], [], 0.2)[0], "queries also wait on a store that has never been written"
-        assert http.put("key", "1") and http.put("dir/a") and http.put("dir/b")
-        assert [pending.reply().status for pending in waiting] == [200, 200]
-        paths = ("key?", "missing?", "dir/?recurse&", "dir/?keys&")
-        before = [http.read(path).index for path in paths]
-        waiting = [http.send("GET", f"/v1/kv/{path}index={index}") for path, index in zip(paths, before) for _ in range(2)]
-        assert http.put("key2") and http.put("missing/a") and http.put("dir") and http.put("key", "1") and http.session()
-        assert [http.read(f"{path}index={index}&wait=100.5ms").index for path, index in zip(paths, before)] == before
-        assert not select.select(waiting, [], [], 0)[0]
-        assert http.delete("key") and http.put("missing")
-        words_ok(client.ask("delete", b"dir/a"))
-        replies = [pending.reply() for pending in waiting][::2]
-        assert [reply.status for reply in replies] == [404, 200, 200, 200] and replies[3].json() == ["dir/b"]
-        assert all(reply.index > index for reply, index in zip(replies, before))
+    waiting = [gateway.send("GET", f"/v1/kv/{path}index={gateway.read(path).index}") for path in ("key?", "key?keys&")]
+    assert not select.select(waiting, [], [], 0.2)[0], "queries also wait on a store that has never been written"
+    assert gateway.put("key", "1") and gateway.put("dir/a") and gateway.put("dir/b")
+    assert [pending.reply().status for pending in waiting] == [200, 200]
+    paths = ("key?", "missing?", "dir/?recurse&", "dir/?keys&")
+    before = [gateway.read(path).index for path in paths]
+    waiting = [gateway.send("GET", f"/v1/kv/{path}index={index}") for path, index in zip(paths, before) for _ in range(2)]
+    assert gateway.put("key2") and gateway.put("missing/a") and gateway.put("dir") and gateway.put("key", "1") and gateway.session()
+    assert [gateway.read(f"{path}index={index}&wait=100.5ms").index for path, index in zip(paths, before)] == before
+    assert not select.select(waiting, [], [], 0)[0]
+    assert gateway.delete("key") and gateway.put("missing")
+    words_ok(client.ask("delete", b"dir/a"))
+    replies = [pending.reply() for pending in waiting][::2]
+    assert [reply.status for reply in replies] == [404, 200, 200, 200] and replies[3].json() == ["dir/b"]
+    assert all(reply.index > index for reply, index in zip(replies, before))
 
-        fresh = Gateway(cluster, "fresh")  # It has no watch that saw the changes.
-        assert all(fresh.read(f"{path}index={index}").index > index for path, index in zip(paths, before))
-        assert http.read(f"dir/?recurse&index={2**60}").index < 2**60, "an index from before a restore is corrected at once"
+    fresh = Gateway(cluster, "fresh")  # It has no watch that saw the changes.
+    assert all(fresh.read(f"{path}index={index}").index > index for path, index in zip(paths, before))
+    assert gateway.read(f"dir/?recurse&index={2**60}").index < 2**60, "an index from before a restore is corrected at once"
 
-        pending = http.send("GET", f"/v1/kv/missing?index={http.read('missing').index}")
-        assert http.get("missing")
-        http.process.stop()
-        assert pending.reply().status == 200, "a stopping gateway answers its queries"
+    pending = gateway.send("GET", f"/v1/kv/missing?index={gateway.read('missing').index}")
+    assert gateway.get("missing")
+    gateway.process.stop()
+    assert pending.reply().status == 200, "a stopping gateway answers its queries"
 
 
 def test_http_application_socket(env):

@@ -53,6 +53,26 @@ def test_http_forms_of_requests(env):
         assert all(http.read(f"{key}?raw").body == value * 2 for key, value in values.items())
 
 
+@pytest.mark.cluster(n_members=1)
+@pytest.mark.parametrize("codings", [["gzip, chunked"], ["gzip", "chunked"], ["gzip"], ["identity"]], ids="+".join)
+def test_http_other_transfer_codings(gateway, codings):
+    """A put whose body the gateway cannot decode changes nothing, and its body is not read as another request."""
+    assert gateway.put("a", b"old")
+    request = head("PUT", "/v1/kv/a", gateway.token, *(f"Transfer-Encoding: {coding}" for coding in codings))
+    assert statuses(converse(gateway, request + b"3\r\nnew\r\n0\r\n\r\n")) == [400]
+    assert gateway.read("a?raw").body == b"old"
+
+
+@pytest.mark.cluster(n_members=1)
+@pytest.mark.parametrize("value, media_type", [("<p>Zürich".encode(), "text/plain; charset=utf-8"), (b"\x1f\x8b", "application/octet-stream")],
+                         ids=["text", "binary"])
+def test_http_type_of_a_raw_value(gateway, value, media_type):
+    """A raw value is declared as text only if decoding it loses nothing."""
+    assert gateway.put("a", value)
+    reply = gateway.read("a?raw")
+    assert (reply.body, reply.headers["Content-Type"], reply.headers["X-Content-Type-Options"]) == (value, media_type, "nosniff")
+
+
 def test_http_uploads_without_the_token(env):
     """Stalled uploads and headers without the token take little memory, and do not displace a valid upload that began before them."""
     with Cluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
@@ -84,7 +104,7 @@ def test_http_limits_follow_the_memory(env):
         for k in range(18):
             words_ok(client.ask("put", b"big/%d" % k, b"x" * 500000))
         reply = http.read("big/?recurse")
-        assert reply.status == 413 and b"8 MiB" in reply.body and len(http.read("big/1?recurse").json()) == 9
+        assert reply.status == 413 and reply.body.startswith(b"the list is too large: the limit is 8 MiB") and len(http.read("big/1?recurse").json()) == 9
         for _ in range(16):
             connection = stack.enter_context(dial(("127.0.0.1", http.port), 60))
             with contextlib.suppress(ConnectionError):

@@ -8,7 +8,7 @@ import pytest
 
 from cluster import Cluster, wait_for, words_ok, words_value
 from gateway import ENCODINGS, Gateway, operation, value_of
-from interceptor import COMMIT, Interceptor
+from injection.interceptor import COMMIT, Interceptor
 
 
 @pytest.mark.parametrize(**ENCODINGS)
@@ -79,36 +79,35 @@ def test_http_reads_are_of_one_moment(env):
         assert {key for key, _ in seen} >= {"q/a", "q/z"}
 
 
-def test_http_blocking_queries_survive_faults(env):
+def test_http_blocking_queries_survive_faults(cluster, client):
     """Blocking queries see a deletion that happens after the leader was killed, or while their bridge is down."""
-    with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
-        bridge, path = cluster.add_bridge("other")
-        http = Gateway(cluster, socket=path)
+    bridge, path = cluster.add_bridge("other")
+    http = Gateway(cluster, socket=path)
 
-        def wait_for_deletion(name):
-            assert http.put(f"{name}/a") and http.put(f"{name}/b")
-            queries = [f"/v1/kv/{query}index={http.read(query).index}" for query in (f"{name}/a?", f"{name}/?keys&")]
-            waiting = [http.send("GET", query) for query in queries]
-            for query in queries:
-                http.request("GET", f"{query}&wait=1ms")  # The gateway has parked the earlier query when this one returns.
-            return waiting
+    def wait_for_deletion(name):
+        assert http.put(f"{name}/a") and http.put(f"{name}/b")
+        queries = [f"/v1/kv/{query}index={http.read(query).index}" for query in (f"{name}/a?", f"{name}/?keys&")]
+        waiting = [http.send("GET", query) for query in queries]
+        for query in queries:
+            http.request("GET", f"{query}&wait=1ms")  # The gateway has parked the earlier query when this one returns.
+        return waiting
 
-        def expect_deletion(name, waiting):
-            assert waiting[0].reply().status == 404 and waiting[1].reply().json() == [f"{name}/b"]
+    def expect_deletion(name, waiting):
+        assert waiting[0].reply().status == 404 and waiting[1].reply().json() == [f"{name}/b"]
 
-        waiting = wait_for_deletion("election")
-        leader = cluster.wait_leader()
-        cluster.members[leader].kill()
-        cluster.wait_leader(other_than=leader)
-        wait_for(lambda: client.ask("delete", b"election/a")[0] != b"ERR", 30, "the deletion")
-        expect_deletion("election", waiting)
+    waiting = wait_for_deletion("election")
+    leader = cluster.wait_leader()
+    cluster.members[leader].kill()
+    cluster.wait_leader(other_than=leader)
+    wait_for(lambda: client.ask("delete", b"election/a")[0] != b"ERR", 30, "the deletion")
+    expect_deletion("election", waiting)
 
-        for name, end in (("crash", bridge.kill), ("restart", bridge.stop)):
-            waiting = wait_for_deletion(name)
-            end()
-            words_ok(client.ask("delete", f"{name}/a".encode()))
-            bridge.start()
-            expect_deletion(name, waiting)
+    for name, end in (("crash", bridge.kill), ("restart", bridge.stop)):
+        waiting = wait_for_deletion(name)
+        end()
+        words_ok(client.ask("delete", f"{name}/a".encode()))
+        bridge.start()
+        expect_deletion(name, waiting)
 
 
 @pytest.mark.parametrize(**ENCODINGS)
@@ -168,19 +167,19 @@ def test_http_trees_change_before_the_commit(env):
         assert len(other.request("GET", "/v1/session/list").json()) == 2
 
 
-def test_http_advice_suits_its_clients(env):
+@pytest.mark.cluster(n_members=1)
+def test_http_advice_suits_its_clients(cluster, client):
     """The bridge's errors advise commands and settings that an HTTP client does not have, so the gateway replaces their texts."""
-    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
-        interceptor = Interceptor(cluster)
-        http = Gateway(cluster, socket=interceptor.path)
-        assert http.put("t/first")
-        interceptor.before = (COMMIT, lambda: [words_ok(client.ask("put", b"t/%d" % k, b"v" * 2**20)) for k in range(17)])
-        reply = http.txn(operation("delete-tree", "t/"))
-        assert reply.status == 413 and b"?recurse" in reply.body and b"delete -p" not in reply.body, reply
-        for code in (b"no_quorum", b"busy", b"disk_full", b"store_full", b"quota"):
-            interceptor.reply = b"ERR %s see 'raftctl health'" % code
-            reply = http.txn(operation("set", "a", code))
-            assert reply.status == 500 and reply.body.endswith(b"(%s)\n" % code) and b"raftctl" not in reply.body, reply
+    interceptor = Interceptor(cluster)
+    http = Gateway(cluster, socket=interceptor.path)
+    assert http.put("t/first")
+    interceptor.before = (COMMIT, lambda: [words_ok(client.ask("put", b"t/%d" % k, b"v" * 2**20)) for k in range(17)])
+    reply = http.txn(operation("delete-tree", "t/"))
+    assert reply.status == 413 and b"?recurse" in reply.body and b"delete -p" not in reply.body, reply
+    for code in (b"no_quorum", b"busy", b"disk_full", b"store_full", b"quota"):
+        interceptor.reply = b"ERR %s see 'raftctl health'" % code
+        reply = http.txn(operation("set", "a", code))
+        assert reply.status == 500 and reply.body.endswith(b"(%s)\n" % code) and b"raftctl" not in reply.body, reply
 
 
 def test_http_unknown_outcomes(env):

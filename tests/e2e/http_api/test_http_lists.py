@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import json
 import random
 import socket
 import threading
@@ -54,43 +55,43 @@ def cut(keys, prefix, separator):
     return [name.decode(errors="replace") for name in sorted(names)]
 
 
-def test_http_folders_skip_subfolders(env):
+@pytest.mark.cluster(n_members=1)
+def test_http_folders_skip_subfolders(cluster, client):
     """A folder listing has the right names for any separator, and reads only a few keys of each subfolder."""
-    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
-        relay = Relay(cluster)
-        http = Gateway(cluster, socket=relay.path)
-        keys = [b"big/%d/%060d" % (k % 3, k) for k in range(18000)] + [b"big/", b"big/1", b"big/10", b"big0", b".raft-http0"]
-        keys += [folder + b"%d" % k for folder in (b"-a/", b"x::", b"x:::", b"y\xff", b"\xff", b"flat") for k in range(700)]
-        fill(client, keys + [b".raft-http/hidden/%d" % k for k in range(200)])
-        assert http.read("big/?keys&separator=/").json() == ["big/", "big/0/", "big/1", "big/1/", "big/10", "big/2/"]
-        assert relay.received < 50_000, "the subfolders have 1.3 MB"
-        for prefix in (b"", b".", b"big/1", b"x", b"y", b"-"):
-            for separator in (b"/", b"::", b"\xff", b"-", b""):
-                reply = http.read(f"{prefix.decode()}?keys&separator={urllib.parse.quote(separator)}")
-                assert reply.json() == cut(keys, prefix, separator), (prefix, separator)
+    relay = Relay(cluster)
+    http = Gateway(cluster, socket=relay.path)
+    keys = [b"big/%d/%060d" % (k % 3, k) for k in range(18000)] + [b"big/", b"big/1", b"big/10", b"big0", b".raft-http0"]
+    keys += [folder + b"%d" % k for folder in (b"-a/", b"x::", b"x:::", b"y\xff", b"\xff", b"flat") for k in range(700)]
+    fill(client, keys + [b".raft-http/hidden/%d" % k for k in range(200)])
+    assert http.read("big/?keys&separator=/").json() == ["big/", "big/0/", "big/1", "big/1/", "big/10", "big/2/"]
+    assert relay.received < 50_000, "the subfolders have 1.3 MB"
+    for prefix in (b"", b".", b"big/1", b"x", b"y", b"-"):
+        for separator in (b"/", b"::", b"\xff", b"-", b""):
+            reply = http.read(f"{prefix.decode()}?keys&separator={urllib.parse.quote(separator)}")
+            assert reply.json() == cut(keys, prefix, separator), (prefix, separator)
 
-        # Keys disappear between all pages, among them those that stand for a subfolder.
-        doomed = [b"!%02d/a" % k for k in range(99)]
-        fill(client, doomed + [b"!00/b"])
-        changes = doomed[:2][::-1] + [b"none"]
-        relay.before_page = lambda: changes and client.ask("delete", changes.pop())
-        assert http.read("?keys&separator=/").json()[:2] == ["!00/", "!02/"]
-        changes = doomed[2:][::-1]
-        reply = http.read("!?keys&separator=/")
-        changes.clear()
-        assert reply.json()[-1] == "!98/"
-        assert http.read(f"!?keys&separator=/&index={reply.index}").json() != reply.json(), "the next query corrects a doubtful subfolder"
+    # Keys disappear between all pages, among them those that stand for a subfolder.
+    doomed = [b"!%02d/a" % k for k in range(99)]
+    fill(client, doomed + [b"!00/b"])
+    changes = doomed[:2][::-1] + [b"none"]
+    relay.before_page = lambda: changes and client.ask("delete", changes.pop())
+    assert http.read("?keys&separator=/").json()[:2] == ["!00/", "!02/"]
+    changes = doomed[2:][::-1]
+    reply = http.read("!?keys&separator=/")
+    changes.clear()
+    assert reply.json()[-1] == "!98/"
+    assert http.read(f"!?keys&separator=/&index={reply.index}").json() != reply.json(), "the next query corrects a doubtful subfolder"
 
 
-def test_http_folder_of_vault_leases(env):
+@pytest.mark.cluster(n_members=1)
+def test_http_folder_of_vault_leases(cluster, client):
     """A Vault node that becomes active lists its leases, and seals itself if that fails. One folder can have all 200,000 of them."""
-    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
-        http, top = Gateway(cluster), "vault/sys/expire/id/"
-        leases = [f"{top}auth/approle/login/h{k:064x}" for k in range(200000)]
-        fill(client, [key.encode() for key in leases])
-        assert http.read(f"{top}?keys&separator=/").json() == [f"{top}auth/"]
-        is_complete = http.read(f"{top}auth/approle/login/?keys&separator=/").json() == leases
-        assert is_complete
+    http, top = Gateway(cluster), "vault/sys/expire/id/"
+    leases = [f"{top}auth/approle/login/h{k:064x}" for k in range(200000)]
+    fill(client, [key.encode() for key in leases])
+    assert http.read(f"{top}?keys&separator=/").json() == [f"{top}auth/"]
+    is_complete = http.read(f"{top}auth/approle/login/?keys&separator=/").json() == leases
+    assert is_complete
 
 
 @pytest.mark.parametrize(**ENCODINGS)
@@ -119,6 +120,23 @@ def test_http_lists_under_writes(env, raft):
             is_exact = listed == history[max(index for index in history if index <= reply.index)]
             assert is_exact, [(key, value[:9], *rest) for key, (value, *rest) in listed]
         assert len(history) >= 30
+
+
+@pytest.mark.cluster(n_members=1)
+@pytest.mark.parametrize("changed", ["elsewhere", "p/0000", "p/0000-new"])
+def test_http_list_with_a_late_change(cluster, client, changed):
+    """The reply is begun before the last page has arrived. It still shows a later change of the first page, and has each key once."""
+    relay = Relay(cluster)
+    http = Gateway(cluster, socket=relay.path)
+    state = {f"p/{k:04}": json.dumps({"id": k, "hosts": ["a\\b", "web"] * k}).encode() for k in range(400)}
+    for key, value in state.items():
+        words_ok(client.ask("put", key.encode(), value))
+    assert http.get("none") is None, "the gateway learns the encoding"
+    requests = itertools.count()
+    relay.before_page = lambda: next(requests) == 4 and client.ask("put", changed.encode(), b"late")
+    listed = [(entry["Key"], value_of(entry)) for entry in http.read("p/?recurse").json()]
+    is_exact = listed == sorted(item for item in (state | {changed: b"late"}).items() if item[0].startswith("p/"))
+    assert is_exact and next(requests) > 6
 
 
 def test_http_list_during_the_conversion(env):

@@ -36,22 +36,21 @@ def test_http_lock_against_other_holders(env):
         words_ok(job.receive())
 
 
-def test_a_free_http_lock_can_be_taken_after_plain_writes(env):
+@pytest.mark.cluster(n_members=1)
+def test_a_free_http_lock_can_be_taken_after_plain_writes(client, gateway):
     """A write without a session resets LockIndex, before or after the release. The key still is a lock for `hold` and `lease lock`."""
-    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
-        http = Gateway(cluster)
-        words_ok(client.ask("lease grant lease 1h"))
-        steps = {"put": lambda: http.put(key, "x"), "set": lambda: http.txn(operation("set", key, b"y")).status == 200,
-                 "release": lambda: http.put(f"{key}?release={session}"), "destroy": lambda: http.destroy(session)}
-        for order in "put-destroy", "put-release", "set-release", "release-put", "destroy-set-put":
-            for take in "hold", "lease lock lease":
-                key, session = f"{order}-{take[0]}", http.session()
-                assert http.put(f"{key}?acquire={session}") and all(steps[step]() for step in order.split("-"))
-                assert http.get(key)["LockIndex"] == http.read(f"{key}?recurse").json()[0]["LockIndex"] == 0
-                words_ok(client.ask(f"{take} {key} mine"))
-        session = http.session()
-        assert http.put(f"data?acquire={session}") and http.txn(operation("delete", "data"), operation("set", "data")).status == 200
-        assert http.put("data", "1") and client.ask("hold data mine")[0] == b"HELD"
+    words_ok(client.ask("lease grant lease 1h"))
+    steps = {"put": lambda: gateway.put(key, "x"), "set": lambda: gateway.txn(operation("set", key, b"y")).status == 200,
+             "release": lambda: gateway.put(f"{key}?release={session}"), "destroy": lambda: gateway.destroy(session)}
+    for order in "put-destroy", "put-release", "set-release", "release-put", "destroy-set-put":
+        for take in "hold", "lease lock lease":
+            key, session = f"{order}-{take[0]}", gateway.session()
+            assert gateway.put(f"{key}?acquire={session}") and all(steps[step]() for step in order.split("-"))
+            assert gateway.get(key)["LockIndex"] == gateway.read(f"{key}?recurse").json()[0]["LockIndex"] == 0
+            words_ok(client.ask(f"{take} {key} mine"))
+    session = gateway.session()
+    assert gateway.put(f"data?acquire={session}") and gateway.txn(operation("delete", "data"), operation("set", "data")).status == 200
+    assert gateway.put("data", "1") and client.ask("hold data mine")[0] == b"HELD"
 
 
 def test_http_lock_delay_binds_every_prefix(env):
@@ -66,44 +65,42 @@ def test_http_lock_delay_binds_every_prefix(env):
                 assert other.put(f"{other_prefix}{holder}x?acquire={rival}")
 
 
-def test_http_session_without_a_ttl(env):
+@pytest.mark.cluster(n_members=1)
+def test_http_session_without_a_ttl(cluster, client, gateway):
     """It holds any number of keys, health lists it, and revoking its lease frees them after the lock-delay. Reads write nothing."""
-    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
-        http = Gateway(cluster)
-        misspelt = http.request("PUT", "/v1/session/create", {"TLL": "15s"})
-        assert misspelt.status == 400 and b'"TLL"' in misspelt.body
-        idle, session = http.request("PUT", "/v1/session/create").json()["ID"], http.session(TTL="0s", LockDelay="60s")
-        anchor = f"{RESERVED}session/{session}"
-        assert http.renew(idle).json()[0]["TTL"] == "" and client.ask("lease", "ttl", anchor.encode())[2] == b"never"
-        for at in range(0, 1200, 120):
-            assert http.txn(*(operation("lock", f"k/{k}", b"kept", Session=session) for k in range(at, at + 120))).status == 200
+    misspelt = gateway.request("PUT", "/v1/session/create", {"TLL": "15s"})
+    assert misspelt.status == 400 and b'"TLL"' in misspelt.body
+    idle, session = gateway.request("PUT", "/v1/session/create").json()["ID"], gateway.session(TTL="0s", LockDelay="60s")
+    anchor = f"{RESERVED}session/{session}"
+    assert gateway.renew(idle).json()[0]["TTL"] == "" and client.ask("lease", "ttl", anchor.encode())[2] == b"never"
+    for at in range(0, 1200, 120):
+        assert gateway.txn(*(operation("lock", f"k/{k}", b"kept", Session=session) for k in range(at, at + 120))).status == 200
 
-        def holders():
-            return [entry.get("Session") for entry in http.read("k/?recurse").json()]
+    def holders():
+        return [entry.get("Session") for entry in gateway.read("k/?recurse").json()]
 
-        assert http.renew(session).status == 200 and holders() == [session] * 1200
-        health = cluster.raftctl("health")
-        assert health.returncode == 0 and session.encode() in health.stdout and idle.encode() not in health.stdout, health
-        assert cluster.raftctl("lease", "revoke", anchor).returncode == 0
-        wait_for(lambda: b"holder" not in client.ask("inspect", b"k/999"), 30, "the release without any read through HTTP")
-        assert holders() == [None] * 1200 and value_of(http.get("k/0")) == b"kept"
-        assert http.put(f"k/0?acquire={idle}") is False and http.renew(session).status == 404
-        assert session.encode() not in cluster.raftctl("health").stdout
+    assert gateway.renew(session).status == 200 and holders() == [session] * 1200
+    health = cluster.raftctl("health")
+    assert health.returncode == 0 and session.encode() in health.stdout and idle.encode() not in health.stdout, health
+    assert cluster.raftctl("lease", "revoke", anchor).returncode == 0
+    wait_for(lambda: b"holder" not in client.ask("inspect", b"k/999"), 30, "the release without any read through HTTP")
+    assert holders() == [None] * 1200 and value_of(gateway.get("k/0")) == b"kept"
+    assert gateway.put(f"k/0?acquire={idle}") is False and gateway.renew(session).status == 404
+    assert session.encode() not in cluster.raftctl("health").stdout
 
 
-def test_http_lock_delay_follows_only_the_end_of_a_holder(env):
+@pytest.mark.cluster(n_members=1)
+def test_http_lock_delay_follows_only_the_end_of_a_holder(client, gateway):
     """A release or a delete causes no lock-delay when the session ends later. No write ends a delay that is running."""
-    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
-        http = Gateway(cluster)
-        first, second = http.session(LockDelay="60s"), http.session(LockDelay="0s")
-        assert all(http.put(f"{key}?acquire={first}") for key in ("released", "deleted", "tree/a", "broken", "removed", "replaced", "kept"))
-        assert http.put(f"released?release={first}") and http.delete("deleted") and http.delete("tree/?recurse")
-        words_ok(client.ask("txn delete broken delete removed put replaced 1"))
-        assert http.put(f"broken?acquire={second}") and http.destroy(first)
-        assert all(http.put(f"{key}?acquire={second}") for key in ("released", "deleted", "tree/a", "removed", "replaced"))
-        assert http.put("kept", "1") and http.delete("kept") and http.put("kept") and http.delete("?recurse")
-        assert http.put(f"kept?acquire={second}") is False
-        assert reserved_keys(client) == ["last/kept", f"session/{second}"]
+    first, second = gateway.session(LockDelay="60s"), gateway.session(LockDelay="0s")
+    assert all(gateway.put(f"{key}?acquire={first}") for key in ("released", "deleted", "tree/a", "broken", "removed", "replaced", "kept"))
+    assert gateway.put(f"released?release={first}") and gateway.delete("deleted") and gateway.delete("tree/?recurse")
+    words_ok(client.ask("txn delete broken delete removed put replaced 1"))
+    assert gateway.put(f"broken?acquire={second}") and gateway.destroy(first)
+    assert all(gateway.put(f"{key}?acquire={second}") for key in ("released", "deleted", "tree/a", "removed", "replaced"))
+    assert gateway.put("kept", "1") and gateway.delete("kept") and gateway.put("kept") and gateway.delete("?recurse")
+    assert gateway.put(f"kept?acquire={second}") is False
+    assert reserved_keys(client) == ["last/kept", f"session/{second}"]
 
 
 def test_http_sessions_survive_an_outage(env):

@@ -17,36 +17,35 @@ def park(http, *paths):
     return waiting
 
 
-def test_http_holder_is_told_of_an_outage(env):
+def test_http_holder_is_told_of_an_outage(cluster):
     """An election fails no blocking query. With a bridge that is gone or hangs, all waiting requests fail before the lock is lost."""
-    with Cluster(env, n_members=3) as cluster:
-        bridges = {name: cluster.add_bridge(name) for name in ("gone", "hung")}
-        gateways = {name: Gateway(cluster, f"{name}-http", path) for name, (_, path) in bridges.items()}
-        healthy, sessions, waiting = Gateway(cluster), {}, []
-        undisturbed, = park(healthy, "kv/other?")
-        leader = cluster.wait_leader()
-        cluster.members[leader].pause()
-        cluster.wait_leader(other_than=leader)
-        cluster.members[leader].resume()
+    bridges = {name: cluster.add_bridge(name) for name in ("gone", "hung")}
+    gateways = {name: Gateway(cluster, f"{name}-http", path) for name, (_, path) in bridges.items()}
+    healthy, sessions, waiting = Gateway(cluster), {}, []
+    undisturbed, = park(healthy, "kv/other?")
+    leader = cluster.wait_leader()
+    cluster.members[leader].pause()
+    cluster.wait_leader(other_than=leader)
+    cluster.members[leader].resume()
 
-        for name, http in gateways.items():
-            sessions[name] = http.session(TTL="10s", LockDelay="0s")
-            assert http.put(f"{name}?acquire={sessions[name]}")
-            waiting += park(http, f"kv/{name}?", f"kv/{name}?recurse&", f"session/info/{sessions[name]}?")
-        bridges["gone"][0].kill()
-        bridges["hung"][0].pause()
-        waiting += [gateways["hung"].send("PUT", path) for path in ("/v1/kv/late", f"/v1/session/renew/{sessions['hung']}")]
-        assert {pending.reply().status for pending in waiting} == {500}
-        for name, http in gateways.items():
-            assert [http.read(name).status for _ in range(3)] == [500] * 3, "lock clients retry before they give up"
-            assert healthy.get(name)["Session"] == sessions[name]
+    for name, http in gateways.items():
+        sessions[name] = http.session(TTL="10s", LockDelay="0s")
+        assert http.put(f"{name}?acquire={sessions[name]}")
+        waiting += park(http, f"kv/{name}?", f"kv/{name}?recurse&", f"session/info/{sessions[name]}?")
+    bridges["gone"][0].kill()
+    bridges["hung"][0].pause()
+    waiting += [gateways["hung"].send("PUT", path) for path in ("/v1/kv/late", f"/v1/session/renew/{sessions['hung']}")]
+    assert {pending.reply().status for pending in waiting} == {500}
+    for name, http in gateways.items():
+        assert [http.read(name).status for _ in range(3)] == [500] * 3, "lock clients retry before they give up"
+        assert healthy.get(name)["Session"] == sessions[name]
 
-        bridges["gone"][0].start()
-        bridges["hung"][0].resume()
-        for name, http in gateways.items():
-            wait_for(lambda: "a quorum replies again" in http.process.log_since_start(), 30, "the end of the outage")
-            assert http.get(name) and http.process.log_since_start().count("no quorum has replied") == 1
-        assert healthy.put("other") and undisturbed.reply().status == 200
+    bridges["gone"][0].start()
+    bridges["hung"][0].resume()
+    for name, http in gateways.items():
+        wait_for(lambda: "a quorum replies again" in http.process.log_since_start(), 30, "the end of the outage")
+        assert http.get(name) and http.process.log_since_start().count("no quorum has replied") == 1
+    assert healthy.put("other") and undisturbed.reply().status == 200
 
 
 def test_http_honours_a_long_request_timeout(env):
@@ -124,28 +123,27 @@ def test_http_without_a_quorum(env, raft):
         assert patient.reply().status == 200
 
 
-def test_http_queries_after_lost_history(env):
+@pytest.mark.cluster(n_members=1)
+def test_http_queries_after_lost_history(cluster, gateway):
     """After a restore, blocking queries return what it has changed. An unchanged prefix keeps its index, and its queries keep waiting."""
-    with Cluster(env, n_members=1) as cluster:
-        http = Gateway(cluster)
-        assert http.put("config", "good") and http.put("same/a") and http.put("shrunk/a")
-        assert cluster.raftctl("backup", f"{cluster.dir}/backup").returncode == 0
-        assert http.put("config", "bad") and http.put("shrunk/b")
-        queries = [f"{path}&index={http.read(path).index}" for path in ("config?raw", "shrunk/?keys", "same/?recurse")]
-        running, = park(http, "kv/config?raw&")
-        cluster.members[1].stop()
-        cluster.wipe(1)
-        result = cluster.raftctl("--id", "1", "restore", "--data", cluster.data(1), f"{cluster.dir}/backup")
-        assert result.returncode == 0, result
-        cluster.members[1].start()
-        cluster.wait_bridge_moved()
-        with cluster.connect() as client:
-            words_ok(client.ask("put", b"unrelated", b"1"))
-        reply = running.reply()
-        assert reply.body == b"good" or reply.status == 500, "a slow restore is an outage"
-        wait_for(lambda: http.read("config").status == 200, 30, "the gateway")
+    assert gateway.put("config", "good") and gateway.put("same/a") and gateway.put("shrunk/a")
+    assert cluster.raftctl("backup", f"{cluster.dir}/backup").returncode == 0
+    assert gateway.put("config", "bad") and gateway.put("shrunk/b")
+    queries = [f"{path}&index={gateway.read(path).index}" for path in ("config?raw", "shrunk/?keys", "same/?recurse")]
+    running, = park(gateway, "kv/config?raw&")
+    cluster.members[1].stop()
+    cluster.wipe(1)
+    result = cluster.raftctl("--id", "1", "restore", "--data", cluster.data(1), f"{cluster.dir}/backup")
+    assert result.returncode == 0, result
+    cluster.members[1].start()
+    cluster.wait_bridge_moved()
+    with cluster.connect() as client:
+        words_ok(client.ask("put", b"unrelated", b"1"))
+    reply = running.reply()
+    assert reply.body == b"good" or reply.status == 500, "a slow restore is an outage"
+    wait_for(lambda: gateway.read("config").status == 200, 30, "the gateway")
 
-        same = http.send("GET", f"/v1/kv/{queries[2]}")
-        assert http.read(queries[0]).body == b"good" and http.read(queries[1]).json() == ["shrunk/a"]
-        assert queries[2].endswith(f"={http.read(queries[2] + '&wait=300ms').index}")
-        assert http.delete("same/a") and same.reply().status == 404
+    same = gateway.send("GET", f"/v1/kv/{queries[2]}")
+    assert gateway.read(queries[0]).body == b"good" and gateway.read(queries[1]).json() == ["shrunk/a"]
+    assert queries[2].endswith(f"={gateway.read(queries[2] + '&wait=300ms').index}")
+    assert gateway.delete("same/a") and same.reply().status == 404

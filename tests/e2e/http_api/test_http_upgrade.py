@@ -1,11 +1,13 @@
 """Gateways of 0.6 and of this release, before and after `raftctl upgrade-http`."""
 
+import json
+
 from cluster import Cluster, wait_for
 from gateway import SIDE_KEYS, Gateway, operation, reserved_keys
-from http_upgrade import convert, old_environment, restart_upgraded, upgrade_hosts
-from interceptor import COMMIT, Interceptor
-from kvclient import ask_all
-from managed_cluster import ManagedCluster
+from operating.http_upgrade import convert, old_environment, restart_upgraded, upgrade_hosts
+from injection.interceptor import COMMIT, Interceptor
+from kvclient import Connection, ask_all
+from operating.managed_cluster import ManagedCluster
 
 
 def check_working_together(first, second):
@@ -61,6 +63,27 @@ def test_http_upgrade_with_old_and_new_gateways(env):
         assert reply.status == 404 or reply.json() == before[0]
 
 
+def test_an_old_gateway_shows_in_health_and_journal(env):
+    """A forgotten gateway of 0.6 is reported on its host. New gateways also try the old keys first, and are not reported."""
+    with Cluster(old_environment(env), n_members=1) as cluster:
+        other_bridge, other_socket = cluster.add_bridge("other")
+        old, new = Gateway(cluster, "old"), Gateway(cluster, "new", other_socket)
+        upgrade_hosts(env, cluster, {1: [cluster.bridge, other_bridge, new.process]}, lambda: None)
+        assert old.put("k") and "too old" not in cluster.raftctl("health").stdout.decode()
+        convert(cluster)
+
+        def is_reported():
+            assert [switching.ask("txn", "delete", f".raft-http/{folder}/a")[0] for folder in ("id", "last")] == [b"ERR", b"OK"]
+            assert (old.read("k").status, new.read("k").status) == (500, 200)
+            return json.loads(cluster.raftctl("health", "--json").stdout).get("gateway_too_old")
+
+        with Connection(other_socket) as switching:
+            wait_for(is_reported, 60, "health to report the gateway", interval=0.5)
+            assert is_reported() and b"gateway on this host: [!]too old" in cluster.raftctl("health").stdout
+        wait_for(lambda: cluster.bridge.log_since_start().count("upgrade raft-kv-http") == 1, 30, "one line in the journal")
+        assert ask_all(other_socket, [b"health\n"]) == [[b"OK"]]
+
+
 def test_http_encoding_changes_under_a_gateway(env):
     """The conversion comes between two pages of a list, and between the read and the commit of a lock. A restore then undoes it."""
     with Cluster(old_environment(env), n_members=1) as cluster:
@@ -82,11 +105,12 @@ def test_http_encoding_changes_under_a_gateway(env):
         http.process.stop()
         cluster.members[1].stop()
         cluster.wipe(1)
-        assert cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), f"{cluster.dir}/backup").returncode == 0
+        assert cluster.raftctl("--id", 1, "restore", "--no-wait", "--data", cluster.data(1), f"{cluster.dir}/backup").returncode == 0
         cluster.members[1].start()
         cluster.restart_bridge()
         wait_for(lambda: direct.request("GET", "/v1/status/leader").json(), 60, "the restored cluster")
-        assert direct.put("k/0", "plain") and direct.get("k/0")["Session"] == session and direct.get("late") is None
+        assert direct.put("k/0", "plain") and "Session" not in direct.get("k/0") and direct.get("late") is None
+        assert direct.get("k/1")["LockIndex"] == 1 and direct.renew(session).status == 404
 
 
 def test_a_conversion_without_sessions(env):

@@ -1,14 +1,20 @@
 """The key browser in Chromium. The tests share one browser, and each has a gateway, and so an origin, of its own."""
 
+import base64
 import functools
+import shlex
+import subprocess
 import tempfile
 import threading
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler, SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
-from browser import CONTROL, ENTER, ESCAPE, TAB, Browser
+from agent import Agent
+from third_party.browser import CONTROL, ENTER, ESCAPE, TAB, Browser
 from cluster import Cluster, wait_for, words_ok
-from gateway import Gateway, operation, value_of
+from gateway import Gateway, Reply, operation, value_of
+from operating.membership_commands import fill
+from operating.releases import release
 
 pytestmark = pytest.mark.xdist_group("browser")
 MARKUP = "<img src=x onerror=alert(1)>&amp;\"'#?%41+ü"
@@ -30,117 +36,117 @@ def page(chromium):
 
 
 def visit(page, http, place=""):
-    page.driver.get(f"{http.url}/ui#token={http.token}&{place}")
+    page.driver.get(f"{http.url}/#token={http.token}&{place}")
 
 
-def test_browsing(env, page):
+@pytest.mark.cluster(n_members=1)
+def test_browsing(client, gateway, page):
     """Folders, pages, the filter, bookmarks, values and sessions work, follow changes, and show markup as text."""
-    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
-        http = Gateway(cluster)
-        session = http.session(Name=MARKUP)
-        assert http.put(f"shop/leader?acquire={session}", "web1") and http.txn(*(operation("set", f"many/{k:03}") for k in range(102))).status == 200
-        words_ok(client.ask("put", "-t", "150m", "-f", 2**64 - 1, b"shop/config", b'{"id":18446744073709551615,"1":["a,\\"{",{ }]}'))
-        for key, value in ((MARKUP.encode(), MARKUP.encode()), (b"logo", bytes(range(256))), (b"../\xff", b"odd")):
-            words_ok(client.ask("put", b"shop/" + key, value))
-        visit(page, http)
-        page.expect("#rows a", ["many/", "shop/"])
-        assert http.token not in page.driver.current_url and not page.driver.get_cookies()
-        page.press("many/")
-        page.press("Next page")
-        page.expect("#rows a", ["100", "101"])
-        page.press("Previous page")
-        page.expect("#rows a", [f"{k:03}" for k in range(100)])
-        page.find("#filter").send_keys("10")
-        assert http.delete("many/100") and http.put("many/10x")
-        page.expect("#rows a", ["101", "10x"])
+    session = gateway.session(Name=MARKUP)
+    assert gateway.put(f"shop/leader?acquire={session}", "web1") and gateway.txn(*(operation("set", f"many/{k:03}") for k in range(102))).status == 200
+    words_ok(client.ask("put", "-t", "150m", "-f", 2**64 - 1, b"shop/config", b'{"id":18446744073709551615,"1":["a,\\"{",{ }]}'))
+    for key, value in ((MARKUP.encode(), MARKUP.encode()), (b"logo", bytes(range(256))), (b"../\xff", b"odd")):
+        words_ok(client.ask("put", b"shop/" + key, value))
+    visit(page, gateway)
+    page.expect("#rows a", ["many/", "shop/"])
+    assert gateway.token not in page.driver.current_url and not page.driver.get_cookies()
+    page.press("many/")
+    page.press("Next page")
+    page.expect("#rows a", ["100", "101"])
+    page.press("Previous page")
+    page.expect("#rows a", [f"{k:03}" for k in range(100)])
+    page.find("#filter").send_keys("10")
+    assert gateway.delete("many/100") and gateway.put("many/10x")
+    page.expect("#rows a", ["010", "101", "10x"])
 
-        visit(page, http, "folder=shop")
-        page.press(MARKUP)
-        page.expect("#value", [MARKUP])
-        page.driver.refresh()
-        page.expect("#key-name, #value, img", [f"shop/{MARKUP}", MARKUP])
-        page.press("config")
-        page.expect("#value", ['{\n  "id": 18446744073709551615,\n  "1": [\n    "a,\\"{",\n    {}\n  ]\n}'])
-        for fact in (f"Revision{http.get('shop/config')['ModifyIndex']}", "TTL2 h", f"Flags{2**64 - 1}"):
-            page.expect("#facts", fact)
-        page.check_layout("key")
-        page.press("logo")
-        page.expect("#facts", "binary, 256 bytes")
-        page.press("Download")
-        saved = page.downloads / "logo"
-        wait_for(lambda: saved.exists() and saved.read_bytes() == bytes(range(256)), 60, "the download")
-        page.press("../")
-        page.press("\\xff")
-        page.expect("#value", ["odd"])
+    visit(page, gateway, "folder=shop")
+    page.press(MARKUP)
+    page.expect("#value", [MARKUP])
+    page.driver.refresh()
+    page.expect("#key-name, #value, img", [f"shop/{MARKUP}", MARKUP])
+    page.press("config")
+    page.expect("#value", ['{\n  "id": 18446744073709551615,\n  "1": [\n    "a,\\"{",\n    {}\n  ]\n}'])
+    for fact in (f"Revision{gateway.get('shop/config')['ModifyIndex']}", "TTL2 h", f"Flags{2**64 - 1}"):
+        page.expect("#facts", fact)
+    page.check_layout("key")
+    page.press("logo")
+    page.expect("#facts", "binary, 256 bytes")
+    page.press("Download")
+    saved = page.downloads / "logo"
+    wait_for(lambda: saved.exists() and saved.read_bytes() == bytes(range(256)), 60, "the download")
+    page.press("../")
+    page.press("\\xff")
+    page.expect("#value", ["odd"])
 
-        page.press("Sessions")
-        page.expect("#rows h2", [MARKUP])
-        page.check_layout("sessions")
-        page.press("shop/leader")
-        page.expect("#facts", session)
-        page.expect("#key button:disabled", ["Edit", "Delete"])
-        assert http.destroy(session)
-        page.expect("#key button:disabled", [])
-        assert http.token not in page.run("return performance.getEntriesByType('resource').map((entry) => entry.name).join()")
+    page.press("Sessions")
+    page.expect("#rows h2", [MARKUP])
+    page.check_layout("sessions")
+    page.press("shop/leader")
+    page.expect("#facts", session)
+    page.expect("#key button:disabled", ["Edit", "Delete"])
+    assert gateway.destroy(session)
+    page.expect("#key button:disabled", [])
+    assert gateway.token not in page.run("return performance.getEntriesByType('resource').map((entry) => entry.name).join()")
 
 
-def test_editing(env, page):
+@pytest.mark.cluster(n_members=1)
+def test_editing(gateway, page):
     """The keyboard alone creates, edits and deletes keys. A conflict shows both versions, and saving keeps the line ends."""
-    with Cluster(env, n_members=1) as cluster:
-        http = Gateway(cluster)
-        assert http.put("app/ini", "\ufeffa=1\nb=2\r\n".encode()) and http.put(f"app/sub/lock?acquire={http.session()}") and http.put("apple")
-        visit(page, http, "key=app/ini")
-        page.press("Edit")
-        page.type("c=3", ENTER, TAB, ENTER)
-        page.expect("ins, del", ["+ c=3"])
-        assert http.put("app/ini", "\ufeffa=1\nb=9\r\n".encode())
-        page.type(ENTER)
-        page.expect("textarea", ["a=1\nb=2\nc=3\n", "a=1\nb=9\n"])
-        page.expect("ins, del", ["- b=9", "+ b=2", "+ c=3"])
-        assert b"b=9" in value_of(http.get("app/ini"))
-        page.check_layout("conflict")
-        page.type(ESCAPE)
-        page.driver.switch_to.alert.dismiss()
-        page.type(CONTROL, ENTER)
-        page.expect("dialog", [])
-        assert value_of(http.get("app/ini")) == "\ufeffa=1\nb=2\r\nc=3\r\n".encode()
+    assert gateway.put("app/ini", "\ufeffa=1\nb=2\r\n".encode()) and gateway.put(f"app/sub/lock?acquire={gateway.session()}") and gateway.put("apple")
+    visit(page, gateway, "key=app/ini")
+    page.press("Edit")
+    page.type("c=3", ENTER, TAB, ENTER)
+    page.expect("ins, del", ["+ c=3"])
+    assert gateway.put("app/ini", "\ufeffa=1\nb=9\r\n".encode())
+    page.type(ENTER)
+    page.expect("textarea", ["a=1\nb=2\nc=3\n", "a=1\nb=9\n"])
+    page.expect("ins, del", ["- b=9", "+ b=2", "+ c=3"])
+    assert b"b=9" in value_of(gateway.get("app/ini"))
+    page.check_layout("conflict")
+    page.type(ESCAPE)
+    page.driver.switch_to.alert.dismiss()
+    page.type(CONTROL, ENTER)
+    page.expect("dialog", [])
+    assert value_of(gateway.get("app/ini")) == "\ufeffa=1\nb=2\r\nc=3\r\n".encode()
 
-        page.press("New key")
-        page.type("ini", TAB, "né", TAB, ENTER, ENTER)
-        page.expect("#editor-problem", "This key exists")
-        page.find("#name").send_keys("2", ENTER, ENTER)
-        page.expect("#key-name, #value", ["app/ini2", "né"])
-        assert value_of(http.get("app/ini2")) == "né".encode()
-        page.press("Delete")
-        page.type(TAB, ENTER)
-        page.expect("#rows a, dialog", ["ini", "sub/"])
+    page.press("New key")
+    page.type("ini", TAB, "né", TAB, ENTER, ENTER)
+    page.expect("#editor-problem", "This key exists")
+    page.find("#name").send_keys("2", ENTER, ENTER)
+    page.expect("#key-name, #value", ["app/ini2", "né"])
+    assert value_of(gateway.get("app/ini2")) == "né".encode()
+    page.press("Delete")
+    page.type(TAB, ENTER)
+    page.expect("#question", ["Deleted 1 key"])
+    page.press("Close")
+    page.expect("#rows a, dialog", ["ini", "sub/"])
 
-        assert http.txn(*(operation("set", f"app/sub/{k}") for k in range(70))).status == 200
-        page.press("Delete folder")
-        page.expect("#question", ["Delete 72 keys in app/?"])
-        page.check_layout("deletion")
-        page.press("Delete")
-        page.expect("#question", ["Deleted 71 keys"])
-        assert http.read("?keys").json() == ["app/sub/lock", "apple"]
+    assert gateway.txn(*(operation("set", f"app/sub/{k}") for k in range(70))).status == 200
+    page.press("Delete folder")
+    page.expect("#question", ["Delete 72 keys in app/?"])
+    page.check_layout("deletion")
+    page.press("Delete")
+    page.expect("#question", ["Deleted 71 keys"])
+    assert gateway.read("?keys").json() == ["app/sub/lock", "apple"]
 
 
-def test_warnings(env, page):
+@pytest.mark.cluster(n_members=1)
+def test_warnings(cluster, client, page):
     """The page shows spaces that tell keys apart, names the size limit before an edit, and warns before an expired key becomes permanent."""
-    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
-        for key in (" ", "a", "a ", "a b", "a\u00a0b"):
-            words_ok(client.ask("put", "-t", "1h", key.encode(), b"old"))
-        words_ok(client.ask("put", b"large", b"x" * (512 * 1024 + 1)))
-        visit(page, Gateway(cluster), "key=large")
-        page.expect("#rows a", [r"\u{20}", "a", r"a\u{20}", "a b", r"a\u{a0}b", "large"])
-        page.expect("#key-note", "512 KiB")
-        page.expect("#key button:disabled", ["Edit"])
-        page.press("a")
-        page.press("Edit")
-        words_ok(client.ask("delete", b"a"))
-        page.type("er", TAB, ENTER, ENTER)
-        page.expect("#editor-problem", "without a TTL")
-        page.press("Save")
-        page.expect("#value", ["older"])
+    for key in (" ", "a", "a ", "a b", "a\u00a0b"):
+        words_ok(client.ask("put", "-t", "1h", key.encode(), b"old"))
+    words_ok(client.ask("put", b"large", b"x" * (512 * 1024 + 1)))
+    visit(page, Gateway(cluster), "key=large")
+    page.expect("#rows a", [r"\u{20}", "a", r"a\u{20}", "a b", r"a\u{a0}b", "large"])
+    page.expect("#key-note", "512 KiB")
+    page.expect("#key button:disabled", ["Edit"])
+    page.press("a")
+    page.press("Edit")
+    words_ok(client.ask("delete", b"a"))
+    page.type("er", TAB, ENTER, ENTER)
+    page.expect("#editor-problem", "without a TTL")
+    page.press("Save")
+    page.expect("#value", ["older"])
 
 
 def test_line_ends_and_differences(env, page):
@@ -162,33 +168,33 @@ def test_line_ends_and_differences(env, page):
         })""") == []
 
 
-def test_outages(env, page):
+def test_outages(cluster, page):
     """The page follows a key across a killed leader, says when the quorum or the gateway is gone, and keeps the typed text."""
-    with Cluster(env, n_members=3) as cluster:
-        cluster.wait_voters(cluster.ids)
-        http = Gateway(cluster)
-        assert http.put("mode", "old")
-        visit(page, http, "key=mode")
-        page.expect("#value", ["old"])
-        first = cluster.wait_leader()
-        cluster.members[first].kill()
-        wait_for(lambda: http.request("PUT", "/v1/kv/mode", "new").status == 200, 60, "a write after the election")
-        page.expect("#state, #value", ["Live", "new"])
-        cluster.members[cluster.wait_leader(other_than=first)].kill()
-        page.expect("#problem", "no quorum, or it replies slowly")
-        page.check_layout("outage")
-        cluster.members[first].start()
-        page.expect("#state, #value", ["Live", "new"])
-        wait_for(lambda: http.request("PUT", "/v1/kv/other").status == 200, 60, "a write after the outage")
+    cluster.wait_voters(cluster.ids)
+    http = Gateway(cluster)
+    assert http.put("mode", "old")
+    visit(page, http, "key=mode")
+    page.expect("#value", ["old"])
+    first = cluster.wait_leader()
+    cluster.members[first].kill()
+    wait_for(lambda: http.request("PUT", "/v1/kv/mode", "new").status == 200, 60, "a write after the election")
+    page.expect("#state, #value", ["Live", "new"])
+    cluster.members[cluster.wait_leader(other_than=first)].kill()
+    page.expect("#problem", "no quorum, or it replies slowly")
+    page.expect("main.old #value, #identity", ["cluster e2e", "new"])
+    page.check_layout("outage")
+    cluster.members[first].start()
+    page.expect("#state, #value", ["Live", "new"])
+    wait_for(lambda: http.request("PUT", "/v1/kv/other").status == 200, 60, "a write after the outage")
 
-        page.press("Edit")
-        http.process.kill()
-        page.type("er", TAB, ENTER, ENTER)
-        page.expect("#editor-problem", "does not reply")
-        page.expect("#problem", "does not reply")
-        http.process.start()
-        page.press("Save")
-        page.expect("#state, #value", ["Live", "newer"])
+    page.press("Edit")
+    http.process.kill()
+    page.type("er", TAB, ENTER, ENTER)
+    page.expect("#editor-problem", "does not reply")
+    page.expect("#problem", "does not reply")
+    http.process.start()
+    page.press("Save")
+    page.expect("#state, #value", ["Live", "newer"])
 
 
 def test_access(env, page, tmp_path):
@@ -202,6 +208,7 @@ def test_access(env, page, tmp_path):
         page.check_layout("sign-in")
         page.type(f" {reader.token} ", ENTER)
         page.expect("#state, main button, #value", ["Read-only", "Download", "42"])
+        page.expect("#identity", ["cluster e2e, application reader"])
         page.press("Sign out")
         assert "42" not in page.run("return document.body.textContent + Object.values(sessionStorage)")
         assert page.script_errors() == []
@@ -216,3 +223,147 @@ def test_access(env, page, tmp_path):
             assert page.run("return fetch(...arguments).then(() => 'served', () => 'rejected')", http.url + path, options) == "rejected"
         assert "frame-ancestors" in "".join(page.script_errors())
         assert http.read("?keys").json() == ["app/secret"] and "only through the page" in http.process.log_since_start()
+
+
+@pytest.mark.cluster(n_members=1)
+def test_search(cluster, client, gateway, page):
+    """A search finds a part of a name in any case and at any depth. A long one says that it is not live, and can be repeated."""
+    fill(cluster, 12000, size=4, prefix=b"many/key")
+    for key in ("a/Ärger.conf", "z/deep/VERÄRGERT", "z/arger"):
+        words_ok(client.ask("put", key.encode(), b""))
+    visit(page, gateway)
+    page.find("#filter").send_keys("äRGER")
+    page.expect("#state, #rows a", ["Not live", "a/Ärger.conf", "z/deep/VERÄRGERT"])
+    words_ok(client.ask("delete", "a/Ärger.conf".encode()))
+    page.type(ENTER)
+    page.expect("#rows a", ["z/deep/VERÄRGERT"])
+    visit(page, gateway, "folder=z/&filter=RGER")
+    page.expect("#state, #rows a", ["Live", "arger", "deep/VERÄRGERT"])
+    boundary = base64.b64decode(gateway.request("GET", "/ui/api/search?text=none").json()["next"]).decode()
+    visit(page, gateway, f"filter={boundary}")
+    page.expect("#rows a", [boundary])
+
+
+@pytest.mark.cluster(n_members=1)
+def test_json_review(gateway, page):
+    """The review of JSON on one line shows only the changed member, and warns if the edit broke the syntax."""
+    assert gateway.put("routes", '{"a":1,"timeout":25,"z":3}')
+    visit(page, gateway, "key=routes")
+    page.press("Edit")
+    page.find("#text").clear()
+    page.find("#text").send_keys('{"a":1,"timeout":35,"z":3', TAB, ENTER)
+    page.expect("#json-warning", "your version is not")
+    page.expect("#save", ["Save anyway"])
+    page.check_layout("json")
+    page.find("#text").send_keys("}")
+    page.find("#text").send_keys(CONTROL, ENTER)
+    page.expect("#json-warning, ins, del", ['-   "timeout": 25,', '+   "timeout": 35,'])
+    page.press("Save")
+    page.expect("dialog", [])
+    assert gateway.read("routes?raw").body == b'{"a":1,"timeout":35,"z":3}'
+
+
+@pytest.mark.cluster(n_members=1, sockets={"shop": {"prefix": "shop/", "path": "{dir}/shop.sock"}})
+@pytest.mark.parametrize("ending, deleted", [("stop", 60), ("escape", 60), ("failure", 0), ("complete", 100), ("one key", 1)])
+def test_undo_of_a_deletion(cluster, page, ending, deleted):
+    """However a deletion ends, the page says how many keys went, and its commands bring them back."""
+    gateway = Gateway(cluster, socket=f"{cluster.dir}/shop.sock")
+    fill(cluster, 100, prefix=b"shop/it's $(id)/key")
+    visit(page, gateway, "key=it's%20$(id)/key-000000")
+    page.press("Delete" if ending == "one key" else "Delete folder")
+    page.find("#confirm-deletion")
+    gateway.process.pause()
+    page.press("Delete")
+    if ending == "stop":
+        page.press("Stop")
+    if ending == "escape":
+        page.type(ESCAPE, ESCAPE)
+    if ending == "failure":
+        gateway.process.kill()
+    else:
+        gateway.process.resume()
+    page.expect("#cancel-deletion", ["Close"])
+    page.expect("#deletion", f"Deleted {deleted} key")
+    page.check_layout("undo")
+    assert int(cluster.raftctl("count", "shop/").stdout) == 100 - deleted
+    script = f'raftctl() {{ {shlex.join(cluster.raftctl_command())} "$@"; }}\n' + page.texts("#undo-commands")[0]
+    subprocess.run(["bash", "-ec", script], cwd=cluster.dir, check=True)
+    assert int(cluster.raftctl("count", "shop/").stdout) == 100
+
+
+@pytest.mark.cluster(n_members=1)
+def test_undo_through_an_older_bridge(env, cluster, gateway, page):
+    """A bridge of 0.7 cannot tell its prefix, so the page prints no command that might revert other keys."""
+    cluster.bridge.command[0] = f"{release(env, '0.7.0')}/raft-bridge"
+    cluster.restart_bridge()
+    assert gateway.put("key")
+    visit(page, gateway, "key=key")
+    page.press("Delete")
+    page.press("Delete")
+    page.expect("#undo-commands", "prefix is unknown")
+
+
+@pytest.mark.cluster(n_members=1)
+def test_silent_gateway(cluster, gateway, page):
+    """While a request hangs, the data are dimmed, and the warning is in view at the end of a long folder."""
+    fill(cluster, 100)
+    visit(page, gateway)
+    page.press("fill-000099")
+    page.expect("#value", "99")
+    gateway.process.pause()
+    page.expect("#problem", "Waiting for the gateway")
+    page.expect("main.old #value", "99")
+    assert page.run("scrollTo(0, 2000); return scrollY > 1000 && document.getElementById('problem').getBoundingClientRect().top >= 0")
+    gateway.process.resume()
+    page.expect("#state, main.old", ["Live"])
+
+
+@pytest.mark.cluster(n_members=1)
+def test_proxy_with_a_login(gateway, page):
+    """The page's own requests carry the login of a proxy."""
+    class Proxy(BaseHTTPRequestHandler):
+        def do_GET(self):
+            if "Authorization" not in self.headers:
+                reply = Reply(401, {"WWW-Authenticate": 'Basic realm="kv"'}, b"")
+            else:
+                reply = gateway.request("GET", self.path, headers=dict(self.headers) | {"Connection": "close"})
+            self.send_response_only(reply.status)
+            for header in reply.headers.items():
+                self.send_header(*header)
+            self.end_headers()
+            self.wfile.write(reply.body)
+
+    assert gateway.put("greeting")
+    with ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as proxy:
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        page.driver.get(f"http://admin:secret@127.0.0.1:{proxy.server_port}/ui/page.css")  # This stands for the password dialog.
+        page.driver.get(f"http://127.0.0.1:{proxy.server_port}/#token={gateway.token}")
+        page.expect("#rows a", ["greeting"])
+        proxy.shutdown()
+
+
+@pytest.mark.cluster(n_members=1)
+def test_services_and_hosts(cluster, agent, page):
+    """Both views follow the catalog, put failing instances first with their reason, show markup as text, and say when they are outdated."""
+    other = Agent(cluster, "host2", "127.0.0.2")
+    agent.define("api", port=9000, tags=["v2", MARKUP])
+    agent.define("web", port=8080)
+    assert other.request("PUT", "/v1/agent/service/register", {"Name": "web", "Port": 8080, "Check": {"TTL": "1h", "Status": "passing"}}).status == 200
+    visit(page, Gateway(cluster, agent=agent), "view=services")
+    page.expect("#state, #rows :is(h2, strong)", ["Live", "api", "passing", "web", "passing", "passing"])
+    assert other.request("PUT", "/v1/agent/check/update/service:web", {"Status": "critical", "Output": MARKUP}).status == 200
+    page.expect("#rows :is(h2, strong)", ["web", "critical", "passing", "api", "passing"])
+    page.expect(".reason", MARKUP)
+    page.expect(".tag, img", ["v2", MARKUP])
+    page.check_layout("services")
+    page.press("Hosts")
+    page.expect("#rows h2", ["host2", "host1"])
+    page.check_layout("hosts")
+    page.find("#filter").send_keys("V2")
+    page.expect("#rows :is(h2, a)", ["host1", "api"])
+    page.press("Keys")
+    page.expect("#rows", ["There are no keys here."])
+    page.press("Services")
+    cluster.members[1].kill()
+    page.expect("#problem", "You see its last copy")
+    page.expect("main.old #rows h2", ["web", "api"])

@@ -7,7 +7,7 @@ import urllib.parse
 import pytest
 from cluster import Cluster, wait_for, words_error, words_ok
 from gateway import ENCODINGS, RESERVED, SIDE_KEYS, Gateway
-from http_upgrade import convert
+from operating.http_upgrade import convert
 
 
 def api(http, method, name, body=None, **options):
@@ -95,25 +95,24 @@ def test_writes(env, raft):
         assert decoded(api(http, "GET", "folder").json()["names"]) == ["-t", "a/", "broken"]
 
 
-def test_other_protocols(env):
+@pytest.mark.cluster(n_members=1, raft=SIDE_KEYS)
+def test_other_protocols(cluster, client, gateway):
     """Leases, held keys and flags of the line protocol are respected before and after the conversion from side keys."""
-    with Cluster(env, n_members=1, raft=SIDE_KEYS) as cluster, cluster.connect() as client:
-        http = Gateway(cluster)
-        assert http.put(f"a/lock?acquire={http.session()}")
-        cluster.members[1].stop()
-        cluster.settings["raft"].clear()
-        cluster.write_config()
-        cluster.members[1].start()
-        wait_for(lambda: client.ask("put", "-f", 9, b"conf", b"v")[0] == b"OK", 60, "feature level 7", interval=0.1)
-        for request in ("lease grant a/lease 1h", "put -l a/lease a/leased v", "hold -t 60 a/held v"):
-            words_ok(client.ask(request))
-        for is_converted in (False, True):
-            if is_converted:
-                convert(cluster)
-            assert api(http, "PUT", "delete-batch", key="a/", index=2**60).json()["deleted"] == 0
-            for key in ("a/lock", "a/lease", "a/leased", "a/held"):
-                assert_locked(http, key)
-            assert api(http, "PUT", "key", "new", key="conf", cas=entry_of(http, "conf")["revision"]).json() and entry_of(http, "conf")["flags"] == "9"
+    assert gateway.put(f"a/lock?acquire={gateway.session()}")
+    cluster.members[1].stop()
+    cluster.settings["raft"].clear()
+    cluster.write_config()
+    cluster.members[1].start()
+    wait_for(lambda: client.ask("put", "-f", 9, b"conf", b"v")[0] == b"OK", 60, "feature level 7", interval=0.1)
+    for request in ("lease grant a/lease 1h", "put -l a/lease a/leased v", "hold -t 60 a/held v"):
+        words_ok(client.ask(request))
+    for is_converted in (False, True):
+        if is_converted:
+            convert(cluster)
+        assert api(gateway, "PUT", "delete-batch", key="a/", index=2**60).json()["deleted"] == 0
+        for key in ("a/lock", "a/lease", "a/leased", "a/held"):
+            assert_locked(gateway, key)
+        assert api(gateway, "PUT", "key", "new", key="conf", cas=entry_of(gateway, "conf")["revision"]).json() and entry_of(gateway, "conf")["flags"] == "9"
 
 
 def bytes_read(process):
@@ -121,16 +120,15 @@ def bytes_read(process):
         return int(file.readline().split()[1])
 
 
-def test_large_folders(env):
+@pytest.mark.cluster(n_members=1)
+def test_large_folders(env, client, gateway):
     """A page in or above a folder of 100,000 keys reads only a few of them, and the pages of a folder have each name once."""
-    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
-        http = Gateway(cluster)
-        fill(client, [f"big/{k:06}" for k in range(100000)])
-        mixed = [f"mixed/{k}" for k in range(150)] + [f"mixed/{k}/" for k in range(0, 150, 2)]
-        fill(client, mixed + [f"mixed/{k}/{n}" for k in range(0, 150, 10) for n in range(k)])
-        assert [name for page in pages(http, "GET", "folder", key="mixed/") for name in decoded(page["names"])] == sorted(mixed)
-        for folder, count in (("", 2), ("big/", 100), ("mixed/10/", 11)):
-            before, began = bytes_read(http.process), time.monotonic()
-            assert len(api(http, "GET", "folder", key=folder).json()["names"]) == count
-            env.note(f"'{folder}' in {1000 * (time.monotonic() - began):.1f} ms")
-            assert 0 < bytes_read(http.process) - before < 20000
+    fill(client, [f"big/{k:06}" for k in range(100000)])
+    mixed = [f"mixed/{k}" for k in range(150)] + [f"mixed/{k}/" for k in range(0, 150, 2)]
+    fill(client, mixed + [f"mixed/{k}/{n}" for k in range(0, 150, 10) for n in range(k)])
+    assert [name for page in pages(gateway, "GET", "folder", key="mixed/") for name in decoded(page["names"])] == sorted(mixed)
+    for folder, count in (("", 2), ("big/", 100), ("mixed/10/", 11)):
+        before, began = bytes_read(gateway.process), time.monotonic()
+        assert len(api(gateway, "GET", "folder", key=folder).json()["names"]) == count
+        env.note(f"'{folder}' in {1000 * (time.monotonic() - began):.1f} ms")
+        assert 0 < bytes_read(gateway.process) - before < 20000

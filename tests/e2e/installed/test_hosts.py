@@ -1,4 +1,4 @@
-"""Sets up and operates raft-kv on three hosts with their own systemd, exactly as README.md and raft-kv(7) describe.
+"""Sets up and operates raft-kv on three hosts with their own systemd, exactly as README.md and the manual describe.
 
 The tests run in file order, and each leaves a healthy cluster. A test that runs alone sets up the cluster itself."""
 
@@ -6,7 +6,7 @@ import time
 
 import pytest
 from cluster import wait_for
-from booted_hosts import DISK_MIB, Host, booted, healthy, on_each, shows_journals, start
+from booted.booted_hosts import DISK_MIB, Host, booted, healthy, on_each, shows_journals, start
 
 pytestmark = pytest.mark.xdist_group("packages")
 PIECE = 512 * 1024
@@ -47,7 +47,7 @@ def test_power_cut_and_late_addresses():
 
 @shows_journals
 def test_new_addresses_for_all_hosts():
-    """All hosts get new addresses as raft-kv(7) describes in "Change the address of a host". The bridges keep running."""
+    """All hosts get new addresses as raft-kv-operations(7) describes in "Change the address of a host". The bridges keep running."""
     hosts = healthy()
     assert all(host.writes() for host in hosts)
     for host in hosts:
@@ -106,7 +106,7 @@ def test_the_disk_of_the_leader_is_full(env):
 
 @shows_journals
 def test_a_majority_is_lost():
-    """One member recovers as a new cluster and the other hosts rejoin, as in "Recover from quorum loss" in raft-kv(7)."""
+    """One member recovers as a new cluster and the other hosts rejoin, as in "Recover from quorum loss" in raft-kv-recovery(7)."""
     hosts = healthy()
     left, *lost = hosts
     assert left.writes()

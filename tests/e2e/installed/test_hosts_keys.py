@@ -1,30 +1,14 @@
 """Tests credentials on three hosts with their own systemd: adding keys to a running cluster, replacing keys, and encrypting them."""
 
 import json
-import re
 
 import pytest
 import manual
 from cluster import wait_for
-from booted_hosts import follow, healthy, on_each, printed_steps, shows_journals
-from installed_package import Load
+from booted.booted_hosts import carry_out, healthy, on_each, shows_journals
+from booted.installed_package import Load
 
 pytestmark = pytest.mark.xdist_group("packages")
-ON_ALL = re.compile(r"each (host with a member|of these hosts)|On each host, one after another|On every host")
-ELSEWHERE = re.compile(r"(On|of) each host (without a member|that has programs)")
-
-
-def carry_out(hosts, said):
-    """Runs the numbered steps that raftctl printed on hosts[0], each on the hosts that the step names."""
-    steps = re.findall(r"^\d+\. (.*):\n((?: {5}.*\n|  .*:\n)+)", said, re.M)
-    assert steps, said
-    for heading, text in steps:
-        hosts_of_step = [] if ELSEWHERE.search(heading) else hosts if ON_ALL.search(heading) else hosts[:1]
-        for host in hosts_of_step:
-            for command in printed_steps(text):
-                more = follow(hosts, host, [command])
-                if command.startswith("raftctl key remove") and re.search(r"^1\. ", more, re.M):
-                    carry_out([host, *(other for other in hosts if other is not host)], more)
 
 
 def accepted_keys(host):
@@ -54,7 +38,7 @@ def test_each_key_is_replaced_under_load(env):
 
 @shows_journals
 def test_encrypted_private_keys():
-    """After "Encrypt private keys" in raft-kv(7), the member starts and reloads without any plaintext key file."""
+    """After "Encrypt private keys" in raft-kv-security(7), the member starts and reloads without any plaintext key file."""
     host = healthy()[0]
     encrypt, lines, restart, decrypt = manual.blocks(manual.section("security", "Encrypt private keys"))
     encrypt, edit = encrypt.rsplit("\n", 1)
@@ -76,7 +60,7 @@ def test_encrypted_private_keys():
 
 @shows_journals
 def test_a_cluster_without_keys_gets_them_under_load(env):
-    """A cluster configured by version 0.2 gets credentials as raft-kv(7) describes. No request fails, and the old ports close."""
+    """A cluster configured by version 0.2 gets credentials as the manual describes. No request fails, and the old ports close."""
     hosts = healthy()
     addresses = [host.address for host in hosts]
     for host in hosts:
@@ -92,7 +76,7 @@ def test_a_cluster_without_keys_gets_them_under_load(env):
     on_each(hosts, lambda host: host.systemctl("start", f"raft@{host.k}"))
     healthy()
     with Load(hosts[0], may_reconnect=True) as first, Load(hosts[1], may_reconnect=True) as second:
-        (init,) = manual.commands("upgrading", "Add credentials to a running cluster")
+        (init,) = manual.commands("older-installations", "Add credentials to a running cluster")
         carry_out(hosts, hosts[0].raftctl(*init.removeprefix("raftctl ").split()))
         env.note(f"slowest request {max(first.slowest, second.slowest):.2f} s, {first.n_reconnects + second.n_reconnects} new connections")
     healthy()

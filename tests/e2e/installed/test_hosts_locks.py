@@ -3,7 +3,7 @@ The samples are a job that runs on one host at a time, a daily job, and a servic
 
 import pytest
 from cluster import wait_for
-from booted_hosts import healthy, on_each, shows_journals
+from booted.booted_hosts import healthy, on_each, shows_journals
 
 pytestmark = pytest.mark.xdist_group("packages")
 EXAMPLES = "/usr/share/doc/raft-kv/examples"

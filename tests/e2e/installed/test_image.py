@@ -15,8 +15,8 @@ import tempfile
 import pytest
 import manual
 from cluster import Skip, wait_for
-from hosts import Host
-from package_builds import ROOT, build, needs, run, scratch
+from namespaces.hosts import Host
+from booted.package_builds import ROOT, build, needs, run, scratch
 
 pytestmark = pytest.mark.xdist_group("image")
 IMAGE = "localhost/raft-kv"
@@ -133,6 +133,13 @@ def test_compose(env):
             wait_for(lambda: engine.podman("exec", members[0], "raftctl", "health", check=False).stdout.count(": ready") == 3, 60, "three members")
             return members
 
+        def down(*options):
+            # Podman's API can hang when it removes several containers at once, so they are removed one by one.
+            engine.compose("stop")
+            for service in engine.compose("config", "--services").stdout.split():
+                engine.compose("rm", "--force", service)
+            engine.compose("down", *options)
+
         members = up()
         assert ask("put greeting hello", "--group-add=7401").stdout.startswith("OK ")
         assert "Permission denied" in ask("get greeting").stderr
@@ -148,7 +155,8 @@ def test_compose(env):
         engine.podman("kill", members[leader - 1])
         assert ask("put greeting again", "--group-add=7401").stdout.startswith("OK ")
         key = engine.podman("exec", members[leader % 3], "cat", "/etc/raft/private/cluster.key").stdout
-        engine.compose("down")
+        down()
         assert engine.podman("exec", up()[leader % 3], "cat", "/etc/raft/private/cluster.key").stdout == key
         assert ask("get greeting", "--group-add=7401").stdout.endswith(" again\n")
-        engine.compose("down", "--volumes")
+        down("--volumes")
+        assert "kv_" not in engine.podman("volume", "ls", "--quiet").stdout

@@ -4,17 +4,17 @@ The programs are asked for their tables where they can print them; the sources, 
 """
 
 import importlib
+import json
 import pathlib
 import re
 import shlex
 import shutil
-import sys
 import tempfile
 
 import pytest
 import manual
 from cluster import Skip
-from config_keys import ask, keys_of
+from operating.config_keys import ask, keys_of
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 KEY = "A" * 42 + "E="
@@ -37,12 +37,8 @@ def flags(text):
 
 
 def commands_of(env):
-    """{command: (options, words)} of raftctl; "" has the options of all commands."""
-    result = ask(f"{env.bin}/raftctl", "help", "commands")
-    assert result.returncode == 0, f"{result}"
-    lines = [line.split("\t") for line in result.stdout.splitlines()]
-    assert all(len(line) == 4 for line in lines), f"{lines}"
-    return {name: (options.replace("=", "").split(), words.split()) for name, options, words, _about in lines}
+    """{name: row} of raftctl's commands and subcommands. The row "" has the options of all commands."""
+    return {row["name"]: row for row in json.loads(ask(f"{env.bin}/raftctl", "help", "commands", "--json").stdout)["commands"]}
 
 
 def test_pages_are_well_formed():
@@ -53,14 +49,16 @@ def test_pages_are_well_formed():
         result = ask(ROOT / "packaging/build-man", directory)
         assert result.returncode == 0, result.stderr
         pages = sorted(path.name for path in pathlib.Path(directory).iterdir())
-        assert len(pages) == 8
+        overview = re.sub(".\b", "", ask("mandoc", "-Tascii", "raft-kv.7", cwd=directory).stdout)
+        assert len(pages) > 20 and overview.count("\n") <= 72, "the overview has at most three screens"
+        assert all("{}({})".format(*page.rsplit(".", 1)) in overview for page in pages if page != "raft-kv.7")
         result = ask("mandoc", "-Tlint", *pages, cwd=directory)
         assert result.stdout == "", result.stdout
         shown = re.sub(".\b", "", ask("mandoc", "-Tascii", "-Owidth=200", *pages, cwd=directory).stdout)
     markup = re.findall(r".*(?:`|\w\*\*|\]\(|\| ---|^ *##|MANTAG|MANBODY).*", shown, re.M)
     assert not markup, markup
     lines = {line.strip() for line in shown.splitlines()}
-    for name in ("line-protocol", "installation", "security", "redis", "http", "library", "raftctl"):
+    for name in ("line-protocol", "installation", "recovery", "older-installations", "security", "redis", "http", "library", "raftctl"):
         lost = [line for block in manual.blocks(manual.page(name)) for line in block.splitlines() if line.strip() not in lines]
         assert not lost, f"{name}: {lost}"
 
@@ -76,17 +74,17 @@ def synopses():
     """Returns (command, options and arguments) for each entry of raftctl(1). The options of all commands have the command ""."""
     everywhere = manual.terms(manual.section("raftctl", "Options"))
     own = [re.fullmatch(r"((?:[a-z][a-z-]*\b ?)+)(.*)", line) for line in re.findall(r"^### `(.*)`$", manual.page("raftctl"), re.M)]
-    return [("", option) for option in everywhere] + [(match[1].strip(), match[2]) for match in own]
+    defaults = [(match[1] + match[2].strip("[]"), "") for match in own if re.fullmatch(r"\[[a-z]+\]", match[2])]
+    return [("", option) for option in everywhere] + [(match[1].strip(), match[2]) for match in own] + defaults
 
 
 @pytest.mark.quick
 def test_raftctl_page(env):
     """raftctl(1) has every command, every option and every exit code, and no others."""
     commands = commands_of(env)
-    real = [name for name, (_, words) in commands.items() if name and (not words or name == "help")]
-    real += [f"{name} {word}" for name, (_, words) in commands.items() if name != "help" for word in words]
+    real = [name for name, row in commands.items() if not row["needs_subcommand"]]
     expect_same("commands", [command for command, _ in synopses() if command], real)
-    options = {option.removeprefix("--") for wanted, _ in commands.values() for option in wanted}
+    options = {option["name"] for row in commands.values() for option in row["options"]} - {""}
     expect_same("options", flags(manual.FENCED.sub("", manual.page("raftctl"))), options)
     codes = re.search(r"enum ctl_exit \{(.*?)\}", source("daemon/raftctl/fail.h"), re.S)[1]
     expect_same("exit codes", exit_statuses("raftctl"), re.findall(r"= (\d+)", codes))
@@ -94,21 +92,18 @@ def test_raftctl_page(env):
 
 @pytest.mark.quick
 def test_raftctl_options(env):
-    """raftctl(1) gives each command the options that it accepts, with the letters and values of their rows in options.def."""
-    rows = re.findall(r'^OPTION\(([^,]+), \w+(?:, \.name = "([a-z-]+)")?(?:, \.letter = \'(\w)\')?', source("daemon/raftctl/options.def"), re.M)
-    table = {(name, letter, kind != "bool") for kind, name, letter in rows}
+    """raftctl(1) gives each command and subcommand the options of its row in the table, with their letters and values."""
     documented = {}
     for command, line in synopses():
-        options = documented.setdefault(command.partition(" ")[0], set())
-        for letter, name, value in re.findall(r"(?<![\w-])(?:-(\w)\b(?: \| |, )?)?(?:--([a-z][a-z-]*))?( [A-Z])?", line):
-            if name or letter:
-                options.add((name, letter, bool(value)))
-    everywhere = {name for name, _, _ in documented[""]}
-    for command, (accepted, _) in commands_of(env).items():
-        own = {name for name, _, _ in documented[command] if name and (not command or name not in everywhere)}
-        expect_same(f"options of '{command}'", own, [option.removeprefix("--") for option in accepted])
-    named = set().union(*documented.values())
-    expect_same("rows", named - {(name, "", value) for name, letter, value in table if letter}, table)
+        found = re.findall(r"(?<![\w-])(?:-(\w)\b(?: \| |, )?)?(?:--([a-z][a-z-]*))?( [A-Z])?", line)
+        documented.setdefault(command, set()).update((name, letter, bool(value)) for letter, name, value in found if name or letter)
+    table = {name: {(option["name"], option["letter"], bool(option["value"])) for option in row["options"]}
+             for name, row in commands_of(env).items()}
+    for command, options in documented.items():
+        implied = table[""] if command else set()
+        expect_same(f"options of '{command}'", [(name or letter, value) for name, letter, value in options - implied],
+                    [(name or letter, value) for name, letter, value in table[command] - implied])
+    expect_same("letters", *([option for options in side.values() for option in options if option[1]] for side in (documented, table)))
 
 
 def exit_statuses(name):
@@ -163,7 +158,7 @@ def test_replicator_page():
 
 @pytest.mark.quick
 def test_protocol_page():
-    """raft-kv(7) has every command of the bridge's table, and every error that it may answer."""
+    """The manual has every command of the bridge's table, and every error that it may answer."""
     errors = manual.terms(manual.section("line-protocol", "Errors"))
     terms = manual.terms(manual.page("line-protocol") + manual.page("locks-and-watches") + manual.page("leases"))
     requests = re.findall(r'^COMMAND\("([a-z]+)"', source("kv/client/line/commands.def"), re.M)
@@ -180,7 +175,6 @@ def test_redis_page():
     expect_same("commands", {name.lower() for name in documented}, commands)
     differences = manual.section("redis", "Differences from Redis")
     stated = [name for names, _ in manual.rows(differences) for name in names.split(", ")] + re.findall(r"^### (\w+)", differences, re.M)
-    sys.path.append(str(ROOT / "tests/redis"))
     missing = {name.lower() for name in importlib.import_module("rules").in_manual()} - {name.lower() for name in stated}
     assert not missing, f"the judge allows {missing}, and the page does not state them"
 
@@ -192,16 +186,16 @@ def test_journal_fields_in_the_page():
 
 @pytest.mark.quick
 def test_alarms_page():
-    """raft-kv(7) has every check and every alarm that raftctl health may report, and no others."""
+    """The manual has every check and every alarm that raftctl health may report, and no others."""
     facts = source("kv/protocol/facts.h")
     checks = {f"[-]{name}" for name in re.findall(r'\bCHECK\(\w+, "([^":]+):', facts)}
     alarms = {f"[!]{name}" for name in re.findall(r'\bALARM\(\w+, "(\w+)"', facts)}
     assert checks and alarms
     documented = set(manual.terms(manual.section("troubleshooting", "Alarms")))
-    expect_same("checks and alarms", documented - {"unreachable", "sessions: [!]no TTL",
-                                                   "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
+    expect_same("checks and alarms", documented - {"unreachable", "gateway on this host: [!]too old", "sessions: [!]no TTL",
+                                                   "agent on this host: [-]", "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
                                                    "[-]vote", "[-]next start", "cluster: [-]writes", "bridge on this host: [-]stuck",
-                                                   "slow_cpu", "slow_disk", "slow_link", "quotas: [!]differ", "quotas: [!]full"}, checks | alarms)
+                                                   "slow_cpu", "slow_disk", "slow_link", "quotas: [!]differ", "quotas: [!]full", "quotas: [!]leases"}, checks | alarms)
 
 
 class Completion:
@@ -239,10 +233,8 @@ class Bash(Completion):
 class Zsh(Completion):
     def ask(self, words):
         script = f"""
-            compadd() {{ if [[ $1 == -a ]]; then print -l -- ${{(P)2}}; else shift; print -l -- "$@"; fi }}
             _describe() {{ print -l -- ${{(P)2%%:*}} }}
             _files() {{ [[ $1 == -/ ]] && print directories || print files }}
-            _message() {{ }}
             words=({shlex.join(words)}) CURRENT={len(words)} PREFIX={shlex.quote(words[-1])}
             . {COMPLETION}/raftctl.zsh
         """
@@ -253,14 +245,15 @@ class Zsh(Completion):
 
 def check_completion(env, completion):
     commands = commands_of(env)
-    everywhere = commands[""][0]
-    expect_same("commands", completion.words(""), [name for name in commands if name])
-    expect_same("commands with re", completion.words("re"), [name for name in commands if name.startswith("re")])
-    for name, (options, _) in commands.items():
-        if name:
-            expect_same(f"options of {name}", completion.words(f"{name} --"), everywhere + options)
-    expect_same("words of member", completion.words("member "), commands["member"][1])
-    expect_same("words of key", completion.words("key "), commands["key"][1])
+    first_words = [name for name in commands if name and " " not in name]
+    expect_same("commands", completion.words(""), first_words)
+    expect_same("topics", completion.words("help "), first_words)
+    expect_same("commands with re", completion.words("re"), [name for name in first_words if name.startswith("re")])
+    for name, row in commands.items():
+        options = [f"--{option['name']}" for option in commands[""]["options"] + row["options"] if option["name"]]
+        expect_same(f"options of {name}", completion.words(f"{name} --".strip()), options)
+        if name and row["needs_subcommand"]:
+            expect_same(f"words of {name}", completion.words(f"{name} "), [other.split()[1] for other in commands if other.startswith(f"{name} ")])
     expect_same("new keys", completion.words("key new "), ["bridge", "cluster", "member", "operator"])
     expect_same("roles", completion.words("key add "), ["client", "cluster", "member", "operator"])
     expect_same("keys", completion.words("--config CONFIG key remove "), [KEY])

@@ -24,7 +24,7 @@ def read_settings():
 
 def test_rollback_table():
     """The rollback table has every setting that came after the first release, under the release that introduced it."""
-    table = manual.section("upgrading", "Settings that older releases reject")
+    table = manual.section("older-installations", "Settings that older releases reject")
     listed = set()
     for release, cell in re.findall(r"^\| 0\.(\d+) \|(.*)", table, re.M):
         for part in cell.split(";"):

@@ -13,7 +13,7 @@ import subprocess
 
 import pytest
 from cluster import Skip
-from package_builds import BUILD_TIMEOUT_S, ROOT, build, built_debs, needs, run, scratch
+from booted.package_builds import BUILD_TIMEOUT_S, ROOT, build, built_debs, needs, run, scratch
 
 CONTENTS = pathlib.Path(__file__).resolve().parents[1] / "contents"
 
@@ -62,7 +62,7 @@ def digests(directory):
     return {path.name: hashlib.sha256(path.read_bytes()).hexdigest() for path in pathlib.Path(directory).glob("*.deb")}
 
 
-DEBIAN_PACKAGES = ("raft-kv", "raft-kv-http", "libreplicator0", "libreplicator-dev")
+DEBIAN_PACKAGES = ("raft-kv", "raft-kv-http", "raft-kv-agent", "libreplicator0", "libreplicator-dev")
 
 
 CONFFILES = ["/etc/needrestart/conf.d/raft-kv.conf", "/etc/raft/raft.conf"]
@@ -93,7 +93,7 @@ def test_debian_packages_are_reproducible(env):
         place = directory / "a place with a much longer name"
         build("build-deb", "--out", directory, "--work", place, env=environ, umask=0o077)
         first, second = digests(built_debs()), digests(directory)
-    assert len(first) == 7 and first == second, f"{first}\n{second}"
+    assert len(first) == 9 and first == second, f"{first}\n{second}"
 
 
 # Stand-ins note that they were called; the script runs where it can change nothing: see run_script().
@@ -112,6 +112,7 @@ find /var/lib /run /etc -mindepth 1 ! -path '/run/systemd*' ! -path /run/mount |
 exit "$status"
 """
 
+RESTART_SYNC = "systemctl try-restart --no-block raft-sync@*.service"
 ENABLED = ["/etc/raft", "/etc/systemd", "/etc/systemd/system", "/etc/systemd/system/raft.target.wants"]
 ENABLED += ["/etc/systemd/system/raft.target.wants/raft@1.service"]
 DATA = [*ENABLED, "/var/lib/raft", "/var/lib/raft/1", "/var/lib/raft/1/log", "/var/lib/raft/2"]
@@ -180,8 +181,8 @@ def test_debian_scripts(env):
         status, calls, left, _ = scripts.run(script["postrm"], "upgrade", "9.0.0")
         assert status == 0 and calls == [] and left == DATA, f"{calls} {left}"
         status, calls, left, _ = scripts.run(script["postinst"], "configure", "0.2.0")
-        assert status == 0 and left == DATA and stops_or_restarts(calls) == [], f"{calls} {left}"
-        assert calls[-2:] == ["systemctl --system daemon-reload", "raftctl restart --rolling --bridge"], f"{calls}"
+        assert status == 0 and left == DATA and stops_or_restarts(calls) == [RESTART_SYNC], f"{calls} {left}"
+        assert calls[-3:] == ["systemctl --system daemon-reload", RESTART_SYNC, "raftctl restart --rolling --bridge"], f"{calls}"
         if os.path.exists("/usr/sbin/policy-rc.d"):
             scripts.policy = 101
             assert scripts.run(script["postinst"], "configure", "0.2.0")[1][-1] == "systemctl --system daemon-reload"
@@ -411,12 +412,12 @@ def check_rpm_scripts(directory, package):
     assert scripts.run(name["POSTIN"], "2")[1] == ["systemctl daemon-reload"]
     assert scripts.run(name["PREUN"], "1")[:3] == (0, [], DATA)
     status, calls, left, said = scripts.run(name["POSTUN"], "1")
-    assert (status, calls, left) == (0, ["raftctl restart --rolling --bridge"], DATA), f"{status} {calls} {left} {said}"
+    assert (status, calls, left) == (0, [RESTART_SYNC, "raftctl restart --rolling --bridge"], DATA), f"{status} {calls} {left} {said}"
     scripts.answers["raftctl"] = "exit 4"
     status, calls, left, said = scripts.run(name["POSTUN"], "1")
     assert status == 0 and "the rolling restart did not finish" in said, said
     status, calls, left, said = scripts.run(name["PREUN"], "0")
-    assert status == 0 and left == DATA and "systemctl stop raft@*.service raft-socket@*.socket" in calls, f"{calls} {left} {said}"
+    assert status == 0 and left == DATA and "systemctl stop raft-sync@*.service raft@*.service raft-socket@*.socket" in calls, f"{calls} {left} {said}"
     assert scripts.run(name["POSTUN"], "0")[:3] == (0, [], DATA)
 
 
@@ -437,6 +438,22 @@ def check_rpm_scripts_of_the_gateway(directory, package):
                                                "systemctl stop raft-http@*.socket raft-http@*.service", "systemctl --no-reload disable raft-http@.socket"])
 
 
+def check_rpm_scripts_of_the_agent(directory, package):
+    directory.mkdir()
+    scripts = Scripts(directory)
+    post, preun, postun = (rpm_script(package, tag, directory / tag) for tag in ("POSTIN", "PREUN", "POSTUN"))
+    add_user = "systemd-sysusers raft-kv-agent.conf"
+    assert scripts.run(post, "1")[:2] == (0, [add_user, "systemctl --no-reload preset raft-agent.socket raft-agent.service"])
+    listen = f"import os, socket; port = socket.socket(type=socket.SOCK_DGRAM); port.bind(('', 8600)); os.system('sh {post} 1')"
+    (directory / "beside").write_text(f'python3 -c "{listen}"', encoding="utf-8")
+    _, calls, _, said = scripts.run(directory / "beside")
+    assert calls == [add_user] and "the agent is disabled" in said, said
+    assert scripts.run(preun, "1")[:2] == (0, [])
+    assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-agent.service"]
+    assert scripts.run(preun, "0")[:2] == (0, ["raftctl service resolver --off", "systemctl kill --signal=USR1 raft-agent.service",
+                                               "systemctl --no-reload disable --now raft-agent.socket raft-agent.service"])
+
+
 @pytest.mark.long
 def test_rpm_packages(env):
     """The rpms hold what is listed, install into a scratch root, depend on what they need, and rpmlint finds no error."""
@@ -444,7 +461,7 @@ def test_rpm_packages(env):
     with scratch(env) as directory:
         build("build-rpm", "--out", directory / "my packages")
         version = makefile_version()
-        names = ("raft-kv", "raft-kv-http", "libreplicator0", "libreplicator-devel")
+        names = ("raft-kv", "raft-kv-http", "raft-kv-agent", "libreplicator0", "libreplicator-devel")
         packages = {name: next((directory / "my packages").glob(f"{name}-{version}-1*.x86_64.rpm")) for name in names}
         for name, package in packages.items():
             expect_contents(name, "rpm", rpm_files(package), VERSION=version)
@@ -470,3 +487,4 @@ def test_rpm_packages(env):
         check_rpm_scripts(directory, packages["raft-kv"])
         (directory / "http").mkdir()
         check_rpm_scripts_of_the_gateway(directory / "http", packages["raft-kv-http"])
+        check_rpm_scripts_of_the_agent(directory / "agent", packages["raft-kv-agent"])

@@ -4,12 +4,13 @@ import re
 
 import pytest
 import manual
-from booted_hosts import boot_hosts, is_healthy, on_each, printed_steps
+from booted.booted_hosts import boot_hosts, is_healthy, on_each, printed_steps
 from cluster import wait_for
-from installed_package import install, package
-from playbook import run_playbook
+from booted.installed_package import install, package
+from booted.playbook import attempt_playbook, run_playbook
 
 pytestmark = pytest.mark.xdist_group("packages")
+TOKEN_PREFIX = "raftkv1_"
 
 
 def run(host, line):
@@ -49,9 +50,35 @@ def provision_twice(hosts):
         wait_for(host.writes, 60, f"a write on {host.name}")
 
 
+def provision_a_new_first_host(hosts):
+    """A new host at the head of the inventory never creates a cluster, even if the play is limited to it."""
+    [playbook] = manual.blocks(manual.section("installation", "Provision with Ansible"))
+    first, second, new = hosts
+    arguments = (playbook, {"raft_members": [new, first, second], "raft_clients": []}, f"--limit={new.name}", "-vvv")
+
+    def fails(reason):
+        result = attempt_playbook(*arguments)
+        assert result.returncode != 0 and reason in result.stdout and "shop" not in new.read_config(), result.stdout[-3000:]
+        assert TOKEN_PREFIX not in result.stdout + result.stderr
+
+    reinstall(new)
+    run(new, "mkdir -p /var/lib/raft/1; touch /var/lib/raft/1/old")
+    fails("/var/lib/raft/1 is not empty")
+    assert "expires" not in first.raftctl("invite", "--list")
+    run(new, "rm -r /var/lib/raft/1")
+    run_playbook(*arguments)
+    wait_for(lambda: is_healthy(new), 60, "three members that are ready", interval=0.2)
+
+    reinstall(new)
+    first.systemctl("stop", "raft@*")
+    second.cut_power()
+    fails("host1, host2 may belong to a cluster")
+
+
+@pytest.mark.timeout(600)
 def test_trial_and_installation(env):
     """Two hosts try five members, and clean up as join and the manual advise. Then three hosts form a cluster, and survive a power cut.
-    After a purge, the Ansible playbook sets them up again, and its second run changes nothing."""
+    After a purge, the Ansible playbook sets them up again, and its second run changes nothing. It never creates a second cluster."""
     hosts = boot_hosts(own_disks=False)
     try:
         first, second, third = hosts
@@ -82,8 +109,9 @@ def test_trial_and_installation(env):
         first.plug()
         on_each(hosts, reinstall)
         provision_twice(hosts)
+        provision_a_new_first_host(hosts)
     except Exception:
-        env.logs += [host.run("journalctl", "-u", "raft*", "--lines=40", check=False).stdout for host in hosts]
+        env.logs += [host.run("journalctl", "-u", "raft*", "--lines=40", check=False).stdout for host in hosts if host.is_running()]
         raise
     finally:
         on_each(hosts, lambda host: host.stop())

@@ -11,8 +11,8 @@ import curve
 import zmtp
 from cluster import Skip, wait_for, words_ok
 from machine import base_tree, end_of_run
-from booted_hosts import Host, booted, follow, healthy, printed_steps, shows_journals
-from installed_package import install, package
+from booted.booted_hosts import Host, booted, follow, healthy, printed_steps, shows_journals
+from booted.installed_package import install, package
 
 pytestmark = pytest.mark.xdist_group("packages")
 REFUSED = 4

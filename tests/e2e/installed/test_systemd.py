@@ -17,8 +17,8 @@ import pytest
 import manual
 from cluster import Skip, wait_for
 from machine import Machine, base_tree, check_host, end_of_run, repack, seconds_since
-from package_builds import ROOT
-from installed_package import Load, SOCKET, connect, install, package
+from booted.package_builds import ROOT
+from booted.installed_package import Load, SOCKET, connect, install, package
 
 pytestmark = pytest.mark.xdist_group("packages")
 IDS = [1, 2, 3, 4, 5]
@@ -204,13 +204,13 @@ def test_clients_need_the_group(env):
 
 @shows_journal
 def test_an_application_has_a_socket_of_its_own(env):
-    """raft-socket@NAME.socket, opened as raft-bridge(8) says: its group sees its keys there, and neither the others nor other users."""
+    """raft-socket@NAME.socket, opened as the manual says: its group sees its keys there, and neither the others nor other users."""
     machine = healthy()
     machine.run("useradd", "--user-group", "billing")
     config = machine.path("/etc/raft/raft.conf")
     before = config.read_text(encoding="utf-8")
     config.write_text(f"{before}\n[socket billing]\nprefix = billing/\n", encoding="utf-8")
-    steps = [line for line in manual.commands("raft-bridge", "A socket for one application") if line.startswith("systemctl ")]
+    steps = [line for line in manual.commands("older-installations", "A socket for one application") if line.startswith("systemctl ")]
     assert len(steps) == 2, steps
     for step in steps:
         machine.systemctl(*step.split()[1:])
@@ -273,7 +273,7 @@ def test_the_http_gateway():
         machine.path("/run/systemd/system/raft-http.socket.d").mkdir()
         machine.path("/run/systemd/system/raft-http.socket.d/override.conf").write_text(f"{drop_in}\n", encoding="ascii")
         machine.run("sh", "-ec", f"systemctl daemon-reload\n{steps}")
-        get = ["curl", "-s", "-H", f"X-Consul-Token: {secret.strip()}", "http://127.0.0.1:8510/v1/kv/greeting?raw"]
+        get = ["curl", "-s", "-H", f"X-Consul-Token: {secret.strip()}", "http://127.0.0.1:8520/v1/kv/greeting?raw"]
         assert curl(*get) == curl(*get, "--unix-socket", str(machine.path("/run/raft/http.sock"))) == "hello world"
     finally:
         machine.run("rm", "-rf", "/run/systemd/system/raft-http.socket.d", "/run/systemd/system/reader.service", "/tmp/token")
@@ -296,12 +296,12 @@ def test_an_application_is_set_up_as_the_manual_says():
         result = machine.run("raftctl", "app", *words, "--json", check=False)
         return json.loads(result.stdout)["changed"] if result.returncode == 0 else result.stderr
 
-    def curl(token_file, port="8501"):
-        script = get.replace(token, str(machine.path(token_file))).replace("8501", port)
+    def curl(token_file, port="8510"):
+        script = get.replace(token, str(machine.path(token_file))).replace("8510", port)
         return subprocess.run(["nsenter", "-t", str(machine.pid), "--net", "sh", "-ec", script], capture_output=True, text=True, timeout=60, check=False).stdout
 
     # The bridge of an older release runs without the applications' socket, and an upgrade restarts it.
-    machine.run("sh", "-ec", "systemctl start raft-bridge; systemctl stop raft-app.socket; systemctl try-restart raft-bridge; useradd carol")
+    machine.run("sh", "-ec", "systemctl start raft-bridge; systemctl stop --job-mode=ignore-dependencies raft-app.socket; systemctl try-restart raft-bridge; useradd carol")
     machine.path("/run/systemd/system/invoices.service").write_text(f"[Service]\nType=oneshot\nDynamicUser=yes\nExecStart={put}\n", encoding="ascii")
     assert "package raft-kv-http" in app("http", "billing")
     install(machine, package("raft-kv-http"))
@@ -313,7 +313,7 @@ def test_an_application_is_set_up_as_the_manual_says():
             machine.run("sg", "raft-app-billing", put)
             assert curl(token) == "hello" != curl("/etc/raft/private/http.token")
             assert [run_as(user, f"cat {token}").returncode for user in ("carol", "nobody")] == [0, 1]
-            assert app("grant", "billing", "carol") is app("http", "billing", "8501") is False
+            assert app("grant", "billing", "carol") is app("http", "billing", "8510") is False
             assert "choose another port" in app("http", "billing", "8500")
             assert app("http", "billing", "8502") is True and curl(token, "8502") == "hello"
             for verb, works in (("grant", True), ("revoke", False)):
@@ -336,7 +336,7 @@ def test_an_application_is_set_up_as_the_manual_says():
         assert curl(token, "8502") == "hello"
         assert app("http", "billing", "off") is True and not machine.path(token).exists()
         # An upgrade leaves the applications' socket closed if it has not restarted the bridge.
-        machine.systemctl("stop", "raft-app.socket")
+        machine.systemctl("stop", "--job-mode=ignore-dependencies", "raft-app.socket")
         assert "systemctl restart raft-bridge" in str(app("grant", "billing", "carol"))
         machine.systemctl("stop", "raft-bridge.service")
         assert app("grant", "billing", "carol") is True and run_as("carol", put).returncode == 0

@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 import pytest
-from package_builds import ROOT
+from booted.package_builds import ROOT
 
 pytestmark = pytest.mark.quick
 

@@ -76,9 +76,9 @@ def brief_session(client, life_ms):
 
 
 class Gateway:
-    """Starts raft-http, which the cluster stops at its end. With `path`, it listens on that Unix socket and has no token."""
+    """Starts raft-http, which the cluster stops at its end. With `path`, it listens on that Unix socket and has no token. `agent` is an Agent."""
 
-    def __init__(self, cluster, name="http", socket=None, path=None, wrapper=(), options=(), program=None):
+    def __init__(self, cluster, name="http", socket=None, path=None, wrapper=(), options=(), program=None, agent=None):
         self.port, self.path, self.token = free_ports(1)[0], path, secrets.token_hex(16)
         self.url = f"http://127.0.0.1:{self.port}"
         self.token_file = f"{cluster.dir}/{name}.token"
@@ -86,6 +86,7 @@ class Gateway:
             file.write(self.token + "\n")
         listen = ["--listen", f"unix:{path}"] if path else ["--listen", f"127.0.0.1:{self.port}", "--token-file", self.token_file]
         command = [*wrapper, program or cluster.program("raft-http"), "--socket", socket or cluster.socket, *listen, *options]
+        command += ["--agent", agent.socket, "--node", agent.node] if agent else []
         self.process = Process(name, command, f"{cluster.dir}/{name}.log", lambda process: " is ready" in process.log_since_start())
         cluster.processes.append(self.process)
         self.process.start()

@@ -19,13 +19,22 @@ import subprocess
 import tempfile
 import time
 
-from cluster import Skip, wait_for
+from cluster import Skip, wait_for, without_timeout
 
 BASE_TIMEOUT_S = 900
 BOOT_TIMEOUT_S = 90
 STOP_TIMEOUT_S = 60
 # Whatever the package needs comes from its own Depends.
 BASE_PACKAGES = ["systemd-sysv", "dbus", "init-system-helpers", "netcat-openbsd"]
+# The second base system has the services that depend on the store, and the libraries of all our packages.
+SERVICE_PACKAGES = [
+    *BASE_PACKAGES, "patroni", "postgresql", "python3-consul", "nginx", "haproxy", "dnsmasq", "systemd-resolved", "bind9-dnsutils", "curl", "iproute2",
+    "libzmq5", "libevent-dev", "libiniparser-dev", "libxxhash0", "libjansson4", "ldnsutils",
+]
+SERVICE_HOOKS = [
+    '''--essential-hook=d="$1/etc/postgresql-common/createcluster.d"; mkdir -p "$d"; echo create_main_cluster=false >"$d/none.conf"''',
+    '''--customize-hook=chroot "$1" systemctl disable patroni postgresql nginx haproxy dnsmasq systemd-resolved''',
+]
 PROGRAMS = ["mmdebstrap", "systemd-nspawn", "nsenter", "apt-get", "dpkg-deb"]
 # Stops the machines that tests share. An exit handler would not do, because xdist kills a worker that is slow to exit.
 end_of_run = contextlib.ExitStack()
@@ -59,26 +68,41 @@ def needed_packages(package):
 
 def base_tree(package, codename=None):
     """The folder of a base system in which the package can be installed; made when it is not in the cache."""
+    return cached_tree(needed_packages(package), codename)
+
+
+def services_tree():
+    """Returns the folder of a base system with SERVICE_PACKAGES. Their services are disabled."""
+    return cached_tree(SERVICE_PACKAGES, hooks=SERVICE_HOOKS)
+
+
+def cached_tree(packages, codename=None, hooks=()):
     cache = pathlib.Path(os.environ.get("RAFT_E2E_CACHE") or pathlib.Path.home() / ".cache" / "raft-kv")
     cache.mkdir(parents=True, exist_ok=True)
     codename = codename or platform.freedesktop_os_release()["VERSION_CODENAME"]
     sources = find_sources(codename)
-    packages = needed_packages(package)
-    key = hashlib.sha256("\n".join([*sources, *packages]).encode()).hexdigest()[:12]
+    key = hashlib.sha256("\n".join([*sources, *packages, *hooks]).encode()).hexdigest()[:12]
     tree = cache / f"base-{codename}-{key}"
-    with open(cache / "lock", "w", encoding="ascii") as lock:
+    with open(tree.with_suffix(".lock"), "w", encoding="ascii") as lock, without_timeout():
         fcntl.flock(lock, fcntl.LOCK_EX)
         if tree.exists():
             return tree
-        signal.alarm(BASE_TIMEOUT_S)
         part = cache / f"part-{os.getpid()}"
         command = ["mmdebstrap", "--quiet", "--variant=minbase", "--dpkgopt=force-unsafe-io", f"--include={','.join(packages)}"]
-        made = subprocess.run([*command, codename, part, *sources], capture_output=True, text=True, check=False)
+        made = subprocess.run([*command, *hooks, codename, part, *sources], capture_output=True, text=True, timeout=BASE_TIMEOUT_S, check=False)
         if made.returncode != 0:
             shutil.rmtree(part, ignore_errors=True)
             raise AssertionError(f"mmdebstrap: {made.stderr[-3000:]}")
         part.rename(tree)
     return tree
+
+
+def own_cgroups():
+    """Returns the folders of this process's cgroup in the hierarchies with which systemd tracks processes."""
+    paths = dict(line.split(":", 2)[1:] for line in pathlib.Path("/proc/self/cgroup").read_text(encoding="utf-8").splitlines())
+    mounts = (("", ""), ("/unified", ""), ("/systemd", "name=systemd"))
+    folders = (pathlib.Path(f"/sys/fs/cgroup{mount}{paths[name]}") for mount, name in mounts if name in paths)
+    return [folder for folder in folders if (folder / "cgroup.procs").exists()]
 
 
 class Machine:
@@ -90,12 +114,29 @@ class Machine:
         self.console = self.root.with_suffix(".console")
         self.nspawn = None
         self.pid = None
-        subprocess.run(["cp", "-a", "--reflink=auto", f"{base}/.", self.root], check=True)
+        self.layers = self.root.with_suffix(".layers")
+        self.cgroups = [folder / self.root.name for folder in own_cgroups()]
+        self.is_overlay = self.mount_overlay(base)
+        if not self.is_overlay:
+            subprocess.run(["cp", "-a", "--reflink=auto", f"{base}/.", self.root], check=True)
         (self.root / "etc" / "hostname").write_text(f"{name}\n", encoding="ascii")
+
+    def mount_overlay(self, base):
+        """An overlay saves copying the base system. Returns False if it cannot be mounted, for example above another overlay."""
+        for name in ("upper", "work"):
+            (self.layers / name).mkdir(parents=True)
+        shutil.copymode(base, self.layers / "upper")
+        options = f"lowerdir={base},upperdir={self.layers}/upper,workdir={self.layers}/work"
+        return subprocess.run(["mount", "-t", "overlay", "-o", options, "overlay", self.root], capture_output=True, check=False).returncode == 0
 
     def boot(self):
         command = ["systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--private-network", "--console=pipe"]
         command += ["--resolv-conf=off", "--timezone=off", "--boot", f"--directory={self.root}"]
+        # With --keep-unit, machines in one cgroup would share the cgroups of all units that have the same name.
+        self.remove_cgroups()
+        for folder in self.cgroups:
+            folder.mkdir(exist_ok=True)
+            command = ["sh", "-ec", 'echo $$ >"$0"; exec "$@"', folder / "cgroup.procs", *command]
         # The older hierarchy of cgroups has a race in a container: one that was emptied is sometimes gone when the next
         # process of its unit is to enter it (status=219/CGROUP).
         environ = os.environ | {"SYSTEMD_NSPAWN_UNIFIED_HIERARCHY": "1"}
@@ -115,6 +156,15 @@ class Machine:
             )
 
         wait_for(started, BOOT_TIMEOUT_S, "the machine to boot", interval=0.2)
+
+    def remove_cgroups(self):
+        for top in self.cgroups:
+            for folder, _, _ in os.walk(top, topdown=False):
+                with contextlib.suppress(OSError):  # A process may still be exiting, and an empty cgroup does no harm.
+                    os.rmdir(folder)
+
+    def is_running(self):
+        return self.nspawn is not None and self.nspawn.poll() is None
 
     def find_init(self):
         path = pathlib.Path(f"/proc/{self.nspawn.pid}/task/{self.nspawn.pid}/children")
@@ -136,6 +186,9 @@ class Machine:
             raise AssertionError(f"{' '.join(map(str, command))}: {result.returncode}\n{result.stdout}\n{result.stderr}")
         return result
 
+    def shell(self, script):
+        return self.run("bash", "-ec", script).stdout
+
     def systemctl(self, *words, check=True, timeout=120):
         return self.run("systemctl", *words, check=check, timeout=timeout)
 
@@ -155,8 +208,9 @@ class Machine:
         os.kill(self.pid, signal.SIGKILL)
         self.nspawn.wait(STOP_TIMEOUT_S)
 
-    def stop(self):
-        if self.nspawn is not None and self.nspawn.poll() is None:
+    def power_off(self):
+        """Shuts down cleanly. The disk stays, and the machine can boot again."""
+        if self.is_running():
             if self.pid:
                 os.kill(self.pid, signal.SIGRTMIN + 4)  # poweroff, systemd(1)
             try:
@@ -164,7 +218,15 @@ class Machine:
             except subprocess.TimeoutExpired:
                 self.nspawn.kill()
                 self.nspawn.wait()
-        shutil.rmtree(self.root, ignore_errors=True)
+
+    def stop(self):
+        self.power_off()
+        self.remove_cgroups()
+        if self.is_overlay:
+            subprocess.run(["umount", "--lazy", self.root], check=True)
+            self.is_overlay = False
+        for folder in (self.root, self.layers):
+            shutil.rmtree(folder, ignore_errors=True)
         self.console.unlink(missing_ok=True)
 
 

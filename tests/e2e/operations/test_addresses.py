@@ -3,7 +3,7 @@
 import sys
 
 from cluster import Process, wait_for, words_ok
-from hosts import CLIENT_PORT, PEER_PORT, HostsCluster
+from namespaces.hosts import CLIENT_PORT, PEER_PORT, HostsCluster
 
 # A DNS server that resolves kv1 to kv9. Its argument is the address to listen on.
 DNS_SERVER = r"""

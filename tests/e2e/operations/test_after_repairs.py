@@ -3,8 +3,8 @@
 import pathlib
 
 from cluster import Cluster, wait_for
-from keyed_cluster import WithKeys
-from membership_commands import done, refused
+from operating.keyed_cluster import WithKeys
+from operating.membership_commands import done, refused
 
 
 def wait_ttl_works(cluster):
@@ -12,17 +12,16 @@ def wait_ttl_works(cluster):
         wait_for(lambda: connection.ask("put", "-t", "60", "session", "x")[0] == b"OK", 30, "a write with a TTL", 0.1)
 
 
-def test_ttl_after_a_recovery(env):
+def test_ttl_after_a_recovery(cluster):
     """A recovered member accepts writes with a TTL, although raft.conf still names the lost members."""
-    with Cluster(env, n_members=3) as cluster:
-        cluster.wait_voters([1, 2, 3])
-        wait_ttl_works(cluster)
-        cluster.wait_agreement()
-        for member in cluster.members.values():
-            member.kill()
-        done(cluster.raftctl("--id", 2, "recover", "--data", cluster.data(2), "--yes"))
-        cluster.members[2].start()
-        wait_ttl_works(cluster)
+    cluster.wait_voters([1, 2, 3])
+    wait_ttl_works(cluster)
+    cluster.wait_agreement()
+    for member in cluster.members.values():
+        member.kill()
+    done(cluster.raftctl("--id", 2, "recover", "--data", cluster.data(2), "--yes"))
+    cluster.members[2].start()
+    wait_ttl_works(cluster)
 
 
 def test_ttl_without_the_learners(env):
@@ -52,23 +51,22 @@ def test_key_rotation_needs_all_voters(env):
         cluster.follow(cluster.expect("key", "new", "member", 2))
 
 
-def test_most_members_move_at_once(env):
+def test_most_members_move_at_once(cluster):
     """When two of three members start at new addresses and one of them leads, `member move` still reaches the leader."""
-    with Cluster(env, n_members=3) as cluster:
-        cluster.wait_voters([1, 2, 3])
-        cluster.wait_agreement()
-        for member in cluster.members.values():
-            member.kill()
-        cluster.endpoints |= cluster.make_endpoints([2, 3])
-        cluster.write_config()
-        for k in (2, 3):
-            cluster.members[k].start()
-        wait_for(lambda: any("became leader" in cluster.members[k].log_since_start() for k in (2, 3)), 60, "a leader")
-        cluster.members[1].start()
-        wait_for(lambda: "follows member" in cluster.members[1].log_since_start(), 60, "member 1 to follow")
-        # The leader moves last, so that it is still displaced while it moves the other member.
-        for k in sorted((2, 3), key=lambda k: "became leader" in cluster.members[k].log_since_start()):
-            done(cluster.raftctl("member", "move", k, *cluster.endpoints[k]))
-        cluster.restart_bridge()
-        wait_ttl_works(cluster)
-        assert all("displaced" not in member["alarms"] for member in cluster.wait_agreement())
+    cluster.wait_voters([1, 2, 3])
+    cluster.wait_agreement()
+    for member in cluster.members.values():
+        member.kill()
+    cluster.endpoints |= cluster.make_endpoints([2, 3])
+    cluster.write_config()
+    for k in (2, 3):
+        cluster.members[k].start()
+    wait_for(lambda: any("became leader" in cluster.members[k].log_since_start() for k in (2, 3)), 60, "a leader")
+    cluster.members[1].start()
+    wait_for(lambda: "follows member" in cluster.members[1].log_since_start(), 60, "member 1 to follow")
+    # The leader moves last, so that it is still displaced while it moves the other member.
+    for k in sorted((2, 3), key=lambda k: "became leader" in cluster.members[k].log_since_start()):
+        done(cluster.raftctl("member", "move", k, *cluster.endpoints[k]))
+    cluster.restart_bridge()
+    wait_ttl_works(cluster)
+    assert all("displaced" not in member["alarms"] for member in cluster.wait_agreement())

@@ -5,13 +5,10 @@ import os
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
-from fresh_hosts import FreshHosts
+from namespaces.fresh_hosts import FreshHosts
 from gateway import Gateway
-import redis_server  # This import adds tests/redis to sys.path for the next import.
 import resp
-from unprivileged_user import NOBODY, User
-
-assert redis_server
+from operating.unprivileged_user import NOBODY, User
 
 
 @pytest.mark.quick

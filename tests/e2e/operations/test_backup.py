@@ -19,11 +19,11 @@ import pytest
 import zmtp
 import manual
 from cluster import Cluster, Skip, wait_for, words_ok
-from hosts import unshare
+from namespaces.hosts import unshare
 from load import Counting
 from steps import Steps
-from membership_commands import Unstarted, done, fill, refused, verify
-from watcher import Watcher
+from operating.membership_commands import Unstarted, done, fill, refused, verify
+from store_clients.watcher import Watcher
 
 HINT_S = 7  # a member without a leader says so after 5 s
 
@@ -197,12 +197,12 @@ def test_single_keys_are_read_from_a_backup(env):
 
 
 def test_the_manual_brings_a_deleted_key_back(env):
-    """raft-kv(7), "Read single keys from a backup", as it stands there."""
+    """raft-kv-recovery(7), "Read single keys from a backup", as it stands there."""
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         words_ok(client.ask("put", "shop/price", b"12 EUR"))
         done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
         words_ok(client.ask("delete", "shop/price"))
-        look, bring_back = manual.commands("backup", "Read single keys from a backup")
+        look, bring_back = manual.commands("recovery", "Read single keys from a backup")
         for command, said in ((look, b'put shop/price "12 EUR"\n'), (bring_back, b"OK ")):
             command = command.replace("FILE", f"{cluster.dir}/backup").replace("raftctl ", f"raftctl --config {cluster.config} ")
             result = subprocess.run(["sh", "-c", f'PATH="{os.path.abspath(env.bin)}:$PATH"; {command}'], capture_output=True, timeout=20, check=False)

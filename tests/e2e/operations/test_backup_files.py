@@ -5,13 +5,16 @@ import gzip
 import json
 import os
 import pathlib
+import shlex
+import shutil
 import signal
 import subprocess
 import time
 
 import manual
+import pytest
 from cluster import Cluster, words_ok
-from membership_commands import CTL_FAILED, CTL_NEGATIVE, done
+from operating.membership_commands import CTL_FAILED, CTL_NEGATIVE, done
 
 
 def make_backup(cluster):
@@ -75,25 +78,43 @@ def test_dump_of_a_backup_takes_no_locks(env):
         assert b" hold shop/web/old " in cluster.raftctl("dump", "--revisions", file, "shop/w").stdout
 
 
-def test_restore_drill_beside_the_cluster(env):
+def test_restore_drill_beside_the_cluster(env, cluster):
     """The manual's check and restore drill run word for word on a member's host, and leave the live cluster untouched."""
-    with Cluster(env, n_members=3) as cluster:
-        cluster.wait_voters([1, 2, 3])
-        file, _ = make_backup(cluster)
-        done(cluster.raftctl("put", "after", "the backup"))
-        term = cluster.member_status()[1]["term"]
-        begin, end = manual.blocks(manual.section("backup", "Run a restore drill"))
-        look = "raftctl --config $drill/raft.conf get shop/price; echo; echo $drill"
-        script = "\n".join([*manual.commands("backup", "Verify a backup"), begin, look, end]).replace("FILE", str(file))
-        with subprocess.Popen(["sh", "-ec", script], env={**os.environ, "PATH": f"{cluster.bin}:{os.environ['PATH']}"}, text=True,
-                              stdout=subprocess.PIPE, start_new_session=True) as shell:
-            try:
-                assert shell.wait(60) == 0
-            finally:
-                with contextlib.suppress(ProcessLookupError):
-                    os.killpg(shell.pid, signal.SIGKILL)
-            *_, count, put, price, directory = shell.stdout.read().splitlines()
-        assert count in ("2", "3") and put.startswith("OK") and price == "5" and not os.path.exists(directory), (count, put, price)
-        assert done(cluster.raftctl("get", "after")) == [b"the", b"backup"]
-        assert cluster.raftctl("get", "drill/works").returncode == CTL_NEGATIVE
-        assert cluster.raftctl("health").returncode == 0 and cluster.member_status()[1]["term"] == term
+    cluster.wait_voters([1, 2, 3])
+    file, _ = make_backup(cluster)
+    done(cluster.raftctl("put", "after", "the backup"))
+    term = cluster.member_status()[1]["term"]
+    begin, end = manual.blocks(manual.section("backup", "Run a restore drill"))
+    look = "raftctl --config $drill/raft.conf get shop/price; echo; echo $drill"
+    script = "\n".join([*manual.commands("backup", "Verify a backup"), begin, look, end]).replace("FILE", str(file))
+    with subprocess.Popen(["sh", "-ec", script], env={**os.environ, "PATH": f"{cluster.bin}:{os.environ['PATH']}"}, text=True,
+                          stdout=subprocess.PIPE, start_new_session=True) as shell:
+        try:
+            assert shell.wait(60) == 0
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(shell.pid, signal.SIGKILL)
+        *_, count, put, price, directory = shell.stdout.read().splitlines()
+    assert count in ("2", "3") and put.startswith("OK") and price == "5" and not os.path.exists(directory), (count, put, price)
+    assert done(cluster.raftctl("get", "after")) == [b"the", b"backup"]
+    assert cluster.raftctl("get", "drill/works").returncode == CTL_NEGATIVE
+    assert cluster.raftctl("health").returncode == 0 and cluster.member_status()[1]["term"] == term
+
+
+def test_encrypted_backup(env):
+    """The manual's recipe for age hides the keys, gives a backup that can be read, and keeps that file when the next backup fails."""
+    if not shutil.which("age"):
+        pytest.skip("there is no age here")
+    make_keys, encrypt, check = manual.blocks(manual.section("backup", "Encrypt a backup"))
+    with Cluster(env, n_members=1) as cluster:
+        def shell(script):
+            raftctl = f'raftctl() {{ {shlex.join(map(str, cluster.raftctl_command()))} "$@"; }}'
+            return subprocess.run(["bash", "-ec", f"{raftctl}\n{script}"], cwd=cluster.dir, capture_output=True, timeout=60, check=False)
+
+        done(cluster.raftctl("put", "shop/password", "secret"))
+        result = shell("\n".join([make_keys, encrypt, check]))
+        assert result.returncode == 0, result.stderr
+        assert b"shop/password" not in pathlib.Path(cluster.dir, "raft.age").read_bytes()
+        cluster.members[1].stop()
+        assert shell(encrypt).returncode != 0
+        assert shell(check.replace("check", "dump")).stdout == b"put shop/password secret\n"

@@ -4,7 +4,7 @@ import pathlib
 import shutil
 
 from cluster import Skip, wait_for, words_ok
-from hosts import CLIENT_PORT, PEER_PORT, HostsCluster
+from namespaces.hosts import CLIENT_PORT, PEER_PORT, HostsCluster
 
 
 class BehindNat(HostsCluster):

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 from cluster import Cluster, words_ok
-from exports import FAILED, NEGATIVE, USAGE, ctl, load, named_keys, put, start, state
+from operating.exports import FAILED, NEGATIVE, USAGE, ctl, load, named_keys, put, start, state
 
 
 class Editor:
@@ -18,7 +18,7 @@ class Editor:
 
     def environment(self, script):
         script = f'raftctl() {{ {shlex.join(self.cluster.raftctl_command())} "$@" >/dev/null; }}; {script}'
-        return {**os.environ, "EDITOR": shlex.join(["sh", "-ec", script, "editor"]), "TMPDIR": str(self.folder)}
+        return {**os.environ, "VISUAL": "", "EDITOR": shlex.join(["sh", "-ec", script, "editor"]), "TMPDIR": str(self.folder)}
 
     def run(self, script, *options, answer=b"", code=0):
         return ctl(self.cluster, "edit", *options, "c/", data=answer, code=code, env=self.environment(script))
@@ -79,3 +79,15 @@ def test_edit_keeps_the_text_after_a_conflict_or_an_error(env):
             keyboard.write(b"y\ny\n")
             ctl(cluster, "edit", "c/", data=None, stdin=terminal, env=editor.environment('sed -i "s/dark blue/navy/; s/red$/dark blue/" "$1"'))
         assert state(cluster)[b"c/a"] == b"navy"
+
+
+@pytest.mark.cluster(n_members=1)
+@pytest.mark.parametrize("options, chosen", [([], b"visual"), (["--yes"], b"editor")])
+def test_choice_of_the_editor(cluster, options, chosen):
+    """A person gets VISUAL and a script gets EDITOR. Either is a shell command, and one that saves nothing is told to wait."""
+    start(cluster).close()
+    editors = {"VISUAL": "LC_ALL=C echo visual", "EDITOR": "LC_ALL=C echo editor"}
+    master, terminal = pty.openpty()
+    with os.fdopen(master), os.fdopen(terminal):
+        result = ctl(cluster, "edit", *options, "c/", data=None, stdin=terminal, env=os.environ | editors)
+    assert result.stdout.split()[0] == chosen and b"code --wait" in result.stderr

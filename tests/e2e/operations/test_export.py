@@ -10,7 +10,7 @@ import time
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
-from exports import FAILED, NEGATIVE, USAGE, ctl, put, start, state
+from operating.exports import FAILED, NEGATIVE, USAGE, ctl, put, start, state
 from kvclient import ask_all, join
 
 ODD = {b"cfg/binary": bytes(range(256)), b"cfg/\x00\xff": b"", b"cfg/a b": "two\r\nlines, é # \"x\"".encode(), b"cfg/#": b"#", b"-t": b"-t"}
@@ -134,6 +134,7 @@ def test_history_after_compaction(env):
             ctl(cluster, "snapshot", "--id", 1)
             wait_for(lambda: cluster.member_status()[1]["snapshot_index"] >= revision, 20, "the snapshot")
         put(cluster, "cfg/a", "oldest")
+        assert b"reaches back to the creation" in ctl(cluster, "status").stdout
         old_backup, backup = f"{cluster.dir}/old.backup", f"{cluster.dir}/new.backup"
         ctl(cluster, "backup", old_backup)
         ask_all(cluster.socket, [join(b"put", b"cfg/a", b"older")] * 10)
@@ -146,6 +147,10 @@ def test_history_after_compaction(env):
 
         elsewhere = pathlib.Path(cluster.dir, "elsewhere.conf")
         elsewhere.write_text(pathlib.Path(cluster.config).read_text().replace("/data\n", "/none\n"))
+        assert b"reaches back to revision %d;" % oldest in ctl(cluster, "status", config=elsewhere).stdout
+        reach = json.loads(ctl(cluster, "status", "--json").stdout)["history"]
+        assert reach["oldest_time_ms"] and reach.items() < json.loads(ctl(cluster, "history", "--json", "cfg/a").stdout).items()
+        assert b"s," + ctl(cluster, "history", "cfg/a").stderr.split(b"reaches back")[1] in ctl(cluster, "status").stdout
         assert b"on the host of a running member" in ctl(cluster, "history", "cfg/a", config=elsewhere, code=FAILED).stderr
         for options, config in (([], None), (["--backup", backup], elsewhere)):
             result = ctl(cluster, "history", *options, "cfg/a", config=config)

@@ -11,10 +11,10 @@ import urllib.parse
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
-from exports import b64, ctl, load, put, redis, start, state
+from operating.exports import b64, ctl, load, put, redis, start, state
 from gateway import RESERVED, SIDE_KEYS, Gateway
 from kvclient import ask_all, split
-from membership_commands import Unstarted
+from operating.membership_commands import Unstarted
 
 APPLICATION = b"app:"
 SOCKETS = {"app": {"prefix": APPLICATION.decode(), "path": "{dir}/app.sock"}}
@@ -129,6 +129,12 @@ def parse(text):
     return keys
 
 
+def outlasts_restore(line, durable):
+    """Judges a line of `dump --revisions`. Leases and sessions end, and the keys that end with an unconverted session have a TTL."""
+    ((name, key),) = parse(line.split(b" ", 1)[1]).items()
+    return not key.holder and (not key.expiry or name in durable)
+
+
 def export(cluster, prefix, *options):
     return ctl(cluster, "export", *options, "--", prefix).stdout
 
@@ -227,9 +233,9 @@ def test_nothing_is_lost_on_the_way(env, encoding, seed):
 
         assert ctl(cluster, "dump", "--revisions", backup).stdout == at_backup
         with Unstarted(env, n_members=1) as restored:
-            ctl(restored, "restore", "--data", restored.data(1), backup)
+            ctl(restored, "restore", "--no-wait", "--data", restored.data(1), backup)
             restored.members[1].start()
             restored.wait_leader()
             assert parse(export(restored, "")) == saved[""]
-            lasting = {line for line in at_backup.splitlines() if line.split()[1] == b"put" or line.split()[2] == b"-m"}  # A bridge's lease ends soon.
+            lasting = {line for line in at_backup.splitlines() if outlasts_restore(line, saved[""])}
             assert lasting <= set(exact_state(restored).splitlines())

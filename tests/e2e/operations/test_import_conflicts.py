@@ -6,7 +6,7 @@ import re
 
 import pytest
 from cluster import Cluster, wait_for
-from exports import NEGATIVE, USAGE, b64, ctl, load, named_keys, put, redis, start, state
+from operating.exports import NEGATIVE, USAGE, b64, ctl, load, named_keys, put, redis, start, state
 
 SEMAPHORE_FLAGS = 16210313421097356768
 

@@ -5,7 +5,7 @@ import json
 import resource
 
 from cluster import Cluster
-from exports import FAILED, USAGE, b64, ctl, load, put, start, state
+from operating.exports import FAILED, USAGE, b64, ctl, load, put, start, state
 
 
 def test_import_of_consul_and_etcd(env):
@@ -126,7 +126,7 @@ def test_import_of_settings_in_any_encoding(env):
                 load(cluster, (mark + text.replace("\n", end)).encode(encoding), *options, "--prefix", "s/", "--delete", "s/")
                 assert state(cluster) == {f"s/{key}".encode(): value.encode() for key, value in keys.items()}
         before = state(cluster)
-        for name, data, message in (("env", b'A="1\n2"\nB=${A}', b"line 3: variables"), ("env", b"A=1\nB='x\n", b"line 2: the value has no closing"),
+        for name, data, message in (("env", b'A="1\n2"\nB=${C}', b"line 3: no earlier"), ("env", b"A=1\nB='x\n", b"line 2: the value has no closing"),
                                     ("env", b"A: 1", b"NAME=VALUE"), ("env", b"A=1\nA=2", b"line 1 has the same key"), ("env", b"A=\xe9", b"UTF-8"),
                                     ("env", b"A='it''s'", b"follows the closing quote"), ("json", b'{"a/b": 1, "a": {"b": 2}}', b"key s/a/b: two paths"),
                                     ("json", b'{"a":' * 600 + b"1" + b"}" * 600, b"1024 bytes"), ("yaml", b"a: 1", b"env, json or consul"),

@@ -8,9 +8,9 @@ import subprocess
 
 import pytest
 from cluster import Cluster
-from key_folder import Folder, folder
-from keyed_cluster import WithKeys
-from offline import offline
+from operating.key_folder import Folder, folder
+from operating.keyed_cluster import WithKeys
+from namespaces.offline import offline
 
 FAILED = 4
 SAMPLE = pathlib.Path(__file__).resolve().parents[3] / "packaging/raft.conf"

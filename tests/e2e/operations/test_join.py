@@ -9,8 +9,9 @@ import signal
 import subprocess
 
 import pytest
+from booted.booted_hosts import printed_steps
 from cluster import wait_for
-from fresh_hosts import FreshHosts
+from namespaces.fresh_hosts import FreshHosts
 
 THREE_VOTERS = {1: "voter", 2: "voter", 3: "voter"}
 
@@ -171,6 +172,19 @@ def test_a_reinstalled_first_host_creates_no_cluster(env):
         assert "db3" in first.expect("get", "primary") and "other_cluster_key" not in first.raftctl("health").stdout
         assert first.enabled_members() == ["raft@4.service"]
         assert not first.changes(*provision, "--force", first.address)
+
+
+def test_the_advice_after_a_cluster_was_created_by_mistake(env):
+    """With and without --force, join prints the commands that let this host leave its own cluster for the real one."""
+    with FreshHosts(env) as hosts:
+        first, new = hosts.form(1), hosts[2]
+        token = first.invite()["token"]
+        first.expect("put", "cluster", "real")
+        new.expect("init", "--name", "shop", "--start", "--ignore-peers", new.address)
+        plain, forced = (printed_steps(new.raftctl("join", *options, token).stderr) for options in ([], ["--force"]))
+        assert plain == forced and new.run("sh", "-ec", "\n".join(plain)).returncode == 0
+        new.expect("join", "--force", token)
+        assert new.ask("get", "cluster")[2] == b"real" and new.enabled_members() == ["raft@2.service"]
 
 
 def test_a_host_that_is_in_use(env):

@@ -11,7 +11,7 @@ import pytest
 from cluster import Cluster, wait_for, words_ok
 from kvclient import ask_all, join
 from load import Counting
-from membership_commands import CTL_NEGATIVE, EXIT_REMOVED, Unstarted, add, done, fill, refused, remove, verify
+from operating.membership_commands import CTL_NEGATIVE, EXIT_REMOVED, Unstarted, add, done, fill, refused, remove, verify
 
 
 # Founding

@@ -6,8 +6,8 @@ import pathlib
 import subprocess
 
 from cluster import Cluster, wait_for
-from keyed_cluster import WithKeys
-from unprivileged_user import User
+from operating.keyed_cluster import WithKeys
+from operating.unprivileged_user import User
 
 NEGATIVE, USAGE, CONFIG = 1, 2, 78
 

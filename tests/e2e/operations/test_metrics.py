@@ -96,6 +96,7 @@ def test_alerts_for_prometheus(env):
         "RaftMemberNotHeard": ({"severity": "warning", "job": "raft-kv", "instance": "a", "peer": "2"}, "The leader gets no replies from member 2"),
         "RaftHttpOutage": ({"severity": "critical", "job": "raft-kv-http", "instance": "a"}, "The HTTP gateway a cannot reach a quorum"),
         "RaftLogConflict": ({"severity": "critical", "job": "raft-kv", "instance": "a"}, "a has acknowledged writes that the leader lacks"),
+        "RaftManyLeases": ({"severity": "warning", "job": "raft-kv"}, "87.5% of a limit for leases and sessions is in use"),
         "RaftNoLeader": ({"severity": "critical", "job": "raft-kv"}, re.search(r'summary: "(No member reports.*)"', text)[1]),
     }
     expected = []
@@ -107,6 +108,7 @@ def test_alerts_for_prometheus(env):
     figures['raftkv_peer_silent{job="raft-kv",instance="a",peer="2"}'] = "1x40"
     figures['raftkv_http_outage{job="raft-kv-http",instance="a"}'] = "1x40"
     figures['raftkv_log_conflict_index{job="raft-kv",instance="a"}'] = "27x40"
+    figures['raftkv_top_application_leases{job="raft-kv",instance="a"}'] = "7168x40"
     series = [{"series": name, "values": values} for name, values in figures.items()]
     with tempfile.NamedTemporaryFile("w", suffix=".yml", encoding="utf-8") as file:
         json.dump({"rule_files": [rules], "tests": [{"interval": "15s", "input_series": series, "alert_rule_test": expected}]}, file)

@@ -3,7 +3,7 @@
 import manual
 import pytest
 from cluster import Cluster
-from exports import redis
+from operating.exports import redis
 from gateway import Gateway
 from scrape import Metrics
 

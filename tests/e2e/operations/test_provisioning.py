@@ -8,7 +8,7 @@ import re
 import shutil
 
 from cluster import Cluster, wait_for
-from fresh_hosts import FreshHosts
+from namespaces.fresh_hosts import FreshHosts
 
 CONFIG = "/etc/raft/raft.conf"
 

@@ -11,7 +11,7 @@ import time
 import pytest
 from cluster import Cluster, wait_for, words_ok, words_value
 from kvclient import ask_all, join, quote, split
-from offline import offline
+from namespaces.offline import offline
 from steps import Steps
 
 NOT_FOUND = 1

@@ -35,78 +35,75 @@ def started(cluster):
 
 
 @pytest.mark.quick
-def test_deadlines(env):
+def test_deadlines(cluster):
     """`expire` accepts the output of `ttl`. A malformed duration gets an error message, and nothing is written."""
-    with Cluster(env, n_members=3) as cluster:
-        ctl = started(cluster)
-        assert ctl("put", "-t", "1h", "k", "v").startswith("OK ")
-        left = ctl("ttl", "k").strip()
-        assert left.endswith("ms") and 3_000_000 < int(left[:-2]) <= 3_600_000, left
-        ctl("expire", "k", "never")
-        assert ctl("ttl", "k") == "never\n" and ctl.json("ttl", "k")["ttl_ms"] is None
-        ctl("expire", "k", left)
-        assert 0 < ctl.json("ttl", "k")["ttl_ms"] <= 3_600_000
-        assert "30 (seconds)" in ctl("put", "-t", "5x", "k", "new", code=USAGE) and ctl("get", "k") == "v"
-        assert "more than 0" in ctl("expire", "k", "0", code=USAGE)
-        ctl("expire", "nobody", "30", code=NOT_FOUND)
-        ctl("ttl", "nobody", code=NOT_FOUND)
-        ctl("put", "-t", "1ms", "k", "v")
-        wait_for(lambda: cluster.raftctl("get", "k").returncode == NOT_FOUND, 20, "the key to be gone")
-        leader = cluster.member_status()[cluster.wait_leader()]
-        assert leader["expired_keys"] == 1 and leader["transactions"] == 5, leader
+    ctl = started(cluster)
+    assert ctl("put", "-t", "1h", "k", "v").startswith("OK ")
+    left = ctl("ttl", "k").strip()
+    assert left.endswith("ms") and 3_000_000 < int(left[:-2]) <= 3_600_000, left
+    ctl("expire", "k", "never")
+    assert ctl("ttl", "k") == "never\n" and ctl.json("ttl", "k")["ttl_ms"] is None
+    ctl("expire", "k", left)
+    assert 0 < ctl.json("ttl", "k")["ttl_ms"] <= 3_600_000
+    assert "30 (seconds)" in ctl("put", "-t", "5x", "k", "new", code=USAGE) and ctl("get", "k") == "v"
+    assert "more than 0" in ctl("expire", "k", "0", code=USAGE)
+    ctl("expire", "nobody", "30", code=NOT_FOUND)
+    ctl("ttl", "nobody", code=NOT_FOUND)
+    ctl("put", "-t", "1ms", "k", "v")
+    wait_for(lambda: cluster.raftctl("get", "k").returncode == NOT_FOUND, 20, "the key to be gone")
+    leader = cluster.member_status()[cluster.wait_leader()]
+    assert leader["expired_keys"] == 1 and leader["transactions"] == 5, leader
 
 
 @pytest.mark.quick
-def test_ranges(env):
+def test_ranges(cluster):
     """scan, range, count and delete -p agree on which keys match. Deleting all keys requires --yes."""
-    with Cluster(env, n_members=3) as cluster:
-        ctl = started(cluster)
-        for key in ("a/1", "a/2", "b/1", "c"):
-            ctl("put", key, f"value of {key}")
-        assert ctl("range", "a/2", "c") == 'a/2 "value of a/2"\nb/1 "value of b/1"\n'
-        assert [item["key"] for item in ctl.json("range", "b", "")] == ["b/1", "c"]
-        assert ctl("scan", "-k", "a/") == "a/1\na/2\n" and ctl("range", "--keys", "b", "") == "b/1\nc\n"
-        assert [sorted(item) for item in ctl.json("scan", "-k", "b")] == [["key", "revision"]]
-        assert ctl("count", "a/") == "2\n" and ctl.json("count", "") == {"count": 4}
-        assert ctl("delete", "-p", "a/") == "2\n"
-        assert "--yes" in ctl("delete", "-p", "", code=USAGE) and ctl("count", "") == "2\n"
-        assert "--yes" in ctl("delete", "--yes", "c", code=USAGE) and ctl("count", "") == "2\n"
-        assert ctl.json("delete", "-p", "--yes", "") == {"count": 2}
-        with cluster.connect() as client:  # Creates more keys than a single transaction can delete.
-            for first in range(0, 2500, 500):
-                steps = [word for n in range(first, first + 500) for word in ("put", b"many/%d" % n, b"")]
-                assert client.ask_lines("txn", *steps)[-1][0] == b"OK"
-        assert ctl("delete", "-p", "many/") == "2500\n" and ctl("count", "") == "0\n"
+    ctl = started(cluster)
+    for key in ("a/1", "a/2", "b/1", "c"):
+        ctl("put", key, f"value of {key}")
+    assert ctl("range", "a/2", "c") == 'a/2 "value of a/2"\nb/1 "value of b/1"\n'
+    assert [item["key"] for item in ctl.json("range", "b", "")] == ["b/1", "c"]
+    assert ctl("scan", "-k", "a/") == "a/1\na/2\n" and ctl("range", "--keys", "b", "") == "b/1\nc\n"
+    assert [sorted(item) for item in ctl.json("scan", "-k", "b")] == [["key", "revision"]]
+    assert ctl("count", "a/") == "2\n" and ctl.json("count", "") == {"count": 4}
+    assert ctl("delete", "-p", "a/") == "2\n"
+    assert "--yes" in ctl("delete", "-p", "", code=USAGE) and ctl("count", "") == "2\n"
+    assert "--yes" in ctl("delete", "--yes", "c", code=USAGE) and ctl("count", "") == "2\n"
+    assert ctl.json("delete", "-p", "--yes", "") == {"count": 2}
+    with cluster.connect() as client:  # Creates more keys than a single transaction can delete.
+        for first in range(0, 2500, 500):
+            steps = [word for n in range(first, first + 500) for word in ("put", b"many/%d" % n, b"")]
+            assert client.ask_lines("txn", *steps)[-1][0] == b"OK"
+    assert ctl("delete", "-p", "many/") == "2500\n" and ctl("count", "") == "0\n"
 
 
 @pytest.mark.quick
-def test_transactions(env):
+def test_transactions(cluster):
     """`txn` prints the line protocol's reply. `log` shows a transaction's operations, and `dump` shows its TTLs."""
-    with Cluster(env, n_members=3) as cluster:
-        ctl = started(cluster)
-        revision = ctl("txn", "if", "k", "0", "put", "-t", "1h", "k", "a b", "put", "--", "-t", "").split()[1]
-        assert ctl("txn", "get", "k", "get", "-t", "get", "no") == f'KEY {revision} k "a b"\nKEY {revision} -t ""\nKEY 0 no\nOK {revision}\n'
-        assert ctl("txn", "if", "k", "0", "delete", "k", code=NOT_FOUND) == f"MISMATCH {revision} k\n"
-        assert ctl.json("txn", "equal", "k", "x", "delete", "k", code=NOT_FOUND) == {
-            "done": False,
-            "mismatch": {"key": "k", "revision": int(revision)},
-        }
-        shown = ctl.json("txn", "get", "k", "get", "no")
-        assert shown["done"] and [key["value"] for key in shown["keys"]] == ["a b", None], shown
-        with cluster.connect() as client:  # These two values together exceed the size limit of a reply.
-            for key in (b"big/1", b"big/2"):
-                assert client.ask("put", key, b"v" * 600_000)[0] == b"OK"
-        shown, error = ctl("txn", "--json", "get", "big/1", "get", "big/2", "put", "k2", "x", code=FAILED).splitlines()
-        assert "step 2: not executed" in error and json.loads(shown)["left_out"] == [2] and not json.loads(shown)["done"], error
-        assert ctl("get", "k2") == "x"
-        shown = ctl("txn", "get", "big/1", "get", "big/2", code=FAILED)
-        assert "KEY" in shown and "big/2" not in shown and "OK" not in shown, shown[-300:]
-        assert "step 2: usage: put KEY VALUE" in ctl("txn", "get", "k", "put", "k", code=USAGE)
-        leader = cluster.wait_leader()
-        assert 'txn if k 0 put -t 3600000ms k "a b" put -t ""\n' in ctl("log", "--id", leader, "--values")
-        assert "txn if k 0 delete k\n" in ctl("log", "--id", leader)
-        assert "\nput -t @" in "\n" + ctl("dump", "--id", leader)
-        ctl("verify")
+    ctl = started(cluster)
+    revision = ctl("txn", "if", "k", "0", "put", "-t", "1h", "k", "a b", "put", "--", "-t", "").split()[1]
+    assert ctl("txn", "get", "k", "get", "-t", "get", "no") == f'KEY {revision} k "a b"\nKEY {revision} -t ""\nKEY 0 no\nOK {revision}\n'
+    assert ctl("txn", "if", "k", "0", "delete", "k", code=NOT_FOUND) == f"MISMATCH {revision} k\n"
+    assert ctl.json("txn", "equal", "k", "x", "delete", "k", code=NOT_FOUND) == {
+        "done": False,
+        "mismatch": {"key": "k", "revision": int(revision)},
+    }
+    shown = ctl.json("txn", "get", "k", "get", "no")
+    assert shown["done"] and [key["value"] for key in shown["keys"]] == ["a b", None], shown
+    with cluster.connect() as client:  # These two values together exceed the size limit of a reply.
+        for key in (b"big/1", b"big/2"):
+            assert client.ask("put", key, b"v" * 600_000)[0] == b"OK"
+    shown, error = ctl("txn", "--json", "get", "big/1", "get", "big/2", "put", "k2", "x", code=FAILED).splitlines()
+    assert "step 2: not executed" in error and json.loads(shown)["left_out"] == [2] and not json.loads(shown)["done"], error
+    assert ctl("get", "k2") == "x"
+    shown = ctl("txn", "get", "big/1", "get", "big/2", code=FAILED)
+    assert "KEY" in shown and "big/2" not in shown and "OK" not in shown, shown[-300:]
+    assert "step 2: usage: put KEY VALUE" in ctl("txn", "get", "k", "put", "k", code=USAGE)
+    leader = cluster.wait_leader()
+    assert 'txn if k 0 put -t 3600000ms k "a b" put -t ""\n' in ctl("log", "--id", leader, "--values")
+    assert "txn if k 0 delete k\n" in ctl("log", "--id", leader)
+    assert "\nput -t @" in "\n" + ctl("dump", "--id", leader)
+    ctl("verify")
 
 
 def test_json_keeps_all_bytes(env):

@@ -8,8 +8,8 @@ import subprocess
 import threading
 
 from cluster import Cluster, wait_for, words_ok
-from held_socket import held_bridge
-from unprivileged_user import User
+from injection.held_socket import held_bridge
+from operating.unprivileged_user import User
 
 NOT_FOUND, USAGE, UNREACHABLE, TIMEOUT = 1, 2, 3, 5
 
@@ -44,25 +44,24 @@ def fill(cluster):
             words_ok(client.ask("put", key, value))
 
 
-def test_a_user_without_an_access_key(env):
+def test_a_user_without_an_access_key(cluster):
     """Every data command gives an unprivileged user the same output and exit status as an operator."""
-    with Cluster(env, n_members=3) as cluster:
-        fill(cluster)
-        user = User(cluster)
-        for words in READS:
-            expected, result = operator(cluster, *words), user.run(*words)
-            assert (result.returncode, result.stdout) == (expected.returncode, expected.stdout), f"{words}: {result}, and not {expected}"
-            assert (result.stderr == b"") == (expected.stderr == b""), f"{words}: {result}, and not {expected}"
-        for words in WRITES:
-            expected, result = (run(*words, data=b"from\0a pipe") for run in (lambda *w, data: operator(cluster, *w, data=data), user.run))
-            if words == ["delete", "k"] and expected.returncode == 0:
-                assert result.returncode == NOT_FOUND, result  # The operator's run has already deleted the key.
-                continue
-            shown = [re.sub(rb"\d+", b"N", one.stdout) for one in (result, expected)]
-            assert result.returncode == expected.returncode and shown[0] == shown[1], f"{words}: {result}, and not {expected}"
-            if words[:2] == ["put", "--json"]:
-                assert user.run("get", "k").stdout == b"from\0a pipe"
-        assert user.run("delete", "-p", "many/").stdout == b"200\n"
+    fill(cluster)
+    user = User(cluster)
+    for words in READS:
+        expected, result = operator(cluster, *words), user.run(*words)
+        assert (result.returncode, result.stdout) == (expected.returncode, expected.stdout), f"{words}: {result}, and not {expected}"
+        assert (result.stderr == b"") == (expected.stderr == b""), f"{words}: {result}, and not {expected}"
+    for words in WRITES:
+        expected, result = (run(*words, data=b"from\0a pipe") for run in (lambda *w, data: operator(cluster, *w, data=data), user.run))
+        if words == ["delete", "k"] and expected.returncode == 0:
+            assert result.returncode == NOT_FOUND, result  # The operator's run has already deleted the key.
+            continue
+        shown = [re.sub(rb"\d+", b"N", one.stdout) for one in (result, expected)]
+        assert result.returncode == expected.returncode and shown[0] == shown[1], f"{words}: {result}, and not {expected}"
+        if words[:2] == ["put", "--json"]:
+            assert user.run("get", "k").stdout == b"from\0a pipe"
+    assert user.run("delete", "-p", "many/").stdout == b"200\n"
 
 
 def test_a_deadline_in_the_past(env):

@@ -7,10 +7,10 @@ import re
 import shutil
 import subprocess
 
-from cluster import Cluster, wait_for, words_ok
+from cluster import wait_for, words_ok
 from scrape import Metrics, get
-from keyed_cluster import FILES, WithKeys, public_key
-from fake_systemctl import Systemd
+from operating.keyed_cluster import FILES, WithKeys, public_key
+from operating.fake_systemctl import Systemd
 
 NEGATIVE = 1
 TIMEOUT = 5
@@ -73,26 +73,25 @@ def test_a_member_whose_answers_are_lost(env):
         wait_for(lambda: get(f"{cluster.dir}/{lost}.metrics", "/readyz")[0] == 200, 10, "/readyz to pass")
 
 
-def test_a_member_that_pauses_is_replaced_last(env):
+def test_a_member_that_pauses_is_replaced_last(cluster):
     """`member replace` does not remove the old member before the new member votes, even if the old member pauses for a few seconds."""
-    with Cluster(env, n_members=3) as cluster:
-        cluster.wait_voters(cluster.ids)
-        old = cluster.followers(cluster.wait_leader())[0]
-        cluster.new_member(4)
-        cluster.forget_member(4)
-        cluster.members[old].pause()
-        command = cluster.raftctl_command("--timeout", 2500, "member", "replace", old, 4, *cluster.endpoints[4])
-        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as replace:
+    cluster.wait_voters(cluster.ids)
+    old = cluster.followers(cluster.wait_leader())[0]
+    cluster.new_member(4)
+    cluster.forget_member(4)
+    cluster.members[old].pause()
+    command = cluster.raftctl_command("--timeout", 2500, "member", "replace", old, 4, *cluster.endpoints[4])
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as replace:
 
-            def is_silent():
-                seen = cluster.member_status()[old]["replication"]
-                return seen is not None and seen["silence_seconds"] > 4
+        def is_silent():
+            seen = cluster.member_status()[old]["replication"]
+            return seen is not None and seen["silence_seconds"] > 4
 
-            wait_for(is_silent, 20, "some seconds of silence")
-            cluster.members[old].resume()
-            said = replace.communicate(timeout=30)
-        assert replace.returncode == TIMEOUT and b"has no vote yet" in said[1], said
-        cluster.wait_voters([1, 2, 3])
+        wait_for(is_silent, 20, "some seconds of silence")
+        cluster.members[old].resume()
+        said = replace.communicate(timeout=30)
+    assert replace.returncode == TIMEOUT and b"has no vote yet" in said[1], said
+    cluster.wait_voters([1, 2, 3])
 
 
 def test_a_removed_member_without_a_key_learns_it(env):

@@ -5,7 +5,7 @@ import json
 import pytest
 from cluster import Cluster, wait_for, words_ok
 from load import Counting
-from fake_systemctl import Systemd
+from operating.fake_systemctl import Systemd
 
 NEGATIVE = 1
 USAGE = 2

@@ -17,6 +17,8 @@ import zmtp
 from cluster import Skip, free_ports, wait_for, words_ok, words_value
 from kvclient import Connection, Pipeline, ask_all, join, run_pipelines, split_reply
 
+# Two runs that start together would both find the default ports free, and one of them would lose its agent or gateway.
+pytestmark = pytest.mark.xdist_group("run-local")
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 SCRIPT = ROOT / "packaging" / "run-local"
 
@@ -82,7 +84,12 @@ def test_run_local_serves_stops_and_keeps_its_data(env):
                 words_ok(local.ask("put", b"hello", b"world"))
                 # It is printed when run-local has seen the bridge answer, which may be after our answer.
                 wait_for(lambda: local.output().count("nc -U") > number, 20, "run-local to say how to talk")
-                assert len(local.children()) == 5, f"{local.children()}"
+                assert len(local.children()) == 6, f"{local.children()}"
+                wait_for(lambda: local.output().count("raft-agent is ready") > number, 20, "the agent")
+                add, resolve = re.findall(r"(?:add a service|resolve it): +(.*)", local.output())[-2:]
+                if not number:
+                    subprocess.check_output(shlex.split(add))
+                assert subprocess.check_output(shlex.split(resolve)) == b"127.0.0.1\n"
                 local.stop(stop_signal)
             finally:
                 local.end()

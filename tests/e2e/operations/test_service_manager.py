@@ -14,7 +14,7 @@ import pytest
 import zmtp
 from cluster import Cluster, Process, Skip, wait_for, words_ok
 from scrape import Metrics, get
-from managed_cluster import ManagedCluster, WATCHDOG_S
+from operating.managed_cluster import ManagedCluster, WATCHDOG_S
 
 
 GET, LEADER = 2, 7  # kv/protocol/request.h

@@ -9,7 +9,7 @@ import subprocess
 
 from cluster import Cluster, Process, Skip, free_ports, member_ready, wait_for, words_ok
 from scrape import get
-from managed_cluster import ManagedCluster
+from operating.managed_cluster import ManagedCluster
 
 NOT_OURS = "tcp://192.0.2.1:7401"  # This address is reserved for documentation, so no host has it.
 

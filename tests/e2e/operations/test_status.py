@@ -38,24 +38,23 @@ def wait_for_status(cluster, text):
     return wait_for(lambda: text in (result := cluster.raftctl("status")).stdout.decode() and result, 30, f"status to say {text!r}")
 
 
-def test_status_says_how_many_failures_are_tolerated(env):
+def test_status_says_how_many_failures_are_tolerated(cluster):
     """Only healthy voters count. Without a quorum, status names the procedure for the recovery."""
-    with Cluster(env, n_members=3) as cluster:
-        cluster.wait_voters(cluster.ids)
-        wait_for_status(cluster, "1 failure is tolerated: 3 of 3 voters are healthy")
-        assert cluster.status()["failures_tolerated"] == 1
-        first, second = cluster.followers(cluster.wait_leader())
-        cluster.members[first].stop()
-        wait_for_status(cluster, "no further failure is tolerated: 2 of 3 voters are healthy")
-        assert cluster.raftctl("member", "remove", first).returncode == 0
-        cluster.forget_member(first)
-        cluster.new_member(4).start()
-        assert cluster.raftctl("member", "add", "--learner", 4, *cluster.endpoints[4]).returncode == 0
-        wait_for_status(cluster, "no failure is tolerated: the cluster has 2 voters")
-        cluster.members[second].stop()
-        result = wait_for_status(cluster, '"Recover from ')
-        assert b"no leader in term" in result.stdout and b"tolerated" not in result.stdout, result
-        cluster.members[second].start()
+    cluster.wait_voters(cluster.ids)
+    wait_for_status(cluster, "1 failure is tolerated: 3 of 3 voters are healthy")
+    assert cluster.status()["failures_tolerated"] == 1
+    first, second = cluster.followers(cluster.wait_leader())
+    cluster.members[first].stop()
+    wait_for_status(cluster, "no further failure is tolerated: 2 of 3 voters are healthy")
+    assert cluster.raftctl("member", "remove", first).returncode == 0
+    cluster.forget_member(first)
+    cluster.new_member(4).start()
+    assert cluster.raftctl("member", "add", "--learner", 4, *cluster.endpoints[4]).returncode == 0
+    wait_for_status(cluster, "no failure is tolerated: the cluster has 2 voters")
+    cluster.members[second].stop()
+    result = wait_for_status(cluster, '"Recover from ')
+    assert b"no leader in term" in result.stdout and b"tolerated" not in result.stdout, result
+    cluster.members[second].start()
 
 
 def test_status_tells_an_unreachable_leader_from_none(env):

@@ -8,12 +8,14 @@ import collections
 import json
 import os
 import random
+import time
 import urllib.parse
 
+from agent import Agent
 from cluster import Cluster
-from conda_programs import conda_program
+from third_party.conda_programs import conda_program
 from gateway import Gateway
-from other_products import fetch, real_consul
+from third_party.other_products import fetch, real_consul
 
 REQUESTS = 250  # For each seed. They must take far less time than the lock-delay.
 KEYS = ["a", "ab", "a/", "a/b", "a/b/c", "a/c", "b c", "é+%?"]
@@ -170,14 +172,59 @@ def compare(seed, reference, gateway, statuses):
         statuses[expected[0]] += 1
 
 
+SERVICE_CHANGES = 12  # For each seed.
+SERVICE_READS = ["catalog/services", "catalog/nodes", "catalog/node/reference", "catalog/service/web?tag=a", "health/service/web", "health/service/db?passing",
+                 "health/service/web?tag=a&tag=B", "health/checks/db", "health/node/reference", "health/state/critical", "agent/services", "agent/checks"]
+
+
+def service_change(rng):
+    """Returns the path below /v1/agent/ and the body of a random request that changes a service."""
+    name = rng.choice(["web", "db"])
+    instance, check = f"{name}/{rng.randrange(2)}", {"TTL": "1h"}
+    check_id = rng.choice([f"service:{instance}", f"service:{instance}", f"service:{instance}:2", f"extra-{instance}"])
+    service = {"Name": name, "ID": instance, "Port": rng.randrange(3), "Tags": rng.sample(["a", "b", "c=`é`"], rng.randrange(4))} | rng.choice(
+        [{}, {"Check": check}, {"Check": check, "Address": "127.0.0.9"}, {"Checks": [check, check]}, {"Meta": {"k": "v"}, "Weights": {"Passing": 3, "Warning": 2}}])
+    return rng.choice([
+        *[("service/register", service)] * 3,
+        *((f"check/{verb}/{check_id}", None) for verb in ("pass", "pass", "warn", "fail", "deregister")),
+        (f"service/deregister/{instance}", None),
+        (f"service/maintenance/{instance}?enable={rng.choice(['true', 'false'])}&reason=why", None),
+        ("check/register", {"Name": f"extra-{instance}", "ServiceID": instance, "Notes": "ü"} | check),
+    ])
+
+
+def comparable_services(item):
+    """Drops the order of lists, empty fields, Consul's own service, and the fields that describe Consul's inner workings."""
+    if isinstance(item, list):
+        return sorted(map(comparable_services, item), key=repr)
+    if not isinstance(item, dict):
+        return item
+    dropped = {"consul", "CreateIndex", "ModifyIndex", "TaggedAddresses", "ServiceTaggedAddresses", "NodeMeta", "Proxy", "ServiceProxy", "Definition"}
+    dropped |= {"Name", "Output", "ServiceTags"} if "CheckID" in item else {"ID", "Meta"} if "Datacenter" in item else set()
+    return {name: comparable_services(value) for name, value in sorted(item.items()) if name not in dropped and (value or name.islower())}
+
+
+def compare_services(seed, port, gateway):
+    rng = random.Random(seed)
+    for _ in range(SERVICE_CHANGES):
+        change, body = service_change(rng)
+        assert gateway.request("PUT", f"/v1/agent/{change}", body).status == fetch(port, "PUT", f"/v1/agent/{change}", body)[0], (seed, change, body)
+        for path in rng.sample(SERVICE_READS, 4):
+            found, deadline = comparable_services(gateway.request("GET", f"/v1/{path}").json()), time.monotonic() + 20
+            while (expected := comparable_services(json.loads(fetch(port, "GET", f"/v1/{path}")[1]))) != found:
+                assert time.monotonic() < deadline, f"seed {seed}, {path} after {change} {body}:\nConsul:    {expected}\nraft-http: {found}"
+                time.sleep(0.1)  # Consul's catalog can lag behind its agent.
+
+
 def test_random_requests(env):
-    """Random reads, writes, locks, sessions and transactions get the same replies from raft-http as from Consul."""
+    """Random reads, writes, locks, sessions, transactions and services get the same replies from raft-http as from Consul."""
     program = conda_program("consul")
     first, _, last = os.environ.get("RAFT_E2E_SEEDS", "1-12").partition("-")
     statuses = collections.Counter()
     with Cluster(env, n_members=1) as cluster, real_consul(cluster, program) as port:
-        gateway = Gateway(cluster)
+        gateway = Gateway(cluster, agent=Agent(cluster, "reference"))
         for seed in range(int(first), int(last or first) + 1):
             compare(seed, Side(port, ""), Side(gateway.port, gateway.token), statuses)
+            compare_services(seed, port, gateway)
     assert {200, 404, 409} <= set(statuses), statuses
     env.note(f"{statuses.total()} requests")

@@ -15,10 +15,11 @@ import threading
 
 import pytest
 import manual
+from agent import Agent
 from cluster import Cluster, Process, Skip, wait_for
-from hosts import CLIENT_PORT, PEER_PORT, HostsCluster
-from http_upgrade import convert, old_environment, upgrade_hosts
-from other_products import isolated, must, run, running
+from namespaces.hosts import CLIENT_PORT, PEER_PORT, HostsCluster
+from operating.http_upgrade import convert, old_environment, upgrade_hosts
+from third_party.other_products import isolated, must, run, running
 
 TIMEOUT_S = 90
 REST_PORT = 8008
@@ -36,13 +37,15 @@ def postgres_programs():
 
 
 class DatabaseHost:
-    def __init__(self, cluster, k, programs):
+    def __init__(self, cluster, k, programs, registers):
         self.cluster, self.k, self.programs = cluster, k, programs
         self.name = f"db{k}"
         self.dir = pathlib.Path(cluster.dir, self.name)
         self.dir.mkdir()
         shutil.chown(self.dir, "postgres", "postgres")
         self.token = secrets.token_hex(16)
+        self.socket = f"{cluster.dir}/{self.name}.sock"
+        self.agent = Agent(cluster, self.name, f"10.9.0.{k}", self.socket, cluster.network[k], start=False) if registers else None
         self.write_config()
         self.patroni = None
 
@@ -63,6 +66,8 @@ class DatabaseHost:
             },
         }
         recipe = manual.blocks(manual.section("http", "Patroni"))[0].replace("TOKEN", self.token)
+        if self.agent:
+            recipe = recipe.replace("register_service: false", "register_service: true")
         (self.dir / "patroni.yml").write_text("\n".join([recipe, *(f"{key}: {json.dumps(value)}" for key, value in rest.items())]))
         (self.dir / "patroni.yml").chmod(0o644)
 
@@ -70,11 +75,11 @@ class DatabaseHost:
         return self.cluster.inside(self.k, [*AS_POSTGRES, *isolated(self.dir, "env", "-C", self.dir, *command)])
 
     def start_gateway(self):
-        cluster, socket, token = self.cluster, f"{self.cluster.dir}/{self.name}.sock", pathlib.Path(self.cluster.dir, f"{self.name}.token")
+        cluster, socket, token = self.cluster, self.socket, pathlib.Path(self.cluster.dir, f"{self.name}.token")
         token.touch(0o600)
         token.write_text(self.token)
         self.bridge = Cluster.make_bridge(cluster, f"{self.name}-bridge", cluster.config, socket)
-        command = [cluster.program("raft-http"), "--socket", socket, "--token-file", str(token)]
+        command = [cluster.program("raft-http"), "--socket", socket, "--token-file", str(token), *(["--agent", self.agent.socket] if self.agent else [])]
         self.gateway = Process(f"{self.name}-gateway", command, f"{cluster.dir}/{self.name}-gateway.log", lambda it: "is ready" in it.log_since_start())
         for process in (self.bridge, self.gateway):
             process.command = cluster.inside(self.k, process.command)
@@ -84,6 +89,8 @@ class DatabaseHost:
     @contextlib.contextmanager
     def started(self):
         self.start_gateway()
+        if self.agent:
+            self.agent.process.start()
         try:
             with running(self.cluster, self.name, self.as_postgres("/usr/bin/patroni", "patroni.yml")) as self.patroni:
                 yield
@@ -150,16 +157,22 @@ def leader_killed(cluster):
     leader.start()
 
 
-def start_databases(cluster, stack, programs):
+def start_databases(cluster, stack, programs, registers=False):
     """Returns the primary and its replica."""
     os.chmod(cluster.dir, 0o711)
-    first, second = hosts = [DatabaseHost(cluster, k, programs) for k in (1, 2)]
+    first, second = hosts = [DatabaseHost(cluster, k, programs, registers) for k in (1, 2)]
     stack.enter_context(first.started())
     first.wait_leader_cycles(1)
     assert first.sql("CREATE TABLE writes (id serial)") is not None
     stack.enter_context(second.started())
     second.wait_replica_of(first)
     return hosts
+
+
+def wait_names(primary, replica):
+    for host in (primary, replica):
+        host.agent.wait_resolves("primary.shop", [primary.agent.address])
+        host.agent.wait_resolves("replica.shop", [replica.agent.address])
 
 
 def check_elections_demote_nobody(cluster, primary):
@@ -171,33 +184,38 @@ def check_elections_demote_nobody(cluster, primary):
     silent.pause()
     primary.wait_leader_cycles(2)
     silent.resume()
-    primary.gateway.kill()
-    primary.gateway.start()
+    for process in (primary.gateway, primary.agent.process):
+        process.kill()
+        process.start()
     primary.wait_leader_cycles(2)
     assert primary.count_in_log("demot") == 0 and primary.sql("SELECT pg_postmaster_start_time()") == started
 
 
 @pytest.mark.long
 def test_patroni(env):
-    """Patroni starts, switches over and fails over. There are never two primaries, and a raft-kv election demotes nobody."""
+    """Patroni starts, switches over and fails over, and DNS follows. There are never two primaries, and a raft-kv election demotes nobody."""
     programs = postgres_programs()
     with HostsCluster(env) as cluster, contextlib.ExitStack() as stack:
-        first, second = hosts = start_databases(cluster, stack, programs)
+        first, second = hosts = start_databases(cluster, stack, programs, registers=True)
 
         with writing_everywhere(hosts) as accepted:
             check_elections_demote_nobody(cluster, first)
+            wait_names(first, second)
 
             with leader_killed(cluster):
                 said = must(first.as_postgres("/usr/bin/patronictl", "-c", "patroni.yml", "switchover", "--candidate", second.name, "--force"))
                 assert "Successfully switched over" in said, said
                 first.wait_replica_of(second)
+                wait_names(second, first)
             wait_for(lambda: accepted[-1] == second.name, TIMEOUT_S, "a write after the switchover", interval=0.2)
             cluster.wait_agreement()
 
             with second.cut_off_from_the_store():
                 wait_for(lambda: accepted[-1] == first.name, TIMEOUT_S, "the failover", interval=0.2)
                 first.wait_leader_cycles(2)
+                first.agent.wait_resolves("primary.shop", [first.agent.address])
             second.wait_replica_of(first)
+            wait_names(first, second)
 
         primaries = [name for name, _ in itertools.groupby(accepted)]
         assert primaries == [first.name, second.name, first.name], f"two primaries accepted writes at the same time: {primaries}"

@@ -1,27 +1,32 @@
 """OpenTofu, Vault, Traefik, the consul command and nginx use the HTTP gateway, with the recipes of docs/http.md."""
 
+import concurrent.futures
 import contextlib
+import http.server
 import json
 import os
 import pathlib
 import random
+import shlex
 import shutil
 import ssl
+import threading
 
 import manual
+from agent import Agent
 from cluster import Cluster, Skip, free_ports, wait_for, words_ok, words_value
-from conda_programs import conda_program
+from third_party.conda_programs import conda_program
 from gateway import Gateway, value_of
-from held_socket import held_bridge, hold_port
-from http_upgrade import convert, old_environment, upgrade_hosts, wait_renewal
-from other_products import fetch, isolated, must, real_consul, run, running
+from injection.held_socket import held_bridge, hold_port
+from operating.http_upgrade import convert, old_environment, upgrade_hosts, wait_renewal
+from third_party.other_products import fetch, isolated, must, real_consul, run, running
 
 
 def recipe(heading, gateway, block=0):
     """Returns a code block of the manual, with this gateway's address and token."""
     text = manual.blocks(manual.section("http", heading))[block]
     text = text.replace("127.0.0.1:8500", f"127.0.0.1:{gateway.port}").replace('"TOKEN"', f'"{gateway.token}"')
-    return text.replace("$(cat /etc/raft/private/http.token)", gateway.token)
+    return text.replace("$(head -n 1 /etc/raft/private/http.token)", gateway.token)
 
 
 def with_certificate(text, folder, name):
@@ -103,13 +108,14 @@ def test_opentofu(env):
 class Vault:
     """One Vault node with its own bridge and gateway, whose sockets stay open as under systemd."""
 
-    def __init__(self, cluster, name, program):
+    def __init__(self, cluster, name, program, registers=False):
         self.bridge, path = held_bridge(cluster, f"{name}-bridge")
-        self.gateway = Gateway(cluster, f"{name}-gateway", path)
+        self.agent = Agent(cluster, name, socket=path) if registers else None
+        self.gateway = Gateway(cluster, f"{name}-gateway", path, agent=self.agent)
         hold_port(self.gateway)
         self.port, cluster_port = free_ports(2)
         config = pathlib.Path(cluster.dir, f"{name}.hcl")
-        text = "\n".join(recipe("Vault", self.gateway, block) for block in (0, 1))
+        text = "\n".join(recipe("Vault", self.gateway, block) for block in range(3 if registers else 2))
         text = text.replace("10.0.0.1:8200", f"127.0.0.1:{self.port}").replace("10.0.0.1:8201", f"127.0.0.1:{cluster_port}")
         config.write_text(with_certificate(text, cluster.dir, "vault"), encoding="ascii")
         self.tls = ssl.create_default_context(cafile=f"{cluster.dir}/vault.crt")
@@ -119,6 +125,11 @@ class Vault:
         status, text, _ = fetch(self.port, method, f"/v1/{path}", body, {"X-Vault-Token": token}, self.tls)
         assert status in (200, 204), f"{method} {path}: {status} {text}"
         return json.loads(text or "{}")
+
+    def wait_name(self, tag, *nodes):
+        """The nodes share an address, so only their ports tell them apart."""
+        ports = [node.port for node in nodes]
+        wait_for(lambda: [value[-2] for value in self.agent.resolve(f"{tag}.vault", "SRV")] == ports, 60, f"{tag}.vault to be {ports}", interval=0.2)
 
     def wait_state(self, state):
         status = {"uninitialized": 501, "sealed": 503, "standby": 429, "active": 200}[state]
@@ -139,10 +150,10 @@ def initialise_vault(first, second):
 
 
 def test_vault(env):
-    """Vault's active node stays active through an election. After it is killed, the standby takes over and has the secrets."""
+    """Vault's active node stays active through an election. After it is killed, the standby takes over its secrets and its name in DNS."""
     program = conda_program("vault")
     with Cluster(env, n_members=3) as cluster:
-        first, second = (Vault(cluster, name, program) for name in ("vault-1", "vault-2"))
+        first, second = (Vault(cluster, name, program, registers=True) for name in ("vault-1", "vault-2"))
         with running(cluster, "vault-1", first.command) as active, running(cluster, "vault-2", second.command):
             token = initialise_vault(first, second)
             first.call("PUT", "secret/before", {"password": "one"}, token)
@@ -150,10 +161,15 @@ def test_vault(env):
             first.call("PUT", "secret/after", {"password": "two"}, token)
             assert first.call("GET", "sys/leader")["is_self"] and not second.call("GET", "sys/leader")["is_self"]
             assert "leadership lost" not in active.log_since_start()
+            second.wait_name("active", first)
+            first.wait_name("standby", second)
 
             active.kill()
             first.gateway.process.kill()
             second.wait_state("active")
+            for node in (first, second):
+                node.wait_name("active", second)
+                node.wait_name("standby")
             assert second.call("LIST", "secret", token=token)["data"]["keys"] == ["after", "before"]
             assert [second.call("GET", f"secret/{name}", token=token)["data"]["password"] for name in ("before", "after")] == ["one", "two"]
             second.call("DELETE", "secret/before", token=token)
@@ -183,19 +199,103 @@ def test_vault_through_the_upgrade(env):
             assert second.call("GET", "secret/a", token=token)["data"]["password"] == "one"
 
 
+class Backend(http.server.BaseHTTPRequestHandler):
+    """Replies with its own address."""
+
+    def do_GET(self):
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(self.server.server_address[0].encode())
+
+    def log_message(self, *_):
+        pass
+
+
+@contextlib.contextmanager
+def backend(address, port):
+    with http.server.ThreadingHTTPServer((address, port), Backend) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield
+        finally:
+            server.shutdown()
+
+
+@contextlib.contextmanager
+def requesting(ask):
+    """Yields the growing list of replies to a steady stream of requests."""
+    replies, done = [], threading.Event()
+
+    def repeat():
+        while not done.wait(0.01):
+            replies.append(ask())
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        stream = pool.submit(repeat)
+        try:
+            yield replies
+        finally:
+            done.set()
+        stream.result()
+
+
+def check_traefik_loses_no_request(cluster, gateway, agents, port):
+    backend_port, = free_ports(1)
+    near, far = agents
+
+    def raftctl(agent, line):
+        """raftctl expects the definitions beside its configuration, and the agent's socket beside that of the bridge."""
+        settings = pathlib.Path(cluster.config).read_text(encoding="ascii")
+        assert cluster.socket in settings
+        (agent.dir / "raft.conf").write_text(settings.replace(cluster.socket, f"{os.path.dirname(agent.socket)}/kv.sock"), encoding="ascii")
+        must([cluster.program("raftctl"), "--config", agent.dir / "raft.conf", *shlex.split(line.replace("\\\n", ""))[1:]])
+
+    def ask():
+        return fetch(port, "GET", "/", headers={"Host": "shop.example"})[:2]
+
+    def wait_served_by(*serving):
+        start, wanted = len(replies), {(200, agent.address.encode()) for agent in serving}
+        wait_for(lambda: len(replies) > start + 20 and set(replies[-20:]) == wanted, 60, f"replies from {wanted}", interval=0.1)
+
+    with backend(near.address, backend_port), contextlib.ExitStack() as far_backend:
+        far_backend.enter_context(backend(far.address, backend_port))
+        for agent in agents:
+            raftctl(agent, recipe("Traefik", gateway, 1).replace("8080", str(backend_port)))
+        wait_for(lambda: ask()[0] == 200, 60, "the route from the tags", interval=0.1)
+        with requesting(ask) as replies:
+            wait_served_by(near, far)
+            kill_leader(cluster)
+            wait_served_by(near, far)
+            raftctl(far, "raftctl service drain web")
+            wait_served_by(near)
+            far_backend.close()
+            for process in (gateway.process, near.process):
+                process.kill()
+                wait_served_by(near)
+                process.start()
+            far_backend.enter_context(backend(far.address, backend_port))
+            raftctl(far, "raftctl service drain web --off")
+            wait_served_by(near, far)
+    assert {status for status, _ in replies} == {200}
+    cluster.env.note(f"{len(replies)} requests")
+
+
 def test_traefik(env):
-    """Traefik follows routes that are written with the line protocol, also after an election and a restart of the gateway."""
+    """Traefik follows routes in keys and in tags. It loses no request to a drain, an election, or a restart of gateway and agent."""
     program = conda_program("traefik")
     with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
-        gateway = Gateway(cluster)
+        agents = [Agent(cluster, f"host{k}", f"127.0.0.{k}") for k in (1, 2)]
+        gateway = Gateway(cluster, agent=agents[0])
         port, = free_ports(1)
         config = pathlib.Path(cluster.dir, "traefik.yml")
-        config.write_text(json.dumps({
+        rest = {
+            "  providersThrottleDuration": "100ms",  # This line and the next one continue the recipe's providers.
+            "  consul": {"endpoints": [f"127.0.0.1:{gateway.port}"], "token": gateway.token},
             "global": {"checkNewVersion": False, "sendAnonymousUsage": False},
             "entryPoints": {"web": {"address": f"127.0.0.1:{port}"}},
             "ping": {"manualRouting": True},
-            "providers": {"providersThrottleDuration": "100ms", "consul": {"endpoints": [f"127.0.0.1:{gateway.port}"], "token": gateway.token}},
-        }), encoding="ascii")
+        }
+        config.write_text("\n".join([recipe("Traefik", gateway), *(f"{key}: {json.dumps(value)}" for key, value in rest.items())]), encoding="ascii")
 
         def add_route(name):
             words_ok(client.ask("put", f"traefik/http/routers/{name}/service", "ping@internal"))
@@ -215,13 +315,14 @@ def test_traefik(env):
             client.ask("delete", "-p", "traefik/http/routers/first/")
             wait_status("first", 404)
             wait_status("second", 200)
+            check_traefik_loses_no_request(cluster, gateway, agents, port)
 
 
 def test_consul_command(env):
-    """consul kv writes, lists, exports and imports keys. consul lock admits one job across two gateways, and its semaphore two."""
+    """consul kv, services, catalog and maint work. consul lock admits one job across two gateways, and its semaphore two."""
     program = conda_program("consul")
     with Cluster(env, n_members=3) as cluster:
-        gateways = [Gateway(cluster, name=name) for name in ("gateway-1", "gateway-2")]
+        gateways = [Gateway(cluster, "gateway-1", agent=Agent(cluster)), Gateway(cluster, "gateway-2")]
 
         def consul(*words, gateway=gateways[0]):
             return isolated(cluster.dir, program, *words, CONSUL_HTTP_ADDR=f"127.0.0.1:{gateway.port}", CONSUL_HTTP_TOKEN=gateway.token)
@@ -239,8 +340,15 @@ def test_consul_command(env):
         assert "No key exists" in run(consul("kv", "get", "app/name")).stderr
         must(consul("kv", "import", "-"), input=exported)
         assert must(consul("kv", "export", "app/")) == exported and [entry["flags"] for entry in json.loads(exported)] == [0, 43]
-        catalog = run(consul("catalog", "services"))
-        assert catalog.returncode == 1 and catalog.stdout == "", catalog
+
+        must(consul("services", "register", "-name=web", "-port=80", "-tag=a", "-tag=b", "-meta=zone=x"))
+        assert must(consul("catalog", "services", "-tags")).split() == ["web", "a,b"]
+        assert must(consul("catalog", "nodes", "-service=web")).split()[-2:] == ["127.0.0.1", "dc1"]
+        must(consul("maint", "-enable", "-service=web", "-reason=new disk"))
+        assert "new disk" in must(consul("maint"))
+        must(consul("services", "deregister", "-id=web"))
+        assert must(consul("catalog", "services")) == ""
+        assert "install the package raft-kv-agent" in run(consul("catalog", "services", gateway=gateways[1])).stderr
 
         for limit in (1, 2):
             events = pathlib.Path(cluster.dir, f"events-{limit}")
@@ -259,11 +367,31 @@ def test_consul_command(env):
             assert len(steps) == 6 and max(sum(steps[:k]) for k in range(6)) == limit, steps
 
 
+def write_consul_files(folder):
+    """Writes a folder as Consul's users have it: settings, ordinary definitions, and two that raft-agent rejects."""
+    closed = f"localhost:{free_ports(1)[0]}"
+    http_check = {"id": "api", "name": "API", "http": f"http://{closed}/up", "method": "HEAD", "header": {"X-A": ["b"]}, "interval": "10s", "timeout": "1s"}
+    files = {
+        "consul": {"log_level": "warn"},
+        "my web": {"service": {"name": "web", "tags": ["v1"], "port": 80, "meta": {"a": "b"}, "enable_tag_override": False, "check": http_check}},
+        "db": {"services": [{"id": "db1", "name": "db", "address": "db.example", "port": 5432, "weights": {"passing": 5, "warning": 1}},
+                            {"id": "db2", "name": "db", "checks": [{"tcp": closed, "interval": "5s"}, {"ttl": "1m", "notes": "n"}]}]},
+        "acl": {"service": {"name": "acl", "token": "secret"}},
+        "disk": {"check": {"name": "disk", "ttl": "1m"}},
+        "mail": {"Service": {"Name": "mail", "Port": 25}},
+    }
+    folder.mkdir()
+    for name, content in files.items():
+        (folder / f"{name}.json").write_text(json.dumps(content, indent=2), encoding="ascii")
+
+
 def test_move_from_consul(env):
-    """The manual's commands move the keys of a running Consul, and a lock that was used there works afterwards."""
+    """The manual's commands move the keys and services of a running Consul, and a lock that was used there works afterwards."""
     program = conda_program("consul")
     with Cluster(env, n_members=1) as cluster:
-        gateway = Gateway(cluster)
+        agent, folder = Agent(cluster, start=False), pathlib.Path(cluster.dir, "consul.d")
+        gateway = Gateway(cluster, agent=agent)
+        write_consul_files(folder)
 
         def shell(script, port, **variables):
             path = f"{os.path.dirname(program)}:/usr/bin:/bin"
@@ -271,12 +399,23 @@ def test_move_from_consul(env):
 
         lock_flags = 3304740253564472344  # Lock clients reject a key without these flags.
         keys = {"app/": b"", "app/caf%C3%A9%20100%25": bytes(range(256)), "large": b"x" * (512 << 10), f"job/.lock?flags={lock_flags}": b""}
-        with real_consul(cluster, program) as port:
+        with real_consul(cluster, program, "-config-dir", folder) as port:
+            services, checks = (json.loads(fetch(port, "GET", f"/v1/agent/{what}")[1]) for what in ("services", "checks"))
             assert all(fetch(port, "PUT", f"/v1/kv/{key}", value)[0] == 200 for key, value in keys.items())
             shell(recipe("Move from Consul", gateway, 0), port)
         shell(recipe("Move from Consul", gateway, 2), gateway.port)
         assert {key: value_of(gateway.get(key)) for key in keys} == keys
         assert shell("consul lock job echo done", gateway.port, CONSUL_HTTP_TOKEN_FILE=gateway.token_file) == "done\n"
+
+        copy, _, health = recipe("Move from Consul", gateway, 3).splitlines()
+        shell(copy.replace("/etc/consul.d", str(folder)).replace("/etc/raft/services", str(agent.services)).replace("raft-agent", str(os.getgid())), gateway.port)
+        agent.process.start()
+        said = cluster.raftctl(*health.split()[1:]).stdout.decode()
+        assert "acl.json" in said and "'token'" in said and "consul.json" not in said, said
+        assert "disk.json" in said and "'check'" in said, said
+        del services["acl"], checks["disk"]
+        assert gateway.request("GET", "/v1/agent/services").json() == services
+        assert gateway.request("GET", "/v1/agent/checks").json().keys() == checks.keys()
 
 
 def test_tls_proxy(env):
@@ -284,11 +423,11 @@ def test_tls_proxy(env):
     nginx = shutil.which("nginx", path="/usr/sbin:/usr/bin")
     if not nginx or not shutil.which("openssl"):
         raise Skip("there is no nginx or no openssl here; packaging/install-deps installs them")
-    with Cluster(env, n_members=1) as cluster:
-        gateway = Gateway(cluster)
+    with Cluster(env, n_members=1, sockets={"ci": {"prefix": "ci/", "path": "{dir}/ci.sock"}}) as cluster:
+        gateway = Gateway(cluster, socket=f"{cluster.dir}/ci.sock")
         folder, (port,) = cluster.dir, free_ports(1)
         server = recipe("A TLS proxy for remote clients", gateway).replace("listen 8501", f"listen 127.0.0.1:{port}")
-        server = with_certificate(server, folder, "raft-http")
+        server = with_certificate(server.replace("127.0.0.1:8510", f"127.0.0.1:{gateway.port}"), folder, "raft-http")
         paths = "".join(f"{use}_temp_path {folder}/{use};" for use in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         config = pathlib.Path(folder, "nginx.conf")
         config.write_text(f"daemon off; master_process off; pid {folder}/nginx.pid; events {{}} http {{ access_log off; {paths}\n{server}\n}}")
@@ -302,7 +441,7 @@ def test_tls_proxy(env):
             value = "x" * (512 << 10)
             assert curl("a/b%20c", "-X", "PUT", "--data-binary", "@-", input=value).split() == ["true", "200"]
             assert curl("a/b%20c?raw") == f"{value} 200"
-            assert cluster.raftctl("get", "a/b c").stdout.decode() == value
+            assert cluster.raftctl("get", "ci/a/b c").stdout.decode() == value
             assert curl("a/b%20c?raw", token="wrong").endswith(" 403")
             assert b"raftkv_http_outage 0" in fetch(port, "GET", "/metrics", tls=ssl.create_default_context(cafile=f"{folder}/raft-http.crt"))[1]
 

@@ -8,7 +8,7 @@ import socket
 import threading
 
 from cluster import Cluster, words_ok
-from exports import NEGATIVE, ctl, load, named_keys, start, state
+from operating.exports import NEGATIVE, ctl, load, named_keys, start, state
 
 WANTED = b"wanted-value"
 

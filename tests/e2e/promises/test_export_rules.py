@@ -5,12 +5,12 @@ import json
 import os
 import resource
 
-from applications import app
+from operating.applications import app
 from cluster import Cluster, free_ports, wait_for
-from exports import FAILED, USAGE, ctl, load, named_keys, put, start, state
+from operating.exports import FAILED, USAGE, ctl, load, named_keys, put, start, state
 from gateway import Gateway
-from protocol_clients import PATIENT, Line, Redis
-from unprivileged_user import User
+from store_clients.protocol_clients import PATIENT, Line, Redis
+from operating.unprivileged_user import User
 
 
 def history(cluster, prefix):

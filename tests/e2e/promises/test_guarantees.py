@@ -8,7 +8,7 @@ import pytest
 from cluster import Cluster, wait_for
 from gateway import Gateway, operation
 from kvclient import ask_all
-from protocol_clients import PATIENT, Http, Line, Redis, Rejected
+from store_clients.protocol_clients import PATIENT, Http, Line, Redis, Rejected
 from scrape import Metrics
 
 

@@ -6,9 +6,9 @@ import time
 import pytest
 from cluster import Cluster, built, wait_for
 from gateway import Gateway
-from protocol_clients import PATIENT, Http, Line, Redis
+from store_clients.protocol_clients import PATIENT, Http, Line, Redis
 from scrape import Metrics
-from slow_disk import SlowDisk
+from injection.slow_disk import SlowDisk
 
 PROTOCOLS = pytest.mark.parametrize("protocol", [Line, Redis])
 

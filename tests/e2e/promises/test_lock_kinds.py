@@ -6,7 +6,7 @@ import time
 
 from cluster import Cluster, wait_for
 from gateway import Gateway
-from protocol_clients import PATIENT, Http, Line, Redis
+from store_clients.protocol_clients import PATIENT, Http, Line, Redis
 
 HELD_KEYS = ["hold", "RAFT.HOLD"]
 KINDS = [*HELD_KEYS, "lease", "session", "SET-NX"]

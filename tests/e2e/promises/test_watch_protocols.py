@@ -5,7 +5,7 @@ import contextlib
 import pytest
 from cluster import Cluster, wait_for
 from gateway import Gateway
-from protocol_clients import PATIENT, Line, Redis, resp
+from store_clients.protocol_clients import PATIENT, Line, Redis, resp
 from scrape import Metrics
 
 

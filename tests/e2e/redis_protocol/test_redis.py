@@ -7,7 +7,7 @@ import socket
 import subprocess
 
 from cluster import Cluster, free_ports, wait_for
-from redis_server import RedisServer  # This import must come first, because it adds tests/redis to sys.path.
+from third_party.redis_server import RedisServer
 from comparison import Comparison, report
 from notifications import NotificationsComparison
 from scrape import Metrics

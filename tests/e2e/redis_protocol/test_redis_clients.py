@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 from cluster import Cluster, Skip, wait_for
-from held_socket import held_bridge
+from injection.held_socket import held_bridge
 from system_python import PYTHON
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[2] / "redis/clients"

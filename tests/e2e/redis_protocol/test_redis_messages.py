@@ -6,10 +6,7 @@ import selectors
 
 import pytest
 from cluster import Cluster, wait_for
-import redis_server  # This import adds tests/redis to sys.path for the next import.
 from resp import CLOSED, Connection, encode, parse
-
-assert redis_server
 
 
 def pipeline(*commands):

@@ -10,8 +10,8 @@ import urllib.request
 
 import manual
 from cluster import Cluster, free_ports, wait_for
-from held_socket import held_bridge
-from redis_server import RedisServer  # This import must come first, because it adds tests/redis to sys.path.
+from injection.held_socket import held_bridge
+from third_party.redis_server import RedisServer
 from resp import Connection
 from system_python import PYTHON
 

@@ -3,7 +3,7 @@
 import re
 import subprocess
 
-from cluster import Cluster, wait_for
+from cluster import wait_for
 
 TIMEOUT_S = 60
 
@@ -51,24 +51,22 @@ def check_benchmark(path, *options):
     assert result.returncode == 0 and tests == ["PING_INLINE", "PING_MBULK", "SET", "GET", "INCR", "MSET (10 keys)"], result
 
 
-def test_redis_cli(env):
+def test_redis_cli(cluster):
     """redis-cli works as with Redis, including --pipe, --scan and --bigkeys. It sees no error when the leader dies."""
-    with Cluster(env, n_members=3) as cluster:
-        check_commands(cluster.socket)
-        check_many_keys(cluster.socket)
-        command = ["redis-cli", "-s", cluster.socket, "-r", "1000", "incr", "count"]
-        with open(f"{cluster.dir}/count", "w+", encoding="ascii") as output:
-            with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT) as counting:
-                wait_for(lambda: cli(cluster.socket, "get", "count").strip().isdigit(), TIMEOUT_S, "the first count")
-                cluster.members[cluster.wait_leader()].kill()
-                assert counting.wait(TIMEOUT_S) == 0
-            output.seek(0)
-            assert output.read().split() == [str(number) for number in range(1, 1001)]
+    check_commands(cluster.socket)
+    check_many_keys(cluster.socket)
+    command = ["redis-cli", "-s", cluster.socket, "-r", "1000", "incr", "count"]
+    with open(f"{cluster.dir}/count", "w+", encoding="ascii") as output:
+        with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT) as counting:
+            wait_for(lambda: cli(cluster.socket, "get", "count").strip().isdigit(), TIMEOUT_S, "the first count")
+            cluster.members[cluster.wait_leader()].kill()
+            assert counting.wait(TIMEOUT_S) == 0
+        output.seek(0)
+        assert output.read().split() == [str(number) for number in range(1, 1001)]
 
 
-def test_redis_benchmark(env):
+def test_redis_benchmark(cluster):
     """redis-benchmark's string tests get no error, with and without pipelining."""
-    with Cluster(env, n_members=3) as cluster:
-        check_benchmark(cluster.socket)
-        # With the default of 50 clients, a busy machine would exceed the bridge's timeout of 1.5 s.
-        check_benchmark(cluster.socket, "-P", "16", "-c", "20")
+    check_benchmark(cluster.socket)
+    # With the default of 50 clients, a busy machine would exceed the bridge's timeout of 1.5 s.
+    check_benchmark(cluster.socket, "-P", "16", "-c", "20")

@@ -5,7 +5,7 @@ import pathlib
 import threading
 
 from cluster import Cluster, wait_for
-from redis_server import RedisServer  # This import must come first, because it adds tests/redis to sys.path.
+from third_party.redis_server import RedisServer
 from resp import Connection, encode, parse
 from scrape import Metrics
 

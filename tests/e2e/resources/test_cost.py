@@ -5,6 +5,7 @@ import re
 import struct
 
 import zmtp
+import pytest
 from cluster import Cluster, Skip, wait_for, words_ok
 from kvclient import ask_all, join
 from scrape import Metrics
@@ -94,33 +95,33 @@ def test_member_without_memory_for_its_snapshot_says_how_much_it_needs(env):
         starts_only_with_the_memory_that_it_names(cluster, 150, 200)
 
 
-def test_turns_keep_their_shares_of_work(env):
+@pytest.mark.cluster(n_members=1, raft=METRICS, bridge=PATIENT)
+def test_turns_keep_their_shares_of_work(env, cluster, client):
     """Under expensive pipelines and several watchers, the work per event loop iteration stays within its budget."""
-    with Cluster(env, n_members=1, raft=METRICS, bridge=PATIENT) as cluster, cluster.connect() as client:
-        wait_level(cluster)
-        watchers = [cluster.connect_to(cluster.add_bridge(f"watcher-{k}")[1]) for k in range(4)]
-        for watcher in watchers:
-            watcher.send(b"watch n/\n")
-            watcher.receive_line()
-        keys = [b"n/%d" % k for k in range(20_000)]
-        for words in ask_all(cluster.socket, [join("put", key, b"1") for key in keys], depth=2000):
-            words_ok(words)
-        assert redis(client, [("SETRANGE", "large", 200_000, "x")]) == [b":200001"]
-        for commands in (
-            [("INCR", key) for key in keys],
-            [("INCRBYFLOAT", "large", 1)] * 2000,
-            [("APPEND", "large", "x")] * 300,
-            [("COPY", "large", "copy", "REPLACE")] * 300,
-            [("PEXPIRE", "large", 1_000_000 + k) for k in range(300)],
-            [("EXISTS", *keys[:200])] * 300,
-            [("DBSIZE",)] * 5000,
-        ):
-            assert not any(reply.startswith(b"-") and b"float" not in reply for reply in redis(client, commands)), f"{commands[0][0]}"
-        for watcher in watchers:
-            watcher.close()
-        most = metric(cluster, 1, "raftkv_loop_turn_work_max")
-        env.note(f"{most:.0f} units in a turn")
-        assert SHARE <= most <= 6 * SHARE
+    wait_level(cluster)
+    watchers = [cluster.connect_to(cluster.add_bridge(f"watcher-{k}")[1]) for k in range(4)]
+    for watcher in watchers:
+        watcher.send(b"watch n/\n")
+        watcher.receive_line()
+    keys = [b"n/%d" % k for k in range(20_000)]
+    for words in ask_all(cluster.socket, [join("put", key, b"1") for key in keys], depth=2000):
+        words_ok(words)
+    assert redis(client, [("SETRANGE", "large", 200_000, "x")]) == [b":200001"]
+    for commands in (
+        [("INCR", key) for key in keys],
+        [("INCRBYFLOAT", "large", 1)] * 2000,
+        [("APPEND", "large", "x")] * 300,
+        [("COPY", "large", "copy", "REPLACE")] * 300,
+        [("PEXPIRE", "large", 1_000_000 + k) for k in range(300)],
+        [("EXISTS", *keys[:200])] * 300,
+        [("DBSIZE",)] * 5000,
+    ):
+        assert not any(reply.startswith(b"-") and b"float" not in reply for reply in redis(client, commands)), f"{commands[0][0]}"
+    for watcher in watchers:
+        watcher.close()
+    most = metric(cluster, 1, "raftkv_loop_turn_work_max")
+    env.note(f"{most:.0f} units in a turn")
+    assert SHARE <= most <= 6 * SHARE
 
 
 def test_rewrites_of_large_values_are_taken_some_at_a_time(env):

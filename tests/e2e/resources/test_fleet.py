@@ -9,7 +9,7 @@ import pytest
 import access_keys
 import curve
 import zmtp
-from client_hosts import ClientHosts
+from store_clients.client_hosts import ClientHosts
 from cluster import Cluster, Skip, wait_for
 from scrape import Metrics
 
@@ -106,9 +106,8 @@ def test_all_connections_of_a_fleet_can_wait_at_once(env):
         cluster.members[leader].kill()  # A clean stop would try to transfer leadership for two of these long timeouts.
 
 
-def test_leadership_moves_to_the_member_that_a_fleet_reaches(env):
+def test_leadership_moves_to_the_member_that_a_fleet_reaches(cluster):
     """200 clients keep asking a follower for the leader, as bridges do if a firewall hides the leader. That follower takes over."""
-    with Cluster(env, n_members=3) as cluster:
-        follower = cluster.followers(cluster.wait_leader())[0]
-        with connections_to(cluster, follower, 200) as connections:
-            wait_for(lambda: ask_for_leader(cluster, connections) or cluster.leader() == follower, 45, "the transfer", interval=0.3)
+    follower = cluster.followers(cluster.wait_leader())[0]
+    with connections_to(cluster, follower, 200) as connections:
+        wait_for(lambda: ask_for_leader(cluster, connections) or cluster.leader() == follower, 45, "the transfer", interval=0.3)

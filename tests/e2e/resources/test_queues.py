@@ -8,7 +8,7 @@ import struct
 
 import zmtp
 from cluster import Cluster, Skip, process_field, wait_for, words_ok
-from hosts import CLIENT_PORT, SO_RCVBUFFORCE, HostsCluster, address
+from namespaces.hosts import CLIENT_PORT, SO_RCVBUFFORCE, HostsCluster, address
 from kvclient import ask_all, join
 from scrape import Metrics
 

@@ -1,4 +1,4 @@
-"""Runs the procedures of raft-kv(7) that grant and revoke access, verbatim on simulated hosts, and checks which keys work afterwards."""
+"""Runs the procedures of the manual that grant and revoke access, verbatim on simulated hosts, and checks which keys work afterwards."""
 
 import os
 import re
@@ -6,7 +6,7 @@ import shutil
 import time
 
 from cluster import wait_for
-from manual_hosts import World, carry_out, procedure
+from namespaces.manual_hosts import World, carry_out, procedure
 
 UNREACHABLE, FAILED = 3, 4
 FOUNDERS = {(f"host{k}", name) for k in (1, 2, 3) for name in ("bridge", "operator", f"member-{k}")}
@@ -35,7 +35,7 @@ def expect_access(world, expected):
 
 
 def connect_host9(world):
-    carry_out(world, procedure("installation", "Let users and hosts connect"), [None, 1, 1, 1, 9, 9])
+    carry_out(world, procedure("older-installations", "Add a client host without a token"), [1, 1, 1, 9, 9])
     wait_for(world[9].writes, 20, "a write from host9")
     keep_keys(world)
 
@@ -81,7 +81,7 @@ def test_a_member_joins_and_another_leaves(env):
         assert "First remove it from the cluster" in world[1].attempt("raftctl key remove host3").stderr
         assert "is not on this host" in world[1].attempt("raftctl key new member 2").stderr
         world[2].member.stop()
-        carry_out(world, procedure("operations", "Add a member"), [1, 1, 1, 4, 4, 1, [1, 3, 4], None])
+        carry_out(world, procedure("older-installations", "Add a member without a token"), [1, 1, 1, 4, 4, 1, [1, 3, 4], None])
         wait_for(lambda: world[4].attempt("raftctl health --id 4").returncode == 0, 30, "member 4 to vote")
         wait_for(lambda: world[1].attempt("raftctl transfer 4").returncode == 0, 30, "member 4 to lead")
         world[2].member.start()
@@ -153,7 +153,7 @@ def test_files_that_differ_wait_for_the_operator(env):
         for k in (1, 2, 3):
             world[k].run(f"raftctl reload --id {k}")
         wait_for(lambda: any("cannot move into the log" in world[k].member.log_since_start() for k in (1, 2, 3)), 20, "the leader to compare")
-        shown, _ = carry_out(world, procedure("upgrading", "Move the list of credentials into the log"), [1, 1])
+        shown, _ = carry_out(world, procedure("older-installations", "Move the list of credentials into the log"), [1, 1])
         assert re.search(r"Member 2 accepts other keys.*\n  only there  client +\S+  host9\n", shown) and "Member 3" not in shown, shown
         assert world[3].keys()["in_log"] and "[!]differ" not in world[1].run("raftctl health")
         expect_access(world, FOUNDERS | {("host9", "bridge")})
@@ -171,13 +171,13 @@ def test_new_clusters_keep_the_list(env):
             world[k].run("systemctl stop 'raft@*'")
         assert world[2].attempt("raftctl key remove host9").returncode == UNREACHABLE, "a change of the file would count for nothing"
 
-        stop, save, put_away, _, restore, start = procedure("backup", "Restore a backup")
+        stop, save, put_away, _, restore, start = procedure("recovery", "Restore a backup")
         carry_out(world, [stop, save, put_away, "mkdir /var/lib/raft/1", restore.replace("FILE", "/run/backup"), start], [1] * 6)
         wait_for(world[9].writes, 30, "a write to the restored cluster")
         expect_access(world, expected)
         world[1].member.stop()
 
-        recover, start = procedure("backup", "Recover from quorum loss")[1:3]
+        recover, start = procedure("recovery", "Recover from quorum loss")[1:3]
         carry_out(world, [recover, start], [2, 2])
         wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
         world[1].run("raftctl init --from-cluster")
@@ -193,8 +193,8 @@ def test_an_outdated_copy_is_found(env):
         assert "[!]outdated copy" not in world[2].run("raftctl health") and "[!]outdated copy" in world[3].run("raftctl health")
         for k in (1, 2, 3):
             world[k].run("systemctl stop 'raft@*'")
-        recover, start = procedure("backup", "Recover from quorum loss")[1:3]
-        put_away, start_empty, add = procedure("backup", "Bring back another survivor")
+        recover, start = procedure("recovery", "Recover from quorum loss")[1:3]
+        put_away, start_empty, add = procedure("recovery", "Bring back another survivor")
         carry_out(world, [recover, start], [2, 2])
         wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
         carry_out(world, [put_away, "mkdir /var/lib/raft/3", "raftctl key save", start_empty, add], [3, 3, 3, 3, 2])

@@ -4,8 +4,8 @@ import functools
 import json
 
 from cluster import wait_for, words_ok
-from hosts import Capture, HostsCluster
-from keyed_cluster import HostsWithKeys
+from namespaces.hosts import Capture, HostsCluster
+from operating.keyed_cluster import HostsWithKeys
 from zmtp import load_xxh3
 
 NAME = "secretshop"

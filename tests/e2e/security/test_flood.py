@@ -1,4 +1,4 @@
-"""Floods members with connections that have wrong keys or no keys, while the firewall rules of raft-kv(7) are active."""
+"""Floods members with connections that have wrong keys or no keys, while the firewall rules of the manual are active."""
 
 import json
 import pathlib
@@ -13,9 +13,9 @@ import pytest
 import manual
 from cluster import Skip, wait_for
 from history import History
-from hosts import CLIENT_PORT, PEER_PORT, HostsCluster
+from namespaces.hosts import CLIENT_PORT, PEER_PORT, HostsCluster
 from load import Counter, Load
-from keyed_cluster import HostsWithKeys, public_key
+from operating.keyed_cluster import HostsWithKeys, public_key
 
 MIB = 1024 * 1024
 RATE = 1000

@@ -120,9 +120,8 @@ def test_a_large_first_frame_gets_through_among_strangers(env):
                 stack.enter_context(zmtp.connect(endpoint))
 
 
-def test_a_large_first_request_gets_through(env):
+def test_a_large_first_request_gets_through(cluster):
     """A client's first request may carry a value of 1 MiB."""
-    with Cluster(env, n_members=3) as cluster:
-        with cluster.connect() as client:
-            words_ok(client.ask("put", b"k", b"x" * MIB))
-        cluster.wait_agreement()
+    with cluster.connect() as client:
+        words_ok(client.ask("put", b"k", b"x" * MIB))
+    cluster.wait_agreement()

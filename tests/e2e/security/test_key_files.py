@@ -7,7 +7,7 @@ import shlex
 import shutil
 import subprocess
 
-from key_folder import Folder, folder
+from operating.key_folder import Folder, folder
 
 NEGATIVE = 1
 USAGE = 2

@@ -13,10 +13,10 @@ import tempfile
 import pytest
 import zmtp
 from cluster import Cluster, Skip, wait_for, words_error, words_ok, words_value
-from hosts import HostsCluster
+from namespaces.hosts import HostsCluster
 from load import Counting
-from key_folder import folder as host_folder
-from keyed_cluster import FILES, HostsWithKeys, WithKeys, public_key
+from operating.key_folder import folder as host_folder
+from operating.keyed_cluster import FILES, HostsWithKeys, WithKeys, public_key
 
 NEGATIVE = 1
 UNREACHABLE = 3

@@ -11,7 +11,7 @@ import access_keys
 import curve
 import zmtp
 from cluster import Cluster, Skip, wait_for
-from fresh_hosts import FreshHosts
+from namespaces.fresh_hosts import FreshHosts
 
 PREFIX = "raftkv1_"
 KEYS, INVITATIONS, CHANGE_INVITATIONS, TRADE, CLUSTER_KEY = 24, 31, 32, 33, 34

@@ -6,12 +6,15 @@ import re
 import subprocess
 
 import pytest
-from applications import listed
+from operating.applications import listed
 from cluster import Cluster, wait_for
 from gateway import Gateway, value_of
 
 STORED = sorted(path.parent for path in (pathlib.Path(__file__).resolve().parents[2] / "data").glob("*/state.json"))
+assert len(STORED) >= 3, STORED
 SOCKETS = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}}
+# These keys of 0.6 end with their sessions. The lock-delays of the sessions that had ended before keep running.
+OF_UNCONVERTED_SESSION = re.compile(rb"put -t @\d+ \S*(\.raft-http/id/\S+|/http/delete|\.raft-http/(lock|wait)/\S+/release) ")
 
 
 class Stored(Cluster):
@@ -29,6 +32,19 @@ class Stored(Cluster):
 def lasting(dump):
     """Returns the lines of a dump, without the short-lived keys that have expired since the data were written."""
     return [line for line in dump.splitlines() if b"/soon " not in line]
+
+
+def after_restore(dump):
+    """Returns the dump without the leases that have a TTL. Their keys that detach keep their value, flags and lock index."""
+    lines = []
+    for line in dump.splitlines():
+        if OF_UNCONVERTED_SESSION.match(line):
+            continue
+        if not line.startswith(b"hold -m ") or b"/endless" in line or b"/ended " in line:
+            lines.append(line)
+        elif line.startswith(b"hold -m detach "):
+            lines.append(re.sub(rb"^hold -m detach -o \S+", b"put", line))
+    return b"\n".join(lines)
 
 
 def read_http(gateways):
@@ -66,13 +82,13 @@ def expect_http(cluster, has_side_keys):
             expect_locks(gateway, folder)
 
 
-def expect_state(cluster, folder):
+def expect_state(cluster, folder, is_restored=False):
     """Checks that keys, values and TTLs match the saved dump.
     If no key has expired, also compares the state hash, which covers sessions."""
     cluster.begin()
     wait_for(lambda: b"/soon " not in cluster.dump(1), 20, "keys to be removed whose deadline passed long ago", interval=0.25)
     written = (folder / "dump").read_bytes()
-    assert lasting(cluster.dump(1)) == lasting(written)
+    assert lasting(cluster.dump(1)) == lasting(after_restore(written) if is_restored else written)
     state = json.loads((folder / "state.json").read_text(encoding="ascii"))
     if lasting(written) == written.splitlines():
         assert cluster.member_status()[1]["state_hash"] == state["state_hash"]
@@ -81,27 +97,31 @@ def expect_state(cluster, folder):
         assert int(client.ask("put", b"new", b"1")[1]) > state["applied"]
     rows = [(row["prefix"], row["access"], row["quota"], row["connections_max"]) for row in listed(cluster).values()]
     assert rows == ([("after/", "write", 2**30, 7), ("before/", "read", 2**30, 7)] if folder.name >= "0.7" else [])
-    if folder.name.endswith("-http"):
-        expect_http(cluster, has_side_keys=folder.name == "0.6-http")
+    has_side_keys = folder.name == "0.6-http"
+    if folder.name.endswith("-http") and not is_restored:
+        expect_http(cluster, has_side_keys)
+    elif has_side_keys:
+        wait_for(lambda: cluster.raftctl("upgrade-http", "--yes").returncode == 0, 20, "the conversion", interval=0.25)
+        entry = Gateway(cluster).get("before/http/release")
+        assert (entry["Flags"], entry["LockIndex"], entry.get("Session")) == (7, 1, None)
 
 
 @pytest.mark.quick
-def test_directories_of_all_versions_open(env):
+@pytest.mark.parametrize("folder", STORED, ids=lambda folder: folder.name)
+def test_directories_of_all_versions_open(env, folder):
     """Each version's data directory opens. It comes from a killed member, and has a snapshot and later log entries."""
-    assert len(STORED) >= 3, f"{STORED}"
-    for folder in STORED:
-        with Stored(env, n_members=1, name="stored", sockets=SOCKETS) as cluster:
-            subprocess.run(["tar", "--no-same-owner", "-xf", folder / "directory.tar.xz", "-C", cluster.data(1)], check=True)
-            checked = cluster.raftctl("check", "--data", cluster.data(1))
-            assert checked.returncode == 0, f"{folder.name}: {checked}"
-            expect_state(cluster, folder)
+    with Stored(env, n_members=1, name="stored", sockets=SOCKETS) as cluster:
+        subprocess.run(["tar", "--no-same-owner", "-xf", folder / "directory.tar.xz", "-C", cluster.data(1)], check=True)
+        checked = cluster.raftctl("check", "--data", cluster.data(1))
+        assert checked.returncode == 0, checked
+        expect_state(cluster, folder)
 
 
 @pytest.mark.quick
-def test_backups_of_all_versions_are_restored(env):
+@pytest.mark.parametrize("folder", STORED, ids=lambda folder: folder.name)
+def test_backups_of_all_versions_are_restored(env, folder):
     """Each version's backup can be restored into an empty directory, and starts a new cluster."""
-    for folder in STORED:
-        with Stored(env, n_members=1, name="stored", sockets=SOCKETS) as cluster:
-            restored = cluster.raftctl("restore", "--id", 1, "--data", cluster.data(1), folder / "backup")
-            assert restored.returncode == 0, f"{folder.name}: {restored}"
-            expect_state(cluster, folder)
+    with Stored(env, n_members=1, name="stored", sockets=SOCKETS) as cluster:
+        restored = cluster.raftctl("restore", "--no-wait", "--id", 1, "--data", cluster.data(1), folder / "backup")
+        assert restored.returncode == 0, restored
+        expect_state(cluster, folder, is_restored=True)

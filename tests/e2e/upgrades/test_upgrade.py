@@ -8,22 +8,20 @@ import dataclasses
 import json
 import os
 import pathlib
-import pathlib
 import select
 import subprocess
 import tempfile
 import time
 
 import pytest
-import full_frames
+from injection import full_frames
 from cluster import Cluster, wait_for, words_ok
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
-from releases import release
-import redis_server  # This import adds tests/redis to sys.path for the next import.
+from operating.releases import release
 from resp import Connection as RedisConnection
-from config_keys import keys_of
+from operating.config_keys import keys_of
 
 WITHOUT_KEYS = ("0.1.0", "0.2.0")  # These releases have no access keys.
 KEYS = [b"shared-%d" % k for k in range(3)]
@@ -329,6 +327,48 @@ def test_0_6_0_is_upgraded_under_load(env):
     upgrade_under_load(env, "0.6.0", 6)
 
 
+def test_0_7_0_is_upgraded_under_load(env):
+    """No request fails and no copy differs. A member can go back until the level rises."""
+    upgrade_under_load(env, "0.7.0", 7)
+
+
+def test_lease_rules_while_0_7_0_is_upgraded(env):
+    """Old and new members apply the old rules alike, whoever leads. At level 8 the new rules also apply to the writes of an old bridge."""
+    sockets = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}}
+    with Mixed(env, release(env, "0.7.0"), env.bin, n_members=2, sockets=sockets) as cluster, Connection(f"{cluster.dir}/app.sock") as client:
+        def survives_update(name):
+            words_ok(client.ask("lease", "grant", name + "/untouched", "1h"))
+            words_ok(client.ask("lease", "grant", "-v", "same", name, "1h"))
+            words_ok(client.ask("update", name, "same"))
+            cluster.compare_copies()
+            return client.ask("lease", "renew", name)[0] == b"TTL"
+
+        cluster.wait_voters(cluster.ids)
+        cluster.wait_level(7)
+        cluster.replace(1, cluster.new)
+        for leader in cluster.ids:
+            cluster.lead(leader)
+            assert not survives_update(f"mixed-{leader}")
+        cluster.replace(2, cluster.new)
+        cluster.wait_level(cluster.newest_level())
+        assert survives_update("upgraded")
+
+
+def test_raftctl_of_0_7_0_gets_no_wrong_history(env):
+    """It would skip the transactions of level 8 without a word. So members refuse them, although it can still read plain writes."""
+    with Mixed(env, env.bin, env.bin, n_members=1) as cluster, cluster.connect() as client:
+        old = release(env, "0.7.0")
+        cluster.wait_level(cluster.newest_level())
+        words_ok(client.ask("put a plain"))
+        assert b"plain" in cluster.tool(old, "history", "a").stdout
+        revision = int(client.ask("txn put a marked put b marked")[1])
+        for words in ("history", "a"), ("export", "--at", str(revision), "a"):
+            result = cluster.tool(old, *words)
+            assert result.returncode == 4 and b"too old" in result.stderr, result
+            assert b"marked" in cluster.tool(env.bin, *words).stdout
+        assert cluster.tool(old, "--id", "1", "log").returncode == 0
+
+
 def test_messages_while_0_4_0_is_upgraded(env):
     """A subscription of a new bridge lasts through the upgrade of the members. An old bridge goes on with its notifications beside messages."""
     old = release(env, "0.4.0")
@@ -374,7 +414,7 @@ def test_small_keys_of_0_4_0_fill_the_store(env):
             assert b"[!]store_full" in health.partition(b"member 2")[0] and health.count(b"[!]") == 1, f"{health}"
         assert cluster.raftctl("put", "in time", "v").returncode == 0
 
-        cluster.settings["raft"]["store_max"] = "1536KiB"  # by half, as raft-kv(7) says
+        cluster.settings["raft"]["store_max"] = "1536KiB"  # by half, as the manual says
         cluster.write_config()
         for k in cluster.ids:
             assert cluster.raftctl("reload", "--id", k).returncode == 0
@@ -485,7 +525,7 @@ def test_later_release_is_an_upgrade_like_any_other(env):
 
 def test_settings_have_the_release_that_brought_them(env):
     """raftd --check-release accepts exactly the settings that the raftd of that release lists."""
-    for number in range(1, 7):
+    for number in range(1, 8):
         old = dataclasses.replace(env, bin=release(env, f"0.{number}.0"))
         for section in ("cluster", "member 1", "raft", "bridge", "socket a"):
             keys = sorted(keys_of(env, section))

@@ -7,12 +7,14 @@ import subprocess
 
 import manual
 from cluster import wait_for
-from hosts import MANUAL_SUBNET, Network, NetworkNamespace
+from namespaces.hosts import MANUAL_SUBNET, Network, NetworkNamespace
 from kvclient import Connection
 from machine import Machine, base_tree, check_host, end_of_run
-from installed_package import SOCKET, install, package
+from booted.installed_package import SOCKET, install, package
 
 DISK_MIB = 128
+ON_ALL = re.compile(r"each (host with a member|of these hosts)|On each host, one after another|On every host")
+ELSEWHERE = re.compile(r"(On|of) each host (without a member|that has programs)")
 
 
 class Host(Machine):
@@ -34,6 +36,12 @@ class Host(Machine):
         """Connects the host to the switch, and assigns its address."""
         self.network.plug(self.k, self.namespace)
         self.namespace.set_address(self.address, 16)
+
+    def power_on(self):
+        self.boot()
+        # The kernel removes the port of the previous boot only some time after the shutdown.
+        self.network.switch.shell(f"ip link delete p{self.k} || true")
+        self.plug()
 
     def set_link(self, state):
         """Disconnects the host with "down", or reconnects it with "up"."""
@@ -115,9 +123,22 @@ def printed_steps(said):
     return re.findall(r"^ {5}(\S.*)$", said, re.M)
 
 
+def carry_out(hosts, said):
+    """Runs the numbered steps that raftctl printed on hosts[0], each on the hosts that the step names."""
+    steps = re.findall(r"^\d+\. (.*):\n((?: {5}.*\n|  .*:\n)+)", said, re.M)
+    assert steps, said
+    for heading, text in steps:
+        hosts_of_step = [] if ELSEWHERE.search(heading) else hosts if ON_ALL.search(heading) else hosts[:1]
+        for host in hosts_of_step:
+            for command in printed_steps(text):
+                more = follow(hosts, host, [command])
+                if command.startswith("raftctl key remove") and re.search(r"^1\. ", more, re.M):
+                    carry_out([host, *(other for other in hosts if other is not host)], more)
+
+
 def start(hosts, wrong=None):
-    """Sets up the cluster with scp, as docs/installation.md says. `wrong` is a mistyped address to use for the second host."""
-    *steps, enable, restart = manual.commands("installation", "Start a cluster without tokens")
+    """Sets up the cluster with scp, as docs/older-installations.md says. `wrong` is a mistyped address to use for the second host."""
+    *steps, enable, restart = manual.commands("older-installations", "Start a cluster without tokens")
     assert len(steps) == 4 and enable.endswith("raft@1"), steps
     right = hosts[1].address
     hosts[1].address = wrong or right  # The emulated scp looks up hosts by their address.
@@ -126,9 +147,9 @@ def start(hosts, wrong=None):
     on_each(hosts, lambda host: follow(hosts, host, [enable.replace("raft@1", f"raft@{host.k}"), restart]))
 
 
-def is_healthy(host):
+def is_healthy(host, n_members=3):
     result = host.run("raftctl", "health", check=False)
-    return result.returncode == 0 and result.stdout.count(": ready") == 3
+    return result.returncode == 0 and result.stdout.count(": ready") == n_members
 
 
 def healthy():

@@ -14,7 +14,7 @@ import tempfile
 
 import manual
 from cluster import wait_for
-from hosts import MANUAL_SUBNET, HostWithFiles, Network, need_programs
+from namespaces.hosts import MANUAL_SUBNET, HostWithFiles, Network, need_programs
 from kvclient import Connection
 
 # A program holds the lock on its file /run/NAME.pid while it runs.

@@ -7,7 +7,7 @@ import signal
 import subprocess
 
 from cluster import Cluster, wait_for
-from hosts import HostsCluster
+from namespaces.hosts import HostsCluster
 
 FILES = {"feature_level_max": 4}  # At this feature level, each member uses its own authorized_keys instead of a list in the log.
 

@@ -6,7 +6,7 @@ import re
 import subprocess
 import tempfile
 
-from offline import offline
+from namespaces.offline import offline
 
 
 class Folder:

@@ -12,7 +12,7 @@ import tempfile
 
 import manual
 from cluster import Launcher, wait_for
-from hosts import MANUAL_SUBNET, HostWithFiles, Network
+from namespaces.hosts import MANUAL_SUBNET, HostWithFiles, Network
 from kvclient import Connection
 
 

@@ -1,6 +1,6 @@
 """Runs commands in an empty network namespace, so that a test can use any address without reaching a real host."""
 
-from hosts import unshare
+from namespaces.hosts import unshare
 
 
 def offline(command):

@@ -2,12 +2,9 @@
 
 import urllib.parse
 
-import redis_server  # This import adds tests/redis to sys.path for the import of resp.
 import resp
 from gateway import operation, value_of
 from kvclient import Connection
-
-assert redis_server
 
 PATIENT = {"request_timeout_ms": 30000, "redis_timeout_ms": 30000}  # These settings of a bridge keep a busy machine from failing a request.
 

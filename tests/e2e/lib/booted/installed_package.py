@@ -9,7 +9,7 @@ import time
 
 from cluster import wait_for
 from kvclient import Connection, ProtocolError
-from package_builds import built_debs
+from booted.package_builds import built_debs
 
 SOCKET = "/run/raft/kv.sock"
 
@@ -23,10 +23,13 @@ def package(name="raft-kv"):
     return found[0]
 
 
-def install(machine, path):
-    target = f"/root/{path.name}"
-    subprocess.run(["cp", path, machine.path(target)], check=True)
-    return machine.run("dpkg", "--install", target, timeout=200)
+def upload(machine, *paths):
+    subprocess.run(["cp", *paths, machine.path("/root")], check=True)
+
+
+def install(machine, *paths):
+    upload(machine, *paths)
+    return machine.run("dpkg", "--install", *(f"/root/{path.name}" for path in paths), timeout=200)
 
 
 def connect(machine, timeout=30.0):

@@ -6,7 +6,7 @@ import time
 import access_keys
 from cluster import words_ok
 from kvclient import Connection, join
-from watcher import Watcher
+from store_clients.watcher import Watcher
 
 WATCHED_KEY = "config/shared"
 

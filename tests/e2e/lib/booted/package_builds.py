@@ -10,7 +10,7 @@ import tempfile
 
 from cluster import Skip, without_timeout
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
+ROOT = pathlib.Path(__file__).resolve().parents[4]
 BUILD_TIMEOUT_S = 900
 
 

@@ -1,4 +1,4 @@
-"""Upgrades a cluster with HTTP gateways from 0.6, in the order of docs/upgrading.md."""
+"""Upgrades a cluster with HTTP gateways from 0.6, in the order of docs/older-installations.md."""
 
 import dataclasses
 import json
@@ -7,7 +7,7 @@ import os
 import manual
 from cluster import wait_for
 from gateway import RESERVED
-from releases import release
+from operating.releases import release
 
 
 def old_environment(env):
@@ -33,7 +33,7 @@ def upgrade_hosts(env, cluster, services, after_each):
 
 
 def convert(cluster):
-    command, = (line.split() for line in manual.commands("upgrading", "Convert HTTP sessions and locks") if "upgrade-http" in line)
+    command, = (line.split() for line in manual.commands("older-installations", "Convert HTTP sessions and locks") if "upgrade-http" in line)
     result = cluster.raftctl(*command[1:])
     assert result.returncode == 0 and b"now use leases" in result.stdout, result
 

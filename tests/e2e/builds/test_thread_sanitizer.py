@@ -1,0 +1,55 @@
+"""A cluster runs under ThreadSanitizer."""
+
+import dataclasses
+import os
+import pathlib
+
+import pytest
+from booted.package_builds import ROOT, run
+from cluster import Cluster, without_timeout
+from gateway import Gateway
+from load import Counting
+from operating.membership_commands import add, done, fill, remove, verify
+
+
+class NamedCluster(Cluster):
+    """Its members have host names, so that the threads for name lookups run too."""
+
+    def make_endpoints(self, ids):
+        return {k: [endpoint.replace("127.0.0.1", "localhost") for endpoint in pair] for k, pair in super().make_endpoints(ids).items()}
+
+
+@pytest.fixture
+def instrumented(env, monkeypatch, tmp_path):
+    """An `env` with instrumented programs. Any report fails the test, also that of a process that was killed."""
+    with without_timeout():
+        run("env", "-u", "MAKEFLAGS", "make", "-s", "-C", ROOT, f"-j{os.cpu_count()}", f"BUILD={env.bin}", "SAN=thread", "CFLAGS=-O0", "programs")
+    monkeypatch.setenv("TSAN_OPTIONS", f"suppressions={ROOT}/tests/tsan-suppressions log_path={tmp_path}/report atexit_sleep_ms=0")
+    yield dataclasses.replace(env, bin=f"{env.bin}/san-thread")
+    reports = "".join(report.read_text() for report in tmp_path.iterdir())
+    assert not reports, reports[:20000]
+
+
+@pytest.mark.long
+def test_no_data_race(instrumented):
+    """No threads race under load, through snapshots, a membership change, a new credential, a backup and reconnects."""
+    settings = {"snapshot_log_size": "1MiB", "segment_size": "4MiB"}
+    with NamedCluster(instrumented, n_members=3, raft=settings, bridge={"request_timeout_ms": 60000}) as cluster:
+        gateway = Gateway(cluster)
+        with Counting(cluster.socket) as load:
+            for _ in range(4):
+                pairs = fill(cluster, 40, size=100000)
+            add(cluster, 4)
+            assert list(pathlib.Path(cluster.data(4)).glob("snap*")), "the new member has no snapshot"
+            leader = cluster.wait_leader(60)
+            cluster.members[leader].kill()
+            load.wait_progress()
+            cluster.members[leader].start()
+            done(cluster.raftctl("key", "new", "operator", "another"))
+            done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
+            load.wait_progress()
+        cluster.wait_agreement()
+        remove(cluster, cluster.followers(cluster.wait_leader())[0])
+        cluster.restart_bridge()
+        assert gateway.put("after")
+        verify(cluster, pairs)

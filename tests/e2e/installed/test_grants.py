@@ -1,0 +1,160 @@
+"""Compares what `raftctl app grant` and `revoke` report with what real services can do, on one booted host."""
+
+import json
+import re
+
+import pytest
+import manual
+from booted.service_hosts import ServiceHosts, form_cluster
+from cluster import wait_for
+
+pytestmark = pytest.mark.xdist_group("grants")
+UNITS = "/etc/systemd/system"
+PUT = "raftctl --socket /run/raft/app/kv.sock put a b"
+
+
+@pytest.fixture(scope="module")
+def host():
+    with ServiceHosts() as world:
+        form_cluster(world.add(1))
+        world.all[0].shell("for name in billing mail; do raftctl app add $name; groupadd --system raft-app-$name; done")
+        yield world.all[0]
+
+
+def add_unit(host, name, settings="User=nobody"):
+    host.path(f"{UNITS}/{name}").write_text(f"[Service]\nType=oneshot\nExecStart={PUT}\n{settings}\n", encoding="ascii")
+
+
+def writes(host, unit):
+    return host.systemctl("start", unit, check=False).returncode == 0
+
+
+def app(host, *words, status=0):
+    """Runs the subcommand, and returns its standard error."""
+    result = host.run("raftctl", "app", *words, check=False)
+    assert result.returncode == status and ("OK" in result.stdout) == (status == 0), result
+    return result.stderr
+
+
+def follow_advice(host, said):
+    host.shell(re.search(r"[Rr]un: (.*)", said)[1])
+
+
+@pytest.mark.parametrize("file, user, granted, revoked, started", [
+    ("worker@.service", "nobody", "worker@.service", "worker@1.service", "worker@1.service"),
+    ("job@.service", "nobody", r"job@a\x2db.service", "job@.service", r"job@a\x2db.service"),
+    ("report.service", "daemon", "daemon", "report.service", "report.service"),
+    ("numbered.service", "2", "bin", "numbered.service", "numbered.service"),
+], ids=["template", "instance", "user", "uid"])
+def test_a_revoke_names_the_grant_that_remains(host, file, user, granted, revoked, started):
+    """A revoke fails while another grant gives the access, and its advice ends the access."""
+    add_unit(host, file, f"User={user}")
+    app(host, "grant", "billing", granted)
+    said = app(host, "revoke", "billing", revoked, status=4)
+    assert f"{granted} has a grant" in said and writes(host, started)
+    follow_advice(host, said)
+    app(host, "revoke", "billing", revoked)
+    assert not writes(host, started)
+
+
+@pytest.mark.parametrize("setting", ["Group", "SupplementaryGroups"])
+def test_a_revoke_names_the_file(host, setting):
+    """A group that an administrator wrote into a unit makes the revoke fail with that file's name."""
+    unit = f"{setting}.service"
+    add_unit(host, unit, f"User=nobody\n{setting}=raft-app-billing")
+    assert f"{UNITS}/{unit} names the group" in app(host, "revoke", "billing", unit, status=4) and writes(host, unit)
+
+
+def test_a_revoke_names_other_groups(host):
+    """A user's primary group and the group for all keys make the revoke fail."""
+    host.shell("useradd --gid raft-app-billing dave; useradd --groups raft-client,raft-app-billing erin")
+    assert "primary group" in app(host, "revoke", "billing", "dave", status=4)
+    said = app(host, "revoke", "billing", "erin", status=4)
+    assert "the grant is removed" in said and "raft-client" in said
+    follow_advice(host, said)
+    assert host.shell("id -Gn erin") == "erin\n"
+
+
+def test_aliases(host):
+    """Either name of a unit revokes its grant, also one that release 0.7 saved under the alias."""
+    add_unit(host, "real.service")
+    host.shell(f"ln -s real.service {UNITS}/alias.service")
+    app(host, "grant", "billing", "alias.service")
+    assert writes(host, "real.service")
+    host.shell(f"cd {UNITS}; cp -r real.service.d alias.service.d")
+    assert "only one" in app(host, "grant", "mail", "alias.service", status=4)
+    app(host, "revoke", "billing", "real.service")
+    assert not writes(host, "alias.service")
+
+
+@pytest.mark.parametrize("verb", ["grant", "revoke"])
+@pytest.mark.parametrize("name, who, status, message", [
+    ("biling", "daemon", 1, "no application biling"), ("billing", "demon", 2, "no user demon"), ("billing", "54321", 2, "in a container"),
+    ("billing", "typo.service", 2, "no unit typo.service"), ("billing", "typo@.service", 2, "no unit typo@.service"),
+], ids=["application", "user", "uid", "unit", "template"])
+def test_misspelt_names(host, verb, name, who, status, message):
+    """A name that exists nowhere is an error."""
+    assert message in app(host, verb, name, who, status=status)
+
+
+def test_a_grant_that_would_not_work(host):
+    """A grant that has no effect, or that locks a service out, fails and leaves nothing behind. One for root's unit warns of its workers."""
+    add_unit(host, "reset.service")
+    host.shell(f"cd {UNITS}; mkdir reset.service.d; printf '[Service]\\nSupplementaryGroups=\\n' >reset.service.d/zz.conf; useradd frank")
+    assert "zz.conf" in app(host, "grant", "billing", "reset.service", status=4)
+    assert host.shell(f"ls {UNITS}/reset.service.d") == "zz.conf\n"
+
+    add_unit(host, "mailer.service", "User=frank")
+    app(host, "grant", "mail", "mailer.service")
+    assert "mailer.service runs as frank and keeps its own access" in app(host, "revoke", "mail", "frank")
+    said = app(host, "grant", "billing", "frank", status=4)
+    assert writes(host, "mailer.service")
+    follow_advice(host, said)
+    app(host, "grant", "billing", "frank")
+    assert "revoke billing frank" in app(host, "grant", "mail", "mailer.service", status=4) and writes(host, "mailer.service")
+
+    assert "raftctl app grant billing USER" in app(host, "grant", "billing", "nginx.service")
+
+
+def test_the_list_of_grants(host):
+    """`app list` shows users and units. Grants that outlast their application or unit are shown, and can be revoked."""
+    add_unit(host, "listed@.service")
+    add_unit(host, "by-hand.service", "SupplementaryGroups=raft-app-shop")
+    host.shell("raftctl app add shop; raftctl app grant shop games; raftctl app grant shop listed@.service; useradd --gid raft-app-shop ann")
+    expected = ["ann", "by-hand.service", "games", "listed@.service"]
+    assert {row["name"]: row["grants"] for row in json.loads(host.raftctl("app", "list", "--json"))["applications"]}["shop"] == expected
+    assert re.search(rf"^shop .* shop/ +{','.join(expected)}$", host.raftctl("app", "list"), re.M)
+    host.shell(f"raftctl app remove shop; rm {UNITS}/listed@.service")
+    assert "games has a grant for shop" in host.run("raftctl", "app", "list").stderr
+    app(host, "revoke", "shop", "listed@.service")
+    assert not host.path(f"{UNITS}/listed@.service.d").exists()
+
+
+def test_a_container_through_a_restart_of_the_socket(host):
+    """The recipe admits a user that the host does not have, also after raft-app.socket has restarted. systemd stands in for Docker."""
+    [recipe] = manual.blocks(manual.section("applications", "Run an application in a container"))
+    mount, gid = re.fullmatch(r"run -v (\S+) --group-add (\d+) IMAGE\n", host.shell(f'docker() {{ echo "$@"; }}\n{recipe}')).groups()
+    host.run("systemd-run", "--unit=container", "-pType=exec", "-pTemporaryFileSystem=/run", f"-pBindPaths={mount}", "sleep", "infinity")
+    inside = f"nsenter -m -t {host.show('container', 'MainPID')} setpriv --reuid=54321 --regid=54321 --groups={gid}"
+    host.shell(f"{inside} test ! -e /run/raft/kv.sock; {inside} {PUT}")
+    host.systemctl("restart", "raft-app.socket")
+    host.shell(f"{inside} {PUT}")
+
+
+def test_clients_stop_before_their_gateway(host):
+    """At a shutdown, an application's service and a service with the manual's drop-in can still use their gateway and the bridge."""
+    host.shell(manual.blocks(manual.section("applications", "Give an application an HTTP gateway"))[0])
+    [order] = manual.blocks(manual.section("applications", "Start and stop in order"))
+    # In a real cluster, the other hosts' members keep running.
+    host.shell(f"cd {UNITS}; mkdir raft@1.service.d; printf '[Unit]\\nBefore=raft-bridge.service\\n' >raft@1.service.d/last.conf")
+    for name, port, token, lines in (("granted", 8510, "tokens/billing", ""), ("ordered", 8500, "private/http", order)):
+        curl = f"curl -sf -m 20 -H 'X-Consul-Token: {host.shell(f'cat /etc/raft/{token}.token').strip()}' 127.0.0.1:{port}/v1/kv/{name} -X PUT -d"
+        text = f"{lines}\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart={curl} started\nExecStop=sleep 2\nExecStop={curl} stopped\n"
+        host.path(f"{UNITS}/{name}.service").write_text(text, encoding="ascii")
+    app(host, "grant", "billing", "granted.service")
+    host.systemctl("start", "granted", "ordered")
+    host.power_off()
+    host.power_on()
+    wait_for(host.writes, 60, "the cluster")
+    assert host.raftctl("get", "billing/granted") == host.raftctl("get", "ordered") == "stopped"
+    assert "a copy of the gateway's token stays valid" in app(host, "revoke", "billing", "granted.service")

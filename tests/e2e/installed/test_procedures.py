@@ -1,0 +1,174 @@
+"""Goes through the manual's procedures on booted hosts, while PostgreSQL under Patroni takes inserts.
+
+Hosts 1 and 2 have a member and a database. The third member's host has no database, and is replaced twice."""
+
+import contextlib
+import json
+
+import pytest
+import manual
+from booted.booted_hosts import carry_out, is_healthy, on_each
+from booted.booted_patroni import TIMEOUT_S, Inserts, start_databases
+from cluster import wait_for
+from namespaces.hosts import need_programs
+from booted.installed_package import package, upload
+from operating.releases import release_debs
+from booted.service_hosts import ServiceHosts, form_cluster
+
+OLD_RELEASE = "0.7.0"
+START_TIME = "SELECT pg_postmaster_start_time()"
+
+
+def block(page, heading, word):
+    """Returns the first code block of a section that contains the word."""
+    return next(text for text in manual.blocks(manual.section(page, heading)) if word in text)
+
+
+class Site:
+    """Each procedure is a method. `primaries` lists the servers that are meant to take inserts, in their order."""
+
+    def __init__(self, world, debs):
+        self.world, self.hosts = world, world.add(1, 2, 3, debs=debs)
+        form_cluster(self.hosts)
+        self.primary, self.replica = start_databases(self.hosts[:2])
+        self.primaries = [self.primary.name]
+        self.inserts = Inserts([self.primary, self.replica])
+
+    def wait_healthy(self):
+        wait_for(lambda: all(map(is_healthy, self.hosts)), TIMEOUT_S, "three members that are ready", interval=0.5)
+
+    def lock_holder(self):
+        return self.primary.host.raftctl("get", "service/shop/leader", check=False)
+
+    def wait_for_patroni(self):
+        """Waits until each Patroni has read the store twice, and so has acted on the first result."""
+        for database in (self.primary, self.replica):
+            seen = set()
+
+            def has_cycled(host=database.host, seen=seen):
+                status = host.run("curl", "-s", "http://127.0.0.1:8008/patroni", check=False).stdout
+                seen.add(json.loads(status or "{}").get("dcs_last_seen"))
+                return len(seen - {None}) > 2
+
+            wait_for(has_cycled, TIMEOUT_S, f"Patroni on {database.name} to read the store", interval=0.5)
+        holder = wait_for(self.lock_holder, TIMEOUT_S, "a holder of the leader lock", interval=0.5)
+        assert holder == self.primary.name, "the replica has the leader lock"
+
+    def swap_roles(self):
+        self.primary, self.replica = self.replica, self.primary
+        self.primaries.append(self.primary.name)
+
+    def switch_over(self):
+        self.primary.switch_over_to(self.replica)
+        self.swap_roles()
+
+    @contextlib.contextmanager
+    def lagging_replica(self):
+        """Blocks replication until Patroni has reacted to what the block did. A promotion of the replica would lose inserts."""
+        firewall = self.primary.host.namespace
+        firewall.shell("nft 'table ip lag { chain input { type filter hook input priority 0; iifname eth0 tcp dport 5432 reject with tcp reset; }; }'")
+        self.primary.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
+        wait_for(lambda: len(self.inserts.missing_on(self.replica)) > 10, TIMEOUT_S, "the replica to lag", interval=0.3)
+        yield
+        self.wait_for_patroni()
+        firewall.shell("nft delete table ip lag")
+
+    def join_new_host(self, printed):
+        [self.hosts[2]] = self.world.add(self.hosts[2].k + 1)
+        self.hosts[2].shell(printed)
+        on_each(self.hosts, lambda host: host.raftctl("init", "--from-cluster"))
+
+    def upgrade(self):
+        install, wait = (block("upgrading", "Upgrade one host at a time", word) for word in ("raft-kv-http", "until"))
+        for host in self.hosts:
+            host.shell("rm /root/*.deb")
+            upload(host, package(), package("raft-kv-http"))
+            host.shell(f"cd /root\n{install} -y -o Dpkg::Options::=--force-confold\n{wait}")
+
+        def is_upgraded():
+            members = json.loads(self.hosts[0].raftctl("status", "--json", check=False))["members"]
+            return all(it.get("version") not in (None, OLD_RELEASE) and it["feature_level"] == it["feature_level_known"] for it in members)
+
+        wait_for(is_upgraded, 60, "the feature level to rise", interval=0.5)
+
+    def rolling_restart(self):
+        for host in self.hosts:
+            host.shell(block("operations", "Restart", "--rolling"))
+
+    def reboot(self):
+        self.primary.host.power_off()
+        self.swap_roles()
+        assert self.lock_holder() != self.replica.name, "Patroni could not release its lock during the shutdown"
+        self.primary.wait_primary()
+        self.replica.host.power_on()
+
+    def host_replacement(self):
+        self.world.destroy(self.hosts[2])
+        self.join_new_host(self.hosts[0].shell(block("operations", "Replace a host", "--replace")))
+
+    def credential_rotation(self):
+        first, second, third = self.hosts
+        for command in manual.commands("security", "Rotate a credential"):
+            carry_out([second, first, third], second.shell(command))
+            self.wait_healthy()
+
+    def switchover_after_a_backup(self):
+        self.hosts[0].shell(block("backup", "Back up", "raftctl backup"))
+        self.switch_over()
+
+    def restore(self):
+        stop, restore = (block("recovery", "Restore a backup", word) for word in ("key save", "FILE"))
+        with self.lagging_replica():
+            for host in self.hosts:
+                host.shell(stop.replace("1", str(host.k)))
+            self.hosts[0].shell(restore.replace("FILE", "/srv/backup/raft-*"))
+            for host in self.hosts[1:]:
+                host.systemctl("start", f"raft@{host.k}")
+        on_each(self.hosts, lambda host: host.shell("rm -r /var/lib/raft/*.old"))
+        self.replica.host.systemctl("restart", "patroni")  # "Locks after a restore or a recovery" says why.
+
+    def switchover_without_member_2(self):
+        self.hosts[1].systemctl("stop", "raft@2")
+        self.switch_over()
+
+    def recovery(self):
+        """Member 2 has missed the switchover. Then the third host dies, and member 1 loses its data."""
+        first, second, third = self.hosts
+        words = ("--yes", "--from-cluster", "--replace", "mv ", "member add")
+        recover, update, invite, start_empty, add = (block("recovery", "Recover from quorum loss", word) for word in words)
+        with self.lagging_replica():
+            self.world.destroy(third)
+            first.systemctl("stop", "raft@*")
+            second.shell(f"{recover}\n{update}")
+        first.shell("raftctl key save\n" + start_empty.replace("3", "1"))
+        second.shell(add.replace("3", "1"))
+        self.join_new_host(second.shell(invite.replace("1", str(third.k))))
+
+    def check(self, procedure):
+        """Carries out the procedure, and returns the longest time without an acknowledged insert."""
+        began = self.inserts.wait_more()
+        primary, started = self.primary, self.primary.sql(START_TIME)
+        procedure()
+        if procedure != self.switchover_without_member_2:
+            self.wait_healthy()
+        self.wait_for_patroni()
+        self.replica.wait_replica_of(self.primary)
+        self.inserts.wait_more()
+        assert self.inserts.primaries() == self.primaries, f"{procedure.__name__} caused a failover or a second primary"
+        assert not self.inserts.missing_on(self.primary), f"{procedure.__name__} lost acknowledged inserts"
+        assert self.primary is not primary or primary.sql(START_TIME) == started, f"{procedure.__name__} demoted the primary for a while"
+        return self.inserts.longest_pause(began)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1500)
+def test_procedures_under_patroni(env):
+    """No procedure loses an acknowledged insert or makes two primaries, and only a reboot or a switchover changes the primary."""
+    need_programs("nft")
+    with ServiceHosts() as world:
+        site = Site(world, release_debs(env, OLD_RELEASE))
+        with site.inserts:
+            for procedure in (site.upgrade, site.rolling_restart, site.reboot, site.host_replacement, site.credential_rotation,
+                              site.switchover_after_a_backup, site.restore, site.switchover_without_member_2, site.recovery):
+                env.note(f"{procedure.__name__.replace('_', ' ')} paused for {site.check(procedure):.1f} s")
+        env.note(f"{len(site.inserts.acknowledged)} inserts")

@@ -1,0 +1,1 @@
+"""Hosts that boot systemd, with the packages installed."""

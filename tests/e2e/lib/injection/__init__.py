@@ -1,0 +1,1 @@
+"""Faults and extreme inputs for a running cluster."""

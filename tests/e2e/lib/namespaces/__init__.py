@@ -1,0 +1,1 @@
+"""Hosts without systemd, and the links between them."""

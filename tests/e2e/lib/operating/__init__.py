@@ -1,0 +1,1 @@
+"""The operator's tasks: raftctl, credentials, applications and upgrades."""

@@ -1,0 +1,1 @@
+"""Clients that are built on the line protocol, Redis and HTTP."""

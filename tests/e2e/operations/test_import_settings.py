@@ -1,0 +1,136 @@
+"""Tests the import of settings as people keep them: .env files, JSON with comments, and directories."""
+
+import os
+import subprocess
+
+import pytest
+from operating.exports import NEGATIVE, USAGE, ctl, load, named_keys, put, start, state
+
+pytestmark = pytest.mark.cluster(n_members=1)
+
+
+@pytest.fixture(autouse=True)
+def transactions(cluster):
+    start(cluster).close()
+
+
+def load_settings(cluster, form, text, *options, code=0):
+    return load(cluster, text.encode(), "--format", form, "--prefix", "s/", *options, code=code)
+
+
+def settings(cluster):
+    return {key[2:].decode(): value.decode() for key, value in state(cluster, "s/").items()}
+
+
+def test_env_expands_earlier_names(cluster):
+    """${NAME} becomes the value of an earlier line, once, and never in single quotes."""
+    result = load_settings(cluster, "env", "; note\nA='${x} '\nB=\"<${A}>\\`\"\nC=${B}${A} # note\nD='${A}'\nE=$A\nF=\u0085\\\\\nG=c:\\\n")
+    assert settings(cluster) == {"A": "${x} ", "B": "<${x} >`", "C": "<${x} >`${x} ", "D": "${A}", "E": "$A", "F": "\u0085\\\\", "G": "c:\\"}
+    assert b"line 6: $NAME stays" in result.stderr
+
+
+def test_json_with_comments(cluster):
+    """Comments and trailing commas are ignored, except in strings."""
+    load_settings(cluster, "json", '// "1\n{"url": "http://a/*b*/\\\\", /* 2 "\n*/ "list": [1.10, ",]", /**/ ], // 3\n} // end')
+    assert settings(cluster) == {"url": "http://a/*b*/\\", "list/0": "1.10", "list/1": ",]"}
+    assert b"--format json" in load(cluster, b'{\n// note\n"a": 1}', code=USAGE).stderr
+
+
+MEBIBYTE = "A=" + "x" * 1024 + "\nB=" + "${A}" * 1024 + "\n"
+DOUBTFUL = {
+    "line 1: the line ends in a backslash": ("env", "OPTS=-Xmx1g \\\r\n-Dport=80\r\n"),
+    "line 2: the line ends in a backslash": ("env", 'OPTS="a\nb \\\nc"\n'),
+    "no earlier line defines ${PATH}": ("env", "A=${PATH}\nPATH=1"),
+    "${NAME:-default}": ("env", "A=1\nB=${A:-2}"),
+    "escapes ${NAME}": ("env", "A=1\nB=$${A}"),
+    "in single quotes": ("env", "A='it\\'s'"),
+    "line 3: the value has 1048577 bytes": ("env", MEBIBYTE + "C=${B}x"),
+    "more than 64 MiB": ("env", MEBIBYTE + "".join(f"C{k}=${{B}}\n" for k in range(5000))),
+    "line 2: the comment has no closing": ("json", '{"a": 1}\n/*/'),
+    "line 3: invalid JSON": ("json", '/*\n*/\n{"a": [,]}'),
+    "truncated": ("json", '{"a": "\\'),
+}
+
+
+@pytest.mark.parametrize("message", DOUBTFUL, ids=range(len(DOUBTFUL)))
+def test_doubtful_settings(cluster, message):
+    """What readers disagree about, or what exceeds a limit, is rejected with its cause."""
+    assert message in load_settings(cluster, *DOUBTFUL[message], code=USAGE).stderr.decode()
+    assert not state(cluster)
+
+
+def test_shortened_array(cluster):
+    """The elements that an array has lost are named, and only --delete removes them."""
+    load_settings(cluster, "json", '{"z": [1], "a": [{"x": 1, "y": 2}, 3], "m": {"0": 1}, "b": 1}')
+    before, shorter = settings(cluster), '{"z": [], "a": [{"x": 1}]}'
+    result = load_settings(cluster, "json", shorter)
+    assert named_keys(result) == ["s/a/0/y", "s/a/1", "s/z/0"] and b"--delete" in result.stderr and settings(cluster) == before
+    assert named_keys(load_settings(cluster, "json", shorter, "--delete", "s/a/")) == ["s/z/0"]
+    assert sorted(settings(cluster)) == ["a/0/x", "b", "m/0", "z/0"]
+
+
+@pytest.mark.parametrize("value", ["null", '"text"', "5", "false"])
+def test_array_becomes_a_plain_value(cluster, value):
+    """All its elements are named and stay. Other keys that the file lacks are not named."""
+    load_settings(cluster, "json", '{"a": [{"x": 1}, 2], "ab": [1], "m": {"x": 1}}')
+    before = settings(cluster)
+    assert named_keys(load_settings(cluster, "json", '{"a": %s, "m": 1}' % value)) == ["s/a/0/x", "s/a/1"]
+    assert before.items() < settings(cluster).items()
+
+
+def test_delete_beyond_the_prefix(cluster):
+    """In a script, --delete removes keys outside --prefix as in 0.7, but names them. A dry run names them, too."""
+    assert not load_settings(cluster, "env", "A=1\nB=1", "--delete", "s").stderr
+    put(cluster, "s-dev/A", "1")
+    assert named_keys(load_settings(cluster, "env", "A=2", "--delete", "s", "--dry-run")) == ["s-dev/A"]
+    result = load_settings(cluster, "env", "A=2", "--delete", "s")
+    assert named_keys(result) == ["s-dev/A"] and b" 2 deleted" in result.stdout
+    assert state(cluster) == {b"s/A": b"2"}
+
+
+@pytest.mark.parametrize("options, answer, code", [([], b"y\n", 0), ([], b"\n", NEGATIVE), (["--yes"], b"", 0)])
+def test_delete_beyond_the_prefix_in_a_terminal(cluster, tmp_path, options, answer, code):
+    """A person is asked before keys outside --prefix are deleted."""
+    put(cluster, "s-dev/A", "1")
+    (tmp_path / "A").write_text("2")
+    command = ["setsid", "--ctty", "--wait", *cluster.raftctl_command("import", "--prefix", "s/", "--delete", "s", *options, tmp_path)]
+    master, slave = os.openpty()
+    with open(master, "wb", buffering=0) as keyboard, open(slave, "rb") as terminal:
+        keyboard.write(answer)
+        assert subprocess.run(command, stdin=terminal, stderr=terminal, timeout=60, check=False).returncode == code
+    assert state(cluster) == ({b"s/A": b"2"} if code == 0 else {b"s-dev/A": b"1"})
+
+
+def test_skipped_setting(cluster, client):
+    """A setting that is skipped or will expire is named, and a skipped one never counts as unchanged."""
+    put(cluster, "-t", "1h", "s/A", "debug")
+    assert b"will expire" in load_settings(cluster, "env", "A=debug").stderr
+    result = load_settings(cluster, "env", "A=info\nB=1", code=NEGATIVE)
+    assert named_keys(result) == ["s/A"] and not result.stdout and settings(cluster) == {"A": "debug", "B": "1"}
+    assert client.ask("hold", b"s/C", b"mine")[0] == b"OK"
+    result = load_settings(cluster, "env", "B=1\nC=1")
+    assert named_keys(result) == ["s/C"] and result.stdout.endswith(b" 1 unchanged\n")
+
+
+def test_directory(cluster, tmp_path):
+    """Each file becomes a key with its exact bytes, except for those of a git repository."""
+    assert b"is empty" in ctl(cluster, "import", "--prefix", "s/", tmp_path, code=USAGE).stderr
+    files = {b".hidden": b"", b"a b/c/\xe9\n": b"\xef\xbb\xbf\0\r\n", b"large": b"x" * 2**20}
+    for name, value in (files | {b".git/objects/1": b"1"}).items():
+        path = tmp_path / os.fsdecode(name)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(value)
+    assert b"needs --prefix" in ctl(cluster, "import", tmp_path, code=USAGE).stderr
+    assert b"is a directory" in ctl(cluster, "import", "--format", "env", "--prefix", "s/", tmp_path, code=USAGE).stderr
+    assert b"skipping the git repository" in ctl(cluster, "import", "./", "--prefix", "s/", cwd=tmp_path).stderr
+    assert state(cluster) == {b"s/" + name: value for name, value in files.items()}
+
+
+@pytest.mark.parametrize("message, create", [("link", lambda path: path.symlink_to("good")), ("pipe", os.mkfifo),
+                                             ("1048577", lambda path: path.write_bytes(bytes(2**20 + 1)))])
+def test_directory_with_an_unfit_file(cluster, tmp_path, message, create):
+    """A file that cannot become a key is named, and nothing is written."""
+    (tmp_path / "good").write_text("1")
+    create(tmp_path / "unfit")
+    said = ctl(cluster, "import", "--prefix", "s/", tmp_path, code=USAGE).stderr.decode()
+    assert message in said.partition("key unfit: ")[2] and not state(cluster)
