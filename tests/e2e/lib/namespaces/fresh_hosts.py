@@ -1,0 +1,177 @@
+"""Hosts on which the package was just installed, for `raftctl init --start`, `invite` and `join`. Needs root.
+
+Host N has the address 10.0.0.N, and its own /etc, /var/lib and /run. A shell script takes the place of systemctl."""
+
+import contextlib
+import fcntl
+import json
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import tempfile
+
+import manual
+from cluster import wait_for
+from namespaces.hosts import MANUAL_SUBNET, HostWithFiles, Network, need_programs
+from kvclient import Connection
+
+# A program holds the lock on its file /run/NAME.pid while it runs.
+SYSTEMCTL = r"""#!/bin/sh
+echo "$*" >>/run/systemctl.log
+start() {
+	name=$1
+	shift
+	setsid flock -n -F "/run/$name.pid" sh -c 'echo $$ >"/run/$0.pid"; exec "$@"' "$name" "$@" >>"/run/$name.log" 2>&1 </dev/null &
+	until [ -s "/run/$name.pid" ]; do sleep 0.01; done
+}
+stop() {
+	flock -n "/run/$1.pid" true && exit
+	kill "$(cat "/run/$1.pid")"
+	flock "/run/$1.pid" truncate -s 0 "/run/$1.pid"
+}
+enabled=/etc/systemd/system/raft.target.wants
+mkdir -p $enabled /var/lib/raft-bridge
+[ "$1" = --quiet ] && shift
+case $1 in
+try-restart) stop bridge ;;
+stop) stop "$2"; exit ;;
+disable) exec rm "$enabled/$2.service" ;;
+show) ls $enabled; cat /run/*.pid 2>/dev/null; exit 0 ;;
+add-wants) exit ;;
+esac
+for unit; do
+	case $unit in
+	raft@*)
+		[ "$1" = enable ] && touch "$enabled/$unit.service"
+		start "$unit" raftd --config /etc/raft/raft.conf --id "${unit#raft@}" ;;
+	raft-bridge.service) start bridge env STATE_DIRECTORY=/var/lib/raft-bridge raft-bridge --config /etc/raft/raft.conf ;;
+	esac
+done
+"""
+
+
+def kill_holder(path):
+    """Kills the process that the file names, if it holds the lock. Returns True once the lock is free."""
+    with open(path, "r+", encoding="ascii") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            with contextlib.suppress(ValueError, ProcessLookupError):
+                os.kill(int(file.read()), signal.SIGKILL)
+            return False
+        file.truncate()
+        return True
+
+
+class Host(HostWithFiles):
+    def __init__(self, hosts, k):
+        super().__init__(hosts.dir / f"host{k}", [hosts.dir / "bin", hosts.env.bin])
+        self.k, self.address = k, hosts.network.address(k)
+
+    def install(self):
+        """Leaves the files that the package leaves. The data directories of the first members stand in for StateDirectory=."""
+        for folder in ("etc/raft", "var/lib/raft", "var/lib/raft-bridge"):
+            shutil.rmtree(self.root / folder, ignore_errors=True)
+            (self.root / folder).mkdir()
+        for k in range(1, 10):
+            self.path(f"/var/lib/raft/{k}").mkdir()
+        shutil.copy(manual.ROOT / "packaging/raft.conf", self.path("/etc/raft"))
+        self.expect("init", "--force", "--keys")
+
+    def run(self, *command, text=None):
+        result = subprocess.run(self.inside(*command), input=text or "", capture_output=True, encoding="utf-8", timeout=120, check=False)
+        result.args = [f"host{self.k}", *(str(word)[:40] for word in command)]  # A failure prints this.
+        return result
+
+    def raftctl(self, *words, text=None):
+        return self.run("raftctl", *words, text=text)
+
+    def expect(self, *words, text=None):
+        result = self.raftctl(*words, text=text)
+        assert result.returncode == 0, result
+        return result.stdout
+
+    def fails(self, code, message, *words):
+        """Runs a raftctl command that must fail, and change none of this host's files."""
+        before = self.files()
+        result = self.raftctl(*words)
+        assert result.returncode == code and message in result.stderr, result
+        assert self.files() == before, (result, before.keys() ^ self.files().keys())
+
+    def files(self):
+        return {str(path.relative_to(self.root)): path.read_bytes() for path in self.path("/etc/raft").rglob("*") if path.is_file()}
+
+    def invite(self, *options):
+        """Returns the invitation with its token."""
+        return json.loads(self.expect("invite", "--json", *options))
+
+    def changes(self, command, *words):
+        """Runs init or join, and returns whether it reports a change."""
+        return json.loads(self.expect(command, "--json", *words))["changed"]
+
+    def enabled_members(self):
+        return self.run("ls", "/etc/systemd/system/raft.target.wants").stdout.split()
+
+    def roles(self):
+        return {member["id"]: member["role"] for member in json.loads(self.expect("member", "list", "--json"))["members"]}
+
+    def keys(self):
+        return json.loads(self.expect("key", "show", "--json"))["authorized"]
+
+    def log(self, unit):
+        path = self.path(f"/run/{unit}.log")
+        return path.read_text(encoding="utf-8") if path.exists() else ""
+
+    def ask(self, *words):
+        """Sends a request through this host's bridge."""
+        wait_for(lambda: "serving clients" in self.log("bridge"), 30, "the bridge")
+        with Connection(str(self.path("/run/raft/kv.sock")), 30.0) as client:
+            return client.ask(*words)
+
+    def kill(self, pattern="*"):
+        """Kills the programs of this host, or the one of a unit."""
+        for path in self.path("/run").glob(f"{pattern}.pid"):
+            wait_for(lambda path=path: kill_holder(path), 30, f"the holder of {path.name} to end")
+
+
+class FreshHosts:
+    """A context manager for hosts on one switch. Indexing with a new number creates that host."""
+
+    def __init__(self, env):
+        need_programs("flock", "setsid")
+        self.network = Network(MANUAL_SUBNET)
+        self.env = env
+        self.dir = pathlib.Path(tempfile.mkdtemp(prefix="raft-e2e-", dir="/tmp"))
+        (self.dir / "bin").mkdir()
+        (self.dir / "bin/systemctl").write_text(SYSTEMCTL, encoding="ascii")
+        (self.dir / "bin/systemctl").chmod(0o755)
+        self.all = self.network.hosts
+
+    def __getitem__(self, k):
+        if k not in self.all:
+            self.network.add_host(k, Host(self, k)).install()
+        return self.all[k]
+
+    def form(self, n):
+        """Starts a cluster on host 1, and lets the hosts up to n join it. Returns host 1."""
+        self[1].expect("init", "--name", "shop", "--start", "--ignore-peers", self[1].address)
+        for k in range(2, n + 1):
+            self[k].expect("join", self[1].invite()["token"])
+        return self[1]
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, kind, _error, _trace):
+        logs = {}
+        for host in self.all.values():
+            host.kill()
+            logs |= {f"{path.name} on host{host.k}": path.read_text(encoding="utf-8") for path in host.path("/run").glob("*.log")}
+        self.network.close()
+        shutil.rmtree(self.dir, ignore_errors=True)
+        crashed = [name for name, log in logs.items() if "Sanitizer" in log or "runtime error" in log or "assertion" in log.lower()]
+        if kind is not None or crashed:
+            self.env.logs += ["\n".join([f"--- {name}", *log.splitlines()[-12:]]) for name, log in logs.items()]
+        assert not crashed, crashed
