@@ -1,6 +1,6 @@
 """Tests the container image of `make image` with podman and runc, both as a single container (docs/getting-started.md) and with compose.yaml.
 
-Each test has its own podman instance, with storage in a temporary directory and an isolated network."""
+Each test has its own podman instance, with storage in a private tmpfs and an isolated network."""
 
 import contextlib
 import functools
@@ -34,7 +34,8 @@ tmp_dir = "{0}/tmp"
 network_backend = "netavark"
 network_config_dir = "{0}/networks"
 """
-STORAGE_CONF = '[storage]\ndriver = "vfs"\ngraphroot = "{0}/storage"\nrunroot = "{0}/run"\n'
+# The driver vfs would copy and delete the whole image for each container, which takes minutes on a busy disk.
+STORAGE_CONF = '[storage]\ndriver = "overlay"\ngraphroot = "{0}/storage"\nrunroot = "{0}/run"\n'
 
 
 @functools.cache
@@ -56,6 +57,9 @@ class Engine:
         (self.directory / "storage.conf").write_text(STORAGE_CONF.format(self.directory), encoding="ascii")
         host = Host()
         stack.callback(host.close)
+        # The temporary directory may itself be on overlayfs, which cannot hold the writable layer of a container.
+        (self.directory / "storage").mkdir()
+        host.shell(f"mount -n -t tmpfs tmpfs {self.directory}/storage")
         self.enter = [*host.inside(), "env", f"CONTAINERS_CONF={self.directory}/containers.conf",
                       f"CONTAINERS_STORAGE_CONF={self.directory}/storage.conf", f"DOCKER_HOST=unix://{self.directory}/api.sock"]
         stack.callback(self.podman, "rm", "--all", "--force", "--time=0")
@@ -133,13 +137,6 @@ def test_compose(env):
             wait_for(lambda: engine.podman("exec", members[0], "raftctl", "health", check=False).stdout.count(": ready") == 3, 60, "three members")
             return members
 
-        def down(*options):
-            # Podman's API can hang when it removes several containers at once, so they are removed one by one.
-            engine.compose("stop")
-            for service in engine.compose("config", "--services").stdout.split():
-                engine.compose("rm", "--force", service)
-            engine.compose("down", *options)
-
         members = up()
         assert ask("put greeting hello", "--group-add=7401").stdout.startswith("OK ")
         assert "Permission denied" in ask("get greeting").stderr
@@ -155,8 +152,8 @@ def test_compose(env):
         engine.podman("kill", members[leader - 1])
         assert ask("put greeting again", "--group-add=7401").stdout.startswith("OK ")
         key = engine.podman("exec", members[leader % 3], "cat", "/etc/raft/private/cluster.key").stdout
-        down()
+        engine.compose("down")
         assert engine.podman("exec", up()[leader % 3], "cat", "/etc/raft/private/cluster.key").stdout == key
         assert ask("get greeting", "--group-add=7401").stdout.endswith(" again\n")
-        down("--volumes")
+        engine.compose("down", "--volumes")
         assert "kv_" not in engine.podman("volume", "ls", "--quiet").stdout
