@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #define LOCK_FILE "sync.lock"
+#define START_FILE "start-pending"
 #define VERSION_PREFIX "version-"
 #define NAMES_FILE "names"
 #define PENDING_FILE "reload-pending"
@@ -154,6 +155,18 @@ bool sync_directory_track_invocation(const struct sync_directory *directory, con
 void sync_directory_record_reload(const struct sync_directory *directory)
 {
 	(void)unlink(in_version(directory, directory->version, PENDING_FILE).text);
+}
+
+bool sync_directory_needs_start(const struct sync_directory *directory)
+{
+	return path_exists(inside(directory, START_FILE));
+}
+
+void sync_directory_set_needs_start(const struct sync_directory *directory, bool needs_start)
+{
+	const struct path path = inside(directory, START_FILE);
+	int r = needs_start ? atomic_file_replace(path.text, &(struct atomic_file){.mode = 0600}) : unlink(path.text);
+	(void)r; /* A full disk must not prevent the start. */
 }
 
 /* The next version ------------------------------------------------------------------------------------- */

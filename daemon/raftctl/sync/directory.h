@@ -32,6 +32,9 @@ int sync_directory_switch(struct sync_directory *directory, struct sync_problem 
  */
 bool sync_directory_track_invocation(const struct sync_directory *directory, const char *invocation);
 void sync_directory_record_reload(const struct sync_directory *directory);
+/* Resetting a failed unit makes it look as if the operator had stopped it. This mark tells the next sync that it must still start. */
+bool sync_directory_needs_start(const struct sync_directory *directory);
+void sync_directory_set_needs_start(const struct sync_directory *directory, bool needs_start);
 /* Removes all versions but the current one, and the previous one, in which a reader may still be. */
 void sync_directory_prune(const struct sync_directory *directory);
 

@@ -137,6 +137,12 @@ static int systemctl(const struct sync_settings *settings, const char *verb, str
 	return run(&(struct hook){.name = name.text, .command = command, .settings = settings}, problem);
 }
 
+static void set_needs_start(const struct sync_directory *directory, bool needs_start)
+{
+	if (directory != NULL)
+		sync_directory_set_needs_start(directory, needs_start);
+}
+
 int sync_reload_unit(const struct sync_settings *settings, const struct sync_directory *directory, struct sync_problem *problem)
 {
 	struct unit_state unit;
@@ -145,7 +151,10 @@ int sync_reload_unit(const struct sync_settings *settings, const struct sync_dir
 		return code;
 	if (unit.is_missing)
 		return sync_fail(problem, CTL_FAILED, "this host has no unit %s", settings->unit);
-	if (unit.is_stopped)
+	bool was_reset = unit.is_stopped && directory != NULL && sync_directory_needs_start(directory);
+	unit.has_failed |= was_reset;
+	set_needs_start(directory, unit.has_failed);
+	if (unit.is_stopped && !was_reset)
 		return CTL_OK;
 	if (unit.can_reload && !unit.has_failed && !settings->restarts) {
 		if (unit.is_starting)
@@ -158,7 +167,9 @@ int sync_reload_unit(const struct sync_settings *settings, const struct sync_dir
 	/* This resets the start limit, at which a few quick changes would leave the unit stopped. */
 	(void)systemctl(settings, "reset-failed", problem);
 	/* A unit that wrong settings have made fail must come back with their correction. */
-	return systemctl(settings, unit.has_failed ? "restart" : "try-restart", problem);
+	code = systemctl(settings, unit.has_failed ? "restart" : "try-restart", problem);
+	set_needs_start(directory, false);
+	return code;
 }
 
 int sync_reload(const struct sync_settings *settings, const struct sync_directory *directory, struct sync_problem *problem)

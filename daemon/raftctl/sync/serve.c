@@ -160,8 +160,9 @@ static void become_ready(struct sync_server *server)
 	bool has_waited = now_ms() >= server->confirmed_ms + settings->options->timeout_ms;
 	if (!(has_decided || has_waited) || !sync_directory_has_files(&server->mirror.directory))
 		return;
+	bool needs_start = sync_directory_needs_start(&server->mirror.directory);
 	/* A unit that only waits for this notification would otherwise start twice. */
-	if (server->needs_reload && settings->unit != NULL && sync_unit_is_stopped(settings))
+	if (server->needs_reload && !needs_start && settings->unit != NULL && sync_unit_is_stopped(settings))
 		finish_reload(server);
 	service_notify_ready();
 	server->is_ready = true;

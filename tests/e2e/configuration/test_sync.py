@@ -264,14 +264,19 @@ esac
 """
 
 
-def test_a_slow_restart_is_not_repeated(sync, monkeypatch):
-    """A unit whose restart outlasts the wait for it may finish its start, and is not restarted again for the same files."""
-    state, restarts, systemctl = (sync.home / name for name in ("state", "restarts", "systemctl"))
-    state.write_text("active")
-    restarts.touch()
-    systemctl.write_text(SLOW_SYSTEMCTL)
+def replace_systemctl(sync, monkeypatch, script):
+    systemctl = sync.home / "systemctl"
+    systemctl.write_text(script)
     systemctl.chmod(0o755)
     monkeypatch.setenv("PATH", str(sync.home), prepend=":")
+
+
+def test_a_slow_restart_is_not_repeated(sync, monkeypatch):
+    """A unit whose restart outlasts the wait for it may finish its start, and is not restarted again for the same files."""
+    state, restarts = sync.home / "state", sync.home / "restarts"
+    state.write_text("active")
+    restarts.touch()
+    replace_systemctl(sync, monkeypatch, SLOW_SYSTEMCTL)
     sync.put({"a": b"1"})
     sync.start("--restart", "slow")
     wait_for(restarts.read_text, TIMEOUT_S, "the restart")
@@ -280,6 +285,39 @@ def test_a_slow_restart_is_not_repeated(sync, monkeypatch):
     state.write_text("active")
     sync.once("--restart", "slow")
     assert restarts.read_text() == "\n"
+
+
+HANGS_AFTER_THE_RESET = """#!/bin/sh
+cd "$(dirname "$0")"
+case "$*" in
+show*) echo "ActiveState=$(cat state)" ;;
+*reset-failed*) if grep -q failed state; then echo inactive >state; exec sleep 600; fi ;;
+*try-restart*) ;;
+*restart*) echo active >state ;;
+esac
+"""
+
+
+def test_a_failed_unit_is_started_after_an_interruption(sync, monkeypatch):
+    """A unit whose failure a killed sync has reset does not pass for one that the operator has stopped. A later stop is respected."""
+    state = sync.home / "state"
+    state.write_text("failed")
+    replace_systemctl(sync, monkeypatch, HANGS_AFTER_THE_RESET)
+    sync.put({"a": b"1"})
+    sync.start("--restart", "web")
+    wait_for(lambda: state.read_text() == "inactive\n", TIMEOUT_S, "the reset")
+    sync.process.kill()
+    sync.put({"a": b"2"})
+    sync.start("--restart", "web")
+    sync.wait_log("updated")
+    wait_for(lambda: not (sync.dir / "version-2/reload-pending").exists(), TIMEOUT_S, "the reload")
+    assert state.read_text() == "active\n"
+
+    sync.process.stop()
+    state.write_text("inactive")
+    sync.put({"a": b"3"})
+    sync.once("--restart", "web")
+    assert state.read_text() == "inactive"
 
 
 def test_an_emptied_directory(sync):
