@@ -15,7 +15,7 @@ static void handle_call(struct bridge_client *client, struct request_call *call,
 	struct line_problem problem;
 	if (call->kind == REQUEST_WATCH || call->kind == REQUEST_HOLD || call->kind == REQUEST_STATUS)
 		client->clients->work += SPECIAL_REQUEST_WORK;
-	if (!key_space_is_all(space) && !key_space_allows(space, call, &problem)) {
+	if (!key_space_allows(space, call, &problem)) {
 		if (problem.error == LINE_E_DENIED)
 			client_log_rejection(client->fd, space->name, problem.text);
 		client_reject(client, call->form, problem);

@@ -1,5 +1,7 @@
 #include "kv/client/base/key_space.h"
 
+#include "kv/store/commands/author.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -79,11 +81,27 @@ static bool keys_fit(const struct key_space *space, const struct request_call *c
 	return true;
 }
 
+static bool grants_lease(const struct request_call *call)
+{
+	for (size_t k = 0; k < call->n_steps; k++)
+		if (call->steps[k].operation == KV_STEP_GRANT)
+			return true;
+	return false;
+}
+
+/* A full entry omits its author. An application's grant must keep it, because the store counts the lease against that author's limit. */
+static bool steps_fit(const struct key_space *space, const struct request_call *call)
+{
+	bool needs_author = space->name[0] != '\0' && grants_lease(call);
+	size_t author_size = needs_author ? KV_AUTHOR_HEADER_SIZE + strlen(space->name) : 0;
+	return key_space_steps_size(space, call->steps, call->n_steps) + author_size <= KV_STEPS_SIZE_MAX;
+}
+
 bool key_space_allows(const struct key_space *space, const struct request_call *call, struct line_problem *ret_problem)
 {
 	if (!space->may_write && (call->kind == REQUEST_WRITE || call->kind == REQUEST_HOLD))
 		return reject(LINE_E_DENIED, "this socket is read-only; nothing was written", ret_problem);
-	if (space->prefix_size == 0)
+	if (space->prefix_size == 0 && !grants_lease(call))
 		return true;
 	if (call->kind == REQUEST_STATUS)
 		return reject(LINE_E_DENIED,
@@ -92,7 +110,7 @@ bool key_space_allows(const struct key_space *space, const struct request_call *
 			      ret_problem);
 	if (!keys_fit(space, call))
 		return reject(LINE_E_TOO_BIG, space->too_long, ret_problem);
-	if (key_space_steps_size(space, call->steps, call->n_steps) > KV_STEPS_SIZE_MAX)
+	if (!steps_fit(space, call))
 		return reject(LINE_E_TOO_BIG,
 			      "the transaction is larger than 1 MiB; nothing was written. Split it into several transactions", ret_problem);
 	return true;

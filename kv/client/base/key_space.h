@@ -27,11 +27,6 @@ extern const struct key_space key_space_all;
 /* `name` and `prefix` must live as long as `space`. The prefix has at most KV_KEY_SIZE_MAX - 1 bytes. */
 void key_space_init(struct key_space *space, const char *name, const uint8_t *prefix, size_t prefix_size, bool may_write);
 
-static inline bool key_space_is_all(const struct key_space *space)
-{
-	return space->prefix_size == 0 && space->may_write;
-}
-
 /* Returns true if both spaces have the same prefix. */
 bool key_space_is_same(const struct key_space *a, const struct key_space *b);
 

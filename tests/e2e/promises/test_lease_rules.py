@@ -167,3 +167,16 @@ def test_an_application_cannot_use_up_the_leases(cluster, gateway):
     grant(cluster.socket, range(32768 - 8193))
     assert b"the cluster has 32768 client leases and" in gateway.request("PUT", "/v1/session/create").body
     assert json.loads(cluster.raftctl("health", "--json").stdout)["lease_limits"] == ["application", "cluster"]
+
+
+@pytest.mark.parametrize("application", ["shop", "all"])
+@pytest.mark.cluster(n_members=1, sockets={"shop": SHOP, "all": {"prefix": "*", "path": "{dir}/all.sock"}})
+def test_the_largest_transaction_keeps_the_limit_of_leases(cluster, application):
+    """A transaction that leaves no space in its entry for the application's name grants no lease beyond the limit."""
+    path = f"{cluster.dir}/{application}.sock"
+    wait_level_8(cluster)
+    assert {reply[0] for reply in ask_all(path, [b"lease grant %d never\n" % n for n in range(8192)])} == {b"OK"}
+    with Connection(path) as client:
+        request = "txn lease grant more never put a " + "x" * (1 << 20) + " put b "
+        errors = {client.ask(request + "x" * size)[1] for size in range(3700, 4096, 16)}
+        assert errors == {b"store_full", b"too_big"}
