@@ -60,6 +60,11 @@ class Engine:
         # The temporary directory may itself be on overlayfs, which cannot hold the writable layer of a container.
         (self.directory / "storage").mkdir()
         host.shell(f"mount -n -t tmpfs tmpfs {self.directory}/storage")
+        # Podman keeps its addresses and DNS records here, whatever its configuration says.
+        host.shell("mkdir -p /run/containers; mount -n -t tmpfs tmpfs /run/containers")
+        # A network bridge takes the lowest MAC address of its ports, so a new container can change it. Unless the change is announced,
+        # the running containers cannot reach podman's DNS server until their ARP entries expire.
+        host.shell("echo 1 >/proc/sys/net/ipv4/conf/all/arp_notify")
         self.enter = [*host.inside(), "env", f"CONTAINERS_CONF={self.directory}/containers.conf",
                       f"CONTAINERS_STORAGE_CONF={self.directory}/storage.conf", f"DOCKER_HOST=unix://{self.directory}/api.sock"]
         stack.callback(self.podman, "rm", "--all", "--force", "--time=0")
