@@ -30,7 +30,7 @@ struct catalog_query {
 	LIST_ENTRY(catalog_query) in_bucket;
 	TAILQ_ENTRY(catalog_query) in_idle;
 	LIST_HEAD(, catalog_waiter) waiters;
-	struct event *refresh; /* It exists while there are waiters. Otherwise the query is in the idle list. */
+	struct event *refresh; /* This event exists only while clients wait. A query without it is in the idle list. */
 	api_view view;
 	uint64_t service_hash, request_hash, result_hash, index;
 };

@@ -37,7 +37,7 @@ struct local_service {
 	unsigned n_checks;
 	struct local_check *checks[DEFINITION_CHECKS_MAX];
 	char *owner;	   /* the caller that registered it */
-	char *file;	   /* the name of its file, or "" */
+	char *file;	   /* the name of the definition file, or "" if there is none */
 	char *key;	   /* its key in the copy */
 	uint64_t number;   /* It names the saved registration. */
 	bool is_announced; /* Its checks have run, so it may be published. */

@@ -9,7 +9,7 @@ struct read_options {
 	uint64_t index, wait_ms;
 };
 
-/* It also rejects the options that would select keys in a way that the store does not have. */
+/* Decodes the query options of a read, and rejects those that select keys in an unsupported way. */
 struct http_problem read_options_decode(const struct http_target *target, struct read_options *ret);
 
 #endif

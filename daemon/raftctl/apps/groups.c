@@ -54,7 +54,7 @@ static void record_group_list(struct app_access *access, const char *application
 {
 	static gid_t groups[GROUPS_MAX];
 	int n = GROUPS_MAX;
-	(void)getgrouplist(access->user.text, primary, groups, &n); /* It fills the array even if the user has more groups. */
+	(void)getgrouplist(access->user.text, primary, groups, &n); /* The call fills the array even if not all groups fit. */
 	for (int k = 0; k < n && k < GROUPS_MAX; k++)
 		record(access, application, (struct app_membership){APP_SOURCE_GROUP_LIST, false, name_of(groups[k])});
 }

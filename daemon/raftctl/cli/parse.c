@@ -127,7 +127,7 @@ static enum parse_result read_option(struct command_line *line, struct cursor *c
 	return result;
 }
 
-/* Reads options up to the first other word. */
+/* Reads options, and stops at the first word that is not an option. */
 static enum parse_result read_options(struct command_line *line, struct cursor *cursor)
 {
 	enum parse_result result = PARSE_OK;
