@@ -9,6 +9,7 @@ import pathlib
 import socket
 import subprocess
 import threading
+import time
 
 import pytest
 from agent import CATALOG, Agent
@@ -227,6 +228,8 @@ def test_registration_that_cannot_be_saved(agent):
 def test_abandoned_service(agent):
     """A service that asks for it is removed after it has been critical for a minute."""
     check = {"ttl": "1h", "deregister_critical_service_after": "1m"}
+    began = time.monotonic()
     agent.write("both", {"services": [{"name": "alive", "check": check | {"status": "passing"}}, {"name": "dead", "check": check}]})
     wait_for(lambda: "removed the instance 'dead'" in agent.process.log_since_start(), 100, "the removal", interval=0.5)
+    assert time.monotonic() - began >= 59.999, "the service was removed too early"  # The agent counts whole milliseconds.
     assert agent.resolve("alive") == HERE and agent.metric("instances") == 1
