@@ -301,6 +301,8 @@ def test_undo_through_an_older_bridge(env, cluster, gateway, page):
     page.press("Delete")
     page.press("Delete")
     page.expect("#undo-commands", "prefix is unknown")
+    [script] = page.texts("#undo-commands")
+    assert all(line.startswith("#") for line in script.splitlines()) and "raftctl" not in script, script
 
 
 @pytest.mark.cluster(n_members=1)
