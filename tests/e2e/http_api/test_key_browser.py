@@ -315,6 +315,7 @@ def test_silent_gateway(cluster, gateway, page):
     gateway.process.pause()
     page.expect("#problem", "Waiting for the gateway")
     page.expect("main.old #value", "99")
+    assert page.run("return getComputedStyle(document.querySelector('main')).opacity < 1"), "the data are not dimmed"
     assert page.run("scrollTo(0, 2000); return scrollY > 1000 && document.getElementById('problem').getBoundingClientRect().top >= 0")
     gateway.process.resume()
     page.expect("#state, main.old", ["Live"])
