@@ -154,6 +154,9 @@ def test_addresses_of_the_host(cluster):
             agent.define("floating", check={"tcp": "10.9.0.2:80", "interval": "1s"})
             agent.wait_resolves("web", ["10.9.0.1"])
             agent.wait_log("not an address of this host")
+            assert agent.resolve("floating") == []
+            # Even a connection attempt that gets no reply leaves an entry in the ARP table.
+            assert "10.9.0.2" not in pathlib.Path(f"/proc/{host.pid}/net/arp").read_text(encoding="ascii")
             host.set_address("10.9.0.2")
             agent.process.wait_exit(75, 60)
             agent.start()
