@@ -62,7 +62,8 @@ def test_names(cluster, agent):
 def test_large_answers(agent):
     """An answer has the whole records that fit, and says if more exist. Addresses are shuffled, and SRV records are stable."""
     addresses = define_many(agent, 600)
-    for edns, size in (None, 512), (100, 512), (1232, 1232):
+    # An A record has 16 bytes, so one of 16 consecutive sizes leaves no byte to spare.
+    for edns, size in (None, 512), (100, 512), *((size, size) for size in range(1232, 1248)):
         for kind in "A", "SRV":
             first, second = (agent.query("web.service.consul", kind, edns) for _ in range(2))
             assert first.truncated and size - 64 < first.size <= size
