@@ -71,6 +71,13 @@ def test_start_of_a_unit(cluster, agent, host):
         assert agent.resolve("web") == []
         with socket.create_server(address):
             agent.wait_resolves("web", THERE)
+        systemd("SetUnit", "failed")
+        host.wait_resolves("web", [])
+        # A full backlog leaves the next probe without a result, and the success of the unit's last run must not stand in for it.
+        with socket.create_server(address, backlog=0), socket.create_connection(address):
+            systemd("SetUnit", "active")
+            cluster.wait("the unit to start", lambda: b"is active" in host.request("GET", "/v1/agent/checks").body)
+            assert host.resolve("web") == []
 
 
 @pytest.mark.parametrize("state, n_keys", [("running", b"2"), ("stopping", b"0")])
