@@ -145,6 +145,10 @@ def test_health_reports_the_agent(cluster, agent, service):
     assert "[-]old copy" in service.text("list", "late")
     cluster.bridge.start()
     wait_for(lambda: not problems(cluster), 60, "the agent to recover", interval=0.2)
+    cluster.bridge.pause()  # Unlike a stopped bridge, one that hangs makes no request fail.
+    wait_for(lambda: set(problems(cluster, "--timeout", 1000)) == {"old copy", "not published"}, 60, "the silence to be reported", interval=1)
+    cluster.bridge.resume()
+    wait_for(lambda: not problems(cluster), 60, "the agent to recover again", interval=0.2)
     agent.process.signal(signal.SIGSTOP)
     assert set(problems(cluster, "--timeout", 1000)) == {"stuck"}
     agent.process.signal(signal.SIGCONT)
