@@ -32,10 +32,12 @@ def test_synced_files_import_unchanged(cluster, tmp_path, form):
     assert state(cluster, "new/") == {b"new/" + name: value for name, value in values.items()}
 
 
-@pytest.mark.parametrize("form, name, value", [("env", b"unfit", b"a\r\n"), ("env", b"un-fit", b"1"), ("json", b"unfit", b"\xff"), ("files", b"un//fit", b"1")])
+@pytest.mark.parametrize("form, name, value", [("env", b"unfit", b"a\r\n"), ("env", b"un-fit", b"1"), ("json", b"unfit", b"\xff"),
+                                               ("json", b"unfit\xff", b"1"), ("files", b"un//fit", b"1")])
 def test_key_that_would_not_come_back(cluster, tmp_path, form, name, value):
     """A key that the format cannot carry is named, and no file is written."""
     with start(cluster) as client:
         words_ok(client.ask("txn", b"put", b"old/good", b"1", b"put", b"old/" + name, value))
     result = sync(cluster, form, tmp_path / "out", code=None)
-    assert result.returncode != 0 and name in result.stderr and not (tmp_path / "out" / FILES[form]).exists()
+    escaped = name.decode("ascii", "backslashreplace").encode()
+    assert result.returncode != 0 and escaped in result.stderr and not (tmp_path / "out" / FILES[form]).exists()
