@@ -98,6 +98,12 @@ def test_delete_beyond_the_prefix_in_a_terminal(cluster, tmp_path, options, answ
     with open(master, "wb", buffering=0) as keyboard, open(slave, "rb") as terminal:
         keyboard.write(answer)
         assert subprocess.run(command, stdin=terminal, stderr=terminal, timeout=60, check=False).returncode == code
+        os.write(slave, b"END")
+        screen = b""
+        while not screen.endswith(b"END"):
+            screen += os.read(master, 4096)
+    explanation, question, _ = screen.partition(b"Delete them, too? [y/N]")
+    assert (question and b"s-dev/A" in explanation) if answer else not question, screen
     assert state(cluster) == ({b"s/A": b"2"} if code == 0 else {b"s-dev/A": b"1"})
 
 
