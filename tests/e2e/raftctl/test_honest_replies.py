@@ -20,11 +20,15 @@ def test_ttl_of_a_leased_key(cluster):
     assert ctl(cluster, "ttl", "plain").stderr == b""
 
 
-def test_renaming_at_the_quota(cluster):
+@pytest.mark.parametrize("quota, size", [
+    pytest.param("64KiB", 40000, id="application"),
+    pytest.param(None, 600000, id="store", marks=pytest.mark.cluster(n_members=1, raft={"store_max": "1MiB"}))])
+def test_renaming_at_the_quota(cluster, quota, size):
     """An import that would fit after its own deletions says that these need a step of their own."""
-    ctl(cluster, "app", "add", "shop", "--quota", "64KiB")
-    put(cluster, "shop/old", "x" * 40000)
-    renamed = b"put shop/new " + b"x" * 40000
+    if quota:
+        ctl(cluster, "app", "add", "shop", "--quota", quota)
+    load(cluster, b"put shop/old " + b"x" * size)
+    renamed = b"put shop/new " + b"x" * size
     assert b"separate step" in load(cluster, renamed, "--delete", "shop/", code=FAILED).stderr
     assert b"separate step" not in load(cluster, renamed, code=FAILED).stderr
     ctl(cluster, "delete", "shop/old")
