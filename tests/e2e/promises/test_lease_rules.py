@@ -100,12 +100,18 @@ def test_keep_alive_follows_the_members(cluster, client):
 def test_keep_alive_needs_one_connection(cluster, client):
     """It is never turned away at its application's limit, and reconnects to a restarted bridge."""
     wait_level_8(cluster)
-    words_ok(client.ask("lease", "grant", "shop/l", "6"))
-    with keeping_alive(cluster, "l", "--socket", f"{cluster.dir}/shop.sock"):
+    words_ok(client.ask("lease", "grant", "shop/l", "9"))
+    with keeping_alive(cluster, "l", "--socket", f"{cluster.dir}/shop.sock") as keeper:
         wait_renewal(client, "shop/l")
         wait_renewal(client, "shop/l")
         assert "rejected a connection" not in cluster.bridge.log_since_start()
         cluster.restart_bridge()
+        with cluster.connect() as again:
+            wait_renewal(again, "shop/l")
+        # A quick restart usually falls between two renewals, so this one lasts until a renewal has failed.
+        cluster.bridge.stop()
+        assert any(b"cannot connect" in line for line in keeper.stderr)
+        cluster.bridge.start()
         with cluster.connect() as again:
             wait_renewal(again, "shop/l")
 
