@@ -263,6 +263,7 @@ def test_applications(env):
         register(shop, "web2", 403, ID="shop")
         for other in ("main", "blog"):
             register(shop, "web", 403, ID=other)
+            put(shop, "service/register?replace-existing-checks=true", {"Name": "web", "ID": other}, 403)
             register(shop, "web", 400, ID="shop", Check={"CheckID": f"service:{other}", "TTL": "1s"})
             put(shop, "check/register", {"Name": "c", "ServiceID": other, "TTL": "1s"}, 403)
             put(shop, f"check/update/service:{other}", {"Status": "critical"}, 403)
