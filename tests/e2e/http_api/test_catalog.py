@@ -153,11 +153,12 @@ def test_restarts(cluster):
     gateway = Gateway(cluster, agent=agent)
     for name in ("up", "drained"):
         register(gateway, "web", ID=name, Check={"TTL": "10m"})
-        put(gateway, f"check/pass/service:{name}")
-    put(gateway, "service/maintenance/drained?enable=true")
+        put(gateway, f"check/pass/service:{name}?note=ready")
+    put(gateway, "service/maintenance/drained?enable=true&reason=repair")
     path = "health/service/web?passing"
     wait_for(lambda: get(gateway, path).status == 200, 30, "the copy")
     before, checks = get(gateway, path), get(gateway, "agent/checks").json()
+    assert sorted(check["Output"] for check in checks.values()) == ["ready", "ready", "repair"]
     query = park(gateway, path)
     agent.process.stop()
     agent.process.start()
