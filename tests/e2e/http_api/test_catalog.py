@@ -132,9 +132,16 @@ def test_hangups_and_limits(cluster):
     gateway = Gateway(cluster, agent=agent)
     register(gateway, "web", Check=PASSING)
     path = "health/service/web?stale"
-    brief = f"{path}&index={get(gateway, path).index}&wait=1ms"
+    blocking = f"{path}&index={get(gateway, path).index}"
+    brief = f"{blocking}&wait=1ms"
     queries = [park(gateway, path) for _ in range(24)]
-    wait_for(lambda: get(gateway, brief).status == 429, 30, "the limit")
+
+    def is_full():
+        # The agent also counts the connection of park's second read, so it may have rejected each query for the last place.
+        queries.append(gateway.send("GET", f"/v1/{blocking}"))
+        return get(gateway, brief).status == 429
+
+    wait_for(is_full, 30, "the limit")
     put(gateway, "check/pass/service:web")
     for query in queries[2:]:
         query.connection.close()
