@@ -126,10 +126,12 @@ def test_blocking_queries(cluster, agent, gateway):
     assert names.reply().json() == {"web": ["a"]}
 
 
-def test_hangups_and_limits(cluster):
+@pytest.mark.parametrize("limited", ["agent", "gateway"])
+def test_hangups_and_limits(cluster, limited):
     """Queries past the limit get 429 while heartbeats work, a client that leaves frees its place, and a stopping gateway answers the rest."""
-    agent = Agent(cluster, wrapper=["prlimit", "--nofile=128"])
-    gateway = Gateway(cluster, agent=agent)
+    wrappers = {"agent": [], "gateway": [], limited: ["prlimit", "--nofile=128"]}
+    agent = Agent(cluster, wrapper=wrappers["agent"])
+    gateway = Gateway(cluster, agent=agent, wrapper=wrappers["gateway"])
     register(gateway, "web", Check=PASSING)
     path = "health/service/web?stale"
     blocking = f"{path}&index={get(gateway, path).index}"
