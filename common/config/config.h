@@ -127,9 +127,6 @@ void config_collect(void *message, const char *line);
 int config_read_text(const char *text, struct config *ret_config, void (*report)(void *arg, const char *line),
 		     void *arg) __attribute__((warn_unused_result));
 
-/* Reports the sections and settings with which version 0.`release` does not start, as config_read reports mistakes. Returns their number. */
-int config_check_release(const char *path, unsigned release, void (*report)(void *arg, const char *line), void *arg);
-
 /* Reports every key whose value differs, as "[raft] log_level", and every member that only one of them has, as "[member 4]". */
 void config_compare(const struct config *a, const struct config *b, void (*report)(void *arg, const char *name),
 		    void *arg);

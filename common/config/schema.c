@@ -7,6 +7,7 @@
 #include "common/base/entry.h"
 #include "common/config/mistake.h"
 #include "common/config/parse.h"
+#include "common/config/release.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -37,7 +38,7 @@ _Static_assert(sizeof(enum config_log_level) == sizeof(uint32_t), "enums are sto
 struct schema_field {
 	enum schema_section section;
 	const char *key;
-	unsigned release; /* N: version 0.N was the first to know the key in this section */
+	const char *release; /* the first release that knew the key in this section */
 	const char *default_value;
 	unsigned reloaded_by; /* bits of enum config_program */
 	enum field_kind kind;
@@ -103,13 +104,13 @@ const struct schema_field *schema_find_field(enum schema_section section, const 
 	return NULL;
 }
 
-unsigned schema_first_release(enum schema_section section, const char *key)
+const char *schema_first_release(enum schema_section section, const char *key)
 {
-	unsigned first = 0;
+	const char *first = NULL;
 
 	for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
 		bool counts = fields[i].section == section && (key == NULL || strcmp(fields[i].key, key) == 0);
-		if (counts && (first == 0 || fields[i].release < first))
+		if (counts && (first == NULL || config_release_number(fields[i].release) < config_release_number(first)))
 			first = fields[i].release;
 	}
 	return first;

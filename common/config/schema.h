@@ -33,8 +33,8 @@ struct schema_heading schema_read_heading(const char *name);
 /* The field of this name, or NULL. */
 const struct schema_field *schema_find_field(enum schema_section section, const char *key);
 
-/* N if version 0.N was the first to know the key, or with NULL the section. 0: there is no such key. */
-unsigned schema_first_release(enum schema_section section, const char *key);
+/* Returns the first release that knew the key, or the section if `key` is NULL. Returns NULL if there is no such key. */
+const char *schema_first_release(enum schema_section section, const char *key);
 
 /* The keys of a section, separated by commas. Returns ret. */
 const char *schema_list_keys(enum schema_section section, char *ret, size_t ret_size);

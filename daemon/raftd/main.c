@@ -5,6 +5,7 @@
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
+#include "common/config/release.h"
 #include "daemon/raftd/operations/members_file.h"
 #include "daemon/raftd/operations/monitor.h"
 #include "daemon/raftd/requests/requests.h"
@@ -36,7 +37,7 @@ struct options {
 	const char *config;
 	uint64_t id;
 	bool check_config;
-	uint64_t release; /* --check-release 0.N; 0: not given */
+	const char *release; /* The version of --check-release, or NULL. */
 };
 
 enum server_event { ON_TERM, ON_INT, ON_HUP, ON_WATCHDOG, ON_REPLICATOR, ON_CLIENTS, ON_TURN, ON_STOP, N_EVENTS };
@@ -431,12 +432,13 @@ static void print_usage(FILE *out)
 {
 	fputs("usage: raftd --config FILE --id N\n"
 	      "       raftd --config FILE [--id N] --check-config\n"
-	      "       raftd --config FILE --check-release 0.N\n"
+	      "       raftd --config FILE --check-release VERSION\n"
 	      "Runs one member of a raft-kv cluster; see raftd(8).\n"
 	      "  --config FILE         Names the cluster's configuration file; see raft.conf(5).\n"
 	      "  --id N                Names the member to run.\n"
 	      "  --check-config        Reports every error in the configuration, and exits.\n"
-	      "  --check-release 0.N   Reports the settings that release 0.N rejects, and exits.\n"
+	      "  --check-release VERSION\n"
+	      "                        Reports the settings that an earlier release rejects, and exits.\n"
 	      "  --help, --version\n",
 	      out);
 }
@@ -467,11 +469,11 @@ static int parse_options(int argc, char **argv, struct options *options)
 			options->check_config = true;
 			break;
 		case 'r':
-			if (strncmp(optarg, "0.", 2) != 0 ||
-			    !config_parse_u64(optarg + 2, 1, UINT16_MAX, &options->release)) {
+			if (config_release_level(optarg) == 0) {
 				fprintf(stderr, "raftd: --check-release %s: expected a version such as 0.4\n", optarg);
 				return EXIT_CODE_USAGE;
 			}
+			options->release = optarg;
 			break;
 		case 'h':
 			print_usage(stdout);
@@ -485,7 +487,7 @@ static int parse_options(int argc, char **argv, struct options *options)
 		}
 	}
 	if (optind < argc || options->config == NULL ||
-	    (options->id == 0 && !options->check_config && options->release == 0)) {
+	    (options->id == 0 && !options->check_config && options->release == NULL)) {
 		print_usage(stderr);
 		return EXIT_CODE_USAGE;
 	}
@@ -583,8 +585,8 @@ int main(int argc, char **argv)
 	int code = parse_options(argc, argv, &options);
 	if (code >= 0)
 		return code;
-	if (options.release != 0)
-		return config_check_release(options.config, (unsigned)options.release, print_setting, NULL) == 0
+	if (options.release != NULL)
+		return config_check_release(options.config, options.release, print_setting, NULL) == 0
 			       ? EXIT_CODE_OK
 			       : EXIT_CODE_CONFIG;
 	service_init("raftd", options.id, CONFIG_LOG_INFO);

@@ -17,7 +17,7 @@ HEADINGS = {"CLUSTER": "[cluster]", "MEMBER": "[member N]", "RAFT": "[raft]", "B
 
 def read_settings():
     text = (ROOT / "common/config/settings.def").read_text(encoding="utf-8")
-    rows = re.findall(r'^\{SCHEMA_(\w+), "(\w+)", (\d+), (?:NULL|"(.*?)"), ([^,]+),', text, re.M)
+    rows = re.findall(r'^\{SCHEMA_(\w+), "(\w+)", "([\d.]+)", (?:NULL|"(.*?)"), ([^,]+),', text, re.M)
     assert len(rows) == text.count("{SCHEMA_") > 0
     return [Setting(HEADINGS[section], *rest) for section, *rest in rows]
 
@@ -26,11 +26,11 @@ def test_rollback_table():
     """The rollback table has every setting that came after the first release, under the release that introduced it."""
     table = manual.section("older-installations", "Settings that older releases reject")
     listed = set()
-    for release, cell in re.findall(r"^\| 0\.(\d+) \|(.*)", table, re.M):
+    for release, cell in re.findall(r"^\| (\d+\.\d+) \|(.*)", table, re.M):
         for part in cell.split(";"):
             section, *keys = re.findall(r"`(.*?)`", part)
             listed |= {(section, key, release) for key in keys}
-    assert listed == {(row.section, row.key, row.release) for row in read_settings() if row.release != "1"}
+    assert listed == {(row.section, row.key, row.release) for row in read_settings() if row.release != "0.1"}
 
 
 def test_reloaded_settings():
