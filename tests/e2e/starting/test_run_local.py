@@ -1,6 +1,7 @@
 """What `make run` starts: a cluster for a person, without systemd."""
 
 import contextlib
+import dataclasses
 import json
 import os
 import pathlib
@@ -143,6 +144,24 @@ def test_run_local_encrypts_and_survives_a_killed_leader(env):
             found = ask_all(local.socket, [join("get", key) for key, _ in pairs])
             assert [words_value(words)[1] for words in found] == [value for _, value in pairs]
             wait_for(lambda: f"(pid {victim}) was killed by SIGKILL" in local.output(), 10, "run-local to report the kill")
+            local.stop(signal.SIGTERM)
+        finally:
+            local.end()
+
+
+def test_run_local_prints_its_suggestions_last(env, tmp_path):
+    """The suggestions follow the log lines of the start, also if the gateway, the agent or a member is slow to start."""
+    for program in ("raftd", "raft-bridge", "raft-http", "raft-agent", "raftctl"):
+        delay = {"raft-http": "sleep 2", "raft-agent": "sleep 3", "raftd": '[ "$4" != 3 ] || sleep 1'}.get(program, "")
+        (tmp_path / program).write_text(f'#!/bin/sh\n{delay}\nexec {shlex.quote(env.bin)}/{program} "$@"\n', encoding="utf-8")
+        (tmp_path / program).chmod(0o755)
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
+        local = LocalRun(dataclasses.replace(env, bin=str(tmp_path)), directory, 3)
+        try:
+            wait_for(lambda: "stop it all" in local.output(), 60, "run-local to print its suggestions")
+            before, _, after = local.output().partition("talk to it")
+            assert "raft-http is ready" in before and "raft-agent is ready" in before and before.count("became a voter") == 2, before
+            assert after.strip().splitlines()[-1].lstrip().startswith("stop it all"), after
             local.stop(signal.SIGTERM)
         finally:
             local.end()
