@@ -9,8 +9,8 @@ FIXTURES        := $(filter-out $(UNIT),$(UNIT_SOURCES))
 SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $(LINK) $(GATEWAY) $(AGENT) $(SIM) $(UNIT_SOURCES) $(FUZZ) \
                    $(call sources,tests/bench tests/linearizability tests/soak)
 
-.PHONY: check check-all check-on tests unit unit-quick unit-slow sanitized unit-sanitized with-clang \
-	sim sim-replays sim-seeds sim-more sim-tests e2e e2e-quick e2e-slow \
+.PHONY: check check-ci check-all check-on tests unit unit-quick unit-slow sanitized sanitized-programs unit-sanitized with-clang \
+	sim sim-replays sim-seeds sim-more sim-tests prepare e2e e2e-quick e2e-slow e2e-alone \
 	check-layering check-journal check-style check-docs check-format lint tidy format
 
 # Programs ---------------------------------------------------------------------------------------------
@@ -32,6 +32,8 @@ $(OUT)/raft-linearizability: $(call obj,$(LINEARIZABILITY) tests/linearizability
 # Each test_NAME.c below unit/ becomes $(OUT)/tests/test_NAME, so the names must be unique.
 test_program = $(OUT)/tests/$(basename $(notdir $(1)))
 TESTS := $(foreach f,$(UNIT),$(call test_program,$(f)))
+# These take long, or need valgrind.
+SLOW_NAMES := bridge_budget kv_effort linearizability storage_snapshot_crash raft_random storage_crash
 $(foreach f,$(UNIT),$(eval $(call test_program,$(f)): $(call obj,$(f))))
 # cmocka 2 deprecates assert_in_range, and cmocka 1 lacks its replacement. Release 2.0.1 misspells the name of the switch.
 $(call obj,$(UNIT_SOURCES)): ALL_CPPFLAGS += $(shell $(PKGCONF) --cflags cmocka) \
@@ -46,6 +48,8 @@ HTTP_PURE := $(call sources,bridge/http/model bridge/http/side_keys common/json)
              $(addprefix bridge/http/,base/arena.c base/body.c base/target.c server/preview.c) bridge/link/words.c
 $(OUT)/tests/test_key_set: $(call obj,bridge/http/store/key_set.c)
 $(OUT)/tests/test_http: $(call obj,$(HTTP_PURE))
+# Optimising the code of the quick tests would take longer than running it.
+$(call obj,$(filter-out $(addprefix %/test_,$(SLOW_NAMES:=.c)),$(UNIT))): ALL_CFLAGS += -O0
 # Unit tests are linked after every change, so they use the linker that takes a quarter of the time.
 FAST_LINKER = $(eval FAST_LINKER := $$(if $$(shell command -v ld.gold),-fuse-ld=gold))$(FAST_LINKER)
 $(TESTS): $(OUT)/libunit.a $(OUT)/libfront.a $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON) $(OUT)/liblinearizability.a
@@ -53,17 +57,38 @@ $(TESTS): $(OUT)/libunit.a $(OUT)/libfront.a $(LIBREPLICATOR) $(LIBKV) $(LIBCOMM
 
 # Running the tests ------------------------------------------------------------------------------------
 
-# tests/README.md describes both sets of steps. The first step stops everything when it fails.
-CHECK := 'compile=all tests' 'static checks=check-layering check-journal check-style check-format check-docs' 'quick unit tests=unit-quick' \
-	'simulator: replays and seeds=sim-replays sim-seeds' 'quick end-to-end tests=e2e-quick'
-CHECK_MORE := 'slow unit tests=unit-slow' 'compile with clang=with-clang' 'compile with sanitizers=sanitized' \
-	'unit tests with sanitizers=unit-sanitized' 'other end-to-end tests=e2e-slow' 'short soak test=soak-short' \
-	'simulator: more seeds, and its own tests=sim-more sim-tests' 'a sample of the mutants=mutants-sample' 'fuzzers=fuzz-short' 'linters=lint'
+# tests/README.md describes the three commands, and tests/steps the syntax. Steps that only compute (&) run beside tests that mostly wait.
+CHECK := 'compile=all tests' \
+	'&static checks=check-layering check-journal check-style check-format check-docs' \
+	'&simulator: replays and seeds=sim-replays sim-seeds' \
+	'quick unit tests=unit-quick' \
+	'quick end-to-end tests=e2e-quick' \
+	wait
+CHECK_MORE := 'builds and downloads for end-to-end tests=prepare' \
+	'compile the programs with sanitizers=sanitized-programs' \
+	'&compile the tests with sanitizers=sanitized' \
+	'&compile with clang=with-clang' \
+	'&compile the fuzzers=fuzzers' \
+	'&linters=lint' \
+	'&mutants: all apply, and a sample is found=mutants-sample' \
+	'other end-to-end tests=e2e-slow' \
+	'short soak test=soak-short' \
+	'slow unit tests=unit-slow' \
+	wait \
+	'&simulator: more seeds=sim-more' \
+	'unit tests with sanitizers=unit-sanitized' \
+	"the simulator's own tests=sim-tests" \
+	'fuzzers=fuzz-short' \
+	wait \
+	'end-to-end tests that need a quiet machine=e2e-alone'
 
 check:
 	@packaging/install-deps check
 	+@tests/steps $(CHECK)
-check-all: deps
+# The steps see ONLY_CI in their environment.
+check-ci: export ONLY_CI := --ci
+check-ci: export SIM_MINUTES := 0
+check-ci check-all: deps
 	+@tests/steps $(CHECK) $(CHECK_MORE)
 check-on:
 	@packaging/install-deps image
@@ -72,8 +97,7 @@ check-on:
 # Built but not run.
 tests: $(TESTS)
 
-# These take long, or need valgrind.
-SLOW_TESTS  := $(addprefix $(OUT)/tests/test_,bridge_budget kv_effort linearizability storage_snapshot_crash raft_random storage_crash)
+SLOW_TESTS  := $(addprefix $(OUT)/tests/test_,$(SLOW_NAMES))
 QUICK_TESTS := $(filter-out $(SLOW_TESTS),$(TESTS))
 # Some of the tests run raft-bridge.
 unit unit-quick unit-slow: $(TESTS) $(PROGRAMS)
@@ -81,6 +105,8 @@ unit unit-quick unit-slow: $(TESTS) $(PROGRAMS)
 
 # The other builds. clang's warnings do not depend on optimisation, so its build is also the unoptimised one of the determinism test.
 SANITIZED := $(BUILD)/san-address-undefined
+sanitized-programs:
+	+@$(MAKE) SAN=address,undefined programs
 sanitized:
 	+@$(MAKE) SAN=address,undefined programs tests $(SANITIZED)/raft-sim
 unit-sanitized:
@@ -94,7 +120,8 @@ SIM_SEEDS      ?= 1-100
 SIM_MORE_SEEDS ?= 101-200
 SIM_MINUTES    ?= 0.5
 SIM_JOBS       ?= $(shell nproc)
-sim_run = $(OUT)/raft-sim --jobs $(SIM_JOBS) --quiet --out $(BUILD)
+# In the background of other tests, a run may wait long for a core, which must not count as a hang.
+sim_run = $(OUT)/raft-sim --jobs $(SIM_JOBS) --patience 1200 --quiet --out $(BUILD)
 sim: sim-replays sim-seeds sim-more
 sim-replays: $(OUT)/raft-sim
 	@tests/side-by-side $(foreach replay,$(wildcard tests/sim/replays/*.replay),'$(OUT)/raft-sim --replay $(replay)')
@@ -104,15 +131,25 @@ sim-more: $(OUT)/raft-sim
 	$(sim_run) --seeds $(SIM_MORE_SEEDS)
 	$(if $(filter-out 0,$(SIM_MINUTES)),$(sim_run) --minutes $(SIM_MINUTES))
 
-# The simulator's own tests: its driver, equal histories whatever the compiler, mutants that still apply.
-sim-tests: $(OUT)/raft-sim with-clang sanitized mutants-check
+# The simulator's own tests: its driver, and equal histories whatever the compiler.
+sim-tests: $(OUT)/raft-sim with-clang sanitized
 	@tests/side-by-side --timeout 1800 'tests/sim/test_determinism $(addsuffix /raft-sim,$(OUT) $(BUILD)/clang $(SANITIZED))' \
 		'tests/sim/test_driver $(OUT)/raft-sim' 'tests/sim/test_leases $(OUT)/raft-sim'
 
+# e2e/prepare.py lists the prerequisites. PREREQUISITES='NAME …' makes only these.
+prepare: all
+	+@$(if $(SAN),$(MAKE) SAN= programs)
+	@BUILD='$(BUILD)' python3 tests/e2e/prepare.py $(ONLY_CI) $(PREREQUISITES)
+e2e_run = BUILD='$(BUILD)' python3 tests/e2e/run.py --bin $(OUT)
 e2e-quick: all
-	@python3 tests/e2e/run.py --bin $(OUT) --quick
-e2e e2e-slow: all sanitized
-	@python3 tests/e2e/run.py --bin $(OUT) --san-bin=$(SANITIZED) $(if $(filter e2e-slow,$@),--slow)
+	@$(e2e_run) --quick
+e2e: prepare sanitized-programs
+	@$(e2e_run) --san-bin=$(SANITIZED)
+# These two are steps of CHECK_MORE, whose earlier steps have made what they need.
+e2e-slow:
+	@$(e2e_run) --san-bin=$(SANITIZED) --slow --only=parallel $(ONLY_CI)
+e2e-alone:
+	@$(e2e_run) --san-bin=$(SANITIZED) --slow --only=alone $(ONLY_CI)
 
 .PHONY: history
 history: build-deps
@@ -161,7 +198,7 @@ mutants: export MUTANT_LINK = $(CC) $(ALL_LDFLAGS) $(FAST_LINKER)
 mutants: export MUTANT_LIBS = $(SIM_PARTS) $(BASE_LIBS)
 mutants: $(OUT)/raft-sim
 	python3 tests/sim/mutants/run.py --build $(OUT)/mutants --original $< $(MUTANT_OPTIONS) $(MUTANT)
-mutants-sample:
+mutants-sample: mutants-check
 	+@$(MAKE) mutants MUTANT_OPTIONS='--sample 30 --baseline 0 --jobs $(SIM_JOBS)'
 mutants-check:
 	@python3 tests/sim/mutants/run.py --build $(OUT)/mutants --check --jobs 2

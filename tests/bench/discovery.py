@@ -22,7 +22,7 @@ from cluster import Skip, cpu_seconds, end_with_parent, free_ports, process_fiel
 from script import Failure
 from store_clients import dns_client
 from stores import RaftKv
-from third_party.conda_programs import conda_program
+from third_party.conda_programs import install_conda_program
 from third_party.other_products import consul_settings, fetch, isolated
 
 PER_SERVICE, PER_HOST = 3, 1000
@@ -116,7 +116,7 @@ def measure(options):
     if not shutil.which("dnsperf"):
         raise Failure("dnsperf is missing; packaging/install-deps bench installs it")
     try:
-        consul = options.consul or conda_program("consul")
+        consul = options.consul or install_conda_program("consul")
     except Skip as reason:
         consul = None
         print(f"Consul is left out: {reason}. --consul names the program.")

@@ -21,7 +21,7 @@ sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 
 import script
 from cluster import Skip, cpu_seconds, end_with_parent, free_ports, process_field
-from third_party.conda_programs import conda_program
+from third_party.conda_programs import install_conda_program
 from gateway import Gateway
 from http_scenarios import fill, handovers_per_second, json_value, list_ms
 from third_party.other_products import consul_settings, fetch, isolated
@@ -196,7 +196,7 @@ def start_stores(options, stack):
         base = argparse.Namespace(**vars(options) | {"bin": options.base})
         return [ours, RaftHttp(base, *stack.enter_context(script.workspace(base)), name="base")]
     try:
-        return [ours, Consul(options, directory, launcher, options.consul or conda_program("consul"))]
+        return [ours, Consul(options, directory, launcher, options.consul or install_conda_program("consul"))]
     except Skip as reason:
         print(f"Consul is left out: {reason}. --consul names the program.")
         return [ours]

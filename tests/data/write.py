@@ -3,7 +3,7 @@
 
     python3 tests/data/write.py VERSION PROGRAMS
 
-PROGRAMS is a folder with raftd, raft-bridge and raftctl of that release (tests/e2e/releases builds it). Run this once per release.
+PROGRAMS is a folder with raftd, raft-bridge and raftctl of that release (`make prepare` builds it). Run this once per release.
 A VERSION such as 0.6-http also has the sessions, locks and flags of that release's raft-http.
 """
 

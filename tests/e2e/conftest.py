@@ -4,13 +4,12 @@ import dataclasses
 import os
 import pathlib
 import resource
-import tempfile
 
 import pytest
 from agent import Agent
+from booted import shared_hosts
 from cluster import Cluster, raise_file_limit, share_ports
 from gateway import Gateway
-from machine import end_of_run
 
 FULL_TEST_TIMEOUT_S = 3600
 PASSED = pytest.StashKey()
@@ -98,20 +97,23 @@ def agent(cluster):
     return Agent(cluster)
 
 
-@pytest.fixture(scope="session", autouse=True)
-def shared_machines():
-    with end_of_run:
-        yield
+@pytest.fixture(scope="module", autouse=True)
+def discard_hosts_after_a_file():
+    yield
+    shared_hosts.discard()
+
+
+@pytest.fixture(autouse=True)
+def discard_hosts_after_a_failure(request):
+    yield
+    if not request.node.stash.get(PASSED, False):
+        shared_hosts.discard()
 
 
 def pytest_configure(config):
     if hasattr(config, "workerinput"):
         share_ports(int(config.workerinput["workerid"].removeprefix("gw")), config.workerinput["workercount"])
         return
-    # The workers share the built packages through this directory.
-    shared = tempfile.TemporaryDirectory(prefix="raft-e2e-shared-")
-    os.environ["RAFT_E2E_SHARED"] = shared.name
-    config.add_cleanup(shared.cleanup)
     config.pluginmanager.register(Report(config))
 
 

@@ -16,12 +16,20 @@ from lib.system_python import PYTHON
 NO_TESTS = 5  # This is pytest's exit status for an empty selection.
 
 
+def files_with(marks):
+    """Returns the files that mention all required markers. Each worker imports every file that it gets, which takes seconds."""
+    required = [f"mark.{mark}".encode() for mark in marks if not mark.startswith("not ")]
+    return [file for file in sorted(pathlib.Path(__file__).parent.rglob("test_*.py")) if all(word in file.read_bytes() for word in required)]
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("--bin", default="build", help="the folder with the programs")
     parser.add_argument("--jobs", type=int, default=3 * len(os.sched_getaffinity(0)), help="default: three for each core")
     parser.add_argument("--quick", dest="marks", action="append_const", const="quick", default=[], help="only the tests of `make check`")
     parser.add_argument("--slow", dest="marks", action="append_const", const="not quick", help="only the other tests")
+    parser.add_argument("--ci", dest="marks", action="append_const", const="not before_release", help="only the tests that CI runs")
+    parser.add_argument("--only", choices=("parallel", "alone"), help="only the tests that run side by side, or only those marked `alone`")
     parser.add_argument("--list", action="store_true", help="print each test with the claim that it checks")
     parser.add_argument("names", nargs="*", metavar="NAME", help="only the tests whose FILE.FUNCTION contains NAME")
     options, others = parser.parse_known_intermixed_args()
@@ -29,12 +37,16 @@ def main():
 
     def pytest(marks, *arguments):
         selection = ["-m", " and ".join(options.marks + marks), *(f"--name={name}" for name in options.names)]
-        return subprocess.call([python, "-m", "pytest", pathlib.Path(__file__).parent, f"--bin={options.bin}", *selection, *arguments, *others])
+        files = files_with(options.marks + marks)
+        if not files:
+            return NO_TESTS
+        return subprocess.call([python, "-m", "pytest", *files, f"--bin={options.bin}", *selection, *arguments, *others])
 
     if options.list:
         return pytest([], "--collect-only", "-qqq")
     parallel = [f"--numprocesses={options.jobs}", "--dist=loadgroup", "--max-worker-restart=0"] if options.jobs > 1 else []
-    statuses = {pytest(["not alone"], "-qq", *parallel), pytest(["alone"], "-qq")} - {NO_TESTS}
+    parts = {"parallel": (["not alone"], "-qq", *parallel), "alone": (["alone"], "-qq")}
+    statuses = {pytest(*arguments) for part, arguments in parts.items() if options.only in (None, part)} - {NO_TESTS}
     return int(any(statuses)) if statuses else "run.py: no test matches"
 
 

@@ -4,21 +4,18 @@ import random
 import subprocess
 
 import pytest
-from booted.package_builds import ROOT, needs, run
-from cluster import without_timeout, words_ok
+from cluster import words_ok
 from gateway import Gateway
 from kvclient import ask_all, join
 from operating.membership_commands import done, verify
+from prerequisites import prepared
 
 PATIENT = ("--timeout", 60000)
 
 
 @pytest.fixture
-def arm64(env):
-    needs("aarch64-linux-gnu-gcc", "qemu-aarch64", "mmdebstrap")
-    with without_timeout():
-        run(ROOT / "tests/build-arm64", f"{env.bin}/arm64")
-    return f"{env.bin}/arm64/emulated"
+def arm64():
+    return prepared("arm64") / "emulated"
 
 
 @pytest.mark.long

@@ -1,15 +1,14 @@
 """A cluster runs under ThreadSanitizer."""
 
 import dataclasses
-import os
 import pathlib
 
 import pytest
-from booted.package_builds import ROOT, run
-from cluster import Cluster, without_timeout
+from cluster import Cluster
 from gateway import Gateway
 from load import Counting
 from operating.membership_commands import add, done, fill, remove, verify
+from prerequisites import ROOT, prepared
 
 
 class NamedCluster(Cluster):
@@ -22,10 +21,8 @@ class NamedCluster(Cluster):
 @pytest.fixture
 def instrumented(env, monkeypatch, tmp_path):
     """An `env` with instrumented programs. Any report fails the test, also that of a process that was killed."""
-    with without_timeout():
-        run("env", "-u", "MAKEFLAGS", "make", "-s", "-C", ROOT, f"-j{os.cpu_count()}", f"BUILD={env.bin}", "SAN=thread", "CFLAGS=-O0", "programs")
     monkeypatch.setenv("TSAN_OPTIONS", f"suppressions={ROOT}/tests/tsan-suppressions log_path={tmp_path}/report atexit_sleep_ms=0")
-    yield dataclasses.replace(env, bin=f"{env.bin}/san-thread")
+    yield dataclasses.replace(env, bin=str(prepared("thread-sanitizer")))
     reports = "".join(report.read_text() for report in tmp_path.iterdir())
     assert not reports, reports[:20000]
 

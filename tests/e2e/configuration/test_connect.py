@@ -12,6 +12,7 @@ import manual
 import pytest
 from booted.installed_package import install, package
 from booted.service_hosts import ServiceHosts, form_cluster
+from booted.shared_hosts import lifetime, shared
 from cluster import wait_for, words_ok
 
 pytestmark = [pytest.mark.xdist_group("connect"), pytest.mark.long]
@@ -25,14 +26,18 @@ SITE = """server {
 """
 
 
-@pytest.fixture(scope="module")
+@shared
+def booted():
+    member, other = lifetime.enter_context(ServiceHosts()).add(1, 2, debs=[package()])
+    form_cluster([member])
+    other.shell(member.raftctl("invite", "--client"))
+    return member, other
+
+
+@pytest.fixture
 def hosts():
     """The only member, and a client host."""
-    with ServiceHosts() as network:
-        member, other = network.add(1, 2, debs=[package()])
-        form_cluster([member])
-        other.shell(member.raftctl("invite", "--client"))
-        yield member, other
+    return booted()
 
 
 @pytest.fixture

@@ -294,7 +294,7 @@ def test_undo_of_a_deletion(cluster, page, ending, deleted):
 @pytest.mark.cluster(n_members=1)
 def test_undo_through_an_older_bridge(env, cluster, gateway, page):
     """A bridge of 0.7 cannot tell its prefix, so the page prints no command that might revert other keys."""
-    cluster.bridge.command[0] = f"{release(env, '0.7.0')}/raft-bridge"
+    cluster.bridge.command[0] = f"{release('0.7.0')}/raft-bridge"
     cluster.restart_bridge()
     assert gateway.put("key")
     visit(page, gateway, "key=key")

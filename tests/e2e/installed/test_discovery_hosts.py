@@ -14,6 +14,7 @@ from booted.booted_hosts import is_healthy, on_each
 from booted.booted_patroni import start_databases
 from booted.installed_package import install, package
 from booted.service_hosts import ServiceHosts, form_cluster
+from booted.shared_hosts import lifetime, shared
 from cluster import wait_for
 from store_clients import dns_client
 
@@ -58,23 +59,24 @@ def set_up_site(first, second, third):
     third.systemctl("enable", "--now", "systemd-resolved")
 
 
-@pytest.fixture(scope="module")
-def world():
-    with ServiceHosts() as started:
-        hosts = started.add(1, 2, 3, debs=[package(), package("raft-kv-http"), package("raft-kv-agent")])
-        form_cluster(hosts)
-        assert "neither systemd-resolved nor dnsmasq" in hosts[2].run("raftctl", "service", "resolver", check=False).stderr
-        set_up_site(*hosts)
-        for host in hosts[:2]:
-            assert f"on {host.name}, at {host.address}\n" in host.shell(recipe("Publish a service")[0])
-        wait_resolves(hosts, BOTH)
-        for host in hosts[1:]:
-            host.shell(recipe("Connect the resolver")[0])
-        yield started
+@shared
+def booted():
+    world = lifetime.enter_context(ServiceHosts())
+    hosts = world.add(1, 2, 3, debs=[package(), package("raft-kv-http"), package("raft-kv-agent")])
+    form_cluster(hosts)
+    assert "neither systemd-resolved nor dnsmasq" in hosts[2].run("raftctl", "service", "resolver", check=False).stderr
+    set_up_site(*hosts)
+    for host in hosts[:2]:
+        assert f"on {host.name}, at {host.address}\n" in host.shell(recipe("Publish a service")[0])
+    wait_resolves(hosts, BOTH)
+    for host in hosts[1:]:
+        host.shell(recipe("Connect the resolver")[0])
+    return world
 
 
 @pytest.fixture
-def hosts(world):
+def hosts():
+    world = booted()
     three = sorted(world.all, key=lambda host: host.k)[:3]
     on_each([host for host in three if not host.is_running()], lambda host: host.power_on())
     wait_for(lambda: all(map(is_healthy, three)), 90, "three healthy hosts", interval=0.3)

@@ -6,6 +6,7 @@ import re
 import pytest
 import manual
 from booted.service_hosts import ServiceHosts, form_cluster
+from booted.shared_hosts import lifetime, shared
 from cluster import wait_for
 
 pytestmark = pytest.mark.xdist_group("grants")
@@ -13,12 +14,17 @@ UNITS = "/etc/systemd/system"
 PUT = "raftctl --socket /run/raft/app/kv.sock put a b"
 
 
-@pytest.fixture(scope="module")
+@shared
+def booted():
+    hosts = lifetime.enter_context(ServiceHosts()).add(1)
+    form_cluster(hosts)
+    hosts[0].shell("for name in billing mail; do raftctl app add $name; groupadd --system raft-app-$name; done")
+    return hosts[0]
+
+
+@pytest.fixture
 def host():
-    with ServiceHosts() as world:
-        form_cluster(world.add(1))
-        world.all[0].shell("for name in billing mail; do raftctl app add $name; groupadd --system raft-app-$name; done")
-        yield world.all[0]
+    return booted()
 
 
 def add_unit(host, name, settings="User=nobody"):

@@ -1,6 +1,6 @@
 """Sets up and operates raft-kv on three hosts with their own systemd, exactly as README.md and the manual describe.
 
-The tests run in file order, and each leaves a healthy cluster. A test that runs alone sets up the cluster itself."""
+The tests run in file order, and each leaves a healthy cluster. A test that runs alone, or after a failed one, sets up a new cluster."""
 
 import time
 
@@ -8,7 +8,7 @@ import pytest
 from cluster import wait_for
 from booted.booted_hosts import DISK_MIB, Host, booted, healthy, on_each, shows_journals, start
 
-pytestmark = pytest.mark.xdist_group("packages")
+pytestmark = pytest.mark.xdist_group("hosts")
 PIECE = 512 * 1024
 
 

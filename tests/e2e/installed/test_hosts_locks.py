@@ -5,7 +5,7 @@ import pytest
 from cluster import wait_for
 from booted.booted_hosts import healthy, on_each, shows_journals
 
-pytestmark = pytest.mark.xdist_group("packages")
+pytestmark = pytest.mark.xdist_group("hosts_locks")
 EXAMPLES = "/usr/share/doc/raft-kv/examples"
 JOB = "#!/bin/sh\nexec sleep infinity\n"
 STUBBORN_JOB = "#!/bin/sh\ntrap '' TERM\nwhile [ -e /usr/local/bin/scheduler ]; do sleep 1; done\n"

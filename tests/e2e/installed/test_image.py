@@ -3,22 +3,21 @@
 Each test has its own podman instance, with storage in a private tmpfs and an isolated network."""
 
 import contextlib
-import functools
 import json
 import os
 import pathlib
 import re
 import select
 import subprocess
-import tempfile
 
 import pytest
 import manual
 from cluster import Skip, wait_for
 from namespaces.hosts import Host
-from booted.package_builds import ROOT, build, needs, run, scratch
+from booted.package_builds import needs, run, scratch
+from prerequisites import ROOT, prepared
 
-pytestmark = pytest.mark.xdist_group("image")
+pytestmark = [pytest.mark.before_release, pytest.mark.xdist_group("image")]
 IMAGE = "localhost/raft-kv"
 
 # Lowers the ulimits, because podman's defaults are higher than some hosts allow.
@@ -38,20 +37,12 @@ network_config_dir = "{0}/networks"
 STORAGE_CONF = '[storage]\ndriver = "overlay"\ngraphroot = "{0}/storage"\nrunroot = "{0}/run"\n'
 
 
-@functools.cache
-def built_image(programs):
-    """Builds image.tar in a temporary folder, and returns the folder. The folder is deleted when the process ends."""
-    folder = tempfile.TemporaryDirectory(prefix="raft-image-")
-    build("image/build-image", programs, f"{folder.name}/image.tar")
-    return folder
-
-
 class Engine:
     def __init__(self, env, stack):
-        needs("mmdebstrap", "podman", "runc", "docker-compose")
-        if os.geteuid() != 0 or env.sanitized(env.bin):
-            raise Skip("the image is run as root, with programs that have no sanitizer")
-        self.archive = f"{built_image(env.bin).name}/image.tar"
+        needs("podman", "runc", "docker-compose")
+        if os.geteuid() != 0:
+            raise Skip("the image is run as root")
+        self.archive = f"{prepared('image')}/image.tar"
         self.directory = stack.enter_context(scratch(env))
         (self.directory / "containers.conf").write_text(CONTAINERS_CONF.format(self.directory), encoding="ascii")
         (self.directory / "storage.conf").write_text(STORAGE_CONF.format(self.directory), encoding="ascii")

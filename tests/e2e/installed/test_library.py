@@ -11,6 +11,7 @@ import tempfile
 import pytest
 import manual
 from cluster import Process, Skip, free_ports, wait_for
+from operating.releases import RELEASED
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 HEADER = "daemon/replicator/replicator.h"
@@ -169,11 +170,6 @@ def git(*arguments):
     return result.stdout
 
 
-def releases():
-    """{version: commit}, oldest first."""
-    return dict(re.findall(r"^\t(\d+\.\d+\.\d+)\) echo (\w+) ;;", (ROOT / "tests/e2e/releases").read_text(encoding="utf-8"), re.M))
-
-
 def compile_with_release(directory, commit, source, *options):
     """Compiles with the header of that commit, and links with the library that is installed in the directory."""
     tree = f"{directory}/{commit}"
@@ -188,19 +184,18 @@ def compile_with_release(directory, commit, source, *options):
 
 def test_programs_of_every_release_run(env):
     """Programs that were compiled with the header of each release get their log, status, snapshots and "not the leader" from this library."""
-    assert len(releases()) >= 4
+    assert len(RELEASED) >= 4
     with tempfile.TemporaryDirectory(prefix="raft-e2e-library-") as directory:
         install(env, directory)
-        for version, commit in releases().items():
-            minor = int(version.split(".")[1])
-            program = compile_with_release(directory, commit, str(ROOT / "tests/e2e/old_program.c"), f"-DRELEASE={minor}")
+        for number, (version, _, commit) in enumerate(RELEASED, 1):
+            program = compile_with_release(directory, commit, str(ROOT / "tests/e2e/old_program.c"), f"-DRELEASE={number}")
             place = pathlib.Path(directory, version)
             (place / "1").mkdir(parents=True)
             lines = ["[cluster]", "name = old", "[member 1]", f"peer = ipc://{place}/p", f"client = ipc://{place}/c"]
             (place / "raft.conf").write_text("\n".join([*lines, "[raft]", f"data_root = {place}", "read_mode = lease", ""]), encoding="ascii")
             result = subprocess.run([program, place / "raft.conf"], capture_output=True, text=True, timeout=30, check=False)
             wanted = {"log 5 blank: starting with an empty log", "status: id 1 role 3 blank 0 peers 2: 2 3 guard intact", "restored 1"}
-            wanted |= {"since 0.2: voters 1 leased_reads 18 last peer 3"} if minor > 1 else set()
+            wanted |= {"since 0.2: voters 1 leased_reads 18 last peer 3"} if number > 1 else set()
             assert result.returncode == 0 and wanted <= set(result.stdout.splitlines()), (version, result)
             run_counters(place / "counters", compile_with_release(directory, commit, "packaging/examples/counter/counter.c"))
 
@@ -208,7 +203,7 @@ def test_programs_of_every_release_run(env):
 def test_symbols_name_their_first_release():
     """Debian's symbols file has every function of replicator.h, with the first release whose header had it."""
     this = re.search(r"^VERSION +:= (\S+)", (ROOT / "Makefile").read_text(encoding="utf-8"), re.M)[1]
-    headers = [(version, git("show", f"{commit}:{HEADER}").decode()) for version, commit in releases().items()]
+    headers = [(version, git("show", f"{commit}:{HEADER}").decode()) for version, _, commit in RELEASED]
     first = {}
     for version, header in [*headers, (this, (ROOT / HEADER).read_text(encoding="utf-8"))]:
         for name in re.findall(r"\b(replicator_\w+)\(", re.sub(r"/\*.*?\*/", "", header, flags=re.S)):

@@ -13,7 +13,9 @@ import subprocess
 
 import pytest
 from cluster import Skip
-from booted.package_builds import BUILD_TIMEOUT_S, ROOT, build, built_debs, needs, run, scratch
+from booted.package_builds import BUILD_TIMEOUT_S, needs, run, scratch
+from operating.releases import RELEASES, level_of
+from prerequisites import ROOT, prepared
 
 CONTENTS = pathlib.Path(__file__).resolve().parents[1] / "contents"
 
@@ -45,7 +47,7 @@ def makefile_version():
 
 @pytest.mark.quick
 def test_versions_agree():
-    """Makefile, Debian's changelog and the spec name one version; the downgrade guard knows the program's feature level."""
+    """Makefile, Debian's changelog and the spec name one version, to which the table of releases gives the programs' feature level."""
     version = makefile_version()
     changelog = (ROOT / "packaging/debian/changelog").read_text(encoding="utf-8")
     spec = (ROOT / "packaging/rpm/raft-kv.spec").read_text(encoding="utf-8")
@@ -53,9 +55,7 @@ def test_versions_agree():
     assert re.search(r"^Version: *(\S+)", spec, re.M)[1] == version
     assert re.search(rf"^%changelog\n\* .* - {re.escape(version)}-1$", spec, re.M)
     level = re.search(r"#define RAFT_LEVEL_MAX (\d+)u", (ROOT / "common/base/entry.h").read_text(encoding="utf-8"))[1]
-    prerm = (ROOT / "packaging/debian/raft-kv.prerm").read_text(encoding="utf-8")
-    assert re.search(r"^own_level=(\d+)$", prerm, re.M)[1] == level
-    assert version.split(".")[:2] == ["0", level], "the guard takes the level of a version from its number"
+    assert level_of(version) == int(level)
 
 
 def digests(directory):
@@ -70,7 +70,7 @@ CONFFILES = ["/etc/needrestart/conf.d/raft-kv.conf", "/etc/raft/raft.conf"]
 
 def test_debian_packages():
     """The .debs hold what is listed, owned by root; lintian finds nothing at all."""
-    folder = built_debs()
+    folder = prepared("debs")
     arch = run("dpkg-architecture", "-qDEB_HOST_MULTIARCH").stdout.strip()
     packages = {name: next(folder.glob(f"{name}_{makefile_version()}_*.deb")) for name in DEBIAN_PACKAGES}
     for name, package in packages.items():
@@ -84,15 +84,10 @@ def test_debian_packages():
     assert found.stdout == "", found.stdout
 
 
-@pytest.mark.long
-def test_debian_packages_are_reproducible(env):
+@pytest.mark.before_release
+def test_debian_packages_are_reproducible():
     """A build in a path with spaces, by somebody with other habits, gives the same bytes."""
-    needs("dpkg-buildpackage", "dh")
-    with scratch(env) as directory:
-        environ = os.environ | {"TZ": "Pacific/Auckland", "LC_ALL": "C.UTF-8", "USER": "somebody", "HOME": str(directory)}
-        place = directory / "a place with a much longer name"
-        build("build-deb", "--out", directory, "--work", place, env=environ, umask=0o077)
-        first, second = digests(built_debs()), digests(directory)
+    first, second = digests(prepared("debs")), digests(prepared("debs-elsewhere"))
     assert len(first) == 9 and first == second, f"{first}\n{second}"
 
 
@@ -153,14 +148,18 @@ def stops_or_restarts(calls):
     return [call for call in calls if re.match(r"(systemctl|deb-systemd-invoke) (-\S+ )*(stop|restart|try-restart|reload)\b", call)]
 
 
+def packed_scripts(directory):
+    """Returns the maintainer scripts of the package raft-kv, of which the build writes a part."""
+    run("dpkg-deb", "--control", next(prepared("debs").glob("raft-kv_*.deb")), directory / "control")
+    return {name: directory / "control" / name for name in ("preinst", "postinst", "prerm", "postrm")}
+
+
 def test_debian_scripts(env):
     """Installing starts the socket only, upgrading restarts through raftctl alone, removing keeps data, purging deletes them."""
     needs("unshare")
     with scratch(env) as directory:
         scripts = Scripts(directory)
-        # As packed: debhelper writes a part of each.
-        run("dpkg-deb", "--control", next(built_debs().glob("raft-kv_*.deb")), directory / "control")
-        script = {name: directory / "control" / name for name in ("preinst", "postinst", "prerm", "postrm")}
+        script = packed_scripts(directory)
         mark = "/run/raft-kv.install"
 
         status, calls, left, _ = scripts.run(script["preinst"], "install")
@@ -204,7 +203,7 @@ def test_debian_removal_that_stops_the_cluster(env):
     needs("unshare")
     with scratch(env) as directory:
         scripts = Scripts(directory)
-        prerm = ROOT / "packaging/debian/raft-kv.prerm"
+        prerm = packed_scripts(directory)["prerm"]
         scripts.answers["systemctl"] = '[ "$3" = raft@1.service ]'
         for down, typed, warns, removes in ((9, b"n\n", False, True), (3, None, True, True), (3, b"\n", True, False), (3, b"y\n", True, True)):
             scripts.answers["raftctl"] = f'[ "$1" = health ] || printf "%s voter\\n" 1 2 3; [ "$3" != {down} ]'
@@ -221,11 +220,10 @@ def test_debian_downgrade(env):
     needs("dpkg", "unshare")
     with scratch(env) as directory:
         scripts = Scripts(directory)
-        prerm = ROOT / "packaging/debian/raft-kv.prerm"
+        prerm = packed_scripts(directory)["prerm"]
         own = makefile_version()
         assert scripts.run(prerm, "upgrade", own)[:2] == (0, [])
-        for level in range(1, int(own.split(".")[1])):
-            old = f"0.{level}.0"
+        for old, level, _ in (row for row in RELEASES if row.level < level_of(own)):
 
             def refuses(answer, old=old):
                 scripts.answers["raftctl"] = answer
@@ -248,18 +246,18 @@ def test_debian_downgrade(env):
             assert scripts.run(prerm, "upgrade", old)[0] == 0
         # The last line of each file is new in that release: the one before it is refused, also where no member has data.
         scripts.answers["raftd"] = f'exec {os.path.abspath(env.bin)}/raftd "$@"'
-        for release, text in (
-            (2, "[raft]\n#store_max = 4GiB\nRead_Mode=lease"),
-            (3, "[ bridge ] # x\nsocket = /x\n[socket shop]"),
-            (4, "[bridge]\nredis_flush = no\n[socket shop]\nredis_flush = no"),
-            (4, "[raft]\n#local_sockets = off\nstore_max = 4GiB\nLocal_Sockets = off"),
-            (4, "[raft]\nfeature_level_max = 4"),
+        for before, first, text in (
+            ("0.1.0", "0.2.0", "[raft]\n#store_max = 4GiB\nRead_Mode=lease"),
+            ("0.2.0", "0.3.0", "[ bridge ] # x\nsocket = /x\n[socket shop]"),
+            ("0.3.0", "0.4.0", "[bridge]\nredis_flush = no\n[socket shop]\nredis_flush = no"),
+            ("0.3.0", "0.4.0", "[raft]\n#local_sockets = off\nstore_max = 4GiB\nLocal_Sockets = off"),
+            ("0.3.0", "0.4.0", "[raft]\nfeature_level_max = 4"),
         ):
             for status_answer in ("""echo '{"feature_level":1}'""", "rm -rf /var/lib/raft/*; exit 3"):
                 scripts.answers["raftctl"] = f"echo '{text}' >/etc/raft/raft.conf\n{status_answer}"
-                status, _, _, said = scripts.run(prerm, "upgrade", f"0.{release - 1}.0")
+                status, _, _, said = scripts.run(prerm, "upgrade", before)
                 assert status == 1 and re.findall(r"raft.conf:(\d+):", said) == [str(len(text.splitlines()))], f"{status} {said}"
-                assert scripts.run(prerm, "upgrade", f"0.{release}.0")[0] == 0
+                assert scripts.run(prerm, "upgrade", first)[0] == 0
         assert scripts.run(prerm, "failed-upgrade", own, "0.2.0")[0] == 1, "the older version must not insist"
         assert scripts.run(prerm, "failed-upgrade", "0.2.0", own)[0] == 0
 
@@ -268,7 +266,7 @@ def test_debian_downgrade_to_the_first_version(env):
     """0.1.0 does not know that it may refuse, so that dpkg installs it all the same: the operator is told what that means."""
     needs("dpkg", "dpkg-deb")
     with scratch(env) as directory:
-        scripts = {"0.1.0": "#!/bin/sh\n", "0.2.0": (ROOT / "packaging/debian/raft-kv.prerm").read_text(encoding="utf-8")}
+        scripts = {"0.1.0": "#!/bin/sh\n", "0.2.0": packed_scripts(directory)["prerm"].read_text(encoding="utf-8")}
         for version, prerm in scripts.items():
             control = directory / version / "DEBIAN"
             control.mkdir(parents=True)
@@ -326,6 +324,9 @@ echo '# mine' >>/etc/raft/raft.conf
 dpkg -i raft-kv_9.0.0.deb
 expect 'after the upgrade' "$(installed)" '9.0.0 install ok installed'
 expect 'the configuration' "$(tail -n 1 /etc/raft/raft.conf)" '# mine'
+dpkg -i raft-kv_$V.deb
+expect 'after the rollback at the same feature level' "$(installed)" "$V install ok installed"
+dpkg -i raft-kv_9.0.0.deb
 
 ! dpkg -i raft-kv_0.1.0.deb || { echo 'it was replaced by a version that cannot read its data'; exit 1; }
 expect 'after the downgrade' "$(installed)" '9.0.0 install ok installed'
@@ -358,8 +359,8 @@ def repack(package, version, directory):
 
 
 def test_debian_packages_live(env):
-    """dpkg installs, upgrades, refuses a downgrade, removes and purges; the library's own test passes as installed."""
-    folder = built_debs()
+    """dpkg installs, upgrades, rolls back, refuses a downgrade to a lower level, removes and purges; the library's own test passes as installed."""
+    folder = prepared("debs")
     if os.geteuid() != 0 or not shutil.which("systemd-sysusers"):
         raise Skip("packages are installed as root, on a host with systemd")
     with scratch(env) as directory:
@@ -454,15 +455,15 @@ def check_rpm_scripts_of_the_agent(directory, package):
                                                "systemctl --no-reload disable --now raft-agent.socket raft-agent.service"])
 
 
-@pytest.mark.long
-def test_rpm_packages(env):
+@pytest.mark.parametrize("build", ["rpms", pytest.param("optimised-rpms", marks=pytest.mark.before_release)])
+def test_rpm_packages(env, build):
     """The rpms hold what is listed, install into a scratch root, depend on what they need, and rpmlint finds no error."""
-    needs("rpmbuild", "rpm", "rpmlint")
+    needs("rpm", "rpmlint")
+    folder = prepared(build) / "my packages"
     with scratch(env) as directory:
-        build("build-rpm", "--out", directory / "my packages")
         version = makefile_version()
         names = ("raft-kv", "raft-kv-http", "raft-kv-agent", "libreplicator0", "libreplicator-devel")
-        packages = {name: next((directory / "my packages").glob(f"{name}-{version}-1*.x86_64.rpm")) for name in names}
+        packages = {name: next(folder.glob(f"{name}-{version}-1*.x86_64.rpm")) for name in names}
         for name, package in packages.items():
             expect_contents(name, "rpm", rpm_files(package), VERSION=version)
         configuration = run("rpm", "-qp", "--configfiles", packages["raft-kv"]).stdout
@@ -471,7 +472,7 @@ def test_rpm_packages(env):
         for word in ("libevent_core", "libzmq.so", "libsystemd.so", "libiniparser.so", "libxxhash.so", "libevent >= 2.1.12"):
             assert word in needed, f"no {word} in {needed}"
         lint = subprocess.run(
-            ["rpmlint", "-c", ROOT / "packaging/rpm/rpmlint.toml", *(directory / "my packages").glob("*.rpm"), ROOT / "packaging/rpm/raft-kv.spec"],
+            ["rpmlint", "-c", ROOT / "packaging/rpm/rpmlint.toml", *folder.glob("*.rpm"), ROOT / "packaging/rpm/raft-kv.spec"],
             capture_output=True,
             text=True,
             timeout=BUILD_TIMEOUT_S,

@@ -166,7 +166,7 @@ def test_procedures_under_patroni(env):
     """No procedure loses an acknowledged insert or makes two primaries, and only a reboot or a switchover changes the primary."""
     need_programs("nft")
     with ServiceHosts() as world:
-        site = Site(world, release_debs(env, OLD_RELEASE))
+        site = Site(world, release_debs(OLD_RELEASE))
         with site.inserts:
             for procedure in (site.upgrade, site.rolling_restart, site.reboot, site.host_replacement, site.credential_rotation,
                               site.switchover_after_a_backup, site.restore, site.switchover_without_member_2, site.recovery):

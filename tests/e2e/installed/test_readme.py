@@ -9,7 +9,6 @@ from cluster import wait_for
 from booted.installed_package import install, package
 from booted.playbook import attempt_playbook, run_playbook
 
-pytestmark = pytest.mark.xdist_group("packages")
 TOKEN_PREFIX = "raftkv1_"
 
 
@@ -75,6 +74,7 @@ def provision_a_new_first_host(hosts):
     fails("host1, host2 may belong to a cluster")
 
 
+@pytest.mark.long
 @pytest.mark.timeout(600)
 def test_trial_and_installation(env):
     """Two hosts try five members, and clean up as join and the manual advise. Then three hosts form a cluster, and survive a power cut.

@@ -1,7 +1,6 @@
 """Tests access control on three hosts that are set up as README.md says.
 The outsiders are a host without a key, a host with a client's or a member's key, and a local user of a member's host."""
 
-import functools
 import json
 import re
 import struct
@@ -10,11 +9,12 @@ import pytest
 import curve
 import zmtp
 from cluster import Skip, wait_for, words_ok
-from machine import base_tree, end_of_run
+from prerequisites import prepared
 from booted.booted_hosts import Host, booted, follow, healthy, printed_steps, shows_journals
 from booted.installed_package import install, package
+from booted.shared_hosts import lifetime, shared
 
-pytestmark = pytest.mark.xdist_group("packages")
+pytestmark = pytest.mark.xdist_group("strangers")
 REFUSED = 4
 VOTE_REQUEST = 1
 FAR_TERM = 1000
@@ -28,12 +28,12 @@ def dial_from(host, target, client):
         return curve.Connection(target, client)
 
 
-@functools.cache
+@shared
 def fourth():
     """Returns a fourth host on the same network, with the package installed and the keys that the installation created."""
     booted()
-    host = Host(base_tree(package()), booted()[0].network, 4)
-    end_of_run.callback(host.stop)
+    host = Host(prepared("base-system"), booted()[0].network, 4)
+    lifetime.callback(host.stop)
     host.boot()
     host.plug()
     install(host, package())

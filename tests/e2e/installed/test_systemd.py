@@ -1,13 +1,12 @@
 """raft-kv installed from its package on a booted systemd, used as an operator uses it.
 
-One machine for all tests here, with five members; they run in the order of the file and each leaves it healthy. Run
-alone, a test finds the machine booted and the package installed as well.
+One machine for all tests here, with five members; they run in the order of the file and each leaves it healthy. A test that runs
+alone, or after a failed one, gets a new machine with the package installed.
 """
 
 import functools
 import json
 import pathlib
-import platform
 import re
 import subprocess
 import tempfile
@@ -15,12 +14,13 @@ import time
 
 import pytest
 import manual
-from cluster import Skip, wait_for
-from machine import Machine, base_tree, check_host, end_of_run, repack, seconds_since
-from booted.package_builds import ROOT
+from cluster import wait_for
+from machine import Machine, check_host, repack, seconds_since
+from prerequisites import ROOT, prepared
 from booted.installed_package import Load, SOCKET, connect, install, package
+from booted.shared_hosts import lifetime, shared
 
-pytestmark = pytest.mark.xdist_group("packages")
+pytestmark = pytest.mark.xdist_group("systemd")
 IDS = [1, 2, 3, 4, 5]
 UNITS = [f"raft@{k}.service" for k in IDS]
 ALL = "raft@*.service"
@@ -29,11 +29,11 @@ QUIET_S = 3.0
 CATCH_UP_S = 60
 
 
-@functools.cache
+@shared
 def booted():
     check_host()
-    machine = Machine(base_tree(package()))
-    end_of_run.callback(machine.stop)
+    machine = Machine(prepared("base-system"))
+    lifetime.callback(machine.stop)
     machine.boot()
     return machine
 
@@ -663,9 +663,7 @@ def test_removal_keeps_data_and_purge_does_not(env):
 def test_the_package_on_debian_13():
     """The package that was built here installs on Debian 13, and its members run there under systemd."""
     check_host()
-    if platform.freedesktop_os_release().get("VERSION_CODENAME") not in ("bookworm", "trixie"):
-        raise Skip("this is neither Debian 12 nor 13")
-    machine = Machine(base_tree(package(), "trixie"))
+    machine = Machine(prepared("debian-13-system"))
     try:
         machine.boot()
         install(machine, package())

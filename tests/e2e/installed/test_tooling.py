@@ -1,12 +1,13 @@
 """Tests the scripts behind `make run` and `make check`: what they install, and what they count as a success."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
 
 import pytest
-from booted.package_builds import ROOT
+from prerequisites import ROOT, product_hash
 
 pytestmark = pytest.mark.quick
 
@@ -44,12 +45,69 @@ def test_ci_rejects_an_unlisted_skip(tmp_path):
         assert "skipped listed: a reason" in result.stdout
 
 
+def test_a_background_step_runs_beside_the_next_and_counts(tmp_path):
+    """tests/steps overlaps a step marked & with the following ones until `wait`. Its failure fails the run, and each step has its time."""
+    write_scripts(tmp_path, {"make": f"""cd {tmp_path}; for name; do :; done
+        case $name in
+        behind) until [ -e front ]; do sleep 0.05; done; sleep 0.5; touch behind; echo "FAILED behind"; exit 1 ;;
+        last) [ -e behind ] || exit 1 ;;
+        esac
+        touch $name; echo "1 passed, 0 failed"
+    """})
+    result = run(ROOT / "tests/steps", "one=first", "&two=behind", "three=front", "wait", "four=last", MAKE=str(tmp_path / "make"))
+    assert (result.returncode, result.stdout.splitlines()[-1]) == (1, "3 passed, 1 failed, 0 skipped"), result
+    assert "== failed: two (make behind)\nFAILED behind" in result.stdout
+    assert re.findall(r"^ +\d+:\d\d +\d+:\d\d  (\w+)", result.stdout, re.M) == ["one", "two", "three", "four", "in"]
+
+
+def run_sample(folder, text, *options, **variables):
+    """Runs run.py with the real configuration on a file of tests."""
+    for name in ("run.py", "conftest.py", "pytest.ini"):
+        shutil.copy(ROOT / "tests/e2e" / name, folder)
+    (folder / "lib").symlink_to(ROOT / "tests/e2e/lib")
+    (folder / "test_sample.py").write_text(text)
+    return run(sys.executable, folder / "run.py", "--only=parallel", *options, **variables)
+
+
+def test_shared_hosts_are_discarded_after_a_failure(tmp_path):
+    """Tests share their hosts while they pass. After a failed test those hosts are stopped, and the next test gets new ones."""
+    result = run_sample(tmp_path, """
+from booted.shared_hosts import lifetime, shared
+stopped = []
+@shared
+def booted():
+    host = []
+    lifetime.callback(stopped.append, host)
+    return host
+def test_first():
+    booted().append("used")
+def test_second():
+    booted().append("broken")
+    assert False
+def test_third():
+    assert booted() == [] and stopped == [["used", "broken"]]
+""", "--jobs", "1")
+    assert "2 passed, 1 failed, 0 skipped\n" in result.stdout, result
+
+
+def test_a_test_builds_no_prerequisite(tmp_path):
+    """A test is skipped, with the command that helps, if its prerequisite is missing or was built from other sources."""
+    for name, stamp in ("downloaded", ""), ("built", product_hash()), ("stale", "0" * 64):
+        (tmp_path / "prepared" / name).mkdir(parents=True)
+        (tmp_path / "prepared" / f"{name}.done").write_text(stamp)
+    result = run_sample(tmp_path, """
+import pytest, prerequisites
+@pytest.mark.parametrize("name", ["downloaded", "built", "stale", "missing"])
+def test_with(name):
+    assert prerequisites.prepared(name).is_dir()
+""", "--jobs", "1", BUILD=str(tmp_path))
+    assert re.findall(r"^SKIPPED .* make prepare PREREQUISITES=(\w+)$", result.stdout, re.M) == ["stale", "missing"], result
+    assert "2 passed, 0 failed, 2 skipped\n" in result.stdout, result
+
+
 def test_a_failed_test_is_not_forgiven(tmp_path):
     """A test that would pass if it were repeated fails the run, and a skip is reported with its reason."""
-    for name in ("run.py", "conftest.py", "pytest.ini"):
-        shutil.copy(ROOT / "tests/e2e" / name, tmp_path)
-    (tmp_path / "lib").symlink_to(ROOT / "tests/e2e/lib")
-    (tmp_path / "test_sample.py").write_text("""
+    result = run_sample(tmp_path, """
 import os, cluster
 def test_flaky():
     if not os.path.exists(__file__ + ".ran"):
@@ -57,6 +115,5 @@ def test_flaky():
         assert False
 def test_skip():
     raise cluster.Skip("no tool")
-""")
-    result = run(sys.executable, tmp_path / "run.py", "--jobs", "2")
+""", "--jobs", "2")
     assert result.returncode == 1 and "SKIPPED sample.skip: no tool\n0 passed, 1 failed, 1 skipped\n" in result.stdout, result

@@ -35,16 +35,6 @@ class Skip(unittest.SkipTest):
     """The machine lacks what the test needs."""
 
 
-@contextlib.contextmanager
-def without_timeout():
-    """Suspends the test's timeout, because a build or a download can take arbitrarily long on a busy host."""
-    left = signal.alarm(0)
-    try:
-        yield
-    finally:
-        signal.alarm(left)
-
-
 def share_ports(k, n):
     """Tests that run side by side take their ports from different parts of the range: this process from part k of n."""
     global PORT_MIN, PORT_MAX

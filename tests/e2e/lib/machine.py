@@ -1,17 +1,13 @@
 """A whole machine with its own systemd, in a container: what an operator has after `apt install` and a boot.
 
-The base system is made once by mmdebstrap, from the mirrors and the release that apt has here, and kept in the cache
-($RAFT_E2E_CACHE, otherwise ~/.cache/raft-kv). A machine is a copy of it, booted by systemd-nspawn without a network and entered
-with nsenter. Needs root.
+A machine is a copy of a base system that prepare.py has made. It is booted by systemd-nspawn without a network, and entered with nsenter.
+That needs root.
 """
 
 import contextlib
-import fcntl
-import hashlib
 import json
 import os
 import pathlib
-import platform
 import re
 import shutil
 import signal
@@ -19,25 +15,11 @@ import subprocess
 import tempfile
 import time
 
-from cluster import Skip, wait_for, without_timeout
+from cluster import Skip, wait_for
 
-BASE_TIMEOUT_S = 900
 BOOT_TIMEOUT_S = 90
 STOP_TIMEOUT_S = 60
-# Whatever the package needs comes from its own Depends.
-BASE_PACKAGES = ["systemd-sysv", "dbus", "init-system-helpers", "netcat-openbsd"]
-# The second base system has the services that depend on the store, and the libraries of all our packages.
-SERVICE_PACKAGES = [
-    *BASE_PACKAGES, "patroni", "postgresql", "python3-consul", "nginx", "haproxy", "dnsmasq", "systemd-resolved", "bind9-dnsutils", "curl", "iproute2",
-    "libzmq5", "libevent-dev", "libiniparser-dev", "libxxhash0", "libjansson4", "ldnsutils",
-]
-SERVICE_HOOKS = [
-    '''--essential-hook=d="$1/etc/postgresql-common/createcluster.d"; mkdir -p "$d"; echo create_main_cluster=false >"$d/none.conf"''',
-    '''--customize-hook=chroot "$1" systemctl disable patroni postgresql nginx haproxy dnsmasq systemd-resolved''',
-]
 PROGRAMS = ["mmdebstrap", "systemd-nspawn", "nsenter", "apt-get", "dpkg-deb"]
-# Stops the machines that tests share. An exit handler would not do, because xdist kills a worker that is slow to exit.
-end_of_run = contextlib.ExitStack()
 
 
 def check_host():
@@ -58,43 +40,6 @@ def output_of(*command):
 def find_sources(codename):
     """The lines of sources.list for a release of the distribution that runs here."""
     return output_of(pathlib.Path(__file__).resolve().parents[3] / "packaging/apt-sources", codename).splitlines()
-
-
-def needed_packages(package):
-    """The first alternative of everything that the .deb depends on."""
-    depends = output_of("dpkg-deb", "--field", str(package), "Depends")
-    return sorted({*BASE_PACKAGES, *(re.match(r"\s*([^\s(|:]+)", word)[1] for word in depends.split(","))})
-
-
-def base_tree(package, codename=None):
-    """The folder of a base system in which the package can be installed; made when it is not in the cache."""
-    return cached_tree(needed_packages(package), codename)
-
-
-def services_tree():
-    """Returns the folder of a base system with SERVICE_PACKAGES. Their services are disabled."""
-    return cached_tree(SERVICE_PACKAGES, hooks=SERVICE_HOOKS)
-
-
-def cached_tree(packages, codename=None, hooks=()):
-    cache = pathlib.Path(os.environ.get("RAFT_E2E_CACHE") or pathlib.Path.home() / ".cache" / "raft-kv")
-    cache.mkdir(parents=True, exist_ok=True)
-    codename = codename or platform.freedesktop_os_release()["VERSION_CODENAME"]
-    sources = find_sources(codename)
-    key = hashlib.sha256("\n".join([*sources, *packages, *hooks]).encode()).hexdigest()[:12]
-    tree = cache / f"base-{codename}-{key}"
-    with open(tree.with_suffix(".lock"), "w", encoding="ascii") as lock, without_timeout():
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if tree.exists():
-            return tree
-        part = cache / f"part-{os.getpid()}"
-        command = ["mmdebstrap", "--quiet", "--variant=minbase", "--dpkgopt=force-unsafe-io", f"--include={','.join(packages)}"]
-        made = subprocess.run([*command, *hooks, codename, part, *sources], capture_output=True, text=True, timeout=BASE_TIMEOUT_S, check=False)
-        if made.returncode != 0:
-            shutil.rmtree(part, ignore_errors=True)
-            raise AssertionError(f"mmdebstrap: {made.stderr[-3000:]}")
-        part.rename(tree)
-    return tree
 
 
 def own_cgroups():

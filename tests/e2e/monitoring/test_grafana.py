@@ -7,8 +7,9 @@ import subprocess
 import tempfile
 import time
 
-from cluster import Cluster, Skip
+from cluster import Cluster
 from gateway import Gateway
+from prerequisites import prepared
 from scrape import Metrics
 
 TOP = pathlib.Path(__file__).resolve().parents[3]
@@ -27,10 +28,8 @@ def run_promtool(tests):
     with tempfile.NamedTemporaryFile("w", suffix=".yml", encoding="utf-8") as file:
         json.dump({"rule_files": [str(EXAMPLES / "prometheus-alerts.yml")], "evaluation_interval": "10m", "tests": tests}, file)
         file.flush()
-        command = [TOP / "tests/promtool", TOP / "build/promtool", "test", "rules", file.name]
+        command = [prepared("promtool") / "promtool", "test", "rules", file.name]
         result = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
-    if result.returncode == 77:
-        raise Skip("promtool is not available")
     assert result.returncode == 0, result
 
 

@@ -11,6 +11,7 @@ import manual
 import pytest
 from cluster import Cluster, Skip, free_ports, wait_for, words_ok
 from gateway import Gateway
+from prerequisites import prepared
 from scrape import Metrics, dial, get
 
 NEGATIVE = 1
@@ -30,14 +31,12 @@ def check_names(metrics):
     """Every metric is explained, and Prometheus' own tool has nothing to say against them."""
     assert all(metrics.helps.get(name) for name in metrics.types), "a metric has no HELP line"
     result = subprocess.run(
-        [f"{TOP}/tests/promtool", f"{TOP}/build/promtool", "check", "metrics"],
+        [prepared("promtool") / "promtool", "check", "metrics"],
         input=metrics.text.encode(),
         capture_output=True,
         timeout=300,
         check=False,
     )
-    if result.returncode == 77:
-        raise Skip("promtool is not available")
     assert result.returncode == 0 and not result.stdout + result.stderr, f"promtool: {result}"
 
 
@@ -113,10 +112,8 @@ def test_alerts_for_prometheus(env):
     with tempfile.NamedTemporaryFile("w", suffix=".yml", encoding="utf-8") as file:
         json.dump({"rule_files": [rules], "tests": [{"interval": "15s", "input_series": series, "alert_rule_test": expected}]}, file)
         file.flush()
-        command = [f"{TOP}/tests/promtool", f"{TOP}/build/promtool", "test", "rules", file.name]
+        command = [prepared("promtool") / "promtool", "test", "rules", file.name]
         result = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
-    if result.returncode == 77:
-        raise Skip("promtool is not available")
     assert result.returncode == 0, result
 
 

@@ -1,7 +1,5 @@
 """Runs Redis client libraries with their default settings against the bridge. The test programs are in tests/redis/clients."""
 
-import fcntl
-import filecmp
 import os
 import pathlib
 import shutil
@@ -10,6 +8,7 @@ import subprocess
 import pytest
 from cluster import Cluster, Skip, wait_for
 from injection.held_socket import held_bridge
+from prerequisites import prepared
 from system_python import PYTHON
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[2] / "redis/clients"
@@ -82,21 +81,13 @@ def check_faults(env, commands):
         env.note(", ".join(f"{client.name} {len(client.lines())}, again {len(client.again())}" for client in clients))
 
 
-def npm_clients(build):
-    """Returns a folder with the Node programs and their libraries. Runs `npm ci` only if package-lock.json has changed."""
-    folder = pathlib.Path(build, "redis-clients")
-    lock = CLIENTS / "package-lock.json"
-    installed = folder / "installed.json"
-    folder.mkdir(exist_ok=True)
-    with open(folder / "installing", "wb") as guard:
-        fcntl.flock(guard, fcntl.LOCK_EX)  # Other tests may be installing into this folder at the same time.
-        for file in [CLIENTS / "package.json", lock, *CLIENTS.glob("*.js")]:
-            if not (folder / file.name).exists() or not filecmp.cmp(file, folder / file.name, shallow=False):
-                shutil.copy(file, folder)
-        if not installed.exists() or installed.read_bytes() != lock.read_bytes():
-            run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], timeout=180, cwd=folder)
-            shutil.copy(lock, installed)
-    return folder
+@pytest.fixture
+def folder(tmp_path):
+    """A folder with the Node programs and their libraries."""
+    (tmp_path / "node_modules").symlink_to(prepared("npm-clients") / "node_modules")
+    for file in [CLIENTS / "package.json", *CLIENTS.glob("*.js")]:
+        shutil.copy(file, tmp_path)
+    return tmp_path
 
 
 def test_python(env):
@@ -114,9 +105,8 @@ def test_libraries_with_scripts(env):
 
 
 @pytest.mark.long
-def test_other_languages(env):
+def test_other_languages(env, folder):
     """hiredis, phpredis, redis-rb, node-redis, ioredis and connect-redis lose no write when the leader dies or the bridge restarts."""
-    folder = npm_clients(env.bin)
     program = folder / "hiredis"
     run([os.environ.get("CC", "cc"), "-Wall", "-Wextra", "-Werror", "-o", program, CLIENTS / "client.c", "-lhiredis"])
     commands = {"hiredis": [program], "phpredis": ["php", CLIENTS / "client.php"], "redis-rb": ["ruby", CLIENTS / "client.rb"]}
@@ -124,10 +114,9 @@ def test_other_languages(env):
     check_faults(env, commands)
 
 
-def test_rate_limiters(env):
+def test_rate_limiters(env, folder):
     """Rate limiters and the lock library warlock enforce their limits. Under faults, no increment is lost or applied twice.
     The limiters are those of Flask, Express, Fastify and NestJS, and rate-limiter-flexible."""
-    folder = npm_clients(env.bin)
     names = ("rate-limit-redis", "rate-limit-redis-4.3", "rate-limit-redis-4.0", "fastify", "fastify-rate-limit-10", "flexible", "nest")
     commands = {name: ["node", folder / "limiters.js"] for name in names} | {"warlock": ["node", folder / "warlock.js"]}
     if pathlib.Path("/usr/lib/python3/dist-packages").exists():  # Flask-Limiter is available as a package only on Debian.

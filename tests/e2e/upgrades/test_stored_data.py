@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 from operating.applications import listed
+from operating.releases import RELEASED, numbers
 from cluster import Cluster, wait_for
 from gateway import Gateway, value_of
 
@@ -96,7 +97,7 @@ def expect_state(cluster, folder, is_restored=False):
         assert client.ask("get", b"before/02")[2] == b"compared"
         assert int(client.ask("put", b"new", b"1")[1]) > state["applied"]
     rows = [(row["prefix"], row["access"], row["quota"], row["connections_max"]) for row in listed(cluster).values()]
-    assert rows == ([("after/", "write", 2**30, 7), ("before/", "read", 2**30, 7)] if folder.name >= "0.7" else [])
+    assert rows == ([("after/", "write", 2**30, 7), ("before/", "read", 2**30, 7)] if numbers(folder.name) >= (0, 7) else [])
     has_side_keys = folder.name == "0.6-http"
     if folder.name.endswith("-http") and not is_restored:
         expect_http(cluster, has_side_keys)
@@ -104,6 +105,12 @@ def expect_state(cluster, folder, is_restored=False):
         wait_for(lambda: cluster.raftctl("upgrade-http", "--yes").returncode == 0, 20, "the conversion", interval=0.25)
         entry = Gateway(cluster).get("before/http/release")
         assert (entry["Flags"], entry["LockIndex"], entry.get("Session")) == (7, 1, None)
+
+
+@pytest.mark.quick
+def test_every_release_has_left_data():
+    """tests/data has a directory and a backup of each release."""
+    assert {numbers(row.version)[:2] for row in RELEASED} <= {numbers(folder.name) for folder in STORED}
 
 
 @pytest.mark.quick

@@ -1,6 +1,6 @@
 """Rolling upgrades: programs of different releases in one cluster, under load. No request may fail.
 
-The programs of earlier releases are built from the history, those of a later one from this tree (tests/e2e/releases).
+The programs of earlier releases are built from the history, those of a later one from this tree (prepare.py).
 """
 
 import contextlib
@@ -19,7 +19,7 @@ from cluster import Cluster, wait_for, words_ok
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
-from operating.releases import release
+from operating.releases import RELEASED, level_of, release, runs_in_ci
 from resp import Connection as RedisConnection
 from operating.config_keys import keys_of
 
@@ -199,9 +199,10 @@ class Mixed(Cluster):
             assert text in self.members[k].log_since_start(), self.members[k].log_since_start()
 
 
+@pytest.mark.before_release
 def test_0_1_0_is_upgraded_under_load(env):
     """Five members and a bridge of 0.1.0, replaced one after another; one goes back before the last is done."""
-    old = release(env, "0.1.0")
+    old = release("0.1.0")
     with Mixed(env, old, env.bin, raft=SMALL_LOG) as cluster:
         cluster.wait_voters(cluster.ids)
         with Bursts(cluster) as load:
@@ -258,10 +259,18 @@ def check_new_requests(cluster, served):
         assert served or (reply[:2] == [b"ERR", b"unknown_command"] and b"not all members " in reply[2]), f"{reply}"
 
 
-def upgrade_under_load(env, version, level):
-    """Members and bridge of that release, replaced one after another, with equal copies all the time; snapshots go both ways, and one
-    member goes back."""
-    old = release(env, version)
+def cases(releases):
+    """Returns a test case for the version of each release."""
+    return [pytest.param(row.version, marks=[] if runs_in_ci(row.version) else [pytest.mark.before_release]) for row in releases]
+
+
+@pytest.mark.parametrize("version", cases(RELEASED[1:]))
+def test_a_release_is_upgraded_under_load(env, version):
+    """No request fails and no copy differs while the members and the bridge are replaced one after another.
+
+    Snapshots go both ways, and a member can go back until the level rises. Requests that 0.2 lacks are rejected by name until the last
+    member knows them."""
+    old, level = release(version), level_of(version)
     with Mixed(env, old, env.bin, n_members=3, raft=SMALL_LOG) as cluster:
         cluster.wait_voters(cluster.ids)
         cluster.wait_level(level)
@@ -302,40 +311,10 @@ def upgrade_under_load(env, version, level):
         env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
 
 
-def test_0_2_0_is_upgraded_under_load(env):
-    """No request fails and no copy differs. New requests are refused by name until the last member knows them, and served afterwards."""
-    upgrade_under_load(env, "0.2.0", 2)
-
-
-def test_0_3_0_is_upgraded_under_load(env):
-    """No request fails and no copy differs. Transactions, ranges and deadlines are served all the time."""
-    upgrade_under_load(env, "0.3.0", 3)
-
-
-def test_0_4_0_is_upgraded_under_load(env):
-    """No request fails and no copy differs. A member can go back until the level rises."""
-    upgrade_under_load(env, "0.4.0", 4)
-
-
-def test_0_5_0_is_upgraded_under_load(env):
-    """No request fails and no copy differs. A member can go back until the level rises."""
-    upgrade_under_load(env, "0.5.0", 5)
-
-
-def test_0_6_0_is_upgraded_under_load(env):
-    """No request fails and no copy differs. A member can go back until the level rises."""
-    upgrade_under_load(env, "0.6.0", 6)
-
-
-def test_0_7_0_is_upgraded_under_load(env):
-    """No request fails and no copy differs. A member can go back until the level rises."""
-    upgrade_under_load(env, "0.7.0", 7)
-
-
 def test_lease_rules_while_0_7_0_is_upgraded(env):
     """Old and new members apply the old rules alike, whoever leads. At level 8 the new rules also apply to the writes of an old bridge."""
     sockets = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}}
-    with Mixed(env, release(env, "0.7.0"), env.bin, n_members=2, sockets=sockets) as cluster, Connection(f"{cluster.dir}/app.sock") as client:
+    with Mixed(env, release("0.7.0"), env.bin, n_members=2, sockets=sockets) as cluster, Connection(f"{cluster.dir}/app.sock") as client:
         def survives_update(name):
             words_ok(client.ask("lease", "grant", name + "/untouched", "1h"))
             words_ok(client.ask("lease", "grant", "-v", "same", name, "1h"))
@@ -357,7 +336,7 @@ def test_lease_rules_while_0_7_0_is_upgraded(env):
 def test_raftctl_of_0_7_0_gets_no_wrong_history(env):
     """It would skip the transactions of level 8 without a word. So members refuse them, although it can still read plain writes."""
     with Mixed(env, env.bin, env.bin, n_members=1) as cluster, cluster.connect() as client:
-        old = release(env, "0.7.0")
+        old = release("0.7.0")
         cluster.wait_level(cluster.newest_level())
         words_ok(client.ask("put a plain"))
         assert b"plain" in cluster.tool(old, "history", "a").stdout
@@ -369,9 +348,10 @@ def test_raftctl_of_0_7_0_gets_no_wrong_history(env):
         assert cluster.tool(old, "--id", "1", "log").returncode == 0
 
 
+@pytest.mark.before_release
 def test_messages_while_0_4_0_is_upgraded(env):
     """A subscription of a new bridge lasts through the upgrade of the members. An old bridge goes on with its notifications beside messages."""
-    old = release(env, "0.4.0")
+    old = release("0.4.0")
     with Mixed(env, old, env.bin, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         cluster.wait_level(4)
@@ -399,9 +379,10 @@ def test_messages_while_0_4_0_is_upgraded(env):
             assert former.receive().endswith(b"set\r\n")
 
 
+@pytest.mark.before_release
 def test_small_keys_of_0_4_0_fill_the_store(env):
     """Small keys count more than in 0.4. The first upgraded member reports a full store while the old leader still takes writes."""
-    with Mixed(env, release(env, "0.4.0"), env.bin, n_members=3, raft={"store_max": "1MiB"}) as cluster:
+    with Mixed(env, release("0.4.0"), env.bin, n_members=3, raft={"store_max": "1MiB"}) as cluster:
         cluster.wait_voters(cluster.ids)
         cluster.lead(3)
         ask_all(cluster.socket, [join("put", b"k%d" % n, b"v") for n in range(12_600)], connections=1)
@@ -423,9 +404,10 @@ def test_small_keys_of_0_4_0_fill_the_store(env):
         assert b"[!]" not in cluster.raftctl("health").stdout
 
 
+@pytest.mark.before_release
 def test_return_to_0_2_0_after_a_day(env):
     """feature_level_max = 2 holds the level while all run this version. Without that line 0.2.0 takes over again, with all data."""
-    old = release(env, "0.2.0")
+    old = release("0.2.0")
     with Mixed(env, old, env.bin, n_members=3, raft=SMALL_LOG) as cluster:
         cluster.wait_voters(cluster.ids)
         with Bursts(cluster) as load:
@@ -460,7 +442,7 @@ def test_return_to_0_2_0_after_a_day(env):
 
 def test_the_marker_of_the_newest_segment_survives_a_return_to_0_6_0(env):
     """0.6 ignores the marker. After it has added segments, or begun a new log, the outdated marker is updated and not taken for a loss."""
-    with Mixed(env, release(env, "0.6.0"), env.bin, n_members=1, raft={"segment_size": "4MiB", "feature_level_max": 6}) as cluster:
+    with Mixed(env, release("0.6.0"), env.bin, n_members=1, raft={"segment_size": "4MiB", "feature_level_max": 6}) as cluster:
         member, data = cluster.members[1], pathlib.Path(cluster.data(1))
 
         def run(programs, n_values):
@@ -484,10 +466,9 @@ def test_the_marker_of_the_newest_segment_survives_a_return_to_0_6_0(env):
         assert run(cluster.new, 0) == (1, 1)
 
 
-@pytest.mark.long
 def test_later_release_is_an_upgrade_like_any_other(env):
     """This release to one that knows a level more: the level rises at the end, going back and joining are refused by name."""
-    new = release(env, "next")
+    new = release("later-level")
     with Mixed(env, env.bin, new, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         level = cluster.newest_level()
@@ -523,24 +504,25 @@ def test_later_release_is_an_upgrade_like_any_other(env):
         env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
 
 
-def test_settings_have_the_release_that_brought_them(env):
+@pytest.mark.parametrize("version", cases(RELEASED))
+def test_settings_have_the_release_that_brought_them(env, version):
     """raftd --check-release accepts exactly the settings that the raftd of that release lists."""
-    for number in range(1, 8):
-        old = dataclasses.replace(env, bin=release(env, f"0.{number}.0"))
-        for section in ("cluster", "member 1", "raft", "bridge", "socket a"):
-            keys = sorted(keys_of(env, section))
-            known = keys_of(old, section) if number >= 3 or section != "socket a" else set()
-            text = "".join([f"[{section}]\n", *(f"{key} = 1\n" for key in keys)])
-            with tempfile.NamedTemporaryFile("w", encoding="ascii") as file:
-                print(text, file=file, flush=True)
-                command = [f"{env.bin}/raftd", "--config", file.name, "--check-release", f"0.{number}"]
-                said = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False).stdout
-            assert {key for key in keys if f"] {key}: " not in said} == known, f"0.{number}: {said}"
+    old = dataclasses.replace(env, bin=release(version))
+    for section in ("cluster", "member 1", "raft", "bridge", "socket a"):
+        keys = sorted(keys_of(env, section))
+        known = keys_of(old, section) if version not in ("0.1.0", "0.2.0") or section != "socket a" else set()
+        text = "".join([f"[{section}]\n", *(f"{key} = 1\n" for key in keys)])
+        with tempfile.NamedTemporaryFile("w", encoding="ascii") as file:
+            print(text, file=file, flush=True)
+            command = [f"{env.bin}/raftd", "--config", file.name, "--check-release", version]
+            said = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False).stdout
+        assert {key for key in keys if f"] {key}: " not in said} == known, said
 
 
+@pytest.mark.before_release
 def test_members_of_0_4_0_are_asked_whether_they_accept_a_key(env):
     """They show no list. Still health, like the restart of an upgrade, finds a member's key that they would refuse."""
-    with Mixed(env, release(env, "0.4.0"), env.bin, n_members=3) as cluster:
+    with Mixed(env, release("0.4.0"), env.bin, n_members=3) as cluster:
         def problems():
             return [line for line in cluster.tool(env.bin, "health").stdout.decode().splitlines() if "next start" in line]
 
@@ -561,7 +543,7 @@ def test_members_of_0_4_0_are_asked_whether_they_accept_a_key(env):
 
 def exchange_largest_frames(env, version):
     """Sends full frames of requests and replies, the largest entries, and full snapshot chunks, to and from that release."""
-    old = release(env, version)
+    old = release(version)
     patient = {"request_timeout_ms": 30000}
     for member, bridge in ((old, env.bin), (env.bin, old)):
         cluster = Mixed(env, member, bridge, n_members=1, bridge=patient)
@@ -603,16 +585,19 @@ def exchange_largest_frames(env, version):
             cluster.wait_agreement()
 
 
+@pytest.mark.before_release
 def test_the_largest_frames_pass_to_and_from_0_3_0(env):
     """The largest frames of each kind pass over encrypted connections between this tree and 0.3.0, in both directions."""
     exchange_largest_frames(env, "0.3.0")
 
 
+@pytest.mark.before_release
 def test_the_largest_frames_pass_to_and_from_0_4_0(env):
     """The same with 0.4.0."""
     exchange_largest_frames(env, "0.4.0")
 
 
+@pytest.mark.before_release
 def test_the_largest_frames_pass_to_and_from_0_5_0(env):
     """The same with 0.5.0."""
     exchange_largest_frames(env, "0.5.0")
@@ -620,7 +605,7 @@ def test_the_largest_frames_pass_to_and_from_0_5_0(env):
 
 def test_authors_while_0_6_0_is_upgraded(env):
     """A new bridge writes through old and new leaders, and no author reaches an old member. At level 7 even an old raftctl leaves its credential."""
-    with Mixed(env, release(env, "0.6.0"), env.bin, n_members=2) as cluster:
+    with Mixed(env, release("0.6.0"), env.bin, n_members=2) as cluster:
         cluster.wait_voters(cluster.ids)
         cluster.replace(1, cluster.new)
         cluster.bridge.stop()
@@ -640,9 +625,10 @@ def test_authors_while_0_6_0_is_upgraded(env):
         assert cluster.tool(cluster.new, "history", "key").stdout.count(b" mixed by unknown\n") == 3
 
 
+@pytest.mark.before_release
 def test_tools_say_which_version_is_too_old(env):
     """With members and a bridge of 0.1, lock, watch and watch-cluster name the version, and health calls no member ready."""
-    with Mixed(env, release(env, "0.1.0"), env.bin, n_members=3) as cluster:
+    with Mixed(env, release("0.1.0"), env.bin, n_members=3) as cluster:
         for words, needed in ((("lock", "k", "--", "true"), "0.3 or newer"), (("watch", "k"), "0.3 or newer"), (("watch-cluster",), "0.2 is needed")):
             result = cluster.tool(env.bin, *words)
             assert result.returncode == 4 and "too old" in str(result.stderr) and needed in str(result.stderr), result

@@ -9,8 +9,10 @@ import manual
 from cluster import wait_for
 from namespaces.hosts import MANUAL_SUBNET, Network, NetworkNamespace
 from kvclient import Connection
-from machine import Machine, base_tree, check_host, end_of_run
+from machine import Machine, check_host
+from prerequisites import prepared
 from booted.installed_package import SOCKET, install, package
+from booted.shared_hosts import lifetime, shared
 
 DISK_MIB = 128
 ON_ALL = re.compile(r"each (host with a member|of these hosts)|On each host, one after another|On every host")
@@ -82,12 +84,12 @@ def boot_hosts(own_disks):
     """Returns three new hosts on which the package was just installed."""
     check_host()
     network = Network(MANUAL_SUBNET)
-    end_of_run.callback(network.close)
-    base = base_tree(package())
+    lifetime.callback(network.close)
+    base = prepared("base-system")
 
     def make(k):
         host = Host(base, network, k, own_disks)
-        end_of_run.callback(host.stop)
+        lifetime.callback(host.stop)
         host.boot()
         host.plug()
         install(host, package())
@@ -96,7 +98,7 @@ def boot_hosts(own_disks):
     return on_each([1, 2, 3], make)
 
 
-@functools.cache
+@shared
 def booted():
     return boot_hosts(own_disks=True)
 

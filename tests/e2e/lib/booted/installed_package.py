@@ -1,6 +1,5 @@
 """Installs the package on a booted machine, and puts load on it."""
 
-import functools
 import os
 import pathlib
 import subprocess
@@ -9,15 +8,14 @@ import time
 
 from cluster import wait_for
 from kvclient import Connection, ProtocolError
-from booted.package_builds import built_debs
+from prerequisites import prepared
 
 SOCKET = "/run/raft/kv.sock"
 
 
-@functools.cache
 def package(name="raft-kv"):
     """Returns a .deb of this tree. RAFT_E2E_DEBS can name a folder that already has it."""
-    folder = os.environ.get("RAFT_E2E_DEBS") or built_debs()
+    folder = os.environ.get("RAFT_E2E_DEBS") or prepared("debs")
     found = list(pathlib.Path(folder).glob(f"{name}_*.deb"))
     assert len(found) == 1, f"{folder} has {found}"
     return found[0]

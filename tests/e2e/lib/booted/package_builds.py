@@ -1,17 +1,14 @@
-"""Builds the packages once for all tests that need them."""
+"""Runs the tools that build and examine packages."""
 
 import contextlib
-import fcntl
-import os
 import pathlib
 import shutil
 import subprocess
 import tempfile
 
-from cluster import Skip, without_timeout
+from cluster import Skip
 
-ROOT = pathlib.Path(__file__).resolve().parents[4]
-BUILD_TIMEOUT_S = 900
+BUILD_TIMEOUT_S = 1800
 
 
 def run(*command, **options):
@@ -20,11 +17,6 @@ def run(*command, **options):
         return subprocess.run([str(word) for word in command], **options)
     except subprocess.CalledProcessError as error:
         raise AssertionError(f"{error}\n{error.stdout}\n{error.stderr}") from error
-
-
-def build(script, *arguments, **options):
-    with without_timeout():
-        run(ROOT / "packaging" / script, *arguments, **options)
 
 
 def needs(*programs):
@@ -43,14 +35,3 @@ def scratch(env):
             env.note(f"kept {path}")
         else:
             shutil.rmtree(path)
-
-
-def built_debs():
-    """Returns the folder with this tree's Debian packages. The first test of a run builds them, and others wait for it."""
-    needs("dpkg-buildpackage", "dh", "lintian")
-    folder = pathlib.Path(os.environ["RAFT_E2E_SHARED"], "debs")
-    with open(folder.with_suffix(".lock"), "wb") as lock, without_timeout():
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not any(folder.glob("*.deb")):
-            build("build-deb", "--out", folder)
-    return folder

@@ -1,4 +1,4 @@
-"""Booted hosts that have our packages, and the dependent services of machine.SERVICE_PACKAGES."""
+"""Booted hosts that have our packages, and the dependent services of SERVICE_PACKAGES in preparing/downloads.py."""
 
 import re
 
@@ -6,7 +6,8 @@ from booted.booted_hosts import Host, is_healthy, on_each
 from cluster import wait_for
 from namespaces.hosts import MANUAL_SUBNET, Network
 from booted.installed_package import install, package
-from machine import check_host, services_tree
+from machine import check_host
+from prerequisites import prepared
 
 NOISE = re.compile(r"patroni\[\d+\]: (  |.*(no action|INSERT))")  # Patroni's tracebacks and idle cycles, and inserts on a replica
 
@@ -16,7 +17,7 @@ class ServiceHosts:
 
     def __init__(self):
         check_host()
-        self.base, self.network, self.all = services_tree(), Network(MANUAL_SUBNET), []
+        self.base, self.network, self.all = prepared("services-system"), Network(MANUAL_SUBNET), []
 
     def __enter__(self):
         return self

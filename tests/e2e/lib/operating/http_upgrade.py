@@ -2,7 +2,6 @@
 
 import dataclasses
 import json
-import os
 
 import manual
 from cluster import wait_for
@@ -11,14 +10,14 @@ from operating.releases import release
 
 
 def old_environment(env):
-    return dataclasses.replace(env, bin=release(env, "0.6.0"))
+    return dataclasses.replace(env, bin=release("0.6.0"))
 
 
 def restart_upgraded(env, *processes):
     """Does what installing the packages does to these programs."""
     for process in processes:
         process.stop()
-        process.command = [word.replace(os.path.join(env.bin, "0.6.0"), env.bin) for word in map(str, process.command)]
+        process.command = [word.replace(release("0.6.0"), env.bin) for word in map(str, process.command)]
         process.start()
 
 

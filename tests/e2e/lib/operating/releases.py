@@ -1,32 +1,47 @@
-"""The programs of other releases."""
+"""The releases that common/config/releases.def lists, and their programs."""
 
-import os
-import pathlib
-import subprocess
+import collections
+import re
 
-from cluster import Skip, without_timeout
+from prerequisites import ROOT, prepared
 
-RELEASES = pathlib.Path(__file__).resolve().parents[2] / "releases"
-BUILD_TIMEOUT_S = 600
-CANNOT = 77
+Release = collections.namedtuple("Release", "version level commit")
 
 
-def release(env, which):
-    """The directory of that release's programs."""
-    return build(env, which, os.path.join(env.bin, which))
+def read_releases():
+    text = (ROOT / "common/config/releases.def").read_text(encoding="utf-8")
+    rows = re.findall(r'^RELEASE\("([\d.]+)", (\d+), "(\w*)"\)$', text, re.M)
+    assert len(rows) == text.count("\nRELEASE("), "releases.def has a malformed row"
+    return [Release(version, int(level), commit) for version, level, commit in rows]
 
 
-def release_debs(env, which):
+def numbers(version):
+    """Returns the numbers of a version, or of a name that begins with one, for comparisons."""
+    return tuple(map(int, re.match(r"[\d.]+", version)[0].split(".")))
+
+
+RELEASES = read_releases()
+RELEASED = [row for row in RELEASES if row.commit]
+# CI runs the programs of the releases from this one on. Tests with older ones have the marker before_release.
+OLDEST_IN_CI = "0.6.0"
+# The tests build this tree under this version too, which stands for a later release.
+LATER_VERSION = "99.0.0"
+
+
+def runs_in_ci(version):
+    return numbers(version) >= numbers(OLDEST_IN_CI)
+
+
+def level_of(version):
+    """Returns the feature level of the last release that is not newer than this version."""
+    return [row.level for row in RELEASES if numbers(row.version) <= numbers(version)][-1]
+
+
+def release(version):
+    """Returns the directory of that release's programs."""
+    return str(prepared(version))
+
+
+def release_debs(version):
     """Returns that release's packages raft-kv and raft-kv-http."""
-    return sorted(pathlib.Path(build(env, which, os.path.join(env.bin, f"{which}-debs"), "debs")).glob("raft-kv*.deb"))
-
-
-def build(env, which, directory, *kind):
-    with without_timeout():
-        result = subprocess.run([RELEASES, *kind, which, directory], capture_output=True, text=True, timeout=BUILD_TIMEOUT_S, check=False)
-    text = (result.stdout + result.stderr).strip()
-    if result.returncode == CANNOT:
-        raise Skip(f"no programs of the {which} release: {text}")
-    assert result.returncode == 0, text
-    env.note(text)
-    return directory
+    return sorted(prepared(f"{version}-debs").glob("raft-kv*.deb"))
