@@ -26,6 +26,7 @@ from kvclient import Connection
 
 START_TIMEOUT_S = 30
 STOP_TIMEOUT_S = 15
+REST_MIN_S, REST_MAX_S = 0.01, 0.1
 # Below the range from which the kernel takes the ports of outgoing connections, or a member that is down for a moment
 # could find its port taken by a neighbour, even by a connection that reached itself.
 PORT_MIN, PORT_MAX = 12000, 30000
@@ -42,16 +43,19 @@ def share_ports(k, n):
     PORT_MIN, PORT_MAX = PORT_MIN + k * size, PORT_MIN + (k + 1) * size - 1
 
 
-def wait_for(condition, timeout, what, interval=0.01):
-    """Returns the first true value of condition(); a failure names what was waited for."""
+def wait_for(condition, timeout, what, interval=None):
+    """Returns the first true value of condition(); a failure names what was waited for.
+
+    Without an interval, it rests about as long as the condition took, so that one which starts a process does not occupy a whole core."""
     deadline = time.monotonic() + timeout
     while True:
+        began = time.monotonic()
         value = condition()
         if value:
             return value
         if time.monotonic() > deadline:
             raise TimeoutError(f"waited {timeout} s for {what}")
-        time.sleep(interval)
+        time.sleep(min(max(time.monotonic() - began, REST_MIN_S), REST_MAX_S) if interval is None else interval)
 
 
 def free_ports(count):

@@ -36,11 +36,6 @@ class Client:
         assert status in (None, 0), f"{self.name} ended with {status}: {pathlib.Path(self.errors).read_text(errors='replace')[-2000:]}"
         return pathlib.Path(self.output).read_text(errors="replace").splitlines()
 
-    def wait_counts(self, number):
-        """Waits until the program has printed `number` more lines."""
-        n_lines = len(self.lines())
-        wait_for(lambda: len(self.lines()) >= n_lines + number, TIMEOUT_S, f"{self.name} to count", interval=0.05)
-
     def again(self):
         """Returns the output lines that report a reconnect."""
         return [line for line in self.lines() if line.startswith("again")]
@@ -53,22 +48,27 @@ class Client:
         assert numbers[-1] == value, f"{self.name}: the store has {value}, the client {numbers[-1]}"
 
 
+def wait_counts(clients):
+    """Waits until each program has printed COUNTS more lines."""
+    goals = {client: len(client.lines()) + COUNTS for client in clients}
+    for client, goal in goals.items():
+        wait_for(lambda: len(client.lines()) >= goal, TIMEOUT_S, f"{client.name} to count", interval=0.05)
+
+
 def check_faults(env, commands):
     """Runs all client programs concurrently, while the leader is killed and the bridge is restarted."""
     with Cluster(env, n_members=3) as cluster:
         bridge, path = held_bridge(cluster)
         clients = [Client(cluster, path, name, command) for name, command in commands.items()]
         try:
-            for client in clients:
-                client.wait_counts(COUNTS)
+            wait_counts(clients)
             cluster.members[cluster.wait_leader()].kill()
+            wait_counts(clients)
             for client in clients:
-                client.wait_counts(COUNTS)
                 assert not client.again(), f"{client.name} noticed that a member died: {client.again()}"
             bridge.stop()
             bridge.start()
-            for client in clients:
-                client.wait_counts(COUNTS)
+            wait_counts(clients)
             with cluster.connect() as connection:
                 connection.ask("put", "stop", "1")
                 for client in clients:
