@@ -1,10 +1,12 @@
 """A cluster runs under ThreadSanitizer."""
 
+import concurrent.futures
 import dataclasses
 import pathlib
 
 import pytest
-from cluster import Cluster
+from agent import Agent
+from cluster import Cluster, wait_for
 from gateway import Gateway
 from load import Counting
 from operating.membership_commands import add, done, fill, remove, verify
@@ -16,6 +18,11 @@ class NamedCluster(Cluster):
 
     def make_endpoints(self, ids):
         return {k: [endpoint.replace("127.0.0.1", "localhost") for endpoint in pair] for k, pair in super().make_endpoints(ids).items()}
+
+    def raftctl(self, *arguments, **options):
+        """Instrumented programs can take longer than raftctl's default timeout to connect. `status` would wait that long for a dead member."""
+        patience = [] if arguments[0] in ("status", "--timeout") else ["--timeout", 60000]
+        return super().raftctl(*patience, *arguments, **{"timeout": 90, **options})
 
 
 @pytest.fixture
@@ -50,3 +57,32 @@ def test_no_data_race(instrumented):
         cluster.restart_bridge()
         assert gateway.put("after")
         verify(cluster, pairs)
+
+
+def test_no_data_race_in_the_agent(instrumented):
+    """The agent's event loop races with neither of its writer threads, which save the copy of the catalog and the drains."""
+    with Cluster(instrumented, n_members=1) as cluster:
+        agent, other = Agent(cluster), Agent(cluster, "host2", "10.0.0.2")
+        saved_copy, saved_drains = agent.dir / "state/catalog", agent.dir / "state/maintenance.json"
+        agent.define("web")
+        agent.wait_resolves("web", ["127.0.0.1"])
+
+        def drain_and_query(_):
+            for words in (["--reason", "a test"], ["--off"]):
+                done(cluster.raftctl("--timeout", 60000, "service", "drain", "web", *words))
+                agent.resolve("web")
+
+        for name in ("first", "second"):
+            other.define(name)
+
+            def is_saved(name=name):
+                """Each poll changes the drains from several clients, so that requests arrive while the threads write."""
+                with concurrent.futures.ThreadPoolExecutor(3) as pool:
+                    list(pool.map(drain_and_query, range(3)))
+                return saved_copy.exists() and name.encode() in saved_copy.read_bytes()
+
+            wait_for(is_saved, 90, "the agent to save its copy", interval=0.5)
+        assert saved_drains.exists()
+        agent.process.stop()
+        agent.start()
+        agent.wait_resolves("second", ["10.0.0.2"])
