@@ -9,7 +9,7 @@
 %bcond_without check
 
 Name:           raft-kv
-Version:        0.8.0
+Version:        0.9.0
 Release:        1%{?dist}
 Summary:        Replicated key-value store for hosts with systemd
 License:        MIT
@@ -288,7 +288,10 @@ fi
 %{_mandir}/man3/replicator.3*
 
 %changelog
-* Mon Dec 28 2026 raft-kv authors - 0.8.0-1
+* Tue Dec 29 2026 raft-kv authors - 0.9.0-1
+- A release without new formats keeps the feature level of the one before it
+
+* Tue Dec 29 2026 raft-kv authors - 0.8.0-1
 - Feature level 8 begins when all members run 0.8. From then on 0.7 rejects
   the data directories
 

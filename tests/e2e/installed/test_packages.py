@@ -11,10 +11,11 @@ import re
 import shutil
 import subprocess
 
+import manual
 import pytest
 from cluster import Skip
 from booted.package_builds import BUILD_TIMEOUT_S, needs, run, scratch
-from operating.releases import RELEASES, level_of
+from operating.releases import LATER_VERSION, RELEASES, level_of, numbers
 from prerequisites import ROOT, prepared
 
 CONTENTS = pathlib.Path(__file__).resolve().parents[1] / "contents"
@@ -56,6 +57,17 @@ def test_versions_agree():
     assert re.search(rf"^%changelog\n\* .* - {re.escape(version)}-1$", spec, re.M)
     level = re.search(r"#define RAFT_LEVEL_MAX (\d+)u", (ROOT / "common/base/entry.h").read_text(encoding="utf-8"))[1]
     assert level_of(version) == int(level)
+
+
+@pytest.mark.quick
+def test_the_manual_has_the_table_of_releases():
+    """Versions rise and feature levels never fall. The manual gives the same levels, and the changelog the same commits."""
+    assert all(numbers(a.version) < numbers(b.version) and a.level <= b.level and a.commit for a, b in zip(RELEASES, RELEASES[1:]))
+    rows = re.findall(r"^\|(.*)\|$", manual.section("upgrading", "Releases and feature levels"), re.M)
+    versions, _, levels = ([cell.strip() for cell in row.split("|")[1:]] for row in rows)
+    assert [(f"{version}.0", int(level)) for version, level in zip(versions, levels)] == [(row.version, row.level) for row in RELEASES]
+    headings = dict(re.findall(r"^## (\S+) \((\w+)", (ROOT / "CHANGELOG.md").read_text(encoding="utf-8"), re.M))
+    assert [headings[row.version] for row in RELEASES] == [row.commit or "unreleased" for row in RELEASES]
 
 
 def digests(directory):
@@ -260,6 +272,26 @@ def test_debian_downgrade(env):
                 assert scripts.run(prerm, "upgrade", first)[0] == 0
         assert scripts.run(prerm, "failed-upgrade", own, "0.2.0")[0] == 1, "the older version must not insist"
         assert scripts.run(prerm, "failed-upgrade", "0.2.0", own)[0] == 0
+
+
+def test_debian_downgrade_at_the_same_feature_level(env):
+    """Once the table has a later release without new formats, its package allows the return to this version, and still guards the settings."""
+    needs("dpkg", "unshare")
+    with scratch(env) as directory:
+        scripts, own = Scripts(directory), makefile_version()
+        prerm = packed_scripts(directory)["prerm"]
+        text, n_tables = re.subn(r"(?m)^(releases='.*)'$", rf"\1 {LATER_VERSION}:{level_of(own)}'", prerm.read_text(encoding="utf-8"))
+        assert n_tables == 1
+        prerm.write_text(text, encoding="utf-8")
+        scripts.answers["raftd"] = f'exec {os.path.abspath(env.bin)}/raftd "$@"'
+        scripts.answers["raftctl"] = "exit 3"  # The members are stopped, so the level of their data is unknown.
+        for row in RELEASES:
+            status, _, left, said = scripts.run(prerm, "upgrade", row.version)
+            assert left == DATA and (status == 0) == (row.level == level_of(own)), f"{row}: {said}"
+        with_setting = directory / "with-setting"
+        with_setting.write_text(f"echo '[raft]\nfeature_level_max = 200' >/etc/raft/raft.conf\nsh {prerm} upgrade {own}\n", encoding="utf-8")
+        status, _, _, said = scripts.run(with_setting)
+        assert status == 1 and "raft.conf:2:" in said, said
 
 
 def test_debian_downgrade_to_the_first_version(env):

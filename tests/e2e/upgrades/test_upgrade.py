@@ -19,7 +19,7 @@ from cluster import Cluster, wait_for, words_ok
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
-from operating.releases import RELEASED, level_of, release, runs_in_ci
+from operating.releases import LATER_VERSION, RELEASED, level_of, release, runs_in_ci
 from resp import Connection as RedisConnection
 from operating.config_keys import keys_of
 
@@ -464,6 +464,30 @@ def test_the_marker_of_the_newest_segment_survives_a_return_to_0_6_0(env):
             file.unlink()
         assert run(cluster.old, 0) == (3, 1)
         assert run(cluster.new, 0) == (1, 1)
+
+
+def test_later_version_without_new_formats_rolls_back_freely(env):
+    """A later major version with the same feature level replaces all programs under load, and is then replaced again, without a pinned level."""
+    new = release("later-version")
+    with Mixed(env, env.bin, new, n_members=3, raft=SMALL_LOG) as cluster:
+        cluster.wait_voters(cluster.ids)
+        own_version, level = cluster.member_status()[1]["version"], level_of(LATER_VERSION)
+        cluster.wait_level(level)
+        with Bursts(cluster) as load:
+            load.wait_progress(4000)
+            for programs, version in (new, LATER_VERSION), (env.bin, own_version):
+                for k in cluster.ids:
+                    cluster.replace(k, programs)
+                    load.wait_progress(200)
+                cluster.replace_bridge(load, programs)
+                # Member 3 gets a directory that only this version has written.
+                cluster.snapshot_reaches(3, 1, load)
+                assert {member["version"] for member in cluster.member_status().values()} == {version}
+                assert cluster.level() == cluster.newest_level() == level
+                cluster.compare_copies()
+        cluster.wait_agreement()
+        assert len({cluster.dump(k) for k in cluster.ids}) == 1
+        env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
 
 
 def test_later_release_is_an_upgrade_like_any_other(env):
