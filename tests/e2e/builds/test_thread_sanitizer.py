@@ -12,17 +12,15 @@ from load import Counting
 from operating.membership_commands import add, done, fill, remove, verify
 from prerequisites import ROOT, prepared
 
+# Beside other tests, an instrumented raftctl can take longer to connect than its timeout allows.
+pytestmark = pytest.mark.alone
+
 
 class NamedCluster(Cluster):
     """Its members have host names, so that the threads for name lookups run too."""
 
     def make_endpoints(self, ids):
         return {k: [endpoint.replace("127.0.0.1", "localhost") for endpoint in pair] for k, pair in super().make_endpoints(ids).items()}
-
-    def raftctl(self, *arguments, **options):
-        """Instrumented programs can take longer than raftctl's default timeout to connect. `status` would wait that long for a dead member."""
-        patience = [] if arguments[0] in ("status", "--timeout") else ["--timeout", 60000]
-        return super().raftctl(*patience, *arguments, **{"timeout": 90, **options})
 
 
 @pytest.fixture
@@ -34,7 +32,6 @@ def instrumented(env, monkeypatch, tmp_path):
     assert not reports, reports[:20000]
 
 
-@pytest.mark.long
 def test_no_data_race(instrumented):
     """No threads race under load, through snapshots, a membership change, a new credential, a backup and reconnects."""
     settings = {"snapshot_log_size": "1MiB", "segment_size": "4MiB"}
