@@ -1,4 +1,4 @@
-/* The releases of raft-kv with their feature levels (releases.def), and whether an earlier one can start with a configuration file. */
+/* Looks up the feature level of a release in releases.def, and checks whether an earlier release accepts a configuration file. */
 #ifndef RAFT_KV_COMMON_CONFIG_RELEASE_H
 #define RAFT_KV_COMMON_CONFIG_RELEASE_H
 
@@ -8,10 +8,10 @@
  * a patch release brings neither formats nor settings. */
 uint32_t config_release_number(const char *version);
 
-/* Returns the newest feature level that this version supports, or 0 if it is no version of raft-kv. */
+/* Returns the newest feature level that `version` supports, or 0 if the text is malformed or names a version before 0.1. */
 unsigned config_release_level(const char *version);
 
-/* Reports the sections and settings with which this version does not start, as config_read reports errors. Returns their number. */
+/* Calls `report` with an error message for each section or setting of the file that `version` rejects. Returns the number of errors. */
 int config_check_release(const char *path, const char *version, void (*report)(void *arg, const char *line), void *arg);
 
 #endif

@@ -38,7 +38,7 @@ _Static_assert(sizeof(enum config_log_level) == sizeof(uint32_t), "enums are sto
 struct schema_field {
 	enum schema_section section;
 	const char *key;
-	const char *release; /* the first release that knew the key in this section */
+	const char *release; /* This release introduced the setting. */
 	const char *default_value;
 	unsigned reloaded_by; /* bits of enum config_program */
 	enum field_kind kind;

@@ -33,7 +33,8 @@ struct schema_heading schema_read_heading(const char *name);
 /* The field of this name, or NULL. */
 const struct schema_field *schema_find_field(enum schema_section section, const char *key);
 
-/* Returns the first release that knew the key, or the section if `key` is NULL. Returns NULL if there is no such key. */
+/* Returns the release that introduced the setting, or NULL if there is no such setting. If `key` is NULL, it returns the release that
+ * introduced the section. */
 const char *schema_first_release(enum schema_section section, const char *key);
 
 /* The keys of a section, separated by commas. Returns ret. */

@@ -37,7 +37,7 @@ struct options {
 	const char *config;
 	uint64_t id;
 	bool check_config;
-	const char *release; /* The version of --check-release, or NULL. */
+	const char *release; /* This is the argument of --check-release, or NULL without that option. */
 };
 
 enum server_event { ON_TERM, ON_INT, ON_HUP, ON_WATCHDOG, ON_REPLICATOR, ON_CLIENTS, ON_TURN, ON_STOP, N_EVENTS };
