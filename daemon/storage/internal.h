@@ -27,7 +27,6 @@
 #define SEGMENT_SIZE_LEAST 16384u /* what the format can live with; configurations keep to STORAGE_SEGMENT_SIZE_MIN */
 #define SPARES_FEW 6u		  /* so many spare segment files are kept even if the log is short */
 #define SPARES_MAX 64u		  /* the most spare segment files that a long log keeps */
-#define RECORDS_UNDER_WAY_MAX 2u  /* one that the disk works on, one that waits behind it */
 #define SEGMENT_JOBS_MAX 2u	  /* in the background */
 /* Of a snapshot on its way to the disk. A received one has more: pieces are under way from the other member, too. */
 #define SNAPSHOT_BUFFERS_WRITTEN 2u
@@ -48,7 +47,7 @@ enum snapshot_output_kind { SNAPSHOT_WRITTEN, SNAPSHOT_RECEIVED, SNAPSHOT_OUTPUT
 #define SETTLE_US 100000u /* an idle log gets a record behind its last entries after this long */
 
 /* A log write and its three companions when it begins a segment. */
-_Static_assert(4 * RECORDS_UNDER_WAY_MAX + BACKGROUND_JOBS_MAX <= DISK_JOBS_MAX, "all jobs fit into the disk's worker queues");
+_Static_assert(4 + BACKGROUND_JOBS_MAX <= DISK_JOBS_MAX, "all jobs fit into the disk's worker queues");
 
 struct storage_segment {
 	uint64_t sequence;
@@ -75,7 +74,6 @@ struct storage_flight {
 	bool resets; /* RECORD: the log begins anew with it */
 	uint32_t bytes;
 	uint8_t *header; /* HEADER: the bytes, owned */
-	unsigned buffer; /* RECORD: number of the buffer in use */
 };
 
 enum background_kind {
@@ -183,12 +181,9 @@ struct storage {
 	struct storage_flight flights[DISK_JOBS_MAX];
 	unsigned flights_first;
 	unsigned n_flights;
-	unsigned n_records; /* flights of kind RECORD */
-	struct {
-		uint8_t *data;
-		size_t capacity;
-		bool busy;
-	} buffers[RECORDS_UNDER_WAY_MAX];
+	bool is_flushing; /* one of the flights is a record */
+	uint8_t *buffer;  /* holds that record */
+	size_t buffer_capacity;
 	uint64_t flight_bytes;
 
 	/* Durable. */
@@ -329,7 +324,7 @@ int flush_submit_job(struct storage *storage, struct disk_job *job) __attribute_
 struct storage_flight *flush_add_flight(struct storage *storage, enum flight_kind kind, uint64_t ticket);
 void flush_submit(struct storage *storage);
 void flush_flight_done(struct storage *storage, const struct disk_completion *completion);
-void flush_release_buffers(struct storage *storage);
+void flush_release_buffer(struct storage *storage);
 
 /* reader.c */
 int reader_read(struct storage *storage, uint64_t first_index, uint32_t max_entries, uint64_t bytes_max,

@@ -43,8 +43,7 @@ static void release(struct storage *storage)
 {
 	for (unsigned i = 0; i < storage->n_flights; i++)
 		free(storage->flights[(storage->flights_first + i) % DISK_JOBS_MAX].header);
-	for (unsigned b = 0; b < RECORDS_UNDER_WAY_MAX; b++)
-		free(storage->buffers[b].data);
+	free(storage->buffer);
 	log_cache_fini(&storage->cache);
 	log_index_fini(&storage->index);
 	reader_release(storage, 0);
@@ -422,9 +421,9 @@ static void relax(struct storage *storage)
 	log_cache_evict(&storage->cache, storage->durable_index, storage->options.cache_bytes_max);
 	log_cache_shrink(&storage->cache);
 	reader_release(storage, READ_BUFFER_KEEP);
-	if (storage->n_records > 0 || storage->markers_first < storage->markers_end)
+	if (storage->is_flushing || storage->markers_first < storage->markers_end)
 		return;
-	flush_release_buffers(storage);
+	flush_release_buffer(storage);
 	if (storage->markers_capacity > MARKERS_KEEP) {
 		free(storage->markers);
 		storage->markers = NULL;

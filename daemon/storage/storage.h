@@ -148,8 +148,8 @@ bool storage_has_room(const struct storage *storage);
 /* The same of exactly that write: so many entries, with so much data in all. Never false while the disk is not full. */
 bool storage_takes(const struct storage *storage, uint32_t n_entries, uint64_t data_bytes, bool own);
 
-/* Hands what is queued to the disk as far as it takes it (group commit: while a flush is under way, one more may
- * wait in the disk's lane and the rest gathers here) and takes completions back. Call after queuing and
+/* Hands what is queued to the disk as far as it takes it (group commit: while a flush is under way, the rest
+ * gathers here) and takes completions back. Call after queuing and
  * whenever storage_fd is readable. now_us: the owner's monotonic clock, for pacing retries after a full disk.
  * Returns 0 or the disk's final error (negative): the member must stop. */
 int storage_process(struct storage *storage, uint64_t now_us) __attribute__((warn_unused_result));

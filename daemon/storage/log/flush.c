@@ -1,8 +1,8 @@
 /*
  * From queued writes to records on the disk: group commit.
  *
- * A record takes everything that is queued, as far as it fits.  At most two are under way, the one that the disk
- * works on and the next, so that the disk is never idle and the third gathers all that arrives meanwhile.
+ * A record takes everything that is queued, as far as it fits. It is sealed only when the previous record is durable, so a write waits for
+ * at most two syncs: the one in progress and its own. A second sealed record would make later writes wait for a third.
  */
 #include "daemon/storage/internal.h"
 
@@ -34,9 +34,6 @@ struct storage_flight *flush_add_flight(struct storage *storage, enum flight_kin
 		&storage->flights[(storage->flights_first + storage->n_flights) % DISK_JOBS_MAX];
 	*flight = (struct storage_flight){.kind = kind, .ticket = ticket};
 	storage->n_flights++;
-	if (kind == FLIGHT_RECORD)
-		storage->n_records++;
-	raft_assert(storage->n_records <= RECORDS_UNDER_WAY_MAX);
 	return flight;
 }
 
@@ -90,25 +87,18 @@ static int plan(struct storage *storage, bool settle, struct format_record *ret_
 	return wanted > 0 && ret_record->n_entries == 0 ? -EAGAIN : 0;
 }
 
-static int take_buffer(struct storage *storage, size_t size, unsigned *ret_buffer)
+static int reserve_buffer(struct storage *storage, size_t size)
 {
-	unsigned b = 0;
-	while (storage->buffers[b].busy)
-		b++;
-	raft_assert(b < RECORDS_UNDER_WAY_MAX);
-	if (storage->buffers[b].capacity < size) {
-		size_t capacity = BUFFER_MIN;
-		while (capacity < size)
-			capacity *= 2;
-		free(storage->buffers[b].data); /* not realloc: the old bytes are of no use */
-		storage->buffers[b].capacity = 0;
-		storage->buffers[b].data = aligned_alloc(FORMAT_PAGE, capacity);
-		if (!storage->buffers[b].data)
-			return -ENOMEM;
-		storage->buffers[b].capacity = capacity;
-	}
-	*ret_buffer = b;
-	return 0;
+	raft_assert(!storage->is_flushing);
+	if (storage->buffer_capacity >= size)
+		return 0;
+	size_t capacity = BUFFER_MIN;
+	while (capacity < size)
+		capacity *= 2;
+	free(storage->buffer); /* not realloc: the old bytes are of no use */
+	storage->buffer = aligned_alloc(FORMAT_PAGE, capacity);
+	storage->buffer_capacity = storage->buffer ? capacity : 0;
+	return storage->buffer ? 0 : -ENOMEM;
 }
 
 /* Writes the record into buf, with zeros up to the end of its last page. Returns the bytes. */
@@ -177,14 +167,13 @@ static int submit_record(struct storage *storage, bool settle)
 	int r = plan(storage, settle, &record);
 	if (r < 0)
 		return r;
-	unsigned buffer = 0;
 	size_t before = (size_t)(storage->offset % FORMAT_PAGE); /* as in the file: pages go to it as they are */
-	r = take_buffer(storage, before + record.length + FORMAT_PAGE, &buffer);
+	r = reserve_buffer(storage, before + record.length + FORMAT_PAGE);
 	if (r == 0 && record.n_entries > 0)
 		r = log_index_reserve_run(&storage->index);
 	if (r < 0)
 		return r;
-	uint8_t *data = storage->buffers[buffer].data + before;
+	uint8_t *data = storage->buffer + before;
 	struct disk_job job = {.type = DISK_JOB_WRITE, .lane = DISK_LANE_LOG, .offset = storage->offset, .buf = data};
 	segments_name(job.name, storage_newest_segment(storage)->sequence);
 	job.size = build(storage, &record, data);
@@ -192,10 +181,8 @@ static int submit_record(struct storage *storage, bool settle)
 	r = flush_submit_job(storage, &job);
 	if (r < 0)
 		return r;
-	struct storage_flight *flight = flush_add_flight(storage, FLIGHT_RECORD, job.ticket);
-	flight->buffer = buffer;
-	storage->buffers[buffer].busy = true;
-	account(storage, &record, flight);
+	storage->is_flushing = true;
+	account(storage, &record, flush_add_flight(storage, FLIGHT_RECORD, job.ticket));
 	return 0;
 }
 
@@ -207,15 +194,12 @@ void flush_submit(struct storage *storage)
 	if (storage->settle_us <= storage->now_us)
 		storage->settle_us = UINT64_MAX;
 	storage->retry_memory_us = UINT64_MAX;
-	while (storage->error == 0 && storage->n_records < RECORDS_UNDER_WAY_MAX) {
-		int r = submit_record(storage, settle);
-		if (r == -ENOMEM) {
-			storage->retry_memory_us = storage->now_us + MEMORY_RETRY_US;
-			storage->settle_us = settle ? storage->retry_memory_us : storage->settle_us;
-		}
-		if (r < 0)
-			return; /* the disk's own errors are kept in storage->error */
-		settle = false;
+	if (storage->error != 0 || storage->is_flushing)
+		return;
+	/* The disk's own errors are kept in storage->error. */
+	if (submit_record(storage, settle) == -ENOMEM) {
+		storage->retry_memory_us = storage->now_us + MEMORY_RETRY_US;
+		storage->settle_us = settle ? storage->retry_memory_us : storage->settle_us;
 	}
 }
 
@@ -235,17 +219,16 @@ static void count_sync(struct storage_stats *stats, uint64_t us)
 
 static void record_done(struct storage *storage, const struct storage_flight *flight, uint64_t us)
 {
-	storage->buffers[flight->buffer].busy = false;
-	storage->n_records--;
+	storage->is_flushing = false;
 	raft_assert(storage->flight_bytes >= flight->bytes);
 	storage->flight_bytes -= flight->bytes;
 	raft_assert(flight->seq >= storage->durable_seq);
 	storage->durable_seq = flight->seq;
 	storage->durable_index = flight->last_index;
 	/* The next record proves this one: without one, damage to it would pass for a torn tail. */
-	if ((flight->n_entries > 0 || flight->resets) && storage->n_records == 0)
+	if (flight->n_entries > 0 || flight->resets)
 		storage->settle_us = storage->now_us + SETTLE_US;
-	if (storage->roll_wanted && storage->n_spares > 0 && storage->n_records == 0)
+	if (storage->roll_wanted && storage->n_spares > 0)
 		storage->settle_us = storage->now_us; /* it was wanted when no record could be added */
 	storage->stats.flushes++;
 	storage->stats.flushed_entries += flight->n_entries;
@@ -282,12 +265,12 @@ void flush_flight_done(struct storage *storage, const struct disk_completion *co
 	}
 }
 
-void flush_release_buffers(struct storage *storage)
+void flush_release_buffer(struct storage *storage)
 {
-	for (unsigned b = 0; b < RECORDS_UNDER_WAY_MAX; b++)
-		if (!storage->buffers[b].busy && storage->buffers[b].capacity > BUFFER_KEEP) {
-			free(storage->buffers[b].data);
-			storage->buffers[b].data = NULL;
-			storage->buffers[b].capacity = 0;
-		}
+	raft_assert(!storage->is_flushing);
+	if (storage->buffer_capacity <= BUFFER_KEEP)
+		return;
+	free(storage->buffer);
+	storage->buffer = NULL;
+	storage->buffer_capacity = 0;
 }

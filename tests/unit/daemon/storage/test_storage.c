@@ -110,10 +110,10 @@ static void writes_that_pile_up_share_one_flush(void **state)
 	log_fixture_drain(f->storage, f->disk, 1);
 	for (unsigned i = 0; i < 50; i++) {
 		assert_int_equal(queue(f, 1, 1, 100), 0);
-		assert_int_equal(storage_process(f->storage, 1), 0); /* the first two go at once, 48 gather */
+		assert_int_equal(storage_process(f->storage, 1), 0); /* the first goes at once, so that no write waits for a third sync */
 	}
 	drain(f);
-	assert_int_equal(stats(f).flushes, 3);
+	assert_int_equal(stats(f).flushes, 2);
 	assert_int_equal(stats(f).flushed_entries, 50);
 	reopen(f);
 	check_found(f);
@@ -211,13 +211,13 @@ static void a_cut_is_never_reported_before_it_is_durable(void **state)
 		assert_int_equal(storage_process(f->storage, 1), 0);
 	}
 	assert_int_equal(queue_at(f, 2, 2, 1, 10), 0); /* seq 4 replaces what 1, 2 and 3 wrote */
-	for (unsigned i = 0; i < 4; i++)
+	for (unsigned i = 0; i < 2; i++)
 		assert_true(memory_disk_step(f->disk, DISK_LANE_LOG));
 	assert_int_equal(storage_process(f->storage, 1), 0);
-	assert_int_equal(storage_durable_seq(f->storage), 2); /* 3 only comes with 4 */
+	assert_int_equal(storage_durable_seq(f->storage), 1); /* 2 and 3 only come with 4 */
 	assert_true(memory_disk_step(f->disk, DISK_LANE_LOG));
 	assert_int_equal(storage_process(f->storage, 1), 0);
-	assert_int_equal(storage_durable_seq(f->storage), 2);
+	assert_int_equal(storage_durable_seq(f->storage), 1);
 	drain(f);
 }
 
