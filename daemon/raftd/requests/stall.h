@@ -1,7 +1,10 @@
 /*
- * Detects that the leader cannot commit, as when the disks of a quorum are full or hang. It still appends entries then, and each would
- * later age the leases, although their holders got no replies and so could not renew. The leader therefore marks these entries as stalled
- * (kv_command_mark). Rejecting the writes instead would also reject renewals on disks that are merely slow.
+ * Detects that commits take long, as when the disks of a quorum are full or hang, or a backlog fills a slow link. The leader still appends
+ * entries then, and each would later age the leases, although their holders got no replies and so could not renew. The leader therefore
+ * marks these entries as stalled (kv_command_mark). Rejecting the writes instead would also reject renewals on disks that are merely slow.
+ *
+ * One proposal at a time is timed until it commits. Leases therefore age by one or two seconds for each such commit, however long it
+ * takes. Going by the age of the oldest pending entry instead would stop them for ever under steady load.
  *
  * A stall costs a lease at most three seconds: one for its first entry, STALL_AFTER_US, and one for the first entry after it. The
  * simulator's members use this module too.
@@ -14,11 +17,11 @@
 #define STALL_AFTER_US 1000000U
 
 struct stall {
-	uint64_t commit;
-	uint64_t since_us; /* the time of the first proposal at this commit index */
+	uint64_t term, index; /* the entry that is being timed */
+	uint64_t since_us;    /* when that entry was proposed */
 };
 
-/* Call this before each proposal. Returns true if entries have been pending for STALL_AFTER_US, and none has been committed. */
+/* Call this before each proposal. Returns true if the entry that is being timed has been pending for STALL_AFTER_US. */
 bool stall_check(struct stall *stall, const struct replicator_status *status, uint64_t now_us);
 
 #endif

@@ -54,10 +54,39 @@ static void an_outage_costs_a_lease_at_most_three_seconds(void **state)
 	assert_int_equal(highest_ms, OUTAGE_COST_MS);
 }
 
+/* A write arrives every 100 ms for three minutes, and each commits 18 s later. So the commit index moves all the time. */
+static void leases_age_slowly_but_steadily_behind_a_backlog(void **state)
+{
+	const uint64_t interval_ms = 100, backlog = 180, n_round_trips = 10;
+	struct leader leader = {.bench = bench_new()};
+
+	(void)state;
+	succeed(&leader.bench, GRANT("l", TTL_MS, 0));
+	for (uint64_t k = 0; k < n_round_trips * backlog; k++) {
+		leader.status.commit = k > backlog ? k - backlog : 0;
+		propose_after(&leader, interval_ms);
+	}
+	assert_in_range(TTL_MS - inspect(&leader.bench, "l").details.lease_left_ms, n_round_trips * 1000, n_round_trips * 2000);
+	bench_free(&leader.bench);
+}
+
+/* The entry that was being timed is lost, and the log of the member's next term is shorter. */
+static void a_stall_ends_with_its_term(void **state)
+{
+	struct stall stall = {0};
+
+	(void)state;
+	assert_false(stall_check(&stall, &(struct replicator_status){.term = 1, .commit = 5, .last_index = 900}, 0));
+	assert_true(stall_check(&stall, &(struct replicator_status){.term = 1, .commit = 6, .last_index = 901}, 2000000));
+	assert_false(stall_check(&stall, &(struct replicator_status){.term = 3, .commit = 6, .last_index = 7}, 4000000));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_outage_costs_a_lease_at_most_three_seconds),
+		cmocka_unit_test(leases_age_slowly_but_steadily_behind_a_backlog),
+		cmocka_unit_test(a_stall_ends_with_its_term),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
