@@ -314,10 +314,11 @@ struct replica_sending {
 };
 
 struct replica_taking {
-	void *snapshot;	      /* the state machine's handle; NULL: no snapshot is being taken */
-	size_t filled, taken; /* the bytes in replica->chunk, and how many of them the storage has accepted */
-	uint64_t next_us;     /* when the next chunk may be produced */
-	bool finishing;	      /* the storage has all bytes, and is making them durable */
+	uint64_t background_jobs; /* the storage's count when progress was last recorded */
+	void *snapshot;		  /* the state machine's handle; NULL: no snapshot is being taken */
+	size_t filled, taken;	  /* the bytes in replica->chunk, and how many of them the storage has accepted */
+	uint64_t next_us;	  /* when the next chunk may be produced */
+	bool finishing;		  /* the storage has all bytes, and is making them durable */
 	uint64_t retry_us;
 	bool no_space; /* the last snapshot failed for lack of space, and that was logged */
 	bool wanted;   /* a snapshot is due, whatever the size of the log */

@@ -382,6 +382,7 @@ static void background_done(struct storage *storage, int error)
 	struct storage_background done = storage->background[0];
 	storage->n_background--;
 	memmove(storage->background, storage->background + 1, storage->n_background * sizeof(*storage->background));
+	storage->stats.background_jobs++;
 	switch (done.kind) {
 	case BACKGROUND_PREPARE:
 	case BACKGROUND_RECYCLE:

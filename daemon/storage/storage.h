@@ -187,6 +187,7 @@ struct storage_stats {
 	uint64_t flushes; /* completed: one write and one sync each */
 	uint64_t flushed_entries;
 	uint64_t flushed_bytes;
+	uint64_t background_jobs; /* completed jobs for snapshots and segment files */
 	uint64_t queued_bytes; /* not yet durable; bounded by the caller (raft: uncommitted_bytes_max) */
 	uint64_t cache_bytes;
 	uint64_t segments;

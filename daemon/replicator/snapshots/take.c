@@ -106,6 +106,16 @@ static enum replica_log_size measure_log(const struct replicator *replica)
 	return bytes / 2 >= share ? REPLICA_LOG_LONG : REPLICA_LOG_FITS;
 }
 
+/* Every completed job of the background worker counts as progress. A snapshot ends with several syncs, and waits behind segment files. */
+static void record_progress(struct replicator *replica)
+{
+	struct storage_stats stats;
+	storage_get_stats(replica->storage, &stats);
+	if (stats.background_jobs != replica->taking.background_jobs)
+		replica->snapshot_moved_us = replica->now_us;
+	replica->taking.background_jobs = stats.background_jobs;
+}
+
 static void update_log_size(struct replicator *replica)
 {
 	enum replica_log_size before = replica->log_size;
@@ -191,8 +201,6 @@ static void taking_feed(struct replicator *replica)
 	if (taking->taken < taking->filled) {
 		r = storage_snapshot_write(replica->storage, replica->chunk + taking->taken, taking->filled - taking->taken, &n);
 		taking->taken += n;
-		if (n > 0)
-			replica->snapshot_moved_us = replica->now_us;
 		if (n > 0 && taking->taken < taking->filled)
 			replica->work_left = true; /* otherwise a timer or a completed write starts the next iteration */
 	} else {
@@ -292,6 +300,8 @@ void replica_tick_taking(struct replicator *replica)
 		 is_due(replica))
 		taking_begin(replica);
 	update_log_size(replica);
+	if (replica->log_size != REPLICA_LOG_FITS)
+		record_progress(replica);
 }
 
 /* Sending --------------------------------------------------------------------------------------------- */

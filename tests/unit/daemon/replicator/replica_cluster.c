@@ -250,6 +250,11 @@ static bool has_arrived(const struct node *node)
 static int transport_receive(struct transport *transport, struct transport_event *ret_event)
 {
 	struct node *node = owner(transport);
+	if (node->peer_up != 0) {
+		*ret_event = (struct transport_event){.type = TRANSPORT_PEER_UP, .peer = node->peer_up};
+		node->peer_up = 0;
+		return 1;
+	}
 	free(node->current);
 	node->current = has_arrived(node) ? node->inbox : NULL;
 	if (!node->current)
@@ -417,10 +422,13 @@ static void node_turn(struct node *node)
 {
 	struct replica_cluster *cluster = node->cluster;
 	bool log_rests = node->log_step_ms > 0;
-	if (!node->background_hangs && !log_rests)
+	bool background_rests = node->background_hangs || node->background_step_ms > 0;
+	if (!background_rests && !log_rests)
 		memory_disk_run_all(node->disk, cluster->now_us);
-	while (!node->background_hangs && memory_disk_step(node->disk, DISK_LANE_BACKGROUND))
+	while (!background_rests && memory_disk_step(node->disk, DISK_LANE_BACKGROUND))
 		;
+	if (node->background_step_ms > 0 && cluster->now_us / 1000 % node->background_step_ms == 0)
+		(void)memory_disk_step(node->disk, DISK_LANE_BACKGROUND);
 	while (!log_rests && memory_disk_step(node->disk, DISK_LANE_LOG))
 		;
 	if (log_rests && cluster->now_us / 1000 % node->log_step_ms == 0)

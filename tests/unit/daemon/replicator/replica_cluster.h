@@ -43,6 +43,8 @@ struct node {
 	size_t frame_size_max;	 /* larger frames to it are lost; 0: none is */
 	bool background_hangs;	 /* its disk does nothing but the log's jobs */
 	unsigned log_step_ms;	 /* and one step of those that seldom; 0: all at once */
+	unsigned background_step_ms; /* the same for the other jobs */
+	unsigned peer_up;	 /* it is yet to be told that its connection to this member has opened; 0: none */
 	int64_t wall_offset_ms;	 /* its wall clock is ahead of cluster_right_ms by this */
 	unsigned level_max;	 /* feature levels that its program knows; 0: all */
 	unsigned level_limit;	 /* it holds the cluster at that level; 0: it does not */

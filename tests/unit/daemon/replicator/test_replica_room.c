@@ -530,6 +530,27 @@ static void the_older_snapshot_makes_room_for_the_next(void **state)
 	cluster_free(cluster);
 }
 
+/* Each job of the snapshot takes less than an election timeout, but together they take longer. */
+static void leader_whose_snapshot_gets_on_slowly_stays(void **state)
+{
+	struct replica_cluster *cluster = founded(3);
+	unsigned leader = cluster_leader(cluster), waits_ms = 0;
+	struct node *node = cluster_node(cluster, leader);
+	(void)state;
+	cluster_write(cluster, leader, 20, 1000);
+	node->background_step_ms = 90;
+	replicator_set_snapshot_limits(node->replica, 5000, 100);
+	cluster_run_ms(cluster, 5);
+	assert_int_equal(cluster_propose(cluster, leader, 20, 1000), REPLICATOR_E_BUSY);
+	for (; node->replica->log_size != REPLICA_LOG_FITS; waits_ms++) {
+		cluster_run_ms(cluster, 1);
+		assert_in_range(waits_ms, 0, 20000);
+	}
+	assert_in_range(waits_ms, 400, 20000);
+	assert_false(cluster_journal_has(cluster, leader, "transferring leadership"));
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -551,6 +572,7 @@ int main(void)
 		cmocka_unit_test(follower_does_not_ask_for_what_it_cannot_take),
 		cmocka_unit_test(snapshot_that_was_asked_for_waits_for_room),
 		cmocka_unit_test(log_goes_though_every_snapshot_is_followed_by_a_start),
+		cmocka_unit_test(leader_whose_snapshot_gets_on_slowly_stays),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
