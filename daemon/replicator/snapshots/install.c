@@ -76,7 +76,7 @@ void replica_apply_unless_restoring(struct replicator *replica)
 
 /* Receiving ------------------------------------------------------------------------------------------- */
 
-static void expect_chunk(struct replicator *replica)
+void replica_expect_chunk(struct replicator *replica)
 {
 	replica->installing.receiving.retry_us = replica->now_us + 2 * replica->options.raft.election_timeout_max_us;
 	replica->installing.receiving.is_lost = false;
@@ -106,7 +106,7 @@ static void request_chunks(struct replicator *replica)
 		wire.snapshot_request.size = WIRE_CHUNK_BYTES_MAX;
 		replica_send_wire(replica, &wire);
 		receiving->requested += WIRE_CHUNK_BYTES_MAX;
-		expect_chunk(replica);
+		replica_expect_chunk(replica);
 	}
 }
 
@@ -122,7 +122,7 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct storage_snapshot_progress progress;
 	size_t taken = 0;
-	expect_chunk(replica); /* the wanted chunk may be waiting behind this one, even if this one is useless */
+	replica_expect_chunk(replica); /* the wanted chunk may be waiting behind this one, even if this one is useless */
 	if (receiving->index == 0 || wire->snapshot_chunk.index != receiving->index || wire->snapshot_chunk.term != receiving->term)
 		return;
 	storage_received(replica->storage, &progress);
@@ -467,7 +467,7 @@ void replica_tick_installing(struct replicator *replica)
 			replica->installing.receive_after_us = replica->now_us + REPLICA_RETRY_US;
 		receiving_end(replica); /* the disk was full or the file was invalid; the leader will offer again */
 	} else if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.waits) {
-		expect_chunk(replica); /* the transfer continues when the disk has caught up */
+		replica_expect_chunk(replica); /* the transfer continues when the disk has caught up */
 	} else if (progress.offset >= receiving->total) {
 		storage_receive_abort(replica->storage); /* this sender's file is shorter than what an earlier one has sent */
 		receiving_end(replica);
