@@ -312,6 +312,9 @@ static void on_connection_event(struct replicator *replica, const struct transpo
 		replica_send_first_hello(replica, id);
 		/* A removed member whose credential was also removed cannot connect to find out, but it still accepts connections. */
 		replica_notify_if_non_member(replica, id);
+		/* A displaced member sends no hello to this one, and so would never be offered the keys that it lacks. */
+		if (peer != NULL)
+			replica_offer_keys(replica, peer);
 		replica_notify_core(replica, &(struct raft_event){.type = RAFT_EVENT_PEER_UP, .peer = id});
 		break;
 	case TRANSPORT_PEER_DOWN:

@@ -198,8 +198,8 @@ static void add_committed_list(const struct replicator *replica, struct wire_mes
 /* Sends the committed key list to a peer that was away. The peer may lack the leader's key, and then cannot get the list from the log. */
 void replica_offer_keys(struct replicator *replica, struct replica_peer *peer)
 {
-	if (replica->keys.file == NULL || peer->level < RAFT_LEVEL_KEYS || replica->now_us < peer->next_keys_offer_us ||
-	    replica_is_fenced(replica))
+	bool reads_lists = peer->level != 0 ? peer->level >= RAFT_LEVEL_KEYS : replica_knows_level(replica, peer->id);
+	if (replica->keys.file == NULL || !reads_lists || replica->now_us < peer->next_keys_offer_us || replica_is_fenced(replica))
 		return;
 	struct wire_message wire = keys_message(replica, peer->id);
 	add_committed_list(replica, &wire);

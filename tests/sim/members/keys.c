@@ -312,11 +312,23 @@ int sim_fault_change_keys(struct sim *sim, const struct sim_fault *fault)
 
 /* The fault-free final phase ------------------------------------------------------------------------------------- */
 
+/* A displaced member is offered the list only once for each connection. A real network loses that frame only together with the connection,
+ * but the simulated one may lose it alone. */
+static bool may_have_missed_offer(const struct sim *sim)
+{
+	for (unsigned k = 0; k < sim_members(sim); k++)
+		if (sim->members[k].up && sim->members[k].replica->is_displaced)
+			return true;
+	return false;
+}
+
 /* Saves the key list on all hosts if member 1 may be unable to send it. Normally the members learn the list from member 1, because they
  * all know that member's key. */
 void sim_keys_calm(struct sim *sim)
 {
-	if (sim->keys != NULL && version_of(sim->keys->committed) > 0 && (!can_learn_from_first(sim) || sim->plan.trial != SIM_TRIAL_NONE))
+	if (sim->keys == NULL || version_of(sim->keys->committed) == 0)
+		return;
+	if (!can_learn_from_first(sim) || sim->plan.trial != SIM_TRIAL_NONE || may_have_missed_offer(sim))
 		save_list(sim, sim_members(sim));
 }
 
