@@ -253,6 +253,15 @@ static void receive_list(struct replicator *replica, const uint8_t *bytes, size_
 	keys->outdated = true;
 }
 
+/* A former leader may reply as a follower, which sends no list. A leader sends none only while the log has none. */
+static bool is_leaders_answer(const struct replicator *replica, const struct wire_message *wire)
+{
+	uint64_t index = 0;
+	const struct raft_config *committed = replica_committed_config(replica, &index);
+	bool lacks_list = wire->keys.size == 0 && committed != NULL && committed->keys_size > 0;
+	return wire->keys.answers == query_number(replica, 0) && wire->from == replica->status.leader && !lacks_list;
+}
+
 /* Even a member without keys replies (with digest 0), because it may lead while keys are introduced on the others. */
 void replica_on_keys(struct replicator *replica, const struct replica_frame *frame)
 {
@@ -271,7 +280,7 @@ void replica_on_keys(struct replicator *replica, const struct replica_frame *fra
 		return;
 	if (wire->keys.size > 0)
 		receive_list(replica, wire->keys.list, wire->keys.size);
-	keys->leader_answered |= wire->keys.answers == query_number(replica, 0) && wire->from == replica->status.leader;
+	keys->leader_answered |= is_leaders_answer(replica, wire);
 	if (peer == NULL || wire->keys.answers == 0 || wire->keys.answers != keys->question || wire->keys.file_digest == 0)
 		return;
 	peer->keys = (struct replica_peer_keys){.question = keys->question, .file_digest = wire->keys.file_digest};

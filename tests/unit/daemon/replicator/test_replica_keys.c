@@ -1,0 +1,121 @@
+/* Tests how a member that was away learns the list of credentials, and what the frames for that may not disturb. */
+#include "tests/unit/daemon/replicator/replica_cluster.h"
+
+#include "daemon/replicator/members/access_keys.h"
+
+#define LEADER 1U
+#define AWAY 2U
+#define OTHER 3U
+
+static struct key key_of(unsigned id)
+{
+	return (struct key){.bytes = {(uint8_t)(id + 1)}};
+}
+
+/* The cluster key has the number 0. */
+static void give_keys(struct replica_cluster *cluster, unsigned id)
+{
+	struct replicator *replica = cluster_node(cluster, id)->replica;
+	struct keyring *file = keyring_new((struct key_stamp){0});
+	assert_non_null(file);
+	for (unsigned k = 0; k <= cluster->n; k++)
+		assert_int_equal(
+			keyring_add(file, &(struct key_line){.key = key_of(k), .role = k == 0 ? KEY_CLUSTER : KEY_MEMBER, .member = k}), 0);
+	assert_int_equal(replica_set_keys(replica, file, &(struct member_public_keys){key_of(id), key_of(0)}), 0);
+	replica_get_keys(replica)->uses_log = true;
+}
+
+static struct replica_cluster *start_with_keys(void)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	for (unsigned id = 1; id <= cluster->n; id++)
+		give_keys(cluster, id);
+	cluster_run_ms(cluster, 3000);
+	assert_true(replica_get_keys(cluster_node(cluster, AWAY)->replica)->log_has_list);
+	return cluster;
+}
+
+static unsigned count_waiting(struct replica_cluster *cluster, unsigned id, enum wire_type type)
+{
+	static struct raft_entry entries[WIRE_ENTRIES_MAX];
+	struct wire_message wire;
+	unsigned n = 0;
+	for (const struct frame *frame = cluster_node(cluster, id)->inbox; frame != NULL; frame = frame->next)
+		n += wire_decode(frame->bytes, frame->len, entries, WIRE_ENTRIES_MAX, &wire) == WIRE_OK && wire.type == type;
+	return n;
+}
+
+static struct wire_message from_leader(struct replica_cluster *cluster, enum wire_type type)
+{
+	return (struct wire_message){
+		.type = type, .from = LEADER, .from_incarnation = cluster_status(cluster, LEADER).incarnation, .to = AWAY};
+}
+
+/* A member that has moved sends no hello, and one that lacks the leader's key cannot get the list from the log. */
+static void the_list_is_offered_without_a_hello(void **state)
+{
+	struct replica_cluster *cluster = start_with_keys();
+	(void)state;
+	cluster_node(cluster, AWAY)->deaf = cluster_node(cluster, AWAY)->mute = true;
+	cluster_node(cluster, OTHER)->peer_up = AWAY;
+	cluster_run_ms(cluster, 5);
+	assert_int_equal(count_waiting(cluster, AWAY, WIRE_KEYS), 1);
+	cluster_free(cluster);
+}
+
+static void a_reply_without_a_list_confirms_nothing(void **state)
+{
+	struct replica_cluster *cluster = start_with_keys();
+	struct node *node = cluster_node(cluster, AWAY);
+	(void)state;
+	cluster_kill(cluster, AWAY);
+	assert_int_equal(cluster_start(cluster, AWAY), 0);
+	give_keys(cluster, AWAY);
+	node->mute = true;
+	cluster_run_ms(cluster, 120);
+	assert_int_equal(cluster_status(cluster, AWAY).leader, LEADER);
+
+	struct wire_message reply = from_leader(cluster, WIRE_KEYS);
+	reply.keys.answers = node->replica->options.raft.seed | 1U;
+	cluster_arrives(cluster, reply);
+	cluster_run_ms(cluster, 200);
+	assert_false(replica_keys_are_current(node->replica));
+	node->mute = false;
+	cluster_run_ms(cluster, 1000);
+	assert_true(replica_keys_are_current(node->replica));
+	cluster_free(cluster);
+}
+
+/* Offers that arrive instead of a chunk mean that it is lost, unless replies with the list are still occupying the link. */
+static void queued_replies_do_not_make_a_chunk_look_lost(void **state)
+{
+	struct replica_cluster *cluster = start_with_keys();
+	struct wire_message reply = from_leader(cluster, WIRE_KEYS);
+	struct wire_message offer = from_leader(cluster, WIRE_SNAPSHOT_OFFER);
+	(void)state;
+	reply.keys.answers = 1;
+	offer.term = offer.snapshot_offer.term = cluster_status(cluster, LEADER).term;
+	offer.snapshot_offer.index = 1000;
+	offer.snapshot_offer.size = 5000;
+	cluster_node(cluster, LEADER)->deaf = cluster_node(cluster, OTHER)->deaf = true;
+	for (unsigned k = 0; k < 30; k++) {
+		if (k < 20)
+			cluster_arrives(cluster, reply);
+		cluster_arrives(cluster, offer);
+		cluster_run_ms(cluster, 100);
+		if (k == 20)
+			assert_int_equal(count_waiting(cluster, LEADER, WIRE_SNAPSHOT_REQUEST), 1);
+	}
+	assert_int_equal(count_waiting(cluster, LEADER, WIRE_SNAPSHOT_REQUEST), 2);
+	cluster_free(cluster);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(the_list_is_offered_without_a_hello),
+		cmocka_unit_test(a_reply_without_a_list_confirms_nothing),
+		cmocka_unit_test(queued_replies_do_not_make_a_chunk_look_lost),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
