@@ -387,12 +387,14 @@ static bool handle_put(struct held_key *key, const struct own_outcome *outcome)
 	return true;
 }
 
-/* If an extension fails, the holder keeps its key. After an unknown outcome the extension is retried, which is harmless. */
+/* If an extension fails, the holder keeps its key. After an unknown outcome the extension is retried, which is harmless. A success is not
+ * reported if the watch has already seen a later change of the key, such as its expiry. */
 static void handle_extend(struct held_key *key, const struct own_outcome *outcome)
 {
+	bool is_outdated = key->change.index > outcome->number;
 	if (outcome->status == OWN_DONE && outcome->result.status != KV_STEP_OK)
 		record_change(key, outcome);
-	else if (outcome->status == OWN_DONE && key->acquirer != NULL)
+	else if (outcome->status == OWN_DONE && key->acquirer != NULL && !is_outdated)
 		grant(key, outcome);
 	else if (outcome->status == OWN_REJECTED && key->acquirer != NULL)
 		hold_fail(key->acquirer, &outcome->problem);

@@ -447,6 +447,39 @@ static void a_reply_from_before_the_watch_does_not_hide_a_change(void **state)
 	teardown(&world);
 }
 
+static void ask_with_ttl(struct world *world)
+{
+	const struct request_call call = {.kind = REQUEST_HOLD,
+					  .operation = KV_PUT,
+					  .key = {(const uint8_t *)"k", 1},
+					  .value = {(const uint8_t *)"v", 1},
+					  .ttl_ms = 5000};
+	struct client *client = &world->clients[0];
+
+	*client = (struct client){.stream = client->stream != NULL ? client->stream : stream_new(world->engine, client)};
+	assert_true(stream_submit(client->stream, &call, &key_space_all, world->now_ms, world->now_ms));
+}
+
+/* The renewal succeeds, but its reply is so late that the watch reports the key's expiry first. */
+static void a_renewal_is_not_confirmed_after_the_key_has_expired(void **state)
+{
+	struct world world;
+
+	(void)state;
+	setup(&world);
+	ask_with_ttl(&world);
+	settle(&world);
+	assert_int_equal(world.clients[0].answer, ANSWER_OK);
+	ask_with_ttl(&world);
+	turn(&world);
+	assert_int_equal(world.writes[0], key_k(&world)->write.request);
+	tell_change(&world, KV_EVENT_EXPIRE, world.bench.index + 2);
+	settle(&world);
+	assert_true(world.clients[0].lost);
+	assert_int_equal(world.clients[0].number, 0);
+	teardown(&world);
+}
+
 /* In a newly bootstrapped cluster, log indexes start low again. */
 static void a_waiter_learns_of_changes_in_a_new_cluster(void **state)
 {
@@ -717,6 +750,7 @@ int main(void)
 		cmocka_unit_test(waiters_get_the_key_in_order),
 		cmocka_unit_test(a_lock_that_is_acquired_too_late_is_released),
 		cmocka_unit_test(a_waiter_learns_that_the_key_is_free),
+		cmocka_unit_test(a_renewal_is_not_confirmed_after_the_key_has_expired),
 		cmocka_unit_test(a_waiter_learns_of_the_last_change_of_an_entry),
 		cmocka_unit_test(a_waiter_that_times_out_learns_who_holds_the_key),
 		cmocka_unit_test(clients_are_notified_before_the_lease_can_end),
@@ -727,6 +761,7 @@ int main(void)
 		cmocka_unit_test(a_key_that_was_acquired_after_its_watch_began_is_not_checked),
 		cmocka_unit_test(a_reply_from_before_the_watch_does_not_make_a_client_wait),
 		cmocka_unit_test(a_reply_from_before_the_watch_does_not_hide_a_change),
+		cmocka_unit_test(a_renewal_is_not_confirmed_after_the_key_has_expired),
 		cmocka_unit_test(a_waiter_learns_of_changes_in_a_new_cluster),
 		cmocka_unit_test(the_next_bridge_gives_a_key_back_to_its_former_holder),
 		cmocka_unit_test(a_bridge_that_stops_slowly_leaves_its_keys_for_ten_seconds),
