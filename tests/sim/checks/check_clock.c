@@ -251,6 +251,16 @@ static void record_known_time(struct sim *sim, unsigned number, uint64_t time_ms
 	member->time.ms = time_ms;
 }
 
+/* The first entry of a term may be stamped before the leader has found the time, so the leader's status is needed. Returns 0 otherwise. */
+static uint64_t found_time_ms(const struct sim *sim, unsigned number, const struct sim_entry *last)
+{
+	struct replicator_status status = {0};
+	bool begins_term = last->before != 0 && sim_entry(sim->checks, last->before)->term != last->term;
+	if (begins_term && sim->members[number].replica != NULL)
+		replicator_get_status(sim->members[number].replica, &status, sizeof status);
+	return status.time_ms;
+}
+
 /* Records which cluster time the member knows. Call this after each event loop iteration, once the member's new log entries have been
  * checked. */
 void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_status *before, const struct raft_status *after)
@@ -258,7 +268,8 @@ void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_sta
 	const struct sim_checks *checks = sim->checks;
 	struct sim_time *time = &sim->members[number].time;
 	bool still_leads = before->role == RAFT_LEADER && after->role == RAFT_LEADER && before->level >= RAFT_LEVEL_CLOCK;
-	if (still_leads || (after->leader != RAFT_NO_MEMBER && after->leader == time->from))
+	bool has_heard = after->leader != RAFT_NO_MEMBER && after->leader == time->from && after->hard_state.term == time->heard_term;
+	if (still_leads || has_heard)
 		time->is_known = true;
 	check_late_heartbeat(sim, number, before, after);
 	bool has_new_time = time->is_news;
@@ -266,7 +277,7 @@ void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_sta
 	if (after->role == RAFT_LEADER) {
 		const struct sim_entry *last = sim_entry(checks, sim_log_last(checks, &checks->members[number].log));
 		if (last->term == after->hard_state.term)
-			record_known_time(sim, number, last->time_ms);
+			record_known_time(sim, number, max_u64(last->time_ms, found_time_ms(sim, number, last)));
 		return;
 	}
 	/* Record the received time if its sender is still this member's leader. Otherwise the member may have ignored that time, so
