@@ -262,6 +262,8 @@ struct replica_clock {
 	struct replica_running_time time;
 	int64_t slew_ms; /* the correction that the leader still has to apply gradually */
 
+	bool may_lag; /* this leader has not yet compared its time with a quorum's clocks; see catch_up */
+
 	bool has_led;				    /* this member has led since it last received another leader's time */
 	uint64_t publish_index;			    /* appends carry the time only after this entry is committed */
 	uint64_t heard_term, heard_round, heard_ms; /* the newest append that gave the time; term 0: none */

@@ -47,6 +47,7 @@ static void describe_time(const struct replicator *replica, struct replicator_st
 		return;
 	status->time_ms = replica_clock_now_ms(replica);
 	status->time_provisional = replica->clock.state == REPLICA_TIME_PROVISIONAL;
+	status->time_may_lag = replica_clock_may_lag(replica);
 	status->clock_ahead_ms = (int64_t)(replica->wall_ms - status->time_ms);
 	status->majority_heard = majority_ms != 0;
 	if (status->majority_heard)

@@ -161,6 +161,13 @@ static void meet_needs(struct sim_plan *plan)
 	}
 }
 
+/* Hardly any seed draws none of these by chance, so the parameter `right_clocks` leaves them out, unless a scene names them. */
+static bool makes_clocks_wrong(enum sim_fault_kind kind)
+{
+	return kind == SIM_FAULT_drift || kind == SIM_FAULT_wall_jump || kind == SIM_FAULT_leap || kind == SIM_FAULT_wall_decades ||
+	       kind == SIM_FAULT_wall_of_all || kind == SIM_FAULT_dead_battery || kind == SIM_FAULT_suspend || kind == SIM_FAULT_step_time;
+}
+
 static void draw_parameters(struct sim_plan *plan)
 {
 	static const unsigned sizes[] = {3, 3, 5, 5, 7, 1, 3, 5, 2, 4, 6};
@@ -172,6 +179,8 @@ static void draw_parameters(struct sim_plan *plan)
 		bool drawn = sim_random_chance(&random, row->chance);
 		*sim_plan_parameter(plan, k) = drawn ? draw_between(&random, row->low, row->high) : row->quiet;
 	}
+	if (plan->right_clocks != 0)
+		plan->founder_ahead_ms = 0;
 }
 
 void sim_plan_copy(struct sim_plan *ret_copy, const struct sim_plan *plan)
@@ -417,7 +426,7 @@ const char *sim_plan_draw_scene(struct sim_plan *ret_plan, uint64_t seed, uint64
 						1000000};
 		if (reader.every_us[kind] != 0)
 			draw_faults(plan, (enum sim_fault_kind)kind, &named, &reader.capacity);
-		else if (reader.has_others)
+		else if (reader.has_others && (plan->right_clocks == 0 || !makes_clocks_wrong((enum sim_fault_kind)kind)))
 			draw_faults(plan, (enum sim_fault_kind)kind, &fault_rows[kind], &reader.capacity);
 	}
 	if (plan->n_faults > 0)

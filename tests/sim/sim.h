@@ -90,6 +90,7 @@ struct sim_beat {
 
 /* The time of the cluster as a member may know it since its start. */
 struct sim_time {
+	uint64_t exact_term; /* in this term the member leads, and must accept writes only without a lag */
 	bool is_known;
 	uint64_t ms;				   /* at most … */
 	uint64_t us;				   /* … at this time of the world */
@@ -106,6 +107,7 @@ struct sim_member {
 	bool up;
 	bool paused;
 	uint64_t stopped_us; /* paused in the middle of a turn: what its clock had shown; 0: between two */
+	uint64_t stopped_wall_ms; /* what its wall clock had shown then */
 	uint64_t held_reads[SIM_HELD_READS]; /* tickets; they came while it was paused, and wait in its socket */
 	unsigned n_held_reads;
 	bool absent; /* a spare that nobody has started yet */

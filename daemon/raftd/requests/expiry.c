@@ -6,6 +6,8 @@
 
 /* Delay before a proposal is retried after a full queue or disk has rejected it. */
 #define RETRY_MS 20u
+/* A larger lag of the cluster time is stepped. A new leader's replicator removes a smaller one by itself. */
+#define LAG_MS 250
 
 /* Returns the earliest time at which a rejected proposal may be retried. Returns 0 if the cluster time was set back since the rejection. */
 static uint64_t retry_ms(const struct expiry *expiry, const struct replicator_status *status)
@@ -27,14 +29,26 @@ uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_stat
 	return due_ms > retry_ms(expiry, status) ? due_ms : retry_ms(expiry, status);
 }
 
-/* Returns how far the leader should step the cluster time forward now, or 0. The leader never steps the time back automatically, because
- * hosts without a clock battery start in 1970 after a power cut. If the cluster time followed such clocks, new keys would get wrong expiry
- * times, and an operator would later have to correct the time. */
+/* True if the cluster time lags by too much to be slewed, but by too little to raise the alarm that calls an operator. */
+static bool has_lag(const struct replicator_status *status)
+{
+	return status->majority_ahead_ms > LAG_MS && status->majority_ahead_ms <= KV_TIME_ALARM_MS && !status->time_provisional;
+}
+
+bool expiry_defers_writes(const struct replicator_status *status)
+{
+	return status->role == RAFT_LEADER && (status->time_may_lag || has_lag(status));
+}
+
+/* The leader never steps the time back automatically, because hosts without a clock battery start in 1970 after a power cut. If the cluster
+ * time followed such clocks, new keys would get wrong expiry times, and an operator would later have to correct the time. */
 int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status, const struct kv_store *store)
 {
-	bool is_due = status->majority_ahead_ms > KV_TIME_TOLERANCE_MS && status->role == RAFT_LEADER && !status->time_provisional &&
-		      status->applied == status->commit && expiry->in_flight == 0 && kv_store_next_deadline(store, 0) == UINT64_MAX;
-	return is_due && status->time_ms >= retry_ms(expiry, status) ? status->majority_ahead_ms : 0;
+	if (status->role != RAFT_LEADER || status->time_provisional || status->time_may_lag || status->time_ms < retry_ms(expiry, status))
+		return 0;
+	bool has_no_ttls = status->applied == status->commit && expiry->in_flight == 0 && kv_store_next_deadline(store, 0) == UINT64_MAX;
+	bool is_due = has_lag(status) || (status->majority_ahead_ms > KV_TIME_ALARM_MS && has_no_ttls);
+	return is_due ? status->majority_ahead_ms : 0;
 }
 
 void expiry_encode(int64_t move_ms, uint8_t ret_command[EXPIRY_COMMAND_SIZE])

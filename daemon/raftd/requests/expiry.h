@@ -31,9 +31,12 @@ struct expiry {
 
 /* Returns the cluster time at which the next expiry command is due, or EXPIRY_NEVER if this member has nothing to propose. */
 uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_status *status, const struct kv_store *store);
-/* Returns the milliseconds by which the leader should advance the cluster time automatically, or 0. The result is 0 while any key has a
- * TTL, because a wrong system date would then make keys expire early. Expiry times that are set by writes in flight move by the same amount
- * as the time. */
+/* Returns true if clients' writes must wait, because the cluster time is about to be corrected. A TTL or a lease that began at a lagging
+ * time would end early if all members restarted before the correction. */
+bool expiry_defers_writes(const struct replicator_status *status);
+/* Returns the milliseconds by which the leader should advance the cluster time automatically, or 0. The step moves all expiry times by the
+ * same amount, so it shortens no TTL. While any key has a TTL, a difference above KV_TIME_ALARM_MS is left to an operator, who alone knows
+ * whether that time has passed or the date is wrong. */
 int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status, const struct kv_store *store);
 /* Encodes a command that moves all expiry times by move_ms. If move_ms is 0, the command removes expired keys instead. */
 void expiry_encode(int64_t move_ms, uint8_t ret_command[EXPIRY_COMMAND_SIZE]);

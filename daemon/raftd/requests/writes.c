@@ -253,7 +253,8 @@ void writes_receive(struct writes *writes, struct client *client, const struct k
 		frame->operation_visits += command.n_steps + (max_u64(command.n_steps, 1) * writes->applications.n_quotas);
 		if (command.operation == KV_TRANSACTION)
 			estimate_reply(writes, &command, &proposal);
-		bool waits = returns_too_much(client, proposal.returning) || (frame->out_of_order && command.session != 0);
+		bool waits = returns_too_much(client, proposal.returning) || (frame->out_of_order && command.session != 0) ||
+			     expiry_defers_writes(&member->status);
 		if (!admit(writes, &command, waits, &rejection)) {
 			frame->out_of_order |= command.session != 0;
 			rejection.pace |= proposal.pace;

@@ -11,9 +11,12 @@
 #define SLEW_DIVISOR 1000u
 /* If a command's timestamp is more than this far behind this member's cluster time, the cluster time may have been set back. */
 #define STEP_BACK_MS 2000u
+#define ROUNDING_MS 1u
+#define CATCH_UP_MS 500u /* the usual delay of an append is less; a new leader makes up for it by itself */
+#define STALE_MS 60000u	 /* an append this far behind both of a member's clocks has waited in a buffer while the member hung */
 
 #define POLL_US 2000000u
-#define URGENT_POLL_US 100000u	      /* while the time is unknown, or is a recent provisional guess */
+#define URGENT_POLL_US 100000u	      /* while the time is unknown, may lag, or is a recent provisional guess */
 #define READING_US 10000000u	      /* a clock reading stays valid for this time after it was requested */
 #define DISAGREEMENT_WAIT_US 1000000u /* how long a leader waits for more readings if the clocks disagree */
 #define AGREEMENT_MS 1000u
@@ -55,10 +58,28 @@ bool replica_clock_is_waiting(const struct replicator *replica)
 	return replica->level >= RAFT_LEVEL_CLOCK && replica->clock.state == REPLICA_TIME_UNKNOWN;
 }
 
+bool replica_clock_may_lag(const struct replicator *replica)
+{
+	return replica->clock.may_lag && replica->clock.state == REPLICA_TIME_KNOWN && replica_leads(replica);
+}
+
 static void set(struct replicator *replica, uint64_t time_ms)
 {
 	replica->clock.time = (struct replica_running_time){.ms = time_ms, .at_us = replica->now_us};
 	replica->clock.slew_ms = 0;
+}
+
+/* Returns how long ago this event loop iteration has read the clock. A frame may have arrived since, and if the member was paused
+ * meanwhile, the frame's time would be ahead of `now_us` by that pause. */
+static uint64_t iteration_ms(const struct replicator *replica)
+{
+	return span_us(replica->now_us, replica_read_clock_us(replica, CLOCK_BOOTTIME)) / 1000u;
+}
+
+/* Converts a time that has just arrived to the beginning of this iteration. 0 stays 0, which means "no time". */
+static uint64_t backdate(uint64_t time_ms, uint64_t elapsed_ms)
+{
+	return time_ms > elapsed_ms ? time_ms - elapsed_ms : min_u64(time_ms, 1);
 }
 
 static void forget(struct replica_clock *clock)
@@ -98,6 +119,13 @@ void replica_clock_restore(struct replicator *replica, uint64_t time_ms, unsigne
 		forget(&replica->clock);
 }
 
+/* The count goes on while the time is unknown, so all appends of a stale burst are recognised. */
+static bool is_stale(const struct replicator *replica, uint64_t time_ms)
+{
+	bool has_counted = replica->clock.time.ms != 0;
+	return has_steps(replica) && has_counted && time_ms + STALE_MS < min_u64(counted_ms(replica), replica->wall_ms);
+}
+
 /* Takes the cluster time only from the leader's newest append. A late or repeated append would set this member's clock back, or undo a
  * deliberate change of the cluster time. Without a leader, nothing would correct that error. */
 void replica_clock_receive(struct replicator *replica, const struct wire_message *append)
@@ -112,12 +140,16 @@ void replica_clock_receive(struct replicator *replica, const struct wire_message
 	if (append->term == clock->heard_term &&
 	    (round < clock->heard_round || (round == clock->heard_round && time_ms <= clock->heard_ms)))
 		return;
+	if (is_stale(replica, time_ms)) {
+		forget(clock); /* this member's own count is no better, because its clocks may have leapt */
+		return;
+	}
 	clock->heard_term = append->term;
 	clock->heard_round = round;
 	clock->heard_ms = time_ms;
 	clock->has_led = false;
 	clock->state = replica->poll.is_provisional ? REPLICA_TIME_PROVISIONAL : REPLICA_TIME_KNOWN;
-	set(replica, time_ms);
+	set(replica, backdate(time_ms, iteration_ms(replica)));
 }
 
 /* Counting wall clocks -------------------------------------------------------------------------------- */
@@ -246,7 +278,7 @@ void replica_on_clock_query(struct replicator *replica, const struct replica_fra
 	struct wire_message reply = replica_wire_message(replica, WIRE_CLOCK_ANSWER, wire->from);
 
 	if (replica->status.leader == wire->from && replica_term(replica) == wire->term) {
-		uint64_t majority_ms = wire->clock_question.majority_ms;
+		uint64_t majority_ms = backdate(wire->clock_question.majority_ms, iteration_ms(replica));
 		poll->majority = (struct replica_running_time){majority_ms, majority_ms != 0 ? replica->now_us : 0};
 		poll->is_provisional = wire->clock_question.provisional;
 	}
@@ -256,6 +288,16 @@ void replica_on_clock_query(struct replicator *replica, const struct replica_fra
 	if (replica->level >= RAFT_LEVEL_CLOCK && replica->clock.state == REPLICA_TIME_KNOWN)
 		reply.clock_answer.time_ms = replica_clock_now_ms(replica);
 	replica_send_wire(replica, &reply);
+}
+
+/* Estimates what another member's wall clock showed at the beginning of this iteration. It has run on for at most the round trip since it
+ * was read. Within that range this member's own clock is the best estimate, and with correct clocks it is exact. */
+static uint64_t estimate_wall_ms(const struct replicator *replica, const struct wire_message *reply, uint64_t elapsed_ms)
+{
+	uint64_t earliest_ms = backdate(reply->clock_answer.wall_ms, elapsed_ms);
+	uint64_t latest_ms = reply->clock_answer.wall_ms + (span_us(reply->clock_answer.number, replica->now_us) / 1000u);
+	bool agrees = replica->wall_ms + ROUNDING_MS >= earliest_ms && replica->wall_ms <= latest_ms + ROUNDING_MS;
+	return agrees ? replica->wall_ms : earliest_ms;
 }
 
 void replica_on_clock_reply(struct replicator *replica, const struct replica_frame *frame)
@@ -268,8 +310,10 @@ void replica_on_clock_reply(struct replicator *replica, const struct replica_fra
 		return;
 	/* If the last entries have different times, one of the logs may lack a step of the time. */
 	uint64_t time_ms = wire->clock_answer.log_ms == replica->clock.last_ms ? wire->clock_answer.time_ms : 0;
-	peer->reading = (struct replica_reading){
-		.asked_us = asked_us, .wall = {wire->clock_answer.wall_ms, replica->now_us}, .time = {time_ms, replica->now_us}};
+	uint64_t elapsed_ms = iteration_ms(replica);
+	peer->reading = (struct replica_reading){.asked_us = asked_us,
+						 .wall = {estimate_wall_ms(replica, wire, elapsed_ms), replica->now_us},
+						 .time = {backdate(time_ms, elapsed_ms), replica->now_us}};
 	replica->poll.has_new_reply = true;
 	if (replica->level < RAFT_LEVEL_CLOCK)
 		replica->level_check_us = replica->now_us; /* raising the level may have waited for this reading */
@@ -312,6 +356,8 @@ static void begin_term(struct replicator *replica, uint64_t index)
 	clock->has_led = true;
 	/* Appends carry no time until this entry commits, because uncommitted entries of earlier terms may have stepped it. */
 	clock->publish_index = has_steps(replica) ? index : 0;
+	bool is_exact = clock->state == REPLICA_TIME_KNOWN && replica->wall_ms <= replica_clock_now_ms(replica) + ROUNDING_MS;
+	clock->may_lag = has_steps(replica) && !is_exact;
 	if (clock->state != REPLICA_TIME_UNKNOWN)
 		set(replica, replica_clock_now_ms(replica));
 	else if (replica->level >= RAFT_LEVEL_CLOCK && replica_agreed_level(replica) < RAFT_LEVEL_MAJORITY_TIME)
@@ -388,6 +434,22 @@ static void find_time(struct replicator *replica, const struct tally *tally)
 		start(replica, REPLICA_TIME_PROVISIONAL, own_ms);
 }
 
+/*
+ * A new leader's time lags by the delay of the last append that it received. A restart of all members removes any lag, and so would shorten
+ * each TTL that was set with the lagging time. The leader therefore removes a small lag before the first such TTL is set. With correct
+ * clocks this shortens no earlier TTL, because those were set without a lag, too. A larger difference may mean that the clocks were set, so
+ * it is left to the program, which can move its timers along (replicator_step_time).
+ */
+static void catch_up(struct replicator *replica, const struct tally *tally)
+{
+	uint64_t time_ms = replica_clock_now_ms(replica);
+	bool lacks_joining = tally->counts_joining && replica->now_us - replica->poll.began_us >= DISAGREEMENT_WAIT_US;
+
+	if (tally->has_majority && tally->earliest_ms > time_ms && tally->earliest_ms <= time_ms + CATCH_UP_MS)
+		set(replica, tally->earliest_ms);
+	replica->clock.may_lag = !tally->has_majority && !lacks_joining;
+}
+
 static void follow_majority(struct replicator *replica, const struct tally *tally)
 {
 	uint64_t time_ms = replica_clock_now_ms(replica);
@@ -400,8 +462,8 @@ static void follow_majority(struct replicator *replica, const struct tally *tall
 }
 
 /*
- * The leader polls clocks only after its first entry is committed. A quorum then has the same log as the leader, so the cluster times that
- * those members report are usable.
+ * The leader polls clocks after its first entry is committed. A quorum then has the same log as the leader, so the cluster times that
+ * those members report are usable. A leader that needs only their wall clocks begins at once, because writes wait for the replies.
  */
 static bool is_polling(const struct replicator *replica)
 {
@@ -409,7 +471,7 @@ static bool is_polling(const struct replicator *replica)
 		return false;
 	if (replica->clock.state == REPLICA_TIME_KNOWN && replica->level < RAFT_LEVEL_MAJORITY_TIME)
 		return false;
-	return replica->status.term_committed || replica->status.n_voters == 1;
+	return replica->status.term_committed || replica->status.n_voters == 1 || replica_clock_may_lag(replica);
 }
 
 void replica_tick_clock_poll(struct replicator *replica)
@@ -435,11 +497,13 @@ void replica_tick_clock_poll(struct replicator *replica)
 	poll->is_provisional = replica->clock.state == REPLICA_TIME_PROVISIONAL;
 	if (is_known && replica->level < RAFT_LEVEL_MAJORITY_TIME)
 		return;
+	if (replica_clock_may_lag(replica))
+		catch_up(replica, &tally);
 	if (is_known)
 		follow_majority(replica, &tally);
 	if (replica->now_us < poll->due_us)
 		return;
-	bool is_urgent = !is_known && (!poll->is_provisional || is_fresh(replica, poll->began_us));
+	bool is_urgent = is_known ? replica->clock.may_lag : !poll->is_provisional || is_fresh(replica, poll->began_us);
 	poll->due_us = replica->now_us + (is_urgent ? URGENT_POLL_US : POLL_US);
 	send_queries(replica);
 }

@@ -129,6 +129,8 @@ void replica_clock_receive(struct replicator *replica, const struct wire_message
 uint64_t replica_clock_now_ms(const struct replicator *replica);
 /* True while a leader does not know the time, and so cannot accept commands. */
 bool replica_clock_is_waiting(const struct replicator *replica);
+/* True if this leader has a time, but has yet to make up for the delay of the append that brought it. */
+bool replica_clock_may_lag(const struct replicator *replica);
 /* Returns the time for an append with this commit index, or 0 if the append must carry no time. */
 uint64_t replica_clock_for_append(const struct replicator *replica, uint64_t commit);
 /* The time for the leader's no-op or configuration entry at `index`. */

@@ -104,6 +104,34 @@ def test_one_wrong_clock_moves_nothing_and_is_named(env):
         assert abs(Metrics(f"{cluster.dir}/metrics-2").value("raftkv_clock_ahead_seconds") + HOUR_S) < 5
 
 
+def test_a_hang_and_a_later_restart_shorten_no_lock(cluster, client):
+    """The followers hang while the leader dies, and then read its last appends late. A restart of all members still ends no lock early."""
+    ttl_s = 4
+    cluster.wait_voters(cluster.ids)
+    words_ok(client.ask("put", "-t", "1h", "cache", "1"))
+    leader = cluster.wait_leader()
+    followers = [cluster.members[k] for k in cluster.followers(leader)]
+    for member in followers:
+        member.pause()
+    time.sleep(0.4)  # the leader's heartbeats collect in the followers' sockets
+    cluster.members[leader].kill()
+    time.sleep(ttl_s)  # this is the length of the hang
+    for member in followers:
+        member.resume()
+    cluster.wait_leader(other_than=leader)
+    wait_for(lambda: client.ask("put", "k", "v")[0] == b"OK", 30, "a write after the hang")
+
+    sent = time.monotonic()
+    words_ok(client.ask("hold", "-t", f"{ttl_s}s", "lock", "holder"))
+    for member in followers:
+        member.kill()
+    for member in cluster.members.values():
+        member.start(wait=False)
+    with cluster.connect() as rival:
+        wait_for(lambda: rival.ask("get", "lock")[0] == b"NOT_FOUND", 60, "the lock to expire")
+    assert time.monotonic() - sent >= ttl_s
+
+
 def test_time_has_passed(env):
     """After all hosts were suspended for 8 hours, no key expires until the operator confirms the jump. Then only overdue keys expire."""
     with Hosts(env) as cluster:

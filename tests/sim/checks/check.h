@@ -203,6 +203,8 @@ struct sim_checks {
 	uint64_t identity; /* the one that frames carry; 0: none has carried one yet */
 	struct sim_pace pace;	 /* of the newest entry … */
 	struct sim_pace earlier; /* … and what counts until an entry of its term is committed */
+	bool clocks_were_wrong;	 /* a clock has been wrong in this run, or an operator has stepped the time without cause */
+	uint64_t excused_lag_ms; /* the largest lag of the cluster's time at a write for which the manual allows one */
 	bool clocks_leapt;	 /* the clock of a member has leapt in this run */
 	uint64_t leapt_ms;	 /* all leaps together */
 	bool has_bootstrapped;	 /* a member has founded the cluster without waiting for the others */
@@ -383,6 +385,8 @@ void sim_check_disk(struct sim *sim, unsigned number); /* after the calm */
 /* Returns stepped_ahead_ms of the entry. */
 int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entry *previous,
 		       const struct raft_entry *entry, uint32_t config);
+void sim_check_time_write(struct sim *sim, unsigned number); /* the member has just accepted a client's write */
+uint64_t sim_ttl_margin_us(const struct sim *sim);	     /* how early a TTL or a lease may end while the clocks are right */
 void sim_check_time_calm(struct sim *sim, const struct replicator_status *leader);
 void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_message *append); /* it has the time */
 void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_status *before,

@@ -4,13 +4,18 @@
  * Timestamps never decrease along the log, except in an operator's time step and in the entry that raises the cluster to
  * RAFT_LEVEL_CLOCK. A leader that knows the cluster's time continues from that time, regardless of the wall clocks. From
  * RAFT_LEVEL_MAJORITY_TIME on, no timestamp is ahead of what a quorum's clocks have shown, so that keys do not expire early.
+ *
+ * While all clocks are right, the bound is tight: no write is stamped with a time behind the true time, and no entry with a time ahead of
+ * it. Whatever happens between a write and the expiry of its key, the TTL has then really passed.
  */
 #include "tests/sim/checks/check.h"
 
+#include "common/base/minmax.h"
 #include "daemon/replicator/wire.h"
 
 #include <inttypes.h>
 
+#define ROUNDING_MS 2		 /* times are whole milliseconds, and each member rounds them down */
 #define LEAPS_MS 600000u	 /* upper bound for leaps of a monotonic clock between two entries */
 #define IN_FLIGHT_MS 5000u	 /* tolerance for the time that a timestamp spends in flight between members */
 #define SLOW_ITERATION_MS 60000u /* tolerance for a slow event loop iteration, which reads the clock only at its start */
@@ -175,6 +180,11 @@ int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entr
 	if (!sets && !steps && entry->time_ms < previous->time_ms)
 		sim_fail(sim, "%s: time goes back along the log: entry %" PRIu64 " at %" PRIu64 " after %" PRIu64, where,
 			 previous->index + 1, entry->time_ms, previous->time_ms);
+	if (!checks->clocks_were_wrong && ahead_ms > ROUNDING_MS)
+		sim_fail(sim, "%s: all clocks are right, but entry %" PRIu64 " is %" PRId64 " ms ahead of them", where, previous->index + 1,
+			 ahead_ms);
+	if (leader != 0 && (sets_by_quorum || (entry->type == RAFT_ENTRY_NOOP && level >= RAFT_LEVEL_MAJORITY_TIME)))
+		sim->members[leader - 1].time.exact_term = entry->term;
 	if (leader != 0 && (has_polled_clocks(sim, leader) || steps))
 		sim->members[leader - 1].time.is_known = false;
 	if (level >= RAFT_LEVEL_CLOCK && leader != 0)
@@ -190,6 +200,40 @@ int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entr
 		return most_ahead_ms(sim, 1);
 	check_quorum_time(sim, where, previous, ahead_ms);
 	return previous->stepped_ahead_ms;
+}
+
+static bool has_joining_member(const struct sim *sim, unsigned number)
+{
+	const struct raft_config *config = replica_config_or_file(sim->members[number].replica);
+	for (unsigned k = 0; k < config->n_members; k++)
+		if (config->members[k].role == RAFT_MEMBER_JOINING)
+			return true;
+	return false;
+}
+
+/* A leader can correct its time only by the clocks of a quorum. It has none if it was elected below RAFT_LEVEL_MAJORITY_TIME, or while a
+ * bootstrapped or restored cluster lacks most of its members. docs/guarantees.md states both cases. */
+void sim_check_time_write(struct sim *sim, unsigned number)
+{
+	struct sim_member *member = &sim->members[number];
+	struct replicator_status status;
+	if (sim->checks->clocks_were_wrong)
+		return;
+	replicator_get_status(member->replica, &status, sizeof status);
+	int64_t lag_ms = (int64_t)(sim_clock_true_ms(sim) - status.time_ms);
+	if (lag_ms <= ROUNDING_MS)
+		return;
+	if (!status.majority_heard && has_joining_member(sim, number))
+		member->time.exact_term = 0;
+	if (member->time.exact_term == status.term)
+		sim_fail(sim, "all clocks are right, but member %u accepts a write at a time that is %" PRId64 " ms behind them",
+			 number + 1, lag_ms);
+	sim->checks->excused_lag_ms = max_u64(sim->checks->excused_lag_ms, (uint64_t)lag_ms);
+}
+
+uint64_t sim_ttl_margin_us(const struct sim *sim)
+{
+	return (sim->checks->excused_lag_ms + (UINT64_C(2) * ROUNDING_MS)) * 1000;
 }
 
 /* Checks that the leader knows what time a quorum's wall clocks show, once all these clocks are correct again. An operator needs that
@@ -228,6 +272,8 @@ static void check_late_heartbeat(struct sim *sim, unsigned number, const struct 
 	const struct sim_beat heartbeat = member->time.beat, accepted = member->time.taken;
 	struct replicator_status status;
 	member->time.beat.ms = 0;
+	if (member->stopped_us != 0)
+		return; /* the status has the time from before the pause */
 	if (heartbeat.ms == 0 || member->replica == NULL || sim->counts.time_steps > 0 || after->role == RAFT_LEADER ||
 	    after->leader == RAFT_NO_MEMBER || before->level < RAFT_LEVEL_CLOCK || before->hard_state.term != after->hard_state.term ||
 	    before->commit != after->last_index)

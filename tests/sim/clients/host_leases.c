@@ -7,6 +7,8 @@
  */
 #include "tests/sim/clients/hosts_internal.h"
 
+#include "tests/sim/checks/check.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -52,7 +54,7 @@ void host_lessee_read(struct host *host)
 		lessee->token = strtoull(text + 3, NULL, 10);
 		host->sim->counts.leased_locks++;
 	} else if (succeeded && lessee->request != LESSEE_REVOKE) {
-		lessee->until_us = lessee->sent_us + (lessee->ttl_ms * 1000) - HOST_TTL_SLACK_US;
+		lessee->until_us = lessee->sent_us + (lessee->ttl_ms * 1000) - sim_ttl_margin_us(host->sim);
 	}
 	lessee->request = LESSEE_NONE;
 	host_lessee_check(host);

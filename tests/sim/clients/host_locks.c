@@ -76,8 +76,11 @@ static void receive_token(struct host *host, struct host_locker *locker, uint64_
 {
 	struct sim *sim = host->sim;
 	uint64_t *highest = &sim->hosts->locks[locker->lock].token;
-	/* Tokens must increase, unless a client that ignores the lock protocol changed the key while the reply was in flight. */
-	if (token <= *highest && sim->hosts->locks[locker->lock].bypassed < token)
+	/* Tokens must increase, unless the key changed while the reply was in flight: by a client that ignores the lock protocol, or
+	 * because its TTL ran out. docs/locks-and-watches.md tells a program to renew before it relies on a lock with a TTL. */
+	bool has_run_out = locker->ttl_ms > 0 && sim->hosts->locks[locker->lock].expired > token &&
+			   (sim->now_us >= locker->expires_us || !host_clocks_are_right(sim));
+	if (token <= *highest && sim->hosts->locks[locker->lock].bypassed < token && !has_run_out)
 		sim_fail(sim, "lock %u is granted with token %" PRIu64 " after %" PRIu64, locker->lock, token, *highest);
 	*highest = token > *highest ? token : *highest;
 	sim->counts.locks++;
@@ -90,7 +93,9 @@ static void receive_token(struct host *host, struct host_locker *locker, uint64_
 static void confirm_job(struct host *host, unsigned number, uint64_t until_us)
 {
 	const struct host_locker *locker = &host->lockers[number];
-	if (host->sim->hosts->locks[locker->lock].bypassed < locker->token)
+	/* An expiry that wrong clocks have caused stays excused, even if the confirmation from before it arrives later. */
+	bool is_excused = host->sim->hosts->locks[locker->lock].expired > locker->token && !host_clocks_are_right(host->sim);
+	if (host->sim->hosts->locks[locker->lock].bypassed < locker->token && !is_excused)
 		host->jobs[number] = (struct host_job){.lock = locker->lock, .until_us = until_us};
 }
 
@@ -116,7 +121,7 @@ static void receive_renewal(struct host *host, unsigned number, const char *text
 	if (strncmp(text, "OK ", 3) != 0 || strtoull(text + 3, NULL, 10) != locker->token)
 		sim_fail(host->sim, "the renewal of lock %u with token %" PRIu64 " is answered with %.40s", locker->lock, locker->token,
 			 text);
-	locker->expires_us = locker->read_us + (locker->ttl_ms * 1000) - HOST_TTL_SLACK_US;
+	locker->expires_us = locker->read_us + (locker->ttl_ms * 1000) - sim_ttl_margin_us(host->sim);
 	confirm_job(host, number, locker->expires_us);
 }
 
@@ -169,7 +174,7 @@ static void send_lock_request(struct host *host, unsigned number, struct host_so
 				       .lock = lock,
 				       .next_us = host->sim->now_us + host_below(host, 30000000),
 				       .ttl_ms = ttl_ms,
-				       .expires_us = host->sim->now_us + (ttl_ms * 1000) - HOST_TTL_SLACK_US};
+				       .expires_us = host->sim->now_us + (ttl_ms * 1000) - sim_ttl_margin_us(host->sim)};
 }
 
 /* Reads the key, or renews its TTL. Programs with a TTL and an odd token hang instead. */
@@ -253,10 +258,7 @@ void host_locker_step(struct host *host, unsigned number)
 
 bool host_clocks_are_right(const struct sim *sim)
 {
-	const uint64_t *faults = sim->counts.faults;
-	return faults[SIM_FAULT_drift] + faults[SIM_FAULT_leap] + faults[SIM_FAULT_wall_jump] == 0 &&
-	       faults[SIM_FAULT_wall_decades] + faults[SIM_FAULT_wall_of_all] + faults[SIM_FAULT_dead_battery] == 0 &&
-	       faults[SIM_FAULT_suspend] + sim->counts.time_steps + sim->plan.founder_ahead_ms == 0 && sim->plan.lease_drift_ppm == 0;
+	return !sim->checks->clocks_were_wrong;
 }
 
 /* Checks an entry that changed a lock key while a program on a running host still believed that it held the lock. */
@@ -314,6 +316,8 @@ static void on_lock_changed(struct sim *sim, unsigned lock, uint64_t index, uint
 		sim_fail(sim, "entry %" PRIu64 " of a bridge changes lock %u, which another client has put", index, lock);
 	if (command->session == 0 && command->operation != KV_EXPIRE)
 		sim->hosts->locks[lock].bypassed = index;
+	if (command->operation == KV_EXPIRE)
+		sim->hosts->locks[lock].expired = index;
 	check_jobs(sim, lock, index, command);
 	if (command->session != 0 && before != 0 && revision != 0)
 		lose_reply_to_reacquire(sim, lock);

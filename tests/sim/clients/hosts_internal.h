@@ -14,7 +14,6 @@
 #define HOST_LOCKERS 2u
 #define HOST_LESSEE_SOCKET (HOST_PROGRAMS + HOST_LOCKERS)
 #define HOST_SOCKETS (HOST_LESSEE_SOCKET + 1)
-#define HOST_TTL_SLACK_US 300000u /* the time of a new leader may be ahead of the old one's */
 #define HOST_LOCKS 3u
 #define HOST_OPS_MAX 512u /* maximum number of pending requests per program */
 
@@ -178,6 +177,7 @@ struct sim_hosts {
 		uint64_t token;	   /* the highest fencing token that a holder of this lock has received */
 		uint64_t written;  /* highest fencing token used in a successful write */
 		uint64_t bypassed; /* log index of the last write to the key that bypassed the lock protocol */
+		uint64_t expired;  /* log index of the key's last expiry */
 	} locks[HOST_LOCKS];
 };
 

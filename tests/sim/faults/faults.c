@@ -387,6 +387,7 @@ int sim_fault_step_time(struct sim *sim, const struct sim_fault *fault)
 	replicator_get_status(sim->members[leader].replica, &status, sizeof status);
 	if (status.time_ms <= DAY_MS || status.level < RAFT_LEVEL_MAJORITY_TIME)
 		return 0;
+	sim->checks->clocks_were_wrong = true;
 	if (fault->a % 3 == 1) {
 		life_us = 3 * sim->plan.heartbeat_us;
 		sim_fault_cut(sim, sim_fault_between(sim, bit, ~bit, 0), 0,

@@ -352,7 +352,8 @@ static bool take_turn(struct sim *sim, unsigned number)
 	uint64_t read_us = member->stopped_us != 0 ? member->stopped_us : now_us;
 	unsigned life = member->life;
 	member->effort = kv_store_effort(member->store);
-	int r = replica_process(member->replica, read_us, sim_clock_wall_ms(sim, number));
+	uint64_t wall_ms = member->stopped_us != 0 ? member->stopped_wall_ms : sim_clock_wall_ms(sim, number);
+	int r = replica_process(member->replica, read_us, wall_ms);
 	raft_settle_promise(member->replica->core, now_us);
 	charge_turn(sim, member);
 	member->goes_on = r == 0;
@@ -566,6 +567,7 @@ void sim_member_pause(struct sim *sim, unsigned number, bool within_turn)
 	sim_note(sim, "%u pauses%s", number + 1, within_turn ? " within a turn" : "");
 	member->paused = true;
 	member->stopped_us = within_turn ? sim_clock_us(sim, number) : 0;
+	member->stopped_wall_ms = sim_clock_wall_ms(sim, number);
 	sim_duties_paused(sim, number);
 }
 

@@ -95,18 +95,20 @@ void sim_member_check_memory(struct sim *sim, unsigned number)
 			 (unsigned long long)limit.used, (unsigned long long)kv_store_heap(store));
 }
 
-/* Returns how many leading commands fit within the store's size limit. As in raftd, all commands after a rejected command are rejected
- * too, to keep their order. The limit is lifted in the fault-free final phase. */
+/* Returns how many leading commands raftd would admit: none while the time lags, and otherwise those that fit within the store's size
+ * limit. All commands after a rejected command are rejected too, to keep their order. The limit is lifted in the fault-free final phase. */
 static uint32_t count_admitted(struct sim *sim, unsigned number, const struct replicator_command *commands, uint32_t n,
 			       enum admission_verdict *ret_verdict)
 {
 	struct sim_member *member = &sim->members[number];
 	struct replicator_status status;
 	struct kv_command command;
-	if (sim->plan.store_bytes == 0 || sim->calm)
-		return n;
 	replicator_get_status(member->replica, &status, sizeof status);
-	if (status.role != RAFT_LEADER)
+	if (expiry_defers_writes(&status)) {
+		*ret_verdict = ADMISSION_WAIT;
+		return 0;
+	}
+	if (sim->plan.store_bytes == 0 || sim->calm || status.role != RAFT_LEADER)
 		return n;
 	struct admission_limit limit = limit_of(sim, member->store);
 	admission_update(&member->admission, status.term, status.last_index, status.applied);
@@ -196,6 +198,7 @@ void sim_member_write(struct sim *sim, unsigned number, uint64_t first_ticket, c
 		r = sim_member_propose(sim, number, commands, admitted, first_ticket);
 	if (r == 0 && admitted > 0) {
 		sim_check_write_taken(sim, number);
+		sim_check_time_write(sim, number);
 		sim_progress_asked(sim, number, first_ticket, admitted);
 	}
 	if (r > 0)

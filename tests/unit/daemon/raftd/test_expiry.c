@@ -109,19 +109,19 @@ static void the_store_decodes_the_command(void **state)
 	assert_int_equal(command.operation, KV_EXPIRE);
 }
 
-static void the_leader_steps_only_forward_and_only_without_ttls(void **state)
+static void the_leader_steps_far_only_forward_and_only_without_ttls(void **state)
 {
 	struct bench bench = bench_new();
 	struct expiry expiry = {0};
-	struct replicator_status status = {.role = RAFT_LEADER, .level = 5, .time_ms = NOW, .majority_ahead_ms = 60000};
+	struct replicator_status status = {.role = RAFT_LEADER, .level = 5, .time_ms = NOW, .majority_ahead_ms = 600000};
 
 	(void)state;
-	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 60000);
+	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 600000);
 	status.majority_ahead_ms = -60000;
 	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 0);
-	status.majority_ahead_ms = KV_TIME_TOLERANCE_MS;
+	status.majority_ahead_ms = 250;
 	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 0);
-	status.majority_ahead_ms = 60000;
+	status.majority_ahead_ms = 600000;
 	add_keys(&bench, 1, 50);
 	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 0);
 	/* a proposal an hour in the future simulates a clock that is then set back */
@@ -130,15 +130,40 @@ static void the_leader_steps_only_forward_and_only_without_ttls(void **state)
 	bench_free(&bench);
 }
 
+static void writes_wait_until_a_lag_is_stepped_even_with_ttls(void **state)
+{
+	static const struct {
+		int64_t ahead_ms;
+		bool is_stepped;
+	} cases[] = {{-8000, false}, {250, false}, {251, true}, {KV_TIME_ALARM_MS, true}, {KV_TIME_ALARM_MS + 1, false}};
+	struct bench bench = bench_new();
+	const struct expiry expiry = {.in_flight = 1};
+	struct replicator_status status = {.role = RAFT_LEADER, .level = 5, .time_ms = NOW};
+
+	(void)state;
+	add_keys(&bench, 1, 50);
+	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
+		status.majority_ahead_ms = cases[k].ahead_ms;
+		assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), cases[k].is_stepped ? cases[k].ahead_ms : 0);
+		assert_int_equal(expiry_defers_writes(&status), cases[k].is_stepped);
+	}
+	status.majority_ahead_ms = 8000; /* a former leader has measured this */
+	status.time_may_lag = true;
+	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 0);
+	assert_true(expiry_defers_writes(&status));
+	bench_free(&bench);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_a_leader_proposes_and_only_at_its_level),
-		cmocka_unit_test(the_leader_steps_only_forward_and_only_without_ttls),
+		cmocka_unit_test(the_leader_steps_far_only_forward_and_only_without_ttls),
 		cmocka_unit_test(the_next_command_follows_only_for_further_keys),
 		cmocka_unit_test(one_command_at_a_time_while_clients_write),
 		cmocka_unit_test(a_rejected_command_is_retried_after_a_delay),
 		cmocka_unit_test(the_store_decodes_the_command),
+		cmocka_unit_test(writes_wait_until_a_lag_is_stepped_even_with_ttls),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

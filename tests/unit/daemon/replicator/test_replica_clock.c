@@ -364,6 +364,66 @@ static void among_older_members_a_leader_goes_by_its_own_clock(void **state)
 	cluster_free(cluster);
 }
 
+/* Runs until a leader has checked its time, and returns how far that time is ahead of the true time. */
+static int64_t checked_ahead_ms(struct replica_cluster *cluster)
+{
+	struct replicator_status status = {0};
+	for (unsigned ms = 0; ms < 5000 && (status.time_ms == 0 || status.time_may_lag); ms++) {
+		cluster_run_ms(cluster, 1);
+		if (cluster_leader(cluster) != 0)
+			status = cluster_status(cluster, cluster_leader(cluster));
+	}
+	assert_false(status.time_may_lag);
+	return (int64_t)(status.time_ms - cluster_right_ms(cluster));
+}
+
+/* A larger difference than an append's delay can explain is left alone, because the clocks may have been set. */
+static void a_new_leader_makes_up_for_the_delay_of_appends(void **state)
+{
+	(void)state;
+	for (int64_t set_ms = 0; set_ms <= 1000; set_ms += 1000) {
+		struct replica_cluster *cluster = start_at(0);
+		cluster->distance_ms = 30;
+		set_clocks(cluster, set_ms, set_ms, set_ms);
+		cluster_run_ms(cluster, 500);
+		cluster_kill(cluster, 1);
+		assert_in_range(checked_ahead_ms(cluster) + (set_ms == 0 ? 0 : 30) + 2, 0, 4);
+		cluster_free(cluster);
+	}
+}
+
+/* The followers read the dead leader's last appends only after two minutes, which is too large a lag for raftd to step. */
+static void appends_that_waited_for_minutes_leave_no_lag(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(0);
+	cluster_node(cluster, 2)->deaf = cluster_node(cluster, 3)->deaf = true;
+	cluster_run_ms(cluster, 120);
+	cluster_kill(cluster, 1);
+	cluster->now_us += 120000000;
+	cluster_node(cluster, 2)->deaf = cluster_node(cluster, 3)->deaf = false;
+	assert_in_range(checked_ahead_ms(cluster) + 2, 0, 4);
+	cluster_free(cluster);
+}
+
+/* Member 2 is paused after it has read its clock, and receives the appends of the pause in the same iteration. */
+static void a_pause_within_an_iteration_does_not_put_the_time_ahead(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(0);
+	struct node *node = cluster_node(cluster, 2);
+	struct replicator *replica = node->replica;
+	uint64_t began_us = cluster->now_us, began_ms = cluster_right_ms(cluster);
+	for (unsigned ms = 0; ms < 120; ms++) {
+		cluster->now_us += 1000;
+		assert_int_equal(replica_process(cluster_node(cluster, 1)->replica, cluster->now_us, cluster_right_ms(cluster)), 0);
+	}
+	assert_non_null(node->inbox);
+	assert_int_equal(replica_process(replica, began_us, began_ms), 0);
+	assert_true(replicator_time_ms(replica) <= cluster_right_ms(cluster));
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -383,6 +443,9 @@ int main(void)
 		cmocka_unit_test(a_step_that_is_lost_leaves_no_trace),
 		cmocka_unit_test(a_step_needs_level_5_and_a_date),
 		cmocka_unit_test(among_older_members_a_leader_goes_by_its_own_clock),
+		cmocka_unit_test(a_new_leader_makes_up_for_the_delay_of_appends),
+		cmocka_unit_test(appends_that_waited_for_minutes_leave_no_lag),
+		cmocka_unit_test(a_pause_within_an_iteration_does_not_put_the_time_ahead),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
