@@ -289,7 +289,8 @@ fi
 
 %changelog
 * Tue Dec 29 2026 raft-kv authors - 0.9.0-1
-- A release without new formats keeps the feature level of the one before it
+- Feature level 9 begins when all members run 0.9. From then on 0.8 rejects
+  the data directories
 
 * Tue Dec 29 2026 raft-kv authors - 0.8.0-1
 - Feature level 8 begins when all members run 0.8. From then on 0.7 rejects

@@ -60,7 +60,7 @@
 	X(election_spread_us, 150000, 20000, 600000, 300000)                                                           \
 	X(apply_entries, 0, 1, 40, 300000)                                                                             \
 	X(snapshot_hold, 0, 20, 2000, 300000)                                                                          \
-	X(level, 8, 1, 7, 600000)                                                                                      \
+	X(level, 9, 1, 8, 600000)                                                                                      \
 	X(level_spread, 0, 1, 4, 500000)                                                                               \
 	X(level_held, 0, 1, 4, 250000)                                                                                 \
 	X(trial, 0, 1, 8, 500000)                                                                                      \

@@ -371,7 +371,7 @@ struct raft_options sim_raft_options(const struct sim *sim, unsigned member);
 struct storage_options sim_storage_options(const struct sim *sim, unsigned member);
 
 /* Feature levels of programs: levels.c */
-#define SIM_LEVEL_MAX 8u
+#define SIM_LEVEL_MAX 9u
 unsigned sim_level_at_first(const struct sim_plan *plan, unsigned member);
 /* At which the member holds the cluster, as raft.conf may ask for; 0: it does not. */
 unsigned sim_level_held(const struct sim *sim, unsigned member);
