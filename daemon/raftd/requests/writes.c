@@ -231,7 +231,7 @@ void writes_receive(struct writes *writes, struct client *client, const struct k
 	/* Reject malformed commands, commands that only the leader may create, and commands above the cluster's feature level, which older
 	 * members cannot decode. */
 	if (kv_command_decode(item->body, item->size, &command) != KV_DECODE_OK || !kv_clients_may_send(command.operation) ||
-	    command.is_marked || member->status.level < kv_command_request_level(&command)) {
+	    kv_command_has_leaders_mark(&command) || member->status.level < kv_command_request_level(&command)) {
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 		return;
 	}

@@ -22,7 +22,7 @@ enum {
 	OFFSET_EXPECTED = 32,
 	OFFSET_NONCE = 40,
 	NONCE_SIZE = 8,
-	VERSION_STALLED = KV_COMMAND_LEVEL_MARK + 128,
+	VERSION_STALLED = 128, /* This is added to the version of a mark. */
 };
 _Static_assert(OFFSET_NONCE + NONCE_SIZE == KV_COMMAND_HEADER_SIZE, "the header is as long as command.h says");
 _Static_assert(KV_KEY_SIZE_MAX <= UINT16_MAX, "a key's size fits its field");
@@ -62,9 +62,18 @@ unsigned kv_command_request_level(const struct kv_command *command)
 	return (unsigned)max_u64(level, command->nonce != 0 ? KV_COMMAND_LEVEL_NONCE : RAFT_LEVEL_MIN);
 }
 
+bool kv_command_has_leaders_mark(const struct kv_command *command)
+{
+	return command->is_stalled || (command->is_marked && !command->is_atomic);
+}
+
 unsigned kv_command_level(const struct kv_command *command)
 {
-	if (command->is_marked)
+	if (command->is_atomic)
+		return RAFT_LEVEL_ATOMIC;
+	if (command->keeps_lock_ttl)
+		return KV_COMMAND_LEVEL_LOCK_TTL;
+	if (command->is_marked || command->is_stalled)
 		return KV_COMMAND_LEVEL_MARK;
 	return (unsigned)max_u64(kv_command_request_level(command), command->author_size > 0 ? KV_COMMAND_LEVEL_AUTHOR : RAFT_LEVEL_MIN);
 }
@@ -74,7 +83,7 @@ static uint8_t version_of(const struct kv_command *command)
 	unsigned level = kv_command_level(command);
 
 	if (command->is_stalled)
-		return VERSION_STALLED;
+		return (uint8_t)(level + VERSION_STALLED);
 	if (level >= KV_COMMAND_LEVEL_LEASE)
 		return (uint8_t)level;
 	if (commands[command->operation].level == KV_COMMAND_VERSION_TRANSACTION)
@@ -118,19 +127,26 @@ size_t kv_command_make_entry(const struct kv_command *command, const uint8_t *re
 		logged.author_size = kv_author_encode(&(struct kv_user){.has_uid = false}, author);
 	if (logged.author_size > 0)
 		memcpy(author, fingerprint, KV_FINGERPRINT_SIZE);
-	if (logged.author_size != command->author_size)
+	if (command->is_atomic && level < RAFT_LEVEL_ATOMIC) {
+		kv_steps_set_atomic(entry + KV_COMMAND_HEADER_SIZE, false);
+		logged.is_atomic = logged.is_marked = logged.keeps_lock_ttl = false;
+	}
+	if (logged.author_size != command->author_size || logged.is_atomic != command->is_atomic)
 		entry[OFFSET_VERSION] = version_of(&logged);
 	return kv_command_size(&logged);
 }
 
 void kv_command_mark(uint8_t *entry, unsigned level, bool is_stalled)
 {
+	bool is_transaction = entry[OFFSET_OPERATION] == KV_TRANSACTION;
+	unsigned mark = is_transaction && level >= KV_COMMAND_LEVEL_LOCK_TTL ? KV_COMMAND_LEVEL_LOCK_TTL : KV_COMMAND_LEVEL_MARK;
+
 	if (level < KV_COMMAND_LEVEL_MARK)
 		return;
 	if (is_stalled)
-		entry[OFFSET_VERSION] = VERSION_STALLED;
-	else if (entry[OFFSET_OPERATION] == KV_TRANSACTION)
-		entry[OFFSET_VERSION] = KV_COMMAND_LEVEL_MARK;
+		entry[OFFSET_VERSION] = (uint8_t)(mark + VERSION_STALLED);
+	else if (is_transaction)
+		entry[OFFSET_VERSION] = (uint8_t)mark;
 }
 
 void kv_command_encode(const struct kv_command *command, uint8_t *buf)
@@ -141,6 +157,7 @@ void kv_command_encode(const struct kv_command *command, uint8_t *buf)
 	raft_assert(command->value_size <= value_size_max(command->operation));
 	if (command->operation == KV_TRANSACTION)
 		(void)kv_steps_check(command->value, command->value_size, &copy.steps_level);
+	copy.is_atomic = command->operation == KV_TRANSACTION && kv_steps_are_atomic(command->value, command->value_size);
 
 	buf[OFFSET_VERSION] = version_of(&copy);
 	buf[OFFSET_OPERATION] = command->operation;
@@ -218,7 +235,9 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 	if (len < 1)
 		return KV_DECODE_SHORT;
 	uint8_t version = buf[OFFSET_VERSION];
-	if (version < KV_COMMAND_VERSION || (version > KV_COMMAND_VERSION_MAX && version != VERSION_STALLED))
+	bool is_stalled = version >= VERSION_STALLED + KV_COMMAND_LEVEL_MARK;
+	unsigned level = is_stalled ? (unsigned)(version - VERSION_STALLED) : version;
+	if (level < KV_COMMAND_VERSION || level > KV_COMMAND_VERSION_MAX)
 		return KV_DECODE_VERSION;
 	if (len < KV_COMMAND_HEADER_SIZE)
 		return KV_DECODE_SHORT;
@@ -231,8 +250,9 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 		.nonce = get_le64(buf + OFFSET_NONCE),
 		.key_size = get_le16(buf + OFFSET_KEY_SIZE),
 		.value_size = get_le32(buf + OFFSET_VALUE_SIZE),
-		.is_marked = version >= KV_COMMAND_LEVEL_MARK,
-		.is_stalled = version == VERSION_STALLED,
+		.is_marked = level >= KV_COMMAND_LEVEL_MARK,
+		.is_stalled = is_stalled,
+		.keeps_lock_ttl = level >= KV_COMMAND_LEVEL_LOCK_TTL,
 	};
 	if (kv_operation_name(command.operation) == NULL || command.key_size > KV_KEY_SIZE_MAX ||
 	    command.value_size > value_size_max(command.operation))

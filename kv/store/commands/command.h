@@ -5,7 +5,8 @@
  *
  *   offset size field
  *   0      1    version: 1, 2 if the command has a nonce, 3 for KV_TRANSACTION and KV_EXPIRE; from 4 on the feature level that it needs
- *               Version 8 is the mark of kv_command_mark, which adds 128 for a stalled entry.
+ *               Versions 8 and 9 are the marks of kv_command_mark, which adds 128 for a stalled entry. A client's request has
+ *               version 9 only if it is an atomic transaction.
  *   1      1    operation (enum kv_operation)
  *   2      2    key size
  *   4      4    value size
@@ -32,7 +33,7 @@
 #define KV_COMMAND_VERSION 1u
 #define KV_COMMAND_VERSION_NONCE 2u
 #define KV_COMMAND_VERSION_TRANSACTION 3u
-#define KV_COMMAND_VERSION_MAX 8u
+#define KV_COMMAND_VERSION_MAX 9u
 #define KV_COMMAND_LEVEL_NONCE 3u      /* minimum feature level for commands with a nonce */
 #define KV_COMMAND_LEVEL_LEASE 4u      /* minimum feature level for KV_LEASE and for steps that use leases */
 #define KV_COMMAND_LEVEL_MESSAGE 5u    /* minimum feature level for KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN */
@@ -40,6 +41,7 @@
 #define KV_COMMAND_LEVEL_AUTHOR 7u     /* minimum feature level for commands with an author */
 #define KV_COMMAND_LEVEL_APPS 7u       /* minimum feature level for KV_SET_APPS */
 #define KV_COMMAND_LEVEL_MARK 8u       /* minimum feature level for kv_command_mark */
+#define KV_COMMAND_LEVEL_LOCK_TTL 9u   /* minimum feature level for the mark that sets kv_command.keeps_lock_ttl */
 #define KV_COMMAND_HEADER_SIZE 48u
 #define KV_COMMAND_SIZE_MAX RAFT_ENTRY_SIZE_MAX
 
@@ -90,10 +92,12 @@ struct kv_command {
 	uint32_t value_size;
 	uint8_t author_size;	    /* 0: the command has no author */
 	bool is_marked, is_stalled; /* Only the leader may set these (kv_command_mark). A stalled entry is also marked. */
+	bool keeps_lock_ttl;	    /* The mark is that of level 9, so an unchanged SET keeps the TTL of a held key. */
 	/* The decoder sets these fields for a transaction, and the encoder ignores them. */
 	uint8_t steps_level;  /* the feature level that the steps need */
 	uint8_t http_layouts; /* the union of kv_http_layout_of() over all keys */
 	bool steps_write;
+	bool is_atomic; /* the first step has KV_STEP_ATOMIC, which `steps_level` does not count */
 	uint16_t n_steps, n_grants;
 };
 
@@ -107,8 +111,10 @@ enum kv_decode_result {
 
 /* Returns the minimum feature level at which the command may be written to the log. Older members cannot decode it. */
 unsigned kv_command_level(const struct kv_command *command);
-/* The same without the author and the mark. From this level on, a leader accepts the command from a client. */
+/* The same without the author, the mark and KV_STEP_ATOMIC. From this level on, a leader accepts the command from a client. */
 unsigned kv_command_request_level(const struct kv_command *command);
+/* Returns true if the command has a mark that a client must not send. The version of an atomic transaction is no such mark. */
+bool kv_command_has_leaders_mark(const struct kv_command *command);
 /* The value of a KV_LEASE command is the lease's duration in ms, as a u32. */
 #define KV_LEASE_VALUE_SIZE 4u
 uint32_t kv_command_lease_ms(const struct kv_command *command);
@@ -120,13 +126,15 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 /* Returns true if the command's operation can have an author, and an entry has space for one of this size. */
 bool kv_command_takes_author(const struct kv_command *command, size_t author_size);
 /* Turns a client's request, which was decoded into `command`, into the entry for a log of this feature level. The entry's author has this
- * fingerprint, or is removed if the level has none. Returns the size, which exceeds the request's by at most KV_AUTHOR_HEADER_SIZE. */
+ * fingerprint, or is removed if the level has none. KV_STEP_ATOMIC is removed likewise. Returns the size, which exceeds the request's by
+ * at most KV_AUTHOR_HEADER_SIZE. */
 size_t kv_command_make_entry(const struct kv_command *command, const uint8_t *request, unsigned level,
 			     const uint8_t fingerprint[KV_FINGERPRINT_SIZE], uint8_t *entry);
 
 /*
  * Marks a valid entry for a log of this feature level, because the store does not know the level. A marked transaction follows the rules
- * of level 8 for leases (kv/README.md), and an unmarked one keeps those of level 7 for ever. A stalled entry does not advance lease time.
+ * of level 8 or 9 for leases (kv/README.md), and an unmarked one keeps those of level 7 for ever. A stalled entry does not advance lease
+ * time.
  */
 void kv_command_mark(uint8_t *entry, unsigned level, bool is_stalled);
 

@@ -10,12 +10,14 @@
 #include "common/base/bytes.h"
 #include "kv/store/anchor.h"
 #include "kv/store/commands/condition.h"
+#include "kv/store/commands/forecast.h"
 #include "kv/store/commands/grant_limits.h"
 #include "kv/store/commands/number.h"
 #include "kv/store/commands/range.h"
 #include "kv/store/http/layout.h"
 #include "kv/store/http/lock_delay.h"
 #include "kv/store/state.h"
+#include "kv/store/trial.h"
 
 #include <stdlib.h>
 
@@ -42,6 +44,7 @@ struct step_execution {
 	struct kv_record *record;	/* the record of the step's key; NULL if the key does not exist */
 	const struct kv_record *source; /* the record that a KV_ARGUMENT_SOURCE names */
 	uint64_t unlocked_lease;	/* the ended client lease whose lock the step's write releases, or 0 */
+	bool keeps_ttl;			/* the step leaves a lock as it is, so it must not remove its TTL */
 	struct kv_result result;
 };
 
@@ -338,7 +341,7 @@ static uint8_t store_argument(struct step_execution *operation, struct kv_conten
 {
 	const struct kv_step *step = operation->step;
 	uint64_t old = old_deadline(operation);
-	uint64_t deadline = new_deadline(operation, old);
+	uint64_t deadline = operation->keeps_ttl ? old : new_deadline(operation, old);
 
 	if (!may_touch(operation->execution, (uint64_t)old_size(operation) + step->argument_size) || !return_old_value(operation))
 		return KV_STEP_LIMIT;
@@ -730,6 +733,7 @@ static uint8_t execute_set(struct step_execution *operation)
 		keep_holder(operation, &content);
 		content.attributes.flags = step->attributes.flags;
 		content.attributes.lock_index = step->attributes.lock_index;
+		operation->keeps_ttl = content.lease != 0 && operation->execution->command->keeps_lock_ttl;
 	}
 	if (content.lease != 0 && step->deadline != KV_DEADLINE_NONE)
 		return fail_as_leased(operation, KV_STEP_MISMATCH);
@@ -798,8 +802,8 @@ static uint8_t execute_operation(struct step_execution *operation)
 	return status == KV_STEP_LIMIT || return_old_value(operation) ? status : KV_STEP_LIMIT;
 }
 
-/* Runs a step, and appends its encoded result to store->results. Returns the step's status. */
-static uint8_t execute_step(struct execution *execution, const struct kv_step *step, unsigned number)
+/* Runs a step, and appends its encoded result to store->results. Returns that result, without its value. */
+static struct kv_result execute_step(struct execution *execution, const struct kv_step *step, unsigned number)
 {
 	struct kv_buffer *results = &execution->store->results;
 	size_t header = results->size;
@@ -814,16 +818,54 @@ static uint8_t execute_step(struct execution *execution, const struct kv_step *s
 	if (step->operation == KV_STEP_CHECK)
 		operation.result.number = number;
 	kv_result_encode(&operation.result, results->bytes + header);
-	return operation.result.status;
+	return operation.result;
 }
 
-/* Returns false if a check fails. */
+/* Runs the operations on a copy of the store. `number` is the index of the first of them. If one is skipped or cut short, this appends its
+ * result in the form of a failed check, and returns false. */
+static bool try_operations(const struct execution *execution, struct kv_steps operations, unsigned number)
+{
+	struct kv_store trial;
+	struct execution attempt = *execution;
+	struct kv_step step;
+	bool is_complete = true;
+
+	kv_trial_begin(execution->store, &trial);
+	attempt.store = &trial;
+	for (; is_complete && kv_steps_next(&operations, &step); number++) {
+		const struct kv_result result = execute_step(&attempt, &step, number);
+
+		is_complete = !kv_result_is_incomplete(&step, &result);
+		if (is_complete)
+			continue;
+		/* A CLEAR that is cut short has the status KV_STEP_OK. */
+		const struct kv_result failure = {.status = result.more ? KV_STEP_LIMIT : result.status, .number = number};
+		kv_result_encode(&failure, extend(&execution->store->results, KV_RESULT_HEADER_SIZE));
+	}
+	kv_trial_end(execution->store, &trial);
+	return is_complete;
+}
+
+static bool will_complete(const struct execution *execution, struct kv_steps operations, unsigned number)
+{
+	return kv_operations_surely_complete(execution->store, operations, execution->touched) ||
+	       try_operations(execution, operations, number);
+}
+
+/* Returns false if a check fails, or if an atomic transaction cannot be completed. Nothing has been written then. */
 static bool execute_steps(struct execution *execution, struct kv_steps steps)
 {
+	bool is_undecided = execution->command->is_atomic;
+	struct kv_steps rest = steps; /* the steps from the current one on */
 	struct kv_step step;
 
-	for (unsigned number = 0; kv_steps_next(&steps, &step); number++) {
-		uint8_t status = execute_step(execution, &step, number);
+	for (unsigned number = 0; kv_steps_next(&steps, &step); number++, rest = steps) {
+		if (is_undecided && step.operation != KV_STEP_CHECK) {
+			if (!will_complete(execution, rest, number))
+				return false;
+			is_undecided = false;
+		}
+		uint8_t status = execute_step(execution, &step, number).status;
 
 		if (step.operation != KV_STEP_CHECK)
 			continue;
@@ -868,7 +910,7 @@ struct kv_reply kv_store_read(struct kv_store *store, uint64_t time_ms, const ui
 {
 	struct kv_command command = {.value = steps, .value_size = (uint32_t)size};
 
-	if (size > KV_STEPS_SIZE_MAX || !kv_steps_summarize(&command) || command.steps_write ||
+	if (size > KV_STEPS_SIZE_MAX || !kv_steps_summarize(&command) || command.steps_write || command.is_atomic ||
 	    kv_http_rejects(store->http_converted, command.http_layouts, command.steps_level))
 		return (struct kv_reply){.status = KV_BAD_COMMAND};
 	return kv_store_transact(store, store->applied, time_ms, &command);

@@ -39,7 +39,7 @@ struct kv_step_type {
 	enum kv_effect effect;
 	bool writes;
 	uint8_t level;
-	uint8_t flags;	     /* the allowed flags, besides KV_STEP_THEN */
+	uint8_t flags;	     /* the allowed flags, besides KV_STEP_THEN and KV_STEP_ATOMIC */
 	uint8_t deadlines;   /* one bit for each allowed enum kv_deadline, besides KV_DEADLINE_NONE */
 	uint8_t attachments; /* one bit for each allowed enum kv_attachment; 0 if the step has no attributes */
 	bool may_have_anchor;

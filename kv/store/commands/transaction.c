@@ -167,7 +167,7 @@ static bool fits_operation(const struct kv_step *step)
 		return false;
 	if (operation->target != KV_TARGET_KEY && step->condition != KV_IF_ANY)
 		return false;
-	if ((step->flags & ~(operation->flags | (step->operation != KV_STEP_CHECK ? KV_STEP_THEN : 0))) != 0)
+	if ((step->flags & ~(operation->flags | KV_STEP_ATOMIC | (step->operation != KV_STEP_CHECK ? KV_STEP_THEN : 0))) != 0)
 		return false;
 	if ((deadline_rules & KV_STEP_IF_NO_DEADLINE) != 0 && deadline_rules != KV_STEP_IF_NO_DEADLINE)
 		return false;
@@ -270,6 +270,7 @@ static void add_to_summary(struct kv_command *command, const struct kv_step *ste
 		command->n_grants++;
 	command->steps_level = (uint8_t)max_u64(command->steps_level, level_of(step));
 	command->steps_write |= type->writes;
+	command->is_atomic |= (step->flags & KV_STEP_ATOMIC) != 0;
 	command->http_layouts |= kv_http_layout_of(step->key, step->key_size);
 	if (step->anchor_size > 0)
 		command->http_layouts |= kv_http_layout_of(step->anchor, step->anchor_size);
@@ -287,6 +288,8 @@ bool kv_steps_summarize(struct kv_command *command)
 		size_t step_size = decode_step(command->value + at, command->value_size - at, &step);
 
 		if (step_size == 0 || command->n_steps == KV_STEPS_MAX || (operates && step.operation == KV_STEP_CHECK))
+			return false;
+		if (at > 0 && (step.flags & KV_STEP_ATOMIC) != 0)
 			return false;
 		operates |= step.operation != KV_STEP_CHECK;
 		add_to_summary(command, &step);
@@ -340,6 +343,18 @@ bool kv_steps_write(const uint8_t *bytes, size_t size)
 	return false;
 }
 
+bool kv_steps_are_atomic(const uint8_t *bytes, size_t size)
+{
+	return size >= KV_STEP_HEADER_SIZE && (bytes[STEP_OFFSET_FLAGS] & KV_STEP_ATOMIC) != 0;
+}
+
+void kv_steps_set_atomic(uint8_t *bytes, bool is_atomic)
+{
+	bytes[STEP_OFFSET_FLAGS] &= (uint8_t)~KV_STEP_ATOMIC;
+	if (is_atomic)
+		bytes[STEP_OFFSET_FLAGS] |= KV_STEP_ATOMIC;
+}
+
 bool kv_steps_mute(uint8_t *bytes, size_t size)
 {
 	struct kv_steps steps = {.cursor = bytes, .size = size};
@@ -359,6 +374,14 @@ bool kv_steps_mute(uint8_t *bytes, size_t size)
 }
 
 /* Results ------------------------------------------------------------------------------------------------- */
+
+bool kv_result_is_incomplete(const struct kv_step *step, const struct kv_result *result)
+{
+	if (result->status == KV_STEP_OK)
+		return result->more && step->operation == KV_STEP_CLEAR;
+	bool lacks_source_or_lease = kv_step_type(step->operation)->argument == KV_ARGUMENT_SOURCE || step->operation == KV_STEP_PUT;
+	return result->status != KV_STEP_NOT_FOUND || lacks_source_or_lease;
+}
 
 void kv_result_encode(const struct kv_result *result, uint8_t *buf)
 {

@@ -5,7 +5,8 @@
  *
  * - A check has a condition on one key. The first check that fails ends the transaction, before anything is written.
  * - An operation reads or writes one key, and sees what the operations before it wrote. It can have a condition of its own.
- *   An operation that fails changes nothing and says so in its result; the other operations take effect.
+ *   An operation that fails changes nothing and says so in its result; the other operations take effect, unless the transaction has
+ *   the flag KV_STEP_ATOMIC.
  *
  * kv/README.md describes the encoding, and execute.c runs the steps.
  */
@@ -118,8 +119,15 @@ enum kv_deadline {
 #define KV_LOCK_RELEASED (-1) /* The key has a lock index but no lease, so it was locked and is free now. */
 /* Skips this step with KV_STEP_MISMATCH if the previous step ended with that status. This lets one condition guard several steps. */
 #define KV_STEP_THEN 64u
+/*
+ * On the first step, this flag makes the whole transaction all or nothing. If an operation would be skipped or cut short
+ * (kv_result_is_incomplete), nothing is written, and the transaction fails as if the first such operation were a failed check.
+ * The flag needs RAFT_LEVEL_ATOMIC, and a leader removes it below that level.
+ */
+#define KV_STEP_ATOMIC 128u
 /* A SET without an attachment keeps the key's live client lease and its holder. An anchor or a held key keeps its lease only if nothing
- * changes. A lock also stays a lock, even if the step has no lock index. kv/README.md has the older rule for unmarked entries. */
+ * changes, and a held key then also keeps its TTL. A lock stays a lock, even if the step has no lock index. kv/README.md has the older
+ * rules for entries with an older mark or none. */
 #define KV_SET_KEEP_HOLDER 2u
 /* A SET that would change neither the value, nor the attributes, nor the lease keeps the revision, and only sets the TTL. */
 #define KV_SET_IF_CHANGED 4u
@@ -169,6 +177,9 @@ bool kv_steps_next(struct kv_steps *steps, struct kv_step *ret_step); /* returns
 bool kv_steps_peek_key(const uint8_t *bytes, size_t size, const uint8_t **ret_key, uint16_t *ret_size);
 /* Returns true if any of the validated steps can write or publish. Otherwise the transaction is a read, and needs no log entry. */
 bool kv_steps_write(const uint8_t *bytes, size_t size);
+/* These two read and change the flag KV_STEP_ATOMIC of encoded steps. */
+bool kv_steps_are_atomic(const uint8_t *bytes, size_t size);
+void kv_steps_set_atomic(uint8_t *bytes, bool is_atomic);
 
 /* kv_steps_mute() replaces a KV_STEP_PUBLISH with this operation and condition, because older members reject KV_STEP_PUBLISH. The
  * replacement changes nothing in the store. The published message becomes the step's `wanted` value, so that the encoded size stays the
@@ -228,6 +239,10 @@ static inline bool kv_result_is_leased(const struct kv_result *result)
 {
 	return result->status != KV_STEP_OK && result->number == KV_KEY_IS_LEASED;
 }
+
+/* Returns true if the operation was skipped or cut short. Finding that a key does not exist is a complete outcome. So is a REVOKE that
+ * leaves keys to KV_EXPIRE. */
+bool kv_result_is_incomplete(const struct kv_step *step, const struct kv_result *result);
 
 #define KV_RESULTS_HEADER_SIZE 8u
 #define KV_RESULT_HEADER_SIZE 24u

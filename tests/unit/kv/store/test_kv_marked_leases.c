@@ -1,4 +1,4 @@
-/* Tests the rules of feature level 8 for leases, and that unmarked entries keep those of level 7. */
+/* Tests the rules of the feature levels 8 and 9 for leases, and that entries with an older mark or none keep their rules. */
 #include "tests/unit/kv/store/client_leases.h"
 
 #include "kv/store/http/layout.h"
@@ -134,6 +134,42 @@ static void stalled_entries_age_no_lease(void **state)
 	bench_free(&bench);
 }
 
+/* Holds a key with a TTL, and applies the write as a leader at this level would log it. Returns true if the key still has its TTL. */
+static bool keeps_ttl_of_lock(struct kv_step write, unsigned level, bool has_ended)
+{
+	static const uint8_t minute[KV_LEASE_VALUE_SIZE] = {0x60, 0xea}, none[KV_LEASE_VALUE_SIZE];
+	struct bench bench = bench_new();
+	struct kv_command command = {.operation = KV_LEASE, .value = minute, .value_size = sizeof minute};
+	uint64_t lease = bench_apply(&bench, &command).revision;
+	uint8_t entry[256];
+	size_t size;
+	uint8_t *steps = encode_steps(&write, 1, &size);
+
+	succeed(&bench,
+		STEP(KV_STEP_PUT, "k", ARGUMENT("1"), .flags = KV_STEP_LEASE, .lease = lease, .deadline = KV_DEADLINE_AFTER, .time = 3000));
+	if (has_ended)
+		(void)bench_apply(&bench,
+				  &(struct kv_command){.operation = KV_LEASE, .expected = lease, .value = none, .value_size = sizeof none});
+	command = (struct kv_command){.operation = KV_TRANSACTION, .value = steps, .value_size = (uint32_t)size};
+	kv_command_encode(&command, entry);
+	kv_command_mark(entry, level, false);
+	assert_int_equal(kv_store_apply(bench.store, ++bench.index, bench.time_ms, entry, kv_command_size(&command)).status, KV_DONE);
+	bool has_ttl = inspect(&bench, "k").number == NOW + 3000;
+	free(steps);
+	bench_free(&bench);
+	return has_ttl;
+}
+
+static void an_unchanged_put_keeps_the_ttl_of_a_lock_from_level_9_on(void **state)
+{
+	(void)state;
+	assert_true(keeps_ttl_of_lock(UPDATE("k", "1"), KV_COMMAND_LEVEL_LOCK_TTL, false));
+	assert_false(keeps_ttl_of_lock(UPDATE("k", "1"), KV_COMMAND_LEVEL_MARK, false));
+	assert_false(keeps_ttl_of_lock(UPDATE("k", "1"), KV_COMMAND_LEVEL_LOCK_TTL, true));
+	assert_false(keeps_ttl_of_lock(UPDATE("k", "2"), KV_COMMAND_LEVEL_LOCK_TTL, false));
+	assert_false(keeps_ttl_of_lock(STEP(KV_STEP_EXPIRE, "k"), KV_COMMAND_LEVEL_LOCK_TTL, false));
+}
+
 static void an_owner_gets_a_quarter_of_the_leases(void **state)
 {
 	struct bench bench = bench_new();
@@ -204,6 +240,7 @@ int main(void)
 		cmocka_unit_test(only_a_changed_anchor_ends_its_lease),
 		cmocka_unit_test(a_write_that_releases_a_lock_starts_its_delay),
 		cmocka_unit_test(stalled_entries_age_no_lease),
+		cmocka_unit_test(an_unchanged_put_keeps_the_ttl_of_a_lock_from_level_9_on),
 		cmocka_unit_test(an_owner_gets_a_quarter_of_the_leases),
 		cmocka_unit_test(ended_leases_count_for_their_owner),
 		cmocka_unit_test(applications_beyond_the_table_of_owners_get_leases),

@@ -218,7 +218,7 @@ static void deadlines_and_flags_belong_to_their_operations(void **state)
 			step.deadline = (uint8_t)deadline;
 			assert_true(is_valid(&step) == (fits && deadline <= KV_DEADLINE_LATER));
 		}
-		for (unsigned flags = 1; flags < 256; flags++) {
+		for (unsigned flags = 1; flags < KV_STEP_ATOMIC; flags++) {
 			struct kv_step step = plain(operation);
 			bool returns = operation == KV_STEP_GET || operation == KV_STEP_PUT || operation == KV_STEP_DELETE ||
 				       operation == KV_STEP_EXPIRE;
@@ -226,7 +226,10 @@ static void deadlines_and_flags_belong_to_their_operations(void **state)
 			bool leases = operation == KV_STEP_PUT && rules == KV_STEP_LEASE;
 			bool consistent = rules == 0 || rules == 2 || rules == 4 || rules == 8 || rules == 16 || rules == 12 || rules == 20;
 
+			step.flags = (uint8_t)(flags | KV_STEP_ATOMIC);
+			bool is_valid_if_atomic = is_valid(&step);
 			step.flags = (uint8_t)flags;
+			assert_true(is_valid(&step) == is_valid_if_atomic);
 			if (flags == KV_STEP_THEN) {
 				assert_true(is_valid(&step) == (operation != KV_STEP_CHECK));
 				continue;
