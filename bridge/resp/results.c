@@ -35,8 +35,7 @@ void resp_write_problem(const struct answer *answer, struct resp_writer *writer)
 /* The error replaces all results. It is not put inside an array, because client libraries would then return it as if it were a value. */
 bool resp_write_skipped(struct resp_writer *writer, struct kv_results results, bool only_gets)
 {
-	static const char text[] = "a request changes at most 64 MiB of values, old and new, and returns at most 1 "
-				   "MiB; use several requests";
+	static const char text[] = RESP_SIZE_LIMITS;
 	struct kv_result result;
 	uint32_t n = 0, n_skipped = 0;
 	for (; kv_results_next(&results, &result); n++)

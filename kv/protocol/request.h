@@ -107,7 +107,10 @@ enum kv_request_type {
 /* From release 0.6 on, the data of that answer begin with the cluster's identity (u64), which may be 0. The next byte is 1 if the member
  * refuses reads and writes because of another cluster with the same name. */
 #define KV_LEADER_AT_YIELDS 8u
-#define KV_LEADER_DATA_SIZE 9u
+#define KV_LEADER_DATA_SIZE_MIN 9u
+/* From release 0.9 on, the next byte is the newest feature level whose requests the member can decode, whatever the cluster's level is. */
+#define KV_LEADER_AT_KNOWN_LEVEL 9u
+#define KV_LEADER_DATA_SIZE 10u
 #define KV_DUMP_AFTER 1u
 #define KV_DUMP_DEADLINES 2u /* items have deadlines; members below feature level 3 refuse this */
 #define KV_DUMP_LEASES 4u    /* items have leases; members below feature level 4 refuse this */

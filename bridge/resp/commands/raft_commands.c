@@ -65,6 +65,19 @@ static uint32_t read_step(struct resp_call *call, uint32_t k)
 	return kind == PUT ? read_value(call, step, k + 2) : next;
 }
 
+/* Inside MULTI the operations become part of EXEC, which executes whatever it can. */
+static void make_atomic(struct resp_call *call)
+{
+	struct resp *resp = call->resp;
+	bool writes = false;
+	if (call->in_exec || resp_has_failed(call))
+		return;
+	for (size_t k = 0; k < resp->n_steps; k++)
+		writes |= kv_step_type(resp->steps[k].operation)->writes;
+	if (writes)
+		resp->steps[0].flags |= KV_STEP_ATOMIC;
+}
+
 /* RAFT.TXN operation … */
 void resp_raft_txn(struct resp_call *call)
 {
@@ -76,6 +89,7 @@ void resp_raft_txn(struct resp_call *call)
 			call->problem = "ERR IF and EQUAL must come before all other operations; nothing was written";
 		operates |= !checks;
 	}
+	make_atomic(call);
 }
 
 /* RAFT.SCAN prefix [AFTER key] [COUNT n] [KEYS] */
@@ -204,10 +218,14 @@ void resp_write_raft_page(const struct codec_state *codec_state, const struct an
 		resp_put_null(writer);
 }
 
-/* Writes [0, revision, key] for the first check that failed. */
+/* Writes [0, revision, key] for the first check that failed. If an operation has failed instead, it has exceeded a size limit. */
 void resp_write_raft_mismatch(const struct codec_state *codec_state, const struct kv_step *check, const struct kv_result *result,
 			      struct resp_writer *writer)
 {
+	if (result->status == KV_STEP_LIMIT) {
+		resp_put_error(writer, "LIMIT nothing was written: " RESP_SIZE_LIMITS);
+		return;
+	}
 	resp_put_array(writer, 3);
 	resp_put_integer(writer, 0);
 	resp_put_integer(writer, (int64_t)result->revision);

@@ -276,6 +276,17 @@ static int reject_operations(const struct ctl *ctl, const char *problem)
 	return ctl_fail(CTL_USAGE, "%s", problem);
 }
 
+/* Reports a transaction that the store has rejected, because it could not complete one of the operations. */
+static int report_aborted(const struct ctl *ctl, const char *error)
+{
+	if (ctl->options.json) {
+		struct json json = ctl_json_begin();
+		json_bool(&json, "done", false);
+		ctl_json_end(&json);
+	}
+	return ctl_fail(CTL_FAILED, "%s", strstr(error, "step "));
+}
+
 /* Sending the request --------------------------------------------------------------------------------- */
 
 static void add_option(FILE *file, const char *option, const char *argument)
@@ -322,6 +333,8 @@ static char *ask(struct key_value_client *client)
 	free(request.bytes);
 	if (line == NULL || !begins(line, "ERR ") || begins(line, "ERR partial "))
 		return line;
+	if (strstr(line, " step ") != NULL && strstr(line, LINE_ABORTED_TEXT) != NULL)
+		return line_client_give_up(&client->line, report_aborted(client->ctl, line));
 	if (is(client, "txn") && begins(line, "ERR bad_request "))
 		return line_client_give_up(&client->line, reject_operations(client->ctl, line + strlen("ERR bad_request ")));
 	return line_client_give_up(&client->line, line_client_report(&client->line, line));

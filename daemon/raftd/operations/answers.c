@@ -78,6 +78,7 @@ struct kv_answer_body answers_leader(const struct replicator_status *status, uin
 {
 	put_le64(data, status->identity);
 	data[KV_LEADER_AT_YIELDS] = status->yields;
+	data[KV_LEADER_AT_KNOWN_LEVEL] = RAFT_LEVEL_MAX;
 	return (struct kv_answer_body){.answer = status->role == RAFT_LEADER && !status->former ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER,
 				       .status = KV_LEADER_ORDERS_READS | KV_LEADER_LIMITS_REPLIES | KV_LEADER_KNOWS_LEVEL_7,
 				       .number = status->leader,

@@ -76,6 +76,8 @@ enum line_error {
 	LINE_E_PARTIAL,	  /* some steps of a transaction were not executed */
 };
 #define LINE_ERRORS (LINE_E_PARTIAL + 1)
+/* An error has this text if the store has rejected a transaction because it could not complete one of its operations. */
+#define LINE_ABORTED_TEXT "no operation was executed"
 const char *line_error_name(enum line_error error);
 
 struct line_problem {

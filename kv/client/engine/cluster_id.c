@@ -8,7 +8,8 @@
 struct cluster_claim cluster_claim_decode(const struct kv_answer_body *answer)
 {
 	bool leads = answer->answer == KV_ANSWER_OK;
-	struct cluster_claim claim = {.has_id = answer->size >= KV_LEADER_DATA_SIZE && (leads || answer->answer == KV_ANSWER_NOT_LEADER)};
+	struct cluster_claim claim = {.has_id =
+					      answer->size >= KV_LEADER_DATA_SIZE_MIN && (leads || answer->answer == KV_ANSWER_NOT_LEADER)};
 
 	claim.id = claim.has_id ? get_le64(answer->data) : 0;
 	/* A follower without an id may be an empty member of any cluster. */

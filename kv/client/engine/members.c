@@ -294,6 +294,7 @@ static void follow_leader(struct engine *engine, unsigned k, const struct kv_ans
 	members->orders_reads = (claim->status & KV_LEADER_ORDERS_READS) != 0;
 	members->limits_replies = (claim->status & KV_LEADER_LIMITS_REPLIES) != 0;
 	members->knows_level_7 = (claim->status & KV_LEADER_KNOWS_LEVEL_7) != 0;
+	members->knows_atomic = claim->size > KV_LEADER_AT_KNOWN_LEVEL && claim->data[KV_LEADER_AT_KNOWN_LEVEL] >= RAFT_LEVEL_ATOMIC;
 	members->unconfirmed = !engine->options.only_configured;
 	members->wanted = true;
 	members->asked_ms = 0;		 /* ask at once, because writes wait for the membership */

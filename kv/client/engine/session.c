@@ -108,6 +108,8 @@ bool session_add(struct engine *engine, struct session *session, unsigned leader
 	struct kv_command command = {.session = session->id, .acknowledged = window->head, .nonce = nonce_of(session), .author = author};
 	while ((write = window_next(window)) != NULL) {
 		struct request *request = request_of_write(write);
+		if (request->is_atomic)
+			kv_steps_set_atomic(request->bytes, engine->members.knows_atomic);
 		command.operation = request->operation;
 		command.sequence = write->sequence;
 		command.expected = request->expected;

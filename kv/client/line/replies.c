@@ -239,6 +239,23 @@ static const char *lease_limit_text(uint64_t limit)
 	}
 }
 
+/* Writes the error for an atomic transaction that has written nothing, because this operation would have been skipped or cut short. */
+static void put_aborted(struct output *output, const struct answer *answer, const struct kv_step *step, const struct kv_result *result)
+{
+	struct line_problem problem = {.error = LINE_E_TOO_BIG, .step = (uint16_t)(result->number + 1 - guards_of(answer).n)};
+	if (result->status != KV_STEP_LIMIT) { /* The guards exclude all other reasons. */
+		problem.error = LINE_E_BAD_REQUEST;
+		problem.text = KV_KEY_IS_LEASED_TEXT "; " LINE_ABORTED_TEXT;
+	} else if (step->operation == KV_STEP_CLEAR) {
+		problem.text = "a transaction removes at most 1000 keys and 16 MiB by prefix or by lease; " LINE_ABORTED_TEXT
+			       ". 'delete -p PREFIX' deletes more, but not atomically";
+	} else {
+		problem.text = "a transaction changes at most 64 MiB of values, old and new, and returns at most 1 MiB; " LINE_ABORTED_TEXT
+			       ". Use several transactions";
+	}
+	put_problem(output, &problem);
+}
+
 static void put_failed_check(const struct codec_state *codec_state, struct output *output, const struct answer *answer,
 			     const struct kv_result *result)
 {
@@ -246,6 +263,8 @@ static void put_failed_check(const struct codec_state *codec_state, struct outpu
 	const struct line_guards guards = guards_of(answer);
 	if (result->status == KV_STEP_TOO_MANY_LEASES)
 		put_error(output, LINE_E_STORE_FULL, lease_limit_text(result->revision));
+	else if (check.operation != KV_STEP_CHECK)
+		put_aborted(output, answer, &check, result);
 	else if (answer->form == FORM_LOCK)
 		put_no_lease(output);
 	else if (check.condition == KV_IF_AT_MOST && guards.n > 0 && result->number >= guards.first)

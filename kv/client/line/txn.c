@@ -6,7 +6,8 @@
 #define GUARD_BYTES_PER_WORK 4096U /* Comparing two names costs as much as GUARD_OVERHEAD further bytes. */
 #define GUARD_OVERHEAD 128U
 
-/* A condition that the codec adds, without which an operation could fail while the others take effect. */
+/* A condition that the codec adds, so that the client gets a mismatch instead of a skipped operation. Below RAFT_LEVEL_ATOMIC, the
+ * other operations would even take effect. */
 struct guard {
 	struct line_word key;
 	enum kv_condition condition;
@@ -291,5 +292,7 @@ void line_parse_txn(struct parser *parser)
 		reject_if(parser, parser->usage);
 	else if (txn.n_guards > 0)
 		insert_guards(&txn);
+	if (!parser->failed && parser->call->kind == REQUEST_WRITE)
+		parser->protocol->steps[0].flags |= KV_STEP_ATOMIC;
 	parser->call->form = FORM_STEPS;
 }

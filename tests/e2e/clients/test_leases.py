@@ -169,7 +169,7 @@ def test_only_its_lease_limits_the_life_of_a_key(env):
         expect(client, "txn lease grant -v 1 -d 1 l 1h put -l l a 1 put -l l -m detach b 1 put -l l -m linger c 1", "OK #")
         for key in "labc":
             for request in f"expire {key} 600", f"expire {key} @4000000000000", f"txn expire {key} 600":
-                expect(client, request, "ERR (?:bad_request|partial) .*belongs to a lease.*")
+                expect(client, request, "ERR bad_request .*belongs to a lease.*")
             for command in "EXPIRE %s 600", "PEXPIREAT %s 4000000000000 NX", "GETEX %s EX 600", "RENAME %s new", "RENAMENX %s new":
                 expect(redis, command % key, "-ERR .*belongs to a lease.*")
             expect(client, f"expire {key} never", "OK #")

@@ -93,9 +93,8 @@ def test_transactions(cluster):
     with cluster.connect() as client:  # These two values together exceed the size limit of a reply.
         for key in (b"big/1", b"big/2"):
             assert client.ask("put", key, b"v" * 600_000)[0] == b"OK"
-    shown, error = ctl("txn", "--json", "get", "big/1", "get", "big/2", "put", "k2", "x", code=FAILED).splitlines()
+    shown, error = ctl("txn", "--json", "get", "big/1", "get", "big/2", code=FAILED).splitlines()
     assert "step 2: not executed" in error and json.loads(shown)["left_out"] == [2] and not json.loads(shown)["done"], error
-    assert ctl("get", "k2") == "x"
     shown = ctl("txn", "get", "big/1", "get", "big/2", code=FAILED)
     assert "KEY" in shown and "big/2" not in shown and "OK" not in shown, shown[-300:]
     assert "step 2: usage: put KEY VALUE" in ctl("txn", "get", "k", "put", "k", code=USAGE)

@@ -88,7 +88,8 @@ static void transactions_do_all_or_nothing(void **state)
 
 #define N_LARGE 66u /* 66 values of 1 MiB exceed what a transaction may change */
 
-/* If some operations exceed the size limit, the reply has the values that were read, and an error that lists the skipped ones. */
+/* The fixture's leader does not announce that it knows atomic transactions. If some operations then exceed the size limit, the reply has
+ * the values that were read, and an error that lists the skipped ones. */
 static void operations_that_were_skipped_are_an_error(void **state)
 {
 	struct fixture *f = *state;

@@ -372,7 +372,7 @@ static void writes_that_were_skipped_are_an_error(void **state)
 	       "-LIMIT 7 of 71 keys were skipped, and all others were processed: " LIMIT_TEXT ":1\r\n:1048576\r\n$1\r\nx\r\n");
 	set_large(world);
 	feed_large(world, "RAFT.TXN", " PUT %u x", " GET last");
-	expect(world, "", "-LIMIT 7 of 71 keys were skipped, and all others were processed: " LIMIT_TEXT);
+	expect(world, "STRLEN 10\r\n", "-LIMIT nothing was written: " LIMIT_TEXT ":1048576\r\n");
 	set_large(world);
 	feed_large(world, "MULTI\r\nDEL", " %u", "\r\nGET last\r\nEXEC");
 	expect(world, "",
@@ -391,8 +391,9 @@ static void values_that_were_skipped_are_an_error(void **state)
 	expect(world, "SETRANGE a 599999 a\r\nSETRANGE b 599999 b\r\nSET c c\r\n", ":600000\r\n:600000\r\n+OK\r\n");
 	expect(world, "MGET a b c\r\nRAFT.TXN GET a GET b GET c\r\n", VALUES_TEXT VALUES_TEXT);
 	expect(world, "MULTI\r\nMGET a b\r\nINCR n\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n" VALUES_TEXT ":1\r\n");
-	expect(world, "RAFT.TXN PUT c d GET a GET b\r\nGET c\r\n",
-	       "-LIMIT 1 of 3 keys were skipped, and all others were processed: " LIMIT_TEXT "$1\r\nd\r\n");
+	expect(world, "RAFT.TXN PUT c d GET a GET b\r\nGET c\r\n", "-LIMIT nothing was written: " LIMIT_TEXT "$1\r\nc\r\n");
+	expect(world, "MULTI\r\nRAFT.TXN PUT c d GET a GET b\r\nEXEC\r\n",
+	       "+OK\r\n+QUEUED\r\n*1\r\n-LIMIT 1 of 3 keys were skipped, and all others were processed: " LIMIT_TEXT);
 	expect(world, "MGET c n\r\n", "*2\r\n$1\r\nd\r\n$1\r\n1\r\n");
 }
 
