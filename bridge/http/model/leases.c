@@ -117,6 +117,13 @@ static void write_value(struct evbuffer *out, const struct http_entry *entry, co
 	write_word(out, entry->value);
 }
 
+/* Like any put, one that changes nothing removes the key's TTL. But a held key stays held, so it keeps the TTL that ends its lock. The
+ * operation then names a key that never exists, so that the request remains a write, which a read-only socket rejects. */
+static void write_unchanged(struct evbuffer *out, const struct http_entry *entry)
+{
+	write_expire(out, "", entry->is_held ? word_of(ANCHOR_PREFIX) : entry->key, 0);
+}
+
 static void write_entry(struct evbuffer *out, const struct http_entry *entry, const struct http_session *session, bool is_cleared)
 {
 	if (entry->written)
@@ -124,7 +131,7 @@ static void write_entry(struct evbuffer *out, const struct http_entry *entry, co
 	else if (entry->removed && !is_cleared)
 		write_delete(out, "", entry->key);
 	else if (entry->unchanged)
-		write_expire(out, "", entry->key, 0);
+		write_unchanged(out, entry);
 
 	if (entry->acquired && session->delay_ms != 0) {
 		append_text(out, " put");

@@ -23,6 +23,7 @@ struct http_entry {
 	bool exists;
 	bool expired;		 /* The holder's session has ended, but the key has not been rewritten or deleted yet. */
 	bool leased, was_leased; /* The key belongs to a lease, which need not be a session's. A plan changes only the first field. */
+	bool is_held;		 /* A client holds the key with `hold`, and the lease of its bridge is alive. */
 	bool is_lock;		 /* The key has been locked, so `hold` may take it once it is free. */
 	bool delayed;		 /* The lock-delay of the previous holder is running. */
 	uint64_t flags, lock_index;
