@@ -350,6 +350,8 @@ static void reply_to_member_query(struct host *host, unsigned member, const stru
 	if (request->type == KV_REQUEST_LEADER) {
 		unsigned program = sim_level_of_program(host->sim, member);
 		answer = answers_leader(status, host->sim->hosts->page);
+		if (program < RAFT_LEVEL_ATOMIC)
+			answer.size = KV_LEADER_DATA_SIZE_MIN;
 		if (program < KV_COMMAND_LEVEL_ATTRIBUTES)
 			answer.status &= (uint8_t)~KV_LEADER_KNOWS_LEVEL_7;
 		if (program < RAFT_LEVEL_ORIGIN) { /* Older programs do not name their cluster. */

@@ -5,6 +5,7 @@
  * The checks are:
  * - Each reply matches its request, and takes not much longer than request_timeout_ms.
  * - An acknowledged write takes effect exactly once, a rejected write never, and any other write at most once.
+ * - A transaction with an operation that must fail writes nothing, unless the feature level is below RAFT_LEVEL_ATOMIC.
  * - The writes of a connection take effect in order.
  * - A read reflects the earlier writes of its connection, and everything that any program had observed when the read was sent.
  * - A read is not older than the previous read, and does not reflect later writes of its connection.
@@ -24,6 +25,8 @@
 #define CHANNEL HOST_KEYS /* pseudo key number for values that are published as messages */
 #define ALL_KEYS ((1u << HOST_KEYS) - 1)
 #define LARGE 7000 /* bytes of padding, enough for a pipeline of reads to fill the connection's output buffer */
+/* The third operation fails, because a key under a lease cannot get a TTL. The revoke frees the names for the next such transaction. */
+#define DOOMED_OPERATIONS "lease grant t/lease 1 put -l t/lease t/key x expire t/key 1 lease revoke t/lease"
 
 enum kind { PUT, SWAP, GET, PAIR, PING, SCAN, STALE, CLEAR, STATUS, WATCH, PUBLISH, SUBSCRIBE };
 
@@ -81,6 +84,8 @@ void host_programs_modelled(struct sim *sim, uint64_t index, const struct kv_com
 	if (value->index != 0 || value->rejected)
 		sim_fail(sim, "entry %" PRIu64 " writes value %u, which %s", index, number,
 			 value->rejected ? "its program was told was not written" : "was written before");
+	if (value->is_doomed && kv_command_level(command) >= RAFT_LEVEL_ATOMIC)
+		sim_fail(sim, "entry %" PRIu64 " writes value %u, although another operation of its transaction fails", index, number);
 	value->index = index;
 	hosts->effects[hosts->n_effects++] = number;
 	if (value->writer->name != value->name)
@@ -150,6 +155,24 @@ static void check_write_reply(struct sim *sim, struct host_program *program, con
 	observe_index(sim, program, value->index);
 }
 
+/* Returns false if the reply is not about the failing operation of a doomed transaction. */
+static bool check_doomed_reply(struct sim *sim, struct host_program *program, const struct host_op *op, const char *text)
+{
+	struct host_value *value = &sim->hosts->values[op->value];
+	if (starts_with(text, "ERR partial step 3:")) {
+		check_write_reply(sim, program, op, text);
+		return true;
+	}
+	if (!starts_with(text, "ERR "))
+		sim_fail(sim, "the transaction of value %u has an operation that must fail, and is answered with %.40s", op->value, text);
+	if (!starts_with(text, "ERR bad_request step 3:"))
+		return false;
+	if (value->index != 0)
+		sim_fail(sim, "value %u took effect, but its program receives: %.60s", op->value, text);
+	value->rejected = true;
+	return true;
+}
+
 static void check_error_reply(struct sim *sim, const struct host_op *op, const char *text)
 {
 	static const char *const unexpected_errors[] = {"ERR bad_request", "ERR too_big", "ERR internal", "ERR denied"};
@@ -199,6 +222,8 @@ static void check_reply(struct sim *sim, struct host_program *program, const cha
 	sim->counts.program_answers++;
 	if (op->kind == WATCH || (op->kind == SUBSCRIBE && failed))
 		program->listens = false;
+	if (op->value != 0 && sim->hosts->values[op->value].is_doomed && check_doomed_reply(sim, program, op, text))
+		return;
 	if (failed) {
 		check_error_reply(sim, op, text);
 	} else if (!starts_with(text, reply_prefixes[op->kind][program->redis]) &&
@@ -250,6 +275,12 @@ static void send_write(struct host *host, unsigned number, struct host_op *op, u
 	struct host_program *program = &host->programs[number];
 	static const char *const words[][2] = {[PUT] = {"put", "SET"}, [SWAP] = {"txn put", "GETSET"}, [PUBLISH] = {"", "PUBLISH"}};
 	op->value = new_value(host->sim->hosts, program, key);
+	bool has_leases = host->sim->committed.level >= KV_COMMAND_LEVEL_ATTRIBUTES;
+	if (op->kind == SWAP && !program->redis && has_leases && op->value % 2 == 0) {
+		host->sim->hosts->values[op->value].is_doomed = true;
+		host_send_line(host, &host->sockets[number], "txn " DOOMED_OPERATIONS " put h/%u <%u:%u>", key, key, op->value);
+		return;
+	}
 	host_send_line(host, &host->sockets[number], "%s h/%u <%u:%u>%0*d%s", words[op->kind][program->redis], key, key, op->value, padding,
 		       0, op->kind == SWAP && !program->redis ? " get h/0" : "");
 }

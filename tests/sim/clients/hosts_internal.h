@@ -152,7 +152,8 @@ struct host_value {
 	uint64_t name;	/* id of the connection that sent the write */
 	uint64_t index; /* log index at which the value was applied; 0: not applied */
 	uint8_t key;
-	bool rejected; /* the program received an error that guarantees that the write had no effect */
+	bool rejected;	/* the program received an error that guarantees that the write had no effect */
+	bool is_doomed; /* another operation of its transaction must fail */
 };
 
 struct sim_hosts {

@@ -337,6 +337,25 @@ static uint32_t draw_expensive(struct sim_random *random, uint64_t lease, unsign
 	}
 }
 
+/* Holds a key with a TTL, as `hold -t` does, and puts the same value back. */
+static uint32_t draw_unchanged_lock(struct sim_random *random, uint64_t lease, uint8_t *ret_steps)
+{
+	uint8_t key[TXN_KEY_SIZE];
+	const struct kv_step hold = {.operation = KV_STEP_PUT,
+				     .flags = KV_STEP_LEASE,
+				     .lease = lease,
+				     .deadline = KV_DEADLINE_AFTER,
+				     .time = 1 + below(random, TTL_MAX_MS),
+				     .key = key,
+				     .key_size = TXN_KEY_SIZE};
+	const struct kv_step update = {
+		.operation = KV_STEP_SET, .flags = KV_SET_KEEP_HOLDER | KV_SET_IF_CHANGED, .key = key, .key_size = TXN_KEY_SIZE};
+	draw_key(random, key);
+	kv_step_encode(&hold, ret_steps);
+	kv_step_encode(&update, ret_steps + kv_step_size(&hold));
+	return (uint32_t)(kv_step_size(&hold) + kv_step_size(&update));
+}
+
 uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, unsigned level, bool greedy,
 			      uint8_t ret_steps[SIM_STEPS_SIZE_MAX])
 {
@@ -349,6 +368,8 @@ uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, 
 		raft_assert(kv_steps_valid(ret_steps, size));
 		return size;
 	}
+	if (level >= KV_COMMAND_LEVEL_MARK && lease != 0 && below(&random, 32) == 0)
+		return draw_unchanged_lock(&random, lease, ret_steps);
 	uint64_t checks = below(&random, 3) == 0 ? 1 + below(&random, CHECKS_MAX) : 0;
 	uint64_t n = checks + 1 + below(&random, STEPS_MAX);
 	for (uint64_t k = 0; k < n; k++) {
@@ -361,6 +382,8 @@ uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, 
 		kv_step_encode(&step, ret_steps + size);
 		size += (uint32_t)kv_step_size(&step);
 	}
+	if (level >= RAFT_LEVEL_ATOMIC)
+		kv_steps_set_atomic(ret_steps, below(&random, 3) == 0);
 	raft_assert(kv_steps_valid(ret_steps, size));
 	return size;
 }

@@ -75,6 +75,36 @@ struct model *model_free(struct model *model)
 	return NULL;
 }
 
+struct model *model_copy(const struct model *model)
+{
+	struct model *copy = malloc(sizeof *copy);
+	raft_assert(copy != NULL);
+	memcpy(copy, model, offsetof(struct model, leases) + (model->n_leases * sizeof *model->leases));
+	copy->keys_capacity = model->n_keys + 1;
+	copy->keys = calloc(copy->keys_capacity, sizeof *copy->keys);
+	raft_assert(copy->keys != NULL);
+	for (size_t k = 0; k < model->n_keys; k++) {
+		copy->keys[k] = model->keys[k];
+		copy->keys[k].borrows_bytes = true;
+	}
+	copy->changes = NULL;
+	copy->n_changes = copy->changes_capacity = 0;
+	return copy;
+}
+
+void model_free_copy(struct model *copy, const struct model *model)
+{
+	for (size_t k = 0; k < copy->n_keys; k++) {
+		if (k >= model->n_keys)
+			free(copy->keys[k].name);
+		if (!copy->keys[k].borrows_bytes)
+			free(copy->keys[k].bytes);
+	}
+	free(copy->keys);
+	free(copy->changes);
+	free(copy);
+}
+
 uint64_t model_sessions(const struct model *model)
 {
 	return model->n_sessions;
@@ -162,7 +192,9 @@ void model_set(struct model *model, struct model_key *key, uint64_t revision, co
 		details.attributes.holder = memcpy(bytes + value_size, details.attributes.holder, details.attributes.holder_size);
 	if (model_details(key).attributes.attachment == KV_ATTACH_ANCHOR && details.attributes.attachment != KV_ATTACH_ANCHOR)
 		model_lose_anchor(model, key);
-	free(key->bytes);
+	if (!key->borrows_bytes)
+		free(key->bytes);
+	key->borrows_bytes = false;
 	model->n_there += key->revision == 0;
 	key->revision = revision;
 	key->bytes = bytes;

@@ -17,6 +17,7 @@ struct model_key {
 	uint64_t deadline;		 /* 0: none */
 	uint64_t lease;			 /* 0: none */
 	struct kv_attributes attributes; /* the holder's bytes follow those of the value */
+	bool borrows_bytes;		 /* `bytes` belongs to the model of which this one is a copy */
 };
 
 struct model_lease {
@@ -32,14 +33,18 @@ struct model {
 	uint64_t n_there;
 	struct model_session *sessions; /* sorted from oldest to newest */
 	size_t n_sessions, sessions_capacity;
-	struct model_lease leases[MODEL_LEASES_MAX]; /* sorted by id */
 	unsigned n_leases;
 	uint64_t n_granted;
 	uint64_t lease_now, last_ms; /* the clock that leases expire by, and the timestamp of the last entry */
 	uint64_t index;		     /* log index of the entry being applied */
 	struct model_change *changes;
 	size_t n_changes, changes_capacity;
+	struct model_lease leases[MODEL_LEASES_MAX]; /* Sorted by id. They come last, so that model_copy can omit the unused ones. */
 };
+
+/* Returns a copy of the keys and the leases, on which a transaction can be tried. Free it before `model` changes. */
+struct model *model_copy(const struct model *model);
+void model_free_copy(struct model *copy, const struct model *model);
 
 /* Finds or creates the key's record. The pointer is valid only until the next call. */
 struct model_key *model_find(struct model *model, const uint8_t *name, uint16_t size);

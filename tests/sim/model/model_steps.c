@@ -24,7 +24,7 @@ struct run {
 	size_t size;
 	uint64_t removed;
 	uint8_t last_status;
-	bool is_marked;
+	bool is_marked, keeps_lock_ttl;
 };
 
 static bool equals(const struct model_key *key, const uint8_t *bytes, uint32_t size)
@@ -204,6 +204,9 @@ static uint8_t run_put(struct run *run, const struct kv_step *step, struct model
 		result->number = KV_KEY_IS_LEASED;
 		return KV_STEP_MISMATCH;
 	}
+	bool stays_held = step->operation == KV_STEP_SET && details.lease != 0 && model_is_bridge_lease(details.lease);
+	if (stays_held && run->keeps_lock_ttl)
+		deadline = key->deadline;
 	if (step->deadline >= KV_DEADLINE_AT && deadline <= run->time_ms) {
 		if (key->revision > 0)
 			model_remove(run->model, key, KV_EVENT_DELETE);
@@ -567,12 +570,44 @@ static void record_seen(struct model_seen *seen, const struct kv_step *step, con
 	seen->n++;
 }
 
+/* Returns the status with which the step fails an atomic transaction, or KV_STEP_OK. */
+static uint8_t failure_of(const struct kv_step *step, const struct kv_result *result)
+{
+	if (step->operation == KV_STEP_CLEAR && result->more)
+		return KV_STEP_LIMIT;
+	bool needs_more_than_key = step->operation == KV_STEP_PUT || step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE;
+	return result->status == KV_STEP_NOT_FOUND && !needs_more_than_key ? KV_STEP_OK : result->status;
+}
+
+/* Tries an atomic transaction on a copy of the model. If its checks hold but an operation fails, this appends the transaction's only
+ * result, and returns false. */
+static bool try_atomic(struct run *run, struct kv_steps steps)
+{
+	struct run trial = *run;
+	struct kv_result failure = {.status = KV_STEP_OK, .number = -1};
+	struct kv_step step;
+	trial.model = model_copy(run->model);
+	while (failure.status == KV_STEP_OK && kv_steps_next(&steps, &step)) {
+		struct kv_result result = {.status = KV_STEP_OK};
+		result.status = run_step(&trial, &step, &result);
+		failure.status = failure_of(&step, &result);
+		failure.number++;
+	}
+	model_free_copy(trial.model, run->model);
+	if (failure.status == KV_STEP_OK || step.operation == KV_STEP_CHECK)
+		return true;
+	kv_result_encode(&failure, run->results + run->size);
+	run->size += KV_RESULT_HEADER_SIZE;
+	return false;
+}
+
 void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command, struct model_effect *effect)
 {
 	struct run run = {.model = model,
 			  .index = index,
 			  .time_ms = time_ms,
 			  .is_marked = command->is_marked,
+			  .keeps_lock_ttl = command->keeps_lock_ttl,
 			  .results = malloc(KV_RESULTS_SIZE_MAX)};
 	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
 	struct kv_step step;
@@ -580,7 +615,9 @@ void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const
 	effect->reply = (struct kv_reply){.status = KV_DONE, .revision = index};
 	for (unsigned k = 0; k < 8; k++)
 		run.results[run.size++] = (uint8_t)(time_ms >> (8 * k));
-	for (int64_t number = 0; kv_steps_next(&steps, &step); number++) {
+	if (command->is_atomic && !try_atomic(&run, steps))
+		effect->reply.status = KV_CHECK_FAILED;
+	for (int64_t number = 0; effect->reply.status == KV_DONE && kv_steps_next(&steps, &step); number++) {
 		struct kv_result result = {.status = KV_STEP_OK};
 		result.status = run.last_status = run_step(&run, &step, &result);
 		if (step.operation == KV_STEP_CHECK && result.status == KV_STEP_OK)
@@ -593,7 +630,6 @@ void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const
 		if (step.operation == KV_STEP_CHECK) {
 			effect->reply.status = KV_CHECK_FAILED;
 			effect->seen.failed = (unsigned)number;
-			break;
 		}
 	}
 	effect->changed = effect->reply.status == KV_DONE;
