@@ -94,6 +94,20 @@ def write_holder_rules(client, name):
     ask(client, "txn", "delete", ended, "update", ended + b"/a", "2", "put", "-t", "keep", ended + b"/b", "2")
 
 
+def write_rules_of_level_9(cluster, client, name):
+    """Makes the writes whose effect differs between the feature levels 8 and 9. Returns the connection that holds a lock."""
+    folder = name + b"/atomic/"
+    reply = client.ask("txn", "put", folder + b"from", "90", "expire", name + b"/rules/endless", "10", "put", folder + b"to", "110")
+    assert reply[0] == b"ERR", reply
+    holder = Connection(cluster.socket)
+    ask(holder, "hold", "-t", "876000h", folder + b"soon", "same")
+    ask(client, "update", folder + b"soon", "same")
+    with Connection(cluster.socket) as redis:  # The copy outlives the lock, and shows whether it has kept its TTL.
+        redis.send(b"COPY %ssoon %scopy\r\n" % (folder, folder))
+        assert redis.receive_line().startswith(b":1")
+    return holder
+
+
 def write(cluster, version):
     level = int(version.removesuffix("-http").split(".")[1])
     new = level >= 3
@@ -122,6 +136,9 @@ def write(cluster, version):
                 holders.append(holder)
             if level >= 7:
                 write_holder_rules(client, name)
+            if level >= 8:
+                holders.append(write_rules_of_level_9(cluster, client, name))
+            if level >= 7:
                 write_leases(client, name)
         if name == b"before":
             assert cluster.raftctl("snapshot", "--id", 1).returncode == 0

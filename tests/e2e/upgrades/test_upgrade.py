@@ -333,6 +333,54 @@ def test_lease_rules_while_0_7_0_is_upgraded(env):
         assert survives_update("upgraded")
 
 
+def test_transactions_while_0_8_0_is_upgraded(env):
+    """Below level 9 all members apply the rules of 0.8, whichever bridge and leader a write passes. Then a new bridge's transactions are all
+    or nothing, without a restart, and an unchanged put keeps a lock's TTL through either bridge."""
+    with Mixed(env, release("0.8.0"), env.bin, n_members=2) as cluster:
+        def is_atomic(client):
+            words_ok(client.ask("txn delete from put to 0"))
+            reply = client.ask("txn put from 90 expire job 10 put to 110")
+            is_written = client.ask("get from")[0] == b"VALUE"
+            assert reply[:2] == [b"ERR", b"partial" if is_written else b"bad_request"], reply
+            return not is_written
+
+        def keeps_ttl(client):
+            words_ok(client.ask("hold -t 1h lock same"))
+            words_ok(client.ask("update lock same"))
+            left = client.ask("ttl lock")[2]
+            client.ask("release lock")
+            return left != b"never"
+
+        def expect_rules_of_0_8():
+            for leader in cluster.ids:
+                cluster.lead(leader)
+                assert not any(rule(client) for rule in (is_atomic, keeps_ttl) for client in (old_client, new_client))
+            assert cluster.level() == 8
+            cluster.compare_copies()
+
+        cluster.wait_voters(cluster.ids)
+        cluster.wait_level(8)
+        bridge, path = cluster.add_bridge("new")
+        bridge.stop()
+        cluster.use(bridge, cluster.new)
+        bridge.start()
+        with cluster.connect() as old_client, Connection(path) as new_client:
+            words_ok(new_client.ask("txn lease grant l 1h put -l l job 1"))
+            cluster.replace(1, cluster.new)
+            expect_rules_of_0_8()
+            cluster.lead(1)
+            cluster.replace(1, cluster.old)
+            expect_rules_of_0_8()
+            for k in cluster.ids:
+                cluster.replace(k, cluster.new)
+            cluster.wait_level(cluster.newest_level())
+            assert is_atomic(new_client) and not is_atomic(old_client)
+            assert keeps_ttl(new_client) and keeps_ttl(old_client)
+        cluster.compare_copies()
+        history = cluster.tool(cluster.old, "history", "to")
+        assert history.returncode == 4 and b"raftctl" in history.stderr, history
+
+
 def test_raftctl_of_0_7_0_gets_no_wrong_history(env):
     """It would skip the transactions of level 8 without a word. So members refuse them, although it can still read plain writes."""
     with Mixed(env, env.bin, env.bin, n_members=1) as cluster, cluster.connect() as client:
