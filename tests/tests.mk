@@ -42,6 +42,7 @@ $(call obj,$(UNIT_SOURCES)): ALL_CPPFLAGS += $(shell $(PKGCONF) --cflags cmocka)
 $(OUT)/tests/test_sim_plan: $(call obj,tests/sim/plan.c tests/sim/world.c)
 $(OUT)/tests/test_applications: $(call obj,daemon/raftd/limits/applications.c daemon/raftd/limits/admission.c)
 $(OUT)/tests/test_stall: $(call obj,daemon/raftd/requests/stall.c)
+$(OUT)/tests/test_clients: $(call obj,$(filter-out %/main.c,$(RAFTD)))
 $(OUT)/tests/test_catalog_copy: $(call obj,$(filter bridge/agent/copy/%,$(AGENT)))
 $(OUT)/tests/test_writes: $(call obj,$(filter-out %/main.c %/writes.c,$(RAFTD)))
 HTTP_PURE := $(call sources,bridge/http/model bridge/http/side_keys common/json) $(wildcard bridge/http/*/decode.c bridge/http/*/encode.c) \

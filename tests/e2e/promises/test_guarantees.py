@@ -70,6 +70,26 @@ def test_only_stale_reads_work_without_a_quorum(env):
         wait_for(lambda: line.ask("get k")[-1] == redis.ask("GET", "k").content == http.read("k?raw").body == b"1", 30, "the quorum")
 
 
+def test_a_restarted_member_needs_a_leader_for_stale_reads(env):
+    """Until it has heard from a leader, a member cannot know which credentials were removed. Only its own key can read its copy."""
+    with Cluster(env, n_members=2, bridge={"request_timeout_ms": 2000}) as cluster, all_protocols(cluster) as clients:
+        line, redis, http = clients["line"], clients["redis"], clients["http"].gateway
+        for key in ("k", "later"):  # The later write records that the first one is committed.
+            wait_for(lambda key=key: line.ask("put", key, "1")[0] == b"OK", 30, "a write")
+        cluster.wait_agreement()
+        for member in cluster.members.values():
+            member.kill()
+        cluster.members[1].start()
+        own_key = ["--key", f"{cluster.dir}/private/member-1.key"]
+        wait_for(lambda: cluster.raftctl(*own_key, "--id", 1, "get", "-s", "k").stdout == b"1", 30, "a read with the member's key")
+        pending = http.send("GET", "/v1/kv/k?stale")
+        line.send(b"get -s k\n")
+        redis.call("READONLY")
+        assert redis.ask("GET", "k").content.startswith(b"NOMAJORITY")
+        assert line.receive()[:2] == [b"ERR", b"no_quorum"] and pending.reply().status == 500
+        assert cluster.raftctl("--timeout", 500, "--id", 1, "get", "-s", "k").returncode == 5
+
+
 def test_a_full_store_evicts_nothing(env):
     """A full store rejects writes, keeps even the keys with a TTL, and accepts deletes."""
     value = b"v" * 100000
@@ -88,7 +108,7 @@ def test_a_full_store_evicts_nothing(env):
 
 
 def test_the_largest_keys_and_values(env):
-    """Each protocol stores any bytes up to its limits, and rejects one byte more."""
+    """Each protocol stores any bytes up to its limits, and rejects one byte more, or an empty key."""
     with Cluster(env, n_members=1, bridge=PATIENT) as cluster, all_protocols(cluster) as clients:
         for name, client in clients.items():
             key = (name.encode() + bytes(range(256))).ljust(1024, b"k")
@@ -98,10 +118,12 @@ def test_the_largest_keys_and_values(env):
                 with pytest.raises(Rejected):
                     client.put(*too_large)
             assert clients["line"].get(key) == value
+            with pytest.raises(Rejected):
+                client.put(b"", b"v")
 
 
 def test_the_limit_of_locks(env):
-    """A bridge serves as many locks as the manual says, and rejects the next one until a lock is released."""
+    """A bridge serves as many locks as the manual says, and rejects the next one until a lock is released. A waiter counts as a lock."""
     with Cluster(env, n_members=1, bridge=PATIENT | {"metrics_listen": "{dir}/metrics"}) as cluster, contextlib.ExitStack() as stack:
         watches, locks = (int(Metrics(f"{cluster.dir}/metrics").value(f"raftkv_bridge_{name}_limit")) for name in ("watches", "holds"))
         assert f"{watches:,} watches and {locks:,} locks" in manual.section("guarantees", "Limits")
@@ -116,6 +138,26 @@ def test_the_limit_of_locks(env):
                 client.hold("more", "v")
         holders[0].call("release 0/0")
         assert redis.hold("more", "v")
+        holders[0].call("release 0/1")
+        holders[1].send(b"hold -w 10m more v\n")
+        wait_for(lambda: Metrics(f"{cluster.dir}/metrics").value("raftkv_bridge_holds", state="waiting") == 1, 30, "the waiter", 0.1)
+        with pytest.raises(Rejected, match="busy"):
+            holders[0].hold("another", "v")
+
+
+def test_the_limit_of_locks_in_bytes(env):
+    """The keys and values of a bridge's locks share 64 MiB, and the locks that clients wait for count too."""
+    with Cluster(env, n_members=1, bridge=PATIENT | {"metrics_listen": "{dir}/metrics"}) as cluster, contextlib.ExitStack() as stack:
+        holder, *waiters = (stack.enter_context(Line(cluster.socket)) for _ in range(64))
+        assert holder.hold("k", b"v" * (2**20 - len("k") - len("last")))
+        for waiter in waiters:
+            waiter.send(b"hold -w 10m k %s\n" % (b"v" * 2**20))
+        wait_for(lambda: Metrics(f"{cluster.dir}/metrics").value("raftkv_bridge_holds", state="waiting") == 63, 60, "the waiters", 0.1)
+        redis = stack.enter_context(Redis(cluster.socket))
+        for client in holder, redis:
+            with pytest.raises(Rejected, match="busy|OVERLOADED"):
+                client.hold("last", "v")
+        assert redis.hold("last", "")
 
 
 def test_the_overhead_of_a_key(env):

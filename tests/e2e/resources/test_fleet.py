@@ -1,7 +1,10 @@
 """Tests that a cluster serves many client hosts. Where the number matters, plain connections stand in for the bridges."""
 
 import contextlib
+import os
+import pathlib
 import socket
+import struct
 import time
 
 import pytest
@@ -10,10 +13,12 @@ import access_keys
 import curve
 import zmtp
 from store_clients.client_hosts import ClientHosts
-from cluster import Cluster, Skip, wait_for
+from cluster import Cluster, Skip, wait_for, words_ok
 from scrape import Metrics
+from store_clients.watcher import Watcher
 
-REQUEST_GET, REQUEST_LEADER = 2, 7  # from kv/protocol/request.h
+REQUEST_GET, REQUEST_LEADER, REQUEST_BLOCKED = 2, 7, 41  # from kv/protocol/request.h
+FIRST_ANSWER, ANSWER_OK = 48, 0  # the offset of the first reply's code in a frame, and the code for success
 
 
 def request(cluster, kind, body=b""):
@@ -48,6 +53,37 @@ def test_a_fleet_keeps_its_locks_and_watches_through_a_failover(env):
         fleet.write_everywhere()
         fleet.broadcast()
         assert fleet.count_lost_locks() == 0
+
+
+def connected_ports(process):
+    """Returns the remote port of each of the process's TCP connections, in ascending order."""
+    own = {os.path.realpath(link).rpartition("/")[2] for link in pathlib.Path(f"/proc/{process.pid}/fd").iterdir()}
+    rows = [line.split() for table in pathlib.Path(f"/proc/{process.pid}/net").glob("tcp*") for line in table.read_text().splitlines()[1:]]
+    return sorted(int(row[2].rpartition(":")[2], 16) for row in rows if f"socket:[{row[9]}]" in own)
+
+
+def test_what_a_bridge_uses(env):
+    """A bridge with many locks and watches has two connections, two sessions and one lease, and makes one write and one read a second.
+    A busy machine only lowers these rates."""
+    with Cluster(env, n_members=1, raft={"metrics_listen": "{dir}/metrics"}) as cluster, contextlib.ExitStack() as stack:
+        for k in range(20):
+            words_ok(stack.enter_context(cluster.connect()).ask("hold", f"locks/{k}", "v"))
+            stack.enter_context(Watcher(cluster.socket, "watch", f"config/{k}")).wait_at()
+
+        def count_requests():
+            metrics = Metrics(f"{cluster.dir}/metrics")
+            return [sum(metrics.family(name).values()) for name in ("raftkv_proposals_total", "raftkv_reads_total")]
+
+        def count_six_of_each():
+            counts = [now - earlier for now, earlier in zip(count_requests(), before)]
+            return min(counts) >= 6 and counts
+
+        began, before = time.monotonic(), count_requests()
+        counts = wait_for(count_six_of_each, 60, "six writes and six reads", interval=0.1)
+        assert max(counts) <= time.monotonic() - began + 3, counts
+        metrics = Metrics(f"{cluster.dir}/metrics")
+        assert (metrics.value("raftkv_sessions"), metrics.value("raftkv_leases")) == (2, 1)
+        assert connected_ports(cluster.bridge) == [int(cluster.endpoints[1][1].rpartition(":")[2])] * 2
 
 
 def test_a_bridge_of_a_fleet_reconnects_sparingly(env):
@@ -111,3 +147,23 @@ def test_leadership_moves_to_the_member_that_a_fleet_reaches(cluster):
     follower = cluster.followers(cluster.wait_leader())[0]
     with connections_to(cluster, follower, 200) as connections:
         wait_for(lambda: ask_for_leader(cluster, connections) or cluster.leader() == follower, 45, "the transfer", interval=0.3)
+
+
+@pytest.mark.cluster(n_members=2)
+def test_a_member_follows_one_blocked_bridge_in_30_seconds(cluster):
+    """Bridges that disagree about the best leader cannot keep the leadership moving."""
+    first = cluster.wait_leader()
+    second, = cluster.followers(first)
+
+    def report_blocked(leader, successor):
+        """Returns whether the leader has agreed to transfer the leadership."""
+        with cluster.dial(leader) as connection:
+            connection.send(request(cluster, REQUEST_BLOCKED, struct.pack("<Q", successor)))
+            return connection.receive()[FIRST_ANSWER] == ANSWER_OK
+
+    began = time.monotonic()
+    for leader, successor in (first, second), (second, first):
+        wait_for(lambda pair=(leader, successor): report_blocked(*pair), 30, "the transfer to begin", interval=0.1)
+        assert cluster.wait_leader(other_than=leader) == successor
+    wait_for(lambda: cluster.raftctl("put", "k", "v").returncode == 0, 30, "the leader to serve")
+    assert not report_blocked(first, second) or time.monotonic() - began >= 30

@@ -1,6 +1,7 @@
 /*
  * Tests the parsing of keys, authorized_keys and private key files, including the error messages.
  */
+#include "common/keys/invitation.h"
 #include "common/keys/keys.h"
 #include "common/transport/curve.h"
 
@@ -434,6 +435,35 @@ static void test_a_list_has_one_encoding(void **state)
 	keyring_free(file);
 }
 
+/* Returns by how many bytes the list grows when a client host with a name of 30 characters uses an invitation. */
+static size_t growth_by_join(uint32_t extra_uses, size_t *ret_invitation_size)
+{
+	const struct key_line invitation = {.role = KEY_CLIENT_INVITATION, .key = key_of(1), .expires_s = 2, .extra_uses = extra_uses};
+	const struct key_trade trade = {.keys = {key_of(2)}, .host = "web-0001.rack-01.example.local"};
+	struct keyring *list = keyring_new((struct key_stamp){0}), *next = NULL;
+	size_t empty_size = keyring_encoded_size(list);
+
+	assert_int_equal(keyring_add(list, &invitation), 0);
+	assert_int_equal(key_trade_apply(list, keyring_at(list, 0), &trade, 1, &next), KEY_TRADE_OK);
+	size_t growth = keyring_encoded_size(next) - keyring_encoded_size(list);
+	*ret_invitation_size = keyring_encoded_size(list) - empty_size;
+	(void)keyring_free(list);
+	(void)keyring_free(next);
+	return growth;
+}
+
+/* docs/guarantees.md derives the number of client hosts from these sizes. */
+static void test_the_list_holds_1600_client_hosts(void **state)
+{
+	size_t invitation_size, key_size = growth_by_join(1, &invitation_size);
+
+	(void)state;
+	assert_int_equal(key_size, 51 + 30);
+	assert_int_equal(KEYRING_BYTES_MAX / key_size / 100, 16);
+	size_t growth = growth_by_join(0, &invitation_size);
+	assert_int_equal(invitation_size + growth, 2 * key_size); /* A used invitation stays in the list, and names its host. */
+}
+
 #define WITH_FOLDER(test) cmocka_unit_test_setup_teardown(test, folder_make, folder_remove)
 
 int main(void)
@@ -448,6 +478,7 @@ int main(void)
 		WITH_FOLDER(test_a_large_file),
 		WITH_FOLDER(test_notes_and_names_survive_the_log),
 		WITH_FOLDER(test_a_list_has_one_encoding),
+		cmocka_unit_test(test_the_list_holds_1600_client_hosts),
 		WITH_FOLDER(test_only_the_owner_may_read_a_private_key),
 		WITH_FOLDER(test_what_is_no_private_key),
 		WITH_FOLDER(test_a_credential_decides_and_an_empty_one_is_no_key),
