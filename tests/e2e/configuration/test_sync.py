@@ -88,6 +88,15 @@ def test_once(sync):
     assert (sync.dir / "current/a/b/c").samefile(sync.dir / "version-2/current/a/b/c")
 
 
+def test_commands_get_no_values(sync):
+    """Other users can see command lines, so the check and the reload find values only in the files."""
+    sync.put({"PASSWORD": b"only-in-the-file"})
+    record = f"cat /proc/$$/cmdline /proc/$$/environ >>{sync.home}/given"
+    sync.once("--format", "env", "--check", f"{record}; test -d $RAFT_SYNC_DIR", "--", "sh", "-c", f"{record}; true")
+    given = (sync.home / "given").read_bytes()
+    assert given.count(b"RAFT_SYNC_DIR=") == 2 and b"only-in-the-file" not in given
+
+
 def test_json_is_nested(sync):
     """Folders become objects, also when other keys lie between theirs, and all values stay strings."""
     sync.put({"db/hosts/0": b"a", "db.x": b'"\\\n\x01', "db/port": b"5432", "db0": "é".encode(), "db/": b""})

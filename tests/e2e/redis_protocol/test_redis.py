@@ -283,6 +283,14 @@ def test_a_password_file_never_means_no_password(env):
                 assert client.ask("AUTH", password).content == b"OK"
 
 
+def test_other_hosts_always_need_a_password(env):
+    """Without a password, an address that other hosts can reach stays closed, even with open-to-network."""
+    port = free_ports(1)[0]
+    with Cluster(env, n_members=1, bridge={"redis_listen": f"open-to-network tcp://0.0.0.0:{port}"}) as cluster:
+        wait_for(lambda: "would let other hosts connect without a password" in cluster.bridge.log_since_start(), 10, "the error")
+        assert not listens(port)
+
+
 def test_a_password_from_systemd(env):
     """If the password file is missing, systemd passes a placeholder. Only that placeholder turns off the password check.
     Error messages name the operator's file, not systemd's copy."""

@@ -157,6 +157,18 @@ static void test_mistakes_name_the_line_and_the_member(void **state)
 	assert_non_null(strstr(file->lines[0], "cannot be used here"));
 }
 
+static void test_the_redis_port_follows_the_same_rules(void **state)
+{
+	struct config_text *file = *state;
+
+	assert_int_equal(config_text_read(file, BASE), 0);
+	assert_int_equal(file->config.redis_listen.port, 0);
+	assert_int_equal(config_text_read(file, BASE "[bridge]\nredis_listen = tcp://192.0.2.1:6380\n"), 1);
+	assert_non_null(strstr(file->lines[0], "open-to-network"));
+	assert_int_equal(config_text_read(file, BASE "[bridge]\nredis_listen = open-to-network tcp://192.0.2.1:6380\n"), 0);
+	assert_int_equal(file->config.redis_listen.port, 6380);
+}
+
 static void test_local_sockets_stays_valid(void **state)
 {
 	struct config_text *file = *state;
@@ -185,6 +197,7 @@ int main(void)
 						config_text_tear_down),
 		cmocka_unit_test_setup_teardown(test_mistakes_name_the_line_and_the_member, config_text_set_up,
 						config_text_tear_down),
+		cmocka_unit_test_setup_teardown(test_the_redis_port_follows_the_same_rules, config_text_set_up, config_text_tear_down),
 		cmocka_unit_test_setup_teardown(test_local_sockets_stays_valid, config_text_set_up, config_text_tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
