@@ -86,6 +86,15 @@ static void test_a_silent_follower_is_not_stalled(void **state)
 	assert_int_equal(rc_leader(&c), 1);
 }
 
+static void test_a_leader_stays_if_the_others_are_no_quorum(void **state)
+{
+	(void)state;
+	rc_crash(&c, 2, 0);
+	rc_run_us(&c, 2 * STALL_US);
+	close_connection(3);
+	assert_int_equal(rc_leader(&c), 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -94,6 +103,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_stall_expires, begin, end),
 		cmocka_unit_test_setup_teardown(test_progress_ends_a_stall, begin, end),
 		cmocka_unit_test_setup_teardown(test_a_silent_follower_is_not_stalled, begin, end),
+		cmocka_unit_test_setup_teardown(test_a_leader_stays_if_the_others_are_no_quorum, begin, end),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Tests the times that docs/guarantees.md states for the default settings. The clock is simulated, so the bounds are exact. */
+/* Tests the availability that docs/guarantees.md states for the default settings. The clock is simulated, so the times are exact. */
 #include "tests/unit/common/config/config_text.h"
 #include "tests/unit/daemon/replicator/replica_cluster.h"
 
@@ -66,12 +66,37 @@ static void a_silent_leader_is_replaced_in_one_to_two_seconds(void **state)
 	cluster_free(cluster);
 }
 
+static void three_or_four_voters_tolerate_one_loss_and_five_two(void **state)
+{
+	static const unsigned tolerated[] = {[3] = 1, [4] = 1, [5] = 2};
+
+	(void)state;
+	for (unsigned n = 3; n <= 5; n++) {
+		struct replica_cluster *cluster = cluster_led_by_first(n);
+		cluster_run_ms(cluster, 3000);
+		for (unsigned id = 1; id <= tolerated[n]; id++)
+			cluster_kill(cluster, id);
+		cluster_run_ms(cluster, 3000);
+		unsigned leader = cluster_leader(cluster);
+		assert_int_not_equal(leader, 0);
+		cluster_write(cluster, leader, 1, 10);
+
+		uint64_t commit = cluster_status(cluster, leader).commit;
+		cluster_kill(cluster, leader == n ? n - 1 : n);
+		assert_int_equal(cluster_propose(cluster, leader, 1, 10), 0);
+		cluster_run_ms(cluster, 3000);
+		assert_int_equal(cluster_status(cluster, leader).commit, commit);
+		cluster_free(cluster);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(a_pause_of_700_ms_causes_no_election, config_text_set_up, config_text_tear_down),
 		cmocka_unit_test_setup_teardown(a_silent_leader_is_replaced_in_one_to_two_seconds, config_text_set_up,
 						config_text_tear_down),
+		cmocka_unit_test(three_or_four_voters_tolerate_one_loss_and_five_two),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
