@@ -177,6 +177,7 @@ help:
 	@echo '  make check-all                Runs all tests, also those for a release, with new seeds for SIM_MINUTES=0.5.'
 	@echo '  make prepare                  Makes the builds and downloads that end-to-end tests need, or only PREREQUISITES=….'
 	@echo '  make unit | sim | e2e         Runs one kind of test.'
+	@echo '  make sim-release              Runs 10,000 new simulator seeds, as every release must.'
 	@echo '  make mutants [MUTANT=…]       Checks that the simulator finds deliberate bugs.'
 	@echo '  make coverage                 Shows which code the simulator reaches.'
 	@echo '  make soak [MINUTES=10 SEED=…] Runs the real programs on separate hosts under load and random faults. It needs root.'

@@ -10,7 +10,7 @@ SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $
                    $(call sources,tests/bench tests/linearizability tests/soak)
 
 .PHONY: check check-ci check-all check-on tests unit unit-quick unit-slow sanitized sanitized-programs unit-sanitized with-clang \
-	sim sim-replays sim-seeds sim-more sim-tests prepare e2e e2e-quick e2e-slow e2e-alone \
+	sim sim-replays sim-seeds sim-more sim-release sim-tests prepare e2e e2e-quick e2e-slow e2e-alone \
 	check-layering check-journal check-style check-docs check-format lint tidy format
 
 # Programs ---------------------------------------------------------------------------------------------
@@ -131,6 +131,12 @@ sim-seeds: $(OUT)/raft-sim
 sim-more: $(OUT)/raft-sim
 	$(sim_run) --seeds $(SIM_MORE_SEEDS)
 	$(if $(filter-out 0,$(SIM_MINUTES)),$(sim_run) --minutes $(SIM_MINUTES))
+
+# A release needs this many consecutive seeds from a start that nobody has tuned the code to. The first line of output repeats the run.
+SIM_RELEASE_COUNT ?= 10000
+sim-release: $(OUT)/raft-sim
+	@first=$(or $(SIM_RELEASE_START),$$(shuf -i 10000000-4000000000 -n 1)); echo "make sim-release SIM_RELEASE_START=$$first"; \
+		$(sim_run) --seeds $$first-$$((first + $(SIM_RELEASE_COUNT) - 1))
 
 # The simulator's own tests: its driver, and equal histories whatever the compiler.
 sim-tests: $(OUT)/raft-sim with-clang sanitized
