@@ -392,7 +392,7 @@ static void propose(struct host *host, unsigned member, struct batch *batch)
 		free(batch->entries[--batch->n_commands]);
 }
 
-/* Adds or removes the command's author, as raftd does. */
+/* Adapts the command's author and its flag KV_STEP_ATOMIC to the feature level, as raftd does. */
 static void add_command(const struct host *host, struct batch *batch, const struct host_item *request, unsigned level)
 {
 	const uint8_t fingerprint[KV_FINGERPRINT_SIZE] = {(uint8_t)(host->number + 1)};
@@ -401,6 +401,8 @@ static void add_command(const struct host *host, struct batch *batch, const stru
 	int r = kv_command_decode(request->bytes, request->size, &command);
 	raft_assert(entry != NULL && r == KV_DECODE_OK);
 	size_t size = kv_command_make_entry(&command, request->bytes, level, fingerprint, entry);
+	if (kv_command_decode(entry, size, &command) != KV_DECODE_OK || kv_command_level(&command) > level)
+		sim_fail(host->sim, "a request of host %u becomes an entry that feature level %u does not allow", host->number + 1, level);
 	batch->entries[batch->n_commands] = entry;
 	batch->commands[batch->n_commands++] = (struct replicator_command){entry, (uint32_t)size};
 }
