@@ -125,6 +125,9 @@ static void the_size_limits_follow_earlier_operations(void **state)
 	(void)state;
 	put_sized(&bench, "big", KV_VALUE_SIZE_MAX);
 	assert_int_equal(run_atomic(&bench, STEPS(PUT("a", "1"), GET("big"), GET("big"))), 2);
+	put_sized(&bench, "rest", KV_RETURNED_SIZE_MAX - KV_VALUE_SIZE_MAX);
+	assert_int_equal(run_atomic(&bench, STEPS(GET("big"), GET("rest"))), NONE);
+	assert_int_equal(run_atomic(&bench, STEPS(GET("big"), STEP(KV_STEP_INSPECT, "rest", .flags = KV_STEP_VALUE))), 1);
 	assert_int_equal(run_atomic(&bench, STEPS(GET("big"), PUT("big", "small"), GET("big"))), NONE);
 	for (unsigned k = 0; k <= KV_REMOVED_SIZE_MAX / KV_VALUE_SIZE_MAX; k++)
 		put_sized(&bench, numbered("large/", k), KV_VALUE_SIZE_MAX);

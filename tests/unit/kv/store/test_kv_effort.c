@@ -169,6 +169,21 @@ static void count_steps(struct trial *trial)
 	}
 }
 
+/* A condition on an operation makes the forecast give up, so the transaction then needs a trial. */
+static void count_atomic(struct trial *trial, const char *name, uint8_t condition)
+{
+	static struct kv_step steps[STEPS];
+	size_t size;
+
+	for (unsigned k = 0; k < trial->n; k++)
+		steps[k] = STEP(KV_STEP_PUT, trial->keys[k], .argument = digits, .argument_size = trial->value_size,
+				.condition = k + 1 == trial->n ? condition : KV_IF_ANY);
+	steps[0].flags = KV_STEP_ATOMIC;
+	uint8_t *bytes = encode_steps(steps, trial->n, &size);
+	count_command(trial, name, (struct kv_command){.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size});
+	free(bytes);
+}
+
 static const uint8_t lease_ms[KV_LEASE_VALUE_SIZE] = {0, 0, 16, 0};
 
 static void count_commands(struct trial *trial)
@@ -305,6 +320,8 @@ static void count_shape(enum shape shape)
 	for (unsigned k = 0; k < KEYS; k++)
 		put(&trial.bench, name_key(&trial, k, k < 3 * STEPS ? trial.keys[k] : key), "1");
 	count_steps(&trial);
+	count_atomic(&trial, "atomic-forecast", KV_IF_ANY);
+	count_atomic(&trial, "atomic-trial", KV_IF_DIFFERENT);
 	count_commands(&trial);
 	count_reads(&trial);
 	count(&trial, "pack", pack_some, NULL);
@@ -337,6 +354,9 @@ static void count_tables(void)
 		lease.value = (const uint8_t *)(k < KV_LEASES_MAX - KV_REMOVED_KEYS_MAX ? "\0\0\1" : "\1\0\0");
 		(void)bench_apply(&trial.bench, &lease);
 	}
+	trial.n = 1;
+	trial.keys[0][0] = 'k';
+	count_atomic(&trial, "atomic-trial-with-leases", KV_IF_DIFFERENT);
 	trial.bench.time_ms += 2;
 	count_command(&trial, "expire-leases", (struct kv_command){.operation = KV_EXPIRE});
 	free(step);
