@@ -58,6 +58,8 @@ struct ctl {
 
 /* Returns the current time of CLOCK_MONOTONIC plus --timeout. */
 uint64_t ctl_deadline_us(const struct ctl *ctl);
+/* Returns how long to wait for something on this host that the command can do without, such as a disk. */
+uint64_t ctl_local_wait_ms(const struct ctl *ctl);
 /* Sleeps briefly before a condition is checked again. Returns false at once if the deadline has passed. */
 bool ctl_pause(uint64_t deadline_us);
 
@@ -199,20 +201,18 @@ int ctl_check_key(const char *key);
 int ctl_check_prefix(const char *prefix);
 
 /* If raft-backup.timer is enabled on this host, prints the age of the newest backup: into `json`, or as text if `json` is NULL.
- * Returns false if the backup is too old. */
-bool backups_report(const char *cluster, struct json *json);
+ * Returns false if the backup is too old, or if its directory does not respond. */
+bool backups_report(const struct ctl *ctl, struct json *json);
 
 /* Could a member on this host start again? (next_start.c) -------------------------------------------- */
-
-/* Returns true if the member's data directory and address are on this host, and this user may read its files. */
-bool ctl_is_member_here(const struct ctl *ctl, uint64_t id);
 
 /* Returns false if the member would not start, would start without its data, or would be rejected by the other members. `why` gets the
  * reason. */
 bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
 
-/* Checks only raft.conf and authorized_keys, for a member that does not reply. A missing authorized_keys may be the reason why raftctl
- * cannot reach it. */
-bool ctl_check_start_files(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
+/* Checks those of the survey's members whose address and data directory are on this host, if this user may read their files. ret_why[k]
+ * gets the reason why member k could not start again, or the empty text. */
+struct survey;
+void ctl_check_local_members(struct ctl *ctl, const struct survey *survey, char ret_why[RAFT_MEMBERS_MAX][KEY_WHY_SIZE]);
 
 #endif

@@ -26,6 +26,11 @@ uint64_t ctl_deadline_us(const struct ctl *ctl)
 	return clock_us(CLOCK_MONOTONIC) + ctl->options.timeout_ms * 1000u;
 }
 
+uint64_t ctl_local_wait_ms(const struct ctl *ctl)
+{
+	return ctl->options.timeout_ms / 2;
+}
+
 bool ctl_pause(uint64_t deadline_us)
 {
 	if (clock_us(CLOCK_MONOTONIC) >= deadline_us)

@@ -1,33 +1,67 @@
 /* See saved.h. */
 #include "daemon/raftctl/cluster/saved.h"
 
+#include "daemon/raftctl/disk_read.h"
 #include "daemon/raftctl/files.h"
 #include "kv/client/links/membership.h"
 #include "kv/client/links/saved_members.h"
 
 #include <string.h>
 
-static void read_if_newer(const struct config *config, const char *path, struct kv_membership *newest)
-{
+#define FILES_MAX (RAFT_MEMBERS_MAX + 1U) /* Each member has a file, and so has the bridge. */
+
+struct saved_file {
+	const char *cluster_name;
 	struct saved_members saved;
+	struct path path;
+	bool is_valid;
+};
+
+static void read_file(void *data)
+{
+	struct saved_file *file = data;
+	file->is_valid = saved_members_read(file->path.text, file->cluster_name, &file->saved) == 0;
+}
+
+static unsigned list_files(const struct ctl *ctl, struct saved_file ret[FILES_MAX])
+{
+	const struct config *config = &ctl->config;
+	unsigned n = 0;
+	for (unsigned k = 0; k < config->n_members; k++)
+		if (config->members[k].data[0] != '\0')
+			ret[n++].path = path_format("%s/" SAVED_MEMBERS_NAME, config->members[k].data);
+	/* The bridge's unit uses the default file. Another file may describe a drill with the same cluster name. */
+	if (strcmp(ctl->options.config_path, CTL_CONFIG_PATH_DEFAULT) == 0)
+		ret[n++].path = path_format(CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
+	return n;
+}
+
+static void keep_if_newer(const struct config *config, const struct saved_members *saved, struct kv_membership *newest)
+{
 	struct kv_membership configured;
 	membership_from_config(config, &configured);
-	if (saved_members_read(path, config->cluster_name, &saved) == 0 && saved.configured.count > 0 &&
-	    !saved_members_are_outdated(&saved, &configured) && !kv_membership_lacks_endpoints(&saved.membership) &&
-	    saved.membership.index > newest->index)
-		*newest = saved.membership;
+	if (saved->configured.count > 0 && !saved_members_are_outdated(saved, &configured) &&
+	    !kv_membership_lacks_endpoints(&saved->membership) && saved->membership.index > newest->index)
+		*newest = saved->membership;
 }
 
 bool ctl_read_saved_members(const struct ctl *ctl, struct kv_membership *ret)
 {
-	const struct config *config = &ctl->config;
+	static struct saved_file files[FILES_MAX];
+	struct disk_read reads[FILES_MAX];
+	unsigned n = list_files(ctl, files);
 	*ret = (struct kv_membership){0};
-	for (unsigned k = 0; k < config->n_members; k++)
-		if (config->members[k].data[0] != '\0')
-			read_if_newer(config, path_format("%s/" SAVED_MEMBERS_NAME, config->members[k].data).text, ret);
-	/* The bridge's unit uses the default file. Another file may describe a drill with the same cluster name. */
-	if (strcmp(ctl->options.config_path, CTL_CONFIG_PATH_DEFAULT) == 0)
-		read_if_newer(config, CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME, ret);
+	for (unsigned k = 0; k < n; k++) {
+		files[k].cluster_name = ctl->config.cluster_name;
+		reads[k] = disk_read_begin(read_file, &files[k], sizeof files[k], ctl_local_wait_ms(ctl));
+	}
+	for (unsigned k = 0; k < n; k++) {
+		if (!disk_read_finish(&reads[k]))
+			ctl_note("warning: the disk with %s does not respond, so the members that are saved there are unknown",
+				 files[k].path.text);
+		else if (files[k].is_valid)
+			keep_if_newer(&ctl->config, &files[k].saved, ret);
+	}
 	return ret->count > 0;
 }
 

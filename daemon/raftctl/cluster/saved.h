@@ -6,7 +6,8 @@
 
 #define CTL_BRIDGE_STATE_FOLDER "/var/lib/raft-bridge/" /* StateDirectory= of raft-bridge.service */
 
-/* Reads the newest saved membership that ctl->config does not contradict. Returns false if this user can read none. */
+/* Reads the newest saved membership that ctl->config does not contradict. Returns false if this user can read none. A file on a disk that
+ * hangs is skipped with a warning. */
 bool ctl_read_saved_members(const struct ctl *ctl, struct kv_membership *ret);
 
 /* Copies ctl->config, but with the saved members. Returns false if there are none, or if ctl->config names them all. */

@@ -8,6 +8,7 @@
 
 #include "daemon/raftctl/offline/backup_file.h"
 #include "daemon/raftctl/offline/restore_files.h"
+#include "daemon/raftctl/disk_read.h"
 #include "daemon/raftctl/offline/data_directory.h"
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
@@ -456,13 +457,37 @@ static void print_age(struct json *json, bool any, uint64_t age_s, bool fresh)
 		printf("  [-]too old: the timer should run daily. See 'journalctl -u raft-backup'\n");
 }
 
-bool backups_report(const char *cluster, struct json *json)
+struct newest_backup {
+	const char *cluster;
+	time_t now, date;
+};
+
+static void find_newest(void *data)
+{
+	struct newest_backup *newest = data;
+	newest->date = newest_date(newest->cluster, newest->now);
+}
+
+static void print_hang(struct json *json)
+{
+	if (json != NULL)
+		print_age(json, false, 0, false);
+	else
+		puts("backups: [-]unknown: " TIMER_DIRECTORY " does not respond. Check its disk or file server");
+}
+
+bool backups_report(const struct ctl *ctl, struct json *json)
 {
 	struct stat enabled;
 	if (lstat(TIMER_ENABLED_LINK, &enabled) < 0)
 		return true;
 	time_t now = time(NULL);
-	time_t newest = newest_date(cluster, now);
+	struct newest_backup found = {.cluster = ctl->config.cluster_name, .now = now};
+	if (!disk_read_run(find_newest, &found, sizeof found, ctl_local_wait_ms(ctl))) {
+		print_hang(json);
+		return false;
+	}
+	time_t newest = found.date;
 	bool just_enabled = enabled.st_mtime <= now + CLOCK_AHEAD_MAX_S && now - enabled.st_mtime <= BACKUP_AGE_MAX_S;
 	bool fresh = just_enabled || now - newest <= BACKUP_AGE_MAX_S;
 	print_age(json, newest != 0, now > newest ? (uint64_t)(now - newest) : 0, fresh);

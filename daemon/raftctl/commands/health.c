@@ -37,14 +37,10 @@ struct health_command {
 static void check_members(struct ctl *ctl, struct health_command *health)
 {
 	for (unsigned k = 0; k < health->survey.n_members; k++) {
-		const struct status_member *member = &health->survey.members[k];
-		const struct kv_member *listed = kv_membership_find(&ctl->membership, member->id);
-		char *why = health->next_start_problem[k];
+		const struct kv_member *listed = kv_membership_find(&ctl->membership, health->survey.members[k].id);
 		health->joining[k] = listed != NULL && listed->role == KV_MEMBER_JOINING;
-		if (!ctl_is_member_here(ctl, member->id) ||
-		    (member->has_status ? ctl_check_next_start(ctl, member->id, why) : ctl_check_start_files(ctl, member->id, why)))
-			why[0] = '\0';
 	}
+	ctl_check_local_members(ctl, &health->survey, health->next_start_problem);
 }
 
 static enum status_verdict evaluate(const struct health_command *health, unsigned k)
@@ -191,7 +187,7 @@ int ctl_health(struct ctl *ctl)
 		write_json(&health, &json);
 		if (whole_cluster)
 			quotas_report(ctl, survey, &json);
-		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, &json);
+		is_healthy = !whole_cluster || backups_report(ctl, &json);
 		is_healthy &= !checks_service || service_report(ctl, survey, &json);
 		is_healthy &= !checks_service || services_report_health(ctl, &json);
 		if (checks_service)
@@ -201,7 +197,7 @@ int ctl_health(struct ctl *ctl)
 		print_text(&health);
 		if (whole_cluster)
 			quotas_report(ctl, survey, NULL);
-		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, NULL);
+		is_healthy = !whole_cluster || backups_report(ctl, NULL);
 		is_healthy &= !checks_service || service_report(ctl, survey, NULL);
 		is_healthy &= !checks_service || services_report_health(ctl, NULL);
 		if (checks_service)

@@ -4,6 +4,7 @@
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/setup/keyfiles.h"
 #include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/disk_read.h"
 #include "common/transport/curve.h"
 #include "common/transport/endpoint.h"
 
@@ -40,12 +41,32 @@ static int check_endpoint(const struct config_member *member, const char *endpoi
 	return r == -EADDRINUSE ? 0 : r;
 }
 
-bool ctl_is_member_here(const struct ctl *ctl, uint64_t id)
+struct data_access {
+	struct path path;
+	int error; /* This is 0 if this user may read the directory. */
+};
+
+static void test_access(void *data)
 {
-	char why[KEY_WHY_SIZE];
-	const struct config_member *member = read_section(ctl, id, why);
-	return member != NULL && ctl->options.key_path == NULL && access(member->data, R_OK) == 0 &&
-	       check_endpoint(member, member->peer) == 0;
+	struct data_access *directory = data;
+	directory->error = access(directory->path.text, R_OK) == 0 ? 0 : errno;
+}
+
+static void explain_hang(const struct data_access *directory, char why[KEY_WHY_SIZE])
+{
+	(void)snprintf(why, KEY_WHY_SIZE, "its data directory %.1000s does not respond. Check the disk", directory->path.text);
+}
+
+static bool check_data_directory(const struct ctl *ctl, const struct config_member *member, char why[KEY_WHY_SIZE])
+{
+	struct data_access directory = {.path = path_format("%s", member->data)};
+	if (!disk_read_run(test_access, &directory, sizeof directory, ctl_local_wait_ms(ctl))) {
+		explain_hang(&directory, why);
+		return false;
+	}
+	if (directory.error == ENOENT)
+		(void)snprintf(why, KEY_WHY_SIZE, "its data directory %.1000s, which raft.conf names, does not exist", member->data);
+	return directory.error != ENOENT;
 }
 
 static bool is_encrypted(const struct ctl *ctl, const char *name)
@@ -162,16 +183,8 @@ static bool check_keys(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 	return why[0] == '\0';
 }
 
-bool ctl_check_start_files(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
+static bool check_endpoints(const struct config_member *member, char why[KEY_WHY_SIZE])
 {
-	return read_section(ctl, id, why) != NULL && check_key_file(ctl, why);
-}
-
-bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
-{
-	const struct config_member *member = read_section(ctl, id, why);
-	if (member == NULL)
-		return false;
 	const char *const endpoints[] = {member->peer, member->client, member->also_peer, member->also_client};
 	for (size_t k = 0; k < sizeof endpoints / sizeof endpoints[0]; k++) {
 		int r = check_endpoint(member, endpoints[k]);
@@ -180,9 +193,49 @@ bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 		(void)snprintf(why, KEY_WHY_SIZE, "it could not listen on %s: %s", endpoints[k], endpoint_explain(r));
 		return false;
 	}
-	if (access(member->data, F_OK) != 0 && errno == ENOENT) {
-		(void)snprintf(why, KEY_WHY_SIZE, "its data directory %.1000s, which raft.conf names, does not exist", member->data);
+	return true;
+}
+
+bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
+{
+	const struct config_member *member = read_section(ctl, id, why);
+	return member != NULL && check_endpoints(member, why) && check_data_directory(ctl, member, why) && check_key_file(ctl, why) &&
+	       check_keys(ctl, id, why);
+}
+
+/* Of a member that does not reply, only raft.conf and authorized_keys are checked. A missing authorized_keys may be the reason why raftctl
+ * cannot reach it. */
+static bool check_local_member(struct ctl *ctl, const struct status_member *member, char why[KEY_WHY_SIZE])
+{
+	const struct config_member *section = read_section(ctl, member->id, why);
+	if (section == NULL)
 		return false;
+	if (!member->has_status)
+		return check_key_file(ctl, why);
+	return check_endpoints(section, why) && check_key_file(ctl, why) && check_keys(ctl, member->id, why);
+}
+
+/* The directories are tested all at once, because several of them may be on the disk that hangs. */
+void ctl_check_local_members(struct ctl *ctl, const struct survey *survey, char ret_why[RAFT_MEMBERS_MAX][KEY_WHY_SIZE])
+{
+	struct data_access directories[RAFT_MEMBERS_MAX];
+	struct disk_read reads[RAFT_MEMBERS_MAX];
+	bool has_local_address[RAFT_MEMBERS_MAX] = {false};
+	for (unsigned k = 0; k < survey->n_members; k++) {
+		const struct config_member *section = read_section(ctl, survey->members[k].id, ret_why[k]);
+		ret_why[k][0] = '\0';
+		if (section == NULL || ctl->options.key_path != NULL || check_endpoint(section, section->peer) != 0)
+			continue;
+		has_local_address[k] = true;
+		directories[k] = (struct data_access){.path = path_format("%s", section->data)};
+		reads[k] = disk_read_begin(test_access, &directories[k], sizeof directories[k], ctl_local_wait_ms(ctl));
 	}
-	return check_key_file(ctl, why) && check_keys(ctl, id, why);
+	for (unsigned k = 0; k < survey->n_members; k++) {
+		if (!has_local_address[k])
+			continue;
+		if (!disk_read_finish(&reads[k]))
+			explain_hang(&directories[k], ret_why[k]);
+		else if (directories[k].error == 0 && check_local_member(ctl, &survey->members[k], ret_why[k]))
+			ret_why[k][0] = '\0';
+	}
 }

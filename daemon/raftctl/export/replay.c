@@ -1,6 +1,7 @@
 /* See replay.h. */
 #include "daemon/raftctl/export/replay.h"
 
+#include "daemon/raftctl/disk_read.h"
 #include "daemon/raftctl/export/state_reader.h"
 #include "daemon/raftctl/progress.h"
 #include "kv/protocol/log_reader.h"
@@ -25,15 +26,44 @@ static uint64_t choose_member(const struct ctl *ctl, uint64_t leader)
 	return leader;
 }
 
+/* Returns the base that the member's status shows, without a look at its disk. */
+static struct history_point base_of_log(const struct kv_member_status *status)
+{
+	return (struct history_point){.revision = status->first > 1 ? status->first - 1 : 0};
+}
+
+struct base_search {
+	struct ctl *ctl;
+	const struct survey *survey;
+	struct history_point base;
+};
+
+/* Chooses the member as choose_member does, but among those that have replied to the survey. */
+static const struct kv_member_status *choose_status(const struct ctl *ctl, const struct survey *survey)
+{
+	if (has_data_here(ctl, survey->leader->id))
+		return survey->leader;
+	for (unsigned k = 0; k < survey->n_members; k++)
+		if (survey->members[k].has_status && has_data_here(ctl, survey->members[k].id))
+			return &survey->members[k].status;
+	return survey->leader;
+}
+
+static void search_base(void *data)
+{
+	struct base_search *search = data;
+	const struct kv_member_status *status = choose_status(search->ctl, search->survey);
+	struct replay replay = {.ctl = search->ctl, .member = status->id, .status = *status};
+	search->base = status->first > 1 && replay_peek_snapshot(&replay) ? replay.base : base_of_log(status);
+}
+
 struct history_point replay_find_base(struct ctl *ctl, const struct survey *survey)
 {
-	struct replay replay = {.ctl = ctl, .member = choose_member(ctl, survey->leader->id), .status = *survey->leader};
-	for (unsigned k = 0; k < survey->n_members; k++)
-		if (survey->members[k].has_status && survey->members[k].id == replay.member)
-			replay.status = survey->members[k].status;
-	if (replay.status.first <= 1)
-		return (struct history_point){0};
-	return replay_peek_snapshot(&replay) ? replay.base : (struct history_point){.revision = replay.status.first - 1};
+	struct base_search search = {.ctl = ctl, .survey = survey};
+	if (disk_read_run(search_base, &search, sizeof search, ctl_local_wait_ms(ctl)))
+		return search.base;
+	ctl_note("warning: a data directory on this host does not respond. Check its disk; 'raftctl health' names the directory");
+	return base_of_log(survey->leader);
 }
 
 /* Reads the member's status, and waits until the member knows that `revision` is committed. */

@@ -31,8 +31,8 @@ int replay_open(struct ctl *ctl, struct replay *ret) __attribute__((warn_unused_
 int replay_run(struct replay *replay, struct history_point end, void (*applied)(void *arg, const struct kv_log_item *entry), void *arg)
 	__attribute__((warn_unused_result));
 
-/* Finds the base that replay_open would load on this host, without loading it. If only other hosts have the snapshot, the time is 0.
- * The survey must have a leader. */
+/* Finds the base that replay_open would load on this host, without loading it. If only other hosts have the snapshot, or if the disk
+ * hangs, the time is 0. The survey must have a leader. */
 struct history_point replay_find_base(struct ctl *ctl, const struct survey *survey);
 
 /* Returns how much memory a replay may take beside the programs of this host. `member_bytes` is the memory of a member that may share this

@@ -1,6 +1,7 @@
 /* Finds out which members share a host, and which host is this one. */
 #include "daemon/raftctl/setup/hosts.h"
 
+#include "daemon/raftctl/disk_read.h"
 #include "daemon/raftctl/raftctl.h"
 #include "common/base/assert.h"
 
@@ -9,6 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#define DISK_WAIT_MS 2000U
+
 bool hosts_is_here(const char *endpoint)
 {
 	static struct endpoint_addresses addresses;
@@ -16,12 +19,30 @@ bool hosts_is_here(const char *endpoint)
 	return r == 0 || r == -EADDRINUSE || r == -EACCES || r == -EEXIST;
 }
 
+struct data_directory {
+	const char *path;
+	bool exists;
+};
+
+static void test_existence(void *data)
+{
+	struct data_directory *directory = data;
+	directory->exists = access(directory->path, F_OK) == 0;
+}
+
+/* A directory that does not respond is on a disk of this host, so it counts as existing. */
+static bool has_data_directory(const struct config_member *member)
+{
+	struct data_directory directory = {.path = member->data};
+	return !disk_read_run(test_existence, &directory, sizeof directory, DISK_WAIT_MS) || directory.exists;
+}
+
 /* With `listen`, the address says little: several hosts may have the same private address, and all have 0.0.0.0. */
 bool hosts_has_member(const struct config_member *member)
 {
 	char bound[CONFIG_ENDPOINT_MAX + 1];
 	return hosts_is_here(config_bound_endpoint(member, member->client, bound)) &&
-	       (member->listen[0] == '\0' || access(member->data, F_OK) == 0);
+	       (member->listen[0] == '\0' || has_data_directory(member));
 }
 
 static struct host_entry *find_host(struct host_list *host_list, const struct config_member *member)

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 /* These sources of raftctl are included because unit tests do not link them. */
+#include "daemon/raftctl/disk_read.c"
 #include "daemon/raftctl/fail.c"
 #include "daemon/raftctl/progress.c"
 #include "daemon/raftctl/files.c"
