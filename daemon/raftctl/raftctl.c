@@ -92,6 +92,10 @@ int main(int argc, char **argv)
 			  .n_arguments = line.n_arguments,
 			  .program = line.program};
 	ctl.options.timeout_given = line.given[OPTION_timeout_ms];
+	struct time_budget budget;
+	time_budget_init(&budget, ctl.options.timeout_ms);
+	if (command_has_flag(line.command, COMMAND_HAS_TIME_BUDGET))
+		ctl.budget = &budget;
 	int code = run_command(&ctl, line.command, line.given[OPTION_config_path]);
 	links_close(&ctl.links);
 	/* The clients of the bridge run for a long time, and check their output as they go. */

@@ -45,7 +45,8 @@ struct ctl {
 	char **arguments;
 	char **program; /* The words of the program to run end with NULL. This is NULL if there are none. */
 	struct links links;
-	uint64_t deadline_us; /* Requests to the members fail at this time. */
+	struct time_budget *budget; /* This is NULL unless the command has the flag COMMAND_HAS_TIME_BUDGET. */
+	uint64_t deadline_us;	    /* Requests to the members fail at this time. */
 	bool wrote;   /* An earlier request has already modified the cluster, so error messages must not say "Nothing was changed". */
 	bool changed; /* init or join has changed a file, a unit or the membership. */
 	/* The result of the last successful ctl_ask. answer.data is valid until the next request. */
@@ -58,7 +59,7 @@ struct ctl {
 
 /* Returns the current time of CLOCK_MONOTONIC plus --timeout. */
 uint64_t ctl_deadline_us(const struct ctl *ctl);
-/* Returns how long to wait for something on this host that the command can do without, such as a disk. */
+/* Returns how long to wait for a disk or a program of this host. */
 uint64_t ctl_local_wait_ms(const struct ctl *ctl);
 /* Sleeps briefly before a condition is checked again. Returns false at once if the deadline has passed. */
 bool ctl_pause(uint64_t deadline_us);

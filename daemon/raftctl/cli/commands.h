@@ -38,10 +38,11 @@ enum command_flag {
 	COMMAND_READS_CONFIG = 1U << 4,	      /* The command reads or creates raft.conf itself, if it needs that file. */
 	/* The command is a client of the bridge. If raft.conf is unreadable, it uses the default socket. */
 	COMMAND_ASKS_BRIDGE = 1U << 5,
-	COMMAND_MAY_ASK_BRIDGE = 1U << 6, /* The command uses the bridge if the user has no credential. */
-	COMMAND_MAY_READ_FILE = 1U << 7,  /* With arguments, the command reads a backup and needs neither a member nor raft.conf. */
-	COMMAND_IS_HELP = 1U << 8,	  /* The command reads only these tables. */
-	COMMAND_ASKS_AGENT = 1U << 9,	  /* The command needs raft.conf, but neither a member nor a credential. */
+	COMMAND_MAY_ASK_BRIDGE = 1U << 6,   /* The command uses the bridge if the user has no credential. */
+	COMMAND_MAY_READ_FILE = 1U << 7,    /* With arguments, the command reads a backup and needs neither a member nor raft.conf. */
+	COMMAND_IS_HELP = 1U << 8,	    /* The command reads only these tables. */
+	COMMAND_ASKS_AGENT = 1U << 9,	    /* The command needs raft.conf, but neither a member nor a credential. */
+	COMMAND_HAS_TIME_BUDGET = 1U << 10, /* All steps of the command share --timeout; see cluster/time_budget.h. */
 };
 
 #define COMMAND_OPTIONS_MAX 16U

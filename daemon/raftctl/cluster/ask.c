@@ -28,7 +28,7 @@ uint64_t ctl_deadline_us(const struct ctl *ctl)
 
 uint64_t ctl_local_wait_ms(const struct ctl *ctl)
 {
-	return ctl->options.timeout_ms / 2;
+	return ctl->budget != NULL ? time_budget_local_wait_ms(ctl->budget) : ctl->options.timeout_ms;
 }
 
 bool ctl_pause(uint64_t deadline_us)
@@ -75,6 +75,7 @@ bool ctl_read_access(struct ctl *ctl)
 int ctl_open(const struct ctl *ctl, const struct config *config, uint64_t only_id, struct links *ret)
 {
 	int code = links_open(&ctl->access, config, only_id, ret);
+	ret->budget = ctl->budget;
 	if (ctl->options.timeout_given)
 		ret->connect_us = min_u64(ctl->options.timeout_ms * 1000u, CONNECT_US_MAX);
 	return code;

@@ -216,6 +216,12 @@ const struct kv_answer_body *links_take(struct links *links, unsigned k)
 /* Asks member `id`, or all members if `id` is 0. The earlier queries to all members are forgotten. */
 static void begin_poll(struct links *links, uint64_t id, uint8_t type, uint64_t connect_us, uint64_t answer_us)
 {
+	if (links->budget != NULL) {
+		uint64_t max_us = time_budget_member_wait_us(links->budget);
+		connect_us = min_u64(connect_us, max_us);
+		/* A member that misses one poll gets no second chance, so none may be too short for a busy host. */
+		answer_us = min_u64(max_u64(answer_us, links->connect_us + LINKS_REPLY_US), max_us);
+	}
 	links->connect_end_us = clock_us(CLOCK_MONOTONIC) + connect_us;
 	links->answer_end_us = clock_us(CLOCK_MONOTONIC) + answer_us;
 	links->leader_will_do = false;
@@ -232,6 +238,20 @@ void links_ask_all(struct links *links, uint8_t type, uint64_t connect_us, uint6
 	begin_poll(links, 0, type, connect_us, answer_us);
 }
 
+static bool is_awaited(const struct links *links, unsigned k)
+{
+	const struct link *link = &links->links[k];
+	bool has_timed_out_before = links->budget != NULL && time_budget_is_silent(links->budget, link->member->client);
+	return link->asked_id != 0 && !links_describe(links, k).rejected && !has_timed_out_before;
+}
+
+static void record_silent_members(const struct links *links)
+{
+	for (unsigned k = 0; k < links->n && links->budget != NULL; k++)
+		if (is_awaited(links, k))
+			time_budget_add_silent(links->budget, links->links[k].member->client);
+}
+
 const struct link *links_next_answer(struct links *links)
 {
 	for (;;) {
@@ -242,12 +262,16 @@ const struct link *links_next_answer(struct links *links)
 			const struct engine_member member = links_describe(links, k);
 			if (links_take(links, k) != NULL && link->answer.answer == KV_ANSWER_OK)
 				return link;
-			if (link->asked_id != 0 && !member.rejected)
+			if (is_awaited(links, k))
 				until_us = max_u64(until_us, member.up ? links->answer_end_us : links->connect_end_us);
 			leader_answered |= member.leads && link->asked_id == 0;
 		}
-		if (clock_us(CLOCK_MONOTONIC) >= until_us || (links->leader_will_do && leader_answered))
+		if (links->leader_will_do && leader_answered)
 			return NULL;
+		if (clock_us(CLOCK_MONOTONIC) >= until_us) {
+			record_silent_members(links);
+			return NULL;
+		}
 		links_wait(links, until_us);
 	}
 }

@@ -5,12 +5,16 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_LINKS_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_LINKS_H
 
+#include "daemon/raftctl/cluster/time_budget.h"
 #include "kv/client/links/access.h"
 #include "kv/client/engine/engine.h"
 #include "common/config/config.h"
 
 /* The id for an operator's query in a stream. Its reply is kept in links.stream_reply. */
 #define LINKS_STREAM_ID UINT64_MAX
+
+/* A connected member gets this extra time to reply to a poll, because its host may be busy. */
+#define LINKS_REPLY_US 500000U
 
 struct link {
 	const struct config_member *member;
@@ -28,7 +32,8 @@ struct links {
 	struct engine *engine;
 	struct member_connections *wires;
 	struct pool pool;
-	uint64_t connect_us; /* A member that is not connected after this time counts as unreachable. */
+	uint64_t connect_us;	    /* A member that is not connected after this time counts as unreachable. */
+	struct time_budget *budget; /* If the caller sets this, it limits the waits of links_ask_all and links_ask_one. */
 	unsigned n;
 	struct link links[RAFT_MEMBERS_MAX];
 	struct link stream_reply;

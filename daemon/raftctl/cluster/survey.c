@@ -8,9 +8,6 @@
 
 #include <inttypes.h>
 
-/* A connected member gets this extra time to reply, because its host may be busy. */
-#define REPLY_US 500000u
-
 /* A member that is in raft.conf but not in the cluster was usually removed and does not run, so raftctl waits only briefly for it. Once
  * the cluster's members have replied, raftctl waits as long again as they took, but at least 200 ms. */
 #define OTHERS_US_MIN 200000u
@@ -95,7 +92,7 @@ int survey_take(struct ctl *ctl, struct survey *ret)
 	if (ctl_open(ctl, &ctl->known, id, links) != CTL_OK)
 		return CTL_FAILED;
 	survey_ask(links, id != 0 ? 1 : ctl->config.n_members, min_u64(timeout_us, links->connect_us),
-		   min_u64(timeout_us, links->connect_us + REPLY_US), ret);
+		   min_u64(timeout_us, links->connect_us + LINKS_REPLY_US), ret);
 	(void)links_report_refusal(links);
 	drop_replies_of_others(ret);
 	ret->leader = status_leader(ret->members, ret->n_members);

@@ -21,7 +21,7 @@ static const char *ask_bridge(const struct ctl *ctl, bool *ret_has_old_gateway)
 	struct bridge_connection connection = {.fd = -1};
 	if (!connection_open(&connection, &ctl->options))
 		return NULL;
-	connection_limit(&connection, ctl->options.timeout_ms);
+	connection_limit(&connection, ctl_local_wait_ms(ctl));
 	const char *answer = connection_write(&connection, request, strlen(request)) ? connection_read(&connection) : NULL;
 	connection_close(&connection);
 	if (answer == NULL)

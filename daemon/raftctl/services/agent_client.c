@@ -50,7 +50,7 @@ int agent_request(const struct ctl *ctl, const char *request, json_t **ret, stru
 				   connection.error_text);
 		return CTL_UNREACHABLE;
 	}
-	connection_limit(&connection, ctl->options.timeout_ms);
+	connection_limit(&connection, ctl_local_wait_ms(ctl));
 	struct file_text reply = {0};
 	*why = path_format("the agent does not reply; see 'systemctl status raft-agent'");
 	int code = exchange(&connection, request, &reply) ? parse_reply(reply.bytes, ret, why) : CTL_TIMEOUT;

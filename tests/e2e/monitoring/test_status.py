@@ -1,12 +1,14 @@
 """Tests what `status` concludes when members are missing, or cannot be asked yet."""
 
 import os
+import pathlib
 import socket
 import subprocess
 
+import pytest
 from cluster import Cluster, wait_for
 
-NEGATIVE = 1
+NEGATIVE, UNREACHABLE = 1, 3
 
 
 def test_the_first_status_of_a_new_bridge_is_complete(env):
@@ -67,3 +69,21 @@ def test_status_tells_an_unreachable_leader_from_none(env):
         result = wait_for_status(cluster, f"cannot ask the leader (member {leader} in term")
         os.rename(f"{path}.hidden", path)
         assert result.returncode == NEGATIVE and b"Recover from" not in result.stdout, result
+
+
+@pytest.mark.cluster(n_members=1)
+@pytest.mark.parametrize("command", ["status", "health"])
+def test_a_silent_member_is_awaited_only_once(cluster, command):
+    """Each step of the command would otherwise take the timeout anew. This member wakes up after the first step, which is too late."""
+    # raftctl reads the saved members between its first and second step, so a named pipe there shows when that is.
+    saved = pathlib.Path(cluster.data(1), "members")
+    wait_for(saved.exists, 30, "the member to save the members")
+    cluster.members[1].pause()
+    saved.unlink()
+    os.mkfifo(saved)
+    with subprocess.Popen(cluster.raftctl_command(command), stdout=subprocess.PIPE, text=True) as raftctl:
+        with saved.open("wb"):
+            saved.unlink()
+            cluster.members[1].resume()
+        output = raftctl.communicate(timeout=30)[0]
+    assert raftctl.returncode == UNREACHABLE and "unreachable" in output, output
