@@ -1,6 +1,7 @@
 /* See survey.h. */
 #include "daemon/raftctl/cluster/survey.h"
 
+#include "daemon/raftctl/cluster/named_leaders.h"
 #include "daemon/raftctl/cluster/saved.h"
 #include "kv/client/links/member_connections.h"
 #include "common/base/clock.h"
@@ -54,6 +55,7 @@ void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_repl
 		return;
 	const struct kv_answer_body *answer = links_ask_one(&links, leader, KV_REQUEST_STATUS, links.connect_us);
 	if (answer != NULL && kv_status_decode(answer->data, answer->size, &status) && status.id == leader) {
+		ret->leader = status;
 		ret->leader_is_old = !kv_status_has(&status, KV_FACT_missing_followers);
 		ret->asked_us = clock_us(CLOCK_MONOTONIC);
 		answer = ret->leader_is_old ? NULL : links_ask_one(&links, leader, KV_REQUEST_REPLICATION, links.connect_us);
@@ -100,6 +102,7 @@ int survey_take(struct ctl *ctl, struct survey *ret)
 	ctl_ask_replication(ctl, ctl->options.live ? 0 : leader_id, &ret->replication);
 	for (unsigned k = 0; k < ret->n_members; k++)
 		ret->members[k].replication = kv_replication_find(&ret->replication.table, ret->members[k].id);
+	named_leaders_check(ret);
 	return CTL_OK;
 }
 

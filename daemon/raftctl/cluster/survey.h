@@ -14,6 +14,7 @@ struct ctl_replication {
 	struct kv_replication table; /* The leader's table of followers. It is empty if the leader did not send it. */
 	bool leader_is_old;	     /* The leader is older than version 0.5, so it cannot send its table of followers. */
 	uint64_t asked_us;
+	struct kv_member_status leader; /* The status of the member that was asked. Its id is 0 if that member did not reply. */
 };
 
 /* Asks the member with the id `leader` for its table of followers. If `leader` is 0, *ret stays empty. */
@@ -29,9 +30,10 @@ struct survey {
 	bool refuses[RAFT_MEMBERS_MAX]; /* The member rejects this host's credentials, and `refusals` has the reason. */
 	enum transport_refusal refusals[RAFT_MEMBERS_MAX];
 	/* Only survey_take fills the remaining fields. */
-	bool is_other[RAFT_MEMBERS_MAX];       /* Another member replies at this one's address. */
-	const struct kv_member_status *leader; /* NULL: no member that replied is the leader */
-	struct ctl_replication replication;    /* members[k].replication points into this table. */
+	bool is_other[RAFT_MEMBERS_MAX];	    /* Another member replies at this one's address. */
+	bool is_leader_confirmed[RAFT_MEMBERS_MAX]; /* The leader that this member names has replied, and still leads. */
+	const struct kv_member_status *leader;	    /* NULL: no member that replied is the leader */
+	struct ctl_replication replication;	    /* members[k].replication points into this table. */
 };
 
 /* Asks the members of all links for their status, and waits as links_ask_all says. */

@@ -58,8 +58,17 @@ static const char *name_check(uint64_t check, char ret[NAME_SIZE])
 	return ret;
 }
 
-static void print_checks(const struct status_member *member, uint64_t checks)
+/* Returns the checks that the member passes only for lack of a leader that could contradict it. */
+static uint64_t unconfirmed_checks(const struct survey *survey, unsigned k)
 {
+	const uint64_t about_leader = KV_CHECK_LEADER | KV_CHECK_APPLIED | KV_CHECK_HEARD | KV_CHECK_LOG;
+	return survey->is_leader_confirmed[k] ? 0 : about_leader & ~status_failed_checks(&survey->members[k]);
+}
+
+static void print_checks(const struct survey *survey, unsigned k, uint64_t checks)
+{
+	const struct status_member *member = &survey->members[k];
+	uint64_t unconfirmed = unconfirmed_checks(survey, k);
 	char name[NAME_SIZE], version[STATUS_VERSION_SIZE];
 	status_format_version(version, member->status.version);
 	for (; checks != 0; checks &= checks - 1) {
@@ -67,6 +76,10 @@ static void print_checks(const struct status_member *member, uint64_t checks)
 		bool failed = (status_failed_checks(member) & check) != 0;
 		if ((status_unknown_checks(member) & check) != 0)
 			printf("  [?]%s: unknown, version %s does not report it\n", name_check(check, name), version);
+		else if ((unconfirmed & check) == KV_CHECK_LEADER)
+			printf("  [?]leader: member %" PRIu64 " does not reply to this host, and may have failed\n", member->status.leader);
+		else if ((unconfirmed & check) != 0)
+			printf("  [?]%s: unknown without a leader\n", name_check(check, name));
 		else
 			printf("  [%c]%s\n", failed ? '-' : '+', kv_check_text(check, failed));
 	}
@@ -99,7 +112,7 @@ static void print_text(const struct health_command *health)
 			continue;
 		}
 		printf("member %" PRIu64 ": %s%s\n", member->id, verdicts[evaluate(health, k)], health->healthy_word);
-		print_checks(member, health->checks);
+		print_checks(survey, k, health->checks);
 		if (health->joining[k])
 			printf("  [-]" JOINING_NAME ": the member is copying the data and is not a voter yet\n");
 		if ((member->status.alarms & (KV_ALARM_CLUSTER_TIME | KV_ALARM_HOST_CLOCK)) != 0)
@@ -126,7 +139,7 @@ static void write_json(const struct health_command *health, struct json *json)
 	for (unsigned k = 0; k < survey->n; k++) {
 		const struct status_member *member = &survey->members[k];
 		uint64_t failed = member->has_status ? status_failed_checks(member) & checks : 0;
-		uint64_t unknown = member->has_status ? status_unknown_checks(member) & checks : 0;
+		uint64_t unknown = member->has_status ? (status_unknown_checks(member) | unconfirmed_checks(survey, k)) & checks : 0;
 		char name[NAME_SIZE];
 		if (!survey_shows(survey, k))
 			continue;

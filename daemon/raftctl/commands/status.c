@@ -215,9 +215,10 @@ static void print_headline(const struct config *config, const struct survey *sur
 		printf("leader %" PRIu64 " in term %" PRIu64, survey->leader->id, term);
 	else if (n_reachable == 0)
 		printf("cannot ask any member, state unknown");
+	else if (informed != NULL && survey->n_members == 1 && survey->is_leader_confirmed[0])
+		printf("the leader was not asked (member %" PRIu64 " in term %" PRIu64 ")", informed->leader, term);
 	else if (informed != NULL)
-		printf("%s (member %" PRIu64 " in term %" PRIu64 ")",
-		       survey->n_members == 1 ? "the leader was not asked" : "cannot ask the leader", informed->leader, term);
+		printf("cannot ask the leader (member %" PRIu64 " in term %" PRIu64 "), which may have failed", informed->leader, term);
 	else if (term == 0)
 		printf("%s", n_reachable < survey->n_members ? "no leader is known (cannot ask any member that has data)"
 							     : "no leader, because no member has data yet");
@@ -331,8 +332,8 @@ static void advise(const struct ctl *ctl, const struct survey *survey)
 	const struct status_quorum quorum = status_count_quorum(survey->members, survey->n_members);
 	bool has_leader = status_find_informed(survey->members, survey->n_members) != NULL;
 	if (has_leader && survey->leader == NULL)
-		printf("\nthe other members follow a leader that this host cannot ask. If this lasts, check the firewall of the leader's\n"
-		       "client port, and the credentials of this host.\n");
+		printf("\nthe last known leader does not reply to this host. If it has failed, the other members notice that within\n"
+		       "seconds. If they go on naming it, check the firewall of its client port, and the credentials of this host.\n");
 	if (n > 0 && has_data && !has_leader && quorum.reachable <= (quorum.voters > 0 ? quorum.voters : survey->n_members) / 2)
 		printf("\na leader needs a quorum, which is more than half of the voters. Start the missing members, or repair the "
 		       "network.\n"
