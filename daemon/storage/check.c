@@ -43,6 +43,19 @@ static void note(struct walk *walk, const char *file, uint64_t offset, const cha
 	walk->check->report(walk->check->arg, STORAGE_FINDING_NOTE, file, offset, what);
 }
 
+/* The check ends here, because the files after this one would seem to lack what it holds. */
+static int stop_at_newer(struct walk *walk, const char *file, uint64_t offset)
+{
+	walk->check->report(walk->check->arg, STORAGE_FINDING_NEWER, file, offset, "was written in a newer format");
+	return STORAGE_E_VERSION;
+}
+
+static void record_level(struct walk *walk, uint32_t level)
+{
+	if (level > walk->check->level)
+		walk->check->level = level;
+}
+
 /* Records --------------------------------------------------------------------------------------------- */
 
 enum seen { SEEN_RECORD, SEEN_NOTHING, SEEN_BROKEN, SEEN_NEWER };
@@ -148,6 +161,7 @@ static int follow(struct walk *walk, const struct file *file, uint64_t offset, c
 	walk->flush = record->flush;
 	walk->checksum = record->checksum;
 	walk->check->records++;
+	record_level(walk, record->level);
 	return 0;
 }
 
@@ -175,9 +189,8 @@ static int walk_records(struct walk *walk, const struct file *file, bool last)
 			return r;
 		walk->offset = offset;
 		if (seen == SEEN_NEWER)
-			damage(walk, file->name, offset,
-			       "was written by a newer version: check it with that version's raftctl");
-		else if (next < file->size)
+			return stop_at_newer(walk, file->name, offset);
+		if (next < file->size)
 			damage(walk, file->name, offset, "the record is invalid, but valid records follow it");
 		else if (last && recovery_cannot_read(&walk->recovery, file, offset,
 						      seen == SEEN_BROKEN ? record.length : FORMAT_SECTOR))
@@ -216,6 +229,7 @@ static int follow_header(struct walk *walk, const struct file *file, const struc
 	if (walk->has_chain && !chained)
 		damage(walk, walk->file->name, walk->offset,
 		       "the record is invalid, but a later segment shows that it was written");
+	record_level(walk, segment->level);
 	walk->identity = segment->identity;
 	walk->has_identity = true;
 	walk->flush = segment->prev_flush;
@@ -253,9 +267,7 @@ static int walk_segment(struct walk *walk, const struct file *file, bool first, 
 		walk->has_chain = false;
 		break;
 	case FORMAT_NEWER:
-		damage(walk, file->name, 0, "was written by a newer version: check it with that version's raftctl");
-		readable = false;
-		break;
+		return stop_at_newer(walk, file->name, 0);
 	}
 	if (readable)
 		return walk_records(walk, file, last);
@@ -279,6 +291,8 @@ static int check_snapshot(struct walk *walk, const struct file *file, struct new
 	const struct snapshot_header *header = &verdict.parser.header;
 	if (verdict.result == -ENOMEM)
 		return verdict.result;
+	if (verdict.result == STORAGE_E_VERSION)
+		return stop_at_newer(walk, file->name, 0);
 	walk->check->bytes += file->size;
 	if (verdict.result != 0)
 		damage(walk, file->name, verdict.parser.chain.offset, verdict.what);
@@ -288,6 +302,7 @@ static int check_snapshot(struct walk *walk, const struct file *file, struct new
 		damage(walk, file->name, 0, "belongs to another cluster");
 	else {
 		walk->check->snapshots++;
+		record_level(walk, header->level);
 		*newest = (struct newest){.file = file, .index = header->index, .term = header->term};
 	}
 	return 0;

@@ -29,6 +29,9 @@
 #define MIB (UINT64_C(1) << 20)
 #define SNAPSHOT_PREFIX "snapshot-"
 
+/* read_snapshot returns this very pointer, because the problem needs other advice than the rest. */
+static const char newer_release[] = "a newer release wrote it";
+
 /* Memory ---------------------------------------------------------------------------------------------- */
 
 static uint64_t available_memory(void)
@@ -146,14 +149,17 @@ static const char *read_snapshot(struct replay *replay, int fd, struct kv_store_
 		ssize_t size = pread(fd, block, sizeof block, (off_t)parser.chain.offset);
 		if (size < 0)
 			return strerror(errno);
-		if (snapshot_parse(&parser, block, (size_t)size, &found) != SNAPSHOT_OK)
+		enum snapshot_result parsed = snapshot_parse(&parser, block, (size_t)size, &found);
+		if (parsed == SNAPSHOT_NEWER)
+			return newer_release;
+		if (parsed != SNAPSHOT_OK)
 			return "it is corrupt, or the member has just removed it";
 		if (found.part == SNAPSHOT_PART_BLOCK)
 			r = kv_store_load_feed(loader, found.payload, found.payload_size);
 		if (found.part != SNAPSHOT_PART_HEADER)
 			continue;
 		if (!snapshot_meta_decode(found.payload, found.payload_size, &replay->base.time_ms, &config))
-			return "it is corrupt";
+			return parser.header.level > RAFT_LEVEL_MAX ? newer_release : "it is corrupt";
 		if (is_other_cluster(replay, parser.header.cluster_id, config.identity))
 			return "it belongs to another cluster";
 		replay->base.revision = parser.header.index;
@@ -162,6 +168,8 @@ static const char *read_snapshot(struct replay *replay, int fd, struct kv_store_
 		kv_store_load_between(loader, 0, parser.header.index);
 	}
 	r = kv_store_load_finish(loader, &replay->store);
+	if (r == KV_LOAD_VERSION)
+		return newer_release;
 	return r == KV_LOAD_OK ? NULL : r == KV_LOAD_MEMORY ? "this host has too little free memory" : kv_load_result_name(r);
 }
 
@@ -197,6 +205,8 @@ int replay_load_snapshot(struct replay *replay)
 	if (fd >= 0)
 		(void)close(fd);
 	kv_store_load_free(loader);
+	if (problem == newer_release)
+		return ctl_fail(CTL_FAILED, "cannot load %s: %s. Install the raftctl of the member's release", path.text, problem);
 	if (problem != NULL)
 		return ctl_fail(CTL_FAILED, "cannot load %s: %s. Try again, or on another member's host, or add --backup FILE", path.text,
 				problem);

@@ -28,6 +28,15 @@ static int fail_to_read(const struct backup_file *backup)
 	return ctl_fail(CTL_FAILED, "cannot read %s: %s", backup->name, strerror(errno));
 }
 
+/* The exit status is never backup->invalid, because a newer raftctl may well find the backup intact. */
+static int reject_newer(const struct backup_file *backup)
+{
+	return ctl_fail(CTL_FAILED,
+			"%s is from a newer version than this raftctl supports. Install the release of raft-kv that wrote it, or a later "
+			"one; this is " RAFT_KV_VERSION,
+			backup->name);
+}
+
 /* Explains a header that could not be decoded. People compress backups, so the usual formats are recognised. */
 static int reject_header(const struct backup_file *backup, const uint8_t *bytes, size_t size, int result)
 {
@@ -47,7 +56,9 @@ static int reject_header(const struct backup_file *backup, const uint8_t *bytes,
 		return ctl_fail(backup->invalid, "%s is empty; copy the backup again", backup->name);
 	if (result == KV_BACKUP_SHORT && memcmp(bytes, "RKVB", size < 4 ? size : 4) == 0)
 		return ctl_fail(backup->invalid, "%s is truncated within its header; copy the backup again", backup->name);
-	return ctl_fail(result == KV_BACKUP_BAD_VERSION ? CTL_FAILED : backup->invalid, "%s is %s", backup->name,
+	if (result == KV_BACKUP_BAD_VERSION)
+		return reject_newer(backup);
+	return ctl_fail(backup->invalid, "%s is %s", backup->name,
 			kv_backup_result_name(result == KV_BACKUP_SHORT ? KV_BACKUP_MAGIC : result));
 }
 
@@ -58,14 +69,17 @@ static int read_body(const struct backup_file *backup, const struct kv_backup_he
 	XXH3_state_t *hash = XXH3_createState();
 	int code = chunk != NULL && hash != NULL ? CTL_OK : ctl_out_of_memory();
 	uint64_t total = 0;
+	bool has_unknown_version = false;
 	size_t size;
 	if (code == CTL_OK)
 		(void)XXH3_64bits_reset(hash);
 	while (code == CTL_OK && (size = fread(chunk, 1, CHUNK_BYTES, backup->file)) > 0) {
 		hash_add(hash, chunk, size);
 		total += size;
-		int r = loader != NULL ? kv_store_load_feed(loader, chunk, size) : KV_LOAD_OK;
-		if (r == KV_LOAD_MEMORY)
+		int r = loader != NULL && !has_unknown_version ? kv_store_load_feed(loader, chunk, size) : KV_LOAD_OK;
+		if (r == KV_LOAD_VERSION)
+			has_unknown_version = true; /* Only the checksum shows whether a newer release wrote it, or it is corrupt. */
+		else if (r == KV_LOAD_MEMORY)
 			code = ctl_out_of_memory();
 		else if (r != KV_LOAD_OK)
 			code = ctl_fail(backup->invalid, "%s is corrupt at byte %" PRIu64 ": %s", backup->name,
@@ -78,6 +92,8 @@ static int read_body(const struct backup_file *backup, const struct kv_backup_he
 				backup->name, KV_BACKUP_HEADER_SIZE + total, KV_BACKUP_HEADER_SIZE + header->size);
 	if (code == CTL_OK && (total != header->size || XXH3_64bits_digest(hash) != header->checksum))
 		code = ctl_fail(backup->invalid, "%s is %s", backup->name, kv_backup_result_name(KV_BACKUP_DAMAGED));
+	if (code == CTL_OK && has_unknown_version)
+		code = reject_newer(backup);
 	(void)XXH3_freeState(hash);
 	free(chunk);
 	return code;

@@ -16,6 +16,16 @@ static void print_finding(void *arg, enum storage_finding finding, const char *f
 	       what);
 }
 
+static int report_newer_format(const char *directory, uint64_t damages)
+{
+	ctl_note("a newer release wrote %s, so the check is incomplete. Keep the directory as it is. Install that release, or a later "
+		 "one, and check again; this is " RAFT_KV_VERSION,
+		 directory);
+	if (damages == 0)
+		return CTL_FAILED;
+	return ctl_fail(CTL_NEGATIVE, "%" PRIu64 " corruptions were found in the part that this release can read", damages);
+}
+
 int ctl_check(struct ctl *ctl)
 {
 	struct storage_check check = {.report = print_finding};
@@ -36,6 +46,12 @@ int ctl_check(struct ctl *ctl)
 	disk->ops->close(disk);
 	if (r < 0)
 		return ctl_fail(CTL_FAILED, "cannot read %s: %s", ctl->options.data, strerror(-r));
+	if (r == STORAGE_E_VERSION)
+		return report_newer_format(ctl->options.data, check.damages);
+	if (check.level > RAFT_LEVEL_MAX)
+		ctl_note("a newer release wrote %s at feature level %u, and this one supports levels up to %u. Install that "
+			 "release before you start the member",
+			 ctl->options.data, check.level, RAFT_LEVEL_MAX);
 	if (r == 0 && check.segments == 0 && check.snapshots == 0)
 		return ctl_fail(CTL_FAILED,
 				"%s contains no member's log, so there is nothing to check. Is it the right directory?",

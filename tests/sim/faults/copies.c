@@ -199,7 +199,8 @@ static void conclude(struct experiment *experiment)
 	int checked = storage_check(&experiment->copy.base, &check);
 	open_copy(experiment->sim, &experiment->copy, &experiment->options, &opened);
 	bool judged = !experiment->is_nonsense;
-	if (experiment->is_damaged && checked != STORAGE_E_CORRUPT)
+	bool is_newer = experiment->expected == STORAGE_E_VERSION;
+	if (experiment->is_damaged && checked != (is_newer ? STORAGE_E_VERSION : STORAGE_E_CORRUPT))
 		fail(experiment, "the check finds nothing", &opened);
 	if (experiment->expected != ANYTHING && opened.result != experiment->expected)
 		fail(experiment, "something else is expected", &opened);
