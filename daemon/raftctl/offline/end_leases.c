@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 /* A TTL can be two days, and a disaster recovery cannot wait for so long. */
-#define WAIT_MAX_MS 60000U
+#define WAIT_MS 60000U
 
 struct lease_totals {
 	unsigned n_timed, n_endless;
@@ -42,23 +42,26 @@ static void print_if_endless(void *file, const struct kv_inherited_lease *lease)
 
 static void print_if_long(void *file, const struct kv_inherited_lease *lease)
 {
-	if (trusted_ms(lease) <= WAIT_MAX_MS)
+	if (trusted_ms(lease) <= WAIT_MS)
 		return;
 	(void)fprintf(file, "  %-7s ", ctl_span(trusted_ms(lease)).text);
 	ctl_print_word(file, lease->name, lease->name_size);
 	(void)fputc('\n', file);
 }
 
-static void wait_for_holders(const struct kv_store *store, uint64_t longest_ms)
+void warn_of_unseen_holders(void)
 {
-	if (longest_ms > WAIT_MAX_MS) {
-		ctl_note("the holders of these leases can rely on their locks for longer than raftctl waits. Stop them before you start "
-			 "the member:");
-		kv_store_visit_leases(store, print_if_long, stderr);
-	}
-	unsigned seconds = (unsigned)((min_u64(longest_ms, WAIT_MAX_MS) + 999) / 1000);
-	ctl_note("waiting %u s, so that running holders notice the loss of their locks. If all are stopped, you can interrupt this and "
-		 "add --no-wait",
+	ctl_note("clients may hold locks that these data do not show. Stop or fence them before you start the member, unless the old "
+		 "cluster has been down for their whole TTL plus lock-delay. Otherwise a lock can have two holders; see \"Locks after a "
+		 "restore or a recovery\" in raft-kv-recovery(7)");
+}
+
+/* The wait does not depend on the leases in the store, because it is also for those that were granted later. */
+static void wait_for_holders(void)
+{
+	unsigned seconds = WAIT_MS / 1000;
+	ctl_note("waiting %u s, which is enough for the holders whose TTL plus lock-delay is not longer. If all holders are stopped, you "
+		 "can interrupt this and add --no-wait",
 		 seconds);
 	while (seconds > 0)
 		seconds = sleep(seconds);
@@ -73,10 +76,15 @@ void end_inherited_leases(struct kv_store *store, uint64_t index, bool waits)
 			 "outdated ones with 'raftctl lease revoke NAME':");
 		kv_store_visit_leases(store, print_if_endless, stderr);
 	}
-	if (totals.n_timed > 0) {
+	if (totals.n_timed > 0)
 		ctl_note("ending %u %s with a TTL", totals.n_timed, totals.n_timed == 1 ? "lease or session" : "leases or sessions");
-		if (waits)
-			wait_for_holders(store, totals.longest_ms);
+	if (totals.longest_ms > WAIT_MS) {
+		ctl_note("the holders of these leases can rely on their locks for longer than a minute. Stop them before you start the "
+			 "member:");
+		kv_store_visit_leases(store, print_if_long, stderr);
 	}
+	warn_of_unseen_holders();
+	if (waits)
+		wait_for_holders();
 	kv_store_end_timed_leases(store, index);
 }

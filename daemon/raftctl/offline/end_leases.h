@@ -8,7 +8,10 @@
 
 #include "kv/store/store.h"
 
-/* Reports the leases on stderr, and sleeps for up to a minute if `waits` is set. The new cluster's log begins after `index`. */
+/* Reports the leases on stderr, and sleeps for a minute if `waits` is set. The new cluster's log begins after `index`. */
 void end_inherited_leases(struct kv_store *store, uint64_t index, bool waits);
+
+/* Says what to do about the holders of locks that are newer than the data. end_inherited_leases calls this too. */
+void warn_of_unseen_holders(void);
 
 #endif

@@ -8,6 +8,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "daemon/raftctl/offline/data_directory.h"
+#include "daemon/raftctl/offline/end_leases.h"
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "common/base/minmax.h"
@@ -135,6 +136,7 @@ static void warn(const struct recovered *recovered, const char *directory)
 		      "  - Acknowledged writes that had not reached this member are LOST.\n"
 		      "  - Entries after %" PRIu64 " may never have been committed. They count as committed from now on.\n"
 		      "  - Leases and sessions with a TTL end, and lose their locks.\n"
+		      "  - Clients may hold locks that had not reached this member. Stop them, or a lock can have two holders.\n"
 		      "  - Keys will expire by the clock of this host alone. Check its date before you start the member.\n"
 		      "  - The other members cannot keep their data. They stop serving when they reach this member at its\n"
 		      "    present address. Move their data directories aside. Then add them with 'raftctl member add'.\n",
@@ -188,15 +190,18 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	return code;
 }
 
-/* Finishes a recovery that was interrupted while it moved files. The new files are already complete at that stage. */
+/* Finishes a recovery that was interrupted while it moved files. The new files are already complete at that stage, and the
+ * wait for lock holders is over. */
 static int resume(const struct ctl *ctl, const char *directory)
 {
 	if (!ctl->options.yes)
 		return ctl_fail(CTL_USAGE, "an earlier recovery of %s was interrupted. Add --yes to finish it", directory);
 	int code = replace_resume(directory);
-	if (code == CTL_OK)
-		printf("OK finished the interrupted recovery of %s\n", directory);
-	return code;
+	if (code != CTL_OK)
+		return code;
+	warn_of_unseen_holders();
+	printf("OK finished the interrupted recovery of %s\n", directory);
+	return CTL_OK;
 }
 
 static int recover(const struct ctl *ctl, const char *directory, struct recovered *recovered)

@@ -19,7 +19,7 @@ def test_ttl_after_a_recovery(cluster):
     cluster.wait_agreement()
     for member in cluster.members.values():
         member.kill()
-    done(cluster.raftctl("--id", 2, "recover", "--data", cluster.data(2), "--yes"))
+    done(cluster.raftctl("--id", 2, "recover", "--no-wait", "--data", cluster.data(2), "--yes"))
     cluster.members[2].start()
     wait_ttl_works(cluster)
 

@@ -104,7 +104,7 @@ class Restored(Unstarted):
 
     def __init__(self, env, n_members, file, name="e2e"):
         super().__init__(env, n_members=n_members, name=name)
-        self.words = done(self.raftctl("restore", "--data", self.data(1), file))
+        self.words = done(self.raftctl("restore", "--no-wait", "--data", self.data(1), file))
 
     def start(self):
         for k in self.ids:
@@ -217,7 +217,7 @@ def test_a_restored_cluster_takes_all_requests_before_the_others_start(env):
         file = f"{cluster.dir}/backup"
         done(cluster.raftctl("backup", file))
         with Unstarted(env, n_members=3) as restored:
-            done(restored.raftctl("restore", "--data", restored.data(1), file))
+            done(restored.raftctl("restore", "--no-wait", "--data", restored.data(1), file))
             restored.members[1].start()
             restored.bridge.start()
             restored.wait_leader()
@@ -228,7 +228,7 @@ def test_a_restored_cluster_takes_all_requests_before_the_others_start(env):
             restored.wait_voters([1, 2, 3])
             restored.wait_agreement()
         with Unstarted(env, n_members=3, raft={"feature_level_max": 3}) as held:
-            done(held.raftctl("restore", "--data", held.data(1), file))
+            done(held.raftctl("restore", "--no-wait", "--data", held.data(1), file))
             held.members[1].start()
             held.wait_leader()
             assert b"\nfeature level 3" in b"\n" + held.raftctl("status").stdout
@@ -243,7 +243,7 @@ def restore_only_member_1(cluster):
         cluster.members[k].stop()
     shutil.rmtree(cluster.data(1))
     os.mkdir(cluster.data(1), 0o700)
-    done(cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), file))
+    done(cluster.raftctl("--id", 1, "restore", "--no-wait", "--data", cluster.data(1), file))
 
 
 def test_members_with_old_data_neither_join_nor_take_over_a_restored_cluster(env):
@@ -280,7 +280,7 @@ def test_a_backup_that_was_restored_on_two_members(env):
         done(cluster.raftctl("backup", file))
         with Unstarted(env, n_members=3) as restored:
             for k in (1, 2):
-                done(restored.raftctl("--id", k, "restore", "--data", restored.data(k), file))
+                done(restored.raftctl("--id", k, "restore", "--no-wait", "--data", restored.data(k), file))
             for _ in range(2):
                 restored.members[1].start()
                 restored.wait_leader()
@@ -375,7 +375,7 @@ def test_restore_takes_the_time_of_the_backup(env):
         assert before <= int.from_bytes(time_bytes, "little") <= cluster.member_status()[1]["time_ms"]
         os.utime(file, (1000, 1000))
         directory.mkdir()
-        done(cluster.raftctl("restore", "--id", 1, "--force", "--data", directory, file))
+        done(cluster.raftctl("restore", "--no-wait", "--id", 1, "--force", "--data", directory, file))
         (snapshot,) = directory.glob("snapshot-*")
         assert time_bytes in snapshot.read_bytes()
 
@@ -498,7 +498,7 @@ def test_bad_backups_are_refused(env):
         cluster.new_member(2)
         with open(f"{cluster.dir}/bad", "wb") as copy:
             copy.write(good)
-        result = cluster.raftctl("restore", "--id", 2, "--data", empty, f"{cluster.dir}/bad")
+        result = cluster.raftctl("restore", "--no-wait", "--id", 2, "--data", empty, f"{cluster.dir}/bad")
         refused(result, "member 1 at")
         assert os.listdir(empty) == []
         cluster.forget_member(2)
@@ -508,7 +508,7 @@ def test_bad_backups_are_refused(env):
         other = f"{cluster.dir}/other.conf"
         with open(cluster.config, encoding="ascii") as file, open(other, "w", encoding="ascii") as copy:
             copy.write(file.read().replace("name = e2e", "name = shop"))
-        command = ["--id", 1, "restore", "--data", cluster.data(1), f"{cluster.dir}/bad"]
+        command = ["--id", 1, "restore", "--no-wait", "--data", cluster.data(1), f"{cluster.dir}/bad"]
         refused(cluster.raftctl(*command, config=other), "another cluster than shop")
 
 
@@ -525,7 +525,7 @@ def test_restore_leaves_a_directory_alone_that_holds_other_things(env):
         os.mkdir(new_home)
         shutil.copy(cluster.config, f"{new_home}/.profile")
         for directory, names in ((home, ["letter.tmp"]), (new_home, [".profile"]), (f"{cluster.dir}/data", ["1"])):
-            result = cluster.raftctl("restore", "--id", 1, "--data", directory, f"{cluster.dir}/backup")
+            result = cluster.raftctl("restore", "--no-wait", "--id", 1, "--data", directory, f"{cluster.dir}/backup")
             assert os.listdir(directory) == names, result
             refused(result, "is not empty")
 
@@ -542,7 +542,7 @@ def test_restore_takes_the_directory_of_a_member_that_waited_for_a_cluster(env):
         cluster.members[1].start()
         wait_for(lambda: os.path.exists(f"{cluster.data(1)}/promise"), 20, "member 1 to begin")
         cluster.members[1].stop()
-        done(cluster.raftctl("restore", "--id", 1, "--data", cluster.data(1), f"{cluster.dir}/backup"))
+        done(cluster.raftctl("restore", "--no-wait", "--id", 1, "--data", cluster.data(1), f"{cluster.dir}/backup"))
         for k in cluster.ids:
             cluster.members[k].start()
         cluster.restart_bridge()
@@ -631,7 +631,7 @@ def test_recover_makes_a_cluster_of_one(env):
         unsure = cluster.raftctl("recover", "--data", data)
         assert unsure.returncode == 2 and b"LOST" in unsure.stderr and b"--yes" in unsure.stderr, unsure
         assert sorted(os.listdir(data)) == before
-        done(cluster.raftctl("recover", "--data", data, "--yes"))
+        done(cluster.raftctl("recover", "--no-wait", "--data", data, "--yes"))
         assert sorted(os.listdir(data + ".before-recovery")) == before
         cluster.members[survivor].start()
         voters = cluster.wait_voters([survivor])
@@ -655,7 +655,7 @@ def test_lost_members_that_come_back_after_a_recovery(env):
         cluster.wait_agreement()
         for k in cluster.ids:
             cluster.members[k].stop()
-        done(cluster.raftctl("recover", "--data", cluster.data(1), "--yes"))
+        done(cluster.raftctl("recover", "--no-wait", "--data", cluster.data(1), "--yes"))
         cluster.members[1].start()
         cluster.wait_voters([1])
         cluster.restart_bridge()
@@ -675,7 +675,7 @@ def test_lost_members_that_come_back_after_a_recovery(env):
         for k in (2, 3):
             assert "no leader for" not in cluster.members[k].log_since_start(), "it would lead to a second recovery"
             cluster.members[k].stop()
-            again = cluster.raftctl("recover", "--data", cluster.data(k), "--yes")
+            again = cluster.raftctl("recover", "--no-wait", "--data", cluster.data(k), "--yes")
             refused(again, "The cluster was recovered or restored without this data directory")
             cluster.wipe(k)
             cluster.members[k].start()
@@ -706,7 +706,7 @@ def test_recover_from_a_term_that_no_elections_led_to(env):
             wait_for(followed, 10, "the term to be taken over", interval=0.1)
         for k in cluster.ids:
             cluster.members[k].stop()
-        done(cluster.raftctl("recover", "--data", cluster.data(2), "--yes"))
+        done(cluster.raftctl("recover", "--no-wait", "--data", cluster.data(2), "--yes"))
         cluster.members[2].start()
         wait_for(lambda: "became leader of term 100009" in cluster.members[2].log_since_start(), 10, "member 2 to lead")
         cluster.forget_member(1)
@@ -717,7 +717,7 @@ def test_recover_where_nothing_is_renamed_without_replacing(env):
     with Cluster(env, n_members=1) as cluster:
         pairs = fill(cluster, 100)
         cluster.members[1].kill()
-        done(raftctl_on_nfs(cluster, "recover", "--data", cluster.data(1), "--yes"))
+        done(raftctl_on_nfs(cluster, "recover", "--no-wait", "--data", cluster.data(1), "--yes"))
         cluster.members[1].start()
         cluster.restart_bridge()
         verify(cluster, pairs)
@@ -730,7 +730,7 @@ def test_no_member_starts_while_its_directory_is_recovered(env):
         old = cluster.wait_voters([1])[1]
         member, data = cluster.members[1], cluster.data(1)
         member.kill()
-        with Steps(cluster.raftctl_command("recover", "--data", data, "--yes")) as recover:
+        with Steps(cluster.raftctl_command("recover", "--no-wait", "--data", data, "--yes")) as recover:
             recover.until(lambda: os.path.exists(data + ".recovered"))
             member.start(wait=False)
             wait_for(lambda: "is in use by another process" in member.log_since_start(), 20, "the member to wait")
@@ -747,7 +747,7 @@ def test_recover_always_leaves_a_directory(env):
         fill(cluster, 100)
         data = cluster.data(1)
         cluster.members[1].kill()
-        with Steps(cluster.raftctl_command("recover", "--data", data, "--yes")) as recover:
+        with Steps(cluster.raftctl_command("recover", "--no-wait", "--data", data, "--yes")) as recover:
             for _ in recover:
                 assert os.path.exists(data), os.listdir(f"{cluster.dir}/data")
             done(recover.finish())
@@ -760,9 +760,9 @@ def test_recover_works_after_one_that_was_killed(env):
         pairs = fill(cluster, 100)
         data = cluster.data(1)
         cluster.members[1].kill()
-        with Steps(cluster.raftctl_command("recover", "--data", data, "--yes")) as recover:
+        with Steps(cluster.raftctl_command("recover", "--no-wait", "--data", data, "--yes")) as recover:
             recover.until(lambda: os.path.exists(data + ".recovered"))
-        done(cluster.raftctl("recover", "--data", data, "--yes"))
+        done(cluster.raftctl("recover", "--no-wait", "--data", data, "--yes"))
         assert sorted(os.listdir(f"{cluster.dir}/data")) == ["1", "1.before-recovery"]
         cluster.members[1].start()
         cluster.restart_bridge()
@@ -800,7 +800,7 @@ def test_recover_on_a_mount_point(env):
             cluster.members[k].kill()
         os.mkdir(f"{data}/lost+found")
         before = set(os.listdir(data)) - {"lock", "lost+found"}
-        command = cluster.raftctl_command("recover", "--data", data, "--yes")
+        command = cluster.raftctl_command("recover", "--no-wait", "--data", data, "--yes")
         for place in (f"{data}/before-recovery", None):
             result = subprocess.run(on_a_disk_of_its_own(data, command), capture_output=True, timeout=20, check=False)
             if place:
@@ -838,7 +838,7 @@ def test_recover_on_a_mount_point_can_be_killed_anywhere(env):
         last = entries_of(cluster, data)
         recovered = last + 1_000_000_000
         seen = {}
-        command = cluster.raftctl_command("recover", "--data", data, "--yes")
+        command = cluster.raftctl_command("recover", "--no-wait", "--data", data, "--yes")
         with Steps(on_a_disk_of_its_own(data, command)) as recover:
             for _ in recover:
                 names = tuple(sorted(f"{os.path.relpath(path, data)}/{name}" for path, _, files in os.walk(data) for name in files))
@@ -854,7 +854,7 @@ def test_recover_on_a_mount_point_can_be_killed_anywhere(env):
                         capture_output=True, timeout=20, check=False,
                     )  # fmt: skip
                     assert result.returncode == 65 and b"raftctl recover" in result.stderr, result
-                    done(cluster.raftctl("--id", 1, "recover", "--data", copy, "--yes"))
+                    done(cluster.raftctl("--id", 1, "recover", "--no-wait", "--data", copy, "--yes"))
                     assert entries_of(cluster, copy) == recovered
                 shutil.rmtree(copy)
             done(recover.finish())

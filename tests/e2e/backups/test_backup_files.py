@@ -52,7 +52,7 @@ def test_backups_from_standard_input(env):
         data = make_backup(cluster)[0].read_bytes()
         cluster.members[1].stop()
         cluster.wipe(1)
-        restore = ("restore", "--data", cluster.data(1), "-")
+        restore = ("restore", "--no-wait", "--data", cluster.data(1), "-")
         flipped = data[:5000] + bytes([data[5000] ^ 1]) + data[5001:]
         for bad, cause in ((gzip.compress(data), "compressed with gzip. Pipe it through zcat"), (data[:30], "truncated"), (b"", "empty"),
                            (data[:50000], f"truncated: it has 50000 of {len(data)} bytes"), (data[:-1], "truncated"),

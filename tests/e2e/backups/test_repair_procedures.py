@@ -43,7 +43,7 @@ def test_a_reinstalled_host(env):
 
 def test_a_lost_quorum(env):
     """status points to "Recover from quorum loss", whose steps lead back to three voters and revoke the lost hosts' credentials."""
-    last_entry, recover, start, update, invite = manual.commands("recovery", "Recover from quorum loss")[:5]
+    last_entry, recover, start, update, invite = manual.without_wait(manual.commands("recovery", "Recover from quorum loss"))[:5]
     with FreshHosts(env) as hosts:
         hosts.form(3).expect("put", "kept", "yes")
         survivor = hosts[2]
@@ -64,7 +64,8 @@ def test_a_lost_quorum(env):
 
 def test_a_total_loss(env):
     """The steps of "Restore onto new hosts" need only the backup. A surviving client host keeps its sockets."""
-    init, _make_directory, restore, start, bridge, invite, _enable_timer = manual.commands("recovery", "Restore onto new hosts")
+    steps = manual.without_wait(manual.commands("recovery", "Restore onto new hosts"))
+    init, _make_directory, restore, start, bridge, invite, _enable_timer = steps
     with FreshHosts(env) as hosts:
         first, client = hosts.form(1), hosts[9]
         client.expect("join", first.invite("--client")["token"])

@@ -56,7 +56,7 @@ def test_an_application_outlives_its_leader_and_its_cluster(env):
             cluster.members[k].kill()
         for k in cluster.ids:
             cluster.wipe(k)
-        assert cluster.raftctl("restore", "--data", cluster.data(1), backup).returncode == 0
+        assert cluster.raftctl("restore", "--no-wait", "--data", cluster.data(1), backup).returncode == 0
         for member in cluster.members.values():
             member.start()
         cluster.wait_voters(cluster.ids)

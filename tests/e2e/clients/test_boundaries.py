@@ -121,7 +121,7 @@ def restore_with_snapshot_of(cluster, source, size):
             words_ok(client.ask("put", b"k", value))
             done(source.raftctl("backup", "--force", f"{source.dir}/backup"))
             cluster.wipe(1)
-            done(cluster.raftctl("restore", "--data", cluster.data(1), f"{source.dir}/backup"))
+            done(cluster.raftctl("restore", "--no-wait", "--data", cluster.data(1), f"{source.dir}/backup"))
             if snapshot_size(cluster.data(1)) == size:
                 return value
             value = text(len(value) + size - snapshot_size(cluster.data(1)))

@@ -232,20 +232,37 @@ def test_keep_alive_follows_one_lease(env):
         assert b'"\\x1b"' in cluster.raftctl("lease", "show", "\x1b").stderr
 
 
-def start_anew(cluster, command, *options):
-    """Restores or recovers the only member with its present state. Returns the command's messages and the seconds that it took."""
+UNSEEN_HOLDERS = "Stop or fence"
+
+
+def interrupt_wait(cluster, *words):
+    """Runs restore or recover until it sleeps for the holders of locks. Returns its messages."""
+    messages = ""
+    with subprocess.Popen(cluster.raftctl_command(*words), stderr=subprocess.PIPE, text=True) as waiting:
+        try:
+            while "waiting 60 s" not in messages:
+                line = waiting.stderr.readline()
+                assert line, f"it did not wait: {messages}"
+                messages += line
+            with pytest.raises(subprocess.TimeoutExpired):
+                waiting.wait(0.5)
+        finally:
+            waiting.kill()
+    return messages
+
+
+def start_anew(cluster, command):
+    """Restores or recovers the only member with its present state. Returns the command's messages."""
     backup = f"{cluster.dir}/backup"
     done(cluster.raftctl("backup", "--force", backup))
     cluster.members[1].stop()
     if command == "restore":
         cluster.wipe(1)
-    began = time.monotonic()
-    result = cluster.raftctl(command, "--data", cluster.data(1), *options, backup if command == "restore" else "--yes", timeout=50)
-    seconds = time.monotonic() - began
+    result = cluster.raftctl(command, "--data", cluster.data(1), "--no-wait", backup if command == "restore" else "--yes", timeout=50)
     done(result)
     cluster.members[1].start()
     cluster.restart_bridge()
-    return result.stderr.decode(), seconds
+    return result.stderr.decode()
 
 
 @pytest.mark.parametrize("command", ["restore", "recover"])
@@ -255,7 +272,7 @@ def test_a_new_cluster_inherits_only_endless_leases(env, command):
         expect(client, 'txn lease grant "e\\x1b" never put -l "e\\x1b" kept 1', "OK #")
         (token,) = expect(client, "txn lease grant -d 60 l 1h put -l l -m linger a 1 put -l l -m detach -f 2 -i 3 -o me z 4", "OK #")
         fill(cluster, b"put -l l many/%d v", 2100)
-        messages, _ = start_anew(cluster, command, "--no-wait")
+        messages = start_anew(cluster, command)
         assert """'raftctl lease revoke NAME':\n  "e\\x1b"\n""" in messages and "ending 1 lease" in messages
         with cluster.connect() as restored:
             wait_for(lambda: restored.ask("lease", "renew", b"e\x1b")[0] == b"TTL", 30, "a renewal")
@@ -272,7 +289,7 @@ def test_a_new_cluster_inherits_no_unconverted_sessions(cluster, client, gateway
     for key, session in ("released", releasing), ("deleted", deleting), ("overwritten", deleting):
         assert gateway.put(f"{key}?flags=7&acquire={session}", b"1")
     expect(client, "put overwritten 2", "OK #")
-    messages, _ = start_anew(cluster, command, "--no-wait")
+    messages = start_anew(cluster, command)
     assert "ending 2 leases or sessions" in messages
     wait_for(lambda: gateway.renew(releasing).status == 404, 30, "the session to be unknown")
     with cluster.connect() as restored:
@@ -291,30 +308,38 @@ def test_a_restore_waits_for_unconverted_sessions(cluster, gateway):
     done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
     cluster.members[1].stop()
     cluster.wipe(1)
-    restore = cluster.raftctl_command("restore", "--data", cluster.data(1), f"{cluster.dir}/backup")
-    with subprocess.Popen(restore, stderr=subprocess.PIPE, text=True) as waiting:
-        lines = [waiting.stderr.readline() for _ in range(4)]
-        waiting.kill()
-    assert lines[2].split() == ["10m17s", f".raft-http/id/{session}"] and "waiting 60 s" in lines[3], lines
+    messages = interrupt_wait(cluster, "restore", "--data", cluster.data(1), f"{cluster.dir}/backup")
+    assert ["10m17s", f".raft-http/id/{session}"] in map(str.split, messages.splitlines()), messages
 
 
-def test_a_restore_waits_for_holders(env):
-    """It waits for the longest TTL plus delay, and names leases above a minute. An interrupted wait leaves no cluster behind."""
+def test_a_restore_names_the_leases_that_outlast_its_wait(env):
+    """Those are the ones whose TTL plus delay is above a minute. An interrupted wait leaves no cluster behind."""
     with with_leases(env) as (cluster, client):
         expect(client, "txn lease grant -d 2 short 8 lease grant -d 30 long 40", "OK #")
-        done(cluster.raftctl("backup", f"{cluster.dir}/long"))
-        expect(client, "lease revoke long", "OK #")
-        messages, seconds = start_anew(cluster, "restore")
-        assert "waiting 10 s" in messages and seconds >= 10
+        done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
         cluster.members[1].stop()
-        restore = ["restore", "--data", cluster.data(1), f"{cluster.dir}/long"]
+        restore = ["restore", "--data", cluster.data(1), f"{cluster.dir}/backup"]
         assert b"is not empty" in cluster.raftctl(*restore).stderr, "errors come before the wait"
         cluster.wipe(1)
-        with subprocess.Popen(cluster.raftctl_command(*restore), stderr=subprocess.PIPE, text=True) as waiting:
-            lines = [waiting.stderr.readline() for _ in range(4)]
-            waiting.kill()
-        assert lines[2].split() == ["1m10s", "long"] and "waiting 60 s" in lines[3], lines
+        messages = interrupt_wait(cluster, *restore)
+        assert [line.split() for line in messages.splitlines() if line.startswith("  ")] == [["1m10s", "long"]], messages
         done(cluster.raftctl(*restore, "--no-wait"))
+
+
+@pytest.mark.parametrize("command", ["restore", "recover"])
+@pytest.mark.cluster(n_members=1)
+def test_a_new_cluster_waits_for_holders_that_its_data_lack(cluster, client, command):
+    """A lock may be newer than the data. So the command sleeps for a minute, and says whom to stop, even if it sees no lease."""
+    expect(client, "put key value", "OK #")
+    done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
+    cluster.members[1].stop()
+    if command == "restore":
+        cluster.wipe(1)
+    words = [command, "--data", cluster.data(1), f"{cluster.dir}/backup" if command == "restore" else "--yes"]
+    assert UNSEEN_HOLDERS in interrupt_wait(cluster, *words)
+    result = cluster.raftctl(*words, "--no-wait")
+    done(result)
+    assert UNSEEN_HOLDERS in result.stderr.decode() and b"waiting" not in result.stderr, result
 
 
 def test_raftctl_shows_leases_and_breaks_locks(env):

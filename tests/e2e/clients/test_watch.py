@@ -146,7 +146,7 @@ def test_a_restore_brings_no_revision_back(env):
         cluster.bridge.stop()
         cluster.members[1].stop()
         cluster.wipe(1)
-        done = cluster.raftctl("restore", "--id", 1, "--data", cluster.data(1), f"{cluster.dir}/backup")
+        done = cluster.raftctl("restore", "--no-wait", "--id", 1, "--data", cluster.data(1), f"{cluster.dir}/backup")
         assert done.returncode == 0, done.stderr
         cluster.members[1].start()
         cluster.bridge.start()

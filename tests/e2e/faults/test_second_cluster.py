@@ -54,7 +54,7 @@ def restore_drill(env, moved):
             cluster.members[1].stop()
         config = write_second_config(cluster, moved)
         os.makedirs(f"{cluster.dir}/second/1")
-        done(cluster.raftctl("--id", 1, "restore", "--force", "--data", f"{cluster.dir}/second/1", f"{cluster.dir}/backup", config=config))
+        done(cluster.raftctl("--id", 1, "restore", "--no-wait", "--force", "--data", f"{cluster.dir}/second/1", f"{cluster.dir}/backup", config=config))
         drill = start_second_member(cluster, config, 1)
         for k in (2, 3):
             log = cluster.members[k].log_since_start
@@ -126,7 +126,7 @@ def test_fence_and_bridge_outlast_restarts_until_they_are_undone(env):
         cluster.wait_agreement()
         for k in cluster.ids:
             cluster.members[k].stop()
-        done(cluster.raftctl("recover", "--data", cluster.data(3), "--yes"))
+        done(cluster.raftctl("recover", "--no-wait", "--data", cluster.data(3), "--yes"))
         cluster.members[3].start()
         cluster.wait_voters([3])
         done(cluster.raftctl("put", "k", "new"))

@@ -165,7 +165,7 @@ def test_date_was_wrong(env):
         assert b" move-deadlines -" in cluster.raftctl("log", "--id", 2).stdout
 
         cluster.stop_all()
-        recovered = cluster.raftctl("--id", 2, "recover", "--data", cluster.data(2), "--yes")
+        recovered = cluster.raftctl("--id", 2, "recover", "--no-wait", "--data", cluster.data(2), "--yes")
         assert done(recovered) and b"clock of this host" in recovered.stdout + recovered.stderr
         cluster.members[2].start()
         cluster.wait_leader()
@@ -195,7 +195,7 @@ def restore_without_time(cluster):
         cluster.wipe(k)
     del cluster.settings["raft"]["feature_level_max"]
     cluster.write_config()
-    done(cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), f"{cluster.dir}/backup"))
+    done(cluster.raftctl("--id", 1, "restore", "--no-wait", "--data", cluster.data(1), f"{cluster.dir}/backup"))
     cluster.members[1].start()
     cluster.wait_leader()
 
@@ -243,7 +243,7 @@ def test_restored_member_waits_for_the_clocks_of_others(env):
         for k in cluster.ids:
             cluster.wipe(k)
         cluster.set_clocks(10 * DAY_S, DAY_S, DAY_S)
-        done(cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), f"{cluster.dir}/backup"))
+        done(cluster.raftctl("--id", 1, "restore", "--no-wait", "--data", cluster.data(1), f"{cluster.dir}/backup"))
         cluster.members[1].start()
         cluster.wait_leader()
         cluster.restart_bridge()

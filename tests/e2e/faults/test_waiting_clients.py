@@ -88,7 +88,7 @@ def test_a_restore_wakes_all_waiting_clients(env):
 
         def restore():
             cluster.wipe(1)
-            assert cluster.raftctl("restore", "--id", 1, "--data", cluster.data(1), f"{cluster.dir}/backup").returncode == 0
+            assert cluster.raftctl("restore", "--no-wait", "--id", 1, "--data", cluster.data(1), f"{cluster.dir}/backup").returncode == 0
 
         check_that_all_waiters_wake(cluster, restore)
 

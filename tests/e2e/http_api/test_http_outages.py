@@ -133,7 +133,7 @@ def test_http_queries_after_lost_history(cluster, gateway):
     running, = park(gateway, "kv/config?raw&")
     cluster.members[1].stop()
     cluster.wipe(1)
-    result = cluster.raftctl("--id", "1", "restore", "--data", cluster.data(1), f"{cluster.dir}/backup")
+    result = cluster.raftctl("--id", "1", "restore", "--no-wait", "--data", cluster.data(1), f"{cluster.dir}/backup")
     assert result.returncode == 0, result
     cluster.members[1].start()
     cluster.wait_bridge_moved()

@@ -114,7 +114,7 @@ def test_a_majority_is_lost():
         host.cut_power()
     left.systemctl("stop", "raft@*")
     assert "no damage found" in left.raftctl("--id", "1", "check", "--data", "/var/lib/raft/1")
-    left.raftctl("--id", "1", "recover", "--data", "/var/lib/raft/1", "--yes")
+    left.raftctl("--id", "1", "recover", "--no-wait", "--data", "/var/lib/raft/1", "--yes")
     left.systemctl("start", "raft@1")
     wait_for(left.writes, 30, "a write")
     on_each(lost, Host.boot)  # The hosts boot without a network connection.

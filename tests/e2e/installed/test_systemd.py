@@ -398,7 +398,7 @@ def test_the_timer_makes_backups_that_can_be_restored(env):
     assert machine.run("stat", "-c", "%U %a", f"/var/lib/raft-backup/{names[0]}").stdout == "raft 600\n"
     assert "is 0 hours old" in machine.run("raftctl", "health").stdout
     machine.run("mkdir", "/root/restored")
-    restore = ["raftctl", "--id", "1", "restore", "--force", "--data", "/root/restored", f"/var/lib/raft-backup/{names[0]}"]
+    restore = ["raftctl", "--id", "1", "restore", "--no-wait", "--force", "--data", "/root/restored", f"/var/lib/raft-backup/{names[0]}"]
     env.note(machine.run(*restore).stdout.strip())
     machine.systemctl("disable", "--now", "raft-backup.timer")
     machine.run("rm", "-r", "/root/restored")

@@ -33,6 +33,11 @@ def commands(name, heading):
     return [line for block in blocks(section(name, heading)) for line in block.splitlines()]
 
 
+def without_wait(lines):
+    """Spares a test the minute for which `restore` and `recover` wait, as the manual allows if no client uses locks."""
+    return [re.sub(r"\b(restore|recover) --data", r"\1 --no-wait --data", line) for line in lines]
+
+
 def rows(text):
     """Returns the cells of each row of the tables in the text, without the header rows."""
     tables = re.findall(r"^\| --- .*\n((?:\|.*\n)+)", text, re.M)

@@ -86,7 +86,7 @@ def test_bootstrap_is_refused_beside_a_member_with_data(env):
             refused(cluster.raftctl("bootstrap", "--id", k), "member 1 at")
         for k in cluster.ids:
             cluster.members[k].stop()
-        done(cluster.raftctl("recover", "--data", data, "--yes"))
+        done(cluster.raftctl("recover", "--no-wait", "--data", data, "--yes"))
         cluster.members[1].start()
         cluster.wait_voters([1])
         cluster.restart_bridge()
@@ -114,7 +114,7 @@ def test_one_of_two_clusters_is_kept_without_a_backup(env):
             wait_for(lambda k=k: b"[-]founding" in cluster.raftctl("health", "--id", k).stdout, 30, f"member {k} to yield")
         for k in cluster.ids:
             cluster.members[k].stop()
-        done(cluster.raftctl("recover", "--data", cluster.data(2), "--yes"))
+        done(cluster.raftctl("recover", "--no-wait", "--data", cluster.data(2), "--yes"))
         cluster.members[2].start()
         cluster.wait_voters([2])
         cluster.wipe(1)
@@ -135,7 +135,7 @@ def test_an_old_member_runs_beside_a_recovered_cluster(env):
         cluster.wait_agreement()
         for k in cluster.ids:
             cluster.members[k].stop()
-        done(cluster.raftctl("recover", "--data", cluster.data(2), "--yes"))
+        done(cluster.raftctl("recover", "--no-wait", "--data", cluster.data(2), "--yes"))
         cluster.members[2].start()
         cluster.wait_voters([2])
         cluster.members[1].start()

@@ -63,7 +63,7 @@ def test_no_further_step_after_parallel_joins(env):
         # Another cluster with the same name and credentials now replies at a saved address.
         for k in (9, 2, 3):
             hosts[k].kill()
-        hosts[2].expect("--id", 2, "recover", "--data", "/var/lib/raft/2", "--yes", "--force")
+        hosts[2].expect("--id", 2, "recover", "--no-wait", "--data", "/var/lib/raft/2", "--yes", "--force")
         hosts[2].run("systemctl", "start", "raft@2")
         wait_for(lambda: hosts[2].raftctl("get", "kept").returncode == 0, 30, "the recovered cluster")
         hosts[9].fails(3, "cannot connect", "--timeout", 1000, "delete", "kept")
@@ -78,7 +78,7 @@ def test_a_restore_with_outdated_files(env):
             hosts[k].kill("raft@*")
             shutil.move(hosts[k].path(f"/var/lib/raft/{k}"), hosts[k].path("/var/lib/raft/old"))
             hosts[k].path(f"/var/lib/raft/{k}").mkdir()
-        restore = ("--id", 1, "restore", "--data", "/var/lib/raft/1", "/run/backup")
+        restore = ("--id", 1, "restore", "--no-wait", "--data", "/var/lib/raft/1", "/run/backup")
         result = first.raftctl(*restore)
         assert result.returncode == 4 and not list(first.path("/var/lib/raft/1").iterdir()), result
         with first.path(CONFIG).open("a", encoding="utf-8") as file:

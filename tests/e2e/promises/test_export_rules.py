@@ -125,7 +125,7 @@ def test_what_the_history_knows(env):
         ctl(cluster, "backup", f"{cluster.dir}/backup")
         cluster.members[1].stop()
         cluster.wipe(1)
-        ctl(cluster, "restore", "--data", cluster.data(1), f"{cluster.dir}/backup")
+        ctl(cluster, "restore", "--no-wait", "--data", cluster.data(1), f"{cluster.dir}/backup")
         cluster.members[1].start()
         cluster.wait_leader()
         put(cluster, "tcp", "restored")
@@ -139,7 +139,7 @@ def test_a_recovery_begins_a_new_history(env):
         put(cluster, "k/old", "second")
         assert len(history(cluster, "k/")) == 2
         cluster.members[1].stop()
-        ctl(cluster, "--id", 1, "recover", "--data", cluster.data(1), "--yes")
+        ctl(cluster, "--id", 1, "recover", "--no-wait", "--data", cluster.data(1), "--yes")
         cluster.members[1].start()
         cluster.wait_leader()
         put(cluster, "k/new", "third")

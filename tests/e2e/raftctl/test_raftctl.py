@@ -269,7 +269,7 @@ def test_log_says_which_entries_it_does_not_have(env):
         assert ends.returncode == 0 and ends.stdout == b"" and b"the log ends with entry " in ends.stderr, ends
         assert cluster.raftctl("log", "--id", 1, "--from", 1).stderr == b""
         cluster.members[1].stop()
-        assert cluster.raftctl("recover", "--data", cluster.data(1), "--yes").returncode == 0  # leaves a snapshot and an empty log
+        assert cluster.raftctl("recover", "--no-wait", "--data", cluster.data(1), "--yes").returncode == 0  # leaves a snapshot and an empty log
         empty = cluster.raftctl("log", "--data", cluster.data(1))
         assert empty.returncode == 0 and empty.stdout == b"", empty
         assert re.search(rb"the log has no entries after entry 10000\d+ of term \d+, which is only in the snapshot", empty.stderr), empty

@@ -80,7 +80,7 @@ def test_restore_and_recovery_revive_no_token(env):
                 shutil.copytree(first.path("/run/old"), data)
             else:
                 data.mkdir()
-            first.expect("--id", 1, repair[0], "--data", "/var/lib/raft/1", repair[1])
+            first.expect("--id", 1, repair[0], "--no-wait", "--data", "/var/lib/raft/1", repair[1])
             first.run("systemctl", "start", "raft@1")
             wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, 30, "the cluster", interval=0.2)
             hosts[3].fails(4, "from before a restore", "join", token)

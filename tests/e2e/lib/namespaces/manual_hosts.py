@@ -17,8 +17,8 @@ from kvclient import Connection
 
 
 def procedure(page, heading):
-    """Returns the command lines in a section of the manual, with names in place of the hosts' addresses."""
-    return [re.sub(r"10\.0\.0\.(\d)", r"host\1", line) for line in manual.commands(page, heading)]
+    """Returns the command lines in a section of the manual, with names in place of the hosts' addresses, and without waits."""
+    return [re.sub(r"10\.0\.0\.(\d)", r"host\1", line) for line in manual.without_wait(manual.commands(page, heading))]
 
 
 class Host(HostWithFiles):
