@@ -268,9 +268,8 @@ static void dispatch(struct replicator *replica, const struct transport_event *a
 	if (verdict == ACCEPT || (verdict == PROBE && deposes)) {
 		if (wire->type == WIRE_ENDPOINT)
 			replica_note_unheard(replica, wire);
-		/* On a slow link, the replies to repeated queries for the keys can queue up ahead of a snapshot's chunk. */
-		if (wire->type == WIRE_KEYS && wire->keys.answers != 0)
-			replica_expect_chunk(replica);
+		if (wire->type == WIRE_KEYS)
+			replica_record_key_list(replica);
 		types[wire->type].handle(replica, &frame);
 		return;
 	}

@@ -76,10 +76,17 @@ void replica_apply_unless_restoring(struct replicator *replica)
 
 /* Receiving ------------------------------------------------------------------------------------------- */
 
-void replica_expect_chunk(struct replicator *replica)
+static void expect_chunk(struct replicator *replica)
 {
 	replica->installing.receiving.retry_us = replica->now_us + 2 * replica->options.raft.election_timeout_max_us;
 	replica->installing.receiving.is_lost = false;
+}
+
+/* On a slow link, lists of keys can queue up ahead of a chunk, with offers between them. Those offers arrive right after a list. */
+void replica_record_key_list(struct replicator *replica)
+{
+	struct replica_receiving *receiving = &replica->installing.receiving;
+	receiving->retry_us = max_u64(receiving->retry_us, replica->now_us + (replica->options.raft.heartbeat_us / 2));
 }
 
 /* The sender's offers share a connection with its chunks, so no offer arrives while a chunk is in flight, however slow the link is. */
@@ -106,7 +113,7 @@ static void request_chunks(struct replicator *replica)
 		wire.snapshot_request.size = WIRE_CHUNK_BYTES_MAX;
 		replica_send_wire(replica, &wire);
 		receiving->requested += WIRE_CHUNK_BYTES_MAX;
-		replica_expect_chunk(replica);
+		expect_chunk(replica);
 	}
 }
 
@@ -122,7 +129,7 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct storage_snapshot_progress progress;
 	size_t taken = 0;
-	replica_expect_chunk(replica); /* the wanted chunk may be waiting behind this one, even if this one is useless */
+	expect_chunk(replica); /* the wanted chunk may be waiting behind this one, even if this one is useless */
 	if (receiving->index == 0 || wire->snapshot_chunk.index != receiving->index || wire->snapshot_chunk.term != receiving->term)
 		return;
 	storage_received(replica->storage, &progress);
@@ -467,7 +474,7 @@ void replica_tick_installing(struct replicator *replica)
 			replica->installing.receive_after_us = replica->now_us + REPLICA_RETRY_US;
 		receiving_end(replica); /* the disk was full or the file was invalid; the leader will offer again */
 	} else if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.waits) {
-		replica_expect_chunk(replica); /* the transfer continues when the disk has caught up */
+		expect_chunk(replica); /* the transfer continues when the disk has caught up */
 	} else if (progress.offset >= receiving->total) {
 		storage_receive_abort(replica->storage); /* this sender's file is shorter than what an earlier one has sent */
 		receiving_end(replica);

@@ -28,8 +28,8 @@ static inline bool replica_is_restoring(const struct replicator *replica)
 /* Applies committed entries, unless the state machine is loading a snapshot. */
 void replica_apply_unless_restoring(struct replicator *replica);
 void replica_on_snapshot_offer(struct replicator *replica, const struct replica_frame *frame);
-/* Restarts the wait after which a requested chunk counts as lost. */
-void replica_expect_chunk(struct replicator *replica);
+/* Call this when a list of keys arrives, which may have delayed a requested chunk. */
+void replica_record_key_list(struct replicator *replica);
 void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_frame *frame);
 void replica_on_received_block(void *arg, const struct storage_received_block *block);
 /* Loads a whole snapshot at startup. Returns a result of the storage, or REPLICA_E_REJECTED. On success, recovered->config is valid until

@@ -86,24 +86,23 @@ static void a_reply_without_a_list_confirms_nothing(void **state)
 	cluster_free(cluster);
 }
 
-/* Offers that arrive instead of a chunk mean that it is lost, unless replies with the list are still occupying the link. */
-static void queued_replies_do_not_make_a_chunk_look_lost(void **state)
+/* Offers that arrive instead of a chunk mean that it is lost, unless lists of keys are still occupying the link. */
+static void queued_lists_do_not_make_a_chunk_look_lost(void **state)
 {
 	struct replica_cluster *cluster = start_with_keys();
 	struct wire_message reply = from_leader(cluster, WIRE_KEYS);
 	struct wire_message offer = from_leader(cluster, WIRE_SNAPSHOT_OFFER);
 	(void)state;
-	reply.keys.answers = 1;
 	offer.term = offer.snapshot_offer.term = cluster_status(cluster, LEADER).term;
 	offer.snapshot_offer.index = 1000;
 	offer.snapshot_offer.size = 5000;
 	cluster_node(cluster, LEADER)->deaf = cluster_node(cluster, OTHER)->deaf = true;
-	for (unsigned k = 0; k < 30; k++) {
+	for (unsigned k = 0; k < 24; k++) {
 		if (k < 20)
 			cluster_arrives(cluster, reply);
 		cluster_arrives(cluster, offer);
 		cluster_run_ms(cluster, 100);
-		if (k == 20)
+		if (k == 19)
 			assert_int_equal(count_waiting(cluster, LEADER, WIRE_SNAPSHOT_REQUEST), 1);
 	}
 	assert_int_equal(count_waiting(cluster, LEADER, WIRE_SNAPSHOT_REQUEST), 2);
@@ -115,7 +114,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_list_is_offered_without_a_hello),
 		cmocka_unit_test(a_reply_without_a_list_confirms_nothing),
-		cmocka_unit_test(queued_replies_do_not_make_a_chunk_look_lost),
+		cmocka_unit_test(queued_lists_do_not_make_a_chunk_look_lost),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
