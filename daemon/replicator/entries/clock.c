@@ -249,6 +249,13 @@ uint64_t replica_poll_majority_ms(const struct replicator *replica)
 
 /* Clock queries and replies ----------------------------------------------------------------------------- */
 
+/* A query's number is its time, plus a random offset for this start of the member. The monotonic clock begins anew with each boot, so a
+ * late reply to a query from before it could otherwise pass for a fresh one. */
+static uint64_t number_offset(const struct replicator *replica)
+{
+	return replica->options.raft.seed;
+}
+
 /* Until the cluster reaches RAFT_LEVEL_MAJORITY_TIME, only members that support that level are asked for their clocks. */
 static void send_queries(struct replicator *replica)
 {
@@ -261,7 +268,7 @@ static void send_queries(struct replicator *replica)
 			continue;
 		struct wire_message wire = replica_wire_message(replica, WIRE_CLOCK_QUESTION, peer->id);
 		wire.term = replica->poll.term;
-		wire.clock_question.number = replica->now_us;
+		wire.clock_question.number = replica->now_us + number_offset(replica);
 		wire.clock_question.provisional = replica->clock.state == REPLICA_TIME_PROVISIONAL;
 		wire.clock_question.majority_ms = replica_poll_majority_ms(replica);
 		if (has_steps(replica) || peer->level >= RAFT_LEVEL_MAJORITY_TIME)
@@ -283,7 +290,8 @@ void replica_on_clock_query(struct replicator *replica, const struct replica_fra
 		poll->is_provisional = wire->clock_question.provisional;
 	}
 	reply.clock_answer.number = wire->clock_question.number;
-	reply.clock_answer.wall_ms = min_u64(replica->wall_ms, REPLICA_TIME_MAX_MS);
+	/* The clock is read anew, because the leader relies on the reading being newer than its query. */
+	reply.clock_answer.wall_ms = min_u64(replica_read_clock_us(replica, CLOCK_REALTIME) / 1000u, REPLICA_TIME_MAX_MS);
 	reply.clock_answer.log_ms = replica->clock.last_ms;
 	if (replica->level >= RAFT_LEVEL_CLOCK && replica->clock.state == REPLICA_TIME_KNOWN)
 		reply.clock_answer.time_ms = replica_clock_now_ms(replica);
@@ -292,10 +300,10 @@ void replica_on_clock_query(struct replicator *replica, const struct replica_fra
 
 /* Estimates what another member's wall clock showed at the beginning of this iteration. It has run on for at most the round trip since it
  * was read. Within that range this member's own clock is the best estimate, and with correct clocks it is exact. */
-static uint64_t estimate_wall_ms(const struct replicator *replica, const struct wire_message *reply, uint64_t elapsed_ms)
+static uint64_t estimate_wall_ms(const struct replicator *replica, uint64_t read_ms, uint64_t asked_us, uint64_t elapsed_ms)
 {
-	uint64_t earliest_ms = backdate(reply->clock_answer.wall_ms, elapsed_ms);
-	uint64_t latest_ms = reply->clock_answer.wall_ms + (span_us(reply->clock_answer.number, replica->now_us) / 1000u);
+	uint64_t earliest_ms = backdate(read_ms, elapsed_ms);
+	uint64_t latest_ms = read_ms + (span_us(asked_us, replica->now_us) / 1000u);
 	bool agrees = replica->wall_ms + ROUNDING_MS >= earliest_ms && replica->wall_ms <= latest_ms + ROUNDING_MS;
 	return agrees ? replica->wall_ms : earliest_ms;
 }
@@ -304,16 +312,16 @@ void replica_on_clock_reply(struct replicator *replica, const struct replica_fra
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_peer *peer = frame->peer;
-	uint64_t asked_us = wire->clock_answer.number;
+	uint64_t asked_us = wire->clock_answer.number - number_offset(replica);
 
 	if (peer == NULL || asked_us > replica->poll.asked_us || asked_us <= peer->reading.asked_us)
 		return;
 	/* If the last entries have different times, one of the logs may lack a step of the time. */
 	uint64_t time_ms = wire->clock_answer.log_ms == replica->clock.last_ms ? wire->clock_answer.time_ms : 0;
 	uint64_t elapsed_ms = iteration_ms(replica);
-	peer->reading = (struct replica_reading){.asked_us = asked_us,
-						 .wall = {estimate_wall_ms(replica, wire, elapsed_ms), replica->now_us},
-						 .time = {backdate(time_ms, elapsed_ms), replica->now_us}};
+	uint64_t wall_ms = estimate_wall_ms(replica, wire->clock_answer.wall_ms, asked_us, elapsed_ms);
+	peer->reading = (struct replica_reading){
+		.asked_us = asked_us, .wall = {wall_ms, replica->now_us}, .time = {backdate(time_ms, elapsed_ms), replica->now_us}};
 	replica->poll.has_new_reply = true;
 	if (replica->level < RAFT_LEVEL_CLOCK)
 		replica->level_check_us = replica->now_us; /* raising the level may have waited for this reading */

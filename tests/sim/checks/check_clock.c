@@ -16,6 +16,7 @@
 #include <inttypes.h>
 
 #define ROUNDING_MS 2		 /* times are whole milliseconds, and each member rounds them down */
+#define JOINING_WAIT_US 1000000u /* a leader waits this long for the clocks of joining members */
 #define LEAPS_MS 600000u	 /* upper bound for leaps of a monotonic clock between two entries */
 #define IN_FLIGHT_MS 5000u	 /* tolerance for the time that a timestamp spends in flight between members */
 #define SLOW_ITERATION_MS 60000u /* tolerance for a slow event loop iteration, which reads the clock only at its start */
@@ -202,17 +203,21 @@ int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entr
 	return previous->stepped_ahead_ms;
 }
 
-static bool has_joining_member(const struct sim *sim, unsigned number)
+/* True if this leader has polled in vain for a second, while members are joining whose clocks count, too. */
+static bool lacks_joining_clocks(const struct replicator *replica)
 {
-	const struct raft_config *config = replica_config_or_file(sim->members[number].replica);
+	const struct replica_poll *poll = &replica->poll;
+	if (poll->term == 0 || poll->majority.at_us >= poll->began_us || replica->now_us < poll->began_us + JOINING_WAIT_US)
+		return false;
+	const struct raft_config *config = replica_config_or_file(replica);
 	for (unsigned k = 0; k < config->n_members; k++)
 		if (config->members[k].role == RAFT_MEMBER_JOINING)
 			return true;
 	return false;
 }
 
-/* A leader can correct its time only by the clocks of a quorum. It has none if it was elected below RAFT_LEVEL_MAJORITY_TIME, or while a
- * bootstrapped or restored cluster lacks most of its members. docs/guarantees.md states both cases. */
+/* A leader can correct its time only by the clocks of a quorum. It has none if it was elected below RAFT_LEVEL_MAJORITY_TIME, or while
+ * members are joining and no quorum of all members runs. docs/guarantees.md states both cases. */
 void sim_check_time_write(struct sim *sim, unsigned number)
 {
 	struct sim_member *member = &sim->members[number];
@@ -223,9 +228,7 @@ void sim_check_time_write(struct sim *sim, unsigned number)
 	int64_t lag_ms = (int64_t)(sim_clock_true_ms(sim) - status.time_ms);
 	if (lag_ms <= ROUNDING_MS)
 		return;
-	if (!status.majority_heard && has_joining_member(sim, number))
-		member->time.exact_term = 0;
-	if (member->time.exact_term == status.term)
+	if (member->time.exact_term == status.term && !status.time_provisional)
 		sim_fail(sim, "all clocks are right, but member %u accepts a write at a time that is %" PRId64 " ms behind them",
 			 number + 1, lag_ms);
 	sim->checks->excused_lag_ms = max_u64(sim->checks->excused_lag_ms, (uint64_t)lag_ms);
@@ -321,6 +324,8 @@ void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_sta
 	bool has_new_time = time->is_news;
 	time->is_news = false;
 	if (after->role == RAFT_LEADER) {
+		if (sim->members[number].replica != NULL && lacks_joining_clocks(sim->members[number].replica))
+			time->exact_term = 0;
 		const struct sim_entry *last = sim_entry(checks, sim_log_last(checks, &checks->members[number].log));
 		if (last->term == after->hard_state.term)
 			record_known_time(sim, number, max_u64(last->time_ms, found_time_ms(sim, number, last)));

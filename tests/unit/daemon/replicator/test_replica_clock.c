@@ -406,6 +406,27 @@ static void appends_that_waited_for_minutes_leave_no_lag(void **state)
 	cluster_free(cluster);
 }
 
+/* A late reply has the number that a query from before a reboot would have had at the same reading of the monotonic clock. */
+static void a_reply_from_before_a_reboot_does_not_count(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(0);
+	struct replicator *leader = cluster_node(cluster, 1)->replica;
+	const struct replica_peer *peer = replica_find_peer(leader, 2);
+	struct wire_message reply = {
+		.type = WIRE_CLOCK_ANSWER, .from = 2, .from_incarnation = cluster_status(cluster, 2).incarnation, .to = 1};
+	leader->options.raft.seed = UINT64_C(1) << 40; /* as large as a random one */
+	cluster_node(cluster, 2)->cut = true;
+	cluster_run_ms(cluster, 2500);
+	reply.clock_answer.number = leader->poll.asked_us;
+	reply.clock_answer.wall_ms = 1000;
+	cluster_node(cluster, 2)->cut = false;
+	cluster_arrives(cluster, reply);
+	cluster_run_ms(cluster, 1);
+	assert_true(peer->reading.wall.ms > reply.clock_answer.wall_ms);
+	cluster_free(cluster);
+}
+
 /* Member 2 is paused after it has read its clock, and receives the appends of the pause in the same iteration. */
 static void a_pause_within_an_iteration_does_not_put_the_time_ahead(void **state)
 {
@@ -421,6 +442,22 @@ static void a_pause_within_an_iteration_does_not_put_the_time_ahead(void **state
 	assert_non_null(node->inbox);
 	assert_int_equal(replica_process(replica, began_us, began_ms), 0);
 	assert_true(replicator_time_ms(replica) <= cluster_right_ms(cluster));
+	cluster_free(cluster);
+}
+
+/* Member 2 is paused after it has read its clock, and then replies to a query that was sent during the pause. */
+static void a_pause_within_an_iteration_does_not_age_a_clock_reading(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(0);
+	struct replicator *leader = cluster_node(cluster, 1)->replica;
+	uint64_t began_us = cluster->now_us, began_ms = cluster_right_ms(cluster);
+	cluster->now_us += 100000;
+	leader->poll.due_us = cluster->now_us;
+	assert_int_equal(replica_process(leader, cluster->now_us, cluster_right_ms(cluster)), 0);
+	assert_int_equal(replica_process(cluster_node(cluster, 2)->replica, began_us, began_ms), 0);
+	assert_int_equal(replica_process(leader, cluster->now_us, cluster_right_ms(cluster)), 0);
+	assert_int_equal(replica_find_peer(leader, 2)->reading.wall.ms, cluster_right_ms(cluster));
 	cluster_free(cluster);
 }
 
@@ -445,6 +482,8 @@ int main(void)
 		cmocka_unit_test(among_older_members_a_leader_goes_by_its_own_clock),
 		cmocka_unit_test(a_new_leader_makes_up_for_the_delay_of_appends),
 		cmocka_unit_test(appends_that_waited_for_minutes_leave_no_lag),
+		cmocka_unit_test(a_reply_from_before_a_reboot_does_not_count),
+		cmocka_unit_test(a_pause_within_an_iteration_does_not_age_a_clock_reading),
 		cmocka_unit_test(a_pause_within_an_iteration_does_not_put_the_time_ahead),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
