@@ -195,12 +195,28 @@ static void add_committed_list(const struct replicator *replica, struct wire_mes
 	wire->keys.size = (uint32_t)committed->keys_size;
 }
 
+/* True if the peer is this member's leader, or a follower whose log has the committed configuration. */
+static bool has_list_in_log(const struct replicator *replica, uint64_t id)
+{
+	struct raft_status status;
+	uint64_t index = 0;
+	if (!replica_leads(replica) || replica_committed_config(replica, &index) == NULL)
+		return id == replica->status.leader;
+	raft_get_status(replica->core, &status);
+	for (unsigned k = 0; k < status.n_peers; k++)
+		if (status.peers[k].id == id)
+			return status.peers[k].match >= index;
+	return false;
+}
+
 /* Sends the committed key list to a peer that was away. The peer may lack the leader's key, and then cannot get the list from the log. */
 void replica_offer_keys(struct replicator *replica, struct replica_peer *peer)
 {
 	bool reads_lists = peer->level != 0 ? peer->level >= RAFT_LEVEL_KEYS : replica_knows_level(replica, peer->id);
 	if (replica->keys.file == NULL || !reads_lists || replica->now_us < peer->next_keys_offer_us || replica_is_fenced(replica))
 		return;
+	if (has_list_in_log(replica, peer->id))
+		return; /* on a slow link, a needless list would delay the heartbeats */
 	struct wire_message wire = keys_message(replica, peer->id);
 	add_committed_list(replica, &wire);
 	if (wire.keys.size == 0)

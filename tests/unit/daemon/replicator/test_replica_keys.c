@@ -63,6 +63,17 @@ static void the_list_is_offered_without_a_hello(void **state)
 	cluster_free(cluster);
 }
 
+static void the_leader_offers_no_list_to_a_follower_that_has_it(void **state)
+{
+	struct replica_cluster *cluster = start_with_keys();
+	(void)state;
+	cluster_node(cluster, AWAY)->deaf = true;
+	cluster_node(cluster, LEADER)->peer_up = AWAY;
+	cluster_run_ms(cluster, 5);
+	assert_int_equal(count_waiting(cluster, AWAY, WIRE_KEYS), 0);
+	cluster_free(cluster);
+}
+
 static void a_reply_without_a_list_confirms_nothing(void **state)
 {
 	struct replica_cluster *cluster = start_with_keys();
@@ -113,6 +124,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_list_is_offered_without_a_hello),
+		cmocka_unit_test(the_leader_offers_no_list_to_a_follower_that_has_it),
 		cmocka_unit_test(a_reply_without_a_list_confirms_nothing),
 		cmocka_unit_test(queued_lists_do_not_make_a_chunk_look_lost),
 	};
