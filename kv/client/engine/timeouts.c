@@ -98,7 +98,8 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 		return problem(LINE_E_NO_QUORUM, no_leader_text(engine, writes));
 	if (cause == KV_ANSWER_NOT_READY)
 		return problem(LINE_E_NO_QUORUM,
-			       "the reachable members have not received the data yet; start the others, or try again later");
+			       "the reachable members have not received the data yet, or have heard from no leader since their start; "
+			       "start the others, or try again later");
 	return problem(LINE_E_NO_QUORUM, "no member replied within request_timeout_ms; check 'status' and try again");
 }
 
