@@ -56,7 +56,7 @@ void warn_of_unseen_holders(void)
 		 "restore or a recovery\" in raft-kv-recovery(7)");
 }
 
-/* The wait does not depend on the leases in the store, because it is also for those that were granted later. */
+/* Always waits the full time, because the old cluster may have granted leases that are newer than the restored data. */
 static void wait_for_holders(void)
 {
 	unsigned seconds = WAIT_MS / 1000;

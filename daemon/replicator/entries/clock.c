@@ -119,7 +119,8 @@ void replica_clock_restore(struct replicator *replica, uint64_t time_ms, unsigne
 		forget(&replica->clock);
 }
 
-/* The count goes on while the time is unknown, so all appends of a stale burst are recognised. */
+/* True if an append's time is far behind both this member's estimate of the cluster time and its wall clock. The estimate keeps running
+ * while the time counts as unknown, so every append of a delayed burst is recognised. */
 static bool is_stale(const struct replicator *replica, uint64_t time_ms)
 {
 	bool has_counted = replica->clock.time.ms != 0;

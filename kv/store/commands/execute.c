@@ -44,7 +44,7 @@ struct step_execution {
 	struct kv_record *record;	/* the record of the step's key; NULL if the key does not exist */
 	const struct kv_record *source; /* the record that a KV_ARGUMENT_SOURCE names */
 	uint64_t unlocked_lease;	/* the ended client lease whose lock the step's write releases, or 0 */
-	bool keeps_ttl;			/* the step leaves a lock as it is, so it must not remove its TTL */
+	bool keeps_ttl;			/* The step writes an unchanged value to a held key, which keeps its TTL. */
 	struct kv_result result;
 };
 

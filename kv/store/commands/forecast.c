@@ -4,16 +4,16 @@
 #include "kv/store/anchor.h"
 #include "kv/store/commands/range.h"
 
-/* What the operations so far can have done at most. */
+/* An upper bound for the effects of a transaction's earlier operations. */
 struct forecast {
 	struct kv_store *store;
 	uint64_t touched, returned;
-	uint64_t largest;	/* the size of the largest value that they have stored */
-	bool has_stored;	/* They may have created a key. */
-	bool has_attached;	/* They may have put a key under a client lease. */
-	bool has_removed;	/* They may have used up some of the limits of CLEAR and REVOKE. */
-	bool has_ended_lease;	/* They may have ended a lease. */
-	const uint8_t *granted; /* the anchor that they have created, or NULL */
+	uint64_t largest;	/* the size of the largest value that an earlier operation has stored */
+	bool has_stored;	/* An earlier operation may have created a key. */
+	bool has_attached;	/* An earlier operation may have put a key under a client lease. */
+	bool has_removed;	/* An earlier operation may have used up some of the limits of CLEAR and REVOKE. */
+	bool has_ended_lease;	/* An earlier operation may have ended a lease. */
+	const uint8_t *granted; /* the anchor that an earlier operation has created, or NULL */
 	size_t granted_size;
 };
 

@@ -1,4 +1,4 @@
-/* Tests transactions with KV_STEP_ATOMIC. The same transaction without the flag says what each of them must do. */
+/* Tests transactions with KV_STEP_ATOMIC. The expected outcome comes from running the same transaction without the flag. */
 #include "tests/unit/kv/store/client_leases.h"
 
 #include "kv/store/commands/forecast.h"
