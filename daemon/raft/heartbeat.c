@@ -53,8 +53,10 @@ void raft_send_append(struct raft *core, struct raft_peer *peer, uint32_t n_entr
 
 void raft_send_heartbeat(struct raft *core, struct raft_peer *peer)
 {
-	if (!may_be_congested(core, peer, 0) || core->now_us >= peer->loss_check_us)
+	if (!may_be_congested(core, peer, 0) || core->now_us >= peer->loss_check_us) {
 		raft_send_append(core, peer, 0);
+		raft_progress_loss_check_sent(&peer->progress);
+	}
 	if (!peer->heartbeat_due)
 		return;
 	/* Every log matches at index 0, which serves if the term of matchIndex is compacted away. */

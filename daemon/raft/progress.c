@@ -23,6 +23,12 @@ void raft_progress_sent(struct raft_peer_progress *progress, uint32_t n_entries)
 {
 	progress->next += n_entries;
 	progress->paused = progress->state != RAFT_PROGRESS_REPLICATE;
+	progress->loss_checked = false;
+}
+
+void raft_progress_loss_check_sent(struct raft_peer_progress *progress)
+{
+	progress->loss_checked = true;
 }
 
 void raft_progress_acknowledged(struct raft_peer_progress *progress, uint64_t match)
@@ -48,6 +54,9 @@ void raft_progress_disconnected(struct raft_peer_progress *progress)
 
 bool raft_progress_is_stale_rejection(const struct raft_peer_progress *progress, uint64_t prev_index)
 {
-	/* A heartbeat that follows the probe names nextIndex - 1, and its rejection shows that the probe was lost. */
-	return progress->state != RAFT_PROGRESS_REPLICATE && prev_index != progress->probe_prev && prev_index != progress->next - 1;
+	/* A loss check names nextIndex - 1, and its rejection shows that the probe was lost. Before one was sent, that index can only be an
+	 * earlier guess at which the probe happens to end. */
+	bool answers_loss_check = progress->loss_checked && prev_index == progress->next - 1;
+
+	return progress->state != RAFT_PROGRESS_REPLICATE && prev_index != progress->probe_prev && !answers_loss_check;
 }

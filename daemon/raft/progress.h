@@ -23,6 +23,7 @@ struct raft_peer_progress {
 	uint64_t next;	     /* nextIndex: the next entry to send, which is always above match */
 	uint64_t probe_prev; /* the prevLogIndex that PROBE and SNAPSHOT wait to have acknowledged */
 	bool paused;	     /* no entries may be sent; always false in REPLICATE and true in SNAPSHOT */
+	bool loss_checked;   /* an empty AppendEntries has followed the entries that were sent last */
 };
 
 /* Enters PROBE, with the guess that the follower has the entries before next. */
@@ -33,6 +34,9 @@ void raft_progress_snapshot(struct raft_peer_progress *progress, uint64_t base_i
 
 /* Records that n_entries from nextIndex on were sent. */
 void raft_progress_sent(struct raft_peer_progress *progress, uint32_t n_entries);
+
+/* Records that an empty AppendEntries was sent at nextIndex. */
+void raft_progress_loss_check_sent(struct raft_peer_progress *progress);
 
 /* Records a successful reply to AppendEntries. */
 void raft_progress_acknowledged(struct raft_peer_progress *progress, uint64_t match);

@@ -70,7 +70,9 @@ static void test_rejection_returns_to_probe_and_later_ones_are_stale(void **stat
 	raft_progress_sent(&progress, 2);
 	assert_true(raft_progress_is_stale_rejection(&progress, 20));
 	assert_false(raft_progress_is_stale_rejection(&progress, 14)); /* the probe */
-	assert_false(raft_progress_is_stale_rejection(&progress, 16)); /* a heartbeat after the probe */
+	assert_true(raft_progress_is_stale_rejection(&progress, 16));  /* an earlier guess, at which the probe ends */
+	raft_progress_loss_check_sent(&progress);
+	assert_false(raft_progress_is_stale_rejection(&progress, 16));
 }
 
 static void test_disconnect_pauses_until_everything_sent_is_acknowledged(void **state)
