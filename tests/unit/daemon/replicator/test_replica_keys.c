@@ -45,7 +45,7 @@ static unsigned count_waiting(struct replica_cluster *cluster, unsigned id, enum
 	return n;
 }
 
-static struct wire_message from_leader(struct replica_cluster *cluster, enum wire_type type)
+static struct wire_message from_leader(struct replica_cluster *cluster, uint8_t type)
 {
 	return (struct wire_message){
 		.type = type, .from = LEADER, .from_incarnation = cluster_status(cluster, LEADER).incarnation, .to = AWAY};
