@@ -117,7 +117,9 @@ static void ask_for_members(struct ctl *ctl, bool first_will_do)
 	static struct config file;
 	struct links *links = &ctl->links;
 	bool answered[RAFT_MEMBERS_MAX] = {false}, is_displaced[RAFT_MEMBERS_MAX] = {false};
-	links_ask_all(links, KV_REQUEST_MEMBERS, links->connect_us, links->connect_us);
+	/* With a time budget, a member that misses this poll is not awaited in the next one, so this poll gets the time of both. */
+	uint64_t wait_us = ctl->budget != NULL ? 2 * links->connect_us : links->connect_us;
+	links_ask_all(links, KV_REQUEST_MEMBERS, wait_us, ctl->budget != NULL ? wait_us + LINKS_REPLY_US : wait_us);
 	links->leader_will_do = !first_will_do;
 	if (!first_will_do)
 		engine_want_leader(links->engine, 0);

@@ -4,6 +4,7 @@ All connections go to the test's own members on the loopback interface."""
 
 import contextlib
 import os
+import select
 import struct
 
 import curve
@@ -37,6 +38,13 @@ def send_what_fits(connection, data):
     return True
 
 
+def count_closed(connections):
+    poller = select.poll()
+    for connection in connections:
+        poller.register(connection, select.POLLRDHUP)
+    return len(poller.poll(0))
+
+
 def assert_serves(cluster):
     with cluster.connect() as client:  # This uses the bridge's existing connection to the member.
         words_ok(client.ask("put", b"k", b"v"))
@@ -50,8 +58,11 @@ def test_unfinished_handshakes_are_few(env):
         member, other, absent = cluster.members.values()
         before, rss = count_descriptors(member.pid), member.rss()
         for endpoint in cluster.endpoints[1]:
-            for _ in range(COUNT):
-                send_what_fits(stack.enter_context(zmtp.connect(endpoint)), zmtp.GREETING[:20])
+            connections = [stack.enter_context(zmtp.connect(endpoint)) for _ in range(COUNT)]
+            for connection in connections:
+                send_what_fits(connection, zmtp.GREETING[:20])
+            # Until then, a new connection waits in the kernel's queue behind these.
+            wait_for(lambda: count_closed(connections) >= COUNT - STRANGERS_MAX, 30, "the member to accept all connections")
         wait_for(lambda: "are waiting for their handshake" in member.log_since_start(), 10, "the journal to say it")
         wait_for(lambda: count_descriptors(member.pid) - before <= 2 * STRANGERS_MAX + 8, 10, "the member to close old connections")
         growth = process_field(member.pid, "VmHWM") - rss
