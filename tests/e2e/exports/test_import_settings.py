@@ -29,6 +29,30 @@ def test_env_expands_earlier_names(cluster):
     assert b"line 6: $NAME stays" in result.stderr
 
 
+@pytest.mark.parametrize("rest", ["MODE=fast\n", "export MODE = fast", "\nMODE=fast\n", "  # note\nMODE=fast\n", "; note\nMODE=fast\n"])
+@pytest.mark.parametrize("indent, end", [("", "\n"), ("  ", "\r\n")])
+def test_env_value_that_ends_in_a_backslash(cluster, indent, end, rest):
+    """A Windows path keeps its last backslash as in 0.7, with a warning, if a setting, a comment or an empty line follows."""
+    result = load_settings(cluster, "env", f"{indent}DIR=C:\\data\\{end}{indent}{rest}")
+    assert settings(cluster) == {"DIR": "C:\\data\\", "MODE": "fast"}
+    assert b"warning: standard input, line 1: the value keeps the backslash" in result.stderr
+
+
+def test_env_warns_once_about_backslashes(cluster):
+    """The warning names the first line and counts all. Single quotes avoid it."""
+    result = load_settings(cluster, "env", "A='C:\\a\\'\nB=C:\\My Files\\\nC=\\\nD=${B}d\\\ndb.host=h\n")
+    assert settings(cluster) == {"A": "C:\\a\\", "B": "C:\\My Files\\", "C": "\\", "D": "C:\\My Files\\d\\", "db.host": "h"}
+    (warning,) = result.stderr.splitlines()
+    assert b"line 2: " in warning and warning.endswith(b"Such lines: 3")
+
+
+def test_env_rejects_continued_lines(cluster):
+    """A line is continued in double quotes, after a blank, and before an option, a deeper indentation, or text that is no setting."""
+    for text in 'A="a\\\nB=b"', "A=a \\\nB=b", "A=a\t\\\n\nB=b", "A=a\\\n-Dport=80", "A=a,\\\n  b=2", " A=a,\\\n  b=2", "A=/a:\\\n/b", "A=a\\\nb c=d":
+        assert b"line 1: the line ends in a backslash" in load_settings(cluster, "env", text, code=USAGE).stderr, text
+    assert not state(cluster)
+
+
 def test_json_with_comments(cluster):
     """Comments and trailing commas are ignored, except in strings."""
     load_settings(cluster, "json", '// "1\n{"url": "http://a/*b*/\\\\", /* 2 "\n*/ "list": [1.10, ",]", /**/ ], // 3\n} // end')

@@ -1,8 +1,8 @@
 /*
  * Parses a .env file: lines of `[export] NAME=VALUE`, and comments. A quoted value can span lines.
  *
- * Shells, systemd and the dotenv libraries all read this format, and disagree about parts of it. Those parts are rejected. ${NAME} refers
- * only to an earlier line, so that the result never depends on raftctl's own environment.
+ * Shells, systemd and the dotenv libraries all read this format, and disagree about parts of it. Those parts are rejected, or get a
+ * warning. ${NAME} refers only to an earlier line, so that the result never depends on raftctl's own environment.
  */
 #include "common/base/utf8.h"
 #include "daemon/raftctl/export/formats/key_file.h"
@@ -24,11 +24,13 @@ struct env_parser {
 	struct key_file *file;
 	const char *at;
 	uint32_t line;
+	size_t indentation;  /* The present assignment begins with this many blanks. */
 	struct file_key key; /* This assignment is being read. */
 	uint8_t *value;	     /* The buffer has KV_VALUE_SIZE_MAX bytes. key.value.size also counts those that did not fit. */
 	void *variables;     /* This is a tree of struct env_variable, for tsearch. */
 	size_t expanded_size;
-	uint32_t unexpanded_line; /* This is the first line with a known $NAME without braces, or 0. */
+	uint32_t unexpanded_line;		/* This is the first line with a known $NAME without braces, or 0. */
+	uint32_t n_backslashes, backslash_line; /* This many values have kept a doubtful backslash, and the first is in this line. */
 };
 
 static int reject(const struct env_parser *parser, const char *problem)
@@ -116,6 +118,36 @@ static bool is_comment_or_end(char c)
 	return c == '#' || c == '\n' || c == '\0';
 }
 
+/* Reads the beginning of an assignment, up to its equals sign. Returns the name, which is empty if there is no assignment. */
+static struct line_word read_name(struct env_parser *parser)
+{
+	if (is_at(parser, "export ") || is_at(parser, "export\t"))
+		parser->at += strlen("export");
+	skip_blanks(parser);
+	const struct line_word name = span_of(parser->at, NAME_CHARACTERS);
+	parser->at += name.size;
+	skip_blanks(parser);
+	return *parser->at == '=' ? name : (struct line_word){0};
+}
+
+static bool is_at_last_backslash(const struct env_parser *parser)
+{
+	return is_at(parser, "\\\n") && parser->at[2] != '\0';
+}
+
+/* Tells a continued line from an unquoted value such as C:\data\ at its last backslash. docs/export.md states this rule. */
+static bool is_plainly_continued(const struct env_parser *parser)
+{
+	const char *next_line = parser->at + strlen("\\\n");
+	struct env_parser next = {.at = next_line};
+	if (is_blank(parser->at[-1]))
+		return true;
+	skip_blanks(&next);
+	if (is_comment_or_end(*next.at) || *next.at == ';')
+		return false;
+	return (size_t)(next.at - next_line) > parser->indentation || *next.at == '-' || read_name(&next).size == 0;
+}
+
 /* Reads a character or a variable outside single quotes. */
 static int read_expanding(struct env_parser *parser)
 {
@@ -124,7 +156,7 @@ static int read_expanding(struct env_parser *parser)
 	if (is_at(parser, "$${") || is_at(parser, "\\${"))
 		return reject(parser,
 			      "readers disagree about whether a $ or a backslash escapes ${NAME}. Keep the text with single quotes");
-	if (is_at(parser, "\\\n") && parser->at[2] != '\0')
+	if (is_at_last_backslash(parser))
 		return key_file_reject(parser->file, &(struct file_key){.line = parser->line},
 				       "the line ends in a backslash, which continues it for systemd and shells, but not for dotenv. Join "
 				       "the lines, or keep the backslash with single quotes");
@@ -145,8 +177,15 @@ static int read_unquoted(struct env_parser *parser)
 	for (const char *c = parser->at; !is_comment_or_end(*c) || (*c == '#' && !is_blank(c[-1])); c++)
 		if (!is_blank(*c))
 			end = c + 1;
-	while (code == CTL_OK && parser->at < end)
-		code = read_expanding(parser);
+	while (code == CTL_OK && parser->at < end) {
+		if (is_at_last_backslash(parser) && !is_plainly_continued(parser)) {
+			if (parser->n_backslashes++ == 0)
+				parser->backslash_line = parser->line;
+			append(parser, parser->at++, 1);
+		} else {
+			code = read_expanding(parser);
+		}
+	}
 	return code;
 }
 
@@ -188,13 +227,8 @@ static int read_quoted(struct env_parser *parser)
 static int read_assignment(struct env_parser *parser)
 {
 	struct file_key *key = &parser->key;
-	if (is_at(parser, "export ") || is_at(parser, "export\t"))
-		parser->at += strlen("export");
-	skip_blanks(parser);
-	*key = (struct file_key){.line = parser->line, .key = span_of(parser->at, NAME_CHARACTERS), .value.data = parser->value};
-	parser->at += key->key.size;
-	skip_blanks(parser);
-	if (key->key.size == 0 || *parser->at != '=')
+	*key = (struct file_key){.line = parser->line, .key = read_name(parser), .value.data = parser->value};
+	if (key->key.size == 0)
 		return reject(
 			parser,
 			"a line must be NAME=VALUE or a comment that begins with #, and a name has only ASCII letters, digits and _.-/");
@@ -220,7 +254,8 @@ int key_file_parse_env(struct key_file *file)
 	if (strlen(parser.at) != file->size)
 		return key_file_reject(file, NULL, "the file is corrupt or binary: it has a zero byte");
 	for (; code == CTL_OK && *parser.at != '\0'; parser.line++) {
-		skip_blanks(&parser);
+		parser.indentation = strspn(parser.at, " \t");
+		parser.at += parser.indentation;
 		if (!is_comment_or_end(*parser.at) && *parser.at != ';')
 			code = read_assignment(&parser);
 		parser.at = strchrnul(parser.at, '\n');
@@ -229,6 +264,10 @@ int key_file_parse_env(struct key_file *file)
 	if (code == CTL_OK && parser.unexpanded_line != 0)
 		ctl_note("warning: %s, line %" PRIu32 ": $NAME stays as it is, although a shell would expand it. Write ${NAME} for that",
 			 file->name, parser.unexpanded_line);
+	if (code == CTL_OK && parser.n_backslashes > 0)
+		ctl_note("warning: %s, line %" PRIu32 ": the value keeps the backslash at its end, although systemd and shells would "
+			 "continue the line. Put the value into single quotes, or join the lines. Such lines: %" PRIu32,
+			 file->name, parser.backslash_line, parser.n_backslashes);
 	tdestroy(parser.variables, free);
 	return code;
 }
