@@ -43,9 +43,19 @@ void ctl_warn_unread(uint64_t member, const char *what)
 	ctl_note("warning: cannot read the %s of member %" PRIu64 ", so the result is incomplete", what, member);
 }
 
+static char memory_explanation[1024];
+
+void ctl_explain_out_of_memory(const char *format, ...)
+{
+	va_list arguments;
+	va_start(arguments, format);
+	(void)vsnprintf(memory_explanation, sizeof memory_explanation, format, arguments);
+	va_end(arguments);
+}
+
 int ctl_out_of_memory(void)
 {
-	return ctl_fail(CTL_FAILED, "out of memory");
+	return ctl_fail(CTL_FAILED, "out of memory%s%s", memory_explanation[0] != '\0' ? ": " : "", memory_explanation);
 }
 
 int ctl_unreadable_answer(void)

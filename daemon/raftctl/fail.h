@@ -29,6 +29,9 @@ void ctl_warn_ignored(const char *command, const char *option);
 /* Warns that the result is incomplete, because the member's reply about `what` is missing or cannot be decoded. */
 void ctl_warn_unread(uint64_t member, const char *what);
 
+/* Sets the cause and the remedy that ctl_out_of_memory adds to its error from now on, whichever allocation fails. */
+void ctl_explain_out_of_memory(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
 /* Each of the next functions prints the error that its name describes, and returns the exit status for that error. */
 int ctl_out_of_memory(void);
 int ctl_unreadable_answer(void);

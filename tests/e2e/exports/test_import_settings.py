@@ -1,10 +1,12 @@
 """Tests the import of settings as people keep them: .env files, JSON with comments, and directories."""
 
+import bisect
 import os
 import subprocess
 
 import pytest
-from operating.exports import NEGATIVE, USAGE, ctl, load, named_keys, put, start, state
+from cluster import Skip
+from operating.exports import FAILED, NEGATIVE, USAGE, ctl, load, named_keys, put, start, state
 
 pytestmark = pytest.mark.cluster(n_members=1)
 
@@ -164,3 +166,58 @@ def test_directory_with_an_unfit_file(cluster, tmp_path, message, create):
     create(tmp_path / "unfit")
     said = ctl(cluster, "import", "--prefix", "s/", tmp_path, code=USAGE).stderr.decode()
     assert message in said.partition("key unfit: ")[2] and not state(cluster)
+
+
+def import_with_limit(env, cluster, path, limit, code):
+    if env.sanitized(cluster.bin):
+        raise Skip("sanitizers need all address space")
+    command = ["prlimit", limit, *cluster.raftctl_command("import", "--prefix", "s/", path)]
+    result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert result.returncode == code and not state(cluster), result
+    return result.stderr
+
+
+def data_mib_to_start(cluster):
+    """Returns the lowest `ulimit -d` under which an import gets as far as its file. That depends on the build and on the size of stacks."""
+    def starts(mib):
+        command = ["prlimit", "--core=0", f"--data={mib << 20}", *cluster.raftctl_command("import", "-")]
+        return subprocess.run(command, input=b"", capture_output=True, timeout=60, check=False).returncode == USAGE
+
+    return bisect.bisect_left(range(1024), True, key=starts)
+
+
+def create_sparse(path, size):
+    with open(path, "wb") as file:
+        file.truncate(size)
+
+
+def test_directory_above_the_limit(env, cluster, tmp_path):
+    """The limit of 1 GiB for names and contents is checked before any file is read, so it is named even if memory is short."""
+    for k in range(1024):
+        create_sparse(tmp_path / f"{k:04}", 2**20 - 4)
+    assert "out of memory" in import_with_limit(env, cluster, tmp_path, f"--as={64 << 20}", FAILED)
+    create_sparse(tmp_path / "x", 0)
+    assert "larger than 1 GiB" in import_with_limit(env, cluster, tmp_path, f"--as={64 << 20}", USAGE)
+
+
+@pytest.mark.parametrize("option, name", [("--as", "ulimit -v"), ("--data", "ulimit -d")])
+def test_import_that_exceeds_the_memory(env, cluster, tmp_path, option, name):
+    """If memory runs out, the error names the limit of the process, and the size of a directory."""
+    for k in range(100):
+        create_sparse(tmp_path / str(k), 10**6)
+    said = import_with_limit(env, cluster, tmp_path, f"{option}={64 << 20}", FAILED)
+    assert f"'{name}' allows 64 MiB" in said and "100 files with 96 MiB" in said
+    create_sparse(tmp_path / "large", 10**8)
+    assert f"'{name}' allows 64 MiB" in import_with_limit(env, cluster, tmp_path / "large", f"{option}={64 << 20}", FAILED)
+
+
+@pytest.mark.parametrize("n_folders, message", [(1, "too many files"), (100, "10000 files")])
+def test_directory_with_too_many_files(env, cluster, tmp_path, n_folders, message):
+    """Empty files need memory, too, both for the listing of one folder and for their keys."""
+    for k in range(n_folders):
+        (tmp_path / f"{k:0250}").mkdir()
+    for k in range(10000):
+        (tmp_path / f"{k % n_folders:0250}" / f"{k:0250}").touch()
+    limit_mib = data_mib_to_start(cluster) + 2
+    said = import_with_limit(env, cluster, tmp_path, f"--data={limit_mib << 20}", FAILED)
+    assert f"'ulimit -d' allows {limit_mib} MiB" in said and message in said

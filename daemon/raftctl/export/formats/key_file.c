@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 
 #define BLOCK_SIZE_MIN 65536u
@@ -66,6 +67,23 @@ int key_file_reject(const struct key_file *file, const struct file_key *where, c
 int key_file_too_large(const struct key_file *file)
 {
 	return ctl_fail(CTL_USAGE, "%s is larger than 1 GiB, the limit of an import. Split it by prefix", file->name);
+}
+
+static uint64_t limit_of(int resource)
+{
+	struct rlimit limit;
+	return getrlimit(resource, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY ? limit.rlim_cur : UINT64_MAX;
+}
+
+void key_file_explain_memory(const struct key_file *file, const char *extent)
+{
+	uint64_t address_space = limit_of(RLIMIT_AS), data = limit_of(RLIMIT_DATA), lowest = min_u64(address_space, data);
+	char limit[64] = "the host has no more";
+	if (lowest != UINT64_MAX)
+		(void)snprintf(limit, sizeof limit, "'ulimit -%c' allows %" PRIu64 " MiB", lowest == address_space ? 'v' : 'd',
+			       lowest >> 20);
+	ctl_explain_out_of_memory("%.512s %s. An import is held in memory, and %s. Split it by prefix, or give raftctl more memory",
+				  file->name, extent, limit);
 }
 
 int key_file_check_sizes(const struct key_file *file, const struct file_key *key)
@@ -188,6 +206,7 @@ static int read_text(struct key_file *file, const char *path)
 	FILE *input = is_stdin ? stdin : fopen(path, "re");
 	if (input == NULL)
 		return ctl_fail(CTL_FAILED, "cannot open %s: %s", path, strerror(errno));
+	key_file_explain_memory(file, "is too large");
 	int code = read_all(file, input);
 	if (!is_stdin)
 		(void)fclose(input); /* The file was only read, so an error does not matter. */

@@ -75,6 +75,8 @@ struct line_word key_file_copy(struct key_file *file, struct line_word word);
 int key_file_add(struct key_file *file, const struct file_key *key) __attribute__((warn_unused_result));
 int key_file_check_sizes(const struct key_file *file, const struct file_key *key) __attribute__((warn_unused_result));
 int key_file_too_large(const struct key_file *file);
+/* Makes a later "out of memory" name the file and the limit of this process. `extent` follows the name, such as "is too large". */
+void key_file_explain_memory(const struct key_file *file, const char *extent);
 int key_file_read_directory(struct key_file *file, const char *path) __attribute__((warn_unused_result));
 int key_file_parse_text(struct key_file *file) __attribute__((warn_unused_result));
 int key_file_parse_json(struct key_file *file) __attribute__((warn_unused_result));
