@@ -1,9 +1,11 @@
 """Tests the import of settings as people keep them: .env files, JSON with comments, and directories."""
 
 import bisect
+import json
 import os
 import subprocess
 
+import manual
 import pytest
 from cluster import Skip
 from operating.exports import FAILED, NEGATIVE, USAGE, ctl, load, named_keys, put, start, state
@@ -221,3 +223,23 @@ def test_directory_with_too_many_files(env, cluster, tmp_path, n_folders, messag
     limit_mib = data_mib_to_start(cluster) + 2
     said = import_with_limit(env, cluster, tmp_path, f"--data={limit_mib << 20}", FAILED)
     assert f"'ulimit -d' allows {limit_mib} MiB" in said and message in said
+
+
+def test_the_manuals_import_of_a_directory(cluster, tmp_path):
+    """The command needs no terminal and can be repeated. It renames a file in one transaction, and an empty directory deletes nothing."""
+    (words,) = [line.split()[1:] for line in manual.commands("export", "Load a file of settings") if line.endswith(" conf.d")]
+    folder = tmp_path / "conf.d"
+    folder.mkdir()
+    (folder / "draft.conf").write_text("old")
+    put(cluster, "nginx-test/site.conf", "other")
+    for summary in b"1 added, 0 changed, 0 deleted, 0 unchanged", b"0 added, 0 changed, 0 deleted, 1 unchanged":
+        result = ctl(cluster, *words, cwd=tmp_path)
+        assert summary in result.stdout and not result.stderr
+    (folder / "draft.conf").rename(folder / "shop.conf")
+    ctl(cluster, *words, cwd=tmp_path)
+    expected = {b"nginx/shop.conf": b"old", b"nginx-test/site.conf": b"other"}
+    assert state(cluster) == expected
+    _, added, deleted = json.loads(ctl(cluster, "history", "--json", "-p", "nginx/").stdout)["changes"]
+    assert added["revision"] == deleted["revision"]
+    (folder / "shop.conf").unlink()
+    assert b"is empty" in ctl(cluster, *words, cwd=tmp_path, code=USAGE).stderr and state(cluster) == expected
