@@ -133,6 +133,8 @@ static int check_line(const struct edit_command *edit, const struct file_key *li
 {
 	if (!key_has_prefix(line->key.data, line->key.size, edit->difference.prefix))
 		return key_file_reject(&edit->edited, line, "the key must begin with %.100s", key_quote(edit->difference.prefix).text);
+	if (side_keys_is_sync_record(line->key))
+		return key_file_reject(&edit->edited, line, "the key is reserved for 'raftctl sync'");
 	if (side_keys_is_reserved(line->key))
 		return key_file_reject(&edit->edited, line, "the key is reserved for the HTTP gateway");
 	if (sets_ttl && line->deadline == KV_DEADLINE_AT && line->time <= clock_ms(CLOCK_REALTIME))

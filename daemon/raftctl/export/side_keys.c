@@ -23,9 +23,14 @@ struct side_name {
 
 /* Names ----------------------------------------------------------------------------------------------- */
 
+bool side_keys_is_sync_record(struct line_word key)
+{
+	return key_has_prefix(key.data, key.size, word_of_text(KV_HTTP_SYNC_FOLDER));
+}
+
 bool side_keys_is_reserved(struct line_word key)
 {
-	return kv_http_layout_of(key.data, key.size) != 0;
+	return kv_http_layout_of(key.data, key.size) != 0 || side_keys_is_sync_record(key);
 }
 
 bool side_keys_fit(struct line_word key)
@@ -188,7 +193,7 @@ struct side_state side_keys_describe(const struct side_keys *side_keys, struct l
 int side_keys_resolve_file(struct key_file *file)
 {
 	struct side_keys side_keys = {0};
-	size_t n_reserved = 0;
+	size_t n_reserved = 0, n_sync_records = 0;
 	int code = CTL_OK;
 	for (size_t k = 0; code == CTL_OK && k < file->n_keys; k++)
 		code = add(&side_keys, file->keys[k].key, file->keys[k].value, 0);
@@ -198,13 +203,18 @@ int side_keys_resolve_file(struct key_file *file)
 		const struct side_state state = side_keys_describe(&side_keys, key->key, 0);
 		bool is_reserved = side_keys_is_reserved(key->key);
 		n_reserved += is_reserved;
+		n_sync_records += side_keys_is_sync_record(key->key);
 		/* A file cannot show whether a meta key is outdated. An ephemeral key always has a TTL, though, and the flags remain
 		 * only a default for a key that the store lacks. */
 		key->is_skipped |= is_reserved || (state.is_ephemeral && (key->deadline != KV_DEADLINE_NONE || !file->has_ttls));
 		key->flags = key->has_flags ? key->flags : state.flags;
 	}
-	if (n_reserved > 0)
-		ctl_note("skipping the HTTP gateway's own keys, because sessions and locks belong to their clients: %zu", n_reserved);
+	if (n_reserved > n_sync_records)
+		ctl_note("skipping the HTTP gateway's own keys, because sessions and locks belong to their clients: %zu",
+			 n_reserved - n_sync_records);
+	if (n_sync_records > 0)
+		ctl_note("skipping the records of 'raftctl sync' in " KV_HTTP_SYNC_FOLDER ", because they belong to their hosts: %zu",
+			 n_sync_records);
 	side_keys_free(&side_keys);
 	return code;
 }

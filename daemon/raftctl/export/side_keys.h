@@ -22,7 +22,9 @@ struct side_state {
 	bool is_held, is_ephemeral;
 };
 
-/* Returns true for the keys of any gateway, before or after the conversion. */
+/* Returns true for the keys that `raftctl sync` keeps for itself. Their folder exists only at the top level, and not below other roots. */
+bool side_keys_is_sync_record(struct line_word key);
+/* Returns true for those keys, and for the keys of any gateway, before or after the conversion. */
 bool side_keys_is_reserved(struct line_word key);
 
 /* Collects the side keys of all keys with the prefix. The reader stands at the first of those keys before and afterwards. */

@@ -8,8 +8,8 @@
 
 struct stored_key {
 	struct file_key content;
-	bool is_held;	   /* A client holds the key, or it belongs to the HTTP gateway. It must not be written. */
-	bool is_ephemeral; /* The key ends with its holder, so it is not exported. */
+	bool is_held;	   /* A client holds the key, or it belongs to the HTTP gateway or to sync. It must not be written. */
+	bool is_ephemeral; /* The key ends with its holder or is reserved, so it is not exported. */
 };
 
 /* The result points into the item. */
