@@ -1,0 +1,41 @@
+/*
+ * The rules of --rolling. A host with a running service switches to a new state only while it has the prefix's turn, and keeps the turn
+ * until that service is steady. A state that breaks the service therefore stops at the first host. This code is pure, and turn_key.h has
+ * the key that represents the turn.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_TURN_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_TURN_H
+
+#include "daemon/raftctl/sync/service/trial.h"
+
+enum sync_holder { SYNC_HOLDER_UNKNOWN, SYNC_HOLDER_NONE, SYNC_HOLDER_SELF, SYNC_HOLDER_OTHER };
+
+enum sync_turn_action {
+	SYNC_TURN_WAIT,
+	SYNC_TURN_CLAIM,  /* The host writes its name into the key, reads the prefix again, and switches to what it finds. */
+	SYNC_TURN_SWITCH, /* The host switches without the turn, provided that the prefix still has the waiting state. */
+	SYNC_TURN_GIVE_BACK,
+};
+
+struct sync_turn_facts {
+	uint64_t now_ms;
+	enum sync_holder holder;
+	bool has_change;      /* A state that has passed the check differs from the files. */
+	uint64_t change_hash; /* This identifies that state. */
+	bool needs_reload;    /* The service has not loaded the current files yet. */
+	const struct sync_trial *trial;
+};
+
+/* A restart of sync loses this without harm. */
+struct sync_turn {
+	uint64_t yields_until_ms; /* Until this time, the host leaves a free turn to those that have waited for it. */
+	bool was_idle;		  /* The host had no change at the last call. */
+	bool had_failed;	  /* The unit has been failed ever since this process saw the change arrive. */
+	bool is_unclaimed;	  /* The state with unclaimed_hash has been waiting since unclaimed_ms, and the turn has been free. */
+	uint64_t unclaimed_hash, unclaimed_ms;
+};
+
+/* The caller asks about once a second while it has a change or the turn, and otherwise every few seconds. */
+enum sync_turn_action sync_turn_decide(struct sync_turn *turn, const struct sync_turn_facts *facts);
+
+#endif
