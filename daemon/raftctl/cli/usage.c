@@ -132,12 +132,14 @@ static int check_options(const struct command_line *line)
 static int check_arguments(const struct command_line *line)
 {
 	const struct ctl_command *command = line->command;
-	if (line->n_arguments < command->arguments_min) {
+	const bool takes_none = line->options.list_connections;
+	const int max = takes_none ? 0 : command->arguments_max;
+	if (line->n_arguments < command->arguments_min && !takes_none) {
 		ctl_note("an argument is missing after %s", command->name);
 		if (command->missing_hint != NULL)
 			(void)fprintf(stderr, "%s\n", command->missing_hint);
-	} else if (line->n_arguments > command->arguments_max) {
-		ctl_note("unexpected argument %s", show(line->arguments[command->arguments_max]).text);
+	} else if (line->n_arguments > max) {
+		ctl_note("unexpected argument %s", show(line->arguments[max]).text);
 		if (command->surplus_hint != NULL)
 			(void)fprintf(stderr, "%s\n", command->surplus_hint);
 	} else if (line->program != NULL && line->program[0] == NULL) {

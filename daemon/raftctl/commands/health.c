@@ -7,6 +7,7 @@
 #include "daemon/raftctl/commands/service_checks.h"
 #include "daemon/raftctl/commands/sessions.h"
 #include "daemon/raftctl/services/services.h"
+#include "daemon/raftctl/sync/connect/list.h"
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/commands/quotas.h"
@@ -203,8 +204,10 @@ int ctl_health(struct ctl *ctl)
 		is_healthy = !whole_cluster || backups_report(ctl, &json);
 		is_healthy &= !checks_service || service_report(ctl, survey, &json);
 		is_healthy &= !checks_service || services_report_health(ctl, &json);
-		if (checks_service)
+		if (checks_service) {
 			sessions_report(ctl, survey, &json);
+			sync_report_health(ctl, &json);
+		}
 		ctl_json_end(&json);
 	} else {
 		print_text(&health);
@@ -213,8 +216,10 @@ int ctl_health(struct ctl *ctl)
 		is_healthy = !whole_cluster || backups_report(ctl, NULL);
 		is_healthy &= !checks_service || service_report(ctl, survey, NULL);
 		is_healthy &= !checks_service || services_report_health(ctl, NULL);
-		if (checks_service)
+		if (checks_service) {
 			sessions_report(ctl, survey, NULL);
+			sync_report_health(ctl, NULL);
+		}
 	}
 	for (unsigned k = 0; k < survey->n; k++)
 		is_healthy &= !survey_shows(survey, k) || evaluate(&health, k) == STATUS_PASSES;

@@ -24,17 +24,22 @@
 
 static struct path inside(const struct sync_directory *directory, const char *name)
 {
-	return path_format("%s/%s", directory->path.text, name);
+	return path_format("%s/%s", directory->place.pinned.text, name);
 }
 
 static struct path in_version(const struct sync_directory *directory, uint64_t version, const char *name)
 {
-	return path_format("%s/" VERSION_PREFIX "%" PRIu64 "/%s", directory->path.text, version, name);
+	return path_format("%s/" VERSION_PREFIX "%" PRIu64 "/%s", directory->place.pinned.text, version, name);
+}
+
+static struct path candidate_name(const struct sync_directory *directory)
+{
+	return path_format(VERSION_PREFIX "%" PRIu64, directory->version + 1);
 }
 
 struct path sync_directory_candidate(const struct sync_directory *directory)
 {
-	return path_format("%s/" VERSION_PREFIX "%" PRIu64, directory->path.text, directory->version + 1);
+	return path_format("%s/%s", directory->place.path.text, candidate_name(directory).text);
 }
 
 /* Returns 0 unless the path begins with the name of a version. */
@@ -46,7 +51,7 @@ static uint64_t version_of(const char *path)
 
 static int cannot_write(const struct sync_directory *directory, int error, struct sync_problem *problem)
 {
-	return sync_fail(problem, CTL_FAILED, "cannot write to %s: %s", directory->path.text, strerror(error));
+	return sync_fail(problem, CTL_FAILED, "cannot write to %s: %s", directory->place.path.text, strerror(error));
 }
 
 /* Opening ---------------------------------------------------------------------------------------------- */
@@ -61,38 +66,39 @@ static int lock(struct sync_directory *directory, struct sync_problem *problem)
 		if (errno != EWOULDBLOCK)
 			return cannot_write(directory, errno, problem);
 		if (!ctl_pause(deadline_us))
-			return sync_fail(problem, CTL_FAILED, "another 'raftctl sync' is using %s", directory->path.text);
+			return sync_fail(problem, CTL_FAILED, "another 'raftctl sync' is using %s", directory->place.path.text);
 	}
 	return CTL_OK;
 }
 
-/* Creates a missing directory, which only its owner can read, because the user's primary group may have other members. */
-static int create(const char *path)
+static int check_place(const struct sync_directory *directory, struct sync_problem *problem)
 {
-	if (mkdir(path, 0700) == 0)
-		return atomic_file_sync_parent(path);
-	return errno == EEXIST ? 0 : -errno;
-}
-
-int sync_directory_open(struct sync_directory *ret, const char *path, struct sync_problem *problem)
-{
+	const char *path = directory->settings->directory;
 	struct stat status;
-	struct path target = {""};
-	*ret = (struct sync_directory){.lock = -1};
-	int r = create(path);
-	if (r < 0)
-		return sync_fail(problem, CTL_FAILED, "cannot create the directory %s: %s", path, strerror(-r));
-	if (realpath(path, ret->path.text) == NULL || stat(ret->path.text, &status) < 0)
+	if (fstat(directory->place.fd, &status) < 0)
 		return sync_fail(problem, CTL_FAILED, "cannot open %s: %s", path, strerror(errno));
 	if (!S_ISDIR(status.st_mode))
 		return sync_fail(problem, CTL_USAGE, "%s is a file. Name a new or empty directory", path);
-	if (directory_has_files(path) && !path_exists(inside(ret, LOCK_FILE)))
+	if (directory_has_files(directory->place.pinned.text) && !path_exists(inside(directory, LOCK_FILE)))
 		return sync_fail(problem, CTL_USAGE, "%s has other files. Name a new or empty directory", path);
 	/* Whoever can write there could redirect the files with a symbolic link. */
 	if (status.st_uid != geteuid() || (status.st_mode & (S_IWGRP | S_IWOTH)) != 0)
 		return sync_fail(problem, CTL_USAGE, "other users can write to %s. It must belong to you, with a mode such as 750", path);
-	int code = lock(ret, problem);
-	if (readlink(inside(ret, SYNC_CURRENT).text, target.text, sizeof target.text - 1) > 0)
+	return CTL_OK;
+}
+
+int sync_directory_open(struct sync_directory *ret, const struct sync_settings *settings, struct sync_problem *problem)
+{
+	struct path target = {""};
+	*ret = (struct sync_directory){.settings = settings, .lock = -1};
+	int code = sync_place_open(&ret->place, settings->directory, problem);
+	if (code == CTL_OK)
+		code = check_place(ret, problem);
+	if (code == CTL_OK)
+		code = lock(ret, problem);
+	if (code != CTL_OK)
+		sync_directory_close(ret); /* Otherwise sync_directory_prune would delete in a directory that is not ours. */
+	else if (readlink(inside(ret, SYNC_CURRENT).text, target.text, sizeof target.text - 1) > 0)
 		ret->version = version_of(target.text);
 	return code;
 }
@@ -102,6 +108,59 @@ void sync_directory_close(struct sync_directory *directory)
 	if (directory->lock >= 0)
 		(void)close(directory->lock);
 	directory->lock = -1;
+	sync_place_close(&directory->place);
+}
+
+/* Without the lock file, the next sync would take our files for those of another program. */
+int sync_directory_refresh(struct sync_directory *directory, struct sync_problem *problem)
+{
+	const struct sync_settings *settings = directory->settings;
+	if (directory->lock >= 0 && sync_place_is_at(&directory->place, settings->directory)) {
+		if (path_exists(inside(directory, LOCK_FILE)))
+			return CTL_OK;
+		(void)close(directory->lock);
+		if (lock(directory, problem) == CTL_OK)
+			return CTL_OK;
+	}
+	sync_directory_close(directory);
+	return sync_directory_open(directory, settings, problem);
+}
+
+/* Permissions ------------------------------------------------------------------------------------------ */
+
+/* The files get the group of the directory, which the operator may have changed. The group of a connection applies only if the directory
+ * is private, as a new one is, or if `connect` writes the files. */
+static struct sync_permissions permissions_for(const struct sync_directory *directory)
+{
+	struct sync_permissions permissions = directory->settings->permissions;
+	struct stat status = {0};
+	(void)fstat(directory->place.fd, &status);
+	bool is_private = (status.st_mode & (S_IRWXG | S_IRWXO)) == 0;
+	permissions.has_group &= permissions.has_owner || is_private || directory->settings->rewrites;
+	if (!permissions.has_group)
+		permissions.group = status.st_gid;
+	return permissions;
+}
+
+/* Returns true if the directory keeps out those who shall read the files, or is more open than its settings. */
+static bool needs_permissions(const struct sync_directory *directory, const struct sync_permissions *permissions)
+{
+	struct stat status = {0};
+	(void)fstat(directory->place.fd, &status);
+	bool is_public = (permissions->folder_mode & S_IROTH) != 0;
+	bool differs = status.st_gid != permissions->group || (status.st_mode & ACCESSPERMS) != permissions->folder_mode;
+	return (permissions->has_group || is_public) && differs;
+}
+
+static int set_permissions(const struct sync_directory *directory, struct sync_problem *problem)
+{
+	const struct sync_permissions permissions = permissions_for(directory);
+	const char *path = directory->place.pinned.text;
+	if (!needs_permissions(directory, &permissions))
+		return CTL_OK;
+	if (chown(path, (uid_t)-1, permissions.group) < 0 || chmod(path, S_ISGID | permissions.folder_mode) < 0)
+		return cannot_write(directory, errno, problem);
+	return CTL_OK;
 }
 
 /* The current version ---------------------------------------------------------------------------------- */
@@ -113,8 +172,9 @@ bool sync_directory_has_files(const struct sync_directory *directory)
 
 bool sync_directory_equals(const struct sync_directory *directory, const struct sync_contents *contents)
 {
-	return sync_directory_has_files(directory) &&
-	       sync_tree_equals(in_version(directory, directory->version, SYNC_CURRENT), &contents->files);
+	const struct sync_permissions permissions = permissions_for(directory);
+	return sync_directory_has_files(directory) && !needs_permissions(directory, &permissions) &&
+	       sync_tree_equals(in_version(directory, directory->version, SYNC_CURRENT), &contents->files, &permissions);
 }
 
 size_t sync_directory_count_lost(const struct sync_directory *directory, const struct sync_keys *keys)
@@ -184,32 +244,20 @@ static int write_names(const char *path, const struct sync_list *keys)
 	return r;
 }
 
-/* Somebody may have emptied the directory. Without the lock file, the next sync would take our files for those of another program. */
-static int restore_lock(struct sync_directory *directory, struct sync_problem *problem)
-{
-	if (path_exists(inside(directory, LOCK_FILE)))
-		return CTL_OK;
-	sync_directory_close(directory);
-	return lock(directory, problem);
-}
-
-int sync_directory_prepare(struct sync_directory *directory, const struct sync_contents *contents, bool needs_reload,
-			   struct sync_problem *problem)
+int sync_directory_prepare(struct sync_directory *directory, const struct sync_contents *contents, struct sync_problem *problem)
 {
 	const uint64_t next = directory->version + 1;
-	const struct path candidate = sync_directory_candidate(directory), files = in_version(directory, next, SYNC_CURRENT);
-	struct stat status;
-	if (stat(directory->path.text, &status) < 0)
-		return cannot_write(directory, errno, problem);
-	if (restore_lock(directory, problem) != CTL_OK)
+	const struct path candidate = inside(directory, candidate_name(directory).text), files = in_version(directory, next, SYNC_CURRENT);
+	const struct sync_permissions permissions = permissions_for(directory);
+	/* A check that runs as the service's user must get into a new directory. Otherwise nothing changes before the switch. */
+	if (!sync_directory_has_files(directory) && set_permissions(directory, problem) != CTL_OK)
 		return CTL_FAILED;
-	const struct sync_donor donor = {in_version(directory, directory->version, SYNC_CURRENT), status.st_gid};
 	sync_tree_remove(candidate);
-	int r = sync_tree_create(candidate.text, status.st_gid);
-	if (r == 0 && needs_reload)
+	int r = sync_tree_create(candidate.text, &permissions);
+	if (r == 0 && sync_has_reload(directory->settings))
 		r = atomic_file_prepare(in_version(directory, next, PENDING_FILE).text, &(struct atomic_file){.mode = 0600});
 	if (r == 0)
-		r = sync_tree_write(files, &donor, &contents->files);
+		r = sync_tree_write(files, in_version(directory, directory->version, SYNC_CURRENT), &contents->files, &permissions);
 	if (r == 0)
 		r = write_names(in_version(directory, next, NAMES_FILE).text, &contents->keys);
 	if (r == 0)
@@ -219,10 +267,32 @@ int sync_directory_prepare(struct sync_directory *directory, const struct sync_c
 	return r == 0 ? CTL_OK : cannot_write(directory, -r, problem);
 }
 
+static struct path link_to_itself(const struct sync_directory *directory)
+{
+	return in_version(directory, directory->version + 1, candidate_name(directory).text);
+}
+
+int sync_directory_begin_check(const struct sync_directory *directory, int *ret_observer, struct sync_problem *problem)
+{
+	if (symlink(".", link_to_itself(directory).text) < 0)
+		return cannot_write(directory, errno, problem);
+	*ret_observer = sync_tree_observe(in_version(directory, directory->version + 1, SYNC_CURRENT));
+	return CTL_OK;
+}
+
+void sync_directory_end_check(const struct sync_directory *directory)
+{
+	(void)unlink(link_to_itself(directory).text);
+}
+
 int sync_directory_switch(struct sync_directory *directory, struct sync_problem *problem)
 {
 	const struct path target = path_format(VERSION_PREFIX "%" PRIu64 "/" SYNC_CURRENT, directory->version + 1);
 	const struct path current = inside(directory, SYNC_CURRENT), temporary = inside(directory, SYNC_CURRENT ".new");
+	if (set_permissions(directory, problem) != CTL_OK)
+		return CTL_FAILED;
+	if (directory->version == 0)
+		sync_tree_remove(current); /* Somebody may have replaced the link with a folder. */
 	(void)unlink(temporary.text);
 	if (symlink(target.text, temporary.text) < 0 || rename(temporary.text, current.text) < 0)
 		return cannot_write(directory, errno, problem);
@@ -233,7 +303,7 @@ int sync_directory_switch(struct sync_directory *directory, struct sync_problem 
 
 void sync_directory_prune(const struct sync_directory *directory)
 {
-	DIR *listing = opendir(directory->path.text);
+	DIR *listing = opendir(directory->place.pinned.text);
 	if (listing == NULL)
 		return;
 	for (const struct dirent *entry; (entry = readdir(listing)) != NULL;) {

@@ -2,18 +2,23 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_DIRECTORY_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_DIRECTORY_H
 
-#include "daemon/raftctl/sync/formats.h"
+#include "daemon/raftctl/sync/place.h"
+#include "daemon/raftctl/sync/settings.h"
 
 #define SYNC_CURRENT "current"
 
 struct sync_directory {
-	struct path path; /* The path is absolute. */
+	const struct sync_settings *settings;
+	struct sync_place place;
 	int lock;
 	uint64_t version; /* This is the version that the link selects, or 0. The candidate has the next number. */
 };
 
 /* Creates the directory if necessary, and locks it. The caller closes it in any case. */
-int sync_directory_open(struct sync_directory *ret, const char *path, struct sync_problem *problem) __attribute__((warn_unused_result));
+int sync_directory_open(struct sync_directory *ret, const struct sync_settings *settings, struct sync_problem *problem)
+	__attribute__((warn_unused_result));
+/* Opens the directory anew if it was deleted, emptied or replaced. */
+int sync_directory_refresh(struct sync_directory *directory, struct sync_problem *problem) __attribute__((warn_unused_result));
 void sync_directory_close(struct sync_directory *directory);
 
 /* These functions describe the current version. */
@@ -23,16 +28,23 @@ size_t sync_directory_count_lost(const struct sync_directory *directory, const s
 bool sync_directory_needs_reload(const struct sync_directory *directory);
 
 /* Writes the candidate, and waits until it is durable. */
-int sync_directory_prepare(struct sync_directory *directory, const struct sync_contents *contents, bool needs_reload,
-			   struct sync_problem *problem) __attribute__((warn_unused_result));
+int sync_directory_prepare(struct sync_directory *directory, const struct sync_contents *contents, struct sync_problem *problem)
+	__attribute__((warn_unused_result));
+/* Returns the candidate's path for other programs. */
 struct path sync_directory_candidate(const struct sync_directory *directory);
+/* Between these two calls, that path stays valid while the candidate is mounted over the directory. *ret_observer comes from
+ * sync_tree_observe. */
+int sync_directory_begin_check(const struct sync_directory *directory, int *ret_observer, struct sync_problem *problem)
+	__attribute__((warn_unused_result));
+void sync_directory_end_check(const struct sync_directory *directory);
 /* Makes the candidate the current version. */
 int sync_directory_switch(struct sync_directory *directory, struct sync_problem *problem) __attribute__((warn_unused_result));
 /* Remembers the unit's invocation at the first call for this version. Returns true if it has another one now, which has the current files.
  */
 bool sync_directory_track_invocation(const struct sync_directory *directory, const char *invocation);
 void sync_directory_record_reload(const struct sync_directory *directory);
-/* Resetting a failed unit makes it look as if the operator had stopped it. This mark tells the next sync that it must still start. */
+/* A failed unit that sync has reset, or that has exited successfully, looks as if the operator had stopped it. This mark tells the next
+ * sync that the unit must still start. */
 bool sync_directory_needs_start(const struct sync_directory *directory);
 void sync_directory_set_needs_start(const struct sync_directory *directory, bool needs_start);
 /* Removes all versions but the current one, and the previous one, in which a reader may still be. */

@@ -2,7 +2,10 @@
 #include "daemon/raftctl/sync/follower.h"
 
 #include "common/base/clock.h"
+#include "common/base/minmax.h"
 #include "kv/store/http/layout.h"
+
+#include <unistd.h>
 
 #define KEYS_MAX 20000U
 #define SIZE_MAX_MIB 64U
@@ -126,6 +129,18 @@ int sync_follower_wait(struct sync_follower *follower, uint64_t ms, struct sync_
 	if (code != CTL_OK && code != CTL_TIMEOUT)
 		sync_follower_close(follower);
 	return code;
+}
+
+int sync_follower_await(struct sync_follower *follower, uint64_t ms, struct sync_problem *problem)
+{
+	const uint64_t end_ms = clock_ms(CLOCK_MONOTONIC) + ms;
+	int code;
+	do {
+		code = sync_follower_wait(follower, max_u64((uint64_t)ms_until(end_ms), SYNC_TICK_MS), problem);
+		if (code == CTL_UNREACHABLE)
+			(void)usleep(CONNECTION_RETRY_US);
+	} while (code == CTL_UNREACHABLE && ms_until(end_ms) > 0);
+	return code == CTL_TIMEOUT ? sync_fail(problem, CTL_TIMEOUT, "no leader has sent the keys within --timeout") : code;
 }
 
 /* The connection stays, because an application may be allowed only one. */

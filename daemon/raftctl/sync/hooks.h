@@ -1,4 +1,4 @@
-/* Runs the check and the reload, each until it ends or its time is up. Their output goes where that of raftctl goes. */
+/* Runs the check and other programs, each until it ends or --command-timeout is over. Their output goes where that of raftctl goes. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_HOOKS_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_HOOKS_H
 
@@ -8,13 +8,17 @@
 /* This variable names the folder of the files for the check, the command and a connected service. */
 #define SYNC_VARIABLE "RAFT_SYNC_DIR"
 
-/* Runs the check on the directory's candidate. */
-int sync_check(const struct sync_settings *settings, const struct sync_directory *directory, struct sync_problem *problem);
-/* Makes the unit use the current files. A failed unit is started, but a stopped one is not. `directory` is NULL if no retry follows. */
-int sync_reload_unit(const struct sync_settings *settings, const struct sync_directory *directory, struct sync_problem *problem);
-/* Runs the command, or calls sync_reload_unit. */
-int sync_reload(const struct sync_settings *settings, const struct sync_directory *directory, struct sync_problem *problem);
-/* Returns true if the unit is known not to run, so that its next start will read the current files. */
-bool sync_unit_is_stopped(const struct sync_settings *settings);
+/* Runs the check on the directory's candidate. *ret_is_blind is true if no process has opened one of its files meanwhile. */
+int sync_check(const struct sync_settings *settings, const struct sync_directory *directory, bool *ret_is_blind,
+	       struct sync_problem *problem);
+/* Returns a sentence that says how a blind check gets the new files. */
+const char *sync_blind_check_advice(const struct sync_settings *settings);
+
+int sync_run_command(const struct sync_settings *settings, const struct sync_directory *directory, struct sync_problem *problem);
+
+/* The next two functions run another program, whose `name` is for messages. sync_capture fails if the program prints nothing. */
+int sync_run(const struct sync_settings *settings, const char *name, const char *const *command, struct sync_problem *problem);
+int sync_capture(const struct sync_settings *settings, const char *name, const char *const *command, struct path *ret_output,
+		 struct sync_problem *problem);
 
 #endif

@@ -2,6 +2,7 @@
 #include "daemon/raftctl/sync/keys.h"
 
 #include "common/base/assert.h"
+#include "common/base/hash.h"
 #include "daemon/raftctl/fail.h"
 
 #include <search.h>
@@ -19,6 +20,11 @@ static int compare(const void *first, const void *second)
 		if (a.data[k] != b.data[k])
 			return rank(a.data[k]) - rank(b.data[k]);
 	return (int)a.size - (int)b.size;
+}
+
+static uint64_t hash_of(const struct sync_entry *entry)
+{
+	return hash_seeded(entry->value.data, entry->value.size, hash_bytes(entry->name.data, entry->name.size));
 }
 
 static struct sync_entry *find(const struct sync_keys *keys, struct line_word name)
@@ -40,6 +46,7 @@ void sync_keys_delete(struct sync_keys *keys, struct line_word name)
 	(void)tdelete(entry, &keys->tree, compare);
 	keys->n--;
 	keys->size -= entry->name.size + entry->value.size;
+	keys->hash -= hash_of(entry);
 	keys->changed = true;
 	free(entry);
 }
@@ -60,6 +67,7 @@ void sync_keys_put(struct sync_keys *keys, struct line_word name, struct line_wo
 		exit(ctl_out_of_memory());
 	keys->n++; /* NOLINT(clang-analyzer-unix.Malloc): The tree owns the entry. */
 	keys->size += name.size + value.size;
+	keys->hash += hash_of(entry);
 	keys->changed = true;
 }
 

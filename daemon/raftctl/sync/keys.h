@@ -17,8 +17,9 @@ struct sync_list {
 struct sync_keys {
 	void *tree; /* This is the root for tsearch(3). */
 	size_t n;
-	size_t size;  /* This counts the bytes of all names and values. */
-	bool changed; /* Every change sets this, and the reader resets it. */
+	size_t size;   /* This counts the bytes of all names and values. */
+	uint64_t hash; /* This identifies the state, whatever changes have led to it. Other hosts and releases compute the same. */
+	bool changed;  /* Every change sets this, and the reader resets it. */
 };
 
 void sync_keys_put(struct sync_keys *keys, struct line_word name, struct line_word value);

@@ -12,7 +12,7 @@ int sync_mirror_open(struct sync_mirror *ret, const struct sync_settings *settin
 	struct sync_problem problem;
 	*ret = (struct sync_mirror){.settings = settings,
 				    .follower = {.options = settings->options, .prefix = settings->prefix, .connection = {.fd = -1}}};
-	int code = sync_directory_open(&ret->directory, settings->directory, &problem);
+	int code = sync_directory_open(&ret->directory, settings, &problem);
 	return code == CTL_OK ? CTL_OK : ctl_fail((enum ctl_exit)code, "%s", problem.text);
 }
 
@@ -47,23 +47,41 @@ static void track_deletion(struct sync_deletion *deletion, size_t n_lost)
 	}
 }
 
-static int replace_files(struct sync_mirror *mirror, const struct sync_contents *contents, struct sync_problem *problem)
+static int check(struct sync_mirror *mirror, struct sync_problem *problem)
 {
-	int code = sync_directory_prepare(&mirror->directory, contents, sync_has_reload(mirror->settings), problem);
-	if (code == CTL_OK && mirror->settings->check != NULL)
-		code = sync_check(mirror->settings, &mirror->directory, problem);
-	if (code != CTL_OK)
+	int code = sync_check(mirror->settings, &mirror->directory, &mirror->check_is_blind, problem);
+	if (code == CTL_OK || !mirror->check_is_blind)
 		return code;
-	mirror->deletion = (struct sync_deletion){0};
-	return sync_directory_switch(&mirror->directory, problem);
+	const struct sync_problem failure = *problem;
+	return sync_fail(problem, (enum ctl_exit)code, "%.900s, and has opened none of the new files", failure.text);
 }
 
-int sync_mirror_update(struct sync_mirror *mirror, struct sync_problem *problem)
+static int replace_files(struct sync_mirror *mirror, const struct sync_contents *contents, bool may_switch, struct sync_problem *problem)
+{
+	const bool has_check = mirror->settings->check != NULL;
+	const uint64_t version = mirror->directory.version;
+	int code = may_switch || has_check ? sync_directory_prepare(&mirror->directory, contents, problem) : CTL_OK;
+	if (code == CTL_OK && has_check)
+		code = check(mirror, problem);
+	mirror->is_held_back = code == CTL_OK && !may_switch;
+	if (code != CTL_OK || mirror->is_held_back)
+		return code;
+	mirror->deletion = (struct sync_deletion){0};
+	code = sync_directory_switch(&mirror->directory, problem);
+	mirror->n_switches += mirror->directory.version != version;
+	return code;
+}
+
+int sync_mirror_update(struct sync_mirror *mirror, bool may_switch, struct sync_problem *problem)
 {
 	const struct sync_settings *settings = mirror->settings;
 	struct sync_keys *keys = &mirror->follower.keys;
 	struct sync_contents contents;
 	keys->changed = false;
+	mirror->is_held_back = false;
+	int code = sync_directory_refresh(&mirror->directory, problem);
+	if (code != CTL_OK)
+		return code;
 	if (keys->n == 0 && !settings->allow_empty) {
 		mirror->deletion = (struct sync_deletion){0};
 		return sync_fail(problem, CTL_NEGATIVE, "the prefix %.700s has no keys. Store some, or use --allow-empty",
@@ -72,9 +90,9 @@ int sync_mirror_update(struct sync_mirror *mirror, struct sync_problem *problem)
 	track_deletion(&mirror->deletion, sync_directory_count_lost(&mirror->directory, keys));
 	if (sync_mirror_is_waiting(mirror))
 		return CTL_OK;
-	int code = sync_contents_make(&contents, settings->format, keys, settings->prefix, problem);
+	code = sync_contents_make(&contents, settings->format, keys, settings->prefix, problem);
 	if (code == CTL_OK && (settings->rewrites || !sync_directory_equals(&mirror->directory, &contents)))
-		code = replace_files(mirror, &contents, problem);
+		code = replace_files(mirror, &contents, may_switch || !sync_directory_has_files(&mirror->directory), problem);
 	sync_contents_free(&contents);
 	return code;
 }

@@ -6,8 +6,6 @@
 #include "daemon/raftctl/sync/follower.h"
 #include "daemon/raftctl/sync/settings.h"
 
-#define SYNC_TICK_MS 1000U
-
 /* A large deletion takes several revisions. A state that lacks keys of the files therefore waits until a leader has confirmed it several
  * times, a tick apart. A timer would also run out during an election that interrupts the deletion. */
 struct sync_deletion {
@@ -21,6 +19,9 @@ struct sync_mirror {
 	struct sync_follower follower;
 	struct sync_directory directory;
 	struct sync_deletion deletion;
+	uint64_t n_switches;
+	bool is_held_back;   /* The last state has passed the check, and only lacks the permission to switch. */
+	bool check_is_blind; /* The last check has opened none of the new files. */
 };
 
 /* Prints what is wrong. The caller closes the mirror in any case. */
@@ -29,8 +30,9 @@ void sync_mirror_close(struct sync_mirror *mirror);
 
 /* Waits a tick or two for a state. The results are those of sync_follower_wait. */
 int sync_mirror_wait(struct sync_mirror *mirror, struct sync_problem *problem);
-/* Handles the state that has just arrived. After CTL_OK, the files equal it, unless sync_mirror_is_waiting. */
-int sync_mirror_update(struct sync_mirror *mirror, struct sync_problem *problem);
+/* Handles the state that has just arrived. After CTL_OK, the files equal it, unless sync_mirror_is_waiting or is_held_back.
+ * Without may_switch, existing files stay. */
+int sync_mirror_update(struct sync_mirror *mirror, bool may_switch, struct sync_problem *problem);
 
 static inline bool sync_mirror_is_waiting(const struct sync_mirror *mirror)
 {

@@ -1,6 +1,8 @@
 /* See settings.h. */
 #include "daemon/raftctl/sync/settings.h"
 
+#include "daemon/raftctl/sync/service/turn_key.h"
+
 #include <strings.h>
 
 #define COMMAND_MS_DEFAULT 120000U
@@ -28,12 +30,28 @@ static int read_duration(const char *text, uint64_t *ret_ms)
 	return CTL_OK;
 }
 
+bool sync_has_main_socket(const struct ctl_options *options)
+{
+	const struct ctl_options without_socket = {.config_path = options->config_path};
+	return options->socket_path == NULL || strcmp(options->socket_path, connection_path(&without_socket)) == 0;
+}
+
+static int check_rolling(const struct sync_settings *settings)
+{
+	if (!sync_has_main_socket(settings->options))
+		return ctl_fail(CTL_USAGE, "--rolling needs the main socket of this host. Leave out --socket, and name the whole prefix");
+	if (strlen(settings->prefix) > SYNC_TURN_PREFIX_SIZE_MAX)
+		return ctl_fail(CTL_USAGE, "with --rolling, a prefix has at most %zu bytes", SYNC_TURN_PREFIX_SIZE_MAX);
+	return CTL_OK;
+}
+
 int sync_settings_read(const struct ctl *ctl, const char *prefix, struct sync_settings *ret)
 {
 	const struct ctl_options *options = &ctl->options;
 	*ret = (struct sync_settings){.options = options,
 				      .prefix = prefix,
 				      .allow_empty = options->allow_empty,
+				      .is_rolling = options->rolling,
 				      .check = options->check_command,
 				      .command = ctl->program,
 				      .command_ms = COMMAND_MS_DEFAULT};
@@ -44,5 +62,7 @@ int sync_settings_read(const struct ctl *ctl, const char *prefix, struct sync_se
 		code = read_format(options->sync_format, &ret->format);
 	if (code == CTL_OK && options->command_timeout != NULL)
 		code = read_duration(options->command_timeout, &ret->command_ms);
-	return code;
+	if (code == CTL_OK)
+		code = sync_permissions_read(options->owner, options->mode, &ret->permissions);
+	return code == CTL_OK && ret->is_rolling ? check_rolling(ret) : code;
 }

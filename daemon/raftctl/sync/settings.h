@@ -4,15 +4,19 @@
 
 #include "daemon/raftctl/raftctl.h"
 #include "daemon/raftctl/sync/formats.h"
+#include "daemon/raftctl/sync/permissions.h"
 
 struct sync_settings {
 	const struct ctl_options *options; /* They name the bridge's socket and the timeout. */
 	const char *prefix, *directory;
 	enum sync_format format;
+	struct sync_permissions permissions;
 	bool allow_empty;
+	bool is_rolling;
+	bool is_connected; /* `raftctl connect` has set this sync up for the unit. */
 	bool rewrites;	   /* The files are written and checked even if they equal the keys. */
 	const char *check; /* This is a command for the shell, or NULL. */
-	/* The reload is what follows a change. At most one of `unit` and `command` is set. */
+	/* The reload is what follows a change. It is the command if there is one, and the unit is then only observed. */
 	const char *unit;
 	bool restarts;
 	char *const *command;
@@ -21,6 +25,9 @@ struct sync_settings {
 
 /* Reads what the two commands have in common, and prints what is wrong. */
 int sync_settings_read(const struct ctl *ctl, const char *prefix, struct sync_settings *ret) __attribute__((warn_unused_result));
+
+/* Returns true if sync uses the host's main socket. Records and turns are outside the keys of any application. */
+bool sync_has_main_socket(const struct ctl_options *options);
 
 static inline bool sync_has_reload(const struct sync_settings *settings)
 {

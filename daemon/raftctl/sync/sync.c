@@ -1,42 +1,37 @@
 /* The command `raftctl sync`, and its single pass for --once. */
 #include "daemon/raftctl/sync/sync.h"
 
-#include "common/base/clock.h"
+#include "daemon/raftctl/sync/connect/names.h"
 #include "daemon/raftctl/sync/hooks.h"
 #include "daemon/raftctl/sync/mirror.h"
+#include "daemon/raftctl/sync/service/reload.h"
 
-#include <unistd.h>
-
-/* Waits up to --timeout, also for a bridge that restarts. */
 static int wait_for_state(struct sync_mirror *mirror, struct sync_problem *problem)
 {
-	const uint64_t end_ms = clock_ms(CLOCK_MONOTONIC) + mirror->settings->options->timeout_ms;
-	int code;
-	do {
-		code = sync_mirror_wait(mirror, problem);
-		if (code == CTL_UNREACHABLE)
-			(void)usleep(CONNECTION_RETRY_US);
-	} while ((code == CTL_TIMEOUT || code == CTL_UNREACHABLE) && clock_ms(CLOCK_MONOTONIC) < end_ms);
-	return code == CTL_TIMEOUT ? sync_fail(problem, CTL_TIMEOUT, "no leader has sent the keys within --timeout") : code;
+	if (sync_mirror_is_waiting(mirror) && sync_mirror_wait(mirror, problem) == CTL_OK)
+		return CTL_OK;
+	return sync_follower_await(&mirror->follower, mirror->settings->options->timeout_ms, problem);
 }
 
 static int update_once(struct sync_mirror *mirror, bool *changed)
 {
-	const uint64_t version = mirror->directory.version;
 	struct sync_problem problem;
 	int code;
 	do {
 		code = wait_for_state(mirror, &problem);
 		if (code == CTL_OK)
-			code = sync_mirror_update(mirror, &problem);
+			code = sync_mirror_update(mirror, true, &problem);
 	} while (code == CTL_OK && sync_mirror_is_waiting(mirror));
 	if (code != CTL_OK)
 		return ctl_fail((enum ctl_exit)code, "%s", problem.text);
-	*changed |= mirror->directory.version != version;
+	*changed |= mirror->n_switches > 0;
+	if (mirror->check_is_blind)
+		ctl_note("warning: the check has opened none of the new files, so it cannot reject them. %s",
+			 sync_blind_check_advice(mirror->settings));
 	if (!sync_mirror_needs_reload(mirror))
 		return CTL_OK;
 	*changed = true;
-	if (sync_reload(mirror->settings, &mirror->directory, &problem) != CTL_OK)
+	if (sync_reload(mirror->settings, &mirror->directory, false, &problem) != CTL_OK)
 		return ctl_fail(CTL_FAILED, "the files are up to date, but %s. The next run tries it again", problem.text);
 	sync_directory_record_reload(&mirror->directory);
 	return CTL_OK;
@@ -68,9 +63,31 @@ static int read_unit(const struct ctl_options *options, struct sync_settings *se
 	return CTL_OK;
 }
 
+/* The directory tells a sync that it belongs to a connection, so the drop-ins of earlier releases need no further argument. */
+static void adopt_connection(struct sync_settings *settings, struct sync_names *ret_names)
+{
+	if (!sync_names_of_directory(settings->directory, ret_names))
+		return;
+	sync_names_set_group(ret_names, &settings->permissions);
+	settings->permissions.is_strict |= settings->command == NULL;
+	if (settings->unit == NULL && settings->command != NULL)
+		settings->unit = ret_names->service.text;
+	settings->is_connected = settings->unit != NULL;
+}
+
+static int check_rolling(const struct sync_settings *settings)
+{
+	if (settings->options->once)
+		return ctl_fail(CTL_USAGE, "--rolling and --once cannot be used together");
+	if (settings->unit == NULL)
+		return ctl_fail(CTL_USAGE, "--rolling must observe a unit. Use --reload or --restart, or 'raftctl connect' for a command");
+	return sync_check_can_roll(settings);
+}
+
 int ctl_sync(struct ctl *ctl)
 {
 	struct sync_settings settings;
+	struct sync_names names;
 	bool changed = false;
 	int code = sync_settings_read(ctl, ctl->arguments[0], &settings);
 	if (code == CTL_OK)
@@ -78,6 +95,10 @@ int ctl_sync(struct ctl *ctl)
 	if (code != CTL_OK)
 		return code;
 	settings.directory = ctl->arguments[1];
+	adopt_connection(&settings, &names);
+	code = settings.is_rolling ? check_rolling(&settings) : CTL_OK;
+	if (code != CTL_OK)
+		return code;
 	if (!ctl->options.once)
 		return sync_serve(&settings);
 	code = sync_once(&settings, &changed);

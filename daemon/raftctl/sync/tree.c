@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fts.h>
+#include <sys/inotify.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -27,28 +28,29 @@ static int walk(struct path root, int (*visit)(const FTSENT *entry, void *arg), 
 }
 
 /* A chmod after mkdir would clear the inherited set-group-ID bit. */
-static int make_folder(const char *path)
+static int make_folder(const char *path, const struct sync_permissions *permissions)
 {
 	mode_t mask = umask(0);
-	int r = mkdir(path, SYNC_FOLDER_MODE) < 0 ? -errno : 0;
+	int r = mkdir(path, permissions->folder_mode) < 0 ? -errno : 0;
 	(void)umask(mask);
 	return r;
 }
 
-int sync_tree_create(const char *root, gid_t group)
+int sync_tree_create(const char *root, const struct sync_permissions *permissions)
 {
+	const gid_t group = permissions->group;
 	struct stat status;
-	int r = make_folder(root);
+	int r = make_folder(root, permissions);
 	if (r < 0)
 		return r;
 	if (stat(root, &status) < 0)
 		return -errno;
-	if (status.st_gid != group && (chown(root, (uid_t)-1, group) < 0 || chmod(root, S_ISGID | SYNC_FOLDER_MODE) < 0))
+	if (status.st_gid != group && (chown(root, (uid_t)-1, group) < 0 || chmod(root, S_ISGID | permissions->folder_mode) < 0))
 		return -errno;
 	return 0;
 }
 
-static bool file_equals(const char *path, struct line_word value)
+static bool file_equals(const char *path, struct line_word value, struct stat *ret_status)
 {
 	int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	if (fd < 0)
@@ -58,34 +60,38 @@ static bool file_equals(const char *path, struct line_word value)
 	ssize_t n;
 	while ((n = read(fd, chunk, sizeof chunk)) > 0 && (size_t)n <= value.size - at && memcmp(chunk, value.data + at, (size_t)n) == 0)
 		at += (size_t)n;
+	bool is_equal = n == 0 && at == value.size && fstat(fd, ret_status) == 0;
 	(void)close(fd);
-	return n == 0 && at == value.size;
+	return is_equal;
 }
 
-/* A hard link is much cheaper than a new file, and keeps the time of the last change. */
-static bool link_unchanged(const struct sync_donor *donor, const struct sync_entry *file, const char *path)
+/* The new file is no hard link to the old one, because cron ignores files with several links. */
+static int keep_time(const char *previous, const struct sync_entry *file, const char *path)
 {
-	const struct path old = path_format("%s/%s", donor->root.text, (const char *)file->name.data);
-	struct stat status;
-	if (lstat(old.text, &status) < 0 || status.st_mode != (S_IFREG | SYNC_FILE_MODE) || status.st_gid != donor->group)
-		return false;
-	return file_equals(old.text, file->value) && link(old.text, path) == 0;
+	struct stat old;
+	if (!file_equals(path_format("%s/%s", previous, (const char *)file->name.data).text, file->value, &old))
+		return 0;
+	const struct timespec times[] = {{.tv_nsec = UTIME_OMIT}, old.st_mtim};
+	return utimensat(AT_FDCWD, path, times, 0) < 0 ? -errno : 0;
 }
 
-static int write_file(const char *root, const struct sync_donor *donor, const struct sync_entry *file)
+static int write_file(const char *root, const char *previous, const struct sync_entry *file, const struct sync_permissions *permissions)
 {
+	const struct atomic_file contents = {.bytes = file->value.data, .size = file->value.size, .mode = permissions->file_mode};
 	struct path path = path_format("%s/%s", root, (const char *)file->name.data);
 	for (char *slash = path.text + strlen(root); (slash = strchr(slash + 1, '/')) != NULL;) {
 		*slash = '\0';
-		int r = make_folder(path.text);
+		int r = make_folder(path.text, permissions);
 		*slash = '/';
 		if (r < 0 && r != -EEXIST)
 			return r;
 	}
-	if (link_unchanged(donor, file, path.text))
-		return 0;
-	return atomic_file_prepare(path.text,
-				   &(struct atomic_file){.bytes = file->value.data, .size = file->value.size, .mode = SYNC_FILE_MODE});
+	int r = atomic_file_prepare(path.text, &contents);
+	if (r == 0)
+		r = keep_time(previous, file, path.text);
+	if (r == 0 && permissions->has_owner && chown(path.text, permissions->owner, (gid_t)-1) < 0)
+		r = -errno;
+	return r;
 }
 
 static int flush(const char *path, int (*call)(int fd))
@@ -104,11 +110,11 @@ static int flush_entry(const FTSENT *entry, void *arg)
 	return flush(entry->fts_path, fsync);
 }
 
-int sync_tree_write(struct path root, const struct sync_donor *donor, const struct sync_list *files)
+int sync_tree_write(struct path root, struct path previous, const struct sync_list *files, const struct sync_permissions *permissions)
 {
-	int r = make_folder(root.text);
+	int r = make_folder(root.text, permissions);
 	for (size_t k = 0; r == 0 && k < files->n; k++)
-		r = write_file(root.text, donor, &files->entries[k]);
+		r = write_file(root.text, previous.text, &files->entries[k], permissions);
 	if (r < 0)
 		return r;
 	return files->n > FSYNCED_FILES_MAX ? flush(root.text, syncfs) : walk(root, flush_entry, NULL);
@@ -120,12 +126,22 @@ static int count_file(const FTSENT *entry, void *arg)
 	return 0;
 }
 
-bool sync_tree_equals(struct path root, const struct sync_list *files)
+static bool has_permissions(const struct stat *status, const struct sync_permissions *permissions)
+{
+	const uid_t owner = permissions->has_owner ? permissions->owner : geteuid();
+	return status->st_uid == owner && status->st_gid == permissions->group && (status->st_mode & ALLPERMS) == permissions->file_mode;
+}
+
+bool sync_tree_equals(struct path root, const struct sync_list *files, const struct sync_permissions *permissions)
 {
 	size_t n = 0;
-	for (size_t k = 0; k < files->n; k++)
-		if (!file_equals(path_format("%s/%s", root.text, (const char *)files->entries[k].name.data).text, files->entries[k].value))
+	for (size_t k = 0; k < files->n; k++) {
+		const struct path path = path_format("%s/%s", root.text, (const char *)files->entries[k].name.data);
+		struct stat status;
+		if (!file_equals(path.text, files->entries[k].value, &status) ||
+		    (permissions->is_strict && !has_permissions(&status, permissions)))
 			return false;
+	}
 	return walk(root, count_file, &n) == 0 && n == files->n;
 }
 
@@ -139,4 +155,42 @@ static int remove_entry(const FTSENT *entry, void *arg)
 void sync_tree_remove(struct path root)
 {
 	(void)walk(root, remove_entry, NULL);
+}
+
+struct observation {
+	int fd;
+	bool has_files;
+};
+
+static int observe_entry(const FTSENT *entry, void *arg)
+{
+	struct observation *observation = arg;
+	observation->has_files |= entry->fts_info != FTS_DP;
+	return entry->fts_info == FTS_DP && inotify_add_watch(observation->fd, entry->fts_path, IN_OPEN) < 0 ? -errno : 0;
+}
+
+int sync_tree_observe(struct path root)
+{
+	struct observation observation = {.fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC)};
+	if (observation.fd < 0 || (walk(root, observe_entry, &observation) == 0 && observation.has_files))
+		return observation.fd;
+	(void)close(observation.fd);
+	return -1;
+}
+
+bool sync_tree_stayed_unread(int observer)
+{
+	char events[sizeof(struct inotify_event) + NAME_MAX + 1];
+	bool is_unread = true;
+	if (observer < 0)
+		return false;
+	for (ssize_t size; is_unread && (size = read(observer, events, sizeof events)) > 0;) {
+		struct inotify_event event;
+		for (size_t at = 0; at < (size_t)size; at += sizeof event + event.len) {
+			memcpy(&event, events + at, sizeof event);
+			is_unread &= (event.mask & IN_ISDIR) != 0; /* An overflow of the queue counts as a read, too. */
+		}
+	}
+	(void)close(observer);
+	return is_unread;
 }

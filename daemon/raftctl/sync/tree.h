@@ -1,26 +1,25 @@
-/* Writes, compares and removes a tree of files. */
+/* Writes, compares, observes and removes a tree of files. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_TREE_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_TREE_H
 
 #include "daemon/raftctl/files.h"
 #include "daemon/raftctl/sync/keys.h"
-
-#define SYNC_FILE_MODE 0640
-#define SYNC_FOLDER_MODE 0750
-
-/* An earlier tree, which need not exist. A new tree shares those of its files that are unchanged and have this group. */
-struct sync_donor {
-	struct path root;
-	gid_t group;
-};
+#include "daemon/raftctl/sync/permissions.h"
 
 /* Creates a folder whatever the umask is, and gives the group to it and to all that is created in it. Returns 0 or a negative errno. */
-int sync_tree_create(const char *root, gid_t group) __attribute__((warn_unused_result));
-/* Creates the folder `root` with the files, and waits until they are durable. Returns 0 or a negative errno. */
-int sync_tree_write(struct path root, const struct sync_donor *donor, const struct sync_list *files) __attribute__((warn_unused_result));
-/* Returns true if the folder has exactly these files. */
-bool sync_tree_equals(struct path root, const struct sync_list *files);
+int sync_tree_create(const char *root, const struct sync_permissions *permissions) __attribute__((warn_unused_result));
+/* Creates the folder `root` with the files, and waits until they are durable. A file that is the same in the tree `previous`, which need
+ * not exist, keeps its time. Returns 0 or a negative errno. */
+int sync_tree_write(struct path root, struct path previous, const struct sync_list *files, const struct sync_permissions *permissions)
+	__attribute__((warn_unused_result));
+/* Returns true if the folder has exactly these files, and if they have the permissions, provided that those are strict. */
+bool sync_tree_equals(struct path root, const struct sync_list *files, const struct sync_permissions *permissions);
 /* Removes as much as it can, without following links or entering other file systems. */
 void sync_tree_remove(struct path root);
+
+/* Begins to observe whether any process opens a file of the tree. Returns a descriptor, or -1 if the tree cannot be observed. */
+int sync_tree_observe(struct path root);
+/* Closes that descriptor. Returns true if the tree has files, and none of them was opened. */
+bool sync_tree_stayed_unread(int observer);
 
 #endif

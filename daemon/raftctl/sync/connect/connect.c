@@ -1,0 +1,319 @@
+/* The commands `raftctl connect` and `disconnect`. Their results go to stdout, and their advice to stderr. */
+#include "common/json/json.h"
+#include "daemon/raftctl/sync/connect/drop_ins.h"
+#include "daemon/raftctl/sync/connect/list.h"
+#include "daemon/raftctl/sync/connect/properties.h"
+#include "daemon/raftctl/sync/connect/record.h"
+#include "daemon/raftctl/sync/hooks.h"
+#include "daemon/raftctl/sync/identity.h"
+#include "daemon/raftctl/sync/service/reload.h"
+#include "daemon/raftctl/sync/service/turn_key.h"
+#include "daemon/raftctl/sync/status.h"
+#include "daemon/raftctl/sync/sync.h"
+#include "daemon/raftctl/units.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define FIRST_LOOK_S 1U /* A service that cannot read its files usually fails within this time. */
+
+struct sync_connection {
+	struct ctl *ctl;
+	struct sync_names names;
+	struct sync_settings settings;
+	struct sync_drop_ins old, new;
+	struct path files;
+	struct path parts; /* See sync_check_service. */
+	bool changed;
+	bool is_behind; /* The sync has yet to deliver a change, so the result must not say that nothing was changed. */
+};
+
+static int begin(struct ctl *ctl, struct sync_connection *ret)
+{
+	*ret = (struct sync_connection){.ctl = ctl};
+	if (!sync_names_of_service(ctl->arguments[0], &ret->names))
+		return ctl_fail(CTL_USAGE, "first name one service, such as nginx or web@1.service, with only letters, digits and _-.:@");
+	if (geteuid() != 0)
+		return ctl_fail(CTL_FAILED, "this command changes the units of this host. Run it as root");
+	ret->old = sync_drop_ins_read(&ret->names);
+	ret->files = path_format("%s/" SYNC_CURRENT, ret->names.directory.text);
+	return CTL_OK;
+}
+
+static int report(const struct sync_connection *connection, const char *text)
+{
+	const char *service = connection->names.service.text;
+	if (!connection->ctl->options.json) {
+		printf("OK %s%s %s\n", connection->changed || connection->is_behind ? "" : "nothing was changed: ", service, text);
+		return CTL_OK;
+	}
+	struct json json = ctl_json_begin();
+	json_string(&json, "unit", service);
+	json_bool(&json, "changed", connection->changed);
+	ctl_json_end(&json);
+	return CTL_OK;
+}
+
+static bool was_connected(const struct sync_connection *connection)
+{
+	return connection->old.sync_unit.text[0] != '\0';
+}
+
+static int systemctl_sync(const struct sync_connection *connection, const char *verb)
+{
+	return units_run("systemctl", (const char *[]){verb, connection->names.sync_unit.text, NULL});
+}
+
+/* The turn stays, because the change that this host holds back may break the others. */
+static void warn_of_turn(const struct sync_connection *connection)
+{
+	struct path prefix;
+	struct sync_turn_key key;
+	struct sync_problem ignored;
+	if (!sync_drop_ins_roll(&connection->old) || !sync_drop_ins_find_prefix(&connection->old, &connection->names, &prefix))
+		return;
+	const struct sync_settings settings = {
+		.options = &connection->ctl->options, .prefix = prefix.text, .unit = connection->names.service.text};
+	sync_turn_key_init(&key, &settings);
+	if (sync_turn_key_read(&key, &ignored) == CTL_OK && key.holder == SYNC_HOLDER_SELF)
+		ctl_note("warning: this host still has the turn, so the others keep their files. When the keys are right, run: %s",
+			 sync_turn_free_command(prefix.text).text);
+	sync_turn_key_close(&key);
+}
+
+/* Connecting anew -------------------------------------------------------------------------------------- */
+
+static struct path name_of_group(gid_t id)
+{
+	const struct group *group = getgrgid(id);
+	return group != NULL ? path_format("%s", group->gr_name) : path_format("%u", id);
+}
+
+static struct path describe_readers(const struct sync_connection *connection)
+{
+	if ((connection->settings.permissions.file_mode & S_IROTH) != 0)
+		return path_format("All users can read the files");
+	if (connection->settings.permissions.has_owner)
+		return path_format("The files belong to %s, and their folders are open only to the group %s",
+				   sync_word(connection->ctl->options.owner).text,
+				   name_of_group(connection->settings.permissions.group).text);
+	return path_format("Only root and the group %s can read the files. A service that switches users itself loses that group, and "
+			   "needs --owner USER",
+			   connection->names.group.text);
+}
+
+/* New options make `connect` write the files itself, which must not pass on a change that has stopped at another host. */
+static int check_turn(const struct sync_connection *connection)
+{
+	struct sync_turn_key key;
+	struct sync_problem problem;
+	if (!connection->settings.is_rolling || !path_exists(connection->files))
+		return CTL_OK;
+	sync_turn_key_init(&key, &connection->settings);
+	int code = sync_turn_key_read(&key, &problem);
+	sync_turn_key_close(&key);
+	if (code != CTL_OK)
+		return ctl_fail((enum ctl_exit)code, "%s", problem.text);
+	if (key.holder == SYNC_HOLDER_OTHER)
+		return ctl_fail(CTL_NEGATIVE, "%s has the turn, so the keys may break the service. See 'raftctl connect --list'",
+				sync_identity_describe(key.holder_name.text).text);
+	return CTL_OK;
+}
+
+/* This comes before the drop-ins, so that a wrong prefix or check is reported here, and the service never depends on missing files. */
+static int write_first_files(struct sync_connection *connection)
+{
+	struct sync_settings settings = connection->settings;
+	settings.rewrites = true;
+	settings.unit = NULL;
+	settings.command = NULL;
+	if (!settings.permissions.has_owner && units_ensure_group(connection->names.group.text, &connection->changed) != CTL_OK)
+		return CTL_FAILED;
+	sync_names_set_group(&connection->names, &settings.permissions);
+	if (file_make_directory(SYNC_ROOT, 0755) != CTL_OK)
+		return CTL_FAILED;
+	return sync_once(&settings, &connection->changed);
+}
+
+static int find_failure(const struct sync_settings *settings, struct sync_problem *problem)
+{
+	struct sync_unit unit;
+	int code = sync_read_unit(settings, &unit, problem);
+	if (code == CTL_OK && (unit.state == SYNC_UNIT_FAILED || (unit.state == SYNC_UNIT_RUNNING && unit.was_restarted)))
+		return sync_fail(problem, CTL_FAILED, "%s has failed; see 'journalctl -u %s'", settings->unit, settings->unit);
+	return code;
+}
+
+/* Only a new process gets the group and the variables. */
+static int restart_service(const struct sync_connection *connection, struct sync_problem *problem)
+{
+	struct sync_settings settings = connection->settings;
+	struct sync_unit unit;
+	settings.command = NULL;
+	settings.restarts = true;
+	int code = sync_read_unit(&settings, &unit, problem);
+	if (code != CTL_OK || unit.state == SYNC_UNIT_JOB || sync_unit_is_down(&unit))
+		return code;
+	code = sync_reload(&settings, NULL, false, problem);
+	if (code != CTL_OK)
+		return code;
+	(void)sleep(FIRST_LOOK_S);
+	struct path units = path_format("%s %s", settings.unit, connection->parts.text);
+	for (char *rest = units.text; code == CTL_OK && (settings.unit = strtok_r(rest, " ", &rest)) != NULL;)
+		code = find_failure(&settings, problem);
+	return code;
+}
+
+static void explain_connection(const struct sync_connection *connection)
+{
+	const char *service = connection->names.service.text, *prefix = connection->settings.prefix;
+	struct path old_prefix;
+	const bool replaces =
+		sync_drop_ins_find_prefix(&connection->old, &connection->names, &old_prefix) && strcmp(old_prefix.text, prefix) != 0;
+	if (replaces || !connection->settings.is_rolling)
+		warn_of_turn(connection);
+	if (replaces)
+		ctl_note("the prefix %s replaces %s, because a service has only one", sync_word(prefix).text,
+			 sync_word(old_prefix.text).text);
+	if (connection->parts.text[0] != '\0')
+		ctl_note("warning: %s only groups other units. They get neither the group nor the variables, and sync does not notice if "
+			 "they fail. Connect one of them instead: %s",
+			 service, connection->parts.text);
+	if (!sync_has_main_socket(&connection->ctl->options))
+		ctl_note("'raftctl connect --list' does not show a connection that uses the socket of an application");
+	ctl_note("%s is connected. %s", service, describe_readers(connection).text);
+}
+
+static int install(struct sync_connection *connection)
+{
+	const struct sync_names *names = &connection->names;
+	struct sync_problem problem;
+	int code = check_turn(connection);
+	const bool stops_sync = code == CTL_OK && was_connected(connection);
+	if (stops_sync)
+		code = systemctl_sync(connection, "stop");
+	if (code == CTL_OK)
+		code = write_first_files(connection);
+	if (code != CTL_OK) {
+		if (stops_sync)
+			(void)units_run("systemctl", (const char *[]){"start", "--no-block", names->sync_unit.text, NULL});
+		return ctl_fail((enum ctl_exit)code, "%s was not changed", names->service.text);
+	}
+	if (was_connected(connection) && !sync_has_main_socket(&connection->ctl->options))
+		sync_record_delete(&(struct ctl_options){.config_path = connection->ctl->options.config_path,
+							 .timeout_ms = connection->ctl->options.timeout_ms},
+				   names->service.text);
+	code = units_write_drop_in(names->sync_unit.text, SYNC_DROP_IN, connection->new.sync_unit.text, &connection->changed);
+	if (code == CTL_OK)
+		code = systemctl_sync(connection, "restart");
+	if (code == CTL_OK)
+		code = units_write_drop_in(names->service.text, SYNC_DROP_IN, connection->new.service.text, &connection->changed);
+	if (code != CTL_OK)
+		return code;
+	explain_connection(connection);
+	if (restart_service(connection, &problem) != CTL_OK)
+		return ctl_fail(CTL_FAILED, "%s is connected, but has not restarted: %s", names->service.text, problem.text);
+	return CTL_OK;
+}
+
+/* Repeating the same command --------------------------------------------------------------------------- */
+
+static struct path current_version(const struct sync_connection *connection)
+{
+	struct path target = {""};
+	return readlink(connection->files.text, target.text, sizeof target.text - 1) > 0 ? target : (struct path){""};
+}
+
+/* A new sync compares the files with the prefix, and repairs them by its usual rules, before it becomes ready. */
+static int repair(struct sync_connection *connection)
+{
+	const char *sync_unit = connection->names.sync_unit.text;
+	const struct path version = current_version(connection);
+	struct path state, status;
+	int code = sync_read_property(sync_unit, "ActiveState", &state);
+	if (code == CTL_OK)
+		code = systemctl_sync(connection, "restart");
+	if (code == CTL_OK)
+		code = sync_read_property(sync_unit, "StatusText", &status);
+	if (code != CTL_OK)
+		return code;
+	const bool has_new_files = strcmp(version.text, current_version(connection).text) != 0;
+	connection->changed |= has_new_files || strcmp(state.text, "active") != 0;
+	connection->is_behind = !begins(status.text, SYNC_UP_TO_DATE);
+	if (connection->is_behind && !has_new_files)
+		ctl_note("warning: %s says: %s", sync_unit, status.text);
+	return CTL_OK;
+}
+
+/* The commands ----------------------------------------------------------------------------------------- */
+
+static int read_settings(struct sync_connection *connection)
+{
+	const struct ctl *ctl = connection->ctl;
+	struct sync_settings *settings = &connection->settings;
+	int code = sync_settings_read(ctl, ctl->arguments[1], settings);
+	settings->directory = connection->names.directory.text;
+	settings->unit = connection->names.service.text;
+	settings->restarts = ctl->options.restart || settings->format == SYNC_FORMAT_ENV;
+	if (code == CTL_OK && ctl->options.restart && settings->command != NULL)
+		return ctl_fail(CTL_USAGE, "give either --restart or a command");
+	if (code == CTL_OK && chdir("/") < 0) /* Relative paths must mean the same here as in the unit. */
+		return ctl_fail(CTL_FAILED, "cannot change to the root directory: %s", strerror(errno));
+	return code;
+}
+
+int ctl_connect_service(struct ctl *ctl)
+{
+	struct sync_connection connection;
+	if (ctl->options.list_connections)
+		return sync_list_connections(&ctl->options);
+	if (ctl->options.metrics_path != NULL)
+		return ctl_fail(CTL_USAGE, "--metrics needs --list");
+	int code = begin(ctl, &connection);
+	if (code == CTL_OK)
+		code = read_settings(&connection);
+	if (code == CTL_OK)
+		code = sync_drop_ins_make(&connection.names, &connection.settings, &connection.new);
+	if (code == CTL_OK)
+		code = sync_check_service(&connection.settings, &connection.parts);
+	if (code != CTL_OK)
+		return code;
+	bool is_installed = strcmp(connection.old.sync_unit.text, connection.new.sync_unit.text) == 0 &&
+			    strcmp(connection.old.service.text, connection.new.service.text) == 0 && path_exists(connection.files);
+	code = is_installed ? repair(&connection) : install(&connection);
+	return code == CTL_OK ? report(&connection, path_format("gets its configuration from %s", connection.files.text).text) : code;
+}
+
+static void explain_losses(const struct sync_connection *connection)
+{
+	const struct path group = path_format(", and the group %s, without which only root can read %s", connection->names.group.text,
+					      connection->files.text);
+	ctl_note("at its next start, %s loses $" SYNC_VARIABLE "%s%s. Give it its configuration in another way before then",
+		 connection->names.service.text, sync_drop_ins_give_variables(&connection->old) ? ", all variables from the store" : "",
+		 sync_drop_ins_give_group(&connection->old) ? group.text : "");
+}
+
+/* The files and their group stay, because the running service may still read them. */
+int ctl_disconnect_service(struct ctl *ctl)
+{
+	struct sync_connection connection;
+	const struct sync_names *names = &connection.names;
+	int code = begin(ctl, &connection);
+	if (code == CTL_OK)
+		code = units_write_drop_in(names->service.text, SYNC_DROP_IN, "", &connection.changed);
+	if (code == CTL_OK && was_connected(&connection))
+		code = systemctl_sync(&connection, "stop");
+	if (code == CTL_OK)
+		code = units_write_drop_in(names->sync_unit.text, SYNC_DROP_IN, "", &connection.changed);
+	if (code == CTL_OK && !connection.changed)
+		code = sync_check_service_name(names->service.text);
+	if (code != CTL_OK || !connection.changed)
+		return code == CTL_OK ? report(&connection, "is not connected") : code;
+	sync_record_delete(&ctl->options, names->service.text);
+	warn_of_turn(&connection);
+	explain_losses(&connection);
+	return report(&connection,
+		      path_format("is disconnected. Delete %s when the service no longer reads it", names->directory.text).text);
+}

@@ -1,0 +1,159 @@
+/* See drop_ins.h. */
+#include "daemon/raftctl/sync/connect/drop_ins.h"
+
+#include "daemon/raftctl/sync/hooks.h"
+#include "daemon/raftctl/units.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define HEADING "# 'raftctl connect' wrote this file, and 'raftctl disconnect' deletes it.\n"
+#define COMMAND_SETTING "ExecStart="
+#define ROLLING_OPTION " --rolling"
+#define GROUP_SETTING "SupplementaryGroups="
+#define VARIABLES_SETTING "EnvironmentFile="
+
+/* Writing ---------------------------------------------------------------------------------------------- */
+
+/* Quotes a word for ExecStart=, which would expand % and $. */
+static void add_word(FILE *file, const char *word)
+{
+	(void)fputs(" \"", file);
+	for (const unsigned char *at = (const unsigned char *)word; *at != '\0'; at++) {
+		if (*at == '%' || *at == '$')
+			(void)fprintf(file, "%c%c", *at, *at);
+		else if (*at == '"' || *at == '\\')
+			(void)fprintf(file, "\\%c", *at);
+		else if (!isprint(*at))
+			(void)fprintf(file, "\\x%02x", *at);
+		else
+			(void)fputc(*at, file);
+	}
+	(void)fputc('"', file);
+}
+
+static void add_option(FILE *file, const char *option, const char *value)
+{
+	if (value == NULL)
+		return;
+	(void)fprintf(file, " %s", option);
+	add_word(file, value);
+}
+
+static void add_arguments(FILE *file, const struct sync_settings *settings)
+{
+	const struct ctl_options *options = settings->options;
+	if (strcmp(options->config_path, CTL_CONFIG_PATH_DEFAULT) != 0)
+		add_option(file, "--config", options->config_path);
+	add_option(file, "--socket", options->socket_path);
+	add_option(file, "--format", options->sync_format);
+	add_option(file, "--check", settings->check);
+	add_option(file, "--command-timeout", options->command_timeout);
+	add_option(file, "--owner", options->owner);
+	add_option(file, "--mode", options->mode);
+	if (settings->command == NULL)
+		add_option(file, settings->restarts ? "--restart" : "--reload", settings->unit);
+	if (options->timeout_given)
+		(void)fprintf(file, " --timeout %" PRIu64, options->timeout_ms);
+	if (settings->allow_empty)
+		(void)fputs(" --allow-empty", file);
+	if (settings->is_rolling)
+		(void)fputs(ROLLING_OPTION, file);
+	if (settings->prefix[0] == '-')
+		(void)fputs(" --", file);
+	add_word(file, settings->prefix);
+	add_word(file, settings->directory);
+	if (settings->command != NULL)
+		(void)fputs(" --", file);
+	for (char *const *word = settings->command; word != NULL && *word != NULL; word++)
+		add_word(file, *word);
+}
+
+static int describe_sync_unit(const struct sync_settings *settings, struct path *ret)
+{
+	struct path program;
+	struct file_text text;
+	if (realpath("/proc/self/exe", program.text) == NULL)
+		return ctl_fail(CTL_FAILED, "cannot find the path of raftctl: %s", strerror(errno));
+	FILE *file = file_text_open(&text);
+	(void)fputs(HEADING "[Service]\n" COMMAND_SETTING, file);
+	add_word(file, program.text);
+	(void)fputs(" sync", file);
+	add_arguments(file, settings);
+	(void)fputc('\n', file);
+	file_text_close(file);
+	*ret = path_format("%s", text.bytes);
+	free(text.bytes);
+	return text.len < sizeof ret->text ? CTL_OK : ctl_fail(CTL_USAGE, "the commands are too long. Put them into a script");
+}
+
+/* With Requires= instead of Wants=, every restart of the sync unit would restart the service. */
+static struct path describe_service(const struct sync_names *names, const struct sync_settings *settings)
+{
+	const struct path files = path_format("%s/" SYNC_CURRENT, names->directory.text);
+	const struct path group = path_format(GROUP_SETTING "%s\n", names->group.text);
+	const struct path variables = path_format(VARIABLES_SETTING "%s/" SYNC_ENV_FILE "\n", files.text);
+	return path_format(HEADING "[Unit]\nWants=%s\nAfter=%s\nAssertPathExists=%s\n\n[Service]\n%sEnvironment=" SYNC_VARIABLE "=%s\n%s",
+			   names->sync_unit.text, names->sync_unit.text, files.text, settings->permissions.has_owner ? "" : group.text,
+			   files.text, settings->format == SYNC_FORMAT_ENV ? variables.text : "");
+}
+
+int sync_drop_ins_make(const struct sync_names *names, const struct sync_settings *settings, struct sync_drop_ins *ret)
+{
+	ret->service = describe_service(names, settings);
+	return describe_sync_unit(settings, &ret->sync_unit);
+}
+
+/* Reading ---------------------------------------------------------------------------------------------- */
+
+struct sync_drop_ins sync_drop_ins_read(const struct sync_names *names)
+{
+	return (struct sync_drop_ins){.sync_unit = units_read_drop_in(names->sync_unit.text, SYNC_DROP_IN),
+				      .service = units_read_drop_in(names->service.text, SYNC_DROP_IN)};
+}
+
+/* Undoes the doubling of % and $. The other escapes of add_word are those of the line protocol. */
+static struct path unescape(struct line_word word)
+{
+	struct path text = {""};
+	for (size_t from = 0, to = 0; from < word.size; from++) {
+		text.text[to++] = (char)word.data[from];
+		from += word.data[from] == '%' || word.data[from] == '$';
+	}
+	return text;
+}
+
+/* The prefix is the word before the directory. */
+bool sync_drop_ins_find_prefix(const struct sync_drop_ins *drop_ins, const struct sync_names *names, struct path *ret)
+{
+	struct path text = drop_ins->sync_unit;
+	char *command = strstr(text.text, COMMAND_SETTING);
+	if (command == NULL)
+		return false;
+	const size_t size = strcspn(command, "\n");
+	struct line_word previous = {0}, word;
+	for (size_t at = 0; line_next_word((uint8_t *)command, size, &at, &word) == LINE_OK && word.data != NULL; previous = word) {
+		if (line_word_is(&word, names->directory.text)) {
+			*ret = unescape(previous);
+			return true;
+		}
+	}
+	return false;
+}
+
+bool sync_drop_ins_roll(const struct sync_drop_ins *drop_ins)
+{
+	return strstr(drop_ins->sync_unit.text, ROLLING_OPTION) != NULL;
+}
+
+bool sync_drop_ins_give_variables(const struct sync_drop_ins *drop_ins)
+{
+	return strstr(drop_ins->service.text, VARIABLES_SETTING) != NULL;
+}
+
+bool sync_drop_ins_give_group(const struct sync_drop_ins *drop_ins)
+{
+	return strstr(drop_ins->service.text, GROUP_SETTING) != NULL;
+}

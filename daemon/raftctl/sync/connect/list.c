@@ -1,0 +1,150 @@
+/* Shows the roster as text, as JSON, or as a file of metrics. */
+#include "daemon/raftctl/sync/connect/list.h"
+
+#include "common/base/clock.h"
+#include "common/base/minmax.h"
+#include "common/files/atomic_file.h"
+#include "common/json/json.h"
+#include "daemon/raftctl/sync/connect/roster.h"
+#include "daemon/raftctl/sync/identity.h"
+#include "daemon/raftctl/sync/service/turn_key.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+static struct path key_of(const struct sync_row *row)
+{
+	return path_format(SYNC_RECORD_FOLDER "%s", row->name);
+}
+
+static void print_table(const struct sync_roster *roster)
+{
+	size_t prefix_width = strlen("PREFIX"), host_width = strlen("HOST"), unit_width = strlen("UNIT");
+	for (size_t k = 0; k < roster->n_rows; k++) {
+		const struct sync_identity identity = sync_identity_parse(roster->rows[k].name);
+		prefix_width = max_u64(prefix_width, strlen(sync_word(roster->rows[k].record.prefix).text));
+		host_width = max_u64(host_width, strlen(identity.host));
+		unit_width = max_u64(unit_width, strlen(identity.unit));
+	}
+	printf("%-*s  %-*s  %-*s  STATUS\n", (int)prefix_width, "PREFIX", (int)host_width, "HOST", (int)unit_width, "UNIT");
+	for (size_t k = 0; k < roster->n_rows; k++) {
+		const struct sync_record *record = &roster->rows[k].record;
+		const struct sync_identity identity = sync_identity_parse(roster->rows[k].name);
+		printf("%-*s  %-*s  %-*s  %s%s\n", (int)prefix_width, sync_word(record->prefix).text, (int)host_width, identity.host,
+		       (int)unit_width, identity.unit, record->is_up_to_date ? "" : "BEHIND: ", record->status.text);
+	}
+}
+
+static void print_text(const struct sync_roster *roster)
+{
+	if (roster->n_rows > 0)
+		print_table(roster);
+	for (size_t k = 0; k < roster->n_rows; k++)
+		if (roster->rows[k].is_silent)
+			printf("If %s is gone for good, run: %s\n", sync_identity_describe(roster->rows[k].name).text,
+			       sync_delete_command(key_of(&roster->rows[k]).text).text);
+	for (size_t k = 0; k < roster->n_turns; k++)
+		printf("%s has the turn for %s. If it is gone or no longer uses --rolling, correct the keys, and run: %s\n",
+		       sync_identity_describe(roster->turns[k].holder).text, sync_word(roster->turns[k].prefix).text,
+		       sync_turn_free_command(roster->turns[k].prefix).text);
+	if (roster->n_rows == 0)
+		puts("OK no host has reported a connection");
+	else if (roster->n_behind == 0)
+		puts("OK all connections are up to date");
+	else
+		printf("%zu of %zu connections are behind\n", roster->n_behind, roster->n_rows);
+}
+
+static void write_identity(struct json *json, const char *prefix, const char *name)
+{
+	const struct sync_identity identity = sync_identity_parse(name);
+	json_bytes(json, "prefix", (const uint8_t *)prefix, strlen(prefix));
+	json_string(json, "host", identity.host);
+	json_string(json, "machine_id", identity.machine_id);
+	json_string(json, "unit", identity.unit);
+}
+
+static void print_json(const struct sync_roster *roster)
+{
+	struct json json = ctl_json_begin();
+	json_u64(&json, "behind", roster->n_behind);
+	json_begin_array(&json, "connections");
+	for (size_t k = 0; k < roster->n_rows; k++) {
+		const struct sync_row *row = &roster->rows[k];
+		json_begin_object(&json, NULL);
+		write_identity(&json, row->record.prefix, row->name);
+		json_bool(&json, "up_to_date", row->record.is_up_to_date);
+		json_string(&json, "status", row->record.status.text);
+		json_string(&json, "key", key_of(row).text);
+		json_end_object(&json);
+	}
+	json_end_array(&json);
+	json_begin_array(&json, "turns");
+	for (size_t k = 0; k < roster->n_turns; k++) {
+		json_begin_object(&json, NULL);
+		write_identity(&json, roster->turns[k].prefix, roster->turns[k].holder);
+		json_end_object(&json);
+	}
+	json_end_array(&json);
+	ctl_json_end(&json);
+}
+
+/* The metrics name no prefix, because no metric exposes keys. The parts of an identity need no escapes. */
+static int write_metrics(const struct sync_roster *roster, const char *path)
+{
+	struct file_text text;
+	FILE *file = file_text_open(&text);
+	(void)fputs("# HELP raftkv_sync_behind 1 while a connected service lacks the present configuration, or has failed.\n"
+		    "# TYPE raftkv_sync_behind gauge\n",
+		    file);
+	for (size_t k = 0; k < roster->n_rows; k++) {
+		const struct sync_identity identity = sync_identity_parse(roster->rows[k].name);
+		(void)fprintf(file, "raftkv_sync_behind{host=\"%s\",machine_id=\"%s\",unit=\"%s\"} %d\n", identity.host,
+			      identity.machine_id, identity.unit, !roster->rows[k].record.is_up_to_date);
+	}
+	(void)fprintf(file,
+		      "# HELP raftkv_sync_listed_timestamp_seconds The time at which this file was written.\n"
+		      "# TYPE raftkv_sync_listed_timestamp_seconds gauge\n"
+		      "raftkv_sync_listed_timestamp_seconds %" PRIu64 "\n",
+		      clock_ms(CLOCK_REALTIME) / 1000U);
+	file_text_close(file);
+	/* Unlike file_write, this follows no link that the exporter's user has put into its folder. */
+	int r = atomic_file_replace(path, &(struct atomic_file){.bytes = text.bytes, .size = text.len, .mode = 0644});
+	free(text.bytes);
+	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot write %s: %s", path, strerror(-r));
+}
+
+static int check_options(const struct ctl_options *options)
+{
+	const bool has_settings = options->sync_format != NULL || options->check_command != NULL || options->command_timeout != NULL ||
+				  options->owner != NULL || options->mode != NULL || options->allow_empty || options->restart ||
+				  options->rolling;
+	if (has_settings || (options->json && options->metrics_path != NULL))
+		return ctl_fail(CTL_USAGE, "--list can be used only with either --json or --metrics");
+	if (!sync_has_main_socket(options))
+		return ctl_fail(CTL_USAGE, "--list needs the main socket of this host. Leave out --socket");
+	return CTL_OK;
+}
+
+static int show(const struct ctl_options *options, const struct sync_roster *roster)
+{
+	if (options->metrics_path != NULL)
+		return write_metrics(roster, options->metrics_path);
+	if (options->json)
+		print_json(roster);
+	else
+		print_text(roster);
+	return roster->n_behind == 0 ? CTL_OK : CTL_NEGATIVE;
+}
+
+int sync_list_connections(const struct ctl_options *options)
+{
+	struct sync_roster roster = {0};
+	int code = check_options(options);
+	if (code == CTL_OK)
+		code = sync_roster_read(options, &roster);
+	if (code == CTL_OK)
+		code = show(options, &roster);
+	sync_roster_free(&roster);
+	return code;
+}

@@ -1,0 +1,11 @@
+/* The command `raftctl connect --list`, and the warnings of `health` about this host's connections. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_CONNECT_LIST_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_CONNECT_LIST_H
+
+#include "daemon/raftctl/raftctl.h"
+
+int sync_list_connections(const struct ctl_options *options) __attribute__((warn_unused_result));
+/* Writes into `json`, or prints text if it is NULL. */
+void sync_report_health(const struct ctl *ctl, struct json *json);
+
+#endif

@@ -1,0 +1,161 @@
+/* See roster.h. */
+#include "daemon/raftctl/sync/connect/roster.h"
+
+#include "daemon/raftctl/sync/follower.h"
+#include "daemon/raftctl/sync/service/turn_key.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+/* The array doubles whenever its length reaches a power of two. */
+static void *grow(void *array, size_t n, size_t size)
+{
+	if ((n & (n - 1)) != 0)
+		return array;
+	void *larger = reallocarray(array, n == 0 ? 1 : 2 * n, size);
+	if (larger == NULL)
+		exit(ctl_out_of_memory());
+	return larger;
+}
+
+static void copy_word(char to[KV_KEY_SIZE_MAX + 1], struct line_word word, size_t n_skipped)
+{
+	(void)snprintf(to, KV_KEY_SIZE_MAX + 1, "%.*s", (int)(word.size - n_skipped), (const char *)word.data + n_skipped);
+}
+
+static bool is_in(struct line_word key, const char *folder)
+{
+	return key.size >= strlen(folder) && memcmp(key.data, folder, strlen(folder)) == 0;
+}
+
+static void add_row(struct sync_roster *roster, struct line_word key, struct line_word value, uint64_t revision)
+{
+	roster->rows = grow(roster->rows, roster->n_rows, sizeof *roster->rows);
+	struct sync_row *row = &roster->rows[roster->n_rows];
+	*row = (struct sync_row){.revision = revision};
+	copy_word(row->name, key, strlen(SYNC_RECORD_FOLDER));
+	row->is_valid = sync_record_decode(value, &row->record);
+	roster->n_rows++;
+}
+
+static void add_turn(struct sync_roster *roster, struct line_word key, struct line_word value)
+{
+	roster->turns = grow(roster->turns, roster->n_turns, sizeof *roster->turns);
+	struct sync_held_turn *turn = &roster->turns[roster->n_turns++];
+	copy_word(turn->prefix, key, strlen(SYNC_TURN_FOLDER));
+	copy_word(turn->holder, value, 0);
+}
+
+/* Reads one page of a scan. *ret_request is the request for the next page, or empty. */
+static int read_page(struct bridge_connection *connection, struct sync_roster *roster, struct file_text *ret_request)
+{
+	for (char *text; (text = connection_read(connection)) != NULL;) {
+		struct line line;
+		uint64_t revision = 0;
+		if (begins(text, "ERR "))
+			return ctl_fail(connection_is_temporary_error(text) ? CTL_TIMEOUT : CTL_FAILED, "cannot read the records: %s",
+					text);
+		if (line_split((uint8_t *)text, strlen(text), &line) != LINE_OK || line.n_words < 2 ||
+		    !line_read_u64(&line.words[1], &revision))
+			return ctl_unreadable_answer();
+		if (line.n_words == 4 && is_in(line.words[2], SYNC_RECORD_FOLDER))
+			add_row(roster, line.words[2], line.words[3], revision);
+		if (line.n_words == 4 && is_in(line.words[2], SYNC_TURN_FOLDER))
+			add_turn(roster, line.words[2], line.words[3]);
+		if (line.n_words == 3) {
+			FILE *file = file_text_open(ret_request);
+			(void)fputs("scan -a", file);
+			ctl_add_word(file, line.words[2].data, line.words[2].size);
+			(void)fputs(" " KV_HTTP_SYNC_FOLDER "\n", file);
+			file_text_close(file);
+		}
+		if (line.n_words < 4)
+			return CTL_OK;
+	}
+	return ctl_fail(connection->last_errno == EAGAIN ? CTL_TIMEOUT : CTL_UNREACHABLE, "%s", connection->error_text);
+}
+
+static int read_folder(const struct ctl_options *options, struct sync_roster *roster)
+{
+	struct bridge_connection connection = {.fd = -1};
+	if (!connection_open(&connection, options))
+		return ctl_fail(CTL_UNREACHABLE, "%s", connection.error_text);
+	connection_limit(&connection, options->timeout_ms);
+	(void)connection_send(&connection, "scan", KV_HTTP_SYNC_FOLDER, NULL); /* A failure shows at the next read. */
+	struct file_text request = {0};
+	int code;
+	while ((code = read_page(&connection, roster, &request)) == CTL_OK && request.bytes != NULL) {
+		(void)connection_write(&connection, request.bytes, request.len);
+		free(request.bytes);
+		request = (struct file_text){0};
+	}
+	connection_close(&connection);
+	return code;
+}
+
+static int by_prefix_and_name(const void *first, const void *second)
+{
+	const struct sync_row *a = first, *b = second;
+	int order = strcmp(a->record.prefix, b->record.prefix);
+	return order != 0 ? order : strcmp(a->name, b->name);
+}
+
+static void mark_silent(struct sync_row *row, const char *reason)
+{
+	row->is_silent = true;
+	row->record.is_up_to_date = false;
+	(void)sync_fail(&row->record.status, CTL_NEGATIVE, "%s", reason);
+}
+
+/* `too_large` is set instead of the follower's keys if the prefix exceeds a limit. */
+static void judge(struct sync_row *row, const struct sync_follower *follower, const struct sync_problem *too_large)
+{
+	if (too_large != NULL) {
+		row->record.is_up_to_date = false;
+		row->record.status = *too_large;
+	} else if (sync_record_is_restored(row->revision, follower->revision)) {
+		mark_silent(row, "its sync has not reported since the cluster was restored or recovered");
+	} else if (row->record.hash != follower->keys.hash) {
+		mark_silent(row, "its sync has not reported on this change: it is stopped, cut off, or still checking");
+	}
+}
+
+/* Judges the valid rows that have the prefix of the row *at, and moves *at past them. */
+static int judge_prefix(const struct ctl_options *options, struct sync_roster *roster, size_t *at)
+{
+	struct sync_follower follower = {.options = options, .prefix = roster->rows[*at].record.prefix, .connection = {.fd = -1}};
+	struct sync_problem problem;
+	int code = sync_follower_await(&follower, options->timeout_ms, &problem);
+	for (; *at < roster->n_rows && strcmp(roster->rows[*at].record.prefix, follower.prefix) == 0; ++*at)
+		if (roster->rows[*at].is_valid)
+			judge(&roster->rows[*at], &follower, code == CTL_OK ? NULL : &problem);
+	sync_follower_close(&follower);
+	return code == CTL_OK || code == CTL_NEGATIVE ? CTL_OK : ctl_fail((enum ctl_exit)code, "%s", problem.text);
+}
+
+/* The prefixes are read after the records, so a host is never shown as up to date with a change that precedes the call. */
+int sync_roster_read(const struct ctl_options *options, struct sync_roster *ret)
+{
+	*ret = (struct sync_roster){0};
+	int code = read_folder(options, ret);
+	if (ret->n_rows > 0)
+		qsort(ret->rows, ret->n_rows, sizeof *ret->rows, by_prefix_and_name);
+	for (size_t at = 0; code == CTL_OK && at < ret->n_rows;) {
+		if (ret->rows[at].is_valid)
+			code = judge_prefix(options, ret, &at);
+		else
+			at++;
+	}
+	for (size_t k = 0; k < ret->n_rows; k++) {
+		if (!ret->rows[k].is_valid)
+			mark_silent(&ret->rows[k], "its record is malformed");
+		ret->n_behind += !ret->rows[k].record.is_up_to_date;
+	}
+	return code;
+}
+
+void sync_roster_free(struct sync_roster *roster)
+{
+	free(roster->rows);
+	free(roster->turns);
+}

@@ -1,0 +1,65 @@
+/* The warnings of `health`. They come from systemd, so they also work without a quorum, and for connections that keep no record. */
+#include "daemon/raftctl/sync/connect/list.h"
+
+#include "common/base/clock.h"
+#include "common/json/json.h"
+#include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/sync/connect/names.h"
+#include "daemon/raftctl/sync/service/unit.h"
+#include "daemon/raftctl/sync/status.h"
+#include "daemon/raftctl/systemctl.h"
+#include "daemon/raftctl/units.h"
+
+#include <glob.h>
+
+#define DROP_IN_SUFFIX ".d/" SYNC_DROP_IN
+
+/* Returns the empty text if the service is up to date. */
+static struct path find_problem(const struct sync_names *names, uint64_t deadline_us)
+{
+	const char *const arguments[] = {"show", "--property=ActiveState,StatusText", "--", names->sync_unit.text, NULL};
+	struct path text;
+	if (clock_us(CLOCK_MONOTONIC) >= deadline_us || ctl_systemctl(arguments, deadline_us, text.text, sizeof text.text) != CTL_OK)
+		return path_format("systemd has not reported the state of %s", names->sync_unit.text);
+	const char *state = sync_unit_property(text.text, "ActiveState"), *status = sync_unit_property(text.text, "StatusText");
+	const int status_size = (int)strcspn(status, "\n");
+	if (!begins(state, "activ") || status_size == 0)
+		return path_format("it gets no changes, because %s does not run", names->sync_unit.text);
+	return path_format("%.*s", begins(status, SYNC_UP_TO_DATE) ? 0 : status_size, status);
+}
+
+static void warn(const char *service, const char *problem, struct json *json)
+{
+	if (json == NULL) {
+		printf("configuration on this host: [!]%s: %s\n", service, problem);
+		return;
+	}
+	json_begin_object(json, NULL);
+	json_string(json, "unit", service);
+	json_string(json, "text", problem);
+	json_end_object(json);
+}
+
+void sync_report_health(const struct ctl *ctl, struct json *json)
+{
+	const uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + ctl_local_wait_ms(ctl) * 1000U;
+	bool has_array = false;
+	glob_t found = {0};
+	(void)glob(UNITS_FOLDER SYNC_UNIT_PREFIX "?*.service" DROP_IN_SUFFIX, 0, NULL, &found);
+	for (size_t k = 0; k < found.gl_pathc; k++) {
+		const char *name = found.gl_pathv[k] + strlen(UNITS_FOLDER SYNC_UNIT_PREFIX);
+		struct sync_names names;
+		if (!sync_names_of_service(path_format("%.*s", (int)(strlen(name) - strlen(DROP_IN_SUFFIX)), name).text, &names))
+			continue;
+		const struct path problem = find_problem(&names, deadline_us);
+		if (problem.text[0] == '\0')
+			continue;
+		if (json != NULL && !has_array)
+			json_begin_array(json, "sync_problems");
+		has_array = json != NULL;
+		warn(names.service.text, problem.text, json);
+	}
+	if (has_array)
+		json_end_array(json);
+	globfree(&found);
+}

@@ -1,0 +1,23 @@
+/* The name by which a sync appears in turns and records, and the texts that show such names and keys. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_IDENTITY_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_IDENTITY_H
+
+#include "daemon/raftctl/files.h"
+
+/* Each part is at most a few hundred bytes of printable ASCII, because any writer of the store can forge a name. */
+struct sync_identity {
+	char host[HOST_NAME_MAX + 1], machine_id[33], unit[NAME_MAX + 1];
+};
+
+/* Returns HOST/MACHINE_ID/UNIT. Either of the first two alone is often the same on several hosts. */
+struct path sync_own_name(const char *unit);
+struct sync_identity sync_identity_parse(const char *name);
+/* Returns "UNIT on HOST". */
+struct path sync_identity_describe(const char *name);
+
+/* Returns the text as a word of the line protocol, which cannot control a terminal either. The text is at most as long as a key. */
+struct path sync_word(const char *text);
+/* Returns a shell command that deletes the key. */
+struct path sync_delete_command(const char *key);
+
+#endif

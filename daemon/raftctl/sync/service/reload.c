@@ -1,0 +1,93 @@
+/* See reload.h. */
+#include "daemon/raftctl/sync/service/reload.h"
+
+#include "daemon/raftctl/sync/hooks.h"
+
+int sync_read_unit(const struct sync_settings *settings, struct sync_unit *ret, struct sync_problem *problem)
+{
+	static const char properties[] = "--property=" SYNC_UNIT_PROPERTIES;
+	const char *const command[] = {"systemctl", "show", properties, "--", settings->unit, NULL};
+	struct path text;
+	int code = sync_capture(settings, "'systemctl show'", command, &text, problem);
+	*ret = code == CTL_OK ? sync_unit_parse(text.text) : (struct sync_unit){.state = SYNC_UNIT_UNKNOWN};
+	return code;
+}
+
+int sync_check_can_roll(const struct sync_settings *settings)
+{
+	struct sync_unit unit;
+	struct sync_problem problem;
+	if (sync_read_unit(settings, &unit, &problem) != CTL_OK)
+		return ctl_fail(CTL_FAILED, "%s", problem.text);
+	if (unit.state == SYNC_UNIT_JOB)
+		return ctl_fail(CTL_USAGE, "%s is a job, which sync never starts, so --rolling cannot try a change on it", settings->unit);
+	return CTL_OK;
+}
+
+static int systemctl(const struct sync_settings *settings, const char *verb, struct sync_problem *problem)
+{
+	const char *const command[] = {"systemctl", "--no-ask-password", verb, "--", settings->unit, NULL};
+	return sync_run(settings, path_format("'systemctl %s %s'", verb, settings->unit).text, command, problem);
+}
+
+static void set_needs_start(const struct sync_directory *directory, bool needs_start)
+{
+	if (directory != NULL)
+		sync_directory_set_needs_start(directory, needs_start);
+}
+
+/* systemd continues a restart that outlasts --command-timeout. Repeating it would never let a slow service come up. */
+static bool has_new_invocation(const struct sync_directory *directory, const struct sync_unit *unit)
+{
+	return directory != NULL && sync_directory_track_invocation(directory, unit->invocation.id);
+}
+
+/* The reset clears the start limit, at which a few quick changes would leave the unit stopped. */
+static int restart(const struct sync_settings *settings, const char *verb, struct sync_problem *problem)
+{
+	(void)systemctl(settings, "reset-failed", problem);
+	return systemctl(settings, verb, problem);
+}
+
+/* A unit that wrong settings have made fail must come back with their correction. */
+static int start_failed(const struct sync_settings *settings, const struct sync_directory *directory, const struct sync_unit *unit,
+			struct sync_problem *problem)
+{
+	(void)has_new_invocation(directory, unit);
+	set_needs_start(directory, true);
+	int code = restart(settings, "restart", problem);
+	set_needs_start(directory, false);
+	return code;
+}
+
+static int reload_active(const struct sync_settings *settings, const struct sync_directory *directory, const struct sync_unit *unit,
+			 struct sync_problem *problem)
+{
+	const bool is_starting = unit->state == SYNC_UNIT_STARTING;
+	if (unit->can_reload && !settings->restarts) {
+		if (is_starting)
+			return sync_fail(problem, CTL_FAILED, "%s is still starting, and may have read the old files", settings->unit);
+		return systemctl(settings, "reload", problem);
+	}
+	if (has_new_invocation(directory, unit))
+		return is_starting ? sync_fail(problem, CTL_FAILED, "%s is still starting", settings->unit) : CTL_OK;
+	return restart(settings, "try-restart", problem);
+}
+
+int sync_reload(const struct sync_settings *settings, const struct sync_directory *directory, bool blames_exit,
+		struct sync_problem *problem)
+{
+	struct sync_unit unit;
+	if (settings->command != NULL)
+		return sync_run_command(settings, directory, problem);
+	int code = sync_read_unit(settings, &unit, problem);
+	if (code != CTL_OK)
+		return code;
+	if (unit.state == SYNC_UNIT_MISSING)
+		return sync_fail(problem, CTL_FAILED, "this host has no unit %s", settings->unit);
+	const bool was_reset = sync_unit_is_down(&unit) && directory != NULL && sync_directory_needs_start(directory);
+	if (unit.state == SYNC_UNIT_FAILED || was_reset || (unit.has_exited && blames_exit))
+		return start_failed(settings, directory, &unit, problem);
+	set_needs_start(directory, false);
+	return unit.state == SYNC_UNIT_JOB || sync_unit_is_down(&unit) ? CTL_OK : reload_active(settings, directory, &unit, problem);
+}

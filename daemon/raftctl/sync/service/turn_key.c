@@ -1,0 +1,103 @@
+/* See turn_key.h. */
+#include "daemon/raftctl/sync/service/turn_key.h"
+
+#include "common/base/assert.h"
+#include "daemon/raftctl/sync/identity.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define REPLY_MS 15000U
+
+void sync_turn_key_init(struct sync_turn_key *key, const struct sync_settings *settings)
+{
+	*key = (struct sync_turn_key){.settings = settings, .connection = {.fd = -1}};
+}
+
+void sync_turn_key_close(struct sync_turn_key *key)
+{
+	connection_close(&key->connection);
+}
+
+static struct path name_of_key(const char *prefix)
+{
+	return path_format(SYNC_TURN_FOLDER "%s", prefix);
+}
+
+struct path sync_turn_free_command(const char *prefix)
+{
+	return sync_delete_command(name_of_key(prefix).text);
+}
+
+static char *exchange(struct sync_turn_key *key, const char *request)
+{
+	if (!connection_open(&key->connection, key->settings->options))
+		return NULL;
+	connection_limit(&key->connection, REPLY_MS);
+	char *reply = connection_write(&key->connection, request, strlen(request)) ? connection_read(&key->connection) : NULL;
+	if (reply == NULL)
+		connection_close(&key->connection);
+	return reply;
+}
+
+static int ask(struct sync_turn_key *key, const char *request, const char *purpose, struct line *ret, struct sync_problem *problem)
+{
+	const bool was_connected = key->connection.fd >= 0;
+	char *reply = exchange(key, request);
+	if (reply == NULL && was_connected && connection_is_unread(&key->connection))
+		reply = exchange(key, request); /* The bridge was restarted. */
+	key->holder = SYNC_HOLDER_UNKNOWN;
+	*ret = (struct line){0};
+	if (reply == NULL || begins(reply, "ERR "))
+		return sync_fail(problem, CTL_UNREACHABLE, "cannot %s: %s", purpose, reply != NULL ? reply : key->connection.error_text);
+	if (line_split((uint8_t *)reply, strlen(reply), ret) != LINE_OK || ret->n_words == 0)
+		return sync_fail(problem, CTL_FAILED, "cannot %s: the reply of the bridge is malformed", purpose);
+	return CTL_OK;
+}
+
+int sync_turn_key_read(struct sync_turn_key *key, struct sync_problem *problem)
+{
+	const struct path request = path_format("get %s\n", sync_word(name_of_key(key->settings->prefix).text).text);
+	struct line reply;
+	int code = ask(key, request.text, "read the turn", &reply, problem);
+	if (code != CTL_OK)
+		return code;
+	key->revision = 0;
+	key->holder = SYNC_HOLDER_NONE;
+	if (reply.n_words < 3 || !line_read_u64(&reply.words[1], &key->revision))
+		return CTL_OK;
+	key->holder_name = path_format("%.*s", (int)reply.words[2].size, (const char *)reply.words[2].data);
+	key->holder = strcmp(key->holder_name.text, sync_own_name(key->settings->unit).text) == 0 ? SYNC_HOLDER_SELF : SYNC_HOLDER_OTHER;
+	return CTL_OK;
+}
+
+/* Writes the value, or deletes the key if it is NULL, unless the key has changed since it was read. */
+static int change(struct sync_turn_key *key, const char *value, const char *purpose, struct sync_problem *problem)
+{
+	const struct path name = sync_word(name_of_key(key->settings->prefix).text);
+	struct file_text request;
+	struct line reply;
+	FILE *file = file_text_open(&request);
+	(void)fprintf(file, "txn if %s %" PRIu64 " %s %s", name.text, key->revision, value != NULL ? "put" : "delete", name.text);
+	if (value != NULL)
+		ctl_add_word(file, value, strlen(value));
+	(void)fputc('\n', file);
+	file_text_close(file);
+	int code = ask(key, request.bytes, purpose, &reply, problem);
+	free(request.bytes);
+	if (code == CTL_OK && line_word_is(&reply.words[0], "OK") && reply.n_words == 2 && line_read_u64(&reply.words[1], &key->revision))
+		key->holder = value != NULL ? SYNC_HOLDER_SELF : SYNC_HOLDER_NONE;
+	return code;
+}
+
+int sync_turn_key_claim(struct sync_turn_key *key, struct sync_problem *problem)
+{
+	raft_assert(key->holder == SYNC_HOLDER_NONE || key->holder == SYNC_HOLDER_SELF);
+	return change(key, sync_own_name(key->settings->unit).text, "take the turn", problem);
+}
+
+int sync_turn_key_give_back(struct sync_turn_key *key, struct sync_problem *problem)
+{
+	raft_assert(key->holder == SYNC_HOLDER_SELF);
+	return change(key, NULL, "give the turn back", problem);
+}

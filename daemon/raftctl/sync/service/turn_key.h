@@ -1,0 +1,37 @@
+/*
+ * The key that represents the turn of a prefix. Its value is the holder's name. It has no lease, because a reboot of a broken host must not
+ * pass the change on.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_TURN_KEY_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_TURN_KEY_H
+
+#include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/sync/service/turn.h"
+#include "daemon/raftctl/sync/settings.h"
+#include "kv/store/http/layout.h"
+
+#define SYNC_TURN_FOLDER KV_HTTP_SYNC_FOLDER "turns/"
+#define SYNC_TURN_PREFIX_SIZE_MAX (KV_KEY_SIZE_MAX - (sizeof SYNC_TURN_FOLDER - 1))
+
+struct sync_turn_key {
+	const struct sync_settings *settings;
+	struct bridge_connection connection;
+	enum sync_holder holder;
+	struct path holder_name;
+	uint64_t revision; /* This is the revision of the key, or 0 if nobody has the turn. */
+};
+
+void sync_turn_key_init(struct sync_turn_key *key, const struct sync_settings *settings);
+void sync_turn_key_close(struct sync_turn_key *key);
+
+/* The next three functions update the holder. It is unknown after a failure, and after a write that another host has forestalled. */
+int sync_turn_key_read(struct sync_turn_key *key, struct sync_problem *problem);
+/* The holder also claims the turn before each switch. That changes the revision, so that an earlier attempt to give the turn back, which
+ * has timed out, can no longer succeed. */
+int sync_turn_key_claim(struct sync_turn_key *key, struct sync_problem *problem);
+int sync_turn_key_give_back(struct sync_turn_key *key, struct sync_problem *problem);
+
+/* Returns the shell command that frees the turn of a prefix. */
+struct path sync_turn_free_command(const char *prefix);
+
+#endif
