@@ -47,6 +47,8 @@ install-units:
 	$(call install_all,$(UNITS),$(UNITDIR))
 	sed -i -e 's|/usr/sbin/raft|$(SBINDIR)/raft|g' -e 's|/usr/bin/raft|$(BINDIR)/raft|g' -e 's|/etc/raft/|$(SYSCONFDIR)/raft/|g' \
 		$(patsubst systemd/%,$(DEST)$(UNITDIR)/%,$(UNITS))
+	install -d $(DEST)$(UNITDIR)/multi-user.target.wants
+	ln -sf ../raft-sync-start.service $(DEST)$(UNITDIR)/multi-user.target.wants/
 	$(call install_as,$(wildcard systemd/*.sysusers),$(SYSUSERSDIR),.conf)
 	$(call install_as,$(wildcard systemd/*.tmpfiles),$(TMPFILESDIR),.conf)
 	$(call install_all,$(wildcard systemd/*.preset),$(PRESETDIR))

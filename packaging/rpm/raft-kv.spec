@@ -153,10 +153,10 @@ fi
 
 %preun
 %if 0%{?systemd_preun:1}
-%systemd_preun raft-backup.timer raft-bridge.socket raft-bridge.service raft.target
+%systemd_preun raft-sync-metrics.timer raft-backup.timer raft-bridge.socket raft-bridge.service raft.target
 %else
 if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
-  systemctl --no-reload disable --now raft-backup.timer raft-bridge.socket raft-bridge.service raft.target || :
+  systemctl --no-reload disable --now raft-sync-metrics.timer raft-backup.timer raft-bridge.socket raft-bridge.service raft.target || :
 fi
 %endif
 if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
@@ -246,7 +246,11 @@ fi
 %{_unitdir}/raft-bridge.*
 %{_unitdir}/raft-clock.service
 %{_unitdir}/raft-socket@.socket
+%{_unitdir}/raft-sync-metrics.service
+%{_unitdir}/raft-sync-metrics.timer
+%{_unitdir}/raft-sync-start.service
 %{_unitdir}/raft-sync@.service
+%{_unitdir}/multi-user.target.wants/raft-sync-start.service
 %{_sysusersdir}/raft-kv.conf
 %{_tmpfilesdir}/raft-kv.conf
 %{_presetdir}/50-raft.preset

@@ -88,6 +88,22 @@ groups:
           summary: "The HTTP gateway {{ $labels.instance }} cannot reach a quorum"
           description: "Its clients get errors, and give up their locks. Run raftctl health on its host."
 
+      # The next two metrics come from raft-sync-metrics.timer through the node exporter, so they have that exporter's job.
+      - alert: RaftSyncBehind
+        expr: max by (host, unit) (raftkv_sync_behind) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.unit }} on {{ $labels.host }} lacks its present configuration, or has failed"
+          description: "raftctl connect --list shows the reason on any host."
+
+      - alert: RaftSyncUnknown
+        expr: time() - raftkv_sync_listed_timestamp_seconds > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} no longer reports which hosts have their configuration"
+          description: "See journalctl -u raft-sync-metrics on that host."
+
       - alert: RaftBackupTooOld
         # A member forgets the time when it restarts, so the rule looks at earlier samples, too.
         expr: time() - max by (job) (max_over_time(raftkv_last_backup_timestamp_seconds{job="raft-kv"}[2d])) > 2 * 86400

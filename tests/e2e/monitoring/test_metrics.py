@@ -87,6 +87,7 @@ def test_alerts_for_prometheus(env):
         metrics = Metrics(where(cluster, cluster.wait_leader()))
         names = {name.removesuffix("_bucket") for name in re.findall(r"\braftkv_\w+", text)}
         names -= set(manual.terms(manual.section("metrics", "HTTP gateways")))
+        names -= {term.partition("{")[0] for term in manual.terms(manual.section("metrics", "Connected services"))}
         assert names and names <= set(metrics.types), names - set(metrics.types)
         assert 'raftkv_alarm{alarm="disk_full"} 0' in metrics.text
     shown = {
@@ -96,6 +97,8 @@ def test_alerts_for_prometheus(env):
         "RaftHttpOutage": ({"severity": "critical", "job": "raft-kv-http", "instance": "a"}, "The HTTP gateway a cannot reach a quorum"),
         "RaftLogConflict": ({"severity": "critical", "job": "raft-kv", "instance": "a"}, "a has acknowledged writes that the leader lacks"),
         "RaftManyLeases": ({"severity": "warning", "job": "raft-kv"}, "87.5% of a limit for leases and sessions is in use"),
+        "RaftSyncBehind": ({"severity": "warning", "host": "a", "unit": "web"}, "web on a lacks its present configuration, or has failed"),
+        "RaftSyncUnknown": ({"severity": "warning", "instance": "b"}, "b no longer reports which hosts have their configuration"),
         "RaftNoLeader": ({"severity": "critical", "job": "raft-kv"}, re.search(r'summary: "(No member reports.*)"', text)[1]),
     }
     expected = []
@@ -108,6 +111,10 @@ def test_alerts_for_prometheus(env):
     figures['raftkv_http_outage{job="raft-kv-http",instance="a"}'] = "1x40"
     figures['raftkv_log_conflict_index{job="raft-kv",instance="a"}'] = "27x40"
     figures['raftkv_top_application_leases{job="raft-kv",instance="a"}'] = "7168x40"
+    figures['raftkv_sync_behind{instance="a",host="a",unit="web"}'] = "1x40"
+    figures['raftkv_sync_behind{instance="a",host="recent",unit="web"}'] = "0 1x39"
+    figures['raftkv_sync_listed_timestamp_seconds{instance="a"}'] = "0+15x40"
+    figures['raftkv_sync_listed_timestamp_seconds{instance="b"}'] = "-1x40"
     series = [{"series": name, "values": values} for name, values in figures.items()]
     with tempfile.NamedTemporaryFile("w", suffix=".yml", encoding="utf-8") as file:
         json.dump({"rule_files": [rules], "tests": [{"interval": "15s", "input_series": series, "alert_rule_test": expected}]}, file)
