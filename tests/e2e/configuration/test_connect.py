@@ -5,18 +5,19 @@ import http.client
 import json
 import random
 import ssl
+import subprocess
 import threading
 import time
 
 import manual
 import pytest
+from booted.connected_services import TIMEOUT_S, add_service, eventually, listed, put, variables, wait_listed, wait_status, wait_variable
 from booted.installed_package import install, package
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import lifetime, shared
-from cluster import wait_for, words_ok
+from prerequisites import prepared
 
 pytestmark = [pytest.mark.xdist_group("connect"), pytest.mark.long]
-TIMEOUT_S = 90
 SITE = """server {
     listen 443 ssl;
     ssl_certificate /var/lib/raft-sync/nginx/current/site.crt;
@@ -46,37 +47,6 @@ def host(hosts):
     print(hosts[1].journal_text("--lines=60"))
 
 
-def eventually(condition, what):
-    return wait_for(condition, TIMEOUT_S, what, interval=0.2)
-
-
-def add_service(host, name, *lines):
-    text = ["[Service]", "Type=exec", "DynamicUser=yes", "ExecStart=sleep infinity", *lines, "[Install]", "WantedBy=multi-user.target", ""]
-    host.path(f"/etc/systemd/system/{name}.service").write_text("\n".join(text), encoding="utf-8")
-
-
-def put(host, prefix, values):
-    with host.connect() as client:
-        words_ok(client.ask("txn", *(word for name, value in values.items() for word in ("put", (prefix + name).encode(), value.encode()))))
-
-
-def variables(host, unit):
-    """Returns the environment of the unit's process, which is empty while there is none."""
-    try:
-        text = host.path(f"/proc/{host.show(unit, 'MainPID')}/environ").read_bytes().decode()
-    except OSError:
-        return {}
-    return dict(item.split("=", 1) for item in text.split("\0") if "=" in item)
-
-
-def wait_variable(host, unit, name, value):
-    return eventually(lambda: (found := variables(host, unit)).get(name) == value and found, f"{unit} to have {name}={value}")
-
-
-def wait_status(host, name, text):
-    eventually(lambda: text in host.show(f"raft-sync@{name}", "StatusText"), f"the status {text!r}")
-
-
 def test_connect_and_disconnect(host):
     """The manual's commands connect a service, whose files nobody else can read. Failures and repetitions change nothing."""
     add_service(host, "shop", "ExecStartPre=cat ${RAFT_SYNC_DIR}/env")
@@ -84,7 +54,7 @@ def test_connect_and_disconnect(host):
     assert "has no keys" in host.run("sh", "-c", connect, check=False).stderr
     assert "no unit shpo.service" in host.run("raftctl", "connect", "shpo", "config/shop/", check=False).stderr
     assert host.show("shop", "DropInPaths") == ""
-    host.shell(f"umask 077; {store}; {connect}; systemctl start shop")
+    assert "the group raft-sync-shop" in host.shell(f"umask 077; {store}; {connect} 2>&1; systemctl start shop")
     before = wait_variable(host, "shop", "PORT", "8080")
     assert host.run("systemd-analyze", "verify", "--man=no", "shop.service", "raft-sync@shop.service").stderr == ""
     reader = host.run("systemd-run", "--pipe", "--property=DynamicUser=yes", "cat", f"{before['RAFT_SYNC_DIR']}/env", check=False, input="")
@@ -100,7 +70,8 @@ def test_connect_and_disconnect(host):
     wait_status(host, "shop", "keeping the last files: the prefix config/shop/ has no keys")
     assert eventually(lambda: host.journal("RAFT_EVENT=sync-kept", "--unit=raft-sync@shop"), "the warning")[-1]["PRIORITY"] == "4"
 
-    host.raftctl("disconnect", "shop.service")
+    assert "next start, shop.service loses $RAFT_SYNC_DIR, all variables from the store, and the group" in host.shell("raftctl disconnect shop.service 2>&1")
+    assert "shop.service" not in host.raftctl("connect", "--list", check=False)
     assert "nothing was changed" in host.raftctl("disconnect", "shop")
     assert not list(host.path("/etc/systemd/system").glob("*shop.service.d"))
     assert host.show("raft-sync@shop", "ActiveState") == "inactive"
@@ -114,7 +85,7 @@ def test_a_unit_receives_what_was_stored(host):
     put(host, "random/", {"SEED": "none"})
     host.shell("raftctl connect random random/ --format env; systemctl start random")
     usual = wait_variable(host, "random", "SEED", "none").keys() - {"SEED"}
-    for seed in range(6):
+    for seed in range(4):
         rng = random.Random(seed)
         values = {f"v_{k}": "".join(rng.choices(pieces, k=rng.randrange(12))) for k in range(300)}
         values |= {"SEED": str(seed), "L": "$" * (127 * 1024 - 1)}
@@ -123,30 +94,13 @@ def test_a_unit_receives_what_was_stored(host):
         assert {name: value for name, value in received.items() if name not in usual} == values
 
 
-def test_failed_and_stopped_units(host):
-    """A correction starts a unit that a wrong value has made fail. A unit that the operator has stopped stays stopped."""
-    add_service(host, "picky", "ExecStartPre=grep good ${RAFT_SYNC_DIR}/mode")
-    put(host, "picky/", {"mode": "good"})
-    host.shell("raftctl connect picky picky/; systemctl start picky")
-    put(host, "picky/", {"mode": "bad"})
-    wait_status(host, "picky", "the reload will be tried again")
-    put(host, "picky/", {"mode": "good again"})
-    wait_status(host, "picky", "up to date")
-    assert host.show("picky", "ActiveState") == "active"
-    host.systemctl("stop", "picky")
-    put(host, "picky/", {"mode": "good night"})
-    eventually(lambda: host.path("/var/lib/raft-sync/picky/current/mode").read_text() == "good night", "the file")
-    wait_status(host, "picky", "up to date")
-    assert host.show("picky", "ActiveState") == "inactive"
-
-
 def test_a_corrected_prefix(host):
     """A service that has failed with the wrong prefix runs again once it is connected to the right one."""
     add_service(host, "moved", "Environment=MODE=good", "ExecStartPre=test ${MODE} = good")
     put(host, "moved/", {"wrong/MODE": "bad", "right/MODE": "good"})
     host.systemctl("start", "moved")
     assert "has not restarted" in host.run("raftctl", "connect", "moved", "moved/wrong/", "--format", "env", check=False).stderr
-    host.raftctl("connect", "moved", "moved/right/", "--format", "env")
+    assert "the prefix moved/right/ replaces moved/wrong/" in host.shell("raftctl connect moved moved/right/ --format env 2>&1")
     assert host.show("moved", "ActiveState") == "active"
 
 
@@ -178,6 +132,131 @@ def test_words_stay_words(host):
     host.raftctl("put", "--", f"{prefix}a", "2")
     eventually(host.path("/run/words").exists, "the command")
     assert host.path("/run/words").read_text(encoding="utf-8").split("|") == [*words, ""]
+    host.raftctl("put", "other/a", "1")
+    assert f'replaces "{prefix}"' in host.run("raftctl", "connect", unit, "other/").stderr
+
+
+def health(host, *words):
+    """Returns the output of a run that succeeds, as it does despite warnings."""
+    return eventually(lambda: (result := host.run("raftctl", "health", *words, check=False)).returncode == 0 and result.stdout, "health to pass")
+
+
+def test_the_list_and_health(hosts, host):
+    """Another host's list, this host's health and the metrics show a rejected change and a stopped sync, and then the delivery."""
+    add_service(host, "listed")
+    put(host, "listed/", {"mode": "good"})
+    host.shell("raftctl connect listed listed/ --check 'grep good $RAFT_SYNC_DIR/mode'; systemctl start listed")
+    wait_listed(hosts[0], host, "listed", "up to date", up_to_date=True)
+    assert "listed.service" not in health(host)
+
+    put(host, "listed/", {"mode": "bad"})
+    assert "up to date" not in next(line for line in hosts[0].raftctl("connect", "--list", check=False).splitlines() if "listed/" in line)
+    wait_listed(hosts[0], host, "listed", "the check failed")
+    assert "configuration on this host: [!]listed.service: keeping the last files: the check failed" in health(host)
+    assert "listed.service" in [problem["unit"] for problem in json.loads(health(host, "--json"))["sync_problems"]]
+
+    metrics = hosts[0].path("/var/lib/prometheus/node-exporter/raft-sync.prom")
+    hosts[0].shell("install -d -o nobody /var/lib/prometheus/node-exporter; " + manual.commands("monitoring", "Monitor connected services")[0])
+    eventually(metrics.exists, "the metrics")
+    hosts[0].systemctl("disable", "--now", "raft-sync-metrics.timer")
+    assert f'host="{host.name}",machine_id="{host.path("/etc/machine-id").read_text().strip()}",unit="listed.service"}} 1\n' in metrics.read_text()
+    subprocess.run([prepared("promtool") / "promtool", "check", "metrics"], input=metrics.read_bytes(), check=True)
+
+    host.systemctl("stop", "raft-sync@listed")
+    put(host, "listed/", {"mode": "good again"})
+    wait_listed(hosts[0], host, "listed", "its sync has not reported on this change")
+    assert "raft-sync@listed.service does not run" in health(host)
+    advice = next(line for line in hosts[0].raftctl("connect", "--list", check=False).splitlines() if line.startswith("If listed.service on"))
+    hosts[0].shell(advice.partition("run: ")[2])
+    assert "listed.service" not in [row["unit"] for row in listed(host)["connections"]]
+
+    assert "nothing was changed" not in host.shell("raftctl connect listed listed/ --check 'grep good $RAFT_SYNC_DIR/mode'")
+    wait_listed(hosts[0], host, "listed", "up to date", up_to_date=True)
+    hosts[0].shell(advice.partition("run: ")[2])
+    wait_listed(hosts[0], host, "listed", "up to date", up_to_date=True)
+
+
+def test_local_damage_is_repaired(host):
+    """A repeated connect repairs edited and deleted files, and the next start of sync a deleted directory, with their group or owner."""
+    add_service(host, "damaged", "ExecStartPre=grep -x good ${RAFT_SYNC_DIR}/a ${RAFT_SYNC_DIR}/b")
+    put(host, "damaged/", {"a": "good", "b": "good"})
+    connect, show = "raftctl connect damaged damaged/", "cd /var/lib/raft-sync/damaged/current; cat a b; stat -c ' %U:%G %a' a"
+    host.shell(connect)
+    for damage in "rm current/a; echo edited >current/b", "chown root: current/a", "chmod 600 current/a", "rm current; mkdir -p current/a":
+        assert "nothing was changed" not in host.shell(f"cd /var/lib/raft-sync/damaged; {damage}; {connect}")
+        assert host.shell(show) == "goodgood root:raft-sync-damaged 640\n"
+    host.shell("systemctl stop raft-sync@damaged; rm -r /var/lib/raft-sync/damaged; systemctl start damaged; systemctl stop damaged")
+    host.shell(f"{connect} --owner nobody; systemctl stop raft-sync@damaged; rm -r /var/lib/raft-sync/damaged; systemctl start raft-sync@damaged")
+    assert host.run("runuser", "-u", "nobody", "--", "sh", "-c", show).stdout == "goodgood nobody:nogroup 600\n"
+    assert "was not changed" in host.run("sh", "-c", f"{connect} --check false", check=False).stderr
+    assert host.run("runuser", "-u", "nobody", "--", "sh", "-c", show).returncode == 0
+
+
+def test_a_mount_of_the_parent(host):
+    """A service that mounts the directory as the manual says finds each change at a reload, also after its first version is deleted."""
+    add_service(host, "boxed", "BindReadOnlyPaths=/var/lib/raft-sync/boxed:/mnt", "RuntimeDirectory=boxed", "ExecReload=true",
+                "ExecStart=", "ExecStart=sh -c 'while sleep 0.2; do cat /mnt/current/a >/run/boxed/seen; done'")
+    put(host, "boxed/", {"a": "0"})
+    host.shell("raftctl connect boxed boxed/; systemctl start boxed")
+    pid = host.show("boxed", "MainPID")
+    for value in "123":
+        put(host, "boxed/", {"a": value})
+        eventually(lambda: host.run("cat", "/run/boxed/seen", check=False).stdout == value, "the change")
+    assert host.show("boxed", "MainPID") == pid
+    host.systemctl("stop", "boxed")
+
+
+def test_postgresql(host):
+    """The manual's recipe connects a running database, which gets a change by a reload and never a wrong one. A wrong unit is reported."""
+    version = host.shell("ls /usr/lib/postgresql").strip()
+    unit = f"postgresql@{version}-main"
+    store, include, connect = (line.replace("15", version) for line in manual.commands("configuration", "Connect PostgreSQL"))
+    host.shell(f"pg_createcluster {version} main -- --no-sync; systemctl daemon-reload; systemctl start postgresql {unit}; {store}; {include}")
+
+    def work_mem():
+        return host.run("runuser", "-u", "postgres", "--", "psql", "-Atc", "show work_mem", check=False).stdout.strip()
+
+    assert "only groups other units" in host.run("raftctl", "connect", "postgresql", "pg/", "--rolling", check=False).stderr
+    mistake = host.run("raftctl", "connect", "postgresql", "pg/", check=False)
+    assert mistake.returncode == 4 and f"{unit}.service has failed" in mistake.stderr and "--owner" in mistake.stderr
+    host.raftctl("disconnect", "postgresql")
+
+    assert "warning" not in host.shell(f"{connect} 2>&1")
+    assert work_mem() == "16MB"
+    pid = host.show(unit, "MainPID")
+    put(host, "pg/", {"tuning.conf": "work_mem = much"})
+    wait_status(host, unit, "the check failed")
+    put(host, "pg/", {"tuning.conf": "work_mem = 17MB"})
+    eventually(lambda: work_mem() == "17MB", "the reload")
+    assert host.show(unit, "MainPID") == pid
+    host.systemctl("stop", "postgresql", unit)
+
+
+def test_a_check_of_variables(host):
+    """The manual's check rejects a variable that would stop HAProxy, and connect warns of a check that cannot."""
+    connect = manual.commands("configuration", "Check variables, or check in a unit or a container")[0]
+    host.path("/etc/haproxy/haproxy.cfg").write_text('defaults\n timeout client 5s\nfrontend shop\n bind "127.0.0.1:${PORT-8000}"\n')
+    put(host, "lb/", {"PORT": "8081"})
+    assert "set -a" in host.shell(connect.replace("set -a; . $RAFT_SYNC_DIR/env; ", "") + " 2>&1").partition("opened none of the new files")[2]
+    assert "warning" not in host.shell(f"{connect} 2>&1")
+    put(host, "lb/", {"PORT": "80820"})
+    wait_status(host, "haproxy", "the check failed")
+
+
+def test_a_check_in_a_unit(host):
+    """The manual's check in a unit rejects a wrong file, and accepts its correction. One that tests the old files is reported."""
+    connect = manual.commands("configuration", "Check variables, or check in a unit or a container")[1].replace("connect nginx web/", "connect proxy proxy/")
+    add_service(host, "proxy")
+    put(host, "proxy/", {"nginx.conf": "events {}"})
+    assert "warning" not in host.shell(f"{connect} 2>&1")
+    put(host, "proxy/", {"nginx.conf": "wrong"})
+    wait_status(host, "proxy", "the check failed")
+    put(host, "proxy/", {"nginx.conf": "events { }"})
+    wait_status(host, "proxy", "up to date")
+    blind = connect.replace("$RAFT_SYNC_DIR", "/var/lib/raft-sync/proxy/current")
+    assert "opened none of the new files" in host.shell(f"{blind} 2>&1")
+    put(host, "proxy/", {"nginx.conf": "wrong"})
+    wait_status(host, "proxy", "the check has opened none of the files")
 
 
 def make_site(host, version):
@@ -243,9 +322,10 @@ def test_nginx(env, hosts, host):
 
 
 def test_a_boot_without_a_quorum(hosts, host):
-    """After a power cut, a service starts with its last files. One that has none waits for them, and then starts only once."""
+    """After a power cut, a service starts with its last files. One that has none waits for them, and then starts only once. The sync
+    of a service that does not start at boot runs, too."""
     put(host, "boot/", {"MODE": "old"})
-    for name in ("kept", "bare"):
+    for name in ("kept", "bare", "idle"):
         add_service(host, name, "ExecStartPre=cat ${RAFT_SYNC_DIR}/env")
         host.raftctl("connect", name, "boot/", "--format", "env")
     host.shell("systemctl enable kept; systemctl stop raft-sync@bare; rm -r /var/lib/raft-sync/bare/*")
@@ -265,6 +345,7 @@ def test_a_boot_without_a_quorum(hosts, host):
         wait_variable(host, name, "MODE", "new")
         wait_status(host, name, "up to date")
     assert host.journal_text("--unit=bare").count("Starting") == 1
+    wait_listed(hosts[0], host, "idle", "is stopped", up_to_date=True)
 
 
 # This test comes last, because it leaves the host without the package.

@@ -85,7 +85,8 @@ def test_once(sync):
         sync.once()
         assert sync.files() == values
     assert sorted(os.listdir(sync.dir)) == ["current", "sync.lock", "version-2", "version-3"]
-    assert (sync.dir / "current/a/b/c").samefile(sync.dir / "version-2/current/a/b/c")
+    unchanged, previous = (sync.dir / "current/a/b/c").stat(), (sync.dir / "version-2/current/a/b/c").stat()
+    assert unchanged.st_mtime_ns == previous.st_mtime_ns and unchanged.st_nlink == 1, "cron ignores a file with several links"
 
 
 def test_commands_get_no_values(sync):
@@ -400,7 +401,61 @@ def test_the_directory(sync):
     assert (sync.dir / "current/a/b").stat().st_gid == NOBODY
 
 
+def test_owner_and_mode(sync):
+    """The files get the owner and the mode, also when only these change. The folders stay root's."""
+    need_root()
+    sync.put({"a/b": b"1"})
+
+    def permissions():
+        return [(found.st_uid, found.st_gid, found.st_mode & 0o777) for found in map(os.stat, (sync.dir, sync.dir / "current/a", sync.dir / "current/a/b"))]
+
+    sync.once("--owner", "nobody")
+    assert permissions() == [(0, NOBODY, 0o750), (0, NOBODY, 0o750), (NOBODY, NOBODY, 0o600)]
+    assert "nothing was changed" in sync.once("--owner", "nobody")
+    sync.once("--owner", "7001:7002")
+    assert permissions() == [(0, 7002, 0o750), (0, 7002, 0o750), (7001, 7002, 0o640)]
+    sync.once("--owner", "7001:7002", "--mode", "755")
+    assert permissions() == [(0, 7002, 0o755), (0, 7002, 0o755), (7001, 7002, 0o755)]
+
+
+def test_the_owner_of_the_parent_cannot_redirect_sync(sync):
+    """Sync writes nothing behind another user's link, whether that appears during a check, between two changes, or before a start."""
+    need_root()
+    private, parent = sync.home / "roots", sync.home / "parent"
+    private.mkdir(0o700)
+    parent.mkdir()
+    os.chown(parent, NOBODY, NOBODY)
+    sync.dir = parent / "out"
+    sync.put({"a": b"1"})
+    sync.start("--check", f"touch {sync.home}/checking; until test -e {sync.home}/replaced; do sleep 0.05; done")
+    wait_for((sync.home / "checking").exists, TIMEOUT_S, "the check")
+    sync.dir.rename(parent / "moved")
+    sync.dir.symlink_to(private)
+    os.lchown(sync.dir, NOBODY, NOBODY)
+    (sync.home / "replaced").touch()
+    sync.wait_log("updated")
+    sync.put({"a": b"2"})
+    sync.wait_log("symbolic link of another user")
+    sync.process.stop()
+    assert "symbolic link of another user" in sync.once(status=2)
+    assert not os.listdir(private) and files_in(parent / "moved/current") == {"a": b"1"}
+    os.lchown(sync.dir, 0, 0)
+    sync.once()
+    assert files_in(private / "current") == {"a": b"2"}
+
+
+def test_a_deleted_directory(sync):
+    """A running sync creates its directory again, and the service hears of it."""
+    sync.put({"a": b"1"})
+    sync.start(*sync.record)
+    wait_for(lambda: sync.reloads() and not (sync.dir / "version-1/reload-pending").exists(), TIMEOUT_S, "the reload")
+    shutil.rmtree(sync.dir.rename(sync.home / "gone"))
+    wait_for(lambda: sync.reloads() == [{"a": b"1"}] * 2, TIMEOUT_S, "the second reload", interval=0.1)
+
+
 @pytest.mark.parametrize("words, message", [
+    ("--owner no-such-user", "no user"), ("--owner root:no-such-group", "no group"), ("--owner root:", "USER:GROUP"), ("--mode 666", "octal"),
+    ("--mode 4755", "octal"), ("--mode u+r", "octal"), ("--rolling", "main socket"),
     ("--format yaml", "files, env or json"), ("--format env --reload a", "Use --restart"), ("--restart a -- true", "only one of"),
     ("--reload a*", "one unit"), ("--command-timeout soon", "such as 30s"), ("true", "-- before a command"), ("--", "command")])
 def test_usage(env, tmp_path, words, message):
