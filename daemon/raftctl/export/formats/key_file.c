@@ -69,18 +69,15 @@ int key_file_too_large(const struct key_file *file)
 	return ctl_fail(CTL_USAGE, "%s is larger than 1 GiB, the limit of an import. Split it by prefix", file->name);
 }
 
-static uint64_t limit_of(int resource)
-{
-	struct rlimit limit;
-	return getrlimit(resource, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY ? limit.rlim_cur : UINT64_MAX;
-}
-
 void key_file_explain_memory(const struct key_file *file, const char *extent)
 {
-	uint64_t address_space = limit_of(RLIMIT_AS), data = limit_of(RLIMIT_DATA), lowest = min_u64(address_space, data);
+	struct rlimit address_space = {.rlim_cur = RLIM_INFINITY}, data = address_space;
+	(void)getrlimit(RLIMIT_AS, &address_space);
+	(void)getrlimit(RLIMIT_DATA, &data);
+	const uint64_t lowest = min_u64(address_space.rlim_cur, data.rlim_cur);
 	char limit[64] = "the host has no more";
-	if (lowest != UINT64_MAX)
-		(void)snprintf(limit, sizeof limit, "'ulimit -%c' allows %" PRIu64 " MiB", lowest == address_space ? 'v' : 'd',
+	if (lowest != RLIM_INFINITY)
+		(void)snprintf(limit, sizeof limit, "'ulimit -%c' allows %" PRIu64 " MiB", lowest == address_space.rlim_cur ? 'v' : 'd',
 			       lowest >> 20);
 	ctl_explain_out_of_memory("%.512s %s. An import is held in memory, and %s. Split it by prefix, or give raftctl more memory",
 				  file->name, extent, limit);
