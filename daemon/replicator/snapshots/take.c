@@ -106,12 +106,13 @@ static enum replica_log_size measure_log(const struct replicator *replica)
 	return bytes / 2 >= share ? REPLICA_LOG_LONG : REPLICA_LOG_FITS;
 }
 
-/* Every completed job of the background worker counts as progress. A snapshot ends with several syncs, and waits behind segment files. */
+/* Every completed job of the background worker counts as progress. A snapshot ends with several syncs, and waits behind segment files.
+ * The retries on a disk without space for the snapshot complete jobs, too, but they lead nowhere. */
 static void record_progress(struct replicator *replica)
 {
 	struct storage_stats stats;
 	storage_get_stats(replica->storage, &stats);
-	if (stats.background_jobs != replica->taking.background_jobs)
+	if (stats.background_jobs != replica->taking.background_jobs && !replica->taking.no_space)
 		replica->snapshot_moved_us = replica->now_us;
 	replica->taking.background_jobs = stats.background_jobs;
 }

@@ -551,11 +551,35 @@ static void leader_whose_snapshot_gets_on_slowly_stays(void **state)
 	cluster_free(cluster);
 }
 
+/* Each retry of the snapshot writes a part of it, and comes sooner than an election timeout. */
+static void leader_without_room_for_a_snapshot_hands_over(void **state)
+{
+	struct replica_cluster *cluster = cluster_new(3);
+	(void)state;
+	cluster->filling = 8 * SEGMENT;
+	cluster->options.raft.election_timeout_min_us = 1000000;
+	cluster->options.raft.election_timeout_max_us = 2000000;
+	cluster_start_all(cluster);
+	cluster_run_ms(cluster, 10000);
+	unsigned leader = cluster_leader(cluster);
+	struct node *node = cluster_node(cluster, leader);
+	cluster_write(cluster, leader, 20, 1000);
+	memory_disk_set_capacity(node->disk, 7 * SEGMENT);
+	replicator_set_snapshot_limits(node->replica, 5000, 100);
+	cluster_run_ms(cluster, 5000);
+	assert_true(cluster_journal_has(cluster, leader, "no space for a snapshot"));
+	assert_false(cluster_journal_has(cluster, leader, "the disk is full"));
+	assert_int_not_equal(cluster_leader(cluster), leader);
+	assert_int_equal(cluster_propose(cluster, cluster_leader(cluster), 1, 10), 0);
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(elects_and_reads_with_all_disks_full),
 		cmocka_unit_test(full_leader_hands_over),
+		cmocka_unit_test(leader_without_room_for_a_snapshot_hands_over),
 		cmocka_unit_test(a_disk_that_the_log_has_filled_gets_free),
 		cmocka_unit_test(the_older_snapshot_makes_room_for_the_next),
 		cmocka_unit_test(full_follower_names_the_leader),
