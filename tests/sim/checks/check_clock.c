@@ -15,6 +15,9 @@
 
 #include <inttypes.h>
 
+/* A step of the time inherits three roundings to whole milliseconds: that of a clock reading, that of the reading's age, and that of the
+ * age of the quorum's time. The margin of sim_ttl_margin_us covers them. */
+#define STAMP_ROUNDING_MS 3
 #define ROUNDING_MS 2		 /* times are whole milliseconds, and each member rounds them down */
 #define JOINING_WAIT_US 1000000u /* a leader waits this long for the clocks of joining members */
 #define LEAPS_MS 600000u	 /* upper bound for leaps of a monotonic clock between two entries */
@@ -226,7 +229,7 @@ void sim_check_time_write(struct sim *sim, unsigned number)
 		return;
 	replicator_get_status(member->replica, &status, sizeof status);
 	int64_t lag_ms = (int64_t)(sim_clock_true_ms(sim) - status.time_ms);
-	if (lag_ms <= ROUNDING_MS)
+	if (lag_ms <= STAMP_ROUNDING_MS)
 		return;
 	if (member->time.exact_term == status.term && !status.time_provisional)
 		sim_fail(sim, "all clocks are right, but member %u accepts a write at a time that is %" PRId64 " ms behind them",
