@@ -48,8 +48,7 @@ static bool has_exited_unexpectedly(const char *text)
 {
 	const bool outlives_its_process =
 		has(text, "RemainAfterExit", "yes") || has(text, "Restart", "always") || has(text, "Restart", "on-success");
-	const uint64_t exited_us = number_of(text, "ExecMainExitTimestampMonotonic");
-	const bool has_ended_by_itself = exited_us != 0 && exited_us <= number_of(text, "ActiveExitTimestampMonotonic");
+	const bool has_ended_by_itself = number_of(text, "ExecMainExitTimestampMonotonic") != 0 && !was_stopped_on_request(text);
 	return has(text, "Result", "success") && has_ended_by_itself && !outlives_its_process && has(text, "TriggeredBy", "");
 }
 

@@ -51,6 +51,7 @@ static void test_only_a_successful_exit_without_a_request_counts_as_one(void **s
 {
 	(void)state;
 	assert_true(sync_unit_parse(EXITED TIMES(1, 3, 2)).has_exited);
+	assert_true(sync_unit_parse(EXITED TIMES(4, 2, 5)).has_exited); /* It has ended before systemd could call it active. */
 	assert_false(sync_unit_parse(EXITED TIMES(1, 2, 3)).has_exited);
 	assert_false(sync_unit_parse(EXITED "RemainAfterExit=yes\n" TIMES(1, 3, 2)).has_exited);
 	assert_false(sync_unit_parse(EXITED "Restart=always\n" TIMES(1, 3, 2)).has_exited);
