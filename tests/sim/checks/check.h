@@ -103,6 +103,7 @@ struct sim_shadow {
 	/* What is written in the log does not lead to the newest snapshot: every start begins behind that, and so does log. */
 	bool rests_on_snapshot;
 	struct sim_log written; /* then: the log as it is written */
+	bool newest_is_unsynced; /* The newest record is on the platter, but no sync of it has succeeded. */
 	bool shrunk;		/* records that were synced are gone: no member may come back from this */
 };
 

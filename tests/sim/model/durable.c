@@ -306,6 +306,8 @@ void sim_durable_restart(struct sim *sim, unsigned member)
 	built.shrunk = built.flush < shadow->flush || built.sequence < shadow->sequence ||
 		       sim_snapshot_newest(&built) < sim_snapshot_newest(shadow) ||
 		       sim_segments_begin(&built) > sim_snapshot_newest_good(&built);
+	bool keeps_unsynced = built.flush == shadow->flush && shadow->newest_is_unsynced;
+	built.newest_is_unsynced = built.sequence == shadow->sequence && (built.flush == shadow->flush + 1 || keeps_unsynced);
 	sim_durable_free(shadow);
 	*shadow = built;
 }
@@ -440,13 +442,27 @@ static void end_job(struct sim *sim, unsigned member, struct before_job before)
 		sim_durable_rest(sim->checks, shadow, before.rested_on);
 }
 
+/* Recovery writes zeros over a torn record. If the sync fails, only some of them reach the platter, and they can complete a record whose
+ * last sector is zeros. The next start reads the page cache, where the record is gone, and rightly erases it: nobody relies on it. */
+static void drop_unsynced_record(struct sim *sim, unsigned member, uint64_t sequence, uint64_t offset)
+{
+	struct sim_shadow *shadow = &sim->checks->members[member].shadow;
+	if (shadow->newest_is_unsynced && sequence == shadow->sequence && offset < shadow->newest) {
+		shadow->flush--;
+		sim_durable_restart(sim, member);
+	}
+	shadow->newest_is_unsynced = false;
+}
+
 void sim_durable_write(struct sim *sim, unsigned member, const char *name, uint64_t offset, const uint8_t *buf,
 		       size_t size)
 {
 	struct sim_shadow *shadow = &sim->checks->members[member].shadow;
 	uint64_t sequence = 0;
-	if (sim->checks->members[member].retired || !parse_segment(name, &sequence) ||
-	    is_rewrite(shadow, sequence, offset, buf, size))
+	if (sim->checks->members[member].retired || !parse_segment(name, &sequence))
+		return;
+	drop_unsynced_record(sim, member, sequence, offset);
+	if (is_rewrite(shadow, sequence, offset, buf, size))
 		return;
 	if (sequence != shadow->sequence || offset != shadow->offset)
 		sim_fail(sim, "member %u writes to %s at %" PRIu64 ", its log ends in segment %" PRIu64 " at %" PRIu64,
