@@ -165,7 +165,10 @@ static bool has_polled_clocks(struct sim *sim, unsigned leader)
 	replicator_get_status(member->replica, &status, sizeof status);
 	bool has_started = status.time_steps != member->time.n_steps;
 	member->time.n_steps = status.time_steps;
-	return status.level_max >= RAFT_LEVEL_MAJORITY_TIME && status.level_held == 0 && (has_started || status.time_ms == 0);
+	/* A limit on the feature level has no effect once the cluster has the level for polls. */
+	bool may_poll =
+		status.level >= RAFT_LEVEL_MAJORITY_TIME || (status.level_max >= RAFT_LEVEL_MAJORITY_TIME && status.level_held == 0);
+	return may_poll && (has_started || status.time_ms == 0);
 }
 
 int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entry *previous, const struct raft_entry *entry,
