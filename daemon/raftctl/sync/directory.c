@@ -97,7 +97,7 @@ int sync_directory_open(struct sync_directory *ret, const struct sync_settings *
 	if (code == CTL_OK)
 		code = lock(ret, problem);
 	if (code != CTL_OK)
-		sync_directory_close(ret); /* Otherwise sync_directory_prune would delete in a directory that is not ours. */
+		sync_directory_close(ret); /* This keeps sync_directory_prune from deleting in a rejected directory. */
 	else if (readlink(inside(ret, SYNC_CURRENT).text, target.text, sizeof target.text - 1) > 0)
 		ret->version = version_of(target.text);
 	return code;
@@ -292,7 +292,7 @@ int sync_directory_switch(struct sync_directory *directory, struct sync_problem 
 	if (set_permissions(directory, problem) != CTL_OK)
 		return CTL_FAILED;
 	if (directory->version == 0)
-		sync_tree_remove(current); /* Somebody may have replaced the link with a folder. */
+		sync_tree_remove(current); /* The rename would fail if an operator has put a real directory in place of the symlink. */
 	(void)unlink(temporary.text);
 	if (symlink(target.text, temporary.text) < 0 || rename(temporary.text, current.text) < 0)
 		return cannot_write(directory, errno, problem);

@@ -30,7 +30,7 @@ bool sync_directory_needs_reload(const struct sync_directory *directory);
 /* Writes the candidate, and waits until it is durable. */
 int sync_directory_prepare(struct sync_directory *directory, const struct sync_contents *contents, struct sync_problem *problem)
 	__attribute__((warn_unused_result));
-/* Returns the candidate's path for other programs. */
+/* Returns the absolute path of the next version, which the check tests before it becomes current. */
 struct path sync_directory_candidate(const struct sync_directory *directory);
 /* Between these two calls, that path stays valid while the candidate is mounted over the directory. *ret_observer comes from
  * sync_tree_observe. */

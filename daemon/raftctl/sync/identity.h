@@ -4,7 +4,7 @@
 
 #include "daemon/raftctl/files.h"
 
-/* Each part is at most a few hundred bytes of printable ASCII, because any writer of the store can forge a name. */
+/* The fields have only printable ASCII, because they are printed to a terminal, and any client that can write the keys can set them. */
 struct sync_identity {
 	char host[HOST_NAME_MAX + 1], machine_id[33], unit[NAME_MAX + 1];
 };

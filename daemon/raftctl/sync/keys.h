@@ -17,7 +17,7 @@ struct sync_list {
 struct sync_keys {
 	void *tree; /* This is the root for tsearch(3). */
 	size_t n;
-	size_t size;   /* This counts the bytes of all names and values. */
+	size_t size;   /* This is the total size of all key names and values, in bytes. */
 	uint64_t hash; /* This identifies the state, whatever changes have led to it. Other hosts and releases compute the same. */
 	bool changed;  /* Every change sets this, and the reader resets it. */
 };

@@ -1,4 +1,4 @@
-/* Says who may read the files. The folders always belong to the user of sync, because their owner could redirect its writes. */
+/* Says who may read the files. The folders always belong to the user who runs sync, because their owner could redirect its writes. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_PERMISSIONS_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_PERMISSIONS_H
 
@@ -9,9 +9,9 @@ struct sync_permissions {
 	uid_t owner;
 	gid_t group;
 	mode_t file_mode, folder_mode;
-	bool has_owner; /* Otherwise the files belong to the user of sync. */
-	bool has_group; /* Otherwise the files get the group of the directory. */
-	bool is_strict; /* Files with other permissions are rewritten. Otherwise a command may change them. */
+	bool has_owner; /* --owner was given. If not, the files belong to the user who runs sync. */
+	bool has_group; /* `group` is set. If not, the files inherit the group of the directory. */
+	bool is_strict; /* Sync rewrites files whose owner or mode differs. If not, it compares only their contents. */
 };
 
 /* Reads the values of --owner and --mode, which may be NULL, and prints what is wrong. */

@@ -7,7 +7,7 @@
 
 struct sync_place {
 	int fd;
-	struct path path;   /* This absolute path is for messages and for other programs. */
+	struct path path;   /* This absolute path appears in messages, and is passed to the check and the command. */
 	struct path pinned; /* This path leads to the directory even after it was moved or replaced, so all file operations use it. */
 };
 

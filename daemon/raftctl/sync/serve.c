@@ -137,7 +137,8 @@ static void observe(struct sync_server *server, struct sync_unit unit)
 {
 	const struct sync_directory *directory = &server->mirror.directory;
 	sync_trial_observe(&server->trial, unit, now_ms());
-	/* systemd does not remember such an exit as a failure, so the mark tells the next sync. A pending reload owns the mark itself. */
+	/* systemd does not remember such an exit as a failure, so the file start-pending records it for a restarted sync. While a reload is
+	 * pending, only sync_reload changes the mark. */
 	const bool is_blamed = unit.has_exited && server->trial.unit.state == SYNC_UNIT_FAILED;
 	if (!server->needs_reload && unit.state != SYNC_UNIT_UNKNOWN && is_blamed != sync_directory_needs_start(directory))
 		sync_directory_set_needs_start(directory, is_blamed);

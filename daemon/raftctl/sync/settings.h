@@ -16,7 +16,8 @@ struct sync_settings {
 	bool is_connected; /* `raftctl connect` has set this sync up for the unit. */
 	bool rewrites;	   /* The files are written and checked even if they equal the keys. */
 	const char *check; /* This is a command for the shell, or NULL. */
-	/* The reload is what follows a change. It is the command if there is one, and the unit is then only observed. */
+	/* After a change, sync runs `command` if it is set, and otherwise reloads or restarts `unit`. In both cases it reports a failure of
+	 * the unit. Either may be NULL. */
 	const char *unit;
 	bool restarts;
 	char *const *command;

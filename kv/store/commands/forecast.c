@@ -4,7 +4,8 @@
 #include "kv/store/anchor.h"
 #include "kv/store/commands/range.h"
 
-/* An upper bound for the effects of a transaction's earlier operations. */
+/* The forecast checks a transaction's operations in order, without executing them. This is the worst case of what the operations that
+ * it has checked so far would do to the store. */
 struct forecast {
 	struct kv_store *store;
 	uint64_t touched, returned;
@@ -12,7 +13,7 @@ struct forecast {
 	bool has_stored;	/* An earlier operation may have created a key. */
 	bool has_attached;	/* An earlier operation may have put a key under a client lease. */
 	bool has_removed;	/* An earlier operation may have used up some of the limits of CLEAR and REVOKE. */
-	bool has_ended_lease;	/* An earlier operation may have ended a lease. */
+	bool has_ended_lease;	/* An earlier operation may delete or change the key of a lease, which would end that lease. */
 	const uint8_t *granted; /* the anchor that an earlier operation has created, or NULL */
 	size_t granted_size;
 };

@@ -135,7 +135,8 @@ static bool is_at_last_backslash(const struct env_parser *parser)
 	return is_at(parser, "\\\n") && parser->at[2] != '\0';
 }
 
-/* Tells a continued line from an unquoted value such as C:\data\ at its last backslash. docs/export.md states this rule. */
+/* The parser is at a backslash that ends a line. Returns true if it continues the line, and false if it belongs to a value such as
+ * C:\data\. docs/export.md states the rule. */
 static bool is_plainly_continued(const struct env_parser *parser)
 {
 	const char *next_line = parser->at + strlen("\\\n");

@@ -66,7 +66,8 @@ static int systemctl_sync(const struct sync_connection *connection, const char *
 	return units_run("systemctl", (const char *[]){verb, connection->names.sync_unit.text, NULL});
 }
 
-/* The turn stays, because the change that this host holds back may break the others. */
+/* Warns if this host leaves --rolling while it holds the turn key. The key is not deleted, because the waiting hosts would then apply
+ * the configuration that may have broken this one. */
 static void warn_of_turn(const struct sync_connection *connection)
 {
 	struct path prefix;

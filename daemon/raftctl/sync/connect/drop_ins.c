@@ -125,7 +125,7 @@ static struct path unescape(struct line_word word)
 	return text;
 }
 
-/* The prefix is the word before the directory. */
+/* Parses the ExecStart= line, which has the form `raftctl sync OPTIONS PREFIX DIRECTORY`. */
 bool sync_drop_ins_find_prefix(const struct sync_drop_ins *drop_ins, const struct sync_names *names, struct path *ret)
 {
 	struct path text = drop_ins->sync_unit;

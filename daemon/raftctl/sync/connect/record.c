@@ -30,7 +30,7 @@ static struct file_text encode(const struct sync_record *record)
 	return text;
 }
 
-/* Any writer of the store can forge a record, so its status gets no control characters. */
+/* Replaces control characters, because the status is printed to a terminal, and any client that can write the key can set it. */
 static void read_status(struct line_word word, struct sync_problem *ret)
 {
 	(void)snprintf(ret->text, sizeof ret->text, "%.*s", (int)word.size, (const char *)word.data);

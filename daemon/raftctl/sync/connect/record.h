@@ -28,7 +28,7 @@ struct sync_reporter {
 	const struct sync_settings *settings;
 	struct bridge_connection connection;
 	enum { SYNC_REPORTER_IDLE, SYNC_REPORTER_READING, SYNC_REPORTER_WRITING } state;
-	struct file_text written; /* The store has this value, unless its bytes are NULL. */
+	struct file_text written; /* This is the record that sync sent last. Its bytes are NULL if it must be sent again. */
 	uint64_t due_ms;	  /* At this time, the request has timed out, or the next one is due. */
 	bool has_failed;
 };

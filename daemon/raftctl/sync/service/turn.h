@@ -26,7 +26,7 @@ struct sync_turn_facts {
 	const struct sync_trial *trial;
 };
 
-/* A restart of sync loses this without harm. */
+/* This state is only in memory. A restarted sync begins with zeros, and the key in the store still says who has the turn. */
 struct sync_turn {
 	uint64_t yields_until_ms; /* Until this time, the host leaves a free turn to those that have waited for it. */
 	bool was_idle;		  /* The host had no change at the last call. */

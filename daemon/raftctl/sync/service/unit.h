@@ -29,7 +29,7 @@ struct sync_unit {
 	struct sync_invocation invocation;
 	bool can_reload;
 	bool has_exited;    /* The unit is stopped because its process has exited, which systemd does not call a failure. */
-	bool was_restarted; /* systemd has restarted the unit automatically since its last start on request. */
+	bool was_restarted; /* NRestarts is above 0: Restart= has restarted the unit since it was last started manually. */
 };
 
 /* Returns the output of `systemctl show` from the property's value on, or "" if the property is missing. */
