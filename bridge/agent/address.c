@@ -73,13 +73,13 @@ static struct ip_address source_towards(const char *endpoint, bool resolves_name
 	return ip_of(&source.any);
 }
 
-int address_detect(const char *config_path, bool resolves_names, char ret_address[INET6_ADDRSTRLEN], struct definition_problem *problem)
+int address_detect(const char *config_path, bool resolves_names, char ret_address[INET6_ADDRSTRLEN], struct error_message *problem)
 {
 	char message[CONFIG_MESSAGE_SIZE] = "";
 	struct config config;
 	struct ip_address ip = {0};
 	if (config_read(config_path, &config, config_collect, message) != 0)
-		return definition_fail(problem, -EINVAL, "cannot find this host's address without --address: %s", message);
+		return error_set(problem, -EINVAL, "cannot find this host's address without --address: %s", message);
 	/* A host's own name often resolves to 127.0.1.1, so a loopback address counts only if all members have one. */
 	bool is_found = false, has_all_routes = true;
 	for (unsigned k = 0; k < config.n_members && !is_found; k++) {
@@ -88,8 +88,8 @@ int address_detect(const char *config_path, bool resolves_names, char ret_addres
 		is_found = ip.size > 0 && !is_loopback(ip);
 	}
 	if (!is_found && !has_all_routes)
-		return definition_fail(problem, -ENETUNREACH,
-				       "cannot find this host's address without --address: no route leads to a member in %s", config_path);
+		return error_set(problem, -ENETUNREACH,
+				 "cannot find this host's address without --address: no route leads to a member in %s", config_path);
 	(void)inet_ntop(ip.size == 4 ? AF_INET : AF_INET6, ip.bytes, ret_address, INET6_ADDRSTRLEN);
 	return 0;
 }

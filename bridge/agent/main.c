@@ -80,24 +80,23 @@ static bool is_host_address(const char *text)
 	return memcmp(ip_address_parse(text).bytes, wildcard.bytes, sizeof wildcard.bytes) != 0;
 }
 
-static int check_options(struct definition_problem *problem)
+static int check_options(struct error_message *problem)
 {
 	size_t size = strspn(agent.datacenter, "abcdefghijklmnopqrstuvwxyz0123456789-_");
 	if (size == 0 || size > DEFINITION_NAME_SIZE_MAX || agent.datacenter[size] != '\0')
-		return definition_fail(problem, -EINVAL, "--datacenter needs 1 to 63 lowercase letters, digits, '-' or '_'");
+		return error_set(problem, -EINVAL, "--datacenter needs 1 to 63 lowercase letters, digits, '-' or '_'");
 	if (!instance_is_node_name(agent.node))
-		return definition_fail(problem, -EINVAL, "--node needs a host name of at most %u bytes, not '%s'", NODE_SIZE_MAX,
-				       agent.node);
+		return error_set(problem, -EINVAL, "--node needs a host name of at most %u bytes, not '%s'", NODE_SIZE_MAX, agent.node);
 	if (agent.address != NULL && !is_host_address(agent.address))
-		return definition_fail(problem, -EINVAL, "--address needs the IP address at which others reach this host, not '%s'",
-				       agent.address);
+		return error_set(problem, -EINVAL, "--address needs the IP address at which others reach this host, not '%s'",
+				 agent.address);
 	if (evutil_parse_sockaddr_port(program.dns, &program.dns_address.any, &(int){sizeof program.dns_address}) < 0 ||
 	    program.dns_address.ipv4.sin_port == 0)
-		return definition_fail(problem, -EINVAL, "--dns needs an address like 127.0.0.1:8600 or [::1]:8600, not '%s'", program.dns);
+		return error_set(problem, -EINVAL, "--dns needs an address like 127.0.0.1:8600 or [::1]:8600, not '%s'", program.dns);
 	if (!is_socket_path(program.bridge) || !is_socket_path(program.api))
-		return definition_fail(problem, -EINVAL, "the paths of --socket and --api must have 1 to %u bytes", CONFIG_SOCKET_PATH_MAX);
+		return error_set(problem, -EINVAL, "the paths of --socket and --api must have 1 to %u bytes", CONFIG_SOCKET_PATH_MAX);
 	const char *why = config_parse_listen(program.metrics, 0, &program.metrics_address);
-	return why != NULL ? definition_fail(problem, -EINVAL, "--metrics: %s", why) : 0;
+	return why != NULL ? error_set(problem, -EINVAL, "--metrics: %s", why) : 0;
 }
 
 /* Returns the exit status, or -1 if the program is to run. */
@@ -118,7 +117,7 @@ static int parse_options(int argc, char **argv)
 		     {"runtime", &agent.runtime_folder}};
 	enum { N_TEXTS = sizeof texts / sizeof *texts };
 	struct option options[N_TEXTS + 3] = {[N_TEXTS] = {"help", no_argument, NULL, 'h'}, {"version", no_argument, NULL, 'v'}};
-	struct definition_problem problem;
+	struct error_message problem;
 	for (int k = 0; k < N_TEXTS; k++)
 		options[k] = (struct option){texts[k].name, required_argument, NULL, k};
 	(void)gethostname(program.host_name, sizeof program.host_name);
@@ -130,8 +129,7 @@ static int parse_options(int argc, char **argv)
 		}
 		*texts[c].value = optarg;
 	}
-	int r = optind < argc ? definition_fail(&problem, -EINVAL, "'%s' is not an option; try --help", argv[optind])
-			      : check_options(&problem);
+	int r = optind < argc ? error_set(&problem, -EINVAL, "'%s' is not an option; try --help", argv[optind]) : check_options(&problem);
 	if (r < 0)
 		fprintf(stderr, "raft-agent: %s\n", problem.text);
 	return r < 0 ? EX_USAGE : -1;
@@ -214,7 +212,7 @@ static bool lock_runtime_folder(void)
 static void on_reload(EVENT_ARGUMENTS)
 {
 	service_notify_reloading();
-	(void)host_reread_folder(&(struct definition_problem){0});
+	(void)host_reread_folder(&(struct error_message){0});
 	service_notify_ready();
 }
 
@@ -245,7 +243,7 @@ static void on_tick(EVENT_ARGUMENTS)
 static void check_address(EVENT_ARGUMENTS)
 {
 	char address[INET6_ADDRSTRLEN];
-	struct definition_problem problem;
+	struct error_message problem;
 	if (address_detect(program.config, false, address, &problem) < 0 || strcmp(address, program.routed_address) == 0)
 		return;
 	service_log(LOG_NOTICE, "stopping", "this host's address is now %s; exiting in order to be restarted", address);
@@ -255,7 +253,7 @@ static void check_address(EVENT_ARGUMENTS)
 
 static bool detect_address(void)
 {
-	struct definition_problem problem;
+	struct error_message problem;
 	(void)address_detect(program.config, false, program.routed_address, &problem); /* It fails if all members have names. */
 	if (address_detect(program.config, true, program.address, &problem) < 0) {
 		service_log(LOG_ERR, "start-failed", "%s", problem.text);
@@ -296,7 +294,7 @@ static bool start(void)
 		return cannot("write to", agent.runtime_folder, -r);
 	saved_copy_load();
 	registry_start();
-	(void)host_reread_folder(&(struct definition_problem){0});
+	(void)host_reread_folder(&(struct error_message){0});
 	follower_start();
 	return agent_monitor_start(&program.metrics_address) == 0 && start_listening();
 }

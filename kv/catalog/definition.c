@@ -172,7 +172,7 @@ static void read_kind(struct field_reader *reader, struct check_definition *chec
 		read_probe(reader, check);
 }
 
-static struct field_reader open_check(json_t *json, struct definition_problem *problem)
+static struct field_reader open_check(json_t *json, struct error_message *problem)
 {
 	/* The last two fields turn off what checks never do. */
 	static const char *const known[] = {"id",
@@ -225,7 +225,7 @@ static int finish_check(struct field_reader *reader, struct check_definition *re
 	return reader->error;
 }
 
-int definition_parse_check(json_t *json, struct check_definition *ret, struct definition_problem *problem)
+int definition_parse_check(json_t *json, struct check_definition *ret, struct error_message *problem)
 {
 	struct field_reader reader = open_check(json, problem);
 	return finish_check(&reader, ret);
@@ -239,7 +239,7 @@ void definition_release_check(struct check_definition *check)
 /* Services --------------------------------------------------------------------------------------------- */
 
 /* `number` is 0 for a service's only check, and otherwise counts from 1. */
-static int add_check(struct service_definition *service, json_t *json, size_t number, struct definition_problem *problem)
+static int add_check(struct service_definition *service, json_t *json, size_t number, struct error_message *problem)
 {
 	char text[DEFINITION_ID_SIZE_MAX + 32];
 	struct field_reader reader = open_check(json, problem);
@@ -339,7 +339,7 @@ static void read_tagged_addresses(struct field_reader *reader, struct service_de
 	json_object_set_new(reader->json, "tagged_addresses", service->tagged_addresses);
 }
 
-int definition_parse_service(json_t *json, struct service_definition *ret, struct definition_problem *problem)
+int definition_parse_service(json_t *json, struct service_definition *ret, struct error_message *problem)
 {
 	static const char *const known[] = {
 		"id",	 "name",   "address", "port", "tags", "meta", "weights", "enable_tag_override", "tagged_addresses",
@@ -381,26 +381,26 @@ void definition_release_service(struct service_definition *service)
 
 /* Texts and files -------------------------------------------------------------------------------------- */
 
-int definition_load(const char *text, size_t size, json_t **ret_json, struct definition_problem *problem)
+int definition_load(const char *text, size_t size, json_t **ret_json, struct error_message *problem)
 {
 	json_error_t error;
 	if (size == 0)
-		return definition_fail(problem, -EINVAL, "the definition is empty");
+		return error_set(problem, -EINVAL, "the definition is empty");
 	if (size > DEFINITION_TEXT_SIZE_MAX)
-		return definition_fail(problem, -EFBIG, "the definition is larger than %u bytes", DEFINITION_TEXT_SIZE_MAX);
+		return error_set(problem, -EFBIG, "the definition is larger than %u bytes", DEFINITION_TEXT_SIZE_MAX);
 	if (memchr(text, '\0', size) != NULL)
-		return definition_fail(problem, -EINVAL, "the definition is UTF-16 or binary; save it as UTF-8");
+		return error_set(problem, -EINVAL, "the definition is UTF-16 or binary; save it as UTF-8");
 	size_t mark = size >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
 	json_t *json = json_loadb(text + mark, size - mark, JSON_REJECT_DUPLICATES, &error);
 	if (json == NULL && json_error_code(&error) == json_error_invalid_utf8)
-		return definition_fail(problem, -EINVAL, "line %d has another encoding; save the definition as UTF-8", error.line);
+		return error_set(problem, -EINVAL, "line %d has another encoding; save the definition as UTF-8", error.line);
 	if (json == NULL)
-		return definition_fail(problem, -EINVAL, "line %d is not valid JSON: %s", error.line, error.text);
+		return error_set(problem, -EINVAL, "line %d is not valid JSON: %s", error.line, error.text);
 	*ret_json = json;
 	return 0;
 }
 
-static int list_services(json_t *json, json_t **ret_services, struct definition_problem *problem)
+static int list_services(json_t *json, json_t **ret_services, struct error_message *problem)
 {
 	static const char *const known[] = {"service", "services", NULL};
 	if (json_object_get(json, "name") != NULL || json_object_get(json, "Name") != NULL) {
@@ -417,13 +417,13 @@ static int list_services(json_t *json, json_t **ret_services, struct definition_
 	return reader.error;
 }
 
-int definition_read_file(const char *path, json_t **ret_services, struct definition_problem *problem)
+int definition_read_file(const char *path, json_t **ret_services, struct error_message *problem)
 {
 	json_t *json = NULL;
 	char *text = malloc(DEFINITION_TEXT_SIZE_MAX + 1);
 	FILE *file = text != NULL ? fopen(path, "re") : NULL;
 	size_t size = file != NULL ? fread(text, 1, DEFINITION_TEXT_SIZE_MAX + 1, file) : 0;
-	int r = file == NULL || ferror(file) ? definition_fail(problem, -errno, "cannot read the file: %s", strerror(errno))
+	int r = file == NULL || ferror(file) ? error_set(problem, -errno, "cannot read the file: %s", strerror(errno))
 					     : definition_load(text, size, &json, problem);
 	if (file != NULL)
 		(void)fclose(file);

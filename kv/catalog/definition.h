@@ -7,6 +7,8 @@
 #ifndef RAFT_KV_KV_CATALOG_DEFINITION_H
 #define RAFT_KV_KV_CATALOG_DEFINITION_H
 
+#include "common/base/error_message.h"
+
 #include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -21,10 +23,6 @@
 #define DEFINITION_META_MAX 64u
 #define DEFINITION_TAGGED_ADDRESSES_MAX 8u
 #define DEFINITION_CHECKS_MAX 8u
-
-struct definition_problem {
-	char text[512]; /* valid UTF-8 without control characters */
-};
 
 enum check_status { CHECK_PASSING, CHECK_WARNING, CHECK_CRITICAL }; /* A worse status is larger. */
 enum check_kind { CHECK_UNIT, CHECK_TCP, CHECK_HTTP, CHECK_TTL };
@@ -60,13 +58,13 @@ struct check_endpoint {
 };
 
 /* Parses JSON text, which may begin with a byte order mark. The caller releases *ret_json. */
-int definition_load(const char *text, size_t size, json_t **ret_json, struct definition_problem *problem);
+int definition_load(const char *text, size_t size, json_t **ret_json, struct error_message *problem);
 /* Reads a file with {"service": {…}}, {"services": […]} or a bare service. The caller releases the array of unparsed services. */
-int definition_read_file(const char *path, json_t **ret_services, struct definition_problem *problem);
+int definition_read_file(const char *path, json_t **ret_services, struct error_message *problem);
 
 /* These leave `json` with the caller. Only a successful result needs to be released. */
-int definition_parse_service(json_t *json, struct service_definition *ret, struct definition_problem *problem);
-int definition_parse_check(json_t *json, struct check_definition *ret, struct definition_problem *problem);
+int definition_parse_service(json_t *json, struct service_definition *ret, struct error_message *problem);
+int definition_parse_check(json_t *json, struct check_definition *ret, struct error_message *problem);
 void definition_release_service(struct service_definition *service);
 void definition_release_check(struct check_definition *check);
 
@@ -76,10 +74,5 @@ bool check_parse_endpoint(const struct check_definition *check, struct check_end
 bool check_parse_status(const char *text, enum check_status *ret);
 const char *check_status_name(enum check_status status);
 const char *check_kind_name(enum check_kind kind);
-
-/* Describes a problem, and returns `error`. */
-int definition_fail(struct definition_problem *problem, int error, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* Copies as many whole characters as fit into `size` bytes, even when escaped for JSON. Unprintable bytes become spaces. */
-void definition_copy_text(char *buffer, size_t size, const char *text);
 
 #endif

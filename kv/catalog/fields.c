@@ -1,43 +1,11 @@
 #include "kv/catalog/fields.h"
 
 #include "common/base/duration.h"
-#include "common/base/utf8.h"
 
 #include <ctype.h>
 #include <errno.h>
 
 #define DURATION_MAX_MS (UINT64_C(365) * 24 * 3600 * 1000)
-
-void definition_copy_text(char *buffer, size_t size, const char *text)
-{
-	for (size_t cost = 0; *text != '\0';) {
-		size_t length = utf8_length((const uint8_t *)text, strnlen(text, 4));
-		bool is_printable = length > 0 && !utf8_is_control((const uint8_t *)text);
-		length = is_printable ? length : 1;
-		cost += *text == '"' || *text == '\\' ? 2 : length;
-		if (cost >= size)
-			break;
-		buffer = mempcpy(buffer, is_printable ? text : " ", length);
-		text += length;
-	}
-	*buffer = '\0';
-}
-
-__attribute__((format(printf, 2, 0))) static void describe(struct definition_problem *problem, const char *format, va_list arguments)
-{
-	char text[sizeof problem->text];
-	(void)vsnprintf(text, sizeof text, format, arguments);
-	definition_copy_text(problem->text, sizeof problem->text, text);
-}
-
-int definition_fail(struct definition_problem *problem, int error, const char *format, ...)
-{
-	va_list arguments;
-	va_start(arguments, format);
-	describe(problem, format, arguments);
-	va_end(arguments);
-	return error;
-}
 
 void fields_require(struct field_reader *reader, bool condition, const char *format, ...)
 {
@@ -45,7 +13,7 @@ void fields_require(struct field_reader *reader, bool condition, const char *for
 		return;
 	va_list arguments;
 	va_start(arguments, format);
-	describe(reader->problem, format, arguments);
+	error_vset(reader->problem, format, arguments);
 	va_end(arguments);
 	reader->error = -EINVAL;
 }
@@ -67,7 +35,7 @@ static bool is_empty(const json_t *value)
 	       json_string_length(value) + json_array_size(value) + json_object_size(value) == 0;
 }
 
-struct field_reader fields_open(json_t *json, const char *what, const char *const *known, struct definition_problem *problem)
+struct field_reader fields_open(json_t *json, const char *what, const char *const *known, struct error_message *problem)
 {
 	struct field_reader reader = {.json = json_object(), .problem = problem};
 	const char *key;

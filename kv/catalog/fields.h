@@ -6,12 +6,12 @@
 
 struct field_reader {
 	json_t *json; /* the object with normalised names, and without its empty fields */
-	struct definition_problem *problem;
+	struct error_message *problem;
 	int error;
 };
 
 /* `known` lists the supported fields, and ends with NULL. `what` names the object in messages. The caller releases reader.json. */
-struct field_reader fields_open(json_t *json, const char *what, const char *const *known, struct definition_problem *problem);
+struct field_reader fields_open(json_t *json, const char *what, const char *const *known, struct error_message *problem);
 /* Records a problem unless the condition holds. */
 void fields_require(struct field_reader *reader, bool condition, const char *format, ...) __attribute__((format(printf, 3, 4)));
 void fields_default(struct field_reader *reader, const char *name, const char *text);

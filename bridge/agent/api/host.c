@@ -95,7 +95,7 @@ void host_list_checks(struct api_call *call)
 /* Changing --------------------------------------------------------------------------------------------- */
 
 /* An unknown ID gets 500, as in Consul 1.7. After that status for a heartbeat, clients register again. */
-static void reply_outcome(struct api_call *call, int r, const struct definition_problem *problem)
+static void reply_outcome(struct api_call *call, int r, const struct error_message *problem)
 {
 	if (r == 0)
 		api_reply(call);
@@ -105,10 +105,10 @@ static void reply_outcome(struct api_call *call, int r, const struct definition_
 		api_reject(call, r == -EINVAL || r == -EDQUOT ? 400 : 500, "%s", problem->text);
 }
 
-static void serve_body(struct api_call *call, int (*apply)(const struct api_call *call, json_t *json, struct definition_problem *problem))
+static void serve_body(struct api_call *call, int (*apply)(const struct api_call *call, json_t *json, struct error_message *problem))
 {
 	struct evbuffer *body = evhttp_request_get_input_buffer(call->request);
-	struct definition_problem problem;
+	struct error_message problem;
 	json_t *json = NULL;
 	int r = definition_load((const char *)evbuffer_pullup(body, -1), evbuffer_get_length(body), &json, &problem);
 	if (r == 0)
@@ -117,7 +117,7 @@ static void serve_body(struct api_call *call, int (*apply)(const struct api_call
 	reply_outcome(call, r, &problem);
 }
 
-static int register_service(const struct api_call *call, json_t *json, struct definition_problem *problem)
+static int register_service(const struct api_call *call, json_t *json, struct error_message *problem)
 {
 	const char *caller = call->caller->name;
 	struct service_definition service;
@@ -126,10 +126,10 @@ static int register_service(const struct api_call *call, json_t *json, struct de
 		return r;
 	r = caller_check_service(caller, service.name);
 	if (r == -EPERM)
-		definition_fail(problem, r, "this application may not register this name; run 'raftctl service allow %s %s' on this host",
-				caller, service.name);
+		error_set(problem, r, "this application may not register this name; run 'raftctl service allow %s %s' on this host", caller,
+			  service.name);
 	else if (r < 0)
-		definition_fail(problem, r, "raft-agent cannot read %s/%s.allow: %s", agent.services_folder, caller, strerror(-r));
+		error_set(problem, r, "raft-agent cannot read %s/%s.allow: %s", agent.services_folder, caller, strerror(-r));
 	else
 		r = registry_register(caller, &service, api_flag(call, "replace-existing-checks"), problem);
 	definition_release_service(&service);
@@ -143,12 +143,12 @@ void host_register_service(struct api_call *call)
 
 void host_deregister_service(struct api_call *call)
 {
-	struct definition_problem problem;
+	struct error_message problem;
 	int r = registry_deregister(call->caller->name, call->subject, &problem);
 	reply_outcome(call, r == -ENOENT ? 0 : r, &problem);
 }
 
-static int register_check(const struct api_call *call, json_t *json, struct definition_problem *problem)
+static int register_check(const struct api_call *call, json_t *json, struct error_message *problem)
 {
 	struct check_definition check;
 	int r = definition_parse_check(json, &check, problem);
@@ -166,15 +166,15 @@ void host_register_check(struct api_call *call)
 
 void host_deregister_check(struct api_call *call)
 {
-	struct definition_problem problem;
+	struct error_message problem;
 	int r = registry_deregister_check(call->caller->name, call->subject, &problem);
 	if (r == -ENOENT &&
 	    (strcmp(call->subject, NODE_MAINTENANCE_ID) == 0 || word_begins(word_of(call->subject), word_of(SERVICE_MAINTENANCE_PREFIX))))
-		r = definition_fail(&problem, -EINVAL, "maintenance cannot be deregistered; end it with ?enable=false");
+		r = error_set(&problem, -EINVAL, "maintenance cannot be deregistered; end it with ?enable=false");
 	reply_outcome(call, r == -ENOENT ? 0 : r, &problem);
 }
 
-static int update_check(const struct api_call *call, json_t *json, struct definition_problem *problem)
+static int update_check(const struct api_call *call, json_t *json, struct error_message *problem)
 {
 	static const char *const known[] = {"status", "output", NULL};
 	struct field_reader reader = fields_open(json, "an update", known, problem);
@@ -194,7 +194,7 @@ void host_update_check(struct api_call *call)
 
 static void set_check_status(struct api_call *call, enum check_status status)
 {
-	struct definition_problem problem;
+	struct error_message problem;
 	reply_outcome(call, registry_update_ttl(call->caller->name, call->subject, status, api_option(call, "note"), &problem), &problem);
 }
 
@@ -216,7 +216,7 @@ void host_fail_check(struct api_call *call)
 static void reply_when_saved(EVENT_ARGUMENTS)
 {
 	struct api_call *call = arg;
-	struct definition_problem problem;
+	struct error_message problem;
 	int r = saved_maintenance_result(call->maintenance_version, &problem);
 	if (r == -EINPROGRESS)
 		event_base_once(agent.base, -1, EV_TIMEOUT, reply_when_saved, call, &(struct timeval){.tv_usec = SAVE_POLL_US});
@@ -227,7 +227,7 @@ static void reply_when_saved(EVENT_ARGUMENTS)
 /* The route for the whole host has an empty subject, which is REGISTRY_NODE. */
 void host_set_maintenance(struct api_call *call)
 {
-	struct definition_problem problem;
+	struct error_message problem;
 	if (api_option(call, "enable")[0] == '\0') {
 		api_reject(call, 400, "the option enable must be true or false");
 		return;
@@ -243,7 +243,7 @@ void host_set_maintenance(struct api_call *call)
 		reply_outcome(call, r, &problem);
 }
 
-int host_reread_folder(struct definition_problem *problem)
+int host_reread_folder(struct error_message *problem)
 {
 	int r = 0;
 	service_files_reload();
@@ -257,7 +257,7 @@ int host_reread_folder(struct definition_problem *problem)
 
 void host_reload(struct api_call *call)
 {
-	struct definition_problem problem;
+	struct error_message problem;
 	if (call->caller->name[0] != '\0')
 		api_reject(call, 403, "Permission denied: an application may not reload raft-agent");
 	else

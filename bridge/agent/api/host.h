@@ -6,7 +6,7 @@
 #include "kv/catalog/definition.h"
 
 /* Rereads the definitions, and removes the instances whose names their applications have lost. A failure is also logged. */
-int host_reread_folder(struct definition_problem *problem);
+int host_reread_folder(struct error_message *problem);
 
 void host_get_status(struct api_call *call);
 void host_reload(struct api_call *call);

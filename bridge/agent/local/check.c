@@ -14,7 +14,7 @@ static void set_status(struct local_check *check, enum check_status status, cons
 	if (check->status != CHECK_CRITICAL)
 		check->critical_since_ms = clock_ms(CLOCK_MONOTONIC);
 	check->status = status;
-	definition_copy_text(check->output, sizeof check->output, output);
+	copy_printable(check->output, sizeof check->output, output);
 }
 
 static void on_result(void *arg, enum check_status status, const char *output)

@@ -39,11 +39,11 @@ static int is_definition(const struct dirent *entry)
 static void read_file(json_t *files, const char *name)
 {
 	char path[PATH_MAX], file[2 * NAME_MAX + 1];
-	struct definition_problem problem;
+	struct error_message problem;
 	struct stat status;
 	json_t *list = NULL, *services = json_object(), *json;
 	size_t k;
-	definition_copy_text(file, sizeof file, name);
+	copy_printable(file, sizeof file, name);
 	agent_path(path, agent.services_folder, name);
 	if (matches(name, "*.hcl"))
 		reject(file, "HCL is not supported; write the definition as JSON");
@@ -53,16 +53,16 @@ static void read_file(json_t *files, const char *name)
 		reject(file, problem.text);
 	json_array_foreach (list, k, json) {
 		struct service_definition definition;
-		struct definition_problem located;
+		struct error_message located;
 		if (definition_parse_service(json, &definition, &problem) < 0) {
-			definition_fail(&located, 0, "service %zu: %s", k + 1, problem.text);
+			error_set(&located, 0, "service %zu: %s", k + 1, problem.text);
 			reject(file, json_array_size(list) > 1 ? located.text : problem.text);
 			continue;
 		}
 		if (json_object_get(services, definition.id) == NULL) {
 			json_object_set(services, definition.id, json);
 		} else {
-			definition_fail(&problem, 0, "two services have the ID '%s'; give each its own 'id'", definition.id);
+			error_set(&problem, 0, "two services have the ID '%s'; give each its own 'id'", definition.id);
 			reject(file, problem.text);
 		}
 		definition_release_service(&definition);
@@ -89,7 +89,7 @@ static bool is_in_any_file(json_t *files, const char *id)
 
 static void remove_undefined(json_t *files)
 {
-	struct definition_problem problem;
+	struct error_message problem;
 	for (struct local_service *service = registry_first(), *next; service != NULL; service = next) {
 		next = TAILQ_NEXT(service, entry);
 		if (service->file[0] == '\0' || is_kept_by_its_file(files, service) || is_in_any_file(files, service->definition.id))
@@ -99,14 +99,14 @@ static void remove_undefined(json_t *files)
 	}
 }
 
-static int define(const json_t *files, const char *file, json_t *json, struct definition_problem *problem)
+static int define(const json_t *files, const char *file, json_t *json, struct error_message *problem)
 {
 	struct service_definition definition;
 	int r = definition_parse_service(json, &definition, problem);
 	raft_assert(r == 0);
 	const struct local_service *before = registry_find(definition.id);
 	if (before != NULL && strcmp(before->file, file) != 0 && is_kept_by_its_file(files, before))
-		r = definition_fail(problem, -EEXIST, "the ID '%s' is already defined in %s", definition.id, before->file);
+		r = error_set(problem, -EEXIST, "the ID '%s' is already defined in %s", definition.id, before->file);
 	else
 		r = registry_define(file, &definition, problem);
 	definition_release_service(&definition);
@@ -115,7 +115,7 @@ static int define(const json_t *files, const char *file, json_t *json, struct de
 
 void service_files_reload(void)
 {
-	struct definition_problem problem;
+	struct error_message problem;
 	struct dirent **entries = NULL;
 	json_decref(problems);
 	problems = json_object();

@@ -47,14 +47,13 @@ static struct ip_address find_target(const struct check_definition *check, const
 	return is_own_name ? ip_address_parse(agent.address) : ip;
 }
 
-int probe_validate(const struct check_definition *check, const char *address, struct definition_problem *problem)
+int probe_validate(const struct check_definition *check, const char *address, struct error_message *problem)
 {
 	struct check_endpoint endpoint;
 	if (find_target(check, address, &endpoint).size > 0)
 		return 0;
-	return definition_fail(problem, -EINVAL,
-			       "'%s' names %s, but checks connect only to this host; use localhost or one of its addresses",
-			       check_kind_name(check->kind), endpoint.host);
+	return error_set(problem, -EINVAL, "'%s' names %s, but checks connect only to this host; use localhost or one of its addresses",
+			 check_kind_name(check->kind), endpoint.host);
 }
 
 static void report(struct check_probe *probe, enum check_status status, const char *result)

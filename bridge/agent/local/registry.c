@@ -88,24 +88,24 @@ static void commit(const struct local_service *draft)
 	announce_service(service);
 }
 
-static int check_limits(const char *owner, struct definition_problem *problem)
+static int check_limits(const char *owner, struct error_message *problem)
 {
 	unsigned n_services = 0, n_owned = 0;
 	for (const struct local_service *service = registry_first(); (service = TAILQ_NEXT(service, entry)) != NULL; n_services++)
 		n_owned += strcmp(service->owner, owner) == 0;
 	if (n_services >= REGISTRY_HOST_MAX)
-		return definition_fail(problem, -EDQUOT, "this host has reached its limit of %u instances", REGISTRY_HOST_MAX);
+		return error_set(problem, -EDQUOT, "this host has reached its limit of %u instances", REGISTRY_HOST_MAX);
 	if (owner[0] != '\0' && n_owned >= REGISTRY_APPLICATION_MAX)
-		return definition_fail(problem, -EDQUOT, "the application '%s' has reached its limit of %u instances on this host", owner,
-				       REGISTRY_APPLICATION_MAX);
+		return error_set(problem, -EDQUOT, "the application '%s' has reached its limit of %u instances on this host", owner,
+				 REGISTRY_APPLICATION_MAX);
 	return 0;
 }
 
-static int add_check(struct local_service *draft, const struct check_definition *definition, struct definition_problem *problem)
+static int add_check(struct local_service *draft, const struct check_definition *definition, struct error_message *problem)
 {
 	const struct local_check *before = registry_find_check(definition->id);
 	if (before != NULL && strcmp(before->service->definition.id, draft->definition.id) != 0)
-		return definition_fail(problem, -EINVAL, "the check ID '%s' is already used elsewhere on this host", definition->id);
+		return error_set(problem, -EINVAL, "the check ID '%s' is already used elsewhere on this host", definition->id);
 	if ((definition->kind == CHECK_TCP || definition->kind == CHECK_HTTP) &&
 	    probe_validate(definition, draft->definition.address, problem) < 0)
 		return -EINVAL;
@@ -123,7 +123,7 @@ static bool is_unchanged(const struct local_service *service, const char *file, 
 }
 
 /* Every change of a definition comes through here, with all checks that the service is to have. */
-static int install(const char *owner, const char *file, const struct service_definition *wanted, struct definition_problem *problem)
+static int install(const char *owner, const char *file, const struct service_definition *wanted, struct error_message *problem)
 {
 	const struct local_service *before = registry_find(wanted->id);
 	if (before != NULL && is_unchanged(before, file, wanted))
@@ -145,7 +145,7 @@ static int install(const char *owner, const char *file, const struct service_def
 	return 0;
 }
 
-int registry_remove(struct local_service *service, struct definition_problem *problem)
+int registry_remove(struct local_service *service, struct error_message *problem)
 {
 	raft_assert(service != registry_first());
 	int r = saved_service_delete(service, problem);
@@ -162,21 +162,21 @@ int registry_remove(struct local_service *service, struct definition_problem *pr
 	return 0;
 }
 
-int registry_define(const char *file, const struct service_definition *definition, struct definition_problem *problem)
+int registry_define(const char *file, const struct service_definition *definition, struct error_message *problem)
 {
 	return install("", file, definition, problem);
 }
 
 void registry_check_changed(struct local_service *service)
 {
-	struct definition_problem problem;
+	struct error_message problem;
 	(void)saved_service_write(service, &problem); /* The status applies even if a restart would forget it. */
 	announce_service(service);
 }
 
 void registry_remove_abandoned(void)
 {
-	struct definition_problem problem;
+	struct error_message problem;
 	for (struct local_service *service = TAILQ_NEXT(registry_first(), entry), *next; service != NULL; service = next) {
 		next = TAILQ_NEXT(service, entry);
 		bool is_abandoned = false;
@@ -199,35 +199,34 @@ void registry_start(void)
 
 enum registry_change { CHANGES_STATUS, CHANGES_DEFINITION };
 
-static int authorize(const char *caller, const struct local_service *service, enum registry_change change,
-		     struct definition_problem *problem)
+static int authorize(const char *caller, const struct local_service *service, enum registry_change change, struct error_message *problem)
 {
 	const char *id = service->definition.id;
 	if (caller[0] != '\0' && service == registry_first())
-		return definition_fail(problem, -EPERM, "the application '%s' may not change the checks or maintenance of the whole host",
-				       caller);
+		return error_set(problem, -EPERM, "the application '%s' may not change the checks or maintenance of the whole host",
+				 caller);
 	if (caller[0] != '\0' && strcmp(caller, service->owner) != 0)
-		return definition_fail(problem, -EPERM, "the instance '%s' does not belong to the application '%s'", id, caller);
+		return error_set(problem, -EPERM, "the instance '%s' does not belong to the application '%s'", id, caller);
 	if (change == CHANGES_DEFINITION && service->file[0] != '\0')
-		return definition_fail(problem, -EPERM, "the instance '%s' is defined in the file %s; change it there", id, service->file);
+		return error_set(problem, -EPERM, "the instance '%s' is defined in the file %s; change it there", id, service->file);
 	return 0;
 }
 
-static int unknown(const char *what, const char *id, struct definition_problem *problem)
+static int unknown(const char *what, const char *id, struct error_message *problem)
 {
-	return definition_fail(problem, -ENOENT, "this host has no %s with the ID '%s'", what, id);
+	return error_set(problem, -ENOENT, "this host has no %s with the ID '%s'", what, id);
 }
 
 /* Adds the service's checks to `wanted`, except for `removed` and those that it replaces. */
 static int keep_checks(struct service_definition *wanted, const struct local_service *service, const struct local_check *removed,
-		       struct definition_problem *problem)
+		       struct error_message *problem)
 {
 	for (unsigned k = 0; k < service->n_checks; k++) {
 		bool is_kept = service->checks[k] != removed;
 		for (unsigned w = 0; w < wanted->n_checks; w++)
 			is_kept &= strcmp(wanted->checks[w].id, service->checks[k]->definition.id) != 0;
 		if (is_kept && wanted->n_checks == DEFINITION_CHECKS_MAX)
-			return definition_fail(problem, -EDQUOT, "a service or host may have at most %u checks", DEFINITION_CHECKS_MAX);
+			return error_set(problem, -EDQUOT, "a service or host may have at most %u checks", DEFINITION_CHECKS_MAX);
 		if (is_kept)
 			wanted->checks[wanted->n_checks++] = service->checks[k]->definition;
 	}
@@ -235,7 +234,7 @@ static int keep_checks(struct service_definition *wanted, const struct local_ser
 }
 
 static int amend(const char *caller, const struct local_service *service, struct service_definition wanted,
-		 const struct local_check *removed, struct definition_problem *problem)
+		 const struct local_check *removed, struct error_message *problem)
 {
 	int r = authorize(caller, service, CHANGES_DEFINITION, problem);
 	if (r == 0)
@@ -243,8 +242,7 @@ static int amend(const char *caller, const struct local_service *service, struct
 	return r < 0 ? r : install(service->owner, "", &wanted, problem);
 }
 
-int registry_register(const char *caller, const struct service_definition *definition, bool replace_checks,
-		      struct definition_problem *problem)
+int registry_register(const char *caller, const struct service_definition *definition, bool replace_checks, struct error_message *problem)
 {
 	const struct local_service *service = registry_find(definition->id);
 	if (service == NULL)
@@ -258,7 +256,7 @@ int registry_register(const char *caller, const struct service_definition *defin
 	return r < 0 ? r : install(service->owner, "", definition, problem);
 }
 
-int registry_deregister(const char *caller, const char *id, struct definition_problem *problem)
+int registry_deregister(const char *caller, const char *id, struct error_message *problem)
 {
 	struct local_service *service = registry_find(id);
 	if (service == NULL || service == registry_first())
@@ -267,7 +265,7 @@ int registry_deregister(const char *caller, const char *id, struct definition_pr
 	return r < 0 ? r : registry_remove(service, problem);
 }
 
-int registry_register_check(const char *caller, const struct check_definition *definition, struct definition_problem *problem)
+int registry_register_check(const char *caller, const struct check_definition *definition, struct error_message *problem)
 {
 	const struct local_service *service = registry_find(definition->service_id);
 	if (service == NULL)
@@ -277,33 +275,32 @@ int registry_register_check(const char *caller, const struct check_definition *d
 	return amend(caller, service, wanted, NULL, problem);
 }
 
-int registry_deregister_check(const char *caller, const char *id, struct definition_problem *problem)
+int registry_deregister_check(const char *caller, const char *id, struct error_message *problem)
 {
 	const struct local_check *check = registry_find_check(id);
 	return check != NULL ? amend(caller, check->service, check->service->definition, check, problem) : unknown("check", id, problem);
 }
 
-int registry_update_ttl(const char *caller, const char *id, enum check_status status, const char *output,
-			struct definition_problem *problem)
+int registry_update_ttl(const char *caller, const char *id, enum check_status status, const char *output, struct error_message *problem)
 {
 	struct local_check *check = registry_find_check(id);
 	if (check == NULL)
 		return unknown("check", id, problem);
 	if (check->definition.kind != CHECK_TTL)
-		return definition_fail(problem, -EINVAL, "the check '%s' has no TTL", id);
+		return error_set(problem, -EINVAL, "the check '%s' has no TTL", id);
 	int r = authorize(caller, check->service, CHANGES_STATUS, problem);
 	if (r == 0)
 		local_check_update_ttl(check, status, output);
 	return r;
 }
 
-int registry_set_maintenance(const char *caller, const char *id, const char *reason, struct definition_problem *problem)
+int registry_set_maintenance(const char *caller, const char *id, const char *reason, struct error_message *problem)
 {
 	char text[CHECK_OUTPUT_SIZE];
 	struct local_service *service = registry_find(id);
 	if (service == NULL)
 		return unknown("service", id, problem);
-	definition_copy_text(text, sizeof text, reason != NULL ? reason : "");
+	copy_printable(text, sizeof text, reason != NULL ? reason : "");
 	int r = authorize(caller, service, CHANGES_STATUS, problem);
 	if (r < 0)
 		return r;

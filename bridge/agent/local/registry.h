@@ -50,22 +50,20 @@ struct local_check *registry_find_check(const char *id);
 const char *registry_maintenance(const char *id); /* Returns the reason, or NULL. */
 
 /* The definitions stay the caller's. Checks that a new definition omits are kept, unless `replace_checks` is set. */
-int registry_register(const char *caller, const struct service_definition *definition, bool replace_checks,
-		      struct definition_problem *problem);
-int registry_deregister(const char *caller, const char *id, struct definition_problem *problem);
-int registry_register_check(const char *caller, const struct check_definition *definition, struct definition_problem *problem);
-int registry_deregister_check(const char *caller, const char *id, struct definition_problem *problem);
-int registry_update_ttl(const char *caller, const char *id, enum check_status status, const char *output,
-			struct definition_problem *problem);
+int registry_register(const char *caller, const struct service_definition *definition, bool replace_checks, struct error_message *problem);
+int registry_deregister(const char *caller, const char *id, struct error_message *problem);
+int registry_register_check(const char *caller, const struct check_definition *definition, struct error_message *problem);
+int registry_deregister_check(const char *caller, const char *id, struct error_message *problem);
+int registry_update_ttl(const char *caller, const char *id, enum check_status status, const char *output, struct error_message *problem);
 /* A reason of NULL ends the maintenance. It also applies to the services of files. It is saved later; see saved_maintenance.h. */
-int registry_set_maintenance(const char *caller, const char *id, const char *reason, struct definition_problem *problem);
+int registry_set_maintenance(const char *caller, const char *id, const char *reason, struct error_message *problem);
 
 /* The rest is not for the API. */
 
 void registry_check_changed(struct local_service *service);
 void registry_remove_abandoned(void);
 void registry_start(void); /* Restores what an earlier agent has saved. */
-int registry_define(const char *file, const struct service_definition *definition, struct definition_problem *problem);
-int registry_remove(struct local_service *service, struct definition_problem *problem);
+int registry_define(const char *file, const struct service_definition *definition, struct error_message *problem);
+int registry_remove(struct local_service *service, struct error_message *problem);
 
 #endif

@@ -12,7 +12,7 @@
 static struct {
 	char path[PATH_MAX];
 	uint64_t version, started_version, finished_version, durable_version;
-	struct definition_problem failure;
+	struct error_message failure;
 	char *next_text;
 	pthread_t thread;
 	/* While there is a text, the following fields belong to the thread. */
@@ -47,8 +47,8 @@ static void finish_writing(int result)
 		saved.durable_version = saved.started_version;
 		return;
 	}
-	definition_fail(&saved.failure, 0, "cannot write %s: %s; the change applies, but a restart of raft-agent may undo it", saved.path,
-			strerror(-result));
+	error_set(&saved.failure, 0, "cannot write %s: %s; the change applies, but a restart of raft-agent may undo it", saved.path,
+		  strerror(-result));
 	service_log(LOG_WARNING, "agent-state", "%s", saved.failure.text);
 }
 
@@ -79,12 +79,12 @@ uint64_t saved_maintenance_version(void)
 	return saved.version;
 }
 
-int saved_maintenance_result(uint64_t version, struct definition_problem *problem)
+int saved_maintenance_result(uint64_t version, struct error_message *problem)
 {
 	saved_maintenance_tick();
 	if (version > saved.finished_version)
 		return -EINPROGRESS;
-	return version <= saved.durable_version ? 0 : definition_fail(problem, -EIO, "%s", saved.failure.text);
+	return version <= saved.durable_version ? 0 : error_set(problem, -EIO, "%s", saved.failure.text);
 }
 
 void saved_maintenance_flush(void)

@@ -18,14 +18,14 @@ static const char *service_path(char path[PATH_MAX], uint64_t number)
 	return path;
 }
 
-static int fail(const char *path, int error, struct definition_problem *problem)
+static int fail(const char *path, int error, struct error_message *problem)
 {
-	definition_fail(problem, 0, "cannot write %s: %s", path, strerror(error));
+	error_set(problem, 0, "cannot write %s: %s", path, strerror(error));
 	service_log(LOG_WARNING, "agent-state", "%s", problem->text);
 	return -EIO;
 }
 
-static int write_json(const char *path, const json_t *json, struct definition_problem *problem)
+static int write_json(const char *path, const json_t *json, struct error_message *problem)
 {
 	char *text = must_have(json_dumps(json, JSON_COMPACT));
 	int r = atomic_file_replace(path, &(struct atomic_file){.bytes = text, .size = strlen(text), .mode = 0600});
@@ -33,7 +33,7 @@ static int write_json(const char *path, const json_t *json, struct definition_pr
 	return r < 0 ? fail(path, -r, problem) : 0;
 }
 
-int saved_service_write(const struct local_service *service, struct definition_problem *problem)
+int saved_service_write(const struct local_service *service, struct error_message *problem)
 {
 	char path[PATH_MAX];
 	json_t *checks = json_array();
@@ -49,7 +49,7 @@ int saved_service_write(const struct local_service *service, struct definition_p
 	return r;
 }
 
-int saved_service_delete(const struct local_service *service, struct definition_problem *problem)
+int saved_service_delete(const struct local_service *service, struct error_message *problem)
 {
 	char path[PATH_MAX];
 	return unlink(service_path(path, service->number)) < 0 && errno != ENOENT ? fail(path, errno, problem) : 0;
@@ -58,7 +58,7 @@ int saved_service_delete(const struct local_service *service, struct definition_
 /* A TTL starts anew, because no heartbeat could arrive while the agent was down. */
 static bool read_check(json_t *json, struct local_service *service)
 {
-	struct definition_problem problem;
+	struct error_message problem;
 	struct check_definition definition;
 	enum check_status status;
 	const char *status_name, *output;
@@ -67,7 +67,7 @@ static bool read_check(json_t *json, struct local_service *service)
 		return false;
 	struct local_check *check = local_check_new(&definition, NULL);
 	check->status = status;
-	definition_copy_text(check->output, sizeof check->output, output);
+	copy_printable(check->output, sizeof check->output, output);
 	service->checks[service->n_checks++] = check;
 	definition_release_check(&definition);
 	return true;
@@ -75,7 +75,7 @@ static bool read_check(json_t *json, struct local_service *service)
 
 static bool read_service(json_t *json, uint64_t number, void (*restore)(const struct local_service *saved))
 {
-	struct definition_problem problem;
+	struct error_message problem;
 	struct local_service service = {.definition = registry_first()->definition, .number = number};
 	json_t *checks, *definition = json_object_get(json, "service");
 	if (json_unpack(json, "{ss ss so}", "owner", &service.owner, "file", &service.file, "checks", &checks) < 0)

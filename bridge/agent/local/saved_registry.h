@@ -5,8 +5,8 @@
 #include "bridge/agent/local/registry.h"
 
 /* These return 0, or -EIO after logging the problem. */
-int saved_service_write(const struct local_service *service, struct definition_problem *problem);
-int saved_service_delete(const struct local_service *service, struct definition_problem *problem);
+int saved_service_write(const struct local_service *service, struct error_message *problem);
+int saved_service_delete(const struct local_service *service, struct error_message *problem);
 
 /* Passes each saved service to `restore`, which takes over its checks and borrows the rest. */
 void saved_services_read(void (*restore)(const struct local_service *saved));

@@ -32,7 +32,7 @@ static struct {
 	sd_bus_slot *query;
 	struct event *io, *refresh;
 	int error; /* A callback has found the connection useless. */
-	struct definition_problem problem;
+	struct error_message problem;
 } units;
 
 static int on_change(sd_bus_message *message, void *arg, sd_bus_error *error)
@@ -109,8 +109,7 @@ static void disconnect_bus(int error)
 	units.query = sd_bus_slot_unref(units.query);
 	units.bus = sd_bus_close_unref(units.bus);
 	units.error = 0;
-	definition_fail(&units.problem, 0, "cannot ask systemd over D-Bus, so checks of units keep their last status: %s",
-			strerror(-error));
+	error_set(&units.problem, 0, "cannot ask systemd over D-Bus, so checks of units keep their last status: %s", strerror(-error));
 	LIST_FOREACH (watch, &units.watches, entry)
 		watch->handler(watch->arg, NULL);
 	agent_set_timer(units.refresh, RETRY_MS);

@@ -17,7 +17,7 @@ static struct {
 	struct link_queue probes;
 	struct event *reconnect, *probe;
 	uint64_t current_ms; /* the time of the last AT */
-	struct definition_problem failure;
+	struct error_message failure;
 } follower;
 
 uint64_t follower_age_ms(void)
@@ -27,13 +27,13 @@ uint64_t follower_age_ms(void)
 
 const char *follower_problem(void)
 {
-	static struct definition_problem problem;
+	static struct error_message problem;
 	const char *cause = follower.failure.text[0] != '\0' ? follower.failure.text : "no quorum has replied through raft-bridge";
 	if (!copy_is_known(agent.copy))
-		definition_fail(&problem, 0, "this host has no copy of the catalog yet: %s", cause);
+		error_set(&problem, 0, "this host has no copy of the catalog yet: %s", cause);
 	else if (follower_age_ms() > OLD_AFTER_MS)
-		definition_fail(&problem, 0, "this host's copy of the catalog is at least %ju s old: %s",
-				(uintmax_t)(follower_age_ms() / 1000), cause);
+		error_set(&problem, 0, "this host's copy of the catalog is at least %ju s old: %s", (uintmax_t)(follower_age_ms() / 1000),
+			  cause);
 	else
 		return NULL;
 	return problem.text;
@@ -86,7 +86,7 @@ static void on_watch_line(struct bridge_link *link, const struct link_line *line
 {
 	if (line->kind != LINK_PUT && line->kind != LINK_DELETE && line->kind != LINK_AT) {
 		struct line_word cause = line->value.size > 0 ? line->value : word_of("raft-bridge has stopped");
-		definition_fail(&follower.failure, 0, "%.*s", (int)cause.size, (const char *)cause.data);
+		error_set(&follower.failure, 0, "%.*s", (int)cause.size, (const char *)cause.data);
 		follower.phase = WATCH_REQUESTED;
 		link_close(link);
 		agent_set_timer(follower.reconnect, RECONNECT_MS);

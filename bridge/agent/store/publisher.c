@@ -48,7 +48,7 @@ static struct {
 	bool has_news, is_leaving;
 	unsigned n_requests;
 	uint64_t retry_ms;
-	struct definition_problem failure, last_failure; /* of the running batch, and of the one before */
+	struct error_message failure, last_failure; /* of the running batch, and of the one before */
 } publisher = {.publications = TAILQ_HEAD_INITIALIZER(publisher.publications)};
 
 static void wake(void)
@@ -116,8 +116,8 @@ static void on_reply(void *context, const struct link_line *line)
 {
 	(void)context;
 	if ((line->kind == LINK_ERROR || line->kind == LINK_CLOSED) && publisher.failure.text[0] == '\0')
-		definition_fail(&publisher.failure, 0, "this host's services are not published: %.*s", (int)line->value.size,
-				(const char *)line->value.data);
+		error_set(&publisher.failure, 0, "this host's services are not published: %.*s", (int)line->value.size,
+			  (const char *)line->value.data);
 	if (--publisher.n_requests == 0)
 		finish_batch();
 }
@@ -130,10 +130,10 @@ static void on_renewed(void *context, const struct link_line *line)
 	} else if (line->kind == LINK_MISMATCH && publisher.has_lease) {
 		publisher_repeat();
 	} else if (line->kind == LINK_MISMATCH && publisher.failure.text[0] == '\0') {
-		definition_fail(&publisher.failure, 0,
-				"this host's services are not published: another host has the name '%s'; if that one is gone, this ends "
-				"within %us, and otherwise one of them needs --node",
-				agent.node, LEASE_SECONDS);
+		error_set(&publisher.failure, 0,
+			  "this host's services are not published: another host has the name '%s'; if that one is gone, this ends "
+			  "within %us, and otherwise one of them needs --node",
+			  agent.node, LEASE_SECONDS);
 	}
 	publisher.is_locked_out = line->kind != LINK_OK;
 	on_reply(context, line);

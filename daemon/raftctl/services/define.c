@@ -55,7 +55,7 @@ static json_t *build_service(const struct ctl *ctl, const char *id, uint64_t por
 static int write_definition(const struct ctl *ctl, const char *id, uint64_t port, struct file_text *ret)
 {
 	struct service_definition definition;
-	struct definition_problem problem;
+	struct error_message problem;
 	json_t *service = build_service(ctl, id, port);
 	if (service == NULL)
 		return ctl_fail(CTL_USAGE, "the options must be UTF-8 text");

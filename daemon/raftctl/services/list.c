@@ -17,7 +17,7 @@ static struct path cell(const json_t *instance, unsigned column)
 		return path_format("%" JSON_INTEGER_FORMAT, json_integer_value(json_object_get(instance, fields[column])));
 	if (column == COLUMN_STATUS && json_is_true(json_object_get(instance, "drained")))
 		return path_format("drained");
-	definition_copy_text(text.text, sizeof text.text, agent_text(instance, fields[column]));
+	copy_printable(text.text, sizeof text.text, agent_text(instance, fields[column]));
 	return text;
 }
 
@@ -30,7 +30,7 @@ static void print_row(const json_t *instance, const size_t widths[N_COLUMNS])
 		ctl_add_word(stdout, json_string_value(json_array_get(tags, k)), json_string_length(json_array_get(tags, k)));
 	puts(json_array_size(tags) == 0 ? " -" : "");
 	struct path reason;
-	definition_copy_text(reason.text, sizeof reason.text, agent_text(instance, "reason"));
+	copy_printable(reason.text, sizeof reason.text, agent_text(instance, "reason"));
 	if (reason.text[0] != '\0')
 		printf("  %s\n", reason.text);
 	if (json_is_false(json_object_get(instance, "confirmed")))

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-static struct definition_problem problem;
+static struct error_message problem;
 
 static int parse(const char *fields, struct service_definition *ret)
 {
@@ -108,9 +108,9 @@ static void a_copied_text_fits_when_escaped(void **state)
 {
 	char text[6];
 	(void)state;
-	definition_copy_text(text, sizeof text, "\"\\\"");
+	copy_printable(text, sizeof text, "\"\\\"");
 	assert_string_equal(text, "\"\\");
-	definition_copy_text(text, sizeof text, "\n\xffää");
+	copy_printable(text, sizeof text, "\n\xffää");
 	assert_string_equal(text, "  ä");
 }
 
