@@ -7,7 +7,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,43 +15,20 @@
 
 #define SYMLINKS_MAX 40U /* This is also the kernel's limit. */
 
-struct path path_format(const char *format, ...)
-{
-	struct path path;
-	va_list arguments;
-	va_start(arguments, format);
-	(void)vsnprintf(path.text, sizeof path.text, format, arguments);
-	va_end(arguments);
-	return path;
-}
-
-struct path path_folder(const char *path)
+struct fixed_string path_folder(const char *path)
 {
 	const char *slash = strrchr(path, '/');
-	return path_format("%.*s", slash != NULL ? (int)(slash - path) + 1 : 0, path);
+	return string_format("%.*s", slash != NULL ? (int)(slash - path) + 1 : 0, path);
 }
 
-struct path path_beside(const char *config_path, const char *name)
+struct fixed_string path_beside(const char *config_path, const char *name)
 {
-	return path_format("%s%s", path_folder(config_path).text, name);
+	return string_format("%s%s", path_folder(config_path).text, name);
 }
 
-bool path_exists(struct path path)
+bool path_exists(struct fixed_string path)
 {
 	return access(path.text, F_OK) == 0;
-}
-
-struct path path_quote(const char *path)
-{
-	static const char escaped_quote[] = "'\\''";
-	if (path[strspn(path, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+:,@")] == '\0')
-		return path_format("%s", path);
-	struct path quoted = {"'"};
-	char *end = quoted.text + 1;
-	for (; *path != '\0' && end + sizeof escaped_quote < quoted.text + sizeof quoted.text; path++)
-		end = stpcpy(end, *path == '\'' ? escaped_quote : (char[]){*path, '\0'});
-	*end = '\'';
-	return quoted;
 }
 
 FILE *file_text_open(struct file_text *text)
@@ -86,11 +62,11 @@ static int create(const char *path, mode_t mode, const struct file_text *text)
 }
 
 /* Follows symbolic links to the name that they end at, which need not exist. */
-static int follow_links(const char *path, struct path *ret)
+static int follow_links(const char *path, struct fixed_string *ret)
 {
-	*ret = path_format("%s", path);
+	*ret = string_format("%s", path);
 	for (unsigned k = 0; k < SYMLINKS_MAX; k++) {
-		struct path target = {""};
+		struct fixed_string target = {""};
 		if (readlink(ret->text, target.text, sizeof target.text - 1) < 0)
 			return CTL_OK;
 		*ret = target.text[0] == '/' ? target : path_beside(ret->text, target.text);
@@ -119,7 +95,7 @@ static int report_unchanged(const char *path, int error)
 /* Runs the callback on a file beside the link, because the meaning of raft.conf depends on the files in its directory. */
 static int check_beside_link(const struct new_file *file, const struct file_text *text)
 {
-	const struct path temporary = path_format("%s.new", file->path);
+	const struct fixed_string temporary = string_format("%s.new", file->path);
 	int code = create(temporary.text, file->mode, text);
 	if (code != CTL_OK)
 		return code;
@@ -141,13 +117,13 @@ static int copy_permissions(const char *from, const char *to)
 
 int file_write(const struct new_file *file, const struct file_text *text)
 {
-	struct path target;
+	struct fixed_string target;
 	int code = follow_links(file->path, &target);
 	if (code != CTL_OK)
 		return code;
 	if (file->replace && is_mount_point(target.text))
 		return report_unchanged(file->path, EBUSY);
-	const struct path temporary = path_format("%s.new", target.text);
+	const struct fixed_string temporary = string_format("%s.new", target.text);
 	code = create(temporary.text, file->mode, text);
 	if (code != CTL_OK)
 		return code;
@@ -196,8 +172,8 @@ bool directory_has_files(const char *path)
 
 void file_remove_unfinished(const char *path)
 {
-	struct path target;
-	(void)unlink(path_format("%s.new", path).text);
+	struct fixed_string target;
+	(void)unlink(string_format("%s.new", path).text);
 	if (follow_links(path, &target) == CTL_OK)
-		(void)unlink(path_format("%s.new", target.text).text);
+		(void)unlink(string_format("%s.new", target.text).text);
 }

@@ -1,29 +1,19 @@
-/*
- * Builds paths and texts, and reads and writes small files. A written file appears completely or not at all. All functions print their
- * errors.
- */
+/* Builds paths, and reads and writes small files. A written file appears completely or not at all. All functions print their errors. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_FILES_H
 #define RAFT_KV_DAEMON_RAFTCTL_FILES_H
 
-#include <limits.h>
+#include "daemon/raftctl/fixed_string.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <sys/types.h>
 
-/* A path that does not fit is truncated to a length that every system call rejects, so callers need not check the length. */
-struct path {
-	char text[PATH_MAX + 1];
-};
-
-struct path path_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Returns the folder part of the path, including its final '/'. The result is "" if the path has no '/'. */
-struct path path_folder(const char *path);
+struct fixed_string path_folder(const char *path);
 /* Returns the path of the file `name` in the folder of raft.conf. */
-struct path path_beside(const char *config_path, const char *name);
-bool path_exists(struct path path);
-/* Returns the path as one word of a shell command. Quotes are added only if they are needed. */
-struct path path_quote(const char *path);
+struct fixed_string path_beside(const char *config_path, const char *name);
+bool path_exists(struct fixed_string path);
 
 struct file_text {
 	char *bytes; /* The owner frees the bytes, also after an error. */

@@ -32,14 +32,14 @@ int units_ensure_group(const char *group, bool *changed)
 	return units_run("/usr/sbin/groupadd", (const char *[]){"--system", "--force", group, NULL});
 }
 
-static struct path drop_in_path(const char *unit, const char *name)
+static struct fixed_string drop_in_path(const char *unit, const char *name)
 {
-	return path_format(UNITS_FOLDER "%s.d/%s", unit, name);
+	return string_format(UNITS_FOLDER "%s.d/%s", unit, name);
 }
 
-struct path units_read_drop_in(const char *unit, const char *name)
+struct fixed_string units_read_drop_in(const char *unit, const char *name)
 {
-	struct path content = {""};
+	struct fixed_string content = {""};
 	FILE *file = fopen(drop_in_path(unit, name).text, "re");
 	if (file != NULL) {
 		content.text[fread(content.text, 1, sizeof content.text - 1, file)] = '\0';
@@ -48,9 +48,9 @@ struct path units_read_drop_in(const char *unit, const char *name)
 	return content;
 }
 
-static int write_or_remove(const char *path, struct path content)
+static int write_or_remove(const char *path, struct fixed_string content)
 {
-	const struct path folder = path_folder(path);
+	const struct fixed_string folder = path_folder(path);
 	if (content.text[0] == '\0') {
 		if (unlink(path) < 0)
 			return ctl_fail(CTL_FAILED, "cannot delete %s: %s", path, strerror(errno));
@@ -69,6 +69,6 @@ int units_write_drop_in(const char *unit, const char *name, const char *text, bo
 	if (strcmp(units_read_drop_in(unit, name).text, text) == 0)
 		return CTL_OK;
 	*changed = true;
-	int code = write_or_remove(drop_in_path(unit, name).text, path_format("%s", text));
+	int code = write_or_remove(drop_in_path(unit, name).text, string_format("%s", text));
 	return code == CTL_OK ? units_run("systemctl", (const char *[]){"daemon-reload", NULL}) : code;
 }

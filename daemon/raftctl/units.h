@@ -13,7 +13,7 @@ int units_capture(const char *program, const char *const *arguments, char *ret_o
 /* Creates a system group if it is missing, and then sets *changed. */
 int units_ensure_group(const char *group, bool *changed) __attribute__((warn_unused_result));
 /* Returns the text of the unit's drop-in with this file name, or "". */
-struct path units_read_drop_in(const char *unit, const char *name);
+struct fixed_string units_read_drop_in(const char *unit, const char *name);
 /* Gives the drop-in the text, or removes it if the text is "". If that changes it, sets *changed and makes systemd read it. */
 int units_write_drop_in(const char *unit, const char *name, const char *text, bool *changed);
 

@@ -73,7 +73,7 @@ static int read_user(const struct app_command *command, struct app_access *ret)
 
 static int change_group(struct app_command *command, const char *option)
 {
-	const struct path group = app_group(command->name);
+	const struct fixed_string group = app_group(command->name);
 	command->changed = true;
 	return units_run("gpasswd", (const char *[]){option, command->argument, group.text, NULL});
 }
@@ -125,7 +125,7 @@ static int note_service_of_user(void *arg, const struct app_unit *unit)
 			 app_explain(&access, &access.own, unit).text);
 	if (command->changed && app_unit_is_instance_of(unit, "user@.service"))
 		ctl_note("the user's service manager passes its old groups on to new jobs. To end it, run: loginctl terminate-user %s",
-			 path_quote(access.user.text).text);
+			 shell_quote(access.user.text).text);
 	return CTL_OK;
 }
 
@@ -204,12 +204,12 @@ static int check_granted_instance(const struct app_command *command, const struc
 }
 
 /* Returns the application in the drop-in that is kept under this name of a unit, or "". */
-static struct path application_in_drop_in(const char *unit)
+static struct fixed_string application_in_drop_in(const char *unit)
 {
-	const struct path drop_in = app_read_drop_in(unit);
+	const struct fixed_string drop_in = app_read_drop_in(unit);
 	const char *group = strstr(drop_in.text, KV_APP_GROUP_PREFIX);
 	const char *name = group != NULL ? group + strlen(KV_APP_GROUP_PREFIX) : "";
-	return path_format("%.*s", (int)strcspn(name, " \r\n"), name);
+	return string_format("%.*s", (int)strcspn(name, " \r\n"), name);
 }
 
 static int check_exists(const struct app_unit *unit)
@@ -219,24 +219,24 @@ static int check_exists(const struct app_unit *unit)
 
 static int check_replaces_no_grant(const struct app_command *command, const struct app_unit *unit)
 {
-	struct path name;
+	struct fixed_string name;
 	for (const char *names = unit->names.text; app_next_word(&names, &name);) {
-		const struct path other = application_in_drop_in(name.text);
+		const struct fixed_string other = application_in_drop_in(name.text);
 		if (other.text[0] != '\0' && strcmp(other.text, command->name) != 0)
 			return ctl_fail(CTL_FAILED,
 					"%s belongs to the application %s, and can belong to only one. First run: raftctl app revoke %s %s",
-					name.text, other.text, other.text, path_quote(name.text).text);
+					name.text, other.text, other.text, shell_quote(name.text).text);
 	}
 	return CTL_OK;
 }
 
 static int grant_service(struct app_command *command)
 {
-	const struct path text =
-		path_format("# 'raftctl app grant' wrote this file, and 'raftctl app revoke' deletes it.\n"
-			    "[Unit]\nWants=raft-bridge.socket\nAfter=raft-app.socket raft-bridge.service raft-http@%s.service\n\n"
-			    "[Service]\nSupplementaryGroups=" KV_APP_GROUP_PREFIX "%s\n",
-			    command->name, command->name);
+	const struct fixed_string text =
+		string_format("# 'raftctl app grant' wrote this file, and 'raftctl app revoke' deletes it.\n"
+			      "[Unit]\nWants=raft-bridge.socket\nAfter=raft-app.socket raft-bridge.service raft-http@%s.service\n\n"
+			      "[Service]\nSupplementaryGroups=" KV_APP_GROUP_PREFIX "%s\n",
+			      command->name, command->name);
 	struct app_unit unit;
 	int code = app_unit_read(command->argument, &unit);
 	if (code == CTL_OK)
@@ -248,7 +248,7 @@ static int grant_service(struct app_command *command)
 	if (code != CTL_OK)
 		return code;
 	/* Only systemd knows how the drop-in combines with the others, so it is tried, and taken back if the result is wrong. */
-	const struct path before = app_read_drop_in(unit.id.text);
+	const struct fixed_string before = app_read_drop_in(unit.id.text);
 	code = app_write_drop_in(command, unit.id.text, text.text);
 	if (code == CTL_OK)
 		code = check_service(command, check_granted, check_granted_instance);
@@ -260,7 +260,7 @@ static int grant_service(struct app_command *command)
 static int revoke_service(struct app_command *command)
 {
 	struct app_unit unit;
-	struct path name;
+	struct fixed_string name;
 	int code = app_unit_read(command->argument, &unit);
 	/* Release 0.7 kept the drop-in under the name that was typed, which can be an alias. */
 	for (const char *names = unit.names.text; code == CTL_OK && app_next_word(&names, &name);)
@@ -276,7 +276,7 @@ static int revoke_service(struct app_command *command)
 /* After an upgrade from 0.6, the socket stays closed until the bridge starts again. systemd refuses to open it for a running bridge. */
 static int open_socket(struct app_command *command)
 {
-	if (path_exists(path_format(APP_SOCKET_PATH)) || !app_has_systemd())
+	if (path_exists(string_format(APP_SOCKET_PATH)) || !app_has_systemd())
 		return CTL_OK;
 	command->changed = true;
 	if (units_run("systemctl", (const char *[]){"start", "raft-app.socket", NULL}) == CTL_OK)

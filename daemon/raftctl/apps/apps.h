@@ -26,7 +26,7 @@ int app_http(struct app_command *command);
 int app_token(struct app_command *command);
 
 /* Returns the path of the token of an application's gateway. */
-struct path app_token_path(const char *name);
+struct fixed_string app_token_path(const char *name);
 /* Prints an error unless the cluster has the application. */
 int app_check_exists(const struct app_command *command) __attribute__((warn_unused_result));
 /* Prints the result of a successful change: the text, or with --json the name and whether anything has changed. Returns CTL_OK. */
@@ -34,15 +34,15 @@ int app_report(const struct app_command *command, const char *format, ...) __att
 
 /* host.c. These functions print their errors, return an exit status, and set command->changed if they change a file. */
 
-struct path app_group(const char *name);
+struct fixed_string app_group(const char *name);
 /* Creates the application's group if it is missing. */
 int app_ensure_group(struct app_command *command) __attribute__((warn_unused_result));
 /* Returns true if systemd manages this host. */
 bool app_has_systemd(void);
 /* Returns the unit if the path is that of a drop-in of `raftctl app`, and otherwise "". */
-struct path app_unit_of_drop_in(const char *path);
+struct fixed_string app_unit_of_drop_in(const char *path);
 /* Returns the text of the drop-in that `raftctl app` keeps for the unit, or "". */
-struct path app_read_drop_in(const char *unit);
+struct fixed_string app_read_drop_in(const char *unit);
 /* Gives that drop-in the text, or removes it if the text is "", and makes systemd read it. */
 int app_write_drop_in(struct app_command *command, const char *unit, const char *text);
 

@@ -16,9 +16,9 @@
 
 /* The token -------------------------------------------------------------------------------------------- */
 
-struct path app_token_path(const char *name)
+struct fixed_string app_token_path(const char *name)
 {
-	return path_format(TOKEN_FOLDER "%s.token", name);
+	return string_format(TOKEN_FOLDER "%s.token", name);
 }
 
 static int give_to_group(void *arg, const char *path)
@@ -32,7 +32,7 @@ static int give_to_group(void *arg, const char *path)
 
 static int ensure_token(struct app_command *command)
 {
-	const struct path path = app_token_path(command->name);
+	const struct fixed_string path = app_token_path(command->name);
 	uint8_t random[TOKEN_BYTES];
 	char token[2 * TOKEN_BYTES + 1];
 	int code = app_ensure_group(command);
@@ -63,7 +63,7 @@ int app_token(struct app_command *command)
 
 static bool is_enabled(const char *unit)
 {
-	return path_exists(path_format("/etc/systemd/system/sockets.target.wants/%s", unit));
+	return path_exists(string_format("/etc/systemd/system/sockets.target.wants/%s", unit));
 }
 
 /* At boot, an enabled socket would take the port from the program that has it now. */
@@ -82,8 +82,8 @@ static int check_port_is_free(uint16_t port)
 
 static int set_port(struct app_command *command, const char *unit, uint16_t port)
 {
-	const struct path text =
-		path_format("# 'raftctl app http' wrote this file.\n[Socket]\nNoDelay=yes\nListenStream=127.0.0.1:%u\n", port);
+	const struct fixed_string text =
+		string_format("# 'raftctl app http' wrote this file.\n[Socket]\nNoDelay=yes\nListenStream=127.0.0.1:%u\n", port);
 	if (strcmp(app_read_drop_in(unit).text, text.text) == 0)
 		return CTL_OK;
 	int code = check_port_is_free(port);
@@ -94,7 +94,7 @@ static int set_port(struct app_command *command, const char *unit, uint16_t port
 
 static int turn_on(struct app_command *command, const char *unit, uint16_t port)
 {
-	const struct path socket_path = path_format(APP_SOCKET_FOLDER "%s.http.sock", command->name);
+	const struct fixed_string socket_path = string_format(APP_SOCKET_FOLDER "%s.http.sock", command->name);
 	int code = app_check_exists(command);
 	if (code == CTL_OK && port != 0)
 		code = set_port(command, unit, port);
@@ -103,14 +103,15 @@ static int turn_on(struct app_command *command, const char *unit, uint16_t port)
 		code = units_run("systemctl", (const char *[]){"enable", "--quiet", "--now", unit, NULL});
 	if (code != CTL_OK)
 		return code;
-	const struct path address = port != 0 ? path_format("http://127.0.0.1:%u", port) : path_format("unix://%s", socket_path.text);
+	const struct fixed_string address =
+		port != 0 ? string_format("http://127.0.0.1:%u", port) : string_format("unix://%s", socket_path.text);
 	return app_report(command, "%s has a gateway at %s, and its token is in %s", command->name, address.text,
 			  app_token_path(command->name).text);
 }
 
 static int turn_off(struct app_command *command, const char *unit)
 {
-	const struct path token = app_token_path(command->name);
+	const struct fixed_string token = app_token_path(command->name);
 	command->changed = is_enabled(unit) || path_exists(token);
 	int code = units_run("systemctl", (const char *[]){"disable", "--quiet", "--now", unit, NULL});
 	if (code == CTL_OK)
@@ -122,7 +123,7 @@ static int turn_off(struct app_command *command, const char *unit)
 
 int app_http(struct app_command *command)
 {
-	const struct path unit = path_format("raft-http@%s.socket", command->name);
+	const struct fixed_string unit = string_format("raft-http@%s.socket", command->name);
 	bool is_off = command->argument != NULL && strcmp(command->argument, "off") == 0;
 	uint64_t port = 0;
 	if (command->argument != NULL && !is_off && !config_parse_u64(command->argument, 1, UINT16_MAX, &port))

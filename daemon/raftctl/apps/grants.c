@@ -41,10 +41,10 @@ static bool add_users(FILE *rows)
 
 static int add_unit(void *rows, const struct app_unit *unit)
 {
-	struct path word;
-	const struct path groups = path_format("%s %s", unit->group.text, unit->supplementary_groups.text);
+	struct fixed_string word;
+	const struct fixed_string groups = string_format("%s %s", unit->group.text, unit->supplementary_groups.text);
 	for (const char *list = groups.text; app_next_word(&list, &word);) {
-		const struct path group = app_resolve_group(word.text);
+		const struct fixed_string group = app_resolve_group(word.text);
 		if (getgrnam(group.text) != NULL)
 			add(rows, group.text, unit->id.text);
 	}

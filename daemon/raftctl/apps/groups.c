@@ -14,16 +14,16 @@ const char *app_of_group(const char *group)
 	return strncmp(group, KV_APP_GROUP_PREFIX, size) == 0 ? group + size : NULL;
 }
 
-static struct path name_of(gid_t gid)
+static struct fixed_string name_of(gid_t gid)
 {
 	const struct group *group = getgrgid(gid);
-	return path_format("%s", group != NULL ? group->gr_name : "");
+	return string_format("%s", group != NULL ? group->gr_name : "");
 }
 
-struct path app_resolve_group(const char *word)
+struct fixed_string app_resolve_group(const char *word)
 {
 	uint64_t gid = 0;
-	return config_parse_u64(word, 0, UINT32_MAX, &gid) ? name_of((gid_t)gid) : path_format("%s", word);
+	return config_parse_u64(word, 0, UINT32_MAX, &gid) ? name_of((gid_t)gid) : string_format("%s", word);
 }
 
 bool app_group_lists(const char *application, const char *user)
@@ -61,7 +61,7 @@ static void record_group_list(struct app_access *access, const char *application
 
 void app_access_of_user(const struct passwd *account, const char *application, struct app_access *ret)
 {
-	*ret = (struct app_access){.user = path_format("%s", account->pw_name), .is_root = account->pw_uid == 0};
+	*ret = (struct app_access){.user = string_format("%s", account->pw_name), .is_root = account->pw_uid == 0};
 	record(ret, application, (struct app_membership){APP_SOURCE_ACCOUNT, true, name_of(account->pw_gid)});
 	record_group_list(ret, application, account->pw_gid);
 }
@@ -71,7 +71,7 @@ void app_access_of_unit(const struct app_unit *unit, const char *application, st
 	uint64_t uid = 0;
 	const char *user = unit->user.text;
 	const struct passwd *account = config_parse_u64(user, 0, UINT32_MAX, &uid) ? getpwuid((uid_t)uid) : getpwnam(user);
-	*ret = (struct app_access){.user = path_format("%s", account != NULL ? account->pw_name : user),
+	*ret = (struct app_access){.user = string_format("%s", account != NULL ? account->pw_name : user),
 				   .is_root = user[0] == '\0' || (account != NULL && account->pw_uid == 0)};
 	struct app_membership primary = {APP_SOURCE_UNIT, true, app_resolve_group(unit->group.text)};
 	if (unit->group.text[0] == '\0' && account != NULL)
@@ -81,7 +81,7 @@ void app_access_of_unit(const struct app_unit *unit, const char *application, st
 	const struct group *group = getgrnam(primary.group.text);
 	if (account != NULL && (group == NULL || group->gr_gid != 0))
 		record_group_list(ret, application, group != NULL ? group->gr_gid : 0);
-	struct path word;
+	struct fixed_string word;
 	for (const char *list = unit->supplementary_groups.text; app_next_word(&list, &word);)
 		record(ret, application, (struct app_membership){APP_SOURCE_UNIT, false, app_resolve_group(word.text)});
 }
@@ -107,35 +107,35 @@ static bool file_sets_group(const char *path, const char *group)
 	return found;
 }
 
-static struct path explain_setting(const struct app_unit *unit, const char *group)
+static struct fixed_string explain_setting(const struct app_unit *unit, const char *group)
 {
-	struct path file, source = {""};
-	const struct path files = path_format("%s %s", unit->fragment.text, unit->drop_ins.text);
+	struct fixed_string file, source = {""};
+	const struct fixed_string files = string_format("%s %s", unit->fragment.text, unit->drop_ins.text);
 	for (const char *list = files.text; app_next_word(&list, &file);)
 		if (file_sets_group(file.text, group))
 			source = file;
 	if (source.text[0] == '\0')
-		return path_format(
+		return string_format(
 			"its settings name the group %s. See 'systemctl cat %s', and run 'systemctl daemon-reload' after a change", group,
 			unit->id.text);
-	const struct path granted = app_unit_of_drop_in(source.text);
+	const struct fixed_string granted = app_unit_of_drop_in(source.text);
 	if (granted.text[0] != '\0' && app_of_group(group) != NULL)
-		return path_format("%s has a grant. Run: raftctl app revoke %s %s", granted.text, app_of_group(group),
-				   path_quote(granted.text).text);
-	return path_format("%s names the group %s. Remove it there, and run 'systemctl daemon-reload'", source.text, group);
+		return string_format("%s has a grant. Run: raftctl app revoke %s %s", granted.text, app_of_group(group),
+				     shell_quote(granted.text).text);
+	return string_format("%s names the group %s. Remove it there, and run 'systemctl daemon-reload'", source.text, group);
 }
 
-struct path app_explain(const struct app_access *access, const struct app_membership *membership, const struct app_unit *unit)
+struct fixed_string app_explain(const struct app_access *access, const struct app_membership *membership, const struct app_unit *unit)
 {
 	const char *group = membership->group.text, *user = access->user.text;
 	if (membership->source == APP_SOURCE_UNIT)
 		return explain_setting(unit, group);
 	if (membership->source == APP_SOURCE_ACCOUNT)
-		return path_format("%s is the primary group of the user %s. Change that with 'usermod --gid'", group, user);
+		return string_format("%s is the primary group of the user %s. Change that with 'usermod --gid'", group, user);
 	if (app_of_group(group) == NULL)
-		return path_format("the user %s is in the group %s. Run: gpasswd --delete %s %s", user, group, path_quote(user).text,
-				   group);
+		return string_format("the user %s is in the group %s. Run: gpasswd --delete %s %s", user, group, shell_quote(user).text,
+				     group);
 	if (!app_group_lists(app_of_group(group), user))
-		return path_format("a directory service or its cache puts the user %s into the group %s. Change that there", user, group);
-	return path_format("the user %s has a grant. Run: raftctl app revoke %s %s", user, app_of_group(group), path_quote(user).text);
+		return string_format("a directory service or its cache puts the user %s into the group %s. Change that there", user, group);
+	return string_format("the user %s has a grant. Run: raftctl app revoke %s %s", user, app_of_group(group), shell_quote(user).text);
 }

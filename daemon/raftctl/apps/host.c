@@ -7,9 +7,9 @@
 
 #define DROP_IN "raft-app.conf"
 
-struct path app_group(const char *name)
+struct fixed_string app_group(const char *name)
 {
-	return path_format(KV_APP_GROUP_PREFIX "%s", name);
+	return string_format(KV_APP_GROUP_PREFIX "%s", name);
 }
 
 int app_ensure_group(struct app_command *command)
@@ -19,19 +19,19 @@ int app_ensure_group(struct app_command *command)
 
 bool app_has_systemd(void)
 {
-	return path_exists(path_format("/run/systemd/system"));
+	return path_exists(string_format("/run/systemd/system"));
 }
 
-struct path app_unit_of_drop_in(const char *path)
+struct fixed_string app_unit_of_drop_in(const char *path)
 {
 	const char *end = strstr(path, ".d/" DROP_IN);
 	if (end == NULL || strncmp(path, UNITS_FOLDER, strlen(UNITS_FOLDER)) != 0)
-		return (struct path){""};
+		return (struct fixed_string){""};
 	const char *unit = path + strlen(UNITS_FOLDER);
-	return path_format("%.*s", (int)(end - unit), unit);
+	return string_format("%.*s", (int)(end - unit), unit);
 }
 
-struct path app_read_drop_in(const char *unit)
+struct fixed_string app_read_drop_in(const char *unit)
 {
 	return units_read_drop_in(unit, DROP_IN);
 }

@@ -24,21 +24,21 @@ bool app_unit_is_instance_of(const struct app_unit *unit, const char *template_n
 	return !app_unit_is_template(unit->id.text) && strncmp(unit->id.text, template_name, strcspn(template_name, "@") + 1) == 0;
 }
 
-bool app_next_word(const char **list, struct path *ret)
+bool app_next_word(const char **list, struct fixed_string *ret)
 {
 	const char *word = *list + strspn(*list, " ");
 	size_t size = strcspn(word, " ");
-	*ret = path_format("%.*s", (int)size, word);
+	*ret = string_format("%.*s", (int)size, word);
 	*list = word + size;
 	return size > 0;
 }
 
 /* Parsing ---------------------------------------------------------------------------------------------- */
 
-static void replace_all(struct path *text, const char *from, const char *to)
+static void replace_all(struct fixed_string *text, const char *from, const char *to)
 {
 	for (const char *at; (at = strstr(text->text, from)) != NULL;)
-		*text = path_format("%.*s%s%s", (int)(at - text->text), text->text, to, at + strlen(from));
+		*text = string_format("%.*s%s%s", (int)(at - text->text), text->text, to, at + strlen(from));
 }
 
 /* systemctl quotes the elements of a list that contain a backslash, as escaped unit names do. */
@@ -61,7 +61,7 @@ static bool parse_unit(char **output, struct app_unit *ret)
 {
 	const struct {
 		const char *start;
-		struct path *value;
+		struct fixed_string *value;
 	} fields[] = {
 		{"Id=", &ret->id},
 		{"Names=", &ret->names},
@@ -77,7 +77,7 @@ static bool parse_unit(char **output, struct app_unit *ret)
 		unquote(line);
 		for (size_t k = 0; k < sizeof fields / sizeof fields[0]; k++)
 			if (strncmp(line, fields[k].start, strlen(fields[k].start)) == 0)
-				*fields[k].value = path_format("%s", line + strlen(fields[k].start));
+				*fields[k].value = string_format("%s", line + strlen(fields[k].start));
 	}
 	replace_all(&ret->id, PROBE_END, TEMPLATE_END);
 	replace_all(&ret->names, PROBE_END, TEMPLATE_END);
@@ -86,7 +86,7 @@ static bool parse_unit(char **output, struct app_unit *ret)
 
 /* Asking ----------------------------------------------------------------------------------------------- */
 
-static int show(struct path pattern, app_unit_visitor visit, void *arg)
+static int show(struct fixed_string pattern, app_unit_visitor visit, void *arg)
 {
 	struct app_unit unit;
 	char *output = malloc(OUTPUT_SIZE);
@@ -110,7 +110,7 @@ static int copy_unit(void *arg, const struct app_unit *unit)
 
 int app_unit_read(const char *name, struct app_unit *ret)
 {
-	const struct path id = path_format("%s", name);
+	const struct fixed_string id = string_format("%s", name);
 	*ret = (struct app_unit){.id = id, .names = id};
 	return show(id, copy_unit, ret);
 }
@@ -145,11 +145,11 @@ int app_units_visit(app_unit_visitor visit, void *arg)
 	glob_t found = {0};
 	if (!app_has_systemd())
 		return CTL_OK;
-	int code = show(path_format("*.service"), visit_once, &walk);
+	int code = show(string_format("*.service"), visit_once, &walk);
 	if (code == CTL_OK && glob("/{etc,run}/systemd/system/*.service{,.d}", GLOB_BRACE, NULL, &found) == GLOB_NOSPACE)
 		code = ctl_out_of_memory();
 	for (size_t k = 0; code == CTL_OK && k < found.gl_pathc; k++) {
-		struct path name = path_format("%s", strrchr(found.gl_pathv[k], '/') + 1);
+		struct fixed_string name = string_format("%s", strrchr(found.gl_pathv[k], '/') + 1);
 		replace_all(&name, ".service.d", ".service");
 		if (tfind(name.text, &walk.seen, compare_ids) == NULL)
 			code = show(name, visit_once, &walk);

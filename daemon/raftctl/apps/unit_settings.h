@@ -6,10 +6,10 @@
 
 /* Lists are separated by spaces. A template has the settings of an instance without drop-ins of its own. */
 struct app_unit {
-	struct path id, names;
-	struct path load_state; /* This is "" in a chroot, where systemctl reports nothing. */
-	struct path user, group, supplementary_groups;
-	struct path fragment, drop_ins;
+	struct fixed_string id, names;
+	struct fixed_string load_state; /* This is "" in a chroot, where systemctl reports nothing. */
+	struct fixed_string user, group, supplementary_groups;
+	struct fixed_string fragment, drop_ins;
 };
 
 typedef int (*app_unit_visitor)(void *arg, const struct app_unit *unit);
@@ -22,6 +22,6 @@ int app_units_visit(app_unit_visitor visit, void *arg) __attribute__((warn_unuse
 bool app_unit_is_template(const char *name);
 bool app_unit_is_instance_of(const struct app_unit *unit, const char *template_name);
 /* Copies the next word of a list, and advances *list. Returns false at the end. */
-bool app_next_word(const char **list, struct path *ret);
+bool app_next_word(const char **list, struct fixed_string *ret);
 
 #endif

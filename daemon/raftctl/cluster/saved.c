@@ -13,7 +13,7 @@
 struct saved_file {
 	const char *cluster_name;
 	struct saved_members saved;
-	struct path path;
+	struct fixed_string path;
 	bool is_valid;
 };
 
@@ -29,10 +29,10 @@ static unsigned list_files(const struct ctl *ctl, struct saved_file ret[FILES_MA
 	unsigned n = 0;
 	for (unsigned k = 0; k < config->n_members; k++)
 		if (config->members[k].data[0] != '\0')
-			ret[n++].path = path_format("%s/" SAVED_MEMBERS_NAME, config->members[k].data);
+			ret[n++].path = string_format("%s/" SAVED_MEMBERS_NAME, config->members[k].data);
 	/* The bridge's unit uses the default file. Another file may describe a drill with the same cluster name. */
 	if (strcmp(ctl->options.config_path, CTL_CONFIG_PATH_DEFAULT) == 0)
-		ret[n++].path = path_format(CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
+		ret[n++].path = string_format(CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
 	return n;
 }
 

@@ -42,7 +42,7 @@ static int check_endpoint(const struct config_member *member, const char *endpoi
 }
 
 struct data_access {
-	struct path path;
+	struct fixed_string path;
 	int error; /* This is 0 if this user may read the directory. */
 };
 
@@ -59,7 +59,7 @@ static void explain_hang(const struct data_access *directory, char why[KEY_WHY_S
 
 static bool check_data_directory(const struct ctl *ctl, const struct config_member *member, char why[KEY_WHY_SIZE])
 {
-	struct data_access directory = {.path = path_format("%s", member->data)};
+	struct data_access directory = {.path = string_format("%s", member->data)};
 	if (!disk_read_run(test_access, &directory, sizeof directory, ctl_local_wait_ms(ctl))) {
 		explain_hang(&directory, why);
 		return false;
@@ -71,7 +71,7 @@ static bool check_data_directory(const struct ctl *ctl, const struct config_memb
 
 static bool is_encrypted(const struct ctl *ctl, const char *name)
 {
-	return path_exists(path_beside(ctl->options.config_path, path_format("private/%s.encrypted", name).text));
+	return path_exists(path_beside(ctl->options.config_path, string_format("private/%s.encrypted", name).text));
 }
 
 /* Returns true if raftd would fail to start because authorized_keys is missing. A host needs that file if it has the private cluster key,
@@ -90,7 +90,7 @@ static bool lacks_key_file(const struct ctl *ctl)
 /* Checks that authorized_keys is present and valid. The check reads no member's private key, so it also works with encrypted keys. */
 static bool check_key_file(const struct ctl *ctl, char why[KEY_WHY_SIZE])
 {
-	const struct path path = path_beside(ctl->options.config_path, "authorized_keys");
+	const struct fixed_string path = path_beside(ctl->options.config_path, "authorized_keys");
 	struct keyring *ring = NULL;
 	if (lacks_key_file(ctl)) {
 		(void)snprintf(why, KEY_WHY_SIZE, "%.1000s is missing: copy it from the host of another member", path.text);
@@ -167,7 +167,7 @@ static void check_accepted(struct ctl *ctl, uint64_t id, const struct keyring *o
 static bool check_keys(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 {
 	const char *config_path = ctl->options.config_path;
-	const struct path name = keyfiles_name(KEY_MEMBER, id);
+	const struct fixed_string name = keyfiles_name(KEY_MEMBER, id);
 	const struct config_member *member = config_find_member(&ctl->config, id);
 	struct keyring *ring = NULL;
 	struct transport_keys keys;
@@ -227,7 +227,7 @@ void ctl_check_local_members(struct ctl *ctl, const struct survey *survey, char 
 		if (section == NULL || ctl->options.key_path != NULL || check_endpoint(section, section->peer) != 0)
 			continue;
 		has_local_address[k] = true;
-		directories[k] = (struct data_access){.path = path_format("%s", section->data)};
+		directories[k] = (struct data_access){.path = string_format("%s", section->data)};
 		reads[k] = disk_read_begin(test_access, &directories[k], sizeof directories[k], ctl_local_wait_ms(ctl));
 	}
 	for (unsigned k = 0; k < survey->n_members; k++) {

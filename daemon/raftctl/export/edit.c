@@ -20,7 +20,7 @@
 
 struct edit_command {
 	struct ctl *ctl;
-	struct path path;
+	struct fixed_string path;
 	struct key_file original, edited;
 	struct difference difference;
 };
@@ -48,7 +48,7 @@ static int read_original(void *arg, struct state_reader *reader)
 static int write_original(struct edit_command *edit)
 {
 	const char *folder = getenv("TMPDIR");
-	edit->path = path_format("%s/raftctl-edit-XXXXXX.txt", folder != NULL && folder[0] == '/' ? folder : "/tmp");
+	edit->path = string_format("%s/raftctl-edit-XXXXXX.txt", folder != NULL && folder[0] == '/' ? folder : "/tmp");
 	int fd = mkstemps(edit->path.text, (int)strlen(".txt"));
 	FILE *file = fd >= 0 ? fdopen(fd, "w") : NULL;
 	if (file == NULL)
@@ -219,7 +219,7 @@ static int edit_in_file(struct edit_command *edit)
 	if (code == CTL_OK)
 		(void)unlink(edit->path.text);
 	else
-		ctl_note("your text is kept in %s", path_quote(edit->path.text).text);
+		ctl_note("your text is kept in %s", shell_quote(edit->path.text).text);
 	return code;
 }
 

@@ -126,12 +126,12 @@ static uint64_t find_oldest(const char *directory, uint64_t index_min)
 	return oldest;
 }
 
-static bool find_snapshot(const struct replay *replay, struct path *ret)
+static bool find_snapshot(const struct replay *replay, struct fixed_string *ret)
 {
 	const struct config_member *member = config_find_member(&replay->ctl->known, replay->member);
 	uint64_t index = member != NULL ? find_oldest(member->data, replay->status.first - 1) : 0;
 	if (index != 0)
-		*ret = path_format("%s/" SNAPSHOT_PREFIX "%016" PRIx64, member->data, index);
+		*ret = string_format("%s/" SNAPSHOT_PREFIX "%016" PRIx64, member->data, index);
 	return index != 0;
 }
 
@@ -175,7 +175,7 @@ static const char *read_snapshot(struct replay *replay, int fd, struct kv_store_
 
 bool replay_peek_snapshot(struct replay *replay)
 {
-	struct path path;
+	struct fixed_string path;
 	int fd = find_snapshot(replay, &path) ? open(path.text, O_RDONLY | O_CLOEXEC) : -1;
 	if (fd < 0)
 		return false;
@@ -186,7 +186,7 @@ bool replay_peek_snapshot(struct replay *replay)
 
 int replay_load_snapshot(struct replay *replay)
 {
-	struct path path;
+	struct fixed_string path;
 	if (!find_snapshot(replay, &path))
 		return ctl_fail(
 			CTL_FAILED,

@@ -10,26 +10,27 @@
 #include <string.h>
 #include <unistd.h>
 
-static struct path name_of(const struct host_keys *keys, unsigned k)
+static struct fixed_string name_of(const struct host_keys *keys, unsigned k)
 {
 	return keyfiles_name(key_trade_role(k), keys->token->member);
 }
 
-static struct path path_in(const struct path *folder, const char *name)
+static struct fixed_string path_in(const struct fixed_string *folder, const char *name)
 {
-	return path_format("%sprivate/%s", folder->text, name);
+	return string_format("%sprivate/%s", folder->text, name);
 }
 
-static int write_key(const struct host_keys *keys, const struct path *folder, const char *name, const struct key_pair *pair)
+static int write_key(const struct host_keys *keys, const struct fixed_string *folder, const char *name, const struct key_pair *pair)
 {
 	file_remove_unfinished(path_in(folder, name).text);
-	return keyfiles_write_private(folder->text, name, path_format("a host of cluster %s", keys->token->cluster_name).text, pair, true);
+	return keyfiles_write_private(folder->text, name, string_format("a host of cluster %s", keys->token->cluster_name).text, pair,
+				      true);
 }
 
 /* Makes the names of new files durable. */
-static int sync_directory(const struct path *folder, const char *name)
+static int sync_directory(const struct fixed_string *folder, const char *name)
 {
-	const struct path path = path_format("%s%s", folder->text, name);
+	const struct fixed_string path = string_format("%s%s", folder->text, name);
 	int fd = open(path.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	int code = fd >= 0 && fsync(fd) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot sync %s: %s", path.text, strerror(errno));
 	if (fd >= 0)
@@ -44,7 +45,7 @@ int host_keys_open(const char *config_path, const struct token *token, struct ho
 		return ctl_fail(CTL_FAILED, "libzmq on this host was built without encryption (CURVE)");
 	*ret = (struct host_keys){.folder = path_folder(config_path),
 				  .token = token,
-				  .saved_in = path_beside(config_path, path_format("joining-%s/", invitation_id(&invitation).text).text),
+				  .saved_in = path_beside(config_path, string_format("joining-%s/", invitation_id(&invitation).text).text),
 				  .n = key_trade_count(token->member != 0 ? KEY_MEMBER_INVITATION : KEY_CLIENT_INVITATION),
 				  .were_saved = true};
 	int code = CTL_OK;
@@ -86,8 +87,8 @@ bool host_keys_are_in_place(const struct host_keys *keys)
 
 int host_keys_install(const struct host_keys *keys, const struct key_pair *cluster, const struct keyring *list)
 {
-	const struct path *folder = &keys->folder;
-	const struct path authorized = path_format("%sauthorized_keys", folder->text);
+	const struct fixed_string *folder = &keys->folder;
+	const struct fixed_string authorized = string_format("%sauthorized_keys", folder->text);
 	bool has_member = keys->token->member != 0;
 	struct file_text text;
 	int code = CTL_OK;

@@ -10,8 +10,8 @@
 #include "daemon/raftctl/setup/keyfiles.h"
 
 struct host_keys {
-	struct path folder;   /* the folder of raft.conf */
-	struct path saved_in; /* the temporary folder, whose name has the id of the invitation */
+	struct fixed_string folder;   /* the folder of raft.conf */
+	struct fixed_string saved_in; /* the temporary folder, whose name has the id of the invitation */
 	const struct token *token;
 	unsigned n;
 	struct key_pair pairs[TRADE_KEYS];

@@ -143,12 +143,12 @@ static void add_json_fields(struct json *json, const struct key_line *line)
 
 static void print_row(const struct key_line *line)
 {
-	const struct path role = line->member != 0 ? path_format("member %" PRIu64, line->member) : path_format("client");
+	const struct fixed_string role = line->member != 0 ? string_format("member %" PRIu64, line->member) : string_format("client");
 	printf("%-9s %-10s ", invitation_id(&line->key).text, role.text);
 	if (invitation_is_used(line))
 		printf("used by %s\n", line->host);
 	else
-		printf("%sexpires in %s\n", line->extra_uses > 0 ? path_format("%u uses left, ", line->extra_uses + 1).text : "",
+		printf("%sexpires in %s\n", line->extra_uses > 0 ? string_format("%u uses left, ", line->extra_uses + 1).text : "",
 		       ctl_span((line->expires_s - min_u64(line->expires_s, (uint64_t)time(NULL))) * 1000U).text);
 }
 
@@ -249,11 +249,11 @@ static int check_level_for_uses(struct ctl *ctl)
 	return code;
 }
 
-static struct path describe_invited(const struct key_line *line)
+static struct fixed_string describe_invited(const struct key_line *line)
 {
 	if (line->member != 0)
-		return path_format("member %" PRIu64 " once", line->member);
-	return line->extra_uses > 0 ? path_format("%u client hosts", line->extra_uses + 1) : path_format("a client host once");
+		return string_format("member %" PRIu64 " once", line->member);
+	return line->extra_uses > 0 ? string_format("%u client hosts", line->extra_uses + 1) : string_format("a client host once");
 }
 
 static void print_token(const struct invite *invite, const struct key *secret, uint64_t ttl_ms)

@@ -78,7 +78,7 @@ static int read_token(const char *argument, struct token *ret)
 /* Returns a descriptor of the configuration's directory with an exclusive lock, or -1. */
 static int lock_directory(const char *config_path)
 {
-	const struct path path = path_beside(config_path, ".");
+	const struct fixed_string path = path_beside(config_path, ".");
 	int fd = access(path.text, W_OK) == 0 ? open(path.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
 	if (fd < 0) {
 		ctl_note("cannot write to %s: %s%s", path_folder(config_path).text, strerror(errno),
@@ -224,7 +224,7 @@ static int report_other_cluster(const struct previous_setup *previous, int code)
 		member = &previous->config.members[k];
 		if (!directory_has_files(member->data))
 			continue;
-		const struct path data = path_quote(member->data);
+		const struct fixed_string data = shell_quote(member->data);
 		if (hosts_is_usual(previous->config_path))
 			(void)fprintf(stderr, "     systemctl stop raft@%" PRIu64 "\n", member->id);
 		(void)fprintf(stderr, "     mv %s/* \"$(mktemp -d %s/../old-XXXXXX)\"\n", data.text, data.text);

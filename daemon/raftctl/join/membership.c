@@ -29,7 +29,7 @@ static int change_membership(struct ctl *ctl, const struct kv_change *change)
 					.size = (uint32_t)kv_change_size(change),
 					.write = true,
 					.handles_rejection = true};
-	struct path why = path_format("the change was not committed in time. Check that all members run");
+	struct fixed_string why = string_format("the change was not committed in time. Check that all members run");
 	uint64_t until_us = ctl_deadline_us(ctl);
 	kv_change_encode(body, change);
 	do {
@@ -44,7 +44,7 @@ static int change_membership(struct ctl *ctl, const struct kv_change *change)
 		if (code != CTL_OK)
 			return code;
 		if (ctl->answer.answer == KV_ANSWER_REFUSED)
-			why = path_format("%.*s", (int)ctl->answer.size, (const char *)ctl->answer.data);
+			why = string_format("%.*s", (int)ctl->answer.size, (const char *)ctl->answer.data);
 	} while (ctl_pause(until_us));
 	const char *verb = change->type == KV_CHANGE_REMOVE ? "remove" : change->type == KV_CHANGE_ADD ? "add" : "promote";
 	return ctl_fail(CTL_FAILED, "cannot %s member %" PRIu64 ": %s", verb, change->id, why.text);

@@ -56,7 +56,7 @@ uint64_t ctl_data_owner(const struct ctl *ctl)
 int ctl_data_hold(const char *directory, int *ret_fd)
 {
 	*ret_fd = -1;
-	int fd = open(path_format("%s/lock", directory).text, O_RDONLY | O_CLOEXEC);
+	int fd = open(string_format("%s/lock", directory).text, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		/* No member has used the directory, or it is unreadable. Opening the disk reports the second case. */
 		return CTL_OK;

@@ -71,8 +71,8 @@ int ctl_sync_parent(const char *path) __attribute__((warn_unused_result));
 struct replacement {
 	const char *directory;
 	bool in_place;
-	struct path fresh; /* The caller writes the new files into this empty directory. */
-	struct path aside; /* The old files are moved to this directory. */
+	struct fixed_string fresh; /* The caller writes the new files into this empty directory. */
+	struct fixed_string aside; /* The old files are moved to this directory. */
 };
 
 /* Creates the directory for the new files on the same file system, after removing the remains of an interrupted attempt. Prints any error

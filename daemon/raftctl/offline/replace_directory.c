@@ -30,7 +30,7 @@ static bool is_mount_point(const char *directory)
 		return (info.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 	/* Linux before 5.8 does not report mount points in statx, so the directory's device is compared with its parent's. That
 	 * comparison misses bind mounts. */
-	return stat(directory, &here) == 0 && stat(path_format("%s/..", directory).text, &above) == 0 && here.st_dev != above.st_dev;
+	return stat(directory, &here) == 0 && stat(string_format("%s/..", directory).text, &above) == 0 && here.st_dev != above.st_dev;
 }
 
 /* Creates the directory with the owner and mode of `like`. Returns 0 or a negative errno. */
@@ -59,8 +59,8 @@ static int remove_directory(const char *directory)
 int replace_begin(const char *directory, struct replacement *ret)
 {
 	*ret = (struct replacement){.directory = directory, .in_place = is_mount_point(directory)};
-	ret->aside = path_format(ret->in_place ? "%s/" ASIDE_NAME : "%s." ASIDE_NAME, directory);
-	ret->fresh = path_format(ret->in_place ? "%s/" WRITING_NAME : "%s." INSTALLING_NAME, directory);
+	ret->aside = string_format(ret->in_place ? "%s/" ASIDE_NAME : "%s." ASIDE_NAME, directory);
+	ret->fresh = string_format(ret->in_place ? "%s/" WRITING_NAME : "%s." INSTALLING_NAME, directory);
 	if (access(ret->aside.text, F_OK) == 0)
 		return ctl_fail(CTL_FAILED, "%s already exists, from an earlier recovery. Move it elsewhere, and try again",
 				ret->aside.text);
@@ -185,7 +185,7 @@ static int move_all(int directory)
 static int replace_files(const char *path)
 {
 	int directory = open_directory(AT_FDCWD, path);
-	int r = directory < 0 ? directory : make_directory(path_format("%s/" STORAGE_CLOSED_NAME, path).text, path);
+	int r = directory < 0 ? directory : make_directory(string_format("%s/" STORAGE_CLOSED_NAME, path).text, path);
 	if (r == -EEXIST)
 		r = 0; /* The directory for the old files is left over from an interrupted recovery. */
 	if (r == 0 && fsync(directory) < 0)
@@ -199,7 +199,7 @@ static int replace_files(const char *path)
 
 bool replace_is_interrupted(const char *directory)
 {
-	return path_exists(path_format("%s/" STORAGE_CLOSED_NAME, directory));
+	return path_exists(string_format("%s/" STORAGE_CLOSED_NAME, directory));
 }
 
 int replace_resume(const char *directory)

@@ -22,17 +22,17 @@ static bool exchange(struct bridge_connection *connection, const char *request, 
 	return size == 0 && reply->len > 0;
 }
 
-static int parse_reply(const char *reply, json_t **ret, struct path *why)
+static int parse_reply(const char *reply, json_t **ret, struct fixed_string *why)
 {
 	static const char end_of_head[] = "\r\n\r\n";
 	const char *status = strchr(reply, ' ');
 	const char *body = strstr(reply, end_of_head);
-	*why = path_format("the agent's reply is incomplete; see 'systemctl status raft-agent'");
+	*why = string_format("the agent's reply is incomplete; see 'systemctl status raft-agent'");
 	if (status == NULL || body == NULL)
 		return CTL_FAILED;
 	body += strlen(end_of_head);
 	if (!begins(status, " 200 ")) {
-		*why = path_format("%.*s", (int)strcspn(body, "\n"), body);
+		*why = string_format("%.*s", (int)strcspn(body, "\n"), body);
 		return CTL_FAILED;
 	}
 	if (ret == NULL)
@@ -41,18 +41,18 @@ static int parse_reply(const char *reply, json_t **ret, struct path *why)
 	return *ret != NULL ? CTL_OK : CTL_FAILED;
 }
 
-int agent_request(const struct ctl *ctl, const char *request, json_t **ret, struct path *why)
+int agent_request(const struct ctl *ctl, const char *request, json_t **ret, struct fixed_string *why)
 {
-	const struct path path = path_beside(connection_path(&ctl->options), "agent.sock");
+	const struct fixed_string path = path_beside(connection_path(&ctl->options), "agent.sock");
 	struct bridge_connection connection = {.fd = -1};
 	if (!connection_open(&connection, &(struct ctl_options){.socket_path = path.text})) {
-		*why = path_format("%s. Install the package raft-kv-agent, and run 'systemctl enable --now raft-agent'",
-				   connection.error_text);
+		*why = string_format("%s. Install the package raft-kv-agent, and run 'systemctl enable --now raft-agent'",
+				     connection.error_text);
 		return CTL_UNREACHABLE;
 	}
 	connection_limit(&connection, ctl_local_wait_ms(ctl));
 	struct file_text reply = {0};
-	*why = path_format("the agent does not reply; see 'systemctl status raft-agent'");
+	*why = string_format("the agent does not reply; see 'systemctl status raft-agent'");
 	int code = exchange(&connection, request, &reply) ? parse_reply(reply.bytes, ret, why) : CTL_TIMEOUT;
 	connection_close(&connection);
 	free(reply.bytes);
@@ -61,16 +61,16 @@ int agent_request(const struct ctl *ctl, const char *request, json_t **ret, stru
 
 int agent_ask(const struct ctl *ctl, const char *request, json_t **ret)
 {
-	struct path why;
+	struct fixed_string why;
 	int code = agent_request(ctl, request, ret, &why);
 	if (code != CTL_OK)
 		ctl_note("%s", why.text);
 	return code;
 }
 
-struct path agent_escape(const char *text)
+struct fixed_string agent_escape(const char *text)
 {
-	struct path escaped = {""};
+	struct fixed_string escaped = {""};
 	for (size_t at = 0; *text != '\0' && at + sizeof "%00" <= sizeof escaped.text; text++)
 		at += (size_t)snprintf(escaped.text + at, sizeof "%00", isalnum((uint8_t)*text) ? "%c" : "%%%02X", (uint8_t)*text);
 	return escaped;

@@ -14,11 +14,11 @@
 
 /* `request` is a method and a path. If the reply matters, *ret gets its JSON, which the caller releases. Returns an exit status, and
  * describes a failure in *why. */
-int agent_request(const struct ctl *ctl, const char *request, json_t **ret, struct path *why);
+int agent_request(const struct ctl *ctl, const char *request, json_t **ret, struct fixed_string *why);
 /* Works like agent_request, but prints the failure. */
 int agent_ask(const struct ctl *ctl, const char *request, json_t **ret);
 /* Escapes a text for a URL. */
-struct path agent_escape(const char *text);
+struct fixed_string agent_escape(const char *text);
 /* Returns a string of a reply, or "". */
 const char *agent_text(const json_t *object, const char *key);
 

@@ -71,7 +71,7 @@ int ctl_service_allow(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "--off needs the names that %s may no longer register", application);
 	if (getgrnam(app_group(application).text) == NULL)
 		ctl_note("nothing on this host has access to an application named %s yet; see 'raftctl app list'", application);
-	const struct path path = services_path(ctl, path_format("%s.allow", application).text);
+	const struct fixed_string path = services_path(ctl, string_format("%s.allow", application).text);
 	json_t *names = json_array();
 	int code = read_names(path.text, names);
 	if (code == CTL_OK && ctl->n_arguments > 1)

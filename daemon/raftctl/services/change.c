@@ -9,9 +9,9 @@
 #include <string.h>
 #include <unistd.h>
 
-struct path services_path(const struct ctl *ctl, const char *file)
+struct fixed_string services_path(const struct ctl *ctl, const char *file)
 {
-	return path_format("%sservices/%s", path_folder(ctl->options.config_path).text, file);
+	return string_format("%sservices/%s", path_folder(ctl->options.config_path).text, file);
 }
 
 bool services_is_name(const char *name)

@@ -5,7 +5,7 @@
 #include "daemon/raftctl/services/agent_client.h"
 
 /* Returns the path of a file in the folder of definitions, which is beside raft.conf. */
-struct path services_path(const struct ctl *ctl, const char *file);
+struct fixed_string services_path(const struct ctl *ctl, const char *file);
 /* Names become file names, so they are stricter than those that a client may register. */
 bool services_is_name(const char *name);
 int services_check_name(const char *name);

@@ -12,9 +12,9 @@
 
 #define CHECK_INTERVAL "5s"
 
-static struct path file_name(const char *id)
+static struct fixed_string file_name(const char *id)
 {
-	return path_format("%s.raftctl.json", id);
+	return string_format("%s.raftctl.json", id);
 }
 
 /* Both functions return NULL if a text is not UTF-8. An empty host in a check means the instance's address, which may change. */
@@ -26,10 +26,12 @@ static json_t *build_checks(const struct ctl_options *options, uint64_t port)
 	if (options->unit != NULL)
 		r |= json_array_append_new(checks, json_pack("{ss}", "unit", options->unit));
 	if (options->http != NULL) {
-		const struct path origin = options->http[0] == '/' ? path_format("http://:%" PRIu64, port) : (struct path){""};
+		const struct fixed_string origin =
+			options->http[0] == '/' ? string_format("http://:%" PRIu64, port) : (struct fixed_string){""};
 		r |= json_array_append_new(checks, json_pack("{ss+ ss}", "http", origin.text, options->http, "interval", interval));
 	} else if (port != 0 && !options->no_tcp) {
-		r |= json_array_append_new(checks, json_pack("{ss ss}", "tcp", path_format(":%" PRIu64, port).text, "interval", interval));
+		r |= json_array_append_new(checks,
+					   json_pack("{ss ss}", "tcp", string_format(":%" PRIu64, port).text, "interval", interval));
 	}
 	if (r == 0)
 		return checks;
@@ -99,7 +101,7 @@ static int check_accepted(const struct ctl *ctl, const char *id)
 /* After a failure, the file has its previous text. */
 static int install(struct ctl *ctl, const char *id, const char *text)
 {
-	const struct path path = services_path(ctl, file_name(id).text);
+	const struct fixed_string path = services_path(ctl, file_name(id).text);
 	struct file_text before = {0};
 	int code = services_read_file(path.text, &before);
 	if (code == CTL_OK)
@@ -109,23 +111,23 @@ static int install(struct ctl *ctl, const char *id, const char *text)
 	if (code == CTL_OK)
 		code = check_accepted(ctl, id);
 	if (code != CTL_OK && ctl->changed && services_set_file(ctl, path.text, before.bytes) == CTL_OK)
-		(void)agent_request(ctl, AGENT_RELOAD, NULL, &(struct path){""});
+		(void)agent_request(ctl, AGENT_RELOAD, NULL, &(struct fixed_string){""});
 	free(before.bytes);
 	return code;
 }
 
 /* Sets *ret to the reason why the instance is not in DNS, or to "". A check without a service belongs to the whole host. */
-static int find_failure(const struct ctl *ctl, const char *id, struct path *ret)
+static int find_failure(const struct ctl *ctl, const char *id, struct fixed_string *ret)
 {
 	json_t *checks = NULL, *check;
 	const char *check_id;
 	int code = agent_ask(ctl, AGENT_GET_OWN_CHECKS, &checks);
-	*ret = (struct path){""};
+	*ret = (struct fixed_string){""};
 	json_object_foreach (checks, check_id, check) {
 		const char *service = agent_text(check, "ServiceID"), *output = agent_text(check, "Output");
 		bool applies = service[0] == '\0' || strcmp(service, id) == 0;
 		if (applies && strcmp(agent_text(check, "Status"), check_status_name(CHECK_CRITICAL)) == 0) {
-			*ret = path_format("%s", output[0] != '\0' ? output : agent_text(check, "Name"));
+			*ret = string_format("%s", output[0] != '\0' ? output : agent_text(check, "Name"));
 			break;
 		}
 	}
@@ -136,7 +138,7 @@ static int find_failure(const struct ctl *ctl, const char *id, struct path *ret)
 /* A failing check is no error, because a service is often added before it starts. */
 static int report_added(const struct ctl *ctl, const char *id, const json_t *status)
 {
-	struct path failure;
+	struct fixed_string failure;
 	uint64_t deadline_us = ctl_deadline_us(ctl);
 	do {
 		int code = find_failure(ctl, id, &failure);
@@ -192,7 +194,7 @@ int ctl_service_remove(struct ctl *ctl)
 		code = is_registered(ctl, id, &remains);
 	/* The agent removes a registration over HTTP, and otherwise names the file that defines the instance. */
 	if (code == CTL_OK && remains)
-		code = agent_ask(ctl, path_format("PUT /v1/agent/service/deregister/%s", agent_escape(id).text).text, NULL);
+		code = agent_ask(ctl, string_format("PUT /v1/agent/service/deregister/%s", agent_escape(id).text).text, NULL);
 	if (code != CTL_OK)
 		return code;
 	ctl->changed |= remains;

@@ -8,7 +8,8 @@ static int read_maintenance(const struct ctl *ctl, const char *id, json_t **ret)
 {
 	json_t *checks = NULL;
 	int code = agent_ask(ctl, AGENT_GET_OWN_CHECKS, &checks);
-	const struct path check_id = id != NULL ? path_format(SERVICE_MAINTENANCE_PREFIX "%s", id) : path_format(NODE_MAINTENANCE_ID);
+	const struct fixed_string check_id =
+		id != NULL ? string_format(SERVICE_MAINTENANCE_PREFIX "%s", id) : string_format(NODE_MAINTENANCE_ID);
 	json_t *check = json_object_get(checks, check_id.text);
 	*ret = check != NULL ? json_incref(check) : json_null();
 	json_decref(checks);
@@ -17,10 +18,12 @@ static int read_maintenance(const struct ctl *ctl, const char *id, json_t **ret)
 
 static int set_maintenance(const struct ctl *ctl, const char *id)
 {
-	const struct path route = id != NULL ? path_format("service/maintenance/%s", agent_escape(id).text) : path_format("maintenance");
-	const struct path reason = agent_escape(ctl->options.reason != NULL ? ctl->options.reason : "maintenance");
+	const struct fixed_string route =
+		id != NULL ? string_format("service/maintenance/%s", agent_escape(id).text) : string_format("maintenance");
+	const struct fixed_string reason = agent_escape(ctl->options.reason != NULL ? ctl->options.reason : "maintenance");
 	return agent_ask(
-		ctl, path_format("PUT /v1/agent/%s?enable=%s&reason=%s", route.text, ctl->options.off ? "false" : "true", reason.text).text,
+		ctl,
+		string_format("PUT /v1/agent/%s?enable=%s&reason=%s", route.text, ctl->options.off ? "false" : "true", reason.text).text,
 		NULL);
 }
 

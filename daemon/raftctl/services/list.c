@@ -9,14 +9,14 @@
 
 enum { COLUMN_SERVICE, COLUMN_HOST, COLUMN_INSTANCE, COLUMN_ADDRESS, COLUMN_PORT, COLUMN_STATUS, N_COLUMNS };
 
-static struct path cell(const json_t *instance, unsigned column)
+static struct fixed_string cell(const json_t *instance, unsigned column)
 {
 	static const char *const fields[N_COLUMNS] = {"name", "node", "id", "address", "port", "status"};
-	struct path text;
+	struct fixed_string text;
 	if (column == COLUMN_PORT)
-		return path_format("%" JSON_INTEGER_FORMAT, json_integer_value(json_object_get(instance, fields[column])));
+		return string_format("%" JSON_INTEGER_FORMAT, json_integer_value(json_object_get(instance, fields[column])));
 	if (column == COLUMN_STATUS && json_is_true(json_object_get(instance, "drained")))
-		return path_format("drained");
+		return string_format("drained");
 	copy_printable(text.text, sizeof text.text, agent_text(instance, fields[column]));
 	return text;
 }
@@ -29,7 +29,7 @@ static void print_row(const json_t *instance, const size_t widths[N_COLUMNS])
 	for (size_t k = 0; k < json_array_size(tags); k++)
 		ctl_add_word(stdout, json_string_value(json_array_get(tags, k)), json_string_length(json_array_get(tags, k)));
 	puts(json_array_size(tags) == 0 ? " -" : "");
-	struct path reason;
+	struct fixed_string reason;
 	copy_printable(reason.text, sizeof reason.text, agent_text(instance, "reason"));
 	if (reason.text[0] != '\0')
 		printf("  %s\n", reason.text);

@@ -15,11 +15,11 @@ static json_t *find_problems(const struct ctl *ctl)
 {
 	json_t *problems = json_array(), *status = NULL, *reason;
 	const char *file;
-	struct path why;
+	struct fixed_string why;
 	int code = agent_request(ctl, AGENT_GET_STATUS, &status, &why);
-	const struct path folder = services_path(ctl, "");
+	const struct fixed_string folder = services_path(ctl, "");
 	if (code == CTL_UNREACHABLE && directory_has_files(folder.text))
-		add_problem(problems, "not published", path_format("%s has files, but raftctl %s", folder.text, why.text).text);
+		add_problem(problems, "not published", string_format("%s has files, but raftctl %s", folder.text, why.text).text);
 	/* The agent rejects an operator who has a credential, but is in none of its groups. That is no problem of the agent. */
 	if (code == CTL_TIMEOUT)
 		add_problem(problems, "stuck", why.text);
@@ -27,7 +27,7 @@ static json_t *find_problems(const struct ctl *ctl)
 	add_problem(problems, "not published", agent_text(status, "publish_problem"));
 	add_problem(problems, "units", agent_text(status, "units_problem"));
 	json_object_foreach (json_object_get(status, "rejected_files"), file, reason)
-		add_problem(problems, "definition", path_format("%s%s: %s", folder.text, file, json_string_value(reason)).text);
+		add_problem(problems, "definition", string_format("%s%s: %s", folder.text, file, json_string_value(reason)).text);
 	json_decref(status);
 	return problems;
 }

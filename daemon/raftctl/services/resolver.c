@@ -25,7 +25,7 @@ static bool is_active(const struct ctl *ctl, const char *unit)
 
 static int set_resolved(struct ctl *ctl, bool is_on)
 {
-	if (path_exists(path_format(LINK_UNIT_ENABLED)) == is_on && is_active(ctl, LINK_UNIT) == is_on)
+	if (path_exists(string_format(LINK_UNIT_ENABLED)) == is_on && is_active(ctl, LINK_UNIT) == is_on)
 		return CTL_OK;
 	ctl->changed = true;
 	return units_run("systemctl", (const char *[]){is_on ? "enable" : "disable", "--quiet", "--now", LINK_UNIT, NULL});

@@ -14,7 +14,7 @@
 /* A host with its own credentials. Hosts share only the cluster key, which is not in this struct. */
 struct host {
 	struct host_entry host_entry;
-	struct path folder; /* The host's files are written to this folder. */
+	struct fixed_string folder; /* The host's files are written to this folder. */
 	unsigned n_keys;
 	struct key_line lines[HOST_KEYS_MAX];
 	struct key_pair pairs[HOST_KEYS_MAX];
@@ -24,8 +24,8 @@ struct host {
 
 static int make_folder(const struct host_files *files, struct host *host)
 {
-	const struct path hosts = path_beside(files->config_path, "hosts");
-	host->folder = host->host_entry.here ? path_folder(files->config_path) : path_format("%s/%s/", hosts.text, host->host_entry.host);
+	const struct fixed_string hosts = path_beside(files->config_path, "hosts");
+	host->folder = host->host_entry.here ? path_folder(files->config_path) : string_format("%s/%s/", hosts.text, host->host_entry.host);
 	if (host->host_entry.here)
 		return CTL_OK;
 	int code = file_make_directory(hosts.text, 0700);
@@ -59,15 +59,16 @@ static int write_key(const struct host_files *files, const struct host *host, en
 {
 	static const char *const owners[] = {
 		[KEY_CLUSTER] = "all members", [KEY_CLIENT] = "programs on this host", [KEY_OPERATOR] = "operators on this host"};
-	const struct path about = role == KEY_MEMBER ? path_format("member %" PRIu64 " of cluster %s", member, files->cluster_name)
-						     : path_format("%s of cluster %s", owners[role], files->cluster_name);
+	const struct fixed_string about = role == KEY_MEMBER
+						  ? string_format("member %" PRIu64 " of cluster %s", member, files->cluster_name)
+						  : string_format("%s of cluster %s", owners[role], files->cluster_name);
 	return keyfiles_write_private(host->folder.text, keyfiles_name(role, member).text, about.text, pair, files->replace);
 }
 
 static int write_host(const struct host_files *files, const struct host *host, const struct key_pair *cluster,
 		      const struct file_text *authorized)
 {
-	const struct path conf = path_format("%sraft.conf", host->folder.text);
+	const struct fixed_string conf = string_format("%sraft.conf", host->folder.text);
 	if (host->host_entry.here && files->replace)
 		keyfiles_remove_members(host->folder.text);
 	int code = host->host_entry.n_members > 0 ? write_key(files, host, KEY_CLUSTER, 0, cluster) : CTL_OK;
@@ -78,7 +79,7 @@ static int write_host(const struct host_files *files, const struct host *host, c
 	if (code == CTL_OK && host->lines[host->n_keys - 1].role != KEY_OPERATOR)
 		code = write_key(files, host, KEY_OPERATOR, 0, NULL);
 	if (code == CTL_OK)
-		code = keyfiles_write_authorized(path_format("%sauthorized_keys", host->folder.text).text, authorized, files->replace);
+		code = keyfiles_write_authorized(string_format("%sauthorized_keys", host->folder.text).text, authorized, files->replace);
 	if (code == CTL_OK && !host->host_entry.here)
 		code = file_write(&(struct new_file){.path = conf.text, .mode = 0644, .replace = files->replace}, &files->conf);
 	return code;
@@ -185,7 +186,7 @@ int host_files_write_host(const struct host_files *files, struct key_list *list,
 	if (code == CTL_OK)
 		code = make_folder(files, &host);
 	/* The keys of an earlier run are not overwritten, because the operator may not have copied them yet. */
-	if (code == CTL_OK && !files->replace && path_exists(path_format("%sauthorized_keys", host.folder.text)))
+	if (code == CTL_OK && !files->replace && path_exists(string_format("%sauthorized_keys", host.folder.text)))
 		code = ctl_fail(CTL_FAILED, "%s has credentials from an earlier run. Delete the folder, or add --force", host.folder.text);
 	if (code == CTL_OK)
 		code = make_keys(&host, has_member);
@@ -207,7 +208,7 @@ int host_files_write_host(const struct host_files *files, struct key_list *list,
 
 unsigned host_files_print_copy(const struct host_files *files, bool in_use, unsigned step)
 {
-	const struct path folder = path_beside(files->config_path, "hosts");
+	const struct fixed_string folder = path_beside(files->config_path, "hosts");
 	const struct host_list *host_list = &files->host_list;
 	if (host_list->n == 1 && host_list->entries[0].here)
 		return step;
@@ -216,7 +217,7 @@ unsigned host_files_print_copy(const struct host_files *files, bool in_use, unsi
 		      : "%u. Install the package on each host, then copy its files to it:\n",
 	       step);
 	for (const struct host_entry *host_entry = host_list->entries; host_entry < host_list->entries + host_list->n; host_entry++) {
-		const struct path target = hosts_target(host_entry->host);
+		const struct fixed_string target = hosts_target(host_entry->host);
 		if (!host_entry->here && in_use)
 			printf("     scp -p %s:" CTL_CONFIG_FOLDER "raft.conf %s/%s/raft.conf.old\n", target.text, folder.text,
 			       host_entry->host);

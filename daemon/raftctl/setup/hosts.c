@@ -85,9 +85,9 @@ void hosts_print_unusual(const char *config_path)
 		       config_path, config_path);
 }
 
-struct path hosts_target(const char *host)
+struct fixed_string hosts_target(const char *host)
 {
-	return path_format(strchr(host, ':') != NULL ? "'root@[%s]'" : "root@%s", host);
+	return string_format(strchr(host, ':') != NULL ? "'root@[%s]'" : "root@%s", host);
 }
 
 /* Ports ----------------------------------------------------------------------------------------------- */

@@ -41,7 +41,7 @@ bool hosts_is_here(const char *endpoint);
 bool hosts_has_member(const struct config_member *member); /* true if the member runs on this host */
 
 /* Returns root@HOST for an scp command, with brackets around an IPv6 address. */
-struct path hosts_target(const char *host);
+struct fixed_string hosts_target(const char *host);
 
 struct ports {
 	/* The last element is always false, so that a search for the end of a range stops there. */

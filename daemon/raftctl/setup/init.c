@@ -146,7 +146,7 @@ static bool is_set_up(const struct previous_setup *previous, const char *name, c
 
 static void print_unchanged(const struct previous_setup *previous, bool force)
 {
-	const struct path hosts = path_beside(previous->config_path, "hosts");
+	const struct fixed_string hosts = path_beside(previous->config_path, "hosts");
 	printf("%s already describes this cluster, so nothing was changed.\n", previous->config_path);
 	if (path_exists(hosts))
 		printf("The files for the other hosts are still in %s.\n", hosts.text);

@@ -102,7 +102,7 @@ static unsigned print_spread_by_host(const struct host_list *host_list, const ch
 		print_copy(host_entry, folder);
 		for (unsigned j = 0; j < host_entry->n_members; j++)
 			printf("     %s%s --key %sprivate/member-%" PRIu64 ".key reload --id %" PRIu64 "\n",
-			       host_entry->here ? "" : path_format("ssh root@%s ", host_entry->host).text, raftctl, folder,
+			       host_entry->here ? "" : string_format("ssh root@%s ", host_entry->host).text, raftctl, folder,
 			       host_entry->member_ids[j], host_entry->member_ids[j]);
 	}
 	return step + 1;
@@ -119,8 +119,8 @@ unsigned key_print_spread(const struct key_list *list, unsigned step)
 		return step + 1;
 	}
 	hosts_find(&list->ctl->config, &host_list);
-	const struct path folder = path_folder(config_path);
-	const struct path raftctl = path_format(hosts_is_usual(config_path) ? "raftctl" : "raftctl --config %s", config_path);
+	const struct fixed_string folder = path_folder(config_path);
+	const struct fixed_string raftctl = string_format(hosts_is_usual(config_path) ? "raftctl" : "raftctl --config %s", config_path);
 	return has_operator_key(list) ? print_spread_as_operator(&host_list, folder.text, raftctl.text, step)
 				      : print_spread_by_host(&host_list, folder.text, raftctl.text, step);
 }

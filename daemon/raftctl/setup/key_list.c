@@ -126,7 +126,8 @@ enum key_lists key_lists_compare(struct ctl *ctl)
 /* Makes new connections use this member's private key. Returns false if this host lacks that key, or if --key was given. */
 static bool use_member_key(struct key_list *list, uint64_t id)
 {
-	const struct path path = path_beside(list->ctl->options.config_path, path_format("private/member-%" PRIu64 ".key", id).text);
+	const struct fixed_string path =
+		path_beside(list->ctl->options.config_path, string_format("private/member-%" PRIu64 ".key", id).text);
 	if (list->has_key_option || access(path.text, R_OK) != 0)
 		return false;
 	list->key_path = path;
@@ -209,7 +210,7 @@ static bool has_list_in_data(const struct ctl *ctl)
 	for (unsigned k = 0; k < ctl->known.n_members; k++) {
 		const struct config_member *member = &ctl->known.members[k];
 		struct keyring *ring = NULL;
-		if (member->data[0] == '\0' || access(path_format("%s/lock", member->data).text, R_OK) != 0 ||
+		if (member->data[0] == '\0' || access(string_format("%s/lock", member->data).text, R_OK) != 0 ||
 		    ctl_data_read_keys(ctl, member->data, member->id, &ring) != CTL_OK || ring == NULL)
 			continue;
 		(void)keyring_free(ring);

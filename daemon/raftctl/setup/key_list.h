@@ -31,7 +31,7 @@ struct key_list {
 	/* the list of keys in effect: the newest list from the Raft log, or else the list from authorized_keys */
 	const struct keyring *ring;
 	bool has_key_option; /* The command line has --key. */
-	struct path key_path;
+	struct fixed_string key_path;
 };
 
 /* Reads raft.conf and authorized_keys, and asks the members for their lists. Call key_list_close afterwards, also after an error. */

@@ -13,12 +13,12 @@
 #include <unistd.h>
 
 struct fresh {
-	struct key_line line;	/* The key gets this line in authorized_keys. */
-	struct path name;	/* for example "member-1.key" */
-	struct path path;	/* The new key is written to this file. */
-	struct path final_path; /* The programs read the key from this file. */
-	bool has_old_key;	/* This host already has a key for the role. */
-	bool is_pending;	/* The key stays in a ".new" file until the members know it. */
+	struct key_line line;		/* The key gets this line in authorized_keys. */
+	struct fixed_string name;	/* for example "member-1.key" */
+	struct fixed_string path;	/* The new key is written to this file. */
+	struct fixed_string final_path; /* The programs read the key from this file. */
+	bool has_old_key;		/* This host already has a key for the role. */
+	bool is_pending;		/* The key stays in a ".new" file until the members know it. */
 	/* This host can add the new key itself, or has done so: to the key list in the log, or to a member's authorized_keys. */
 	bool is_listed;
 	bool is_encrypted; /* The old key is stored encrypted, and systemd decrypts it for the member. */
@@ -40,7 +40,7 @@ static int parse(const struct ctl *ctl, struct fresh *ret)
 	if (ret->line.role == KEY_CLIENT && strcmp(ctl->arguments[0], "bridge") != 0)
 		return ctl_fail(CTL_USAGE, "clients have their keys on their own hosts. There, run: raftctl key new bridge");
 	ret->name = keyfiles_name(ret->line.role, ret->line.member);
-	ret->final_path = path_format("%sprivate/%s", path_folder(ctl->options.config_path).text, ret->name.text);
+	ret->final_path = string_format("%sprivate/%s", path_folder(ctl->options.config_path).text, ret->name.text);
 	return key_parse_names(ctl, at, &ret->line);
 }
 
@@ -75,7 +75,7 @@ static int name_key(const struct key_list *list, struct fresh *fresh)
 /* Fails if the old key exists only in encrypted form. The member would go on using the encrypted key and ignore the new key. */
 static int check_encrypted(struct fresh *fresh)
 {
-	const struct path path = path_format("%s.encrypted", fresh->final_path.text);
+	const struct fixed_string path = string_format("%s.encrypted", fresh->final_path.text);
 	fresh->is_encrypted = path_exists(path);
 	if (fresh->is_encrypted && !fresh->has_old_key)
 		return ctl_fail(CTL_FAILED, "%s is in use. Decrypt it first, as raft-kv-security(7) says under \"Encrypt private keys\"",
@@ -101,15 +101,16 @@ static int write_key(const struct key_list *list, struct fresh *fresh)
 	 * would use that key at once. The members would reject its connections, so raftctl could not tell them to reload
 	 * authorized_keys. */
 	fresh->is_pending = fresh->has_old_key || (fresh->line.role == KEY_OPERATOR && list->is_member_host && !list->in_log);
-	fresh->path = path_format("%s%s", fresh->final_path.text, fresh->is_pending ? ".new" : "");
+	fresh->path = string_format("%s%s", fresh->final_path.text, fresh->is_pending ? ".new" : "");
 	int code = name_key(list, fresh);
 	if (code == CTL_OK)
 		code = keyfiles_make_pair(&pair);
 	if (code != CTL_OK)
 		return code;
 	fresh->line.key = pair.public_key;
-	const struct path file = path_format("%s%s", fresh->name.text, fresh->is_pending ? ".new" : "");
-	const struct path about = path_format("%.*s of cluster %s", (int)strcspn(file.text, "."), file.text, ctl->config.cluster_name);
+	const struct fixed_string file = string_format("%s%s", fresh->name.text, fresh->is_pending ? ".new" : "");
+	const struct fixed_string about =
+		string_format("%.*s of cluster %s", (int)strcspn(file.text, "."), file.text, ctl->config.cluster_name);
 	/* The new key may replace a placeholder file that holds no key. */
 	code = keyfiles_write_private(path_folder(ctl->options.config_path).text, file.text, about.text, &pair, !fresh->is_pending);
 	explicit_bzero(&pair, sizeof pair);
@@ -227,7 +228,7 @@ static void print_steps(const struct key_list *list, const struct fresh *fresh)
 /* If an earlier command left a ".new" key file, prints the instructions for that key again, because the operator may have lost them. */
 static void print_pending(const struct key_list *list, struct fresh *fresh)
 {
-	const struct path name = path_format("%s.new", fresh->name.text);
+	const struct fixed_string name = string_format("%s.new", fresh->name.text);
 	bool found = false;
 	if (!fresh->is_pending || keyfiles_read_public(list->ctl->options.config_path, name.text, &fresh->line.key, &found) != CTL_OK ||
 	    !found)

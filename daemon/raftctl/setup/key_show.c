@@ -182,7 +182,7 @@ static void show_private(const struct key_list *list, struct json *json, const c
 
 static int show_all_private(const struct key_list *list, struct json *json)
 {
-	const struct path path = path_beside(list->ctl->options.config_path, "private");
+	const struct fixed_string path = path_beside(list->ctl->options.config_path, "private");
 	const char *folder = path.text;
 	struct dirent **entries = NULL;
 	struct key key;

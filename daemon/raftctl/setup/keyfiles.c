@@ -12,10 +12,10 @@
 #include <string.h>
 #include <unistd.h>
 
-struct path keyfiles_name(enum key_role role, uint64_t member)
+struct fixed_string keyfiles_name(enum key_role role, uint64_t member)
 {
-	return role == KEY_MEMBER ? path_format("member-%" PRIu64 ".key", member)
-				  : path_format("%s.key", role == KEY_CLIENT ? "bridge" : key_role_name(role));
+	return role == KEY_MEMBER ? string_format("member-%" PRIu64 ".key", member)
+				  : string_format("%s.key", role == KEY_CLIENT ? "bridge" : key_role_name(role));
 }
 
 static int report_curve(int error)
@@ -61,11 +61,11 @@ int keyfiles_write_private(const char *folder, const char *name, const char *abo
 {
 	char text[1024] = "# This host has no such key. To make one: man raftctl, \"key new\".\n";
 	char private_text[KEY_TEXT_SIZE], public_text[KEY_TEXT_SIZE];
-	const struct path path = path_format("%sprivate/%s", folder, name);
+	const struct fixed_string path = string_format("%sprivate/%s", folder, name);
 	if (pair != NULL)
 		(void)snprintf(text, sizeof text, "# Private key of %.300s. Keep it secret.\n# The public key is %s\n%s\n", about,
 			       key_format(&pair->public_key, public_text), key_format(&pair->private_key, private_text));
-	int code = file_make_directory(path_format("%sprivate", folder).text, 0700);
+	int code = file_make_directory(string_format("%sprivate", folder).text, 0700);
 	if (code == CTL_OK)
 		code = file_write(&(struct new_file){.path = path.text, .mode = 0600, .replace = replace},
 				  &(struct file_text){text, strlen(text)});
@@ -76,7 +76,7 @@ int keyfiles_write_private(const char *folder, const char *name, const char *abo
 
 void keyfiles_remove_members(const char *folder)
 {
-	DIR *directory = opendir(path_format("%sprivate", folder).text);
+	DIR *directory = opendir(string_format("%sprivate", folder).text);
 	const struct dirent *entry = directory != NULL ? readdir(directory) : NULL;
 	for (; entry != NULL; entry = readdir(directory))
 		if (strncmp(entry->d_name, "member-", strlen("member-")) == 0)
@@ -88,7 +88,7 @@ void keyfiles_remove_members(const char *folder)
 
 int keyfiles_put_cluster_key_aside(const char *folder)
 {
-	const struct path path = path_format("%sprivate/cluster.key", folder), old = path_format("%s.old", path.text);
+	const struct fixed_string path = string_format("%sprivate/cluster.key", folder), old = string_format("%s.old", path.text);
 	if (!path_exists(path))
 		return CTL_OK;
 	if (path_exists(old))

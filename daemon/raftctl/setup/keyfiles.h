@@ -17,7 +17,7 @@ struct key_pair {
 };
 
 /* Returns the name of the private key's file for a role, for example "member-1.key". */
-struct path keyfiles_name(enum key_role role, uint64_t member);
+struct fixed_string keyfiles_name(enum key_role role, uint64_t member);
 
 int keyfiles_make_pair(struct key_pair *ret) __attribute__((warn_unused_result));
 

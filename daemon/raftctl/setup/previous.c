@@ -22,7 +22,7 @@
 /* A running member holds an exclusive lock on this file. */
 static bool is_locked(const char *directory)
 {
-	int fd = open(path_format("%s/lock", directory).text, O_RDONLY | O_CLOEXEC);
+	int fd = open(string_format("%s/lock", directory).text, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		return false;
 	bool locked = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
@@ -32,9 +32,9 @@ static bool is_locked(const char *directory)
 
 bool previous_has_key(const char *config_path, enum key_role role, uint64_t member)
 {
-	const struct path name = keyfiles_name(role, member);
-	return path_exists(path_beside(config_path, path_format("private/%s", name.text).text)) ||
-	       path_exists(path_beside(config_path, path_format("private/%s.encrypted", name.text).text));
+	const struct fixed_string name = keyfiles_name(role, member);
+	return path_exists(path_beside(config_path, string_format("private/%s", name.text).text)) ||
+	       path_exists(path_beside(config_path, string_format("private/%s.encrypted", name.text).text));
 }
 
 static struct keyring *read_authorized(const char *config_path)
@@ -138,7 +138,7 @@ static int copy_entry(const FTSENT *entry, const char *target)
 }
 
 /* Copies a file or a directory tree, if it exists. Symbolic links are followed, because their targets are about to be overwritten. */
-static int copy_tree(struct path source, const struct path *copies)
+static int copy_tree(struct fixed_string source, const struct fixed_string *copies)
 {
 	size_t folder_len = strlen(path_folder(source.text).text);
 	FTS *tree = fts_open((char *[]){source.text, NULL}, FTS_LOGICAL, NULL);
@@ -146,21 +146,21 @@ static int copy_tree(struct path source, const struct path *copies)
 		return ctl_out_of_memory();
 	int code = CTL_OK;
 	for (const FTSENT *entry = fts_read(tree); entry != NULL && code == CTL_OK; entry = fts_read(tree))
-		code = copy_entry(entry, path_format("%s/%s", copies->text, entry->fts_path + folder_len).text);
+		code = copy_entry(entry, string_format("%s/%s", copies->text, entry->fts_path + folder_len).text);
 	(void)fts_close(tree);
 	return code;
 }
 
-static int make_dated_directory(const char *config_path, struct path *ret)
+static int make_dated_directory(const char *config_path, struct fixed_string *ret)
 {
 	char name[64];
 	struct tm utc;
 	time_t now = time(NULL);
 	(void)strftime(name, sizeof name, "replaced-%Y%m%dT%H%M%SZ", gmtime_r(&now, &utc));
-	const struct path first = path_beside(config_path, name);
+	const struct fixed_string first = path_beside(config_path, name);
 	*ret = first;
 	for (unsigned k = 2; path_exists(*ret) && k <= COPIES_PER_SECOND_MAX; k++)
-		*ret = path_format("%s-%u", first.text, k);
+		*ret = string_format("%s-%u", first.text, k);
 	return file_make_directory(ret->text, 0700);
 }
 
@@ -185,10 +185,10 @@ int previous_save(struct previous_setup *previous)
 	}
 	if (previous->kind != PREVIOUS_CLUSTER)
 		return CTL_OK;
-	struct path copies;
+	struct fixed_string copies;
 	int code = make_dated_directory(path, &copies);
 	if (code == CTL_OK)
-		code = copy_tree(path_format("%s", path), &copies);
+		code = copy_tree(string_format("%s", path), &copies);
 	for (size_t k = 0; k < sizeof names / sizeof names[0] && code == CTL_OK; k++)
 		code = copy_tree(path_beside(path, names[k]), &copies);
 	if (code != CTL_OK)
@@ -203,10 +203,10 @@ void previous_print_undo(const struct previous_setup *previous)
 	const char *copies = previous->copies.text;
 	if (copies[0] == '\0')
 		return;
-	const struct path folder = path_folder(previous->config_path);
-	const struct path quoted = path_quote(folder.text[0] != '\0' ? folder.text : "./");
+	const struct fixed_string folder = path_folder(previous->config_path);
+	const struct fixed_string quoted = shell_quote(folder.text[0] != '\0' ? folder.text : "./");
 	printf("Copies of the previous files, including private keys, are in %s. To undo this command:\n", copies);
-	if (!path_exists(path_format("%s/authorized_keys", copies)))
+	if (!path_exists(string_format("%s/authorized_keys", copies)))
 		printf("     rm -f %sauthorized_keys %sprivate/*.key\n", quoted.text, quoted.text);
-	printf("     cp -rp %s/* %s\n", path_quote(copies).text, quoted.text);
+	printf("     cp -rp %s/* %s\n", shell_quote(copies).text, quoted.text);
 }

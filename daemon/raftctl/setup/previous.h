@@ -26,7 +26,7 @@ struct previous_setup {
 	struct config config;
 	const struct config_member *running;   /* A member that runs on this host, or NULL. */
 	const struct config_member *with_data; /* A member whose data directory on this host is not empty, or NULL. */
-	struct path copies;		       /* The directory that previous_save has filled, or "". */
+	struct fixed_string copies;	       /* The directory that previous_save has filled, or "". */
 };
 
 /* Reads the host's setup. It changes nothing. */

@@ -61,8 +61,8 @@ int start_disable_previous(const struct previous_setup *previous)
 	if (!hosts_is_usual(previous->config_path))
 		return CTL_OK;
 	for (unsigned k = 0; code == CTL_OK && k < previous->config.n_members; k++) {
-		const struct path unit = path_format("raft@%" PRIu64, previous->config.members[k].id);
-		if (lstat(path_format(ENABLED_MEMBERS_FOLDER "%s.service", unit.text).text, &(struct stat){0}) != 0)
+		const struct fixed_string unit = string_format("raft@%" PRIu64, previous->config.members[k].id);
+		if (lstat(string_format(ENABLED_MEMBERS_FOLDER "%s.service", unit.text).text, &(struct stat){0}) != 0)
 			continue;
 		code = run_systemctl((const char *[]){"--quiet", "disable", unit.text, NULL});
 		if (code == CTL_OK)
@@ -73,7 +73,7 @@ int start_disable_previous(const struct previous_setup *previous)
 
 int start_stop_member(uint64_t id)
 {
-	return run_systemctl((const char *[]){"stop", path_format("raft@%" PRIu64, id).text, NULL});
+	return run_systemctl((const char *[]){"stop", string_format("raft@%" PRIu64, id).text, NULL});
 }
 
 /* `member` is the member's unit, or NULL on a client host. */
@@ -98,9 +98,9 @@ int start_units(struct ctl *ctl, uint64_t id)
 {
 	char before[UNIT_STATES_SIZE];
 	char after[UNIT_STATES_SIZE];
-	const struct path unit = path_format("raft@%" PRIu64, id);
+	const struct fixed_string unit = string_format("raft@%" PRIu64, id);
 	if (!hosts_is_usual(ctl->options.config_path)) {
-		const struct path config = path_quote(ctl->options.config_path);
+		const struct fixed_string config = shell_quote(ctl->options.config_path);
 		printf("The systemd units do not use this file. Start the programs now:\n");
 		if (id != 0)
 			printf("     raftd --config %s --id %" PRIu64 "\n", config.text, id);

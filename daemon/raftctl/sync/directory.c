@@ -22,24 +22,24 @@
 #define PENDING_FILE "reload-pending"
 #define LOCK_WAIT_US 3000000U /* The command of a killed sync keeps the lock until it has been ended too. */
 
-static struct path inside(const struct sync_directory *directory, const char *name)
+static struct fixed_string inside(const struct sync_directory *directory, const char *name)
 {
-	return path_format("%s/%s", directory->place.pinned.text, name);
+	return string_format("%s/%s", directory->place.pinned.text, name);
 }
 
-static struct path in_version(const struct sync_directory *directory, uint64_t version, const char *name)
+static struct fixed_string in_version(const struct sync_directory *directory, uint64_t version, const char *name)
 {
-	return path_format("%s/" VERSION_PREFIX "%" PRIu64 "/%s", directory->place.pinned.text, version, name);
+	return string_format("%s/" VERSION_PREFIX "%" PRIu64 "/%s", directory->place.pinned.text, version, name);
 }
 
-static struct path candidate_name(const struct sync_directory *directory)
+static struct fixed_string candidate_name(const struct sync_directory *directory)
 {
-	return path_format(VERSION_PREFIX "%" PRIu64, directory->version + 1);
+	return string_format(VERSION_PREFIX "%" PRIu64, directory->version + 1);
 }
 
-struct path sync_directory_candidate(const struct sync_directory *directory)
+struct fixed_string sync_directory_candidate(const struct sync_directory *directory)
 {
-	return path_format("%s/%s", directory->place.path.text, candidate_name(directory).text);
+	return string_format("%s/%s", directory->place.path.text, candidate_name(directory).text);
 }
 
 /* Returns 0 unless the path begins with the name of a version. */
@@ -89,7 +89,7 @@ static int check_place(const struct sync_directory *directory, struct sync_probl
 
 int sync_directory_open(struct sync_directory *ret, const struct sync_settings *settings, struct sync_problem *problem)
 {
-	struct path target = {""};
+	struct fixed_string target = {""};
 	*ret = (struct sync_directory){.settings = settings, .lock = -1};
 	int code = sync_place_open(&ret->place, settings->directory, problem);
 	if (code == CTL_OK)
@@ -197,8 +197,8 @@ bool sync_directory_needs_reload(const struct sync_directory *directory)
 
 bool sync_directory_track_invocation(const struct sync_directory *directory, const char *invocation)
 {
-	const struct path path = in_version(directory, directory->version, PENDING_FILE), line = path_format("%s\n", invocation);
-	struct path first = {""};
+	const struct fixed_string path = in_version(directory, directory->version, PENDING_FILE), line = string_format("%s\n", invocation);
+	struct fixed_string first = {""};
 	FILE *file = fopen(path.text, "re");
 	if (file == NULL)
 		return false;
@@ -224,7 +224,7 @@ bool sync_directory_needs_start(const struct sync_directory *directory)
 
 void sync_directory_set_needs_start(const struct sync_directory *directory, bool needs_start)
 {
-	const struct path path = inside(directory, START_FILE);
+	const struct fixed_string path = inside(directory, START_FILE);
 	int r = needs_start ? atomic_file_replace(path.text, &(struct atomic_file){.mode = 0600}) : unlink(path.text);
 	(void)r; /* A full disk must not prevent the start. */
 }
@@ -247,7 +247,8 @@ static int write_names(const char *path, const struct sync_list *keys)
 int sync_directory_prepare(struct sync_directory *directory, const struct sync_contents *contents, struct sync_problem *problem)
 {
 	const uint64_t next = directory->version + 1;
-	const struct path candidate = inside(directory, candidate_name(directory).text), files = in_version(directory, next, SYNC_CURRENT);
+	const struct fixed_string candidate = inside(directory, candidate_name(directory).text),
+				  files = in_version(directory, next, SYNC_CURRENT);
 	const struct sync_permissions permissions = permissions_for(directory);
 	/* A check that runs as the service's user must get into a new directory. Otherwise nothing changes before the switch. */
 	if (!sync_directory_has_files(directory) && set_permissions(directory, problem) != CTL_OK)
@@ -267,7 +268,7 @@ int sync_directory_prepare(struct sync_directory *directory, const struct sync_c
 	return r == 0 ? CTL_OK : cannot_write(directory, -r, problem);
 }
 
-static struct path link_to_itself(const struct sync_directory *directory)
+static struct fixed_string link_to_itself(const struct sync_directory *directory)
 {
 	return in_version(directory, directory->version + 1, candidate_name(directory).text);
 }
@@ -287,8 +288,8 @@ void sync_directory_end_check(const struct sync_directory *directory)
 
 int sync_directory_switch(struct sync_directory *directory, struct sync_problem *problem)
 {
-	const struct path target = path_format(VERSION_PREFIX "%" PRIu64 "/" SYNC_CURRENT, directory->version + 1);
-	const struct path current = inside(directory, SYNC_CURRENT), temporary = inside(directory, SYNC_CURRENT ".new");
+	const struct fixed_string target = string_format(VERSION_PREFIX "%" PRIu64 "/" SYNC_CURRENT, directory->version + 1);
+	const struct fixed_string current = inside(directory, SYNC_CURRENT), temporary = inside(directory, SYNC_CURRENT ".new");
 	if (set_permissions(directory, problem) != CTL_OK)
 		return CTL_FAILED;
 	if (directory->version == 0)

@@ -31,7 +31,7 @@ bool sync_directory_needs_reload(const struct sync_directory *directory);
 int sync_directory_prepare(struct sync_directory *directory, const struct sync_contents *contents, struct sync_problem *problem)
 	__attribute__((warn_unused_result));
 /* Returns the absolute path of the next version, which the check tests before it becomes current. */
-struct path sync_directory_candidate(const struct sync_directory *directory);
+struct fixed_string sync_directory_candidate(const struct sync_directory *directory);
 /* Between these two calls, that path stays valid while the candidate is mounted over the directory. *ret_observer comes from
  * sync_tree_observe. */
 int sync_directory_begin_check(const struct sync_directory *directory, int *ret_observer, struct sync_problem *problem)

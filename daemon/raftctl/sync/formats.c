@@ -116,7 +116,7 @@ static size_t write_object(struct json *json, const char *name, struct line_word
 		size_t size = strcspn(rest, "/");
 		if (rest[size] == '/') {
 			const struct line_word subfolder = {key->name.data, folder.size + size + 1};
-			at = write_object(json, path_format("%.*s", (int)size, rest).text, subfolder, keys, at);
+			at = write_object(json, string_format("%.*s", (int)size, rest).text, subfolder, keys, at);
 		} else {
 			json_text(json, rest, key->value.data, key->value.size);
 			at++;

@@ -28,7 +28,7 @@ struct hook {
 /* A check such as `nginx -t` reads DIR/current. The candidate has a folder of that name, and covers DIR for this process alone. */
 static bool mount_candidate(const struct sync_directory *directory)
 {
-	struct path here;
+	struct fixed_string here;
 	if (unshare(CLONE_NEWNS) < 0 || mount("none", "/", NULL, MS_REC | MS_SLAVE, NULL) < 0 ||
 	    mount(sync_directory_candidate(directory).text, directory->place.path.text, NULL, MS_BIND, NULL) < 0)
 		return false;
@@ -37,7 +37,7 @@ static bool mount_candidate(const struct sync_directory *directory)
 }
 
 /* Returns the candidate's own path, which a unit or a container that the check starts can use, too. */
-static struct path show_candidate(const struct hook *hook)
+static struct fixed_string show_candidate(const struct hook *hook)
 {
 	if (!mount_candidate(hook->directory) && strstr(hook->settings->check, SYNC_VARIABLE) == NULL)
 		_exit(ctl_fail(CTL_FAILED,
@@ -57,8 +57,8 @@ static void prepare_process(const void *arg)
 		_exit(ctl_fail(CTL_FAILED, "cannot run %s: %s", hook->name, strerror(errno)));
 	if (hook->directory == NULL)
 		return;
-	const struct path parent = hook->is_check ? show_candidate(hook) : hook->directory->place.path;
-	if (setenv(SYNC_VARIABLE, path_format("%s/" SYNC_CURRENT, parent.text).text, 1) < 0)
+	const struct fixed_string parent = hook->is_check ? show_candidate(hook) : hook->directory->place.path;
+	if (setenv(SYNC_VARIABLE, string_format("%s/" SYNC_CURRENT, parent.text).text, 1) < 0)
 		_exit(ctl_out_of_memory());
 }
 
@@ -122,11 +122,11 @@ int sync_run(const struct sync_settings *settings, const char *name, const char 
 	return run(&(struct hook){.name = name, .command = command, .settings = settings}, problem);
 }
 
-int sync_capture(const struct sync_settings *settings, const char *name, const char *const *command, struct path *ret_output,
+int sync_capture(const struct sync_settings *settings, const char *name, const char *const *command, struct fixed_string *ret_output,
 		 struct sync_problem *problem)
 {
 	const int output = memfd_create("output", MFD_CLOEXEC);
-	*ret_output = (struct path){""};
+	*ret_output = (struct fixed_string){""};
 	if (output < 0)
 		return sync_fail(problem, CTL_FAILED, "cannot run %s: %s", name, strerror(errno));
 	int code = run(&(struct hook){name, command, settings, .output = &output}, problem);

@@ -18,7 +18,7 @@ int sync_run_command(const struct sync_settings *settings, const struct sync_dir
 
 /* The next two functions run another program, whose `name` is for messages. sync_capture fails if the program prints nothing. */
 int sync_run(const struct sync_settings *settings, const char *name, const char *const *command, struct sync_problem *problem);
-int sync_capture(const struct sync_settings *settings, const char *name, const char *const *command, struct path *ret_output,
+int sync_capture(const struct sync_settings *settings, const char *name, const char *const *command, struct fixed_string *ret_output,
 		 struct sync_problem *problem);
 
 #endif

@@ -23,7 +23,7 @@ static const char *take_part(const char *text, char separator, char *ret, size_t
 }
 
 /* The caller does not keep the result, because a host may get its name only after sync has started. */
-struct path sync_own_name(const char *unit)
+struct fixed_string sync_own_name(const char *unit)
 {
 	struct sync_identity own;
 	char host[sizeof own.host] = "", id[sizeof own.machine_id] = "";
@@ -35,7 +35,7 @@ struct path sync_own_name(const char *unit)
 	}
 	(void)take_part(host, '\0', own.host, sizeof own.host);
 	(void)take_part(id, '\n', own.machine_id, sizeof own.machine_id);
-	return path_format("%s/%s/%s", own.host, own.machine_id, unit);
+	return string_format("%s/%s/%s", own.host, own.machine_id, unit);
 }
 
 struct sync_identity sync_identity_parse(const char *name)
@@ -47,15 +47,15 @@ struct sync_identity sync_identity_parse(const char *name)
 	return identity;
 }
 
-struct path sync_identity_describe(const char *name)
+struct fixed_string sync_identity_describe(const char *name)
 {
 	const struct sync_identity identity = sync_identity_parse(name);
-	return path_format("%s on %s", identity.unit, identity.host);
+	return string_format("%s on %s", identity.unit, identity.host);
 }
 
-struct path sync_word(const char *text)
+struct fixed_string sync_word(const char *text)
 {
-	return path_format("%s", key_quote((struct line_word){(const uint8_t *)text, strnlen(text, KV_KEY_SIZE_MAX)}).text);
+	return string_format("%s", key_quote((struct line_word){(const uint8_t *)text, strnlen(text, KV_KEY_SIZE_MAX)}).text);
 }
 
 static bool has_control_character(const char *text)
@@ -65,11 +65,11 @@ static bool has_control_character(const char *text)
 	return *text != '\0';
 }
 
-struct path sync_delete_command(const char *key)
+struct fixed_string sync_delete_command(const char *key)
 {
 	if (!has_control_character(key))
-		return path_format("raftctl delete %s", path_quote(key).text);
+		return string_format("raftctl delete %s", shell_quote(key).text);
 	/* The line protocol can escape what a portable shell word cannot. */
-	const struct path request = path_format("delete %s", sync_word(key).text);
-	return path_format("printf '%%s\\n' %s | nc -NU /run/raft/kv.sock", path_quote(request.text).text);
+	const struct fixed_string request = string_format("delete %s", sync_word(key).text);
+	return string_format("printf '%%s\\n' %s | nc -NU /run/raft/kv.sock", shell_quote(request.text).text);
 }

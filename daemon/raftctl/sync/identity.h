@@ -10,14 +10,14 @@ struct sync_identity {
 };
 
 /* Returns HOST/MACHINE_ID/UNIT. Either of the first two alone is often the same on several hosts. */
-struct path sync_own_name(const char *unit);
+struct fixed_string sync_own_name(const char *unit);
 struct sync_identity sync_identity_parse(const char *name);
 /* Returns "UNIT on HOST". */
-struct path sync_identity_describe(const char *name);
+struct fixed_string sync_identity_describe(const char *name);
 
 /* Returns the text as a word of the line protocol, which cannot control a terminal either. The text is at most as long as a key. */
-struct path sync_word(const char *text);
+struct fixed_string sync_word(const char *text);
 /* Returns a shell command that deletes the key. */
-struct path sync_delete_command(const char *key);
+struct fixed_string sync_delete_command(const char *key);
 
 #endif

@@ -47,7 +47,7 @@ static int read_owner(const char *text, struct sync_permissions *ret)
 		return ctl_fail(CTL_USAGE, "--owner must be USER or USER:GROUP, such as postgres or root:www-data");
 	ret->has_owner = ret->has_group = ret->is_strict = true;
 	ret->file_mode = names_group ? 0640 : 0600;
-	int code = read_user(path_format("%.*s", (int)size, text).text, !names_group, ret);
+	int code = read_user(string_format("%.*s", (int)size, text).text, !names_group, ret);
 	return code == CTL_OK && names_group ? read_group(text + size + 1, &ret->group) : code;
 }
 

@@ -15,8 +15,8 @@
 
 /* Resolves a path one name at a time, so that no name can change between its inspection and its use. */
 struct path_walk {
-	int fd;		  /* The walk has reached this file. */
-	struct path rest; /* This part of the path remains. */
+	int fd;			  /* The walk has reached this file. */
+	struct fixed_string rest; /* This part of the path remains. */
 	unsigned n_links;
 	bool has_created, has_foreign_link, has_foreign_folder;
 };
@@ -45,13 +45,13 @@ static int move_to(struct path_walk *walk, int fd)
 
 static int follow_link(struct path_walk *walk, int link, const struct stat *status)
 {
-	struct path target = {""};
+	struct fixed_string target = {""};
 	walk->has_foreign_link = !has_trusted_owner(status);
 	if (walk->has_foreign_link || ++walk->n_links > LINKS_MAX)
 		return -ELOOP;
 	if (readlinkat(link, "", target.text, sizeof target.text - 1) < 0)
 		return -errno;
-	walk->rest = path_format("%s/%s", target.text, walk->rest.text);
+	walk->rest = string_format("%s/%s", target.text, walk->rest.text);
 	return 0;
 }
 
@@ -74,23 +74,23 @@ static int enter(struct path_walk *walk, const char *name, bool is_last)
 
 static int take_step(struct path_walk *walk)
 {
-	const struct path path = walk->rest;
+	const struct fixed_string path = walk->rest;
 	const size_t size = strcspn(path.text, "/");
 	if (strlen(path.text) >= PATH_MAX)
 		return -ENAMETOOLONG;
-	walk->rest = path_format("%s", path.text + size + strspn(path.text + size, "/"));
+	walk->rest = string_format("%s", path.text + size + strspn(path.text + size, "/"));
 	if (size == 0)
 		return move_to(walk, open("/", OPEN_FLAGS));
-	return enter(walk, path_format("%.*s", (int)size, path.text).text, walk->rest.text[0] == '\0');
+	return enter(walk, string_format("%.*s", (int)size, path.text).text, walk->rest.text[0] == '\0');
 }
 
 int sync_place_open(struct sync_place *ret, const char *path, struct sync_problem *problem)
 {
-	struct path_walk walk = {.fd = open(path[0] == '/' ? "/" : ".", OPEN_FLAGS), .rest = path_format("%s", path)};
+	struct path_walk walk = {.fd = open(path[0] == '/' ? "/" : ".", OPEN_FLAGS), .rest = string_format("%s", path)};
 	int r = walk.fd < 0 ? -errno : 0;
 	while (r == 0 && walk.rest.text[0] != '\0')
 		r = take_step(&walk);
-	*ret = (struct sync_place){.fd = walk.fd, .pinned = path_format("/proc/self/fd/%d", walk.fd)};
+	*ret = (struct sync_place){.fd = walk.fd, .pinned = string_format("/proc/self/fd/%d", walk.fd)};
 	if (walk.has_foreign_link)
 		return sync_fail(problem, CTL_USAGE, "%s leads through a symbolic link of another user. Name the directory itself", path);
 	if (r == 0 && realpath(path, ret->path.text) == NULL)
@@ -110,7 +110,7 @@ void sync_place_close(struct sync_place *place)
 	if (place->fd >= 0)
 		(void)close(place->fd);
 	place->fd = -1;
-	place->pinned = path_format("/dev/null"); /* No operation succeeds below a path that is not a folder. */
+	place->pinned = string_format("/dev/null"); /* No operation succeeds below a path that is not a folder. */
 }
 
 bool sync_place_is_at(const struct sync_place *place, const char *path)

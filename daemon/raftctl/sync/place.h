@@ -7,8 +7,9 @@
 
 struct sync_place {
 	int fd;
-	struct path path;   /* This absolute path appears in messages, and is passed to the check and the command. */
-	struct path pinned; /* This path leads to the directory even after it was moved or replaced, so all file operations use it. */
+	struct fixed_string path; /* This absolute path appears in messages, and is passed to the check and the command. */
+	struct fixed_string
+		pinned; /* This path leads to the directory even after it was moved or replaced, so all file operations use it. */
 };
 
 /* Creates the directory if it is missing, and opens it. It follows only symbolic links that belong to root or to this user. The caller

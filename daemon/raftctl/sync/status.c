@@ -25,8 +25,8 @@ static int describe_wait_for_turn(const struct sync_server *server, struct sync_
 		return sync_fail(status, CTL_NEGATIVE, "%s: %s does not run, so other hosts go first", files, server->settings->unit);
 	if (server->turn_key.holder != SYNC_HOLDER_OTHER)
 		return sync_fail(status, CTL_NEGATIVE, "%s: waiting for the turn", files);
-	const struct path wait = path_format("%s: waiting for %s, which has the turn. If it is gone or no longer uses --rolling,", files,
-					     sync_identity_describe(server->turn_key.holder_name.text).text);
+	const struct fixed_string wait = string_format("%s: waiting for %s, which has the turn. If it is gone or no longer uses --rolling,",
+						       files, sync_identity_describe(server->turn_key.holder_name.text).text);
 	(void)sync_fail(status, CTL_NEGATIVE, "%s run: %s", wait.text, sync_turn_free_command(server->settings->prefix).text);
 	if (strlen(status->text) > UNCUT_SIZE_MAX)
 		(void)sync_fail(status, CTL_NEGATIVE, "%s see 'raftctl connect --list'", wait.text);
@@ -78,13 +78,13 @@ static int describe_unit(const struct sync_server *server, struct sync_problem *
 	return CTL_OK;
 }
 
-static struct path remark_on_unit(const struct sync_server *server)
+static struct fixed_string remark_on_unit(const struct sync_server *server)
 {
 	if (server->trial.unit.state == SYNC_UNIT_JOB)
-		return path_format("; %s is a job, and reads the files at its next run", server->settings->unit);
+		return string_format("; %s is a job, and reads the files at its next run", server->settings->unit);
 	if (server->trial.unit.state == SYNC_UNIT_STOPPED)
-		return path_format("; %s is stopped, and reads the files at its next start", server->settings->unit);
-	return (struct path){""};
+		return string_format("; %s is stopped, and reads the files at its next start", server->settings->unit);
+	return (struct fixed_string){""};
 }
 
 bool sync_describe(const struct sync_server *server, struct sync_problem *ret_status)

@@ -14,7 +14,7 @@
 #define FSYNCED_FILES_MAX 100U
 
 /* Visits every file, and every folder after its contents, until `visit` returns an error. */
-static int walk(struct path root, int (*visit)(const FTSENT *entry, void *arg), void *arg)
+static int walk(struct fixed_string root, int (*visit)(const FTSENT *entry, void *arg), void *arg)
 {
 	FTS *tree = fts_open((char *[]){root.text, NULL}, FTS_PHYSICAL | FTS_NOCHDIR | FTS_XDEV | FTS_NOSTAT, NULL);
 	if (tree == NULL)
@@ -69,7 +69,7 @@ static bool file_equals(const char *path, struct line_word value, struct stat *r
 static int keep_time(const char *previous, const struct sync_entry *file, const char *path)
 {
 	struct stat old;
-	if (!file_equals(path_format("%s/%s", previous, (const char *)file->name.data).text, file->value, &old))
+	if (!file_equals(string_format("%s/%s", previous, (const char *)file->name.data).text, file->value, &old))
 		return 0;
 	const struct timespec times[] = {{.tv_nsec = UTIME_OMIT}, old.st_mtim};
 	return utimensat(AT_FDCWD, path, times, 0) < 0 ? -errno : 0;
@@ -78,7 +78,7 @@ static int keep_time(const char *previous, const struct sync_entry *file, const 
 static int write_file(const char *root, const char *previous, const struct sync_entry *file, const struct sync_permissions *permissions)
 {
 	const struct atomic_file contents = {.bytes = file->value.data, .size = file->value.size, .mode = permissions->file_mode};
-	struct path path = path_format("%s/%s", root, (const char *)file->name.data);
+	struct fixed_string path = string_format("%s/%s", root, (const char *)file->name.data);
 	for (char *slash = path.text + strlen(root); (slash = strchr(slash + 1, '/')) != NULL;) {
 		*slash = '\0';
 		int r = make_folder(path.text, permissions);
@@ -110,7 +110,8 @@ static int flush_entry(const FTSENT *entry, void *arg)
 	return flush(entry->fts_path, fsync);
 }
 
-int sync_tree_write(struct path root, struct path previous, const struct sync_list *files, const struct sync_permissions *permissions)
+int sync_tree_write(struct fixed_string root, struct fixed_string previous, const struct sync_list *files,
+		    const struct sync_permissions *permissions)
 {
 	int r = make_folder(root.text, permissions);
 	for (size_t k = 0; r == 0 && k < files->n; k++)
@@ -132,11 +133,11 @@ static bool has_permissions(const struct stat *status, const struct sync_permiss
 	return status->st_uid == owner && status->st_gid == permissions->group && (status->st_mode & ALLPERMS) == permissions->file_mode;
 }
 
-bool sync_tree_equals(struct path root, const struct sync_list *files, const struct sync_permissions *permissions)
+bool sync_tree_equals(struct fixed_string root, const struct sync_list *files, const struct sync_permissions *permissions)
 {
 	size_t n = 0;
 	for (size_t k = 0; k < files->n; k++) {
-		const struct path path = path_format("%s/%s", root.text, (const char *)files->entries[k].name.data);
+		const struct fixed_string path = string_format("%s/%s", root.text, (const char *)files->entries[k].name.data);
 		struct stat status;
 		if (!file_equals(path.text, files->entries[k].value, &status) ||
 		    (permissions->is_strict && !has_permissions(&status, permissions)))
@@ -152,7 +153,7 @@ static int remove_entry(const FTSENT *entry, void *arg)
 	return 0;
 }
 
-void sync_tree_remove(struct path root)
+void sync_tree_remove(struct fixed_string root)
 {
 	(void)walk(root, remove_entry, NULL);
 }
@@ -169,7 +170,7 @@ static int observe_entry(const FTSENT *entry, void *arg)
 	return entry->fts_info == FTS_DP && inotify_add_watch(observation->fd, entry->fts_path, IN_OPEN) < 0 ? -errno : 0;
 }
 
-int sync_tree_observe(struct path root)
+int sync_tree_observe(struct fixed_string root)
 {
 	struct observation observation = {.fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC)};
 	if (observation.fd < 0 || (walk(root, observe_entry, &observation) == 0 && observation.has_files))

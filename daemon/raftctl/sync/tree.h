@@ -10,15 +10,15 @@
 int sync_tree_create(const char *root, const struct sync_permissions *permissions) __attribute__((warn_unused_result));
 /* Creates the folder `root` with the files, and waits until they are durable. A file that is the same in the tree `previous`, which need
  * not exist, keeps its time. Returns 0 or a negative errno. */
-int sync_tree_write(struct path root, struct path previous, const struct sync_list *files, const struct sync_permissions *permissions)
-	__attribute__((warn_unused_result));
+int sync_tree_write(struct fixed_string root, struct fixed_string previous, const struct sync_list *files,
+		    const struct sync_permissions *permissions) __attribute__((warn_unused_result));
 /* Returns true if the folder has exactly these files, and if they have the permissions, provided that those are strict. */
-bool sync_tree_equals(struct path root, const struct sync_list *files, const struct sync_permissions *permissions);
+bool sync_tree_equals(struct fixed_string root, const struct sync_list *files, const struct sync_permissions *permissions);
 /* Removes as much as it can, without following links or entering other file systems. */
-void sync_tree_remove(struct path root);
+void sync_tree_remove(struct fixed_string root);
 
 /* Begins to observe whether any process opens a file of the tree. Returns a descriptor, or -1 if the tree cannot be observed. */
-int sync_tree_observe(struct path root);
+int sync_tree_observe(struct fixed_string root);
 /* Closes that descriptor. Returns true if the tree has files, and none of them was opened. */
 bool sync_tree_stayed_unread(int observer);
 

@@ -76,7 +76,7 @@ static int visit_file(struct directory_walk *walk, const FTSENT *entry)
 
 static bool is_git_repository(const FTSENT *entry)
 {
-	return strcmp(entry->fts_name, ".git") == 0 && path_exists(path_format("%s/objects", entry->fts_accpath));
+	return strcmp(entry->fts_name, ".git") == 0 && path_exists(string_format("%s/objects", entry->fts_accpath));
 }
 
 static int visit_tree(struct directory_walk *walk, FTS *tree)

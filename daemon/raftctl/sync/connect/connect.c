@@ -24,8 +24,8 @@ struct sync_connection {
 	struct sync_names names;
 	struct sync_settings settings;
 	struct sync_drop_ins old, new;
-	struct path files;
-	struct path parts; /* See sync_check_service. */
+	struct fixed_string files;
+	struct fixed_string parts; /* See sync_check_service. */
 	bool changed;
 	bool is_behind; /* The sync has yet to deliver a change, so the result must not say that nothing was changed. */
 };
@@ -38,7 +38,7 @@ static int begin(struct ctl *ctl, struct sync_connection *ret)
 	if (geteuid() != 0)
 		return ctl_fail(CTL_FAILED, "this command changes the units of this host. Run it as root");
 	ret->old = sync_drop_ins_read(&ret->names);
-	ret->files = path_format("%s/" SYNC_CURRENT, ret->names.directory.text);
+	ret->files = string_format("%s/" SYNC_CURRENT, ret->names.directory.text);
 	return CTL_OK;
 }
 
@@ -70,7 +70,7 @@ static int systemctl_sync(const struct sync_connection *connection, const char *
  * the configuration that may have broken this one. */
 static void warn_of_turn(const struct sync_connection *connection)
 {
-	struct path prefix;
+	struct fixed_string prefix;
 	struct sync_turn_key key;
 	struct sync_problem ignored;
 	if (!sync_drop_ins_roll(&connection->old) || !sync_drop_ins_find_prefix(&connection->old, &connection->names, &prefix))
@@ -86,23 +86,23 @@ static void warn_of_turn(const struct sync_connection *connection)
 
 /* Connecting anew -------------------------------------------------------------------------------------- */
 
-static struct path name_of_group(gid_t id)
+static struct fixed_string name_of_group(gid_t id)
 {
 	const struct group *group = getgrgid(id);
-	return group != NULL ? path_format("%s", group->gr_name) : path_format("%u", id);
+	return group != NULL ? string_format("%s", group->gr_name) : string_format("%u", id);
 }
 
-static struct path describe_readers(const struct sync_connection *connection)
+static struct fixed_string describe_readers(const struct sync_connection *connection)
 {
 	if ((connection->settings.permissions.file_mode & S_IROTH) != 0)
-		return path_format("All users can read the files");
+		return string_format("All users can read the files");
 	if (connection->settings.permissions.has_owner)
-		return path_format("The files belong to %s, and their folders are open only to the group %s",
-				   sync_word(connection->ctl->options.owner).text,
-				   name_of_group(connection->settings.permissions.group).text);
-	return path_format("Only root and the group %s can read the files. A service that switches users itself loses that group, and "
-			   "needs --owner USER",
-			   connection->names.group.text);
+		return string_format("The files belong to %s, and their folders are open only to the group %s",
+				     sync_word(connection->ctl->options.owner).text,
+				     name_of_group(connection->settings.permissions.group).text);
+	return string_format("Only root and the group %s can read the files. A service that switches users itself loses that group, and "
+			     "needs --owner USER",
+			     connection->names.group.text);
 }
 
 /* New options make `connect` write the files itself, which must not pass on a change that has stopped at another host. */
@@ -161,7 +161,7 @@ static int restart_service(const struct sync_connection *connection, struct sync
 	if (code != CTL_OK)
 		return code;
 	(void)sleep(FIRST_LOOK_S);
-	struct path units = path_format("%s %s", settings.unit, connection->parts.text);
+	struct fixed_string units = string_format("%s %s", settings.unit, connection->parts.text);
 	for (char *rest = units.text; code == CTL_OK && (settings.unit = strtok_r(rest, " ", &rest)) != NULL;)
 		code = find_failure(&settings, problem);
 	return code;
@@ -170,7 +170,7 @@ static int restart_service(const struct sync_connection *connection, struct sync
 static void explain_connection(const struct sync_connection *connection)
 {
 	const char *service = connection->names.service.text, *prefix = connection->settings.prefix;
-	struct path old_prefix;
+	struct fixed_string old_prefix;
 	const bool replaces =
 		sync_drop_ins_find_prefix(&connection->old, &connection->names, &old_prefix) && strcmp(old_prefix.text, prefix) != 0;
 	if (replaces || !connection->settings.is_rolling)
@@ -221,18 +221,18 @@ static int install(struct sync_connection *connection)
 
 /* Repeating the same command --------------------------------------------------------------------------- */
 
-static struct path current_version(const struct sync_connection *connection)
+static struct fixed_string current_version(const struct sync_connection *connection)
 {
-	struct path target = {""};
-	return readlink(connection->files.text, target.text, sizeof target.text - 1) > 0 ? target : (struct path){""};
+	struct fixed_string target = {""};
+	return readlink(connection->files.text, target.text, sizeof target.text - 1) > 0 ? target : (struct fixed_string){""};
 }
 
 /* A new sync compares the files with the prefix, and repairs them by its usual rules, before it becomes ready. */
 static int repair(struct sync_connection *connection)
 {
 	const char *sync_unit = connection->names.sync_unit.text;
-	const struct path version = current_version(connection);
-	struct path state, status;
+	const struct fixed_string version = current_version(connection);
+	struct fixed_string state, status;
 	int code = sync_read_property(sync_unit, "ActiveState", &state);
 	if (code == CTL_OK)
 		code = systemctl_sync(connection, "restart");
@@ -284,13 +284,13 @@ int ctl_connect_service(struct ctl *ctl)
 	bool is_installed = strcmp(connection.old.sync_unit.text, connection.new.sync_unit.text) == 0 &&
 			    strcmp(connection.old.service.text, connection.new.service.text) == 0 && path_exists(connection.files);
 	code = is_installed ? repair(&connection) : install(&connection);
-	return code == CTL_OK ? report(&connection, path_format("gets its configuration from %s", connection.files.text).text) : code;
+	return code == CTL_OK ? report(&connection, string_format("gets its configuration from %s", connection.files.text).text) : code;
 }
 
 static void explain_losses(const struct sync_connection *connection)
 {
-	const struct path group = path_format(", and the group %s, without which only root can read %s", connection->names.group.text,
-					      connection->files.text);
+	const struct fixed_string group = string_format(", and the group %s, without which only root can read %s",
+							connection->names.group.text, connection->files.text);
 	ctl_note("at its next start, %s loses $" SYNC_VARIABLE "%s%s. Give it its configuration in another way before then",
 		 connection->names.service.text, sync_drop_ins_give_variables(&connection->old) ? ", all variables from the store" : "",
 		 sync_drop_ins_give_group(&connection->old) ? group.text : "");
@@ -316,5 +316,5 @@ int ctl_disconnect_service(struct ctl *ctl)
 	warn_of_turn(&connection);
 	explain_losses(&connection);
 	return report(&connection,
-		      path_format("is disconnected. Delete %s when the service no longer reads it", names->directory.text).text);
+		      string_format("is disconnected. Delete %s when the service no longer reads it", names->directory.text).text);
 }

@@ -71,9 +71,9 @@ static void add_arguments(FILE *file, const struct sync_settings *settings)
 		add_word(file, *word);
 }
 
-static int describe_sync_unit(const struct sync_settings *settings, struct path *ret)
+static int describe_sync_unit(const struct sync_settings *settings, struct fixed_string *ret)
 {
-	struct path program;
+	struct fixed_string program;
 	struct file_text text;
 	if (realpath("/proc/self/exe", program.text) == NULL)
 		return ctl_fail(CTL_FAILED, "cannot find the path of raftctl: %s", strerror(errno));
@@ -84,20 +84,20 @@ static int describe_sync_unit(const struct sync_settings *settings, struct path 
 	add_arguments(file, settings);
 	(void)fputc('\n', file);
 	file_text_close(file);
-	*ret = path_format("%s", text.bytes);
+	*ret = string_format("%s", text.bytes);
 	free(text.bytes);
 	return text.len < sizeof ret->text ? CTL_OK : ctl_fail(CTL_USAGE, "the commands are too long. Put them into a script");
 }
 
 /* With Requires= instead of Wants=, every restart of the sync unit would restart the service. */
-static struct path describe_service(const struct sync_names *names, const struct sync_settings *settings)
+static struct fixed_string describe_service(const struct sync_names *names, const struct sync_settings *settings)
 {
-	const struct path files = path_format("%s/" SYNC_CURRENT, names->directory.text);
-	const struct path group = path_format(GROUP_SETTING "%s\n", names->group.text);
-	const struct path variables = path_format(VARIABLES_SETTING "%s/" SYNC_ENV_FILE "\n", files.text);
-	return path_format(HEADING "[Unit]\nWants=%s\nAfter=%s\nAssertPathExists=%s\n\n[Service]\n%sEnvironment=" SYNC_VARIABLE "=%s\n%s",
-			   names->sync_unit.text, names->sync_unit.text, files.text, settings->permissions.has_owner ? "" : group.text,
-			   files.text, settings->format == SYNC_FORMAT_ENV ? variables.text : "");
+	const struct fixed_string files = string_format("%s/" SYNC_CURRENT, names->directory.text);
+	const struct fixed_string group = string_format(GROUP_SETTING "%s\n", names->group.text);
+	const struct fixed_string variables = string_format(VARIABLES_SETTING "%s/" SYNC_ENV_FILE "\n", files.text);
+	return string_format(HEADING "[Unit]\nWants=%s\nAfter=%s\nAssertPathExists=%s\n\n[Service]\n%sEnvironment=" SYNC_VARIABLE "=%s\n%s",
+			     names->sync_unit.text, names->sync_unit.text, files.text, settings->permissions.has_owner ? "" : group.text,
+			     files.text, settings->format == SYNC_FORMAT_ENV ? variables.text : "");
 }
 
 int sync_drop_ins_make(const struct sync_names *names, const struct sync_settings *settings, struct sync_drop_ins *ret)
@@ -115,9 +115,9 @@ struct sync_drop_ins sync_drop_ins_read(const struct sync_names *names)
 }
 
 /* Undoes the doubling of % and $. The other escapes of add_word are those of the line protocol. */
-static struct path unescape(struct line_word word)
+static struct fixed_string unescape(struct line_word word)
 {
-	struct path text = {""};
+	struct fixed_string text = {""};
 	for (size_t from = 0, to = 0; from < word.size; from++) {
 		text.text[to++] = (char)word.data[from];
 		from += word.data[from] == '%' || word.data[from] == '$';
@@ -126,9 +126,9 @@ static struct path unescape(struct line_word word)
 }
 
 /* Parses the ExecStart= line, which has the form `raftctl sync OPTIONS PREFIX DIRECTORY`. */
-bool sync_drop_ins_find_prefix(const struct sync_drop_ins *drop_ins, const struct sync_names *names, struct path *ret)
+bool sync_drop_ins_find_prefix(const struct sync_drop_ins *drop_ins, const struct sync_names *names, struct fixed_string *ret)
 {
-	struct path text = drop_ins->sync_unit;
+	struct fixed_string text = drop_ins->sync_unit;
 	char *command = strstr(text.text, COMMAND_SETTING);
 	if (command == NULL)
 		return false;

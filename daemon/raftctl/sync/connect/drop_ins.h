@@ -9,7 +9,7 @@
 #include "daemon/raftctl/sync/settings.h"
 
 struct sync_drop_ins {
-	struct path sync_unit, service; /* The text of a missing drop-in is empty. */
+	struct fixed_string sync_unit, service; /* The text of a missing drop-in is empty. */
 };
 
 /* Prints what is wrong. */
@@ -17,7 +17,7 @@ int sync_drop_ins_make(const struct sync_names *names, const struct sync_setting
 	__attribute__((warn_unused_result));
 struct sync_drop_ins sync_drop_ins_read(const struct sync_names *names);
 /* Returns false if the drop-in of the sync unit is missing, or if somebody has rewritten it. */
-bool sync_drop_ins_find_prefix(const struct sync_drop_ins *drop_ins, const struct sync_names *names, struct path *ret);
+bool sync_drop_ins_find_prefix(const struct sync_drop_ins *drop_ins, const struct sync_names *names, struct fixed_string *ret);
 bool sync_drop_ins_roll(const struct sync_drop_ins *drop_ins);
 bool sync_drop_ins_give_variables(const struct sync_drop_ins *drop_ins);
 bool sync_drop_ins_give_group(const struct sync_drop_ins *drop_ins);

@@ -12,9 +12,9 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-static struct path key_of(const struct sync_row *row)
+static struct fixed_string key_of(const struct sync_row *row)
 {
-	return path_format(SYNC_RECORD_FOLDER "%s", row->name);
+	return string_format(SYNC_RECORD_FOLDER "%s", row->name);
 }
 
 static void print_table(const struct sync_roster *roster)

@@ -10,7 +10,7 @@
 #define SYNC_UNIT_PREFIX "raft-sync@"
 
 struct sync_names {
-	struct path service, sync_unit, directory, group;
+	struct fixed_string service, sync_unit, directory, group;
 };
 
 /* The name may end in .service. Returns false if it cannot be the name of a service. */

@@ -4,7 +4,7 @@
 #include "daemon/raftctl/sync/service/reload.h"
 #include "daemon/raftctl/units.h"
 
-int sync_read_property(const char *unit, const char *name, struct path *ret)
+int sync_read_property(const char *unit, const char *name, struct fixed_string *ret)
 {
 	const char *const arguments[] = {"show", "--value", "--property", name, "--", unit, NULL};
 	int code = units_capture("systemctl", arguments, ret->text, sizeof ret->text);
@@ -15,7 +15,7 @@ int sync_read_property(const char *unit, const char *name, struct path *ret)
 /* A service must have one connection, under its own name. An alias also vanishes with `systemctl disable`. */
 int sync_check_service_name(const char *service)
 {
-	struct path state, id;
+	struct fixed_string state, id;
 	int code = sync_read_property(service, "LoadState", &state);
 	if (code == CTL_OK && strcmp(state.text, "not-found") == 0)
 		return ctl_fail(CTL_USAGE, "this host has no unit %s", service);
@@ -29,7 +29,7 @@ int sync_check_service_name(const char *service)
 /* The sync unit starts after basic.target. systemd would break a cycle by dropping any of its units, and only at the next boot. */
 static int check_can_wait(const char *service)
 {
-	struct path has_defaults;
+	struct fixed_string has_defaults;
 	int code = sync_read_property(service, "DefaultDependencies", &has_defaults);
 	if (code == CTL_OK && strcmp(has_defaults.text, "no") == 0)
 		return ctl_fail(CTL_USAGE,
@@ -39,15 +39,15 @@ static int check_can_wait(const char *service)
 	return code;
 }
 
-static int find_parts(const char *service, struct path *ret)
+static int find_parts(const char *service, struct fixed_string *ret)
 {
-	struct path type;
+	struct fixed_string type;
 	int code = sync_read_property(service, "Type", &type);
-	*ret = (struct path){""};
+	*ret = (struct fixed_string){""};
 	return code == CTL_OK && strcmp(type.text, "oneshot") == 0 ? sync_read_property(service, "ConsistsOf", ret) : code;
 }
 
-int sync_check_service(const struct sync_settings *settings, struct path *ret_parts)
+int sync_check_service(const struct sync_settings *settings, struct fixed_string *ret_parts)
 {
 	int code = sync_check_service_name(settings->unit);
 	if (code == CTL_OK)

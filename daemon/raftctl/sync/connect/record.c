@@ -70,9 +70,9 @@ bool sync_record_is_restored(uint64_t record_revision, uint64_t store_revision)
 	return store_revision >= record_revision + RAFT_RECOVERY_GAP;
 }
 
-static struct path key_of(const char *service)
+static struct fixed_string key_of(const char *service)
 {
-	return path_format(SYNC_RECORD_FOLDER "%s", sync_own_name(service).text);
+	return string_format(SYNC_RECORD_FOLDER "%s", sync_own_name(service).text);
 }
 
 /* Keeping the record ----------------------------------------------------------------------------------- */
@@ -176,7 +176,7 @@ void sync_reporter_update(struct sync_reporter *reporter, const struct sync_reco
 
 void sync_record_delete(const struct ctl_options *options, const char *service)
 {
-	const struct path key = key_of(service);
+	const struct fixed_string key = key_of(service);
 	struct bridge_connection connection = {.fd = -1};
 	const char *reply = NULL;
 	if (connection_open(&connection, options)) {

@@ -15,17 +15,17 @@
 #define DROP_IN_SUFFIX ".d/" SYNC_DROP_IN
 
 /* Returns the empty text if the service is up to date. */
-static struct path find_problem(const struct sync_names *names, uint64_t deadline_us)
+static struct fixed_string find_problem(const struct sync_names *names, uint64_t deadline_us)
 {
 	const char *const arguments[] = {"show", "--property=ActiveState,StatusText", "--", names->sync_unit.text, NULL};
-	struct path text;
+	struct fixed_string text;
 	if (clock_us(CLOCK_MONOTONIC) >= deadline_us || ctl_systemctl(arguments, deadline_us, text.text, sizeof text.text) != CTL_OK)
-		return path_format("systemd has not reported the state of %s", names->sync_unit.text);
+		return string_format("systemd has not reported the state of %s", names->sync_unit.text);
 	const char *state = sync_unit_property(text.text, "ActiveState"), *status = sync_unit_property(text.text, "StatusText");
 	const int status_size = (int)strcspn(status, "\n");
 	if (!begins(state, "activ") || status_size == 0)
-		return path_format("it gets no changes, because %s does not run", names->sync_unit.text);
-	return path_format("%.*s", begins(status, SYNC_UP_TO_DATE) ? 0 : status_size, status);
+		return string_format("it gets no changes, because %s does not run", names->sync_unit.text);
+	return string_format("%.*s", begins(status, SYNC_UP_TO_DATE) ? 0 : status_size, status);
 }
 
 static void warn(const char *service, const char *problem, struct json *json)
@@ -49,9 +49,9 @@ void sync_report_health(const struct ctl *ctl, struct json *json)
 	for (size_t k = 0; k < found.gl_pathc; k++) {
 		const char *name = found.gl_pathv[k] + strlen(UNITS_FOLDER SYNC_UNIT_PREFIX);
 		struct sync_names names;
-		if (!sync_names_of_service(path_format("%.*s", (int)(strlen(name) - strlen(DROP_IN_SUFFIX)), name).text, &names))
+		if (!sync_names_of_service(string_format("%.*s", (int)(strlen(name) - strlen(DROP_IN_SUFFIX)), name).text, &names))
 			continue;
-		const struct path problem = find_problem(&names, deadline_us);
+		const struct fixed_string problem = find_problem(&names, deadline_us);
 		if (problem.text[0] == '\0')
 			continue;
 		if (json != NULL && !has_array)

@@ -7,7 +7,7 @@ int sync_read_unit(const struct sync_settings *settings, struct sync_unit *ret, 
 {
 	static const char properties[] = "--property=" SYNC_UNIT_PROPERTIES;
 	const char *const command[] = {"systemctl", "show", properties, "--", settings->unit, NULL};
-	struct path text;
+	struct fixed_string text;
 	int code = sync_capture(settings, "'systemctl show'", command, &text, problem);
 	*ret = code == CTL_OK ? sync_unit_parse(text.text) : (struct sync_unit){.state = SYNC_UNIT_UNKNOWN};
 	return code;
@@ -27,7 +27,7 @@ int sync_check_can_roll(const struct sync_settings *settings)
 static int systemctl(const struct sync_settings *settings, const char *verb, struct sync_problem *problem)
 {
 	const char *const command[] = {"systemctl", "--no-ask-password", verb, "--", settings->unit, NULL};
-	return sync_run(settings, path_format("'systemctl %s %s'", verb, settings->unit).text, command, problem);
+	return sync_run(settings, string_format("'systemctl %s %s'", verb, settings->unit).text, command, problem);
 }
 
 static void set_needs_start(const struct sync_directory *directory, bool needs_start)

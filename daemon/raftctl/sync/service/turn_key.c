@@ -19,12 +19,12 @@ void sync_turn_key_close(struct sync_turn_key *key)
 	connection_close(&key->connection);
 }
 
-static struct path name_of_key(const char *prefix)
+static struct fixed_string name_of_key(const char *prefix)
 {
-	return path_format(SYNC_TURN_FOLDER "%s", prefix);
+	return string_format(SYNC_TURN_FOLDER "%s", prefix);
 }
 
-struct path sync_turn_free_command(const char *prefix)
+struct fixed_string sync_turn_free_command(const char *prefix)
 {
 	return sync_delete_command(name_of_key(prefix).text);
 }
@@ -57,7 +57,7 @@ static int ask(struct sync_turn_key *key, const char *request, const char *purpo
 
 int sync_turn_key_read(struct sync_turn_key *key, struct sync_problem *problem)
 {
-	const struct path request = path_format("get %s\n", sync_word(name_of_key(key->settings->prefix).text).text);
+	const struct fixed_string request = string_format("get %s\n", sync_word(name_of_key(key->settings->prefix).text).text);
 	struct line reply;
 	int code = ask(key, request.text, "read the turn", &reply, problem);
 	if (code != CTL_OK)
@@ -66,7 +66,7 @@ int sync_turn_key_read(struct sync_turn_key *key, struct sync_problem *problem)
 	key->holder = SYNC_HOLDER_NONE;
 	if (reply.n_words < 3 || !line_read_u64(&reply.words[1], &key->revision))
 		return CTL_OK;
-	key->holder_name = path_format("%.*s", (int)reply.words[2].size, (const char *)reply.words[2].data);
+	key->holder_name = string_format("%.*s", (int)reply.words[2].size, (const char *)reply.words[2].data);
 	key->holder = strcmp(key->holder_name.text, sync_own_name(key->settings->unit).text) == 0 ? SYNC_HOLDER_SELF : SYNC_HOLDER_OTHER;
 	return CTL_OK;
 }
@@ -74,7 +74,7 @@ int sync_turn_key_read(struct sync_turn_key *key, struct sync_problem *problem)
 /* Writes the value, or deletes the key if it is NULL, unless the key has changed since it was read. */
 static int change(struct sync_turn_key *key, const char *value, const char *purpose, struct sync_problem *problem)
 {
-	const struct path name = sync_word(name_of_key(key->settings->prefix).text);
+	const struct fixed_string name = sync_word(name_of_key(key->settings->prefix).text);
 	struct file_text request;
 	struct line reply;
 	FILE *file = file_text_open(&request);

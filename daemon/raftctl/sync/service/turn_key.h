@@ -17,7 +17,7 @@ struct sync_turn_key {
 	const struct sync_settings *settings;
 	struct bridge_connection connection;
 	enum sync_holder holder;
-	struct path holder_name;
+	struct fixed_string holder_name;
 	uint64_t revision; /* This is the revision of the key, or 0 if nobody has the turn. */
 };
 
@@ -32,6 +32,6 @@ int sync_turn_key_claim(struct sync_turn_key *key, struct sync_problem *problem)
 int sync_turn_key_give_back(struct sync_turn_key *key, struct sync_problem *problem);
 
 /* Returns the shell command that frees the turn of a prefix. */
-struct path sync_turn_free_command(const char *prefix);
+struct fixed_string sync_turn_free_command(const char *prefix);
 
 #endif

@@ -1,0 +1,28 @@
+#include "daemon/raftctl/fixed_string.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+struct fixed_string string_format(const char *format, ...)
+{
+	struct fixed_string string;
+	va_list arguments;
+	va_start(arguments, format);
+	(void)vsnprintf(string.text, sizeof string.text, format, arguments);
+	va_end(arguments);
+	return string;
+}
+
+struct fixed_string shell_quote(const char *text)
+{
+	static const char escaped_quote[] = "'\\''";
+	if (text[strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+:,@")] == '\0')
+		return string_format("%s", text);
+	struct fixed_string quoted = {"'"};
+	char *end = quoted.text + 1;
+	for (; *text != '\0' && end + sizeof escaped_quote < quoted.text + sizeof quoted.text; text++)
+		end = stpcpy(end, *text == '\'' ? escaped_quote : (char[]){*text, '\0'});
+	*end = '\'';
+	return quoted;
+}
