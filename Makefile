@@ -78,10 +78,10 @@ KV         := $(call sources,kv)
 REPLICATOR := $(call sources,daemon/raft daemon/storage daemon/replicator)
 RAFTD      := $(call sources,daemon/raftd)
 RAFTCTL    := $(call sources,daemon/raftctl)
-LINK       := $(call sources,bridge/link)
+SHARED     := $(call sources,bridge/link bridge/shared)
 GATEWAY    := $(call sources,bridge/http)
 AGENT      := $(call sources,bridge/agent)
-BRIDGE     := $(filter-out $(LINK) $(GATEWAY) $(AGENT),$(call sources,bridge))
+BRIDGE     := $(filter-out $(SHARED) $(GATEWAY) $(AGENT),$(call sources,bridge))
 
 PROGRAMS := $(addprefix $(OUT)/,raftd raft-bridge raft-http raft-agent raftctl)
 
@@ -94,9 +94,11 @@ programs: $(PROGRAMS) $(OUT)/$(SONAME)
 LIBCOMMON     := $(OUT)/libcommon.a
 LIBKV         := $(OUT)/libkv.a
 LIBREPLICATOR := $(OUT)/libreplicator.a
+LIBSHARED     := $(OUT)/libbridge-shared.a
 $(LIBCOMMON): $(call obj,$(COMMON))
 $(LIBKV): $(call obj,$(KV))
 $(LIBREPLICATOR): $(call obj,$(REPLICATOR))
+$(LIBSHARED): $(call obj,$(SHARED))
 
 # $(call link,LIBRARIES) links the prerequisites with these system libraries.
 define link
@@ -109,11 +111,11 @@ SERVICE_LIBS = $(HTTP_LIBS) $(EVENT_LIBS) $(SD_LIBS) $(BASE_LIBS)
 
 $(OUT)/raftd: $(call obj,$(RAFTD)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(SERVICE_LIBS))
-$(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(LIBKV) $(LIBCOMMON)
+$(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(LIBSHARED) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(SERVICE_LIBS))
-$(OUT)/raft-http: $(call obj,$(GATEWAY) $(LINK)) $(LIBKV) $(LIBCOMMON)
+$(OUT)/raft-http: $(call obj,$(GATEWAY)) $(LIBSHARED) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(HTTP_LIBS) $(EVENT_LIBS) $(JSON_LIBS) $(SD_LIBS) $(XXH_LIBS) -lpthread)
-$(OUT)/raft-agent: $(call obj,$(AGENT) $(LINK) bridge/front/app_groups.c bridge/http/base/arena.c bridge/http/base/target.c) $(LIBKV) $(LIBCOMMON)
+$(OUT)/raft-agent: $(call obj,$(AGENT)) $(LIBSHARED) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(HTTP_LIBS) $(EVENT_LIBS) $(JSON_LIBS) $(LDNS_LIBS) $(SD_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread)
 # raftctl needs the storage and the codec of configurations, because it reads and creates the data directories of stopped members.
 $(OUT)/raftctl: $(call obj,$(RAFTCTL)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)

@@ -6,7 +6,7 @@ FUZZ            := $(wildcard tests/fuzz/fuzz_*.c)
 UNIT_SOURCES    := $(call sources,tests/unit)
 UNIT            := $(foreach f,$(UNIT_SOURCES),$(if $(filter test_%,$(notdir $(f))),$(f)))
 FIXTURES        := $(filter-out $(UNIT),$(UNIT_SOURCES))
-SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $(LINK) $(GATEWAY) $(AGENT) $(SIM) $(UNIT_SOURCES) $(FUZZ) \
+SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $(SHARED) $(GATEWAY) $(AGENT) $(SIM) $(UNIT_SOURCES) $(FUZZ) \
                    $(call sources,tests/bench tests/linearizability tests/soak)
 
 .PHONY: check check-ci check-all check-on tests unit unit-quick unit-slow sanitized sanitized-programs unit-sanitized with-clang \
@@ -47,7 +47,7 @@ $(OUT)/tests/test_clients: $(call obj,$(filter-out %/main.c,$(RAFTD)))
 $(OUT)/tests/test_catalog_copy: $(call obj,$(filter bridge/agent/copy/%,$(AGENT)))
 $(OUT)/tests/test_writes: $(call obj,$(filter-out %/main.c %/writes.c,$(RAFTD)))
 HTTP_PURE := $(call sources,bridge/http/model bridge/http/side_keys common/json) $(wildcard bridge/http/*/decode.c bridge/http/*/encode.c) \
-             $(addprefix bridge/http/,base/arena.c base/body.c base/target.c server/preview.c) bridge/link/words.c
+             $(addprefix bridge/,http/base/body.c http/server/preview.c link/words.c shared/arena.c shared/target.c)
 $(OUT)/tests/test_key_set: $(call obj,bridge/http/store/key_set.c)
 $(OUT)/tests/test_http: $(call obj,$(HTTP_PURE))
 # Optimising the code of the quick tests would take longer than running it.

@@ -1,6 +1,6 @@
 #include "bridge/front/app_socket.h"
 
-#include "bridge/front/app_groups.h"
+#include "bridge/shared/app_groups.h"
 #include "bridge/front/internal.h"
 #include "common/base/minmax.h"
 #include "common/service/service.h"

@@ -5,7 +5,7 @@
  *     clients.c                           resumes and flushes the connections in each event loop iteration
  *     stop.c*                             ends the connections when the bridge stops
  *     listen.c*                           accepts connections
- *     app_socket.c*  app_groups.c*        find the application of a client at the shared socket, and follow the cluster's table
+ *     app_socket.c*                       finds the application of a client at the shared socket, and follows the cluster's table
  *     admit.c*                            admits a connection within the limits, or rejects it
  *     socket_events.c*  stream_events.c   handle the callbacks of libevent and of the engine
  *     subscribers.c  gather.c             deliver events to Redis subscribers, and collect requests for one frame

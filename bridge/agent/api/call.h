@@ -3,7 +3,7 @@
 #define RAFT_KV_BRIDGE_AGENT_API_CALL_H
 
 #include "bridge/agent/api/callers.h"
-#include "bridge/http/base/target.h"
+#include "bridge/shared/target.h"
 #include "common/json/buffer.h"
 
 #include <event2/http.h>

@@ -1,7 +1,7 @@
 #include "bridge/agent/api/callers.h"
 
 #include "bridge/agent/agent.h"
-#include "bridge/front/app_groups.h"
+#include "bridge/shared/app_groups.h"
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
 

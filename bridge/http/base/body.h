@@ -2,8 +2,8 @@
 #ifndef RAFT_KV_BRIDGE_HTTP_BASE_BODY_H
 #define RAFT_KV_BRIDGE_HTTP_BASE_BODY_H
 
-#include "bridge/http/base/arena.h"
-#include "bridge/http/base/problem.h"
+#include "bridge/shared/arena.h"
+#include "bridge/shared/problem.h"
 
 #include <jansson.h>
 

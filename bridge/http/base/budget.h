@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_HTTP_BASE_BUDGET_H
 #define RAFT_KV_BRIDGE_HTTP_BASE_BUDGET_H
 
-#include "bridge/http/base/problem.h"
+#include "bridge/shared/problem.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_HTTP_KV_DECODE_H
 #define RAFT_KV_BRIDGE_HTTP_KV_DECODE_H
 
-#include "bridge/http/base/target.h"
+#include "bridge/shared/target.h"
 #include "bridge/http/model/plan.h"
 
 struct key_options {

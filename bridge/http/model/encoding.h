@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_HTTP_MODEL_ENCODING_H
 #define RAFT_KV_BRIDGE_HTTP_MODEL_ENCODING_H
 
-#include "bridge/http/base/problem.h"
+#include "bridge/shared/problem.h"
 #include "bridge/http/model/plan.h"
 
 /* A companion is a reserved key that holds a part of the state of a client's key. Its name is that key after a prefix. */

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_HTTP_MODEL_READ_OPTIONS_H
 #define RAFT_KV_BRIDGE_HTTP_MODEL_READ_OPTIONS_H
 
-#include "bridge/http/base/target.h"
+#include "bridge/shared/target.h"
 
 struct read_options {
 	bool consistent, stale;

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_HTTP_MODEL_RECORDS_H
 #define RAFT_KV_BRIDGE_HTTP_MODEL_RECORDS_H
 
-#include "bridge/http/base/arena.h"
+#include "bridge/shared/arena.h"
 #include "bridge/link/link.h"
 #include "kv/store/http/layout.h"
 

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_HTTP_MODEL_VALIDATION_H
 #define RAFT_KV_BRIDGE_HTTP_MODEL_VALIDATION_H
 
-#include "bridge/http/base/problem.h"
+#include "bridge/shared/problem.h"
 #include "bridge/http/model/plan.h"
 
 #define HTTP_VALUE_SIZE_MAX (512u * 1024u)

@@ -3,7 +3,7 @@
 #define RAFT_KV_BRIDGE_HTTP_SERVER_CALL_H
 
 #include "bridge/http/base/budget.h"
-#include "bridge/http/base/target.h"
+#include "bridge/shared/target.h"
 #include "common/json/buffer.h"
 
 #include <event2/http.h>

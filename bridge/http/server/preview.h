@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_BRIDGE_HTTP_SERVER_PREVIEW_H
 #define RAFT_KV_BRIDGE_HTTP_SERVER_PREVIEW_H
 
-#include "bridge/http/base/arena.h"
+#include "bridge/shared/arena.h"
 
 #define HEADERS_SIZE_MAX (16u * 1024u)
 

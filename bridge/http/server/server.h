@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_HTTP_SERVER_SERVER_H
 #define RAFT_KV_BRIDGE_HTTP_SERVER_SERVER_H
 
-#include "bridge/http/base/arena.h"
+#include "bridge/shared/arena.h"
 
 #include <event2/event.h>
 

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_HTTP_SESSION_CODEC_H
 #define RAFT_KV_BRIDGE_HTTP_SESSION_CODEC_H
 
-#include "bridge/http/base/problem.h"
+#include "bridge/shared/problem.h"
 #include "bridge/http/model/records.h"
 #include "common/json/writer.h"
 

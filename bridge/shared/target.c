@@ -1,4 +1,4 @@
-#include "bridge/http/base/target.h"
+#include "bridge/shared/target.h"
 
 #include "common/base/minmax.h"
 

@@ -2,8 +2,8 @@
  * Finds a client's application from its groups. Only /etc/group is read, because a directory service could block the event loop. A changed
  * file is read again before the next client is identified, so a new group needs no reload.
  */
-#ifndef RAFT_KV_BRIDGE_FRONT_APP_GROUPS_H
-#define RAFT_KV_BRIDGE_FRONT_APP_GROUPS_H
+#ifndef RAFT_KV_BRIDGE_SHARED_APP_GROUPS_H
+#define RAFT_KV_BRIDGE_SHARED_APP_GROUPS_H
 
 #include "kv/store/app_table.h"
 

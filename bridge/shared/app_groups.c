@@ -1,4 +1,4 @@
-#include "bridge/front/app_groups.h"
+#include "bridge/shared/app_groups.h"
 
 #include "kv/client/base/memory.h"
 

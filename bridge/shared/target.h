@@ -1,9 +1,9 @@
 /* Splits the target of a request into its path and its options. Each API interprets its own options. */
-#ifndef RAFT_KV_BRIDGE_HTTP_BASE_TARGET_H
-#define RAFT_KV_BRIDGE_HTTP_BASE_TARGET_H
+#ifndef RAFT_KV_BRIDGE_SHARED_TARGET_H
+#define RAFT_KV_BRIDGE_SHARED_TARGET_H
 
-#include "bridge/http/base/arena.h"
-#include "bridge/http/base/problem.h"
+#include "bridge/shared/arena.h"
+#include "bridge/shared/problem.h"
 
 struct http_option {
 	struct line_word name, value;

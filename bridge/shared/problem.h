@@ -1,6 +1,6 @@
 /* An error reply. */
-#ifndef RAFT_KV_BRIDGE_HTTP_BASE_PROBLEM_H
-#define RAFT_KV_BRIDGE_HTTP_BASE_PROBLEM_H
+#ifndef RAFT_KV_BRIDGE_SHARED_PROBLEM_H
+#define RAFT_KV_BRIDGE_SHARED_PROBLEM_H
 
 struct http_problem {
 	int status; /* It is 0 if there is no problem. */

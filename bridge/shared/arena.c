@@ -1,4 +1,4 @@
-#include "bridge/http/base/arena.h"
+#include "bridge/shared/arena.h"
 
 #include "common/base/assert.h"
 #include "common/base/bytes.h"

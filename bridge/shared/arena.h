@@ -1,6 +1,6 @@
 /* An arena owns allocations that are freed together. Its memory counts in memory_used(), and a failed allocation ends the process. */
-#ifndef RAFT_KV_BRIDGE_HTTP_BASE_ARENA_H
-#define RAFT_KV_BRIDGE_HTTP_BASE_ARENA_H
+#ifndef RAFT_KV_BRIDGE_SHARED_ARENA_H
+#define RAFT_KV_BRIDGE_SHARED_ARENA_H
 
 #include "bridge/link/words.h"
 
