@@ -74,7 +74,7 @@ static void finish(struct api_call *call, int status)
 
 void api_reply(struct api_call *call)
 {
-	if (evbuffer_get_length(api_output(call)) > 0 && call->caller->unsent_size > call->caller->unsent_max)
+	if (evbuffer_get_length(api_output(call)) > 0 && call->caller->quota.unsent_size > call->caller->unsent_max)
 		api_reject(call, 429, "too many replies of raft-agent have not been read yet; try again later");
 	else
 		finish(call, 200);

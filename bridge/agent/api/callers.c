@@ -25,7 +25,7 @@ void callers_init(void)
 {
 	struct rlimit files = {0};
 	(void)getrlimit(RLIMIT_NOFILE, &files);
-	operator_caller.connections_max = (unsigned)min_u64(files.rlim_cur / 4, OPERATOR_CONNECTIONS_MAX);
+	operator_caller.quota.connections_max = (unsigned)min_u64(files.rlim_cur / 4, OPERATOR_CONNECTIONS_MAX);
 	const struct group *group = getgrnam("raft-client");
 	if (group != NULL)
 		client_gid = group->gr_gid;
@@ -60,7 +60,7 @@ struct api_caller *caller_identify(int fd)
 			return caller;
 	caller = must_have(calloc(1, sizeof *caller));
 	(void)snprintf(caller->name, sizeof caller->name, "%s", name);
-	caller->connections_max = operator_caller.connections_max / APPLICATION_DIVISOR;
+	caller->quota.connections_max = operator_caller.quota.connections_max / APPLICATION_DIVISOR;
 	caller->unsent_max = operator_caller.unsent_max / APPLICATION_DIVISOR;
 	SLIST_INSERT_HEAD(&applications, caller, entry);
 	return caller;

@@ -2,6 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_AGENT_API_CALLERS_H
 #define RAFT_KV_BRIDGE_AGENT_API_CALLERS_H
 
+#include "bridge/shared/http_listener.h"
 #include "kv/store/app_table.h"
 
 #include <sys/queue.h>
@@ -10,8 +11,8 @@
 struct api_caller {
 	SLIST_ENTRY(api_caller) entry;
 	char name[KV_APP_NAME_MAX + 1]; /* The operator's name is empty. */
-	unsigned n_connections, connections_max;
-	size_t unsent_size, unsent_max;
+	struct connection_quota quota;
+	size_t unsent_max;
 };
 
 void callers_init(void);

@@ -147,7 +147,7 @@ static void on_wait_end(EVENT_ARGUMENTS)
 static void begin_wait(struct api_call *call, struct catalog_query *query)
 {
 	/* The other connections remain for registrations and heartbeats. */
-	if (call->caller->n_connections > call->caller->connections_max / 2) {
+	if (call->caller->quota.n_connections > call->caller->quota.connections_max / 2) {
 		api_reject(call, 429, "there are too many blocking queries; try again later");
 		return;
 	}

@@ -3,6 +3,7 @@
 #include "bridge/agent/address.h"
 #include "bridge/agent/agent.h"
 #include "bridge/agent/dns/answer.h"
+#include "bridge/shared/http_listener.h"
 #include "common/service/service.h"
 
 #include <errno.h>
@@ -96,22 +97,19 @@ static void on_connection_event(struct bufferevent *stream, short what, void *ar
 	close_connection(arg);
 }
 
-static void resume_accepting(EVENT_ARGUMENTS)
+static void on_accept_failed(struct evconnlistener *listener, void *arg)
 {
-	event_add(arg, NULL);
+	service_log_lasting(LOG_WARNING, "accept-failed", NULL, "cannot accept a DNS connection: %s", strerror(errno));
+	listener_pause(listener, arg);
 }
 
-static void on_connection(EVENT_ARGUMENTS)
+static void on_connection(struct evconnlistener *listener, evutil_socket_t client, struct sockaddr *address, int address_size, void *arg)
 {
 	static const struct timeval idle = {.tv_sec = IDLE_SECONDS};
-	int client = accept4(fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
-	if (client < 0 && errno != EAGAIN && errno != ECONNABORTED) {
-		service_log_lasting(LOG_WARNING, "accept-failed", NULL, "cannot accept a DNS connection: %s", strerror(errno));
-		event_del(arg);
-		event_base_once(agent.base, -1, EV_TIMEOUT, resume_accepting, arg, &(struct timeval){.tv_sec = 1});
-	}
-	if (client < 0)
-		return;
+	(void)listener;
+	(void)address;
+	(void)address_size;
+	(void)arg;
 	if (server.n_connections == CONNECTIONS_MAX)
 		close_connection(TAILQ_FIRST(&server.connections));
 	(void)setsockopt(client, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
@@ -126,7 +124,8 @@ static void on_connection(EVENT_ARGUMENTS)
 
 void dns_serve_tcp(int fd)
 {
-	event_add(must_have(event_new(agent.base, fd, EV_READ | EV_PERSIST, on_connection, event_self_cbarg())), NULL);
+	struct evconnlistener *listener = must_have(evconnlistener_new(agent.base, on_connection, NULL, LEV_OPT_CLOSE_ON_EXEC, 0, fd));
+	evconnlistener_set_error_cb(listener, on_accept_failed);
 }
 
 void dns_write_metrics(struct metrics_text *text)

@@ -6,6 +6,7 @@
 #include "common/service/service.h"
 #include "kv/client/base/memory.h"
 
+#include <errno.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <stdlib.h>
@@ -37,8 +38,8 @@ struct client_connection {
 static struct {
 	LIST_HEAD(connection_bucket, client_connection) buckets[CONNECTION_BUCKETS];
 	TAILQ_HEAD(, client_connection) unauthenticated; /* These connections are charged. The one that has stalled longest is first. */
-	unsigned count, limit;
-	size_t charged, unsent_size;
+	struct connection_quota quota;
+	size_t charged;
 } connections;
 
 static struct connection_bucket *bucket_of(struct bufferevent *stream)
@@ -179,7 +180,6 @@ static void record_own_reply(struct evbuffer *output)
 static void on_output_changed(struct evbuffer *output, const struct evbuffer_cb_info *change, void *arg)
 {
 	struct client_connection *connection = arg;
-	connections.unsent_size += change->n_added - change->n_deleted;
 	if (change->orig_size > 0 || change->n_added == 0)
 		return;
 	if (!connection->awaits_reply)
@@ -189,82 +189,82 @@ static void on_output_changed(struct evbuffer *output, const struct evbuffer_cb_
 
 /* Opening and closing ---------------------------------------------------------------------------------- */
 
-static void on_closed(struct evhttp_connection *http, void *arg)
+static void on_closed(void *state)
 {
-	struct client_connection *connection = arg;
-	struct evbuffer *output = bufferevent_get_output(connection->stream);
-	(void)http;
+	struct client_connection *connection = state;
 	evbuffer_remove_cb(bufferevent_get_input(connection->stream), on_input_changed, connection);
-	evbuffer_remove_cb(output, on_output_changed, connection);
-	connections.unsent_size -= evbuffer_get_length(output);
-	connections.count--;
+	evbuffer_remove_cb(bufferevent_get_output(connection->stream), on_output_changed, connection);
 	charge(connection, 0);
 	preview_reset(&connection->preview);
 	LIST_REMOVE(connection, in_bucket);
 	memory_free(connection);
 }
 
-/* libevent 2.1 has no callback for a new connection. This one runs after evhttp has set the stream up and before its first read, and finds
- * the connection in the argument of the stream's callbacks. */
-static void on_ready(evutil_socket_t fd, short what, void *stream)
+static void *on_opened(struct bufferevent *stream)
 {
-	void *http = NULL;
-	(void)fd;
-	(void)what;
-	bufferevent_getcb(stream, NULL, NULL, NULL, &http);
-	if (http != NULL && connections.count == connections.limit) {
-		service_log_lasting(LOG_WARNING, "http-connections", NULL, "rejected a connection, because %u are open", connections.count);
-		send_rejection(stream, (struct http_problem){429, "there are too many connections"});
-		evhttp_connection_free(http);
-	} else if (http != NULL) {
-		struct client_connection *connection = memory_zero(1, sizeof *connection);
-		raft_assert(connection != NULL);
-		connection->stream = stream;
-		connections.count++;
-		LIST_INSERT_HEAD(bucket_of(stream), connection, in_bucket);
-		evbuffer_add_cb(bufferevent_get_input(stream), on_input_changed, connection);
-		evbuffer_add_cb(bufferevent_get_output(stream), on_output_changed, connection);
-		evhttp_connection_set_closecb(http, on_closed, connection);
-	}
-	bufferevent_decref(stream);
-}
-
-static struct bufferevent *on_accept(struct event_base *base, void *arg)
-{
-	struct bufferevent *stream = bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE);
-	(void)arg;
-	raft_assert(stream != NULL);
+	struct client_connection *connection = memory_zero(1, sizeof *connection);
+	raft_assert(connection != NULL);
+	connection->stream = stream;
+	LIST_INSERT_HEAD(bucket_of(stream), connection, in_bucket);
 	bufferevent_set_max_single_write(stream, JSON_SIZE_MAX);
-	bufferevent_incref(stream);
-	event_base_once(base, -1, EV_TIMEOUT, on_ready, stream, NULL);
-	return stream;
+	evbuffer_add_cb(bufferevent_get_input(stream), on_input_changed, connection);
+	evbuffer_add_cb(bufferevent_get_output(stream), on_output_changed, connection);
+	return connection;
 }
 
-void connections_manage(struct evhttp *http)
+static void on_rejected(struct bufferevent *stream)
 {
-	evhttp_set_max_headers_size(http, HEADERS_SIZE_MAX);
-	evhttp_set_max_body_size(http, BODY_SIZE_MAX);
-	evhttp_set_timeout(http, IDLE_MAX_S);
-	evhttp_set_bevcb(http, on_accept, NULL);
+	service_log_lasting(LOG_WARNING, "http-connections", NULL, "rejected a connection, because %u are open", connections_count());
+	send_rejection(stream, (struct http_problem){429, "there are too many connections"});
+}
+
+static void on_accept_failed(struct evconnlistener *socket, void *arg)
+{
+	service_log_lasting(LOG_WARNING, "http-connections", NULL, "cannot accept a connection: %s", strerror(errno));
+	listener_pause(socket, arg);
+}
+
+/* All clients of a gateway share one quota. */
+static struct connection_quota *find_quota(void *arg, int fd)
+{
+	(void)arg;
+	(void)fd;
+	return &connections.quota;
+}
+
+int connections_listen(struct http_listener *listener, struct event_base *base, int fd)
+{
+	static const struct http_listener_hooks hooks = {.find_quota = find_quota,
+							 .rejected = on_rejected,
+							 .opened = on_opened,
+							 .closed = on_closed,
+							 .accept_failed = on_accept_failed};
+	int r = http_listener_open(listener, base, fd, &hooks, NULL);
+	if (r < 0)
+		return r;
+	evhttp_set_max_headers_size(listener->http, HEADERS_SIZE_MAX);
+	evhttp_set_max_body_size(listener->http, BODY_SIZE_MAX);
+	evhttp_set_timeout(listener->http, IDLE_MAX_S);
+	return 0;
 }
 
 unsigned connections_count(void)
 {
-	return connections.count;
+	return connections.quota.n_connections;
 }
 
 unsigned connections_limit(void)
 {
-	return connections.limit;
+	return connections.quota.connections_max;
 }
 
 bool connections_have_output(void)
 {
-	return connections.unsent_size > 0;
+	return connections.quota.unsent_size > 0;
 }
 
 void connections_init(unsigned connections_max)
 {
-	connections.limit = connections_max;
+	connections.quota.connections_max = connections_max;
 	TAILQ_INIT(&connections.unauthenticated);
 }

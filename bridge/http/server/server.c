@@ -4,28 +4,24 @@
 #include "bridge/http/server/connection.h"
 #include "bridge/http/server/router.h"
 #include "common/base/assert.h"
-#include "common/service/service.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <event2/keyvalq_struct.h>
-#include <event2/listener.h>
 #include <netinet/tcp.h>
 #include <strings.h>
 #include <sys/queue.h>
-#include <syslog.h>
 
-struct http_listener {
-	struct evhttp *http;
-	struct evconnlistener *listener;
+struct gateway_socket {
+	struct http_listener listener;
 	const char *address;
 	bool is_tcp;
 };
 
 static struct {
 	struct event_base *base;
-	struct http_listener listeners[SERVER_LISTENERS_MAX];
-	unsigned n_listeners;
+	struct gateway_socket sockets[SERVER_LISTENERS_MAX];
+	unsigned n_sockets;
 	bool stopping;
 } server;
 
@@ -44,9 +40,9 @@ static bool has_unreadable_body(const struct http_call *call)
 
 static void on_request(struct evhttp_request *request, void *arg)
 {
-	const struct http_listener *listener = arg;
-	struct http_call *call = http_call_new(request, listener->address);
-	struct http_problem problem = admission_check(call, listener->is_tcp);
+	const struct gateway_socket *socket = arg;
+	struct http_call *call = http_call_new(request, socket->address);
+	struct http_problem problem = admission_check(call, socket->is_tcp);
 	connection_end_request(request);
 	if (problem.status == 0 && budget_is_short(evbuffer_get_length(evhttp_request_get_input_buffer(request))))
 		problem = budget_memory_problem;
@@ -61,47 +57,28 @@ static void on_request(struct evhttp_request *request, void *arg)
 		router_serve(call);
 }
 
-static void on_accept_again(evutil_socket_t fd, short what, void *listener)
-{
-	(void)fd;
-	(void)what;
-	if (!server.stopping)
-		evconnlistener_enable(listener);
-}
-
-/* The listening socket stays readable after a failure, so the loop would spin without a pause. */
-static void on_accept_error(struct evconnlistener *listener, void *arg)
-{
-	(void)arg;
-	service_log_lasting(LOG_WARNING, "http-connections", NULL, "cannot accept a connection: %s", strerror(errno));
-	evconnlistener_disable(listener);
-	event_base_once(server.base, -1, EV_TIMEOUT, on_accept_again, listener, &(struct timeval){.tv_usec = 100000});
-}
-
 int server_listen(int fd, const char *address, bool is_tcp)
 {
-	raft_assert(server.n_listeners < SERVER_LISTENERS_MAX);
-	struct http_listener *listener = &server.listeners[server.n_listeners];
-	*listener = (struct http_listener){.http = evhttp_new(server.base), .address = address, .is_tcp = is_tcp};
-	listener->listener = evconnlistener_new(server.base, NULL, NULL, LEV_OPT_CLOSE_ON_EXEC, 0, fd);
-	if (listener->http == NULL || listener->listener == NULL || evhttp_bind_listener(listener->http, listener->listener) == NULL)
-		return -ENOMEM;
+	raft_assert(server.n_sockets < SERVER_LISTENERS_MAX);
+	struct gateway_socket *socket = &server.sockets[server.n_sockets];
+	*socket = (struct gateway_socket){.address = address, .is_tcp = is_tcp};
+	int r = connections_listen(&socket->listener, server.base, fd);
+	if (r < 0)
+		return r;
 	if (is_tcp && setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) < 0) /* Accepted sockets inherit the option. */
 		return -errno;
-	evconnlistener_set_error_cb(listener->listener, on_accept_error);
-	evhttp_set_allowed_methods(listener->http, EVHTTP_REQ_GET | EVHTTP_REQ_PUT | EVHTTP_REQ_DELETE | EVHTTP_REQ_POST |
-							   EVHTTP_REQ_OPTIONS | EVHTTP_REQ_HEAD | EVHTTP_REQ_PATCH);
-	connections_manage(listener->http);
-	evhttp_set_gencb(listener->http, on_request, listener);
-	server.n_listeners++;
+	evhttp_set_allowed_methods(socket->listener.http, EVHTTP_REQ_GET | EVHTTP_REQ_PUT | EVHTTP_REQ_DELETE | EVHTTP_REQ_POST |
+								  EVHTTP_REQ_OPTIONS | EVHTTP_REQ_HEAD | EVHTTP_REQ_PATCH);
+	evhttp_set_gencb(socket->listener.http, on_request, socket);
+	server.n_sockets++;
 	return 0;
 }
 
 void server_stop_accepting(void)
 {
 	server.stopping = true;
-	for (unsigned k = 0; k < server.n_listeners; k++)
-		evconnlistener_disable(server.listeners[k].listener);
+	for (unsigned k = 0; k < server.n_sockets; k++)
+		http_listener_stop(&server.sockets[k].listener);
 }
 
 bool server_is_idle(void)
