@@ -2,7 +2,6 @@
 #include "daemon/raftd/operations/members_file.h"
 
 #include "common/base/clock.h"
-#include "common/base/thread.h"
 #include "daemon/raftd/operations/answers.h"
 #include "daemon/replicator/config_index.h"
 #include "kv/client/links/membership.h"
@@ -30,14 +29,6 @@ static bool is_same(const struct kv_membership *a, const struct kv_membership *b
 	return same;
 }
 
-static void *write_file(void *arg)
-{
-	struct members_file *file = arg;
-	file->result = saved_members_write(file->path, file->cluster_name, &file->saved);
-	atomic_store(&file->is_written, true);
-	return NULL;
-}
-
 static void record_result(struct members_file *file, int r)
 {
 	file->retry_us = r < 0 ? clock_us(CLOCK_MONOTONIC) + RETRY_US : 0;
@@ -56,25 +47,23 @@ static void begin_write(struct members_file *file)
 	answers_membership(&membership, &file->saved.membership);
 	if (file->retry_us == 0 && is_same(&before, &file->saved.membership))
 		return;
-	atomic_store(&file->is_written, false);
-	int r = thread_start(&file->writer, "raft-members", write_file, file);
-	file->has_writer = r == 0;
-	record_result(file, r);
-}
-
-static void end_write(struct members_file *file)
-{
-	(void)pthread_join(file->writer, NULL); /* This cannot fail for a thread that was started. */
-	file->has_writer = false;
-	record_result(file, file->result);
+	struct kv_frame frame = {0};
+	int r = saved_members_encode(file->cluster_name, &file->saved, &frame);
+	if (r < 0) {
+		kv_frame_free(&frame);
+		record_result(file, r);
+		return;
+	}
+	background_file_start(&file->writer, "raft-members", file->path, (struct atomic_file){.bytes = frame.buf, .size = frame.len});
 }
 
 /* A displaced member may be a clone, whose log has the addresses of the original cluster. */
 void members_file_tick(struct members_file *file)
 {
-	if (file->has_writer && atomic_load(&file->is_written))
-		end_write(file);
-	if (file->has_writer || file->member->status.displaced)
+	int result;
+	if (background_file_poll(&file->writer, &result))
+		record_result(file, result);
+	if (file->writer.is_writing || file->member->status.displaced)
 		return;
 	if (replica_config_index(file->member->replicator) != file->saved.membership.index ||
 	    (file->retry_us != 0 && clock_us(CLOCK_MONOTONIC) >= file->retry_us))
@@ -83,6 +72,7 @@ void members_file_tick(struct members_file *file)
 
 void members_file_fini(struct members_file *file)
 {
-	if (file->has_writer)
-		end_write(file);
+	int result;
+	if (background_file_wait(&file->writer, &result))
+		record_result(file, result);
 }

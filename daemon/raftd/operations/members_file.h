@@ -2,23 +2,17 @@
 #ifndef RAFT_KV_DAEMON_RAFTD_OPERATIONS_MEMBERS_FILE_H
 #define RAFT_KV_DAEMON_RAFTD_OPERATIONS_MEMBERS_FILE_H
 
+#include "common/files/background_file.h"
 #include "daemon/raftd/member.h"
 #include "kv/client/links/saved_members.h"
 
-#include <pthread.h>
-#include <stdatomic.h>
-
 struct members_file {
 	const struct member *member;
-	uint64_t retry_us; /* when a failed write is repeated, or 0 */
-	pthread_t writer;  /* Each write has a thread, so that a slow disk delays no heartbeat. */
-	bool has_writer;
-	atomic_bool is_written;
-	/* The remaining fields belong to the writer while it exists. */
+	uint64_t retry_us;	       /* when a failed write is repeated, or 0 */
+	struct background_file writer; /* A thread writes the file, so that a slow disk delays no heartbeat. */
 	struct saved_members saved;
 	char path[CONFIG_PATH_MAX + sizeof "/" SAVED_MEMBERS_NAME];
 	char cluster_name[CONFIG_NAME_MAX + 1];
-	int result;
 };
 
 void members_file_init(struct members_file *file, const struct member *member);

@@ -2,7 +2,6 @@
 #include "kv/client/links/saved_members.h"
 
 #include "common/files/atomic_file.h"
-#include "kv/protocol/request.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -42,18 +41,24 @@ static bool add_item(struct kv_frame *frame, const struct kv_membership *members
 	return body != NULL;
 }
 
+int saved_members_encode(const char *cluster_name, const struct saved_members *saved, struct kv_frame *frame)
+{
+	struct kv_membership listed = saved->configured;
+	for (uint32_t k = 0; k < listed.count; k++)
+		listed.members[k].role = KV_MEMBER_VOTER; /* The encoding needs a role, and the configuration file has none. */
+	kv_frame_begin(frame);
+	if (!add_item(frame, &saved->membership) || !add_item(frame, &listed))
+		return -ENOMEM;
+	kv_frame_finish(frame, KV_FRAME_REPLIES, kv_cluster_id(cluster_name));
+	return 0;
+}
+
 int saved_members_write(const char *path, const char *cluster_name, const struct saved_members *saved)
 {
 	struct kv_frame frame = {0};
-	struct kv_membership listed = saved->configured;
-	int r = -ENOMEM;
-	for (uint32_t k = 0; k < listed.count; k++)
-		listed.members[k].role = KV_MEMBER_VOTER; /* The encoding needs a role, and the configuration file has none. */
-	kv_frame_begin(&frame);
-	if (add_item(&frame, &saved->membership) && add_item(&frame, &listed)) {
-		kv_frame_finish(&frame, KV_FRAME_REPLIES, kv_cluster_id(cluster_name));
+	int r = saved_members_encode(cluster_name, saved, &frame);
+	if (r == 0)
 		r = atomic_file_replace(path, &(struct atomic_file){.bytes = frame.buf, .size = frame.len});
-	}
 	kv_frame_free(&frame);
 	return r;
 }

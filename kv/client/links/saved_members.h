@@ -6,6 +6,7 @@
 #define RAFT_KV_KV_CLIENT_LINKS_SAVED_MEMBERS_H
 
 #include "kv/protocol/admin.h"
+#include "kv/protocol/request.h"
 
 #define SAVED_MEMBERS_NAME "members"
 
@@ -17,6 +18,9 @@ struct saved_members {
 
 /* Returns 0, -EBADMSG if the file is corrupt or for a cluster with another name, or another negative errno. */
 int saved_members_read(const char *path, const char *cluster_name, struct saved_members *ret) __attribute__((warn_unused_result));
+/* Puts the file's contents into the frame, which the caller frees even after a failure. Returns 0 or -ENOMEM. */
+int saved_members_encode(const char *cluster_name, const struct saved_members *saved, struct kv_frame *frame)
+	__attribute__((warn_unused_result));
 /* Replaces the file atomically. Returns 0 or a negative errno. */
 int saved_members_write(const char *path, const char *cluster_name, const struct saved_members *saved) __attribute__((warn_unused_result));
 
