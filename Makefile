@@ -119,7 +119,7 @@ $(OUT)/raft-agent: $(call obj,$(AGENT)) $(LIBSHARED) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(HTTP_LIBS) $(EVENT_LIBS) $(JSON_LIBS) $(LDNS_LIBS) $(SD_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread)
 # raftctl needs the storage and the codec of configurations, because it reads and creates the data directories of stopped members.
 $(OUT)/raftctl: $(call obj,$(RAFTCTL)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
-	$(call link,$(JSON_LIBS) $(SD_LIBS) $(BASE_LIBS))
+	$(call link,$(JSON_LIBS) $(SERVICE_LIBS))
 
 # The library has the same objects as raftd, and exports only what replicator.h declares. It cannot use INI_LIBS, which may be static.
 LIBRARY_FLAGS = -shared -Wl,-soname,$(SONAME) -Wl,--version-script=daemon/replicator/libreplicator.map $(if $(SAN),,-Wl$(comma)-z$(comma)defs)

@@ -196,7 +196,7 @@ fuzz-short: fuzzers
 	@tests/side-by-side $(foreach f,$(FUZZERS),'$(f) -seed=1 -runs=100000 -max_total_time=10 $(FUZZ_OPTIONS)')
 $(OUT)/libfuzzed.a: $(call obj,$(FUZZED) $(HTTP_PURE) $(call sources,common/base))
 $(BUILD)/fuzz/%: $(OUT)/obj/tests/fuzz/%.o $(OUT)/libfuzzed.a
-	$(call link,$(BASE_LIBS) $(JSON_LIBS) $(EVENT_LIBS))
+	$(call link,$(BASE_LIBS) $(JSON_LIBS) $(HTTP_LIBS) $(EVENT_LIBS))
 
 # The simulator against deliberate bugs (tests/sim/mutants/README.md), and how much of the code it reaches (tests/sim/README.md).
 # make mutants [MUTANT='name …'] [MUTANT_OPTIONS='--jobs 2 --max-seconds 60']

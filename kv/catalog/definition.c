@@ -1,31 +1,20 @@
 #include "kv/catalog/definition.h"
 
 #include "common/base/minmax.h"
+#include "kv/catalog/check_kinds.h"
 #include "kv/catalog/fields.h"
 #include "kv/catalog/names.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <string.h>
 
-#define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-#define TOKEN_CHARACTERS ALPHANUMERIC "!#$%&'*+-.^_`|~"
 #define CHECK_SIZE_MAX 4096u
-#define UNIT_SIZE_MAX 247u
-#define INTERVAL_MIN_MS 1000u
-#define TIMEOUT_DEFAULT_MS 10000u
 #define DEREGISTER_MIN_MS 60000u
 
 const char *check_status_name(enum check_status status)
 {
 	static const char *const names[] = {[CHECK_PASSING] = "passing", [CHECK_WARNING] = "warning", [CHECK_CRITICAL] = "critical"};
 	return names[status];
-}
-
-const char *check_kind_name(enum check_kind kind)
-{
-	static const char *const names[] = {[CHECK_UNIT] = "unit", [CHECK_TCP] = "tcp", [CHECK_HTTP] = "http", [CHECK_TTL] = "ttl"};
-	return names[kind];
 }
 
 bool check_parse_status(const char *text, enum check_status *ret)
@@ -39,160 +28,15 @@ bool check_parse_status(const char *text, enum check_status *ret)
 	return false;
 }
 
-static bool consists_of(const char *text, const char *characters, size_t size_max)
-{
-	size_t size = strspn(text, characters);
-	return size > 0 && size <= size_max && text[size] == '\0';
-}
-
-bool definition_is_name(const char *text)
-{
-	return consists_of(text, ALPHANUMERIC "-_.:#@", DEFINITION_NAME_SIZE_MAX);
-}
-
-bool definition_is_host(const char *text)
-{
-	for (const char *label = text; *label != '\0';) {
-		size_t size = strcspn(label, ".");
-		if (size == 0 || size > DEFINITION_NAME_SIZE_MAX)
-			return false;
-		label += size + (label[size] == '.');
-	}
-	return consists_of(text, ALPHANUMERIC "-_.", DEFINITION_HOST_SIZE_MAX);
-}
-
-static bool is_optional_address(const char *text)
-{
-	struct in6_addr address;
-	if (consists_of(text, "0123456789.", SIZE_MAX))
-		return inet_pton(AF_INET, text, &address) == 1;
-	return text[0] == '\0' || definition_is_host(text) || inet_pton(AF_INET6, text, &address) == 1;
-}
-
 /* Checks ----------------------------------------------------------------------------------------------- */
-
-bool check_parse_endpoint(const struct check_definition *check, struct check_endpoint *ret)
-{
-	bool is_http = check->kind == CHECK_HTTP;
-	const char *scheme = is_http ? "http://" : "";
-	if (strncasecmp(check->target, scheme, strlen(scheme)) != 0 || text_has_control(check->target) ||
-	    strchr(check->target, ' ') != NULL)
-		return false;
-	const char *host = check->target + strlen(scheme);
-	bool has_brackets = host[0] == '[';
-	host += has_brackets;
-	size_t size = strcspn(host, has_brackets ? "]" : ":/?");
-	if (size >= sizeof ret->host || (has_brackets && host[size] != ']'))
-		return false;
-	const char *rest = host + size + has_brackets;
-	unsigned long port = is_http ? 80 : 0;
-	if (rest[0] == ':') {
-		port = strtoul(rest + 1, NULL, 10);
-		rest += 1 + strspn(rest + 1, "0123456789");
-	}
-	*ret = (struct check_endpoint){.port = (uint16_t)port, .path = rest};
-	memcpy(ret->host, host, size);
-	bool has_path = is_http && (rest[0] == '/' || rest[0] == '?');
-	return port > 0 && port <= UINT16_MAX && (has_path || rest[0] == '\0') && is_optional_address(ret->host);
-}
-
-/* As with systemctl, a name without a type means a service. */
-static void read_unit(struct field_reader *reader, struct check_definition *check)
-{
-	static const char *const types[] = {".service", ".socket", ".target", ".mount", ".automount", ".timer",
-					    ".path",	".scope",  ".slice",  ".swap",	".device"};
-	const char *name = fields_text(reader, "unit"), *suffix = strrchr(name, '.');
-	bool has_type = false;
-	for (size_t k = 0; suffix != NULL && k < sizeof types / sizeof *types; k++)
-		has_type |= strcmp(suffix, types[k]) == 0;
-	if (!has_type)
-		json_object_set_new(reader->json, "unit", json_sprintf("%s.service", name));
-	check->target = fields_text(reader, "unit");
-	fields_require(reader, consists_of(check->target, ALPHANUMERIC ":-_.\\@", UNIT_SIZE_MAX),
-		       "'%.64s' is not the name of a systemd unit", check->target);
-}
-
-static void read_probe(struct field_reader *reader, struct check_definition *check)
-{
-	struct check_endpoint endpoint;
-	const char *kind = check_kind_name(check->kind), *name;
-	json_t *values;
-	check->target = fields_text(reader, kind);
-	fields_require(reader, strncasecmp(check->target, "https:", 6) != 0,
-		       "'http' does not support https; use a plain port or a 'tcp' check");
-	fields_require(reader, check_parse_endpoint(check, &endpoint), "'%s' must look like %s", kind,
-		       check->kind == CHECK_HTTP ? "http://localhost:8080/health" : "localhost:8080");
-	fields_require(reader, check->interval_ms > 0, "a check with '%s' needs an 'interval', such as \"10s\"", kind);
-	check->interval_ms = max_u64(check->interval_ms, INTERVAL_MIN_MS);
-	check->timeout_ms = check->timeout_ms > 0 ? check->timeout_ms : TIMEOUT_DEFAULT_MS;
-	check->method = fields_has(reader, "method") ? fields_text(reader, "method") : "GET";
-	fields_require(reader, consists_of(check->method, ALPHANUMERIC, 16), "'method' must be a method of HTTP, such as GET");
-	check->header = fields_get(reader, "header", JSON_OBJECT);
-	json_object_foreach (check->header, name, values) {
-		bool is_valid = consists_of(name, TOKEN_CHARACTERS, SIZE_MAX) && json_is_array(values);
-		for (size_t k = 0; k < json_array_size(values); k++) {
-			const char *value = json_string_value(json_array_get(values, k));
-			is_valid &= value != NULL && !text_has_control(value);
-		}
-		fields_require(reader, is_valid, "'header' must look like {\"Name\": [\"value\"]}, without control characters");
-	}
-}
-
-static void reject_fields_of_other_kinds(struct field_reader *reader, const struct check_definition *check)
-{
-	static const char *const of_http[] = {"method", "header", "tls_skip_verify", "disable_redirects"};
-	const char *field = NULL;
-	bool is_probe = check->kind == CHECK_TCP || check->kind == CHECK_HTTP;
-	if (!is_probe && (check->interval_ms > 0 || check->timeout_ms > 0)) /* Clients send "0s" for none. */
-		field = check->interval_ms > 0 ? "interval" : "timeout";
-	for (size_t k = 0; k < sizeof of_http / sizeof *of_http; k++)
-		if (check->kind != CHECK_HTTP && fields_has(reader, of_http[k]))
-			field = of_http[k];
-	if (field != NULL)
-		fields_require(reader, false, "the field '%s' does not apply to a check with '%s'", field, check_kind_name(check->kind));
-}
-
-static void read_kind(struct field_reader *reader, struct check_definition *check)
-{
-	unsigned n_kinds = 0;
-	check->interval_ms = fields_duration_ms(reader, "interval");
-	check->timeout_ms = fields_duration_ms(reader, "timeout");
-	check->ttl_ms = fields_duration_ms(reader, "ttl");
-	for (enum check_kind kind = CHECK_UNIT; kind <= CHECK_TTL; kind++) {
-		if (kind == CHECK_TTL ? check->ttl_ms > 0 : fields_has(reader, check_kind_name(kind))) {
-			check->kind = kind;
-			n_kinds++;
-		}
-	}
-	fields_require(reader, n_kinds == 1, "a check needs exactly one of 'unit', 'tcp', 'http' and 'ttl'");
-	reject_fields_of_other_kinds(reader, check);
-	if (check->kind == CHECK_UNIT)
-		read_unit(reader, check);
-	else if (check->kind != CHECK_TTL)
-		read_probe(reader, check);
-}
 
 static struct field_reader open_check(json_t *json, struct error_message *problem)
 {
-	/* The last two fields turn off what checks never do. */
-	static const char *const known[] = {"id",
-					    "check_id",
-					    "name",
-					    "notes",
-					    "service_id",
-					    "status",
-					    "unit",
-					    "tcp",
-					    "http",
-					    "ttl",
-					    "method",
-					    "header",
-					    "interval",
-					    "timeout",
-					    "deregister_critical_service_after",
-					    "tls_skip_verify",
-					    "disable_redirects",
-					    NULL};
+	static const char *const known[] = {
+#define CHECK_KIND(constant, read, runner, ...) __VA_ARGS__,
+#include "kv/catalog/check_kinds.def"
+#undef CHECK_KIND
+		"id", "check_id", "name", "notes", "service_id", "status", "deregister_critical_service_after", NULL};
 	struct field_reader reader = fields_open(json, "a check", known, problem);
 	fields_default(&reader, "id", fields_text(&reader, "check_id"));
 	return reader;
@@ -215,7 +59,7 @@ static int finish_check(struct field_reader *reader, struct check_definition *re
 	check.deregister_after_ms = fields_duration_ms(reader, "deregister_critical_service_after");
 	if (check.deregister_after_ms > 0)
 		check.deregister_after_ms = max_u64(check.deregister_after_ms, DEREGISTER_MIN_MS);
-	read_kind(reader, &check);
+	check_read_kind(reader, &check);
 	fields_require(reader, json_dumpb(check.json, NULL, 0, JSON_COMPACT) <= CHECK_SIZE_MAX, "a check may have at most %u bytes",
 		       CHECK_SIZE_MAX);
 	if (reader->error == 0)
@@ -330,7 +174,7 @@ static void read_tagged_addresses(struct field_reader *reader, struct service_de
 			break;
 		struct field_reader entry = fields_open(value, "a tagged address", known, reader->problem);
 		const char *address = fields_text(&entry, "address");
-		fields_require(&entry, address[0] != '\0' && is_optional_address(address),
+		fields_require(&entry, address[0] != '\0' && text_is_optional_address(address),
 			       "the tagged address '%.64s' needs an 'address' that is an IP address or host name, without a port", name);
 		(void)fields_u16(&entry, "port");
 		reader->error = entry.error;
@@ -356,7 +200,7 @@ int definition_parse_service(json_t *json, struct service_definition *ret, struc
 	service.id = fields_id(&reader, "id");
 	service.address = fields_text(&reader, "address");
 	bool is_wildcard = strcmp(service.address, "0.0.0.0") == 0 || strcmp(service.address, "::") == 0;
-	fields_require(&reader, is_optional_address(service.address) && !is_wildcard,
+	fields_require(&reader, text_is_optional_address(service.address) && !is_wildcard,
 		       "'address' must be the IP address or host name to which clients connect, without a port, not '%.80s'",
 		       service.address);
 	service.port = fields_u16(&reader, "port");

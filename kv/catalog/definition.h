@@ -8,6 +8,7 @@
 #define RAFT_KV_KV_CATALOG_DEFINITION_H
 
 #include "common/base/error_message.h"
+#include "kv/catalog/syntax.h"
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -16,16 +17,19 @@
 #define DEFINITION_FOLDER "/etc/raft/services"
 #define DEFINITION_TEXT_SIZE_MAX (1024u * 1024u) /* a file or a request */
 #define DEFINITION_SIZE_MAX 16384u		 /* one service with its checks, as compact JSON */
-#define DEFINITION_NAME_SIZE_MAX 63u		 /* a label in DNS */
 #define DEFINITION_ID_SIZE_MAX 255u
-#define DEFINITION_HOST_SIZE_MAX 253u
 #define DEFINITION_TAGS_MAX 64u
 #define DEFINITION_META_MAX 64u
 #define DEFINITION_TAGGED_ADDRESSES_MAX 8u
 #define DEFINITION_CHECKS_MAX 8u
 
 enum check_status { CHECK_PASSING, CHECK_WARNING, CHECK_CRITICAL }; /* A worse status is larger. */
-enum check_kind { CHECK_UNIT, CHECK_TCP, CHECK_HTTP, CHECK_TTL };
+
+enum check_kind {
+#define CHECK_KIND(constant, ...) CHECK_##constant,
+#include "kv/catalog/check_kinds.def"
+#undef CHECK_KIND
+};
 
 /* In both structures, `json` is the normalised definition, which parses to the same result and owns all pointers. Absent texts are "". */
 struct check_definition {
@@ -68,9 +72,8 @@ int definition_parse_check(json_t *json, struct check_definition *ret, struct er
 void definition_release_service(struct service_definition *service);
 void definition_release_check(struct check_definition *check);
 
-bool definition_is_name(const char *text); /* of a service */
-bool definition_is_host(const char *text); /* a name that DNS can carry */
-bool check_parse_endpoint(const struct check_definition *check, struct check_endpoint *ret);
+bool check_parse_host_and_port(const char *text, struct check_endpoint *ret);
+bool check_parse_url(const char *text, struct check_endpoint *ret);
 bool check_parse_status(const char *text, enum check_status *ret);
 const char *check_status_name(enum check_status status);
 const char *check_kind_name(enum check_kind kind);

@@ -35,7 +35,7 @@ static bool is_same_host(const char *a, const char *b)
 static struct ip_address find_target(const struct check_definition *check, const char *address, struct check_endpoint *ret_endpoint)
 {
 	char host_name[HOST_NAME_MAX + 1] = "", *host = ret_endpoint->host;
-	bool is_valid = check_parse_endpoint(check, ret_endpoint);
+	bool is_valid = (check->kind == CHECK_HTTP ? check_parse_url : check_parse_host_and_port)(check->target, ret_endpoint);
 	raft_assert(is_valid);
 	if (host[0] == '\0')
 		(void)snprintf(host, sizeof ret_endpoint->host, "%s", ip_address_parse(address).size > 0 ? address : agent.address);

@@ -93,6 +93,9 @@ static void a_rejection_names_its_cause(void **state)
 		{"'check':{'tcp':':80'}", "'interval'"},
 		{"'check':{'tcp':'localhost'}", "must look like"},
 		{"'check':{'tcp':'[::1:80'}", "must look like"},
+		{"'check':{'tcp':'localhost:80/'}", "must look like"},
+		{"'check':{'http':'http://localhost:/health'}", "must look like"},
+		{"'check':{'http':'http://user@localhost/'}", "must look like"},
 		{"'check':{'http':'https://localhost'}", "https"},
 		{"'check':{'http':'http://localhost/a\\r\\nb'}", "must look like"},
 		{"'check':{'http':'http://:80','interval':'1s','header':{'A':['b\\nc']}}", "'header'"},
@@ -114,9 +117,32 @@ static void a_copied_text_fits_when_escaped(void **state)
 	assert_string_equal(text, "  ä");
 }
 
+static void endpoints_have_a_host_a_port_and_a_path(void **state)
+{
+	static const struct {
+		const char *text, *host, *path;
+		unsigned port;
+	} urls[] = {{"http://localhost", "localhost", "", 80},
+		    {"HTTP://:8080/up?a={b}#c", "", "/up?a={b}#c", 8080},
+		    {"http://[::1]:81?a", "::1", "?a", 81},
+		    {"http://[127.0.0.1]/", "127.0.0.1", "/", 80}};
+	struct check_endpoint endpoint;
+	(void)state;
+	for (size_t k = 0; k < sizeof urls / sizeof *urls; k++) {
+		assert_true(check_parse_url(urls[k].text, &endpoint));
+		assert_string_equal(endpoint.host, urls[k].host);
+		assert_string_equal(endpoint.path, urls[k].path);
+		assert_int_equal(endpoint.port, urls[k].port);
+	}
+	assert_true(check_parse_host_and_port("[my_host]:5432", &endpoint));
+	assert_string_equal(endpoint.host, "my_host");
+	assert_int_equal(endpoint.port, 5432);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(endpoints_have_a_host_a_port_and_a_path),
 		cmocka_unit_test(all_spellings_and_defaults_apply),
 		cmocka_unit_test(a_rejection_names_its_cause),
 		cmocka_unit_test(a_copied_text_fits_when_escaped),
