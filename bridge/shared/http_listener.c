@@ -10,7 +10,7 @@
 
 #define ACCEPT_PAUSE_US 100000
 
-struct accepted_connection {
+struct listener_connection {
 	const struct http_listener *listener;
 	struct bufferevent *stream;
 	struct connection_quota *quota;
@@ -26,7 +26,7 @@ static void on_output_changed(struct evbuffer *output, const struct evbuffer_cb_
 
 static void on_closed(struct evhttp_connection *http, void *arg)
 {
-	struct accepted_connection *connection = arg;
+	struct listener_connection *connection = arg;
 	struct connection_quota *quota = connection->quota;
 	struct evbuffer *output = bufferevent_get_output(connection->stream);
 	(void)http;
@@ -39,7 +39,7 @@ static void on_closed(struct evhttp_connection *http, void *arg)
 }
 
 /* Returns false after closing a connection that exceeds its quota. */
-static bool admit(struct accepted_connection *connection, struct evhttp_connection *http)
+static bool admit(struct listener_connection *connection, struct evhttp_connection *http)
 {
 	const struct http_listener_hooks *hooks = connection->listener->hooks;
 	struct connection_quota *quota = hooks->find_quota(connection->listener->arg, bufferevent_getfd(connection->stream));
@@ -62,7 +62,7 @@ static bool admit(struct accepted_connection *connection, struct evhttp_connecti
  * evhttp's connection in the argument of the stream's callbacks, which is NULL if evhttp has already closed the connection. */
 static void on_ready(evutil_socket_t fd, short what, void *arg)
 {
-	struct accepted_connection *connection = arg;
+	struct listener_connection *connection = arg;
 	struct bufferevent *stream = connection->stream;
 	void *http = NULL;
 	(void)fd;
@@ -76,9 +76,9 @@ static void on_ready(evutil_socket_t fd, short what, void *arg)
 static struct bufferevent *on_accept(struct event_base *base, void *arg)
 {
 	struct bufferevent *stream = bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE);
-	struct accepted_connection *connection = memory_get(sizeof *connection);
+	struct listener_connection *connection = memory_get(sizeof *connection);
 	raft_assert(stream != NULL && connection != NULL);
-	*connection = (struct accepted_connection){.listener = arg, .stream = stream};
+	*connection = (struct listener_connection){.listener = arg, .stream = stream};
 	bufferevent_incref(stream);
 	event_base_once(base, -1, EV_TIMEOUT, on_ready, connection, NULL);
 	return stream;

@@ -1,7 +1,5 @@
 #include "bridge/agent/api/call.h"
 
-#include "common/base/assert.h"
-
 #include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <stdlib.h>
@@ -12,13 +10,15 @@ static struct bufferevent *stream_of(struct evhttp_request *request)
 	return connection != NULL ? evhttp_connection_get_bufferevent(connection) : NULL;
 }
 
-struct api_call *api_call_new(struct evhttp_request *request)
+struct api_call *api_call_new(const struct api_parts *agent, struct api_callers *callers, struct evhttp_request *request,
+			      struct agent_time now)
 {
-	struct api_call *call = calloc(1, sizeof *call);
-	raft_assert(call != NULL);
+	struct api_call *call = must_have(calloc(1, sizeof *call));
+	call->agent = agent;
+	call->arrival = now;
 	call->request = request;
 	call->fd = bufferevent_getfd(stream_of(request));
-	call->caller = caller_identify(call->fd);
+	call->caller = callers_identify(callers, call->fd);
 	return call;
 }
 

@@ -3,23 +3,39 @@
 #define RAFT_KV_BRIDGE_AGENT_API_CALL_H
 
 #include "bridge/agent/api/callers.h"
+#include "bridge/agent/monitor/monitor.h"
 #include "bridge/shared/target.h"
 #include "common/json/buffer.h"
 
 #include <event2/http.h>
 
+/* The parts of the agent that the API reads and changes. */
+struct api_parts {
+	struct event_base *base;
+	const struct agent_host *host;
+	struct catalog_copy *copy;
+	const struct catalog_watch *watch;
+	struct registry *registry;
+	struct drains *drains;
+	struct service_files *files;
+	const struct agent_monitor *monitor;
+};
+
 struct api_call {
+	const struct api_parts *agent;
+	struct agent_time arrival;
 	struct evhttp_request *request;
 	int fd;
-	struct api_caller *caller;
+	struct api_caller *caller; /* It is NULL if the peer has no access. */
 	struct arena arena;
 	struct http_target target;
 	const char *subject; /* This is the rest of the path after the route: a name, an ID or a state. */
 	uint64_t index, wait_ms;
-	uint64_t maintenance_version; /* The reply to a drain waits until this is saved. */
+	uint64_t drains_version; /* The reply to a drain waits until this version is saved. */
 };
 
-struct api_call *api_call_new(struct evhttp_request *request);
+struct api_call *api_call_new(const struct api_parts *agent, struct api_callers *callers, struct evhttp_request *request,
+			      struct agent_time now);
 const char *api_option(const struct api_call *call, const char *name); /* A missing option is empty. */
 bool api_parse_flag(struct line_word text, bool *ret);		       /* An option without a value is true. */
 bool api_flag(const struct api_call *call, const char *name);	       /* A missing option is false. */

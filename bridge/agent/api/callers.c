@@ -1,11 +1,9 @@
 #include "bridge/agent/api/callers.h"
 
-#include "bridge/agent/agent.h"
+#include "bridge/agent/copy/instance.h"
 #include "bridge/shared/app_groups.h"
-#include "common/base/assert.h"
 #include "common/base/minmax.h"
 
-#include <errno.h>
 #include <grp.h>
 #include <limits.h>
 #include <string.h>
@@ -17,73 +15,57 @@
 #define OPERATOR_UNSENT_MAX (256u * 1024u * 1024u)
 #define APPLICATION_DIVISOR 8u /* An application gets this fraction of the operator's limits. */
 
-static struct api_caller operator_caller = {.unsent_max = OPERATOR_UNSENT_MAX};
-static SLIST_HEAD(, api_caller) applications;
-static gid_t client_gid = (gid_t)-1;
+struct api_callers {
+	struct api_caller operator_caller;
+	SLIST_HEAD(, api_caller) applications;
+	struct app_groups app_groups;
+	gid_t client_gid;	      /* the group raft-client, or -1 if this host has none */
+	gid_t peer_gids[NGROUPS_MAX]; /* This buffer is too large for the stack. */
+};
 
-void callers_init(void)
+struct api_callers *callers_new(void)
 {
+	struct api_callers *callers = must_have(calloc(1, sizeof *callers));
 	struct rlimit files = {0};
 	(void)getrlimit(RLIMIT_NOFILE, &files);
-	operator_caller.quota.connections_max = (unsigned)min_u64(files.rlim_cur / 4, OPERATOR_CONNECTIONS_MAX);
+	callers->operator_caller.quota.connections_max = (unsigned)min_u64(files.rlim_cur / 4, OPERATOR_CONNECTIONS_MAX);
+	callers->operator_caller.unsent_max = OPERATOR_UNSENT_MAX;
 	const struct group *group = getgrnam("raft-client");
-	if (group != NULL)
-		client_gid = group->gr_gid;
+	callers->client_gid = group != NULL ? group->gr_gid : (gid_t)-1;
+	return callers;
 }
 
-/* These peers can write all keys, and could therefore forge any instance. */
-static bool is_operator(int fd)
+/* Root, the agent's own user and the group raft-client count as the operator. They can write all keys through the bridge, and could
+ * therefore forge any instance anyway. */
+static bool is_operator(struct api_callers *callers, int fd)
 {
-	static gid_t gids[NGROUPS_MAX];
+	gid_t *gids = callers->peer_gids;
 	struct ucred peer;
-	socklen_t size = sizeof gids;
+	socklen_t size = sizeof callers->peer_gids;
 	if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof peer}) < 0 ||
 	    getsockopt(fd, SOL_SOCKET, SO_PEERGROUPS, gids, &size) < 0)
 		return false;
 	for (size_t k = 0; k < size / sizeof *gids; k++)
-		if (gids[k] == client_gid)
+		if (gids[k] == callers->client_gid)
 			return true;
-	return peer.uid == 0 || peer.uid == geteuid() || peer.gid == client_gid;
+	return peer.uid == 0 || peer.uid == geteuid() || peer.gid == callers->client_gid;
 }
 
-struct api_caller *caller_identify(int fd)
+struct api_caller *callers_identify(struct api_callers *callers, int fd)
 {
-	static struct app_groups groups;
 	struct api_caller *caller;
 	const char *name;
-	if (is_operator(fd))
-		return &operator_caller;
-	if (app_groups_identify(&groups, fd, &name) != 1)
+	if (is_operator(callers, fd))
+		return &callers->operator_caller;
+	if (app_groups_identify(&callers->app_groups, fd, &name) != 1)
 		return NULL;
-	for (caller = SLIST_FIRST(&applications); caller != NULL; caller = SLIST_NEXT(caller, entry))
+	for (caller = SLIST_FIRST(&callers->applications); caller != NULL; caller = SLIST_NEXT(caller, entry))
 		if (strcmp(caller->name, name) == 0)
 			return caller;
 	caller = must_have(calloc(1, sizeof *caller));
 	(void)snprintf(caller->name, sizeof caller->name, "%s", name);
-	caller->quota.connections_max = operator_caller.quota.connections_max / APPLICATION_DIVISOR;
-	caller->unsent_max = operator_caller.unsent_max / APPLICATION_DIVISOR;
-	SLIST_INSERT_HEAD(&applications, caller, entry);
+	caller->quota.connections_max = callers->operator_caller.quota.connections_max / APPLICATION_DIVISOR;
+	caller->unsent_max = callers->operator_caller.unsent_max / APPLICATION_DIVISOR;
+	SLIST_INSERT_HEAD(&callers->applications, caller, entry);
 	return caller;
-}
-
-int caller_check_service(const char *name, const char *service)
-{
-	char path[PATH_MAX], *line = NULL;
-	size_t capacity = 0;
-	if (name[0] == '\0')
-		return 0;
-	(void)snprintf(path, sizeof path, "%s/%s.allow", agent.services_folder, name);
-	FILE *file = fopen(path, "re");
-	if (file == NULL)
-		return errno == ENOENT ? -EPERM : -errno;
-	bool is_listed = false;
-	while (!is_listed && getline(&line, &capacity, file) >= 0) {
-		char *word = line + strspn(line, "\xef\xbb\xbf \t"); /* An editor may have added a byte order mark. */
-		word[strcspn(word, " \t\r\n")] = '\0';
-		is_listed = word[0] != '#' && strcasecmp(word, service) == 0;
-	}
-	int failure = ferror(file) ? -EIO : -EPERM;
-	free(line);
-	(void)fclose(file);
-	return is_listed ? 0 : failure;
 }

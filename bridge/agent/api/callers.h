@@ -1,4 +1,4 @@
-/* Who is calling, and what that caller may register and consume. */
+/* Finds out who is calling, and holds the limits of each caller. */
 #ifndef RAFT_KV_BRIDGE_AGENT_API_CALLERS_H
 #define RAFT_KV_BRIDGE_AGENT_API_CALLERS_H
 
@@ -15,9 +15,7 @@ struct api_caller {
 	size_t unsent_max;
 };
 
-void callers_init(void);
-struct api_caller *caller_identify(int fd); /* Returns NULL if the socket's peer has no access. */
-/* Returns 0 if the caller of this name may register the service, -EPERM if not, or another negative errno if its list is unreadable. */
-int caller_check_service(const char *name, const char *service);
+struct api_callers *callers_new(void);
+struct api_caller *callers_identify(struct api_callers *callers, int fd); /* Returns NULL if the socket's peer has no access. */
 
 #endif

@@ -1,6 +1,5 @@
 #include "bridge/agent/api/encode.h"
 
-#include "bridge/agent/agent.h"
 #include "bridge/agent/api/name_hash.h"
 
 #include <string.h>
@@ -61,22 +60,22 @@ static void encode_node_id(struct json *json, const char *name)
 	encode_text(json, "ID", id);
 }
 
-static void encode_node_fields(struct json *json, const char *name, const char *address)
+static void encode_node_fields(struct json *json, const char *datacenter, const char *name, const char *address)
 {
 	encode_node_id(json, name);
 	encode_text(json, "Node", name);
 	encode_text(json, "Address", address);
-	encode_text(json, "Datacenter", agent.datacenter);
+	encode_text(json, "Datacenter", datacenter);
 	json_begin_object(json, "TaggedAddresses");
 	encode_text(json, "lan", address);
 	encode_text(json, "wan", address);
 	json_end_object(json);
 }
 
-void encode_node(struct json *json, const char *key, const char *name, const char *address)
+void encode_node(struct json *json, const char *key, const char *datacenter, const char *name, const char *address)
 {
 	json_begin_object(json, key);
-	encode_node_fields(json, name, address);
+	encode_node_fields(json, datacenter, name, address);
 	encode_meta(json, "Meta", &no_instance);
 	json_end_object(json);
 }
@@ -96,10 +95,10 @@ void encode_service(struct json *json, const char *key, const struct instance *i
 	json_end_object(json);
 }
 
-void encode_catalog_entry(struct json *json, const struct instance *instance)
+void encode_catalog_entry(struct json *json, const char *datacenter, const struct instance *instance)
 {
 	json_begin_object(json, NULL);
-	encode_node_fields(json, instance->node, instance->node_address);
+	encode_node_fields(json, datacenter, instance->node, instance->node_address);
 	encode_meta(json, "NodeMeta", &no_instance);
 	encode_text(json, "ServiceID", instance->id);
 	encode_text(json, "ServiceName", instance->name);

@@ -1,11 +1,7 @@
 #include "bridge/agent/api/host.h"
 
-#include "bridge/agent/agent.h"
 #include "bridge/agent/api/encode.h"
-#include "bridge/agent/local/files.h"
-#include "bridge/agent/local/registry.h"
-#include "bridge/agent/local/saved_maintenance.h"
-#include "bridge/agent/monitor.h"
+#include "bridge/agent/local/allow_list.h"
 #include "kv/catalog/fields.h"
 
 #include <errno.h>
@@ -16,7 +12,7 @@
 
 void host_get_status(struct api_call *call)
 {
-	json_t *status = agent_status();
+	json_t *status = agent_status(call->agent->monitor, call->arrival);
 	char *text = must_have(json_dumps(status, JSON_COMPACT));
 	append_text(api_output(call), text);
 	free(text);
@@ -25,15 +21,15 @@ void host_get_status(struct api_call *call)
 }
 
 /* Returns NULL for the entry of the host itself. */
-static const struct instance *instance_of(const struct local_service *service)
+static const struct instance *instance_of(const struct api_call *call, const struct local_service *service)
 {
-	return service->key != NULL ? copy_instance(agent.copy, service->key) : NULL;
+	return service->key != NULL ? copy_instance(call->agent->copy, service->key) : NULL;
 }
 
 void host_list_services(struct api_call *call)
 {
 	struct json json = json_to_buffer(api_output(call));
-	struct instance_list all = copy_instances(agent.copy);
+	struct instance_list all = copy_instances(call->agent->copy);
 	json_begin_object(&json, NULL);
 	for (size_t k = 0; k < all.count; k++)
 		if (all.items[k]->is_local)
@@ -44,20 +40,20 @@ void host_list_services(struct api_call *call)
 
 void host_get_service(struct api_call *call)
 {
-	const struct local_service *service = registry_find(call->subject);
+	const struct local_service *service = registry_find(call->agent->registry, call->subject);
 	if (service == NULL) {
 		api_reject(call, 404, "this host has no service with this ID");
 		return;
 	}
 	struct json json = json_to_buffer(api_output(call));
-	encode_service(&json, NULL, instance_of(service));
+	encode_service(&json, NULL, instance_of(call, service));
 	api_reply(call);
 }
 
 /* Unlike the copy, the registry has the note of the latest heartbeat, and the checks of a host without services. */
-static void write_checks(struct json *json, const struct local_service *service)
+static void write_checks(struct json *json, const struct api_call *call, const struct local_service *service)
 {
-	const struct instance *instance = instance_of(service);
+	const struct instance *instance = instance_of(call, service);
 	for (unsigned k = 0; k < service->n_checks; k++) {
 		const struct local_check *local = service->checks[k];
 		const struct instance_check check = {.id = local->definition.id,
@@ -66,9 +62,9 @@ static void write_checks(struct json *json, const struct local_service *service)
 						     .notes = local->definition.notes,
 						     .output = local->output,
 						     .status = local->status};
-		encode_check(json, check.id, agent.node, instance, &check);
+		encode_check(json, check.id, call->agent->host->node, instance, &check);
 	}
-	const char *reason = registry_maintenance(service->definition.id);
+	const char *reason = drains_reason(call->agent->drains, service->definition.id);
 	if (reason == NULL)
 		return;
 	char id[DEFINITION_ID_SIZE_MAX + 32];
@@ -79,22 +75,23 @@ static void write_checks(struct json *json, const struct local_service *service)
 					     .notes = reason,
 					     .output = reason,
 					     .status = CHECK_CRITICAL};
-	encode_check(json, id, agent.node, instance, &check);
+	encode_check(json, id, call->agent->host->node, instance, &check);
 }
 
 void host_list_checks(struct api_call *call)
 {
 	struct json json = json_to_buffer(api_output(call));
 	json_begin_object(&json, NULL);
-	for (const struct local_service *service = registry_first(); service != NULL; service = TAILQ_NEXT(service, entry))
-		write_checks(&json, service);
+	for (const struct local_service *service = registry_first(call->agent->registry); service != NULL;
+	     service = TAILQ_NEXT(service, entry))
+		write_checks(&json, call, service);
 	json_end_object(&json);
 	api_reply(call);
 }
 
 /* Changing --------------------------------------------------------------------------------------------- */
 
-/* An unknown ID gets 500, as in Consul 1.7. After that status for a heartbeat, clients register again. */
+/* An unknown ID gets the status 500, as in Consul 1.7, because clients register again when a heartbeat gets that status. */
 static void reply_outcome(struct api_call *call, int r, const struct error_message *problem)
 {
 	if (r == 0)
@@ -124,14 +121,10 @@ static int register_service(const struct api_call *call, json_t *json, struct er
 	int r = definition_parse_service(json, &service, problem);
 	if (r < 0)
 		return r;
-	r = caller_check_service(caller, service.name);
-	if (r == -EPERM)
-		error_set(problem, r, "this application may not register this name; run 'raftctl service allow %s %s' on this host", caller,
-			  service.name);
-	else if (r < 0)
-		error_set(problem, r, "raft-agent cannot read %s/%s.allow: %s", agent.services_folder, caller, strerror(-r));
-	else
-		r = registry_register(caller, &service, api_flag(call, "replace-existing-checks"), problem);
+	r = allow_list_check(call->agent->files->folder, caller, service.name, problem);
+	if (r == 0)
+		r = registry_register(call->agent->registry, caller, &service, api_flag(call, "replace-existing-checks"),
+				      call->arrival.monotonic_ms, problem);
 	definition_release_service(&service);
 	return r;
 }
@@ -144,7 +137,7 @@ void host_register_service(struct api_call *call)
 void host_deregister_service(struct api_call *call)
 {
 	struct error_message problem;
-	int r = registry_deregister(call->caller->name, call->subject, &problem);
+	int r = registry_deregister(call->agent->registry, call->caller->name, call->subject, &problem);
 	reply_outcome(call, r == -ENOENT ? 0 : r, &problem);
 }
 
@@ -154,7 +147,7 @@ static int register_check(const struct api_call *call, json_t *json, struct erro
 	int r = definition_parse_check(json, &check, problem);
 	if (r < 0)
 		return r;
-	r = registry_register_check(call->caller->name, &check, problem);
+	r = registry_register_check(call->agent->registry, call->caller->name, &check, call->arrival.monotonic_ms, problem);
 	definition_release_check(&check);
 	return r;
 }
@@ -167,7 +160,7 @@ void host_register_check(struct api_call *call)
 void host_deregister_check(struct api_call *call)
 {
 	struct error_message problem;
-	int r = registry_deregister_check(call->caller->name, call->subject, &problem);
+	int r = registry_deregister_check(call->agent->registry, call->caller->name, call->subject, call->arrival.monotonic_ms, &problem);
 	if (r == -ENOENT &&
 	    (strcmp(call->subject, NODE_MAINTENANCE_ID) == 0 || word_begins(word_of(call->subject), word_of(SERVICE_MAINTENANCE_PREFIX))))
 		r = error_set(&problem, -EINVAL, "maintenance cannot be deregistered; end it with ?enable=false");
@@ -182,7 +175,9 @@ static int update_check(const struct api_call *call, json_t *json, struct error_
 	fields_require(&reader, check_parse_status(fields_text(&reader, "status"), &status),
 		       "'status' must be passing, warning or critical");
 	const char *output = fields_text(&reader, "output");
-	int r = reader.error < 0 ? reader.error : registry_update_ttl(call->caller->name, call->subject, status, output, problem);
+	int r = reader.error < 0 ? reader.error
+				 : registry_update_ttl(call->agent->registry, call->caller->name, call->subject, status, output,
+						       call->arrival.monotonic_ms, problem);
 	json_decref(reader.json);
 	return r;
 }
@@ -195,7 +190,10 @@ void host_update_check(struct api_call *call)
 static void set_check_status(struct api_call *call, enum check_status status)
 {
 	struct error_message problem;
-	reply_outcome(call, registry_update_ttl(call->caller->name, call->subject, status, api_option(call, "note"), &problem), &problem);
+	reply_outcome(call,
+		      registry_update_ttl(call->agent->registry, call->caller->name, call->subject, status, api_option(call, "note"),
+					  call->arrival.monotonic_ms, &problem),
+		      &problem);
 }
 
 void host_pass_check(struct api_call *call)
@@ -217,14 +215,14 @@ static void reply_when_saved(EVENT_ARGUMENTS)
 {
 	struct api_call *call = arg;
 	struct error_message problem;
-	int r = saved_maintenance_result(call->maintenance_version, &problem);
+	int r = drains_save_result(call->agent->drains, call->drains_version, &problem);
 	if (r == -EINPROGRESS)
-		event_base_once(agent.base, -1, EV_TIMEOUT, reply_when_saved, call, &(struct timeval){.tv_usec = SAVE_POLL_US});
+		event_base_once(call->agent->base, -1, EV_TIMEOUT, reply_when_saved, call, &(struct timeval){.tv_usec = SAVE_POLL_US});
 	else
 		reply_outcome(call, r, &problem);
 }
 
-/* The route for the whole host has an empty subject, which is REGISTRY_NODE. */
+/* The route for the whole host has an empty subject, which is HOST_ENTRY_ID. */
 void host_set_maintenance(struct api_call *call)
 {
 	struct error_message problem;
@@ -233,8 +231,8 @@ void host_set_maintenance(struct api_call *call)
 		return;
 	}
 	const char *reason = api_flag(call, "enable") ? api_option(call, "reason") : NULL;
-	int r = registry_set_maintenance(call->caller->name, call->subject, reason, &problem);
-	call->maintenance_version = saved_maintenance_version();
+	int r = registry_set_drain(call->agent->registry, call->caller->name, call->subject, reason, &problem);
+	call->drains_version = drains_version(call->agent->drains);
 	if (r == 0)
 		reply_when_saved(-1, 0, call);
 	else if (r == -ENOENT)
@@ -243,23 +241,11 @@ void host_set_maintenance(struct api_call *call)
 		reply_outcome(call, r, &problem);
 }
 
-int host_reread_folder(struct error_message *problem)
-{
-	int r = 0;
-	service_files_reload();
-	for (struct local_service *service = registry_first(), *next; r == 0 && service != NULL; service = next) {
-		next = TAILQ_NEXT(service, entry);
-		if (caller_check_service(service->owner, service->definition.name) == -EPERM)
-			r = registry_remove(service, problem);
-	}
-	return r;
-}
-
 void host_reload(struct api_call *call)
 {
 	struct error_message problem;
 	if (call->caller->name[0] != '\0')
 		api_reject(call, 403, "Permission denied: an application may not reload raft-agent");
 	else
-		reply_outcome(call, host_reread_folder(&problem), &problem);
+		reply_outcome(call, service_files_reload(call->agent->files, call->arrival.monotonic_ms, &problem), &problem);
 }

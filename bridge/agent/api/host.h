@@ -3,10 +3,6 @@
 #define RAFT_KV_BRIDGE_AGENT_API_HOST_H
 
 #include "bridge/agent/api/call.h"
-#include "kv/catalog/definition.h"
-
-/* Rereads the definitions, and removes the instances whose names their applications have lost. A failure is also logged. */
-int host_reread_folder(struct error_message *problem);
 
 void host_get_status(struct api_call *call);
 void host_reload(struct api_call *call);

@@ -5,24 +5,20 @@
  */
 #include "bridge/agent/api/queries.h"
 
-#include "bridge/agent/agent.h"
 #include "bridge/agent/api/name_hash.h"
-#include "bridge/agent/store/follower.h"
-#include "common/base/assert.h"
-#include "common/base/clock.h"
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
 
 #define BUCKETS 1024u
 #define IDLE_QUERIES_MAX 8192u
-/* A view of all services is expensive, and every change may concern it. It collects the changes of this time. */
+/* A view of all services is expensive, and every change may concern it. So it is evaluated only once for all changes within this time. */
 #define GATHER_ALL_MS 100u
 
 struct catalog_waiter {
 	LIST_ENTRY(catalog_waiter) in_query;
 	struct catalog_query *query;
 	struct api_call *call;
-	struct event *end; /* The wait is over, or the client has closed its side of the connection. */
+	struct event *end; /* This event fires when the wait is over, or when the client closes its side of the connection. */
 };
 
 /* All calls for the same result share a query. */
@@ -31,14 +27,17 @@ struct catalog_query {
 	TAILQ_ENTRY(catalog_query) in_idle;
 	LIST_HEAD(, catalog_waiter) waiters;
 	struct event *refresh; /* This event exists only while clients wait. A query without it is in the idle list. */
+	struct catalog_queries *queries;
 	api_view view;
 	uint64_t service_hash, request_hash, result_hash, index;
 };
 
-static LIST_HEAD(, catalog_query) buckets[BUCKETS]; /* The service selects the bucket. */
-static TAILQ_HEAD(, catalog_query) idle = TAILQ_HEAD_INITIALIZER(idle);
-static unsigned n_idle;
-static uint64_t last_index;
+struct catalog_queries {
+	LIST_HEAD(, catalog_query) buckets[BUCKETS]; /* The service selects the bucket. */
+	TAILQ_HEAD(, catalog_query) idle; /* These queries have no waiters, and only remember their index. The oldest comes first. */
+	unsigned n_idle;
+	uint64_t last_index;
+};
 
 static uint64_t hash_request(const struct api_call *call)
 {
@@ -52,46 +51,48 @@ static uint64_t hash_request(const struct api_call *call)
 
 static void enter_idle(struct catalog_query *query)
 {
-	TAILQ_INSERT_TAIL(&idle, query, in_idle);
-	n_idle++;
+	TAILQ_INSERT_TAIL(&query->queries->idle, query, in_idle);
+	query->queries->n_idle++;
 }
 
 static void leave_idle(struct catalog_query *query)
 {
-	TAILQ_REMOVE(&idle, query, in_idle);
-	n_idle--;
+	TAILQ_REMOVE(&query->queries->idle, query, in_idle);
+	query->queries->n_idle--;
 }
 
-static struct catalog_query *get_query(const struct api_call *call, api_view view, const char *service)
+static struct catalog_query *get_query(struct catalog_queries *queries, const struct api_call *call, api_view view, const char *service)
 {
-	const struct catalog_query wanted = {.view = view, .service_hash = hash_name(service), .request_hash = hash_request(call)};
+	const struct catalog_query wanted = {
+		.queries = queries, .view = view, .service_hash = hash_name(service), .request_hash = hash_request(call)};
 	struct catalog_query *query;
-	LIST_FOREACH (query, &buckets[wanted.service_hash % BUCKETS], in_bucket)
+	LIST_FOREACH (query, &queries->buckets[wanted.service_hash % BUCKETS], in_bucket)
 		if (query->request_hash == wanted.request_hash)
 			return query;
-	if (n_idle >= IDLE_QUERIES_MAX) {
-		query = TAILQ_FIRST(&idle);
+	if (queries->n_idle >= IDLE_QUERIES_MAX) {
+		query = TAILQ_FIRST(&queries->idle);
 		leave_idle(query);
 		LIST_REMOVE(query, in_bucket);
 	} else {
 		query = must_have(malloc(sizeof *query));
 	}
 	*query = wanted;
-	LIST_INSERT_HEAD(&buckets[wanted.service_hash % BUCKETS], query, in_bucket);
+	LIST_INSERT_HEAD(&queries->buckets[wanted.service_hash % BUCKETS], query, in_bucket);
 	enter_idle(query);
 	return query;
 }
 
-static void send_result(struct api_call *call, const struct catalog_query *query, struct evbuffer *result)
+static void send_result(struct api_call *call, const struct catalog_query *query, struct evbuffer *result, struct agent_time now)
 {
-	const char *problem = follower_problem();
-	if (problem != NULL && api_flag(call, "consistent")) {
-		api_reject(call, 500, "the option consistent needs a current copy of the catalog, but %s", problem);
+	const struct error_message problem = catalog_watch_problem(call->agent->watch, now);
+	bool is_old = error_is_set(&problem);
+	if (is_old && api_flag(call, "consistent")) {
+		api_reject(call, 500, "the option consistent needs a current copy of the catalog, but %s", problem.text);
 		return;
 	}
 	api_add_number_header(call, "X-Consul-Index", query->index);
-	api_add_number_header(call, "X-Consul-LastContact", problem != NULL ? follower_age_ms() : 0);
-	api_add_header(call, "X-Consul-KnownLeader", problem != NULL ? "false" : "true");
+	api_add_number_header(call, "X-Consul-LastContact", is_old ? catalog_watch_age_ms(call->agent->watch, now) : 0);
+	api_add_header(call, "X-Consul-KnownLeader", is_old ? "false" : "true");
 	api_add_header(call, "X-Consul-Effective-Consistency", "stale");
 	int r = evbuffer_add_buffer_reference(api_output(call), result);
 	raft_assert(r == 0);
@@ -113,7 +114,7 @@ static struct api_call *end_wait(struct catalog_waiter *waiter)
 }
 
 /* Returns the current result, which the caller frees. If it has changed, all waiters get it. */
-static struct evbuffer *evaluate(struct catalog_query *query, const struct api_call *call)
+static struct evbuffer *evaluate(struct catalog_query *query, const struct api_call *call, struct agent_time now)
 {
 	struct evbuffer *result = must_have(evbuffer_new());
 	struct json json = json_to_buffer(result);
@@ -122,9 +123,10 @@ static struct evbuffer *evaluate(struct catalog_query *query, const struct api_c
 	uint64_t hash = hash_bytes(text, evbuffer_get_length(result));
 	if (query->index == 0 || hash != query->result_hash) {
 		query->result_hash = hash;
-		query->index = last_index = max_u64(last_index + 1, clock_us(CLOCK_REALTIME));
+		query->index = max_u64(query->queries->last_index + 1, now.real_us);
+		query->queries->last_index = query->index;
 		while (!LIST_EMPTY(&query->waiters))
-			send_result(end_wait(LIST_FIRST(&query->waiters)), query, result);
+			send_result(end_wait(LIST_FIRST(&query->waiters)), query, result, now);
 	}
 	return result;
 }
@@ -132,69 +134,77 @@ static struct evbuffer *evaluate(struct catalog_query *query, const struct api_c
 static void on_refresh(EVENT_ARGUMENTS)
 {
 	struct catalog_query *query = arg;
-	evbuffer_free(evaluate(query, LIST_FIRST(&query->waiters)->call));
+	evbuffer_free(evaluate(query, LIST_FIRST(&query->waiters)->call, agent_time_now()));
 }
 
 static void on_wait_end(EVENT_ARGUMENTS)
 {
 	struct catalog_waiter *waiter = arg;
 	struct api_call *call = end_wait(waiter);
-	struct evbuffer *result = evaluate(waiter->query, call);
-	send_result(call, waiter->query, result);
+	const struct agent_time now = agent_time_now();
+	struct evbuffer *result = evaluate(waiter->query, call, now);
+	send_result(call, waiter->query, result, now);
 	evbuffer_free(result);
 }
 
 static void begin_wait(struct api_call *call, struct catalog_query *query)
 {
-	/* The other connections remain for registrations and heartbeats. */
+	/* Blocking queries may take only half of a caller's connections, so that it can still register and send heartbeats. */
 	if (call->caller->quota.n_connections > call->caller->quota.connections_max / 2) {
 		api_reject(call, 429, "there are too many blocking queries; try again later");
 		return;
 	}
 	if (LIST_EMPTY(&query->waiters)) {
 		leave_idle(query);
-		query->refresh = evtimer_new(agent.base, on_refresh, query);
+		query->refresh = evtimer_new(call->agent->base, on_refresh, query);
 	}
 	struct catalog_waiter *waiter = arena_get(&call->arena, sizeof *waiter);
-	*waiter =
-		(struct catalog_waiter){.query = query, .call = call, .end = event_new(agent.base, call->fd, EV_READ, on_wait_end, waiter)};
+	*waiter = (struct catalog_waiter){
+		.query = query, .call = call, .end = event_new(call->agent->base, call->fd, EV_READ, on_wait_end, waiter)};
 	raft_assert(query->refresh != NULL && waiter->end != NULL);
 	LIST_INSERT_HEAD(&query->waiters, waiter, in_query);
-	agent_set_timer(waiter->end, call->wait_ms);
+	timer_set(waiter->end, call->wait_ms);
 }
 
-void query_serve(struct api_call *call, api_view view, const char *service)
+void queries_serve(struct catalog_queries *queries, struct api_call *call, api_view view, const char *service)
 {
-	if (!copy_is_known(agent.copy)) {
+	if (!copy_is_known(call->agent->copy)) {
 		api_reject(call, 503, "raft-agent has not been able to read the catalog yet; run 'raftctl health'");
 		return;
 	}
-	struct catalog_query *query = get_query(call, view, service);
-	/* A query with waiters follows the changes already. */
+	struct catalog_query *query = get_query(queries, call, view, service);
+	/* A query with waiters is evaluated after every change, so its index is current without another evaluation. */
 	if (call->index == query->index && !LIST_EMPTY(&query->waiters)) {
 		begin_wait(call, query);
 		return;
 	}
-	struct evbuffer *result = evaluate(query, call);
+	struct evbuffer *result = evaluate(query, call, call->arrival);
 	if (call->index == query->index)
 		begin_wait(call, query);
 	else
-		send_result(call, query, result);
+		send_result(call, query, result, call->arrival);
 	evbuffer_free(result);
 }
 
-static void schedule_refresh(const char *service, uint64_t delay_ms)
+static void schedule_refresh(const struct catalog_queries *queries, const char *service, uint64_t delay_ms)
 {
 	uint64_t hash = hash_name(service);
 	struct catalog_query *query;
-	LIST_FOREACH (query, &buckets[hash % BUCKETS], in_bucket)
+	LIST_FOREACH (query, &queries->buckets[hash % BUCKETS], in_bucket)
 		if (query->service_hash == hash && query->refresh != NULL && !evtimer_pending(query->refresh, NULL))
-			agent_set_timer(query->refresh, delay_ms);
+			timer_set(query->refresh, delay_ms);
 }
 
-void queries_observe(void *arg, const struct instance *before, const struct instance *after)
+static void on_copy_changed(void *arg, const struct instance *before, const struct instance *after)
 {
-	(void)arg;
-	schedule_refresh(after != NULL ? after->name : before->name, 0);
-	schedule_refresh(QUERY_ALL_SERVICES, GATHER_ALL_MS);
+	schedule_refresh(arg, after != NULL ? after->name : before->name, 0);
+	schedule_refresh(arg, QUERY_ALL_SERVICES, GATHER_ALL_MS);
+}
+
+struct catalog_queries *queries_new(struct catalog_copy *copy)
+{
+	struct catalog_queries *queries = must_have(calloc(1, sizeof *queries));
+	TAILQ_INIT(&queries->idle);
+	copy_set_observer(copy, on_copy_changed, queries);
+	return queries;
 }

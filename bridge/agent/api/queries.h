@@ -3,14 +3,14 @@
 #define RAFT_KV_BRIDGE_AGENT_API_QUERIES_H
 
 #include "bridge/agent/api/call.h"
-#include "bridge/agent/copy/instance.h"
 
 #define QUERY_ALL_SERVICES ""
 
 /* Writes a result, which may depend only on the copy, the path, and the options `tag` and `passing`. */
 typedef void (*api_view)(struct json *json, const struct api_call *call);
 
-void query_serve(struct api_call *call, api_view view, const char *service);
-void queries_observe(void *arg, const struct instance *before, const struct instance *after); /* This is a copy_observer. */
+struct catalog_queries *queries_new(struct catalog_copy *copy); /* The result becomes the observer of the copy. */
+/* Replies to the call, now or when its wait ends. `service` is the only service on which the view depends, or QUERY_ALL_SERVICES. */
+void queries_serve(struct catalog_queries *queries, struct api_call *call, api_view view, const char *service);
 
 #endif

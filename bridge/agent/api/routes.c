@@ -1,8 +1,6 @@
 #include "bridge/agent/api/routes.h"
 
-#include "bridge/agent/agent.h"
 #include "bridge/agent/api/host.h"
-#include "bridge/agent/api/queries.h"
 #include "bridge/agent/api/views.h"
 #include "common/base/duration.h"
 #include "common/base/minmax.h"
@@ -37,7 +35,7 @@ static const struct route {
 	{"/v1/agent/service/register", .put = host_register_service, .options = "replace-existing-checks"},
 	{"/v1/agent/check/register", .put = host_register_check},
 	{"/v1/agent/check/update/", .put = host_update_check},
-	/* Debian's python3-consul, which Patroni uses, sends these five with GET. */
+	/* Debian's python3-consul, which Patroni uses, sends the next five requests with GET. */
 	{"/v1/agent/service/deregister/", .get = host_deregister_service, .put = host_deregister_service},
 	{"/v1/agent/check/deregister/", .get = host_deregister_check, .put = host_deregister_check},
 	{"/v1/agent/check/pass/", .get = host_pass_check, .put = host_pass_check, .options = "note"},
@@ -76,7 +74,8 @@ static const char *read_option(struct api_call *call, const struct route *route,
 	bool flag;
 	if (is_listed(name, "passing enable replace-existing-checks consistent") && !api_parse_flag(value, &flag))
 		return "must be true or false";
-	/* Every reply comes from a local copy, and there is no central configuration to merge. */
+	/* These options have no effect, because every reply comes from the local copy and there is no central configuration to merge. The
+	 * gateway has checked `token`, and `dc` and `consistent` are checked later. */
 	if (is_listed(name, route->options) || is_listed(name, "token dc consistent stale cached pretty merge-central-config"))
 		return NULL;
 	if (is_listed(name, "index wait ns partition peer filter near node-meta tag") && value.size == 0)
@@ -90,7 +89,7 @@ static const char *read_option(struct api_call *call, const struct route *route,
 	return "is not supported for this request";
 }
 
-static void serve(struct api_call *call, const struct route *route)
+static void serve(struct catalog_queries *queries, struct api_call *call, const struct route *route)
 {
 	for (const struct http_option *option = call->target.options; option < call->target.options + call->target.n_options; option++) {
 		const char *problem = read_option(call, route, option->name, option->value);
@@ -106,18 +105,19 @@ static void serve(struct api_call *call, const struct route *route)
 	if (is_put ? route->put == NULL : route->get == NULL && route->view == NULL) {
 		api_add_header(call, "Allow", is_put ? "GET" : "PUT");
 		api_reject(call, 405, "this endpoint needs the method %s", is_put ? "GET" : "PUT");
-	} else if (datacenter[0] != '\0' && strcasecmp(datacenter, agent.datacenter) != 0) {
-		api_reject(call, 500, "No path to datacenter: raft-agent serves only dc=%s; see its option --datacenter", agent.datacenter);
+	} else if (datacenter[0] != '\0' && strcasecmp(datacenter, call->agent->host->datacenter) != 0) {
+		api_reject(call, 500, "No path to datacenter: raft-agent serves only dc=%s; see its option --datacenter",
+			   call->agent->host->datacenter);
 	} else if (has_subject(route) && call->subject[0] == '\0') {
 		api_reject(call, 400, "a name or an ID must follow %s", route->path);
 	} else if (route->view != NULL) {
-		query_serve(call, route->view, route->is_of_service ? call->subject : QUERY_ALL_SERVICES);
+		queries_serve(queries, call, route->view, route->is_of_service ? call->subject : QUERY_ALL_SERVICES);
 	} else {
 		(is_put ? route->put : route->get)(call);
 	}
 }
 
-void api_route(struct api_call *call)
+void api_route(struct catalog_queries *queries, struct api_call *call)
 {
 	const char *uri = evhttp_request_get_uri(call->request);
 	struct http_problem problem = target_decode(&call->arena, uri, &call->target);
@@ -129,7 +129,7 @@ void api_route(struct api_call *call)
 	}
 	const struct route *route = find_route(call->target.path);
 	if (route != NULL)
-		serve(call, route);
+		serve(queries, call, route);
 	else /* The status is not 404, which clients would take for an empty result. */
 		api_reject(call, 501, "%.*s is not supported; see \"Services\" in raft-http(8)", (int)min_u64(strcspn(uri, "?"), 64), uri);
 }

@@ -1,47 +1,63 @@
 #include "bridge/agent/api/server.h"
 
-#include "bridge/agent/agent.h"
 #include "bridge/agent/api/queries.h"
 #include "bridge/agent/api/routes.h"
 
 #define HEAD_SIZE_MAX 20000
 #define BODY_SIZE_MAX (4 * DEFINITION_SIZE_MAX)
 #define IDLE_MAX_S 30
+#define STRANGER_CONNECTIONS_MAX 16u
+
+struct api_server {
+	struct api_parts parts;
+	struct api_callers *callers;
+	struct connection_quota strangers; /* Peers without access share this quota, and only get their rejection. */
+	struct catalog_queries *queries;
+	struct http_listener listener;
+};
 
 static void on_request(struct evhttp_request *request, void *arg)
 {
-	struct api_call *call = api_call_new(request);
-	(void)arg;
+	struct api_server *server = arg;
+	struct api_call *call = api_call_new(&server->parts, server->callers, request, agent_time_now());
 	if (call->caller == NULL)
 		api_reject(call, 403,
 			   "Permission denied: only root, the group raft-client, or the group of one application may use raft-agent");
 	else
-		api_route(call);
+		api_route(server->queries, call);
 }
 
-/* Every user can connect, so each caller has its own quota. Otherwise one caller could take the descriptors that the checks need. */
+/* Every user can connect, so each caller has its own quota. With a common one, a single caller could lock the others out. */
 static struct connection_quota *find_quota(void *arg, int fd)
 {
-	static struct connection_quota strangers = {.connections_max = 16};
-	struct api_caller *caller = caller_identify(fd);
-	(void)arg;
-	return caller != NULL ? &caller->quota : &strangers;
+	struct api_server *server = arg;
+	struct api_caller *caller = callers_identify(server->callers, fd);
+	return caller != NULL ? &caller->quota : &server->strangers;
 }
 
-int api_start(int listening_fd)
+struct api_server *api_server_new(struct api_parts parts)
+{
+	struct api_server *server = must_have(malloc(sizeof *server));
+	*server = (struct api_server){
+		.parts = parts,
+		.callers = callers_new(),
+		.strangers = {.connections_max = STRANGER_CONNECTIONS_MAX},
+		.queries = queries_new(parts.copy),
+	};
+	return server;
+}
+
+int api_server_listen(struct api_server *server, int fd)
 {
 	static const struct http_listener_hooks hooks = {.find_quota = find_quota, .accept_failed = listener_pause};
-	static struct http_listener listener;
-	int r = http_listener_open(&listener, agent.base, listening_fd, &hooks, NULL);
+	int r = http_listener_open(&server->listener, server->parts.base, fd, &hooks, server);
 	if (r < 0)
 		return r;
-	struct evhttp *http = listener.http;
+	struct evhttp *http = server->listener.http;
 	evhttp_set_allowed_methods(http, EVHTTP_REQ_GET | EVHTTP_REQ_PUT);
 	evhttp_set_max_headers_size(http, HEAD_SIZE_MAX);
 	evhttp_set_max_body_size(http, BODY_SIZE_MAX);
 	evhttp_set_timeout(http, IDLE_MAX_S);
-	evhttp_set_gencb(http, on_request, NULL);
-	callers_init();
-	copy_set_observer(agent.copy, queries_observe, NULL);
+	evhttp_set_gencb(http, on_request, server);
 	return 0;
 }

@@ -2,6 +2,9 @@
 #ifndef RAFT_KV_BRIDGE_AGENT_API_SERVER_H
 #define RAFT_KV_BRIDGE_AGENT_API_SERVER_H
 
-int api_start(int listening_fd); /* Returns 0 or a negative errno. */
+#include "bridge/agent/api/call.h"
+
+struct api_server *api_server_new(struct api_parts parts);
+int api_server_listen(struct api_server *server, int fd); /* Serves one listening socket. Returns 0 or a negative errno. */
 
 #endif

@@ -1,6 +1,5 @@
 #include "bridge/agent/api/views.h"
 
-#include "bridge/agent/agent.h"
 #include "bridge/agent/api/encode.h"
 #include "common/base/assert.h"
 
@@ -16,7 +15,7 @@ static bool is_visible(const struct catalog_node *node)
 /* Returns the instances of the service that the call selects. The caller frees the array. */
 static const struct instance **select_instances(const struct api_call *call, size_t *ret_count)
 {
-	struct instance_list service = copy_service(agent.copy, call->subject);
+	struct instance_list service = copy_service(call->agent->copy, call->subject);
 	const struct instance **selected = must_have(malloc((service.count + 1) * sizeof(void *)));
 	const char **tags = must_have(calloc(call->target.n_options + 1, sizeof(void *)));
 	unsigned n_tags = 0;
@@ -43,33 +42,31 @@ static bool add_to_set(json_t *set, const char *text)
 
 void view_datacenters(struct json *json, const struct api_call *call)
 {
-	(void)call;
 	json_begin_array(json, NULL);
-	encode_text(json, NULL, agent.datacenter);
+	encode_text(json, NULL, call->agent->host->datacenter);
 	json_end_array(json);
 }
 
 void view_nodes(struct json *json, const struct api_call *call)
 {
 	const struct catalog_node *node;
-	(void)call;
 	json_begin_array(json, NULL);
-	for (size_t k = 0; (node = copy_node_at(agent.copy, k)) != NULL; k++)
+	for (size_t k = 0; (node = copy_node_at(call->agent->copy, k)) != NULL; k++)
 		if (is_visible(node))
-			encode_node(json, NULL, node->name, node->address);
+			encode_node(json, NULL, call->agent->host->datacenter, node->name, node->address);
 	json_end_array(json);
 }
 
 void view_node(struct json *json, const struct api_call *call)
 {
-	const struct catalog_node *node = copy_node(agent.copy, call->subject);
-	struct instance_list all = copy_instances(agent.copy);
+	const struct catalog_node *node = copy_node(call->agent->copy, call->subject);
+	struct instance_list all = copy_instances(call->agent->copy);
 	if (!is_visible(node)) {
 		json_none(json, NULL);
 		return;
 	}
 	json_begin_object(json, NULL);
-	encode_node(json, "Node", node->name, node->address);
+	encode_node(json, "Node", call->agent->host->datacenter, node->name, node->address);
 	json_begin_object(json, "Services");
 	for (size_t k = 0; k < all.count; k++)
 		if (strcasecmp(all.items[k]->node, node->name) == 0)
@@ -80,8 +77,7 @@ void view_node(struct json *json, const struct api_call *call)
 
 void view_services(struct json *json, const struct api_call *call)
 {
-	struct instance_list all = copy_instances(agent.copy);
-	(void)call;
+	struct instance_list all = copy_instances(call->agent->copy);
 	json_begin_object(json, NULL);
 	for (size_t k = 0; k < all.count;) {
 		const char *name = all.items[k]->name;
@@ -103,7 +99,7 @@ void view_service(struct json *json, const struct api_call *call)
 	const struct instance **selected = select_instances(call, &count);
 	json_begin_array(json, NULL);
 	for (size_t k = 0; k < count; k++)
-		encode_catalog_entry(json, selected[k]);
+		encode_catalog_entry(json, call->agent->host->datacenter, selected[k]);
 	json_end_array(json);
 	free(selected);
 }
@@ -132,7 +128,7 @@ void view_service_health(struct json *json, const struct api_call *call)
 	for (size_t k = 0; k < count; k++) {
 		const struct instance *instance = selected[k];
 		json_begin_object(json, NULL);
-		encode_node(json, "Node", instance->node, instance->node_address);
+		encode_node(json, "Node", call->agent->host->datacenter, instance->node, instance->node_address);
 		encode_service(json, "Service", instance);
 		json_begin_array(json, "Checks");
 		encode_check(json, NULL, instance->node, NULL, &host_check);
@@ -156,13 +152,13 @@ void view_service_checks(struct json *json, const struct api_call *call)
 }
 
 /* A name of NULL selects all nodes. Every instance carries the checks of its node, so only the first one contributes them. */
-static void write_checks_of_nodes(struct json *json, const char *name, const char *state)
+static void write_checks_of_nodes(struct json *json, const struct api_call *call, const char *name, const char *state)
 {
 	const struct catalog_node *node;
-	struct instance_list all = copy_instances(agent.copy);
+	struct instance_list all = copy_instances(call->agent->copy);
 	json_t *seen_nodes = json_object();
 	json_begin_array(json, NULL);
-	for (size_t k = 0; is_in_state(&host_check, state) && (node = copy_node_at(agent.copy, k)) != NULL; k++)
+	for (size_t k = 0; is_in_state(&host_check, state) && (node = copy_node_at(call->agent->copy, k)) != NULL; k++)
 		if (is_visible(node) && (name == NULL || strcasecmp(node->name, name) == 0))
 			encode_check(json, NULL, node->name, NULL, &host_check);
 	for (size_t k = 0; k < all.count; k++)
@@ -174,12 +170,12 @@ static void write_checks_of_nodes(struct json *json, const char *name, const cha
 
 void view_node_checks(struct json *json, const struct api_call *call)
 {
-	write_checks_of_nodes(json, call->subject, "any");
+	write_checks_of_nodes(json, call, call->subject, "any");
 }
 
 void view_checks_in_state(struct json *json, const struct api_call *call)
 {
-	write_checks_of_nodes(json, NULL, call->subject);
+	write_checks_of_nodes(json, call, NULL, call->subject);
 }
 
 /* /v1/raft/services ------------------------------------------------------------------------------------ */
@@ -201,8 +197,7 @@ static const struct instance_check *find_cause(const struct instance *instance)
 
 void view_summary(struct json *json, const struct api_call *call)
 {
-	struct instance_list all = copy_instances(agent.copy);
-	(void)call;
+	struct instance_list all = copy_instances(call->agent->copy);
 	json_begin_array(json, NULL);
 	for (size_t k = 0; k < all.count; k++) {
 		const struct instance *instance = all.items[k];

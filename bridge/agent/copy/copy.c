@@ -69,7 +69,7 @@ static void table_free(struct sorted_table *table)
 	free(table->items);
 }
 
-/* Returns the node, which is created if necessary, and spelled as given from now on. */
+/* Returns the node, and creates it if necessary. Names ignore case, and the node takes on the spelling that was given last. */
 static struct catalog_node *use_node(struct catalog_copy *copy, const char *name)
 {
 	struct catalog_node *node = table_find(&copy->nodes, name);
@@ -277,13 +277,14 @@ void copy_apply_record(struct catalog_copy *copy, const char *key, uint64_t leas
 {
 	const struct catalog_node *node = node_of_key(copy, key);
 	struct instance *known = table_find(&copy->instances, key);
-	bool is_statement = node != NULL && lease != 0 && lease == node->lease;
+	/* A record counts only under its host's lease. A key without that lease is a leftover, for example from a tool that copies keys. */
+	bool is_from_owner = node != NULL && lease != 0 && lease == node->lease;
 	bool is_gone = size == strlen(RECORD_GONE) && memcmp(record, RECORD_GONE, size) == 0;
 	if (known != NULL)
-		known->is_confirmed = known->is_local && is_statement && !is_gone;
+		known->is_confirmed = known->is_local && is_from_owner && !is_gone;
 	if (known != NULL && known->is_local)
 		notify(copy, known, known);
-	if (!is_statement || node->is_local)
+	if (!is_from_owner || node->is_local)
 		return;
 	if (is_gone) {
 		if (known != NULL)
@@ -299,7 +300,8 @@ void copy_apply_record(struct catalog_copy *copy, const char *key, uint64_t leas
 	put(copy, instance);
 }
 
-/* Even a local instance must be confirmed to replace another. Otherwise a store that accepts no writes would leave each host alone. */
+/* Even a local instance must be confirmed before it can replace another. If a store lost its records and accepted no writes, each host
+ * would otherwise drop all instances but its own. */
 static bool can_replace(const struct instance *instance)
 {
 	return instance->is_confirmed && instance->status != CHECK_CRITICAL;
@@ -337,7 +339,7 @@ static void age_instance(struct catalog_copy *copy, struct instance *instance, s
 		notify(copy, instance, instance);
 }
 
-/* It goes backwards, service by service, so that dropping an instance moves none that is still to come. */
+/* The loop goes backwards, service by service, so that dropping an instance moves none that it has yet to visit. */
 void copy_age(struct catalog_copy *copy, uint64_t contact_ms)
 {
 	const struct instance **replacements = must_have(malloc((copy->instances.count + 1) * sizeof(void *)));

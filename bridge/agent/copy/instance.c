@@ -136,7 +136,7 @@ static bool read_record(struct instance_draft *draft, const json_t *json)
 	return read_lists(draft, json);
 }
 
-/* Lays out the parts of an instance one after another. Without memory it only measures them. */
+/* The parts of an instance are placed one after another in one allocation. A first pass, in which `memory` is NULL, only measures them. */
 struct instance_layout {
 	char *memory;
 	size_t size;

@@ -47,7 +47,7 @@ struct instance {
 	struct ip_address ip; /* the address that applies */
 	uint16_t port, passing_weight, warning_weight;
 	bool enable_tag_override;
-	enum check_status status; /* that of the worst check */
+	enum check_status status; /* the status of the worst check */
 	unsigned n_tags, n_meta, n_tagged_addresses, n_checks;
 	const char **tags;
 	struct instance_meta *meta;
@@ -57,18 +57,19 @@ struct instance {
 	/* The copy maintains these fields. */
 	bool is_local;
 	bool is_confirmed;  /* The store has the instance. */
-	bool is_unlisted;   /* It was confirmed until a new watch began. */
+	bool is_unlisted;   /* The instance was confirmed until a new watch began. */
 	uint64_t absent_ms; /* the time in contact with a leader since the store had it */
 };
 
 /* Returns an instance, which the caller frees with free(), or NULL if the record is malformed. */
 struct instance *instance_decode(const char *record, size_t size);
-bool instance_has_tag(const struct instance *instance, const char *tag); /* It ignores case. */
+bool instance_has_tag(const struct instance *instance, const char *tag); /* Tags ignore case. */
 struct ip_address ip_address_parse(const char *text);
 bool instance_is_node_name(const char *text);
 size_t record_unpadded_size(const char *record, size_t size);
 
-/* An agent without memory ends, and continues from its files. That is safer than answering from a part of the catalog. */
+/* An agent that runs out of memory aborts, and its next start continues from its files. That is safer than answering from a part of the
+ * catalog. */
 static inline void *must_have(void *allocation)
 {
 	raft_assert(allocation != NULL);

@@ -30,7 +30,7 @@ struct dns_section {
 struct dns_reply {
 	struct dns_zone *zone;
 	ldns_rr_type type;
-	struct dns_section main, additional; /* The first begins with the header, and has the answers or else the SOA. */
+	struct dns_section main, additional; /* `main` has the header, the question, and the answers or else the SOA. */
 	size_t size_max;
 	size_t domain_offset;
 	bool is_truncated, is_negative;
@@ -94,7 +94,7 @@ static void add_alias(struct dns_reply *reply, const char *host)
 	ldns_rdf_deep_free(name);
 }
 
-/* The last number keeps resolvers from caching that a name does not exist. */
+/* The SOA's last number is the TTL of negative answers. It is 0, so that resolvers do not cache that a name does not exist. */
 static void add_soa(struct dns_reply *reply)
 {
 	static const char names[] = "\002ns\006" DOMAIN "\000\012hostmaster\006" DOMAIN;
@@ -175,10 +175,12 @@ static void add_srvs(struct dns_reply *reply, const struct instance **sorted, si
 	}
 }
 
-/* Most clients use the first address, so the order is random. */
+/* Most clients use only the first address, so a random order spreads their load. */
 static void add_addresses(struct dns_reply *reply, const struct instance **sorted, size_t count)
 {
-	if (sorted[count - 1]->ip.size == 0) { /* Host names sort first, and an alias must be a name's only record. */
+	/* A CNAME must be a name's only record, so it is used only if no instance has an IP address. Host names sort before addresses. */
+	bool has_only_host_names = sorted[count - 1]->ip.size == 0;
+	if (has_only_host_names) {
 		add_alias(reply, sorted[(size_t)rand_r(&reply->zone->seed) % count]->address);
 		return;
 	}
@@ -193,7 +195,7 @@ static void add_addresses(struct dns_reply *reply, const struct instance **sorte
 	}
 }
 
-/* Each of the answer_ functions returns false if the name does not exist. This one takes [TAG.]NAME or _NAME._TAG. */
+/* Each of the answer_ functions returns false if the name does not exist. Here, `labels` is [TAG.]NAME or _NAME._TAG. */
 static bool answer_service(struct dns_reply *reply, char *labels)
 {
 	const char *name = labels, *tag = NULL;

@@ -1,12 +1,12 @@
 #include "bridge/agent/dns/server.h"
 
-#include "bridge/agent/address.h"
-#include "bridge/agent/agent.h"
-#include "bridge/agent/dns/answer.h"
+#include "bridge/agent/base/address.h"
+#include "bridge/agent/base/loop.h"
 #include "bridge/shared/http_listener.h"
 #include "common/service/service.h"
 
 #include <errno.h>
+#include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <ldns/ldns.h>
 #include <netinet/tcp.h>
@@ -20,27 +20,39 @@
 
 struct dns_connection {
 	TAILQ_ENTRY(dns_connection) entry;
+	struct dns_server *server;
 	struct bufferevent *stream;
 };
 
-static struct {
-	TAILQ_HEAD(, dns_connection) connections; /* The one that has not asked for the longest time comes first. */
+struct dns_server {
+	struct event_base *base;
+	struct dns_zone zone;
+	TAILQ_HEAD(, dns_connection) connections; /* The connection that has been idle longest comes first. */
 	unsigned n_connections;
 	uint64_t n_replies[LDNS_RCODE_MASK + 1];
 	uint8_t reply[DNS_MESSAGE_SIZE_MAX];
-} server = {.connections = TAILQ_HEAD_INITIALIZER(server.connections)};
+};
 
-static size_t answer(const uint8_t *query, size_t size, bool is_tcp)
+struct dns_server *dns_server_new(struct event_base *base, struct dns_zone zone)
 {
-	struct dns_zone zone = {.copy = agent.copy, .datacenter = agent.datacenter, .seed = (unsigned)random()};
-	size_t reply_size = dns_answer(&zone, query, size, is_tcp, server.reply);
+	struct dns_server *server = must_have(calloc(1, sizeof *server));
+	server->base = base;
+	server->zone = zone;
+	TAILQ_INIT(&server->connections);
+	return server;
+}
+
+static size_t answer(struct dns_server *server, const uint8_t *query, size_t size, bool is_tcp)
+{
+	size_t reply_size = dns_answer(&server->zone, query, size, is_tcp, server->reply);
 	if (reply_size > 0)
-		server.n_replies[LDNS_RCODE_WIRE(server.reply)]++;
+		server->n_replies[LDNS_RCODE_WIRE(server->reply)]++;
 	return reply_size;
 }
 
 static void on_datagrams(EVENT_ARGUMENTS)
 {
+	struct dns_server *server = arg;
 	for (unsigned k = 0; k < DATAGRAMS_PER_ITERATION; k++) {
 		uint8_t query[QUERY_SIZE_MAX];
 		union ip_socket_address client;
@@ -48,29 +60,32 @@ static void on_datagrams(EVENT_ARGUMENTS)
 		ssize_t size = recvfrom(fd, query, sizeof query, 0, &client.any, &client_size);
 		if (size < 0)
 			return;
-		size_t reply_size = answer(query, (size_t)size, false);
+		size_t reply_size = answer(server, query, (size_t)size, false);
 		if (reply_size > 0)
-			(void)sendto(fd, server.reply, reply_size, 0, &client.any, client_size); /* The client asks again. */
+			(void)sendto(fd, server->reply, reply_size, 0, &client.any,
+				     client_size); /* A client that gets no reply repeats its query. */
 	}
 }
 
-void dns_serve_udp(int fd)
+void dns_serve_udp(struct dns_server *server, int fd)
 {
-	event_add(must_have(event_new(agent.base, fd, EV_READ | EV_PERSIST, on_datagrams, NULL)), NULL);
+	event_add(must_have(event_new(server->base, fd, EV_READ | EV_PERSIST, on_datagrams, server)), NULL);
 }
 
 static void close_connection(struct dns_connection *connection)
 {
-	TAILQ_REMOVE(&server.connections, connection, entry);
-	server.n_connections--;
+	struct dns_server *server = connection->server;
+	TAILQ_REMOVE(&server->connections, connection, entry);
+	server->n_connections--;
 	bufferevent_free(connection->stream);
 	free(connection);
 }
 
-/* A connection reads only while it has no reply to send. That bounds its memory, and gives it one query in an event loop iteration. */
+/* A connection reads only while it has no reply to send. That bounds its memory, and limits it to one query in an event loop iteration. */
 static void serve_connection(struct bufferevent *stream, void *arg)
 {
 	struct dns_connection *connection = arg;
+	struct dns_server *server = connection->server;
 	struct evbuffer *input = bufferevent_get_input(stream);
 	uint8_t query[2 + QUERY_SIZE_MAX];
 	size_t size = evbuffer_copyout(input, query, 2) == 2 ? ldns_read_uint16(query) : 0;
@@ -78,16 +93,17 @@ static void serve_connection(struct bufferevent *stream, void *arg)
 		bufferevent_enable(stream, EV_READ);
 		return;
 	}
-	size_t reply_size = size <= QUERY_SIZE_MAX && evbuffer_remove(input, query, 2 + size) > 0 ? answer(query + 2, size, true) : 0;
+	size_t reply_size =
+		size <= QUERY_SIZE_MAX && evbuffer_remove(input, query, 2 + size) > 0 ? answer(server, query + 2, size, true) : 0;
 	if (reply_size == 0) {
 		close_connection(connection);
 		return;
 	}
 	bufferevent_disable(stream, EV_READ);
 	bufferevent_write(stream, &(uint16_t){htons((uint16_t)reply_size)}, 2);
-	bufferevent_write(stream, server.reply, reply_size);
-	TAILQ_REMOVE(&server.connections, connection, entry);
-	TAILQ_INSERT_TAIL(&server.connections, connection, entry);
+	bufferevent_write(stream, server->reply, reply_size);
+	TAILQ_REMOVE(&server->connections, connection, entry);
+	TAILQ_INSERT_TAIL(&server->connections, connection, entry);
 }
 
 static void on_connection_event(struct bufferevent *stream, short what, void *arg)
@@ -106,31 +122,32 @@ static void on_accept_failed(struct evconnlistener *listener, void *arg)
 static void on_connection(struct evconnlistener *listener, evutil_socket_t client, struct sockaddr *address, int address_size, void *arg)
 {
 	static const struct timeval idle = {.tv_sec = IDLE_SECONDS};
+	struct dns_server *server = arg;
 	(void)listener;
 	(void)address;
 	(void)address_size;
-	(void)arg;
-	if (server.n_connections == CONNECTIONS_MAX)
-		close_connection(TAILQ_FIRST(&server.connections));
+	if (server->n_connections == CONNECTIONS_MAX)
+		close_connection(TAILQ_FIRST(&server->connections));
 	(void)setsockopt(client, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
 	struct dns_connection *connection = must_have(calloc(1, sizeof *connection));
-	connection->stream = must_have(bufferevent_socket_new(agent.base, client, BEV_OPT_CLOSE_ON_FREE));
+	connection->server = server;
+	connection->stream = must_have(bufferevent_socket_new(server->base, client, BEV_OPT_CLOSE_ON_FREE));
 	bufferevent_setcb(connection->stream, serve_connection, serve_connection, on_connection_event, connection);
 	bufferevent_set_timeouts(connection->stream, &idle, &idle);
 	bufferevent_enable(connection->stream, EV_READ);
-	TAILQ_INSERT_TAIL(&server.connections, connection, entry);
-	server.n_connections++;
+	TAILQ_INSERT_TAIL(&server->connections, connection, entry);
+	server->n_connections++;
 }
 
-void dns_serve_tcp(int fd)
+void dns_serve_tcp(struct dns_server *server, int fd)
 {
-	struct evconnlistener *listener = must_have(evconnlistener_new(agent.base, on_connection, NULL, LEV_OPT_CLOSE_ON_EXEC, 0, fd));
+	struct evconnlistener *listener = must_have(evconnlistener_new(server->base, on_connection, server, LEV_OPT_CLOSE_ON_EXEC, 0, fd));
 	evconnlistener_set_error_cb(listener, on_accept_failed);
 }
 
-void dns_write_metrics(struct metrics_text *text)
+void dns_write_metrics(const struct dns_server *server, struct metrics_text *text)
 {
 	metrics_family(text, &(struct metrics_family){"raftkv_agent_dns_replies_total", METRICS_COUNTER, "DNS replies, by their code."});
 	for (int code = LDNS_RCODE_NOERROR; code <= LDNS_RCODE_REFUSED; code++)
-		metrics_value(text, METRICS_LABEL("code", ldns_lookup_by_id(ldns_rcodes, code)->name), server.n_replies[code]);
+		metrics_value(text, METRICS_LABEL("code", ldns_lookup_by_id(ldns_rcodes, code)->name), server->n_replies[code]);
 }

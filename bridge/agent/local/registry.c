@@ -1,9 +1,6 @@
 #include "bridge/agent/local/registry.h"
 
 #include "bridge/agent/local/announce.h"
-#include "bridge/agent/local/check.h"
-#include "bridge/agent/local/probe.h"
-#include "bridge/agent/local/saved_maintenance.h"
 #include "bridge/agent/local/saved_registry.h"
 #include "common/base/minmax.h"
 #include "common/service/service.h"
@@ -12,39 +9,58 @@
 #include <string.h>
 #include <syslog.h>
 
-static struct {
+struct registry {
+	struct registry_parts parts;
+	struct announcer announcer;
 	TAILQ_HEAD(, local_service) services;
-	json_t *maintenance;
 	uint64_t next_number;
-} registry = {.services = TAILQ_HEAD_INITIALIZER(registry.services)};
+};
 
-struct local_service *registry_first(void)
+struct local_service *registry_first(const struct registry *registry)
 {
-	return TAILQ_FIRST(&registry.services);
+	return TAILQ_FIRST(&registry->services);
 }
 
-struct local_service *registry_find(const char *id)
+struct local_service *registry_find(const struct registry *registry, const char *id)
 {
 	struct local_service *service;
-	TAILQ_FOREACH (service, &registry.services, entry)
+	TAILQ_FOREACH (service, &registry->services, entry)
 		if (strcmp(service->definition.id, id) == 0)
 			break;
 	return service;
 }
 
-struct local_check *registry_find_check(const char *id)
+static struct local_check *find_check(const struct registry *registry, const char *id)
 {
 	struct local_service *service;
-	TAILQ_FOREACH (service, &registry.services, entry)
+	TAILQ_FOREACH (service, &registry->services, entry)
 		for (unsigned k = 0; k < service->n_checks; k++)
 			if (strcmp(service->checks[k]->definition.id, id) == 0)
 				return service->checks[k];
 	return NULL;
 }
 
-const char *registry_maintenance(const char *id)
+/* Observing the checks --------------------------------------------------------------------------------- */
+
+static struct local_service *service_of(const struct local_check *check)
 {
-	return json_string_value(json_object_get(registry.maintenance, id));
+	return check->observer.arg;
+}
+
+static void on_status_changed(void *arg)
+{
+	struct local_service *service = arg;
+	struct error_message problem;
+	/* A failure is logged. The new status must reach DNS even if a restart of the agent would forget it. */
+	(void)saved_service_write(service->registry->parts.runtime_folder, service, &problem);
+	announce_service(&service->registry->announcer, service);
+}
+
+static void on_service_started(void *arg, uint64_t now_ms)
+{
+	const struct local_service *service = arg;
+	for (unsigned k = 0; k < service->n_checks; k++)
+		check_restart(service->checks[k], now_ms);
 }
 
 /* Installing and removing ------------------------------------------------------------------------------ */
@@ -52,7 +68,7 @@ const char *registry_maintenance(const char *id)
 static void free_checks(struct local_service *service)
 {
 	while (service->n_checks > 0)
-		local_check_free(service->checks[--service->n_checks]);
+		check_free(service->checks[--service->n_checks]);
 }
 
 static void release(struct local_service *service)
@@ -63,15 +79,18 @@ static void release(struct local_service *service)
 	free(service->file);
 }
 
-/* Creates or replaces a service. It takes over the draft's checks, and copies the rest, which may point into the service. */
-static void commit(const struct local_service *draft)
+/* Creates or replaces a service. It takes over the draft's checks, and copies the other fields. Those may point into the service that is
+ * being replaced, so the old fields are released last. */
+static void commit(struct registry *registry, const struct local_service *draft, uint64_t now_ms)
 {
-	struct local_service *service = registry_find(draft->definition.id);
+	struct local_service *service = registry_find(registry, draft->definition.id);
 	if (service == NULL) {
 		service = must_have(calloc(1, sizeof *service));
-		TAILQ_INSERT_TAIL(&registry.services, service, entry);
+		service->registry = registry;
+		TAILQ_INSERT_TAIL(&registry->services, service, entry);
 	}
 	struct local_service before = *service;
+	const struct check_observer observer = {.status_changed = on_status_changed, .service_started = on_service_started, .arg = service};
 	service->definition = draft->definition;
 	service->definition.n_checks = 0;
 	json_incref(service->definition.json);
@@ -81,17 +100,17 @@ static void commit(const struct local_service *draft)
 	service->n_checks = draft->n_checks;
 	for (unsigned k = 0; k < draft->n_checks; k++) {
 		service->checks[k] = draft->checks[k];
-		local_check_start(service->checks[k], service);
+		check_start(service->checks[k], registry->parts.checks, service->definition.address, observer, now_ms);
 	}
 	release(&before);
-	registry.next_number = max_u64(registry.next_number, service->number + 1);
-	announce_service(service);
+	registry->next_number = max_u64(registry->next_number, service->number + 1);
+	announce_service(&registry->announcer, service);
 }
 
-static int check_limits(const char *owner, struct error_message *problem)
+static int check_limits(const struct registry *registry, const char *owner, struct error_message *problem)
 {
 	unsigned n_services = 0, n_owned = 0;
-	for (const struct local_service *service = registry_first(); (service = TAILQ_NEXT(service, entry)) != NULL; n_services++)
+	for (const struct local_service *service = registry_first(registry); (service = TAILQ_NEXT(service, entry)) != NULL; n_services++)
 		n_owned += strcmp(service->owner, owner) == 0;
 	if (n_services >= REGISTRY_HOST_MAX)
 		return error_set(problem, -EDQUOT, "this host has reached its limit of %u instances", REGISTRY_HOST_MAX);
@@ -101,16 +120,16 @@ static int check_limits(const char *owner, struct error_message *problem)
 	return 0;
 }
 
-static int add_check(struct local_service *draft, const struct check_definition *definition, struct error_message *problem)
+static int add_check(const struct registry *registry, struct local_service *draft, const struct check_definition *definition,
+		     uint64_t now_ms, struct error_message *problem)
 {
-	const struct local_check *before = registry_find_check(definition->id);
-	if (before != NULL && strcmp(before->service->definition.id, draft->definition.id) != 0)
+	const struct local_check *before = find_check(registry, definition->id);
+	if (before != NULL && strcmp(service_of(before)->definition.id, draft->definition.id) != 0)
 		return error_set(problem, -EINVAL, "the check ID '%s' is already used elsewhere on this host", definition->id);
-	if ((definition->kind == CHECK_TCP || definition->kind == CHECK_HTTP) &&
-	    probe_validate(definition, draft->definition.address, problem) < 0)
-		return -EINVAL;
-	draft->checks[draft->n_checks++] = local_check_new(definition, before);
-	return 0;
+	int r = check_validate(registry->parts.checks, definition, draft->definition.address, problem);
+	if (r == 0)
+		draft->checks[draft->n_checks++] = check_new(definition, before, now_ms);
+	return r;
 }
 
 static bool is_unchanged(const struct local_service *service, const char *file, const struct service_definition *wanted)
@@ -122,77 +141,96 @@ static bool is_unchanged(const struct local_service *service, const char *file, 
 	return is_same;
 }
 
-/* Every change of a definition comes through here, with all checks that the service is to have. */
-static int install(const char *owner, const char *file, const struct service_definition *wanted, struct error_message *problem)
+/* Every change of a definition comes through here, with all checks that the service is to have. The change is first built and saved as a
+ * draft, so that a failure leaves the running service as it was. */
+static int install(struct registry *registry, const char *owner, const char *file, const struct service_definition *wanted, uint64_t now_ms,
+		   struct error_message *problem)
 {
-	const struct local_service *before = registry_find(wanted->id);
+	const struct local_service *before = registry_find(registry, wanted->id);
 	if (before != NULL && is_unchanged(before, file, wanted))
 		return 0;
 	struct local_service draft = {.definition = *wanted, .owner = (char *)owner, .file = (char *)file};
-	draft.number = before != NULL ? before->number : registry.next_number;
-	int r = before != NULL ? 0 : check_limits(owner, problem);
+	draft.number = before != NULL ? before->number : registry->next_number;
+	int r = before != NULL ? 0 : check_limits(registry, owner, problem);
 	for (unsigned k = 0; r == 0 && k < wanted->n_checks; k++)
-		r = add_check(&draft, &wanted->checks[k], problem);
+		r = add_check(registry, &draft, &wanted->checks[k], now_ms, problem);
 	if (r == 0)
-		r = saved_service_write(&draft, problem);
+		r = saved_service_write(registry->parts.runtime_folder, &draft, problem);
 	if (r < 0) {
 		free_checks(&draft);
 		return r;
 	}
 	if (before == NULL)
 		service_log(LOG_INFO, "agent-service", "registered the instance '%s' of the service %s", wanted->id, wanted->name);
-	commit(&draft);
+	commit(registry, &draft, now_ms);
 	return 0;
+}
+
+static void free_service(struct local_service *service)
+{
+	release(service);
+	free(service->key);
+	free(service);
 }
 
 int registry_remove(struct local_service *service, struct error_message *problem)
 {
-	raft_assert(service != registry_first());
-	int r = saved_service_delete(service, problem);
+	struct registry *registry = service->registry;
+	const char *id = service->definition.id;
+	raft_assert(!local_service_is_host(service));
+	int r = saved_service_delete(registry->parts.runtime_folder, service, problem);
 	if (r < 0)
 		return r;
-	if (json_object_del(registry.maintenance, service->definition.id) == 0)
-		saved_maintenance_write(registry.maintenance);
-	service_log(LOG_INFO, "agent-service", "removed the instance '%s' of the service %s", service->definition.id,
-		    service->definition.name);
-	announce_removal(service);
-	TAILQ_REMOVE(&registry.services, service, entry);
-	release(service);
-	free(service);
+	if (drains_reason(registry->parts.drains, id) != NULL)
+		drains_set(registry->parts.drains, id, NULL);
+	service_log(LOG_INFO, "agent-service", "removed the instance '%s' of the service %s", id, service->definition.name);
+	announce_removal(&registry->announcer, service);
+	TAILQ_REMOVE(&registry->services, service, entry);
+	free_service(service);
 	return 0;
 }
 
-int registry_define(const char *file, const struct service_definition *definition, struct error_message *problem)
+int registry_define(struct registry *registry, const char *file, const struct service_definition *definition, uint64_t now_ms,
+		    struct error_message *problem)
 {
-	return install("", file, definition, problem);
+	return install(registry, "", file, definition, now_ms, problem);
 }
 
-void registry_check_changed(struct local_service *service)
+void registry_remove_abandoned(struct registry *registry, uint64_t now_ms)
 {
 	struct error_message problem;
-	(void)saved_service_write(service, &problem); /* The status applies even if a restart would forget it. */
-	announce_service(service);
-}
-
-void registry_remove_abandoned(void)
-{
-	struct error_message problem;
-	for (struct local_service *service = TAILQ_NEXT(registry_first(), entry), *next; service != NULL; service = next) {
+	for (struct local_service *service = TAILQ_NEXT(registry_first(registry), entry), *next; service != NULL; service = next) {
 		next = TAILQ_NEXT(service, entry);
 		bool is_abandoned = false;
 		for (unsigned k = 0; k < service->n_checks; k++)
-			is_abandoned |= local_check_is_abandoned(service->checks[k]);
+			is_abandoned |= check_is_abandoned(service->checks[k], now_ms);
 		if (is_abandoned)
-			(void)registry_remove(service, &problem); /* The next call tries again. */
+			(void)registry_remove(service, &problem); /* A failure is logged, and the next call tries again. */
 	}
 }
 
-void registry_start(void)
+struct registry *registry_new(struct registry_parts parts, uint64_t now_ms)
 {
 	char none[] = "";
-	registry.maintenance = saved_maintenance_read();
-	commit(&(struct local_service){.definition = {.id = REGISTRY_NODE, .name = "", .address = ""}, .owner = none, .file = none});
-	saved_services_read(commit);
+	struct registry *registry = must_have(malloc(sizeof *registry));
+	*registry = (struct registry){
+		.parts = parts,
+		.announcer = {.host = parts.checks->host, .drains = parts.drains, .copy = parts.copy, .publisher = parts.publisher},
+	};
+	TAILQ_INIT(&registry->services);
+	commit(registry, &(struct local_service){.definition = HOST_ENTRY_DEFINITION, .owner = none, .file = none}, now_ms);
+	registry->announcer.host_entry = registry_first(registry);
+	saved_services_read(parts.runtime_folder, commit, registry, now_ms);
+	return registry;
+}
+
+void registry_free(struct registry *registry)
+{
+	for (struct local_service *service = registry_first(registry), *next; service != NULL; service = next) {
+		next = TAILQ_NEXT(service, entry);
+		free_service(service);
+	}
+	free(registry);
 }
 
 /* Requests --------------------------------------------------------------------------------------------- */
@@ -202,7 +240,7 @@ enum registry_change { CHANGES_STATUS, CHANGES_DEFINITION };
 static int authorize(const char *caller, const struct local_service *service, enum registry_change change, struct error_message *problem)
 {
 	const char *id = service->definition.id;
-	if (caller[0] != '\0' && service == registry_first())
+	if (caller[0] != '\0' && local_service_is_host(service))
 		return error_set(problem, -EPERM, "the application '%s' may not change the checks or maintenance of the whole host",
 				 caller);
 	if (caller[0] != '\0' && strcmp(caller, service->owner) != 0)
@@ -217,7 +255,7 @@ static int unknown(const char *what, const char *id, struct error_message *probl
 	return error_set(problem, -ENOENT, "this host has no %s with the ID '%s'", what, id);
 }
 
-/* Adds the service's checks to `wanted`, except for `removed` and those that it replaces. */
+/* Adds the service's checks to `wanted`, except for `removed` and those whose IDs `wanted` already has. */
 static int keep_checks(struct service_definition *wanted, const struct local_service *service, const struct local_check *removed,
 		       struct error_message *problem)
 {
@@ -234,83 +272,85 @@ static int keep_checks(struct service_definition *wanted, const struct local_ser
 }
 
 static int amend(const char *caller, const struct local_service *service, struct service_definition wanted,
-		 const struct local_check *removed, struct error_message *problem)
+		 const struct local_check *removed, uint64_t now_ms, struct error_message *problem)
 {
 	int r = authorize(caller, service, CHANGES_DEFINITION, problem);
 	if (r == 0)
 		r = keep_checks(&wanted, service, removed, problem);
-	return r < 0 ? r : install(service->owner, "", &wanted, problem);
+	return r < 0 ? r : install(service->registry, service->owner, "", &wanted, now_ms, problem);
 }
 
-int registry_register(const char *caller, const struct service_definition *definition, bool replace_checks, struct error_message *problem)
+int registry_register(struct registry *registry, const char *caller, const struct service_definition *definition, bool replace_checks,
+		      uint64_t now_ms, struct error_message *problem)
 {
-	const struct local_service *service = registry_find(definition->id);
+	const struct local_service *service = registry_find(registry, definition->id);
 	if (service == NULL)
-		return install(caller, "", definition, problem);
-	/* Otherwise an application that took the ID first would control an instance of a name that it may not register. */
-	if (caller[0] == '\0' && service->owner[0] != '\0' && strcasecmp(service->definition.name, definition->name) != 0)
-		return install(caller, "", definition, problem);
+		return install(registry, caller, "", definition, now_ms, problem);
+	/* The operator takes an ID over from an application if the name changes. The application would otherwise control an instance of a
+	 * name that it may not register, just because it used the ID first. */
+	bool is_taken_over = caller[0] == '\0' && service->owner[0] != '\0' && strcasecmp(service->definition.name, definition->name) != 0;
+	if (is_taken_over)
+		return install(registry, caller, "", definition, now_ms, problem);
 	if (!replace_checks)
-		return amend(caller, service, *definition, NULL, problem);
+		return amend(caller, service, *definition, NULL, now_ms, problem);
 	int r = authorize(caller, service, CHANGES_DEFINITION, problem);
-	return r < 0 ? r : install(service->owner, "", definition, problem);
+	return r < 0 ? r : install(registry, service->owner, "", definition, now_ms, problem);
 }
 
-int registry_deregister(const char *caller, const char *id, struct error_message *problem)
+int registry_deregister(struct registry *registry, const char *caller, const char *id, struct error_message *problem)
 {
-	struct local_service *service = registry_find(id);
-	if (service == NULL || service == registry_first())
+	struct local_service *service = registry_find(registry, id);
+	if (service == NULL || local_service_is_host(service))
 		return unknown("service", id, problem);
 	int r = authorize(caller, service, CHANGES_DEFINITION, problem);
 	return r < 0 ? r : registry_remove(service, problem);
 }
 
-int registry_register_check(const char *caller, const struct check_definition *definition, struct error_message *problem)
+int registry_register_check(struct registry *registry, const char *caller, const struct check_definition *definition, uint64_t now_ms,
+			    struct error_message *problem)
 {
-	const struct local_service *service = registry_find(definition->service_id);
+	const struct local_service *service = registry_find(registry, definition->service_id);
 	if (service == NULL)
 		return unknown("service", definition->service_id, problem);
 	struct service_definition wanted = service->definition;
 	wanted.checks[wanted.n_checks++] = *definition;
-	return amend(caller, service, wanted, NULL, problem);
+	return amend(caller, service, wanted, NULL, now_ms, problem);
 }
 
-int registry_deregister_check(const char *caller, const char *id, struct error_message *problem)
+int registry_deregister_check(struct registry *registry, const char *caller, const char *id, uint64_t now_ms, struct error_message *problem)
 {
-	const struct local_check *check = registry_find_check(id);
-	return check != NULL ? amend(caller, check->service, check->service->definition, check, problem) : unknown("check", id, problem);
+	const struct local_check *check = find_check(registry, id);
+	return check != NULL ? amend(caller, service_of(check), service_of(check)->definition, check, now_ms, problem)
+			     : unknown("check", id, problem);
 }
 
-int registry_update_ttl(const char *caller, const char *id, enum check_status status, const char *output, struct error_message *problem)
+int registry_update_ttl(struct registry *registry, const char *caller, const char *id, enum check_status status, const char *output,
+			uint64_t now_ms, struct error_message *problem)
 {
-	struct local_check *check = registry_find_check(id);
+	struct local_check *check = find_check(registry, id);
 	if (check == NULL)
 		return unknown("check", id, problem);
-	if (check->definition.kind != CHECK_TTL)
+	if (!check_accepts_heartbeats(check))
 		return error_set(problem, -EINVAL, "the check '%s' has no TTL", id);
-	int r = authorize(caller, check->service, CHANGES_STATUS, problem);
+	int r = authorize(caller, service_of(check), CHANGES_STATUS, problem);
 	if (r == 0)
-		local_check_update_ttl(check, status, output);
+		check_heartbeat(check, status, output, now_ms);
 	return r;
 }
 
-int registry_set_maintenance(const char *caller, const char *id, const char *reason, struct error_message *problem)
+int registry_set_drain(struct registry *registry, const char *caller, const char *id, const char *reason, struct error_message *problem)
 {
 	char text[CHECK_OUTPUT_SIZE];
-	struct local_service *service = registry_find(id);
+	struct local_service *service = registry_find(registry, id);
 	if (service == NULL)
 		return unknown("service", id, problem);
 	copy_printable(text, sizeof text, reason != NULL ? reason : "");
 	int r = authorize(caller, service, CHANGES_STATUS, problem);
 	if (r < 0)
 		return r;
-	if (reason != NULL)
-		json_object_set_new(registry.maintenance, id, json_string(text));
-	else
-		json_object_del(registry.maintenance, id);
-	saved_maintenance_write(registry.maintenance);
+	drains_set(registry->parts.drains, id, reason != NULL ? text : NULL);
 	service_log(LOG_INFO, "agent-service", "%s is %s%s", id[0] != '\0' ? id : "this host", reason != NULL ? "drained: " : "not drained",
 		    text);
-	announce_service(service);
+	announce_service(&registry->announcer, service);
 	return 0;
 }

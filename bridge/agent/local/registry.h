@@ -1,69 +1,61 @@
 /*
  * This host's services and their checks. When a change returns 0, it is saved and in the copy, and will be published.
  *
- * `caller` is the name of an application, which may change only what it has registered, or "" for the operator. Whether an application may
- * use a service's name is for the API to decide. A failure changes nothing, and is described in *problem:
+ * `caller` is the name of an application, which may change only what it has registered, or "" for the operator. The registry does not check
+ * whether an application may use a service's name; allow_list.h does. A failure changes nothing, and is described in *problem:
  *
- *   -EINVAL  The request is wrong.                 -EPERM   It belongs to somebody else, or to a file.
- *   -ENOENT  There is no such service or check.    -EDQUOT  A limit is reached.                          -EIO  It could not be saved.
+ *   -EINVAL  The request is wrong.                 -EPERM   The service belongs to somebody else, or to a file.
+ *   -ENOENT  There is no such service or check.    -EDQUOT  A limit is reached.
+ *   -EIO     The change could not be saved.
  */
 #ifndef RAFT_KV_BRIDGE_AGENT_LOCAL_REGISTRY_H
 #define RAFT_KV_BRIDGE_AGENT_LOCAL_REGISTRY_H
 
-#include "bridge/agent/copy/instance.h"
-
-#include <sys/queue.h>
+#include "bridge/agent/copy/copy.h"
+#include "bridge/agent/local/drains.h"
+#include "bridge/agent/local/service.h"
+#include "bridge/agent/store/publisher.h"
 
 #define REGISTRY_HOST_MAX 1024u
 #define REGISTRY_APPLICATION_MAX 64u
-/* The entry with this ID is no service. It always exists, comes first, and has the checks and the maintenance of the whole host. */
-#define REGISTRY_NODE ""
 
-struct local_check {
-	struct check_definition definition;
-	struct local_service *service;
-	enum check_status status;
-	char output[CHECK_OUTPUT_SIZE];
-	bool has_result;
-	uint64_t expires_ms, critical_since_ms; /* by CLOCK_MONOTONIC */
-	struct event *expiry;
-	struct check_probe *probe;
-	struct unit_watch *unit;
+/* All of these must outlive the registry. */
+struct registry_parts {
+	const struct check_environment *checks;
+	struct drains *drains;
+	struct catalog_copy *copy;
+	struct publisher *publisher;
+	const char *runtime_folder;
 };
 
-struct local_service {
-	TAILQ_ENTRY(local_service) entry;
-	struct service_definition definition; /* Its n_checks is 0, because checks come and go. */
-	unsigned n_checks;
-	struct local_check *checks[DEFINITION_CHECKS_MAX];
-	char *owner;	   /* the caller that registered it */
-	char *file;	   /* the name of the definition file, or "" if there is none */
-	char *key;	   /* its key in the copy */
-	uint64_t number;   /* It names the saved registration. */
-	bool is_announced; /* Its checks have run, so it may be published. */
-};
+/* The new registry has the services that an earlier run of the agent has saved. `now_ms` is always a time of the monotonic clock. */
+struct registry *registry_new(struct registry_parts parts, uint64_t now_ms);
+void registry_free(struct registry *registry); /* Stops the checks, but withdraws nothing. */
 
-/* Continue with TAILQ_NEXT(service, entry). */
-struct local_service *registry_first(void);
-struct local_service *registry_find(const char *id);
-struct local_check *registry_find_check(const char *id);
-const char *registry_maintenance(const char *id); /* Returns the reason, or NULL. */
+/* Returns the host's entry. The services follow it through TAILQ_NEXT(service, entry). */
+struct local_service *registry_first(const struct registry *registry);
+struct local_service *registry_find(const struct registry *registry, const char *id); /* or NULL */
 
-/* The definitions stay the caller's. Checks that a new definition omits are kept, unless `replace_checks` is set. */
-int registry_register(const char *caller, const struct service_definition *definition, bool replace_checks, struct error_message *problem);
-int registry_deregister(const char *caller, const char *id, struct error_message *problem);
-int registry_register_check(const char *caller, const struct check_definition *definition, struct error_message *problem);
-int registry_deregister_check(const char *caller, const char *id, struct error_message *problem);
-int registry_update_ttl(const char *caller, const char *id, enum check_status status, const char *output, struct error_message *problem);
-/* A reason of NULL ends the maintenance. It also applies to the services of files. It is saved later; see saved_maintenance.h. */
-int registry_set_maintenance(const char *caller, const char *id, const char *reason, struct error_message *problem);
+/* Requests of the API. The definitions stay the caller's. */
 
-/* The rest is not for the API. */
+/* The service keeps the checks that its new definition omits, unless `replace_checks` is set. */
+int registry_register(struct registry *registry, const char *caller, const struct service_definition *definition, bool replace_checks,
+		      uint64_t now_ms, struct error_message *problem);
+int registry_deregister(struct registry *registry, const char *caller, const char *id, struct error_message *problem);
+int registry_register_check(struct registry *registry, const char *caller, const struct check_definition *definition, uint64_t now_ms,
+			    struct error_message *problem);
+int registry_deregister_check(struct registry *registry, const char *caller, const char *id, uint64_t now_ms,
+			      struct error_message *problem);
+int registry_update_ttl(struct registry *registry, const char *caller, const char *id, enum check_status status, const char *output,
+			uint64_t now_ms, struct error_message *problem);
+/* A reason of NULL ends the drain. Unlike other changes, a drain is allowed for the service of a file, and is saved later (drains.h). */
+int registry_set_drain(struct registry *registry, const char *caller, const char *id, const char *reason, struct error_message *problem);
 
-void registry_check_changed(struct local_service *service);
-void registry_remove_abandoned(void);
-void registry_start(void); /* Restores what an earlier agent has saved. */
-int registry_define(const char *file, const struct service_definition *definition, struct error_message *problem);
+/* Changes that the agent makes itself, and that therefore need no permission. */
+
+int registry_define(struct registry *registry, const char *file, const struct service_definition *definition, uint64_t now_ms,
+		    struct error_message *problem);
 int registry_remove(struct local_service *service, struct error_message *problem);
+void registry_remove_abandoned(struct registry *registry, uint64_t now_ms);
 
 #endif

@@ -1,20 +1,19 @@
 #include "bridge/agent/local/saved_registry.h"
 
-#include "bridge/agent/agent.h"
-#include "bridge/agent/local/check.h"
 #include "common/files/atomic_file.h"
 #include "common/service/service.h"
 
 #include <dirent.h>
 #include <errno.h>
+#include <string.h>
 #include <syslog.h>
 #include <unistd.h>
 
 #define SERVICE_SUFFIX ".service.json"
 
-static const char *service_path(char path[PATH_MAX], uint64_t number)
+static const char *service_path(char path[PATH_MAX], const char *folder, uint64_t number)
 {
-	(void)snprintf(path, PATH_MAX, "%s/%ju" SERVICE_SUFFIX, agent.runtime_folder, (uintmax_t)number);
+	(void)snprintf(path, PATH_MAX, "%s/%ju" SERVICE_SUFFIX, folder, (uintmax_t)number);
 	return path;
 }
 
@@ -33,7 +32,7 @@ static int write_json(const char *path, const json_t *json, struct error_message
 	return r < 0 ? fail(path, -r, problem) : 0;
 }
 
-int saved_service_write(const struct local_service *service, struct error_message *problem)
+int saved_service_write(const char *folder, const struct local_service *service, struct error_message *problem)
 {
 	char path[PATH_MAX];
 	json_t *checks = json_array();
@@ -44,19 +43,19 @@ int saved_service_write(const struct local_service *service, struct error_messag
 	}
 	json_t *json = json_pack("{ss ss sO* so}", "owner", service->owner, "file", service->file, "service", service->definition.json,
 				 "checks", checks);
-	int r = write_json(service_path(path, service->number), json, problem);
+	int r = write_json(service_path(path, folder, service->number), json, problem);
 	json_decref(json);
 	return r;
 }
 
-int saved_service_delete(const struct local_service *service, struct error_message *problem)
+int saved_service_delete(const char *folder, const struct local_service *service, struct error_message *problem)
 {
 	char path[PATH_MAX];
-	return unlink(service_path(path, service->number)) < 0 && errno != ENOENT ? fail(path, errno, problem) : 0;
+	return unlink(service_path(path, folder, service->number)) < 0 && errno != ENOENT ? fail(path, errno, problem) : 0;
 }
 
-/* A TTL starts anew, because no heartbeat could arrive while the agent was down. */
-static bool read_check(json_t *json, struct local_service *service)
+/* A restored TTL starts again, because no heartbeat could arrive while the agent was down. */
+static bool read_check(json_t *json, struct local_service *service, uint64_t now_ms)
 {
 	struct error_message problem;
 	struct check_definition definition;
@@ -65,7 +64,7 @@ static bool read_check(json_t *json, struct local_service *service)
 	if (service->n_checks == DEFINITION_CHECKS_MAX || json_unpack(json, "{ss ss}", "status", &status_name, "output", &output) < 0 ||
 	    !check_parse_status(status_name, &status) || definition_parse_check(json_object_get(json, "check"), &definition, &problem) < 0)
 		return false;
-	struct local_check *check = local_check_new(&definition, NULL);
+	struct local_check *check = check_new(&definition, NULL, now_ms);
 	check->status = status;
 	copy_printable(check->output, sizeof check->output, output);
 	service->checks[service->n_checks++] = check;
@@ -73,34 +72,34 @@ static bool read_check(json_t *json, struct local_service *service)
 	return true;
 }
 
-static bool read_service(json_t *json, uint64_t number, void (*restore)(const struct local_service *saved))
+static bool read_service(json_t *json, uint64_t number, saved_service_handler restore, struct registry *registry, uint64_t now_ms)
 {
 	struct error_message problem;
-	struct local_service service = {.definition = registry_first()->definition, .number = number};
+	struct local_service service = {.definition = HOST_ENTRY_DEFINITION, .number = number};
 	json_t *checks, *definition = json_object_get(json, "service");
 	if (json_unpack(json, "{ss ss so}", "owner", &service.owner, "file", &service.file, "checks", &checks) < 0)
 		return false;
 	bool is_valid = definition == NULL || definition_parse_service(definition, &service.definition, &problem) == 0;
 	for (size_t k = 0; is_valid && k < json_array_size(checks); k++)
-		is_valid = read_check(json_array_get(checks, k), &service);
+		is_valid = read_check(json_array_get(checks, k), &service, now_ms);
 	if (is_valid)
-		restore(&service);
+		restore(registry, &service, now_ms);
 	while (!is_valid && service.n_checks > 0)
-		local_check_free(service.checks[--service.n_checks]);
+		check_free(service.checks[--service.n_checks]);
 	definition_release_service(&service.definition);
 	return is_valid;
 }
 
-void saved_services_read(void (*restore)(const struct local_service *saved))
+void saved_services_read(const char *folder, saved_service_handler restore, struct registry *registry, uint64_t now_ms)
 {
 	struct dirent **entries = NULL;
-	int count = scandir(agent.runtime_folder, &entries, NULL, versionsort);
+	int count = scandir(folder, &entries, NULL, versionsort);
 	for (int k = 0; k < count; k++) {
 		char path[PATH_MAX], *suffix;
 		uint64_t number = strtoull(entries[k]->d_name, &suffix, 10);
 		if (strcmp(suffix, SERVICE_SUFFIX) == 0) {
-			json_t *json = json_load_file(service_path(path, number), 0, NULL);
-			if (!read_service(json, number, restore))
+			json_t *json = json_load_file(service_path(path, folder, number), 0, NULL);
+			if (!read_service(json, number, restore, registry, now_ms))
 				service_log(LOG_WARNING, "agent-state", "%s is unreadable or corrupt, so its registration is lost", path);
 			json_decref(json);
 		}

@@ -1,89 +1,85 @@
 /*
- * The publisher works in batches, one at a time. A batch pipelines the claim or renewal of the lease, and one transaction for each record
- * that may differ from the store, so a record that is rejected holds up no other. All requests are conditional on this host's token and
- * can be repeated, so a failure only has to mark its record for the next batch.
+ * The publisher works in batches, one at a time. A batch first claims or renews the lease. It then has one transaction for each record
+ * that may differ from the store, so that a rejected record holds up no other. Every request is conditional on this host's token and is
+ * idempotent. After a failure it is therefore enough to send the record again in the next batch.
+ *
+ * A record is withdrawn in two steps: it is overwritten with RECORD_GONE, and then deleted. Other hosts act on the first step at once,
+ * whereas they wait after a mere deletion, which a flush or a restore can also cause.
  */
 #include "bridge/agent/store/publisher.h"
 
-#include "bridge/agent/agent.h"
+#include "bridge/agent/copy/instance.h"
 #include "bridge/agent/store/short_record.h"
-#include "bridge/link/queue.h"
-#include "common/base/clock.h"
 #include "common/base/minmax.h"
-#include "common/files/atomic_file.h"
-#include "common/service/service.h"
 
 #include <ctype.h>
-#include <errno.h>
-#include <netinet/in.h>
-#include <sys/random.h>
-#include <syslog.h>
 
 #define LEASE_SECONDS (CATALOG_LEASE_MS / 1000)
 #define RENEW_MS 5000u
 #define RETRY_MIN_MS 100u
 #define RETRY_MAX_MS 1000u
-#define SILENCE_MAX_MS 10000u
-#define TOKEN_SIZE 16u
-#define TOKEN_FILE_SIZE (TOKEN_SIZE + INET6_ADDRSTRLEN)
 
 struct publication {
 	TAILQ_ENTRY(publication) entry;
-	char *record;
-	size_t padded_size, stored_size;
-	bool is_withdrawn, is_due;
-	bool may_be_known; /* Other hosts may have seen a record, so a withdrawal must tell them. */
-	bool must_not_grow;
+	struct publisher *publisher;
+	char *record; /* This is NULL after a withdrawal, and while the status of the service is not known. */
+	size_t padded_size;
+	size_t stored_size; /* the size of the value that the watch has last seen in the store */
+	bool is_withdrawn;
+	bool is_due;	    /* The next batch must write the record. */
+	bool may_be_known;  /* Other hosts may have seen a record, so a withdrawal must tell them. */
+	bool must_not_grow; /* The store has rejected the last write because it is full. */
 	char key[];
 };
 
-static struct {
-	TAILQ_HEAD(, publication) publications;
-	struct link_queue queue;
-	struct event *timer;
+struct publisher {
+	struct publisher_port port;
+	const char *node, *token;
 	char anchor[sizeof CATALOG_NODES + NODE_SIZE_MAX];
-	char token[TOKEN_SIZE + 1];
+	TAILQ_HEAD(, publication) publications;
 	bool has_lease;
-	bool is_locked_out; /* The last claim failed, so records need not be sent with the next. */
-	bool has_news, is_leaving;
-	unsigned n_requests;
+	bool is_locked_out; /* The last claim of the lease has failed, so the next batch sends only the claim. */
+	bool has_changes;   /* Something has become due since the last batch began, so the next batch starts without a pause. */
+	bool is_leaving;
+	unsigned n_requests; /* the requests of the running batch that have no reply yet */
 	uint64_t retry_ms;
-	struct error_message failure, last_failure; /* of the running batch, and of the one before */
-} publisher = {.publications = TAILQ_HEAD_INITIALIZER(publisher.publications)};
+	struct error_message failure, last_failure; /* the first failure of the running batch, and that of the batch before */
+};
 
-static void wake(void)
+static void wake(struct publisher *publisher)
 {
-	publisher.has_news = true;
-	if (publisher.n_requests == 0)
-		agent_set_timer(publisher.timer, 0);
+	publisher->has_changes = true;
+	if (publisher->n_requests == 0)
+		publisher->port.schedule(publisher->port.arg, 0);
 }
 
 static void mark_due(struct publication *publication)
 {
 	publication->is_due = true;
-	wake();
+	wake(publication->publisher);
 }
 
-static struct publication *find(const char *key)
+static struct publication *find(struct publisher *publisher, const char *key)
 {
 	struct publication *publication;
-	TAILQ_FOREACH (publication, &publisher.publications, entry)
+	TAILQ_FOREACH (publication, &publisher->publications, entry)
 		if (strcmp(publication->key, key) == 0)
 			break;
 	return publication;
 }
 
-static struct publication *add(const char *key)
+static struct publication *add(struct publisher *publisher, const char *key)
 {
 	struct publication *publication = must_have(calloc(1, sizeof *publication + strlen(key) + 1));
+	publication->publisher = publisher;
 	memcpy(publication->key, key, strlen(key) + 1);
-	TAILQ_INSERT_TAIL(&publisher.publications, publication, entry);
+	TAILQ_INSERT_TAIL(&publisher->publications, publication, entry);
 	return publication;
 }
 
 static void forget(struct publication *publication)
 {
-	TAILQ_REMOVE(&publisher.publications, publication, entry);
+	TAILQ_REMOVE(&publication->publisher->publications, publication, entry);
 	free(publication);
 }
 
@@ -97,52 +93,54 @@ static void withdraw(struct publication *publication)
 
 /* Replies ---------------------------------------------------------------------------------------------- */
 
-static void finish_batch(void)
+static void finish_batch(struct publisher *publisher)
 {
-	for (struct publication *publication = TAILQ_FIRST(&publisher.publications), *next; publication != NULL; publication = next) {
+	for (struct publication *publication = TAILQ_FIRST(&publisher->publications), *next; publication != NULL; publication = next) {
 		next = TAILQ_NEXT(publication, entry);
 		if (publication->is_withdrawn && !publication->is_due)
 			forget(publication);
 	}
-	bool has_failed = publisher.failure.text[0] != '\0';
-	publisher.last_failure = publisher.failure;
-	publisher.retry_ms = has_failed ? min_u64(max_u64(2 * publisher.retry_ms, RETRY_MIN_MS), RETRY_MAX_MS) : 0;
-	bool is_settled = !has_failed && !TAILQ_EMPTY(&publisher.publications);
-	uint64_t pause_ms = is_settled ? RENEW_MS : publisher.retry_ms;
-	agent_set_timer(publisher.timer, publisher.has_news ? 0 : pause_ms);
+	bool has_failed = error_is_set(&publisher->failure);
+	publisher->last_failure = publisher->failure;
+	publisher->retry_ms = has_failed ? min_u64(max_u64(2 * publisher->retry_ms, RETRY_MIN_MS), RETRY_MAX_MS) : 0;
+	bool is_settled = !has_failed && !TAILQ_EMPTY(&publisher->publications);
+	uint64_t pause_ms = is_settled ? RENEW_MS : publisher->retry_ms;
+	publisher->port.schedule(publisher->port.arg, publisher->has_changes ? 0 : pause_ms);
 }
 
 static void on_reply(void *context, const struct link_line *line)
 {
-	(void)context;
-	if ((line->kind == LINK_ERROR || line->kind == LINK_CLOSED) && publisher.failure.text[0] == '\0')
-		error_set(&publisher.failure, 0, "this host's services are not published: %.*s", (int)line->value.size,
+	struct publisher *publisher = context;
+	if ((line->kind == LINK_ERROR || line->kind == LINK_CLOSED) && !error_is_set(&publisher->failure))
+		error_set(&publisher->failure, 0, "this host's services are not published: %.*s", (int)line->value.size,
 			  (const char *)line->value.data);
-	if (--publisher.n_requests == 0)
-		finish_batch();
+	if (--publisher->n_requests == 0)
+		finish_batch(publisher);
 }
 
 static void on_renewed(void *context, const struct link_line *line)
 {
+	struct publisher *publisher = context;
 	if (line->kind == LINK_OK) {
-		publisher.has_news |= publisher.is_locked_out;
-		publisher.has_lease = true;
-	} else if (line->kind == LINK_MISMATCH && publisher.has_lease) {
-		publisher_repeat();
-	} else if (line->kind == LINK_MISMATCH && publisher.failure.text[0] == '\0') {
-		error_set(&publisher.failure, 0,
+		publisher->has_changes |= publisher->is_locked_out;
+		publisher->has_lease = true;
+	} else if (line->kind == LINK_MISMATCH && publisher->has_lease) {
+		publisher_repeat(publisher);
+	} else if (line->kind == LINK_MISMATCH && !error_is_set(&publisher->failure)) {
+		error_set(&publisher->failure, 0,
 			  "this host's services are not published: another host has the name '%s'; if that one is gone, this ends "
 			  "within %us, and otherwise one of them needs --node",
-			  agent.node, LEASE_SECONDS);
+			  publisher->node, LEASE_SECONDS);
 	}
-	publisher.is_locked_out = line->kind != LINK_OK;
+	publisher->is_locked_out = line->kind != LINK_OK;
 	on_reply(context, line);
 }
 
 static void on_revoked(void *context, const struct link_line *line)
 {
+	struct publisher *publisher = context;
 	if (line->kind == LINK_OK || line->kind == LINK_MISMATCH)
-		publisher.has_lease = false;
+		publisher->has_lease = false;
 	on_reply(context, line);
 }
 
@@ -150,24 +148,25 @@ static void on_written(void *context, const struct link_line *line)
 {
 	struct publication *publication = context;
 	publication->must_not_grow = line->kind == LINK_ERROR && line_word_is(&line->key, "store_full");
-	/* A withdrawal can only grow a store that lacks the record. Retrying those would pile them up while the store is full. */
+	/* A full store rejects a withdrawal only if it lacks the record, so there is nothing to withdraw. Retrying such withdrawals would
+	 * pile them up for as long as the store is full. */
 	bool is_futile = publication->is_withdrawn && publication->must_not_grow;
 	publication->is_due |= line->kind != LINK_OK && !is_futile;
-	on_reply(NULL, line);
+	on_reply(publication->publisher, line);
 }
 
 /* Requests --------------------------------------------------------------------------------------------- */
 
-static struct evbuffer *request(link_reply_handler handler, void *context)
+static struct evbuffer *request(struct publisher *publisher, link_reply_handler handler, void *context)
 {
-	publisher.n_requests++;
-	return link_queue_request(&publisher.queue, handler, context);
+	publisher->n_requests++;
+	return publisher->port.request(publisher->port.arg, handler, context);
 }
 
-static struct evbuffer *request_as_owner(link_reply_handler handler, void *context)
+static struct evbuffer *request_as_owner(struct publisher *publisher, link_reply_handler handler, void *context)
 {
-	struct evbuffer *out = request(handler, context);
-	evbuffer_add_printf(out, "txn equal %s %s", publisher.anchor, publisher.token);
+	struct evbuffer *out = request(publisher, handler, context);
+	evbuffer_add_printf(out, "txn equal %s %s", publisher->anchor, publisher->token);
 	return out;
 }
 
@@ -175,8 +174,8 @@ static void send_record(struct publication *publication, const char *record, siz
 {
 	char *value = must_have(malloc(padded_size + 1));
 	(void)snprintf(value, padded_size + 1, "%-*s", (int)padded_size, record);
-	struct evbuffer *out = request_as_owner(on_written, publication);
-	evbuffer_add_printf(out, " update -l %s --", publisher.anchor);
+	struct evbuffer *out = request_as_owner(publication->publisher, on_written, publication);
+	evbuffer_add_printf(out, " update -l %s --", publication->publisher->anchor);
 	write_key(out, CATALOG_SERVICES, word_of(publication->key));
 	write_word(out, word_of(value));
 	append_text(out, "\n");
@@ -198,55 +197,58 @@ static void send_publication(struct publication *publication)
 	publication->is_due = false;
 	if (publication->is_withdrawn) {
 		send_record(publication, RECORD_GONE, strlen(RECORD_GONE));
-		struct evbuffer *out = request_as_owner(on_written, publication);
+		struct evbuffer *out = request_as_owner(publication->publisher, on_written, publication);
 		write_delete(out, CATALOG_SERVICES, word_of(publication->key));
 		append_text(out, "\n");
 	} else if (publication->record != NULL) {
-		/* In a full store, a definition that has grown, such as by the tags of a new primary, uses up its padding. */
+		/* A full store still accepts a value of the old size. So a definition that has grown, such as by the tags of a new primary,
+		 * first uses up its padding. If that is not enough, a shortened record tells the other hosts what matters most. The whole
+		 * record still follows it, so that the failure is reported and the write is retried until it fits. */
 		bool keeps_size = publication->must_not_grow && strlen(publication->record) <= publication->stored_size;
 		bool is_outgrown = publication->must_not_grow && !keeps_size && publication->stored_size > 0;
-		if (is_outgrown) /* The whole record follows, and is reported and retried until it fits. */
+		if (is_outgrown)
 			send_short_record(publication);
 		publication->may_be_known = true;
 		send_record(publication, publication->record, keeps_size ? publication->stored_size : publication->padded_size);
 	}
 }
 
-static void send_batch(EVENT_ARGUMENTS)
+void publisher_send_batch(struct publisher *publisher)
 {
-	const char *anchor = publisher.anchor;
+	const char *anchor = publisher->anchor;
 	struct publication *publication;
-	raft_assert(publisher.n_requests == 0);
-	publisher.has_news = false;
-	publisher.failure.text[0] = '\0';
-	if (TAILQ_EMPTY(&publisher.publications)) {
-		publisher.last_failure = publisher.failure;
-		if (publisher.has_lease)
-			evbuffer_add_printf(request_as_owner(on_revoked, NULL), " lease revoke %s\n", anchor);
-		else if (publisher.is_leaving)
-			event_base_loopbreak(agent.base);
+	raft_assert(publisher->n_requests == 0);
+	publisher->has_changes = false;
+	error_clear(&publisher->failure);
+	if (TAILQ_EMPTY(&publisher->publications)) {
+		publisher->last_failure = publisher->failure;
+		if (publisher->has_lease)
+			evbuffer_add_printf(request_as_owner(publisher, on_revoked, publisher), " lease revoke %s\n", anchor);
+		else if (publisher->is_leaving)
+			publisher->port.has_left(publisher->port.arg);
 		return;
 	}
-	if (!publisher.has_lease) {
-		/* A tool that copies keys can leave a plain key in the anchor's place. */
-		evbuffer_add_printf(request(on_reply, NULL), "txn unleased %s delete %s\n", anchor, anchor);
-		evbuffer_add_printf(request(on_reply, NULL), "lease grant -v %s %s %us\n", publisher.token, anchor, LEASE_SECONDS);
+	if (!publisher->has_lease) {
+		/* A tool that copies keys can leave a key without a lease in the anchor's place, which would block the grant for ever. */
+		evbuffer_add_printf(request(publisher, on_reply, publisher), "txn unleased %s delete %s\n", anchor, anchor);
+		evbuffer_add_printf(request(publisher, on_reply, publisher), "lease grant -v %s %s %us\n", publisher->token, anchor,
+				    LEASE_SECONDS);
 	}
-	evbuffer_add_printf(request_as_owner(on_renewed, NULL), " lease renew %s\n", anchor);
-	TAILQ_FOREACH (publication, &publisher.publications, entry)
-		if (publication->is_due && !publisher.is_locked_out)
+	evbuffer_add_printf(request_as_owner(publisher, on_renewed, publisher), " lease renew %s\n", anchor);
+	TAILQ_FOREACH (publication, &publisher->publications, entry)
+		if (publication->is_due && !publisher->is_locked_out)
 			send_publication(publication);
 }
 
 /* The interface ---------------------------------------------------------------------------------------- */
 
-void publisher_set(const char *key, const char *record, size_t padded_size)
+void publisher_set(struct publisher *publisher, const char *key, const char *record, size_t padded_size)
 {
-	if (publisher.is_leaving)
+	if (publisher->is_leaving)
 		return;
-	struct publication *publication = find(key);
+	struct publication *publication = find(publisher, key);
 	if (publication == NULL)
-		publication = add(key);
+		publication = add(publisher, key);
 	if (record != NULL && publication->record != NULL && strcmp(record, publication->record) == 0)
 		return;
 	raft_assert(record == NULL || strlen(record) <= padded_size);
@@ -257,33 +259,34 @@ void publisher_set(const char *key, const char *record, size_t padded_size)
 	mark_due(publication);
 }
 
-void publisher_withdraw(const char *key)
+void publisher_withdraw(struct publisher *publisher, const char *key)
 {
-	struct publication *publication = find(key);
+	struct publication *publication = find(publisher, key);
 	if (publication == NULL || publication->is_withdrawn)
 		return;
 	withdraw(publication);
-	if (!publication->may_be_known) /* It was never sent, so no request refers to it. */
+	if (!publication->may_be_known) /* The record was never sent, so no pending request refers to it. */
 		forget(publication);
 }
 
-void publisher_leave(void)
+void publisher_leave(struct publisher *publisher)
 {
 	struct publication *publication;
-	publisher.is_leaving = true;
-	TAILQ_FOREACH (publication, &publisher.publications, entry)
+	publisher->is_leaving = true;
+	TAILQ_FOREACH (publication, &publisher->publications, entry)
 		withdraw(publication);
-	wake();
+	wake(publisher);
 }
 
-void publisher_observe(const char *key, const char *record, size_t size)
+void publisher_observe(struct publisher *publisher, const char *key, const char *record, size_t size)
 {
-	struct publication *publication = find(key);
+	struct publication *publication = find(publisher, key);
 	struct line_word stored = {(const uint8_t *)record, record_unpadded_size(record, size)};
 	if (publication == NULL) {
 		if (size == 0 || line_word_is(&stored, RECORD_GONE))
 			return;
-		publication = add(key); /* An earlier agent of this host has left it behind. */
+		/* The record belongs to a service that an earlier run of this agent had, and that is no longer registered. */
+		publication = add(publisher, key);
 		withdraw(publication);
 	}
 	publication->stored_size = size;
@@ -292,65 +295,38 @@ void publisher_observe(const char *key, const char *record, size_t size)
 		mark_due(publication);
 }
 
-void publisher_repeat(void)
+void publisher_repeat(struct publisher *publisher)
 {
 	struct publication *publication;
-	TAILQ_FOREACH (publication, &publisher.publications, entry) {
-		publisher.has_lease = false;
+	TAILQ_FOREACH (publication, &publisher->publications, entry) {
+		publisher->has_lease = false;
 		mark_due(publication);
 	}
 }
 
-const char *publisher_problem(void)
+const char *publisher_problem(const struct publisher *publisher)
 {
-	if (link_queue_silence_ms(&publisher.queue) > SILENCE_MAX_MS)
-		return "this host's services are not published: raft-bridge does not reply";
-	return publisher.last_failure.text[0] != '\0' ? publisher.last_failure.text : NULL;
+	return error_is_set(&publisher->last_failure) ? publisher->last_failure.text : NULL;
 }
 
-/* Takes the token from a file that has one, followed by `suffix`. */
-static bool read_token(const char *path, const char *suffix)
+struct publisher *publisher_new(const char *node, const char *token, struct publisher_port port)
 {
-	char text[TOKEN_FILE_SIZE] = "";
-	FILE *file = fopen(path, "re");
-	if (file == NULL)
-		return false;
-	bool is_valid = fgets(text, sizeof text, file) != NULL && strspn(text, "0123456789abcdef") >= TOKEN_SIZE &&
-			strcmp(text + TOKEN_SIZE, suffix) == 0;
-	(void)fclose(file);
-	if (is_valid)
-		memcpy(publisher.token, text, TOKEN_SIZE);
-	return is_valid;
-}
-
-/* A restarted agent continues its lease. So does a host that has booted with its old address, because otherwise the records of its last
- * boot would stand until their lease expires. A clone of the host's disk has another address, and so gets a token of its own. */
-static int load_token(void)
-{
-	char runtime_path[PATH_MAX], state_path[PATH_MAX], text[TOKEN_FILE_SIZE];
-	bool is_in_runtime = read_token(agent_path(runtime_path, agent.runtime_folder, "token"), "");
-	bool is_in_state = read_token(agent_path(state_path, agent.state_folder, "token"), agent.address);
-	if (!is_in_runtime && !is_in_state) {
-		uint64_t random;
-		if (getrandom(&random, sizeof random, 0) < 0)
-			return -errno;
-		(void)snprintf(publisher.token, sizeof publisher.token, "%016jx", (uintmax_t)random);
-	}
-	(void)snprintf(text, sizeof text, "%s%s", publisher.token, agent.address);
-	struct atomic_file file = {.bytes = text, .size = strlen(text), .mode = 0600, .durable = true};
-	int r = is_in_state ? 0 : atomic_file_replace(state_path, &file);
-	if (r < 0)
-		service_log(LOG_WARNING, "agent-state", "cannot write %s: %s", state_path, strerror(-r));
-	file = (struct atomic_file){.bytes = publisher.token, .size = TOKEN_SIZE, .mode = 0600};
-	return is_in_runtime ? 0 : atomic_file_replace(runtime_path, &file);
-}
-
-int publisher_start(void)
-{
-	(void)snprintf(publisher.anchor, sizeof publisher.anchor, CATALOG_NODES "%s", agent.node);
-	for (char *at = publisher.anchor; *at != '\0'; at++)
+	struct publisher *publisher = must_have(malloc(sizeof *publisher));
+	*publisher = (struct publisher){.port = port, .node = node, .token = token};
+	TAILQ_INIT(&publisher->publications);
+	(void)snprintf(publisher->anchor, sizeof publisher->anchor, CATALOG_NODES "%s", node);
+	for (char *at = publisher->anchor; *at != '\0'; at++)
 		*at = (char)tolower((uint8_t)*at);
-	link_queue_init(&publisher.queue, &agent.bridge);
-	publisher.timer = agent_new_timer(send_batch, NULL);
-	return load_token();
+	return publisher;
+}
+
+void publisher_free(struct publisher *publisher)
+{
+	raft_assert(publisher->n_requests == 0);
+	for (struct publication *publication = TAILQ_FIRST(&publisher->publications), *next; publication != NULL; publication = next) {
+		next = TAILQ_NEXT(publication, entry);
+		free(publication->record);
+		free(publication);
+	}
+	free(publisher);
 }

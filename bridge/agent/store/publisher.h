@@ -1,21 +1,37 @@
-/* Keeps this host's records in the store, under its lease. Keys are those of struct instance. */
+/*
+ * Keeps this host's records in the store, under the host's lease. A key is that of a struct instance. The publisher has no socket and no
+ * timer of its own: it sends its requests and schedules its work through a port, which publisher_link.h or a test provides.
+ */
 #ifndef RAFT_KV_BRIDGE_AGENT_STORE_PUBLISHER_H
 #define RAFT_KV_BRIDGE_AGENT_STORE_PUBLISHER_H
 
-#include <stddef.h>
+#include "bridge/link/queue.h"
 
-int publisher_start(void); /* Returns 0, or a negative errno if the host's token cannot be saved. */
-/* The record is padded to `padded_size`. If it is NULL, the store keeps what it has until a record is set. */
-void publisher_set(const char *key, const char *record, size_t padded_size);
-void publisher_withdraw(const char *key);
-/* Withdraws everything for good, and ends the event loop when the lease is revoked. */
-void publisher_leave(void);
+struct publisher_port {
+	/* Returns the buffer for one request of the line protocol, as link_queue_request does. */
+	struct evbuffer *(*request)(void *arg, link_reply_handler handler, void *context);
+	/* Asks for one call of publisher_send_batch after the delay. It replaces an earlier call of this function. */
+	void (*schedule)(void *arg, uint64_t delay_ms);
+	/* Reports that publisher_leave has finished. */
+	void (*has_left)(void *arg);
+	void *arg;
+};
 
-/* Reports what the store has at one of this host's keys. The size is 0 if it has nothing under a lease. */
-void publisher_observe(const char *key, const char *record, size_t size);
-/* Publishes everything again, because the store may have lost it. Records that it still has are not changed. */
-void publisher_repeat(void);
-/* Returns why the services are not published, or NULL. */
-const char *publisher_problem(void);
+struct publisher *publisher_new(const char *node, const char *token, struct publisher_port port); /* The two texts must outlive it. */
+void publisher_free(struct publisher *publisher); /* No request may be waiting for its reply. */
+void publisher_send_batch(struct publisher *publisher);
+
+/* The record is padded to `padded_size`. If it is NULL, the store keeps what it has at the key until a record is set. */
+void publisher_set(struct publisher *publisher, const char *key, const char *record, size_t padded_size);
+void publisher_withdraw(struct publisher *publisher, const char *key);
+/* Withdraws all records and revokes the lease. Records that are set afterwards are ignored. */
+void publisher_leave(struct publisher *publisher);
+
+/* Reports what the store has at one of this host's keys, so that a wrong record is repaired. The size is 0 if the key has no lease. */
+void publisher_observe(struct publisher *publisher, const char *key, const char *record, size_t size);
+/* Publishes all records again, because the store may have lost them. Records that the store still has are not changed. */
+void publisher_repeat(struct publisher *publisher);
+/* Returns why the last batch has failed, or NULL. */
+const char *publisher_problem(const struct publisher *publisher);
 
 #endif

@@ -1,35 +1,19 @@
 #include "bridge/agent/store/saved_copy.h"
 
-#include "bridge/agent/agent.h"
-#include "common/base/clock.h"
-#include "common/base/thread.h"
-#include "common/files/atomic_file.h"
+#include "bridge/agent/base/path.h"
 #include "common/service/service.h"
 
+#include <string.h>
 #include <syslog.h>
 
 #define FIRST_LINE "raft-agent catalog 1\n"
 #define LAST_LINE "end\n"
 #define SAVE_PAUSE_MS 5000u
 
-static struct {
-	char path[PATH_MAX];
-	uint64_t n_changes, next_ms;
-	bool is_writing;
-	pthread_t thread;
-	/* While is_writing is set, the following fields belong to the thread. */
-	char *text;
-	size_t size;
-	int result;
-} saved;
-
-void saved_copy_load(void)
+bool saved_copy_read(FILE *file, struct catalog_copy *copy)
 {
 	char *line = NULL;
 	size_t capacity = 0;
-	FILE *file = fopen(agent_path(saved.path, agent.state_folder, "catalog"), "re");
-	if (file == NULL)
-		return;
 	bool is_intact = getline(&line, &capacity, file) > 0 && strcmp(line, FIRST_LINE) == 0;
 	while (is_intact) {
 		ssize_t size = getline(&line, &capacity, file);
@@ -38,73 +22,80 @@ void saved_copy_load(void)
 		struct instance *instance = size > 0 ? instance_decode(line, (size_t)size - 1) : NULL;
 		is_intact = instance != NULL;
 		if (is_intact)
-			copy_put_saved(agent.copy, instance);
+			copy_put_saved(copy, instance);
 	}
-	if (is_intact)
-		copy_set_known(agent.copy);
-	else
-		service_log(LOG_WARNING, "agent-state", "%s is corrupt; it is replaced when a quorum replies", saved.path);
-	saved.n_changes = copy_count_changes(agent.copy);
 	free(line);
+	if (is_intact)
+		copy_set_known(copy);
+	return is_intact;
+}
+
+void saved_copy_write(FILE *file, const struct catalog_copy *copy)
+{
+	struct instance_list all = copy_instances(copy);
+	fputs(FIRST_LINE, file);
+	for (size_t k = 0; k < all.count; k++)
+		if (!all.items[k]->is_local)
+			fprintf(file, "%s\n", all.items[k]->record);
+	fputs(LAST_LINE, file);
+}
+
+void saved_copy_load(struct saved_copy *saved, const char *state_folder, struct catalog_copy *copy)
+{
+	*saved = (struct saved_copy){.copy = copy};
+	FILE *file = fopen(path_join(saved->path, state_folder, "catalog"), "re");
+	if (file == NULL)
+		return;
+	if (!saved_copy_read(file, copy))
+		service_log(LOG_WARNING, "agent-state", "%s is corrupt; it is replaced when a quorum replies", saved->path);
+	saved->n_saved_changes = copy_count_changes(copy);
 	(void)fclose(file);
 }
 
-static void *write_file(void *arg)
+/* Returns false if the file needs no write. A copy that is not known must not be saved, because the next start would trust it. */
+static bool start_writing(struct saved_copy *saved)
 {
-	saved.result = atomic_file_replace(saved.path,
-					   &(struct atomic_file){.bytes = saved.text, .size = saved.size, .mode = 0600, .durable = true});
-	return arg;
+	char *text = NULL;
+	size_t size = 0;
+	if (!copy_is_known(saved->copy) || saved->n_saved_changes == copy_count_changes(saved->copy))
+		return false;
+	FILE *stream = must_have(open_memstream(&text, &size));
+	saved_copy_write(stream, saved->copy);
+	(void)fclose(stream);
+	saved->n_saved_changes = copy_count_changes(saved->copy);
+	background_file_start(&saved->writer, "save-catalog", saved->path,
+			      (struct atomic_file){.bytes = text, .size = size, .mode = 0600, .durable = true});
+	return true;
 }
 
-static void finish_writing(void)
+static void finish_writing(struct saved_copy *saved, int result)
 {
-	saved.is_writing = false;
-	free(saved.text);
-	if (saved.result < 0) {
-		saved.n_changes = 0;
-		service_log_lasting(LOG_WARNING, "agent-state", NULL, "cannot write %s: %s", saved.path, strerror(-saved.result));
-	}
-}
-
-static void start_writing(void)
-{
-	struct instance_list all = copy_instances(agent.copy);
-	if (!copy_is_known(agent.copy) || saved.n_changes == copy_count_changes(agent.copy))
+	if (result == 0)
 		return;
-	FILE *text = must_have(open_memstream(&saved.text, &saved.size));
-	fputs(FIRST_LINE, text);
-	for (size_t k = 0; k < all.count; k++)
-		if (!all.items[k]->is_local)
-			fprintf(text, "%s\n", all.items[k]->record);
-	fputs(LAST_LINE, text);
-	(void)fclose(text);
-	saved.n_changes = copy_count_changes(agent.copy);
-	saved.next_ms = clock_ms(CLOCK_MONOTONIC) + SAVE_PAUSE_MS;
-	saved.is_writing = true;
-	int r = thread_start(&saved.thread, "save-catalog", write_file, NULL);
-	if (r < 0) {
-		saved.result = r;
-		finish_writing();
-	}
+	saved->n_saved_changes = 0; /* A known copy has at least one change, so the write is repeated. */
+	service_log_lasting(LOG_WARNING, "agent-state", NULL, "cannot write %s: %s", saved->path, strerror(-result));
 }
 
-void saved_copy_tick(void)
+void saved_copy_tick(struct saved_copy *saved, uint64_t now_ms)
 {
-	if (saved.is_writing && pthread_tryjoin_np(saved.thread, NULL) == 0)
-		finish_writing();
-	if (!saved.is_writing && clock_ms(CLOCK_MONOTONIC) >= saved.next_ms)
-		start_writing();
+	int result;
+	if (background_file_poll(&saved->writer, &result))
+		finish_writing(saved, result);
+	bool may_write = !saved->writer.is_writing && now_ms >= saved->next_write_ms;
+	if (may_write && start_writing(saved))
+		saved->next_write_ms = now_ms + SAVE_PAUSE_MS;
 }
 
-static void await_writing(void)
+static void await_writing(struct saved_copy *saved)
 {
-	if (saved.is_writing && pthread_join(saved.thread, NULL) == 0)
-		finish_writing();
+	int result;
+	if (background_file_wait(&saved->writer, &result))
+		finish_writing(saved, result);
 }
 
-void saved_copy_flush(void)
+void saved_copy_flush(struct saved_copy *saved)
 {
-	await_writing();
-	start_writing();
-	await_writing();
+	await_writing(saved);
+	if (start_writing(saved))
+		await_writing(saved);
 }

@@ -10,7 +10,8 @@ static bool fits(const json_t *json, size_t size)
 	return json_dumpb(json, NULL, 0, JSON_COMPACT) <= size;
 }
 
-/* Tags with '=' are settings. They all go together, because a part of them could give a proxy a route without its protection. */
+/* Tags with '=' are settings, as for Traefik. They are all dropped together, because a part of them could give a proxy a route without
+ * its access control. */
 static void drop_tags(json_t *tags, size_t from_size)
 {
 	for (size_t k = json_array_size(tags); k-- > 0;) {

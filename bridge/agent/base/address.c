@@ -1,4 +1,4 @@
-#include "bridge/agent/address.h"
+#include "bridge/agent/base/address.h"
 
 #include "common/config/config.h"
 
@@ -51,7 +51,8 @@ bool address_is_local(struct ip_address ip)
 	return is_local;
 }
 
-/* Connecting a UDP socket chooses the route, and sends nothing. The result has the size 0 if there is no route. */
+/* Returns the source address of the route to the endpoint, whose size is 0 if there is no route. Connecting a UDP socket makes the kernel
+ * choose that route, and sends nothing. */
 static struct ip_address source_towards(const char *endpoint, bool resolves_names)
 {
 	char host[CONFIG_ENDPOINT_MAX];

@@ -1,6 +1,6 @@
 /* This host's IP addresses. */
-#ifndef RAFT_KV_BRIDGE_AGENT_ADDRESS_H
-#define RAFT_KV_BRIDGE_AGENT_ADDRESS_H
+#ifndef RAFT_KV_BRIDGE_AGENT_BASE_ADDRESS_H
+#define RAFT_KV_BRIDGE_AGENT_BASE_ADDRESS_H
 
 #include "bridge/agent/copy/instance.h"
 

@@ -1,0 +1,75 @@
+/*
+ * The status of one check of this host, and the rules by which results change it. The results come from a runner, which does the I/O for
+ * one kind of check. This file has none, and `now_ms` is always a time of the monotonic clock.
+ */
+#ifndef RAFT_KV_BRIDGE_AGENT_CHECKS_CHECK_H
+#define RAFT_KV_BRIDGE_AGENT_CHECKS_CHECK_H
+
+#include "bridge/agent/base/host.h"
+#include "bridge/agent/copy/instance.h"
+
+struct local_check;
+
+/* What the runners need. All checks of an agent share one environment. */
+struct check_environment {
+	const struct check_runner *const *runners; /* This array has a runner for each enum check_kind. */
+	const struct agent_host *host;
+	struct event_base *base;
+	struct unit_watcher *units;
+};
+
+/* A runner reports results with check_report, but only from the event loop and never during one of these calls. `address` is the
+ * address of the check's service, or empty. Only `start` and `stop` are mandatory. */
+struct check_runner {
+	/* Rejects a definition that is well-formed, but that this host cannot run. Returns 0 or -EINVAL. */
+	int (*validate)(const struct check_environment *environment, const struct check_definition *definition, const char *address,
+			struct error_message *problem);
+	/* Returns the runner's state for this check, which the other functions get as `run`. */
+	void *(*start)(const struct check_environment *environment, struct local_check *check, const char *address, uint64_t now_ms);
+	void (*stop)(void *run);
+	/* Checks again at once. A kind has this function if its last result says nothing about a service that has just started. */
+	void (*restart)(void *run);
+	/* Learns that check->expires_ms has moved. Only a kind with this function accepts heartbeats. */
+	void (*heartbeat)(void *run, uint64_t now_ms);
+};
+
+/* The owner of a check learns through these functions what the other hosts or the service's other checks must know. */
+struct check_observer {
+	void (*status_changed)(void *arg);
+	void (*service_started)(void *arg, uint64_t now_ms);
+	void *arg;
+};
+
+struct local_check {
+	struct check_definition definition;
+	enum check_status status;
+	char output[CHECK_OUTPUT_SIZE];
+	bool has_result;     /* This is false while the status is only assumed, because the check has not run yet. */
+	uint64_t expires_ms; /* when the TTL ends, if the check has one */
+	uint64_t critical_since_ms;
+
+	/* check_start sets these fields. */
+	const struct check_runner *runner;
+	void *run;
+	struct check_observer observer;
+};
+
+int check_validate(const struct check_environment *environment, const struct check_definition *definition, const char *address,
+		   struct error_message *problem);
+/* `before` is the check that the new one replaces, or NULL. If both check the same target, the new one continues with the old status, so
+ * that a changed definition does not take a healthy service out of DNS. */
+struct local_check *check_new(const struct check_definition *definition, const struct local_check *before, uint64_t now_ms);
+void check_start(struct local_check *check, const struct check_environment *environment, const char *address,
+		 struct check_observer observer, uint64_t now_ms);
+void check_free(struct local_check *check);
+
+void check_report(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms);
+/* Records a status that the service itself has sent, and starts the TTL again. The check must accept heartbeats. */
+void check_heartbeat(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms);
+bool check_accepts_heartbeats(const struct local_check *check);
+/* Discards a result that describes an earlier run of the service, and checks again. The observer is not called. */
+void check_restart(struct local_check *check, uint64_t now_ms);
+/* Returns true if the check has been critical for so long that its service is to be removed. */
+bool check_is_abandoned(const struct local_check *check, uint64_t now_ms);
+
+#endif

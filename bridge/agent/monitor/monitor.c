@@ -1,0 +1,121 @@
+#include "bridge/agent/monitor/monitor.h"
+
+#include "common/metrics/endpoint.h"
+#include "common/metrics/process.h"
+#include "common/service/service.h"
+
+#include <syslog.h>
+
+static size_t count_local(const struct agent_monitor *monitor)
+{
+	return copy_node(monitor->copy, monitor->host->node)->n_instances;
+}
+
+json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now)
+{
+	const struct agent_host *host = monitor->host;
+	const struct error_message copy_problem = catalog_watch_problem(monitor->watch, now);
+	json_t *status = json_object();
+	json_object_set_new(status, "version", json_string(RAFT_KV_VERSION));
+	json_object_set_new(status, "node", json_string(host->node));
+	json_object_set_new(status, "address", json_string(host->address));
+	json_object_set_new(status, "datacenter", json_string(host->datacenter));
+	json_object_set_new(status, "local_instances", json_integer((json_int_t)count_local(monitor)));
+	json_object_set_new(status, "instances", json_integer((json_int_t)copy_instances(monitor->copy).count));
+	json_object_set_new(status, "unconfirmed", json_integer((json_int_t)copy_count_unconfirmed(monitor->copy)));
+	json_object_set_new(status, "copy_age_ms", json_integer((json_int_t)catalog_watch_age_ms(monitor->watch, now)));
+	json_object_set_new(status, "copy_problem", json_pack("s?", error_is_set(&copy_problem) ? copy_problem.text : NULL));
+	json_object_set_new(status, "publish_problem", json_pack("s?", publisher_link_problem(monitor->publisher)));
+	json_object_set_new(status, "units_problem", json_pack("s?", unit_watcher_problem(monitor->units)));
+	json_object_set(status, "rejected_files", monitor->files->problems);
+	return status;
+}
+
+static void write_gauge(struct metrics_text *text, const char *name, const char *help, uint64_t value)
+{
+	metrics_single(text, &(struct metrics_family){name, METRICS_GAUGE, help}, value);
+}
+
+static void write_metrics(void *arg, struct metrics_text *text)
+{
+	const struct agent_monitor *monitor = arg;
+	struct instance_list all = copy_instances(monitor->copy);
+	uint64_t n_local[CHECK_CRITICAL + 1] = {0};
+	for (size_t k = 0; k < all.count; k++)
+		n_local[all.items[k]->status] += all.items[k]->is_local;
+	metrics_family(text, &(struct metrics_family){"raftkv_agent_local_instances", METRICS_GAUGE, "This host's instances, by status."});
+	for (enum check_status status = CHECK_PASSING; status <= CHECK_CRITICAL; status++)
+		metrics_value(text, METRICS_LABEL("status", check_status_name(status)), n_local[status]);
+	write_gauge(text, "raftkv_agent_instances", "Instances in this host's copy of the catalog.", all.count);
+	write_gauge(text, "raftkv_agent_unconfirmed_instances", "Other hosts' instances that the store lacks.",
+		    copy_count_unconfirmed(monitor->copy));
+	write_gauge(text, "raftkv_agent_copy_age_seconds", "Time since the copy was known to be current.",
+		    catalog_watch_age_ms(monitor->watch, agent_time_now()) / 1000);
+	write_gauge(text, "raftkv_agent_published", "0 while publishing this host's services fails.",
+		    publisher_link_problem(monitor->publisher) == NULL);
+	write_gauge(text, "raftkv_agent_rejected_files", "Files with a rejected definition.", json_object_size(monitor->files->problems));
+	dns_write_metrics(monitor->dns, text);
+	metrics_process(text, monitor->started_us);
+}
+
+/* Returns the most important problem, or an empty message. */
+static struct error_message first_problem(const struct agent_monitor *monitor, struct agent_time now)
+{
+	struct error_message problem = catalog_watch_problem(monitor->watch, now);
+	const char *other = publisher_link_problem(monitor->publisher);
+	if (other == NULL)
+		other = unit_watcher_problem(monitor->units);
+	if (!error_is_set(&problem) && other != NULL)
+		error_set(&problem, 0, "%s", other);
+	return problem;
+}
+
+/* An agent that replies is alive. Its problems concern only readiness, because a restart would solve none of them. */
+static bool check_health(void *arg, bool asks_readiness, struct metrics_text *text)
+{
+	const struct error_message problem = first_problem(arg, agent_time_now());
+	bool is_fine = !asks_readiness || !error_is_set(&problem);
+	metrics_line(text, "%s", is_fine ? "ok" : problem.text);
+	return is_fine;
+}
+
+void agent_monitor_tick(const struct agent_monitor *monitor, struct agent_time now)
+{
+	const struct error_message copy_problem = catalog_watch_problem(monitor->watch, now), problem = first_problem(monitor, now);
+	const char *publish_problem = publisher_link_problem(monitor->publisher), *units_problem = unit_watcher_problem(monitor->units);
+	if (error_is_set(&copy_problem))
+		service_log_lasting(LOG_WARNING, "agent-copy-old", NULL, "%s", copy_problem.text);
+	if (publish_problem != NULL)
+		service_log_lasting(LOG_WARNING, "agent-unpublished", NULL, "%s", publish_problem);
+	if (units_problem != NULL)
+		service_log_lasting(LOG_WARNING, "agent-no-systemd", NULL, "%s", units_problem);
+	if (error_is_set(&problem))
+		service_notify_status("%s", problem.text);
+	else
+		service_notify_status("%s at %s has %zu of %zu instances", monitor->host->node, monitor->host->address,
+				      count_local(monitor), copy_instances(monitor->copy).count);
+}
+
+int agent_monitor_start(struct agent_monitor *monitor, struct event_base *base, const struct config_listen *listen, struct agent_time now,
+			struct error_message *problem)
+{
+	char message[METRICS_MESSAGE_MAX];
+	struct metrics_endpoint_options options = {.base = base,
+						   .path = listen->path,
+						   .mode = 0666,
+						   .host = listen->host,
+						   .port = listen->port,
+						   .render = write_metrics,
+						   .check = check_health,
+						   .arg = monitor};
+	monitor->started_us = now.monotonic_ms * 1000;
+	if (listen->path[0] == '\0' && listen->host[0] == '\0')
+		return 0;
+	int r = metrics_endpoint_open(&options, &monitor->endpoint, message);
+	return r < 0 ? error_set(problem, r, "%s", message) : 0;
+}
+
+void agent_monitor_stop(struct agent_monitor *monitor)
+{
+	monitor->endpoint = metrics_endpoint_free(monitor->endpoint);
+}

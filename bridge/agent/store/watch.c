@@ -1,0 +1,135 @@
+#include "bridge/agent/store/watch.h"
+
+#define RECONNECT_MS 200u
+#define PROBE_MS 500u
+#define OLD_AFTER_MS 10000u /* With a quorum, a watch reports its progress every five seconds. */
+
+enum watch_phase { WATCH_REQUESTED, WATCH_LISTING, WATCH_FOLLOWING };
+
+struct catalog_watch {
+	struct bridge_link link; /* It comes first, so that the link's handler finds the watch. */
+	const struct agent_host *host;
+	struct catalog_copy *copy;
+	struct publisher *publisher;
+	enum watch_phase phase;
+	struct link_queue probes;
+	struct event *reconnect, *probe;
+	uint64_t current_ms; /* when the bridge last reported that the watch has all changes, by the boot time clock */
+	struct error_message failure;
+};
+
+uint64_t catalog_watch_age_ms(const struct catalog_watch *watch, struct agent_time now)
+{
+	return now.boottime_ms - watch->current_ms;
+}
+
+struct error_message catalog_watch_problem(const struct catalog_watch *watch, struct agent_time now)
+{
+	struct error_message problem = {""};
+	uint64_t age_ms = catalog_watch_age_ms(watch, now);
+	const char *cause = error_is_set(&watch->failure) ? watch->failure.text : "no quorum has replied through raft-bridge";
+	if (!copy_is_known(watch->copy))
+		error_set(&problem, 0, "this host has no copy of the catalog yet: %s", cause);
+	else if (age_ms > OLD_AFTER_MS)
+		error_set(&problem, 0, "this host's copy of the catalog is at least %ju s old: %s", (uintmax_t)(age_ms / 1000), cause);
+	return problem;
+}
+
+/* An unconfirmed instance may age only while this host is in contact with a leader, or an outage would empty the copy. The watch reports
+ * its progress too rarely to measure that contact. So while there are such instances, the agent sends a linearizable read as a probe
+ * after each pause, and each successful probe counts for the pause before it. */
+static void schedule_probe(struct catalog_watch *watch)
+{
+	if (link_queue_is_idle(&watch->probes) && !evtimer_pending(watch->probe, NULL) && copy_count_unconfirmed(watch->copy) > 0)
+		timer_set(watch->probe, PROBE_MS);
+}
+
+static void on_probe_reply(void *context, const struct link_line *line)
+{
+	struct catalog_watch *watch = context;
+	if (watch->phase != WATCH_FOLLOWING || catalog_watch_age_ms(watch, agent_time_now()) > OLD_AFTER_MS)
+		return;
+	if (line->kind == LINK_COUNT)
+		copy_age(watch->copy, PROBE_MS);
+	schedule_probe(watch);
+}
+
+static void send_probe(EVENT_ARGUMENTS)
+{
+	struct catalog_watch *watch = arg;
+	append_text(link_queue_request(&watch->probes, on_probe_reply, watch), "count " CATALOG_NODES "\n");
+}
+
+static void apply_change(struct catalog_watch *watch, const struct link_line *line)
+{
+	char key[KV_KEY_SIZE_MAX + 1];
+	uint64_t lease = line->kind == LINK_PUT ? line->details.lease : 0;
+	(void)snprintf(key, sizeof key, "%.*s", (int)line->key.size, (const char *)line->key.data);
+	if (strlen(key) != line->key.size) /* The key has a zero byte, so no agent has written it. */
+		return;
+	if (word_begins(line->key, word_of(CATALOG_NODES))) {
+		const char *node = key + strlen(CATALOG_NODES);
+		copy_apply_anchor(watch->copy, node, lease);
+		if (lease == 0 && strcasecmp(node, watch->host->node) == 0)
+			publisher_repeat(watch->publisher);
+	} else if (word_begins(line->key, word_of(CATALOG_SERVICES))) {
+		const char *name = key + strlen(CATALOG_SERVICES), *record = (const char *)line->value.data;
+		copy_apply_record(watch->copy, name, lease, record, line->value.size);
+		if (copy_is_local_key(watch->copy, name))
+			publisher_observe(watch->publisher, name, record, lease != 0 ? line->value.size : 0);
+	}
+}
+
+static void on_watch_line(struct bridge_link *link, const struct link_line *line)
+{
+	struct catalog_watch *watch = (struct catalog_watch *)link;
+	if (line->kind != LINK_PUT && line->kind != LINK_DELETE && line->kind != LINK_AT) {
+		struct line_word cause = line->value.size > 0 ? line->value : word_of("raft-bridge has stopped");
+		error_set(&watch->failure, 0, "%.*s", (int)cause.size, (const char *)cause.data);
+		watch->phase = WATCH_REQUESTED;
+		link_close(link);
+		timer_set(watch->reconnect, RECONNECT_MS);
+		return;
+	}
+	if (watch->phase == WATCH_REQUESTED) {
+		watch->phase = WATCH_LISTING;
+		copy_begin_listing(watch->copy);
+	}
+	if (line->kind != LINK_AT) {
+		apply_change(watch, line);
+		return;
+	}
+	if (watch->phase == WATCH_LISTING) {
+		watch->phase = WATCH_FOLLOWING;
+		error_clear(&watch->failure);
+		copy_set_known(watch->copy);
+		publisher_repeat(watch->publisher);
+	}
+	watch->current_ms = clock_ms(CLOCK_BOOTTIME);
+	schedule_probe(watch);
+}
+
+/* A watch always begins with a listing of all keys. It is never resumed from a revision, because the cluster may have been restored. */
+static void start_watch(EVENT_ARGUMENTS)
+{
+	struct catalog_watch *watch = arg;
+	append_text(link_output(&watch->link), "watch -i -x " CATALOG_PREFIX "\n");
+}
+
+struct catalog_watch *catalog_watch_new(const struct bridge_address *bridge, const struct agent_host *host, struct catalog_copy *copy,
+					struct publisher *publisher, struct agent_time now)
+{
+	struct catalog_watch *watch = must_have(malloc(sizeof *watch));
+	*watch = (struct catalog_watch){
+		.link = {.address = bridge, .handler = on_watch_line},
+		.host = host,
+		.copy = copy,
+		.publisher = publisher,
+		.reconnect = timer_new(bridge->base, start_watch, watch),
+		.probe = timer_new(bridge->base, send_probe, watch),
+		.current_ms = now.boottime_ms,
+	};
+	link_queue_init(&watch->probes, bridge);
+	timer_set(watch->reconnect, 0);
+	return watch;
+}
