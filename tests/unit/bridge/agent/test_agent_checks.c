@@ -1,0 +1,361 @@
+/* The rules of checks, as the registry applies them to the copy. The test reports the results and passes the time, so nothing waits. */
+#include "bridge/agent/checks/http_reply.h"
+#include "bridge/agent/checks/runners.h"
+#include "bridge/agent/checks/unit.h"
+#include "bridge/agent/local/registry.h"
+
+#include <errno.h>
+#include <ftw.h>
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+#define START_MS 1000000u
+#define KEY "web/host/web"
+#define TTL_CHECK "{'ttl':'10s','deregister_critical_service_after':'2m'}"
+#define TCP_CHECK "{'tcp':':80','interval':'5s'}"
+
+struct world {
+	char folder[sizeof "/tmp/agent-checks-XXXXXX"];
+	struct check_environment environment;
+	struct registry_parts parts;
+	struct registry *registry;
+	struct evbuffer *requests; /* what the publisher has sent since the last call of is_sent */
+	struct {
+		link_reply_handler handler;
+		void *context;
+	} pending[8];
+	unsigned n_pending;
+};
+
+/* Runners that only count their restarts --------------------------------------------------------------- */
+
+static void *start(const struct check_environment *environment, struct local_check *check, const char *address, uint64_t now_ms)
+{
+	(void)environment;
+	(void)check;
+	(void)address;
+	(void)now_ms;
+	return calloc(1, sizeof(unsigned));
+}
+
+static void count_restart(void *n_restarts)
+{
+	++*(unsigned *)n_restarts;
+}
+
+static void ignore_heartbeat(void *run, uint64_t now_ms)
+{
+	(void)run;
+	(void)now_ms;
+}
+
+static const struct check_runner fake_unit = {.start = start, .stop = free};
+static const struct check_runner fake_probe = {.start = start, .stop = free, .restart = count_restart};
+static const struct check_runner fake_ttl = {.start = start, .stop = free, .heartbeat = ignore_heartbeat};
+static const struct check_runner *const fake_runners[] = {
+	[CHECK_UNIT] = &fake_unit, [CHECK_TCP] = &fake_probe, [CHECK_HTTP] = &fake_probe, [CHECK_TTL] = &fake_ttl};
+
+/* A host whose store accepts everything ---------------------------------------------------------------- */
+
+static struct evbuffer *request(void *arg, link_reply_handler handler, void *context)
+{
+	struct world *world = arg;
+	assert_true(world->n_pending < sizeof world->pending / sizeof *world->pending);
+	world->pending[world->n_pending].handler = handler;
+	world->pending[world->n_pending++].context = context;
+	return world->requests;
+}
+
+static void ignore_schedule(void *arg, uint64_t delay_ms)
+{
+	(void)arg;
+	(void)delay_ms;
+}
+
+/* Runs one batch of the publisher, and returns true if it writes the service's record. */
+static bool is_sent(struct world *world)
+{
+	publisher_send_batch(world->parts.publisher);
+	for (unsigned k = 0; k < world->n_pending; k++)
+		world->pending[k].handler(world->pending[k].context, &(struct link_line){.kind = LINK_OK});
+	world->n_pending = 0;
+	bool has_record = evbuffer_search(world->requests, KEY, strlen(KEY), NULL).pos >= 0;
+	evbuffer_drain(world->requests, evbuffer_get_length(world->requests));
+	return has_record;
+}
+
+static void start_agent(struct world *world, uint64_t now_ms)
+{
+	const struct agent_host *host = world->environment.host;
+	world->parts = (struct registry_parts){
+		.checks = &world->environment,
+		.drains = drains_load(world->folder),
+		.copy = copy_new(host->node, host->address),
+		.publisher = publisher_new(host->node, "token",
+					   (struct publisher_port){.request = request, .schedule = ignore_schedule, .arg = world}),
+		.runtime_folder = world->folder,
+	};
+	world->registry = registry_new(world->parts, now_ms);
+}
+
+static void stop_agent(struct world *world)
+{
+	registry_free(world->registry);
+	publisher_free(world->parts.publisher);
+	copy_free(world->parts.copy);
+	drains_free(world->parts.drains);
+}
+
+static int create_world(void **state)
+{
+	static const struct agent_host host = {.node = "host", .address = "192.0.2.1", .datacenter = "dc1"};
+	struct world *world = must_have(malloc(sizeof *world));
+	*world = (struct world){
+		.folder = "/tmp/agent-checks-XXXXXX", .environment = {.runners = fake_runners, .host = &host}, .requests = evbuffer_new()};
+	assert_non_null(mkdtemp(world->folder));
+	start_agent(world, START_MS);
+	*state = world;
+	return 0;
+}
+
+static int remove_file(const char *path, const struct stat *status, int type, struct FTW *position)
+{
+	(void)status;
+	(void)type;
+	(void)position;
+	return remove(path);
+}
+
+static int free_world(void **state)
+{
+	struct world *world = *state;
+	stop_agent(world);
+	evbuffer_free(world->requests);
+	int r = nftw(world->folder, remove_file, 2, FTW_DEPTH | FTW_PHYS);
+	free(world);
+	return r;
+}
+
+/* Parses the service `web` with these checks, in which single quotes stand for double ones. */
+static struct service_definition web_with(const char *checks)
+{
+	char text[512];
+	struct service_definition definition;
+	struct error_message problem;
+	(void)snprintf(text, sizeof text, "{'name':'web','checks':[%s]}", checks);
+	for (char *quote = text; (quote = strchr(quote, '\'')) != NULL;)
+		*quote = '"';
+	json_t *json = json_loads(text, 0, NULL);
+	assert_int_equal(definition_parse_service(json, &definition, &problem), 0);
+	json_decref(json);
+	return definition;
+}
+
+static struct local_check **register_web(struct world *world, const char *checks, uint64_t now_ms)
+{
+	struct error_message problem;
+	struct service_definition definition = web_with(checks);
+	assert_int_equal(registry_register(world->registry, "", &definition, true, now_ms, &problem), 0);
+	definition_release_service(&definition);
+	return registry_find(world->registry, "web")->checks;
+}
+
+static int send_heartbeat(struct world *world, enum check_status status, const char *note, uint64_t now_ms)
+{
+	struct error_message problem;
+	return registry_update_ttl(world->registry, "", "service:web", status, note, now_ms, &problem);
+}
+
+/* Returns the status from which DNS answers. */
+static enum check_status served_status(const struct world *world)
+{
+	const struct instance *instance = copy_instance(world->parts.copy, KEY);
+	raft_assert(instance != NULL);
+	return instance->status;
+}
+
+static bool survives_until(struct world *world, uint64_t now_ms)
+{
+	registry_remove_abandoned(world->registry, now_ms);
+	return copy_instance(world->parts.copy, KEY) != NULL;
+}
+
+/* Tests ------------------------------------------------------------------------------------------------ */
+
+static void a_service_is_published_only_when_its_status_is_known(void **state)
+{
+	struct world *world = *state;
+	struct local_check **checks = register_web(world, "{'unit':'web'}," TCP_CHECK, START_MS);
+	unit_check_report(checks[0], "active", START_MS);
+	assert_false(is_sent(world));
+	assert_int_equal(served_status(world), CHECK_CRITICAL);
+	check_report(checks[1], CHECK_PASSING, "connected", START_MS);
+	assert_true(is_sent(world));
+	assert_int_equal(served_status(world), CHECK_PASSING);
+}
+
+static void one_failed_check_settles_the_status(void **state)
+{
+	struct world *world = *state;
+	unit_check_report(register_web(world, "{'unit':'web'}," TCP_CHECK, START_MS)[0], "failed", START_MS);
+	assert_true(is_sent(world));
+}
+
+static void only_the_note_of_a_passing_heartbeat_is_not_published(void **state)
+{
+	static const struct {
+		enum check_status status;
+		const char *note;
+		bool is_sent;
+	} heartbeats[] = {{CHECK_PASSING, "12:00", true},
+			  {CHECK_PASSING, "12:01", false},
+			  {CHECK_WARNING, "slow", true},
+			  {CHECK_WARNING, "slow", false},
+			  {CHECK_WARNING, "slower", true}};
+	struct world *world = *state;
+	register_web(world, TTL_CHECK, START_MS);
+	assert_true(is_sent(world));
+	for (size_t k = 0; k < sizeof heartbeats / sizeof *heartbeats; k++) {
+		assert_int_equal(send_heartbeat(world, heartbeats[k].status, heartbeats[k].note, START_MS), 0);
+		assert_int_equal(is_sent(world), heartbeats[k].is_sent);
+	}
+}
+
+static void a_ttl_counts_from_the_last_heartbeat_or_a_restart_of_the_agent(void **state)
+{
+	struct world *world = *state;
+	struct local_check **checks = register_web(world, TTL_CHECK, START_MS);
+	assert_int_equal(checks[0]->expires_ms, START_MS + 10000);
+	assert_int_equal(send_heartbeat(world, CHECK_PASSING, "", START_MS + 4000), 0);
+	assert_int_equal(checks[0]->expires_ms, START_MS + 14000);
+	stop_agent(world);
+	start_agent(world, START_MS + 60000);
+	assert_int_equal(registry_find(world->registry, "web")->checks[0]->expires_ms, START_MS + 70000);
+	assert_int_equal(served_status(world), CHECK_PASSING);
+}
+
+static void only_a_check_with_a_ttl_accepts_heartbeats(void **state)
+{
+	struct world *world = *state;
+	register_web(world, TCP_CHECK, START_MS);
+	assert_int_equal(send_heartbeat(world, CHECK_PASSING, "", START_MS), -EINVAL);
+	assert_int_equal(served_status(world), CHECK_CRITICAL);
+}
+
+static void a_service_is_removed_after_it_was_critical_without_a_break(void **state)
+{
+	struct world *world = *state;
+	register_web(world, TTL_CHECK, START_MS);
+	assert_true(survives_until(world, START_MS + 119999));
+	assert_int_equal(send_heartbeat(world, CHECK_WARNING, "", START_MS + 119999), 0);
+	assert_true(survives_until(world, START_MS + 500000));
+	assert_int_equal(send_heartbeat(world, CHECK_CRITICAL, "first", START_MS + 500000), 0);
+	assert_int_equal(send_heartbeat(world, CHECK_CRITICAL, "second", START_MS + 600000), 0);
+	assert_true(survives_until(world, START_MS + 619999));
+	assert_false(survives_until(world, START_MS + 620000));
+}
+
+static void a_changed_check_keeps_its_status_only_for_the_same_target(void **state)
+{
+	struct world *world = *state;
+	check_report(register_web(world, TCP_CHECK, START_MS)[0], CHECK_PASSING, "connected", START_MS);
+	register_web(world, "{'tcp':':80','interval':'9s'}", START_MS);
+	assert_int_equal(served_status(world), CHECK_PASSING);
+	register_web(world, "{'tcp':':81','interval':'9s'}", START_MS);
+	assert_int_equal(served_status(world), CHECK_CRITICAL);
+}
+
+static void a_unit_that_starts_again_is_healthy_only_after_a_new_probe(void **state)
+{
+	struct world *world = *state;
+	struct local_check **checks = register_web(world, "{'unit':'web'}," TCP_CHECK, START_MS);
+	const unsigned *n_restarts = checks[1]->run;
+	check_report(checks[1], CHECK_PASSING, "connected", START_MS);
+	unit_check_report(checks[0], "active", START_MS);
+	unit_check_report(checks[0], "reloading", START_MS);
+	assert_int_equal(served_status(world), CHECK_PASSING);
+	assert_int_equal(*n_restarts, 0);
+	unit_check_report(checks[0], "activating", START_MS);
+	unit_check_report(checks[0], "active", START_MS);
+	assert_int_equal(served_status(world), CHECK_CRITICAL);
+	assert_int_equal(*n_restarts, 1);
+	check_report(checks[1], CHECK_PASSING, "connected", START_MS);
+	assert_int_equal(served_status(world), CHECK_PASSING);
+}
+
+static void a_unit_keeps_its_status_while_systemd_cannot_be_asked(void **state)
+{
+	struct world *world = *state;
+	struct local_check *check = register_web(world, "{'unit':'web'}", START_MS)[0];
+	unit_check_report(check, NULL, START_MS);
+	assert_string_equal(check->output, "cannot ask systemd over D-Bus");
+	unit_check_report(check, "active", START_MS);
+	unit_check_report(check, NULL, START_MS);
+	assert_int_equal(served_status(world), CHECK_PASSING);
+	assert_string_equal(check->output, "unit web.service is active");
+}
+
+static void a_probe_may_name_only_this_host(void **state)
+{
+	static const struct {
+		const char *check;
+		int result;
+	} cases[] = {{TCP_CHECK, 0},
+		     {"{'http':'http://HOST.example.org/','interval':'1s'}", 0},
+		     {"{'http':'http://elsewhere.invalid/','interval':'1s'}", -EINVAL},
+		     {"{'tcp':'elsewhere.invalid:80','interval':'1s'}", -EINVAL}};
+	const struct world *world = *state;
+	const struct check_environment real = {.runners = check_runners, .host = world->environment.host};
+	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
+		struct error_message problem;
+		struct service_definition definition = web_with(cases[k].check);
+		assert_int_equal(check_validate(&real, &definition.checks[0], "", &problem), cases[k].result);
+		definition_release_service(&definition);
+	}
+}
+
+static void the_final_status_of_an_http_reply_decides(void **state)
+{
+	static const struct {
+		const char *text;
+		int status;
+	} replies[] = {{"HTTP/1.1 204", 204},
+		       {"HTTP/1.0 503 Service Unavailable\r\n", 503},
+		       {"HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\nHTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n", 200},
+		       {"HTTP/1.1 100 Continue\r\n", HTTP_REPLY_INCOMPLETE},
+		       {"HTTP/1.1 20", HTTP_REPLY_INCOMPLETE},
+		       {"HTTP/1.1 OK!", HTTP_REPLY_INVALID},
+		       {"SSH-2.0- 200\r\n", HTTP_REPLY_INVALID}};
+	(void)state;
+	for (size_t k = 0; k < sizeof replies / sizeof *replies; k++) {
+		struct evbuffer *input = evbuffer_new();
+		evbuffer_add(input, replies[k].text, strlen(replies[k].text));
+		assert_int_equal(http_reply_read_status(input), replies[k].status);
+		evbuffer_free(input);
+	}
+	assert_int_equal(http_reply_check_status(299), CHECK_PASSING);
+	assert_int_equal(http_reply_check_status(300), CHECK_CRITICAL);
+	assert_int_equal(http_reply_check_status(429), CHECK_WARNING);
+}
+
+#define WORLD_TEST(test) cmocka_unit_test_setup_teardown(test, create_world, free_world)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		WORLD_TEST(a_service_is_published_only_when_its_status_is_known),
+		WORLD_TEST(one_failed_check_settles_the_status),
+		WORLD_TEST(only_the_note_of_a_passing_heartbeat_is_not_published),
+		WORLD_TEST(a_ttl_counts_from_the_last_heartbeat_or_a_restart_of_the_agent),
+		WORLD_TEST(only_a_check_with_a_ttl_accepts_heartbeats),
+		WORLD_TEST(a_service_is_removed_after_it_was_critical_without_a_break),
+		WORLD_TEST(a_changed_check_keeps_its_status_only_for_the_same_target),
+		WORLD_TEST(a_unit_that_starts_again_is_healthy_only_after_a_new_probe),
+		WORLD_TEST(a_unit_keeps_its_status_while_systemd_cannot_be_asked),
+		WORLD_TEST(a_probe_may_name_only_this_host),
+		cmocka_unit_test(the_final_status_of_an_http_reply_decides),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
