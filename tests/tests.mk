@@ -183,22 +183,25 @@ tidy: $(GENERATED)
 
 # Fuzzers, mutants and coverage ------------------------------------------------------------------------
 
-# Fuzzing needs clang. `fuzz` keeps its corpus for the next run, and `fuzz-short` starts from nothing with a fixed seed.
+# Fuzzing needs clang. `fuzz` keeps its corpus for the next run, and `fuzz-short` starts without one, with a fixed seed.
 FUZZ_SECONDS ?= 20
 FUZZERS := $(patsubst tests/fuzz/%.c,$(BUILD)/fuzz/%,$(FUZZ))
 FUZZED  := $(filter-out kv/dashboard/% kv/status/% kv/client/links/%,$(KV)) $(call sources,common/config common/keys bridge/resp) \
-           daemon/replicator/wire.c tests/unit/bridge/resp/resp_world.c
-FUZZ_OPTIONS = -max_len=65536 -verbosity=0 -artifact_prefix=$(BUILD)/fuzz/
+           daemon/replicator/wire.c tests/unit/bridge/resp/resp_world.c $(AGENT_LOCAL) bridge/agent/dns/answer.c $(call sources,common/files common/service)
+# $(call fuzz_run,PROGRAM) passes the target's dictionary and its first input, if it has these files.
+fuzz_file = $(wildcard tests/fuzz/$(notdir $(1)).$(2))
+fuzz_run  = $(1) -max_len=65536 -verbosity=0 -artifact_prefix=$(BUILD)/fuzz/ \
+            $(addprefix -dict=,$(call fuzz_file,$(1),dict)) $(addprefix -seed_inputs=,$(call fuzz_file,$(1),seed))
 .PHONY: fuzzers fuzz fuzz-short
 fuzzers:
 	+@$(MAKE) CC=clang SAN=fuzzer,address,undefined $(FUZZERS)
 fuzz: fuzzers
-	@for f in $(FUZZERS); do mkdir -p $$f.corpus && $$f -max_total_time=$(FUZZ_SECONDS) $(FUZZ_OPTIONS) $$f.corpus || exit 1; done
+	@$(foreach f,$(FUZZERS),mkdir -p $(f).corpus && $(call fuzz_run,$(f)) -max_total_time=$(FUZZ_SECONDS) $(f).corpus &&) true
 fuzz-short: fuzzers
-	@tests/side-by-side $(foreach f,$(FUZZERS),'$(f) -seed=1 -runs=100000 -max_total_time=10 $(FUZZ_OPTIONS)')
-$(OUT)/libfuzzed.a: $(call obj,$(FUZZED) $(HTTP_PURE) $(call sources,common/base))
+	@tests/side-by-side $(foreach f,$(FUZZERS),'$(call fuzz_run,$(f)) -seed=1 -runs=100000 -max_total_time=10')
+$(OUT)/libfuzzed.a: $(call obj,$(sort $(FUZZED) $(HTTP_PURE) $(call sources,common/base)))
 $(BUILD)/fuzz/%: $(OUT)/obj/tests/fuzz/%.o $(OUT)/libfuzzed.a
-	$(call link,$(BASE_LIBS) $(JSON_LIBS) $(HTTP_LIBS) $(EVENT_LIBS))
+	$(call link,$(BASE_LIBS) $(JSON_LIBS) $(HTTP_LIBS) $(EVENT_LIBS) $(LDNS_LIBS) $(SD_LIBS))
 
 # The simulator against deliberate bugs (tests/sim/mutants/README.md), and how much of the code it reaches (tests/sim/README.md).
 # make mutants [MUTANT='name …'] [MUTANT_OPTIONS='--jobs 2 --max-seconds 60']
