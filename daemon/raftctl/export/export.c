@@ -49,28 +49,13 @@ static int begin_output(struct export_command *command, const struct state_sourc
 	return CTL_OK;
 }
 
-/* Flags are a string, because jq and JavaScript round the large numbers by which Consul's clients recognise their locks. */
-static void write_json_key(FILE *file, const struct file_key *key)
-{
-	struct json json = {.file = file};
-	json_begin_object(&json, NULL);
-	json_bytes(&json, "key", key->key.data, key->key.size);
-	json_bytes(&json, "value", key->value.data, key->value.size);
-	json_u64_or_null(&json, "expires_ms", key->time != 0, key->time);
-	if (key->flags != 0)
-		json_u64_string(&json, "flags", key->flags);
-	if (key->is_lock)
-		json_u64(&json, "lock_index", 0);
-	json_end_object(&json);
-}
-
 /* JSON also has one key per line, so that two exports can be compared with diff. */
 static int write_key(void *arg, const struct file_key *key)
 {
 	struct export_command *command = arg;
 	if (command->ctl->options.json) {
 		(void)fputs(command->n_keys > 0 ? ",\n" : "\n", command->file);
-		write_json_key(command->file, key);
+		key_file_write_json_entry(command->file, key);
 	} else {
 		key_file_write_line(command->file, key);
 	}

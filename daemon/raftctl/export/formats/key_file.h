@@ -87,6 +87,8 @@ int key_file_parse_env(struct key_file *file) __attribute__((warn_unused_result)
 void key_file_write_header(FILE *out, const struct export_origin *origin);
 void key_file_write_line(FILE *out, const struct file_key *key);
 void key_file_write_end(FILE *out, const struct export_origin *origin);
+/* Writes one element of the array "keys" of an export in JSON. */
+void key_file_write_json_entry(FILE *out, const struct file_key *key);
 
 /* Returns true for the formats in which people keep settings, as opposed to the exports of a store. */
 static inline bool key_file_has_settings(const struct key_file *file)

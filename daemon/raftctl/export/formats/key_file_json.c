@@ -1,5 +1,5 @@
 /*
- * Parses the JSON formats that list keys:
+ * Parses the JSON formats that list keys, and writes the entries of the first one:
  *
  *     raftctl export --json   {"revision", "cluster", "prefix", "keys": [{"key", "value", "expires_ms", "flags", "lock_index"}]}, with
  *                             "key_base64" or "value_base64" for bytes that are not UTF-8
@@ -11,6 +11,7 @@
  */
 #include "common/base/base64.h"
 #include "common/base/utf8.h"
+#include "common/json/writer.h"
 #include "daemon/raftctl/export/formats/json_document.h"
 #include "daemon/raftctl/fail.h"
 
@@ -294,4 +295,21 @@ int key_file_parse_json(struct key_file *file)
 		code = read_entries(&parser, json_is_array(root) ? 1 : 2);
 	json_decref(root);
 	return code;
+}
+
+/* Writing --------------------------------------------------------------------------------------------- */
+
+/* Flags are a string, because jq and JavaScript round the large numbers by which Consul's clients recognise their locks. */
+void key_file_write_json_entry(FILE *out, const struct file_key *key)
+{
+	struct json json = {.file = out};
+	json_begin_object(&json, NULL);
+	json_bytes(&json, "key", key->key.data, key->key.size);
+	json_bytes(&json, "value", key->value.data, key->value.size);
+	json_u64_or_null(&json, "expires_ms", key->time != 0, key->time);
+	if (key->flags != 0)
+		json_u64_string(&json, "flags", key->flags);
+	if (key->is_lock)
+		json_u64(&json, "lock_index", 0);
+	json_end_object(&json);
 }
