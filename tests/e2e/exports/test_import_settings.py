@@ -87,6 +87,14 @@ def test_doubtful_settings(cluster, message):
     assert not state(cluster)
 
 
+def test_setting_that_begins_like_a_backup(cluster, tmp_path):
+    """The magic number of a backup is also a possible name, so it marks a backup only in a binary file."""
+    load_settings(cluster, "env", "RKVB_HOST=a\n")
+    assert settings(cluster) == {"RKVB_HOST": "a"}
+    ctl(cluster, "backup", str(tmp_path / "backup"))
+    assert b"this is a backup" in ctl(cluster, "import", str(tmp_path / "backup"), code=USAGE).stderr
+
+
 def test_shortened_array(cluster):
     """The elements that an array has lost are named, and only --delete removes them."""
     load_settings(cluster, "json", '{"z": [1], "a": [{"x": 1, "y": 2}, 3], "m": {"0": 1}, "b": 1}')
