@@ -132,7 +132,8 @@ static bool is_same(const struct file_key *a, const struct file_key *b)
 static int check_line(const struct edit_command *edit, const struct file_key *line, bool sets_ttl)
 {
 	if (!key_has_prefix(line->key.data, line->key.size, edit->difference.prefix))
-		return key_file_reject(&edit->edited, line, "the key must begin with %.100s", key_quote(edit->difference.prefix).text);
+		return key_file_reject(&edit->edited, line, "the key must begin with %s",
+				       key_quote_short(edit->difference.prefix, 100).text);
 	if (side_keys_is_sync_record(line->key))
 		return key_file_reject(&edit->edited, line, "the key is reserved for 'raftctl sync'");
 	if (side_keys_is_reserved(line->key))

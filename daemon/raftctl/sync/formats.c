@@ -145,8 +145,8 @@ static int reject(const char *prefix, struct line_word name, const char *fault, 
 	size_t size = strlen(prefix) + name.size;
 	raft_assert(size <= KV_KEY_SIZE_MAX);
 	memcpy(stpcpy(key, prefix), name.data, name.size);
-	return sync_fail(problem, CTL_NEGATIVE, "cannot write the key %.700s: %s", key_quote((struct line_word){(uint8_t *)key, size}).text,
-			 fault);
+	return sync_fail(problem, CTL_NEGATIVE, "cannot write the key %s: %s",
+			 key_quote_short((struct line_word){(uint8_t *)key, size}, 700).text, fault);
 }
 
 static void write_document(struct sync_contents *contents, enum sync_format format)

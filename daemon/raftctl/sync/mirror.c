@@ -84,8 +84,8 @@ int sync_mirror_update(struct sync_mirror *mirror, bool may_switch, struct sync_
 		return code;
 	if (keys->n == 0 && !settings->allow_empty) {
 		mirror->deletion = (struct sync_deletion){0};
-		return sync_fail(problem, CTL_NEGATIVE, "the prefix %.700s has no keys. Store some, or use --allow-empty",
-				 key_quote(word_of_text(settings->prefix)).text);
+		return sync_fail(problem, CTL_NEGATIVE, "the prefix %s has no keys. Store some, or use --allow-empty",
+				 key_quote_short(word_of_text(settings->prefix), 700).text);
 	}
 	track_deletion(&mirror->deletion, sync_directory_count_lost(&mirror->directory, keys));
 	if (sync_mirror_is_waiting(mirror))

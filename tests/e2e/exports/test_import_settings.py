@@ -95,6 +95,19 @@ def test_setting_that_begins_like_a_backup(cluster, tmp_path):
     assert b"this is a backup" in ctl(cluster, "import", str(tmp_path / "backup"), code=USAGE).stderr
 
 
+@pytest.mark.parametrize("name", ["€" * 300, "a" + "€" * 300, "aa" + "€" * 300], ids=range(3))
+def test_errors_shorten_names_between_characters(cluster, tmp_path, name):
+    """An error that shortens a long name is still UTF-8, so that a script can decode it."""
+    put(cluster, f"unfit/{name}", "1")
+    results = [load_settings(cluster, "json", json.dumps({name * 2: 1}), code=USAGE),
+               load_settings(cluster, "json", json.dumps({f"{name}/b": 1, name: {"b": 2}}), code=USAGE),
+               load(cluster, json.dumps([{name: 1}]).encode(), code=USAGE),
+               ctl(cluster, "edit", "--yes", name, env=os.environ | {"EDITOR": "echo put other 1 >>", "TMPDIR": str(tmp_path)}, code=USAGE),
+               *(ctl(cluster, "sync", "--once", prefix, str(tmp_path / "files"), code=NEGATIVE) for prefix in (name, "unfit/"))]
+    for result in results:
+        assert name[:20] in result.stderr.decode()
+
+
 def test_shortened_array(cluster):
     """The elements that an array has lost are named, and only --delete removes them."""
     load_settings(cluster, "json", '{"z": [1], "a": [{"x": 1, "y": 2}, 3], "m": {"0": 1}, "b": 1}')

@@ -2,6 +2,7 @@
 #include "daemon/raftctl/export/formats/key_file.h"
 
 #include "common/base/minmax.h"
+#include "common/base/utf8.h"
 #include "daemon/raftctl/export/dates.h"
 #include "daemon/raftctl/export/formats/encoding.h"
 #include "daemon/raftctl/fail.h"
@@ -48,6 +49,16 @@ struct quoted_key key_quote(struct line_word key)
 	return quoted;
 }
 
+struct quoted_key key_quote_short(struct line_word key, size_t size_max)
+{
+	struct quoted_key quoted = key_quote(key);
+	size_t size = strnlen(quoted.text, size_max);
+	while (!utf8_is_valid((const uint8_t *)quoted.text, size))
+		size--;
+	quoted.text[size] = '\0';
+	return quoted;
+}
+
 int key_file_reject(const struct key_file *file, const struct file_key *where, const char *format, ...)
 {
 	char text[512], line[32] = "", entry[128] = "";
@@ -60,7 +71,7 @@ int key_file_reject(const struct key_file *file, const struct file_key *where, c
 	if (where != NULL && where->entry != 0)
 		(void)snprintf(entry, sizeof entry, ", entry %" PRIu32, where->entry);
 	else if (where != NULL && where->line == 0)
-		(void)snprintf(entry, sizeof entry, ", key %.100s", key_quote(where->key).text);
+		(void)snprintf(entry, sizeof entry, ", key %.100s", key_quote_short(where->key, 100).text);
 	return ctl_fail(CTL_USAGE, "%s%s%s: %s. Nothing was changed", file->name, line, entry, text);
 }
 

@@ -66,6 +66,8 @@ struct quoted_key {
 	char text[LINE_QUOTED_SIZE_MAX(KV_KEY_SIZE_MAX) + 1];
 };
 struct quoted_key key_quote(struct line_word key);
+/* Also shortens the quoted text to `size_max` bytes. Unlike a precision in printf, it never cuts a UTF-8 character in two. */
+struct quoted_key key_quote_short(struct line_word key, size_t size_max);
 
 /* These two functions return memory that lasts until key_file_free. They end the program if memory is short. */
 uint8_t *key_file_allocate(struct key_file *file, size_t size);

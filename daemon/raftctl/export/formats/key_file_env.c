@@ -85,9 +85,9 @@ static int expand_variable(struct env_parser *parser)
 	const struct env_variable *variable = find_variable(parser, name);
 	if (variable == NULL)
 		return key_file_reject(parser->file, &parser->key,
-				       "no earlier line defines ${%.100s}, and the environment is not read. Define it above, or keep the "
+				       "no earlier line defines ${%s}, and the environment is not read. Define it above, or keep the "
 				       "text with single quotes",
-				       key_quote(name).text);
+				       key_quote_short(name, 100).text);
 	parser->expanded_size += variable->value.size;
 	if (parser->expanded_size > (size_t)EXPANDED_MIB_MAX << 20U)
 		return key_file_reject(parser->file, &parser->key, "the variables expand to more than %u MiB in all", EXPANDED_MIB_MAX);

@@ -59,7 +59,8 @@ static int reject_field(const struct key_file *file, const struct file_key *wher
 	char known[256] = "";
 	for (char *end = known; *names != NULL; names++)
 		end = stpcpy(stpcpy(end, *names), names[1] != NULL ? ", " : "");
-	return key_file_reject(file, where, "a field is unknown: %.80s. This format has %s", key_quote(word_of_text(name)).text, known);
+	return key_file_reject(file, where, "a field is unknown: %s. This format has %s", key_quote_short(word_of_text(name), 80).text,
+			       known);
 }
 
 static int check_fields(const struct key_file *file, const struct file_key *where, json_t *object, const char *const *names)

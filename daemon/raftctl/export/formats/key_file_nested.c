@@ -39,8 +39,8 @@ static int add_value(struct nested_parser *parser, size_t path_size, struct line
 {
 	struct key_file *file = parser->file;
 	if (path_size + name.size > KV_KEY_SIZE_MAX)
-		return key_file_reject(file, NULL, "the path to %.80s has more than %u bytes, the limit of a key", key_quote(name).text,
-				       KV_KEY_SIZE_MAX);
+		return key_file_reject(file, NULL, "the path to %s has more than %u bytes, the limit of a key",
+				       key_quote_short(name, 80).text, KV_KEY_SIZE_MAX);
 	memcpy(parser->path + path_size, name.data, name.size);
 	path_size += name.size;
 	parser->path[path_size] = '/';
