@@ -11,24 +11,24 @@ int sync_mirror_open(struct sync_mirror *ret, const struct sync_settings *settin
 {
 	struct sync_problem problem;
 	*ret = (struct sync_mirror){.settings = settings,
-				    .follower = {.options = settings->options, .prefix = settings->prefix, .connection = {.fd = -1}}};
+				    .watch = {.options = settings->options, .prefix = settings->prefix, .connection = {.fd = -1}}};
 	int code = sync_directory_open(&ret->directory, settings, &problem);
 	return code == CTL_OK ? CTL_OK : ctl_fail((enum ctl_exit)code, "%s", problem.text);
 }
 
 void sync_mirror_close(struct sync_mirror *mirror)
 {
-	sync_follower_close(&mirror->follower);
+	prefix_watch_close(&mirror->watch);
 	sync_directory_close(&mirror->directory);
 }
 
 int sync_mirror_wait(struct sync_mirror *mirror, struct sync_problem *problem)
 {
-	int code = sync_follower_wait(&mirror->follower, SYNC_TICK_MS, problem);
+	int code = prefix_watch_wait(&mirror->watch, SYNC_TICK_MS, problem);
 	if (code != CTL_TIMEOUT || !sync_mirror_is_waiting(mirror))
 		return code;
-	sync_follower_read_again(&mirror->follower);
-	return sync_follower_wait(&mirror->follower, SYNC_TICK_MS, problem);
+	prefix_watch_read_again(&mirror->watch);
+	return prefix_watch_wait(&mirror->watch, SYNC_TICK_MS, problem);
 }
 
 /* Only a new maximum starts the wait again, so that a key that comes and goes cannot delay the others for ever. */
@@ -75,7 +75,7 @@ static int replace_files(struct sync_mirror *mirror, const struct sync_contents 
 int sync_mirror_update(struct sync_mirror *mirror, bool may_switch, struct sync_problem *problem)
 {
 	const struct sync_settings *settings = mirror->settings;
-	struct sync_keys *keys = &mirror->follower.keys;
+	struct sync_keys *keys = &mirror->watch.keys;
 	struct sync_contents contents;
 	keys->changed = false;
 	mirror->is_held_back = false;

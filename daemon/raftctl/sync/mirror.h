@@ -3,7 +3,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_MIRROR_H
 
 #include "daemon/raftctl/sync/directory.h"
-#include "daemon/raftctl/sync/follower.h"
+#include "daemon/raftctl/sync/prefix_watch.h"
 #include "daemon/raftctl/sync/settings.h"
 
 /* A large deletion takes several revisions. A state that lacks keys of the files therefore waits until a leader has confirmed it several
@@ -16,7 +16,7 @@ struct sync_deletion {
 
 struct sync_mirror {
 	const struct sync_settings *settings;
-	struct sync_follower follower;
+	struct prefix_watch watch;
 	struct sync_directory directory;
 	struct sync_deletion deletion;
 	uint64_t n_switches;
@@ -28,7 +28,7 @@ struct sync_mirror {
 int sync_mirror_open(struct sync_mirror *ret, const struct sync_settings *settings) __attribute__((warn_unused_result));
 void sync_mirror_close(struct sync_mirror *mirror);
 
-/* Waits a tick or two for a state. The results are those of sync_follower_wait. */
+/* Waits a tick or two for a state. The results are those of prefix_watch_wait. */
 int sync_mirror_wait(struct sync_mirror *mirror, struct sync_problem *problem);
 /* Handles the state that has just arrived. After CTL_OK, the files equal it, unless sync_mirror_is_waiting or is_held_back.
  * Without may_switch, existing files stay. */

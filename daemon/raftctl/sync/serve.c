@@ -54,7 +54,7 @@ static void report(struct sync_server *server)
 	if (!server->keeps_record || !server->has_state)
 		return;
 	(void)snprintf(record.prefix, sizeof record.prefix, "%s", settings->prefix);
-	sync_reporter_update(&server->reporter, &record, server->mirror.follower.revision);
+	sync_reporter_update(&server->reporter, &record, server->mirror.watch.revision);
 }
 
 /* The files -------------------------------------------------------------------------------------------- */
@@ -73,7 +73,7 @@ static bool read_state(struct sync_server *server)
 			service_log(LOG_NOTICE, "sync-resumed", "the keys can be read again");
 		server->read = (struct sync_step){0};
 		server->has_state = true;
-		server->hash = server->mirror.follower.keys.hash;
+		server->hash = server->mirror.watch.keys.hash;
 		server->confirmed_ms = now_ms();
 	} else if (code != CTL_TIMEOUT) {
 		/* It costs the cluster much to find out that a prefix is still too large. */
@@ -88,7 +88,7 @@ static void log_switch(const struct sync_server *server)
 {
 	const struct sync_mirror *mirror = &server->mirror;
 	service_log(LOG_INFO, "sync-updated", "updated %s/" SYNC_CURRENT " to revision %" PRIu64, mirror->directory.place.path.text,
-		    mirror->follower.revision);
+		    mirror->watch.revision);
 	if (mirror->check_is_blind)
 		service_log(LOG_WARNING, "sync-blind-check", "the check has opened none of the new files. %s",
 			    sync_blind_check_advice(server->settings));
@@ -101,7 +101,7 @@ static void update_files(struct sync_server *server, bool may_switch)
 	const bool had_failed = sync_step_has_failed(&server->update);
 	bool is_due = had_failed ? now_ms() >= server->update.retry_ms : !sync_directory_has_files(&mirror->directory);
 	struct sync_problem problem;
-	if (!mirror->follower.keys.changed && !is_due && !sync_mirror_is_waiting(mirror))
+	if (!mirror->watch.keys.changed && !is_due && !sync_mirror_is_waiting(mirror))
 		return;
 	int code = sync_mirror_update(mirror, may_switch, &problem);
 	bool has_switched = mirror->n_switches != n_switches;
@@ -119,7 +119,7 @@ static void update_files(struct sync_server *server, bool may_switch)
 		return;
 	if (had_failed && !has_switched)
 		service_log(LOG_NOTICE, "sync-resumed", "the keys equal the files again");
-	server->revision = mirror->follower.revision;
+	server->revision = mirror->watch.revision;
 }
 
 /* The unit --------------------------------------------------------------------------------------------- */
@@ -221,7 +221,7 @@ static void become_ready(struct sync_server *server)
 /* Another host may have failed with the waiting state, and got its correction, in the meantime. */
 static bool read_state_again(struct sync_server *server)
 {
-	sync_follower_read_again(&server->mirror.follower);
+	prefix_watch_read_again(&server->mirror.watch);
 	while (!read_state(server))
 		if (sync_step_has_failed(&server->read))
 			return false;
@@ -238,7 +238,7 @@ static int claim_and_switch(struct sync_server *server, struct sync_problem *pro
 	if (!had_turn)
 		service_log(LOG_INFO, "sync-turn", "this host has taken the turn");
 	if (read_state_again(server))
-		update_files(server, server->mirror.follower.revision >= key->revision);
+		update_files(server, server->mirror.watch.revision >= key->revision);
 	return CTL_OK;
 }
 

@@ -10,7 +10,7 @@ static int wait_for_state(struct sync_mirror *mirror, struct sync_problem *probl
 {
 	if (sync_mirror_is_waiting(mirror) && sync_mirror_wait(mirror, problem) == CTL_OK)
 		return CTL_OK;
-	return sync_follower_await(&mirror->follower, mirror->settings->options->timeout_ms, problem);
+	return prefix_watch_await(&mirror->watch, mirror->settings->options->timeout_ms, problem);
 }
 
 static int update_once(struct sync_mirror *mirror, bool *changed)

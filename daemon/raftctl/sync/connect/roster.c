@@ -1,7 +1,7 @@
 /* See roster.h. */
 #include "daemon/raftctl/sync/connect/roster.h"
 
-#include "daemon/raftctl/sync/follower.h"
+#include "daemon/raftctl/sync/prefix_watch.h"
 #include "daemon/raftctl/sync/service/turn_key.h"
 
 #include <errno.h>
@@ -107,15 +107,15 @@ static void mark_silent(struct sync_row *row, const char *reason)
 	(void)sync_fail(&row->record.status, CTL_NEGATIVE, "%s", reason);
 }
 
-/* `too_large` is set instead of the follower's keys if the prefix exceeds a limit. */
-static void judge(struct sync_row *row, const struct sync_follower *follower, const struct sync_problem *too_large)
+/* `too_large` is set instead of the watch's keys if the prefix exceeds a limit. */
+static void judge(struct sync_row *row, const struct prefix_watch *watch, const struct sync_problem *too_large)
 {
 	if (too_large != NULL) {
 		row->record.is_up_to_date = false;
 		row->record.status = *too_large;
-	} else if (sync_record_is_restored(row->revision, follower->revision)) {
+	} else if (sync_record_is_restored(row->revision, watch->revision)) {
 		mark_silent(row, "its sync has not reported since the cluster was restored or recovered");
-	} else if (row->record.hash != follower->keys.hash) {
+	} else if (row->record.hash != watch->keys.hash) {
 		mark_silent(row, "its sync has not reported on this change: it is stopped, cut off, or still checking");
 	}
 }
@@ -123,13 +123,13 @@ static void judge(struct sync_row *row, const struct sync_follower *follower, co
 /* Judges the valid rows that have the prefix of the row *at, and moves *at past them. */
 static int judge_prefix(const struct ctl_options *options, struct sync_roster *roster, size_t *at)
 {
-	struct sync_follower follower = {.options = options, .prefix = roster->rows[*at].record.prefix, .connection = {.fd = -1}};
+	struct prefix_watch watch = {.options = options, .prefix = roster->rows[*at].record.prefix, .connection = {.fd = -1}};
 	struct sync_problem problem;
-	int code = sync_follower_await(&follower, options->timeout_ms, &problem);
-	for (; *at < roster->n_rows && strcmp(roster->rows[*at].record.prefix, follower.prefix) == 0; ++*at)
+	int code = prefix_watch_await(&watch, options->timeout_ms, &problem);
+	for (; *at < roster->n_rows && strcmp(roster->rows[*at].record.prefix, watch.prefix) == 0; ++*at)
 		if (roster->rows[*at].is_valid)
-			judge(&roster->rows[*at], &follower, code == CTL_OK ? NULL : &problem);
-	sync_follower_close(&follower);
+			judge(&roster->rows[*at], &watch, code == CTL_OK ? NULL : &problem);
+	prefix_watch_close(&watch);
 	return code == CTL_OK || code == CTL_NEGATIVE ? CTL_OK : ctl_fail((enum ctl_exit)code, "%s", problem.text);
 }
 

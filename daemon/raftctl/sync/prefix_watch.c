@@ -1,5 +1,5 @@
-/* See follower.h. */
-#include "daemon/raftctl/sync/follower.h"
+/* See prefix_watch.h. */
+#include "daemon/raftctl/sync/prefix_watch.h"
 
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
@@ -32,21 +32,21 @@ static bool is_lock_or_leased(struct words *words)
 }
 
 /* Applies a line that begins with AT, PUT, DELETE or EXPIRE. Returns false if it is malformed. */
-static bool apply(struct sync_follower *follower, struct words words)
+static bool apply(struct prefix_watch *watch, struct words words)
 {
-	const size_t prefix_size = strlen(follower->prefix);
+	const size_t prefix_size = strlen(watch->prefix);
 	struct line_word event, revision, key, value;
 	if (!next_word(&words, &event) || !next_word(&words, &revision))
 		return false;
 	if (line_word_is(&event, "AT")) {
-		follower->state = SYNC_WATCH_FOLLOWING;
-		return line_read_u64(&revision, &follower->revision);
+		watch->state = PREFIX_WATCH_FOLLOWING;
+		return line_read_u64(&revision, &watch->revision);
 	}
 	if (!next_word(&words, &key) || key.size < prefix_size)
 		return false;
 	const struct line_word name = {key.data + prefix_size, key.size - prefix_size};
 	if (line_word_is(&event, "DELETE") || line_word_is(&event, "EXPIRE")) {
-		sync_keys_delete(&follower->keys, name);
+		sync_keys_delete(&watch->keys, name);
 		return true;
 	}
 	if (!line_word_is(&event, "PUT") || !next_word(&words, &value))
@@ -54,43 +54,43 @@ static bool apply(struct sync_follower *follower, struct words words)
 	bool is_reserved = memmem(key.data, key.size, KV_HTTP_ROOT, strlen(KV_HTTP_ROOT)) != NULL;
 	bool marks_folder = value.size == 0 && key.size > 0 && key.data[key.size - 1] == '/'; /* Consul's web page creates such keys. */
 	if (is_reserved || marks_folder || is_lock_or_leased(&words))
-		sync_keys_delete(&follower->keys, name);
+		sync_keys_delete(&watch->keys, name);
 	else
-		sync_keys_put(&follower->keys, name, value);
+		sync_keys_put(&watch->keys, name, value);
 	return true;
 }
 
-static int receive(struct sync_follower *follower, char *line, struct sync_problem *problem)
+static int receive(struct prefix_watch *watch, char *line, struct sync_problem *problem)
 {
 	if (begins(line, "ERR ")) {
 		bool is_temporary = connection_is_temporary_error(line) || begins(line, "ERR compacted ");
 		return sync_fail(problem, is_temporary ? CTL_UNREACHABLE : CTL_FAILED, "cannot read the keys: %s",
 				 connection_explain(line));
 	}
-	if (follower->state == SYNC_WATCH_ENDING) {
+	if (watch->state == PREFIX_WATCH_ENDING) {
 		if (begins(line, "OK "))
-			follower->state = SYNC_WATCH_LISTING;
+			watch->state = PREFIX_WATCH_LISTING;
 		return CTL_OK;
 	}
 	if (begins(line, "OK "))
 		return sync_fail(problem, CTL_UNREACHABLE, "the bridge has stopped");
-	if (!apply(follower, (struct words){.text = (uint8_t *)line, .size = strlen(line)}))
+	if (!apply(watch, (struct words){.text = (uint8_t *)line, .size = strlen(line)}))
 		return sync_fail(problem, CTL_FAILED, "the bridge sent a change that this version of raftctl cannot read");
-	if (follower->keys.n > KEYS_MAX)
+	if (watch->keys.n > KEYS_MAX)
 		return sync_fail(problem, CTL_NEGATIVE, "the prefix has more than %u keys, which is the limit. Use a longer prefix",
 				 KEYS_MAX);
-	if (follower->keys.size > (size_t)SIZE_MAX_MIB << 20)
+	if (watch->keys.size > (size_t)SIZE_MAX_MIB << 20)
 		return sync_fail(problem, CTL_NEGATIVE, "the prefix has more than %u MiB, which is the limit. Use a longer prefix",
 				 SIZE_MAX_MIB);
 	return CTL_OK;
 }
 
 /* A failure shows at the next read, which may still find the bridge's reason for closing the connection. */
-static void request_watch(struct sync_follower *follower, enum sync_watch_state state)
+static void request_watch(struct prefix_watch *watch, enum prefix_watch_state state)
 {
-	follower->state = state;
-	sync_keys_clear(&follower->keys);
-	(void)connection_send(&follower->connection, "watch -i -x --", follower->prefix, NULL);
+	watch->state = state;
+	sync_keys_clear(&watch->keys);
+	(void)connection_send(&watch->connection, "watch -i -x --", watch->prefix, NULL);
 }
 
 static int ms_until(uint64_t end_ms)
@@ -99,15 +99,15 @@ static int ms_until(uint64_t end_ms)
 	return now_ms < end_ms ? (int)(end_ms - now_ms) : 0;
 }
 
-static int read_state(struct sync_follower *follower, uint64_t end_ms, struct sync_problem *problem)
+static int read_state(struct prefix_watch *watch, uint64_t end_ms, struct sync_problem *problem)
 {
-	struct bridge_connection *connection = &follower->connection;
+	struct bridge_connection *connection = &watch->connection;
 	while (!connection_is_silent(connection, ms_until(end_ms))) {
 		char *line = connection_read(connection);
 		if (line == NULL)
 			return sync_fail(problem, CTL_UNREACHABLE, "%s", connection->error_text);
-		bool is_complete = begins(line, "AT ") && follower->state != SYNC_WATCH_ENDING;
-		int code = receive(follower, line, problem);
+		bool is_complete = begins(line, "AT ") && watch->state != PREFIX_WATCH_ENDING;
+		int code = receive(watch, line, problem);
 		if (code != CTL_OK)
 			return code;
 		/* Of the states that have queued up during a reload, only the newest matters. */
@@ -117,26 +117,26 @@ static int read_state(struct sync_follower *follower, uint64_t end_ms, struct sy
 	return CTL_TIMEOUT;
 }
 
-int sync_follower_wait(struct sync_follower *follower, uint64_t ms, struct sync_problem *problem)
+int prefix_watch_wait(struct prefix_watch *watch, uint64_t ms, struct sync_problem *problem)
 {
-	if (follower->connection.fd < 0) {
-		if (!connection_open(&follower->connection, follower->options))
-			return sync_fail(problem, CTL_UNREACHABLE, "%s", follower->connection.error_text);
-		connection_limit(&follower->connection, PARTIAL_LINE_MS);
-		request_watch(follower, SYNC_WATCH_LISTING);
+	if (watch->connection.fd < 0) {
+		if (!connection_open(&watch->connection, watch->options))
+			return sync_fail(problem, CTL_UNREACHABLE, "%s", watch->connection.error_text);
+		connection_limit(&watch->connection, PARTIAL_LINE_MS);
+		request_watch(watch, PREFIX_WATCH_LISTING);
 	}
-	int code = read_state(follower, clock_ms(CLOCK_MONOTONIC) + ms, problem);
+	int code = read_state(watch, clock_ms(CLOCK_MONOTONIC) + ms, problem);
 	if (code != CTL_OK && code != CTL_TIMEOUT)
-		sync_follower_close(follower);
+		prefix_watch_close(watch);
 	return code;
 }
 
-int sync_follower_await(struct sync_follower *follower, uint64_t ms, struct sync_problem *problem)
+int prefix_watch_await(struct prefix_watch *watch, uint64_t ms, struct sync_problem *problem)
 {
 	const uint64_t end_ms = clock_ms(CLOCK_MONOTONIC) + ms;
 	int code;
 	do {
-		code = sync_follower_wait(follower, max_u64((uint64_t)ms_until(end_ms), SYNC_TICK_MS), problem);
+		code = prefix_watch_wait(watch, max_u64((uint64_t)ms_until(end_ms), SYNC_TICK_MS), problem);
 		if (code == CTL_UNREACHABLE)
 			(void)usleep(CONNECTION_RETRY_US);
 	} while (code == CTL_UNREACHABLE && ms_until(end_ms) > 0);
@@ -144,14 +144,14 @@ int sync_follower_await(struct sync_follower *follower, uint64_t ms, struct sync
 }
 
 /* The connection stays, because an application may be allowed only one. */
-void sync_follower_read_again(struct sync_follower *follower)
+void prefix_watch_read_again(struct prefix_watch *watch)
 {
-	if (follower->connection.fd >= 0 && follower->state == SYNC_WATCH_FOLLOWING)
-		request_watch(follower, SYNC_WATCH_ENDING);
+	if (watch->connection.fd >= 0 && watch->state == PREFIX_WATCH_FOLLOWING)
+		request_watch(watch, PREFIX_WATCH_ENDING);
 }
 
-void sync_follower_close(struct sync_follower *follower)
+void prefix_watch_close(struct prefix_watch *watch)
 {
-	connection_close(&follower->connection);
-	sync_keys_clear(&follower->keys);
+	connection_close(&watch->connection);
+	sync_keys_clear(&watch->keys);
 }
