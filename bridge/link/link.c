@@ -30,48 +30,6 @@ void link_fail(struct bridge_link *link, const char *code, const char *text)
 	link->handler(link, &(struct link_line){.kind = LINK_CLOSED, .key = word_of(code), .value = word_of(text)});
 }
 
-static bool parse_line(uint8_t *text, size_t size, struct link_line *ret)
-{
-	static const struct {
-		const char *name;
-		enum link_line_kind kind;
-	} kinds[] = {{"KEY", LINK_KEY}, {"OK", LINK_OK},   {"MORE", LINK_MORE},	    {"COUNT", LINK_COUNT},   {"MISMATCH", LINK_MISMATCH},
-		     {"AT", LINK_AT},	{"PUT", LINK_PUT}, {"DELETE", LINK_DELETE}, {"EXPIRE", LINK_DELETE}, {"TTL", LINK_TTL}};
-	struct line line;
-	size_t at = strlen("ERR ");
-	*ret = (struct link_line){.kind = LINK_ERROR};
-	if (word_begins((struct line_word){text, size}, word_of("ERR "))) {
-		bool valid = line_next_word(text, size, &at, &ret->key) == LINE_OK && at < size;
-		ret->value = (struct line_word){text + at + valid, size - at - valid};
-		return valid;
-	}
-	if (!line_split_details(text, size, &line, &ret->details))
-		return false;
-	if (line_word_is(&line.words[0], "PONG")) {
-		ret->kind = LINK_PONG;
-		return true;
-	}
-	if (line_word_is(&line.words[0], "IDENTITY")) {
-		*ret = (struct link_line){.kind = LINK_IDENTITY, .key = line.words[1], .value = line.words[2], .prefix = line.words[3]};
-		return true;
-	}
-	if (line_word_is(&line.words[0], "NOT_FOUND") || line_word_is(&line.words[0], "LEASED")) { /* These lines have no revision. */
-		ret->kind = line_word_is(&line.words[0], "LEASED") ? LINK_KEY : LINK_NOT_FOUND;
-		ret->key = line.words[1];
-		return ret->key.size <= KV_KEY_SIZE_MAX;
-	}
-	if (!line_read_u64(&line.words[1], &ret->revision))
-		return false;
-	ret->key = line.words[2];
-	ret->value = line.words[3];
-	for (size_t k = 0; k < sizeof kinds / sizeof *kinds; k++) {
-		ret->kind = kinds[k].kind;
-		if (line_word_is(&line.words[0], kinds[k].name))
-			return ret->key.size <= KV_KEY_SIZE_MAX;
-	}
-	return false;
-}
-
 /* A handler may close its link, and even free it. libevent keeps the stream until its callback returns, but clears the argument. */
 static bool is_open(struct bufferevent *stream)
 {
@@ -106,7 +64,8 @@ static size_t handle_lines(struct bridge_link *link, uint8_t *text, size_t size)
 	size_t at = 0;
 	for (uint8_t *end; is_open(stream) && (end = memchr(text + at, '\n', size - at)) != NULL; at = (size_t)(end - text) + 1) {
 		struct link_line line;
-		if (parse_line(text + at, (size_t)(end - text) - at, &line))
+		reply_line_parse(text + at, (size_t)(end - text) - at, &line);
+		if (line.kind != LINK_UNREADABLE)
 			link->handler(link, &line);
 		else
 			reject_input(link);

@@ -3,36 +3,10 @@
 #define RAFT_KV_BRIDGE_LINK_LINK_H
 
 #include "bridge/link/words.h"
-#include "kv/client/base/line_details.h"
+#include "kv/client/base/reply_line.h"
 
 #include <event2/event.h>
 #include <sys/un.h>
-
-enum link_line_kind {
-	LINK_KEY, /* This is the only kind of line that does not end the reply to a request. */
-	LINK_OK,
-	LINK_MORE,
-	LINK_COUNT,
-	LINK_MISMATCH,
-	LINK_TTL, /* The key of the line is the remaining time. */
-	LINK_NOT_FOUND,
-	LINK_PONG,
-	LINK_IDENTITY, /* The key of the line is the cluster, and its value is the application. */
-	LINK_AT,
-	LINK_PUT,
-	LINK_DELETE, /* A watch reports a DELETE or an EXPIRE. */
-	LINK_ERROR,  /* The key of the line is the error's code, and its value is the text. */
-	LINK_CLOSED, /* The connection has ended. The line has a code and a text like an error. */
-};
-
-/* A line from the bridge. Its words are valid only during the call of a handler. */
-struct link_line {
-	enum link_line_kind kind;
-	uint64_t revision;
-	struct line_word key, value;
-	struct line_word prefix; /* Only LINK_IDENTITY has one. */
-	struct kv_details details;
-};
 
 /* All links of a program share this structure. */
 struct bridge_address {
@@ -41,7 +15,8 @@ struct bridge_address {
 	void (*on_unreachable)(const char *text); /* If it is set, it learns of each failed attempt to connect. */
 };
 
-/* The owner sets the first two fields, and zeroes the others. The handler may close the link, and then free it. */
+/* The owner sets the first two fields, and zeroes the others. The handler may close the link, and then free it. The words of
+ * a line are valid only during the call of the handler. */
 struct bridge_link {
 	const struct bridge_address *address;
 	void (*handler)(struct bridge_link *link, const struct link_line *line);
