@@ -1,7 +1,6 @@
 /* See bridge_connection.h. */
 #include "daemon/raftctl/cluster/bridge_connection.h"
 
-#include "kv/client/base/line.h"
 #include "daemon/raftctl/files.h"
 #include "daemon/raftctl/raftctl.h"
 #include "common/base/minmax.h"
@@ -18,6 +17,7 @@
 #include <unistd.h>
 
 #define READ_SIZE 65536u
+#define LINE_BUFFER_SIZE (LINE_SIZE_MAX + READ_SIZE)
 
 const char *connection_path(const struct ctl_options *options)
 {
@@ -115,9 +115,11 @@ bool connection_is_unread(const struct bridge_connection *connection)
 }
 
 /* Peeks first and then reads only one line. Later lines stay in the socket, so that poll still reports them. */
-char *connection_read(struct bridge_connection *connection)
+const struct link_line *connection_read(struct bridge_connection *connection)
 {
-	static char line[LINE_SIZE_MAX + READ_SIZE];
+	static char line[LINE_BUFFER_SIZE];
+	static uint8_t decoded[LINE_BUFFER_SIZE];
+	static struct link_line parsed;
 	size_t len = 0;
 	while (len == 0 || line[len - 1] != '\n') {
 		char *at = line + len;
@@ -132,12 +134,17 @@ char *connection_read(struct bridge_connection *connection)
 		len += n > 0 ? (size_t)n : 0;
 	}
 	line[len - 1] = '\0';
-	return line;
+	connection->last_line = line;
+	/* The parser gets a copy, because it decodes words in place, and some commands print the line unchanged. */
+	memcpy(decoded, line, len);
+	reply_line_parse(decoded, len - 1, &parsed);
+	return &parsed;
 }
 
-bool connection_is_temporary_error(const char *answer)
+bool connection_is_temporary_error(const struct link_line *line)
 {
-	return begins(answer, "ERR no_quorum ") || begins(answer, "ERR unknown ") || begins(answer, "ERR busy ");
+	return reply_line_is_error(line, LINE_E_NO_QUORUM) || reply_line_is_error(line, LINE_E_UNKNOWN) ||
+	       reply_line_is_error(line, LINE_E_BUSY);
 }
 
 const char *connection_explain(const char *answer)

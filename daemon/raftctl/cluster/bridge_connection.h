@@ -5,6 +5,8 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_BRIDGE_CONNECTION_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_BRIDGE_CONNECTION_H
 
+#include "kv/client/base/reply_line.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -20,7 +22,8 @@ struct ctl_options;
 struct bridge_connection {
 	int fd; /* -1: not connected */
 	char error_text[384];
-	int last_errno; /* the errno of the last failure; 0 if the bridge closed the connection */
+	int last_errno;	       /* the errno of the last failure; 0 if the bridge closed the connection */
+	const char *last_line; /* This is the line that connection_read returned last, as the bridge has sent it. */
 };
 
 /* Returns the bridge's socket that --socket or raft.conf names. */
@@ -37,13 +40,14 @@ bool connection_is_silent(const struct bridge_connection *connection, int ms);
 bool connection_write(struct bridge_connection *connection, const char *line, size_t len);
 /* Sends `command` unchanged, and then the key and the value, which are quoted where necessary. The value may be NULL. */
 bool connection_send(struct bridge_connection *connection, const char *command, const char *key, const char *value);
-/* Reads the next line, without its line feed. The line is valid until the next call. */
-char *connection_read(struct bridge_connection *connection);
+/* Reads and parses the next line. The result and connection->last_line are valid until the next read of any connection. A NUL
+ * follows the text of a LINK_ERROR or LINK_STUCK line. */
+const struct link_line *connection_read(struct bridge_connection *connection);
 /* Call this after a failure. True means that the bridge stopped before it read the request, so nothing was executed. */
 bool connection_is_unread(const struct bridge_connection *connection);
 
 /* Returns true if a retry may succeed: the cluster has no leader, the bridge is busy, or the bridge is stopping. */
-bool connection_is_temporary_error(const char *answer);
+bool connection_is_temporary_error(const struct link_line *line);
 /* Returns the error text to show for a failed `hold` or `watch`. Bridges before version 0.3 lack these requests, and the text then says
  * so. */
 const char *connection_explain(const char *answer);

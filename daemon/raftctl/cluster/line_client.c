@@ -20,65 +20,74 @@ bool ctl_needs_bridge(struct ctl *ctl)
 	return false;
 }
 
-int line_client_report(const struct line_client *client, const char *error)
+static int report_no_reply(const struct line_client *client)
 {
-	if (error == NULL)
-		return ctl_fail(CTL_TIMEOUT, "%s%s", client->connection.error_text,
-				client->may_write ? ". A change may or may not have taken effect, so check before you retry it" : "");
-	const char *text = begins(error, "ERR ") ? strchr(error + strlen("ERR "), ' ') : NULL;
-	if (text == NULL)
+	return ctl_fail(CTL_TIMEOUT, "%s%s", client->connection.error_text,
+			client->may_write ? ". A change may or may not have taken effect, so check before you retry it" : "");
+}
+
+static enum ctl_exit exit_code_of(const struct link_line *error)
+{
+	if (reply_line_is_error(error, LINE_E_BAD_REQUEST) || reply_line_is_error(error, LINE_E_TOO_BIG))
+		return CTL_USAGE;
+	if (reply_line_is_error(error, LINE_E_NO_LEASE))
+		return CTL_NEGATIVE;
+	return connection_is_temporary_error(error) ? CTL_TIMEOUT : CTL_FAILED;
+}
+
+int line_client_report(const struct line_client *client, const struct link_line *line)
+{
+	if (line->kind != LINK_ERROR)
 		return ctl_fail(CTL_FAILED, "the bridge sent a reply that this version of raftctl cannot read");
 	if (client->deleted > 0)
 		return ctl_fail(CTL_TIMEOUT,
 				"the request failed after %" PRIu64 " keys had been deleted. Run the command again to delete the rest",
 				client->deleted);
 	/* The engine's messages for timeouts are worded for the bridge, so raftctl replaces them. */
-	if (!client->ctl->asks_bridge && begins(error, "ERR unknown no reply"))
+	if (!client->ctl->asks_bridge && reply_line_is_error(line, LINE_E_UNKNOWN) && word_begins(line->value, word_of("no reply")))
 		return ctl_fail(CTL_TIMEOUT, "the request timed out. The change may or may not have taken effect, so check before you "
 					     "retry it");
-	if (!client->ctl->asks_bridge && !begins(error, "ERR unknown ") && strstr(error, "request_timeout_ms") != NULL)
+	if (!client->ctl->asks_bridge && !reply_line_is_error(line, LINE_E_UNKNOWN) &&
+	    strstr((const char *)line->value.data, "request_timeout_ms") != NULL)
 		return ctl_fail(CTL_TIMEOUT, "no %s replied in time.%s Run 'raftctl status'",
 				client->ctl->options.stale ? "member" : "leader", client->may_write ? " Nothing was changed." : "");
-	if (begins(error, "ERR bad_request ") || begins(error, "ERR too_big "))
-		return ctl_fail(CTL_USAGE, "%s", text + 1);
-	if (begins(error, "ERR no_lease "))
-		return ctl_fail(CTL_NEGATIVE, "%s", text + 1);
-	return ctl_fail(connection_is_temporary_error(error) ? CTL_TIMEOUT : CTL_FAILED, "%s", text + 1);
+	return ctl_fail(exit_code_of(line), "%.*s", (int)line->value.size, (const char *)line->value.data);
 }
 
-char *line_client_give_up(struct line_client *client, int code)
+const struct link_line *line_client_give_up(struct line_client *client, int code)
 {
 	client->exit_code = code;
 	return NULL;
 }
 
-char *line_client_read_next(struct line_client *client)
+const struct link_line *line_client_read_next(struct line_client *client)
 {
 	struct buffer *unread_lines = &client->unread_lines;
 	if (client->ctl->asks_bridge) {
-		char *line = connection_read(&client->connection);
-		return line != NULL ? line : line_client_give_up(client, line_client_report(client, NULL));
+		const struct link_line *line = connection_read(&client->connection);
+		return line != NULL ? line : line_client_give_up(client, report_no_reply(client));
 	}
-	char *end = unread_lines->len > 0 ? memchr(unread_lines->bytes + unread_lines->at, '\n', unread_lines->len) : NULL;
+	uint8_t *end = unread_lines->len > 0 ? memchr(unread_lines->bytes + unread_lines->at, '\n', unread_lines->len) : NULL;
 	if (end == NULL)
 		return line_client_give_up(client, ctl_out_of_memory());
-	char *line = (char *)unread_lines->bytes + unread_lines->at;
+	uint8_t *line = unread_lines->bytes + unread_lines->at;
 	*end = '\0';
 	unread_lines->at += (uint32_t)(end + 1 - line);
 	unread_lines->len -= (uint32_t)(end + 1 - line);
-	return line;
+	reply_line_parse(line, (size_t)(end - line), &client->parsed);
+	return &client->parsed;
 }
 
 /* Sends the request to the bridge. If the bridge stops before it has read the request, the request is sent again to the restarted
  * bridge. */
-static char *ask_bridge(struct line_client *client, const struct file_text *request)
+static const struct link_line *ask_bridge(struct line_client *client, const struct file_text *request)
 {
 	const struct ctl_options *options = &client->ctl->options;
 	uint64_t end_us = ctl_deadline_us(client->ctl);
 	/* Without a bridge, `status` fails with CTL_FAILED. CTL_UNREACHABLE would claim that no member replies, although no member was
 	 * asked. */
 	enum ctl_exit without_bridge = strcmp(client->ctl->command, "status") == 0 ? CTL_FAILED : CTL_UNREACHABLE;
-	char *line;
+	const struct link_line *line;
 	/* The connection is reused, because an application at its limit might get no other. Any input means that it is no longer usable. */
 	if (!connection_is_silent(&client->connection, 0))
 		connection_close(&client->connection);
@@ -93,7 +102,7 @@ static char *ask_bridge(struct line_client *client, const struct file_text *requ
 			return line;
 		connection_close(&client->connection);
 	} while (connection_is_unread(&client->connection) && clock_us(CLOCK_MONOTONIC) < end_us);
-	return line_client_give_up(client, line_client_report(client, NULL));
+	return line_client_give_up(client, report_no_reply(client));
 }
 
 static void receive_reply(void *arg, const struct answer *answer)
@@ -105,7 +114,7 @@ static void receive_reply(void *arg, const struct answer *answer)
 	client->protocol.codec.write(&client->codec_state, answer, &output);
 }
 
-static char *ask_engine(struct line_client *client, const struct file_text *request)
+static const struct link_line *ask_engine(struct line_client *client, const struct file_text *request)
 {
 	struct ctl *ctl = client->ctl;
 	struct codec_input input = {0};
@@ -120,7 +129,7 @@ static char *ask_engine(struct line_client *client, const struct file_text *requ
 	return code == CTL_OK ? line_client_read_next(client) : line_client_give_up(client, code);
 }
 
-char *line_client_ask(struct line_client *client, const struct file_text *request)
+const struct link_line *line_client_ask(struct line_client *client, const struct file_text *request)
 {
 	return client->ctl->asks_bridge ? ask_bridge(client, request) : ask_engine(client, request);
 }

@@ -21,6 +21,7 @@ struct line_client {
 	struct codec_state codec_state;
 	struct pool pool;
 	struct buffer unread_lines;
+	struct link_line parsed;
 	bool has_connected;
 	uint64_t revision, deleted; /* These come from the engine's last reply. */
 };
@@ -30,12 +31,12 @@ void line_client_fini(struct line_client *client);
 
 /* These two return the first and the next line of the reply, which may be an ERR line and is valid until the next call. Without a line,
  * they print why, set client->exit_code and return NULL. */
-char *line_client_ask(struct line_client *client, const struct file_text *request);
-char *line_client_read_next(struct line_client *client);
+const struct link_line *line_client_ask(struct line_client *client, const struct file_text *request);
+const struct link_line *line_client_read_next(struct line_client *client);
 
-/* Prints the error and returns its exit status. `error` is the reply line, or NULL if the bridge did not reply. */
-int line_client_report(const struct line_client *client, const char *error);
+/* Prints the error and returns its exit status. Any other line is reported as a reply that raftctl cannot read. */
+int line_client_report(const struct line_client *client, const struct link_line *line);
 /* Sets client->exit_code and returns NULL. */
-char *line_client_give_up(struct line_client *client, int code);
+const struct link_line *line_client_give_up(struct line_client *client, int code);
 
 #endif

@@ -9,7 +9,6 @@
 #include "daemon/raftctl/files.h"
 #include "daemon/raftctl/terminal.h"
 #include "common/json/json.h"
-#include "kv/client/base/line_details.h"
 #include "kv/store/store.h"
 
 #include <errno.h>
@@ -265,7 +264,12 @@ static void print_ttl(const struct ctl *ctl, uint64_t revision, bool has_ttl, ui
 	}
 }
 
-static int reject_operations(const struct ctl *ctl, const char *problem)
+static int fail_with(enum ctl_exit code, const struct link_line *error)
+{
+	return ctl_fail(code, "%.*s", (int)error->value.size, (const char *)error->value.data);
+}
+
+static int reject_operations(const struct ctl *ctl, const struct link_line *error)
 {
 	const char *first = ctl->arguments[0];
 	if (begins(first, "if ") || begins(first, "equal ") || begins(first, "get ") || begins(first, "put ") || begins(first, "delete "))
@@ -273,18 +277,18 @@ static int reject_operations(const struct ctl *ctl, const char *problem)
 				"'%.60s' is one argument. Pass each word of an operation as a separate argument, for example: raftctl "
 				"txn put KEY 'a value'",
 				first);
-	return ctl_fail(CTL_USAGE, "%s", problem);
+	return fail_with(CTL_USAGE, error);
 }
 
 /* Reports a transaction that the store has rejected, because it could not complete one of the operations. */
-static int report_aborted(const struct ctl *ctl, const char *error)
+static int report_aborted(const struct ctl *ctl, const struct link_line *error)
 {
 	if (ctl->options.json) {
 		struct json json = ctl_json_begin();
 		json_bool(&json, "done", false);
 		ctl_json_end(&json);
 	}
-	return ctl_fail(CTL_FAILED, "%s", strstr(error, "step "));
+	return fail_with(CTL_FAILED, error);
 }
 
 /* Sending the request --------------------------------------------------------------------------------- */
@@ -325,162 +329,126 @@ static void format_request(const struct key_value_client *client, struct file_te
 }
 
 /* Sends the request and returns the first line of the reply. After an error it sets client->line.exit_code and returns NULL. */
-static char *ask(struct key_value_client *client)
+static const struct link_line *ask(struct key_value_client *client)
 {
 	struct file_text request;
 	format_request(client, &request);
-	char *line = line_client_ask(&client->line, &request);
+	const struct link_line *line = line_client_ask(&client->line, &request);
 	free(request.bytes);
-	if (line == NULL || !begins(line, "ERR ") || begins(line, "ERR partial "))
+	if (line == NULL || line->kind != LINK_ERROR || reply_line_is_error(line, LINE_E_PARTIAL))
 		return line;
-	if (strstr(line, " step ") != NULL && strstr(line, LINE_ABORTED_TEXT) != NULL)
+	if (reply_line_next_step(line, &(size_t){0}) != 0 && strstr((const char *)line->value.data, LINE_ABORTED_TEXT) != NULL)
 		return line_client_give_up(&client->line, report_aborted(client->ctl, line));
-	if (is(client, "txn") && begins(line, "ERR bad_request "))
-		return line_client_give_up(&client->line, reject_operations(client->ctl, line + strlen("ERR bad_request ")));
+	if (is(client, "txn") && reply_line_is_error(line, LINE_E_BAD_REQUEST))
+		return line_client_give_up(&client->line, reject_operations(client->ctl, line));
 	return line_client_give_up(&client->line, line_client_report(&client->line, line));
 }
 
 /* Printing the reply --------------------------------------------------------------------------------- */
 
-/* Splits the text into words and decodes them in place. Returns false if the text is malformed or empty. */
-static bool split(char *text, struct line *ret_line)
+static struct kv_item item_of(const struct link_line *line)
 {
-	return line_split((uint8_t *)text, strlen(text), ret_line) == LINE_OK && ret_line->n_words > 0;
+	return (struct kv_item){.key = line->key.data,
+				.key_size = (uint16_t)line->key.size,
+				.value = line->value.data,
+				.value_size = (uint32_t)line->value.size,
+				.revision = line->revision,
+				.attributes = line->details.attributes,
+				.lease = line->details.lease,
+				.lease_left_ms = line->details.lease_left_ms};
 }
 
-static uint64_t number_of(const struct line *line, unsigned k)
+static void print_key(struct key_value_client *client, const char *tag, const struct link_line *line)
 {
-	uint64_t number = 0;
-	return k < line->n_words && line_read_u64(&line->words[k], &number) ? number : 0;
-}
-
-/* Converts a line "KEY REVISION KEY [VALUE]" to an item. */
-static struct kv_item item_of(const struct line *line)
-{
-	struct kv_item item = {.revision = number_of(line, 1)};
-	if (line->n_words > 2) {
-		item.key = line->words[2].data;
-		item.key_size = (uint16_t)line->words[2].size;
-	}
-	if (line->n_words > 3) {
-		item.value = line->words[3].data;
-		item.value_size = (uint32_t)line->words[3].size;
-	}
-	return item;
-}
-
-/* Prints a line "KEY …" of a reply. */
-static int print_key(struct key_value_client *client, const char *tag, char *text)
-{
-	struct line line;
-	struct kv_details details;
-	if (!line_split_details((uint8_t *)text, strlen(text), &line, &details))
-		return line_client_report(&client->line, "");
-	struct kv_item item = item_of(&line);
-	item.attributes = details.attributes;
-	item.lease = details.lease;
-	item.lease_left_ms = details.lease_left_ms;
+	const struct kv_item item = item_of(line);
 	print_item(client, tag, &item);
 	if (client->ctl->options.json && is(client, "inspect"))
 		(void)putchar('\n');
 	client->n_printed++;
-	return CTL_OK;
 }
 
 /* The reply to ttl is only about the key's own TTL, but a lease can end the key, too. An older bridge rejects the request. */
 static void mention_lease(struct key_value_client *client)
 {
 	struct file_text request;
-	struct line line;
-	struct kv_details details;
 	FILE *file = file_text_open(&request);
 	add_option(file, "inspect --", client->ctl->arguments[0]);
 	(void)fputc('\n', file);
 	file_text_close(file);
 	(void)fflush(stdout); /* The note follows the TTL also in a pipe. raftctl checks stdout before it exits. */
-	char *text = line_client_ask(&client->line, &request);
+	const struct link_line *line = line_client_ask(&client->line, &request);
 	free(request.bytes);
-	if (text == NULL || !begins(text, "KEY ") || !line_split_details((uint8_t *)text, strlen(text), &line, &details))
+	if (line == NULL || line->kind != LINK_KEY)
 		return;
-	if (details.lease == 0 || details.attributes.attachment == KV_ATTACH_DETACH)
+	const struct kv_details *details = &line->details;
+	if (details->lease == 0 || details->attributes.attachment == KV_ATTACH_DETACH)
 		return;
-	if (details.lease_left_ms == KV_LEASE_ENDLESS)
+	if (details->lease_left_ms == KV_LEASE_ENDLESS)
 		ctl_note("this is the key's own TTL. It also ends with its lease, which has no TTL");
 	else
 		ctl_note("this is the key's own TTL. It also ends with its lease, which has %s left unless it is renewed",
-			 ctl_span(details.lease_left_ms).text);
+			 ctl_span(details->lease_left_ms).text);
 }
 
 static int print_single(struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
-	struct line line;
-	char *text = ask(client);
-	if (text == NULL)
+	const struct link_line *line = ask(client);
+	if (line == NULL)
 		return client->line.exit_code;
-	bool is_value = begins(text, "VALUE "), is_count = begins(text, "COUNT "), is_ttl = begins(text, "TTL ");
-	if (begins(text, "NOT_FOUND"))
+	if (line->kind == LINK_NOT_FOUND)
 		return ctl_fail(CTL_NEGATIVE, "not found: %s", ctl->arguments[0]);
-	if (is(client, "inspect"))
-		return print_key(client, "", text);
-	if (!split(text, &line) || line.n_words < (is_value || is_count || is_ttl ? 3 : 2))
-		return line_client_report(&client->line, "");
-	uint64_t revision = number_of(&line, 1), number = number_of(&line, 2);
-	if (is_value) {
-		const struct kv_item item = {.key = (const uint8_t *)ctl->arguments[0],
-					     .key_size = (uint16_t)strlen(ctl->arguments[0]),
-					     .value = line.words[2].data,
-					     .value_size = (uint32_t)line.words[2].size,
-					     .revision = revision};
+	if (line->kind == LINK_KEY) {
+		print_key(client, "", line);
+	} else if (line->kind == LINK_VALUE) {
+		struct kv_item item = item_of(line);
+		item.key = (const uint8_t *)ctl->arguments[0];
+		item.key_size = (uint16_t)strlen(ctl->arguments[0]);
 		print_value(client, &item);
-	} else if (is_count) {
-		printf(ctl->options.json ? "{\"count\":%" PRIu64 "}\n" : "%" PRIu64 "\n", number);
-	} else if (is_ttl) {
-		/* The reply's third word is either the TTL as a number or the word "never". */
-		print_ttl(ctl, revision, line.words[2].data[0] != 'n', number);
+	} else if (line->kind == LINK_COUNT) {
+		printf(ctl->options.json ? "{\"count\":%" PRIu64 "}\n" : "%" PRIu64 "\n", line->number);
+	} else if (line->kind == LINK_TTL) {
+		print_ttl(ctl, line->revision, line->number != KV_LEASE_ENDLESS, line->number);
 		mention_lease(client);
+	} else if (line->kind == LINK_OK) {
+		printf(ctl->options.json ? "{\"revision\":%" PRIu64 "}\n" : "OK %" PRIu64 "\n", line->revision);
 	} else {
-		printf(ctl->options.json ? "{\"revision\":%" PRIu64 "}\n" : "OK %" PRIu64 "\n", revision);
+		return line_client_report(&client->line, line);
 	}
 	return CTL_OK;
 }
 
-/* Prints the keys of a reply that begins with the line `text`. Returns the first line after them, or NULL as line_client_read_next does. */
-static char *print_keys(struct key_value_client *client, const char *tag, char *text)
+/* Prints the keys of a reply that begins with this line. Returns the first line after them, or NULL as line_client_read_next does. */
+static const struct link_line *print_keys(struct key_value_client *client, const char *tag, const struct link_line *line)
 {
-	for (; text != NULL && begins(text, "KEY "); text = line_client_read_next(&client->line)) {
-		int code = print_key(client, tag, text);
-		if (code != CTL_OK)
-			return line_client_give_up(&client->line, code);
-	}
-	return text;
+	for (; line != NULL && line->kind == LINK_KEY; line = line_client_read_next(&client->line))
+		print_key(client, tag, line);
+	return line;
 }
 
-/* Prints the first page, which begins with the line `text`, and then asks for the further pages. */
-static int print_pages(struct key_value_client *client, char *text)
+/* Prints the first page, which begins with this line, and then asks for the further pages. */
+static int print_pages(struct key_value_client *client, const struct link_line *line)
 {
-	for (struct line line;; text = ask(client)) {
-		text = print_keys(client, client->ctl->options.revisions ? "" : NULL, text);
-		if (text == NULL)
+	for (;; line = ask(client)) {
+		line = print_keys(client, client->ctl->options.revisions ? "" : NULL, line);
+		if (line == NULL)
 			return client->line.exit_code;
-		if (!begins(text, "MORE "))
-			return begins(text, "OK ") ? CTL_OK : line_client_report(&client->line, text);
-		if (!split(text, &line) || line.n_words != 3 || line.words[2].size > sizeof client->last_key)
-			return line_client_report(&client->line, "");
-		memcpy(client->last_key, line.words[2].data, line.words[2].size);
-		client->last_key_size = line.words[2].size;
+		if (line->kind != LINK_MORE)
+			return line->kind == LINK_OK ? CTL_OK : line_client_report(&client->line, line);
+		memcpy(client->last_key, line->key.data, line->key.size);
+		client->last_key_size = line->key.size;
 	}
 }
 
 /* After a failure, the list ends visibly incomplete. */
 static int print_range(struct key_value_client *client)
 {
-	char *text = ask(client);
+	const struct link_line *line = ask(client);
 	if (!client->ctl->asks_bridge && !client->line.has_connected)
 		return client->line.exit_code; /* The request failed before any member was asked. */
 	if (client->ctl->options.json)
 		json_begin_array(&client->json, NULL);
-	int code = print_pages(client, text);
+	int code = print_pages(client, line);
 	if (!client->ctl->options.json)
 		return code != CTL_OK && client->n_printed > 0 ? ctl_mark_incomplete(code) : code;
 	if (code == CTL_OK)
@@ -507,36 +475,33 @@ static int print_deletable(struct key_value_client *client)
 static int print_status(struct key_value_client *client)
 {
 	bool has_leader = false, has_reply = false;
-	char *text = ask(client);
-	for (; text != NULL && begins(text, "member "); text = line_client_read_next(&client->line)) {
-		has_leader |= strstr(text, " leader term ") != NULL;
-		has_reply |= strstr(text, " term ") != NULL;
-		puts(text);
+	const struct link_line *line = ask(client);
+	for (; line != NULL && line->kind == LINK_MEMBER; line = line_client_read_next(&client->line)) {
+		has_leader |= line_word_is(&line->value, "leader");
+		has_reply |= !line_word_is(&line->value, "silent") && !line_word_is(&line->value, "unreachable");
+		puts(client->line.connection.last_line);
 	}
-	if (text == NULL)
+	if (line == NULL)
 		return client->line.exit_code;
 	return has_leader ? CTL_OK : has_reply ? CTL_NEGATIVE : CTL_UNREACHABLE;
 }
 
 /* txn ------------------------------------------------------------------------------------------------------- */
 
-/* Adds the numbers of the operations that were not executed. The text looks like "ERR partial step 65, 66: not executed …". */
-static void write_left_out(struct json *json, char *text)
+/* Adds the numbers of the operations that were not executed. */
+static void write_left_out(struct json *json, const struct link_line *error)
 {
+	size_t at = 0;
 	json_begin_array(json, "left_out");
-	for (char *at = text + strcspn(text, "0123456789"); *at >= '0' && *at <= '9'; at += strspn(at, ", "))
-		json_u64(json, NULL, strtoull(at, &at, 10));
+	for (uint64_t step; (step = reply_line_next_step(error, &at)) != 0;)
+		json_u64(json, NULL, step);
 	json_end_array(json);
 }
 
-/* Prints the key whose condition has failed. `text` is the MISMATCH line of a transaction's reply. */
-static int print_mismatch(struct key_value_client *client, char *text)
+/* Prints the key whose condition has failed. */
+static int print_mismatch(struct key_value_client *client, const struct link_line *line)
 {
-	struct line line;
-	if (!split(text, &line))
-		return line_client_report(&client->line, "");
-	struct kv_item item = item_of(&line);
-	item.value = NULL;
+	const struct kv_item item = item_of(line);
 	if (!client->ctl->options.json) {
 		print_item(client, "MISMATCH ", &item);
 		return CTL_NEGATIVE;
@@ -550,12 +515,12 @@ static int print_mismatch(struct key_value_client *client, char *text)
 }
 
 /* Prints the last line of a transaction's reply. `keys` holds the JSON array elements for the keys that were read. */
-static int print_end(struct key_value_client *client, char *text, const struct file_text *keys)
+static int print_end(struct key_value_client *client, const struct link_line *line, const struct file_text *keys)
 {
-	bool done = begins(text, "OK ");
-	uint64_t revision = done ? strtoull(text + 3, NULL, 10) : client->line.revision;
-	if (!done && !begins(text, "ERR partial "))
-		return begins(text, "MISMATCH ") ? print_mismatch(client, text) : line_client_report(&client->line, text);
+	bool done = line->kind == LINK_OK;
+	uint64_t revision = done ? line->revision : client->line.revision;
+	if (!done && !reply_line_is_error(line, LINE_E_PARTIAL))
+		return line->kind == LINK_MISMATCH ? print_mismatch(client, line) : line_client_report(&client->line, line);
 	if (client->ctl->options.json) {
 		struct json json = ctl_json_begin();
 		json_bool(&json, "done", done);
@@ -565,12 +530,12 @@ static int print_end(struct key_value_client *client, char *text, const struct f
 		(void)fwrite(keys->bytes, 1, keys->len, stdout);
 		json_end_array(&json);
 		if (!done)
-			write_left_out(&json, text);
+			write_left_out(&json, line);
 		ctl_json_end(&json);
 	} else if (done) {
 		printf("OK %" PRIu64 "\n", revision);
 	}
-	return done ? CTL_OK : ctl_fail(CTL_FAILED, "%s", text + strlen("ERR partial "));
+	return done ? CTL_OK : fail_with(CTL_FAILED, line);
 }
 
 /* The JSON document has the revision before the keys, but the reply has the revision last. So the keys are collected in memory first. */
@@ -578,9 +543,9 @@ static int print_transaction(struct key_value_client *client)
 {
 	struct file_text keys;
 	client->json.file = file_text_open(&keys);
-	char *text = print_keys(client, "KEY ", ask(client));
+	const struct link_line *line = print_keys(client, "KEY ", ask(client));
 	file_text_close(client->json.file);
-	int code = text != NULL ? print_end(client, text, &keys) : client->line.exit_code;
+	int code = line != NULL ? print_end(client, line, &keys) : client->line.exit_code;
 	free(keys.bytes);
 	return code;
 }

@@ -7,7 +7,6 @@
 #include "daemon/raftctl/export/formats/key_file.h"
 #include "daemon/raftctl/terminal.h"
 #include "kv/catalog/names.h"
-#include "kv/client/base/line_details.h"
 #include "kv/store/http/layout.h"
 
 #include <inttypes.h>
@@ -27,10 +26,7 @@ struct lease_client {
 	uint64_t n_printed;
 	bool outlasts_full_disks; /* A full disk counts as a timeout, after which the request is repeated. */
 	void *names;		  /* a tree of struct lease_name, for tsearch */
-
-	/* These fields hold the line of the reply that was read last. */
-	struct line reply;
-	struct kv_details details;
+	struct link_line reply;	  /* This is the line that was read last. */
 };
 
 struct lease_name {
@@ -39,25 +35,11 @@ struct lease_name {
 	uint8_t bytes[];
 };
 
-enum { WORD_KIND, WORD_REVISION, WORD_KEY, WORD_VALUE };
-
 /* Requests --------------------------------------------------------------------------------------------- */
-
-static bool reply_is(const struct lease_client *client, const char *kind)
-{
-	return line_word_is(&client->reply.words[WORD_KIND], kind);
-}
-
-/* Returns a number of the reply. The word "never" gives KV_LEASE_ENDLESS. */
-static uint64_t reply_number(const struct lease_client *client, unsigned word)
-{
-	uint64_t number;
-	return line_read_u64(&client->reply.words[word], &number) ? number : KV_LEASE_ENDLESS;
-}
 
 static struct quoted_key quote_argument(const struct lease_client *client, int number)
 {
-	return key_quote(word_of_text(client->ctl->arguments[number]));
+	return key_quote(word_of(client->ctl->arguments[number]));
 }
 
 static int no_lease(const struct lease_client *client)
@@ -66,45 +48,44 @@ static int no_lease(const struct lease_client *client)
 			quote_argument(client, 0).text);
 }
 
-static int parse_reply(struct lease_client *client, char *text)
+static int accept_reply(struct lease_client *client, const struct link_line *line)
 {
-	if (text == NULL)
+	if (line == NULL)
 		return client->line.exit_code;
-	if (begins(text, "ERR ")) {
-		int code = line_client_report(&client->line, text);
-		return client->outlasts_full_disks && begins(text, "ERR disk_full ") ? CTL_TIMEOUT : code;
+	if (line->kind == LINK_ERROR || line->kind == LINK_UNREADABLE) {
+		int code = line_client_report(&client->line, line);
+		return client->outlasts_full_disks && reply_line_is_error(line, LINE_E_DISK_FULL) ? CTL_TIMEOUT : code;
 	}
-	if (!line_split_details((uint8_t *)text, strlen(text), &client->reply, &client->details))
-		return line_client_report(&client->line, "");
-	return reply_is(client, "NOT_FOUND") ? no_lease(client) : CTL_OK;
+	client->reply = *line;
+	return line->kind == LINK_NOT_FOUND ? no_lease(client) : CTL_OK;
 }
 
 /* Sends the request, and returns the first line of its reply. If the previous reply was a page with MORE, it asks for the next page. */
-static char *send_request(struct lease_client *client, const char *command, const char *const *arguments, int n_arguments)
+static const struct link_line *send_request(struct lease_client *client, const char *command, const char *const *arguments, int n_arguments)
 {
 	struct file_text request;
 	FILE *file = file_text_open(&request);
 	(void)fputs(command, file);
-	if (reply_is(client, "MORE")) {
+	if (client->reply.kind == LINK_MORE) {
 		(void)fputs(" -a", file);
-		ctl_add_word(file, client->reply.words[WORD_KEY].data, client->reply.words[WORD_KEY].size);
+		ctl_add_word(file, client->reply.key.data, client->reply.key.size);
 	}
 	(void)fputs(" --", file);
 	for (int k = 0; k < n_arguments; k++)
 		ctl_add_word(file, arguments[k], strlen(arguments[k]));
 	(void)fputc('\n', file);
 	file_text_close(file);
-	client->reply = (struct line){0};
-	char *text = line_client_ask(&client->line, &request);
+	client->reply = (struct link_line){0};
+	const struct link_line *line = line_client_ask(&client->line, &request);
 	free(request.bytes);
-	return text;
+	return line;
 }
 
 /* Sends the command with the arguments of the command line. */
 static int ask(struct lease_client *client, const char *command)
 {
 	const struct ctl *ctl = client->ctl;
-	return parse_reply(client, send_request(client, command, (const char *const *)ctl->arguments, ctl->n_arguments));
+	return accept_reply(client, send_request(client, command, (const char *const *)ctl->arguments, ctl->n_arguments));
 }
 
 /* Calls `visit` for each item on all pages of a listing. */
@@ -112,11 +93,11 @@ static int for_each(struct lease_client *client, const char *command, const char
 {
 	int code;
 	do {
-		code = parse_reply(client, send_request(client, command, &argument, 1));
-		while (code == CTL_OK && !reply_is(client, "OK") && !reply_is(client, "MORE") && (code = visit(client)) == CTL_OK)
-			code = parse_reply(client, line_client_read_next(&client->line));
-	} while (code == CTL_OK && reply_is(client, "MORE"));
-	return code;
+		code = accept_reply(client, send_request(client, command, &argument, 1));
+		while (code == CTL_OK && client->reply.kind == LINK_KEY && (code = visit(client)) == CTL_OK)
+			code = accept_reply(client, line_client_read_next(&client->line));
+	} while (code == CTL_OK && client->reply.kind == LINK_MORE);
+	return code != CTL_OK || client->reply.kind == LINK_OK ? code : line_client_report(&client->line, &client->reply);
 }
 
 /* Output ----------------------------------------------------------------------------------------------- */
@@ -168,13 +149,13 @@ static int run_change(struct lease_client *client, const char *command)
 	int code = ask(client, command);
 	if (code != CTL_OK)
 		return code;
-	if (reply_is(client, "MISMATCH"))
+	if (client->reply.kind == LINK_MISMATCH)
 		return ctl_fail(CTL_NEGATIVE, "%s exists already, as a lease or as a key. Choose another name",
 				quote_argument(client, 0).text);
-	if (reply_is(client, "HELD"))
+	if (client->reply.kind == LINK_HELD)
 		return ctl_fail(CTL_HELD, "%s exists, and this lease does not hold it. See 'raftctl locks'",
 				quote_argument(client, 1).text);
-	printf(ctl->options.json ? "{\"revision\":%" PRIu64 "}\n" : "OK %" PRIu64 "\n", reply_number(client, WORD_REVISION));
+	printf(ctl->options.json ? "{\"revision\":%" PRIu64 "}\n" : "OK %" PRIu64 "\n", client->reply.revision);
 	return CTL_OK;
 }
 
@@ -184,11 +165,11 @@ static int check_same_lease(struct lease_client *client, uint64_t *id)
 	int code = ask(client, "inspect");
 	if (code != CTL_OK)
 		return code;
-	if (client->details.attributes.attachment != KV_ATTACH_ANCHOR)
+	if (client->reply.details.attributes.attachment != KV_ATTACH_ANCHOR)
 		return no_lease(client);
-	if (*id != 0 && *id != client->details.lease)
+	if (*id != 0 && *id != client->reply.details.lease)
 		return ctl_fail(CTL_NEGATIVE, "the lease has ended, and a new one has its name");
-	*id = client->details.lease;
+	*id = client->reply.details.lease;
 	return CTL_OK;
 }
 
@@ -205,7 +186,7 @@ static int run_keep_alive(struct lease_client *client, const char *command)
 		if (code == CTL_OK)
 			code = ask(client, command);
 		if (code == CTL_OK) {
-			pause_ms = reply_number(client, WORD_REVISION + 1) / RENEWALS_PER_TTL;
+			pause_ms = client->reply.number / RENEWALS_PER_TTL;
 			pause_ms = pause_ms < RENEWAL_PAUSE_MAX_MS ? pause_ms : RENEWAL_PAUSE_MAX_MS;
 		} else if (code != CTL_TIMEOUT && code != CTL_UNREACHABLE) {
 			return code;
@@ -218,12 +199,12 @@ static int run_keep_alive(struct lease_client *client, const char *command)
 /* Prints a row of the table, or begins a JSON object that stays open. */
 static void begin_lease(struct lease_client *client)
 {
-	const struct kv_details *details = &client->details;
+	const struct kv_details *details = &client->reply.details;
 	uint64_t ttl_ms = details->attributes.ttl_ms != 0 ? details->attributes.ttl_ms : KV_LEASE_ENDLESS;
 	if (client->ctl->options.json) {
 		json_begin_object(&client->json, NULL);
-		json_word(&client->json, "name", client->reply.words[WORD_KEY]);
-		json_u64(&client->json, "revision", reply_number(client, WORD_REVISION));
+		json_word(&client->json, "name", client->reply.key);
+		json_u64(&client->json, "revision", client->reply.revision);
 		json_span(&client->json, "ttl_ms", ttl_ms);
 		json_span(&client->json, "left_ms", details->lease_left_ms);
 		return;
@@ -231,7 +212,7 @@ static void begin_lease(struct lease_client *client)
 	if (client->n_printed++ == 0)
 		printf("%-7s %-7s name\n", "ttl", "left");
 	printf("%-7s %-7s ", span_of(ttl_ms).text, span_of(details->lease_left_ms).text);
-	print_line(client->reply.words[WORD_KEY]);
+	print_line(client->reply.key);
 }
 
 static int print_lease(struct lease_client *client)
@@ -251,11 +232,11 @@ static int print_leased_key(struct lease_client *client)
 {
 	if (client->ctl->options.json) {
 		json_begin_object(&client->json, NULL);
-		json_word(&client->json, "key", client->reply.words[1]);
+		json_word(&client->json, "key", client->reply.key);
 		json_end_object(&client->json);
 	} else {
 		printf("%s  ", client->n_printed++ == 1 ? "keys:\n" : "");
-		print_line(client->reply.words[1]);
+		print_line(client->reply.key);
 	}
 	return CTL_OK;
 }
@@ -265,7 +246,7 @@ static int run_show(struct lease_client *client, const char *command)
 	int code = ask(client, command);
 	if (code != CTL_OK)
 		return code;
-	if (client->details.attributes.attachment != KV_ATTACH_ANCHOR || client->details.lease_left_ms == 0)
+	if (client->reply.details.attributes.attachment != KV_ATTACH_ANCHOR || client->reply.details.lease_left_ms == 0)
 		return no_lease(client);
 	begin_lease(client);
 	if (client->ctl->options.json)
@@ -320,11 +301,11 @@ static int compare_ids(const void *a, const void *b)
 
 static int remember_name(struct lease_client *client)
 {
-	struct line_word key = client->reply.words[WORD_KEY];
+	struct line_word key = client->reply.key;
 	struct lease_name *name = malloc(sizeof *name + key.size);
 	if (name == NULL)
 		return ctl_out_of_memory();
-	*name = (struct lease_name){.id = client->details.lease, .size = key.size};
+	*name = (struct lease_name){.id = client->reply.details.lease, .size = key.size};
 	memcpy(name->bytes, key.data, key.size);
 	struct lease_name *const *stored = tsearch(name, &client->names, compare_ids);
 	if (stored == NULL || *stored != name)
@@ -341,24 +322,24 @@ static struct line_word name_of(const struct lease_client *client, uint64_t id)
 
 static void print_lock_row(struct lease_client *client, const char *kind, struct line_word holder)
 {
-	struct line_word key = client->reply.words[WORD_KEY];
+	struct line_word key = client->reply.key;
 	size_t width = line_written_size(key.data, key.size);
 	if (client->n_printed++ == 0)
 		printf("%-*s %-7s %-7s %-10s holder\n", (int)KEY_COLUMN_WIDTH, "key", "kind", "left", "token");
 	ctl_print_word(stdout, key.data, key.size);
 	printf("%*s %-7s %-7s %-10" PRIu64 " ", width < KEY_COLUMN_WIDTH ? (int)(KEY_COLUMN_WIDTH - width) : 0, "", kind,
-	       span_of(client->details.lease_left_ms).text, reply_number(client, WORD_REVISION));
+	       span_of(client->reply.details.lease_left_ms).text, client->reply.revision);
 	print_line(holder);
 }
 
 static int print_lock(struct lease_client *client)
 {
-	const struct kv_attributes *attributes = &client->details.attributes;
-	const struct line_word key = client->reply.words[WORD_KEY];
-	bool is_instance = key.size >= strlen(CATALOG_PREFIX) && memcmp(key.data, CATALOG_PREFIX, strlen(CATALOG_PREFIX)) == 0;
+	const struct kv_attributes *attributes = &client->reply.details.attributes;
+	const struct line_word key = client->reply.key;
+	bool is_instance = word_begins(key, word_of(CATALOG_PREFIX));
 	if (is_instance || attributes->attachment == KV_ATTACH_ANCHOR || attributes->attachment == KV_ATTACH_LINGER)
 		return CTL_OK;
-	struct line_word name = name_of(client, client->details.lease), value = client->reply.words[WORD_VALUE], holder = name;
+	struct line_word name = name_of(client, client->reply.details.lease), value = client->reply.value, holder = name;
 	const char *kind = attributes->attachment == KV_ATTACH_NONE ? "hold" : "lease";
 	if (name.data != NULL && kv_http_folder_of(name.data, name.size, &(size_t){0}) == KV_HTTP_SESSION)
 		kind = "session";
@@ -371,12 +352,12 @@ static int print_lock(struct lease_client *client)
 		return CTL_OK;
 	}
 	json_begin_object(&client->json, NULL);
-	json_word(&client->json, "key", client->reply.words[WORD_KEY]);
-	json_u64(&client->json, "revision", reply_number(client, WORD_REVISION));
+	json_word(&client->json, "key", client->reply.key);
+	json_u64(&client->json, "revision", client->reply.revision);
 	json_string(&client->json, "kind", kind);
 	json_word(&client->json, "holder", holder);
 	json_word(&client->json, "lease", name);
-	json_span(&client->json, "left_ms", client->details.lease_left_ms);
+	json_span(&client->json, "left_ms", client->reply.details.lease_left_ms);
 	json_word(&client->json, "value", value);
 	json_end_object(&client->json);
 	return CTL_OK;
@@ -385,9 +366,10 @@ static int print_lock(struct lease_client *client)
 /* The members reject a read of the new folder of sessions until the old ones have been converted. */
 static void mention_old_sessions(struct lease_client *client)
 {
-	const char *folder = kv_http_folder_name(KV_HTTP_SESSION), *reply = send_request(client, "inspect", &folder, 1);
+	const char *folder = kv_http_folder_name(KV_HTTP_SESSION);
+	const struct link_line *reply = send_request(client, "inspect", &folder, 1);
 	(void)fflush(stdout); /* The note follows the table also in a pipe. raftctl checks stdout before it exits. */
-	if (reply != NULL && begins(reply, "ERR unknown_command "))
+	if (reply != NULL && reply_line_is_error(reply, LINE_E_UNKNOWN_COMMAND))
 		ctl_note("the locks of HTTP sessions are not listed until 'raftctl upgrade-http' has converted them");
 }
 

@@ -11,7 +11,6 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
-#include "kv/client/base/line.h"
 #include "daemon/raftctl/cluster/bridge_connection.h"
 #include "daemon/raftctl/commands/job.h"
 #include "common/base/clock.h"
@@ -51,10 +50,10 @@ struct lock {
 
 /* Acquiring the lock ----------------------------------------------------------------------------------- */
 
-/* Sends the request with the key, and reads the reply. Returns false if the connection is broken. */
-static bool ask(struct lock *lock, const char *request, char **ret_reply)
+/* Sends the request with the key, and returns the reply. Returns NULL if the connection is broken. */
+static const struct link_line *ask(struct lock *lock, const char *request)
 {
-	return connection_send(&lock->connection, request, lock->key, NULL) && (*ret_reply = connection_read(&lock->connection)) != NULL;
+	return connection_send(&lock->connection, request, lock->key, NULL) ? connection_read(&lock->connection) : NULL;
 }
 
 /* Reads the key on a second connection, so that the waiting request keeps its place in the queue. Returns false, with the cause in
@@ -62,7 +61,7 @@ static bool ask(struct lock *lock, const char *request, char **ret_reply)
 static bool probe_cluster(struct lock *lock)
 {
 	struct bridge_connection probe = {.fd = -1};
-	const char *reply = NULL;
+	const struct link_line *reply = NULL;
 	if (connection_open(&probe, &lock->ctl->options)) {
 		connection_limit(&probe, lock->ctl->options.timeout_ms);
 		reply = connection_send(&probe, "get", lock->key, NULL) ? connection_read(&probe) : NULL;
@@ -70,7 +69,8 @@ static bool probe_cluster(struct lock *lock)
 	}
 	if (reply != NULL && !connection_is_temporary_error(reply))
 		return true;
-	(void)snprintf(lock->connection.error_text, sizeof lock->connection.error_text, "%s", reply != NULL ? reply : probe.error_text);
+	(void)snprintf(lock->connection.error_text, sizeof lock->connection.error_text, "%s",
+		       reply != NULL ? probe.last_line : probe.error_text);
 	return false;
 }
 
@@ -92,25 +92,26 @@ static bool await_reply(struct lock *lock)
 
 /* Tries once to acquire the lock. Returns CTL_OK, CTL_HELD if another client holds it, CTL_UNREACHABLE if a retry may help, or
  * CTL_FAILED. */
-static int try_acquire(struct lock *lock, const char *wait, char **ret_reply)
+static int try_acquire(struct lock *lock, const char *wait)
 {
+	const struct link_line *reply;
 	char request[64];
 	if (!connection_open(&lock->connection, &lock->ctl->options))
 		return CTL_UNREACHABLE;
 	(void)snprintf(request, sizeof request, wait != NULL ? "hold -w %s --" : "hold --", wait);
 	bool is_first = lock->token == 0; /* Later attempts have the job's deadline as the timeout of their connection. */
 	if (!connection_send(&lock->connection, request, lock->key, lock->value) || (is_first && !await_reply(lock)) ||
-	    (*ret_reply = connection_read(&lock->connection)) == NULL) {
+	    (reply = connection_read(&lock->connection)) == NULL) {
 		connection_close(&lock->connection);
 		return CTL_UNREACHABLE;
 	}
-	if (begins(*ret_reply, "OK ")) {
-		lock->token = strtoull(*ret_reply + 3, NULL, 10);
+	if (reply->kind == LINK_OK) {
+		lock->token = reply->revision;
 		return CTL_OK;
 	}
-	if (begins(*ret_reply, "HELD "))
+	if (reply->kind == LINK_HELD)
 		return CTL_HELD;
-	return connection_is_temporary_error(*ret_reply) ? CTL_UNREACHABLE : CTL_FAILED;
+	return connection_is_temporary_error(reply) ? CTL_UNREACHABLE : CTL_FAILED;
 }
 
 static int acquire(struct lock *lock)
@@ -121,18 +122,18 @@ static int acquire(struct lock *lock)
 	uint8_t deadline;
 	uint64_t time = 0;
 	bool waits = wait == NULL, wait_reported = false;
-	char *reply = NULL;
 	int code;
 	if (wait != NULL && strspn(wait, "0") == strlen(wait))
 		wait = NULL;
 	else if (wait != NULL && (problem = line_read_ttl(&word, &deadline, &time)) != NULL)
 		return ctl_fail(CTL_USAGE, "--wait %s: %s", wait, problem);
 	lock->wait_end_ms = waits ? UINT64_MAX : clock_ms(CLOCK_BOOTTIME) + time;
-	while ((code = try_acquire(lock, waits ? WAIT_LONG : wait, &reply)) != CTL_OK) {
+	while ((code = try_acquire(lock, waits ? WAIT_LONG : wait)) != CTL_OK) {
+		const char *reply = lock->connection.last_line;
 		if (code == CTL_FAILED)
 			return ctl_fail(CTL_FAILED, "cannot acquire the lock %s: %s", lock->key, connection_explain(reply));
 		if (code == CTL_HELD && !waits)
-			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, reply + 5);
+			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, reply + strlen("HELD "));
 		bool is_denied = lock->connection.fd < 0 && lock->connection.last_errno == EACCES;
 		if (code == CTL_UNREACHABLE && (!waits || is_denied))
 			return ctl_fail(lock->connection.fd < 0 ? CTL_UNREACHABLE : CTL_TIMEOUT, "cannot acquire the lock %s: %s",
@@ -173,23 +174,23 @@ static int ms_until(uint64_t end_ms)
 	return end_ms > now_ms ? (int)(end_ms - now_ms) : 0;
 }
 
-static bool shows_token(const struct lock *lock, const char *reply)
+static bool shows_token(const struct lock *lock, const struct link_line *reply)
 {
-	return begins(reply, "VALUE ") && strtoull(reply + 6, NULL, 10) == lock->token;
+	return reply->kind == LINK_VALUE && reply->revision == lock->token;
 }
 
 /* Checks that raftctl still holds the lock before the job starts. The reply to `hold` may be outdated, because the bridge or raftctl may
  * have been paused. */
 static int confirm_first(struct lock *lock)
 {
-	char *reply = NULL;
 	lock->confirmed_ms = lock->last_read_sent_ms = clock_ms(CLOCK_BOOTTIME);
 	connection_limit(&lock->connection, TERM_AFTER_MS);
-	bool replied = ask(lock, "get", &reply);
+	const struct link_line *reply = ask(lock, "get");
 	connection_limit(&lock->connection, 0);
-	if (replied && shows_token(lock, reply))
+	if (reply != NULL && shows_token(lock, reply))
 		return CTL_OK;
-	return ctl_fail(CTL_FAILED, "lost %s right after acquiring it: %s", lock->key, replied ? reply : lock->connection.error_text);
+	return ctl_fail(CTL_FAILED, "lost %s right after acquiring it: %s", lock->key,
+			reply != NULL ? lock->connection.last_line : lock->connection.error_text);
 }
 
 static void send_read(struct lock *lock)
@@ -205,7 +206,6 @@ static void send_read(struct lock *lock)
  * meantime. */
 static bool reacquire(struct lock *lock, uint64_t end_ms)
 {
-	char *reply = NULL;
 	lock->read_in_flight = false;
 	connection_close(&lock->connection);
 	for (; ms_until(end_ms) > 0; (void)usleep(CONNECTION_RETRY_US)) {
@@ -215,13 +215,14 @@ static bool reacquire(struct lock *lock, uint64_t end_ms)
 		job_guard(&lock->job, lock->connection.fd);
 		/* The wait needs a limit, because the bridge replies late if it cannot reach a quorum. */
 		connection_limit(&lock->connection, (uint64_t)ms_until(end_ms) + 1);
-		if (!ask(lock, "get", &reply)) {
+		const struct link_line *reply = ask(lock, "get");
+		if (reply == NULL) {
 			connection_close(&lock->connection);
 			continue;
 		}
-		if (begins(reply, "NOT_FOUND") || (begins(reply, "VALUE ") && !shows_token(lock, reply)))
+		if (reply->kind == LINK_NOT_FOUND || (reply->kind == LINK_VALUE && !shows_token(lock, reply)))
 			return false;
-		if (begins(reply, "VALUE ") && try_acquire(lock, NULL, &reply) == CTL_OK) {
+		if (reply->kind == LINK_VALUE && try_acquire(lock, NULL) == CTL_OK) {
 			connection_limit(&lock->connection, 0);
 			send_read(lock); /* only a read extends the job's deadlines */
 			return true;
@@ -233,10 +234,9 @@ static bool reacquire(struct lock *lock, uint64_t end_ms)
 /* Releases the lock and waits for the reply, so that the lock is free when raftctl exits. */
 static void release(struct lock *lock)
 {
-	char *line;
 	/* Limit the wait for the reply, because the bridge may hang. */
 	connection_limit(&lock->connection, lock->ctl->options.timeout_ms);
-	if (ask(lock, "release --", &line) && lock->read_in_flight)
+	if (ask(lock, "release --") != NULL && lock->read_in_flight)
 		/* The first reply belonged to an earlier `get`, so the reply to `release` is still to be read. */
 		(void)connection_read(&lock->connection);
 }
@@ -322,14 +322,14 @@ static int keep_lock(struct lock *lock)
 		}
 		if (polls[1].revents == 0)
 			continue;
-		const char *line = connection_read(&lock->connection);
+		const struct link_line *line = connection_read(&lock->connection);
 		if (line == NULL) {
 			if (outlive_bridge(lock, &code))
 				continue;
 			return code;
 		}
-		if (begins(line, "ERR lost "))
-			return give_up(lock, line);
+		if (reply_line_is_error(line, LINE_E_LOST))
+			return give_up(lock, lock->connection.last_line);
 		if (shows_token(lock, line))
 			confirm(lock, lock->last_read_sent_ms);
 		lock->read_in_flight = false;

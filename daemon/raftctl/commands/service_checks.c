@@ -17,17 +17,16 @@ uint64_t service_rejects_writes(const struct status_member *member)
 static const char *ask_bridge(const struct ctl *ctl, bool *ret_has_old_gateway)
 {
 	static const char request[] = "health\n";
-	static const char stuck[] = "STUCK ";
 	struct bridge_connection connection = {.fd = -1};
 	if (!connection_open(&connection, &ctl->options))
 		return NULL;
 	connection_limit(&connection, ctl_local_wait_ms(ctl));
-	const char *answer = connection_write(&connection, request, strlen(request)) ? connection_read(&connection) : NULL;
+	const struct link_line *reply = connection_write(&connection, request, strlen(request)) ? connection_read(&connection) : NULL;
 	connection_close(&connection);
-	if (answer == NULL)
+	if (reply == NULL)
 		return connection.last_errno == EAGAIN ? "it does not reply; see 'systemctl status raft-bridge'" : NULL;
-	*ret_has_old_gateway = begins(answer, "OK old_gateway");
-	return begins(answer, stuck) ? answer + strlen(stuck) : NULL;
+	*ret_has_old_gateway = reply->kind == LINK_REPORTED && line_word_is(&reply->value, "old_gateway");
+	return reply->kind == LINK_STUCK ? (const char *)reply->value.data : NULL;
 }
 
 bool service_report(const struct ctl *ctl, const struct survey *survey, struct json *json)

@@ -2,7 +2,6 @@
 
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/terminal.h"
-#include "kv/client/base/line_details.h"
 
 #include <stdlib.h>
 
@@ -39,7 +38,7 @@ static void report_key(struct session_report *report, struct line_word key, cons
 	puts(" even if its client has died; 'raftctl locks' lists all locks");
 }
 
-static char *request_page(struct line_client *client, struct line_word after)
+static const struct link_line *request_page(struct line_client *client, struct line_word after)
 {
 	struct file_text request;
 	FILE *file = file_text_open(&request);
@@ -50,9 +49,9 @@ static char *request_page(struct line_client *client, struct line_word after)
 	}
 	(void)fputs(" \"\"\n", file);
 	file_text_close(file);
-	char *text = line_client_ask(client, &request);
+	const struct link_line *line = line_client_ask(client, &request);
 	free(request.bytes);
-	return text;
+	return line;
 }
 
 /* An error is only a warning, because the other checks say why the cluster serves no reads. */
@@ -62,20 +61,17 @@ void sessions_report(struct ctl *ctl, const struct survey *survey, struct json *
 		return;
 	struct session_report report = {.json = json};
 	struct line_client client;
-	struct line line;
-	struct kv_details details;
 	line_client_init(&client, ctl, false);
-	bool is_complete = false;
-	char *text = request_page(&client, (struct line_word){0});
-	while (text != NULL && line_split_details((uint8_t *)text, strlen(text), &line, &details)) {
-		if (line_word_is(&line.words[0], "KEY")) {
-			report_key(&report, line.words[2], &details);
-			text = line_client_read_next(&client);
+	const struct link_line *line = request_page(&client, (struct line_word){0});
+	while (line != NULL && (line->kind == LINK_KEY || line->kind == LINK_MORE)) {
+		if (line->kind == LINK_KEY) {
+			report_key(&report, line->key, &line->details);
+			line = line_client_read_next(&client);
 		} else {
-			is_complete = line_word_is(&line.words[0], "OK");
-			text = line_word_is(&line.words[0], "MORE") ? request_page(&client, line.words[2]) : NULL;
+			line = request_page(&client, line->key);
 		}
 	}
+	const bool is_complete = line != NULL && line->kind == LINK_OK;
 	line_client_fini(&client);
 	if (!is_complete)
 		ctl_warn_unread(survey->leader->id, "sessions");

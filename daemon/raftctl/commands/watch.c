@@ -5,14 +5,11 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
-#include "kv/client/base/line.h"
 #include "daemon/raftctl/cluster/bridge_connection.h"
 #include "common/json/json.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -25,7 +22,6 @@ struct watch_command {
 	uint64_t last_printed_revision;
 	bool wait_reported;
 	bool as_json;
-	bool has_unreadable_line;
 };
 
 static void wait_for(struct watch_command *changes, const char *whom, const char *why)
@@ -35,56 +31,54 @@ static void wait_for(struct watch_command *changes, const char *whom, const char
 	changes->wait_reported = true;
 }
 
-static char *read_line(struct watch_command *changes)
+static const struct link_line *read_line(struct watch_command *changes)
 {
 	if (connection_is_silent(&changes->connection, SILENCE_MS))
 		wait_for(changes, "cluster", "the bridge hangs or has not reached a quorum for 10 s, so changes may arrive late");
 	return connection_read(&changes->connection);
 }
 
-/* Prints one line of the watch as JSON, and decodes the line in place. The line is "PUT REVISION KEY VALUE", "DELETE REVISION KEY", "EXPIRE
- * REVISION KEY" or "AT REVISION". Returns false for a malformed line. */
-static bool print_json(char *text)
+/* Returns NULL if the line does not belong in a watch. */
+static const char *event_name(const struct link_line *line)
 {
-	struct line line;
-	char event[16];
-	size_t size = 0;
-	uint64_t revision = 0;
-	if (line_split((uint8_t *)text, strlen(text), &line) != LINE_OK || line.n_words < 2)
-		return false;
-	for (; size < line.words[0].size && size + 1 < sizeof event; size++)
-		event[size] = (char)tolower(line.words[0].data[size]);
-	event[size] = '\0';
-	(void)line_read_u64(&line.words[1], &revision);
-	struct json json = ctl_json_begin();
-	json_string(&json, "event", event);
-	if (line.n_words > 2)
-		json_bytes(&json, "key", line.words[2].data, line.words[2].size);
-	json_u64(&json, "revision", revision);
-	if (line.n_words > 3)
-		json_bytes(&json, "value", line.words[3].data, line.words[3].size);
-	else if (line.n_words > 2)
-		json_null(&json, "value");
-	ctl_json_end(&json);
-	return true;
+	if (line->kind == LINK_DELETE)
+		return line->has_expired ? "expire" : "delete";
+	if (line->kind == LINK_PUT)
+		return "put";
+	return line->kind == LINK_AT ? "at" : NULL;
 }
 
-static void print_line(struct watch_command *changes, char *line)
+static void print_json(const struct link_line *line)
 {
-	if (!changes->as_json)
-		puts(line);
-	else if (!print_json(line))
-		changes->has_unreadable_line = true;
+	struct json json = ctl_json_begin();
+	json_string(&json, "event", event_name(line));
+	if (line->kind != LINK_AT)
+		json_bytes(&json, "key", line->key.data, line->key.size);
+	json_u64(&json, "revision", line->revision);
+	if (line->kind == LINK_PUT)
+		json_bytes(&json, "value", line->value.data, line->value.size);
+	else if (line->kind == LINK_DELETE)
+		json_null(&json, "value");
+	ctl_json_end(&json);
+}
+
+static void print_line(const struct watch_command *changes, const struct link_line *line)
+{
+	if (changes->as_json)
+		print_json(line);
+	else if (line->kind == LINK_AT) /* The last position may be one that print_end has made up, so it is formatted here. */
+		printf("AT %llu\n", (unsigned long long)line->revision);
+	else
+		puts(changes->connection.last_line);
 }
 
 /* Handles a line that arrives after --count changes were printed. The remaining changes of the last transaction are still printed,
  * because a later watch cannot resume in the middle of a transaction. Returns true after it has printed the final "AT REVISION" line. */
-static bool print_end(struct watch_command *changes, char *line, bool is_position, uint64_t revision)
+static bool print_end(const struct watch_command *changes, const struct link_line *line)
 {
-	bool belongs = !is_position && revision == changes->last_printed_revision;
-	char position[32];
-	(void)snprintf(position, sizeof position, "AT %llu", (unsigned long long)changes->last_printed_revision);
-	print_line(changes, is_position || belongs ? line : position);
+	const struct link_line position = {.kind = LINK_AT, .revision = changes->last_printed_revision};
+	bool belongs = line->kind != LINK_AT && line->revision == changes->last_printed_revision;
+	print_line(changes, line->kind == LINK_AT || belongs ? line : &position);
 	return !belongs;
 }
 
@@ -93,35 +87,35 @@ static int print_lines(struct watch_command *changes, const struct ctl *ctl)
 {
 	const char *prefix = ctl->arguments[0];
 	bool is_complete = false;
-	for (char *line; (line = read_line(changes)) != NULL;) {
+	for (const struct link_line *line; (line = read_line(changes)) != NULL;) {
+		const char *text = changes->connection.last_line;
 		/* A stopping bridge ends the watch with "OK REVISION". raftctl then reconnects and continues from the last position. */
 		bool is_temporary = connection_is_temporary_error(line);
 		if (is_temporary && !is_complete)
-			wait_for(changes, "members", line);
-		if (is_temporary || begins(line, "OK "))
+			wait_for(changes, "members", text);
+		if (is_temporary || line->kind == LINK_OK)
 			break;
-		if (begins(line, "ERR "))
-			return ctl_fail(begins(line, "ERR bad_request ") && connection_explain(line) == line ? CTL_USAGE : CTL_FAILED,
-					"cannot watch %s: %s", prefix, connection_explain(line));
-		bool is_position = begins(line, "AT ");
-		uint64_t revision = strtoull(strchr(line, ' ') + 1, NULL, 10);
+		if (line->kind == LINK_ERROR)
+			return ctl_fail(reply_line_is_error(line, LINE_E_BAD_REQUEST) && connection_explain(text) == text ? CTL_USAGE
+															  : CTL_FAILED,
+					"cannot watch %s: %s", prefix, connection_explain(text));
+		if (event_name(line) == NULL)
+			return ctl_fail(CTL_FAILED, "the bridge sent a change that this version of raftctl cannot read");
 		/* With -i, the watch begins with a list of the existing keys. That list is sorted by key and not by revision. */
 		bool is_listed = ctl->options.list && *changes->position == '\0';
-		bool ends = is_complete && print_end(changes, line, is_position, revision);
+		bool ends = is_complete && print_end(changes, line);
 		if (!is_complete)
 			print_line(changes, line);
-		if (changes->has_unreadable_line)
-			return ctl_fail(CTL_FAILED, "the bridge sent a change that this version of raftctl cannot read");
 		if (fflush(stdout) != 0)
 			return ctl_fail(CTL_FAILED, "cannot write the output: %s", strerror(errno));
 		if (ends)
 			return CTL_OK;
 		changes->wait_reported = false;
-		if (is_position) {
-			(void)snprintf(changes->position, sizeof changes->position, "%llu", (unsigned long long)revision);
+		if (line->kind == LINK_AT) {
+			(void)snprintf(changes->position, sizeof changes->position, "%llu", (unsigned long long)line->revision);
 		} else {
 			changes->n_printed++;
-			changes->last_printed_revision = revision;
+			changes->last_printed_revision = line->revision;
 		}
 		is_complete = ctl->options.count != 0 && changes->n_printed >= ctl->options.count;
 		if (is_complete && is_listed)

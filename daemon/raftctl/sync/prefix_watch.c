@@ -11,70 +11,52 @@
 #define SIZE_MAX_MIB 64U
 #define PARTIAL_LINE_MS 10000U
 
-struct words {
-	uint8_t *text;
-	size_t size, at;
-};
-
-static bool next_word(struct words *words, struct line_word *ret)
+/* Locks and leased keys are no configuration, and would cause a reload whenever their holder changes. */
+static bool is_lock_or_leased(const struct kv_details *details)
 {
-	return line_next_word(words->text, words->size, &words->at, ret) == LINE_OK && ret->data != NULL;
+	return details->lease != 0 || details->attributes.lock_index != 0;
 }
 
-/* Reads the details of a key. Locks and leased keys are no configuration, and would cause a reload whenever their holder changes. */
-static bool is_lock_or_leased(struct words *words)
+/* Applies a position or a change. Returns false for any other line. */
+static bool apply(struct prefix_watch *watch, const struct link_line *line)
 {
-	struct line_word name, value;
-	while (next_word(words, &name) && next_word(words, &value))
-		if (line_word_is(&name, "lease") || line_word_is(&name, "mode") || line_word_is(&name, "lock_index"))
-			return true;
-	return false;
-}
-
-/* Applies a line that begins with AT, PUT, DELETE or EXPIRE. Returns false if it is malformed. */
-static bool apply(struct prefix_watch *watch, struct words words)
-{
-	const size_t prefix_size = strlen(watch->prefix);
-	struct line_word event, revision, key, value;
-	if (!next_word(&words, &event) || !next_word(&words, &revision))
-		return false;
-	if (line_word_is(&event, "AT")) {
+	const struct line_word key = line->key, value = line->value;
+	if (line->kind == LINK_AT) {
 		watch->state = PREFIX_WATCH_FOLLOWING;
-		return line_read_u64(&revision, &watch->revision);
+		watch->revision = line->revision;
+		return true;
 	}
-	if (!next_word(&words, &key) || key.size < prefix_size)
+	if ((line->kind != LINK_PUT && line->kind != LINK_DELETE) || key.size < strlen(watch->prefix))
 		return false;
-	const struct line_word name = {key.data + prefix_size, key.size - prefix_size};
-	if (line_word_is(&event, "DELETE") || line_word_is(&event, "EXPIRE")) {
+	const struct line_word name = word_after(key, strlen(watch->prefix));
+	if (line->kind == LINK_DELETE) {
 		sync_keys_delete(&watch->keys, name);
 		return true;
 	}
-	if (!line_word_is(&event, "PUT") || !next_word(&words, &value))
-		return false;
 	bool is_reserved = memmem(key.data, key.size, KV_HTTP_ROOT, strlen(KV_HTTP_ROOT)) != NULL;
 	bool marks_folder = value.size == 0 && key.size > 0 && key.data[key.size - 1] == '/'; /* Consul's web page creates such keys. */
-	if (is_reserved || marks_folder || is_lock_or_leased(&words))
+	if (is_reserved || marks_folder || is_lock_or_leased(&line->details))
 		sync_keys_delete(&watch->keys, name);
 	else
 		sync_keys_put(&watch->keys, name, value);
 	return true;
 }
 
-static int receive(struct prefix_watch *watch, char *line, struct sync_problem *problem)
+static int receive(struct prefix_watch *watch, const struct link_line *line, struct sync_problem *problem)
 {
-	if (begins(line, "ERR ")) {
-		bool is_temporary = connection_is_temporary_error(line) || begins(line, "ERR compacted ");
+	if (line->kind == LINK_ERROR) {
+		bool is_temporary = connection_is_temporary_error(line) || reply_line_is_error(line, LINE_E_COMPACTED);
 		return sync_fail(problem, is_temporary ? CTL_UNREACHABLE : CTL_FAILED, "cannot read the keys: %s",
-				 connection_explain(line));
+				 connection_explain(watch->connection.last_line));
 	}
 	if (watch->state == PREFIX_WATCH_ENDING) {
-		if (begins(line, "OK "))
+		if (line->kind == LINK_OK)
 			watch->state = PREFIX_WATCH_LISTING;
 		return CTL_OK;
 	}
-	if (begins(line, "OK "))
+	if (line->kind == LINK_OK)
 		return sync_fail(problem, CTL_UNREACHABLE, "the bridge has stopped");
-	if (!apply(watch, (struct words){.text = (uint8_t *)line, .size = strlen(line)}))
+	if (!apply(watch, line))
 		return sync_fail(problem, CTL_FAILED, "the bridge sent a change that this version of raftctl cannot read");
 	if (watch->keys.n > KEYS_MAX)
 		return sync_fail(problem, CTL_NEGATIVE, "the prefix has more than %u keys, which is the limit. Use a longer prefix",
@@ -103,10 +85,10 @@ static int read_state(struct prefix_watch *watch, uint64_t end_ms, struct sync_p
 {
 	struct bridge_connection *connection = &watch->connection;
 	while (!connection_is_silent(connection, ms_until(end_ms))) {
-		char *line = connection_read(connection);
+		const struct link_line *line = connection_read(connection);
 		if (line == NULL)
 			return sync_fail(problem, CTL_UNREACHABLE, "%s", connection->error_text);
-		bool is_complete = begins(line, "AT ") && watch->state != PREFIX_WATCH_ENDING;
+		bool is_complete = line->kind == LINK_AT && watch->state != PREFIX_WATCH_ENDING;
 		int code = receive(watch, line, problem);
 		if (code != CTL_OK)
 			return code;

@@ -23,11 +23,6 @@ static void copy_word(char to[KV_KEY_SIZE_MAX + 1], struct line_word word, size_
 	(void)snprintf(to, KV_KEY_SIZE_MAX + 1, "%.*s", (int)(word.size - n_skipped), (const char *)word.data + n_skipped);
 }
 
-static bool is_in(struct line_word key, const char *folder)
-{
-	return key.size >= strlen(folder) && memcmp(key.data, folder, strlen(folder)) == 0;
-}
-
 static void add_row(struct sync_roster *roster, struct line_word key, struct line_word value, uint64_t revision)
 {
 	roster->rows = grow(roster->rows, roster->n_rows, sizeof *roster->rows);
@@ -49,30 +44,28 @@ static void add_turn(struct sync_roster *roster, struct line_word key, struct li
 /* Reads one page of a scan. *ret_request is the request for the next page, or empty. */
 static int read_page(struct bridge_connection *connection, struct sync_roster *roster, struct file_text *ret_request)
 {
-	for (char *text; (text = connection_read(connection)) != NULL;) {
-		struct line line;
-		uint64_t revision = 0;
-		if (begins(text, "ERR "))
-			return ctl_fail(connection_is_temporary_error(text) ? CTL_TIMEOUT : CTL_FAILED, "cannot read the records: %s",
-					text);
-		if (line_split((uint8_t *)text, strlen(text), &line) != LINE_OK || line.n_words < 2 ||
-		    !line_read_u64(&line.words[1], &revision))
+	const struct link_line *line;
+	while ((line = connection_read(connection)) != NULL && line->kind == LINK_KEY) {
+		if (line->value.data == NULL)
 			return ctl_unreadable_answer();
-		if (line.n_words == 4 && is_in(line.words[2], SYNC_RECORD_FOLDER))
-			add_row(roster, line.words[2], line.words[3], revision);
-		if (line.n_words == 4 && is_in(line.words[2], SYNC_TURN_FOLDER))
-			add_turn(roster, line.words[2], line.words[3]);
-		if (line.n_words == 3) {
-			FILE *file = file_text_open(ret_request);
-			(void)fputs("scan -a", file);
-			ctl_add_word(file, line.words[2].data, line.words[2].size);
-			(void)fputs(" " KV_HTTP_SYNC_FOLDER "\n", file);
-			file_text_close(file);
-		}
-		if (line.n_words < 4)
-			return CTL_OK;
+		if (word_begins(line->key, word_of(SYNC_RECORD_FOLDER)))
+			add_row(roster, line->key, line->value, line->revision);
+		if (word_begins(line->key, word_of(SYNC_TURN_FOLDER)))
+			add_turn(roster, line->key, line->value);
 	}
-	return ctl_fail(connection->last_errno == EAGAIN ? CTL_TIMEOUT : CTL_UNREACHABLE, "%s", connection->error_text);
+	if (line == NULL)
+		return ctl_fail(connection->last_errno == EAGAIN ? CTL_TIMEOUT : CTL_UNREACHABLE, "%s", connection->error_text);
+	if (line->kind == LINK_ERROR)
+		return ctl_fail(connection_is_temporary_error(line) ? CTL_TIMEOUT : CTL_FAILED, "cannot read the records: %s",
+				connection->last_line);
+	if (line->kind != LINK_MORE)
+		return line->kind == LINK_OK ? CTL_OK : ctl_unreadable_answer();
+	FILE *file = file_text_open(ret_request);
+	(void)fputs("scan -a", file);
+	ctl_add_word(file, line->key.data, line->key.size);
+	(void)fputs(" " KV_HTTP_SYNC_FOLDER "\n", file);
+	file_text_close(file);
+	return CTL_OK;
 }
 
 static int read_folder(const struct ctl_options *options, struct sync_roster *roster)

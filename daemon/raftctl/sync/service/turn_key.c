@@ -29,28 +29,30 @@ struct fixed_string sync_turn_free_command(const char *prefix)
 	return sync_delete_command(name_of_key(prefix).text);
 }
 
-static char *exchange(struct sync_turn_key *key, const char *request)
+static const struct link_line *exchange(struct sync_turn_key *key, const char *request)
 {
 	if (!connection_open(&key->connection, key->settings->options))
 		return NULL;
 	connection_limit(&key->connection, REPLY_MS);
-	char *reply = connection_write(&key->connection, request, strlen(request)) ? connection_read(&key->connection) : NULL;
+	const struct link_line *reply =
+		connection_write(&key->connection, request, strlen(request)) ? connection_read(&key->connection) : NULL;
 	if (reply == NULL)
 		connection_close(&key->connection);
 	return reply;
 }
 
-static int ask(struct sync_turn_key *key, const char *request, const char *purpose, struct line *ret, struct sync_problem *problem)
+static int ask(struct sync_turn_key *key, const char *request, const char *purpose, struct link_line *ret, struct sync_problem *problem)
 {
 	const bool was_connected = key->connection.fd >= 0;
-	char *reply = exchange(key, request);
+	const struct link_line *reply = exchange(key, request);
 	if (reply == NULL && was_connected && connection_is_unread(&key->connection))
 		reply = exchange(key, request); /* The bridge was restarted. */
 	key->holder = SYNC_HOLDER_UNKNOWN;
-	*ret = (struct line){0};
-	if (reply == NULL || begins(reply, "ERR "))
-		return sync_fail(problem, CTL_UNREACHABLE, "cannot %s: %s", purpose, reply != NULL ? reply : key->connection.error_text);
-	if (line_split((uint8_t *)reply, strlen(reply), ret) != LINE_OK || ret->n_words == 0)
+	*ret = reply != NULL ? *reply : (struct link_line){.kind = LINK_CLOSED};
+	if (reply == NULL || reply->kind == LINK_ERROR)
+		return sync_fail(problem, CTL_UNREACHABLE, "cannot %s: %s", purpose,
+				 reply != NULL ? key->connection.last_line : key->connection.error_text);
+	if (reply->kind == LINK_UNREADABLE)
 		return sync_fail(problem, CTL_FAILED, "cannot %s: the reply of the bridge is malformed", purpose);
 	return CTL_OK;
 }
@@ -58,15 +60,16 @@ static int ask(struct sync_turn_key *key, const char *request, const char *purpo
 int sync_turn_key_read(struct sync_turn_key *key, struct sync_problem *problem)
 {
 	const struct fixed_string request = string_format("get %s\n", sync_word(name_of_key(key->settings->prefix).text).text);
-	struct line reply;
+	struct link_line reply;
 	int code = ask(key, request.text, "read the turn", &reply, problem);
 	if (code != CTL_OK)
 		return code;
 	key->revision = 0;
 	key->holder = SYNC_HOLDER_NONE;
-	if (reply.n_words < 3 || !line_read_u64(&reply.words[1], &key->revision))
+	if (reply.kind != LINK_VALUE)
 		return CTL_OK;
-	key->holder_name = string_format("%.*s", (int)reply.words[2].size, (const char *)reply.words[2].data);
+	key->revision = reply.revision;
+	key->holder_name = string_format("%.*s", (int)reply.value.size, (const char *)reply.value.data);
 	key->holder = strcmp(key->holder_name.text, sync_own_name(key->settings->unit).text) == 0 ? SYNC_HOLDER_SELF : SYNC_HOLDER_OTHER;
 	return CTL_OK;
 }
@@ -76,7 +79,7 @@ static int change(struct sync_turn_key *key, const char *value, const char *purp
 {
 	const struct fixed_string name = sync_word(name_of_key(key->settings->prefix).text);
 	struct file_text request;
-	struct line reply;
+	struct link_line reply;
 	FILE *file = file_text_open(&request);
 	(void)fprintf(file, "txn if %s %" PRIu64 " %s %s", name.text, key->revision, value != NULL ? "put" : "delete", name.text);
 	if (value != NULL)
@@ -85,8 +88,10 @@ static int change(struct sync_turn_key *key, const char *value, const char *purp
 	file_text_close(file);
 	int code = ask(key, request.bytes, purpose, &reply, problem);
 	free(request.bytes);
-	if (code == CTL_OK && line_word_is(&reply.words[0], "OK") && reply.n_words == 2 && line_read_u64(&reply.words[1], &key->revision))
+	if (code == CTL_OK && reply.kind == LINK_OK) {
+		key->revision = reply.revision;
 		key->holder = value != NULL ? SYNC_HOLDER_SELF : SYNC_HOLDER_NONE;
+	}
 	return code;
 }
 
