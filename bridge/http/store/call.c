@@ -119,9 +119,10 @@ bool call_rejected(struct store_call *call, struct http_problem problem)
 	return problem.status != 0;
 }
 
-static bool names_lease_limit(struct line_word text)
+/* The limits of leases have the same error code as a full store, so only the bridge's text can tell the client which limit it has met. */
+static bool grants_lease(const struct store_call *call)
 {
-	return text.size > 0 && memmem(text.data, text.size, "leases", strlen("leases")) != NULL;
+	return call->plan.action == PLAN_SESSION_CREATE && call->encoding->has_leases;
 }
 
 /* The bridge's texts for these errors give advice in terms of the line protocol or of raft.conf. */
@@ -133,14 +134,12 @@ static struct line_word error_text(const struct store_call *call, const struct l
 				       : "no leader with a quorum replied in time; try again later. A read with ?stale needs no quorum");
 	if (line_word_is(&line->key, "quota"))
 		return word_of("the write exceeds the quota of this application; delete keys, or ask the operator to raise it");
-	if (line_word_is(&line->key, "store_full") && !names_lease_limit(line->value))
+	if (line_word_is(&line->key, "store_full") && !grants_lease(call))
 		return word_of("the store is full; delete keys, or destroy sessions that are no longer needed");
 	if (line_word_is(&line->key, "busy"))
 		return word_of("the cluster is overloaded or slow, or too few members run to set a TTL; try again later");
 	if (line_word_is(&line->key, "disk_full"))
 		return word_of("the leader's disk is full, or its data was deleted; tell the operator, and try again later");
-	if (line_word_is(&line->key, "too_big") && word_begins(line->value, word_of("clear ")))
-		return word_of("the tree has grown beyond 1000 keys or 16 MiB; use DELETE with ?recurse");
 	if (call->is_fenced || (call->n_switches > 0 && line_word_is(&line->key, "bad_request")))
 		return word_of("the bridge or a member is too old for this request; use another host, or ask the operator to upgrade it");
 	return line->value;
