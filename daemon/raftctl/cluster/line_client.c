@@ -44,11 +44,10 @@ int line_client_report(const struct line_client *client, const struct link_line 
 				"the request failed after %" PRIu64 " keys had been deleted. Run the command again to delete the rest",
 				client->deleted);
 	/* The engine's messages for timeouts are worded for the bridge, so raftctl replaces them. */
-	if (!client->ctl->asks_bridge && reply_line_is_error(line, LINE_E_UNKNOWN) && word_begins(line->value, word_of("no reply")))
+	if (client->has_timed_out && reply_line_is_error(line, LINE_E_UNKNOWN))
 		return ctl_fail(CTL_TIMEOUT, "the request timed out. The change may or may not have taken effect, so check before you "
 					     "retry it");
-	if (!client->ctl->asks_bridge && !reply_line_is_error(line, LINE_E_UNKNOWN) &&
-	    strstr((const char *)line->value.data, "request_timeout_ms") != NULL)
+	if (client->has_timed_out)
 		return ctl_fail(CTL_TIMEOUT, "no %s replied in time.%s Run 'raftctl status'",
 				client->ctl->options.stale ? "member" : "leader", client->may_write ? " Nothing was changed." : "");
 	return ctl_fail(exit_code_of(line), "%.*s", (int)line->value.size, (const char *)line->value.data);
@@ -111,6 +110,7 @@ static void receive_reply(void *arg, const struct answer *answer)
 	struct output output = {.pool = &client->pool, .buffer = &client->unread_lines};
 	client->revision = answer->number;
 	client->deleted = answer->total;
+	client->has_timed_out = answer->kind == ANSWER_PROBLEM && engine_is_timeout(answer->problem);
 	client->protocol.codec.write(&client->codec_state, answer, &output);
 }
 

@@ -23,7 +23,10 @@ struct line_client {
 	struct buffer unread_lines;
 	struct link_line parsed;
 	bool has_connected;
-	uint64_t revision, deleted; /* These come from the engine's last reply. */
+
+	/* These fields come from the engine's last reply. */
+	uint64_t revision, deleted;
+	bool has_timed_out;
 };
 
 void line_client_init(struct line_client *client, struct ctl *ctl, bool may_write);

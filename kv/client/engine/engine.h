@@ -139,6 +139,9 @@ bool stream_submit(struct stream *stream, const struct request_call *call, const
 bool stream_add_answer(struct stream *stream, const struct answer *answer) __attribute__((warn_unused_result));
 void stream_resume(struct stream *stream); /* Call this when the connection may accept replies again. */
 void stream_end_watch(struct stream *stream);
+/* Returns true if a read or a write has this error because its time has run out. The text of such an error names the bridge's setting
+ * request_timeout_ms, so other programs replace it. */
+bool engine_is_timeout(const struct line_problem *error);
 
 bool stream_is_idle(const struct stream *stream);    /* True if every request has been answered. */
 bool stream_watches(const struct stream *stream);    /* True if the stream's first request is a watch that has begun. */

@@ -423,6 +423,7 @@ void loss_reply(struct engine *engine, unsigned member, uint64_t id, const struc
 #define CAUSE_THROTTLED (KV_ANSWERS + 2) /* the write waited for earlier, expensive writes of its stream */
 enum full { FULL_STORE, FULL_QUOTA, FULL_NO_TIME };
 
+extern const char write_in_doubt_text[]; /* A write gets this text if it times out and may have been applied. */
 /* Returns the error for a request that has failed and has had no effect. `cause` is its last rejection, or 0. */
 struct line_problem failure_of(struct engine *engine, const struct request *request, uint8_t cause);
 /* Records that a request has timed out, and returns the cause to report. */

@@ -21,9 +21,7 @@
 
 /* Submitting and failing ------------------------------------------------------------------------------- */
 
-static const struct line_problem unknown = {.error = LINE_E_UNKNOWN,
-					    .text = "no reply within request_timeout_ms; the write may have been applied, or may still be "
-						    "applied. Read the key before you write it again"};
+static const struct line_problem unknown = {.error = LINE_E_UNKNOWN, .text = write_in_doubt_text};
 
 /* Frees a write that has left the window, unless its stream still holds it. */
 static void end_write(struct engine *engine, struct window_write *write)

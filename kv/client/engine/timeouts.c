@@ -28,6 +28,43 @@ uint64_t retry_next_reply_ms(const struct retry_state *retry, uint64_t now_ms)
 
 /* Errors ----------------------------------------------------------------------------------------------- */
 
+const char write_in_doubt_text[] = "no reply within request_timeout_ms; the write may have been applied, or may still be applied. Read the "
+				   "key before you write it again";
+
+enum timeout { TIMEOUT_NO_LEADER, TIMEOUT_NO_MEMBER, TIMEOUT_OVERLOADED, TIMEOUT_LINK_FULL, TIMEOUT_THROTTLED, TIMEOUTS };
+
+/* These texts name the bridge's setting for the timeout. A timeout with only one text uses it for reads and writes. */
+static const struct {
+	const char *text, *for_writes;
+} timeout_texts[TIMEOUTS] = {
+	[TIMEOUT_NO_LEADER] =
+		{"no leader with a quorum replied within request_timeout_ms; try again, or use 'get -s KEY' for a read that may be stale",
+		 "no leader with a quorum replied within request_timeout_ms; nothing was written. Check 'status' and try again"},
+	[TIMEOUT_NO_MEMBER] = {"no member replied within request_timeout_ms; check 'status' and try again", NULL},
+	[TIMEOUT_OVERLOADED] = {"the leader stayed overloaded for all of request_timeout_ms; try again later",
+				"the leader stayed overloaded for all of request_timeout_ms; nothing was written. Try again later"},
+	[TIMEOUT_LINK_FULL] = {"large reads from this host took all of request_timeout_ms on a slow link; try again, or raise that setting",
+			       "large writes from this host took all of request_timeout_ms on a slow link or disk; nothing was written. "
+			       "Try again, or raise that setting"},
+	[TIMEOUT_THROTTLED] = {"earlier writes of this connection took all of request_timeout_ms, because they change large values or wait "
+			       "for a quota; nothing was written. Send fewer writes at once",
+			       NULL},
+};
+
+static const char *timeout_text(enum timeout timeout, bool writes)
+{
+	return writes && timeout_texts[timeout].for_writes != NULL ? timeout_texts[timeout].for_writes : timeout_texts[timeout].text;
+}
+
+/* The texts are constants, so the address of a text identifies the error, whatever its wording is. */
+bool engine_is_timeout(const struct line_problem *error)
+{
+	for (enum timeout timeout = 0; timeout < TIMEOUTS; timeout++)
+		if (error->text == timeout_text(timeout, false) || error->text == timeout_text(timeout, true))
+			return true;
+	return error->text == write_in_doubt_text;
+}
+
 /* Returns the error text for a request that no leader served. The text lives as long as the engine. */
 static const char *no_leader_text(struct engine *engine, bool writes)
 {
@@ -36,10 +73,7 @@ static const char *no_leader_text(struct engine *engine, bool writes)
 		return writes ? "the members reject this host's credential; nothing was written. See 'journalctl -u raft-bridge'"
 			      : "the members reject this host's credential; see 'journalctl -u raft-bridge'";
 	if (leader == NULL)
-		return writes ? "no leader with a quorum replied within request_timeout_ms; nothing was written. Check 'status' and try "
-				"again"
-			      : "no leader with a quorum replied within request_timeout_ms; try again, or use 'get -s KEY' for a read that "
-				"may be stale";
+		return timeout_text(TIMEOUT_NO_LEADER, writes);
 	(void)snprintf(engine->unreachable[writes], sizeof engine->unreachable[0],
 		       "member %llu is the leader, but this host cannot reach it at %s; %s", (unsigned long long)leader->id,
 		       leader->endpoint, writes ? "nothing was written" : "'get -s KEY' reads from another member");
@@ -64,17 +98,11 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 {
 	bool writes = request->kind == REQUEST_WRITE;
 	if (cause == KV_ANSWER_BUSY)
-		return problem(LINE_E_BUSY,
-			       writes ? "the leader stayed overloaded for all of request_timeout_ms; nothing was written. Try again later"
-				      : "the leader stayed overloaded for all of request_timeout_ms; try again later");
+		return problem(LINE_E_BUSY, timeout_text(TIMEOUT_OVERLOADED, writes));
 	if (cause == CAUSE_LINK_FULL)
-		return problem(LINE_E_BUSY, writes ? "large writes from this host took all of request_timeout_ms on a slow link or disk; "
-						     "nothing was written. Try again, or raise that setting"
-						   : "large reads from this host took all of request_timeout_ms on a slow link; try again, "
-						     "or raise that setting");
+		return problem(LINE_E_BUSY, timeout_text(TIMEOUT_LINK_FULL, writes));
 	if (cause == CAUSE_THROTTLED)
-		return problem(LINE_E_BUSY, "earlier writes of this connection took all of request_timeout_ms, because they change large "
-					    "values or wait for a quota; nothing was written. Send fewer writes at once");
+		return problem(LINE_E_BUSY, timeout_text(TIMEOUT_THROTTLED, writes));
 	if (cause == KV_ANSWER_DISK_FULL)
 		return problem(LINE_E_DISK_FULL,
 			       "the leader's disk is full, or its data was deleted; nothing was written. See 'raftctl health'");
@@ -100,7 +128,7 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 		return problem(LINE_E_NO_QUORUM,
 			       "the reachable members have not received the data yet, or have heard from no leader since their start; "
 			       "start the others, or try again later");
-	return problem(LINE_E_NO_QUORUM, "no member replied within request_timeout_ms; check 'status' and try again");
+	return problem(LINE_E_NO_QUORUM, timeout_text(TIMEOUT_NO_MEMBER, writes));
 }
 
 /* Deadlines -------------------------------------------------------------------------------------------- */

@@ -224,6 +224,18 @@ def test_a_bridge_that_hangs(env):
             assert (b"may or may not have taken effect" in result.stderr) == writes, result
 
 
+def test_timeouts_are_worded_for_raftctl(env):
+    """With a credential, --timeout applies instead of the bridge's request_timeout_ms, so the error does not name that setting."""
+    with Cluster(env, n_members=3) as cluster:
+        assert operator(cluster, "put", "k", "v").returncode == 0
+        for member in 2, 3:
+            cluster.members[member].kill()
+        wait_for(lambda: operator(cluster, "status").returncode == NOT_FOUND, 30, "the loss of the leader")
+        for words, text in (["get", "k"], b"no leader replied in time. Run"), (["put", "k", "w"], b"in time. Nothing was changed."):
+            result = operator(cluster, "--timeout", 1000, *words)
+            assert result.returncode == TIMEOUT and text in result.stderr, result
+
+
 def test_a_list_that_is_cut_short_does_not_look_complete(env):
     """If the member stops during a scan or log listing, JSON output is left invalid, and text output ends with an "incomplete" line."""
     with Cluster(env, n_members=1, bridge={"request_timeout_ms": 500}) as cluster:
