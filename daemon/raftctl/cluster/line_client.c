@@ -114,13 +114,22 @@ static void receive_reply(void *arg, const struct answer *answer)
 	client->protocol.codec.write(&client->codec_state, answer, &output);
 }
 
+/* The parser decodes the request in place, so the request cannot be sent afterwards. */
+static void parse_request(struct line_client *client, const struct file_text *request, struct codec_input *ret)
+{
+	*ret = (struct codec_input){0};
+	client->is_well_formed =
+		client->protocol.codec.read(&client->codec_state, (uint8_t *)request->bytes, request->len, ret) == CODEC_CALL;
+}
+
 static const struct link_line *ask_engine(struct line_client *client, const struct file_text *request)
 {
 	struct ctl *ctl = client->ctl;
-	struct codec_input input = {0};
+	struct codec_input input;
 	int code = CTL_OK;
 	ctl->deadline_us = ctl_deadline_us(ctl);
-	if (client->protocol.codec.read(&client->codec_state, (uint8_t *)request->bytes, request->len, &input) != CODEC_CALL) {
+	parse_request(client, request, &input);
+	if (!client->is_well_formed) {
 		receive_reply(client, &(struct answer){.kind = ANSWER_PROBLEM, .problem = &input.problem});
 	} else if ((code = ctl_connect(ctl, ctl->options.id)) == CTL_OK) {
 		client->has_connected = true;
@@ -131,7 +140,12 @@ static const struct link_line *ask_engine(struct line_client *client, const stru
 
 const struct link_line *line_client_ask(struct line_client *client, const struct file_text *request)
 {
-	return client->ctl->asks_bridge ? ask_bridge(client, request) : ask_engine(client, request);
+	if (!client->ctl->asks_bridge)
+		return ask_engine(client, request);
+	const struct link_line *line = ask_bridge(client, request);
+	if (line != NULL && line->kind == LINK_ERROR)
+		parse_request(client, request, &(struct codec_input){0});
+	return line;
 }
 
 void line_client_init(struct line_client *client, struct ctl *ctl, bool may_write)

@@ -15,8 +15,9 @@ struct line_client {
 	bool may_write;			     /* Error messages say whether something was changed. */
 	int exit_code;			     /* the exit status after a function has returned NULL */
 	struct bridge_connection connection; /* to the bridge */
+	bool is_well_formed;		     /* After an error, this flag says that the request itself has the right syntax and size. */
 
-	/* The remaining fields are used with the engine in this process. */
+	/* The remaining fields parse requests, and execute them with the engine in this process. */
 	struct line_protocol protocol;
 	struct codec_state codec_state;
 	struct pool pool;

@@ -280,6 +280,14 @@ static int reject_operations(const struct ctl *ctl, const struct link_line *erro
 	return fail_with(CTL_USAGE, error);
 }
 
+/* The parser and the store reject an operation with the same codes. If the request is well-formed, the error comes from the store. */
+static bool is_aborted(const struct key_value_client *client, const struct link_line *error)
+{
+	bool has_code = reply_line_is_error(error, LINE_E_BAD_REQUEST) || reply_line_is_error(error, LINE_E_TOO_BIG);
+	bool names_operation = reply_line_next_step(error, &(size_t){0}) != 0;
+	return has_code && names_operation && client->line.is_well_formed;
+}
+
 /* Reports a transaction that the store has rejected, because it could not complete one of the operations. */
 static int report_aborted(const struct ctl *ctl, const struct link_line *error)
 {
@@ -337,7 +345,7 @@ static const struct link_line *ask(struct key_value_client *client)
 	free(request.bytes);
 	if (line == NULL || line->kind != LINK_ERROR || reply_line_is_error(line, LINE_E_PARTIAL))
 		return line;
-	if (reply_line_next_step(line, &(size_t){0}) != 0 && strstr((const char *)line->value.data, LINE_ABORTED_TEXT) != NULL)
+	if (is_aborted(client, line))
 		return line_client_give_up(&client->line, report_aborted(client->ctl, line));
 	if (is(client, "txn") && reply_line_is_error(line, LINE_E_BAD_REQUEST))
 		return line_client_give_up(&client->line, reject_operations(client->ctl, line));

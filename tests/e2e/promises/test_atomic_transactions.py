@@ -53,6 +53,8 @@ def test_raftctl(cluster, client):
         result = cluster.raftctl(*options, "txn", "--json", *"put from 90 expire job 10 put to 110".split())
         assert result.returncode == 4 and json.loads(result.stdout) == {"done": False}, result
         assert b"step 2: the key belongs to a lease" in result.stderr and is_absent(client, "from", "to"), result
+        malformed = cluster.raftctl(*options, "txn", "--json", *"put from 90 expire job soon".split())
+        assert (malformed.returncode, malformed.stdout) == (2, b"") and b"step 2: usage: expire" in malformed.stderr, malformed
 
 
 def test_raft_txn(cluster, client):
