@@ -5,6 +5,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_BRIDGE_CONNECTION_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_BRIDGE_CONNECTION_H
 
+#include "daemon/raftctl/fixed_string.h"
 #include "kv/client/base/reply_line.h"
 
 #include <stdbool.h>
@@ -48,9 +49,9 @@ bool connection_is_unread(const struct bridge_connection *connection);
 
 /* Returns true if a retry may succeed: the cluster has no leader, the bridge is busy, or the bridge is stopping. */
 bool connection_is_temporary_error(const struct link_line *line);
-/* Returns the error text to show for a failed `hold` or `watch`. Bridges before version 0.3 lack these requests, and the text then says
- * so. */
-const char *connection_explain(const char *answer);
+/* Sets *ret to the text to show for the error of a `hold` or `watch`. Returns true if the cause is a bridge before version 0.3, which lacks
+ * these requests. The function may send another request to find that out, so the error's line is invalid afterwards. */
+bool connection_explain(struct bridge_connection *connection, const struct link_line *error, struct fixed_string *ret);
 
 #define CONNECTION_RETRY_US 200000u
 

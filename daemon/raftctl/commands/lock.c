@@ -91,8 +91,8 @@ static bool await_reply(struct lock *lock)
 }
 
 /* Tries once to acquire the lock. Returns CTL_OK, CTL_HELD if another client holds it, CTL_UNREACHABLE if a retry may help, or
- * CTL_FAILED. */
-static int try_acquire(struct lock *lock, const char *wait)
+ * CTL_FAILED. It sets *ret_reply if the bridge has replied. */
+static int try_acquire(struct lock *lock, const char *wait, const struct link_line **ret_reply)
 {
 	const struct link_line *reply;
 	char request[64];
@@ -105,6 +105,7 @@ static int try_acquire(struct lock *lock, const char *wait)
 		connection_close(&lock->connection);
 		return CTL_UNREACHABLE;
 	}
+	*ret_reply = reply;
 	if (reply->kind == LINK_OK) {
 		lock->token = reply->revision;
 		return CTL_OK;
@@ -112,6 +113,13 @@ static int try_acquire(struct lock *lock, const char *wait)
 	if (reply->kind == LINK_HELD)
 		return CTL_HELD;
 	return connection_is_temporary_error(reply) ? CTL_UNREACHABLE : CTL_FAILED;
+}
+
+static int report_rejection(struct lock *lock, const struct link_line *error)
+{
+	struct fixed_string cause;
+	(void)connection_explain(&lock->connection, error, &cause);
+	return ctl_fail(CTL_FAILED, "cannot acquire the lock %s: %s", lock->key, cause.text);
 }
 
 static int acquire(struct lock *lock)
@@ -122,24 +130,25 @@ static int acquire(struct lock *lock)
 	uint8_t deadline;
 	uint64_t time = 0;
 	bool waits = wait == NULL, wait_reported = false;
+	const struct link_line *reply = NULL;
 	int code;
 	if (wait != NULL && strspn(wait, "0") == strlen(wait))
 		wait = NULL;
 	else if (wait != NULL && (problem = line_read_ttl(&word, &deadline, &time)) != NULL)
 		return ctl_fail(CTL_USAGE, "--wait %s: %s", wait, problem);
 	lock->wait_end_ms = waits ? UINT64_MAX : clock_ms(CLOCK_BOOTTIME) + time;
-	while ((code = try_acquire(lock, waits ? WAIT_LONG : wait)) != CTL_OK) {
-		const char *reply = lock->connection.last_line;
+	while ((code = try_acquire(lock, waits ? WAIT_LONG : wait, &reply)) != CTL_OK) {
+		const char *text = lock->connection.last_line;
 		if (code == CTL_FAILED)
-			return ctl_fail(CTL_FAILED, "cannot acquire the lock %s: %s", lock->key, connection_explain(reply));
+			return report_rejection(lock, reply);
 		if (code == CTL_HELD && !waits)
-			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, reply + strlen("HELD "));
+			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, text + strlen("HELD "));
 		bool is_denied = lock->connection.fd < 0 && lock->connection.last_errno == EACCES;
 		if (code == CTL_UNREACHABLE && (!waits || is_denied))
 			return ctl_fail(lock->connection.fd < 0 ? CTL_UNREACHABLE : CTL_TIMEOUT, "cannot acquire the lock %s: %s",
-					lock->key, lock->connection.fd < 0 ? lock->connection.error_text : reply);
+					lock->key, lock->connection.fd < 0 ? lock->connection.error_text : text);
 		if (code == CTL_UNREACHABLE && !wait_reported)
-			ctl_note("waiting for the bridge: %s", lock->connection.fd < 0 ? lock->connection.error_text : reply);
+			ctl_note("waiting for the bridge: %s", lock->connection.fd < 0 ? lock->connection.error_text : text);
 		wait_reported = true;
 		if (code == CTL_UNREACHABLE)
 			(void)usleep(CONNECTION_RETRY_US);
@@ -222,7 +231,7 @@ static bool reacquire(struct lock *lock, uint64_t end_ms)
 		}
 		if (reply->kind == LINK_NOT_FOUND || (reply->kind == LINK_VALUE && !shows_token(lock, reply)))
 			return false;
-		if (reply->kind == LINK_VALUE && try_acquire(lock, NULL) == CTL_OK) {
+		if (reply->kind == LINK_VALUE && try_acquire(lock, NULL, &reply) == CTL_OK) {
 			connection_limit(&lock->connection, 0);
 			send_read(lock); /* only a read extends the job's deadlines */
 			return true;

@@ -82,23 +82,28 @@ static bool print_end(const struct watch_command *changes, const struct link_lin
 	return !belongs;
 }
 
+static int report_error(struct watch_command *changes, const char *prefix, const struct link_line *error)
+{
+	struct fixed_string cause;
+	bool is_bad_request = reply_line_is_error(error, LINE_E_BAD_REQUEST);
+	bool has_old_bridge = connection_explain(&changes->connection, error, &cause);
+	return ctl_fail(is_bad_request && !has_old_bridge ? CTL_USAGE : CTL_FAILED, "cannot watch %s: %s", prefix, cause.text);
+}
+
 /* Prints the lines of the watch. Returns CTL_OK when --count is reached, and CTL_UNREACHABLE if the caller should reconnect. */
 static int print_lines(struct watch_command *changes, const struct ctl *ctl)
 {
 	const char *prefix = ctl->arguments[0];
 	bool is_complete = false;
 	for (const struct link_line *line; (line = read_line(changes)) != NULL;) {
-		const char *text = changes->connection.last_line;
 		/* A stopping bridge ends the watch with "OK REVISION". raftctl then reconnects and continues from the last position. */
 		bool is_temporary = connection_is_temporary_error(line);
 		if (is_temporary && !is_complete)
-			wait_for(changes, "members", text);
+			wait_for(changes, "members", changes->connection.last_line);
 		if (is_temporary || line->kind == LINK_OK)
 			break;
 		if (line->kind == LINK_ERROR)
-			return ctl_fail(reply_line_is_error(line, LINE_E_BAD_REQUEST) && connection_explain(text) == text ? CTL_USAGE
-															  : CTL_FAILED,
-					"cannot watch %s: %s", prefix, connection_explain(text));
+			return report_error(changes, prefix, line);
 		if (event_name(line) == NULL)
 			return ctl_fail(CTL_FAILED, "the bridge sent a change that this version of raftctl cannot read");
 		/* With -i, the watch begins with a list of the existing keys. That list is sorted by key and not by revision. */

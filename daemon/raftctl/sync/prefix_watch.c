@@ -46,8 +46,9 @@ static int receive(struct prefix_watch *watch, const struct link_line *line, str
 {
 	if (line->kind == LINK_ERROR) {
 		bool is_temporary = connection_is_temporary_error(line) || reply_line_is_error(line, LINE_E_COMPACTED);
-		return sync_fail(problem, is_temporary ? CTL_UNREACHABLE : CTL_FAILED, "cannot read the keys: %s",
-				 connection_explain(watch->connection.last_line));
+		struct fixed_string cause;
+		(void)connection_explain(&watch->connection, line, &cause);
+		return sync_fail(problem, is_temporary ? CTL_UNREACHABLE : CTL_FAILED, "cannot read the keys: %s", cause.text);
 	}
 	if (watch->state == PREFIX_WATCH_ENDING) {
 		if (line->kind == LINK_OK)

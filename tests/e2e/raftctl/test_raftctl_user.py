@@ -7,11 +7,12 @@ import socket
 import subprocess
 import threading
 
+import pytest
 from cluster import Cluster, wait_for, words_ok
 from injection.held_socket import held_bridge
 from operating.unprivileged_user import User
 
-NOT_FOUND, USAGE, UNREACHABLE, TIMEOUT = 1, 2, 3, 5
+NOT_FOUND, USAGE, UNREACHABLE, FAILED, TIMEOUT = 1, 2, 3, 4, 5
 
 
 def operator(cluster, *words, data=b""):
@@ -210,6 +211,23 @@ def test_a_request_that_a_stopping_bridge_has_not_read(env):
                 assert command.returncode == TIMEOUT and b"may or may not have taken effect" in error, error
             else:
                 assert command.returncode == 0 and shown == b"OK 7\n", error
+
+
+@pytest.mark.parametrize("command", ["watch", "lock"])
+@pytest.mark.parametrize("code", ["unknown_command", "bad_request"])
+@pytest.mark.parametrize("is_old", [True, False])
+def test_only_a_bridge_without_watches_is_called_too_old(env, tmp_path, command, code, is_old):
+    """A stand-in for the bridge rejects the request with a text that says nothing. Its reply to a bare `watch` shows whether it is old."""
+    with socket.create_server(f"{tmp_path}/s", family=socket.AF_UNIX) as listener:
+        listener.settimeout(60)
+        with subprocess.Popen([f"{env.bin}/raftctl", "--socket", f"{tmp_path}/s", command, "k"], stderr=subprocess.PIPE) as process:
+            with listener.accept()[0] as connection, connection.makefile() as requests:
+                for reply in f"ERR {code} first", f"ERR {'unknown_command' if is_old else 'bad_request'} second":
+                    assert requests.readline()
+                    connection.sendall(reply.encode() + b"\n")
+            error = process.communicate(timeout=60)[1].decode()
+    assert ("is too old" if is_old else f"ERR {code} first") in error, error
+    assert process.returncode == (USAGE if (command, code, is_old) == ("watch", "bad_request", False) else FAILED)
 
 
 def test_a_bridge_that_hangs(env):
