@@ -86,12 +86,10 @@ static int open_storage(const struct ctl *ctl, const char *directory, struct dis
 	if (r == 0)
 		return CTL_OK;
 	disk->ops->close(disk);
-	/* The message cannot name the other cluster, because data files hold only a hash of the cluster's name. */
-	if (r == STORAGE_E_WRONG_CLUSTER && strstr(message, "a cluster with another name") != NULL)
-		return ctl_fail(CTL_FAILED,
-				"%s has data of another cluster than %s, which %s describes. Use another directory, or the "
-				"configuration of that cluster",
-				directory, ctl->config.cluster_name, ctl->options.config_path);
+	/* The storage knows only a hash of the cluster's name, so raftctl adds what it has expected. */
+	if (r == STORAGE_E_WRONG_CLUSTER)
+		return ctl_fail(CTL_FAILED, "%s has data of another cluster than %s, which %s describes, or of another member: %s",
+				directory, ctl->config.cluster_name, ctl->options.config_path, message);
 	return ctl_fail(CTL_FAILED, "%s: %s", directory, message[0] != '\0' ? message : ctl_data_error(r));
 }
 
