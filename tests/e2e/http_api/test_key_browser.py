@@ -209,6 +209,8 @@ def test_access(env, page, tmp_path):
         page.type(f" {reader.token} ", ENTER)
         page.expect("#state, main button, #value", ["Read-only", "Download", "42"])
         page.expect("#identity", ["cluster e2e, application reader"])
+        page.driver.get(f"{reader.url}/ui/#key=.raft-http/x")
+        page.expect("#problem", "are reserved")  # This error also has the status 403, but the user stays signed in.
         page.press("Sign out")
         assert "42" not in page.run("return document.body.textContent + Object.values(sessionStorage)")
         assert page.script_errors() == []

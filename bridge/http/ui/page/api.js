@@ -22,6 +22,21 @@ export const setToken = (token) => sessionStorage.setItem("token", token.trim())
 // The gateway does not accept this page or its token.
 export class AccessError extends Error {}
 
+const IDENTITY_PATH = "api/identity";
+
+// The gateway appends the bridge's error code to its text, in parentheses.
+const errorCode = (text) => /\((\w+)\)$/.exec(text)?.[1];
+
+// A read-only socket and a reserved key also cause the status 403, but neither affects the request for the identity.
+async function isAdmitted() {
+	try {
+		await send("GET", IDENTITY_PATH, { stale: "1" });
+		return true;
+	} catch (error) {
+		return !(error instanceof AccessError);
+	}
+}
+
 async function send(method, path, options, bytes) {
 	if (!getToken()) throw new AccessError("The gateway no longer accepts your token. Copy any text that you need, and sign in again.");
 	if (!/^[!-~]{1,256}$/.test(getToken())) throw new AccessError("A token has 16 to 256 ASCII characters without spaces.");
@@ -43,8 +58,8 @@ async function send(method, path, options, bytes) {
 	if (response.headers.get("Content-Type")?.startsWith("text/html"))
 		throw new Error(`A proxy replied in place of the gateway, with the status ${response.status}. If it has a login, reload the page.`);
 	if (response.ok) return { result: JSON.parse(text), stale: response.headers.get("X-Consul-KnownLeader") === "false" };
-	if (text.startsWith("Permission denied")) throw new AccessError(`${text}.`);
-	if (text.endsWith("(no_quorum)")) throw new Error("There is no quorum. Run raftctl health on a host of the cluster.");
+	if (response.status === 403 && (path === IDENTITY_PATH || !(await isAdmitted()))) throw new AccessError(`${text}.`);
+	if (errorCode(text) === "no_quorum") throw new Error("There is no quorum. Run raftctl health on a host of the cluster.");
 	throw new Error(text ? `${text[0].toUpperCase()}${text.slice(1)}.` : `The request failed with the status ${response.status}.`);
 }
 
