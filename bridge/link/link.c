@@ -27,7 +27,7 @@ void link_close(struct bridge_link *link)
 void link_fail(struct bridge_link *link, const char *code, const char *text)
 {
 	link_close(link);
-	link->handler(link, &(struct link_line){.kind = LINK_CLOSED, .key = word_of(code), .value = word_of(text)});
+	link->handler(link, &(struct reply_line){.kind = REPLY_CLOSED, .key = word_of(code), .value = word_of(text)});
 }
 
 /* A handler may close its link, and even free it. libevent keeps the stream until its callback returns, but clears the argument. */
@@ -63,9 +63,9 @@ static size_t handle_lines(struct bridge_link *link, uint8_t *text, size_t size)
 	struct bufferevent *stream = link->stream;
 	size_t at = 0;
 	for (uint8_t *end; is_open(stream) && (end = memchr(text + at, '\n', size - at)) != NULL; at = (size_t)(end - text) + 1) {
-		struct link_line line;
+		struct reply_line line;
 		reply_line_parse(text + at, (size_t)(end - text) - at, &line);
-		if (line.kind != LINK_UNREADABLE)
+		if (line.kind != REPLY_UNREADABLE)
 			link->handler(link, &line);
 		else
 			reject_input(link);

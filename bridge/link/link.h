@@ -19,7 +19,7 @@ struct bridge_address {
  * a line are valid only during the call of the handler. */
 struct bridge_link {
 	const struct bridge_address *address;
-	void (*handler)(struct bridge_link *link, const struct link_line *line);
+	void (*handler)(struct bridge_link *link, const struct reply_line *line);
 	struct bufferevent *stream; /* It is NULL while the link is closed. */
 	size_t scanned;		    /* This much of the input is known to have no newline. */
 	int connect_error;
@@ -31,6 +31,6 @@ void bridge_address_init(struct bridge_address *address, struct event_base *base
 struct evbuffer *link_output(struct bridge_link *link);
 void link_flush(struct bridge_link *link); /* Sends the requests at once, instead of in the next event loop iteration. */
 void link_close(struct bridge_link *link);
-void link_fail(struct bridge_link *link, const char *code, const char *text); /* Closes the link, and passes LINK_CLOSED to its handler. */
+void link_fail(struct bridge_link *link, const char *code, const char *text); /* Closes the link, and passes REPLY_CLOSED to its handler. */
 
 #endif

@@ -10,7 +10,7 @@ struct queued_request {
 	void *context;
 };
 
-static void on_line(struct bridge_link *link, const struct link_line *line)
+static void on_line(struct bridge_link *link, const struct reply_line *line)
 {
 	struct link_queue *queue = (struct link_queue *)link;
 	struct queued_request *request = STAILQ_FIRST(&queue->requests);
@@ -18,12 +18,12 @@ static void on_line(struct bridge_link *link, const struct link_line *line)
 		link_close(link);
 		return;
 	}
-	if (line->kind == LINK_KEY) {
+	if (line->kind == REPLY_KEY) {
 		request->handler(request->context, line);
 		return;
 	}
 	/* The requests that end here leave the queue first, because their handlers may send new ones. */
-	if (line->kind == LINK_CLOSED) {
+	if (line->kind == REPLY_CLOSED) {
 		STAILQ_INIT(&queue->requests);
 	} else {
 		STAILQ_REMOVE_HEAD(&queue->requests, next);

@@ -6,7 +6,7 @@
 
 #include <sys/queue.h>
 
-typedef void (*link_reply_handler)(void *context, const struct link_line *line);
+typedef void (*link_reply_handler)(void *context, const struct reply_line *line);
 
 /* link_fail on its link ends all requests. The next request connects again. */
 struct link_queue {
@@ -16,7 +16,7 @@ struct link_queue {
 };
 
 void link_queue_init(struct link_queue *queue, const struct bridge_address *address);
-/* Returns the buffer to which the caller must append one request. The handler gets each line of the reply, or else LINK_CLOSED. */
+/* Returns the buffer to which the caller must append one request. The handler gets each line of the reply, or else REPLY_CLOSED. */
 struct evbuffer *link_queue_request(struct link_queue *queue, link_reply_handler handler, void *context);
 bool link_queue_is_idle(const struct link_queue *queue);
 /* Returns how long the requests have waited without any reply, or 0 if there are none. */

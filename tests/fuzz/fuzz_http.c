@@ -39,7 +39,7 @@ static void check_request(struct evbuffer *out)
 
 static void add_key(struct arena *arena, struct http_entry *entry, const char *folder, uint64_t revision, struct line_word value)
 {
-	struct link_line line = {.kind = LINK_KEY, .revision = revision, .key = arena_join(arena, folder, entry->key), .value = value};
+	struct reply_line line = {.kind = REPLY_KEY, .revision = revision, .key = arena_join(arena, folder, entry->key), .value = value};
 	side_key_encoding.add_line(arena, entry, &line);
 }
 
@@ -53,7 +53,7 @@ static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan
 		add_key(arena, entry, "", 1, word_of(""));
 		add_key(arena, entry, RESERVED_PREFIX "meta/", 1, meta);
 		add_key(arena, entry, RESERVED_PREFIX "lock/", meta.size % 2, word_of(""));
-		side_key_encoding.add_line(arena, entry, &(struct link_line){.kind = LINK_OK});
+		side_key_encoding.add_line(arena, entry, &(struct reply_line){.kind = REPLY_OK});
 	}
 	bool writes = plan_evaluate(arena, plan);
 	lease_encoding.write_commit(out, plan, writes);

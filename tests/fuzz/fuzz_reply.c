@@ -15,7 +15,7 @@ static bool is_inside(struct line_word word, const uint8_t *text, size_t size)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct link_line line;
+	struct reply_line line;
 	uint8_t *text = malloc(size > 0 ? size : 1);
 	raft_assert(text != NULL);
 	put_bytes(text, data, size);

@@ -108,50 +108,50 @@ static void finish_batch(struct publisher *publisher)
 	publisher->port.schedule(publisher->port.arg, publisher->has_changes ? 0 : pause_ms);
 }
 
-static void on_reply(void *context, const struct link_line *line)
+static void on_reply(void *context, const struct reply_line *line)
 {
 	struct publisher *publisher = context;
-	if ((line->kind == LINK_ERROR || line->kind == LINK_CLOSED) && !error_is_set(&publisher->failure))
+	if ((line->kind == REPLY_ERROR || line->kind == REPLY_CLOSED) && !error_is_set(&publisher->failure))
 		error_set(&publisher->failure, 0, "this host's services are not published: %.*s", (int)line->value.size,
 			  (const char *)line->value.data);
 	if (--publisher->n_requests == 0)
 		finish_batch(publisher);
 }
 
-static void on_renewed(void *context, const struct link_line *line)
+static void on_renewed(void *context, const struct reply_line *line)
 {
 	struct publisher *publisher = context;
-	if (line->kind == LINK_OK) {
+	if (line->kind == REPLY_OK) {
 		publisher->has_changes |= publisher->is_locked_out;
 		publisher->has_lease = true;
-	} else if (line->kind == LINK_MISMATCH && publisher->has_lease) {
+	} else if (line->kind == REPLY_MISMATCH && publisher->has_lease) {
 		publisher_repeat(publisher);
-	} else if (line->kind == LINK_MISMATCH && !error_is_set(&publisher->failure)) {
+	} else if (line->kind == REPLY_MISMATCH && !error_is_set(&publisher->failure)) {
 		error_set(&publisher->failure, 0,
 			  "this host's services are not published: another host has the name '%s'; if that one is gone, this ends "
 			  "within %us, and otherwise one of them needs --node",
 			  publisher->node, LEASE_SECONDS);
 	}
-	publisher->is_locked_out = line->kind != LINK_OK;
+	publisher->is_locked_out = line->kind != REPLY_OK;
 	on_reply(context, line);
 }
 
-static void on_revoked(void *context, const struct link_line *line)
+static void on_revoked(void *context, const struct reply_line *line)
 {
 	struct publisher *publisher = context;
-	if (line->kind == LINK_OK || line->kind == LINK_MISMATCH)
+	if (line->kind == REPLY_OK || line->kind == REPLY_MISMATCH)
 		publisher->has_lease = false;
 	on_reply(context, line);
 }
 
-static void on_written(void *context, const struct link_line *line)
+static void on_written(void *context, const struct reply_line *line)
 {
 	struct publication *publication = context;
-	publication->must_not_grow = line->kind == LINK_ERROR && line_word_is(&line->key, "store_full");
+	publication->must_not_grow = line->kind == REPLY_ERROR && line_word_is(&line->key, "store_full");
 	/* A full store rejects a withdrawal only if it lacks the record, so there is nothing to withdraw. Retrying such withdrawals would
 	 * pile them up for as long as the store is full. */
 	bool is_futile = publication->is_withdrawn && publication->must_not_grow;
-	publication->is_due |= line->kind != LINK_OK && !is_futile;
+	publication->is_due |= line->kind != REPLY_OK && !is_futile;
 	on_reply(publication->publisher, line);
 }
 

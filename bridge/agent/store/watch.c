@@ -44,12 +44,12 @@ static void schedule_probe(struct catalog_watch *watch)
 		timer_set(watch->probe, PROBE_MS);
 }
 
-static void on_probe_reply(void *context, const struct link_line *line)
+static void on_probe_reply(void *context, const struct reply_line *line)
 {
 	struct catalog_watch *watch = context;
 	if (watch->phase != WATCH_FOLLOWING || catalog_watch_age_ms(watch, agent_time_now()) > OLD_AFTER_MS)
 		return;
-	if (line->kind == LINK_COUNT)
+	if (line->kind == REPLY_COUNT)
 		copy_age(watch->copy, PROBE_MS);
 	schedule_probe(watch);
 }
@@ -60,10 +60,10 @@ static void send_probe(EVENT_ARGUMENTS)
 	append_text(link_queue_request(&watch->probes, on_probe_reply, watch), "count " CATALOG_NODES "\n");
 }
 
-static void apply_change(struct catalog_watch *watch, const struct link_line *line)
+static void apply_change(struct catalog_watch *watch, const struct reply_line *line)
 {
 	char key[KV_KEY_SIZE_MAX + 1];
-	uint64_t lease = line->kind == LINK_PUT ? line->details.lease : 0;
+	uint64_t lease = line->kind == REPLY_PUT ? line->details.lease : 0;
 	(void)snprintf(key, sizeof key, "%.*s", (int)line->key.size, (const char *)line->key.data);
 	if (strlen(key) != line->key.size) /* The key has a zero byte, so no agent has written it. */
 		return;
@@ -80,10 +80,10 @@ static void apply_change(struct catalog_watch *watch, const struct link_line *li
 	}
 }
 
-static void on_watch_line(struct bridge_link *link, const struct link_line *line)
+static void on_watch_line(struct bridge_link *link, const struct reply_line *line)
 {
 	struct catalog_watch *watch = (struct catalog_watch *)link;
-	if (line->kind != LINK_PUT && line->kind != LINK_DELETE && line->kind != LINK_AT) {
+	if (line->kind != REPLY_PUT && line->kind != REPLY_DELETE && line->kind != REPLY_AT) {
 		struct line_word cause = line->value.size > 0 ? line->value : word_of("raft-bridge has stopped");
 		error_set(&watch->failure, 0, "%.*s", (int)cause.size, (const char *)cause.data);
 		watch->phase = WATCH_REQUESTED;
@@ -95,7 +95,7 @@ static void on_watch_line(struct bridge_link *link, const struct link_line *line
 		watch->phase = WATCH_LISTING;
 		copy_begin_listing(watch->copy);
 	}
-	if (line->kind != LINK_AT) {
+	if (line->kind != REPLY_AT) {
 		apply_change(watch, line);
 		return;
 	}

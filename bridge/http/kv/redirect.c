@@ -12,10 +12,10 @@ struct name_probe {
 };
 
 /* `context` is the pair of probes for the literal and the clean name, whose replies arrive in this order. */
-static void on_probe_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_probe_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct name_probe *literal = context, *clean = literal + 1, *probe = call->n_pending == 2 ? literal : clean;
-	if (line->kind == LINK_KEY) {
+	if (line->kind == REPLY_KEY) {
 		probe->found = reads_prefix(call) || word_equals(line->key, probe->name);
 		return;
 	}

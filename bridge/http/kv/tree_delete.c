@@ -31,18 +31,18 @@ static void on_batch_done(struct store_call *call)
 		tree->done(call);
 }
 
-static void on_batch_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_batch_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct tree_delete *tree = context;
 	struct http_plan *plan = &call->plan;
-	if (line->kind == LINK_KEY) {
+	if (line->kind == REPLY_KEY) {
 		if (!key_is_reserved(line->key) && plan->n_operations < PLAN_SMALL_ENTRIES_MAX)
 			plan->operations[plan->n_operations++] =
 				(struct http_operation){.verb = VERB_DELETE, .key = arena_copy(&tree->batch, line->key)};
 	} else if (call_record_error(call, line, false)) {
 		on_batch_done(call);
 	} else {
-		tree->more = line->kind == LINK_MORE;
+		tree->more = line->kind == REPLY_MORE;
 		tree->last_size = line->key.size;
 		put_bytes(tree->last, line->key.data, line->key.size);
 		transaction_run(call, on_batch_done);

@@ -19,9 +19,9 @@ struct http_encoding {
 	/* Writes the operations that read the entry. */
 	void (*write_read)(struct evbuffer *out, const struct http_entry *entry);
 	/* Stores a line of their reply in the entry, which then points to the line's value. */
-	void (*add_line)(struct arena *arena, struct http_entry *entry, const struct link_line *line);
+	void (*add_line)(struct arena *arena, struct http_entry *entry, const struct reply_line *line);
 	/* Fills in the session from its key, unless it has ended. Returns false if something else has overwritten the key. */
-	bool (*read_session)(struct arena *arena, struct http_session *session, const struct link_line *line);
+	bool (*read_session)(struct arena *arena, struct http_session *session, const struct reply_line *line);
 	/* Writes the rest of the `txn` for an evaluated plan. It has only conditions if `writes` is false. */
 	void (*write_commit)(struct evbuffer *out, struct http_plan *plan, bool writes);
 

@@ -18,9 +18,9 @@ static void write_read(struct evbuffer *out, const struct http_entry *entry)
 	write_word(out, entry->key);
 }
 
-static void add_line(struct arena *arena, struct http_entry *entry, const struct link_line *line)
+static void add_line(struct arena *arena, struct http_entry *entry, const struct reply_line *line)
 {
-	if (line->kind == LINK_KEY && line->revision != 0)
+	if (line->kind == REPLY_KEY && line->revision != 0)
 		entry_read_details(arena, entry, line);
 }
 
@@ -30,7 +30,7 @@ static void write_undelayed(struct evbuffer *out, const struct http_entry *entry
 	write_word(out, entry->key);
 }
 
-static bool read_session(struct arena *arena, struct http_session *session, const struct link_line *line)
+static bool read_session(struct arena *arena, struct http_session *session, const struct reply_line *line)
 {
 	if (line->details.lease_left_ms == 0)
 		return true;

@@ -13,7 +13,7 @@ size_t reserved_folder_size(struct line_word key)
 	return folder != KV_HTTP_NO_FOLDER ? prefix_size + strlen(kv_http_folder_name(folder)) : 0;
 }
 
-void entry_read_details(struct arena *arena, struct http_entry *entry, const struct link_line *line)
+void entry_read_details(struct arena *arena, struct http_entry *entry, const struct reply_line *line)
 {
 	const struct kv_attributes *attributes = &line->details.attributes;
 	entry->revision = line->revision;

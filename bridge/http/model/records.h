@@ -50,7 +50,7 @@ struct http_session {
 };
 
 /* Fills in the entry, except for its name, from a line with details. The entry then points to the line's value. */
-void entry_read_details(struct arena *arena, struct http_entry *entry, const struct link_line *line);
+void entry_read_details(struct arena *arena, struct http_entry *entry, const struct reply_line *line);
 
 static inline bool entry_is_held_by(const struct http_entry *entry, struct line_word session)
 {

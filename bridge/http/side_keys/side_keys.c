@@ -70,11 +70,11 @@ static void write_read(struct evbuffer *out, const struct http_entry *entry)
 	}
 }
 
-static void add_line(struct arena *arena, struct http_entry *entry, const struct link_line *line)
+static void add_line(struct arena *arena, struct http_entry *entry, const struct reply_line *line)
 {
 	if (entry->companions == NULL)
 		entry->companions = arena_get(arena, sizeof *entry->companions);
-	if (line->kind != LINK_KEY) {
+	if (line->kind != REPLY_KEY) {
 		entry_interpret(arena, entry);
 	} else if (line->key.size == entry->key.size) {
 		entry->revision = line->revision;
@@ -90,7 +90,7 @@ static void add_line(struct arena *arena, struct http_entry *entry, const struct
 	}
 }
 
-static bool read_session(struct arena *arena, struct http_session *session, const struct link_line *line)
+static bool read_session(struct arena *arena, struct http_session *session, const struct reply_line *line)
 {
 	return session_parse(arena, session->id, line->value, line->revision, session);
 }

@@ -24,17 +24,17 @@ static void get_agent(struct store_call *call)
 }
 
 /* The members do not speak HTTP, so the address at which a client reaches the leader is that of this gateway. */
-static void on_leader_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_leader_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	(void)context;
-	if (line->kind == LINK_KEY)
+	if (line->kind == REPLY_KEY)
 		return;
 	if (!line_word_is(&line->key, "no_quorum") && call_record_error(call, line, false)) {
 		call_reject(call, call->problem);
 		return;
 	}
 	struct json json = http_json(call->http);
-	json_string(&json, NULL, line->kind == LINK_OK ? call->http->address : "");
+	json_string(&json, NULL, line->kind == REPLY_OK ? call->http->address : "");
 	http_reply_json(call->http);
 }
 

@@ -70,21 +70,21 @@ static void wake(struct waiter *waiter, bool changed)
 
 /* Watches ---------------------------------------------------------------------------------------------- */
 
-static void on_watch_line(struct bridge_link *link, const struct link_line *line)
+static void on_watch_line(struct bridge_link *link, const struct reply_line *line)
 {
 	struct shared_watch *watch = (struct shared_watch *)link;
 	struct subscription *subscription;
-	watch->n_closed = line->kind == LINK_CLOSED ? watch->n_closed + 1 : 0;
-	if (line->kind == LINK_AT) {
+	watch->n_closed = line->kind == REPLY_CLOSED ? watch->n_closed + 1 : 0;
+	if (line->kind == REPLY_AT) {
 		watch->position = max_u64(watch->position, line->revision);
-	} else if (line->kind == LINK_PUT || line->kind == LINK_DELETE) {
+	} else if (line->kind == REPLY_PUT || line->kind == REPLY_DELETE) {
 		if (watch->is_prefix ? key_is_reserved(line->key) != key_is_reserved(watch->key) : line->key.size != watch->key.size)
 			return;
 		watch->changed = max_u64(watch->changed, line->revision);
 		LIST_FOREACH (subscription, &watch->subscriptions, in_watch)
 			if (line->revision > subscription->after)
 				wake(subscription->waiter, true);
-	} else if (line->kind == LINK_ERROR ? !line_word_is(&line->key, "no_quorum") : watch->n_closed > OUTAGE_AFTER_MS / RECONNECT_MS) {
+	} else if (line->kind == REPLY_ERROR ? !line_word_is(&line->key, "no_quorum") : watch->n_closed > OUTAGE_AFTER_MS / RECONNECT_MS) {
 		LIST_FOREACH (subscription, &watch->subscriptions, in_watch) {
 			if (line_word_is(&line->key, "compacted"))
 				subscription->waiter->call->history_is_lost = true;
@@ -286,7 +286,7 @@ bool blocking_defers(struct store_call *call, struct blocking_query query, uint6
 
 void blocking_report_outage(void)
 {
-	struct link_line line = lanes_no_quorum();
+	struct reply_line line = lanes_no_quorum();
 	for (struct waiter *waiter = LIST_FIRST(&waiters); waiter != NULL; waiter = LIST_NEXT(waiter, in_all)) {
 		/* A stale query that began without a quorum keeps waiting, or its client would spin. */
 		if (!waiter->call->is_stale) {

@@ -126,7 +126,7 @@ static bool grants_lease(const struct store_call *call)
 }
 
 /* The bridge's texts for these errors give advice in terms of the line protocol or of raft.conf. */
-static struct line_word error_text(const struct store_call *call, const struct link_line *line)
+static struct line_word error_text(const struct store_call *call, const struct reply_line *line)
 {
 	if (line_word_is(&line->key, "no_quorum"))
 		return word_of(call->is_stale
@@ -145,7 +145,7 @@ static struct line_word error_text(const struct store_call *call, const struct l
 	return line->value;
 }
 
-bool call_record_error(struct store_call *call, const struct link_line *line, bool is_write)
+bool call_record_error(struct store_call *call, const struct reply_line *line, bool is_write)
 {
 	/* These codes promise that nothing was written. Any other code, also one of a later release, leaves a write in doubt. */
 	static const struct {
@@ -153,7 +153,7 @@ bool call_record_error(struct store_call *call, const struct link_line *line, bo
 		int status;
 	} definite[] = {{"denied", 403}, {"too_big", 413},   {"no_quorum", 500},  {"busy", 500},	{"disk_full", 500},
 			{"quota", 500},	 {"no_bridge", 500}, {"store_full", 500}, {"bad_request", 500}, {"unknown_command", 500}};
-	if (line->kind != LINK_ERROR && line->kind != LINK_CLOSED)
+	if (line->kind != REPLY_ERROR && line->kind != REPLY_CLOSED)
 		return false;
 	if (call->problem.status != 0)
 		return true;
@@ -172,7 +172,7 @@ bool call_record_error(struct store_call *call, const struct link_line *line, bo
 	return true;
 }
 
-void call_record_read(struct store_call *call, const struct link_line *line)
+void call_record_read(struct store_call *call, const struct reply_line *line)
 {
 	if (call_record_error(call, line, false))
 		return;

@@ -56,12 +56,12 @@ void call_add_consistency_headers(struct store_call *call);
 void call_reject(struct store_call *call, struct http_problem problem);
 /* Replies with the problem, if there is one, and then returns true. */
 bool call_rejected(struct store_call *call, struct http_problem problem);
-/* Records the problem of a LINK_ERROR or LINK_CLOSED line, unless the call has one already. Returns false for other lines. */
-bool call_record_error(struct store_call *call, const struct link_line *line, bool is_write);
+/* Records the problem of a REPLY_ERROR or REPLY_CLOSED line, unless the call has one already. Returns false for other lines. */
+bool call_record_error(struct store_call *call, const struct reply_line *line, bool is_write);
 /* Copies a word to the scratch arena. If memory is short, it records a problem and returns an empty word. */
 struct line_word call_keep(struct store_call *call, struct line_word word);
 /* Records the last line of a read. */
-void call_record_read(struct store_call *call, const struct link_line *line);
+void call_record_read(struct store_call *call, const struct reply_line *line);
 /* Makes a plan with a single operation, and returns that operation. */
 struct http_operation *call_plan_one(struct store_call *call, enum http_verb verb, struct line_word key);
 

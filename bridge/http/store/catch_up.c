@@ -22,25 +22,25 @@ static void open_watches(void)
 	}
 }
 
-static void finish(struct list_catch_up *catch_up, const struct link_line *line)
+static void finish(struct list_catch_up *catch_up, const struct reply_line *line)
 {
 	TAILQ_REMOVE(&queue, catch_up, in_queue);
 	link_close(&catch_up->link);
 	catch_up->handler(catch_up->call, catch_up->context, line);
 }
 
-static void on_line(struct bridge_link *link, const struct link_line *line)
+static void on_line(struct bridge_link *link, const struct reply_line *line)
 {
 	struct list_catch_up *catch_up = (struct list_catch_up *)link;
-	bool is_change = line->kind == LINK_PUT || line->kind == LINK_DELETE;
+	bool is_change = line->kind == REPLY_PUT || line->kind == REPLY_DELETE;
 	if (is_change && line->revision <= catch_up->until) {
 		catch_up->handler(catch_up->call, catch_up->context, line);
 		return;
 	}
 	/* A stopping bridge ends the watch with OK, and then closes the connection. */
-	if (line->kind == LINK_OK || (line->kind == LINK_AT && line->revision < catch_up->until))
+	if (line->kind == REPLY_OK || (line->kind == REPLY_AT && line->revision < catch_up->until))
 		return;
-	finish(catch_up, is_change ? &(struct link_line){.kind = LINK_AT} : line);
+	finish(catch_up, is_change ? &(struct reply_line){.kind = REPLY_AT} : line);
 	open_watches();
 }
 
@@ -53,7 +53,7 @@ void catch_up_start(struct list_catch_up *catch_up)
 
 void catch_up_report_outage(bool only_urgent)
 {
-	struct link_line line = lanes_no_quorum();
+	struct reply_line line = lanes_no_quorum();
 	for (struct list_catch_up *catch_up = TAILQ_FIRST(&queue), *next; catch_up != NULL; catch_up = next) {
 		next = TAILQ_NEXT(catch_up, in_queue);
 		if (!only_urgent || call_is_urgent(catch_up->call))

@@ -19,7 +19,7 @@ struct list_catch_up {
 	void *context;
 };
 
-/* The handler gets each LINK_PUT and LINK_DELETE, and then one LINK_AT or an error. The structure must stay valid until then. */
+/* The handler gets each REPLY_PUT and REPLY_DELETE, and then one REPLY_AT or an error. The structure must stay valid until then. */
 void catch_up_start(struct list_catch_up *catch_up);
 void catch_up_report_outage(bool only_urgent); /* Ends them with an error, because a running watch is silent without a quorum. */
 

@@ -70,7 +70,7 @@ static void append(struct key_set *set, struct listed_key *key)
 	set->scanned[set->n_scanned++] = key;
 }
 
-void key_set_put(struct key_set *set, const struct link_line *line, size_t name_size, bool with_value)
+void key_set_put(struct key_set *set, const struct reply_line *line, size_t name_size, bool with_value)
 {
 	const struct kv_attributes *attributes = &line->details.attributes;
 	size_t value_size = with_value ? line->value.size : 0;
@@ -92,7 +92,7 @@ void key_set_put(struct key_set *set, const struct link_line *line, size_t name_
 	if (slot != NULL) {
 		release(set, *slot);
 		*slot = key;
-	} else if (line->kind == LINK_KEY && follows_scanned(set, key->name)) {
+	} else if (line->kind == REPLY_KEY && follows_scanned(set, key->name)) {
 		append(set, key);
 	} else {
 		slot = tsearch(key, &set->others, compare_names);

@@ -26,7 +26,7 @@ struct key_set {
 
 struct listed_key *key_set_find(const struct key_set *set, struct line_word name);
 /* Copies the key of a line, and names it by its first `name_size` bytes. It replaces a key with the same name. */
-void key_set_put(struct key_set *set, const struct link_line *line, size_t name_size, bool with_value);
+void key_set_put(struct key_set *set, const struct reply_line *line, size_t name_size, bool with_value);
 void key_set_remove(struct key_set *set, struct listed_key *key);
 void key_set_visit(const struct key_set *set, void (*visit)(void *arg, const struct listed_key *key), void *arg);
 void key_set_clear(struct key_set *set);

@@ -30,9 +30,9 @@ const struct bridge_address *lanes_address(void)
 	return &address;
 }
 
-struct link_line lanes_no_quorum(void)
+struct reply_line lanes_no_quorum(void)
 {
-	return (struct link_line){.kind = LINK_CLOSED, .key = word_of("no_quorum"), .value = word_of(NO_REPLY_TEXT)};
+	return (struct reply_line){.kind = REPLY_CLOSED, .key = word_of("no_quorum"), .value = word_of(NO_REPLY_TEXT)};
 }
 
 uint64_t lanes_confirmed_ms(void)
@@ -59,23 +59,24 @@ void lane_expire(enum lane_id id, uint64_t after_ms)
 		link_fail(&lanes[id].link, only_reads ? "no_quorum" : "unknown", NO_REPLY_TEXT);
 }
 
-static void end_request(struct lane_request *request, struct link_line line)
+static void end_request(struct lane_request *request, struct reply_line line)
 {
-	bool needed_quorum = line.kind != LINK_CLOSED && line.kind != LINK_ERROR && line.kind != LINK_PONG && request->lane != LANE_STALE;
+	bool needed_quorum =
+		line.kind != REPLY_CLOSED && line.kind != REPLY_ERROR && line.kind != REPLY_PONG && request->lane != LANE_STALE;
 	if (needed_quorum)
 		confirmed_ms = max_u64(confirmed_ms, min_u64(clock_ms(CLOCK_BOOTTIME), request->sent_ms + CONFIRMATION_DELAY_MAX_MS));
 	/* A store that was never written has the revision 0, but 0 is not a valid index. No key has the revision 1, because a write needs a
 	 * session, which is opened by an earlier entry. */
-	if (line.revision == 0 && (line.kind == LINK_OK || line.kind == LINK_COUNT))
+	if (line.revision == 0 && (line.kind == REPLY_OK || line.kind == REPLY_COUNT))
 		line.revision = 1;
 	request->handler(request->call, request->context, &line);
 	memory_free(request);
 }
 
-static void on_line(void *context, const struct link_line *line)
+static void on_line(void *context, const struct reply_line *line)
 {
 	struct lane_request *request = context;
-	if (line->kind == LINK_KEY)
+	if (line->kind == REPLY_KEY)
 		request->handler(request->call, request->context, line);
 	else
 		end_request(request, *line);

@@ -24,12 +24,12 @@ enum lane_id {
 
 void lanes_init(struct event_base *base, const char *socket_path);
 const struct bridge_address *lanes_address(void); /* A watch needs this for its own link. */
-struct link_line lanes_no_quorum(void);		  /* Returns the line that ends a read for which the gateway waits no longer. */
+struct reply_line lanes_no_quorum(void);	  /* Returns the line that ends a read for which the gateway waits no longer. */
 
 struct store_call;
-typedef void (*lane_handler)(struct store_call *call, void *context, const struct link_line *line);
+typedef void (*lane_handler)(struct store_call *call, void *context, const struct reply_line *line);
 
-/* Returns the buffer to which the caller must append one request. The handler gets each line of the reply, or else LINK_CLOSED. */
+/* Returns the buffer to which the caller must append one request. The handler gets each line of the reply, or else REPLY_CLOSED. */
 struct evbuffer *lane_request(enum lane_id id, lane_handler handler, struct store_call *call, void *context);
 void lanes_flush(void); /* Sends all requests at once. */
 bool lane_is_idle(enum lane_id id);

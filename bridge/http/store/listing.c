@@ -83,21 +83,21 @@ static void check_size(struct store_call *call)
 		call->problem = budget_memory_problem;
 }
 
-/* Applies a LINK_KEY, LINK_PUT or LINK_DELETE. */
-static void apply_line(struct store_call *call, struct listing_part *part, const struct link_line *line)
+/* Applies a REPLY_KEY, REPLY_PUT or REPLY_DELETE. */
+static void apply_line(struct store_call *call, struct listing_part *part, const struct reply_line *line)
 {
 	const struct listing *listing = call->listing;
 	if (call->problem.status != 0 || is_hidden(part, line->key))
 		return;
-	listing->attempt->has_changes |= line->kind != LINK_KEY;
+	listing->attempt->has_changes |= line->kind != REPLY_KEY;
 	size_t folder_size = subfolder_size(listing, line->key);
 	struct line_word name = {line->key.data, folder_size > 0 ? folder_size : line->key.size};
-	struct listed_key *known = folder_size > 0 || line->kind == LINK_DELETE ? key_set_find(&part->keys, name) : NULL;
-	if (line->kind != LINK_DELETE) {
+	struct listed_key *known = folder_size > 0 || line->kind == REPLY_DELETE ? key_set_find(&part->keys, name) : NULL;
+	if (line->kind != REPLY_DELETE) {
 		if (known != NULL && !known->is_deleted)
 			return;
 		listing->attempt->n_doubtful -= known != NULL;
-		part->n_page_names += line->kind == LINK_KEY;
+		part->n_page_names += line->kind == REPLY_KEY;
 		key_set_put(&part->keys, line, name.size, part->has_values);
 		check_size(call);
 	} else if (known != NULL && folder_size == 0) {
@@ -123,18 +123,18 @@ static bool move_cursor(const struct listing *listing, struct listing_part *part
 }
 
 /* Handles the lines of both pages and catch-ups. */
-static void on_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct listing_attempt *attempt = call->listing->attempt;
 	struct listing_part *part = context;
-	if (line->kind == LINK_KEY || line->kind == LINK_PUT || line->kind == LINK_DELETE) {
+	if (line->kind == REPLY_KEY || line->kind == REPLY_PUT || line->kind == REPLY_DELETE) {
 		apply_line(call, part, line);
 		return;
 	}
-	if (line->kind == LINK_ERROR && line_word_is(&line->key, "compacted")) {
+	if (line->kind == REPLY_ERROR && line_word_is(&line->key, "compacted")) {
 		attempt->must_restart = true;
-	} else if (!call_record_error(call, line, false) && line->kind != LINK_AT) {
-		part->is_complete = line->kind != LINK_MORE || !move_cursor(call->listing, part, line->key);
+	} else if (!call_record_error(call, line, false) && line->kind != REPLY_AT) {
+		part->is_complete = line->kind != REPLY_MORE || !move_cursor(call->listing, part, line->key);
 		attempt->first_revision = min_u64(attempt->first_revision, line->revision);
 		attempt->caught_up = min_u64(attempt->caught_up, line->revision);
 		call->revision = max_u64(call->revision, line->revision);
@@ -166,11 +166,11 @@ static void request_page(struct store_call *call, struct listing_part *part)
 	call->n_pending++;
 }
 
-static void on_fence_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_fence_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	(void)context;
 	(void)call_record_error(call, line, false);
-	if (line->kind != LINK_KEY && --call->n_pending == 0)
+	if (line->kind != REPLY_KEY && --call->n_pending == 0)
 		advance(call);
 }
 
@@ -230,14 +230,14 @@ static void add_companions(struct store_call *call, struct http_entry *entry)
 			key_set_find(&attempt->parts[k].keys, (struct line_word){name, folder.size + entry->key.size});
 		if (key == NULL)
 			continue;
-		struct link_line line = {.kind = LINK_KEY,
-					 .revision = key->revision,
-					 .key = key->name,
-					 .value = arena_copy(&call->scratch, listed_value(key))};
+		struct reply_line line = {.kind = REPLY_KEY,
+					  .revision = key->revision,
+					  .key = key->name,
+					  .value = arena_copy(&call->scratch, listed_value(key))};
 		call->encoding->add_line(&call->scratch, entry, &line);
 	}
 	if (entry->companions != NULL)
-		call->encoding->add_line(&call->scratch, entry, &(struct link_line){.kind = LINK_OK});
+		call->encoding->add_line(&call->scratch, entry, &(struct reply_line){.kind = REPLY_OK});
 }
 
 static void fill_entry(struct http_entry *entry, const struct listed_key *key)

@@ -46,11 +46,11 @@ uint64_t quorum_outages_count(void)
 	return quorum.n_outages;
 }
 
-static void on_probe_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_probe_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	(void)call;
 	(void)context;
-	if (line->kind == LINK_ERROR || line->kind == LINK_CLOSED)
+	if (line->kind == REPLY_ERROR || line->kind == REPLY_CLOSED)
 		quorum.failed_ms = clock_ms(CLOCK_BOOTTIME);
 }
 

@@ -18,10 +18,10 @@ static enum lane_id lane_for(const struct http_plan *plan, bool writes)
 	return !writes ? LANE_READS : size > SMALL_SIZE_MAX ? LANE_LARGE_WRITES : LANE_WRITES;
 }
 
-static void on_expiry_reply(struct store_call *call, void *context, const struct link_line *line)
+static void on_expiry_reply(struct store_call *call, void *context, const struct reply_line *line)
 {
 	(void)context;
-	call->expiry_failed |= line->kind != LINK_OK && line->kind != LINK_MISMATCH;
+	call->expiry_failed |= line->kind != REPLY_OK && line->kind != REPLY_MISMATCH;
 	if (--call->n_pending == 0)
 		call->retry(call);
 }
@@ -38,9 +38,9 @@ bool transaction_complete_expiry(struct store_call *call)
 }
 
 /* `context` is not NULL if the request writes. */
-static void on_commit_reply(struct store_call *call, void *context, const struct link_line *line)
+static void on_commit_reply(struct store_call *call, void *context, const struct reply_line *line)
 {
-	if (line->kind == LINK_MISMATCH) {
+	if (line->kind == REPLY_MISMATCH) {
 		call->retry(call);
 		return;
 	}
@@ -99,29 +99,29 @@ static void write_fence(struct evbuffer *out, const struct store_call *call)
 	append_text(out, "\n");
 }
 
-static bool is_fence_line(const struct store_call *call, const struct link_line *line)
+static bool is_fence_line(const struct store_call *call, const struct reply_line *line)
 {
-	return line->kind == LINK_KEY && line_word_is(&line->key, call->encoding->session_prefix);
+	return line->kind == REPLY_KEY && line_word_is(&line->key, call->encoding->session_prefix);
 }
 
-static void on_entry_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_entry_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	if (is_fence_line(call, line))
 		return;
-	struct link_line kept = *line;
+	struct reply_line kept = *line;
 	kept.value = call_keep(call, line->value);
 	call->encoding->add_line(&call->scratch, context, &kept);
-	if (line->kind == LINK_KEY)
+	if (line->kind == REPLY_KEY)
 		return;
 	call_record_read(call, line);
 	if (--call->n_pending == 0)
 		evaluate(call);
 }
 
-static void on_delay_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_delay_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct http_entry *entry = context;
-	entry->delayed = line->kind == LINK_MISMATCH;
+	entry->delayed = line->kind == REPLY_MISMATCH;
 	if (!entry->delayed)
 		call_record_read(call, line);
 	if (--call->n_pending == 0)
@@ -161,7 +161,7 @@ static void read_entries(struct store_call *call)
 	tree_read_run(call, read_keys);
 }
 
-static void read_session_record(struct store_call *call, const struct link_line *line)
+static void read_session_record(struct store_call *call, const struct reply_line *line)
 {
 	if (line->revision == 0 || is_fence_line(call, line))
 		return;
@@ -169,15 +169,15 @@ static void read_session_record(struct store_call *call, const struct link_line 
 		call->problem = (struct http_problem){500, "invalid session: its record was overwritten; create a new session"};
 }
 
-static void on_session_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_session_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	const struct http_plan *plan = &call->plan;
 	(void)context;
-	if (line->kind == LINK_KEY) {
+	if (line->kind == REPLY_KEY) {
 		read_session_record(call, line);
 		return;
 	}
-	if (plan->action != PLAN_SESSION_NONE || line->kind != LINK_OK)
+	if (plan->action != PLAN_SESSION_NONE || line->kind != REPLY_OK)
 		call_record_read(call, line);
 	if (call->problem.status == 0 && call->encoding->check_plan != NULL)
 		call->problem = call->encoding->check_plan(plan);

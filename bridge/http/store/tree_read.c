@@ -12,7 +12,7 @@ struct tree_read {
 
 static void request_page(struct store_call *call, struct tree_read *tree, struct line_word after);
 
-static void add_key(struct store_call *call, struct tree_read *tree, const struct link_line *line)
+static void add_key(struct store_call *call, struct tree_read *tree, const struct reply_line *line)
 {
 	tree->size += line->key.size + line->value.size + KEY_OVERHEAD_MAX;
 	if (++tree->n_keys > TREE_KEYS_MAX || tree->size > TREE_SIZE_MAX) {
@@ -26,16 +26,16 @@ static void add_key(struct store_call *call, struct tree_read *tree, const struc
 	entry->value = call_keep(call, line->value);
 }
 
-static void on_page_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_page_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct tree_read *tree = context;
-	if (line->kind == LINK_KEY) {
+	if (line->kind == REPLY_KEY) {
 		add_key(call, tree, line);
 		return;
 	}
 	call_record_read(call, line);
-	tree->operation += line->kind != LINK_MORE;
-	request_page(call, tree, line->kind == LINK_MORE ? line->key : (struct line_word){0});
+	tree->operation += line->kind != REPLY_MORE;
+	request_page(call, tree, line->kind == REPLY_MORE ? line->key : (struct line_word){0});
 }
 
 static void request_page(struct store_call *call, struct tree_read *tree, struct line_word after)

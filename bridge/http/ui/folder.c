@@ -51,7 +51,7 @@ static void add_name(struct store_call *call, struct ui_names *page, struct line
 		page->names[page->n_names++] = arena_copy(&call->scratch, name);
 }
 
-static void on_name_line(struct store_call *call, void *context, const struct link_line *line);
+static void on_name_line(struct store_call *call, void *context, const struct reply_line *line);
 
 static void request_names(struct store_call *call, struct ui_names *page, struct line_word from)
 {
@@ -73,14 +73,14 @@ static bool request_more(struct store_call *call, struct ui_names *page, struct 
 	return true;
 }
 
-static void on_name_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_name_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct ui_names *page = context;
-	if (line->kind == LINK_KEY) {
+	if (line->kind == REPLY_KEY) {
 		add_name(call, page, line->key);
 	} else if (call_record_error(call, line, false)) {
 		call_reject(call, call->problem);
-	} else if (line->kind != LINK_MORE || page->n_names > UI_PAGE_NAMES || !request_more(call, page, line->key)) {
+	} else if (line->kind != REPLY_MORE || page->n_names > UI_PAGE_NAMES || !request_more(call, page, line->key)) {
 		ui_reply_names(call, page);
 	}
 }

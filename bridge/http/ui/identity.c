@@ -4,10 +4,10 @@
 #include "common/json/json.h"
 
 /* An older bridge cannot tell, and then the names are empty. The page's other requests report any other error. */
-static void on_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_line(struct store_call *call, void *context, const struct reply_line *line)
 {
-	const struct link_line unknown = {.key = word_of(""), .value = word_of(""), .prefix = word_of("")};
-	const struct link_line *identity = line->kind == LINK_IDENTITY ? line : &unknown;
+	const struct reply_line unknown = {.key = word_of(""), .value = word_of(""), .prefix = word_of("")};
+	const struct reply_line *identity = line->kind == REPLY_IDENTITY ? line : &unknown;
 	struct json json = http_json(call->http);
 	(void)context;
 	json_begin_object(&json, NULL);

@@ -11,19 +11,19 @@ static void finish_read(struct store_call *call)
 		ui_request_of(call)->after_entries(call);
 }
 
-static void on_details_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_details_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct http_entry *entry = context;
-	if (line->kind == LINK_KEY) {
+	if (line->kind == REPLY_KEY) {
 		if (word_equals(line->key, entry->key) && line->revision == entry->revision && kv_details_exist(&line->details)) {
-			struct link_line with_value = *line;
+			struct reply_line with_value = *line;
 			with_value.value = entry->value;
 			entry_read_details(&call->scratch, entry, &with_value);
 		}
 		return;
 	}
 	/* Below feature level 7, or through an older bridge, keys have no details. */
-	if (line->kind != LINK_ERROR || !(line_word_is(&line->key, "unknown_command") || line_word_is(&line->key, "bad_request")))
+	if (line->kind != REPLY_ERROR || !(line_word_is(&line->key, "unknown_command") || line_word_is(&line->key, "bad_request")))
 		(void)call_record_error(call, line, false);
 	if (--call->n_pending == 0)
 		finish_read(call);
@@ -75,7 +75,7 @@ static void reply_key(struct store_call *call, struct line_word ttl)
 	http_reply_json(call->http);
 }
 
-static void on_ttl_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_ttl_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	(void)context;
 	if (call_record_error(call, line, false))

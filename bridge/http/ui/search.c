@@ -58,15 +58,15 @@ static void continue_at(struct ui_names *page, struct line_word last)
 	page->names[UI_PAGE_NAMES] = last;
 }
 
-static void on_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct name_search *search = context;
-	if (line->kind == LINK_KEY) {
+	if (line->kind == REPLY_KEY) {
 		examine(call, search, line->key);
 	} else if (call_record_error(call, line, false)) {
 		call_reject(call, call->problem);
 	} else {
-		if (line->kind == LINK_MORE && search->page.n_names <= UI_PAGE_NAMES)
+		if (line->kind == REPLY_MORE && search->page.n_names <= UI_PAGE_NAMES)
 			continue_at(&search->page, line->key);
 		ui_reply_names(call, &search->page);
 	}

@@ -37,7 +37,7 @@ static void encode_row(struct json *json, const struct session_row *row)
 	json_end_object(json);
 }
 
-static void end_request(struct store_call *call, const struct session_page *page, const struct link_line *line)
+static void end_request(struct store_call *call, const struct session_page *page, const struct reply_line *line)
 {
 	(void)call_record_error(call, line, false);
 	if (--call->n_pending > 0 || call_rejected(call, call->problem))
@@ -59,23 +59,23 @@ static void add_lock(struct store_call *call, struct session_row *row, struct li
 		row->has_more_keys = true;
 }
 
-static void on_leased_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_leased_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct session_row *row = context;
-	row->has_more_keys |= line->kind == LINK_MORE;
-	if (line->kind != LINK_KEY)
+	row->has_more_keys |= line->kind == REPLY_MORE;
+	if (line->kind != REPLY_KEY)
 		end_request(call, row->page, line);
 	else if (!key_is_reserved(line->key))
 		add_lock(call, row, line->key);
 }
 
-static void on_listed_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_listed_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct listed_lock *lock = context;
-	struct link_line kept = *line;
+	struct reply_line kept = *line;
 	kept.value = key_is_reserved(line->key) ? call_keep(call, line->value) : word_of("");
 	call->encoding->add_line(&call->scratch, &lock->entry, &kept);
-	if (line->kind == LINK_KEY)
+	if (line->kind == REPLY_KEY)
 		return;
 	if (entry_is_held_by(&lock->entry, lock->row->session.id))
 		add_lock(call, lock->row, lock->entry.key);
@@ -105,13 +105,13 @@ static void request_locks(struct store_call *call, struct session_row *row)
 	}
 }
 
-static void on_session_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_session_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct session_page *page = context;
 	size_t prefix_size = strlen(call->encoding->session_prefix);
-	if (line->kind == LINK_MORE)
+	if (line->kind == REPLY_MORE)
 		page->next = arena_copy(&call->scratch, word_after(line->key, prefix_size));
-	if (line->kind != LINK_KEY) {
+	if (line->kind != REPLY_KEY) {
 		end_request(call, page, line);
 	} else if (page->n_rows < PAGE_SESSIONS) {
 		struct session_row *row = &page->rows[page->n_rows];

@@ -24,10 +24,10 @@ static void write_removal(const struct store_call *call, struct evbuffer *out, c
 
 /* Access ----------------------------------------------------------------------------------------------- */
 
-static void on_probe_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_probe_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	(void)context;
-	if (line->kind == LINK_ERROR && line_word_is(&line->key, "denied"))
+	if (line->kind == REPLY_ERROR && line_word_is(&line->key, "denied"))
 		http_reply_bool(call->http, false);
 	else if (call_record_error(call, line, false))
 		call_reject(call, call->problem);
@@ -43,13 +43,13 @@ void ui_probe_access(struct store_call *call)
 
 /* One key ---------------------------------------------------------------------------------------------- */
 
-static void on_key_committed(struct store_call *call, void *context, const struct link_line *line)
+static void on_key_committed(struct store_call *call, void *context, const struct reply_line *line)
 {
 	(void)context;
 	if (call_record_error(call, line, true))
 		call_reject(call, call->problem);
 	else
-		http_reply_bool(call->http, line->kind == LINK_OK);
+		http_reply_bool(call->http, line->kind == REPLY_OK);
 }
 
 /* Returns the transaction with its conditions. If the key must not be changed, it replies and returns NULL. */
@@ -107,17 +107,17 @@ void ui_delete_key(struct store_call *call)
 
 /* A batch of a folder ---------------------------------------------------------------------------------- */
 
-static void on_batch_committed(struct store_call *call, void *context, const struct link_line *line)
+static void on_batch_committed(struct store_call *call, void *context, const struct reply_line *line)
 {
 	(void)context;
 	if (call_record_error(call, line, true)) {
 		call_reject(call, call->problem);
-	} else if (line->kind == LINK_MISMATCH && !key_is_reserved(line->key)) {
+	} else if (line->kind == REPLY_MISMATCH && !key_is_reserved(line->key)) {
 		ui_delete_batch(call); /* The key that has changed is not part of the next attempt, so the attempts end. */
 	} else {
 		struct json json = http_json(call->http);
 		json_begin_object(&json, NULL);
-		json_u64(&json, "deleted", line->kind == LINK_OK ? call->plan.n_entries : 0);
+		json_u64(&json, "deleted", line->kind == REPLY_OK ? call->plan.n_entries : 0);
 		ui_reply_page(call, &json, ui_request_of(call)->next);
 	}
 }
@@ -138,11 +138,11 @@ static void commit_batch(struct store_call *call)
 	append_text(out, "\n");
 }
 
-static void on_batch_line(struct store_call *call, void *context, const struct link_line *line)
+static void on_batch_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct http_plan *plan = &call->plan;
 	(void)context;
-	if (line->kind == LINK_KEY) {
+	if (line->kind == REPLY_KEY) {
 		if (!key_is_reserved(line->key) && line->revision <= call->options.index && plan->n_operations < PLAN_SMALL_ENTRIES_MAX)
 			plan->operations[plan->n_operations++] =
 				(struct http_operation){.verb = VERB_GET, .key = arena_copy(&call->http->arena, line->key)};
@@ -150,7 +150,7 @@ static void on_batch_line(struct store_call *call, void *context, const struct l
 		call_reject(call, call->problem);
 	} else {
 		uint8_t end[KV_KEY_SIZE_MAX];
-		struct line_word next = line->kind == LINK_MORE ? line->key : word_of("");
+		struct line_word next = line->kind == REPLY_MORE ? line->key : word_of("");
 		if (key_is_reserved(next))
 			next = (struct line_word){end, kv_prefix_end(next.data, reserved_folder_size(next), end)};
 		ui_request_of(call)->next = arena_copy(&call->http->arena, next);

@@ -116,11 +116,11 @@ bool connection_is_unread(const struct bridge_connection *connection)
 }
 
 /* Peeks first and then reads only one line. Later lines stay in the socket, so that poll still reports them. */
-const struct link_line *connection_read(struct bridge_connection *connection)
+const struct reply_line *connection_read(struct bridge_connection *connection)
 {
 	static char line[LINE_BUFFER_SIZE];
 	static uint8_t decoded[LINE_BUFFER_SIZE];
-	static struct link_line parsed;
+	static struct reply_line parsed;
 	size_t len = 0;
 	while (len == 0 || line[len - 1] != '\n') {
 		char *at = line + len;
@@ -142,7 +142,7 @@ const struct link_line *connection_read(struct bridge_connection *connection)
 	return &parsed;
 }
 
-bool connection_is_temporary_error(const struct link_line *line)
+bool connection_is_temporary_error(const struct reply_line *line)
 {
 	return reply_line_is_error(line, LINE_E_NO_QUORUM) || reply_line_is_error(line, LINE_E_UNKNOWN) ||
 	       reply_line_is_error(line, LINE_E_BUSY);
@@ -153,11 +153,11 @@ static bool lacks_watches(struct bridge_connection *connection)
 {
 	static const char probe[] = "watch\n";
 	connection_limit(connection, PROBE_MS);
-	const struct link_line *reply = connection_write(connection, probe, strlen(probe)) ? connection_read(connection) : NULL;
+	const struct reply_line *reply = connection_write(connection, probe, strlen(probe)) ? connection_read(connection) : NULL;
 	return reply != NULL && reply_line_is_error(reply, LINE_E_UNKNOWN_COMMAND);
 }
 
-bool connection_explain(struct bridge_connection *connection, const struct link_line *error, struct fixed_string *ret)
+bool connection_explain(struct bridge_connection *connection, const struct reply_line *error, struct fixed_string *ret)
 {
 	/* Old members also cause unknown_command. An old bridge may also reply bad_request, because it counts the words before it looks up
 	 * the command. So the code alone does not show the cause. */

@@ -42,16 +42,16 @@ bool connection_write(struct bridge_connection *connection, const char *line, si
 /* Sends `command` unchanged, and then the key and the value, which are quoted where necessary. The value may be NULL. */
 bool connection_send(struct bridge_connection *connection, const char *command, const char *key, const char *value);
 /* Reads and parses the next line. The result and connection->last_line are valid until the next read of any connection. A NUL
- * follows the text of a LINK_ERROR or LINK_STUCK line. */
-const struct link_line *connection_read(struct bridge_connection *connection);
+ * follows the text of a REPLY_ERROR or REPLY_STUCK line. */
+const struct reply_line *connection_read(struct bridge_connection *connection);
 /* Call this after a failure. True means that the bridge stopped before it read the request, so nothing was executed. */
 bool connection_is_unread(const struct bridge_connection *connection);
 
 /* Returns true if a retry may succeed: the cluster has no leader, the bridge is busy, or the bridge is stopping. */
-bool connection_is_temporary_error(const struct link_line *line);
+bool connection_is_temporary_error(const struct reply_line *line);
 /* Sets *ret to the text to show for the error of a `hold` or `watch`. Returns true if the cause is a bridge before version 0.3, which lacks
  * these requests. The function may send another request to find that out, so the error's line is invalid afterwards. */
-bool connection_explain(struct bridge_connection *connection, const struct link_line *error, struct fixed_string *ret);
+bool connection_explain(struct bridge_connection *connection, const struct reply_line *error, struct fixed_string *ret);
 
 #define CONNECTION_RETRY_US 200000u
 

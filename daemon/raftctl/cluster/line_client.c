@@ -26,7 +26,7 @@ static int report_no_reply(const struct line_client *client)
 			client->may_write ? ". A change may or may not have taken effect, so check before you retry it" : "");
 }
 
-static enum ctl_exit exit_code_of(const struct link_line *error)
+static enum ctl_exit exit_code_of(const struct reply_line *error)
 {
 	if (reply_line_is_error(error, LINE_E_BAD_REQUEST) || reply_line_is_error(error, LINE_E_TOO_BIG))
 		return CTL_USAGE;
@@ -35,9 +35,9 @@ static enum ctl_exit exit_code_of(const struct link_line *error)
 	return connection_is_temporary_error(error) ? CTL_TIMEOUT : CTL_FAILED;
 }
 
-int line_client_report(const struct line_client *client, const struct link_line *line)
+int line_client_report(const struct line_client *client, const struct reply_line *line)
 {
-	if (line->kind != LINK_ERROR)
+	if (line->kind != REPLY_ERROR)
 		return ctl_fail(CTL_FAILED, "the bridge sent a reply that this version of raftctl cannot read");
 	if (client->deleted > 0)
 		return ctl_fail(CTL_TIMEOUT,
@@ -53,17 +53,17 @@ int line_client_report(const struct line_client *client, const struct link_line 
 	return ctl_fail(exit_code_of(line), "%.*s", (int)line->value.size, (const char *)line->value.data);
 }
 
-const struct link_line *line_client_give_up(struct line_client *client, int code)
+const struct reply_line *line_client_give_up(struct line_client *client, int code)
 {
 	client->exit_code = code;
 	return NULL;
 }
 
-const struct link_line *line_client_read_next(struct line_client *client)
+const struct reply_line *line_client_read_next(struct line_client *client)
 {
 	struct buffer *unread_lines = &client->unread_lines;
 	if (client->ctl->asks_bridge) {
-		const struct link_line *line = connection_read(&client->connection);
+		const struct reply_line *line = connection_read(&client->connection);
 		return line != NULL ? line : line_client_give_up(client, report_no_reply(client));
 	}
 	uint8_t *end = unread_lines->len > 0 ? memchr(unread_lines->bytes + unread_lines->at, '\n', unread_lines->len) : NULL;
@@ -79,14 +79,14 @@ const struct link_line *line_client_read_next(struct line_client *client)
 
 /* Sends the request to the bridge. If the bridge stops before it has read the request, the request is sent again to the restarted
  * bridge. */
-static const struct link_line *ask_bridge(struct line_client *client, const struct file_text *request)
+static const struct reply_line *ask_bridge(struct line_client *client, const struct file_text *request)
 {
 	const struct ctl_options *options = &client->ctl->options;
 	uint64_t end_us = ctl_deadline_us(client->ctl);
 	/* Without a bridge, `status` fails with CTL_FAILED. CTL_UNREACHABLE would claim that no member replies, although no member was
 	 * asked. */
 	enum ctl_exit without_bridge = strcmp(client->ctl->command, "status") == 0 ? CTL_FAILED : CTL_UNREACHABLE;
-	const struct link_line *line;
+	const struct reply_line *line;
 	/* The connection is reused, because an application at its limit might get no other. Any input means that it is no longer usable. */
 	if (!connection_is_silent(&client->connection, 0))
 		connection_close(&client->connection);
@@ -122,7 +122,7 @@ static void parse_request(struct line_client *client, const struct file_text *re
 		client->protocol.codec.read(&client->codec_state, (uint8_t *)request->bytes, request->len, ret) == CODEC_CALL;
 }
 
-static const struct link_line *ask_engine(struct line_client *client, const struct file_text *request)
+static const struct reply_line *ask_engine(struct line_client *client, const struct file_text *request)
 {
 	struct ctl *ctl = client->ctl;
 	struct codec_input input;
@@ -138,12 +138,12 @@ static const struct link_line *ask_engine(struct line_client *client, const stru
 	return code == CTL_OK ? line_client_read_next(client) : line_client_give_up(client, code);
 }
 
-const struct link_line *line_client_ask(struct line_client *client, const struct file_text *request)
+const struct reply_line *line_client_ask(struct line_client *client, const struct file_text *request)
 {
 	if (!client->ctl->asks_bridge)
 		return ask_engine(client, request);
-	const struct link_line *line = ask_bridge(client, request);
-	if (line != NULL && line->kind == LINK_ERROR)
+	const struct reply_line *line = ask_bridge(client, request);
+	if (line != NULL && line->kind == REPLY_ERROR)
 		parse_request(client, request, &(struct codec_input){0});
 	return line;
 }

@@ -22,7 +22,7 @@ struct line_client {
 	struct codec_state codec_state;
 	struct pool pool;
 	struct buffer unread_lines;
-	struct link_line parsed;
+	struct reply_line parsed;
 	bool has_connected;
 
 	/* These fields come from the engine's last reply. */
@@ -35,12 +35,12 @@ void line_client_fini(struct line_client *client);
 
 /* These two return the first and the next line of the reply, which may be an ERR line and is valid until the next call. Without a line,
  * they print why, set client->exit_code and return NULL. */
-const struct link_line *line_client_ask(struct line_client *client, const struct file_text *request);
-const struct link_line *line_client_read_next(struct line_client *client);
+const struct reply_line *line_client_ask(struct line_client *client, const struct file_text *request);
+const struct reply_line *line_client_read_next(struct line_client *client);
 
 /* Prints the error and returns its exit status. Any other line is reported as a reply that raftctl cannot read. */
-int line_client_report(const struct line_client *client, const struct link_line *line);
+int line_client_report(const struct line_client *client, const struct reply_line *line);
 /* Sets client->exit_code and returns NULL. */
-const struct link_line *line_client_give_up(struct line_client *client, int code);
+const struct reply_line *line_client_give_up(struct line_client *client, int code);
 
 #endif

@@ -264,12 +264,12 @@ static void print_ttl(const struct ctl *ctl, uint64_t revision, bool has_ttl, ui
 	}
 }
 
-static int fail_with(enum ctl_exit code, const struct link_line *error)
+static int fail_with(enum ctl_exit code, const struct reply_line *error)
 {
 	return ctl_fail(code, "%.*s", (int)error->value.size, (const char *)error->value.data);
 }
 
-static int reject_operations(const struct ctl *ctl, const struct link_line *error)
+static int reject_operations(const struct ctl *ctl, const struct reply_line *error)
 {
 	const char *first = ctl->arguments[0];
 	if (begins(first, "if ") || begins(first, "equal ") || begins(first, "get ") || begins(first, "put ") || begins(first, "delete "))
@@ -281,7 +281,7 @@ static int reject_operations(const struct ctl *ctl, const struct link_line *erro
 }
 
 /* The parser and the store reject an operation with the same codes. If the request is well-formed, the error comes from the store. */
-static bool is_aborted(const struct key_value_client *client, const struct link_line *error)
+static bool is_aborted(const struct key_value_client *client, const struct reply_line *error)
 {
 	bool has_code = reply_line_is_error(error, LINE_E_BAD_REQUEST) || reply_line_is_error(error, LINE_E_TOO_BIG);
 	bool names_operation = reply_line_next_step(error, &(size_t){0}) != 0;
@@ -289,7 +289,7 @@ static bool is_aborted(const struct key_value_client *client, const struct link_
 }
 
 /* Reports a transaction that the store has rejected, because it could not complete one of the operations. */
-static int report_aborted(const struct ctl *ctl, const struct link_line *error)
+static int report_aborted(const struct ctl *ctl, const struct reply_line *error)
 {
 	if (ctl->options.json) {
 		struct json json = ctl_json_begin();
@@ -337,13 +337,13 @@ static void format_request(const struct key_value_client *client, struct file_te
 }
 
 /* Sends the request and returns the first line of the reply. After an error it sets client->line.exit_code and returns NULL. */
-static const struct link_line *ask(struct key_value_client *client)
+static const struct reply_line *ask(struct key_value_client *client)
 {
 	struct file_text request;
 	format_request(client, &request);
-	const struct link_line *line = line_client_ask(&client->line, &request);
+	const struct reply_line *line = line_client_ask(&client->line, &request);
 	free(request.bytes);
-	if (line == NULL || line->kind != LINK_ERROR || reply_line_is_error(line, LINE_E_PARTIAL))
+	if (line == NULL || line->kind != REPLY_ERROR || reply_line_is_error(line, LINE_E_PARTIAL))
 		return line;
 	if (is_aborted(client, line))
 		return line_client_give_up(&client->line, report_aborted(client->ctl, line));
@@ -354,7 +354,7 @@ static const struct link_line *ask(struct key_value_client *client)
 
 /* Printing the reply --------------------------------------------------------------------------------- */
 
-static struct kv_item item_of(const struct link_line *line)
+static struct kv_item item_of(const struct reply_line *line)
 {
 	return (struct kv_item){.key = line->key.data,
 				.key_size = (uint16_t)line->key.size,
@@ -366,7 +366,7 @@ static struct kv_item item_of(const struct link_line *line)
 				.lease_left_ms = line->details.lease_left_ms};
 }
 
-static void print_key(struct key_value_client *client, const char *tag, const struct link_line *line)
+static void print_key(struct key_value_client *client, const char *tag, const struct reply_line *line)
 {
 	const struct kv_item item = item_of(line);
 	print_item(client, tag, &item);
@@ -384,9 +384,9 @@ static void mention_lease(struct key_value_client *client)
 	(void)fputc('\n', file);
 	file_text_close(file);
 	(void)fflush(stdout); /* The note follows the TTL also in a pipe. raftctl checks stdout before it exits. */
-	const struct link_line *line = line_client_ask(&client->line, &request);
+	const struct reply_line *line = line_client_ask(&client->line, &request);
 	free(request.bytes);
-	if (line == NULL || line->kind != LINK_KEY)
+	if (line == NULL || line->kind != REPLY_KEY)
 		return;
 	const struct kv_details *details = &line->details;
 	if (details->lease == 0 || details->attributes.attachment == KV_ATTACH_DETACH)
@@ -401,24 +401,24 @@ static void mention_lease(struct key_value_client *client)
 static int print_single(struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
-	const struct link_line *line = ask(client);
+	const struct reply_line *line = ask(client);
 	if (line == NULL)
 		return client->line.exit_code;
-	if (line->kind == LINK_NOT_FOUND)
+	if (line->kind == REPLY_NOT_FOUND)
 		return ctl_fail(CTL_NEGATIVE, "not found: %s", ctl->arguments[0]);
-	if (line->kind == LINK_KEY) {
+	if (line->kind == REPLY_KEY) {
 		print_key(client, "", line);
-	} else if (line->kind == LINK_VALUE) {
+	} else if (line->kind == REPLY_VALUE) {
 		struct kv_item item = item_of(line);
 		item.key = (const uint8_t *)ctl->arguments[0];
 		item.key_size = (uint16_t)strlen(ctl->arguments[0]);
 		print_value(client, &item);
-	} else if (line->kind == LINK_COUNT) {
+	} else if (line->kind == REPLY_COUNT) {
 		printf(ctl->options.json ? "{\"count\":%" PRIu64 "}\n" : "%" PRIu64 "\n", line->number);
-	} else if (line->kind == LINK_TTL) {
+	} else if (line->kind == REPLY_TTL) {
 		print_ttl(ctl, line->revision, line->number != KV_LEASE_ENDLESS, line->number);
 		mention_lease(client);
-	} else if (line->kind == LINK_OK) {
+	} else if (line->kind == REPLY_OK) {
 		printf(ctl->options.json ? "{\"revision\":%" PRIu64 "}\n" : "OK %" PRIu64 "\n", line->revision);
 	} else {
 		return line_client_report(&client->line, line);
@@ -427,22 +427,22 @@ static int print_single(struct key_value_client *client)
 }
 
 /* Prints the keys of a reply that begins with this line. Returns the first line after them, or NULL as line_client_read_next does. */
-static const struct link_line *print_keys(struct key_value_client *client, const char *tag, const struct link_line *line)
+static const struct reply_line *print_keys(struct key_value_client *client, const char *tag, const struct reply_line *line)
 {
-	for (; line != NULL && line->kind == LINK_KEY; line = line_client_read_next(&client->line))
+	for (; line != NULL && line->kind == REPLY_KEY; line = line_client_read_next(&client->line))
 		print_key(client, tag, line);
 	return line;
 }
 
 /* Prints the first page, which begins with this line, and then asks for the further pages. */
-static int print_pages(struct key_value_client *client, const struct link_line *line)
+static int print_pages(struct key_value_client *client, const struct reply_line *line)
 {
 	for (;; line = ask(client)) {
 		line = print_keys(client, client->ctl->options.revisions ? "" : NULL, line);
 		if (line == NULL)
 			return client->line.exit_code;
-		if (line->kind != LINK_MORE)
-			return line->kind == LINK_OK ? CTL_OK : line_client_report(&client->line, line);
+		if (line->kind != REPLY_MORE)
+			return line->kind == REPLY_OK ? CTL_OK : line_client_report(&client->line, line);
 		memcpy(client->last_key, line->key.data, line->key.size);
 		client->last_key_size = line->key.size;
 	}
@@ -451,7 +451,7 @@ static int print_pages(struct key_value_client *client, const struct link_line *
 /* After a failure, the list ends visibly incomplete. */
 static int print_range(struct key_value_client *client)
 {
-	const struct link_line *line = ask(client);
+	const struct reply_line *line = ask(client);
 	if (!client->ctl->asks_bridge && !client->line.has_connected)
 		return client->line.exit_code; /* The request failed before any member was asked. */
 	if (client->ctl->options.json)
@@ -483,8 +483,8 @@ static int print_deletable(struct key_value_client *client)
 static int print_status(struct key_value_client *client)
 {
 	bool has_leader = false, has_reply = false;
-	const struct link_line *line = ask(client);
-	for (; line != NULL && line->kind == LINK_MEMBER; line = line_client_read_next(&client->line)) {
+	const struct reply_line *line = ask(client);
+	for (; line != NULL && line->kind == REPLY_MEMBER; line = line_client_read_next(&client->line)) {
 		has_leader |= line_word_is(&line->value, "leader");
 		has_reply |= !line_word_is(&line->value, "silent") && !line_word_is(&line->value, "unreachable");
 		puts(client->line.connection.last_line);
@@ -497,7 +497,7 @@ static int print_status(struct key_value_client *client)
 /* txn ------------------------------------------------------------------------------------------------------- */
 
 /* Adds the numbers of the operations that were not executed. */
-static void write_left_out(struct json *json, const struct link_line *error)
+static void write_left_out(struct json *json, const struct reply_line *error)
 {
 	size_t at = 0;
 	json_begin_array(json, "left_out");
@@ -507,7 +507,7 @@ static void write_left_out(struct json *json, const struct link_line *error)
 }
 
 /* Prints the key whose condition has failed. */
-static int print_mismatch(struct key_value_client *client, const struct link_line *line)
+static int print_mismatch(struct key_value_client *client, const struct reply_line *line)
 {
 	const struct kv_item item = item_of(line);
 	if (!client->ctl->options.json) {
@@ -523,12 +523,12 @@ static int print_mismatch(struct key_value_client *client, const struct link_lin
 }
 
 /* Prints the last line of a transaction's reply. `keys` holds the JSON array elements for the keys that were read. */
-static int print_end(struct key_value_client *client, const struct link_line *line, const struct file_text *keys)
+static int print_end(struct key_value_client *client, const struct reply_line *line, const struct file_text *keys)
 {
-	bool done = line->kind == LINK_OK;
+	bool done = line->kind == REPLY_OK;
 	uint64_t revision = done ? line->revision : client->line.revision;
 	if (!done && !reply_line_is_error(line, LINE_E_PARTIAL))
-		return line->kind == LINK_MISMATCH ? print_mismatch(client, line) : line_client_report(&client->line, line);
+		return line->kind == REPLY_MISMATCH ? print_mismatch(client, line) : line_client_report(&client->line, line);
 	if (client->ctl->options.json) {
 		struct json json = ctl_json_begin();
 		json_bool(&json, "done", done);
@@ -551,7 +551,7 @@ static int print_transaction(struct key_value_client *client)
 {
 	struct file_text keys;
 	client->json.file = file_text_open(&keys);
-	const struct link_line *line = print_keys(client, "KEY ", ask(client));
+	const struct reply_line *line = print_keys(client, "KEY ", ask(client));
 	file_text_close(client->json.file);
 	int code = line != NULL ? print_end(client, line, &keys) : client->line.exit_code;
 	free(keys.bytes);

@@ -26,7 +26,7 @@ struct lease_client {
 	uint64_t n_printed;
 	bool outlasts_full_disks; /* A full disk counts as a timeout, after which the request is repeated. */
 	void *names;		  /* a tree of struct lease_name, for tsearch */
-	struct link_line reply;	  /* This is the line that was read last. */
+	struct reply_line reply;  /* This is the line that was read last. */
 };
 
 struct lease_name {
@@ -48,25 +48,26 @@ static int no_lease(const struct lease_client *client)
 			quote_argument(client, 0).text);
 }
 
-static int accept_reply(struct lease_client *client, const struct link_line *line)
+static int accept_reply(struct lease_client *client, const struct reply_line *line)
 {
 	if (line == NULL)
 		return client->line.exit_code;
-	if (line->kind == LINK_ERROR || line->kind == LINK_UNREADABLE) {
+	if (line->kind == REPLY_ERROR || line->kind == REPLY_UNREADABLE) {
 		int code = line_client_report(&client->line, line);
 		return client->outlasts_full_disks && reply_line_is_error(line, LINE_E_DISK_FULL) ? CTL_TIMEOUT : code;
 	}
 	client->reply = *line;
-	return line->kind == LINK_NOT_FOUND ? no_lease(client) : CTL_OK;
+	return line->kind == REPLY_NOT_FOUND ? no_lease(client) : CTL_OK;
 }
 
 /* Sends the request, and returns the first line of its reply. If the previous reply was a page with MORE, it asks for the next page. */
-static const struct link_line *send_request(struct lease_client *client, const char *command, const char *const *arguments, int n_arguments)
+static const struct reply_line *send_request(struct lease_client *client, const char *command, const char *const *arguments,
+					     int n_arguments)
 {
 	struct file_text request;
 	FILE *file = file_text_open(&request);
 	(void)fputs(command, file);
-	if (client->reply.kind == LINK_MORE) {
+	if (client->reply.kind == REPLY_MORE) {
 		(void)fputs(" -a", file);
 		ctl_add_word(file, client->reply.key.data, client->reply.key.size);
 	}
@@ -75,8 +76,8 @@ static const struct link_line *send_request(struct lease_client *client, const c
 		ctl_add_word(file, arguments[k], strlen(arguments[k]));
 	(void)fputc('\n', file);
 	file_text_close(file);
-	client->reply = (struct link_line){0};
-	const struct link_line *line = line_client_ask(&client->line, &request);
+	client->reply = (struct reply_line){0};
+	const struct reply_line *line = line_client_ask(&client->line, &request);
 	free(request.bytes);
 	return line;
 }
@@ -94,10 +95,10 @@ static int for_each(struct lease_client *client, const char *command, const char
 	int code;
 	do {
 		code = accept_reply(client, send_request(client, command, &argument, 1));
-		while (code == CTL_OK && client->reply.kind == LINK_KEY && (code = visit(client)) == CTL_OK)
+		while (code == CTL_OK && client->reply.kind == REPLY_KEY && (code = visit(client)) == CTL_OK)
 			code = accept_reply(client, line_client_read_next(&client->line));
-	} while (code == CTL_OK && client->reply.kind == LINK_MORE);
-	return code != CTL_OK || client->reply.kind == LINK_OK ? code : line_client_report(&client->line, &client->reply);
+	} while (code == CTL_OK && client->reply.kind == REPLY_MORE);
+	return code != CTL_OK || client->reply.kind == REPLY_OK ? code : line_client_report(&client->line, &client->reply);
 }
 
 /* Output ----------------------------------------------------------------------------------------------- */
@@ -149,10 +150,10 @@ static int run_change(struct lease_client *client, const char *command)
 	int code = ask(client, command);
 	if (code != CTL_OK)
 		return code;
-	if (client->reply.kind == LINK_MISMATCH)
+	if (client->reply.kind == REPLY_MISMATCH)
 		return ctl_fail(CTL_NEGATIVE, "%s exists already, as a lease or as a key. Choose another name",
 				quote_argument(client, 0).text);
-	if (client->reply.kind == LINK_HELD)
+	if (client->reply.kind == REPLY_HELD)
 		return ctl_fail(CTL_HELD, "%s exists, and this lease does not hold it. See 'raftctl locks'",
 				quote_argument(client, 1).text);
 	printf(ctl->options.json ? "{\"revision\":%" PRIu64 "}\n" : "OK %" PRIu64 "\n", client->reply.revision);
@@ -367,7 +368,7 @@ static int print_lock(struct lease_client *client)
 static void mention_old_sessions(struct lease_client *client)
 {
 	const char *folder = kv_http_folder_name(KV_HTTP_SESSION);
-	const struct link_line *reply = send_request(client, "inspect", &folder, 1);
+	const struct reply_line *reply = send_request(client, "inspect", &folder, 1);
 	(void)fflush(stdout); /* The note follows the table also in a pipe. raftctl checks stdout before it exits. */
 	if (reply != NULL && reply_line_is_error(reply, LINE_E_UNKNOWN_COMMAND))
 		ctl_note("the locks of HTTP sessions are not listed until 'raftctl upgrade-http' has converted them");

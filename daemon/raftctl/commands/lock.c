@@ -51,7 +51,7 @@ struct lock {
 /* Acquiring the lock ----------------------------------------------------------------------------------- */
 
 /* Sends the request with the key, and returns the reply. Returns NULL if the connection is broken. */
-static const struct link_line *ask(struct lock *lock, const char *request)
+static const struct reply_line *ask(struct lock *lock, const char *request)
 {
 	return connection_send(&lock->connection, request, lock->key, NULL) ? connection_read(&lock->connection) : NULL;
 }
@@ -61,7 +61,7 @@ static const struct link_line *ask(struct lock *lock, const char *request)
 static bool probe_cluster(struct lock *lock)
 {
 	struct bridge_connection probe = {.fd = -1};
-	const struct link_line *reply = NULL;
+	const struct reply_line *reply = NULL;
 	if (connection_open(&probe, &lock->ctl->options)) {
 		connection_limit(&probe, lock->ctl->options.timeout_ms);
 		reply = connection_send(&probe, "get", lock->key, NULL) ? connection_read(&probe) : NULL;
@@ -92,9 +92,9 @@ static bool await_reply(struct lock *lock)
 
 /* Tries once to acquire the lock. Returns CTL_OK, CTL_HELD if another client holds it, CTL_UNREACHABLE if a retry may help, or
  * CTL_FAILED. It sets *ret_reply if the bridge has replied. */
-static int try_acquire(struct lock *lock, const char *wait, const struct link_line **ret_reply)
+static int try_acquire(struct lock *lock, const char *wait, const struct reply_line **ret_reply)
 {
-	const struct link_line *reply;
+	const struct reply_line *reply;
 	char request[64];
 	if (!connection_open(&lock->connection, &lock->ctl->options))
 		return CTL_UNREACHABLE;
@@ -106,16 +106,16 @@ static int try_acquire(struct lock *lock, const char *wait, const struct link_li
 		return CTL_UNREACHABLE;
 	}
 	*ret_reply = reply;
-	if (reply->kind == LINK_OK) {
+	if (reply->kind == REPLY_OK) {
 		lock->token = reply->revision;
 		return CTL_OK;
 	}
-	if (reply->kind == LINK_HELD)
+	if (reply->kind == REPLY_HELD)
 		return CTL_HELD;
 	return connection_is_temporary_error(reply) ? CTL_UNREACHABLE : CTL_FAILED;
 }
 
-static int report_rejection(struct lock *lock, const struct link_line *error)
+static int report_rejection(struct lock *lock, const struct reply_line *error)
 {
 	struct fixed_string cause;
 	(void)connection_explain(&lock->connection, error, &cause);
@@ -130,7 +130,7 @@ static int acquire(struct lock *lock)
 	uint8_t deadline;
 	uint64_t time = 0;
 	bool waits = wait == NULL, wait_reported = false;
-	const struct link_line *reply = NULL;
+	const struct reply_line *reply = NULL;
 	int code;
 	if (wait != NULL && strspn(wait, "0") == strlen(wait))
 		wait = NULL;
@@ -183,9 +183,9 @@ static int ms_until(uint64_t end_ms)
 	return end_ms > now_ms ? (int)(end_ms - now_ms) : 0;
 }
 
-static bool shows_token(const struct lock *lock, const struct link_line *reply)
+static bool shows_token(const struct lock *lock, const struct reply_line *reply)
 {
-	return reply->kind == LINK_VALUE && reply->revision == lock->token;
+	return reply->kind == REPLY_VALUE && reply->revision == lock->token;
 }
 
 /* Checks that raftctl still holds the lock before the job starts. The reply to `hold` may be outdated, because the bridge or raftctl may
@@ -194,7 +194,7 @@ static int confirm_first(struct lock *lock)
 {
 	lock->confirmed_ms = lock->last_read_sent_ms = clock_ms(CLOCK_BOOTTIME);
 	connection_limit(&lock->connection, TERM_AFTER_MS);
-	const struct link_line *reply = ask(lock, "get");
+	const struct reply_line *reply = ask(lock, "get");
 	connection_limit(&lock->connection, 0);
 	if (reply != NULL && shows_token(lock, reply))
 		return CTL_OK;
@@ -224,14 +224,14 @@ static bool reacquire(struct lock *lock, uint64_t end_ms)
 		job_guard(&lock->job, lock->connection.fd);
 		/* The wait needs a limit, because the bridge replies late if it cannot reach a quorum. */
 		connection_limit(&lock->connection, (uint64_t)ms_until(end_ms) + 1);
-		const struct link_line *reply = ask(lock, "get");
+		const struct reply_line *reply = ask(lock, "get");
 		if (reply == NULL) {
 			connection_close(&lock->connection);
 			continue;
 		}
-		if (reply->kind == LINK_NOT_FOUND || (reply->kind == LINK_VALUE && !shows_token(lock, reply)))
+		if (reply->kind == REPLY_NOT_FOUND || (reply->kind == REPLY_VALUE && !shows_token(lock, reply)))
 			return false;
-		if (reply->kind == LINK_VALUE && try_acquire(lock, NULL, &reply) == CTL_OK) {
+		if (reply->kind == REPLY_VALUE && try_acquire(lock, NULL, &reply) == CTL_OK) {
 			connection_limit(&lock->connection, 0);
 			send_read(lock); /* only a read extends the job's deadlines */
 			return true;
@@ -331,7 +331,7 @@ static int keep_lock(struct lock *lock)
 		}
 		if (polls[1].revents == 0)
 			continue;
-		const struct link_line *line = connection_read(&lock->connection);
+		const struct reply_line *line = connection_read(&lock->connection);
 		if (line == NULL) {
 			if (outlive_bridge(lock, &code))
 				continue;

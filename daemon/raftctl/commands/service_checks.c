@@ -21,12 +21,12 @@ static const char *ask_bridge(const struct ctl *ctl, bool *ret_has_old_gateway)
 	if (!connection_open(&connection, &ctl->options))
 		return NULL;
 	connection_limit(&connection, ctl_local_wait_ms(ctl));
-	const struct link_line *reply = connection_write(&connection, request, strlen(request)) ? connection_read(&connection) : NULL;
+	const struct reply_line *reply = connection_write(&connection, request, strlen(request)) ? connection_read(&connection) : NULL;
 	connection_close(&connection);
 	if (reply == NULL)
 		return connection.last_errno == EAGAIN ? "it does not reply; see 'systemctl status raft-bridge'" : NULL;
-	*ret_has_old_gateway = reply->kind == LINK_REPORTED && line_word_is(&reply->value, "old_gateway");
-	return reply->kind == LINK_STUCK ? (const char *)reply->value.data : NULL;
+	*ret_has_old_gateway = reply->kind == REPLY_REPORTED && line_word_is(&reply->value, "old_gateway");
+	return reply->kind == REPLY_STUCK ? (const char *)reply->value.data : NULL;
 }
 
 bool service_report(const struct ctl *ctl, const struct survey *survey, struct json *json)

@@ -38,7 +38,7 @@ static void report_key(struct session_report *report, struct line_word key, cons
 	puts(" even if its client has died; 'raftctl locks' lists all locks");
 }
 
-static const struct link_line *request_page(struct line_client *client, struct line_word after)
+static const struct reply_line *request_page(struct line_client *client, struct line_word after)
 {
 	struct file_text request;
 	FILE *file = file_text_open(&request);
@@ -49,7 +49,7 @@ static const struct link_line *request_page(struct line_client *client, struct l
 	}
 	(void)fputs(" \"\"\n", file);
 	file_text_close(file);
-	const struct link_line *line = line_client_ask(client, &request);
+	const struct reply_line *line = line_client_ask(client, &request);
 	free(request.bytes);
 	return line;
 }
@@ -62,16 +62,16 @@ void sessions_report(struct ctl *ctl, const struct survey *survey, struct json *
 	struct session_report report = {.json = json};
 	struct line_client client;
 	line_client_init(&client, ctl, false);
-	const struct link_line *line = request_page(&client, (struct line_word){0});
-	while (line != NULL && (line->kind == LINK_KEY || line->kind == LINK_MORE)) {
-		if (line->kind == LINK_KEY) {
+	const struct reply_line *line = request_page(&client, (struct line_word){0});
+	while (line != NULL && (line->kind == REPLY_KEY || line->kind == REPLY_MORE)) {
+		if (line->kind == REPLY_KEY) {
 			report_key(&report, line->key, &line->details);
 			line = line_client_read_next(&client);
 		} else {
 			line = request_page(&client, line->key);
 		}
 	}
-	const bool is_complete = line != NULL && line->kind == LINK_OK;
+	const bool is_complete = line != NULL && line->kind == REPLY_OK;
 	line_client_fini(&client);
 	if (!is_complete)
 		ctl_warn_unread(survey->leader->id, "sessions");

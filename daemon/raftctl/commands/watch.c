@@ -31,7 +31,7 @@ static void wait_for(struct watch_command *changes, const char *whom, const char
 	changes->wait_reported = true;
 }
 
-static const struct link_line *read_line(struct watch_command *changes)
+static const struct reply_line *read_line(struct watch_command *changes)
 {
 	if (connection_is_silent(&changes->connection, SILENCE_MS))
 		wait_for(changes, "cluster", "the bridge hangs or has not reached a quorum for 10 s, so changes may arrive late");
@@ -39,34 +39,34 @@ static const struct link_line *read_line(struct watch_command *changes)
 }
 
 /* Returns NULL if the line does not belong in a watch. */
-static const char *event_name(const struct link_line *line)
+static const char *event_name(const struct reply_line *line)
 {
-	if (line->kind == LINK_DELETE)
+	if (line->kind == REPLY_DELETE)
 		return line->has_expired ? "expire" : "delete";
-	if (line->kind == LINK_PUT)
+	if (line->kind == REPLY_PUT)
 		return "put";
-	return line->kind == LINK_AT ? "at" : NULL;
+	return line->kind == REPLY_AT ? "at" : NULL;
 }
 
-static void print_json(const struct link_line *line)
+static void print_json(const struct reply_line *line)
 {
 	struct json json = ctl_json_begin();
 	json_string(&json, "event", event_name(line));
-	if (line->kind != LINK_AT)
+	if (line->kind != REPLY_AT)
 		json_bytes(&json, "key", line->key.data, line->key.size);
 	json_u64(&json, "revision", line->revision);
-	if (line->kind == LINK_PUT)
+	if (line->kind == REPLY_PUT)
 		json_bytes(&json, "value", line->value.data, line->value.size);
-	else if (line->kind == LINK_DELETE)
+	else if (line->kind == REPLY_DELETE)
 		json_null(&json, "value");
 	ctl_json_end(&json);
 }
 
-static void print_line(const struct watch_command *changes, const struct link_line *line)
+static void print_line(const struct watch_command *changes, const struct reply_line *line)
 {
 	if (changes->as_json)
 		print_json(line);
-	else if (line->kind == LINK_AT) /* The last position may be one that print_end has made up, so it is formatted here. */
+	else if (line->kind == REPLY_AT) /* The last position may be one that print_end has made up, so it is formatted here. */
 		printf("AT %llu\n", (unsigned long long)line->revision);
 	else
 		puts(changes->connection.last_line);
@@ -74,15 +74,15 @@ static void print_line(const struct watch_command *changes, const struct link_li
 
 /* Handles a line that arrives after --count changes were printed. The remaining changes of the last transaction are still printed,
  * because a later watch cannot resume in the middle of a transaction. Returns true after it has printed the final "AT REVISION" line. */
-static bool print_end(const struct watch_command *changes, const struct link_line *line)
+static bool print_end(const struct watch_command *changes, const struct reply_line *line)
 {
-	const struct link_line position = {.kind = LINK_AT, .revision = changes->last_printed_revision};
-	bool belongs = line->kind != LINK_AT && line->revision == changes->last_printed_revision;
-	print_line(changes, line->kind == LINK_AT || belongs ? line : &position);
+	const struct reply_line position = {.kind = REPLY_AT, .revision = changes->last_printed_revision};
+	bool belongs = line->kind != REPLY_AT && line->revision == changes->last_printed_revision;
+	print_line(changes, line->kind == REPLY_AT || belongs ? line : &position);
 	return !belongs;
 }
 
-static int report_error(struct watch_command *changes, const char *prefix, const struct link_line *error)
+static int report_error(struct watch_command *changes, const char *prefix, const struct reply_line *error)
 {
 	struct fixed_string cause;
 	bool is_bad_request = reply_line_is_error(error, LINE_E_BAD_REQUEST);
@@ -95,14 +95,14 @@ static int print_lines(struct watch_command *changes, const struct ctl *ctl)
 {
 	const char *prefix = ctl->arguments[0];
 	bool is_complete = false;
-	for (const struct link_line *line; (line = read_line(changes)) != NULL;) {
+	for (const struct reply_line *line; (line = read_line(changes)) != NULL;) {
 		/* A stopping bridge ends the watch with "OK REVISION". raftctl then reconnects and continues from the last position. */
 		bool is_temporary = connection_is_temporary_error(line);
 		if (is_temporary && !is_complete)
 			wait_for(changes, "members", changes->connection.last_line);
-		if (is_temporary || line->kind == LINK_OK)
+		if (is_temporary || line->kind == REPLY_OK)
 			break;
-		if (line->kind == LINK_ERROR)
+		if (line->kind == REPLY_ERROR)
 			return report_error(changes, prefix, line);
 		if (event_name(line) == NULL)
 			return ctl_fail(CTL_FAILED, "the bridge sent a change that this version of raftctl cannot read");
@@ -116,7 +116,7 @@ static int print_lines(struct watch_command *changes, const struct ctl *ctl)
 		if (ends)
 			return CTL_OK;
 		changes->wait_reported = false;
-		if (line->kind == LINK_AT) {
+		if (line->kind == REPLY_AT) {
 			(void)snprintf(changes->position, sizeof changes->position, "%llu", (unsigned long long)line->revision);
 		} else {
 			changes->n_printed++;

@@ -18,18 +18,18 @@ static bool is_lock_or_leased(const struct kv_details *details)
 }
 
 /* Applies a position or a change. Returns false for any other line. */
-static bool apply(struct prefix_watch *watch, const struct link_line *line)
+static bool apply(struct prefix_watch *watch, const struct reply_line *line)
 {
 	const struct line_word key = line->key, value = line->value;
-	if (line->kind == LINK_AT) {
+	if (line->kind == REPLY_AT) {
 		watch->state = PREFIX_WATCH_FOLLOWING;
 		watch->revision = line->revision;
 		return true;
 	}
-	if ((line->kind != LINK_PUT && line->kind != LINK_DELETE) || key.size < strlen(watch->prefix))
+	if ((line->kind != REPLY_PUT && line->kind != REPLY_DELETE) || key.size < strlen(watch->prefix))
 		return false;
 	const struct line_word name = word_after(key, strlen(watch->prefix));
-	if (line->kind == LINK_DELETE) {
+	if (line->kind == REPLY_DELETE) {
 		sync_keys_delete(&watch->keys, name);
 		return true;
 	}
@@ -42,20 +42,20 @@ static bool apply(struct prefix_watch *watch, const struct link_line *line)
 	return true;
 }
 
-static int receive(struct prefix_watch *watch, const struct link_line *line, struct sync_problem *problem)
+static int receive(struct prefix_watch *watch, const struct reply_line *line, struct sync_problem *problem)
 {
-	if (line->kind == LINK_ERROR) {
+	if (line->kind == REPLY_ERROR) {
 		bool is_temporary = connection_is_temporary_error(line) || reply_line_is_error(line, LINE_E_COMPACTED);
 		struct fixed_string cause;
 		(void)connection_explain(&watch->connection, line, &cause);
 		return sync_fail(problem, is_temporary ? CTL_UNREACHABLE : CTL_FAILED, "cannot read the keys: %s", cause.text);
 	}
 	if (watch->state == PREFIX_WATCH_ENDING) {
-		if (line->kind == LINK_OK)
+		if (line->kind == REPLY_OK)
 			watch->state = PREFIX_WATCH_LISTING;
 		return CTL_OK;
 	}
-	if (line->kind == LINK_OK)
+	if (line->kind == REPLY_OK)
 		return sync_fail(problem, CTL_UNREACHABLE, "the bridge has stopped");
 	if (!apply(watch, line))
 		return sync_fail(problem, CTL_FAILED, "the bridge sent a change that this version of raftctl cannot read");
@@ -86,10 +86,10 @@ static int read_state(struct prefix_watch *watch, uint64_t end_ms, struct sync_p
 {
 	struct bridge_connection *connection = &watch->connection;
 	while (!connection_is_silent(connection, ms_until(end_ms))) {
-		const struct link_line *line = connection_read(connection);
+		const struct reply_line *line = connection_read(connection);
 		if (line == NULL)
 			return sync_fail(problem, CTL_UNREACHABLE, "%s", connection->error_text);
-		bool is_complete = line->kind == LINK_AT && watch->state != PREFIX_WATCH_ENDING;
+		bool is_complete = line->kind == REPLY_AT && watch->state != PREFIX_WATCH_ENDING;
 		int code = receive(watch, line, problem);
 		if (code != CTL_OK)
 			return code;

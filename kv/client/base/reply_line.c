@@ -15,7 +15,7 @@ enum layout {
 
 struct reply_form {
 	struct line_word name;
-	enum link_line_kind kind;
+	enum reply_line_kind kind;
 	enum layout layout;
 	unsigned n_words_min; /* This minimum includes the first word. It is 0 if the line is not split as a whole. */
 };
@@ -27,16 +27,16 @@ struct reply_form {
 
 /* The frequent forms come first, because the search is linear. */
 static const struct reply_form forms[] = {
-	{NAME("KEY"), LINK_KEY, LAYOUT_ITEM, 3},	 {NAME("OK"), LINK_OK, LAYOUT_ITEM, 1},
-	{NAME("PUT"), LINK_PUT, LAYOUT_ITEM, 4},	 {NAME("AT"), LINK_AT, LAYOUT_ITEM, 2},
-	{NAME("DELETE"), LINK_DELETE, LAYOUT_ITEM, 3},	 {NAME("EXPIRE"), LINK_DELETE, LAYOUT_ITEM, 3},
-	{NAME("MORE"), LINK_MORE, LAYOUT_ITEM, 3},	 {NAME("MISMATCH"), LINK_MISMATCH, LAYOUT_ITEM, 2},
-	{NAME("VALUE"), LINK_VALUE, LAYOUT_VALUE, 3},	 {NAME("HELD"), LINK_HELD, LAYOUT_VALUE, 3},
-	{NAME("COUNT"), LINK_COUNT, LAYOUT_NUMBER, 3},	 {NAME("TTL"), LINK_TTL, LAYOUT_NUMBER, 3},
-	{NAME("LEASED"), LINK_KEY, LAYOUT_KEY, 2},	 {NAME("NOT_FOUND"), LINK_NOT_FOUND, LAYOUT_NOTHING, 1},
-	{NAME("PONG"), LINK_PONG, LAYOUT_NOTHING, 1},	 {NAME("IDENTITY"), LINK_IDENTITY, LAYOUT_IDENTITY, 4},
-	{NAME("member"), LINK_MEMBER, LAYOUT_MEMBER, 0}, {NAME("ERR"), LINK_ERROR, LAYOUT_ERROR, 0},
-	{NAME("STUCK"), LINK_STUCK, LAYOUT_TEXT, 0},
+	{NAME("KEY"), REPLY_KEY, LAYOUT_ITEM, 3},	  {NAME("OK"), REPLY_OK, LAYOUT_ITEM, 1},
+	{NAME("PUT"), REPLY_PUT, LAYOUT_ITEM, 4},	  {NAME("AT"), REPLY_AT, LAYOUT_ITEM, 2},
+	{NAME("DELETE"), REPLY_DELETE, LAYOUT_ITEM, 3},	  {NAME("EXPIRE"), REPLY_DELETE, LAYOUT_ITEM, 3},
+	{NAME("MORE"), REPLY_MORE, LAYOUT_ITEM, 3},	  {NAME("MISMATCH"), REPLY_MISMATCH, LAYOUT_ITEM, 2},
+	{NAME("VALUE"), REPLY_VALUE, LAYOUT_VALUE, 3},	  {NAME("HELD"), REPLY_HELD, LAYOUT_VALUE, 3},
+	{NAME("COUNT"), REPLY_COUNT, LAYOUT_NUMBER, 3},	  {NAME("TTL"), REPLY_TTL, LAYOUT_NUMBER, 3},
+	{NAME("LEASED"), REPLY_KEY, LAYOUT_KEY, 2},	  {NAME("NOT_FOUND"), REPLY_NOT_FOUND, LAYOUT_NOTHING, 1},
+	{NAME("PONG"), REPLY_PONG, LAYOUT_NOTHING, 1},	  {NAME("IDENTITY"), REPLY_IDENTITY, LAYOUT_IDENTITY, 4},
+	{NAME("member"), REPLY_MEMBER, LAYOUT_MEMBER, 0}, {NAME("ERR"), REPLY_ERROR, LAYOUT_ERROR, 0},
+	{NAME("STUCK"), REPLY_STUCK, LAYOUT_TEXT, 0},
 };
 
 static const struct reply_form *find_form(const uint8_t *text, size_t size)
@@ -64,30 +64,30 @@ static bool read_word(uint8_t *text, size_t size, size_t *at, struct line_word *
 	return line_next_word(text, size, at, ret) == LINE_OK && ret->data != NULL;
 }
 
-static bool read_item(const struct line_word *words, struct link_line *line)
+static bool read_item(const struct line_word *words, struct reply_line *line)
 {
 	if (!line_read_u64(&words[1], &line->revision)) {
-		if (line->kind != LINK_OK)
+		if (line->kind != REPLY_OK)
 			return false;
-		line->kind = LINK_REPORTED;
+		line->kind = REPLY_REPORTED;
 		line->value = words[1];
 		return true;
 	}
-	line->has_expired = line->kind == LINK_DELETE && line_word_is(&words[0], "EXPIRE");
+	line->has_expired = line->kind == REPLY_DELETE && line_word_is(&words[0], "EXPIRE");
 	line->key = words[2];
 	line->value = words[3];
 	return true;
 }
 
-static bool read_number(const struct line_word *word, struct link_line *line)
+static bool read_number(const struct line_word *word, struct reply_line *line)
 {
-	if (line->kind != LINK_TTL || !line_word_is(word, "never"))
+	if (line->kind != REPLY_TTL || !line_word_is(word, "never"))
 		return line_read_u64(word, &line->number);
 	line->number = KV_LEASE_ENDLESS;
 	return true;
 }
 
-static bool read_fields(const struct reply_form *form, uint8_t *text, size_t size, struct link_line *line)
+static bool read_fields(const struct reply_form *form, uint8_t *text, size_t size, struct reply_line *line)
 {
 	size_t at = form->name.size;
 	struct line_word id;
@@ -118,19 +118,19 @@ static bool read_fields(const struct reply_form *form, uint8_t *text, size_t siz
 	return true;
 }
 
-void reply_line_parse(uint8_t *text, size_t size, struct link_line *ret)
+void reply_line_parse(uint8_t *text, size_t size, struct reply_line *ret)
 {
 	const struct reply_form *form = find_form(text, size);
-	*ret = (struct link_line){.kind = form != NULL ? form->kind : LINK_UNREADABLE};
+	*ret = (struct reply_line){.kind = form != NULL ? form->kind : REPLY_UNREADABLE};
 	/* The size of a key is checked here, because clients copy keys into buffers of that size. */
 	if (form != NULL && (!read_fields(form, text, size, ret) || ret->key.size > KV_KEY_SIZE_MAX))
-		*ret = (struct link_line){.kind = LINK_UNREADABLE};
+		*ret = (struct reply_line){.kind = REPLY_UNREADABLE};
 }
 
-uint64_t reply_line_next_step(const struct link_line *error, size_t *at)
+uint64_t reply_line_next_step(const struct reply_line *error, size_t *at)
 {
 	const struct line_word lead = word_of(*at == 0 ? "step " : ", ");
-	if (error->kind != LINK_ERROR || !word_begins(word_after(error->value, *at), lead))
+	if (error->kind != REPLY_ERROR || !word_begins(word_after(error->value, *at), lead))
 		return 0;
 	const struct line_word rest = word_after(error->value, *at + lead.size);
 	struct line_word digits = {rest.data, 0};

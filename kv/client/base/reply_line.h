@@ -5,49 +5,49 @@
 #include "kv/client/base/line_details.h"
 #include "kv/client/base/words.h"
 
-enum link_line_kind {
-	LINK_KEY, /* A KEY or LEASED line is one item of a reply, so more lines follow it. */
-	LINK_OK,
-	LINK_MORE,
-	LINK_COUNT, /* The number of the line is the count. */
-	LINK_MISMATCH,
-	LINK_TTL, /* The number of the line is the remaining milliseconds or KV_LEASE_ENDLESS, and its key is that time as a word. */
-	LINK_VALUE,
-	LINK_HELD, /* The revision and the value of the line are those of the lock's holder. */
-	LINK_NOT_FOUND,
-	LINK_PONG,
-	LINK_IDENTITY, /* The key of the line is the cluster, and its value is the application. */
-	LINK_MEMBER,   /* A reply to `status` has this line for each member. Its number is the member's id, and its value is the role. */
-	LINK_REPORTED, /* An OK without a revision ends the reply to `status` or `health`. The value of the line may name a warning. */
-	LINK_STUCK,    /* The value of the line explains why the bridge is stuck. */
-	LINK_AT,
-	LINK_PUT,
-	LINK_DELETE,	 /* A watch reports a DELETE or an EXPIRE. */
-	LINK_ERROR,	 /* The key of the line is the error's code, and its value is the text. */
-	LINK_UNREADABLE, /* The line is not in the line protocol, and none of its fields has a meaning. */
-	LINK_CLOSED,	 /* A client makes up this line when its connection ends. The line has a code and a text like an error. */
+enum reply_line_kind {
+	REPLY_KEY, /* A KEY or LEASED line is one item of a reply, so more lines follow it. */
+	REPLY_OK,
+	REPLY_MORE,
+	REPLY_COUNT, /* The number of the line is the count. */
+	REPLY_MISMATCH,
+	REPLY_TTL, /* The number of the line is the remaining milliseconds or KV_LEASE_ENDLESS, and its key is that time as a word. */
+	REPLY_VALUE,
+	REPLY_HELD, /* The revision and the value of the line are those of the lock's holder. */
+	REPLY_NOT_FOUND,
+	REPLY_PONG,
+	REPLY_IDENTITY, /* The key of the line is the cluster, and its value is the application. */
+	REPLY_MEMBER,	/* A reply to `status` has this line for each member. Its number is the member's id, and its value is the role. */
+	REPLY_REPORTED, /* An OK without a revision ends the reply to `status` or `health`. The value of the line may name a warning. */
+	REPLY_STUCK,	/* The value of the line explains why the bridge is stuck. */
+	REPLY_AT,
+	REPLY_PUT,
+	REPLY_DELETE,	  /* A watch reports a DELETE or an EXPIRE. */
+	REPLY_ERROR,	  /* The key of the line is the error's code, and its value is the text. */
+	REPLY_UNREADABLE, /* The line is not in the line protocol, and none of its fields has a meaning. */
+	REPLY_CLOSED,	  /* A client makes up this line when its connection ends. The line has a code and a text like an error. */
 };
 
 /* A line from the bridge. The fields that the line does not have are 0, and the data of such words are NULL. */
-struct link_line {
-	enum link_line_kind kind;
-	bool has_expired; /* A LINK_DELETE has this flag if the key's TTL has ended. */
+struct reply_line {
+	enum reply_line_kind kind;
+	bool has_expired; /* A REPLY_DELETE has this flag if the key's TTL has ended. */
 	uint64_t revision, number;
 	struct line_word key, value;
-	struct line_word prefix; /* Only LINK_IDENTITY has a prefix. */
+	struct line_word prefix; /* Only REPLY_IDENTITY has a prefix. */
 	struct kv_details details;
 };
 
 /* Parses one line without its line feed. Quoted words are decoded in place, and the words of the result point into `text`. */
-void reply_line_parse(uint8_t *text, size_t size, struct link_line *ret);
+void reply_line_parse(uint8_t *text, size_t size, struct reply_line *ret);
 
-static inline bool reply_line_is_error(const struct link_line *line, enum line_error error)
+static inline bool reply_line_is_error(const struct reply_line *line, enum line_error error)
 {
-	return line->kind == LINK_ERROR && line_word_is(&line->key, line_error_name(error));
+	return line->kind == REPLY_ERROR && line_word_is(&line->key, line_error_name(error));
 }
 
 /* An error of a transaction may name operations, as in "ERR partial step 65, 66: …". This function returns the next of these numbers, or 0
  * if there is none. The caller sets *at to 0 before the first call. */
-uint64_t reply_line_next_step(const struct link_line *error, size_t *at);
+uint64_t reply_line_next_step(const struct reply_line *error, size_t *at);
 
 #endif

@@ -107,10 +107,10 @@ static void disconnect(struct sync_reporter *reporter)
 	become_idle(reporter);
 }
 
-static void compare(struct sync_reporter *reporter, const struct link_line *reply, uint64_t store_revision)
+static void compare(struct sync_reporter *reporter, const struct reply_line *reply, uint64_t store_revision)
 {
 	bool is_fresh = !sync_record_is_restored(reply->revision, store_revision + RAFT_RECOVERY_GAP / 2);
-	if (reply->kind != LINK_VALUE || !is_fresh || !is_written(reporter, reply->value.data, reply->value.size))
+	if (reply->kind != REPLY_VALUE || !is_fresh || !is_written(reporter, reply->value.data, reply->value.size))
 		forget_written(reporter);
 }
 
@@ -121,12 +121,12 @@ static void receive(struct sync_reporter *reporter, int wait_ms, uint64_t store_
 			disconnect(reporter);
 		return;
 	}
-	const struct link_line *reply = connection_read(&reporter->connection);
+	const struct reply_line *reply = connection_read(&reporter->connection);
 	if (reply == NULL) {
 		disconnect(reporter);
 		return;
 	}
-	const bool is_error = reply->kind == LINK_ERROR;
+	const bool is_error = reply->kind == REPLY_ERROR;
 	if (is_error && !reporter->has_failed && !connection_is_temporary_error(reply))
 		service_log(LOG_WARNING, "sync-unreported", "cannot write the record for 'raftctl connect --list': %s",
 			    reporter->connection.last_line);
@@ -175,13 +175,13 @@ void sync_record_delete(const struct ctl_options *options, const char *service)
 {
 	const struct fixed_string key = key_of(service);
 	struct bridge_connection connection = {.fd = -1};
-	const struct link_line *reply = NULL;
+	const struct reply_line *reply = NULL;
 	if (connection_open(&connection, options)) {
 		connection_limit(&connection, options->timeout_ms);
 		reply = connection_send(&connection, "delete", key.text, NULL) ? connection_read(&connection) : NULL;
 	}
 	connection_close(&connection);
-	if (reply == NULL || reply->kind == LINK_ERROR)
+	if (reply == NULL || reply->kind == REPLY_ERROR)
 		ctl_note("warning: 'raftctl connect --list' may go on showing this host: %s. Later, run: %s",
 			 reply != NULL ? connection.last_line : connection.error_text, sync_delete_command(key.text).text);
 }

@@ -44,8 +44,8 @@ static void add_turn(struct sync_roster *roster, struct line_word key, struct li
 /* Reads one page of a scan. *ret_request is the request for the next page, or empty. */
 static int read_page(struct bridge_connection *connection, struct sync_roster *roster, struct file_text *ret_request)
 {
-	const struct link_line *line;
-	while ((line = connection_read(connection)) != NULL && line->kind == LINK_KEY) {
+	const struct reply_line *line;
+	while ((line = connection_read(connection)) != NULL && line->kind == REPLY_KEY) {
 		if (line->value.data == NULL)
 			return ctl_unreadable_answer();
 		if (word_begins(line->key, word_of(SYNC_RECORD_FOLDER)))
@@ -55,11 +55,11 @@ static int read_page(struct bridge_connection *connection, struct sync_roster *r
 	}
 	if (line == NULL)
 		return ctl_fail(connection->last_errno == EAGAIN ? CTL_TIMEOUT : CTL_UNREACHABLE, "%s", connection->error_text);
-	if (line->kind == LINK_ERROR)
+	if (line->kind == REPLY_ERROR)
 		return ctl_fail(connection_is_temporary_error(line) ? CTL_TIMEOUT : CTL_FAILED, "cannot read the records: %s",
 				connection->last_line);
-	if (line->kind != LINK_MORE)
-		return line->kind == LINK_OK ? CTL_OK : ctl_unreadable_answer();
+	if (line->kind != REPLY_MORE)
+		return line->kind == REPLY_OK ? CTL_OK : ctl_unreadable_answer();
 	FILE *file = file_text_open(ret_request);
 	(void)fputs("scan -a", file);
 	ctl_add_word(file, line->key.data, line->key.size);

@@ -29,30 +29,30 @@ struct fixed_string sync_turn_free_command(const char *prefix)
 	return sync_delete_command(name_of_key(prefix).text);
 }
 
-static const struct link_line *exchange(struct sync_turn_key *key, const char *request)
+static const struct reply_line *exchange(struct sync_turn_key *key, const char *request)
 {
 	if (!connection_open(&key->connection, key->settings->options))
 		return NULL;
 	connection_limit(&key->connection, REPLY_MS);
-	const struct link_line *reply =
+	const struct reply_line *reply =
 		connection_write(&key->connection, request, strlen(request)) ? connection_read(&key->connection) : NULL;
 	if (reply == NULL)
 		connection_close(&key->connection);
 	return reply;
 }
 
-static int ask(struct sync_turn_key *key, const char *request, const char *purpose, struct link_line *ret, struct sync_problem *problem)
+static int ask(struct sync_turn_key *key, const char *request, const char *purpose, struct reply_line *ret, struct sync_problem *problem)
 {
 	const bool was_connected = key->connection.fd >= 0;
-	const struct link_line *reply = exchange(key, request);
+	const struct reply_line *reply = exchange(key, request);
 	if (reply == NULL && was_connected && connection_is_unread(&key->connection))
 		reply = exchange(key, request); /* The bridge was restarted. */
 	key->holder = SYNC_HOLDER_UNKNOWN;
-	*ret = reply != NULL ? *reply : (struct link_line){.kind = LINK_CLOSED};
-	if (reply == NULL || reply->kind == LINK_ERROR)
+	*ret = reply != NULL ? *reply : (struct reply_line){.kind = REPLY_CLOSED};
+	if (reply == NULL || reply->kind == REPLY_ERROR)
 		return sync_fail(problem, CTL_UNREACHABLE, "cannot %s: %s", purpose,
 				 reply != NULL ? key->connection.last_line : key->connection.error_text);
-	if (reply->kind == LINK_UNREADABLE)
+	if (reply->kind == REPLY_UNREADABLE)
 		return sync_fail(problem, CTL_FAILED, "cannot %s: the reply of the bridge is malformed", purpose);
 	return CTL_OK;
 }
@@ -60,13 +60,13 @@ static int ask(struct sync_turn_key *key, const char *request, const char *purpo
 int sync_turn_key_read(struct sync_turn_key *key, struct sync_problem *problem)
 {
 	const struct fixed_string request = string_format("get %s\n", sync_word(name_of_key(key->settings->prefix).text).text);
-	struct link_line reply;
+	struct reply_line reply;
 	int code = ask(key, request.text, "read the turn", &reply, problem);
 	if (code != CTL_OK)
 		return code;
 	key->revision = 0;
 	key->holder = SYNC_HOLDER_NONE;
-	if (reply.kind != LINK_VALUE)
+	if (reply.kind != REPLY_VALUE)
 		return CTL_OK;
 	key->revision = reply.revision;
 	key->holder_name = string_format("%.*s", (int)reply.value.size, (const char *)reply.value.data);
@@ -79,7 +79,7 @@ static int change(struct sync_turn_key *key, const char *value, const char *purp
 {
 	const struct fixed_string name = sync_word(name_of_key(key->settings->prefix).text);
 	struct file_text request;
-	struct link_line reply;
+	struct reply_line reply;
 	FILE *file = file_text_open(&request);
 	(void)fprintf(file, "txn if %s %" PRIu64 " %s %s", name.text, key->revision, value != NULL ? "put" : "delete", name.text);
 	if (value != NULL)
@@ -88,7 +88,7 @@ static int change(struct sync_turn_key *key, const char *value, const char *purp
 	file_text_close(file);
 	int code = ask(key, request.bytes, purpose, &reply, problem);
 	free(request.bytes);
-	if (code == CTL_OK && reply.kind == LINK_OK) {
+	if (code == CTL_OK && reply.kind == REPLY_OK) {
 		key->revision = reply.revision;
 		key->holder = value != NULL ? SYNC_HOLDER_SELF : SYNC_HOLDER_NONE;
 	}

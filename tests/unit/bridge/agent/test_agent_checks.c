@@ -79,7 +79,7 @@ static bool is_sent(struct world *world)
 {
 	publisher_send_batch(world->parts.publisher);
 	for (unsigned k = 0; k < world->n_pending; k++)
-		world->pending[k].handler(world->pending[k].context, &(struct link_line){.kind = LINK_OK});
+		world->pending[k].handler(world->pending[k].context, &(struct reply_line){.kind = REPLY_OK});
 	world->n_pending = 0;
 	bool has_record = evbuffer_search(world->requests, KEY, strlen(KEY), NULL).pos >= 0;
 	evbuffer_drain(world->requests, evbuffer_get_length(world->requests));

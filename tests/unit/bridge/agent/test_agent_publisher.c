@@ -107,13 +107,14 @@ static unsigned index_of(const char *path)
 	abort();
 }
 
-static struct link_line execute_as_owner(struct world *world, char words[][VALUE_SIZE])
+static struct reply_line execute_as_owner(struct world *world, char words[][VALUE_SIZE])
 {
 	if (strcmp(words[0], "update") == 0) {
 		assert_string_equal(words[2], ANCHOR);
 		unsigned key = index_of(words[4]);
 		if (world->is_full && strlen(words[5]) > strlen(world->values[key]))
-			return (struct link_line){.kind = LINK_ERROR, .key = word_of("store_full"), .value = word_of("the store is full")};
+			return (struct reply_line){
+				.kind = REPLY_ERROR, .key = word_of("store_full"), .value = word_of("the store is full")};
 		store_value(world, key, words[5]);
 		world->n_writes++;
 	} else if (strcmp(words[0], "delete") == 0) {
@@ -125,10 +126,10 @@ static struct link_line execute_as_owner(struct world *world, char words[][VALUE
 	} else {
 		assert_string_equal(words[1], "renew");
 	}
-	return (struct link_line){.kind = LINK_OK};
+	return (struct reply_line){.kind = REPLY_OK};
 }
 
-static struct link_line execute(struct world *world, char *line)
+static struct reply_line execute(struct world *world, char *line)
 {
 	char words[WORDS_MAX][VALUE_SIZE] = {""};
 	struct line_word word;
@@ -136,16 +137,16 @@ static struct link_line execute(struct world *world, char *line)
 	for (unsigned k = 0; k < WORDS_MAX && at < size && line_next_word((uint8_t *)line, size, &at, &word) == LINE_OK; k++)
 		(void)snprintf(words[k], VALUE_SIZE, "%.*s", (int)word.size, (const char *)word.data);
 	if (strcmp(words[1], "unleased") == 0)
-		return (struct link_line){.kind = LINK_OK};
+		return (struct reply_line){.kind = REPLY_OK};
 	if (strcmp(words[1], "grant") == 0) {
 		if (world->owner[0] != '\0')
-			return (struct link_line){.kind = LINK_MISMATCH};
+			return (struct reply_line){.kind = REPLY_MISMATCH};
 		memcpy(world->owner, words[3], sizeof world->owner);
-		return (struct link_line){.kind = LINK_OK};
+		return (struct reply_line){.kind = REPLY_OK};
 	}
 	assert_string_equal(words[1], "equal");
 	assert_string_equal(words[2], ANCHOR);
-	return strcmp(words[3], world->owner) == 0 ? execute_as_owner(world, words + 4) : (struct link_line){.kind = LINK_MISMATCH};
+	return strcmp(words[3], world->owner) == 0 ? execute_as_owner(world, words + 4) : (struct reply_line){.kind = REPLY_MISMATCH};
 }
 
 static void report_changes(struct world *world)
@@ -172,12 +173,12 @@ static void fire_timer(struct world *world)
 /* The store executes the first `n_executed` requests, and the connection breaks after `n_replies` replies. Returns the batch's size. */
 static unsigned finish_batch(struct world *world, unsigned n_executed, unsigned n_replies)
 {
-	const struct link_line closed = {.kind = LINK_CLOSED, .key = word_of("unknown"), .value = word_of("the connection was lost")};
+	const struct reply_line closed = {.kind = REPLY_CLOSED, .key = word_of("unknown"), .value = word_of("the connection was lost")};
 	unsigned n_requests = world->n_requests;
 	world->n_requests = 0;
 	for (unsigned k = 0; k < n_requests; k++) {
 		char *line = must_have(evbuffer_readln(world->output, NULL, EVBUFFER_EOL_LF));
-		const struct link_line reply = k < n_executed ? execute(world, line) : closed;
+		const struct reply_line reply = k < n_executed ? execute(world, line) : closed;
 		world->requests[k].handler(world->requests[k].context, k < n_replies ? &reply : &closed);
 		free(line);
 	}

@@ -140,7 +140,7 @@ struct stored_keys {
 
 static void add_key(struct http_entry *entry, const char *folder, uint64_t revision, struct line_word value)
 {
-	struct link_line line = {.kind = LINK_KEY, .revision = revision, .key = arena_join(&arena, folder, entry->key), .value = value};
+	struct reply_line line = {.kind = REPLY_KEY, .revision = revision, .key = arena_join(&arena, folder, entry->key), .value = value};
 	side_key_encoding.add_line(&arena, entry, &line);
 }
 
@@ -159,7 +159,7 @@ static void plan_one(enum http_verb verb, struct stored_keys stored)
 	add_key(plan.entries, ".raft-http/meta/", stored.meta_revision, stored.meta);
 	add_key(plan.entries, ".raft-http/lock/", stored.lock_revision, word_of(""));
 	add_key(plan.entries, ".raft-http/wait/", stored.delay_revision, word_of(""));
-	side_key_encoding.add_line(&arena, plan.entries, &(struct link_line){.kind = LINK_OK});
+	side_key_encoding.add_line(&arena, plan.entries, &(struct reply_line){.kind = REPLY_OK});
 	if (plan_evaluate(&arena, &plan))
 		side_key_encoding.write_commit(out, &plan, true);
 }

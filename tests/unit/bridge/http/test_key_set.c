@@ -26,23 +26,23 @@ static void visit(void *arg, const struct listed_key *key)
 
 static void run_seed(unsigned seed)
 {
-	static const enum link_line_kind kinds[] = {LINK_KEY, LINK_PUT, LINK_DELETE};
+	static const enum reply_line_kind kinds[] = {REPLY_KEY, REPLY_PUT, REPLY_DELETE};
 	struct key_set set = {0};
 	uint64_t revisions[NAMES] = {0};
 	for (unsigned cursor = 0, revision = 1; cursor < NAMES; revision++) {
 		uint8_t name = (uint8_t)((unsigned)rand_r(&seed) % NAMES);
-		struct link_line line = {.kind = kinds[rand_r(&seed) % 3], .revision = revision, .key = {&name, 1}};
-		if (line.kind == LINK_KEY) {
+		struct reply_line line = {.kind = kinds[rand_r(&seed) % 3], .revision = revision, .key = {&name, 1}};
+		if (line.kind == REPLY_KEY) {
 			name = (uint8_t)cursor;
 			cursor += 1 + (unsigned)rand_r(&seed) % 2;
 		}
 		struct listed_key *known = key_set_find(&set, line.key);
 		assert_int_equal(known != NULL ? known->revision : 0, revisions[name]);
-		if (line.kind != LINK_DELETE)
+		if (line.kind != REPLY_DELETE)
 			key_set_put(&set, &line, 1, false);
 		else if (known != NULL)
 			key_set_remove(&set, known);
-		revisions[name] = line.kind != LINK_DELETE ? revision : 0;
+		revisions[name] = line.kind != REPLY_DELETE ? revision : 0;
 		struct visited visited = {0};
 		key_set_visit(&set, visit, &visited);
 		assert_memory_equal(visited.revisions, revisions, sizeof revisions);
