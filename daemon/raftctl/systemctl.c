@@ -36,6 +36,15 @@ static int spawn_program(const char *program, const char *const *arguments, int 
 	return r;
 }
 
+/* Returns the argument that names the action. Options may precede the verb of systemctl, while gpasswd's action is itself an option. */
+static const char *action_of(const char *program, const char *const *arguments)
+{
+	const bool has_verb = strcmp(program, "systemctl") == 0;
+	while (has_verb && arguments[0][0] == '-' && arguments[1] != NULL)
+		arguments++;
+	return arguments[0];
+}
+
 int ctl_run_program(const char *program, const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size)
 {
 	pid_t pid = 0, ended = 0;
@@ -56,7 +65,8 @@ int ctl_run_program(const char *program, const char *const *arguments, uint64_t 
 		(void)waitpid(pid, NULL, 0);
 		return CTL_TIMEOUT;
 	}
-	return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "%s %s has failed", program, arguments[0]);
+	const bool has_succeeded = WIFEXITED(status) && WEXITSTATUS(status) == 0;
+	return has_succeeded ? CTL_OK : ctl_fail(CTL_FAILED, "%s %s has failed", program, action_of(program, arguments));
 }
 
 int ctl_systemctl(const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size)

@@ -193,3 +193,11 @@ def test_several_uses_need_level_7(env):
         first.run("systemctl", "start", "raft@1")
         wait_for(lambda: first.raftctl("invite", "--client", "--uses", 1).returncode == 0, 30, "an invitation", interval=0.2)
         first.fails(4, "needs feature level 7", "invite", "--client", "--uses", 2)
+
+
+def test_a_failed_systemctl_is_named_with_its_verb(env):
+    """The error says which action has failed, also if an option precedes the verb."""
+    with FreshHosts(env) as hosts:
+        (hosts.dir / "bin/systemctl").write_text('#!/bin/sh\ntest "$2" != enable\n', encoding="ascii")
+        result = hosts[1].raftctl("init", "--name", "shop", "--start", "--ignore-peers", hosts[1].address)
+        assert result.returncode == 4 and "raftctl: systemctl enable has failed\n" in result.stderr, result
