@@ -9,14 +9,13 @@
 #include <signal.h>
 #include <spawn.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #define ARGUMENTS_MAX 16u
 
-/* Starts the program with its stdout in the file `output`. Returns 0 or a positive errno. */
-static int spawn_program(const char *program, const char *const *arguments, int output, pid_t *ret_pid)
+/* Starts the program without input, and discards its stdout. Returns 0 or a positive errno. */
+static int spawn_program(const char *program, const char *const *arguments, pid_t *ret_pid)
 {
 	char *argv[ARGUMENTS_MAX + 2] = {(char *)(uintptr_t)program};
 	posix_spawn_file_actions_t actions;
@@ -27,7 +26,7 @@ static int spawn_program(const char *program, const char *const *arguments, int 
 	int r = posix_spawn_file_actions_init(&actions);
 	if (r != 0)
 		return r;
-	r = posix_spawn_file_actions_adddup2(&actions, output, 1);
+	r = posix_spawn_file_actions_addopen(&actions, 1, "/dev/null", O_WRONLY, 0);
 	if (r == 0)
 		r = posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0);
 	if (r == 0)
@@ -45,19 +44,15 @@ static const char *action_of(const char *program, const char *const *arguments)
 	return arguments[0];
 }
 
-int ctl_run_program(const char *program, const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size)
+int ctl_run_program(const char *program, const char *const *arguments, uint64_t deadline_us)
 {
 	pid_t pid = 0, ended = 0;
-	int status = 0, output = memfd_create("output", MFD_CLOEXEC);
-	int r = output < 0 ? errno : spawn_program(program, arguments, output, &pid);
+	int status = 0;
+	int r = spawn_program(program, arguments, &pid);
 	while (r == 0 && (ended = waitpid(pid, &status, WNOHANG)) == 0 && ctl_pause(deadline_us))
 		;
 	if (ended < 0)
 		r = errno;
-	ssize_t len = pread(output, ret_output, size - 1, 0);
-	ret_output[len > 0 ? len : 0] = '\0';
-	if (output >= 0)
-		(void)close(output);
 	if (r != 0)
 		return ctl_fail(CTL_FAILED, "cannot run %s: %s", program, strerror(r));
 	if (ended == 0) {
@@ -69,7 +64,7 @@ int ctl_run_program(const char *program, const char *const *arguments, uint64_t 
 	return has_succeeded ? CTL_OK : ctl_fail(CTL_FAILED, "%s %s has failed", program, action_of(program, arguments));
 }
 
-int ctl_systemctl(const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size)
+int ctl_systemctl(const char *const *arguments, uint64_t deadline_us)
 {
-	return ctl_run_program("systemctl", arguments, deadline_us, ret_output, size);
+	return ctl_run_program("systemctl", arguments, deadline_us);
 }

@@ -12,16 +12,10 @@
 
 #define PROGRAM_US 60000000U
 
-int units_capture(const char *program, const char *const *arguments, char *ret_output, size_t size)
-{
-	int code = ctl_run_program(program, arguments, clock_us(CLOCK_MONOTONIC) + PROGRAM_US, ret_output, size);
-	return code == CTL_TIMEOUT ? ctl_fail(CTL_TIMEOUT, "%s has not finished in a minute", program) : code;
-}
-
 int units_run(const char *program, const char *const *arguments)
 {
-	char output[1];
-	return units_capture(program, arguments, output, sizeof output);
+	int code = ctl_run_program(program, arguments, clock_us(CLOCK_MONOTONIC) + PROGRAM_US);
+	return code == CTL_TIMEOUT ? ctl_fail(CTL_TIMEOUT, "%s has not finished in a minute", program) : code;
 }
 
 int units_ensure_group(const char *group, bool *changed)

@@ -8,8 +8,6 @@
 
 /* Runs a program with a NULL-terminated list of arguments for at most a minute, and discards its output. */
 int units_run(const char *program, const char *const *arguments);
-/* Does the same, but stores the output as a string. */
-int units_capture(const char *program, const char *const *arguments, char *ret_output, size_t size);
 /* Creates a system group if it is missing, and then sets *changed. */
 int units_ensure_group(const char *group, bool *changed) __attribute__((warn_unused_result));
 /* Returns the text of the unit's drop-in with this file name, or "". */

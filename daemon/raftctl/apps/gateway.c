@@ -1,6 +1,7 @@
 /* `raftctl app http` and `app token` set up an application's own HTTP gateway, the unit raft-http@NAME. */
 #include "daemon/raftctl/apps/apps.h"
 
+#include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
 
 #include <errno.h>
@@ -60,6 +61,12 @@ int app_token(struct app_command *command)
 }
 
 /* The units -------------------------------------------------------------------------------------------- */
+
+static bool is_installed(const char *name)
+{
+	struct systemd_unit unit;
+	return systemd_read_unit(name, systemd_default_deadline_us(), &unit) == CTL_OK && strcmp(unit.load_state, "not-found") != 0;
+}
 
 static bool is_enabled(const char *unit)
 {
@@ -128,7 +135,7 @@ int app_http(struct app_command *command)
 	uint64_t port = 0;
 	if (command->argument != NULL && !is_off && !config_parse_u64(command->argument, 1, UINT16_MAX, &port))
 		return ctl_fail(CTL_USAGE, "the port must be a number from 1 to 65535, or 'off'. The gateway listens only on 127.0.0.1");
-	if (units_run("systemctl", (const char *[]){"cat", unit.text, NULL}) != CTL_OK)
+	if (!is_installed(unit.text))
 		return ctl_fail(CTL_FAILED, "a gateway needs systemd and the package raft-kv-http");
 	return is_off ? turn_off(command, unit.text) : turn_on(command, unit.text, (uint16_t)port);
 }

@@ -7,7 +7,7 @@
 /* Lists are separated by spaces. A template has the settings of an instance without drop-ins of its own. */
 struct app_unit {
 	struct fixed_string id, names;
-	struct fixed_string load_state; /* This is "" in a chroot, where systemctl reports nothing. */
+	struct fixed_string load_state; /* This is "" in a chroot, where systemd is not asked. */
 	struct fixed_string user, group, supplementary_groups;
 	struct fixed_string fragment, drop_ins;
 };

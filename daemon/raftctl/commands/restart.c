@@ -9,6 +9,7 @@
 #include "daemon/raftctl/commands/service_checks.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/systemctl.h"
+#include "daemon/raftctl/systemd/query.h"
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
@@ -21,8 +22,7 @@
 #include <unistd.h>
 
 #define UNITS_MAX 64u
-#define LISTING_SIZE 16384u
-#define SYSTEMCTL_US 10000000u
+#define QUERY_US 10000000u
 /* By default, a member has two minutes to restart and catch up. --timeout overrides this. */
 #define MEMBER_TIMEOUT_US 120000000u
 /* Before the first restart, raftctl waits at most ten seconds for a healthy cluster. That is enough for an election to finish. */
@@ -44,13 +44,13 @@ struct restart {
 
 /* Finding the members that systemd runs on this host -------------------------------------------------- */
 
-/* Handles one line of `systemctl list-units`. Its first three columns are the unit, the load state and the active state. */
-static int parse_unit(struct restart *restart, const char *line)
+static int add_unit(struct restart *restart, const struct systemd_listed_unit *listed)
 {
 	uint64_t id;
-	char unit[64], number[32], active[32];
-	if (sscanf(line, "%63s %*s %31s", unit, active) != 2 || sscanf(unit, "raft@%31[^.]", number) != 1 ||
-	    !config_parse_u64(number, 1, INT64_MAX, &id))
+	char number[32];
+	const char *unit = listed->id, *active = listed->active_state;
+	const bool is_stopped = strcmp(active, "inactive") == 0 && !listed->has_job;
+	if (is_stopped || sscanf(unit, "raft@%31[^.]", number) != 1 || !config_parse_u64(number, 1, INT64_MAX, &id))
 		return CTL_OK;
 	if (restart->ctl->options.id != 0 && restart->ctl->options.id != id)
 		return CTL_OK;
@@ -68,15 +68,11 @@ static int parse_unit(struct restart *restart, const char *line)
 
 static int find_units(struct restart *restart)
 {
-	static const char *const list[] = {"list-units",  "--type=service", "--plain",	      "--full",
-					   "--no-legend", "--no-pager",	    "raft@*.service", NULL};
-	static char listing[LISTING_SIZE];
-	char *rest = NULL;
-	int code = ctl_systemctl(list, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, listing, sizeof listing);
-	if (code == CTL_TIMEOUT)
-		return ctl_fail((enum ctl_exit)code, "systemctl does not respond");
-	for (char *line = strtok_r(listing, "\n", &rest); code == CTL_OK && line != NULL; line = strtok_r(NULL, "\n", &rest))
-		code = parse_unit(restart, line);
+	struct systemd_unit_list list;
+	int code = systemd_list_units("raft@*.service", clock_us(CLOCK_MONOTONIC) + QUERY_US, &list);
+	for (size_t k = 0; code == CTL_OK && k < list.n; k++)
+		code = add_unit(restart, &list.units[k]);
+	free(list.units);
 	return code;
 }
 
@@ -207,18 +203,16 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 
 /* Waits for a unit whose first start failed, because systemd retries by itself. Returns true if the unit became active after requested_us.
  * A unit that has been active for longer was never restarted: permission was denied, or the job was cancelled. */
-static bool starts_later(const char *unit, uint64_t requested_us, uint64_t deadline_us)
+static bool starts_later(const char *name, uint64_t requested_us, uint64_t deadline_us)
 {
-	const char *const show[] = {"show", "--property=ActiveState", "--property=ActiveEnterTimestampMonotonic", unit, NULL};
-	static const char since[] = "ActiveEnterTimestampMonotonic=";
-	char state[256];
+	struct systemd_unit unit;
 	while (ctl_pause(deadline_us)) {
-		if (ctl_systemctl(show, deadline_us, state, sizeof state) != CTL_OK)
+		/* The pause may end after the deadline, which must not be reported as a systemd that hangs. */
+		if (clock_us(CLOCK_MONOTONIC) >= deadline_us || systemd_read_unit(name, deadline_us, &unit) != CTL_OK)
 			return false;
-		const char *entered = strstr(state, since);
-		if (strstr(state, "ActiveState=active\n") != NULL)
-			return entered != NULL && strtoull(entered + strlen(since), NULL, 10) >= requested_us;
-		if (strstr(state, "ActiveState=activating\n") == NULL && strstr(state, "ActiveState=deactivating\n") == NULL)
+		if (strcmp(unit.active_state, "active") == 0)
+			return unit.active_enter_us >= requested_us;
+		if (strcmp(unit.active_state, "activating") != 0 && strcmp(unit.active_state, "deactivating") != 0)
 			return false;
 	}
 	return false;
@@ -226,10 +220,9 @@ static bool starts_later(const char *unit, uint64_t requested_us, uint64_t deadl
 
 static int restart_unit(const char *verb, const char *unit, uint64_t deadline_us)
 {
-	char output[512];
 	const char *const arguments[] = {verb, unit, NULL};
 	uint64_t requested_us = clock_us(CLOCK_MONOTONIC);
-	int code = ctl_systemctl(arguments, deadline_us, output, sizeof output);
+	int code = ctl_systemctl(arguments, deadline_us);
 	if (code == CTL_TIMEOUT)
 		return ctl_fail((enum ctl_exit)code,
 				"%s did not become ready in time, and systemd is still starting it. See 'systemctl status %s' and "
@@ -311,15 +304,14 @@ static int restart_members(struct restart *restart)
 /* systemd keeps the bridge's socket open during the restart, so new clients wait. The bridge completes pending requests before it stops. */
 static int restart_bridge(const struct restart *restart)
 {
-	static const char *const show[] = {"show", "--property=ActiveState", "raft-bridge.service", NULL};
-	char state[64];
+	struct systemd_unit unit;
 	if (restart->ctl->options.dry_run) {
 		printf("bridge: would restart if it is running\n");
 		return CTL_OK;
 	}
 	/* A stopped bridge is skipped. An operator who needs no bridge may have masked its unit, and systemd cannot restart it then. */
-	if (ctl_systemctl(show, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, state, sizeof state) == CTL_OK &&
-	    (strcmp(state, "ActiveState=inactive\n") == 0 || strcmp(state, "ActiveState=failed\n") == 0)) {
+	if (systemd_read_unit("raft-bridge.service", clock_us(CLOCK_MONOTONIC) + QUERY_US, &unit) == CTL_OK &&
+	    (strcmp(unit.active_state, "inactive") == 0 || strcmp(unit.active_state, "failed") == 0)) {
 		printf("bridge: is not running\n");
 		return CTL_OK;
 	}

@@ -3,7 +3,7 @@
 #include "daemon/raftctl/services/services.h"
 
 #include "daemon/raftctl/setup/hosts.h"
-#include "daemon/raftctl/systemctl.h"
+#include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
 
 #include <netdb.h>
@@ -15,12 +15,10 @@
 #define DNSMASQ_TEXT "# 'raftctl service resolver' wrote this file.\nserver=/consul/127.0.0.1#8600\nrebind-domain-ok=/consul/\n"
 #define TEST_NAME "7f000001.addr.consul." /* An agent answers this name whatever its catalog has. */
 
-static bool is_active(const struct ctl *ctl, const char *unit)
+static bool is_active(const struct ctl *ctl, const char *name)
 {
-	char state[32];
-	int code = ctl_systemctl((const char *[]){"show", "--value", "--property=ActiveState", unit, NULL}, ctl_deadline_us(ctl), state,
-				 sizeof state);
-	return code == CTL_OK && strcmp(state, "active\n") == 0;
+	struct systemd_unit unit;
+	return systemd_read_unit(name, ctl_deadline_us(ctl), &unit) == CTL_OK && strcmp(unit.active_state, "active") == 0;
 }
 
 static int set_resolved(struct ctl *ctl, bool is_on)

@@ -7,6 +7,7 @@
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/setup/keyfiles.h"
 #include "daemon/raftctl/systemctl.h"
+#include "daemon/raftctl/systemd/query.h"
 #include "kv/client/links/saved_members.h"
 
 #include <inttypes.h>
@@ -16,7 +17,6 @@
 
 #define AGENT_SOCKET_PATH "/run/raft/agent.sock"
 #define ENABLED_MEMBERS_FOLDER "/etc/systemd/system/raft.target.wants/"
-#define UNIT_STATES_SIZE 512U
 #define SYSTEMCTL_US 240000000U /* A member may wait for the network and for the clock before it starts. */
 
 int start_check_endpoints(const char *peer, const char *client)
@@ -34,8 +34,7 @@ int start_check_endpoints(const char *peer, const char *client)
 
 static int run_systemctl(const char *const *arguments)
 {
-	char output[256];
-	int code = ctl_systemctl(arguments, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, output, sizeof output);
+	int code = ctl_systemctl(arguments, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US);
 	return code == CTL_OK
 		       ? code
 		       : ctl_fail(CTL_FAILED, "the units did not start. See: journalctl -e -u 'raft*'. Then run the same command again");
@@ -76,12 +75,21 @@ int start_stop_member(uint64_t id)
 	return run_systemctl((const char *[]){"stop", string_format("raft@%" PRIu64, id).text, NULL});
 }
 
-/* `member` is the member's unit, or NULL on a client host. */
-static int show_units(const char *member, char ret[UNIT_STATES_SIZE])
+/* Describes whether the units are enabled and active, so that two descriptions differ if starting them has changed anything. `member` is
+ * the member's unit, or NULL on a client host, which does not need the target either. */
+static int describe_units(const char *member, struct fixed_string *ret)
 {
-	const char *const arguments[] = {
-		"show", "--property=UnitFileState,ActiveState", "raft-bridge.socket", "raft-bridge.service", member, "raft.target", NULL};
-	return ctl_systemctl(arguments, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, ret, UNIT_STATES_SIZE);
+	const char *const names[] = {"raft-bridge.socket", "raft-bridge.service", member, "raft.target", NULL};
+	const uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US;
+	*ret = (struct fixed_string){""};
+	for (size_t k = 0; names[k] != NULL; k++) {
+		struct systemd_unit unit;
+		int code = systemd_read_unit(names[k], deadline_us, &unit);
+		if (code != CTL_OK)
+			return code;
+		*ret = string_format("%s%s %s\n", ret->text, unit.unit_file_state, unit.active_state);
+	}
+	return CTL_OK;
 }
 
 static int enable_units(const char *member)
@@ -96,8 +104,7 @@ static int enable_units(const char *member)
 
 int start_units(struct ctl *ctl, uint64_t id)
 {
-	char before[UNIT_STATES_SIZE];
-	char after[UNIT_STATES_SIZE];
+	struct fixed_string before, after;
 	const struct fixed_string unit = string_format("raft@%" PRIu64, id);
 	if (!hosts_is_usual(ctl->options.config_path)) {
 		const struct fixed_string config = shell_quote(ctl->options.config_path);
@@ -108,12 +115,12 @@ int start_units(struct ctl *ctl, uint64_t id)
 		return CTL_OK;
 	}
 	const char *member = id != 0 ? unit.text : NULL;
-	int code = show_units(member, before);
+	int code = describe_units(member, &before);
 	if (code == CTL_OK)
 		code = enable_units(member);
 	if (code == CTL_OK)
-		code = show_units(member, after);
-	ctl->changed |= code == CTL_OK && strcmp(before, after) != 0;
+		code = describe_units(member, &after);
+	ctl->changed |= code == CTL_OK && strcmp(before.text, after.text) != 0;
 	return code;
 }
 

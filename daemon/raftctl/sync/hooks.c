@@ -8,7 +8,6 @@
 #include <errno.h>
 #include <sched.h>
 #include <stdlib.h>
-#include <sys/mman.h>
 #include <sys/mount.h>
 #include <unistd.h>
 
@@ -20,7 +19,6 @@ struct hook {
 	const struct sync_settings *settings;
 	const struct sync_directory *directory; /* If this is set, the command gets SYNC_VARIABLE. */
 	bool is_check;
-	const int *output; /* If this is set, the descriptor replaces the standard output. */
 };
 
 /* In the process of the command ------------------------------------------------------------------------ */
@@ -53,7 +51,7 @@ static void prepare_process(const void *arg)
 	(void)signal(SIGTERM, SIG_DFL);
 	(void)signal(SIGINT, SIG_DFL);
 	(void)unsetenv("NOTIFY_SOCKET");
-	if (freopen("/dev/null", "r", stdin) == NULL || (hook->output != NULL && dup2(*hook->output, STDOUT_FILENO) < 0))
+	if (freopen("/dev/null", "r", stdin) == NULL)
 		_exit(ctl_fail(CTL_FAILED, "cannot run %s: %s", hook->name, strerror(errno)));
 	if (hook->directory == NULL)
 		return;
@@ -120,18 +118,4 @@ int sync_run_command(const struct sync_settings *settings, const struct sync_dir
 int sync_run(const struct sync_settings *settings, const char *name, const char *const *command, struct sync_problem *problem)
 {
 	return run(&(struct hook){.name = name, .command = command, .settings = settings}, problem);
-}
-
-int sync_capture(const struct sync_settings *settings, const char *name, const char *const *command, struct fixed_string *ret_output,
-		 struct sync_problem *problem)
-{
-	const int output = memfd_create("output", MFD_CLOEXEC);
-	*ret_output = (struct fixed_string){""};
-	if (output < 0)
-		return sync_fail(problem, CTL_FAILED, "cannot run %s: %s", name, strerror(errno));
-	int code = run(&(struct hook){name, command, settings, .output = &output}, problem);
-	if (code == CTL_OK && pread(output, ret_output->text, sizeof ret_output->text - 1, 0) <= 0)
-		code = sync_fail(problem, CTL_FAILED, "%s has printed nothing", name);
-	(void)close(output);
-	return code;
 }

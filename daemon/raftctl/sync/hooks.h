@@ -16,9 +16,7 @@ const char *sync_blind_check_advice(const struct sync_settings *settings);
 
 int sync_run_command(const struct sync_settings *settings, const struct sync_directory *directory, struct sync_problem *problem);
 
-/* The next two functions run another program, whose `name` is for messages. sync_capture fails if the program prints nothing. */
+/* Runs another program, whose `name` is for messages. */
 int sync_run(const struct sync_settings *settings, const char *name, const char *const *command, struct sync_problem *problem);
-int sync_capture(const struct sync_settings *settings, const char *name, const char *const *command, struct fixed_string *ret_output,
-		 struct sync_problem *problem);
 
 #endif

@@ -140,3 +140,28 @@ def test_a_service_that_writes_below_its_prefix(host):
     wait_listed(host, host, "writer", "pacing the restarts")
     assert len(host.path("/run/writer.starts").read_text()) >= 4
     host.systemctl("stop", "writer")
+
+
+def test_a_host_without_dbus(host):
+    """Root needs no D-Bus daemon to ask systemd, and a running sync still reaches systemd after that has executed itself again."""
+    host.shell("systemctl mask --runtime dbus.socket dbus.service; systemctl stop dbus.socket dbus.service")
+    connect(host, "nobus", "exec sleep infinity")
+    host.systemctl("start", "nobus")
+    invocation = host.show("raft-sync@nobus", "InvocationID")
+    host.systemctl("daemon-reexec")
+    change(host, "nobus", "later")
+    wait_variable(host, "nobus", "MODE", "later")
+    wait_listed(host, host, "nobus", "up to date", up_to_date=True)
+    assert host.show("raft-sync@nobus", "InvocationID") == invocation
+    assert "member 1: would restart" in host.shell("raftctl restart --rolling --dry-run")
+    host.shell("systemctl unmask --runtime dbus.socket dbus.service; systemctl start dbus.socket dbus.service")
+
+
+def test_an_ordinary_user_asks_through_dbus(host):
+    """A user other than root, whom systemd's private socket does not admit, learns the state of a unit, too."""
+    put(host, "user/", {"MODE": "good"})
+    host.shell("useradd --create-home --groups raft-client alice")
+    sync = ["runuser", "-u", "alice", "--", "raftctl", "sync", "--once", "user/", "/home/alice/files", "--restart"]
+    assert "this host has no unit missing" in host.run(*sync, "missing", check=False).stderr
+    add_service(host, "idle")
+    host.run(*sync, "idle")

@@ -11,6 +11,7 @@ import pytest
 from cluster import Skip, wait_for, words_ok
 from kvclient import ask_all, join
 from operating.applications import AppCluster, app
+from operating.fake_systemd_bus import FakeBus
 from operating.unprivileged_user import NOBODY, User
 
 pytestmark = pytest.mark.cluster(n_members=1)
@@ -268,13 +269,19 @@ def test_a_failed_reload_is_repeated(sync):
 SLOW_SYSTEMCTL = """#!/bin/sh
 cd "$(dirname "$0")"
 case "$*" in
-show*) printf 'ActiveState=%s\\nInvocationID=%s\\n' "$(cat state)" "$(wc -l <restarts)" ;;
 *restart*) echo activating >state; echo >>restarts; exec sleep 600 ;;
 esac
 """
 
 
-def replace_systemctl(sync, monkeypatch, script):
+def replace_systemd(sync, monkeypatch, script):
+    """The script takes the place of systemctl. The unit has the state in the file `state`, and an invocation for each line in `restarts`."""
+    state, restarts = sync.home / "state", sync.home / "restarts"
+    restarts.touch()
+    bus = FakeBus(sync.home / "run", lambda _name: {"ActiveState": state.read_text().strip(),
+                                                    "InvocationID": bytes([0x0A + len(restarts.read_text()), 0xF0] * 8)})
+    plain_command = sync.cluster.raftctl_command
+    monkeypatch.setattr(sync.cluster, "raftctl_command", lambda *words, **options: bus.inside(*plain_command(*words, **options)))
     systemctl = sync.home / "systemctl"
     systemctl.write_text(script)
     systemctl.chmod(0o755)
@@ -285,12 +292,12 @@ def test_a_slow_restart_is_not_repeated(sync, monkeypatch):
     """A unit whose restart outlasts the wait for it may finish its start, and is not restarted again for the same files."""
     state, restarts = sync.home / "state", sync.home / "restarts"
     state.write_text("active")
-    restarts.touch()
-    replace_systemctl(sync, monkeypatch, SLOW_SYSTEMCTL)
+    replace_systemd(sync, monkeypatch, SLOW_SYSTEMCTL)
     sync.put({"a": b"1"})
     sync.start("--restart", "slow")
     wait_for(restarts.read_text, TIMEOUT_S, "the restart")
     sync.process.stop()
+    assert "0af0" * 8 in (sync.dir / "version-1/reload-pending").read_text()  # A sync of any release reads the ID as systemctl prints it.
     assert "slow is still starting" in sync.once("--restart", "slow", "--command-timeout", "30s", status=4)
     state.write_text("active")
     sync.once("--restart", "slow")
@@ -300,7 +307,6 @@ def test_a_slow_restart_is_not_repeated(sync, monkeypatch):
 HANGS_AFTER_THE_RESET = """#!/bin/sh
 cd "$(dirname "$0")"
 case "$*" in
-show*) echo "ActiveState=$(cat state)" ;;
 *reset-failed*) if grep -q failed state; then echo inactive >state; exec sleep 600; fi ;;
 *try-restart*) ;;
 *restart*) echo active >state ;;
@@ -312,7 +318,7 @@ def test_a_failed_unit_is_started_after_an_interruption(sync, monkeypatch):
     """A unit whose failure a killed sync has reset does not pass for one that the operator has stopped. A later stop is respected."""
     state = sync.home / "state"
     state.write_text("failed")
-    replace_systemctl(sync, monkeypatch, HANGS_AFTER_THE_RESET)
+    replace_systemd(sync, monkeypatch, HANGS_AFTER_THE_RESET)
     sync.put({"a": b"1"})
     sync.start("--restart", "web")
     wait_for(lambda: state.read_text() == "inactive\n", TIMEOUT_S, "the reset")

@@ -10,6 +10,7 @@
 #include "daemon/raftctl/sync/service/turn_key.h"
 #include "daemon/raftctl/sync/status.h"
 #include "daemon/raftctl/sync/sync.h"
+#include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
 
 #include <errno.h>
@@ -232,19 +233,19 @@ static int repair(struct sync_connection *connection)
 {
 	const char *sync_unit = connection->names.sync_unit.text;
 	const struct fixed_string version = current_version(connection);
-	struct fixed_string state, status;
-	int code = sync_read_property(sync_unit, "ActiveState", &state);
+	struct systemd_unit before, after;
+	int code = systemd_read_unit(sync_unit, systemd_default_deadline_us(), &before);
 	if (code == CTL_OK)
 		code = systemctl_sync(connection, "restart");
 	if (code == CTL_OK)
-		code = sync_read_property(sync_unit, "StatusText", &status);
+		code = systemd_read_unit(sync_unit, systemd_default_deadline_us(), &after);
 	if (code != CTL_OK)
 		return code;
 	const bool has_new_files = strcmp(version.text, current_version(connection).text) != 0;
-	connection->changed |= has_new_files || strcmp(state.text, "active") != 0;
-	connection->is_behind = !begins(status.text, SYNC_UP_TO_DATE);
+	connection->changed |= has_new_files || strcmp(before.active_state, "active") != 0;
+	connection->is_behind = !begins(after.status_text.text, SYNC_UP_TO_DATE);
 	if (connection->is_behind && !has_new_files)
-		ctl_note("warning: %s says: %s", sync_unit, status.text);
+		ctl_note("warning: %s says: %s", sync_unit, after.status_text.text);
 	return CTL_OK;
 }
 

@@ -4,7 +4,6 @@
 
 #include "daemon/raftctl/sync/settings.h"
 
-int sync_read_property(const char *unit, const char *name, struct fixed_string *ret) __attribute__((warn_unused_result));
 /* Fails if the service is missing, or if the name is an alias. */
 int sync_check_service_name(const char *service) __attribute__((warn_unused_result));
 /* Fails if settings->unit cannot be connected with these settings. If the unit only groups other units, as postgresql.service does,

@@ -5,9 +5,8 @@
 #include "common/json/json.h"
 #include "daemon/raftctl/cluster/bridge_connection.h"
 #include "daemon/raftctl/sync/connect/names.h"
-#include "daemon/raftctl/sync/service/unit.h"
 #include "daemon/raftctl/sync/status.h"
-#include "daemon/raftctl/systemctl.h"
+#include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
 
 #include <glob.h>
@@ -17,15 +16,13 @@
 /* Returns the empty text if the service is up to date. */
 static struct fixed_string find_problem(const struct sync_names *names, uint64_t deadline_us)
 {
-	const char *const arguments[] = {"show", "--property=ActiveState,StatusText", "--", names->sync_unit.text, NULL};
-	struct fixed_string text;
-	if (clock_us(CLOCK_MONOTONIC) >= deadline_us || ctl_systemctl(arguments, deadline_us, text.text, sizeof text.text) != CTL_OK)
+	struct systemd_unit unit;
+	if (clock_us(CLOCK_MONOTONIC) >= deadline_us || systemd_read_unit(names->sync_unit.text, deadline_us, &unit) != CTL_OK)
 		return string_format("systemd has not reported the state of %s", names->sync_unit.text);
-	const char *state = sync_unit_property(text.text, "ActiveState"), *status = sync_unit_property(text.text, "StatusText");
-	const int status_size = (int)strcspn(status, "\n");
-	if (!begins(state, "activ") || status_size == 0)
+	const bool runs = strcmp(unit.active_state, "active") == 0 || strcmp(unit.active_state, "activating") == 0;
+	if (!runs || unit.status_text.text[0] == '\0')
 		return string_format("it gets no changes, because %s does not run", names->sync_unit.text);
-	return string_format("%.*s", begins(status, SYNC_UP_TO_DATE) ? 0 : status_size, status);
+	return begins(unit.status_text.text, SYNC_UP_TO_DATE) ? (struct fixed_string){""} : unit.status_text;
 }
 
 static void warn(const char *service, const char *problem, struct json *json)

@@ -1,16 +1,24 @@
 /* See reload.h. */
 #include "daemon/raftctl/sync/service/reload.h"
 
+#include "common/base/clock.h"
 #include "daemon/raftctl/sync/hooks.h"
+#include "daemon/raftctl/systemd/query.h"
 
 int sync_read_unit(const struct sync_settings *settings, struct sync_unit *ret, struct sync_problem *problem)
 {
-	static const char properties[] = "--property=" SYNC_UNIT_PROPERTIES;
-	const char *const command[] = {"systemctl", "show", properties, "--", settings->unit, NULL};
-	struct fixed_string text;
-	int code = sync_capture(settings, "'systemctl show'", command, &text, problem);
-	*ret = code == CTL_OK ? sync_unit_parse(text.text) : (struct sync_unit){.state = SYNC_UNIT_UNKNOWN};
-	return code;
+	struct systemd_unit unit;
+	struct fixed_string error;
+	*ret = (struct sync_unit){.state = SYNC_UNIT_UNKNOWN};
+	int code = systemd_read_unit_quietly(settings->unit, clock_us(CLOCK_MONOTONIC) + settings->command_ms * 1000U, &unit, &error);
+	if (code == CTL_TIMEOUT)
+		return sync_fail(problem, CTL_FAILED, "%s within --command-timeout", error.text);
+	if (code != CTL_OK)
+		return sync_fail(problem, CTL_FAILED, "%s", error.text);
+	if (unit.id[0] == '\0')
+		return sync_fail(problem, CTL_FAILED, "cannot ask systemd about %s in a chroot", settings->unit);
+	*ret = sync_unit_interpret(&unit);
+	return CTL_OK;
 }
 
 int sync_check_can_roll(const struct sync_settings *settings)

@@ -1,84 +1,59 @@
 /* See unit.h. */
 #include "daemon/raftctl/sync/service/unit.h"
 
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-const char *sync_unit_property(const char *text, const char *name)
+static bool is(const char *value, const char *expected)
 {
-	const size_t size = strlen(name);
-	for (const char *line = text; *line != '\0'; line += strspn(line, "\n")) {
-		if (strncmp(line, name, size) == 0 && line[size] == '=')
-			return line + size + 1;
-		line += strcspn(line, "\n");
-	}
-	return "";
-}
-
-static bool has(const char *text, const char *name, const char *expected)
-{
-	const char *value = sync_unit_property(text, name);
-	return strcspn(value, "\n") == strlen(expected) && strncmp(value, expected, strlen(expected)) == 0;
-}
-
-static uint64_t number_of(const char *text, const char *name)
-{
-	const char *value = sync_unit_property(text, name);
-	return *value == '\n' ? 0 : strtoull(value, NULL, 10);
+	return strcmp(value, expected) == 0;
 }
 
 /* systemd does not record why a unit has ended, so the order of its timestamps tells. A request ends the active state first, and the
  * process afterwards. A process that ends by itself does so while the unit is still active. */
-static bool was_stopped_on_request(const char *text)
+static bool was_stopped_on_request(const struct systemd_unit *unit)
 {
-	const uint64_t started_us = number_of(text, "InactiveExitTimestampMonotonic");
-	const uint64_t deactivated_us = number_of(text, "ActiveExitTimestampMonotonic");
-	const uint64_t exited_us = number_of(text, "ExecMainExitTimestampMonotonic");
 	const bool was_ended_by_systemd =
-		has(text, "Result", "watchdog") || has(text, "Result", "oom-kill") || has(text, "Result", "start-limit-hit");
-	const bool had_become_active = started_us < deactivated_us;
-	const bool ends_only_on_request = has(text, "Type", "oneshot"); /* Its process had ended before it became active. */
-	return !was_ended_by_systemd && had_become_active && (deactivated_us < exited_us || ends_only_on_request);
+		is(unit->result, "watchdog") || is(unit->result, "oom-kill") || is(unit->result, "start-limit-hit");
+	const bool had_become_active = unit->inactive_exit_us < unit->active_exit_us;
+	const bool ends_only_on_request = is(unit->type, "oneshot"); /* Its process had ended before it became active. */
+	return !was_ended_by_systemd && had_become_active && (unit->active_exit_us < unit->exec_main_exit_us || ends_only_on_request);
 }
 
 /* A service that a timer, a socket or a path starts may well exit soon. */
-static bool has_exited_unexpectedly(const char *text)
+static bool has_exited_unexpectedly(const struct systemd_unit *unit)
 {
-	const bool outlives_its_process =
-		has(text, "RemainAfterExit", "yes") || has(text, "Restart", "always") || has(text, "Restart", "on-success");
-	const bool has_ended_by_itself = number_of(text, "ExecMainExitTimestampMonotonic") != 0 && !was_stopped_on_request(text);
-	return has(text, "Result", "success") && has_ended_by_itself && !outlives_its_process && has(text, "TriggeredBy", "");
+	const bool outlives_its_process = unit->remain_after_exit || is(unit->restart, "always") || is(unit->restart, "on-success");
+	const bool has_ended_by_itself = unit->exec_main_exit_us != 0 && !was_stopped_on_request(unit);
+	const bool has_trigger = unit->triggered_by.text[0] != '\0';
+	return is(unit->result, "success") && has_ended_by_itself && !outlives_its_process && !has_trigger;
 }
 
-static enum sync_unit_state state_of(const char *text)
+static enum sync_unit_state state_of(const struct systemd_unit *unit)
 {
-	const bool has_failed = has(text, "ActiveState", "failed");
-	if (has(text, "LoadState", "not-found"))
+	const bool has_failed = is(unit->active_state, "failed");
+	if (is(unit->load_state, "not-found"))
 		return SYNC_UNIT_MISSING;
-	if (has(text, "Type", "oneshot") && has(text, "RemainAfterExit", "no"))
+	if (is(unit->type, "oneshot") && !unit->remain_after_exit)
 		return SYNC_UNIT_JOB;
-	if (has(text, "SubState", "auto-restart"))
+	if (is(unit->sub_state, "auto-restart"))
 		return SYNC_UNIT_FAILED;
-	if (has(text, "ActiveState", "activating"))
+	if (is(unit->active_state, "activating"))
 		return SYNC_UNIT_STARTING;
-	if (has(text, "ActiveState", "deactivating"))
+	if (is(unit->active_state, "deactivating"))
 		return SYNC_UNIT_STOPPING;
-	if (!has_failed && !has(text, "ActiveState", "inactive"))
+	if (!has_failed && !is(unit->active_state, "inactive"))
 		return SYNC_UNIT_RUNNING;
-	if (number_of(text, "Job") != 0)
+	if (unit->has_job)
 		return SYNC_UNIT_QUEUED;
-	return has_failed && !was_stopped_on_request(text) ? SYNC_UNIT_FAILED : SYNC_UNIT_STOPPED;
+	return has_failed && !was_stopped_on_request(unit) ? SYNC_UNIT_FAILED : SYNC_UNIT_STOPPED;
 }
 
-struct sync_unit sync_unit_parse(const char *text)
+struct sync_unit sync_unit_interpret(const struct systemd_unit *properties)
 {
 	struct sync_unit unit = {
-		.state = state_of(text), .can_reload = has(text, "CanReload", "yes"), .was_restarted = number_of(text, "NRestarts") > 0};
-	const char *id = sync_unit_property(text, "InvocationID");
-	(void)snprintf(unit.invocation.id, sizeof unit.invocation.id, "%.*s", (int)strcspn(id, "\n"), id);
-	unit.has_exited = unit.state == SYNC_UNIT_STOPPED && has_exited_unexpectedly(text);
+		.state = state_of(properties), .can_reload = properties->can_reload, .was_restarted = properties->n_restarts > 0};
+	memcpy(unit.invocation.id, properties->invocation_id, sizeof unit.invocation.id);
+	unit.has_exited = unit.state == SYNC_UNIT_STOPPED && has_exited_unexpectedly(properties);
 	return unit;
 }
 

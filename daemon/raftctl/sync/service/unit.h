@@ -2,11 +2,9 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_UNIT_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_UNIT_H
 
-#include <stdbool.h>
+#include "daemon/raftctl/systemd/unit.h"
 
-#define SYNC_UNIT_PROPERTIES                                                                                                               \
-	"LoadState,ActiveState,SubState,Job,Result,Type,RemainAfterExit,Restart,NRestarts,CanReload,InvocationID,TriggeredBy,"             \
-	"InactiveExitTimestampMonotonic,ActiveExitTimestampMonotonic,ExecMainExitTimestampMonotonic"
+#include <stdbool.h>
 
 enum sync_unit_state {
 	SYNC_UNIT_UNKNOWN, /* The properties could not be read. */
@@ -21,7 +19,7 @@ enum sync_unit_state {
 };
 
 struct sync_invocation {
-	char id[33]; /* systemd gives each start of a unit a new ID. */
+	char id[SYSTEMD_INVOCATION_SIZE]; /* systemd gives each start of a unit a new ID. */
 };
 
 struct sync_unit {
@@ -32,10 +30,7 @@ struct sync_unit {
 	bool was_restarted; /* NRestarts is above 0: Restart= has restarted the unit since it was last started manually. */
 };
 
-/* Returns the output of `systemctl show` from the property's value on, or "" if the property is missing. */
-const char *sync_unit_property(const char *text, const char *name);
-/* `text` is the output of `systemctl show` for SYNC_UNIT_PROPERTIES. */
-struct sync_unit sync_unit_parse(const char *text);
+struct sync_unit sync_unit_interpret(const struct systemd_unit *properties);
 /* Returns true if the unit has no process that will go on using old files. */
 bool sync_unit_is_down(const struct sync_unit *unit);
 

@@ -1,6 +1,7 @@
 """Hosts on which the package was just installed, for `raftctl init --start`, `invite` and `join`. Needs root.
 
-Host N has the address 10.0.0.N, and its own /etc, /var/lib and /run. A shell script takes the place of systemctl."""
+Host N has the address 10.0.0.N, and its own /etc, /var/lib and /run. A shell script takes the place of systemctl, and a FakeBus
+reports what that script has done."""
 
 import contextlib
 import fcntl
@@ -16,6 +17,7 @@ import manual
 from cluster import wait_for
 from namespaces.hosts import MANUAL_SUBNET, HostWithFiles, Network, need_programs
 from kvclient import Connection
+from operating.fake_systemd_bus import ENVIRONMENT, FakeBus
 
 # A program holds the lock on its file /run/NAME.pid while it runs.
 SYSTEMCTL = r"""#!/bin/sh
@@ -38,7 +40,6 @@ case $1 in
 try-restart) stop bridge ;;
 stop) stop "$2"; exit ;;
 disable) exec rm "$enabled/$2.service" ;;
-show) ls $enabled; cat /run/*.pid 2>/dev/null; exit 0 ;;
 add-wants) exit ;;
 esac
 for unit; do
@@ -69,6 +70,16 @@ class Host(HostWithFiles):
     def __init__(self, hosts, k):
         super().__init__(hosts.dir / f"host{k}", [hosts.dir / "bin", hosts.env.bin])
         self.k, self.address = k, hosts.network.address(k)
+        FakeBus(self.path("/run"), self.read_unit)
+
+    def inside(self, *command):
+        return super().inside(*ENVIRONMENT, *command)
+
+    def read_unit(self, unit):
+        pid_file = self.path("/run/bridge.pid" if unit == "raft-bridge.service" else f"/run/{unit.removesuffix('.service')}.pid")
+        is_active = pid_file.exists() and pid_file.stat().st_size > 0
+        is_enabled = self.path(f"/etc/systemd/system/raft.target.wants/{unit}").exists()
+        return {"ActiveState": "active" if is_active else "inactive", "UnitFileState": "enabled" if is_enabled else "disabled"}
 
     def install(self):
         """Leaves the files that the package leaves. The data directories of the first members stand in for StateDirectory=."""

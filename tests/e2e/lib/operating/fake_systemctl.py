@@ -1,10 +1,12 @@
-"""A systemctl that starts and stops the members of a test's cluster."""
+"""A systemctl that starts and stops the members of a test's cluster, and a systemd that reports their states."""
 
 import os
 import pathlib
 import subprocess
 import threading
 import time
+
+from operating.fake_systemd_bus import FakeBus
 
 
 class Systemd:
@@ -28,17 +30,22 @@ class Systemd:
             f'echo "$*" >{self.dir}/asked\n'
             f"exec <{self.dir}/answer\n"
             "read -r code\n"
-            "cat\n"
             'exit "$code"\n',
             encoding="ascii",
         )
         script.chmod(0o755)
+        self.bus = FakeBus(self.dir / "run", self.read_unit, self.list_units)
         self.stopping = False
         self.thread = threading.Thread(target=self.serve, daemon=True)
         self.thread.start()
 
-    def listing(self):
-        return "".join(f"{unit} loaded {state} running A member\n" for unit, state in self.units.items())
+    def list_units(self):
+        return [(unit, state, 0) for unit, state in self.units.items()]
+
+    def read_unit(self, unit):
+        if unit == "raft-bridge.service":
+            return {"ActiveState": self.bridge}
+        return {"ActiveState": self.shown.pop(0), "ActiveEnterTimestampMonotonic": self.entered_us}
 
     def restart_member(self, unit):
         member = self.cluster.members[int(unit.removeprefix("raft@").removesuffix(".service"))]
@@ -57,24 +64,18 @@ class Systemd:
             if not words:
                 continue
             self.asked.append(" ".join(words[:2]))
-            code, text = 0, ""
-            if words[0] == "list-units":
-                text = self.listing()
-            elif words[0] == "restart":
+            code = 0
+            if words[0] == "restart":
                 code = self.restart(words[1])
-            elif words[0] == "show" and words[-1] == "raft-bridge.service":
-                text = f"ActiveState={self.bridge}\n"
             elif words[0] == "try-restart" and self.bridge != "active":
                 code = 1  # "Unit raft-bridge.service is masked."
-            elif words[0] == "show":
-                text = f"ActiveState={self.shown.pop(0)}\nActiveEnterTimestampMonotonic={self.entered_us}\n"
             if code is not None:
                 with open(self.dir / "answer", "w", encoding="ascii") as pipe:
-                    pipe.write(f"{code}\n{text}")
+                    pipe.write(f"{code}\n")
 
     def raftctl(self, *arguments, timeout=90):
         environ = os.environ | {"PATH": f"{self.dir}:{os.environ['PATH']}"}
-        command = self.cluster.raftctl_command(*arguments)
+        command = self.bus.inside(*self.cluster.raftctl_command(*arguments))
         return subprocess.run(command, env=environ, capture_output=True, text=True, timeout=timeout, check=False)
 
     def restarted(self):
