@@ -283,7 +283,7 @@ static void write_code_unit(FILE *out, uint32_t unit, bool is_little_endian)
 
 static void check_utf16(const struct key_file *file, struct line_word text)
 {
-	bool has_mark = key_has_prefix(text.data, text.size, word_of_text("\xef\xbb\xbf")), is_little_endian = text.size % 2 == 0;
+	bool has_mark = key_has_prefix(text.data, text.size, word_of("\xef\xbb\xbf")), is_little_endian = text.size % 2 == 0;
 	/* A zero byte makes a file binary only near its beginning, and the conversion can move it. */
 	if (!utf8_is_valid(text.data, text.size) || memchr(text.data, '\0', text.size) != NULL)
 		return;
@@ -323,7 +323,7 @@ static void check_text_export(const struct key_file *file, uint64_t seed)
 	struct export_origin origin = file->origin;
 	struct file_text export;
 	FILE *out = file_text_open(&export);
-	origin.prefix = file->n_keys > 0 ? file->keys[0].key : word_of_text("");
+	origin.prefix = file->n_keys > 0 ? file->keys[0].key : word_of("");
 	key_file_write_header(out, &origin);
 	for (size_t k = 0; k < file->n_keys; k++)
 		key_file_write_line(out, &file->keys[k]);
@@ -479,7 +479,7 @@ size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max_size, unsi
 	size_t n_words = 1;
 	while (words[n_words] != NULL)
 		n_words++;
-	const struct line_word word = word_of_text(words[random_below(&seed, n_words)]);
+	const struct line_word word = word_of(words[random_below(&seed, n_words)]);
 	if (word.size > max_size - size)
 		return size;
 	memcpy(data + size, word.data, word.size);

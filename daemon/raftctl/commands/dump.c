@@ -154,7 +154,7 @@ static int try_dump(struct ctl *ctl, bool *ret_changed)
 static int write_selected(void *arg, struct state_reader *reader)
 {
 	struct dump_command *dump = arg;
-	const struct line_word prefix = word_of_text(dump->prefix);
+	const struct line_word prefix = word_of(dump->prefix);
 	struct side_keys side_keys = {0};
 	int code = side_keys_read(&side_keys, reader, prefix);
 	for (; code == CTL_OK && key_has_prefix(reader->item.key, reader->item.key_size, prefix); code = state_reader_next(reader)) {
@@ -182,7 +182,7 @@ static int dump_backup(struct ctl *ctl)
 	int code = ctl_read_backup(ctl->arguments[0], &header, &store);
 	if (code != CTL_OK)
 		return code;
-	code = state_read_store(store, (struct state_source){0}, word_of_text(dump.prefix), write_selected, &dump);
+	code = state_read_store(store, (struct state_source){0}, word_of(dump.prefix), write_selected, &dump);
 	if (dump.n_locks > 0)
 		ctl_note("left out locks, which belong to the clients that held them: %llu. --revisions shows them",
 			 (unsigned long long)dump.n_locks);

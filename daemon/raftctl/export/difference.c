@@ -96,7 +96,7 @@ void difference_include(struct difference *difference, struct line_word prefix)
 static struct line_word range_of(const struct key_file *file, struct line_word prefix)
 {
 	if (file->n_keys == 0)
-		return prefix.data != NULL ? prefix : word_of_text("");
+		return prefix.data != NULL ? prefix : word_of("");
 	const struct line_word range = common_prefix(file->keys[0].key, file->keys[file->n_keys - 1].key);
 	return prefix.data != NULL ? common_prefix(range, prefix) : range;
 }

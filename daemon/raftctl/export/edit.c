@@ -229,7 +229,7 @@ int ctl_edit(struct ctl *ctl)
 	struct edit_command edit = {.ctl = ctl,
 				    .difference = {.ctl = ctl,
 						   .file = &edit.edited,
-						   .prefix = word_of_text(ctl->arguments[0]),
+						   .prefix = word_of(ctl->arguments[0]),
 						   .compare = compare_key,
 						   .review = reject_conflicts,
 						   .arg = &edit,

@@ -139,7 +139,7 @@ static int export_backup(struct export_command *command)
 
 int ctl_export(struct ctl *ctl)
 {
-	struct export_command command = {.ctl = ctl, .prefix = word_of_text(ctl->arguments[0])};
+	struct export_command command = {.ctl = ctl, .prefix = word_of(ctl->arguments[0])};
 	int code = ctl_check_prefix(ctl->arguments[0]);
 	if (code != CTL_OK)
 		return code;

@@ -146,7 +146,7 @@ static int print_history(struct history *history)
 int ctl_history(struct ctl *ctl)
 {
 	const char *key = ctl->arguments[0];
-	struct history history = {.key = word_of_text(key)};
+	struct history history = {.key = word_of(key)};
 	int code = ctl->options.prefix ? ctl_check_prefix(key) : ctl_check_key(key);
 	if (code == CTL_OK)
 		code = replay_open(ctl, &history.replay);

@@ -64,7 +64,7 @@ static bool is_users_line(const struct difference *difference, const struct file
 
 static bool is_covered_by_delete(const struct ctl_options *options, struct line_word key)
 {
-	return options->delete_prefix != NULL && key_has_prefix(key.data, key.size, word_of_text(options->delete_prefix));
+	return options->delete_prefix != NULL && key_has_prefix(key.data, key.size, word_of(options->delete_prefix));
 }
 
 /* Decides about a stored key that the file lacks. */
@@ -292,10 +292,10 @@ int ctl_import(struct ctl *ctl)
 	const struct ctl_options *options = &ctl->options;
 	const char *prefix = options->delete_prefix, *added = options->added_prefix != NULL ? options->added_prefix : "";
 	struct import import = {.ctl = ctl,
-				.file.added_prefix = word_of_text(added),
+				.file.added_prefix = word_of(added),
 				.difference = {.ctl = ctl,
 					       .file = &import.file,
-					       .prefix = prefix != NULL ? word_of_text(prefix) : (struct line_word){0},
+					       .prefix = prefix != NULL ? word_of(prefix) : (struct line_word){0},
 					       .compare = compare_key,
 					       .review = find_later_changes,
 					       .arg = &import,

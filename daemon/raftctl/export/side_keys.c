@@ -25,7 +25,7 @@ struct side_name {
 
 bool side_keys_is_sync_record(struct line_word key)
 {
-	return key_has_prefix(key.data, key.size, word_of_text(KV_HTTP_SYNC_FOLDER));
+	return key_has_prefix(key.data, key.size, word_of(KV_HTTP_SYNC_FOLDER));
 }
 
 bool side_keys_is_reserved(struct line_word key)
@@ -263,7 +263,7 @@ size_t side_keys_steps(const struct side_keys *side_keys, const struct kv_applic
 	if (key->flags != 0 && side_keys_fit(key->key)) {
 		n = add_root(root_sizes, n, 0);
 		for (unsigned k = 0; k < applications->n; k++)
-			if (key_has_prefix(key->key.data, key->key.size, word_of_text(applications->rows[k].prefix)))
+			if (key_has_prefix(key->key.data, key->key.size, word_of(applications->rows[k].prefix)))
 				n = add_root(root_sizes, n, strlen(applications->rows[k].prefix));
 	}
 	for (size_t k = 0; k < n; k++)

@@ -153,12 +153,12 @@ static void write_document(struct sync_contents *contents, enum sync_format form
 {
 	FILE *file = file_text_open(&contents->text);
 	if (format == SYNC_FORMAT_ENV) {
-		contents->document.name = word_of_text(SYNC_ENV_FILE);
+		contents->document.name = word_of(SYNC_ENV_FILE);
 		for (size_t k = 0; k < contents->keys.n; k++)
 			write_variable(file, &contents->keys.entries[k]);
 	} else {
-		contents->document.name = word_of_text(SYNC_JSON_FILE);
-		(void)write_object(&(struct json){.file = file}, NULL, word_of_text(""), &contents->keys, 0);
+		contents->document.name = word_of(SYNC_JSON_FILE);
+		(void)write_object(&(struct json){.file = file}, NULL, word_of(""), &contents->keys, 0);
 		(void)fputc('\n', file);
 	}
 	file_text_close(file);

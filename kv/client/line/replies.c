@@ -217,7 +217,7 @@ static void put_no_lease(struct output *output)
 	put_error(output, LINE_E_NO_LEASE, "the lease has expired, was revoked, or never existed; nothing was written. Grant a new lease");
 }
 
-/* The HTTP gateway of 0.8 recognises these texts by the word "leases", and pass them on. */
+/* The HTTP gateway of 0.8 recognises these texts by the word "leases", and passes them on. */
 static const char *lease_limit_text(uint64_t limit)
 {
 	switch (limit) {

@@ -78,8 +78,8 @@ struct line_word json_document_text(const struct key_file *file, const json_t *v
 	if (json_is_real(value))
 		return number_at(file, (size_t)json_real_value(value));
 	if (json_is_boolean(value))
-		return word_of_text(json_is_true(value) ? "true" : "false");
-	return word_of_text("");
+		return word_of(json_is_true(value) ? "true" : "false");
+	return word_of("");
 }
 
 void json_document_find_lines(const struct key_file *file, unsigned depth, uint32_t *lines, size_t n)

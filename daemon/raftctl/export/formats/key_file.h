@@ -5,6 +5,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_FORMATS_KEY_FILE_H
 
 #include "kv/client/base/line.h"
+#include "kv/client/base/words.h"
 
 #include <stdio.h>
 
@@ -106,11 +107,6 @@ static inline bool file_key_same_data(const struct file_key *a, const struct fil
 static inline bool file_key_same_ttl(const struct file_key *a, const struct file_key *b)
 {
 	return a->deadline == b->deadline && a->time == b->time;
-}
-
-static inline struct line_word word_of_text(const char *text)
-{
-	return (struct line_word){(const uint8_t *)text, strlen(text)};
 }
 
 static inline bool key_has_prefix(const uint8_t *key, size_t key_size, struct line_word prefix)

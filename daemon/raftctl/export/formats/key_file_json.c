@@ -59,8 +59,7 @@ static int reject_field(const struct key_file *file, const struct file_key *wher
 	char known[256] = "";
 	for (char *end = known; *names != NULL; names++)
 		end = stpcpy(stpcpy(end, *names), names[1] != NULL ? ", " : "");
-	return key_file_reject(file, where, "a field is unknown: %s. This format has %s", key_quote_short(word_of_text(name), 80).text,
-			       known);
+	return key_file_reject(file, where, "a field is unknown: %s. This format has %s", key_quote_short(word_of(name), 80).text, known);
 }
 
 static int check_fields(const struct key_file *file, const struct file_key *where, json_t *object, const char *const *names)
@@ -154,7 +153,7 @@ static int read_foreign_entry(struct json_parser *parser, json_t *entry, struct 
 	struct line_word lease = json_document_text(file, field(entry, "lease"));
 	key->is_skipped = lease.size > 0 && !line_word_is(&lease, "0");
 	parser->n_leased += key->is_skipped;
-	key->value = word_of_text(""); /* etcd omits an empty value, and Consul can write null. */
+	key->value = word_of(""); /* etcd omits an empty value, and Consul can write null. */
 	int code = read_bytes(file, key, entry, "key", parser->format == FORMAT_ETCD, &key->key);
 	if (code == CTL_OK && field(entry, "value") != NULL)
 		code = read_bytes(file, key, entry, "value", true, &key->value);

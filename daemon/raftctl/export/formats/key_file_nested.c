@@ -61,7 +61,7 @@ static int add_members(struct nested_parser *parser, size_t path_size, json_t *c
 	for (size_t k = 0; code == CTL_OK && k < json_array_size(container); k++)
 		code = add_value(parser, path_size, (struct line_word){digits, line_write_u64(digits, k)}, json_array_get(container, k));
 	for (void *at = json_object_iter(container); code == CTL_OK && at != NULL; at = json_object_iter_next(container, at))
-		code = add_value(parser, path_size, word_of_text(json_object_iter_key(at)), json_object_iter_value(at));
+		code = add_value(parser, path_size, word_of(json_object_iter_key(at)), json_object_iter_value(at));
 	return code;
 }
 

@@ -220,7 +220,7 @@ static int parse_line(struct text_parser *parser, uint8_t *text, size_t len, uin
 	if (r != LINE_OK && !has_equals_sign)
 		return key_file_reject(file, &key, "%s", line_result_text(r));
 	if (r != LINE_OK)
-		command = word_of_text("");
+		command = word_of("");
 	bool is_lock = is_command(&command, "hold");
 	if (is_lock && !skip_phrase(text, &at, "-m detach")) {
 		parser->n_locks++;
