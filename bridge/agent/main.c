@@ -24,7 +24,7 @@ struct agent {
 	struct agent_host host;
 	char detected_address[INET6_ADDRSTRLEN];
 	char routed_address[INET6_ADDRSTRLEN]; /* the source address that the routes to members with numeric addresses had at the start */
-	char token[TOKEN_SIZE + 1];
+	struct host_token token;
 
 	struct event_base *base;
 	struct bridge_address bridge;
@@ -148,7 +148,7 @@ static int open_folders(struct agent *agent, struct error_message *problem)
 		return error_set(problem, -errno, "cannot open %s: %s", runtime, strerror(errno));
 	if (flock(fd, LOCK_EX | LOCK_NB) < 0)
 		return error_set(problem, -EBUSY, "cannot run a second agent in %s: %s", runtime, strerror(EBUSY));
-	int r = token_load(state, runtime, agent->host.address, agent->token);
+	int r = token_load(state, runtime, agent->host.address, &agent->token);
 	return r < 0 ? error_set(problem, r, "cannot write to %s: %s", runtime, strerror(-r)) : 0;
 }
 
@@ -157,7 +157,9 @@ static void create_catalog(struct agent *agent, struct agent_time now)
 	bridge_address_init(&agent->bridge, agent->base, agent->options.bridge);
 	agent->copy = copy_new(agent->host.node, agent->host.address);
 	saved_copy_load(&agent->saved_copy, agent->options.state_folder, agent->copy);
-	publisher_link_init(&agent->publisher, &agent->bridge, agent->host.node, agent->token);
+	if (agent->token.is_first_start)
+		copy_mark_booted(agent->copy);
+	publisher_link_init(&agent->publisher, &agent->bridge, agent->host.node, agent->token.text);
 	agent->watch = catalog_watch_new(&agent->bridge, &agent->host, agent->copy, agent->publisher.publisher, now);
 }
 

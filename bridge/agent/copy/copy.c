@@ -199,6 +199,7 @@ static void put(struct catalog_copy *copy, struct instance *instance)
 {
 	struct instance *before = table_find(&copy->instances, instance->key);
 	struct catalog_node *node = use_node(copy, instance->node);
+	instance->grace_ms = COPY_SILENT_GRACE_MS;
 	(void)snprintf(node->address, sizeof node->address, "%s", instance->node_address);
 	if (before == NULL) {
 		table_insert(&copy->instances, instance->key, instance);
@@ -253,15 +254,30 @@ void copy_set_known(struct catalog_copy *copy)
 	copy->is_known = true;
 }
 
+void copy_mark_booted(struct catalog_copy *copy)
+{
+	for (size_t k = 0; k < copy->instances.count; k++) {
+		struct instance *instance = copy->instances.items[k];
+		instance->grace_ms = 0;
+	}
+}
+
 void copy_begin_listing(struct catalog_copy *copy)
 {
 	for (size_t k = 0; k < copy->instances.count; k++) {
 		struct instance *instance = copy->instances.items[k];
-		instance->is_unlisted |= instance->is_confirmed;
+		if (instance->is_confirmed)
+			instance->grace_ms = COPY_REPUBLISH_MS;
 		instance->is_confirmed = false;
 	}
 	for (size_t k = copy->nodes.count; k-- > 0;)
-		copy_apply_anchor(copy, key_at(&copy->nodes, k), 0);
+		copy_expire_anchor(copy, key_at(&copy->nodes, k));
+}
+
+void copy_end_listing(struct catalog_copy *copy)
+{
+	copy_set_known(copy);
+	copy_age(copy, 1); /* The listing is itself a moment of contact, in which the instances without a grace become overdue. */
 }
 
 void copy_apply_anchor(struct catalog_copy *copy, const char *name, uint64_t lease)
@@ -271,6 +287,22 @@ void copy_apply_anchor(struct catalog_copy *copy, const char *name, uint64_t lea
 		node = use_node(copy, name);
 	node->lease = lease;
 	drop_node_if_unused(copy, node);
+}
+
+void copy_expire_anchor(struct catalog_copy *copy, const char *name)
+{
+	copy_apply_anchor(copy, name, 0);
+}
+
+void copy_delete_anchor(struct catalog_copy *copy, const char *name)
+{
+	for (size_t k = 0; k < copy->instances.count; k++) {
+		struct instance *instance = copy->instances.items[k];
+		/* An instance that was already aging has not vanished with this anchor, and keeps its grace. */
+		if (instance->absent_ms == 0 && strcasecmp(instance->node, name) == 0)
+			instance->grace_ms = COPY_REPUBLISH_MS;
+	}
+	copy_apply_anchor(copy, name, 0);
 }
 
 void copy_apply_record(struct catalog_copy *copy, const char *key, uint64_t lease, const char *record, size_t size)
@@ -325,7 +357,24 @@ static bool has_replacement(struct instance_list service, const char *const *tag
 
 static bool is_overdue(const struct instance *instance)
 {
-	return instance->absent_ms > COPY_REPLACED_MS + (instance->is_unlisted ? CATALOG_LEASE_MS : 0);
+	return instance->absent_ms > instance->grace_ms;
+}
+
+static bool is_withdrawn(const struct catalog_copy *copy, const struct instance *instance)
+{
+	return instance->absent_ms > COPY_REPUBLISH_MS && copy_node(copy, instance->node)->aged_lease_ms > COPY_REPUBLISH_MS;
+}
+
+static void age_leases(struct catalog_copy *copy, uint64_t contact_ms)
+{
+	for (size_t k = 0; k < copy->nodes.count; k++) {
+		struct catalog_node *node = copy->nodes.items[k];
+		if (node->lease != node->aged_lease)
+			node->aged_lease_ms = 0;
+		node->aged_lease = node->lease;
+		if (node->lease != 0)
+			node->aged_lease_ms += contact_ms;
+	}
 }
 
 static void age_instance(struct catalog_copy *copy, struct instance *instance, struct instance_list replacements, uint64_t contact_ms)
@@ -333,7 +382,7 @@ static void age_instance(struct catalog_copy *copy, struct instance *instance, s
 	bool is_first = instance->absent_ms == 0, was_overdue = is_overdue(instance);
 	instance->absent_ms += contact_ms;
 	bool is_replaced = is_overdue(instance) && has_replacement(replacements, instance->tags, instance->n_tags);
-	if (is_replaced || instance->absent_ms > COPY_ABANDONED_MS)
+	if (is_replaced || is_withdrawn(copy, instance) || instance->absent_ms > COPY_ABANDONED_MS)
 		drop(copy, instance);
 	else if (is_first || is_overdue(instance) != was_overdue)
 		notify(copy, instance, instance);
@@ -343,6 +392,7 @@ static void age_instance(struct catalog_copy *copy, struct instance *instance, s
 void copy_age(struct catalog_copy *copy, uint64_t contact_ms)
 {
 	const struct instance **replacements = must_have(malloc((copy->instances.count + 1) * sizeof(void *)));
+	age_leases(copy, contact_ms);
 	for (size_t end = copy->instances.count; end > 0;) {
 		struct instance_list service = copy_service(copy, copy_instances(copy).items[end - 1]->name);
 		size_t count = 0;

@@ -10,9 +10,17 @@
 
 #include "bridge/agent/copy/instance.h"
 
-/* An unconfirmed instance is dropped after COPY_REPLACED_MS if a confirmed healthy instance has its name and tags, because clients then
- * have somewhere else to go. Without such a replacement it stays for COPY_ABANDONED_MS. */
-#define COPY_REPLACED_MS 5000u
+/*
+ * An unconfirmed instance is dropped by the first of three rules. All times count only while this host is in contact with a leader.
+ *
+ * 1. Its grace has ended, and a confirmed healthy instance has its name and tags, so that clients have somewhere else to go. The grace is
+ *    COPY_SILENT_GRACE_MS after the host's lease has expired. It is COPY_REPUBLISH_MS if the store has lost a lease that may still have
+ * been renewed, and 0 for the saved instances of a host that has booted.
+ * 2. Its host has held one lease for COPY_REPUBLISH_MS without publishing it. The host has then withdrawn it while this agent was away.
+ * 3. It has been unconfirmed for COPY_ABANDONED_MS.
+ */
+#define COPY_SILENT_GRACE_MS 5000u
+#define COPY_REPUBLISH_MS (CATALOG_LEASE_MS + COPY_SILENT_GRACE_MS)
 #define COPY_ABANDONED_MS 600000u
 
 struct catalog_copy;
@@ -22,7 +30,8 @@ struct catalog_node {
 	char address[46];
 	size_t n_instances; /* Another host's node is not shown to clients while this is 0. */
 	bool is_local;
-	uint64_t lease; /* the lease of the node's anchor, or 0 if the store has no anchor */
+	uint64_t lease;			    /* the lease of the node's anchor, or 0 if the store has no anchor */
+	uint64_t aged_lease, aged_lease_ms; /* the lease that copy_age has last seen, and the time that it has counted for it */
 };
 
 /* Instances are ordered by key, so those of a service are adjacent. All results are valid until the copy changes. */
@@ -62,12 +71,20 @@ void copy_put_local(struct catalog_copy *copy, struct instance *instance);
 void copy_remove_local(struct catalog_copy *copy, const char *key);
 void copy_put_saved(struct catalog_copy *copy, struct instance *instance);
 void copy_set_known(struct catalog_copy *copy);
+/* Tells the copy that its saved instances are from before a boot. They may be days old, so they get no grace if the store lacks them. */
+void copy_mark_booted(struct catalog_copy *copy);
 
-/* A new watch begins, which will list all that the store has. The store may have been restored, and the hosts then publish again at
- * different times. So a confirmed instance that the listing lacks gets CATALOG_LEASE_MS more time, as if its host fell silent now. */
+/* A new watch begins by listing all that the store has. The store may have been restored, and the hosts then publish again at different
+ * times. So a confirmed instance that the listing lacks gets the grace COPY_REPUBLISH_MS, as if its host fell silent now. */
 void copy_begin_listing(struct catalog_copy *copy);
-/* These two functions apply a line of the watch. The lease is 0 if the key was deleted or has none. */
+void copy_end_listing(struct catalog_copy *copy);
+
+/* The following four functions apply a line of the watch. */
 void copy_apply_anchor(struct catalog_copy *copy, const char *name, uint64_t lease);
+void copy_expire_anchor(struct catalog_copy *copy, const char *name);
+/* The anchor has lost its lease without expiring, for example through FLUSHDB. Its host gets the same time as after a restore. */
+void copy_delete_anchor(struct catalog_copy *copy, const char *name);
+/* The lease is 0 if the key was deleted or has none. */
 void copy_apply_record(struct catalog_copy *copy, const char *key, uint64_t lease, const char *record, size_t size);
 /* Counts time in contact with a leader, which may be 0, and drops the unconfirmed instances that are due. The listing must be complete. */
 void copy_age(struct catalog_copy *copy, uint64_t contact_ms);

@@ -57,8 +57,8 @@ struct instance {
 	/* The copy maintains these fields. */
 	bool is_local;
 	bool is_confirmed;  /* The store has the instance. */
-	bool is_unlisted;   /* The instance was confirmed until a new watch began. */
 	uint64_t absent_ms; /* the time in contact with a leader since the store had it */
+	uint64_t grace_ms;  /* When absent_ms exceeds this time, another instance may replace this one. */
 };
 
 /* Returns an instance, which the caller frees with free(), or NULL if the record is malformed. */

@@ -69,7 +69,12 @@ static void apply_change(struct catalog_watch *watch, const struct reply_line *l
 		return;
 	if (word_begins(line->key, word_of(CATALOG_NODES))) {
 		const char *node = key + strlen(CATALOG_NODES);
-		copy_apply_anchor(watch->copy, node, lease);
+		if (lease != 0)
+			copy_apply_anchor(watch->copy, node, lease);
+		else if (line->has_expired)
+			copy_expire_anchor(watch->copy, node);
+		else
+			copy_delete_anchor(watch->copy, node);
 		if (lease == 0 && strcasecmp(node, watch->host->node) == 0)
 			publisher_repeat(watch->publisher);
 	} else if (word_begins(line->key, word_of(CATALOG_SERVICES))) {
@@ -102,7 +107,7 @@ static void on_watch_line(struct bridge_link *link, const struct reply_line *lin
 	if (watch->phase == WATCH_LISTING) {
 		watch->phase = WATCH_FOLLOWING;
 		error_clear(&watch->failure);
-		copy_set_known(watch->copy);
+		copy_end_listing(watch->copy);
 		publisher_repeat(watch->publisher);
 	}
 	watch->current_ms = clock_ms(CLOCK_BOOTTIME);

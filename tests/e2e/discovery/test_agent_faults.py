@@ -183,6 +183,36 @@ def test_boot_without_a_quorum(cluster, hosts):
     assert stored(cluster)[CATALOG + b"node/host1"][1] == token
 
 
+def test_boot_after_withdrawals(cluster, hosts):
+    """A host that was off drops a dead host's replaced instance when it reads the store, and a live host's removed one soon afterwards."""
+    live, dead = hosts
+    live.define("reports")
+    away = Agent(cluster, "host3", "127.0.0.3")
+    away.wait_resolves("reports", [ONE])
+    away.process.stop()
+    dead.process.signal(signal.SIGUSR1)
+    dead.process.wait_exit(0)
+    live.write("reports", None)
+    wait_for(lambda: len(stored(cluster)) == 3, 60, "the withdrawals", 0.1)
+    away.boot()
+    for marker in "first", "second":  # The listing may contain the first marker, but it has ended when the second one arrives.
+        live.define(marker)
+        away.wait_resolves(marker, [ONE])
+    assert away.resolve("web") == [ONE]
+    away.wait_resolves("reports", [], 120)
+    assert away.resolve("replica.pg") == [TWO], "the last instance of a host without a lease stays for ten minutes"
+
+
+def test_flush_with_a_slow_host(cluster, hosts):
+    """After FLUSHDB, a host has as much time to publish again as after a restore."""
+    with always(hosts[1:], "web", [ONE, TWO]):
+        hosts[0].process.pause()
+        flushdb(cluster, hosts)
+        time.sleep(GRACE_S + 3)
+        hosts[0].process.resume()
+        wait_for(lambda: len(stored(cluster)) == 6, 60, "the repair", 0.1)
+
+
 def fill_store(client):
     size = 0
     for bit in reversed(range(20)):

@@ -63,6 +63,7 @@ static void a_vanished_instance_stays_only_where_it_is_the_last(void **state)
 	(void)state;
 	publish(copy, &primary, record_of(&primary));
 	publish(copy, &replica, record_of(&replica));
+	copy_expire_anchor(copy, hosts[1]);
 	put(copy, &primary, 0, "");
 	copy_age(copy, 5000);
 	assert_int_equal(count_healthy(copy, NULL), 2);
@@ -75,13 +76,41 @@ static void a_vanished_instance_stays_only_where_it_is_the_last(void **state)
 	copy_free(copy);
 }
 
+static void a_host_that_holds_its_lease_without_an_instance_has_withdrawn_it(void **state)
+{
+	struct catalog_copy *copy = copy_new(hosts[0], "::1");
+	struct modelled_instance canary = {.host = 1};
+	(void)state;
+	copy_put_saved(copy, instance_decode(record_of(&canary), strlen(record_of(&canary))));
+	copy_apply_anchor(copy, hosts[1], 7);
+	copy_age(copy, 15000);
+	copy_apply_anchor(copy, hosts[1], 8); /* With a new lease, the host must first publish its instances again. */
+	copy_age(copy, 20000);
+	assert_int_equal(count_healthy(copy, NULL), 1);
+	copy_age(copy, 1);
+	assert_int_equal(count_healthy(copy, NULL), 0);
+	copy_free(copy);
+}
+
 struct modelled_world {
 	struct catalog_copy *copy;
 	struct modelled_instance instances[HOSTS * SERVICES];
+	uint64_t leases[HOSTS], lease_since_ms[HOSTS], last_lease;
 	uint64_t contact_ms;
-	unsigned random, n_dropped;
+	unsigned random, n_replaced, n_withdrawn, n_abandoned;
 	int n_observed;
 };
+
+/* The host writes a record, and first takes a new lease if it has none. */
+static void write_record(struct modelled_world *world, const struct modelled_instance *model, const char *record)
+{
+	if (world->leases[model->host] == 0) {
+		world->leases[model->host] = ++world->last_lease;
+		world->lease_since_ms[model->host] = world->contact_ms;
+	}
+	copy_apply_anchor(world->copy, hosts[model->host], world->leases[model->host]);
+	put(world->copy, model, world->leases[model->host], record);
+}
 
 static unsigned draw(struct modelled_world *world, unsigned count)
 {
@@ -113,7 +142,7 @@ static void change(struct modelled_world *world, struct modelled_instance *model
 	if (model->host == 0)
 		copy_put_local(world->copy, instance_decode(record, strlen(record)));
 	if (model->host != 0 || draw(world, 2) == 0) {
-		publish(world->copy, model, record);
+		write_record(world, model, record);
 		model->is_stored = true;
 	}
 }
@@ -125,61 +154,129 @@ static void damage(struct modelled_world *world, struct modelled_instance *model
 	other.tags ^= 1;
 	if (model->host == 0 || draw(world, 2) == 0) {
 		const char *record = draw(world, 2) == 0 ? RECORD_GONE : record_of(&other);
-		put(world->copy, model, draw(world, 2) * 99, record);
+		put(world->copy, model, draw(world, 2) * UINT64_MAX, record);
 	} else {
 		other.service ^= 1;
-		publish(world->copy, model, draw(world, 2) == 0 ? "{\"name\":1}" : record_of(&other));
+		write_record(world, model, draw(world, 2) == 0 ? "{\"name\":1}" : record_of(&other));
 	}
 	lose(world, model, 5000);
 }
 
-static void list_again(struct modelled_world *world)
+/* The lease expires, or somebody deletes its anchor. The watch may report the anchor before or after the records. */
+static void end_lease(struct modelled_world *world, unsigned host, bool is_deleted)
 {
-	copy_begin_listing(world->copy);
-	put(world->copy, &world->instances[1], 2, RECORD_GONE); /* The listing has not shown its anchor. */
+	bool is_anchor_first = draw(world, 2) == 0;
+	void (*report_anchor)(struct catalog_copy *, const char *) = is_deleted ? copy_delete_anchor : copy_expire_anchor;
+	if (is_anchor_first)
+		report_anchor(world->copy, hosts[host]);
+	for (struct modelled_instance *model = world->instances + host; model < world->instances + HOSTS * SERVICES; model += HOSTS) {
+		put(world->copy, model, 0, "");
+		lose(world, model, 5000);
+		if (is_deleted && model->absent_since_ms == world->contact_ms)
+			model->grace_ms = 20000;
+	}
+	if (!is_anchor_first)
+		report_anchor(world->copy, hosts[host]);
+	world->leases[host] = 0;
+}
+
+static bool is_replaced(const struct modelled_world *world, const struct modelled_instance *model)
+{
+	for (const struct modelled_instance *other = world->instances; other < world->instances + HOSTS * SERVICES; other++)
+		if (other->is_stored && other->service == model->service && other->status != CHECK_CRITICAL &&
+		    (model->tags & ~other->tags) == 0)
+			return true;
+	return false;
+}
+
+static void age_model(struct modelled_world *world, uint64_t ms)
+{
+	world->contact_ms += ms;
 	for (struct modelled_instance *model = world->instances; model < world->instances + HOSTS * SERVICES; model++) {
-		if (model->is_stored && draw(world, 3) > 0)
-			publish(world->copy, model, record_of(model));
+		if (!model->exists || model->is_stored || model->host == 0)
+			continue;
+		uint64_t absent_ms = world->contact_ms - model->absent_since_ms;
+		uint64_t lease_ms = world->leases[model->host] != 0 ? world->contact_ms - world->lease_since_ms[model->host] : 0;
+		if (absent_ms > model->grace_ms && is_replaced(world, model))
+			world->n_replaced++;
+		else if (absent_ms > 20000 && lease_ms > 20000)
+			world->n_withdrawn++;
+		else if (absent_ms > 600000)
+			world->n_abandoned++;
 		else
-			lose(world, model, 20000);
+			continue;
+		model->exists = false;
 	}
 }
 
 static void pass_time(struct modelled_world *world)
 {
-	static const uint64_t times_ms[] = {0, 500, 2500, 2500, 5000, 300000};
+	static const uint64_t times_ms[] = {0, 500, 2500, 2500, 5000, 15000, 300000};
 	uint64_t ms = times_ms[draw(world, sizeof times_ms / sizeof *times_ms)];
-	struct modelled_instance *end = world->instances + HOSTS * SERVICES;
 	copy_age(world->copy, ms);
-	world->contact_ms += ms;
-	for (struct modelled_instance *model = world->instances; model < end; model++) {
-		uint64_t grace_ms = COPY_ABANDONED_MS;
-		for (const struct modelled_instance *other = world->instances; other < end; other++)
-			if (other->is_stored && other->service == model->service && other->status != CHECK_CRITICAL &&
-			    (model->tags & ~other->tags) == 0)
-				grace_ms = model->grace_ms;
-		if (model->exists && !model->is_stored && model->host != 0 && world->contact_ms - model->absent_since_ms > grace_ms) {
-			model->exists = false;
-			world->n_dropped++;
-		}
+	age_model(world, ms);
+}
+
+/* A new watch lists the store. While no watch ran, hosts have withdrawn instances, or have lost their leases. */
+static void list_store(struct modelled_world *world, uint64_t grace_ms)
+{
+	copy_begin_listing(world->copy);
+	put(world->copy, &world->instances[1], 2, RECORD_GONE); /* The listing has not shown its anchor. */
+	for (unsigned host = 0; host < HOSTS; host++) {
+		if (draw(world, 4) == 0)
+			world->leases[host] = 0;
+		if (world->leases[host] != 0)
+			copy_apply_anchor(world->copy, hosts[host], world->leases[host]);
 	}
+	for (struct modelled_instance *model = world->instances; model < world->instances + HOSTS * SERVICES; model++) {
+		if (model->is_stored && world->leases[model->host] != 0 && draw(world, 4) > 0)
+			write_record(world, model, record_of(model));
+		else
+			lose(world, model, grace_ms);
+	}
+	copy_end_listing(world->copy);
+	age_model(world, 1);
+}
+
+/* The agent stops, and starts again from its saved copy. */
+static void restart(struct modelled_world *world, bool is_boot)
+{
+	uint64_t grace_ms = is_boot ? 0 : 5000;
+	copy_free(world->copy);
+	world->copy = copy_new(hosts[0], "::1");
+	world->n_observed = 0;
+	copy_set_observer(world->copy, observe, world);
+	for (struct modelled_instance *model = world->instances; model < world->instances + HOSTS * SERVICES; model++) {
+		if (model->exists)
+			(model->host == 0 ? copy_put_local : copy_put_saved)(world->copy,
+									     instance_decode(record_of(model), strlen(record_of(model))));
+		model->absent_since_ms = world->contact_ms;
+		model->grace_ms = grace_ms;
+	}
+	if (is_boot)
+		copy_mark_booted(world->copy);
+	list_store(world, grace_ms);
 }
 
 static void step(struct modelled_world *world)
 {
 	struct modelled_instance *model = &world->instances[draw(world, HOSTS * SERVICES)];
-	unsigned choice = draw(world, 12);
-	if (choice < 4) {
+	unsigned choice = draw(world, 20);
+	if (choice < 7) {
 		change(world, model);
-	} else if (choice < 6) {
+	} else if (choice < 9) {
 		damage(world, model);
-	} else if (choice == 6) {
-		publish(world->copy, model, RECORD_GONE);
+	} else if (choice == 9) {
+		write_record(world, model, RECORD_GONE);
 		if (model->host == 0 && model->exists)
 			copy_remove_local(world->copy, key_of(model));
 		model->exists = model->is_stored = false;
-	} else if (choice == 7) {
-		list_again(world);
+	} else if (choice == 10) {
+		list_store(world, 20000);
+	} else if (choice == 11) {
+		restart(world, draw(world, 2) == 0);
+	} else if (choice < 14) {
+		end_lease(world, model->host, draw(world, 2) == 0);
 	} else {
 		pass_time(world);
 	}
@@ -208,7 +305,7 @@ static bool matches_model(const struct modelled_world *world)
 
 static void random_histories_follow_the_rules(void **state)
 {
-	unsigned n_dropped = 0;
+	unsigned n_replaced = 0, n_withdrawn = 0, n_abandoned = 0;
 	(void)state;
 	for (unsigned seed = 1; seed <= SEEDS; seed++) {
 		struct modelled_world world = {.copy = copy_new(hosts[0], "::1"), .random = seed};
@@ -220,16 +317,19 @@ static void random_histories_follow_the_rules(void **state)
 			if (!matches_model(&world))
 				fail_msg("seed %u: the copy differs from the model after step %u", seed, k);
 		}
-		n_dropped += world.n_dropped;
+		n_replaced += world.n_replaced;
+		n_withdrawn += world.n_withdrawn;
+		n_abandoned += world.n_abandoned;
 		copy_free(world.copy);
 	}
-	assert_true(n_dropped > SEEDS);
+	assert_true(n_replaced > SEEDS && n_withdrawn > SEEDS && n_abandoned > SEEDS);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_vanished_instance_stays_only_where_it_is_the_last),
+		cmocka_unit_test(a_host_that_holds_its_lease_without_an_instance_has_withdrawn_it),
 		cmocka_unit_test(random_histories_follow_the_rules),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
