@@ -26,6 +26,8 @@ static struct catalog_copy *create_catalog(void)
 	add_instance(copy, "web", "n", 2, "2001:db8::1");
 	add_instance(copy, "web", "n", 3, "example.org");
 	add_instance(copy, "ext", "n", 1, "example.org");
+	add_instance(copy, "ext", "n", 2, "ext.service.consul");
+	add_instance(copy, "ext", "n", 3, "big.service.consul.");
 	for (unsigned id = 0; id < MANY_INSTANCES; id++) {
 		(void)snprintf(node, sizeof node, "%063u.%063u", id, id);
 		(void)snprintf(address, sizeof address, "2001:db8::%x", id);

@@ -11,6 +11,7 @@
 #define DOMAIN "consul"
 #define NAME_SIZE (LDNS_MAX_DOMAINLEN + 1)
 #define PLAIN_UDP_SIZE 512u
+#define LARGE_UDP_SIZE 8192u
 #define UDP_SIZE_MAX 65507u
 #define OFFERED_UDP_SIZE 1232u
 #define OPT_SIZE 11u
@@ -20,6 +21,7 @@
 #define POINTER_MAX 0x3fffu
 #define QUESTION LDNS_HEADER_SIZE
 #define RCODE_BADVERS 16u
+#define ALIASES_MAX 4u /* The limit also ends a circle of aliases. */
 
 struct dns_section {
 	uint8_t *bytes;
@@ -33,6 +35,8 @@ struct dns_reply {
 	struct dns_section main, additional; /* `main` has the header, the question, and the answers or else the SOA. */
 	size_t size_max;
 	size_t domain_offset;
+	size_t owner_offset; /* where the reply has the name that is being answered: in the question, or in the last CNAME */
+	const char *alias;   /* the host name of a CNAME that was just added, or NULL */
 	bool is_truncated, is_negative;
 };
 
@@ -69,7 +73,7 @@ static bool begin_answer(struct dns_reply *reply, ldns_rr_type type, size_t data
 	reply->is_truncated |= reply->main.size + reply->additional.size + RECORD_HEAD_SIZE + data_size + additional_size > reply->size_max;
 	if (reply->is_truncated)
 		return false;
-	append_u16(&reply->main, POINTER | QUESTION);
+	append_u16(&reply->main, POINTER | reply->owner_offset);
 	append_head(&reply->main, type, data_size);
 	return true;
 }
@@ -77,6 +81,11 @@ static bool begin_answer(struct dns_reply *reply, ldns_rr_type type, size_t data
 static ldns_rr_type type_of(const struct ip_address *ip)
 {
 	return ip->size == 4 ? LDNS_RR_TYPE_A : LDNS_RR_TYPE_AAAA;
+}
+
+static bool asks_for_addresses(const struct dns_reply *reply)
+{
+	return reply->type == LDNS_RR_TYPE_A || reply->type == LDNS_RR_TYPE_AAAA;
 }
 
 static void add_address(struct dns_reply *reply, const struct ip_address *ip)
@@ -89,8 +98,11 @@ static void add_address(struct dns_reply *reply, const struct ip_address *ip)
 static void add_alias(struct dns_reply *reply, const char *host)
 {
 	ldns_rdf *name = must_have(ldns_dname_new_frm_str(host));
-	if (begin_answer(reply, LDNS_RR_TYPE_CNAME, ldns_rdf_size(name), 0))
+	if (begin_answer(reply, LDNS_RR_TYPE_CNAME, ldns_rdf_size(name), 0)) {
+		reply->owner_offset = reply->main.size;
+		reply->alias = host;
 		append_bytes(&reply->main, ldns_rdf_data(name), ldns_rdf_size(name));
+	}
 	ldns_rdf_deep_free(name);
 }
 
@@ -254,19 +266,50 @@ static bool strip_last_label(char *name, const char *label)
 	return true;
 }
 
+/* Every name of the form _TAG exists, because the names _NAME._TAG are below it. */
+static bool is_tag_label(const char *name)
+{
+	return name[0] == '_' && strchr(name, '.') == NULL;
+}
+
+static bool is_srv_form(const char *name)
+{
+	const char *dot = strchr(name, '.');
+	return name[0] == '_' && dot != NULL && is_tag_label(dot + 1);
+}
+
 /* Names such as service.consul exist without records, because a resolver may conclude from NXDOMAIN that nothing below them exists. */
 static bool answer_name(struct dns_reply *reply, char *name)
 {
 	if (name[0] == '\0' && reply->type == LDNS_RR_TYPE_SOA)
 		add_soa(reply);
 	(void)strip_last_label(name, reply->zone->datacenter);
-	if (strip_last_label(name, "service"))
-		return name[0] == '\0' || strcmp(name, "_tcp") == 0 || answer_service(reply, name);
+	if (strip_last_label(name, "service")) {
+		bool has_names_below = name[0] == '\0' || is_tag_label(name);
+		return answer_service(reply, name) || has_names_below;
+	}
 	if (strip_last_label(name, "node"))
 		return name[0] == '\0' || answer_node(reply, name);
 	if (strip_last_label(name, "addr"))
 		return name[0] == '\0' || answer_hex(reply, name);
-	return name[0] == '\0';
+	if (is_srv_form(name)) /* As in Consul, this form may leave out the label `service`. */
+		return answer_service(reply, name);
+	return name[0] == '\0' || is_tag_label(name);
+}
+
+/* glibc and dnsmasq expect the server that sends a CNAME to send its address too. The agent can do that only for its own domain. */
+static void follow_aliases(struct dns_reply *reply)
+{
+	for (unsigned n_aliases = 1; asks_for_addresses(reply) && reply->alias != NULL && n_aliases <= ALIASES_MAX; n_aliases++) {
+		char name[NAME_SIZE] = "";
+		size_t size = strlen(reply->alias);
+		size -= reply->alias[size - 1] == '.';
+		for (size_t k = 0; k < size; k++)
+			name[k] = (char)tolower((uint8_t)reply->alias[k]);
+		reply->alias = NULL;
+		if (strip_last_label(name, DOMAIN))
+			(void)answer_name(reply, name); /* If the target does not exist, the reply has only the CNAME. */
+	}
 }
 
 /* Joins the labels with dots, in lowercase. Unlike ldns it escapes nothing, because a tag may have any character. */
@@ -303,11 +346,22 @@ static unsigned answer_question(struct dns_reply *reply, const ldns_pkt *query)
 	bool exists = answer_name(reply, name);
 	if (!exists && !copy_is_known(reply->zone->copy))
 		return LDNS_RCODE_SERVFAIL;
+	follow_aliases(reply);
 	LDNS_AA_SET(reply->main.bytes);
 	reply->is_negative = reply->main.n_records == 0 && !reply->is_truncated;
 	if (reply->is_negative)
 		add_soa(reply);
 	return exists ? LDNS_RCODE_NOERROR : LDNS_RCODE_NXDOMAIN;
+}
+
+/* HAProxy discards a reply with addresses if it has the flag TC, and so would lose all servers of a large service. It offers 512 bytes
+ * through EDNS by default, and is often set to 8192, which hold 500 addresses. Other clients get the flag, because they then
+ * fetch all addresses over TCP. */
+static bool accepts_a_part(const struct dns_reply *reply, const ldns_pkt *query)
+{
+	bool has_addresses = asks_for_addresses(reply) && reply->main.n_records > 0;
+	size_t offered_size = ldns_pkt_edns_udp_size(query); /* The size is 0 without EDNS. */
+	return has_addresses && (offered_size == PLAIN_UDP_SIZE || offered_size >= LARGE_UDP_SIZE);
 }
 
 static void add_opt(struct dns_section *section, unsigned code, bool dnssec_ok)
@@ -324,7 +378,8 @@ static void add_opt(struct dns_section *section, unsigned code, bool dnssec_ok)
 size_t dns_answer(struct dns_zone *zone, const uint8_t *query, size_t size, bool is_tcp, uint8_t ret_reply[DNS_MESSAGE_SIZE_MAX])
 {
 	uint8_t additional[DNS_MESSAGE_SIZE_MAX];
-	struct dns_reply reply = {.zone = zone, .main = {.bytes = ret_reply}, .additional = {.bytes = additional}};
+	struct dns_reply reply = {
+		.zone = zone, .owner_offset = QUESTION, .main = {.bytes = ret_reply}, .additional = {.bytes = additional}};
 	ldns_pkt *packet = NULL;
 	if (size < LDNS_HEADER_SIZE || LDNS_QR_WIRE(query))
 		return 0;
@@ -339,12 +394,12 @@ size_t dns_answer(struct dns_zone *zone, const uint8_t *query, size_t size, bool
 		size_t udp_size = min_u64(max_u64(ldns_pkt_edns_udp_size(packet), PLAIN_UDP_SIZE), UDP_SIZE_MAX);
 		reply.size_max = (is_tcp ? DNS_MESSAGE_SIZE_MAX : udp_size) - (has_edns ? OPT_SIZE : 0);
 		code = answer_question(&reply, packet);
+		if (reply.is_truncated && !is_tcp && !accepts_a_part(&reply, packet))
+			LDNS_TC_SET(ret_reply);
 		if (has_edns)
 			add_opt(&reply.additional, code, ldns_pkt_edns_do(packet));
 		ldns_pkt_free(packet);
 	}
-	if (reply.is_truncated && !is_tcp)
-		LDNS_TC_SET(ret_reply);
 	ret_reply[3] = code & LDNS_RCODE_MASK;
 	ldns_write_uint16(ret_reply + (reply.is_negative ? LDNS_NSCOUNT_OFF : LDNS_ANCOUNT_OFF), reply.main.n_records);
 	ldns_write_uint16(ret_reply + LDNS_ARCOUNT_OFF, reply.additional.n_records);

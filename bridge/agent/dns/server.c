@@ -50,25 +50,57 @@ static size_t answer(struct dns_server *server, const uint8_t *query, size_t siz
 	return reply_size;
 }
 
+/* The kernel has attached the address that the query was sent to. This function turns it into the source address of the reply, because a
+ * client discards a reply from another address. The routing table still chooses the interface. */
+static void reply_from_destination(struct msghdr *message)
+{
+	struct cmsghdr *control = CMSG_FIRSTHDR(message);
+	if (control != NULL && control->cmsg_level == IPPROTO_IP && control->cmsg_type == IP_PKTINFO) {
+		struct in_pktinfo *info = (struct in_pktinfo *)CMSG_DATA(control);
+		*info = (struct in_pktinfo){.ipi_spec_dst = info->ipi_addr};
+	} else if (control != NULL && control->cmsg_level == IPPROTO_IPV6 && control->cmsg_type == IPV6_PKTINFO) {
+		struct in6_pktinfo *info = (struct in6_pktinfo *)CMSG_DATA(control);
+		if (!IN6_IS_ADDR_LINKLOCAL(&info->ipi6_addr)) /* A link-local address is valid only together with its interface. */
+			info->ipi6_ifindex = 0;
+	} else {
+		control = NULL;
+	}
+	message->msg_controllen = control != NULL ? control->cmsg_len : 0;
+}
+
 static void on_datagrams(EVENT_ARGUMENTS)
 {
 	struct dns_server *server = arg;
 	for (unsigned k = 0; k < DATAGRAMS_PER_ITERATION; k++) {
 		uint8_t query[QUERY_SIZE_MAX];
+		_Alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof(struct in6_pktinfo))];
 		union ip_socket_address client;
-		socklen_t client_size = sizeof client;
-		ssize_t size = recvfrom(fd, query, sizeof query, 0, &client.any, &client_size);
+		struct iovec data = {.iov_base = query, .iov_len = sizeof query};
+		struct msghdr message = {.msg_name = &client,
+					 .msg_namelen = sizeof client,
+					 .msg_iov = &data,
+					 .msg_iovlen = 1,
+					 .msg_control = control,
+					 .msg_controllen = sizeof control};
+		ssize_t size = recvmsg(fd, &message, 0);
 		if (size < 0)
 			return;
-		size_t reply_size = answer(server, query, (size_t)size, false);
-		if (reply_size > 0)
-			(void)sendto(fd, server->reply, reply_size, 0, &client.any,
-				     client_size); /* A client that gets no reply repeats its query. */
+		data = (struct iovec){.iov_base = server->reply, .iov_len = answer(server, query, (size_t)size, false)};
+		reply_from_destination(&message);
+		if (data.iov_len > 0)
+			(void)sendmsg(fd, &message, 0); /* A client that gets no reply repeats its query. */
 	}
 }
 
 void dns_serve_udp(struct dns_server *server, int fd)
 {
+	union ip_socket_address own = {.ipv6 = {0}};
+	(void)getsockname(fd, &own.any, &(socklen_t){sizeof own});
+	/* A socket that is bound to one address replies from that address anyway. */
+	if (own.any.sa_family == AF_INET && own.ipv4.sin_addr.s_addr == INADDR_ANY)
+		(void)setsockopt(fd, IPPROTO_IP, IP_PKTINFO, &(int){1}, sizeof(int));
+	else if (own.any.sa_family == AF_INET6 && IN6_IS_ADDR_UNSPECIFIED(&own.ipv6.sin6_addr))
+		(void)setsockopt(fd, IPPROTO_IPV6, IPV6_RECVPKTINFO, &(int){1}, sizeof(int));
 	event_add(must_have(event_new(server->base, fd, EV_READ | EV_PERSIST, on_datagrams, server)), NULL);
 }
 

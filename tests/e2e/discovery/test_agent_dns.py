@@ -9,6 +9,8 @@ import subprocess
 import pytest
 from agent import Agent
 from cluster import Skip, wait_for
+from manual import blocks, section
+from namespaces.hosts import Host
 from store_clients import dns_client
 
 pytestmark = pytest.mark.cluster(n_members=1)
@@ -44,6 +46,7 @@ def test_names(cluster, agent):
         ("web", "A"): ["127.0.0.2"], ("web", "AAAA"): ["::1"], ("web", "ANY"): ["127.0.0.2", "::1"],
         ("blue.web.service.dc1.consul", "A"): ["127.0.0.2"], ("v1.2.web", "A"): ["127.0.0.2"],
         ("_web._tcp", "SRV"): [(1, 80, node), (1, 82, own), (3, 81, node)], ("_web._blue", "SRV"): [(1, 80, node)],
+        ("_web._tcp.consul", "SRV"): [(1, 80, node), (1, 82, own), (3, 81, node)], ("_web._blue.dc1.consul", "SRV"): [(1, 80, node)],
         ("web-mail", "SRV"): [(1, 25, "mail.example")], (node, "A"): ["127.0.0.2"], (own, "AAAA"): ["::1"],
         ("host1.node.consul", "A"): ["127.0.0.1"],
     }
@@ -52,11 +55,40 @@ def test_names(cluster, agent):
     assert agent.query("wEb.SERVICE.consuL", tcp=True).answers == [("wEb.SERVICE.consuL", "A", "127.0.0.2")]
 
     codes = {"red.web.service.consul": "NXDOMAIN", "we.service.consul": "NXDOMAIN", "web.service.dc2.consul": "NXDOMAIN",
-             "7f.addr.consul": "NXDOMAIN", "blue.web.service.consul": "NOERROR", "service.consul": "NOERROR"}
+             "7f.addr.consul": "NXDOMAIN", "blue.web.service.consul": "NOERROR", "service.consul": "NOERROR",
+             "_tcp.consul": "NOERROR", "_blue.service.consul": "NOERROR", "_we._tcp.consul": "NXDOMAIN", "web.consul": "NXDOMAIN"}
     for name, code in codes.items():
         reply = agent.query(name, "AAAA")
         assert (reply.code, reply.answers, [record[:2] for record in reply.authority]) == (code, [], [("consul", "SOA")]), name
     assert agent.query("web.service.notconsul").code == agent.query("consul", "AXFR", tcp=True).code == "REFUSED"
+
+
+def test_host_names_in_consul(agent):
+    """A CNAME whose target is in .consul comes with the target's addresses, because glibc and dnsmasq do not ask for them again."""
+    targets = {"web": "Host1.node.consul.", "www": "web.service.consul", "lost": "none.node.consul", "circle": "circle.service.consul"}
+    agent.write("all", {"services": [{"name": name, "address": address} for name, address in targets.items()]})
+    agent.wait_resolves("lost", ["none.node.consul"])
+    assert agent.query("www.service.consul").answers == [
+        ("www.service.consul", "CNAME", "web.service.consul"), ("web.service.consul", "CNAME", "Host1.node.consul"), ("Host1.node.consul", "A", "127.0.0.1")]
+    assert agent.resolve("web", "AAAA") == agent.resolve("web", "CNAME") == ["Host1.node.consul"]
+    assert set(agent.resolve("circle")) == {"circle.service.consul"}
+
+
+@pytest.mark.parametrize("wildcard, servers", [("0.0.0.0", ["127.0.0.53"]), ("[::]", ["127.0.0.53", "2001:db8::53"])], ids=["ipv4", "ipv6"])
+def test_reply_comes_from_the_address_that_was_asked(cluster, wildcard, servers):
+    """A client discards a reply from any other address of the host."""
+    with contextlib.closing(Host()) as host:
+        host.shell("ip link set lo up; ip address add 2001:db8::53/128 dev lo")
+        agent = Agent(cluster, host=host, start=False)
+        agent.process.command += ["--dns", f"{wildcard}:{agent.port}"]
+        agent.start()
+        for server in servers:
+            family, source = (socket.AF_INET6, "::1") if ":" in server else (socket.AF_INET, "127.0.0.1")
+            with host.entered(), socket.socket(family, socket.SOCK_DGRAM) as client:
+                client.settimeout(30)
+                client.bind((source, 0))
+                client.sendto(dns_client.encode("host1.node.consul"), (server, agent.port))
+                assert client.recvfrom(512)[1][0] == server
 
 
 def test_large_answers(agent):
@@ -68,6 +100,9 @@ def test_large_answers(agent):
             first, second = (agent.query("web.service.consul", kind, edns) for _ in range(2))
             assert first.truncated and size - 64 < first.size <= size
             assert (first.answers == second.answers) == (kind == "SRV")
+    # HAProxy offers these sizes, and would discard addresses that come with the flag.
+    for size in 512, 8192:
+        assert [agent.query("web.service.consul", kind, size).truncated for kind in ("A", "SRV")] == [False, True]
     whole = agent.query("web.service.consul", "SRV", tcp=True)
     targets = {record.name: record.value for record in whole.additional}
     assert not whole.truncated and sorted(targets[record.value[2]] for record in whole.answers) == addresses
@@ -86,32 +121,45 @@ def test_dig(agent):
     assert "consul. 0 IN SOA ns.consul. hostmaster.consul. 1 3600 600 86400 0" in " ".join(dig("none.service.consul").split())
 
 
-def test_haproxy(cluster, agent):
-    """HAProxy fills a server template with 60 instances, and drops those that go."""
-    addresses = define_many(agent, 60)
+def start_haproxy(cluster, agent, resolvers, template):
+    """Returns the process, and a function that lists the addresses of the servers that are up."""
     (agent.dir / "haproxy.cfg").write_text(f"""
 global
     maxconn 100
     stats socket {agent.dir}/stats
-resolvers agent
-    nameserver local 127.0.0.1:{agent.port}
-    accepted_payload_size 8192
+{resolvers.replace(":8600", f":{agent.port}")}
 listen web
     bind {agent.dir}/front
-    server-template web 70 _web._tcp.service.consul resolvers agent resolve-prefer ipv4 init-addr none
+    {template}
 """)
-    haproxy = cluster.launch("haproxy", [program("haproxy"), "-db", "-f", agent.dir / "haproxy.cfg"])
 
     def servers():
         with contextlib.suppress(FileNotFoundError, ConnectionError), socket.socket(socket.AF_UNIX) as stats:
             stats.connect(f"{agent.dir}/stats")
             stats.sendall(b"show servers state\n")
             rows = [line.split() for line in stats.makefile() if " web " in line]
-            return sorted(row[4] for row in rows if row[5] == "2")
+            return sorted(row[4] for row in rows if row[5] == "2" and row[4] != "-")
 
-    wait_for(lambda: servers() == addresses, 60, "HAProxy to have 60 servers", interval=0.2)
+    return cluster.launch("haproxy", [program("haproxy"), "-db", "-f", agent.dir / "haproxy.cfg"]), servers
+
+
+def test_haproxy(cluster, agent):
+    """With the manual's settings, HAProxy fills a server template with 200 instances, and drops those that go."""
+    addresses = define_many(agent, 200)
+    resolvers, backend = blocks(section("discovery", "Balance with HAProxy"))[0].split("backend web\n")
+    haproxy, servers = start_haproxy(cluster, agent, resolvers, backend)
+    wait_for(lambda: servers() == addresses, 60, "HAProxy to have 200 servers", interval=0.2)
     addresses = define_many(agent, 55)
     wait_for(lambda: servers() == addresses, 60, "HAProxy to have 55 servers", interval=0.2)
+    haproxy.kill()
+
+
+def test_haproxy_with_its_defaults(cluster, agent):
+    """HAProxy gets servers from A records although they do not all fit into its 512 bytes."""
+    addresses = define_many(agent, 60)
+    haproxy, servers = start_haproxy(cluster, agent, "resolvers agent\n    nameserver local 127.0.0.1:8600",
+                                     "server-template web 70 web.service.consul:80 resolvers agent resolve-prefer ipv4 init-addr none")
+    wait_for(lambda: len(set(servers() or []) & set(addresses)) >= 20, 60, "HAProxy to have servers", interval=0.2)
     haproxy.kill()
 
 
