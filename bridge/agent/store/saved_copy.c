@@ -1,6 +1,7 @@
 #include "bridge/agent/store/saved_copy.h"
 
 #include "bridge/agent/base/path.h"
+#include "common/base/minmax.h"
 #include "common/service/service.h"
 
 #include <string.h>
@@ -8,7 +9,10 @@
 
 #define FIRST_LINE "raft-agent catalog 1\n"
 #define LAST_LINE "end\n"
-#define SAVE_PAUSE_MS 5000u
+#define SAVE_PAUSE_MIN_MS 5000u
+/* Every change rewrites the whole file. The pause grows with the file, so that one flapping check cannot wear out the disks of all hosts.
+ * This rate amounts to 350 MB a day. */
+#define SAVED_BYTES_PER_MS 4u
 
 bool saved_copy_read(FILE *file, struct catalog_copy *copy)
 {
@@ -52,20 +56,21 @@ void saved_copy_load(struct saved_copy *saved, const char *state_folder, struct 
 	(void)fclose(file);
 }
 
-/* Returns false if the file needs no write. A copy that is not known must not be saved, because the next start would trust it. */
-static bool start_writing(struct saved_copy *saved)
+/* Returns the size of the write, or 0 if the file needs none. A copy that is not known must not be saved, because the next start would
+ * trust it. */
+static size_t start_writing(struct saved_copy *saved)
 {
 	char *text = NULL;
 	size_t size = 0;
 	if (!copy_is_known(saved->copy) || saved->n_saved_changes == copy_count_changes(saved->copy))
-		return false;
+		return 0;
 	FILE *stream = must_have(open_memstream(&text, &size));
 	saved_copy_write(stream, saved->copy);
 	(void)fclose(stream);
 	saved->n_saved_changes = copy_count_changes(saved->copy);
 	background_file_start(&saved->writer, "save-catalog", saved->path,
 			      (struct atomic_file){.bytes = text, .size = size, .mode = 0600, .durable = true});
-	return true;
+	return size;
 }
 
 static void finish_writing(struct saved_copy *saved, int result)
@@ -82,8 +87,9 @@ void saved_copy_tick(struct saved_copy *saved, uint64_t now_ms)
 	if (background_file_poll(&saved->writer, &result))
 		finish_writing(saved, result);
 	bool may_write = !saved->writer.is_writing && now_ms >= saved->next_write_ms;
-	if (may_write && start_writing(saved))
-		saved->next_write_ms = now_ms + SAVE_PAUSE_MS;
+	size_t size = may_write ? start_writing(saved) : 0;
+	if (size > 0)
+		saved->next_write_ms = now_ms + max_u64(SAVE_PAUSE_MIN_MS, size / SAVED_BYTES_PER_MS);
 }
 
 static void await_writing(struct saved_copy *saved)
@@ -96,6 +102,6 @@ static void await_writing(struct saved_copy *saved)
 void saved_copy_flush(struct saved_copy *saved)
 {
 	await_writing(saved);
-	if (start_writing(saved))
+	if (start_writing(saved) > 0)
 		await_writing(saved);
 }

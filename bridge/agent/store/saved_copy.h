@@ -15,7 +15,7 @@ struct saved_copy {
 
 /* Reads the file into the copy, if there is one. The structure must keep its address. */
 void saved_copy_load(struct saved_copy *saved, const char *state_folder, struct catalog_copy *copy);
-/* Starts to save the copy if it has changed, at most every few seconds. */
+/* Starts to save the copy if it has changed, unless the last write was too recent for its size. */
 void saved_copy_tick(struct saved_copy *saved, uint64_t now_ms);
 void saved_copy_flush(struct saved_copy *saved); /* Saves the last changes, and waits for the disk. */
 
