@@ -105,8 +105,23 @@ static void on_input(struct bufferevent *stream, void *arg)
 	probe->protocol->received(probe, bufferevent_get_input(stream));
 }
 
+/* If nothing listens on a port in the ephemeral range, the kernel may choose that port as the source, and connect the socket to itself. */
+static bool is_connected_to_itself(int fd)
+{
+	union ip_socket_address own = {.ipv6 = {0}}, peer = {.ipv6 = {0}};
+	return getsockname(fd, &own.any, &(socklen_t){sizeof own}) == 0 && getpeername(fd, &peer.any, &(socklen_t){sizeof peer}) == 0 &&
+	       memcmp(&own.ipv6, &peer.ipv6, sizeof own.ipv6) == 0;
+}
+
 static void on_connected(struct check_probe *probe)
 {
+	int fd = bufferevent_getfd(probe->stream);
+	if (is_connected_to_itself(fd)) {
+		/* A normal close would leave the port in TIME_WAIT, where it could keep the service from starting for a minute. */
+		(void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1}, sizeof(struct linger));
+		fail(probe, ECONNREFUSED);
+		return;
+	}
 	if (probe->protocol->received != NULL)
 		bufferevent_enable(probe->stream, EV_READ);
 	probe->protocol->connected(probe, &probe->check->definition, &probe->endpoint, bufferevent_get_output(probe->stream));
