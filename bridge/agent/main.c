@@ -1,6 +1,8 @@
 /* raft-agent: creates its parts, connects them, and runs the event loop. No other file knows all parts. */
 #include "bridge/agent/checks/runners.h"
+#include "bridge/agent/local/saved_registry.h"
 #include "bridge/agent/sockets.h"
+#include "bridge/agent/stop.h"
 #include "bridge/agent/store/saved_copy.h"
 #include "bridge/agent/store/token.h"
 #include "common/base/minmax.h"
@@ -17,7 +19,6 @@
 
 #define TICK_MS 1000u
 #define ADDRESS_CHECK_MS 5000u
-#define LEAVE_SECONDS 5
 
 struct agent {
 	struct agent_options options;
@@ -38,8 +39,8 @@ struct agent {
 	struct service_files files;
 	struct agent_monitor monitor;
 	struct agent_sockets sockets;
+	struct agent_stop stop;
 
-	bool is_leaving;
 	int exit_status;
 };
 
@@ -58,20 +59,9 @@ static void on_reload(EVENT_ARGUMENTS)
 	service_notify_ready();
 }
 
-/* A plain stop is usually part of a restart or an upgrade, during which the services still run. So they are withdrawn only on request, or
- * when the host shuts down. The wait for the withdrawal is limited, because there may be no quorum. */
 static void on_stop(EVENT_ARGUMENTS)
 {
-	struct agent *agent = arg;
-	if (agent->is_leaving)
-		return;
-	agent->is_leaving = fd == SIGUSR1 || systemd_is_stopping();
-	service_log(LOG_NOTICE, "stopping", "stopping on signal %d; this host's services %s", (int)fd,
-		    agent->is_leaving ? "are withdrawn" : "stay published until their lease expires");
-	service_notify_stopping();
-	if (agent->is_leaving)
-		publisher_leave(agent->publisher.publisher);
-	event_base_loopexit(agent->base, &(struct timeval){.tv_sec = agent->is_leaving ? LEAVE_SECONDS : 0});
+	agent_stop_begin(arg, fd, clock_ms(CLOCK_MONOTONIC));
 }
 
 static void on_tick(EVENT_ARGUMENTS)
@@ -91,8 +81,9 @@ static void check_address(EVENT_ARGUMENTS)
 {
 	struct agent *agent = arg;
 	char address[INET6_ADDRSTRLEN];
-	struct error_message problem;
-	if (address_detect(agent->options.config, false, address, &problem) < 0 || strcmp(address, agent->routed_address) == 0)
+	if (address_detect_without_names(agent->options.config, address) < 0)
+		return;
+	if (strcmp(address, agent->routed_address) == 0 || strcmp(address, agent->host.address) == 0)
 		return;
 	service_log(LOG_NOTICE, "stopping", "this host's address is now %s; exiting in order to be restarted", address);
 	agent->exit_status = EX_TEMPFAIL;
@@ -115,23 +106,25 @@ static void create_loop(struct agent *agent)
 	agent->base = must_have(event_base_new());
 	signal(SIGPIPE, SIG_IGN);
 	evsignal_add(evsignal_new(agent->base, SIGHUP, on_reload, agent), NULL);
-	evsignal_add(evsignal_new(agent->base, SIGTERM, on_stop, agent), NULL);
-	evsignal_add(evsignal_new(agent->base, SIGINT, on_stop, agent), NULL);
-	evsignal_add(evsignal_new(agent->base, SIGUSR1, on_stop, agent), NULL);
+	evsignal_add(evsignal_new(agent->base, SIGTERM, on_stop, &agent->stop), NULL);
+	evsignal_add(evsignal_new(agent->base, SIGINT, on_stop, &agent->stop), NULL);
+	evsignal_add(evsignal_new(agent->base, SIGUSR1, on_stop, &agent->stop), NULL);
 	uint64_t watchdog_ms = service_watchdog_interval_us() / 1000;
 	repeat(agent, on_tick, watchdog_ms > 0 ? min_u64(watchdog_ms, TICK_MS) : TICK_MS);
 }
 
 static int identify_host(struct agent *agent, struct error_message *problem)
 {
+	char saved[INET6_ADDRSTRLEN];
 	agent->host = agent->options.host;
 	if (agent->host.address != NULL)
 		return 0;
 	/* This call fails if all members have host names. A change of the address then goes unnoticed. */
-	(void)address_detect(agent->options.config, false, agent->routed_address, problem);
+	(void)address_detect_without_names(agent->options.config, agent->routed_address);
 	agent->host.address = agent->detected_address;
 	repeat(agent, check_address, ADDRESS_CHECK_MS);
-	return address_detect(agent->options.config, true, agent->detected_address, problem);
+	return address_detect(agent->options.config, token_saved_address(agent->options.state_folder, saved), agent->detected_address,
+			      problem);
 }
 
 static int open_folders(struct agent *agent, struct error_message *problem)
@@ -159,7 +152,8 @@ static void create_catalog(struct agent *agent, struct agent_time now)
 	saved_copy_load(&agent->saved_copy, agent->options.state_folder, agent->copy);
 	if (agent->token.is_first_start)
 		copy_mark_booted(agent->copy);
-	publisher_link_init(&agent->publisher, &agent->bridge, agent->host.node, agent->token.text);
+	publisher_link_init(&agent->publisher, &agent->bridge, &agent->host, agent->token.text);
+	agent->stop = (struct agent_stop){.base = agent->base, .publisher = agent->publisher.publisher};
 	agent->watch = catalog_watch_new(&agent->bridge, &agent->host, agent->copy, agent->publisher.publisher, now);
 }
 
@@ -227,6 +221,16 @@ static int start(struct agent *agent, struct error_message *problem)
 	return r < 0 ? r : agent_sockets_open(&agent->sockets, problem);
 }
 
+/* A soft reboot of systemd keeps /run, but ends all services like any other reboot. */
+static void clear_runtime_folder(const struct agent *agent)
+{
+	struct error_message problem;
+	const char *folder = agent->options.runtime_folder;
+	for (const struct local_service *service = registry_first(agent->registry); service != NULL; service = TAILQ_NEXT(service, entry))
+		(void)saved_service_delete(folder, service, &problem); /* A failure is logged. */
+	token_end_boot(folder);
+}
+
 static int run(struct agent *agent)
 {
 	service_log(LOG_NOTICE, "started", "raft-agent is ready as %s at %s; it uses the bridge at %s", agent->host.node,
@@ -235,6 +239,8 @@ static int run(struct agent *agent)
 	int r = event_base_dispatch(agent->base);
 	if (r < 0)
 		service_log(LOG_ERR, "loop-failed", "the event loop failed: %s", strerror(errno));
+	if (agent->stop.is_shutdown)
+		clear_runtime_folder(agent);
 	drains_free(agent->drains);
 	saved_copy_flush(&agent->saved_copy);
 	return r < 0 ? EX_IOERR : agent->exit_status;

@@ -99,6 +99,8 @@ int agent_options_parse(int argc, char **argv, struct agent_options *options)
 			return c == '?' ? EX_USAGE : 0;
 		}
 		*texts[c].value = optarg;
+		options->has_dns |= texts[c].value == &options->dns;
+		options->has_api |= texts[c].value == &options->api;
 	}
 	int r = optind < argc ? error_set(&problem, -EINVAL, "'%s' is not an option; try --help", argv[optind])
 			      : check_options(options, &problem);

@@ -12,6 +12,7 @@ struct agent_options {
 	struct agent_host host; /* Its address is NULL unless --address was given. */
 	const char *bridge, *config, *dns, *api, *metrics;
 	const char *services_folder, *state_folder, *runtime_folder;
+	bool has_dns, has_api; /* The command line has these options, so they are not just the defaults. */
 	union ip_socket_address dns_address;
 	struct config_listen metrics_address;
 	char host_name[HOST_NAME_MAX + 1]; /* host.node points here by default, so the structure must keep its address. */

@@ -1,8 +1,10 @@
 #include "bridge/agent/sockets.h"
 
 #include "common/base/unix_socket.h"
+#include "common/service/service.h"
 
 #include <errno.h>
+#include <syslog.h>
 #include <systemd/sd-daemon.h>
 
 static int open_dns(const struct agent_sockets *sockets, int type, void (*serve)(struct dns_server *server, int fd),
@@ -31,10 +33,23 @@ static int open_api(struct agent_sockets *sockets)
 	return listen(fd, SOMAXCONN) < 0 ? -errno : fd;
 }
 
+static void report_overridden(const char *option, const char *value)
+{
+	service_log(LOG_WARNING, "agent-option",
+		    "%s %s has no effect, because systemd passes the sockets; change them with 'systemctl edit raft-agent.socket'", option,
+		    value);
+}
+
+static bool is_bound_to(int fd, const union ip_socket_address *address)
+{
+	return sd_is_socket_sockaddr(fd, 0, &address->any, sizeof *address, -1) > 0;
+}
+
 int agent_sockets_open(struct agent_sockets *sockets, struct error_message *problem)
 {
+	const struct agent_options *options = sockets->options;
 	int api = -1, end = SD_LISTEN_FDS_START + sd_listen_fds(1);
-	bool has_dns = false;
+	bool has_dns = false, has_wanted_dns = false;
 	for (int fd = SD_LISTEN_FDS_START; fd < end; fd++) {
 		(void)evutil_make_socket_nonblocking(fd);
 		if (api < 0 && sd_is_socket(fd, AF_UNIX, SOCK_STREAM, 1) > 0)
@@ -47,7 +62,12 @@ int agent_sockets_open(struct agent_sockets *sockets, struct error_message *prob
 			return error_set(problem, -ESOCKTNOSUPPORT, "cannot use a socket that systemd has passed: %s",
 					 strerror(ESOCKTNOSUPPORT));
 		has_dns |= fd != api;
+		has_wanted_dns |= is_bound_to(fd, &options->dns_address);
 	}
+	if (options->has_dns && has_dns && !has_wanted_dns)
+		report_overridden("--dns", options->dns);
+	if (options->has_api && api >= 0 && sd_is_socket_unix(api, SOCK_STREAM, 1, options->api, 0) <= 0)
+		report_overridden("--api", options->api);
 	int r = has_dns ? 0 : open_dns(sockets, SOCK_DGRAM, dns_serve_udp, problem);
 	if (r == 0 && !has_dns)
 		r = open_dns(sockets, SOCK_STREAM, dns_serve_tcp, problem);
@@ -56,7 +76,7 @@ int agent_sockets_open(struct agent_sockets *sockets, struct error_message *prob
 	if (api < 0)
 		api = open_api(sockets);
 	r = api < 0 ? api : api_server_listen(sockets->api, api);
-	return r < 0 ? error_set(problem, r, "cannot listen at %s: %s", sockets->options->api, strerror(-r)) : 0;
+	return r < 0 ? error_set(problem, r, "cannot listen at %s: %s", options->api, strerror(-r)) : 0;
 }
 
 void agent_sockets_remove_file(const struct agent_sockets *sockets)

@@ -168,6 +168,8 @@ static const struct {
 	{"agent-service", "0775ebecde7a4d4ca99f61be82c5d2d1"},
 	{"agent-check", "c7cecfecfd684c5ba708740ce659fd53"},
 	{"agent-definition", "d47e89c6fdb14df3b06a73dc2ffd3d0f"},
+	{"agent-address", "50ebf278145042d3b23ec3392572db20"},
+	{"agent-option", "0e5baa76bd3f4c1eb3cd5080c4630cbd"},
 	{"agent-copy-old", "898a73d2a6b64e089c4a7842294f5a8a"},
 	{"agent-unpublished", "98e97312daf6400cb69a044ed850ddf6"},
 	{"agent-no-systemd", "30446ea8ce23415b8e3e469ffb154dab"},

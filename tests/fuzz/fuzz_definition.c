@@ -51,7 +51,7 @@ static void require_servable(const struct service_definition *definition)
 		.host_entry = &host_entry,
 		.drains = drains,
 		.copy = copy_new(host.node, host.address),
-		.publisher = publisher_new(host.node, "token", (struct publisher_port){.schedule = ignore_schedule}),
+		.publisher = publisher_new(&host, "token", (struct publisher_port){.schedule = ignore_schedule}),
 	};
 	for (unsigned k = 0; k < service.n_checks; k++) {
 		service.checks[k] = check_new(&definition->checks[k], NULL, 0);

@@ -6,18 +6,15 @@
 #include "bridge/agent/checks/units.h"
 
 #include "bridge/agent/base/loop.h"
+#include "bridge/agent/base/systemd.h"
 
 #include <poll.h>
 #include <string.h>
 #include <sys/queue.h>
-#include <systemd/sd-bus.h>
 
-#define SYSTEMD "org.freedesktop.systemd1"
-#define MANAGER SYSTEMD, "/org/freedesktop/systemd1", SYSTEMD ".Manager"
 #define UNIT_CHANGES "type='signal',sender='" SYSTEMD "',member='PropertiesChanged',arg0='" SYSTEMD ".Unit'"
 #define REFRESH_MS 30000u
 #define RETRY_MS 1000u
-#define CALL_TIMEOUT_US 3000000u
 
 struct unit_watch {
 	LIST_ENTRY(unit_watch) entry;
@@ -91,20 +88,18 @@ static int query_next(struct unit_watcher *units)
 	struct unit_watch *watch;
 	LIST_FOREACH (watch, &units->watches, entry)
 		if (watch->needs_query)
-			return sd_bus_call_method_async(units->bus, &units->query, MANAGER, "ListUnitsByNames", on_unit, watch, "as", 1,
-							watch->name);
+			return sd_bus_call_method_async(units->bus, &units->query, SYSTEMD_MANAGER, "ListUnitsByNames", on_unit, watch,
+							"as", 1, watch->name);
 	return 0;
 }
 
 static int connect_bus(struct unit_watcher *units)
 {
-	int r = sd_bus_open_system(&units->bus);
-	if (r >= 0)
-		r = sd_bus_set_method_call_timeout(units->bus, CALL_TIMEOUT_US);
+	int r = systemd_connect(&units->bus);
 	if (r >= 0)
 		r = sd_bus_add_match_async(units->bus, NULL, UNIT_CHANGES, on_change, NULL, units);
 	if (r >= 0)
-		r = sd_bus_call_method_async(units->bus, NULL, MANAGER, "Subscribe", NULL, NULL, "");
+		r = sd_bus_call_method_async(units->bus, NULL, SYSTEMD_MANAGER, "Subscribe", NULL, NULL, "");
 	return r;
 }
 
@@ -186,17 +181,4 @@ void unit_watch_free(struct unit_watch *watch)
 const char *unit_watcher_problem(const struct unit_watcher *units)
 {
 	return !LIST_EMPTY(&units->watches) && error_is_set(&units->problem) ? units->problem.text : NULL;
-}
-
-bool systemd_is_stopping(void)
-{
-	sd_bus *bus = NULL;
-	char *state = NULL;
-	if (getenv("INVOCATION_ID") == NULL) /* systemd has not started this process. */
-		return false;
-	bool is_stopping = sd_bus_open_system(&bus) >= 0 && sd_bus_set_method_call_timeout(bus, CALL_TIMEOUT_US) >= 0 &&
-			   sd_bus_get_property_string(bus, MANAGER, "SystemState", NULL, &state) >= 0 && strcmp(state, "stopping") == 0;
-	free(state);
-	sd_bus_close_unref(bus);
-	return is_stopping;
 }

@@ -3,7 +3,6 @@
 #define RAFT_KV_BRIDGE_AGENT_CHECKS_UNITS_H
 
 #include <event2/event.h>
-#include <stdbool.h>
 
 /* `state` is an ActiveState such as "failed", or "not-found". It is NULL if systemd cannot be asked. The handler must end no watch. */
 typedef void (*unit_handler)(void *arg, const char *state);
@@ -14,8 +13,5 @@ const char *unit_watcher_problem(const struct unit_watcher *units); /* Returns w
 /* The name must outlive the watch. The handler is first called from the event loop. */
 struct unit_watch *unit_watch_new(struct unit_watcher *units, const char *name, unit_handler handler, void *arg);
 void unit_watch_free(struct unit_watch *watch);
-
-/* Returns true if the host is shutting down. The function blocks until systemd has replied. */
-bool systemd_is_stopping(void);
 
 #endif

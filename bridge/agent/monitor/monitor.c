@@ -25,7 +25,7 @@ json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now)
 	json_object_set_new(status, "unconfirmed", json_integer((json_int_t)copy_count_unconfirmed(monitor->copy)));
 	json_object_set_new(status, "copy_age_ms", json_integer((json_int_t)catalog_watch_age_ms(monitor->watch, now)));
 	json_object_set_new(status, "copy_problem", json_pack("s?", error_is_set(&copy_problem) ? copy_problem.text : NULL));
-	json_object_set_new(status, "publish_problem", json_pack("s?", publisher_link_problem(monitor->publisher)));
+	json_object_set_new(status, "publish_problem", json_pack("s?", publisher_link_problem(monitor->publisher, now.monotonic_ms)));
 	json_object_set_new(status, "units_problem", json_pack("s?", unit_watcher_problem(monitor->units)));
 	json_object_set(status, "rejected_files", monitor->files->problems);
 	return status;
@@ -39,6 +39,7 @@ static void write_gauge(struct metrics_text *text, const char *name, const char 
 static void write_metrics(void *arg, struct metrics_text *text)
 {
 	const struct agent_monitor *monitor = arg;
+	const struct agent_time now = agent_time_now();
 	struct instance_list all = copy_instances(monitor->copy);
 	uint64_t n_local[CHECK_CRITICAL + 1] = {0};
 	for (size_t k = 0; k < all.count; k++)
@@ -50,9 +51,9 @@ static void write_metrics(void *arg, struct metrics_text *text)
 	write_gauge(text, "raftkv_agent_unconfirmed_instances", "Other hosts' instances that the store lacks.",
 		    copy_count_unconfirmed(monitor->copy));
 	write_gauge(text, "raftkv_agent_copy_age_seconds", "Time since the copy was known to be current.",
-		    catalog_watch_age_ms(monitor->watch, agent_time_now()) / 1000);
+		    catalog_watch_age_ms(monitor->watch, now) / 1000);
 	write_gauge(text, "raftkv_agent_published", "0 while publishing this host's services fails.",
-		    publisher_link_problem(monitor->publisher) == NULL);
+		    publisher_link_problem(monitor->publisher, now.monotonic_ms) == NULL);
 	write_gauge(text, "raftkv_agent_rejected_files", "Files with a rejected definition.", json_object_size(monitor->files->problems));
 	dns_write_metrics(monitor->dns, text);
 	metrics_process(text, monitor->started_us);
@@ -62,7 +63,7 @@ static void write_metrics(void *arg, struct metrics_text *text)
 static struct error_message first_problem(const struct agent_monitor *monitor, struct agent_time now)
 {
 	struct error_message problem = catalog_watch_problem(monitor->watch, now);
-	const char *other = publisher_link_problem(monitor->publisher);
+	const char *other = publisher_link_problem(monitor->publisher, now.monotonic_ms);
 	if (other == NULL)
 		other = unit_watcher_problem(monitor->units);
 	if (!error_is_set(&problem) && other != NULL)
@@ -82,7 +83,8 @@ static bool check_health(void *arg, bool asks_readiness, struct metrics_text *te
 void agent_monitor_tick(const struct agent_monitor *monitor, struct agent_time now)
 {
 	const struct error_message copy_problem = catalog_watch_problem(monitor->watch, now), problem = first_problem(monitor, now);
-	const char *publish_problem = publisher_link_problem(monitor->publisher), *units_problem = unit_watcher_problem(monitor->units);
+	const char *publish_problem = publisher_link_problem(monitor->publisher, now.monotonic_ms),
+		   *units_problem = unit_watcher_problem(monitor->units);
 	if (error_is_set(&copy_problem))
 		service_log_lasting(LOG_WARNING, "agent-copy-old", NULL, "%s", copy_problem.text);
 	if (publish_problem != NULL)

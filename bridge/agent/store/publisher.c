@@ -18,6 +18,7 @@
 #define RENEW_MS 5000u
 #define RETRY_MIN_MS 100u
 #define RETRY_MAX_MS 1000u
+#define RIVAL_MEMORY_MS (3 * RENEW_MS) /* A rival repairs its records with each renewal, so it is gone after three quiet ones. */
 
 struct publication {
 	TAILQ_ENTRY(publication) entry;
@@ -34,7 +35,8 @@ struct publication {
 
 struct publisher {
 	struct publisher_port port;
-	const char *node, *token;
+	const struct agent_host *host;
+	const char *token;
 	char anchor[sizeof CATALOG_NODES + NODE_SIZE_MAX];
 	TAILQ_HEAD(, publication) publications;
 	bool has_lease;
@@ -44,6 +46,8 @@ struct publisher {
 	unsigned n_requests; /* the requests of the running batch that have no reply yet */
 	uint64_t retry_ms;
 	struct error_message failure, last_failure; /* the first failure of the running batch, and that of the batch before */
+	struct error_message rival;		    /* This message describes another host that writes with the same name and token. */
+	uint64_t rival_until_ms;
 };
 
 static void wake(struct publisher *publisher)
@@ -130,7 +134,7 @@ static void on_renewed(void *context, const struct reply_line *line)
 		error_set(&publisher->failure, 0,
 			  "this host's services are not published: another host has the name '%s'; if that one is gone, this ends "
 			  "within %us, and otherwise one of them needs --node",
-			  publisher->node, LEASE_SECONDS);
+			  publisher->host->node, LEASE_SECONDS);
 	}
 	publisher->is_locked_out = line->kind != REPLY_OK;
 	on_reply(context, line);
@@ -224,8 +228,6 @@ void publisher_send_batch(struct publisher *publisher)
 		publisher->last_failure = publisher->failure;
 		if (publisher->has_lease)
 			evbuffer_add_printf(request_as_owner(publisher, on_revoked, publisher), " lease revoke %s\n", anchor);
-		else if (publisher->is_leaving)
-			publisher->port.has_left(publisher->port.arg);
 		return;
 	}
 	if (!publisher->has_lease) {
@@ -278,21 +280,55 @@ void publisher_leave(struct publisher *publisher)
 	wake(publisher);
 }
 
-void publisher_observe(struct publisher *publisher, const char *key, const char *record, size_t size)
+bool publisher_has_left(const struct publisher *publisher)
+{
+	return publisher->is_leaving && TAILQ_EMPTY(&publisher->publications) && !publisher->has_lease && publisher->n_requests == 0;
+}
+
+void publisher_notice_rival(struct publisher *publisher, const char *record, size_t size, uint64_t now_ms)
+{
+	struct instance *instance = instance_decode(record, size);
+	/* A host with the same name but another token locks this one out, and on_renewed reports that. */
+	if (instance != NULL && !publisher->is_locked_out && strcmp(instance->node_address, publisher->host->address) != 0) {
+		error_set(&publisher->rival, 0,
+			  "the host at %s also publishes as '%s' and overwrites this host's services, because one host is a clone of the "
+			  "other; "
+			  "give the clone another host name, and restart its agent",
+			  instance->node_address, publisher->host->node);
+		publisher->rival_until_ms = now_ms + RIVAL_MEMORY_MS;
+	}
+	free(instance);
+}
+
+/* A rival answers each repair with one of its own. The repair then waits for the next renewal, so that the two hosts do not flood the
+ * store. Changes of health are still sent at once. */
+static void repair(struct publication *publication, bool had_renewals, uint64_t now_ms)
+{
+	struct publisher *publisher = publication->publisher;
+	publication->is_due = true;
+	if (now_ms >= publisher->rival_until_ms)
+		wake(publisher);
+	else if (!had_renewals && !publisher->has_changes && publisher->n_requests == 0)
+		publisher->port.schedule(publisher->port.arg, RENEW_MS);
+}
+
+void publisher_observe(struct publisher *publisher, const char *key, const char *record, size_t size, uint64_t now_ms)
 {
 	struct publication *publication = find(publisher, key);
 	struct line_word stored = {(const uint8_t *)record, record_unpadded_size(record, size)};
+	bool had_renewals = !TAILQ_EMPTY(&publisher->publications);
 	if (publication == NULL) {
 		if (size == 0 || line_word_is(&stored, RECORD_GONE))
 			return;
-		/* The record belongs to a service that an earlier run of this agent had, and that is no longer registered. */
+		/* The record belongs to a service that this host does not have, or no longer has. */
 		publication = add(publisher, key);
-		withdraw(publication);
+		publication->is_withdrawn = true;
+		repair(publication, had_renewals, now_ms);
 	}
 	publication->stored_size = size;
 	publication->may_be_known |= size > 0;
 	if (publication->record != NULL && !line_word_is(&stored, publication->record))
-		mark_due(publication);
+		repair(publication, had_renewals, now_ms);
 }
 
 void publisher_repeat(struct publisher *publisher)
@@ -304,17 +340,19 @@ void publisher_repeat(struct publisher *publisher)
 	}
 }
 
-const char *publisher_problem(const struct publisher *publisher)
+const char *publisher_problem(const struct publisher *publisher, uint64_t now_ms)
 {
-	return error_is_set(&publisher->last_failure) ? publisher->last_failure.text : NULL;
+	if (error_is_set(&publisher->last_failure))
+		return publisher->last_failure.text;
+	return now_ms < publisher->rival_until_ms ? publisher->rival.text : NULL;
 }
 
-struct publisher *publisher_new(const char *node, const char *token, struct publisher_port port)
+struct publisher *publisher_new(const struct agent_host *host, const char *token, struct publisher_port port)
 {
 	struct publisher *publisher = must_have(malloc(sizeof *publisher));
-	*publisher = (struct publisher){.port = port, .node = node, .token = token};
+	*publisher = (struct publisher){.port = port, .host = host, .token = token};
 	TAILQ_INIT(&publisher->publications);
-	(void)snprintf(publisher->anchor, sizeof publisher->anchor, CATALOG_NODES "%s", node);
+	(void)snprintf(publisher->anchor, sizeof publisher->anchor, CATALOG_NODES "%s", host->node);
 	for (char *at = publisher->anchor; *at != '\0'; at++)
 		*at = (char)tolower((uint8_t)*at);
 	return publisher;

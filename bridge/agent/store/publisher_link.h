@@ -10,9 +10,10 @@ struct publisher_link {
 	struct event *timer;
 };
 
-/* The link must keep its address. It ends the event loop when the publisher has left. */
-void publisher_link_init(struct publisher_link *link, const struct bridge_address *bridge, const char *node, const char *token);
+/* The link must keep its address. */
+void publisher_link_init(struct publisher_link *link, const struct bridge_address *bridge, const struct agent_host *host,
+			 const char *token);
 /* Returns why this host's services are not published, or NULL. */
-const char *publisher_link_problem(const struct publisher_link *link);
+const char *publisher_link_problem(const struct publisher_link *link, uint64_t now_ms);
 
 #endif

@@ -60,7 +60,15 @@ static void send_probe(EVENT_ARGUMENTS)
 	append_text(link_queue_request(&watch->probes, on_probe_reply, watch), "count " CATALOG_NODES "\n");
 }
 
-static void apply_change(struct catalog_watch *watch, const struct reply_line *line)
+static void show_own_record(const struct catalog_watch *watch, const char *key, const char *record, size_t size, uint64_t now_ms)
+{
+	/* The listing can have records from before this host's address changed, so only a later write reveals a rival. */
+	if (watch->phase == WATCH_FOLLOWING)
+		publisher_notice_rival(watch->publisher, record, size, now_ms);
+	publisher_observe(watch->publisher, key, record, size, now_ms);
+}
+
+static void apply_change(struct catalog_watch *watch, const struct reply_line *line, uint64_t now_ms)
 {
 	char key[KV_KEY_SIZE_MAX + 1];
 	uint64_t lease = line->kind == REPLY_PUT ? line->details.lease : 0;
@@ -81,13 +89,14 @@ static void apply_change(struct catalog_watch *watch, const struct reply_line *l
 		const char *name = key + strlen(CATALOG_SERVICES), *record = (const char *)line->value.data;
 		copy_apply_record(watch->copy, name, lease, record, line->value.size);
 		if (copy_is_local_key(watch->copy, name))
-			publisher_observe(watch->publisher, name, record, lease != 0 ? line->value.size : 0);
+			show_own_record(watch, name, record, lease != 0 ? line->value.size : 0, now_ms);
 	}
 }
 
 static void on_watch_line(struct bridge_link *link, const struct reply_line *line)
 {
 	struct catalog_watch *watch = (struct catalog_watch *)link;
+	const struct agent_time now = agent_time_now();
 	if (line->kind != REPLY_PUT && line->kind != REPLY_DELETE && line->kind != REPLY_AT) {
 		struct line_word cause = line->value.size > 0 ? line->value : word_of("raft-bridge has stopped");
 		error_set(&watch->failure, 0, "%.*s", (int)cause.size, (const char *)cause.data);
@@ -101,7 +110,7 @@ static void on_watch_line(struct bridge_link *link, const struct reply_line *lin
 		copy_begin_listing(watch->copy);
 	}
 	if (line->kind != REPLY_AT) {
-		apply_change(watch, line);
+		apply_change(watch, line, now.monotonic_ms);
 		return;
 	}
 	if (watch->phase == WATCH_LISTING) {
@@ -110,7 +119,7 @@ static void on_watch_line(struct bridge_link *link, const struct reply_line *lin
 		copy_end_listing(watch->copy);
 		publisher_repeat(watch->publisher);
 	}
-	watch->current_ms = clock_ms(CLOCK_BOOTTIME);
+	watch->current_ms = now.boottime_ms;
 	schedule_probe(watch);
 }
 

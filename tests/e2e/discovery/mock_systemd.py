@@ -28,6 +28,13 @@ class Manager(dbus.service.Object):
     def Get(self, _interface, name):
         return {"SystemState": self.system_state}[name]
 
+    @dbus.service.method(f"{SYSTEMD}.Manager", "", "a(usssoo)")
+    def ListJobs(self):
+        states = {"raft-agent.service": "running", "raft-bridge.service": "waiting"}
+        if self.state == "deactivating":
+            states["nginx.service"] = "running"
+        return [(1, unit, "stop", state, "/", "/") for unit, state in states.items()]
+
     @dbus.service.method("test.Mock", "s")
     def SetSystem(self, state):
         self.system_state = state

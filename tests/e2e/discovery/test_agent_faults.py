@@ -1,4 +1,4 @@
-"""Trouble in the store takes no healthy service out of DNS, while a host that leaves or dies does go."""
+"""The table "Discovery during failures" of docs/discovery.md: healthy services stay in DNS, and a host that leaves or dies goes."""
 
 import concurrent.futures
 import contextlib
@@ -247,6 +247,20 @@ def test_full_store(cluster, client, hosts):
 
 
 @pytest.mark.cluster(n_members=1, raft={"store_max": "1MiB"})
+def test_host_that_returns_to_a_full_store(cluster, client, hosts):
+    """A host whose lease has expired stays out of DNS and says so, until the store has space again."""
+    hosts[0].process.pause()
+    wait_for(lambda: len(stored(cluster)) == 3, 60, "the lease to expire", 0.5)
+    fill_store(client)
+    hosts[0].process.resume()
+    hosts[0].wait_log("services are not published")
+    hosts[1].wait_resolves("web", [TWO])
+    assert b"[-]not published" in cluster.raftctl("health").stdout
+    words_ok(client.ask("delete", b"filler"))
+    hosts[1].wait_resolves("web", [ONE, TWO])
+
+
+@pytest.mark.cluster(n_members=1, raft={"store_max": "1MiB"})
 def test_outgrown_record(cluster, client, hosts):
     """A definition that has outgrown its record in a full store still shows its role and health, and the rest when there is room."""
     fill_store(client)
@@ -330,6 +344,26 @@ def test_two_hosts_of_one_name(cluster, hosts):
     hosts[0].process.signal(signal.SIGUSR1)
     hosts[0].process.wait_exit(0)
     hosts[1].wait_resolves("web", [TWO, "127.0.0.3"])
+
+
+def test_clone_with_the_same_token(cluster, hosts):
+    """Two hosts with one name and token overwrite each other only with their renewals, and both name the other one."""
+    def revision():
+        return stored(cluster)[CATALOG + b"service/web/host1/web"][0]
+
+    clone = Agent(cluster, "host1", "127.0.0.3", name="clone", start=False)
+    for folder in "run", "services":
+        shutil.copytree(hosts[0].dir / folder, clone.dir / folder, dirs_exist_ok=True)
+    clone.start()
+    hosts[0].wait_log("the host at 127.0.0.3 also publishes as 'host1'")
+    clone.wait_log("the host at 127.0.0.1 also publishes as 'host1'")
+    assert b"the host at 127.0.0.3" in cluster.raftctl("health").stdout
+    began, before = time.monotonic(), revision()
+    wait_for(lambda: revision() != before, 60, "the next repair", 0.1)
+    assert int(revision()) - int(before) < 20 + 10 * (time.monotonic() - began)
+    clone.process.kill()
+    wait_for(lambda: hosts[0].metric("published"), 60, "the complaint to end", 0.5)
+    hosts[1].wait_resolves("web", [ONE, TWO])
 
 
 def test_no_clutter(cluster, hosts, gateway):

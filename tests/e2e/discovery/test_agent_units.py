@@ -3,6 +3,7 @@
 import contextlib
 import pathlib
 import shutil
+import signal
 import socket
 import subprocess
 import time
@@ -89,3 +90,21 @@ def test_stop(cluster, client, agent, host, state, n_keys):
         systemd("SetSystem", state)
         host.process.stop()
     assert client.ask("count", CATALOG)[2] == n_keys
+
+
+def test_shutdown(cluster, agent, host):
+    """The agent withdraws at once, but answers until no other unit is stopping. It leaves no registration for a soft reboot."""
+    agent.define("db")
+    assert host.request("PUT", "/v1/agent/service/register", {"Name": "web"}).status == 200
+    agent.wait_resolves("web", THERE)
+    with mock_systemd(cluster, host) as systemd:
+        systemd("SetSystem", "stopping")
+        systemd("SetUnit", "deactivating")
+        host.process.signal(signal.SIGTERM)
+        agent.wait_resolves("web", [])
+        time.sleep(1)  # An agent that does not wait for the unit exits within this time.
+        host.wait_resolves("db", ["127.0.0.1"])
+        systemd("SetUnit", "inactive")
+        host.process.wait_exit(0)
+    host.start()
+    assert host.resolve("web") == []

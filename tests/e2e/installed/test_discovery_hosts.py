@@ -166,9 +166,12 @@ def test_a_new_agent_process_withdraws_nothing(hosts, action):
 
 
 def test_a_host_that_shuts_down_leaves_dns(env, hosts):
-    """Even a last instance without checks leaves, which would outlast a silent host by ten minutes. A drain outlasts the reboot."""
+    """Even a last instance without checks leaves, which would outlast a silent host by ten minutes. A drain outlasts the reboot, and a
+    service without any ordering still gets an answer while it stops."""
     host, name = hosts[0], "alone.service.consul"
     host.shell("raftctl service add alone; raftctl service drain web")
+    host.run("systemd-run", "--unit=client", "--property", f"ExecStop=/bin/sh -c 'sleep 2; dig +short -p 8600 @127.0.0.1 {WEB} >/var/lib/at-stop'",
+             "sleep", "infinity")
     wait_resolves(hosts, [ONE], name)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         began, done = time.monotonic(), pool.submit(host.power_off)
@@ -177,7 +180,7 @@ def test_a_host_that_shuts_down_leaves_dns(env, hosts):
         done.result()
     host.power_on()
     wait_resolves(hosts[1:], [ONE], name)
-    assert resolve(host) == [TWO]
+    assert resolve(host) == [TWO] == host.path("/var/lib/at-stop").read_text().split()
     host.shell("raftctl service remove alone; raftctl service drain web --off")
 
 

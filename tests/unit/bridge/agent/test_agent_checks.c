@@ -93,7 +93,7 @@ static void start_agent(struct world *world, uint64_t now_ms)
 		.checks = &world->environment,
 		.drains = drains_load(world->folder),
 		.copy = copy_new(host->node, host->address),
-		.publisher = publisher_new(host->node, "token",
+		.publisher = publisher_new(host, "token",
 					   (struct publisher_port){.request = request, .schedule = ignore_schedule, .arg = world}),
 		.runtime_folder = world->folder,
 	};

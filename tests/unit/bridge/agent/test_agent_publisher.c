@@ -19,12 +19,13 @@
 #define SEEDS 300u
 #define STEPS 60u
 
+static const struct agent_host host = {.node = "Host", .address = "::1"};
 static const char *const keys[KEYS] = {"web/host/0", "web/host/1", "web/host/2"};
 
 struct world {
 	struct publisher *publisher;
 	uint64_t delay_ms; /* what the publisher has last asked its timer for, or NEVER */
-	bool has_left;
+	uint64_t now_ms;   /* The clock advances by each delay. */
 	struct evbuffer *output;
 	struct {
 		link_reply_handler handler;
@@ -57,18 +58,12 @@ static void schedule(void *arg, uint64_t delay_ms)
 	world->delay_ms = delay_ms;
 }
 
-static void has_left(void *arg)
-{
-	struct world *world = arg;
-	world->has_left = true;
-}
-
 static int create_world(void **state)
 {
 	struct world *world = must_have(calloc(1, sizeof *world));
 	world->delay_ms = NEVER;
 	world->output = evbuffer_new();
-	world->publisher = publisher_new("Host", TOKEN, (struct publisher_port){request, schedule, has_left, world});
+	world->publisher = publisher_new(&host, TOKEN, (struct publisher_port){request, schedule, world});
 	*state = world;
 	return 0;
 }
@@ -155,8 +150,11 @@ static void report_changes(struct world *world)
 		publisher_repeat(world->publisher);
 	world->is_lease_lost = false;
 	for (unsigned key = 0; key < KEYS; key++) {
-		if (world->is_changed[key])
-			publisher_observe(world->publisher, keys[key], world->values[key], strlen(world->values[key]));
+		if (world->is_changed[key]) {
+			size_t size = strlen(world->values[key]);
+			publisher_notice_rival(world->publisher, world->values[key], size, world->now_ms);
+			publisher_observe(world->publisher, keys[key], world->values[key], size, world->now_ms);
+		}
 		world->is_changed[key] = false;
 	}
 }
@@ -166,6 +164,7 @@ static void report_changes(struct world *world)
 static void fire_timer(struct world *world)
 {
 	assert_true(world->delay_ms != NEVER);
+	world->now_ms += world->delay_ms;
 	world->delay_ms = NEVER;
 	publisher_send_batch(world->publisher);
 }
@@ -243,7 +242,7 @@ static void a_record_is_written_once_and_then_only_the_lease_is_renewed(void **s
 	assert_int_equal(world->delay_ms, RENEW_MS);
 	assert_int_equal(run_batch(world), 1);
 	assert_int_equal(world->n_writes, 1);
-	assert_null(publisher_problem(world->publisher));
+	assert_null(publisher_problem(world->publisher, world->now_ms));
 }
 
 static void a_withdrawal_is_announced_and_the_last_one_ends_the_lease(void **state)
@@ -280,11 +279,12 @@ static void failures_are_reported_and_retried_with_backoff(void **state)
 		fire_timer(world);
 		finish_batch(world, 0, 0);
 		assert_int_equal(world->delay_ms, pauses_ms[k]);
-		assert_string_equal(publisher_problem(world->publisher), "this host's services are not published: the connection was lost");
+		assert_string_equal(publisher_problem(world->publisher, world->now_ms),
+				    "this host's services are not published: the connection was lost");
 	}
 	settle(world);
 	assert_int_equal(stored_port(world, 0), 80);
-	assert_null(publisher_problem(world->publisher));
+	assert_null(publisher_problem(world->publisher, world->now_ms));
 }
 
 static void another_host_with_the_same_name_keeps_its_records(void **state)
@@ -296,7 +296,7 @@ static void another_host_with_the_same_name_keeps_its_records(void **state)
 	unsigned n_with_record = run_batch(world);
 	assert_int_equal(run_batch(world), n_with_record - 1);
 	assert_int_equal(stored_port(world, 0), 8080);
-	assert_non_null(strstr(publisher_problem(world->publisher), "another host has the name 'Host'"));
+	assert_non_null(strstr(publisher_problem(world->publisher, world->now_ms), "another host has the name 'Host'"));
 	end_lease(world);
 	settle(world);
 	assert_int_equal(stored_port(world, 0), 80);
@@ -313,6 +313,51 @@ static void a_restarted_agent_keeps_unchecked_records_and_withdraws_unknown_ones
 	assert_int_equal(stored_port(world, 0), 80);
 	assert_int_equal(stored_port(world, 1), 0);
 	assert_int_equal(world->n_silent_deletions, 0);
+}
+
+static void write_as_rival(struct world *world, unsigned key)
+{
+	char record[VALUE_SIZE];
+	(void)snprintf(record, sizeof record, "%s", record_of(key, 8080, ""));
+	strstr(record, "::1")[2] = '2';
+	memcpy(world->owner, TOKEN, sizeof TOKEN);
+	store_value(world, key, record);
+	report_changes(world);
+}
+
+static void a_rival_delays_repairs_but_not_changes_and_is_named(void **state)
+{
+	struct world *world = *state;
+	set(world, 0, 80);
+	settle(world);
+	write_as_rival(world, 0);
+	write_as_rival(world, 1);
+	assert_int_equal(world->delay_ms, RENEW_MS);
+	assert_non_null(strstr(publisher_problem(world->publisher, world->now_ms), "the host at ::2"));
+	run_batch(world);
+	assert_int_equal(stored_port(world, 0), 80);
+	assert_int_equal(stored_port(world, 1), 0);
+
+	/* The rival deletes the records that it does not know. */
+	store_value(world, 0, "");
+	report_changes(world);
+	assert_int_equal(world->delay_ms, RENEW_MS);
+	set(world, 0, 81);
+	assert_int_equal(world->delay_ms, 0);
+
+	for (unsigned k = 0; k < 3; k++)
+		run_batch(world);
+	assert_null(publisher_problem(world->publisher, world->now_ms));
+	store_value(world, 0, "");
+	report_changes(world);
+	assert_int_equal(world->delay_ms, 0);
+}
+
+static void a_host_without_services_also_waits_for_a_rival(void **state)
+{
+	struct world *world = *state;
+	write_as_rival(world, 0);
+	assert_int_equal(world->delay_ms, RENEW_MS);
 }
 
 static void a_full_store_still_gets_the_new_port(void **state)
@@ -336,7 +381,7 @@ static void a_full_store_still_gets_the_new_port(void **state)
 	run_batch(world);
 	assert_int_equal(stored_port(world, 0), 82);
 	assert_null(strstr(world->values[0], "meta"));
-	assert_non_null(strstr(publisher_problem(world->publisher), "the store is full"));
+	assert_non_null(strstr(publisher_problem(world->publisher, world->now_ms), "the store is full"));
 	world->is_full = false;
 	settle(world);
 	assert_non_null(strstr(world->values[0], "meta"));
@@ -349,9 +394,9 @@ static void leaving_ends_only_after_the_lease_is_revoked(void **state)
 	settle(world);
 	publisher_leave(world->publisher);
 	set(world, 1, 81);
-	for (unsigned k = 0; k < 10 && !world->has_left; k++)
+	for (unsigned k = 0; k < 10 && !publisher_has_left(world->publisher); k++)
 		run_batch(world);
-	assert_true(world->has_left);
+	assert_true(publisher_has_left(world->publisher));
 	assert_string_equal(world->owner, "");
 	assert_int_equal(world->n_writes, 2); /* These are the first record and its withdrawal. */
 }
@@ -404,7 +449,7 @@ static void after_random_faults_the_store_has_exactly_the_wanted_records(void **
 			if (stored_port(world, key) != ports[key])
 				fail_msg("seed %u: %s has the port %u instead of %u", first, keys[key], stored_port(world, key),
 					 ports[key]);
-		assert_null(publisher_problem(world->publisher));
+		assert_null(publisher_problem(world->publisher, world->now_ms));
 		free_world(state);
 	}
 }
@@ -420,6 +465,8 @@ int main(void)
 		WORLD_TEST(failures_are_reported_and_retried_with_backoff),
 		WORLD_TEST(another_host_with_the_same_name_keeps_its_records),
 		WORLD_TEST(a_restarted_agent_keeps_unchecked_records_and_withdraws_unknown_ones),
+		WORLD_TEST(a_rival_delays_repairs_but_not_changes_and_is_named),
+		WORLD_TEST(a_host_without_services_also_waits_for_a_rival),
 		WORLD_TEST(a_full_store_still_gets_the_new_port),
 		WORLD_TEST(leaving_ends_only_after_the_lease_is_revoked),
 		cmocka_unit_test(after_random_faults_the_store_has_exactly_the_wanted_records),

@@ -1,0 +1,83 @@
+"""How the agent finds its address and its sockets on hosts with an unusual network."""
+
+import contextlib
+import pathlib
+import socket
+import subprocess
+
+import pytest
+from agent import Agent
+from cluster import wait_for
+from namespaces.hosts import Host
+
+pytestmark = pytest.mark.cluster(n_members=1)
+
+
+@pytest.fixture
+def host():
+    with contextlib.closing(Host()) as new:
+        new.shell("ip link set lo up; ip link add eth0 type veth peer name peer; ip link set peer up")
+        new.set_address("10.9.0.1")
+        yield new
+
+
+def agent_with_member_at(cluster, host, member):
+    config = pathlib.Path(cluster.dir, "routed.conf")
+    config.write_text(pathlib.Path(cluster.config).read_text().replace("127.0.0.1", member))
+    return Agent(cluster, address=None, host=host, options=["--config", config])
+
+
+def test_start_while_dns_is_down(cluster, host):
+    """The agent starts with its saved address for as long as an interface has it, and otherwise names the failed lookup."""
+    hosts_file, resolv_conf = pathlib.Path(cluster.dir, "hosts"), pathlib.Path(cluster.dir, "resolv.conf")
+    hosts_file.write_text("10.9.0.9 kv1.site.invalid\n")
+    resolv_conf.write_text("nameserver 127.0.0.1\n")  # Nothing listens there in this namespace.
+    host.shell(f"mount --bind {hosts_file} /etc/hosts; mount --bind {resolv_conf} /etc/resolv.conf")
+    agent = agent_with_member_at(cluster, host, "kv1.site.invalid")
+    agent.process.stop()
+    hosts_file.write_text("")
+    agent.start()
+    agent.wait_log("using 10.9.0.1, the address that this host had before")
+    assert agent.resolve("host1.node.consul") == ["10.9.0.1"]
+    agent.process.stop()
+    host.set_address("10.9.0.2")
+    result = subprocess.run(agent.process.command, capture_output=True, text=True, timeout=60, check=False)
+    assert result.returncode == 74 and "does not resolve" in result.stderr
+
+
+def test_temporary_ipv6_address(cluster, host):
+    """With privacy extensions, the agent publishes the stable address, although connections use the temporary one."""
+    host.shell("cd /proc/sys/net/ipv6/conf/eth0; echo 2 >use_tempaddr; echo 0 >accept_dad; ip address add 2001:db8::1/64 dev eth0 mngtmpaddr nodad")
+
+    def default_source():
+        with host.entered(), socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as probe:
+            probe.connect(("2001:db8::9", 1))
+            return probe.getsockname()[0]
+
+    wait_for(lambda: default_source() != "2001:db8::1", 30, "a temporary address", interval=0.1)
+    assert agent_with_member_at(cluster, host, "[2001:db8::9]").resolve("host1.node.consul", "AAAA") == ["2001:db8::1"]
+
+
+def test_check_that_connects_to_itself(cluster, host):
+    """A check of a closed port fails even if the kernel picks that port as the source, which connects the socket to itself."""
+    host.shell("echo 40000 40000 >/proc/sys/net/ipv4/ip_local_port_range")
+    agent = Agent(cluster, host=host)
+    agent.define("web", check={"tcp": "127.0.0.1:40000", "interval": "1s"})
+    agent.wait_log("the check 'service:web' is")
+    assert "is critical: TCP 127.0.0.1 port 40000: Connection refused" in agent.process.log_since_start()
+
+
+@pytest.mark.parametrize("is_same", [True, False], ids=["same", "other"])
+def test_option_that_systemd_overrides(cluster, is_same):
+    """The journal says that --dns has no effect, unless systemd's socket has that address."""
+    agent = Agent(cluster, start=False)
+    with socket.socket(type=socket.SOCK_DGRAM) as passed:
+        passed.bind(("127.0.0.1", agent.port if is_same else 0))
+        agent.port = passed.getsockname()[1]
+        command = ["bash", "-c", f'LISTEN_PID=$$ LISTEN_FDS=1 exec "$@" 3<&{passed.fileno()}', "sh", *agent.process.command]
+        with subprocess.Popen(command, pass_fds=[passed.fileno()], stderr=subprocess.PIPE, text=True) as process:
+            try:
+                assert agent.resolve("host1.node.consul") == ["127.0.0.1"]
+            finally:
+                process.terminate()
+            assert ("has no effect, because systemd passes the sockets" in process.stderr.read()) != is_same
