@@ -10,6 +10,7 @@
 #include "daemon/raftctl/export/dates.h"
 #include "daemon/raftctl/setup/init.h"
 #include "daemon/raftctl/setup/keyfiles.h"
+#include "daemon/raftctl/setup/listen.h"
 #include "daemon/raftctl/terminal.h"
 #include "kv/client/base/line.h"
 
@@ -339,6 +340,7 @@ static int add_invitation(struct invite *invite, uint64_t ttl_ms)
 	if (code == CTL_OK) {
 		print_token(invite, &pair.private_key, ttl_ms);
 		update_own_files(ctl);
+		listen_warn_if_missing(ctl->options.config_path);
 	}
 	explicit_bzero(&pair, sizeof pair);
 	return code;

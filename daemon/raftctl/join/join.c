@@ -8,6 +8,7 @@
 #include "common/transport/curve.h"
 #include "daemon/raftctl/join/host_keys.h"
 #include "daemon/raftctl/setup/init.h"
+#include "daemon/raftctl/setup/listen.h"
 #include "daemon/raftctl/setup/previous.h"
 #include "daemon/raftctl/terminal.h"
 #include "kv/client/links/membership.h"
@@ -30,6 +31,7 @@ struct join {
 	bool is_same_cluster; /* The host's present files are for the token's cluster. */
 	struct key_trade trade;
 	struct config_member own; /* the new member; its id is 0 on a client host */
+	const char *listen;	  /* the new member's setting `listen`, or NULL */
 	struct config written;	  /* the raft.conf that was checked or written last */
 };
 
@@ -138,6 +140,14 @@ static bool is_previous_member(const struct join *join, uint64_t id)
 
 /* Checking this host ---------------------------------------------------------------------------------- */
 
+static struct kv_member own_member(const struct join *join)
+{
+	struct kv_member member = {.id = join->own.id};
+	memcpy(member.peer, join->own.peer, sizeof member.peer);
+	memcpy(member.client, join->own.client, sizeof member.client);
+	return member;
+}
+
 static int choose_address(struct join *join)
 {
 	const struct ctl *ctl = join->ctl;
@@ -155,6 +165,8 @@ static int choose_address(struct join *join)
 	(void)snprintf(join->own.client, sizeof join->own.client, format, host, config_port_of(join->token.endpoints[0]));
 	if (!key_trade_is_host(host) || !config_parse_endpoint(join->own.peer, &why) || endpoint_host_is_loopback(host))
 		return ctl_fail(CTL_USAGE, "other hosts cannot reach this one at %s. Write its address after the token", host);
+	if (join->own.id != 0)
+		join->listen = listen_choose(&(struct kv_membership){.count = 1, .members = {own_member(join)}});
 	return CTL_OK;
 }
 
@@ -171,15 +183,16 @@ static bool replaces_running_member(const struct join *join)
 static int make_config(struct join *join, struct kv_membership members, bool writes)
 {
 	const char *path = join->previous.config_path;
-	const struct conf_edit edit = {.membership = &members, .new_name = join->token.cluster_name, .cluster_lines = START_CLUSTER_LINES};
+	const struct conf_edit edit = {.membership = &members,
+				       .new_name = join->token.cluster_name,
+				       .cluster_lines = START_CLUSTER_LINES,
+				       .listen = join->listen,
+				       .listen_member = join->own.id};
 	struct file_text text = {0};
 	if (join->own.id != 0 && kv_membership_find(&members, join->own.id) == NULL) {
 		if (members.count == KV_MEMBERS_MAX)
 			return ctl_fail(CTL_FAILED, "the cluster has %u members, and cannot have more", KV_MEMBERS_MAX);
-		struct kv_member *own = &members.members[members.count++];
-		*own = (struct kv_member){.id = join->own.id};
-		memcpy(own->peer, join->own.peer, sizeof own->peer);
-		memcpy(own->client, join->own.client, sizeof own->client);
+		members.members[members.count++] = own_member(join);
 	}
 	int code = conf_make(&join->previous, edit, &text);
 	if (code == CTL_OK)
@@ -254,16 +267,16 @@ static int check_host(struct join *join)
 		code = address_code;
 	if (code != CTL_OK || join->own.id == 0)
 		return code;
-	code = start_check_endpoints(join->own.peer, join->own.client);
+	code = start_check_endpoints(join->own.peer, join->own.client, join->listen);
 	return code != CTL_OK && has_other_cluster && previous->running != NULL ? report_other_cluster(previous, code) : code;
 }
 
 /* The members are not known yet, so the trial has only this host. */
 static int check_files(struct join *join)
 {
-	struct kv_membership members = {.count = 1, .members = {{.id = join->own.id != 0 ? join->own.id : 1}}};
-	memcpy(members.members[0].peer, join->own.peer, sizeof join->own.peer);
-	memcpy(members.members[0].client, join->own.client, sizeof join->own.client);
+	struct kv_membership members = {.count = 1, .members = {own_member(join)}};
+	if (join->own.id == 0)
+		members.members[0].id = 1;
 	if (join->keys.were_saved)
 		file_remove_unfinished(join->previous.config_path);
 	int code = make_config(join, members, false);
@@ -349,6 +362,8 @@ static int install_files(struct join *join, const struct key_pair *cluster, cons
 		code = host_keys_install(&join->keys, cluster, list);
 	if (code == CTL_OK)
 		code = make_config(join, join->ctl->membership, true);
+	if (code == CTL_OK)
+		listen_report(join->listen);
 	if (!join->is_same_cluster)
 		previous_print_undo(previous);
 	else if (previous->copies.text[0] != '\0')
@@ -448,7 +463,7 @@ static int connect_if_joined(struct join *join, uint64_t *id)
 		return connect_with_files(join->ctl);
 	for (unsigned k = 0; k < config->n_members && !join->keys.were_saved; k++) {
 		const struct config_member *member = &config->members[k];
-		if (!is_previous_member(join, member->id) || !hosts_has_member(member))
+		if (!is_previous_member(join, member->id) || !hosts_has_member(config, member))
 			continue;
 		int code = connect_with_files(join->ctl);
 		if (code != CTL_OK)
@@ -470,6 +485,7 @@ static int start_member(struct ctl *ctl, const struct config_member *own)
 		return report_other_address(CTL_USAGE, own);
 	if (kv_membership_find(&ctl->membership, own->id) == NULL && directory_has_files(own->data))
 		return ctl_fail(CTL_FAILED, "the token was already used for member %" PRIu64 ", which has been removed since", own->id);
+	listen_warn_if_missing(ctl->options.config_path);
 	int code = join_add_learner(ctl, own);
 	if (code == CTL_OK)
 		code = start_units(ctl, own->id);

@@ -125,7 +125,7 @@ static int explain_refusal(const struct token *token, const char *endpoint, enum
 static int explain_failure(const struct trade *trade, const struct token *token)
 {
 	const struct config *config = trade->config;
-	bool any_up = false;
+	bool any_up = false, has_closed_named_port = false;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const char *why = "";
 		any_up = any_up || trade->links[k].is_up;
@@ -136,6 +136,8 @@ static int explain_failure(const struct trade *trade, const struct token *token)
 		ctl_note("cannot connect to %s: %s", config->members[k].client, fd < 0 ? why : "no member answers on that port");
 		if (fd >= 0)
 			(void)close(fd);
+		else if (endpoint_has_name(config->members[k].client) && strcmp(why, strerror(ECONNREFUSED)) == 0)
+			has_closed_named_port = true;
 	}
 	/* If another member accepts the invitation, the one that rejects it only lags. */
 	for (unsigned k = 0; k < config->n_members && !any_up; k++) {
@@ -147,6 +149,9 @@ static int explain_failure(const struct trade *trade, const struct token *token)
 	if (trade->was_sent)
 		return ctl_fail(CTL_TIMEOUT, "no leader has admitted this host in time. Check 'raftctl status' on the host of a member, "
 					     "then run the same command again");
+	if (has_closed_named_port)
+		ctl_note("if a member's host maps its own name to a loopback address, as Debian does, the member needs the setting "
+			 "'listen' in raft.conf. 'raftctl invite' on that host warns if it is missing");
 	return ctl_fail(CTL_UNREACHABLE,
 			"no member of cluster %s can be reached. Check that the members run, and that their firewalls admit this host "
 			"to TCP port %u. Then run the same command again",

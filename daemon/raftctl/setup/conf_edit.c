@@ -126,6 +126,14 @@ static bool is_superfluous(const struct conf_edit *edit, const struct scan_item 
 	       (strcmp(item->key, "listen") == 0 && is_new) || (strcmp(item->key, "data") == 0 && edit->drop_data);
 }
 
+static void write_listen(const struct refresh *refresh, const struct kv_member *member)
+{
+	const struct conf_edit *edit = refresh->edit;
+	bool is_chosen = edit->listen_member == 0 || edit->listen_member == member->id;
+	if (edit->listen != NULL && is_chosen && endpoint_has_name(member->client))
+		fprintf(refresh->file, "listen = %s\n", edit->listen);
+}
+
 static void add_missing(struct refresh *refresh)
 {
 	for (uint32_t k = 0; k < refresh->membership->count; k++) {
@@ -133,8 +141,9 @@ static void add_missing(struct refresh *refresh)
 		if (refresh->found[k])
 			continue;
 		fprintf(refresh->changes, "member %" PRIu64 ": added\n", member->id);
-		fprintf(refresh->file, "%s[member %" PRIu64 "]\npeer = %s\nclient = %s\n", refresh->previous_line_dropped ? "" : "\n",
-			member->id, member->peer, member->client);
+		fprintf(refresh->file, "%s[member %" PRIu64 "]\n", refresh->previous_line_dropped ? "" : "\n", member->id);
+		write_listen(refresh, member);
+		fprintf(refresh->file, "peer = %s\nclient = %s\n", member->peer, member->client);
 		refresh->previous_line_dropped = false;
 	}
 }
@@ -155,6 +164,9 @@ static void write_line(struct refresh *refresh, unsigned number, const char *lin
 		refresh->previous_line_dropped = false;
 		(void)fwrite(line, 1, len, refresh->file);
 	}
+	bool is_member_heading = member != NULL && item != NULL && item->key == NULL;
+	if (is_member_heading && refresh->edit->new_name != NULL)
+		write_listen(refresh, member);
 	if (number == refresh->last_member_line)
 		add_missing(refresh);
 }

@@ -37,22 +37,34 @@ static bool has_data_directory(const struct config_member *member)
 	return !disk_read_run(test_existence, &directory, sizeof directory, DISK_WAIT_MS) || directory.exists;
 }
 
-/* With `listen`, the address says little: several hosts may have the same private address, and all have 0.0.0.0. */
-bool hosts_has_member(const struct config_member *member)
+static bool has_endpoint_here(const struct config *config)
 {
-	char bound[CONFIG_ENDPOINT_MAX + 1];
-	return hosts_is_here(config_bound_endpoint(member, member->client, bound)) &&
-	       (member->listen[0] == '\0' || has_data_directory(member));
+	for (unsigned k = 0; k < config->n_members; k++)
+		if (hosts_is_here(config->members[k].client))
+			return true;
+	return false;
 }
 
-static struct host_entry *find_host(struct host_list *host_list, const struct config_member *member)
+/* The address of `listen` says little: several hosts may have the same private address, and all have 0.0.0.0. So the endpoints
+ * decide if any of them leads to this host. Behind NAT none does, and the data directory decides, although it may be a leftover. */
+bool hosts_has_member(const struct config *config, const struct config_member *member)
+{
+	char bound[CONFIG_ENDPOINT_MAX + 1];
+	if (member->listen[0] == '\0')
+		return hosts_is_here(member->client);
+	if (!hosts_is_here(config_bound_endpoint(member, member->client, bound)))
+		return false;
+	return has_endpoint_here(config) ? hosts_is_here(member->client) : has_data_directory(member);
+}
+
+static struct host_entry *find_host(struct host_list *host_list, const struct config *config, const struct config_member *member)
 {
 	char host[ENDPOINT_TEXT_SIZE];
 	endpoint_get_host(member->client, host);
 	for (unsigned k = 0; k < host_list->n; k++)
 		if (strcmp(host_list->entries[k].host, host) == 0)
 			return &host_list->entries[k];
-	bool here = hosts_has_member(member);
+	bool here = hosts_has_member(config, member);
 	for (unsigned k = 0; here && k < host_list->n; k++)
 		if (host_list->entries[k].here)
 			return &host_list->entries[k]; /* This host is already listed under another name. */
@@ -67,7 +79,7 @@ void hosts_find(const struct config *config, struct host_list *ret)
 {
 	ret->n = 0;
 	for (unsigned k = 0; k < config->n_members; k++) {
-		struct host_entry *host_entry = find_host(ret, &config->members[k]);
+		struct host_entry *host_entry = find_host(ret, config, &config->members[k]);
 		host_entry->member_ids[host_entry->n_members++] = config->members[k].id;
 	}
 }

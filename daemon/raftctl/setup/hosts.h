@@ -38,7 +38,8 @@ void hosts_print_unusual(const char *config_path);
 
 /* Returns true if the endpoint's address belongs to this host. */
 bool hosts_is_here(const char *endpoint);
-bool hosts_has_member(const struct config_member *member); /* true if the member runs on this host */
+/* Returns true if this member of `config` runs on this host. */
+bool hosts_has_member(const struct config *config, const struct config_member *member);
 
 /* Returns root@HOST for an scp command, with brackets around an IPv6 address. */
 struct fixed_string hosts_target(const char *host);

@@ -5,6 +5,7 @@
 #include "daemon/raftctl/setup/init.h"
 
 #include "common/base/assert.h"
+#include "daemon/raftctl/setup/listen.h"
 #include "daemon/raftctl/setup/previous.h"
 #include "daemon/raftctl/setup/start.h"
 
@@ -73,7 +74,7 @@ static int make_membership(const struct layout *layout, struct kv_membership *re
 
 /* Creating a new cluster ------------------------------------------------------------------------------ */
 
-static void advise_addresses(const struct layout *layout)
+static void advise_addresses(const struct layout *layout, const char *listen, bool has_other_hosts)
 {
 	char endpoint[ENDPOINT_TEXT_SIZE];
 	for (unsigned k = 0; k < layout->n; k++) {
@@ -82,6 +83,10 @@ static void advise_addresses(const struct layout *layout)
 			continue;
 		printf("%s is a name. IP addresses are safer, because names make the cluster depend on /etc/hosts or DNS.\n",
 		       layout->hosts[k]);
+		if (has_other_hosts)
+			listen_report_for_other_host(listen);
+		else
+			listen_report(listen);
 		return;
 	}
 }
@@ -105,7 +110,7 @@ static void print_local_steps(const char *path, unsigned n_members)
 	printf("     raft-bridge --config %s\n3. Check the cluster:\n     raftctl --config %s status\n", path, path);
 }
 
-static void print_next_steps(const struct host_files *files, const struct layout *layout)
+static void print_next_steps(const struct host_files *files, const struct layout *layout, const char *listen)
 {
 	static struct ports ports;
 	const struct config *config = &files->config;
@@ -115,7 +120,8 @@ static void print_next_steps(const struct host_files *files, const struct layout
 		print_local_steps(path, layout->n);
 		return;
 	}
-	advise_addresses(layout);
+	bool has_other_hosts = files->host_list.n > 1 || !files->host_list.entries[0].here;
+	advise_addresses(layout, listen, has_other_hosts);
 	hosts_print_unusual(path);
 	unsigned step = host_files_print_copy(files, false, 1);
 	for (unsigned k = 0; k < config->n_members; k++) {
@@ -174,7 +180,7 @@ static uint64_t find_own_member(const struct previous_setup *previous, const cha
 {
 	const struct config *config = &previous->config;
 	for (unsigned k = 0; k < config->n_members && strcmp(config->cluster_name, name) == 0; k++)
-		if (strcmp(config->members[k].peer, peer) == 0 && hosts_has_member(&config->members[k]) &&
+		if (strcmp(config->members[k].peer, peer) == 0 && hosts_has_member(config, &config->members[k]) &&
 		    previous_has_credentials(previous))
 			return config->members[k].id;
 	return 0;
@@ -184,7 +190,9 @@ static uint64_t find_own_member(const struct previous_setup *previous, const cha
 static int start_new(struct ctl *ctl, struct host_files *files, struct previous_setup *previous, const struct layout *layout,
 		     const struct kv_membership *membership)
 {
-	const struct conf_edit edit = {.membership = membership, .new_name = layout->name, .cluster_lines = START_CLUSTER_LINES};
+	const char *listen = listen_choose(membership);
+	const struct conf_edit edit = {
+		.membership = membership, .new_name = layout->name, .cluster_lines = START_CLUSTER_LINES, .listen = listen};
 	const struct kv_member *wanted = &membership->members[0];
 	const struct config_member *found = config_find_member(&previous->config, wanted->id);
 	if (layout->n != 1 || layout->here)
@@ -197,13 +205,15 @@ static int start_new(struct ctl *ctl, struct host_files *files, struct previous_
 				"%s is not empty, and a new cluster needs an empty directory. Stop its member, and move it aside",
 				found->data);
 	if (!is_repeated && code == CTL_OK)
-		code = start_check_endpoints(wanted->peer, wanted->client);
+		code = start_check_endpoints(wanted->peer, wanted->client, listen);
 	if (code == CTL_OK && !ctl->options.ignore_peers && !(is_repeated && start_was_bootstrapped(ctl, own_id)))
-		code = former_peers_check(wanted->peer);
+		code = former_peers_check(listen_bound_endpoint(listen, wanted->peer).text);
 	if (!is_repeated && code == CTL_OK)
 		code = write_new(ctl, files, previous, &edit);
-	if (!is_repeated && code == CTL_OK)
+	if (!is_repeated && code == CTL_OK) {
+		listen_report(listen);
 		code = start_disable_previous(previous);
+	}
 	previous_print_undo(previous);
 	return code == CTL_OK ? start_cluster(ctl, is_repeated ? own_id : wanted->id) : code;
 }
@@ -226,9 +236,10 @@ static int init_new(struct ctl *ctl, struct host_files *files)
 		print_unchanged(&previous, ctl->options.force);
 		return CTL_OK;
 	}
-	int code = write_new(ctl, files, &previous, &(struct conf_edit){.membership = &membership, .new_name = layout.name});
+	const struct conf_edit edit = {.membership = &membership, .new_name = layout.name, .listen = listen_choose(&membership)};
+	int code = write_new(ctl, files, &previous, &edit);
 	if (code == CTL_OK)
-		print_next_steps(files, &layout);
+		print_next_steps(files, &layout, edit.listen);
 	previous_print_undo(&previous);
 	return code;
 }
@@ -359,6 +370,8 @@ static int run_init(struct ctl *ctl)
 		   : options->from_cluster ? init_from_cluster(ctl, &files.conf)
 					   : init_new(ctl, &files);
 	free(files.conf.bytes);
+	if (code == CTL_OK)
+		listen_warn_if_missing(options->config_path);
 	return code;
 }
 

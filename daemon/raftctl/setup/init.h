@@ -50,6 +50,9 @@ struct conf_edit {
 	const char *new_name;
 	const char *cluster_lines; /* Optional lines that follow the name in [cluster]. Each ends with a line feed. */
 	bool drop_data;		   /* The members' `data` settings are dropped, so that data_root applies. */
+	/* If this is set, each new member with a host name gets it as its setting `listen`. With new_name, all members are new. */
+	const char *listen;
+	uint64_t listen_member; /* If this is not 0, no other member gets the setting. */
 };
 
 /* Applies the edit to the text. If ret_changes is not NULL, it gets one line for each change, which the caller prints once the file is

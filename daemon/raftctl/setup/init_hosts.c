@@ -5,6 +5,7 @@
 
 #include "kv/client/links/membership.h"
 #include "common/config/scan.h"
+#include "daemon/raftctl/setup/listen.h"
 #include "daemon/raftctl/setup/previous.h"
 
 #include <inttypes.h>
@@ -297,8 +298,8 @@ static int parse_hosts(const struct ctl *ctl, struct kv_member *member, struct h
 	return CTL_OK;
 }
 
-/* Makes the raft.conf for the host of a new member. */
-static int make_member_config(const struct ctl *ctl, const struct kv_member *member, struct file_text *ret)
+/* Makes the raft.conf for the host of a new member. That host cannot be asked where its name leads, so it is treated like this one. */
+static int make_member_config(const struct ctl *ctl, const struct kv_member *member, struct file_text *ret, const char **ret_listen)
 {
 	struct kv_membership membership;
 	if (config_find_member(&ctl->config, member->id) != NULL)
@@ -309,14 +310,16 @@ static int make_member_config(const struct ctl *ctl, const struct kv_member *mem
 	if (ctl->config.n_members == RAFT_MEMBERS_MAX)
 		return ctl_fail(CTL_USAGE, "the cluster has %u members, and cannot have more", RAFT_MEMBERS_MAX);
 	membership_from_config(&ctl->config, &membership);
+	*ret_listen = listen_choose(&membership);
 	membership.members[membership.count++] = *member;
-	return conf_edit_file(ctl->options.config_path, &(struct conf_edit){.membership = &membership}, ret, NULL);
+	return conf_edit_file(ctl->options.config_path, &(struct conf_edit){.membership = &membership, .listen = *ret_listen}, ret, NULL);
 }
 
 int ctl_init_add(struct ctl *ctl, struct host_files *files)
 {
 	static struct key_list list;
 	struct kv_member member = {.id = ctl->options.id};
+	const char *listen = NULL;
 	if (ctl->n_arguments == 0 || (member.id != 0 && ctl->n_arguments != 1))
 		return ctl_fail(CTL_USAGE, "--add takes the addresses of hosts, and with --id of one host");
 	int code = ctl_read_config(ctl);
@@ -335,11 +338,13 @@ int ctl_init_add(struct ctl *ctl, struct host_files *files)
 	if (code == CTL_OK)
 		code = key_list_check(&list);
 	if (code == CTL_OK && member.id != 0)
-		code = make_member_config(ctl, &member, &files->conf);
+		code = make_member_config(ctl, &member, &files->conf, &listen);
 	else if (code == CTL_OK)
 		make_short_config(&ctl->config, &files->conf);
 	for (unsigned k = 0; k < files->host_list.n && code == CTL_OK; k++)
 		code = host_files_write_host(files, &list, &files->host_list.entries[k]);
+	if (code == CTL_OK && member.id != 0 && endpoint_has_name(member.client))
+		listen_report_for_other_host(listen);
 	if (code == CTL_OK)
 		print_host_steps(&list, files, member.id != 0 ? &member : NULL);
 	key_list_close(&list);

@@ -203,7 +203,8 @@ static int check_member_key(const struct key_list *list, const struct fresh *fre
 {
 	const struct config_member *member = config_find_member(&list->ctl->config, fresh->line.member);
 	if (keyring_count(list->ring, KEY_MEMBER, fresh->line.member) == 0 ||
-	    (fresh->has_old_key && keyring_find(list->ring, &fresh->old) != NULL) || (member != NULL && hosts_has_member(member)))
+	    (fresh->has_old_key && keyring_find(list->ring, &fresh->old) != NULL) ||
+	    (member != NULL && hosts_has_member(&list->ctl->config, member)))
 		return CTL_OK;
 	return ctl_fail(CTL_FAILED,
 			"member %" PRIu64 " has a key, and is not on this host. Run the command on its host. If it has "

@@ -89,8 +89,9 @@ bool previous_has_credentials(const struct previous_setup *previous)
 	(void)keyring_free(ring);
 	for (unsigned k = 0; complete && k < previous->config.n_members; k++) {
 		const struct config_member *member = &previous->config.members[k];
-		complete = !hosts_has_member(member) || (previous_has_key(previous->config_path, KEY_MEMBER, member->id) &&
-							 previous_has_key(previous->config_path, KEY_CLUSTER, 0));
+		complete =
+			!hosts_has_member(&previous->config, member) || (previous_has_key(previous->config_path, KEY_MEMBER, member->id) &&
+									 previous_has_key(previous->config_path, KEY_CLUSTER, 0));
 	}
 	return complete;
 }

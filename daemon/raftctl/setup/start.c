@@ -6,6 +6,7 @@
 #include "daemon/raftctl/setup/hosts.h"
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/setup/keyfiles.h"
+#include "daemon/raftctl/setup/listen.h"
 #include "daemon/raftctl/systemctl.h"
 #include "daemon/raftctl/systemd/query.h"
 #include "kv/client/links/saved_members.h"
@@ -19,17 +20,27 @@
 #define ENABLED_MEMBERS_FOLDER "/etc/systemd/system/raft.target.wants/"
 #define SYSTEMCTL_US 240000000U /* A member may wait for the network and for the clock before it starts. */
 
-int start_check_endpoints(const char *peer, const char *client)
+static int check_binding(const char *peer, const char *client, const char *listen)
 {
 	static struct endpoint_addresses addresses;
 	const char *const endpoints[] = {peer, client};
 	for (unsigned k = 0; k < 2; k++) {
-		int r = endpoint_resolve_local(endpoints[k], &addresses);
+		const struct fixed_string bound = listen_bound_endpoint(listen, endpoints[k]);
+		int r = endpoint_resolve_local(bound.text, &addresses);
 		if (r != 0)
-			return ctl_fail(CTL_USAGE, "a member cannot listen on %s: %s. Nothing was changed", endpoints[k],
+			return ctl_fail(CTL_USAGE, "a member cannot listen on %s: %s. Nothing was changed", bound.text,
 					endpoint_explain(r));
 	}
 	return CTL_OK;
+}
+
+int start_check_endpoints(const char *peer, const char *client, const char *listen)
+{
+	int code = check_binding(peer, client, listen);
+	/* The test of an IPv6 address leaves out IPv4, but the member needs its ports there, too. */
+	if (code == CTL_OK && listen != NULL && strcmp(listen, LISTEN_ALL) == 0)
+		code = check_binding(peer, client, LISTEN_ALL_IPV4);
+	return code;
 }
 
 static int run_systemctl(const char *const *arguments)

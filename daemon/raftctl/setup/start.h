@@ -10,8 +10,8 @@
 
 /* Starting the programs of this host (start.c) -------------------------------------------------------- */
 
-/* Returns an error unless this host could listen on these endpoints. */
-int start_check_endpoints(const char *peer, const char *client) __attribute__((warn_unused_result));
+/* Returns an error unless this host could listen on these endpoints. `listen` is the result of listen_choose. */
+int start_check_endpoints(const char *peer, const char *client, const char *listen) __attribute__((warn_unused_result));
 /* Makes a running bridge load the new files. For another cluster, it also forgets the previous one. */
 int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster) __attribute__((warn_unused_result));
 /* Disables the units of the members that this host has in its previous raft.conf. They could not start with the new files. */
