@@ -1,4 +1,5 @@
 /* Reports what is wrong with this host's agent. The health of the instances is not the store's, and is left to `service list`. */
+#include "daemon/raftctl/services/agent_address.h"
 #include "daemon/raftctl/services/change.h"
 #include "daemon/raftctl/services/services.h"
 
@@ -10,8 +11,8 @@ static void add_problem(json_t *problems, const char *check, const char *text)
 		(void)json_array_append_new(problems, json_pack("{ss so}", "check", check, "text", json_string_nocheck(text)));
 }
 
-/* Returns an array of objects with `check` and `text`. */
-static json_t *find_problems(const struct ctl *ctl)
+/* Returns an array of objects with `check` and `text`. Findings that do not make `health` fail are appended to `warnings` instead. */
+static json_t *find_problems(const struct ctl *ctl, json_t *warnings)
 {
 	json_t *problems = json_array(), *status = NULL, *reason;
 	const char *file;
@@ -28,24 +29,27 @@ static json_t *find_problems(const struct ctl *ctl)
 	add_problem(problems, "units", agent_text(status, "units_problem"));
 	json_object_foreach (json_object_get(status, "rejected_files"), file, reason)
 		add_problem(problems, "definition", string_format("%s%s: %s", folder.text, file, json_string_value(reason)).text);
+	add_problem(warnings, "address", agent_address_warning(ctl, status).text);
 	json_decref(status);
 	return problems;
 }
 
-static void print_problems(FILE *file, const json_t *problems)
+static void print_problems(FILE *file, const char *mark, const json_t *problems)
 {
 	const json_t *problem;
 	size_t k;
 	json_array_foreach (problems, k, problem)
-		(void)fprintf(file, "agent on this host: [-]%s: %s\n", agent_text(problem, "check"), agent_text(problem, "text"));
+		(void)fprintf(file, "agent on this host: %s%s: %s\n", mark, agent_text(problem, "check"), agent_text(problem, "text"));
 }
 
-static void write_problems(struct json *json, const json_t *problems)
+static void write_problems(struct json *json, const char *name, const json_t *problems)
 {
 	json_t *problem, *value;
 	const char *key;
 	size_t k;
-	json_begin_array(json, "agent_problems");
+	if (json_array_size(problems) == 0)
+		return;
+	json_begin_array(json, name);
 	json_array_foreach (problems, k, problem) {
 		json_begin_object(json, NULL);
 		json_object_foreach (problem, key, value)
@@ -57,19 +61,25 @@ static void write_problems(struct json *json, const json_t *problems)
 
 bool services_report_health(const struct ctl *ctl, struct json *json)
 {
-	json_t *problems = find_problems(ctl);
+	json_t *warnings = json_array(), *problems = find_problems(ctl, warnings);
 	bool is_healthy = json_array_size(problems) == 0;
-	if (json == NULL)
-		print_problems(stdout, problems);
-	else if (!is_healthy)
-		write_problems(json, problems);
+	if (json == NULL) {
+		print_problems(stdout, "[-]", problems);
+		print_problems(stdout, "[!]", warnings);
+	} else {
+		write_problems(json, "agent_problems", problems);
+		write_problems(json, "agent_warnings", warnings);
+	}
+	json_decref(warnings);
 	json_decref(problems);
 	return is_healthy;
 }
 
 void services_warn(const struct ctl *ctl)
 {
-	json_t *problems = find_problems(ctl);
-	print_problems(stderr, problems);
+	json_t *warnings = json_array(), *problems = find_problems(ctl, warnings);
+	print_problems(stderr, "[-]", problems);
+	print_problems(stderr, "[!]", warnings);
+	json_decref(warnings);
 	json_decref(problems);
 }

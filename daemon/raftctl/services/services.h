@@ -11,9 +11,9 @@ int ctl_service_allow(struct ctl *ctl);
 int ctl_service_list(struct ctl *ctl);
 int ctl_service_resolver(struct ctl *ctl);
 
-/* Reports the problems of this host's agent: into `json`, or as text if that is NULL. Returns true if there are none. */
+/* Reports the problems and warnings of this host's agent: into `json`, or as text if that is NULL. Returns true if it has no problem. */
 bool services_report_health(const struct ctl *ctl, struct json *json);
-/* Prints the same problems on stderr. */
+/* Prints the same findings on stderr. */
 void services_warn(const struct ctl *ctl);
 
 #endif

@@ -157,6 +157,25 @@ def test_health_reports_the_agent(cluster, agent, service):
     assert "raft-kv-agent" in service.text("add", "more", status=UNREACHABLE)
 
 
+def test_a_loopback_address_is_named_if_other_hosts_use_the_cluster(cluster, agent, service):
+    """The agent has 127.0.0.1. The members in raft.conf decide whether that deserves a warning."""
+    def warns(*members):
+        sections = [f"[member {k}]\npeer = tcp://{host}:740{k}\nclient = tcp://{host}:750{k}\n" + "".join(f"listen = {each}\n" for each in listen)
+                    for k, (host, *listen) in enumerate(map(str.split, members), 1)]
+        path = pathlib.Path(cluster.dir, "other.conf")
+        path.write_text("".join([f"[cluster]\nname = other\n[bridge]\nsocket = {cluster.socket}\n", *sections]), encoding="ascii")
+        result = cluster.raftctl("service", "list", config=path)
+        assert result.returncode == 0, result
+        return result.stderr.startswith(b"agent on this host: [!]address: ")
+
+    assert not warns("10.0.0.1"), "this host has no instance yet"
+    assert "agent on this host" not in service.text("add", "web")
+    for members in (["10.0.0.1"], ["[fd00::1]"], ["kv1 0.0.0.0"], ["kv1 ::"], ["kv1", "kv2"], ["127.0.0.1", "10.0.0.2"]):
+        assert warns(*members), members
+    for members in (["kv1"], ["kv1", "kv1"], ["kv1 ::1"], ["kv1", "localhost"], ["localhost 0.0.0.0"], ["127.0.0.1", "127.0.0.2", "[::1]"]):
+        assert not warns(*members), members
+
+
 def test_instances_are_no_locks_and_no_data(cluster, gateway, service):
     """`locks`, exports and the key browser show the same before and after a service is published."""
     def views():

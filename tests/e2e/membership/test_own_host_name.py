@@ -10,6 +10,7 @@ from namespaces.fresh_hosts import FreshHosts
 
 START = ("init", "--name", "shop", "--start", "--ignore-peers")
 LOOPBACK_WARNING = "warning: member 1 listens only on the loopback interface"
+AGENT_WARNING = "agent on this host: [!]address: "
 
 
 def write_hosts_file(host, *lines):
@@ -147,3 +148,42 @@ def test_a_member_that_listens_only_on_loopback(env):
         edit_config(first, "name = shop\n", "name = shop\nkeyed_ports = none\n")
         result = first.raftctl("init", "--name", "shop", "kv1")
         assert (result.returncode, result.stderr) == (0, ""), result
+
+
+def start_agent(host):
+    host.path("/etc/hostname").write_text(f"kv{host.k}", encoding="ascii")
+    host.path("/etc/raft/services").mkdir(exist_ok=True)
+    restart(host, "raft-agent")
+    wait_for(lambda: host.raftctl("service", "list").returncode == 0, 60, "the agent", interval=0.1)
+
+
+def health_warnings(host):
+    """Returns the checks of the agent that warn. The host must become healthy despite them."""
+    wait_for(lambda: host.raftctl("health").returncode == 0, 60, "a healthy host", interval=0.2)
+    return [warning["check"] for warning in json.loads(host.expect("health", "--json")).get("agent_warnings", [])]
+
+
+def published_addresses(host):
+    return [instance["address"] for instance in json.loads(host.expect("service", "list", "--json"))["instances"]]
+
+
+def test_the_first_hosts_agent_has_a_loopback_address(env):
+    """`service add` and `health` warn for as long as the second host gets that address. The manual's advice ends both."""
+    with FreshHosts(env) as hosts:
+        first, second = debian_hosts(hosts, 2)
+        first.expect(*START, "kv1")
+        start_agent(first)
+        result = first.raftctl("service", "add", "web")
+        assert result.returncode == 0 and AGENT_WARNING in result.stderr and "--address" in result.stderr, result
+
+        second.expect("join", first.invite()["token"], "kv2")
+        start_agent(second)
+        wait_for(lambda: published_addresses(second) == ["127.0.0.1"], 60, "the instance to be published", interval=0.1)
+        assert health_warnings(first) == ["address"] and AGENT_WARNING in first.expect("health")
+        edit_config(first, "listen = ::\n", "")
+        assert health_warnings(first) == ["address"], "health also knows the members that raft.conf lacks"
+
+        first.expect("init", "--from-cluster")
+        start_agent(first)
+        wait_for(lambda: published_addresses(second) == [first.address], 60, "the host's address to be published", interval=0.1)
+        assert health_warnings(first) == []

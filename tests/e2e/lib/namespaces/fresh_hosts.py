@@ -47,6 +47,7 @@ for unit; do
 	raft@*)
 		[ "$1" = enable ] && touch "$enabled/$unit.service"
 		start "$unit" raftd --config /etc/raft/raft.conf --id "${unit#raft@}" ;;
+	raft-agent) start "$unit" raft-agent --node "$(cat /etc/hostname)" --state /var/lib/raft-agent --runtime /run/raft-agent ;;
 	raft-bridge.service) start bridge env STATE_DIRECTORY=/var/lib/raft-bridge raft-bridge --config /etc/raft/raft.conf ;;
 	esac
 done
