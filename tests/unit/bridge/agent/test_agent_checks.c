@@ -2,155 +2,16 @@
 #include "bridge/agent/checks/http_reply.h"
 #include "bridge/agent/checks/runners.h"
 #include "bridge/agent/checks/unit.h"
-#include "bridge/agent/local/registry.h"
+#include "tests/unit/bridge/agent/agent_world.h"
 
 #include <errno.h>
-#include <ftw.h>
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
-
-#define START_MS 1000000u
-#define KEY "web/host/web"
 #define TTL_CHECK "{'ttl':'10s','deregister_critical_service_after':'2m'}"
 #define TCP_CHECK "{'tcp':':80','interval':'5s'}"
 
-struct world {
-	char folder[sizeof "/tmp/agent-checks-XXXXXX"];
-	struct check_environment environment;
-	struct registry_parts parts;
-	struct registry *registry;
-	struct evbuffer *requests; /* what the publisher has sent since the last call of is_sent */
-	struct {
-		link_reply_handler handler;
-		void *context;
-	} pending[8];
-	unsigned n_pending;
-};
-
-/* Runners that only count their restarts --------------------------------------------------------------- */
-
-static void *start(const struct check_environment *environment, struct local_check *check, const char *address, uint64_t now_ms)
-{
-	(void)environment;
-	(void)check;
-	(void)address;
-	(void)now_ms;
-	return calloc(1, sizeof(unsigned));
-}
-
-static void count_restart(void *n_restarts)
-{
-	++*(unsigned *)n_restarts;
-}
-
-static void ignore_heartbeat(void *run, uint64_t now_ms)
-{
-	(void)run;
-	(void)now_ms;
-}
-
-static const struct check_runner fake_unit = {.start = start, .stop = free};
-static const struct check_runner fake_probe = {.start = start, .stop = free, .restart = count_restart};
-static const struct check_runner fake_ttl = {.start = start, .stop = free, .heartbeat = ignore_heartbeat};
-static const struct check_runner *const fake_runners[] = {
-	[CHECK_UNIT] = &fake_unit, [CHECK_TCP] = &fake_probe, [CHECK_HTTP] = &fake_probe, [CHECK_TTL] = &fake_ttl};
-
-/* A host whose store accepts everything ---------------------------------------------------------------- */
-
-static struct evbuffer *request(void *arg, link_reply_handler handler, void *context)
-{
-	struct world *world = arg;
-	assert_true(world->n_pending < sizeof world->pending / sizeof *world->pending);
-	world->pending[world->n_pending].handler = handler;
-	world->pending[world->n_pending++].context = context;
-	return world->requests;
-}
-
-static void ignore_schedule(void *arg, uint64_t delay_ms)
-{
-	(void)arg;
-	(void)delay_ms;
-}
-
-/* Runs one batch of the publisher, and returns true if it writes the service's record. */
-static bool is_sent(struct world *world)
-{
-	publisher_send_batch(world->parts.publisher);
-	for (unsigned k = 0; k < world->n_pending; k++)
-		world->pending[k].handler(world->pending[k].context, &(struct reply_line){.kind = REPLY_OK});
-	world->n_pending = 0;
-	bool has_record = evbuffer_search(world->requests, KEY, strlen(KEY), NULL).pos >= 0;
-	evbuffer_drain(world->requests, evbuffer_get_length(world->requests));
-	return has_record;
-}
-
-static void start_agent(struct world *world, uint64_t now_ms)
-{
-	const struct agent_host *host = world->environment.host;
-	world->parts = (struct registry_parts){
-		.checks = &world->environment,
-		.drains = drains_load(world->folder),
-		.copy = copy_new(host->node, host->address),
-		.publisher = publisher_new(host, "token",
-					   (struct publisher_port){.request = request, .schedule = ignore_schedule, .arg = world}),
-		.runtime_folder = world->folder,
-	};
-	world->registry = registry_new(world->parts, now_ms);
-}
-
-static void stop_agent(struct world *world)
-{
-	registry_free(world->registry);
-	publisher_free(world->parts.publisher);
-	copy_free(world->parts.copy);
-	drains_free(world->parts.drains);
-}
-
-static int create_world(void **state)
-{
-	static const struct agent_host host = {.node = "host", .address = "192.0.2.1", .datacenter = "dc1"};
-	struct world *world = must_have(malloc(sizeof *world));
-	*world = (struct world){
-		.folder = "/tmp/agent-checks-XXXXXX", .environment = {.runners = fake_runners, .host = &host}, .requests = evbuffer_new()};
-	assert_non_null(mkdtemp(world->folder));
-	start_agent(world, START_MS);
-	*state = world;
-	return 0;
-}
-
-static int remove_file(const char *path, const struct stat *status, int type, struct FTW *position)
-{
-	(void)status;
-	(void)type;
-	(void)position;
-	return remove(path);
-}
-
-static int free_world(void **state)
-{
-	struct world *world = *state;
-	stop_agent(world);
-	evbuffer_free(world->requests);
-	int r = nftw(world->folder, remove_file, 2, FTW_DEPTH | FTW_PHYS);
-	free(world);
-	return r;
-}
-
-/* Parses the service `web` with these checks, in which single quotes stand for double ones. */
 static struct service_definition web_with(const char *checks)
 {
-	char text[512];
-	struct service_definition definition;
-	struct error_message problem;
-	(void)snprintf(text, sizeof text, "{'name':'web','checks':[%s]}", checks);
-	for (char *quote = text; (quote = strchr(quote, '\'')) != NULL;)
-		*quote = '"';
-	json_t *json = json_loads(text, 0, NULL);
-	assert_int_equal(definition_parse_service(json, &definition, &problem), 0);
-	json_decref(json);
-	return definition;
+	return parse_service("{'name':'web','checks':[%s]}", checks);
 }
 
 static struct local_check **register_web(struct world *world, const char *checks, uint64_t now_ms)
@@ -339,8 +200,6 @@ static void the_final_status_of_an_http_reply_decides(void **state)
 	assert_int_equal(http_reply_check_status(300), CHECK_CRITICAL);
 	assert_int_equal(http_reply_check_status(429), CHECK_WARNING);
 }
-
-#define WORLD_TEST(test) cmocka_unit_test_setup_teardown(test, create_world, free_world)
 
 int main(void)
 {
