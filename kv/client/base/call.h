@@ -51,9 +51,12 @@ struct request_call {
 /* A read of type KV_REQUEST_WATCH fetches one page of changes, and gets ANSWER_PAGE. request_call.value holds its encoded body, with whole
  * keys. The caller sends it only while its stream is idle. */
 
-/* An operator's query is a read request whose `type` is not KV_REQUEST_GET, _READ, _RANGE or _WATCH. request_call.value holds the query's
- * body. A query to the leader is retried like any read, so it may be executed twice. A REQUEST_STALE query is retried only if the member
- * rejects it or the connection to the member ends.
+/* A REQUEST_READ with this `type` and without a body reads the table of applications from the leader, and gets ANSWER_APPS. */
+#define READ_CALL_APPS UINT8_MAX
+
+/* An operator's query is a read request whose `type` is not KV_REQUEST_GET, _READ, _RANGE, _WATCH or READ_CALL_APPS. request_call.value
+ * holds the query's body. A query to the leader is retried like any read, so it may be executed twice. A REQUEST_STALE query is retried
+ * only if the member rejects it or the connection to the member ends.
  *
  * The engine passes the member's final reply to the callback engine_events.replied, with request_call.expected as the id. The client's
  * stream then gets ANSWER_OK, and answer.number says how many earlier attempts may have been executed.
@@ -82,6 +85,7 @@ enum answer_kind {
 	ANSWER_PAGE,	     /* `data` holds one page of a range read; `number` is the store's revision at that read */
 	ANSWER_PROBLEM,
 	ANSWER_TEXT, /* `data` holds complete lines. */
+	ANSWER_APPS, /* `data` holds a valid table of applications (kv/store/app_table.h). */
 };
 
 /* The reply to a client's request, before a codec formats it. Keys in the reply still begin with the socket's key prefix. */

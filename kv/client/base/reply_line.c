@@ -36,7 +36,7 @@ static const struct reply_form forms[] = {
 	{NAME("LEASED"), REPLY_KEY, LAYOUT_KEY, 2},	  {NAME("NOT_FOUND"), REPLY_NOT_FOUND, LAYOUT_NOTHING, 1},
 	{NAME("PONG"), REPLY_PONG, LAYOUT_NOTHING, 1},	  {NAME("IDENTITY"), REPLY_IDENTITY, LAYOUT_IDENTITY, 4},
 	{NAME("member"), REPLY_MEMBER, LAYOUT_MEMBER, 0}, {NAME("ERR"), REPLY_ERROR, LAYOUT_ERROR, 0},
-	{NAME("STUCK"), REPLY_STUCK, LAYOUT_TEXT, 0},
+	{NAME("STUCK"), REPLY_STUCK, LAYOUT_TEXT, 0},	  {NAME("APP"), REPLY_KEY, LAYOUT_KEY, 2},
 };
 
 static const struct reply_form *find_form(const uint8_t *text, size_t size)

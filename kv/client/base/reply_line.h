@@ -6,7 +6,7 @@
 #include "kv/client/base/words.h"
 
 enum reply_line_kind {
-	REPLY_KEY, /* A KEY or LEASED line is one item of a reply, so more lines follow it. */
+	REPLY_KEY, /* A KEY, LEASED or APP line is one item of a reply, so more lines follow it. */
 	REPLY_OK,
 	REPLY_MORE,
 	REPLY_COUNT, /* The number of the line is the count. */
@@ -18,7 +18,7 @@ enum reply_line_kind {
 	REPLY_PONG,
 	REPLY_IDENTITY, /* The key of the line is the cluster, and its value is the application. */
 	REPLY_MEMBER,	/* A reply to `status` has this line for each member. Its number is the member's id, and its value is the role. */
-	REPLY_REPORTED, /* An OK without a revision ends the reply to `status` or `health`. The value of the line may name a warning. */
+	REPLY_REPORTED, /* An OK without a revision ends the reply to `status`, `health` or `apps`. Its value may name a warning. */
 	REPLY_STUCK,	/* The value of the line explains why the bridge is stuck. */
 	REPLY_AT,
 	REPLY_PUT,

@@ -549,7 +549,7 @@ uint64_t sessions_due_ms(const struct engine *engine);
 static inline bool is_operator_query(const struct request *read) /* base/call.h describes operators' queries. */
 {
 	return read->type != KV_REQUEST_GET && read->type != KV_REQUEST_READ && read->type != KV_REQUEST_RANGE &&
-	       read->type != KV_REQUEST_WATCH;
+	       read->type != KV_REQUEST_WATCH && read->type != READ_CALL_APPS;
 }
 
 /* Adds the reads that are due to the member's next frame. Returns false if some did not fit. */

@@ -3,6 +3,7 @@
 #include "kv/client/engine/internal.h"
 
 #include "kv/protocol/watch.h"
+#include "kv/store/app_table.h"
 
 #define LACKS_DATA_MS 1000U /* stale reads avoid a member for this long after it said that it has no data yet */
 
@@ -10,8 +11,19 @@ _Static_assert((READS_MAX & (READS_MAX - 1)) == 0, "the low bits of an id are th
 
 /* Sending ---------------------------------------------------------------------------------------------- */
 
+/* The request names version 0, which only the empty table has, so that the leader omits no row. */
+static bool add_read_of_apps(struct engine *engine, unsigned member, uint64_t id)
+{
+	uint8_t *body = members_add(engine, member, id, KV_REQUEST_APP_TABLE, sizeof(uint64_t));
+	if (body != NULL)
+		put_le64(body, 0);
+	return body != NULL;
+}
+
 static bool add_read(struct engine *engine, const struct request *request, unsigned member, uint64_t id)
 {
+	if (request->type == READ_CALL_APPS)
+		return add_read_of_apps(engine, member, id);
 	uint32_t size = request->payload_size;
 	uint8_t flags = request->follows_write && engine->members.orders_reads ? KV_GET_ORDERED : 0;
 	if (request->kind == REQUEST_STALE)
@@ -157,6 +169,8 @@ static enum answer_kind kind_of(const struct request *request, const struct kv_a
 	struct kv_range_page page;
 	if (is_operator_query(request))
 		return ANSWER_OK;
+	if (request->type == READ_CALL_APPS)
+		return kv_app_table_is_valid(answer->data, answer->size) ? ANSWER_APPS : ANSWER_NONE;
 	if (answer->size > KV_RESULTS_SIZE_MAX)
 		return ANSWER_NONE;
 	if (answer->answer == KV_ANSWER_NOT_FOUND)

@@ -12,6 +12,7 @@
 #define TYPOGRAPHIC_MAX 4096u /* only this much of a line is searched for curly quotes and the like; typed lines are short */
 #define PUT_WORDS_MAX (2U * (unsigned)sizeof PUT_OPTION_LETTERS) /* two words for each option, the key and the value */
 #define LEASE_KEYS_PER_PAGE 1000
+#define APPS_WORK 256u /* The reply to `apps` is short, but every byte of the table is validated for it. */
 
 /* Reading words ---------------------------------------------------------------------------------------- */
 
@@ -304,6 +305,16 @@ static void parse_health(struct parser *parser)
 {
 	parser->call->kind = REQUEST_STATUS;
 	parser->call->type = STATUS_CALL_HEALTH;
+}
+
+static void parse_apps(struct parser *parser)
+{
+	bool is_main_socket = parser->space->name[0] == '\0';
+	if (!is_main_socket)
+		reject(parser, LINE_E_DENIED,
+		       "only the main socket lists the applications; 'whoami' shows the application of this connection");
+	parser->call->type = READ_CALL_APPS;
+	parser->input->work += APPS_WORK;
 }
 
 static void answer_text(struct parser *parser, const char *text)

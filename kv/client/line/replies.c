@@ -3,6 +3,7 @@
 #include "kv/client/base/key_space.h"
 #include "kv/client/base/line_details.h"
 #include "kv/client/line/line_protocol.h"
+#include "kv/store/app_table.h"
 #include "common/base/bytes.h"
 #include "common/base/assert.h"
 
@@ -371,6 +372,18 @@ static void put_results(const struct codec_state *codec_state, struct output *ou
 	}
 }
 
+static void put_apps(struct output *output, const struct answer *answer)
+{
+	struct kv_app_table table;
+	bool valid = kv_app_table_decode(answer->data, answer->size, &table);
+	raft_assert(valid);
+	for (unsigned k = 0; k < table.n; k++) {
+		put_text(output, "APP ");
+		put_word(output, (const uint8_t *)table.rows[k].name, strlen(table.rows[k].name), '\n');
+	}
+	put_text(output, "OK\n");
+}
+
 void line_write_answer(struct codec_state *codec_state, const struct answer *answer, struct output *output)
 {
 	switch (answer->kind) {
@@ -402,6 +415,9 @@ void line_write_answer(struct codec_state *codec_state, const struct answer *ans
 		break;
 	case ANSWER_TEXT:
 		output_add(output, answer->data, answer->size);
+		break;
+	case ANSWER_APPS:
+		put_apps(output, answer);
 		break;
 	case ANSWER_NONE:
 		raft_assert(answer->kind != ANSWER_NONE);

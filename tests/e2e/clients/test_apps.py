@@ -169,6 +169,25 @@ def test_an_application_that_loses_rights_is_disconnected(env):
         words_ok(rival.receive())
 
 
+def test_only_the_main_socket_lists_the_applications(env):
+    """`apps` shows each change at once, keeps its place in a pipeline, and fails without a quorum."""
+    with AppCluster(env, n_members=1) as cluster, cluster.connect() as client:
+        def replies(requests, count):
+            client.send(requests)
+            return [client.receive() for _ in range(count)]
+
+        assert replies(b"apps\n", 1) == [[b"OK"]]
+        names = [f"app{k:02}" for k in range(64)]
+        for name in names:
+            app(cluster, "add", name, "--prefix", "*")
+        written, *rows, end, pong = replies(b"put a 1\napps\nping\n", len(names) + 3)
+        words_ok(written)
+        assert (rows, end, pong) == ([[b"APP", name.encode()] for name in names], [b"OK"], [b"PONG"])
+        words_error(cluster.ask_as(names[0], "apps"), "denied")
+        cluster.members[1].stop()
+        words_error(client.ask("apps"), "no_quorum")
+
+
 def test_applications_in_an_outage(env):
     """A bridge keeps its table without a quorum. A restarted bridge has none, and says so until a leader is back."""
     with AppCluster(env, n_members=2, bridge={"request_timeout_ms": 3000}) as cluster:
