@@ -46,7 +46,7 @@ $(OUT)/tests/test_stall: $(call obj,daemon/raftd/requests/stall.c)
 $(OUT)/tests/test_clients: $(call obj,$(filter-out %/main.c,$(RAFTD)))
 $(OUT)/tests/test_catalog_copy: $(call obj,$(filter bridge/agent/copy/%,$(AGENT)))
 AGENT_LOCAL := $(filter $(addprefix bridge/agent/,base/% checks/% copy/% local/% store/%),$(AGENT)) $(call sources,bridge/link)
-$(addprefix $(OUT)/tests/test_,agent_checks agent_publisher saved_copy): $(call obj,$(AGENT_LOCAL))
+$(addprefix $(OUT)/tests/test_,agent_checks agent_owners agent_publisher saved_copy): $(call obj,$(AGENT_LOCAL))
 $(OUT)/tests/test_writes: $(call obj,$(filter-out %/main.c %/writes.c,$(RAFTD)))
 HTTP_PURE := $(call sources,bridge/http/model bridge/http/side_keys common/json) $(wildcard bridge/http/*/decode.c bridge/http/*/encode.c) \
              $(addprefix bridge/,http/base/body.c http/server/preview.c link/words.c shared/arena.c shared/target.c)

@@ -189,6 +189,7 @@ static void create_servers(struct agent *agent, struct agent_time now)
 		.publisher = &agent->publisher,
 		.units = agent->checks.units,
 		.files = &agent->files,
+		.drains = agent->drains,
 		.dns = dns,
 	};
 	const struct api_parts parts = {

@@ -1,4 +1,4 @@
-/* Names that raft-agent writes and raftctl recognises. */
+/* Names on which raft-agent and raftctl must agree. */
 #ifndef RAFT_KV_KV_CATALOG_NAMES_H
 #define RAFT_KV_KV_CATALOG_NAMES_H
 
@@ -11,5 +11,8 @@
 #define SERVICE_MAINTENANCE_PREFIX "_service_maintenance:"
 #define NODE_MAINTENANCE_ID "_node_maintenance"
 #define NODE_CHECK_ID "serfHealth"
+
+/* The agent recognises raftctl by this header, and keeps its drains longer than those of other clients. */
+#define RAFTCTL_USER_AGENT "raftctl"
 
 #endif

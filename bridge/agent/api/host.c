@@ -222,6 +222,13 @@ static void reply_when_saved(EVENT_ARGUMENTS)
 		reply_outcome(call, r, &problem);
 }
 
+/* A gateway forwards no header, so its clients cannot pose as raftctl. */
+static bool is_from_raftctl(const struct api_call *call)
+{
+	const char *program = evhttp_find_header(evhttp_request_get_input_headers(call->request), "User-Agent");
+	return call->caller->name[0] == '\0' && program != NULL && strcmp(program, RAFTCTL_USER_AGENT) == 0;
+}
+
 /* The route for the whole host has an empty subject, which is HOST_ENTRY_ID. */
 void host_set_maintenance(struct api_call *call)
 {
@@ -231,7 +238,8 @@ void host_set_maintenance(struct api_call *call)
 		return;
 	}
 	const char *reason = api_flag(call, "enable") ? api_option(call, "reason") : NULL;
-	int r = registry_set_drain(call->agent->registry, call->caller->name, call->subject, reason, &problem);
+	int r = is_from_raftctl(call) ? registry_set_raftctl_drain(call->agent->registry, call->subject, reason, &problem)
+				      : registry_set_drain(call->agent->registry, call->caller->name, call->subject, reason, &problem);
 	call->drains_version = drains_version(call->agent->drains);
 	if (r == 0)
 		reply_when_saved(-1, 0, call);

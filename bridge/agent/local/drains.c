@@ -4,31 +4,165 @@
 #include "bridge/agent/copy/instance.h"
 #include "common/files/background_file.h"
 #include "common/service/service.h"
+#include "kv/catalog/fields.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <syslog.h>
-#include <unistd.h>
+
+#define FILE_NAME "maintenance.json"
+#define QUARANTINED_PREFIX FILE_NAME ".damaged-"
+#define DETAILS_KEY "\tdetails" /* No ID has a control character, so 0.8 never takes this key for a drain. */
 
 struct drains {
-	json_t *reasons; /* This object maps IDs to reasons, and is also the content of the file. */
+	json_t *details; /* This object has the form that drains_describe returns. */
+	const char *folder;
 	char path[PATH_MAX];
+	struct error_message damage; /* It is set while the file at `path` is one that could not be read. */
+	bool may_have_quarantined;   /* While this is false, a request for the status need not wait for the disk. */
 	uint64_t version, started_version, finished_version, durable_version;
 	struct error_message failure;
 	struct background_file writer;
 };
 
+/* Files that cannot be read ---------------------------------------------------------------------------- */
+
+static bool is_missing(const char *path)
+{
+	struct stat status;
+	return lstat(path, &status) < 0 && errno == ENOENT;
+}
+
+static int is_quarantined(const struct dirent *entry)
+{
+	return strncmp(entry->d_name, QUARANTINED_PREFIX, strlen(QUARANTINED_PREFIX)) == 0;
+}
+
+/* Returns false if the folder has no quarantined file. */
+static bool find_quarantined(const char *folder, char ret_path[PATH_MAX])
+{
+	struct dirent **entries = NULL;
+	int count = scandir(folder, &entries, is_quarantined, versionsort);
+	if (count > 0)
+		path_join(ret_path, folder, entries[0]->d_name);
+	for (int k = 0; k < count; k++)
+		free(entries[k]);
+	free(entries);
+	return count > 0;
+}
+
+/* The file moves only when a write would replace it, so that until then a repair and a restart bring its drains back. */
+static int quarantine(struct drains *drains)
+{
+	char name[sizeof QUARANTINED_PREFIX "4294967295"], path[PATH_MAX];
+	struct stat status;
+	unsigned number = 0;
+	do
+		(void)snprintf(name, sizeof name, QUARANTINED_PREFIX "%u", ++number);
+	while (lstat(path_join(path, drains->folder, name), &status) == 0);
+	if (rename(drains->path, path) < 0 && errno != ENOENT)
+		return -errno;
+	error_clear(&drains->damage);
+	drains->may_have_quarantined = true;
+	return 0;
+}
+
+struct error_message drains_problem(struct drains *drains)
+{
+	char path[PATH_MAX];
+	struct error_message problem = {""};
+	if (error_is_set(&drains->damage) && is_missing(drains->path))
+		error_clear(&drains->damage);
+	drains->may_have_quarantined = drains->may_have_quarantined && find_quarantined(drains->folder, path);
+	if (error_is_set(&drains->damage))
+		error_set(
+			&problem, 0,
+			"drains may be lost, because %s is unreadable or corrupt (%s); repair it and restart raft-agent, or delete it and "
+			"repeat 'raftctl service drain' where it is needed",
+			drains->path, drains->damage.text);
+	else if (drains->may_have_quarantined)
+		error_set(&problem, 0,
+			  "drains may be lost, because their file was unreadable or corrupt; repeat 'raftctl service drain' where it is "
+			  "needed, "
+			  "and then delete %s, which is that file",
+			  path);
+	return problem;
+}
+
+/* Reading and writing the file ------------------------------------------------------------------------- */
+
+static struct drain decode_drain(const json_t *json)
+{
+	const char *application = json_string_value(json_object_get(json, "application"));
+	return (struct drain){.reason = json_string_value(json_object_get(json, "reason")),
+			      .application = application != NULL ? application : "",
+			      .is_from_raftctl = json_is_true(json_object_get(json, "raftctl"))};
+}
+
+static json_t *encode_drain(struct drain drain)
+{
+	return must_have(
+		json_pack("{ss ss sb}", "reason", drain.reason, "application", drain.application, "raftctl", drain.is_from_raftctl));
+}
+
+/* 0.8 changes the reasons, but leaves the details as they were. So details count only while their reason is still that of the drain. */
+static void read_drains(struct drains *drains, json_t *file)
+{
+	const char *id;
+	json_t *value;
+	json_object_foreach (file, id, value) {
+		const char *reason = json_string_value(value);
+		if (text_has_control(id))
+			continue;
+		if (reason == NULL) {
+			error_set(&drains->damage, 0, "the reason for '%.64s' is not a string", id);
+			continue;
+		}
+		struct drain drain = decode_drain(json_object_get(json_object_get(file, DETAILS_KEY), id));
+		if (drain.reason == NULL || strcmp(drain.reason, reason) != 0)
+			drain = (struct drain){.reason = reason, .application = ""};
+		json_object_set_new(drains->details, id, encode_drain(drain));
+	}
+}
+
+static void read_file(struct drains *drains)
+{
+	json_error_t error;
+	json_t *file = json_load_file(drains->path, 0, &error);
+	if (json_is_object(file))
+		read_drains(drains, file);
+	else
+		error_set(&drains->damage, 0, "%s", file == NULL ? error.text : "it is not a JSON object");
+	json_decref(file);
+}
+
 struct drains *drains_load(const char *state_folder)
 {
 	struct drains *drains = must_have(calloc(1, sizeof *drains));
-	drains->reasons = json_load_file(path_join(drains->path, state_folder, "maintenance.json"), 0, NULL);
-	if (json_is_object(drains->reasons))
-		return drains;
-	if (access(drains->path, F_OK) == 0)
-		service_log(LOG_WARNING, "agent-state", "%s is unreadable or corrupt, so no service is drained", drains->path);
-	json_decref(drains->reasons);
-	drains->reasons = json_object();
+	drains->details = json_object();
+	drains->may_have_quarantined = true;
+	drains->folder = state_folder;
+	if (!is_missing(path_join(drains->path, state_folder, FILE_NAME)))
+		read_file(drains);
+	const struct error_message problem = drains_problem(drains);
+	if (error_is_set(&problem))
+		service_log(LOG_WARNING, "agent-state", "%s", problem.text);
 	return drains;
+}
+
+/* The caller frees the result. */
+static char *encode_file(const struct drains *drains)
+{
+	const char *id;
+	json_t *file = json_object(), *drain;
+	json_object_foreach (drains->details, id, drain)
+		json_object_set(file, id, json_object_get(drain, "reason"));
+	json_object_set(file, DETAILS_KEY, drains->details);
+	char *text = must_have(json_dumps(file, JSON_COMPACT));
+	json_decref(file);
+	return text;
 }
 
 static void finish_writing(struct drains *drains, int result)
@@ -50,8 +184,13 @@ void drains_tick(struct drains *drains)
 		finish_writing(drains, result);
 	if (drains->writer.is_writing || drains->started_version == drains->version)
 		return;
-	char *text = must_have(json_dumps(drains->reasons, JSON_COMPACT));
 	drains->started_version = drains->version;
+	result = error_is_set(&drains->damage) ? quarantine(drains) : 0;
+	if (result < 0) {
+		finish_writing(drains, result);
+		return;
+	}
+	char *text = encode_file(drains);
 	background_file_start(&drains->writer, "save-drains", drains->path,
 			      (struct atomic_file){.bytes = text, .size = strlen(text), .mode = 0600, .durable = true});
 }
@@ -63,23 +202,43 @@ void drains_free(struct drains *drains)
 		finish_writing(drains, result);
 		drains_tick(drains);
 	}
-	json_decref(drains->reasons);
+	json_decref(drains->details);
 	free(drains);
+}
+
+/* Drains ----------------------------------------------------------------------------------------------- */
+
+struct drain drains_get(const struct drains *drains, const char *id)
+{
+	return decode_drain(json_object_get(drains->details, id));
 }
 
 const char *drains_reason(const struct drains *drains, const char *id)
 {
-	return json_string_value(json_object_get(drains->reasons, id));
+	return drains_get(drains, id).reason;
 }
 
-void drains_set(struct drains *drains, const char *id, const char *reason)
+static void save(struct drains *drains)
 {
-	if (reason != NULL)
-		json_object_set_new(drains->reasons, id, json_string(reason));
-	else
-		json_object_del(drains->reasons, id);
 	drains->version++;
 	drains_tick(drains);
+}
+
+void drains_set(struct drains *drains, const char *id, struct drain drain)
+{
+	json_object_set_new(drains->details, id, encode_drain(drain));
+	save(drains);
+}
+
+void drains_end(struct drains *drains, const char *id)
+{
+	json_object_del(drains->details, id);
+	save(drains);
+}
+
+json_t *drains_describe(const struct drains *drains)
+{
+	return must_have(json_deep_copy(drains->details));
 }
 
 uint64_t drains_version(const struct drains *drains)

@@ -1,22 +1,37 @@
 /*
  * The drained instances of this host, which Consul's API calls "in maintenance". They are saved in the state folder, so a drain outlasts a
- * reboot. A change applies at once and is saved in the background, so that a slow disk delays no DNS answer.
+ * reboot. A change applies at once and is saved in the background, so that a slow disk delays no DNS answer. The agent's README describes
+ * the file, and the registry decides when a drain ends.
  */
 #ifndef RAFT_KV_BRIDGE_AGENT_LOCAL_DRAINS_H
 #define RAFT_KV_BRIDGE_AGENT_LOCAL_DRAINS_H
 
 #include "common/base/error_message.h"
 
+#include <jansson.h>
 #include <stdint.h>
 
-struct drains *drains_load(const char *state_folder);
-void drains_free(struct drains *drains); /* Waits until the last change is saved. */
-void drains_tick(struct drains *drains); /* Collects the result of a write, and starts the next one if necessary. */
+struct drain {
+	const char *reason;	 /* The reason is NULL if the ID is not drained. */
+	const char *application; /* This application has set the drain. It is "" for the operator, and for a drain that 0.8 has saved. */
+	bool is_from_raftctl;
+};
 
-const char *drains_reason(const struct drains *drains, const char *id);	    /* Returns NULL if the ID is not drained. */
-void drains_set(struct drains *drains, const char *id, const char *reason); /* A reason of NULL ends the drain. */
+struct drains *drains_load(const char *state_folder); /* The folder's name must outlive the result. */
+void drains_free(struct drains *drains);	      /* Waits until the last change is saved. */
+void drains_tick(struct drains *drains);	      /* Collects the result of a write, and starts the next one if necessary. */
+/* Returns what the operator must do about a file that could not be read, or an empty message. A restart does not end this report. */
+struct error_message drains_problem(struct drains *drains);
 
-/* Each call of drains_set creates a new version. A caller that must know whether its change is durable polls for the result. */
+struct drain drains_get(const struct drains *drains, const char *id); /* Its strings are valid until the next change. */
+const char *drains_reason(const struct drains *drains, const char *id);
+void drains_set(struct drains *drains, const char *id, struct drain drain);
+void drains_end(struct drains *drains, const char *id);
+/* Returns a new object, which has the form {ID: {"reason", "application", "raftctl"}}. */
+json_t *drains_describe(const struct drains *drains);
+
+/* Each call of drains_set or drains_end creates a new version. A caller that must know whether its change is durable polls for the result.
+ */
 uint64_t drains_version(const struct drains *drains);
 /* Returns 0 if this version or a later one is on the disk, -EINPROGRESS, or -EIO with a problem. */
 int drains_save_result(struct drains *drains, uint64_t version, struct error_message *problem);

@@ -89,7 +89,7 @@ static void remove_undefined(const struct service_files *files, json_t *parsed)
 		if (service->file[0] == '\0' || is_kept_by_its_file(files, parsed, service) ||
 		    is_in_any_file(parsed, service->definition.id))
 			continue;
-		if (registry_remove(service, &problem) < 0)
+		if (registry_undefine(service, &problem) < 0)
 			reject(files, service->file, problem.text);
 	}
 }

@@ -40,6 +40,11 @@ static struct local_check *find_check(const struct registry *registry, const cha
 	return NULL;
 }
 
+static bool is_operator(const char *caller)
+{
+	return caller[0] == '\0';
+}
+
 /* Observing the checks --------------------------------------------------------------------------------- */
 
 static struct local_service *service_of(const struct local_check *check)
@@ -79,6 +84,15 @@ static void release(struct local_service *service)
 	free(service->file);
 }
 
+/* An application drains only its own instance. Its drain would otherwise apply to the next owner of the ID, even after a reboot. */
+static void end_foreign_drain(const struct local_service *service)
+{
+	struct drains *drains = service->registry->parts.drains;
+	const char *application = drains_get(drains, service->definition.id).application;
+	if (!is_operator(application) && strcmp(application, service->owner) != 0)
+		drains_end(drains, service->definition.id);
+}
+
 /* Creates or replaces a service. It takes over the draft's checks, and copies the other fields. Those may point into the service that is
  * being replaced, so the old fields are released last. */
 static void commit(struct registry *registry, const struct local_service *draft, uint64_t now_ms)
@@ -104,7 +118,63 @@ static void commit(struct registry *registry, const struct local_service *draft,
 	}
 	release(&before);
 	registry->next_number = max_u64(registry->next_number, service->number + 1);
+	end_foreign_drain(service);
 	announce_service(&registry->announcer, service);
+}
+
+static void free_service(struct local_service *service)
+{
+	release(service);
+	free(service->key);
+	free(service);
+}
+
+/* Removes the service from memory, DNS and the store, but not from the runtime folder. */
+static void discard(struct local_service *service)
+{
+	struct registry *registry = service->registry;
+	const char *id = service->definition.id;
+	const struct drain drain = drains_get(registry->parts.drains, id);
+	raft_assert(!local_service_is_host(service));
+	if (drain.reason != NULL && !drain.is_from_raftctl)
+		drains_end(registry->parts.drains, id);
+	service_log(LOG_INFO, "agent-service", "removed the instance '%s' of the service %s", id, service->definition.name);
+	announce_removal(&registry->announcer, service);
+	TAILQ_REMOVE(&registry->services, service, entry);
+	free_service(service);
+}
+
+static bool may_displace(const struct local_service *service, const struct local_service *other)
+{
+	return is_operator(service->owner) && !is_operator(other->owner);
+}
+
+/* Returns the ID of a check that both services have, or NULL. */
+static const char *find_common_check(const struct local_service *a, const struct local_service *b)
+{
+	for (unsigned i = 0; i < a->n_checks; i++)
+		for (unsigned k = 0; k < b->n_checks; k++)
+			if (strcmp(a->checks[i]->definition.id, b->checks[k]->definition.id) == 0)
+				return a->checks[i]->definition.id;
+	return NULL;
+}
+
+/* Removes the instances of applications that use a check ID of the operator's service. */
+static void displace_rivals(const struct local_service *service)
+{
+	struct error_message problem;
+	for (struct local_service *other = registry_first(service->registry), *next; other != NULL; other = next) {
+		next = TAILQ_NEXT(other, entry);
+		const char *check_id = may_displace(service, other) ? find_common_check(service, other) : NULL;
+		if (check_id == NULL)
+			continue;
+		service_log(LOG_WARNING, "agent-service",
+			    "removing the instance '%s' of the application '%s', because the operator needs its check ID '%s'",
+			    other->definition.id, other->owner, check_id);
+		/* A failure is logged. If the file stays, the next start of the agent displaces the instance again. */
+		(void)saved_service_delete(service->registry->parts.runtime_folder, other, &problem);
+		discard(other);
+	}
 }
 
 static int check_limits(const struct registry *registry, const char *owner, struct error_message *problem)
@@ -114,7 +184,7 @@ static int check_limits(const struct registry *registry, const char *owner, stru
 		n_owned += strcmp(service->owner, owner) == 0;
 	if (n_services >= REGISTRY_HOST_MAX)
 		return error_set(problem, -EDQUOT, "this host has reached its limit of %u instances", REGISTRY_HOST_MAX);
-	if (owner[0] != '\0' && n_owned >= REGISTRY_APPLICATION_MAX)
+	if (!is_operator(owner) && n_owned >= REGISTRY_APPLICATION_MAX)
 		return error_set(problem, -EDQUOT, "the application '%s' has reached its limit of %u instances on this host", owner,
 				 REGISTRY_APPLICATION_MAX);
 	return 0;
@@ -124,6 +194,9 @@ static int add_check(const struct registry *registry, struct local_service *draf
 		     uint64_t now_ms, struct error_message *problem)
 {
 	const struct local_check *before = find_check(registry, definition->id);
+	/* The status of an application's check says nothing about the operator's service, so the new check does not continue it. */
+	if (before != NULL && may_displace(draft, service_of(before)))
+		before = NULL;
 	if (before != NULL && strcmp(service_of(before)->definition.id, draft->definition.id) != 0)
 		return error_set(problem, -EINVAL, "the check ID '%s' is already used elsewhere on this host", definition->id);
 	int r = check_validate(registry->parts.checks, definition, draft->definition.address, problem);
@@ -132,9 +205,9 @@ static int add_check(const struct registry *registry, struct local_service *draf
 	return r;
 }
 
-static bool is_unchanged(const struct local_service *service, const char *file, const struct service_definition *wanted)
+static bool is_unchanged(const struct local_service *service, const char *owner, const char *file, const struct service_definition *wanted)
 {
-	bool is_same = strcmp(service->file, file) == 0 && service->n_checks == wanted->n_checks &&
+	bool is_same = strcmp(service->owner, owner) == 0 && strcmp(service->file, file) == 0 && service->n_checks == wanted->n_checks &&
 		       json_equal(service->definition.json, wanted->json);
 	for (unsigned k = 0; is_same && k < wanted->n_checks; k++)
 		is_same = json_equal(service->checks[k]->definition.json, wanted->checks[k].json);
@@ -147,7 +220,7 @@ static int install(struct registry *registry, const char *owner, const char *fil
 		   struct error_message *problem)
 {
 	const struct local_service *before = registry_find(registry, wanted->id);
-	if (before != NULL && is_unchanged(before, file, wanted))
+	if (before != NULL && is_unchanged(before, owner, file, wanted))
 		return 0;
 	struct local_service draft = {.definition = *wanted, .owner = (char *)owner, .file = (char *)file};
 	draft.number = before != NULL ? before->number : registry->next_number;
@@ -163,30 +236,27 @@ static int install(struct registry *registry, const char *owner, const char *fil
 	if (before == NULL)
 		service_log(LOG_INFO, "agent-service", "registered the instance '%s' of the service %s", wanted->id, wanted->name);
 	commit(registry, &draft, now_ms);
+	displace_rivals(registry_find(registry, wanted->id));
 	return 0;
-}
-
-static void free_service(struct local_service *service)
-{
-	release(service);
-	free(service->key);
-	free(service);
 }
 
 int registry_remove(struct local_service *service, struct error_message *problem)
 {
-	struct registry *registry = service->registry;
-	const char *id = service->definition.id;
-	raft_assert(!local_service_is_host(service));
-	int r = saved_service_delete(registry->parts.runtime_folder, service, problem);
+	int r = saved_service_delete(service->registry->parts.runtime_folder, service, problem);
+	if (r == 0)
+		discard(service);
+	return r;
+}
+
+int registry_undefine(struct local_service *service, struct error_message *problem)
+{
+	struct drains *drains = service->registry->parts.drains;
+	int r = saved_service_delete(service->registry->parts.runtime_folder, service, problem);
 	if (r < 0)
 		return r;
-	if (drains_reason(registry->parts.drains, id) != NULL)
-		drains_set(registry->parts.drains, id, NULL);
-	service_log(LOG_INFO, "agent-service", "removed the instance '%s' of the service %s", id, service->definition.name);
-	announce_removal(&registry->announcer, service);
-	TAILQ_REMOVE(&registry->services, service, entry);
-	free_service(service);
+	if (drains_reason(drains, service->definition.id) != NULL)
+		drains_end(drains, service->definition.id);
+	discard(service);
 	return 0;
 }
 
@@ -221,6 +291,9 @@ struct registry *registry_new(struct registry_parts parts, uint64_t now_ms)
 	commit(registry, &(struct local_service){.definition = HOST_ENTRY_DEFINITION, .owner = none, .file = none}, now_ms);
 	registry->announcer.host_entry = registry_first(registry);
 	saved_services_read(parts.runtime_folder, commit, registry, now_ms);
+	/* The last run may have ended after it saved a service, but before it deleted the files of that service's rivals. */
+	for (const struct local_service *service = registry_first(registry); service != NULL; service = TAILQ_NEXT(service, entry))
+		displace_rivals(service);
 	return registry;
 }
 
@@ -240,10 +313,10 @@ enum registry_change { CHANGES_STATUS, CHANGES_DEFINITION };
 static int authorize(const char *caller, const struct local_service *service, enum registry_change change, struct error_message *problem)
 {
 	const char *id = service->definition.id;
-	if (caller[0] != '\0' && local_service_is_host(service))
+	if (!is_operator(caller) && local_service_is_host(service))
 		return error_set(problem, -EPERM, "the application '%s' may not change the checks or maintenance of the whole host",
 				 caller);
-	if (caller[0] != '\0' && strcmp(caller, service->owner) != 0)
+	if (!is_operator(caller) && strcmp(caller, service->owner) != 0)
 		return error_set(problem, -EPERM, "the instance '%s' does not belong to the application '%s'", id, caller);
 	if (change == CHANGES_DEFINITION && service->file[0] != '\0')
 		return error_set(problem, -EPERM, "the instance '%s' is defined in the file %s; change it there", id, service->file);
@@ -286,9 +359,8 @@ int registry_register(struct registry *registry, const char *caller, const struc
 	const struct local_service *service = registry_find(registry, definition->id);
 	if (service == NULL)
 		return install(registry, caller, "", definition, now_ms, problem);
-	/* The operator takes an ID over from an application if the name changes. The application would otherwise control an instance of a
-	 * name that it may not register, just because it used the ID first. */
-	bool is_taken_over = caller[0] == '\0' && service->owner[0] != '\0' && strcasecmp(service->definition.name, definition->name) != 0;
+	/* The application would otherwise control an instance that the operator has registered, just because it used the ID first. */
+	bool is_taken_over = is_operator(caller) && !is_operator(service->owner);
 	if (is_taken_over)
 		return install(registry, caller, "", definition, now_ms, problem);
 	if (!replace_checks)
@@ -338,19 +410,58 @@ int registry_update_ttl(struct registry *registry, const char *caller, const cha
 	return r;
 }
 
+/* Drains ----------------------------------------------------------------------------------------------- */
+
+/* A reason of NULL ends the drain. The ID need not be registered. */
+static void change_drain(struct registry *registry, const char *id, struct drain drain)
+{
+	char reason[CHECK_OUTPUT_SIZE] = "";
+	bool is_drained = drain.reason != NULL;
+	if (is_drained) {
+		copy_printable(reason, sizeof reason, drain.reason);
+		drain.reason = reason;
+		drains_set(registry->parts.drains, id, drain);
+	} else {
+		drains_end(registry->parts.drains, id);
+	}
+	service_log(LOG_INFO, "agent-service", "%s is %s%s", id[0] != '\0' ? id : "this host", is_drained ? "drained: " : "not drained",
+		    reason);
+	struct local_service *service = registry_find(registry, id);
+	if (service != NULL)
+		announce_service(&registry->announcer, service);
+}
+
 int registry_set_drain(struct registry *registry, const char *caller, const char *id, const char *reason, struct error_message *problem)
 {
-	char text[CHECK_OUTPUT_SIZE];
-	struct local_service *service = registry_find(registry, id);
+	const struct local_service *service = registry_find(registry, id);
 	if (service == NULL)
 		return unknown("service", id, problem);
-	copy_printable(text, sizeof text, reason != NULL ? reason : "");
 	int r = authorize(caller, service, CHANGES_STATUS, problem);
 	if (r < 0)
 		return r;
-	drains_set(registry->parts.drains, id, reason != NULL ? text : NULL);
-	service_log(LOG_INFO, "agent-service", "%s is %s%s", id[0] != '\0' ? id : "this host", reason != NULL ? "drained: " : "not drained",
-		    text);
-	announce_service(&registry->announcer, service);
+	const struct drain before = drains_get(registry->parts.drains, id);
+	if (before.is_from_raftctl && reason == NULL && !is_operator(caller))
+		return error_set(problem, -EPERM,
+				 "the operator has drained the instance '%s', and ends that with 'raftctl service drain --off'", id);
+	/* A service that drains itself before it stops must not replace raftctl's drain with one that ends with its registration. */
+	bool keeps_drain = before.is_from_raftctl && reason != NULL;
+	change_drain(registry, id, keeps_drain ? before : (struct drain){.reason = reason, .application = caller});
 	return 0;
+}
+
+int registry_set_raftctl_drain(struct registry *registry, const char *id, const char *reason, struct error_message *problem)
+{
+	if (registry_find(registry, id) == NULL && drains_reason(registry->parts.drains, id) == NULL)
+		return unknown("service", id, problem);
+	change_drain(registry, id, (struct drain){.reason = reason, .application = "", .is_from_raftctl = true});
+	return 0;
+}
+
+json_t *registry_describe_drains(const struct registry *registry)
+{
+	const char *id;
+	json_t *drains = drains_describe(registry->parts.drains), *drain;
+	json_object_foreach (drains, id, drain)
+		json_object_set_new(drain, "registered", json_boolean(registry_find(registry, id) != NULL));
+	return drains;
 }

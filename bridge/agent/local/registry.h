@@ -38,7 +38,8 @@ struct local_service *registry_find(const struct registry *registry, const char 
 
 /* Requests of the API. The definitions stay the caller's. */
 
-/* The service keeps the checks that its new definition omits, unless `replace_checks` is set. */
+/* The service keeps the checks that its new definition omits, unless `replace_checks` is set. An application never blocks the operator: it
+ * loses an instance whose ID or check ID the operator registers or defines, and neither its drain nor its checks pass on. */
 int registry_register(struct registry *registry, const char *caller, const struct service_definition *definition, bool replace_checks,
 		      uint64_t now_ms, struct error_message *problem);
 int registry_deregister(struct registry *registry, const char *caller, const char *id, struct error_message *problem);
@@ -48,14 +49,20 @@ int registry_deregister_check(struct registry *registry, const char *caller, con
 			      struct error_message *problem);
 int registry_update_ttl(struct registry *registry, const char *caller, const char *id, enum check_status status, const char *output,
 			uint64_t now_ms, struct error_message *problem);
-/* A reason of NULL ends the drain. Unlike other changes, a drain is allowed for the service of a file, and is saved later (drains.h). */
+/* A reason of NULL ends the drain. Unlike other changes, a drain is allowed for the service of a file, and is saved later (drains.h). As in
+ * Consul, this drain ends when its instance is removed. */
 int registry_set_drain(struct registry *registry, const char *caller, const char *id, const char *reason, struct error_message *problem);
+/* This drain outlasts the removal of its instance, and no application can end it. The ID must be registered or drained. */
+int registry_set_raftctl_drain(struct registry *registry, const char *id, const char *reason, struct error_message *problem);
+json_t *registry_describe_drains(const struct registry *registry); /* Works like drains_describe, and adds "registered" to each drain. */
 
 /* Changes that the agent makes itself, and that therefore need no permission. */
 
 int registry_define(struct registry *registry, const char *file, const struct service_definition *definition, uint64_t now_ms,
 		    struct error_message *problem);
 int registry_remove(struct local_service *service, struct error_message *problem);
+/* Removes a service that its file no longer defines. The operator has made that change, so it also ends a drain of raftctl. */
+int registry_undefine(struct local_service *service, struct error_message *problem);
 void registry_remove_abandoned(struct registry *registry, uint64_t now_ms);
 
 #endif

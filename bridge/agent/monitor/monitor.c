@@ -15,6 +15,7 @@ json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now)
 {
 	const struct agent_host *host = monitor->host;
 	const struct error_message copy_problem = catalog_watch_problem(monitor->watch, now);
+	const struct error_message lost_drains = drains_problem(monitor->drains);
 	json_t *status = json_object();
 	json_object_set_new(status, "version", json_string(RAFT_KV_VERSION));
 	json_object_set_new(status, "node", json_string(host->node));
@@ -28,6 +29,8 @@ json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now)
 	json_object_set_new(status, "publish_problem", json_pack("s?", publisher_link_problem(monitor->publisher, now.monotonic_ms)));
 	json_object_set_new(status, "units_problem", json_pack("s?", unit_watcher_problem(monitor->units)));
 	json_object_set(status, "rejected_files", monitor->files->problems);
+	json_object_set_new(status, "drains_problem", json_pack("s?", error_is_set(&lost_drains) ? lost_drains.text : NULL));
+	json_object_set_new(status, "drains", registry_describe_drains(monitor->files->registry));
 	return status;
 }
 

@@ -2,6 +2,7 @@
 #include "daemon/raftctl/services/agent_client.h"
 
 #include "daemon/raftctl/cluster/bridge_connection.h"
+#include "kv/catalog/names.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -10,7 +11,7 @@
 /* Returns false if the connection fails before its end. */
 static bool exchange(struct bridge_connection *connection, const char *request, struct file_text *reply)
 {
-	static const char rest[] = " HTTP/1.0\r\nContent-Length: 0\r\n\r\n";
+	static const char rest[] = " HTTP/1.0\r\nUser-Agent: " RAFTCTL_USER_AGENT "\r\nContent-Length: 0\r\n\r\n";
 	if (!connection_write(connection, request, strlen(request)) || !connection_write(connection, rest, strlen(rest)))
 		return false;
 	FILE *file = file_text_open(reply);

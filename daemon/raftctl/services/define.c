@@ -1,5 +1,6 @@
 /* `raftctl service add` and `remove` keep one file for each instance. Its suffix keeps them from replacing a file that a person wrote. */
 #include "daemon/raftctl/services/change.h"
+#include "daemon/raftctl/services/drain.h"
 #include "daemon/raftctl/services/services.h"
 
 #include "common/base/utf8.h"
@@ -182,7 +183,7 @@ int ctl_service_add(struct ctl *ctl)
 int ctl_service_remove(struct ctl *ctl)
 {
 	const char *id = ctl->arguments[0];
-	bool remains = false;
+	bool remains = false, was_drained = false;
 	if (!utf8_is_valid((const uint8_t *)id, strlen(id)))
 		return ctl_fail(CTL_USAGE, "the instance must be UTF-8 text");
 	int code = agent_ask(ctl, AGENT_GET_STATUS, NULL);
@@ -195,10 +196,15 @@ int ctl_service_remove(struct ctl *ctl)
 	/* The agent removes a registration over HTTP, and otherwise names the file that defines the instance. */
 	if (code == CTL_OK && remains)
 		code = agent_ask(ctl, string_format("PUT /v1/agent/service/deregister/%s", agent_escape(id).text).text, NULL);
+	if (code == CTL_OK)
+		code = drain_end_unregistered(ctl, id, &was_drained);
 	if (code != CTL_OK)
 		return code;
-	ctl->changed |= remains;
+	bool is_removed = ctl->changed || remains;
+	ctl->changed = is_removed || was_drained;
+	if (was_drained && !is_removed)
+		ctl_note("ended the drain of %s", id);
 	services_warn(ctl);
-	return services_report(ctl, json_pack("{ss}", "id", id), ctl->changed ? "removed the instance %s" : "this host has no instance %s",
+	return services_report(ctl, json_pack("{ss}", "id", id), is_removed ? "removed the instance %s" : "this host has no instance %s",
 			       id);
 }

@@ -1,5 +1,6 @@
 /* `raftctl service list` prints this host's copy of the catalog, from which DNS answers too. It therefore needs no quorum. */
 #include "daemon/raftctl/services/agent_client.h"
+#include "daemon/raftctl/services/drain.h"
 #include "daemon/raftctl/services/services.h"
 
 #include "common/base/minmax.h"
@@ -52,6 +53,24 @@ static void print_table(const json_t *instances)
 		print_row(json_array_get(instances, k), widths);
 }
 
+/* These drains have no row in the table, but will keep their instances out of DNS. They have no service name by which to select them. */
+static int report_unregistered_drains(const struct ctl *ctl, json_t *document)
+{
+	json_t *drains = NULL, *reason;
+	const char *id;
+	int code = drain_find_unregistered(ctl, &drains);
+	if (json_object_size(drains) > 0)
+		(void)json_object_set(document, "unregistered_drains", drains);
+	json_object_foreach (ctl->options.json ? NULL : drains, id, reason) {
+		struct fixed_string text;
+		copy_printable(text.text, sizeof text.text,
+			       string_format("%s is drained on this host, but not registered now: %s", id, json_string_value(reason)).text);
+		ctl_note("%s", text.text);
+	}
+	json_decref(drains);
+	return code;
+}
+
 int ctl_service_list(struct ctl *ctl)
 {
 	const char *name = ctl->n_arguments > 0 ? ctl->arguments[0] : NULL;
@@ -65,6 +84,7 @@ int ctl_service_list(struct ctl *ctl)
 	json_array_foreach (all, k, instance)
 		if (name == NULL || strcasecmp(agent_text(instance, "name"), name) == 0)
 			(void)json_array_append(shown, instance);
+	code = report_unregistered_drains(ctl, document);
 	bool is_empty = json_array_size(shown) == 0;
 	if (ctl->options.json) {
 		(void)json_dumpf(document, stdout, JSON_COMPACT);
@@ -76,5 +96,5 @@ int ctl_service_list(struct ctl *ctl)
 	}
 	json_decref(document);
 	json_decref(all);
-	return is_empty && name != NULL ? CTL_NEGATIVE : CTL_OK;
+	return is_empty && name != NULL ? CTL_NEGATIVE : code;
 }

@@ -27,6 +27,7 @@ static json_t *find_problems(const struct ctl *ctl, json_t *warnings)
 	add_problem(problems, "old copy", agent_text(status, "copy_problem"));
 	add_problem(problems, "not published", agent_text(status, "publish_problem"));
 	add_problem(problems, "units", agent_text(status, "units_problem"));
+	add_problem(problems, "drains", agent_text(status, "drains_problem"));
 	json_object_foreach (json_object_get(status, "rejected_files"), file, reason)
 		add_problem(problems, "definition", string_format("%s%s: %s", folder.text, file, json_string_value(reason)).text);
 	add_problem(warnings, "address", agent_address_warning(ctl, status).text);

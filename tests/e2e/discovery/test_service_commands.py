@@ -9,6 +9,7 @@ import socket
 import pytest
 from agent import CATALOG, Agent
 from cluster import free_ports, wait_for
+from gateway import Gateway
 
 NEGATIVE, USAGE, UNREACHABLE, FAILED = 1, 2, 3, 4
 HERE = ["127.0.0.1"]
@@ -120,6 +121,51 @@ def test_registrations_over_http_are_drained_and_removed(agent, service):
     service.changes_once("drain", "pg/db#1")
     assert agent.resolve("pg") == []
     service.changes_once("remove", "pg/db#1")
+
+
+def test_a_drain_outlasts_the_restart_of_its_service(cluster, agent, service):
+    """While the instance is not registered, the drain is listed, and `--off` or `remove` ends it. No client can pose as raftctl."""
+    gateway = Gateway(cluster, agent=agent)
+
+    def put(path, body=None):
+        reply = gateway.request("PUT", f"/v1/agent/service/{path}", body, {"X-Consul-Token": gateway.token, "User-Agent": "raftctl"})
+        assert reply.status == 200, reply
+
+    def restart():
+        put("deregister/pg")
+        put("register", {"Name": "pg"})
+        return agent.resolve("pg")
+
+    restart()
+    put("maintenance/pg?enable=true")
+    assert restart() == HERE
+    for end in ["drain", "pg", "--off"], ["remove", "pg"]:
+        put("maintenance/pg?enable=true&reason=upgrade")
+        service.changes_once("drain", "pg", "--reason", "upgrade")
+        assert restart() == [] and "unregistered_drains" not in service.json("list")
+        put("deregister/pg")
+        assert service.json("list")["unregistered_drains"] == {"pg": "upgrade"} and "pg is drained" in service.text("list")
+        assert service.json(*end)["changed"]
+        assert restart() == HERE
+    service.text("drain", "pg")
+    service.changes_once("remove", "pg")
+    assert restart() == HERE
+
+
+def test_health_names_a_corrupt_file_of_drains(cluster, agent, service):
+    """The report and the file's contents outlast a new drain and a restart, until the operator follows the advice."""
+    service.text("add", "web")
+    agent.process.stop()
+    (agent.dir / "state/maintenance.json").write_text('{"web": "upgr')
+    agent.start()
+    assert "maintenance.json" in problems(cluster)["drains"]
+    service.text("drain", "web")
+    agent.process.stop()
+    agent.start()
+    kept = agent.dir / "state/maintenance.json.damaged-1"
+    assert f"delete {kept}" in problems(cluster)["drains"] and kept.read_text() == '{"web": "upgr'
+    kept.unlink()
+    assert "drains" not in problems(cluster) and agent.resolve("web") == []
 
 
 def test_allowed_names_accumulate(agent, service):
