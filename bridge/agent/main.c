@@ -36,6 +36,8 @@ struct agent {
 	struct check_environment checks;
 	struct drains *drains;
 	struct registry *registry;
+	struct link_queue app_list_link;
+	struct app_list *app_list;
 	struct service_files files;
 	struct agent_monitor monitor;
 	struct agent_sockets sockets;
@@ -70,6 +72,7 @@ static void on_tick(EVENT_ARGUMENTS)
 	const struct agent_time now = agent_time_now();
 	service_watchdog_ping();
 	registry_remove_abandoned(agent->registry, now.monotonic_ms);
+	app_list_tick(agent->app_list, now.monotonic_ms);
 	drains_tick(agent->drains);
 	saved_copy_tick(&agent->saved_copy, now.monotonic_ms);
 	agent_monitor_tick(&agent->monitor, now);
@@ -174,6 +177,8 @@ static void create_registry(struct agent *agent, uint64_t now_ms)
 		.runtime_folder = agent->options.runtime_folder,
 	};
 	agent->registry = registry_new(parts, now_ms);
+	link_queue_init(&agent->app_list_link, &agent->bridge);
+	agent->app_list = app_list_new(agent->registry, (struct app_list_port){link_queue_request, &agent->app_list_link});
 	agent->files = (struct service_files){.folder = agent->options.services_folder, .registry = agent->registry};
 	reload(agent, now_ms);
 }
@@ -199,6 +204,7 @@ static void create_servers(struct agent *agent, struct agent_time now)
 		.watch = agent->watch,
 		.registry = agent->registry,
 		.drains = agent->drains,
+		.app_list = agent->app_list,
 		.files = &agent->files,
 		.monitor = &agent->monitor,
 	};

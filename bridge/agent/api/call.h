@@ -3,6 +3,7 @@
 #define RAFT_KV_BRIDGE_AGENT_API_CALL_H
 
 #include "bridge/agent/api/callers.h"
+#include "bridge/agent/local/app_list.h"
 #include "bridge/agent/monitor/monitor.h"
 #include "bridge/shared/target.h"
 #include "common/json/buffer.h"
@@ -17,6 +18,7 @@ struct api_parts {
 	const struct catalog_watch *watch;
 	struct registry *registry;
 	struct drains *drains;
+	struct app_list *app_list;
 	struct service_files *files;
 	const struct agent_monitor *monitor;
 };

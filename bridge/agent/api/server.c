@@ -7,6 +7,7 @@
 #define BODY_SIZE_MAX (4 * DEFINITION_SIZE_MAX)
 #define IDLE_MAX_S 30
 #define STRANGER_CONNECTIONS_MAX 16u
+#define DECISION_POLL_US 10000
 
 struct api_server {
 	struct api_parts parts;
@@ -16,6 +17,46 @@ struct api_server {
 	struct http_listener listener;
 };
 
+/* A call of an application that the agent must first look up in the cluster. */
+struct undecided_call {
+	const struct api_server *server;
+	struct api_call *call;
+	struct app_list_wait wait;
+};
+
+static void serve_application(EVENT_ARGUMENTS)
+{
+	struct undecided_call *undecided = arg;
+	struct api_call *call = undecided->call;
+	/* The descriptor of a closed connection may already belong to another client. */
+	if (evhttp_request_get_connection(call->request) == NULL) {
+		api_reject(call, 400, "the client has closed its connection");
+		return;
+	}
+	call->arrival = agent_time_now();
+	switch (app_list_decide(call->agent->app_list, call->caller->name, undecided->wait, call->arrival.monotonic_ms)) {
+	case APP_LIST_ACCEPTED:
+		api_route(undecided->server->queries, call);
+		break;
+	case APP_LIST_REJECTED:
+		api_reject(call, 403, "Permission denied: the cluster had no application '%s' when it last replied; see 'raftctl app list'",
+			   call->caller->name);
+		break;
+	case APP_LIST_UNDECIDED:
+		event_base_once(call->agent->base, -1, EV_TIMEOUT, serve_application, undecided,
+				&(struct timeval){.tv_usec = DECISION_POLL_US});
+		break;
+	}
+}
+
+static void begin_application_call(const struct api_server *server, struct api_call *call)
+{
+	struct undecided_call *undecided = arena_get(&call->arena, sizeof *undecided);
+	*undecided = (struct undecided_call){
+		.server = server, .call = call, .wait = app_list_begin_wait(call->agent->app_list, call->arrival.monotonic_ms)};
+	serve_application(-1, 0, undecided);
+}
+
 static void on_request(struct evhttp_request *request, void *arg)
 {
 	struct api_server *server = arg;
@@ -23,6 +64,8 @@ static void on_request(struct evhttp_request *request, void *arg)
 	if (call->caller == NULL)
 		api_reject(call, 403,
 			   "Permission denied: only root, the group raft-client, or the group of one application may use raft-agent");
+	else if (call->caller->name[0] != '\0')
+		begin_application_call(server, call);
 	else
 		api_route(server->queries, call);
 }

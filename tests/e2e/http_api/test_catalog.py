@@ -13,7 +13,7 @@ from agent import Agent
 from cluster import wait_for
 from gateway import Gateway, Pending, connect_unix
 from injection.held_socket import pass_socket
-from operating.applications import UID, AppCluster
+from operating.applications import UID, AppCluster, app
 
 pytestmark = pytest.mark.cluster(n_members=1)
 PASSING = {"TTL": "10m", "Status": "passing"}
@@ -253,12 +253,47 @@ def gateway_in_groups(cluster, agent, name, *gids):
     return Gateway(cluster, name, cluster.app_socket, agent=agent, program=program, wrapper=["setpriv", f"--reuid={UID}", f"--regid={UID}", groups])
 
 
+def agent_for_applications(cluster, *names):
+    """Adds the applications, and starts an agent that shares the bridge's groups."""
+    for name in names:
+        app(cluster, "add", name)
+    pathlib.Path(cluster.dir, "group").write_text("raft-client:x:49999:\n", encoding="ascii")
+    agent = Agent(cluster, wrapper=["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/group && exec "$@"', f"{cluster.dir}/group"])
+    pathlib.Path(cluster.dir, "services").symlink_to(agent.services)
+    return agent
+
+
+def test_a_removed_application_loses_its_names(env):
+    """Its instances leave and its requests fail, also if the agent was down. A new application need not wait, and an outage removes nothing."""
+    with AppCluster(env, n_members=1) as cluster:
+        agent = agent_for_applications(cluster, "shop", "blog")
+        shop, blog = (gateway_in_groups(cluster, agent, name, cluster.gid(name)) for name in ("shop", "blog"))
+        for name, gateway in (("shop", shop), ("blog", blog)):
+            assert cluster.raftctl("service", "allow", name, name).returncode == 0
+            register(gateway, name)
+        app(cluster, "remove", "shop")
+        agent.wait_resolves("shop", [], 30)
+        assert "no application 'shop'" in register(shop, "shop", 403) and get(shop, "catalog/services").status == 403
+        app(cluster, "add", "shop")
+        register(shop, "shop")
+
+        agent.process.stop()
+        app(cluster, "remove", "shop")
+        agent.start()
+        agent.wait_resolves("shop", [], 30)
+        cluster.members[1].stop()
+        register(shop, "shop", 403)
+        register(blog, "blog", Port=1)
+        agent.process.stop()
+        agent.start()
+        register(blog, "blog", Port=2)
+        assert agent.resolve("blog") == [agent.address]
+
+
 def test_applications(env):
     """An application registers only its allowed names, and changes only its own instances. Other users get nothing, and displace nobody."""
     with AppCluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
-        pathlib.Path(cluster.dir, "group").write_text("raft-client:x:49999:\n", encoding="ascii")
-        agent = Agent(cluster, wrapper=["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/group && exec "$@"', f"{cluster.dir}/group"])
-        pathlib.Path(cluster.dir, "services").symlink_to(agent.services)
+        agent = agent_for_applications(cluster, "shop", "blog")
         groups = {"main": [49999], "shop": [cluster.gid("shop")], "blog": [cluster.gid("blog")], "both": list(cluster.gids.values()), "stranger": []}
         main, shop, blog, both, stranger = (gateway_in_groups(cluster, agent, name, *gids) for name, gids in groups.items())
         assert get(both, "catalog/services").status == get(stranger, "catalog/services").status == 403
@@ -287,6 +322,10 @@ def test_applications(env):
         register(main, "db")
         put(shop, "service/deregister/db", status=403)
         assert ids(get(shop, "health/service/db?passing")) == ["db"], "taking an ID first must give no hold on another's service"
+
+        assert cluster.raftctl("service", "drain", "shop").returncode == 0
+        assert "raftctl service drain" in put(shop, "service/maintenance/shop?enable=false", status=403)
+        assert cluster.raftctl("service", "drain", "shop", "--off").returncode == 0
 
         os.seteuid(UID)
         try:

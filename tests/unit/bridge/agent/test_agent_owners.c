@@ -1,4 +1,5 @@
 /* What an application can do to the operator's instances, what it loses with its removal, and how long each kind of drain lasts. */
+#include "bridge/agent/local/app_list.h"
 #include "bridge/agent/local/files.h"
 #include "tests/unit/bridge/agent/agent_world.h"
 
@@ -293,6 +294,117 @@ static void each_corrupt_file_is_kept_and_reported_until_it_is_deleted(void **st
 	assert_false(reports(world, "lost"));
 }
 
+/* The list of applications ----------------------------------------------------------------------------- */
+
+#define OLD_BRIDGE "ERR unknown_command try 'help'"
+#define NO_QUORUM "ERR no_quorum try again"
+
+struct fake_bridge {
+	struct link_queue queue; /* It comes first, so that a request finds the bridge. */
+	struct evbuffer *requests;
+	link_reply_handler handler; /* It is NULL unless a query waits for its reply. */
+	struct app_list *app_list;
+};
+
+static struct evbuffer *receive_query(struct link_queue *queue, link_reply_handler handler, void *context)
+{
+	struct fake_bridge *bridge = (struct fake_bridge *)queue;
+	assert_null(bridge->handler);
+	assert_ptr_equal(context, bridge->app_list);
+	bridge->handler = handler;
+	return bridge->requests;
+}
+
+static void connect_bridge(struct fake_bridge *bridge, const struct world *world)
+{
+	*bridge = (struct fake_bridge){.requests = world->requests};
+	bridge->app_list = app_list_new(world->registry, (struct app_list_port){receive_query, &bridge->queue});
+}
+
+static void reply(struct fake_bridge *bridge, const char *lines)
+{
+	char text[100], *rest = text;
+	struct reply_line line;
+	const link_reply_handler handler = bridge->handler;
+	raft_assert(handler != NULL);
+	bridge->handler = NULL;
+	(void)snprintf(text, sizeof text, "%s", lines);
+	for (char *next; (next = strsep(&rest, "\n")) != NULL;) {
+		reply_line_parse((uint8_t *)next, strlen(next), &line);
+		handler(bridge->app_list, &line);
+	}
+}
+
+/* Lets the agent poll, replies, and lets the agent act on the reply. */
+static void poll_once(struct fake_bridge *bridge, uint64_t *now_ms, const char *lines)
+{
+	*now_ms += APP_LIST_POLL_MS;
+	app_list_tick(bridge->app_list, *now_ms);
+	reply(bridge, lines);
+	app_list_tick(bridge->app_list, *now_ms);
+}
+
+static enum app_list_verdict call(const struct fake_bridge *bridge, const char *name, uint64_t now_ms)
+{
+	return app_list_decide(bridge->app_list, name, app_list_begin_wait(bridge->app_list, now_ms), now_ms);
+}
+
+static void only_a_current_list_removes_an_instance(void **state)
+{
+	struct world *world = *state;
+	struct fake_bridge bridge;
+	uint64_t now_ms = START_MS;
+	connect_bridge(&bridge, world);
+	assert_int_equal(add(world, OPERATOR, "{'name':'db'}"), 0);
+	app_list_tick(bridge.app_list, now_ms);
+	assert_null(bridge.handler);
+	assert_int_equal(add(world, "shop", PASSING_WEB), 0);
+	static const char *const harmless[] = {OLD_BRIDGE, NO_QUORUM, "OK", "APP blog\nAPP shop\nOK", NO_QUORUM, ("APP blog\n" NO_QUORUM)};
+	for (size_t k = 0; k < sizeof harmless / sizeof *harmless; k++) {
+		poll_once(&bridge, &now_ms, harmless[k]);
+		assert_true(is_in_dns(world));
+	}
+	poll_once(&bridge, &now_ms, "APP blog\nOK");
+	assert_false(is_in_dns(world));
+	assert_non_null(registry_find(world->registry, "db"));
+	app_list_free(bridge.app_list);
+}
+
+static void an_unlisted_caller_waits_for_a_query_that_is_sent_after_its_arrival(void **state)
+{
+	struct fake_bridge bridge;
+	connect_bridge(&bridge, *state);
+	assert_int_equal(call(&bridge, "blog", START_MS), APP_LIST_UNDECIDED);
+	struct app_list_wait wait = app_list_begin_wait(bridge.app_list, START_MS);
+	reply(&bridge, "APP blog\nOK");
+	assert_int_equal(call(&bridge, "blog", START_MS), APP_LIST_ACCEPTED);
+	assert_null(bridge.handler);
+	assert_int_equal(app_list_decide(bridge.app_list, "shop", wait, START_MS), APP_LIST_UNDECIDED);
+	reply(&bridge, "APP shop\nOK");
+	assert_int_equal(app_list_decide(bridge.app_list, "shop", wait, START_MS), APP_LIST_ACCEPTED);
+	assert_int_equal(app_list_decide(bridge.app_list, "blog", wait, START_MS), APP_LIST_REJECTED);
+
+	wait = app_list_begin_wait(bridge.app_list, START_MS);
+	assert_int_equal(app_list_decide(bridge.app_list, "blog", wait, START_MS + 999), APP_LIST_UNDECIDED);
+	assert_int_equal(app_list_decide(bridge.app_list, "blog", wait, START_MS + 1000), APP_LIST_REJECTED);
+	reply(&bridge, NO_QUORUM);
+	assert_int_equal(call(&bridge, "shop", START_MS + 1000), APP_LIST_ACCEPTED);
+	app_list_free(bridge.app_list);
+}
+
+static void without_a_list_every_application_is_accepted(void **state)
+{
+	struct fake_bridge bridge;
+	uint64_t now_ms = START_MS;
+	connect_bridge(&bridge, *state);
+	assert_int_equal(call(&bridge, "shop", now_ms), APP_LIST_UNDECIDED);
+	assert_int_equal(call(&bridge, "shop", now_ms + 1000), APP_LIST_ACCEPTED);
+	reply(&bridge, "OK");
+	poll_once(&bridge, &now_ms, OLD_BRIDGE);
+	assert_int_equal(call(&bridge, "shop", now_ms), APP_LIST_ACCEPTED);
+	app_list_free(bridge.app_list);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -309,6 +421,9 @@ int main(void)
 		WORLD_TEST(a_drain_that_0_8_has_saved_keeps_its_meaning),
 		WORLD_TEST(the_file_has_the_reason_where_0_8_reads_it),
 		WORLD_TEST(each_corrupt_file_is_kept_and_reported_until_it_is_deleted),
+		WORLD_TEST(only_a_current_list_removes_an_instance),
+		WORLD_TEST(an_unlisted_caller_waits_for_a_query_that_is_sent_after_its_arrival),
+		WORLD_TEST(without_a_list_every_application_is_accepted),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
