@@ -137,8 +137,7 @@ static int open_folders(struct agent *agent, struct error_message *problem)
 	for (size_t k = 0; k < sizeof folders / sizeof *folders; k++)
 		if (mkdir(folders[k], 0700) < 0 && errno != EEXIST)
 			return error_set(problem, -errno, "cannot create %s: %s", folders[k], strerror(errno));
-	/* Two agents with one token would withdraw each other's services. The descriptor stays open, and so holds the lock until the exit.
-	 */
+	/* Two agents with one token would withdraw each other's services. The descriptor holds the lock until the exit. */
 	int fd = open(runtime, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0)
 		return error_set(problem, -errno, "cannot open %s: %s", runtime, strerror(errno));

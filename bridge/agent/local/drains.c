@@ -85,8 +85,7 @@ struct error_message drains_problem(struct drains *drains)
 	else if (drains->may_have_quarantined)
 		error_set(&problem, 0,
 			  "drains may be lost, because their file was unreadable or corrupt; repeat 'raftctl service drain' where it is "
-			  "needed, "
-			  "and then delete %s, which is that file",
+			  "needed, and then delete %s, which is that file",
 			  path);
 	return problem;
 }

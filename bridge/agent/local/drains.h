@@ -30,8 +30,7 @@ void drains_end(struct drains *drains, const char *id);
 /* Returns a new object, which has the form {ID: {"reason", "application", "raftctl"}}. */
 json_t *drains_describe(const struct drains *drains);
 
-/* Each call of drains_set or drains_end creates a new version. A caller that must know whether its change is durable polls for the result.
- */
+/* Each change creates a new version. A caller that must know whether its change is durable polls for the result. */
 uint64_t drains_version(const struct drains *drains);
 /* Returns 0 if this version or a later one is on the disk, -EINPROGRESS, or -EIO with a problem. */
 int drains_save_result(struct drains *drains, uint64_t version, struct error_message *problem);

@@ -124,6 +124,15 @@ def test_programs_resolve_services_and_other_names(hosts, k, resolver):
         assert getent(host) == addresses and resolves_other_names(host)
 
 
+def test_a_host_name_in_consul_resolves(hosts):
+    """dnsmasq does not follow a CNAME, so programs behind it depend on the address that the agent adds."""
+    name = "alias.service.consul"
+    hosts[0].raftctl("service", "add", "alias", "--address", f"{hosts[0].name}.node.consul")
+    wait_for(lambda: all(getent(host, name) == [ONE] for host in hosts[1:]), 60, "both resolvers to find the address", interval=0.2)
+    hosts[0].raftctl("service", "remove", "alias")
+    wait_resolves(hosts, [], name)
+
+
 def test_a_unit_that_stops_or_crashes_leaves_dns(env, hosts):
     """No periodic check is needed for that, nor for its return. A reload keeps it in DNS, and a misspelt unit is named."""
     host, name, delays = hosts[0], "slow.service.consul", []
