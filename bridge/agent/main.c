@@ -268,7 +268,6 @@ int main(int argc, char **argv)
 	}
 	agent_monitor_stop(&agent.monitor);
 	agent_sockets_remove_file(&agent.sockets);
-	/* The parts are not freed. Unlike a return, exit() keeps `agent` alive, so that leak checkers and a running writer still find it.
-	 */
+	/* The parts are not freed. Unlike a return, exit() keeps `agent` alive, so that a leak checker still finds them. */
 	exit(status);
 }

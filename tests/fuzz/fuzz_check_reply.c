@@ -1,5 +1,4 @@
-/* Fuzzes the replies to HTTP checks. The status must not depend on how the network has split the reply, and a final status never changes.
- */
+/* Fuzzes the replies to HTTP checks. The status must not depend on how the network has split the reply. */
 #include "bridge/agent/checks/http_reply.h"
 #include "common/base/assert.h"
 #include "common/base/minmax.h"

@@ -16,8 +16,7 @@ struct host_token {
 	bool is_first_start; /* The runtime folder had no token, so no agent has run since the host has booted. */
 };
 
-/* Reads the token from the agent's folders, or creates and saves one. Returns 0, or a negative errno if the runtime folder is not writable.
- */
+/* Reads the token, or creates and saves one. Returns 0, or a negative errno if the runtime folder is not writable. */
 int token_load(const char *state_folder, const char *runtime_folder, const char *address, struct host_token *ret);
 /* Returns the address with which the token was last saved, or an empty text. */
 const char *token_saved_address(const char *state_folder, char ret_address[INET6_ADDRSTRLEN]);
