@@ -96,6 +96,7 @@ static const struct property {
 	{"DefaultDependencies", decode_bool, FIELD(default_dependencies)},
 	{"TriggeredBy", decode_strings, FIELD(triggered_by.text)},
 	{"ConsistsOf", decode_strings, FIELD(consists_of.text)},
+	{"Before", decode_strings, FIELD(before.text)},
 	{"User", decode_string, FIELD(user.text)},
 	{"Group", decode_string, FIELD(group.text)},
 	{"SupplementaryGroups", decode_strings, FIELD(supplementary_groups.text)},

@@ -28,7 +28,7 @@ struct systemd_unit {
 
 	char type[SYSTEMD_WORD_SIZE], restart[SYSTEMD_WORD_SIZE];
 	bool remain_after_exit, can_reload, default_dependencies;
-	struct fixed_string triggered_by, consists_of;
+	struct fixed_string triggered_by, consists_of, before;
 	struct fixed_string user, group, supplementary_groups;
 	struct fixed_string fragment_path, drop_in_paths;
 };
