@@ -13,6 +13,8 @@ UNITDIR     ?= $(PREFIX)/lib/systemd/system
 SYSUSERSDIR ?= $(PREFIX)/lib/sysusers.d
 TMPFILESDIR ?= $(PREFIX)/lib/tmpfiles.d
 PRESETDIR   ?= $(PREFIX)/lib/systemd/system-preset
+NETWORKDIR  ?= $(PREFIX)/lib/systemd/network
+NMCONFDIR   ?= $(PREFIX)/lib/NetworkManager/conf.d
 CATALOGDIR  ?= $(PREFIX)/lib/systemd/catalog
 BASHCOMPDIR ?= $(SHAREDIR)/bash-completion/completions
 ZSHCOMPDIR  ?= $(SHAREDIR)/zsh/site-functions
@@ -47,12 +49,15 @@ install-units:
 	$(call install_all,$(UNITS),$(UNITDIR))
 	sed -i -e 's|/usr/sbin/raft|$(SBINDIR)/raft|g' -e 's|/usr/bin/raft|$(BINDIR)/raft|g' -e 's|/etc/raft/|$(SYSCONFDIR)/raft/|g' \
 		$(patsubst systemd/%,$(DEST)$(UNITDIR)/%,$(UNITS))
-	install -d $(DEST)$(UNITDIR)/multi-user.target.wants
+	install -d $(DEST)$(UNITDIR)/multi-user.target.wants $(DEST)$(UNITDIR)/systemd-networkd.service.wants
+	ln -sf ../raft-agent-resolver-repair.service $(DEST)$(UNITDIR)/systemd-networkd.service.wants/
 	ln -sf ../raft-sync-start.service $(DEST)$(UNITDIR)/multi-user.target.wants/
 	$(call install_as,$(wildcard systemd/*.sysusers),$(SYSUSERSDIR),.conf)
 	$(call install_as,$(wildcard systemd/*.tmpfiles),$(TMPFILESDIR),.conf)
 	$(call install_all,$(wildcard systemd/*.preset),$(PRESETDIR))
 	$(call install_all,$(wildcard systemd/*.catalog),$(CATALOGDIR))
+	$(call install_all,$(wildcard systemd/*.network),$(NETWORKDIR))
+	$(call install_all,$(wildcard packaging/NetworkManager/*.conf),$(NMCONFDIR))
 
 EXAMPLES := student-register follow-configuration web-sessions copy-from-etcd copy-from-redis
 # An existing raft.conf is kept. A package installs into an empty DESTDIR, and handles that case itself.

@@ -227,6 +227,19 @@ if [ $1 -ge 1 ] && [ -d /run/systemd/system ]; then
   systemctl daemon-reload || :
   systemctl try-restart raft-agent.service || :
 fi
+# raftctl has already deleted these files, unless the package is removed from a system that is not running.
+if [ $1 -eq 0 ]; then
+  wants=%{_sysconfdir}/systemd/system/systemd-resolved.service.wants
+  unlink %{_sysconfdir}/dnsmasq.d/raft-agent.conf 2>/dev/null || :
+  unlink $wants/raft-agent-resolver.service 2>/dev/null || :
+  rmdir $wants 2>/dev/null || :
+fi
+
+# The link that 0.8 made may be unreachable, or in the hands of a network manager. raftctl replaces the link only in those cases.
+%triggerpostun agent -- %{name}-agent < 0.9
+if [ -d /run/systemd/system ] && systemctl is-active --quiet raft-agent-resolver.service; then
+  raftctl service resolver >/dev/null || echo 'raft-kv-agent: "raftctl service resolver" has failed; see above.' >&2
+fi
 
 %post -n libreplicator0 -p /sbin/ldconfig
 %postun -n libreplicator0 -p /sbin/ldconfig
@@ -277,6 +290,11 @@ fi
 %dir %{_sysconfdir}/raft/services
 %{_sbindir}/raft-agent
 %{_unitdir}/raft-agent*
+%{_unitdir}/systemd-networkd.service.wants
+%{_prefix}/lib/systemd/network/00-raft-dns.network
+%dir %{_prefix}/lib/NetworkManager
+%dir %{_prefix}/lib/NetworkManager/conf.d
+%{_prefix}/lib/NetworkManager/conf.d/raft-dns.conf
 %{_sysusersdir}/raft-kv-agent.conf
 %{_mandir}/man8/raft-agent.8*
 

@@ -485,6 +485,12 @@ def check_rpm_scripts_of_the_agent(directory, package):
     assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-agent.service"]
     assert scripts.run(preun, "0")[:2] == (0, ["raftctl service resolver --off", "systemctl kill --signal=USR1 raft-agent.service",
                                                "systemctl --no-reload disable --now raft-agent.socket raft-agent.service"])
+    assert scripts.run(rpm_script(package, "TRIGGERSCRIPTS", directory / "trigger"), "1", "1")[1][-1] == "raftctl service resolver"
+    link = "/etc/systemd/system/systemd-resolved.service.wants/raft-agent-resolver.service"
+    connect = f"mkdir /etc/dnsmasq.d $(dirname {link}); touch /etc/dnsmasq.d/raft-agent.conf; ln -s nowhere {link}"
+    (directory / "connected").write_text(f'{connect}; sh {postun} "$1"', encoding="utf-8")
+    assert {link, "/etc/dnsmasq.d/raft-agent.conf"} < set(scripts.run(directory / "connected", "1")[2])
+    assert scripts.run(directory / "connected", "0")[2] == sorted([*DATA, "/etc/dnsmasq.d"])
 
 
 @pytest.mark.parametrize("build", ["rpms", pytest.param("optimised-rpms", marks=pytest.mark.before_release)])
