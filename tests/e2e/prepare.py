@@ -55,6 +55,7 @@ PREREQUISITES = {
     "later-level": Prerequisite(builds.later_release, (LEVEL + 1,), from_tree=True),
     "debs-elsewhere": Prerequisite(builds.debs_elsewhere, from_tree=True, in_ci=False),
     "optimised-rpms": Prerequisite(builds.rpms, from_tree=True, in_ci=False),
+    "debian-11-systemd": Prerequisite(downloads.debian_11_systemd, in_ci=False),
     "image": Prerequisite(builds.image, from_tree=True, in_ci=False),
 }
 

@@ -21,11 +21,12 @@ BASE_PACKAGES = ["systemd-sysv", "dbus", "init-system-helpers", "netcat-openbsd"
 # The second base system has the services that depend on the store, and the libraries of all our packages.
 SERVICE_PACKAGES = [
     *BASE_PACKAGES, "patroni", "postgresql", "python3-consul", "nginx", "haproxy", "dnsmasq", "systemd-resolved", "bind9-dnsutils", "curl", "iproute2",
-    "libzmq5", "libevent-dev", "libiniparser-dev", "libxxhash0", "libjansson4", "ldnsutils",
+    "libzmq5", "libevent-dev", "libiniparser-dev", "libxxhash0", "libjansson4", "ldnsutils", "unbound", "network-manager",
 ]
 SERVICE_HOOKS = [
     '''--essential-hook=d="$1/etc/postgresql-common/createcluster.d"; mkdir -p "$d"; echo create_main_cluster=false >"$d/none.conf"''',
     '''--customize-hook=chroot "$1" systemctl disable patroni postgresql nginx haproxy dnsmasq systemd-resolved''',
+    '''--customize-hook=chroot "$1" systemctl disable unbound unbound-resolvconf NetworkManager''',
 ]
 
 
@@ -33,15 +34,15 @@ def host_codename():
     return platform.freedesktop_os_release().get("VERSION_CODENAME")
 
 
-def bootstrap(path, codename, packages, hooks=()):
+def bootstrap(path, codename, packages, hooks=(), variant="minbase", sources=None):
     """Makes a system with mmdebstrap from apt's mirrors, unless the cache has it."""
-    sources = find_sources(codename)
+    sources = sources or find_sources(codename)
     key = hashlib.sha256("\n".join([*sources, *packages, *hooks]).encode()).hexdigest()[:12]
     tree = CACHE / f"base-{codename}-{key}"
     if not tree.exists():
         with tempfile.TemporaryDirectory(prefix="part-", dir=CACHE) as work:
             pathlib.Path(work).chmod(0o755)
-            run("mmdebstrap", "--quiet", "--variant=minbase", "--dpkgopt=force-unsafe-io", f"--include={','.join(packages)}", *hooks,
+            run("mmdebstrap", "--quiet", f"--variant={variant}", "--dpkgopt=force-unsafe-io", f"--include={','.join(packages)}", *hooks,
                 codename, f"{work}/tree", *sources)
             pathlib.Path(work, "tree").rename(tree)
     link(path, tree)
@@ -58,6 +59,14 @@ def debian_13_system(path):
     if host_codename() not in ("bookworm", "trixie"):
         raise Skip("this is neither Debian 12 nor 13")
     base_system(path, "trixie")
+
+
+def debian_11_systemd(path):
+    """Unpacks the systemd of Debian 11 with its libraries. It comes from the release itself, because mirrors drop the updates of old releases."""
+    check_host()
+    if platform.freedesktop_os_release()["ID"] != "debian":
+        raise Skip("this is not Debian")
+    bootstrap(path, "bullseye", ["systemd"], variant="extract", sources=[line for line in find_sources("bullseye") if " bullseye " in line])
 
 
 def services_system(path):

@@ -1,0 +1,358 @@
+"""`raftctl service resolver` and the manual's other recipes for resolvers, on one booted host whose set-up each test changes."""
+
+import json
+import subprocess
+import time
+
+import manual
+import pytest
+from booted.installed_package import install, package
+from booted.service_hosts import ServiceHosts, form_cluster
+from booted.shared_hosts import discard, lifetime, shared
+from cluster import Skip, wait_for
+from machine import repack
+from operating.releases import RELEASED
+from prerequisites import ROOT, prepared
+from third_party.conda_programs import conda_program
+
+pytestmark = [pytest.mark.long, pytest.mark.xdist_group("resolver")]
+WEB, ADDRESS = "web.service.consul", "10.0.0.1"
+SITE_SERVER, OUTSIDE = "10.0.0.53", "10.0.9.9"  # The site's name server gives the second address to all names in site.example and consul.
+UNIT = "raft-agent-resolver.service"
+NETWORK_FILE, MANAGER_FILE = "/usr/lib/systemd/network/00-raft-dns.network", "/usr/lib/NetworkManager/conf.d/raft-dns.conf"
+RESOLVED_FILE, DNSMASQ_FILE = "/run/systemd/resolved.conf.d/site.conf", "/etc/dnsmasq.d/site.conf"
+DNSMASQ_TEXT = "no-resolv\nbind-interfaces\nlisten-address=127.0.0.1\n"
+UPSTREAM = f"server={SITE_SERVER}\n"
+
+
+def write(host, path, text):
+    host.path(path).parent.mkdir(parents=True, exist_ok=True)
+    host.path(path).write_text(text, encoding="utf-8")
+
+
+def recipe(heading):
+    return [block + "\n" for block in manual.blocks(manual.section("discovery", heading))]
+
+
+def getent(host, name, prefix=""):
+    return "".join(host.shell(f"{prefix} timeout 20 getent ahostsv4 {name} || true").split()[:1])
+
+
+def resolves_other_names(host, prefix=""):
+    return getent(host, f"uncached-{time.monotonic_ns()}.site.example", prefix) == OUTSIDE
+
+
+def resolves_both(host, prefix=""):
+    return getent(host, WEB, prefix) == ADDRESS and resolves_other_names(host, prefix)
+
+
+def traces(host):
+    """Lists what the command has left on the host."""
+    return host.shell(f"""find /etc /sys/class/net -name raft-agent.conf -o -name {UNIT} -o -name 'raft-dns*'
+                          systemctl list-units --no-legend --state=active,failed {UNIT}""").split()
+
+
+def check_fails_without_traces(host, status, *words):
+    result = host.run("raftctl", "service", "resolver", "--timeout", 2000, check=False)
+    assert result.returncode == status and all(word in result.stderr for word in words), result
+    assert traces(host) == []
+
+
+def restart(host, unit):
+    host.shell(f"systemctl reset-failed; systemctl restart {unit}")
+
+
+def set_name_server(host, address):
+    write(host, "/etc/resolv.conf", f"nameserver {address}\n")
+
+
+def use_resolved(host, settings=f"DNS={SITE_SERVER}"):
+    write(host, RESOLVED_FILE, f"[Resolve]\nFallbackDNS=\nLLMNR=no\nMulticastDNS=no\n{settings}\n")
+    set_name_server(host, "127.0.0.53")
+    restart(host, "systemd-resolved")
+
+
+def use_dnsmasq(host):
+    write(host, DNSMASQ_FILE, DNSMASQ_TEXT + UPSTREAM)
+    set_name_server(host, "127.0.0.1")
+    restart(host, "dnsmasq")
+
+
+@shared
+def booted():
+    world = lifetime.enter_context(ServiceHosts())
+    (host,) = world.add(1, debs=[package(), package("raft-kv-agent")])
+    # dnsmasq would otherwise call the resolvconf of systemd-resolved.
+    host.shell(f"""rm -f /etc/resolv.conf /sbin/resolvconf; touch /etc/resolv.conf; ip address add {SITE_SERVER}/32 dev lo
+                   systemd-run --unit site-dns --property Type=forking dnsmasq --conf-file=/dev/null --pid-file= --no-resolv --no-hosts \
+                       --bind-interfaces --listen-address={SITE_SERVER} --local=/#/ --address=/site.example/node.consul/{OUTSIDE}""")
+    form_cluster([host])
+    host.raftctl("service", "add", "web")
+    return world
+
+
+@pytest.fixture
+def host():
+    """A host on which neither a resolver nor a network manager runs."""
+    world = booted()
+    (only,) = world.all
+    yield only
+    if not only.is_running():
+        discard()
+        return
+    world.print_journals()
+    only.shell("""raftctl service resolver --off
+                  systemctl stop systemd-resolved dnsmasq unbound NetworkManager systemd-networkd.socket systemd-networkd raft-agent-resolver-repair
+                  rm -rf /run/systemd/network /run/systemd/netif/links/* /run/systemd/system/*; systemctl daemon-reload""")
+    assert traces(only) == []
+
+
+def test_fallback_servers_are_not_lost(host):
+    """A systemd-resolved that would drop them is left as it is. The loss would otherwise show only after its next restart."""
+    use_resolved(host, f"FallbackDNS={SITE_SERVER}")
+    if int(host.shell("systemctl --version").split()[1]) < 257:
+        check_fails_without_traces(host, 4, "only fallback servers")
+    else:
+        host.raftctl("service", "resolver")
+    restart(host, "systemd-resolved")
+    assert resolves_other_names(host)
+    use_resolved(host, f"FallbackDNS={SITE_SERVER}\nDNS={SITE_SERVER}")
+    host.raftctl("service", "resolver")
+    assert resolves_both(host)
+
+
+@pytest.mark.parametrize("use", [use_resolved, use_dnsmasq])
+def test_a_change_that_programs_do_not_see_is_undone(host, use):
+    """The message names resolv.conf."""
+    use(host)
+    set_name_server(host, SITE_SERVER)
+    check_fails_without_traces(host, 1, "/etc/resolv.conf", "the change is undone")
+
+
+def test_a_change_that_loses_a_members_name_is_undone(host):
+    """The name is one that the site's own Consul resolves."""
+    use_resolved(host)
+    config = host.read_config()
+    host.write_config(config.replace(ADDRESS, "db1.node.consul"))
+    check_fails_without_traces(host, 1, "could resolve the member db1.node.consul before", "the change is undone\n")
+    host.write_config(config)
+    assert getent(host, "db1.node.consul") == OUTSIDE
+
+
+def test_a_link_that_cannot_be_set_up_is_undone(host):
+    """Its unit is neither left enabled nor failed."""
+    write(host, f"/run/systemd/system/{UNIT}.d/fail.conf", "[Service]\nExecStart=false\n")
+    use_resolved(host)
+    check_fails_without_traces(host, 4, "cannot set up the link", "the change is undone")
+
+
+def test_edits_that_dnsmasq_has_not_read_are_named(host):
+    """With an error, dnsmasq is not restarted, not even for --off. The loss of its server is noticed."""
+    use_dnsmasq(host)
+    host.raftctl("service", "resolver")
+    write(host, DNSMASQ_FILE, "misspelt\n")
+    assert "keeps its old configuration" in host.run("raftctl", "service", "resolver", "--off", check=False).stderr
+    check_fails_without_traces(host, 4, f"line 1 of {DNSMASQ_FILE}")
+    assert resolves_other_names(host)
+    write(host, DNSMASQ_FILE, DNSMASQ_TEXT)
+    check_fails_without_traces(host, 1, "still cannot resolve names outside .consul", "edits that it had not read")
+
+
+def test_an_agent_on_another_port_is_named(host):
+    """Nothing is changed then."""
+    use_resolved(host)
+    write(host, "/run/systemd/system/raft-agent.socket.d/port.conf",
+          "[Socket]\nListenDatagram=\nListenDatagram=127.0.0.1:8601\nListenStream=/run/raft/agent.sock\n")
+    host.shell("systemctl daemon-reload; systemctl restart raft-agent.socket raft-agent")
+    check_fails_without_traces(host, 1, "the agent does not answer DNS queries at 127.0.0.1:8600")
+    host.shell("rm -r /run/systemd/system/*; systemctl daemon-reload; systemctl restart raft-agent.socket raft-agent")
+
+
+def test_the_boot_gets_no_ordering_cycle(host):
+    """A path unit may wait for the network. One that waits for nss-lookup.target is named, and nothing is changed."""
+    write(host, "/run/systemd/system/inbox.service", "[Service]\nExecStart=true\n")
+    path_unit = "[Unit]\nWants={0}\nAfter={0}\n[Path]\nPathExists=/inbox\n[Install]\nWantedBy=paths.target\n"
+    write(host, "/run/systemd/system/inbox.path", path_unit.format("nss-lookup.target"))
+    use_resolved(host)
+    host.shell("systemctl enable --runtime systemd-resolved; systemctl enable --runtime --now inbox.path")
+    check_fails_without_traces(host, 4, "inbox.path starts after nss-lookup.target")
+    write(host, "/run/systemd/system/inbox.path", path_unit.format("network-online.target"))
+    host.shell("systemctl daemon-reload; raftctl service resolver")
+    assert "cycle" not in host.run("systemd-analyze", "verify", "--man=no", "default.target", check=False).stderr
+    host.systemctl("stop", "inbox.path")
+
+
+def start_networkd(host):
+    """Starts a systemd-networkd that wants DHCP on all further Ethernet links."""
+    write(host, "/run/systemd/network/10-eth0.network", "[Match]\nName=eth0\n[Network]\nKeepConfiguration=yes\nLinkLocalAddressing=no\n")
+    write(host, "/run/systemd/network/90-wired.network", "[Match]\nType=ether\n[Network]\nDHCP=yes\n")
+    restart(host, "systemd-networkd")
+
+
+def networkd_states(host):
+    return [line.split()[-1] for line in host.shell("networkctl list --no-legend raft-dns raft-dns-peer").splitlines()]
+
+
+def check_beside_networkd(host):
+    assert networkd_states(host) == ["unmanaged"] * 2 and resolves_both(host)
+    host.shell("resolvectl revert raft-dns")  # With udev, which these hosts lack, the restart itself can do this to an old systemd-resolved.
+    restart(host, "systemd-networkd")
+    host.run("/usr/lib/systemd/systemd-networkd-wait-online", "--timeout", 30)
+    wait_for(lambda: resolves_both(host), 30, "names to resolve after the restart of networkd", interval=0.2)
+
+
+def test_networkd_leaves_the_link_alone(host):
+    """That holds for one that started before the package was installed. A file that overrides the package's is named."""
+    use_resolved(host)
+    host.run("mv", NETWORK_FILE, "/root/saved")
+    start_networkd(host)
+    check_fails_without_traces(host, 4, "systemd-networkd manages the links", "the change is undone")
+    host.run("mv", "/root/saved", NETWORK_FILE)
+    host.raftctl("service", "resolver")
+    check_beside_networkd(host)
+
+
+def test_network_manager_leaves_the_link_alone(host):
+    """That holds for one that started before the package was installed, and has its own list of unmanaged devices."""
+    def state(link):
+        return host.shell(f"nmcli --get-values GENERAL.STATE device show {link} || true")
+
+    use_resolved(host)
+    write(host, "/etc/NetworkManager/conf.d/site.conf", "[main]\ndns=none\n[keyfile]\nunmanaged-devices=interface-name:eth0\n")
+    host.shell(f"mv {MANAGER_FILE} /root/saved; systemctl start NetworkManager; nm-online --wait-for-startup; mv /root/saved {MANAGER_FILE}")
+    host.raftctl("service", "resolver")
+    # NetworkManager examines links in the order of their creation, so it has decided about ours when it has taken this one.
+    host.shell("ip link add later type veth peer name later-peer")
+    wait_for(lambda: state("later") and "unmanaged" not in state("later"), 30, "NetworkManager to take another link", interval=0.1)
+    host.shell("ip link delete later")
+    assert all("unmanaged" in state(link) for link in ("raft-dns", "raft-dns-peer", "eth0")) and resolves_both(host)
+
+
+def connect_as_0_8(host, folder):
+    """Gives the host the unit and the version number of 0.8, which had no files for network managers."""
+    commit = next(row.commit for row in RELEASED if row.version == "0.8.0")
+    unit = subprocess.run(["git", "-C", ROOT, "show", f"{commit}:systemd/{UNIT}"], capture_output=True, text=True, check=False)
+    if unit.returncode != 0:
+        raise Skip("git's history does not have release 0.8.0")
+    install(host, repack(package("raft-kv-agent"), "0.8.0", folder))
+    write(host, f"/usr/lib/systemd/system/{UNIT}", unit.stdout)
+    host.shell(f"rm {NETWORK_FILE} {MANAGER_FILE}; systemctl enable --now {UNIT}")
+
+
+@pytest.mark.parametrize("has_networkd", [False, True])
+def test_an_upgrade_corrects_a_connected_host(host, tmp_path, has_networkd):
+    """A link that works is kept, so that no lookup fails. One that networkd has taken is replaced."""
+    use_resolved(host)
+    connect_as_0_8(host, tmp_path)
+    link = host.show(UNIT, "InvocationID")
+    if has_networkd:
+        start_networkd(host)
+        wait_for(lambda: networkd_states(host) == ["configuring"] * 2, 30, "networkd to take the link", interval=0.1)
+    assert "raftctl" not in install(host, package("raft-kv-agent")).stderr
+    assert resolves_both(host) and "network-online.target" not in host.show(UNIT, "Before")
+    if has_networkd:
+        assert networkd_states(host) == ["unmanaged"] * 2
+    else:
+        assert host.show(UNIT, "InvocationID") == link
+
+
+@pytest.mark.before_release
+def test_an_old_resolved_reaches_the_agent(host, tmp_path):
+    """The systemd-resolved of Debian 11 sends queries through the link, as that of Ubuntu 22.04 does. The agent still listens only on loopback."""
+    subprocess.run(["cp", "-a", f"{prepared('debian-11-systemd')}/.", host.path("/opt/old")], check=True)
+    libraries = next(host.path("/opt/old/lib").glob("*-linux-gnu")).name
+    write(host, "/run/systemd/system/systemd-resolved.service.d/old.conf",
+          f"[Service]\nType=notify\nExecStart=\nExecStart=!!/opt/old/lib/{libraries}/ld-2.31.so "
+          f"--library-path /opt/old/lib/systemd:/opt/old/lib/{libraries}:/opt/old/usr/lib/{libraries} /opt/old/lib/systemd/systemd-resolved\n")
+    host.systemctl("daemon-reload")
+    use_resolved(host)
+    connect_as_0_8(host, tmp_path)
+    assert getent(host, WEB, "timeout 2") == "" and resolves_other_names(host)
+    install(host, package("raft-kv-agent"))
+    assert resolves_both(host)
+    assert {line.split()[4] for line in host.shell("ss -Hlntu sport 8600").splitlines()} == {"127.0.0.1:8600"}
+    # systemd-resolved must fetch so many SRV records over TCP.
+    many = [{"name": "many", "id": f"many{k}", "address": f"10.1.0.{k}", "port": 80} for k in range(1, 101)]
+    write(host, "/etc/raft/services/many.json", json.dumps({"services": many}))
+    host.systemctl("reload", "raft-agent")
+    wait_for(lambda: host.shell("dig +short +tcp many.service.consul SRV || true").count("\n") == len(many), 30, "all records", interval=0.2)
+    host.shell("rm /etc/raft/services/many.json; systemctl reload raft-agent")
+    start_networkd(host)
+    host.shell("raftctl service resolver --off; raftctl service resolver")
+    check_beside_networkd(host)
+
+
+def test_the_recipe_for_unbound(host):
+    """This unbound validates with DNSSEC, and filters private addresses."""
+    settings, commands = recipe("Connect unbound")
+    # No reply matches this trust anchor, so only the domains that are declared insecure resolve.
+    write(host, "/etc/unbound/unbound.conf.d/root-auto-trust-anchor-file.conf", f'server:\n trust-anchor: ". DS 1 8 2 {"0" * 64}"\n')
+    write(host, "/etc/unbound/unbound.conf.d/site.conf",
+          'server:\n interface: 127.0.0.1\n private-address: 10.0.0.0/8\n private-domain: site.example\n domain-insecure: site.example\n'
+          f'forward-zone:\n name: "."\n forward-addr: {SITE_SERVER}\n')
+    write(host, "/etc/unbound/unbound.conf.d/raft-agent.conf", settings)
+    set_name_server(host, "127.0.0.1")
+    assert ADDRESS in host.shell(commands) and resolves_both(host)
+    host.shell("raftctl service drain web")
+    assert getent(host, WEB) == ""
+    host.shell("raftctl service drain web --off; rm /etc/unbound/unbound.conf.d/raft-agent.conf")
+    assert getent(host, WEB) == ADDRESS
+
+
+def test_the_recipe_for_containers(host):
+    """A network namespace with its own resolv.conf stands in for the container. Its network appears after the socket has opened."""
+    drop_in, command, resolv_conf = recipe("Resolve from containers")
+    inside = "ip netns exec box"
+    use_resolved(host)
+    write(host, "/run/systemd/system/raft-agent.socket.d/override.conf", drop_in)
+    write(host, "/etc/netns/box/resolv.conf", resolv_conf)
+    host.shell(f"""systemctl daemon-reload; {command}
+                   ip netns add box; ip link add docker0 up type veth peer name eth0 netns box; ip address add 172.17.0.1/16 dev docker0
+                   ip -n box address add 172.17.0.2/16 dev eth0; ip -n box link set eth0 up; ip -n box route add default via 172.17.0.1""")
+    assert resolves_both(host, inside) and getent(host, WEB, f"{inside} env RES_OPTIONS=use-vc") == ADDRESS
+    host.shell("rm -r /run/systemd/system/*; systemctl daemon-reload; systemctl restart raft-agent.socket")
+    write(host, "/etc/netns/box/resolv.conf", resolv_conf.splitlines()[0])
+    write(host, DNSMASQ_FILE, f"no-resolv\nbind-interfaces\nlisten-address=172.17.0.1\n{UPSTREAM}")
+    host.shell("systemctl start dnsmasq; raftctl service resolver")
+    assert resolves_both(host, inside)
+    host.shell("raftctl service resolver --off; ip link delete docker0; ip netns delete box")
+
+
+def test_consul_needs_its_address_beside_the_link(host, tmp_path):
+    """The manual quotes its error, and has the setting that ends it."""
+    def validate(**settings):
+        (tmp_path / "consul.json").write_text(json.dumps({"data_dir": str(tmp_path), "disable_update_check": True, **settings}), encoding="ascii")
+        command = host.namespace.inside("env", "CHECKPOINT_DISABLE=1", conda_program("consul"), "validate", tmp_path / "consul.json")
+        return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False).stdout
+
+    use_resolved(host)
+    assert "is valid" in validate()
+    host.raftctl("service", "resolver")
+    assert "Multiple private IPv4 addresses found" in validate()
+    assert "is valid" in validate(**json.loads(recipe("The address 192.0.0.8")[0]))
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_a_removal_leaves_nothing_behind(host, is_running):
+    """That includes the removal from a system that is not running, for which a /run without systemd stands in."""
+    use_dnsmasq(host)
+    use_resolved(host)
+    host.raftctl("service", "resolver")
+    if is_running:
+        host.run("dpkg", "--remove", "raft-kv-agent")
+    else:
+        host.run("unshare", "--mount", "sh", "-ec", "mount -t tmpfs none /run; dpkg --remove raft-kv-agent")
+        host.shell(f"systemctl stop {UNIT}")
+    assert traces(host) == [] and host.shell("find /usr/lib/systemd /usr/lib/NetworkManager -name '*raft-dns*'") == ""
+    assert resolves_other_names(host)
+    install(host, package("raft-kv-agent"))
+
+
+def test_the_link_outlasts_its_unit_in_a_shutdown(host):
+    """A service without any ordering resolves names while it stops."""
+    use_resolved(host)
+    host.raftctl("service", "resolver")
+    lookup = f"until systemctl is-active {UNIT} | grep -q inactive; do sleep 0.1; done; getent hosts 7f000001.addr.consul >/var/lib/at-stop"
+    host.run("systemd-run", "--unit=client", "--property", f"ExecStop=/bin/sh -c '{lookup}'", "sleep", "infinity")
+    host.power_off()
+    assert (host.root / "var/lib/at-stop").read_text(encoding="ascii").startswith("127.0.0.1 ")
