@@ -162,7 +162,7 @@ int state_reader_rewind(struct state_reader *reader, struct line_word key)
 	return state_reader_seek(reader, key);
 }
 
-static struct line_word word_of(const struct file_text *text)
+static struct line_word contents_of(const struct file_text *text)
 {
 	return (struct line_word){(const uint8_t *)text->bytes, text->len};
 }
@@ -186,7 +186,7 @@ static void check_messages(struct messages *messages, int code)
 	static const char error_end[] = ". Nothing was changed\n";
 	file_text_close(stderr);
 	stderr = messages->real_stderr;
-	const struct line_word text = word_of(&messages->text);
+	const struct line_word text = contents_of(&messages->text);
 	require(code == CTL_OK || code == CTL_USAGE);
 	require(utf8_is_valid(text.data, text.size));
 	for (size_t at = 0; at < text.size; at += utf8_length(text.data + at, text.size - at))
@@ -302,7 +302,7 @@ static void check_utf16(const struct key_file *file, struct line_word text)
 	}
 	file_text_close(out);
 	struct key_file copy = {.format = file->format, .added_prefix = file->added_prefix};
-	require_same_keys(file, &copy, word_of(&converted));
+	require_same_keys(file, &copy, contents_of(&converted));
 	key_file_free(&copy);
 	free(converted.bytes);
 }
@@ -311,9 +311,9 @@ static void check_utf16(const struct key_file *file, struct line_word text)
 static void check_export(const struct key_file *file, const struct file_text *export, uint64_t seed)
 {
 	struct key_file copy = {0}, truncated = {0};
-	require_same_keys(file, &copy, word_of(export));
+	require_same_keys(file, &copy, contents_of(export));
 	require(copy.is_export && copy.origin.revision == file->origin.revision && copy.origin.cluster == file->origin.cluster);
-	require(!read_text(&truncated, (struct line_word){word_of(export).data, 1 + seed % (export->len - 2)}));
+	require(!read_text(&truncated, (struct line_word){contents_of(export).data, 1 + seed % (export->len - 2)}));
 	key_file_free(&copy);
 	key_file_free(&truncated);
 }
@@ -499,8 +499,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	(void)fputs(frame->after, out);
 	file_text_close(out);
 	if (frame->format != KEY_FILE_DIRECTORY) {
-		parse_in_exact_buffer(frame, word_of(&text));
-		check_file(&file, word_of(&text));
+		parse_in_exact_buffer(frame, contents_of(&text));
+		check_file(&file, contents_of(&text));
 	} else if (text.len <= DIRECTORY_SIZE_MAX) {
 		check_directory(&file, text.bytes);
 	}

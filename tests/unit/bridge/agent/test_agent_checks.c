@@ -67,14 +67,14 @@ static void one_failed_check_settles_the_status(void **state)
 static void only_the_note_of_a_passing_heartbeat_is_not_published(void **state)
 {
 	static const struct {
-		enum check_status status;
 		const char *note;
+		enum check_status status;
 		bool is_sent;
-	} heartbeats[] = {{CHECK_PASSING, "12:00", true},
-			  {CHECK_PASSING, "12:01", false},
-			  {CHECK_WARNING, "slow", true},
-			  {CHECK_WARNING, "slow", false},
-			  {CHECK_WARNING, "slower", true}};
+	} heartbeats[] = {{"12:00", CHECK_PASSING, true},
+			  {"12:01", CHECK_PASSING, false},
+			  {"slow", CHECK_WARNING, true},
+			  {"slow", CHECK_WARNING, false},
+			  {"slower", CHECK_WARNING, true}};
 	struct world *world = *state;
 	register_web(world, TTL_CHECK, START_MS);
 	assert_true(is_sent(world));
