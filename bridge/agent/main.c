@@ -71,7 +71,7 @@ static void on_tick(EVENT_ARGUMENTS)
 	struct agent *agent = arg;
 	const struct agent_time now = agent_time_now();
 	service_watchdog_ping();
-	registry_remove_abandoned(agent->registry, now.monotonic_ms);
+	registry_tick(agent->registry, now.monotonic_ms);
 	app_list_tick(agent->app_list, now.monotonic_ms);
 	drains_tick(agent->drains);
 	saved_copy_tick(&agent->saved_copy, now.monotonic_ms);

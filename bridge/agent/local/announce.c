@@ -68,7 +68,9 @@ static void announce_one(const struct announcer *announcer, struct local_service
 	if (service->key == NULL)
 		service->key = must_have(strdup(instance->key));
 	copy_put_local(announcer->copy, instance);
-	service->is_announced |= is_status_known(announcer, service);
+	/* If the first results take long, a service that was healthy before a restart of the agent is published with that status. */
+	bool stays_healthy = service->has_waited && instance->status != CHECK_CRITICAL;
+	service->is_announced |= is_status_known(announcer, service) || stays_healthy;
 	publisher_set(announcer->publisher, service->key, service->is_announced ? record : NULL, padded_size(announcer, service));
 	free(record);
 }

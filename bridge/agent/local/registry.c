@@ -9,6 +9,9 @@
 #include <string.h>
 #include <syslog.h>
 
+/* Other hosts drop an instance if its host holds a lease for COPY_REPUBLISH_MS without publishing it, so the wait must be shorter. */
+#define FIRST_RESULT_WAIT_MS (COPY_REPUBLISH_MS - 5000u)
+
 struct registry {
 	struct registry_parts parts;
 	struct announcer announcer;
@@ -101,6 +104,7 @@ static void commit(struct registry *registry, const struct local_service *draft,
 	if (service == NULL) {
 		service = must_have(calloc(1, sizeof *service));
 		service->registry = registry;
+		service->created_ms = now_ms;
 		TAILQ_INSERT_TAIL(&registry->services, service, entry);
 	}
 	struct local_service before = *service;
@@ -266,11 +270,20 @@ int registry_define(struct registry *registry, const char *file, const struct se
 	return install(registry, "", file, definition, now_ms, problem);
 }
 
-void registry_remove_abandoned(struct registry *registry, uint64_t now_ms)
+static void end_long_wait(struct local_service *service, uint64_t now_ms)
+{
+	if (service->is_announced || service->has_waited || now_ms < service->created_ms + FIRST_RESULT_WAIT_MS)
+		return;
+	service->has_waited = true;
+	announce_service(&service->registry->announcer, service);
+}
+
+void registry_tick(struct registry *registry, uint64_t now_ms)
 {
 	struct error_message problem;
 	for (struct local_service *service = TAILQ_NEXT(registry_first(registry), entry), *next; service != NULL; service = next) {
 		next = TAILQ_NEXT(service, entry);
+		end_long_wait(service, now_ms);
 		bool is_abandoned = false;
 		for (unsigned k = 0; k < service->n_checks; k++)
 			is_abandoned |= check_is_abandoned(service->checks[k], now_ms);

@@ -21,6 +21,8 @@ struct local_service {
 	char *key;	   /* its key in the copy, or NULL for the host's entry */
 	uint64_t number;   /* The number names the file of the saved registration. */
 	bool is_announced; /* The service's status has been known once, so its record may be published. */
+	bool has_waited;   /* The first results of its checks are overdue. */
+	uint64_t created_ms;
 };
 
 static inline bool local_service_is_host(const struct local_service *service)

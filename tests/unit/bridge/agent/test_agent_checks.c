@@ -39,7 +39,7 @@ static enum check_status served_status(const struct world *world)
 
 static bool survives_until(struct world *world, uint64_t now_ms)
 {
-	registry_remove_abandoned(world->registry, now_ms);
+	registry_tick(world->registry, now_ms);
 	return copy_instance(world->parts.copy, KEY) != NULL;
 }
 
@@ -55,6 +55,27 @@ static void a_service_is_published_only_when_its_status_is_known(void **state)
 	check_report(checks[1], CHECK_PASSING, "connected", START_MS);
 	assert_true(is_sent(world));
 	assert_int_equal(served_status(world), CHECK_PASSING);
+}
+
+/* Other hosts take it for a withdrawal if a host holds its lease for COPY_REPUBLISH_MS without an instance. */
+static void a_slow_first_check_does_not_withhold_a_healthy_service(void **state)
+{
+	struct world *world = *state;
+	check_report(register_web(world, TCP_CHECK, START_MS)[0], CHECK_PASSING, "connected", START_MS);
+	stop_agent(world);
+	start_agent(world, START_MS + 60000);
+	registry_tick(world->registry, START_MS + 61000);
+	assert_false(is_sent(world));
+	registry_tick(world->registry, START_MS + 60000 + COPY_REPUBLISH_MS - 2000);
+	assert_true(is_sent(world));
+}
+
+static void a_slow_first_check_does_not_publish_an_assumed_failure(void **state)
+{
+	struct world *world = *state;
+	register_web(world, TCP_CHECK, START_MS);
+	registry_tick(world->registry, START_MS + 60000);
+	assert_false(is_sent(world));
 }
 
 static void one_failed_check_settles_the_status(void **state)
@@ -205,6 +226,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		WORLD_TEST(a_service_is_published_only_when_its_status_is_known),
+		WORLD_TEST(a_slow_first_check_does_not_withhold_a_healthy_service),
+		WORLD_TEST(a_slow_first_check_does_not_publish_an_assumed_failure),
 		WORLD_TEST(one_failed_check_settles_the_status),
 		WORLD_TEST(only_the_note_of_a_passing_heartbeat_is_not_published),
 		WORLD_TEST(a_ttl_counts_from_the_last_heartbeat_or_a_restart_of_the_agent),

@@ -183,7 +183,7 @@ static void a_drain_of_raftctl_outlasts_its_instance(void **state)
 	assert_int_equal(drain_with_raftctl(world, "upgrade"), 0);
 	reboot(world);
 	assert_int_equal(add(world, "shop", NEW_WEB), 0);
-	registry_remove_abandoned(world->registry, START_MS + 60000);
+	registry_tick(world->registry, START_MS + 60000);
 	assert_null(registry_find(world->registry, "web"));
 	assert_int_equal(add(world, "shop", PASSING_WEB), 0);
 	assert_int_equal(drain(world, "shop", NULL), -EPERM);
