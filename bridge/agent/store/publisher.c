@@ -13,6 +13,7 @@
 #include "common/base/minmax.h"
 
 #include <ctype.h>
+#include <netinet/in.h>
 
 #define LEASE_SECONDS (CATALOG_LEASE_MS / 1000)
 #define RENEW_MS 5000u
@@ -20,12 +21,16 @@
 #define RETRY_MAX_MS 1000u
 #define RIVAL_MEMORY_MS (3 * RENEW_MS) /* A rival repairs its records with each renewal, so it is gone after three quiet ones. */
 
+#define OVERWRITES_MAX 5u /* A lagging watch can show a few of this host's own earlier records, which are no sign of a rival. */
+
 struct publication {
 	TAILQ_ENTRY(publication) entry;
 	struct publisher *publisher;
 	char *record; /* This is NULL after a withdrawal, and while the status of the service is not known. */
 	size_t padded_size;
-	size_t stored_size; /* the size of the value that the watch has last seen in the store */
+	size_t stored_size;    /* the size of the value that the watch has last seen in the store */
+	unsigned n_overwrites; /* how often the store has had another value in quick succession, since the record was set */
+	uint64_t overwritten_ms;
 	bool is_withdrawn;
 	bool is_due;	    /* The next batch must write the record. */
 	bool may_be_known;  /* Other hosts may have seen a record, so a withdrawal must tell them. */
@@ -258,6 +263,7 @@ void publisher_set(struct publisher *publisher, const char *key, const char *rec
 	publication->record = record != NULL ? must_have(strdup(record)) : NULL;
 	publication->padded_size = padded_size;
 	publication->is_withdrawn = false;
+	publication->n_overwrites = 0;
 	mark_due(publication);
 }
 
@@ -285,17 +291,38 @@ bool publisher_has_left(const struct publisher *publisher)
 	return publisher->is_leaving && TAILQ_EMPTY(&publisher->publications) && !publisher->has_lease && publisher->n_requests == 0;
 }
 
+static void record_rival(struct publisher *publisher, const char *who, uint64_t now_ms)
+{
+	error_set(&publisher->rival, 0,
+		  "%s also publishes as '%s' and overwrites this host's services, because one host is a clone of the other; give the clone "
+		  "its own name and address, and restart its agent",
+		  who, publisher->host->node);
+	publisher->rival_until_ms = now_ms + RIVAL_MEMORY_MS;
+}
+
+/* A clone that has inherited the option --address cannot be recognised by its records, but only by its repeated writes. */
+static void count_overwrite(struct publication *publication, uint64_t now_ms)
+{
+	struct publisher *publisher = publication->publisher;
+	bool is_repeated = now_ms < publication->overwritten_ms + RIVAL_MEMORY_MS;
+	publication->n_overwrites = is_repeated ? publication->n_overwrites + 1 : 1;
+	publication->overwritten_ms = now_ms;
+	if (publication->n_overwrites <= OVERWRITES_MAX)
+		return;
+	if (now_ms < publisher->rival_until_ms) /* The present message may have the rival's address, so it is kept. */
+		publisher->rival_until_ms = now_ms + RIVAL_MEMORY_MS;
+	else
+		record_rival(publisher, "another host", now_ms);
+}
+
 void publisher_notice_rival(struct publisher *publisher, const char *record, size_t size, uint64_t now_ms)
 {
 	struct instance *instance = instance_decode(record, size);
 	/* A host with the same name but another token locks this one out, and on_renewed reports that. */
 	if (instance != NULL && !publisher->is_locked_out && strcmp(instance->node_address, publisher->host->address) != 0) {
-		error_set(&publisher->rival, 0,
-			  "the host at %s also publishes as '%s' and overwrites this host's services, because one host is a clone of the "
-			  "other; "
-			  "give the clone another host name, and restart its agent",
-			  instance->node_address, publisher->host->node);
-		publisher->rival_until_ms = now_ms + RIVAL_MEMORY_MS;
+		char who[sizeof "the host at " + INET6_ADDRSTRLEN];
+		(void)snprintf(who, sizeof who, "the host at %s", instance->node_address);
+		record_rival(publisher, who, now_ms);
 	}
 	free(instance);
 }
@@ -327,8 +354,12 @@ void publisher_observe(struct publisher *publisher, const char *key, const char 
 	}
 	publication->stored_size = size;
 	publication->may_be_known |= size > 0;
-	if (publication->record != NULL && !line_word_is(&stored, publication->record))
-		repair(publication, had_renewals, now_ms);
+	if (publication->record == NULL || line_word_is(&stored, publication->record))
+		return;
+	/* A record that this host has shortened itself, or that a full store has not let it replace, is no overwrite. */
+	if (size > 0 && !publication->must_not_grow)
+		count_overwrite(publication, now_ms);
+	repair(publication, had_renewals, now_ms);
 }
 
 void publisher_repeat(struct publisher *publisher)

@@ -353,6 +353,35 @@ static void a_rival_delays_repairs_but_not_changes_and_is_named(void **state)
 	assert_int_equal(world->delay_ms, 0);
 }
 
+static void a_rival_with_the_same_address_is_noticed_after_a_few_repairs(void **state)
+{
+	struct world *world = *state;
+	unsigned n_immediate_repairs = 0;
+	set(world, 0, 80);
+	settle(world);
+	for (unsigned k = 0; k < 20; k++) {
+		store_value(world, 0, k % 2 == 0 ? record_of(0, 8080, "") : RECORD_GONE);
+		report_changes(world);
+		n_immediate_repairs += world->delay_ms == 0;
+		run_batch(world);
+		assert_int_equal(stored_port(world, 0), 80);
+	}
+	assert_true(n_immediate_repairs > 0 && n_immediate_repairs < 10);
+	assert_non_null(strstr(publisher_problem(world->publisher, world->now_ms), "another host also publishes as 'Host'"));
+}
+
+static void repeated_flushes_are_no_rival(void **state)
+{
+	struct world *world = *state;
+	set(world, 0, 80);
+	for (unsigned k = 0; k < 20; k++) {
+		run_batch(world);
+		end_lease(world);
+		report_changes(world);
+		assert_null(publisher_problem(world->publisher, world->now_ms));
+	}
+}
+
 static void a_host_without_services_also_waits_for_a_rival(void **state)
 {
 	struct world *world = *state;
@@ -466,6 +495,8 @@ int main(void)
 		WORLD_TEST(another_host_with_the_same_name_keeps_its_records),
 		WORLD_TEST(a_restarted_agent_keeps_unchecked_records_and_withdraws_unknown_ones),
 		WORLD_TEST(a_rival_delays_repairs_but_not_changes_and_is_named),
+		WORLD_TEST(a_rival_with_the_same_address_is_noticed_after_a_few_repairs),
+		WORLD_TEST(repeated_flushes_are_no_rival),
 		WORLD_TEST(a_host_without_services_also_waits_for_a_rival),
 		WORLD_TEST(a_full_store_still_gets_the_new_port),
 		WORLD_TEST(leaving_ends_only_after_the_lease_is_revoked),
