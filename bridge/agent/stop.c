@@ -8,6 +8,7 @@
 #include <syslog.h>
 
 #define POLL_MS 100u
+#define REPORT_AFTER_MS 1000u
 #define WITHDRAWAL_MAX_MS 5000u /* The wait for the withdrawal is limited, because there may be no quorum. */
 #define SHUTDOWN_MAX_MS 90000u	/* This is also the time that systemd gives a unit to stop by default. */
 #define STOP_MARGIN_MS 30000u	/* Saving the copy and the drains may need this much time after the wait. */
@@ -16,8 +17,14 @@
 static void on_poll(EVENT_ARGUMENTS)
 {
 	struct agent_stop *stop = arg;
+	char unit[SYSTEMD_UNIT_NAME_SIZE] = "";
 	uint64_t elapsed_ms = clock_ms(CLOCK_MONOTONIC) - stop->began_ms;
-	bool may_have_users = stop->is_shutdown && elapsed_ms < SHUTDOWN_MAX_MS && systemd_stops_other_units();
+	bool may_have_users = stop->is_shutdown && elapsed_ms < SHUTDOWN_MAX_MS && systemd_stops_another_unit(unit);
+	if (may_have_users && elapsed_ms >= REPORT_AFTER_MS && !stop->has_reported_wait) {
+		service_log(LOG_NOTICE, "stopping", "still answering, because %s has not stopped; the agent waits at most %u s", unit,
+			    SHUTDOWN_MAX_MS / 1000);
+		stop->has_reported_wait = true;
+	}
 	stop->n_idle_polls = may_have_users ? 0 : stop->n_idle_polls + 1;
 	bool has_withdrawn = publisher_has_left(stop->publisher) || elapsed_ms >= WITHDRAWAL_MAX_MS;
 	if (has_withdrawn && stop->n_idle_polls >= IDLE_POLLS_MIN)

@@ -15,7 +15,7 @@
 struct agent_stop {
 	struct event_base *base;
 	struct publisher *publisher;
-	bool is_withdrawing, is_shutdown;
+	bool is_withdrawing, is_shutdown, has_reported_wait;
 	uint64_t began_ms;
 	unsigned n_idle_polls; /* the number of consecutive polls at which systemd was stopping no other unit */
 };

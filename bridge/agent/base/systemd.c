@@ -1,5 +1,6 @@
 #include "bridge/agent/base/systemd.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,23 +26,29 @@ bool systemd_is_stopping(void)
 	return is_stopping;
 }
 
-static unsigned count_running_stop_jobs(sd_bus_message *jobs)
+/* The name of the agent's unit only selects which unit is named. The count decides, so an agent in another unit works too. */
+static unsigned count_running_stop_jobs(sd_bus_message *jobs, char ret_name[SYSTEMD_UNIT_NAME_SIZE])
 {
-	const char *type, *state;
+	const char *unit, *type, *state;
 	unsigned count = 0;
 	if (sd_bus_message_enter_container(jobs, 'a', "(usssoo)") <= 0)
 		return 0;
-	while (sd_bus_message_read(jobs, "(usssoo)", NULL, NULL, &type, &state, NULL, NULL) > 0)
-		count += strcmp(type, "stop") == 0 && strcmp(state, "running") == 0;
+	while (sd_bus_message_read(jobs, "(usssoo)", NULL, &unit, &type, &state, NULL, NULL) > 0) {
+		if (strcmp(type, "stop") != 0 || strcmp(state, "running") != 0)
+			continue;
+		count++;
+		if (strcmp(unit, "raft-agent.service") != 0)
+			(void)snprintf(ret_name, SYSTEMD_UNIT_NAME_SIZE, "%s", unit);
+	}
 	return count;
 }
 
-bool systemd_stops_other_units(void)
+bool systemd_stops_another_unit(char ret_name[SYSTEMD_UNIT_NAME_SIZE])
 {
 	sd_bus *bus = NULL;
 	sd_bus_message *jobs = NULL;
 	bool has_jobs = systemd_connect(&bus) >= 0 && sd_bus_call_method(bus, SYSTEMD_MANAGER, "ListJobs", NULL, &jobs, "") >= 0;
-	bool has_others = has_jobs && count_running_stop_jobs(jobs) > 1; /* One of the jobs is the one that stops the agent. */
+	bool has_others = has_jobs && count_running_stop_jobs(jobs, ret_name) > 1; /* One of the jobs is the one that stops the agent. */
 	sd_bus_message_unref(jobs);
 	sd_bus_close_unref(bus);
 	return has_others;

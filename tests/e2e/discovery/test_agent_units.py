@@ -102,7 +102,7 @@ def test_shutdown(cluster, agent, host):
         systemd("SetUnit", "deactivating")
         host.process.signal(signal.SIGTERM)
         agent.wait_resolves("web", [])
-        time.sleep(1)  # An agent that does not wait for the unit exits within this time.
+        host.wait_log("still answering, because nginx.service has not stopped")
         host.wait_resolves("db", ["127.0.0.1"])
         systemd("SetUnit", "inactive")
         host.process.wait_exit(0)
