@@ -26,7 +26,7 @@ bool systemd_is_stopping(void)
 	return is_stopping;
 }
 
-/* The name of the agent's unit only selects which unit is named. The count decides, so an agent in another unit works too. */
+/* The count includes the agent's own job, so that the agent's unit may have any name. The usual name is only kept out of `ret_name`. */
 static unsigned count_running_stop_jobs(sd_bus_message *jobs, char ret_name[SYSTEMD_UNIT_NAME_SIZE])
 {
 	const char *unit, *type, *state;

@@ -372,7 +372,8 @@ int registry_register(struct registry *registry, const char *caller, const struc
 	const struct local_service *service = registry_find(registry, definition->id);
 	if (service == NULL)
 		return install(registry, caller, "", definition, now_ms, problem);
-	/* The application would otherwise control an instance that the operator has registered, just because it used the ID first. */
+	/* The operator takes an application's ID over. An application must not control the operator's instance just because it has used
+	 * the ID first. */
 	bool is_taken_over = is_operator(caller) && !is_operator(service->owner);
 	if (is_taken_over)
 		return install(registry, caller, "", definition, now_ms, problem);

@@ -318,7 +318,7 @@ static void count_overwrite(struct publication *publication, uint64_t now_ms)
 void publisher_notice_rival(struct publisher *publisher, const char *record, size_t size, uint64_t now_ms)
 {
 	struct instance *instance = instance_decode(record, size);
-	/* A host with the same name but another token locks this one out, and on_renewed reports that. */
+	/* A host with the same name but another token is no rival. It keeps this host from getting the lease, which on_renewed reports. */
 	if (instance != NULL && !publisher->is_locked_out && strcmp(instance->node_address, publisher->host->address) != 0) {
 		char who[sizeof "the host at " + INET6_ADDRSTRLEN];
 		(void)snprintf(who, sizeof who, "the host at %s", instance->node_address);
@@ -327,8 +327,8 @@ void publisher_notice_rival(struct publisher *publisher, const char *record, siz
 	free(instance);
 }
 
-/* A rival answers each repair with one of its own. The repair then waits for the next renewal, so that the two hosts do not flood the
- * store. Changes of health are still sent at once. */
+/* A rival answers each repair with one of its own. While there is a rival, a repair therefore waits for the next renewal, so that the two
+ * hosts do not flood the store. `had_renewals` says whether that renewal is already scheduled. Changes of health are still sent at once. */
 static void repair(struct publication *publication, bool had_renewals, uint64_t now_ms)
 {
 	struct publisher *publisher = publication->publisher;

@@ -45,8 +45,9 @@ static bool has_endpoint_here(const struct config *config)
 	return false;
 }
 
-/* The address of `listen` says little: several hosts may have the same private address, and all have 0.0.0.0. So the endpoints
- * decide if any of them leads to this host. Behind NAT none does, and the data directory decides, although it may be a leftover. */
+/* The address of `listen` does not identify a host, because several hosts may have the same private address, and all have 0.0.0.0. So the
+ * member's endpoint decides, provided that any endpoint leads to this host. Behind NAT no endpoint does. The member's data directory then
+ * decides, although it may be a leftover. */
 bool hosts_has_member(const struct config *config, const struct config_member *member)
 {
 	char bound[CONFIG_ENDPOINT_MAX + 1];
