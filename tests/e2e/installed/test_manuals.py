@@ -193,7 +193,7 @@ def test_alarms_page():
     assert checks and alarms
     documented = set(manual.terms(manual.section("troubleshooting", "Alarms")))
     expect_same("checks and alarms", documented - {"unreachable", "gateway on this host: [!]too old", "sessions: [!]no TTL",
-                                                   "backups: [-]unknown", "[?]leader", "configuration on this host: [!]",
+                                                   "backups: [-]unknown", "[?]leader", "configuration on this host: [!]", "agent on this host: [!]address",
                                                    "agent on this host: [-]", "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
                                                    "[-]vote", "[-]next start", "cluster: [-]writes", "bridge on this host: [-]stuck",
                                                    "slow_cpu", "slow_disk", "slow_link", "quotas: [!]differ", "quotas: [!]full", "quotas: [!]leases"}, checks | alarms)
