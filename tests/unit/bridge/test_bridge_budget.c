@@ -15,6 +15,7 @@
 #include "common/service/service.h"
 #include "kv/protocol/facts.h"
 #include "kv/protocol/watch.h"
+#include "kv/store/app_table.h"
 #include "kv/store/store.h"
 
 #include <errno.h>
@@ -327,6 +328,17 @@ static struct kv_answer_body read_changes(const uint8_t *body, size_t size)
 	return (struct kv_answer_body){.data = data, .size = (uint32_t)kv_watch_page_end(&writer)};
 }
 
+static struct kv_answer_body largest_app_table(uint8_t *data)
+{
+	static struct kv_app_table table = {.n = KV_APPS_MAX};
+	for (unsigned k = 0; k < table.n; k++) {
+		(void)snprintf(table.rows[k].name, sizeof table.rows[k].name, "%0*u", (int)KV_APP_NAME_MAX, k);
+		memset(table.rows[k].prefix, 'p', KV_APP_PREFIX_MAX);
+	}
+	kv_app_table_encode(&table, data);
+	return (struct kv_answer_body){.data = data, .size = kv_app_table_size(&table)};
+}
+
 /* Executes a request as a member would. */
 static struct kv_answer_body execute(const struct kv_frame_item *item)
 {
@@ -342,6 +354,8 @@ static struct kv_answer_body execute(const struct kv_frame_item *item)
 		kv_status_encode(data, &(struct kv_member_status){.id = 1, .keys = UINT64_MAX, .applied = UINT64_MAX});
 		return (struct kv_answer_body){.data = data, .size = KV_STATUS_SIZE};
 	}
+	if (item->type == KV_REQUEST_APP_TABLE)
+		return largest_app_table(data);
 	if (item->type == KV_REQUEST_WATCH)
 		return read_changes(item->body, item->size);
 	if (item->type == KV_REQUEST_GET) {
