@@ -196,7 +196,11 @@ struct instance *instance_decode(const char *record, size_t size)
 	struct instance_draft draft;
 	struct instance *instance = NULL;
 	size = record_unpadded_size(record, size);
-	if (size == 0 || size > RECORD_SIZE_MAX || memchr(record, '\n', size) != NULL)
+	if (size == 0 || size > RECORD_SIZE_MAX)
+		return NULL;
+	/* The record is kept as a C string and saved as one line. jansson would accept both a line feed and, after a number, a zero byte.
+	 */
+	if (memchr(record, '\n', size) != NULL || memchr(record, '\0', size) != NULL)
 		return NULL;
 	json_t *json = json_loadb(record, size, 0, NULL);
 	if (read_record(&draft, json)) {

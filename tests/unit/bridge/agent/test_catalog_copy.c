@@ -92,6 +92,14 @@ static void a_host_that_holds_its_lease_without_an_instance_has_withdrawn_it(voi
 	copy_free(copy);
 }
 
+/* jansson skips a zero byte after a number. The instance's record would end there, and would corrupt the saved copy. */
+static void a_record_with_a_zero_byte_is_rejected(void **state)
+{
+	static const char record[] = "{\"name\":\"web\",\"node\":\"h1\",\"node_address\":\"::1\",\"port\":80\0}";
+	(void)state;
+	assert_null(instance_decode(record, sizeof record - 1));
+}
+
 struct modelled_world {
 	struct catalog_copy *copy;
 	struct modelled_instance instances[HOSTS * SERVICES];
@@ -330,6 +338,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_vanished_instance_stays_only_where_it_is_the_last),
 		cmocka_unit_test(a_host_that_holds_its_lease_without_an_instance_has_withdrawn_it),
+		cmocka_unit_test(a_record_with_a_zero_byte_is_rejected),
 		cmocka_unit_test(random_histories_follow_the_rules),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
