@@ -51,7 +51,8 @@ struct agent {
 static void reload(struct agent *agent, uint64_t now_ms)
 {
 	struct error_message problem;
-	(void)service_files_reload(&agent->files, now_ms, &problem); /* A failure is logged, and leaves the service registered. */
+	/* The reload fails only if it cannot save the removal of a service. It logs that, and the service stays registered. */
+	(void)service_files_reload(&agent->files, now_ms, &problem);
 }
 
 static void on_reload(EVENT_ARGUMENTS)
@@ -233,7 +234,7 @@ static void clear_runtime_folder(const struct agent *agent)
 	struct error_message problem;
 	const char *folder = agent->options.runtime_folder;
 	for (const struct local_service *service = registry_first(agent->registry); service != NULL; service = TAILQ_NEXT(service, entry))
-		(void)saved_service_delete(folder, service, &problem); /* A failure is logged. */
+		(void)saved_service_delete(folder, service, &problem); /* The function logs a failure itself. */
 	token_end_boot(folder);
 }
 

@@ -10,7 +10,7 @@
 
 struct local_check;
 
-/* What the runners need. All checks of an agent share one environment. */
+/* The environment holds the parts of the agent that runners use. All checks share one environment. */
 struct check_environment {
 	const struct check_runner *const *runners; /* This array has a runner for each enum check_kind. */
 	const struct agent_host *host;
@@ -29,11 +29,12 @@ struct check_runner {
 	void (*stop)(void *run);
 	/* Checks again at once. A kind has this function if its last result says nothing about a service that has just started. */
 	void (*restart)(void *run);
-	/* Learns that check->expires_ms has moved. Only a kind with this function accepts heartbeats. */
+	/* Reschedules the expiry after a heartbeat. Only a kind with this function accepts heartbeats. */
 	void (*heartbeat)(void *run, uint64_t now_ms);
 };
 
-/* The owner of a check learns through these functions what the other hosts or the service's other checks must know. */
+/* The registry observes each check. `status_changed` makes it publish the service again. `service_started` tells it that the service's
+ * unit has started, so that it restarts the service's other checks. */
 struct check_observer {
 	void (*status_changed)(void *arg);
 	void (*service_started)(void *arg, uint64_t now_ms);
@@ -45,7 +46,7 @@ struct local_check {
 	enum check_status status;
 	char output[CHECK_OUTPUT_SIZE];
 	bool has_result;     /* This is false while the status is only assumed, because the check has not run yet. */
-	uint64_t expires_ms; /* when the TTL ends, if the check has one */
+	uint64_t expires_ms; /* A TTL check becomes critical at this time, unless a heartbeat arrives first. */
 	uint64_t critical_since_ms;
 
 	/* check_start sets these fields. */

@@ -266,7 +266,7 @@ static bool strip_last_label(char *name, const char *label)
 	return true;
 }
 
-/* Every name of the form _TAG exists, because the names _NAME._TAG are below it. */
+/* A name such as _tcp.consul must not get NXDOMAIN, because a resolver may conclude that _web._tcp.consul does not exist either. */
 static bool is_tag_label(const char *name)
 {
 	return name[0] == '_' && strchr(name, '.') == NULL;
@@ -292,7 +292,7 @@ static bool answer_name(struct dns_reply *reply, char *name)
 		return name[0] == '\0' || answer_node(reply, name);
 	if (strip_last_label(name, "addr"))
 		return name[0] == '\0' || answer_hex(reply, name);
-	if (is_srv_form(name)) /* As in Consul, this form may leave out the label `service`. */
+	if (is_srv_form(name)) /* Consul answers _NAME._TAG.consul like _NAME._TAG.service.consul. */
 		return answer_service(reply, name);
 	return name[0] == '\0' || is_tag_label(name);
 }

@@ -85,7 +85,7 @@ static void remove_unlisted(const struct app_list *list)
 			continue;
 		service_log(LOG_NOTICE, "agent-service", "removing the instance '%s', because the cluster has no application '%s'",
 			    service->definition.id, service->owner);
-		(void)registry_remove(service, &problem); /* A failure is logged, and the next tick tries again. */
+		(void)registry_remove(service, &problem); /* If the removal fails, the next tick repeats it. */
 	}
 }
 

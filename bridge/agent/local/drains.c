@@ -40,7 +40,7 @@ static int is_quarantined(const struct dirent *entry)
 	return strncmp(entry->d_name, QUARANTINED_PREFIX, strlen(QUARANTINED_PREFIX)) == 0;
 }
 
-/* Returns false if the folder has no quarantined file. */
+/* Finds the first corrupt file of drains that was renamed to maintenance.json.damaged-N. Returns false if there is none. */
 static bool find_quarantined(const char *folder, char ret_path[PATH_MAX])
 {
 	struct dirent **entries = NULL;
@@ -53,7 +53,8 @@ static bool find_quarantined(const char *folder, char ret_path[PATH_MAX])
 	return count > 0;
 }
 
-/* The file moves only when a write would replace it, so that until then a repair and a restart bring its drains back. */
+/* Renames a corrupt file of drains just before a write would replace it. Until then, the operator can repair the file and restart the
+ * agent to get its drains back. */
 static int quarantine(struct drains *drains)
 {
 	char name[sizeof QUARANTINED_PREFIX "4294967295"], path[PATH_MAX];

@@ -59,7 +59,7 @@ static void on_status_changed(void *arg)
 {
 	struct local_service *service = arg;
 	struct error_message problem;
-	/* A failure is logged. The new status must reach DNS even if a restart of the agent would forget it. */
+	/* The new status is published even if it cannot be saved, because DNS must not keep a stale status. */
 	(void)saved_service_write(service->registry->parts.runtime_folder, service, &problem);
 	announce_service(&service->registry->announcer, service);
 }
@@ -175,7 +175,7 @@ static void displace_rivals(const struct local_service *service)
 		service_log(LOG_WARNING, "agent-service",
 			    "removing the instance '%s' of the application '%s', because the operator needs its check ID '%s'",
 			    other->definition.id, other->owner, check_id);
-		/* A failure is logged. If the file stays, the next start of the agent displaces the instance again. */
+		/* If the saved registration cannot be deleted, the next start of the agent removes the instance again. */
 		(void)saved_service_delete(service->registry->parts.runtime_folder, other, &problem);
 		discard(other);
 	}
@@ -288,7 +288,7 @@ void registry_tick(struct registry *registry, uint64_t now_ms)
 		for (unsigned k = 0; k < service->n_checks; k++)
 			is_abandoned |= check_is_abandoned(service->checks[k], now_ms);
 		if (is_abandoned)
-			(void)registry_remove(service, &problem); /* A failure is logged, and the next call tries again. */
+			(void)registry_remove(service, &problem); /* If the removal fails, the next tick repeats it. */
 	}
 }
 

@@ -32,7 +32,7 @@ struct registry_parts {
 struct registry *registry_new(struct registry_parts parts, uint64_t now_ms);
 void registry_free(struct registry *registry); /* Stops the checks, but withdraws nothing. */
 
-/* Returns the host's entry. The services follow it through TAILQ_NEXT(service, entry). */
+/* Returns the first entry of the list, which holds the checks of the whole host. TAILQ_NEXT(service, entry) then yields the services. */
 struct local_service *registry_first(const struct registry *registry);
 struct local_service *registry_find(const struct registry *registry, const char *id); /* or NULL */
 

@@ -28,7 +28,7 @@ struct publication {
 	struct publisher *publisher;
 	char *record; /* This is NULL after a withdrawal, and while the status of the service is not known. */
 	size_t padded_size;
-	size_t stored_size;    /* the size of the value that the watch has last seen in the store */
+	size_t stored_size;    /* The stored record has this size. A full store accepts no larger one. */
 	unsigned n_overwrites; /* how often the store has had another value in quick succession, since the record was set */
 	uint64_t overwritten_ms;
 	bool is_withdrawn;
@@ -46,7 +46,7 @@ struct publisher {
 	TAILQ_HEAD(, publication) publications;
 	bool has_lease;
 	bool is_locked_out; /* The last claim of the lease has failed, so the next batch sends only the claim. */
-	bool has_changes;   /* Something has become due since the last batch began, so the next batch starts without a pause. */
+	bool has_changes;   /* A record has changed since the last batch began, so the next batch starts at once. */
 	bool is_leaving;
 	unsigned n_requests; /* the requests of the running batch that have no reply yet */
 	uint64_t retry_ms;

@@ -268,7 +268,7 @@ static int disconnect_resolved(struct ctl *ctl)
 	return code == CTL_OK ? stop_link(ctl) : code;
 }
 
-/* A failure with one resolver does not keep the other one connected. */
+/* systemd-resolved is disconnected even if disconnecting dnsmasq has failed. */
 static int turn_off(struct ctl *ctl)
 {
 	const int dnsmasq_code = disconnect_dnsmasq(ctl), resolved_code = disconnect_resolved(ctl);

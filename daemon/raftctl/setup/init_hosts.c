@@ -298,7 +298,8 @@ static int parse_hosts(const struct ctl *ctl, struct kv_member *member, struct h
 	return CTL_OK;
 }
 
-/* Makes the raft.conf for the host of a new member. That host cannot be asked where its name leads, so it is treated like this one. */
+/* Makes the raft.conf for the host of a new member. raftctl cannot see whether that host maps its own name to a loopback address. It
+ * assumes that the hosts are set up alike, and writes `listen` if this host does so. */
 static int make_member_config(const struct ctl *ctl, const struct kv_member *member, struct file_text *ret, const char **ret_listen)
 {
 	struct kv_membership membership;

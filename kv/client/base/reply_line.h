@@ -9,21 +9,21 @@ enum reply_line_kind {
 	REPLY_KEY, /* A KEY, LEASED or APP line is one item of a reply, so more lines follow it. */
 	REPLY_OK,
 	REPLY_MORE,
-	REPLY_COUNT, /* The number of the line is the count. */
+	REPLY_COUNT, /* `number` is the count. */
 	REPLY_MISMATCH,
-	REPLY_TTL, /* The number of the line is the remaining milliseconds or KV_LEASE_ENDLESS, and its key is that time as a word. */
+	REPLY_TTL, /* `number` is the remaining TTL in milliseconds or KV_LEASE_ENDLESS, and `key` is that TTL as it was sent. */
 	REPLY_VALUE,
-	REPLY_HELD, /* The revision and the value of the line are those of the lock's holder. */
+	REPLY_HELD, /* `revision` and `value` are those of the lock's holder. */
 	REPLY_NOT_FOUND,
 	REPLY_PONG,
-	REPLY_IDENTITY, /* The key of the line is the cluster, and its value is the application. */
-	REPLY_MEMBER,	/* A reply to `status` has this line for each member. Its number is the member's id, and its value is the role. */
-	REPLY_REPORTED, /* An OK without a revision ends the reply to `status`, `health` or `apps`. Its value may name a warning. */
-	REPLY_STUCK,	/* The value of the line explains why the bridge is stuck. */
+	REPLY_IDENTITY, /* `key` is the cluster, and `value` is the application. */
+	REPLY_MEMBER,	/* A reply to `status` has this line for each member. `number` is the member's id, and `value` is its role. */
+	REPLY_REPORTED, /* An OK without a revision ends the reply to `status`, `health` or `apps`. `value` may name a warning. */
+	REPLY_STUCK,	/* `value` explains why the bridge is stuck. */
 	REPLY_AT,
 	REPLY_PUT,
 	REPLY_DELETE,	  /* A watch reports a DELETE or an EXPIRE. */
-	REPLY_ERROR,	  /* The key of the line is the error's code, and its value is the text. */
+	REPLY_ERROR,	  /* `key` is the error's code, and `value` is its text. */
 	REPLY_UNREADABLE, /* The line is not in the line protocol, and none of its fields has a meaning. */
 	REPLY_CLOSED,	  /* A client makes up this line when its connection ends. The line has a code and a text like an error. */
 };

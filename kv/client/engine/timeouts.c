@@ -56,7 +56,7 @@ static const char *timeout_text(enum timeout timeout, bool writes)
 	return writes && timeout_texts[timeout].for_writes != NULL ? timeout_texts[timeout].for_writes : timeout_texts[timeout].text;
 }
 
-/* The texts are constants, so the address of a text identifies the error, whatever its wording is. */
+/* Each timeout has its own constant string. Comparing pointers therefore recognises a timeout without depending on its wording. */
 bool engine_is_timeout(const struct line_problem *error)
 {
 	for (enum timeout timeout = 0; timeout < TIMEOUTS; timeout++)

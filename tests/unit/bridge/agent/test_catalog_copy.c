@@ -84,7 +84,8 @@ static void a_host_that_holds_its_lease_without_an_instance_has_withdrawn_it(voi
 	copy_put_saved(copy, instance_decode(record_of(&canary), strlen(record_of(&canary))));
 	copy_apply_anchor(copy, hosts[1], 7);
 	copy_age(copy, 15000);
-	copy_apply_anchor(copy, hosts[1], 8); /* With a new lease, the host must first publish its instances again. */
+	/* A new lease restarts the 20 seconds, because the host needs time to publish its instances under that lease. */
+	copy_apply_anchor(copy, hosts[1], 8);
 	copy_age(copy, 20000);
 	assert_int_equal(count_healthy(copy, NULL), 1);
 	copy_age(copy, 1);
