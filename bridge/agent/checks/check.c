@@ -5,6 +5,10 @@
 #include <string.h>
 #include <syslog.h>
 
+/* Each published output wakes the blocking queries of all hosts, and the output of a failing check often has a number that keeps changing.
+ */
+#define REASON_INTERVAL_MS 60000u
+
 static void set_status(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms)
 {
 	if (check->status != CHECK_CRITICAL)
@@ -72,8 +76,22 @@ void check_report(struct local_check *check, enum check_status status, const cha
 	if (has_new_status || (has_new_reason && is_first_result))
 		service_log(status == CHECK_PASSING ? LOG_INFO : LOG_WARNING, "agent-check", "the check '%s' is %s: %s",
 			    check->definition.id, check_status_name(status), check->output);
-	if (has_new_status || has_new_reason || is_first_result)
+	if (has_new_status || is_first_result) {
+		check->has_unpublished_reason = false;
 		check->observer.status_changed(check->observer.arg);
+		return;
+	}
+	check->has_unpublished_reason |= has_new_reason;
+	check_publish_reason(check, now_ms);
+}
+
+void check_publish_reason(struct local_check *check, uint64_t now_ms)
+{
+	if (!check->has_unpublished_reason || now_ms < check->next_reason_ms)
+		return;
+	check->has_unpublished_reason = false;
+	check->next_reason_ms = now_ms + REASON_INTERVAL_MS;
+	check->observer.status_changed(check->observer.arg);
 }
 
 bool check_accepts_heartbeats(const struct local_check *check)
@@ -81,12 +99,28 @@ bool check_accepts_heartbeats(const struct local_check *check)
 	return check->runner->heartbeat != NULL;
 }
 
-void check_heartbeat(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms)
+static void start_ttl(struct local_check *check, uint64_t now_ms)
 {
 	raft_assert(check_accepts_heartbeats(check));
 	check->expires_ms = now_ms + check->definition.ttl_ms;
 	check->runner->heartbeat(check->run, now_ms);
+}
+
+void check_heartbeat(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms)
+{
+	start_ttl(check, now_ms);
 	check_report(check, status, output, now_ms);
+}
+
+void check_restart_ttl(struct local_check *check, uint64_t now_ms)
+{
+	if (!check_accepts_heartbeats(check))
+		return;
+	/* An expired TTL describes an earlier run of the service, so the check begins with its initial status, like a new one. */
+	bool had_expired = check->status == CHECK_CRITICAL && now_ms >= check->expires_ms;
+	start_ttl(check, now_ms);
+	if (had_expired)
+		check_report(check, check->definition.initial_status, "", now_ms);
 }
 
 void check_restart(struct local_check *check, uint64_t now_ms)
@@ -94,7 +128,13 @@ void check_restart(struct local_check *check, uint64_t now_ms)
 	if (check->runner->restart == NULL)
 		return;
 	set_status(check, CHECK_CRITICAL, CATALOG_NOT_CHECKED, now_ms);
+	check->next_reason_ms = now_ms;
 	check->runner->restart(check->run);
+}
+
+void check_postpone_removal(struct local_check *check, uint64_t now_ms)
+{
+	check->critical_since_ms = now_ms;
 }
 
 bool check_is_abandoned(const struct local_check *check, uint64_t now_ms)

@@ -48,6 +48,8 @@ struct local_check {
 	bool has_result;     /* This is false while the status is only assumed, because the check has not run yet. */
 	uint64_t expires_ms; /* A TTL check becomes critical at this time, unless a heartbeat arrives first. */
 	uint64_t critical_since_ms;
+	bool has_unpublished_reason; /* The output of a failing check has changed, but the observer has not been told yet. */
+	uint64_t next_reason_ms;     /* A changed output without a new status is not published before this time. */
 
 	/* check_start sets these fields. */
 	const struct check_runner *runner;
@@ -65,11 +67,16 @@ void check_start(struct local_check *check, const struct check_environment *envi
 void check_free(struct local_check *check);
 
 void check_report(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms);
+/* Tells the observer about an output that check_report has held back, if its time has come. */
+void check_publish_reason(struct local_check *check, uint64_t now_ms);
 /* Records a status that the service itself has sent, and starts the TTL again. The check must accept heartbeats. */
 void check_heartbeat(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms);
 bool check_accepts_heartbeats(const struct local_check *check);
+/* Restarts the TTL of a check that was registered again, and does nothing for other kinds. The status stays, unless the TTL had expired. */
+void check_restart_ttl(struct local_check *check, uint64_t now_ms);
 /* Discards a result that describes an earlier run of the service, and checks again. The observer is not called. */
 void check_restart(struct local_check *check, uint64_t now_ms);
+void check_postpone_removal(struct local_check *check, uint64_t now_ms); /* The time for check_is_abandoned begins again. */
 /* Returns true if the check has been critical for so long that its service is to be removed. */
 bool check_is_abandoned(const struct local_check *check, uint64_t now_ms);
 

@@ -281,8 +281,12 @@ static void end_long_wait(struct local_service *service, uint64_t now_ms)
 void registry_tick(struct registry *registry, uint64_t now_ms)
 {
 	struct error_message problem;
-	for (struct local_service *service = TAILQ_NEXT(registry_first(registry), entry), *next; service != NULL; service = next) {
+	for (struct local_service *service = registry_first(registry), *next; service != NULL; service = next) {
 		next = TAILQ_NEXT(service, entry);
+		for (unsigned k = 0; k < service->n_checks; k++)
+			check_publish_reason(service->checks[k], now_ms);
+		if (local_service_is_host(service))
+			continue;
 		end_long_wait(service, now_ms);
 		bool is_abandoned = false;
 		for (unsigned k = 0; k < service->n_checks; k++)
@@ -366,8 +370,8 @@ static int amend(const char *caller, const struct local_service *service, struct
 	return r < 0 ? r : install(service->registry, service->owner, "", &wanted, now_ms, problem);
 }
 
-int registry_register(struct registry *registry, const char *caller, const struct service_definition *definition, bool replace_checks,
-		      uint64_t now_ms, struct error_message *problem)
+static int install_registration(struct registry *registry, const char *caller, const struct service_definition *definition,
+				bool replace_checks, uint64_t now_ms, struct error_message *problem)
 {
 	const struct local_service *service = registry_find(registry, definition->id);
 	if (service == NULL)
@@ -381,6 +385,21 @@ int registry_register(struct registry *registry, const char *caller, const struc
 		return amend(caller, service, *definition, NULL, now_ms, problem);
 	int r = authorize(caller, service, CHANGES_DEFINITION, problem);
 	return r < 0 ? r : install(registry, service->owner, "", definition, now_ms, problem);
+}
+
+/* A service that registers again has usually just restarted, so the failures of its earlier run must not expire or remove it. */
+int registry_register(struct registry *registry, const char *caller, const struct service_definition *definition, bool replace_checks,
+		      uint64_t now_ms, struct error_message *problem)
+{
+	int r = install_registration(registry, caller, definition, replace_checks, now_ms, problem);
+	if (r < 0)
+		return r;
+	const struct local_service *service = registry_find(registry, definition->id);
+	for (unsigned k = 0; k < service->n_checks; k++)
+		check_postpone_removal(service->checks[k], now_ms);
+	for (unsigned k = 0; k < definition->n_checks; k++)
+		check_restart_ttl(find_check(registry, definition->checks[k].id), now_ms);
+	return 0;
 }
 
 int registry_deregister(struct registry *registry, const char *caller, const char *id, struct error_message *problem)
@@ -400,7 +419,13 @@ int registry_register_check(struct registry *registry, const char *caller, const
 		return unknown("service", definition->service_id, problem);
 	struct service_definition wanted = service->definition;
 	wanted.checks[wanted.n_checks++] = *definition;
-	return amend(caller, service, wanted, NULL, now_ms, problem);
+	int r = amend(caller, service, wanted, NULL, now_ms, problem);
+	if (r < 0)
+		return r;
+	struct local_check *check = find_check(registry, definition->id);
+	check_postpone_removal(check, now_ms);
+	check_restart_ttl(check, now_ms);
+	return 0;
 }
 
 int registry_deregister_check(struct registry *registry, const char *caller, const char *id, uint64_t now_ms, struct error_message *problem)

@@ -39,7 +39,8 @@ struct local_service *registry_find(const struct registry *registry, const char 
 /* Requests of the API. The definitions stay the caller's. */
 
 /* The service keeps the checks that its new definition omits, unless `replace_checks` is set. An application never blocks the operator: it
- * loses an instance whose ID or check ID the operator registers or defines, and neither its drain nor its checks pass on. */
+ * loses an instance whose ID or check ID the operator registers or defines, and neither its drain nor its checks pass on. Registering
+ * again restarts the time until the service's removal, and the TTLs of the checks in the definition. */
 int registry_register(struct registry *registry, const char *caller, const struct service_definition *definition, bool replace_checks,
 		      uint64_t now_ms, struct error_message *problem);
 int registry_deregister(struct registry *registry, const char *caller, const char *id, struct error_message *problem);
@@ -63,7 +64,7 @@ int registry_define(struct registry *registry, const char *file, const struct se
 int registry_remove(struct local_service *service, struct error_message *problem);
 /* Removes a service that its file no longer defines. The operator has made that change, so it also ends a drain of raftctl. */
 int registry_undefine(struct local_service *service, struct error_message *problem);
-/* Removes the services that have been critical for too long, and ends the wait for slow first results. */
+/* Removes the services that have been critical for too long, ends the wait for slow first results, and publishes outputs that are due. */
 void registry_tick(struct registry *registry, uint64_t now_ms);
 
 #endif

@@ -105,6 +105,22 @@ static void only_the_note_of_a_passing_heartbeat_is_not_published(void **state)
 	}
 }
 
+static void a_changing_note_is_published_once_a_minute(void **state)
+{
+	struct world *world = *state;
+	register_web(world, "{'ttl':'10m','status':'warning'}", START_MS);
+	assert_int_equal(send_heartbeat(world, CHECK_WARNING, "1 waiting", START_MS), 0);
+	assert_true(is_sent(world));
+	assert_int_equal(send_heartbeat(world, CHECK_WARNING, "2 waiting", START_MS + 1000), 0);
+	registry_tick(world->registry, START_MS + 59999);
+	assert_false(is_sent(world));
+	registry_tick(world->registry, START_MS + 60000);
+	assert_true(is_sent(world));
+	assert_string_equal(copy_instance(world->parts.copy, KEY)->checks[0].output, "2 waiting");
+	assert_int_equal(send_heartbeat(world, CHECK_CRITICAL, "3 waiting", START_MS + 60001), 0);
+	assert_true(is_sent(world));
+}
+
 static void a_ttl_counts_from_the_last_heartbeat_or_a_restart_of_the_agent(void **state)
 {
 	struct world *world = *state;
@@ -137,6 +153,48 @@ static void a_service_is_removed_after_it_was_critical_without_a_break(void **st
 	assert_int_equal(send_heartbeat(world, CHECK_CRITICAL, "second", START_MS + 600000), 0);
 	assert_true(survives_until(world, START_MS + 619999));
 	assert_false(survives_until(world, START_MS + 620000));
+}
+
+static void registering_again_restarts_the_ttl_and_the_time_until_removal(void **state)
+{
+	static const char *const second_definitions[] = {TTL_CHECK, "{'ttl':'10s','deregister_critical_service_after':'2m','notes':'new'}"};
+	struct world *world = *state;
+	for (uint64_t k = 0, start_ms = START_MS; k < 2; k++, start_ms += 1000000) {
+		register_web(world, TTL_CHECK, start_ms);
+		assert_int_equal(register_web(world, second_definitions[k], start_ms + 9000)[0]->expires_ms, start_ms + 19000);
+		assert_true(survives_until(world, start_ms + 128999));
+		assert_false(survives_until(world, start_ms + 129000));
+	}
+}
+
+static void registering_again_keeps_the_status_unless_the_ttl_has_expired(void **state)
+{
+	struct world *world = *state;
+	register_web(world, "{'ttl':'10s','status':'passing'}", START_MS);
+	assert_int_equal(send_heartbeat(world, CHECK_CRITICAL, "no disk", START_MS), 0);
+	register_web(world, "{'ttl':'10s','status':'passing'}", START_MS + 9000);
+	assert_int_equal(served_status(world), CHECK_CRITICAL);
+	register_web(world, "{'ttl':'10s','status':'passing'}", START_MS + 19000);
+	assert_int_equal(served_status(world), CHECK_PASSING);
+	register_web(world, "{'ttl':'10s','status':'critical'}", START_MS + 20000);
+	assert_int_equal(served_status(world), CHECK_PASSING);
+}
+
+/* A program that repeats the registration of a service must not hide that the heartbeats of another check have stopped. */
+static void a_ttl_restarts_only_if_the_registration_has_its_check(void **state)
+{
+	struct world *world = *state;
+	struct error_message problem;
+	struct service_definition with_check = web_with(TTL_CHECK), without_check = web_with("");
+	register_web(world, TTL_CHECK, START_MS);
+	assert_int_equal(registry_register(world->registry, "", &without_check, false, START_MS + 5000, &problem), 0);
+	assert_int_equal(registry_find(world->registry, "web")->checks[0]->expires_ms, START_MS + 10000);
+	assert_true(survives_until(world, START_MS + 124999));
+	assert_int_equal(registry_register_check(world->registry, "", &with_check.checks[0], START_MS + 124999, &problem), 0);
+	assert_int_equal(registry_find(world->registry, "web")->checks[0]->expires_ms, START_MS + 134999);
+	assert_true(survives_until(world, START_MS + 200000));
+	definition_release_service(&with_check);
+	definition_release_service(&without_check);
 }
 
 static void a_changed_check_keeps_its_status_only_for_the_same_target(void **state)
@@ -230,9 +288,13 @@ int main(void)
 		WORLD_TEST(a_slow_first_check_does_not_publish_an_assumed_failure),
 		WORLD_TEST(one_failed_check_settles_the_status),
 		WORLD_TEST(only_the_note_of_a_passing_heartbeat_is_not_published),
+		WORLD_TEST(a_changing_note_is_published_once_a_minute),
 		WORLD_TEST(a_ttl_counts_from_the_last_heartbeat_or_a_restart_of_the_agent),
 		WORLD_TEST(only_a_check_with_a_ttl_accepts_heartbeats),
 		WORLD_TEST(a_service_is_removed_after_it_was_critical_without_a_break),
+		WORLD_TEST(registering_again_restarts_the_ttl_and_the_time_until_removal),
+		WORLD_TEST(registering_again_keeps_the_status_unless_the_ttl_has_expired),
+		WORLD_TEST(a_ttl_restarts_only_if_the_registration_has_its_check),
 		WORLD_TEST(a_changed_check_keeps_its_status_only_for_the_same_target),
 		WORLD_TEST(a_unit_that_starts_again_is_healthy_only_after_a_new_probe),
 		WORLD_TEST(a_unit_keeps_its_status_while_systemd_cannot_be_asked),
