@@ -29,6 +29,11 @@ static bool has_same_target(const struct check_definition *a, const struct check
 	return a->kind == b->kind && strcmp(a->target, b->target) == 0;
 }
 
+static bool has_expired(const struct local_check *check, uint64_t now_ms)
+{
+	return check->status == CHECK_CRITICAL && now_ms >= check->expires_ms;
+}
+
 struct local_check *check_new(const struct check_definition *definition, const struct local_check *before, uint64_t now_ms)
 {
 	struct local_check *check = must_have(calloc(1, sizeof *check));
@@ -42,7 +47,7 @@ struct local_check *check_new(const struct check_definition *definition, const s
 		uint64_t last_heartbeat_ms = before->expires_ms - before->definition.ttl_ms;
 		set_status(check, before->status, before->output, now_ms);
 		check->critical_since_ms = before->critical_since_ms;
-		check->expires_ms = last_heartbeat_ms + definition->ttl_ms;
+		check->expires_ms = has_expired(before, now_ms) ? before->expires_ms : last_heartbeat_ms + definition->ttl_ms;
 	}
 	return check;
 }
@@ -117,7 +122,7 @@ void check_restart_ttl(struct local_check *check, uint64_t now_ms)
 	if (!check_accepts_heartbeats(check))
 		return;
 	/* An expired TTL describes an earlier run of the service, so the check begins with its initial status, like a new one. */
-	bool had_expired = check->status == CHECK_CRITICAL && now_ms >= check->expires_ms;
+	bool had_expired = has_expired(check, now_ms);
 	start_ttl(check, now_ms);
 	if (had_expired)
 		check_report(check, check->definition.initial_status, "", now_ms);
