@@ -61,6 +61,15 @@ bool check_parse_url(const char *text, struct check_endpoint *ret)
 
 /* The fields of each kind ------------------------------------------------------------------------------ */
 
+/* Every result changes the status at once, which is what a threshold of 1 means. Consul applies no threshold to a TTL. */
+static void reject_thresholds(struct field_reader *reader)
+{
+	static const char *const fields[] = {CHECK_THRESHOLD_FIELDS};
+	for (size_t k = 0; k < sizeof fields / sizeof *fields; k++)
+		fields_require(reader, fields_u16(reader, fields[k]) <= 1,
+			       "'%s' above 1 is not supported, because each result sets the status", fields[k]);
+}
+
 /* As with systemctl, a name without a type means a service. */
 static void read_unit(struct field_reader *reader, struct check_definition *check)
 {
@@ -75,6 +84,7 @@ static void read_unit(struct field_reader *reader, struct check_definition *chec
 	check->target = fields_text(reader, "unit");
 	fields_require(reader, text_consists_of(check->target, TEXT_ALPHANUMERIC ":-_.\\@", UNIT_SIZE_MAX),
 		       "'%.64s' is not the name of a systemd unit", check->target);
+	reject_thresholds(reader);
 }
 
 static void read_schedule(struct field_reader *reader, struct check_definition *check)
@@ -83,6 +93,7 @@ static void read_schedule(struct field_reader *reader, struct check_definition *
 	fields_require(reader, interval_ms > 0, "a check with '%s' needs an 'interval', such as \"10s\"", check_kind_name(check->kind));
 	check->interval_ms = max_u64(interval_ms, INTERVAL_MIN_MS);
 	check->timeout_ms = timeout_ms > 0 ? timeout_ms : TIMEOUT_DEFAULT_MS;
+	reject_thresholds(reader);
 }
 
 static void read_tcp(struct field_reader *reader, struct check_definition *check)
@@ -90,6 +101,7 @@ static void read_tcp(struct field_reader *reader, struct check_definition *check
 	struct check_endpoint endpoint;
 	check->target = fields_text(reader, "tcp");
 	fields_require(reader, check_parse_host_and_port(check->target, &endpoint), "'tcp' must look like localhost:8080");
+	fields_require(reader, !fields_has(reader, "tcp_use_tls"), "'tcp_use_tls' is not supported; without it, the check only connects");
 	read_schedule(reader, check);
 }
 
@@ -112,6 +124,7 @@ static void read_http(struct field_reader *reader, struct check_definition *chec
 	fields_require(reader, strncasecmp(check->target, "https:", strlen("https:")) != 0,
 		       "'http' does not support https; use a plain port or a 'tcp' check");
 	fields_require(reader, check_parse_url(check->target, &endpoint), "'http' must look like http://localhost:8080/health");
+	fields_require(reader, !fields_has(reader, "body"), "'body' is not supported; an 'http' check sends only a method and headers");
 	read_schedule(reader, check);
 	check->method = fields_has(reader, "method") ? fields_text(reader, "method") : "GET";
 	fields_require(reader, text_consists_of(check->method, TEXT_ALPHANUMERIC, METHOD_SIZE_MAX),
@@ -146,26 +159,9 @@ const char *check_kind_name(enum check_kind kind)
 }
 
 /* Clients send "0s" for the durations that they do not use, so a duration of zero counts as absent. */
-static bool is_given(struct field_reader *reader, const char *field)
+static bool is_selected(struct field_reader *reader, enum check_kind kind)
 {
-	bool is_duration = strcmp(field, "interval") == 0 || strcmp(field, "timeout") == 0 || strcmp(field, "ttl") == 0;
-	return is_duration ? fields_duration_ms(reader, field) > 0 : fields_has(reader, field);
-}
-
-static bool applies_to(enum check_kind kind, const char *field)
-{
-	for (const char *const *own = kinds[kind].fields; *own != NULL; own++)
-		if (strcmp(*own, field) == 0)
-			return true;
-	return false;
-}
-
-static void reject_fields_of_other_kinds(struct field_reader *reader, enum check_kind kind)
-{
-	for (size_t k = 0; k < N_KINDS; k++)
-		for (const char *const *field = kinds[k].fields; *field != NULL; field++)
-			fields_require(reader, applies_to(kind, *field) || !is_given(reader, *field),
-				       "the field '%s' does not apply to a check with '%s'", *field, check_kind_name(kind));
+	return kind == CHECK_TTL ? fields_duration_ms(reader, "ttl") > 0 : fields_has(reader, check_kind_name(kind));
 }
 
 static void reject_number_of_kinds(struct field_reader *reader)
@@ -183,7 +179,7 @@ void check_read_kind(struct field_reader *reader, struct check_definition *check
 {
 	unsigned n_selected = 0;
 	for (enum check_kind kind = 0; kind < N_KINDS; kind++) {
-		if (is_given(reader, check_kind_name(kind))) {
+		if (is_selected(reader, kind)) {
 			check->kind = kind;
 			n_selected++;
 		}
@@ -192,6 +188,5 @@ void check_read_kind(struct field_reader *reader, struct check_definition *check
 		reject_number_of_kinds(reader);
 		return;
 	}
-	reject_fields_of_other_kinds(reader, check->kind);
 	kinds[check->kind].read(reader, check);
 }

@@ -4,6 +4,8 @@
 
 #include "kv/catalog/fields.h"
 
+#define CHECK_THRESHOLD_FIELDS "success_before_passing", "failures_before_warning", "failures_before_critical"
+
 /* Finds the one kind that the fields select, and reads that kind's fields into *check. */
 void check_read_kind(struct field_reader *reader, struct check_definition *check);
 

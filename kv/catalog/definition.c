@@ -10,6 +10,11 @@
 
 #define CHECK_SIZE_MAX 4096u
 #define DEREGISTER_MIN_MS 60000u
+/* Services and checks both have these fields, which read_access_fields handles. */
+#define ACCESS_FIELDS "namespace", "partition", "token"
+/* These fields of Consul's checks have no effect, because they adjust TLS, redirects, scripts or long outputs, which no check here has. */
+#define IGNORED_CHECK_FIELDS                                                                                                               \
+	"tls_skip_verify", "tls_server_name", "grpc_use_tls", "h2ping_use_tls", "disable_redirects", "shell", "output_max_size"
 
 const char *check_status_name(enum check_status status)
 {
@@ -28,6 +33,20 @@ bool check_parse_status(const char *text, enum check_status *ret)
 	return false;
 }
 
+static void require_default(struct field_reader *reader, const char *field, const char *default_value)
+{
+	fields_require(reader, !fields_has(reader, field) || strcmp(fields_text(reader, field), default_value) == 0,
+		       "a '%s' other than \"%s\" is not supported", field, default_value);
+}
+
+/* A definition from Consul may have an ACL token. It has no effect here, and is dropped so that the agent never saves the secret. */
+static void read_access_fields(struct field_reader *reader)
+{
+	require_default(reader, "namespace", "default");
+	require_default(reader, "partition", "default");
+	json_object_del(reader->json, "token");
+}
+
 /* Checks ----------------------------------------------------------------------------------------------- */
 
 static struct field_reader open_check(json_t *json, struct error_message *problem)
@@ -36,8 +55,19 @@ static struct field_reader open_check(json_t *json, struct error_message *proble
 #define CHECK_KIND(constant, read, runner, ...) __VA_ARGS__,
 #include "kv/catalog/check_kinds.def"
 #undef CHECK_KIND
-		"id", "check_id", "name", "notes", "service_id", "status", "deregister_critical_service_after", NULL};
+		"id",
+		"check_id",
+		"name",
+		"notes",
+		"service_id",
+		"status",
+		"deregister_critical_service_after",
+		CHECK_THRESHOLD_FIELDS,
+		IGNORED_CHECK_FIELDS,
+		ACCESS_FIELDS,
+		NULL};
 	struct field_reader reader = fields_open(json, "a check", known, problem);
+	read_access_fields(&reader);
 	fields_default(&reader, "id", fields_text(&reader, "check_id"));
 	return reader;
 }
@@ -173,9 +203,7 @@ static void read_tagged_addresses(struct field_reader *reader, struct service_de
 		if (reader->error < 0)
 			break;
 		struct field_reader entry = fields_open(value, "a tagged address", known, reader->problem);
-		const char *address = fields_text(&entry, "address");
-		fields_require(&entry, address[0] != '\0' && text_is_optional_address(address),
-			       "the tagged address '%.64s' needs an 'address' that is an IP address or host name, without a port", name);
+		(void)fields_text(&entry, "address"); /* DNS never uses this address, so it may be any text, such as a URL. */
 		(void)fields_u16(&entry, "port");
 		reader->error = entry.error;
 		json_object_set_new(service->tagged_addresses, name, entry.json);
@@ -183,13 +211,26 @@ static void read_tagged_addresses(struct field_reader *reader, struct service_de
 	json_object_set_new(reader->json, "tagged_addresses", service->tagged_addresses);
 }
 
+/* Clients send {"Native": false} for a service outside the mesh. Even an empty SidecarService asks for a proxy. */
+static void reject_service_mesh(struct field_reader *reader)
+{
+	const char *name;
+	json_t *connect = fields_get(reader, "connect", JSON_OBJECT), *value;
+	require_default(reader, "kind", "typical");
+	json_object_foreach (connect, name, value)
+		fields_require(reader, json_is_null(value) || json_is_false(value),
+			       "'%.64s' in 'connect' is not supported, because there is no service mesh", name);
+}
+
 int definition_parse_service(json_t *json, struct service_definition *ret, struct error_message *problem)
 {
 	static const char *const known[] = {
-		"id",	 "name",   "address", "port", "tags", "meta", "weights", "enable_tag_override", "tagged_addresses",
-		"check", "checks", NULL};
+		"id",	 "name",   "address", "port",	 "tags",     "meta",	    "weights", "enable_tag_override", "tagged_addresses",
+		"check", "checks", "kind",    "connect", "locality", ACCESS_FIELDS, NULL};
 	struct field_reader reader = fields_open(json, "a service", known, problem);
 	struct service_definition service = {.json = reader.json, .passing_weight = 1, .warning_weight = 1};
+	read_access_fields(&reader);
+	reject_service_mesh(&reader);
 	service.name = fields_text(&reader, "name");
 	fields_require(&reader, definition_is_name(service.name),
 		       "a service needs a 'name' of 1 to %u letters, digits and dashes, not '%.80s'", DEFINITION_NAME_SIZE_MAX,

@@ -1,6 +1,7 @@
 /*
  * Parses definitions of services and checks, for files, HTTP registrations and raftctl. The format is Consul's JSON, with one more kind
- * of check, `unit`. Names of fields ignore case and underscores. An empty field counts as absent, and any other unknown one is rejected.
+ * of check, `unit`. Names of fields ignore case and underscores. An empty field counts as absent. Consul's fields that have
+ * no effect here are accepted, and all other unknown ones are rejected.
  *
  * Functions that return an int return 0, or a negative errno with a sentence in *problem.
  */

@@ -47,7 +47,8 @@ struct field_reader fields_open(json_t *json, const char *what, const char *cons
 		const char *const *name = known;
 		while (*name != NULL && !is_same_name(*name, key))
 			name++;
-		fields_require(&reader, *name != NULL, "the field '%.64s' of %s is not supported; see raft-agent(8)", key, what);
+		fields_require(&reader, *name != NULL,
+			       "the field '%.64s' of %s is not supported; see \"Options and fields\" in raft-http(8)", key, what);
 		if (*name == NULL)
 			break;
 		fields_require(&reader, !fields_has(&reader, *name), "%s has the field '%s' twice", what, *name);

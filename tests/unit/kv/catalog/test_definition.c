@@ -50,6 +50,26 @@ static void all_spellings_and_defaults_apply(void **state)
 	definition_release_service(&service);
 }
 
+static void fields_without_an_effect_are_accepted(void **state)
+{
+	static const char *const cases[] = {
+		"'check':{'ttl':'1s','Timeout':'1s','Interval':'1s','TLSSkipVerify':true,'FailuresBeforeCritical':3}",
+		"'check':{'tcp':':80','interval':'1s','Method':'GET','Header':{'A':['b']},'Body':'a','SuccessBeforePassing':1}",
+		"'check':{'http':'http://:80','interval':'1s','TCPUseTLS':true,'TTL':'0s'}",
+		"'check':{'unit':'a','Token':'secret'},'Token':'secret','Namespace':'default','Connect':{'Native':false}",
+	};
+	(void)state;
+	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
+		struct service_definition service = {0};
+		if (parse(cases[k], &service) != 0)
+			fail_msg("%s gave: %s", cases[k], problem.text);
+		assert_int_equal(service.n_checks, 1);
+		assert_null(json_object_get(service.json, "token"));
+		assert_null(json_object_get(service.checks[0].json, "token"));
+		definition_release_service(&service);
+	}
+}
+
 static void a_rejection_names_its_cause(void **state)
 {
 	static const char *const cases[][2] = {
@@ -62,8 +82,6 @@ static void a_rejection_names_its_cause(void **state)
 		{"'meta':{'version':2}", "'version'"},
 		{"'weights':{'critical':2}", "'critical'"},
 		{"'tagged_addresses':{'wan':'10.0.0.1'}", "a tagged address must be"},
-		{"'tagged_addresses':{'wan':{'port':80}}", "'wan' needs an 'address'"},
-		{"'tagged_addresses':{'wan':{'address':'10.0.0.1:80'}}", "'wan' needs an 'address'"},
 		{"'tagged_addresses':{'wan':{'address':'a','port':65536}}", "'port'"},
 		{"'tagged_addresses':{'wan':{'address':'a','zone':'b'}}", "'zone'"},
 		{"'tagged_addresses':{'a':1,'b':1,'c':1,'d':1,'e':1,'f':1,'g':1,'h':1,'i':1}", "at most 8"},
@@ -84,12 +102,15 @@ static void a_rejection_names_its_cause(void **state)
 		{"'check':{'ttl':'1s','unit':'a'}", "exactly one"},
 		{"'check':{'ttl':'1s','status':'up'}", "'status'"},
 		{"'check':{'unit':'a b'}", "systemd unit"},
-		{"'check':{'tcp':':80','interval':'1s','header':{'A':['b']}}", "'header' does not apply"},
-		{"'check':{'tcp':':80','interval':'1s','method':'GET'}", "'method' does not apply"},
-		{"'check':{'ttl':'1s','tls_skip_verify':true}", "'tls_skip_verify' does not apply"},
-		{"'check':{'unit':'a','disable_redirects':true}", "'disable_redirects' does not apply"},
-		{"'check':{'unit':'a','interval':'1s'}", "'interval' does not apply"},
-		{"'check':{'ttl':'1s','timeout':'1s'}", "'timeout' does not apply"},
+		{"'check':{'tcp':':80','interval':'1s','TCPUseTLS':true}", "'tcp_use_tls'"},
+		{"'check':{'http':'http://:80','interval':'1s','Body':'a'}", "'body'"},
+		{"'check':{'http':'http://:80','interval':'1s','FailuresBeforeCritical':2}", "'failures_before_critical'"},
+		{"'check':{'unit':'a','SuccessBeforePassing':2}", "'success_before_passing'"},
+		{"'check':{'ttl':'1s','Namespace':'team'}", "'namespace'"},
+		{"'Partition':'team'", "'partition'"},
+		{"'Kind':'connect-proxy'", "'kind'"},
+		{"'Connect':{'Native':true}", "'Native'"},
+		{"'tagged_addresses':{'wan':{'address':1}}", "'address' must be a string"},
 		{"'check':{'tcp':':80'}", "'interval'"},
 		{"'check':{'tcp':'localhost'}", "must look like"},
 		{"'check':{'tcp':'[::1:80'}", "must look like"},
@@ -142,9 +163,8 @@ static void endpoints_have_a_host_a_port_and_a_path(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(endpoints_have_a_host_a_port_and_a_path),
-		cmocka_unit_test(all_spellings_and_defaults_apply),
-		cmocka_unit_test(a_rejection_names_its_cause),
+		cmocka_unit_test(endpoints_have_a_host_a_port_and_a_path), cmocka_unit_test(all_spellings_and_defaults_apply),
+		cmocka_unit_test(fields_without_an_effect_are_accepted),   cmocka_unit_test(a_rejection_names_its_cause),
 		cmocka_unit_test(a_copied_text_fits_when_escaped),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
