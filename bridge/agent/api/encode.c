@@ -80,9 +80,8 @@ void encode_node(struct json *json, const char *key, const char *datacenter, con
 	json_end_object(json);
 }
 
-void encode_service(struct json *json, const char *key, const struct instance *instance)
+static void encode_service_fields(struct json *json, const struct instance *instance)
 {
-	json_begin_object(json, key);
 	encode_text(json, "ID", instance->id);
 	encode_text(json, "Service", instance->name);
 	encode_tags(json, "Tags", instance);
@@ -92,6 +91,20 @@ void encode_service(struct json *json, const char *key, const struct instance *i
 	encode_meta(json, "Meta", instance);
 	encode_weights(json, "Weights", instance);
 	json_bool(json, "EnableTagOverride", instance->enable_tag_override);
+}
+
+void encode_service(struct json *json, const char *key, const struct instance *instance)
+{
+	json_begin_object(json, key);
+	encode_service_fields(json, instance);
+	json_end_object(json);
+}
+
+void encode_local_service(struct json *json, const char *key, const char *datacenter, const struct instance *instance)
+{
+	json_begin_object(json, key);
+	encode_service_fields(json, instance);
+	encode_text(json, "Datacenter", datacenter);
 	json_end_object(json);
 }
 

@@ -1,10 +1,14 @@
 #include "bridge/agent/api/host.h"
 
 #include "bridge/agent/api/encode.h"
+#include "bridge/agent/api/name_hash.h"
 #include "bridge/agent/local/allow_list.h"
+#include "common/base/hash.h"
+#include "common/service/service.h"
 #include "kv/catalog/fields.h"
 
 #include <errno.h>
+#include <syslog.h>
 
 #define SAVE_POLL_US 10000
 
@@ -33,7 +37,7 @@ void host_list_services(struct api_call *call)
 	json_begin_object(&json, NULL);
 	for (size_t k = 0; k < all.count; k++)
 		if (all.items[k]->is_local)
-			encode_service(&json, all.items[k]->id, all.items[k]);
+			encode_local_service(&json, all.items[k]->id, call->agent->host->datacenter, all.items[k]);
 	json_end_object(&json);
 	api_reply(call);
 }
@@ -46,7 +50,7 @@ void host_get_service(struct api_call *call)
 		return;
 	}
 	struct json json = json_to_buffer(api_output(call));
-	encode_service(&json, NULL, instance_of(call, service));
+	encode_local_service(&json, NULL, call->agent->host->datacenter, instance_of(call, service));
 	api_reply(call);
 }
 
@@ -102,14 +106,38 @@ static void reply_outcome(struct api_call *call, int r, const struct error_messa
 		api_reject(call, r == -EINVAL || r == -EDQUOT ? 400 : 500, "%s", problem->text);
 }
 
-static void serve_body(struct api_call *call, int (*apply)(const struct api_call *call, json_t *json, struct error_message *problem))
+static int load_body(const struct api_call *call, json_t **ret_json, struct error_message *problem)
 {
 	struct evbuffer *body = evhttp_request_get_input_buffer(call->request);
+	return definition_load((const char *)evbuffer_pullup(body, -1), evbuffer_get_length(body), ret_json, problem);
+}
+
+/* Some clients discard the reply to a registration, so that only the journal can tell the operator why a service is missing. */
+static void log_rejected_registration(const char *kind, json_t *json, const struct error_message *problem)
+{
+	const char *key, *name = "";
+	json_t *value;
+	char cause[LINE_U64_SIZE_MAX + 1] = "";
+	json_object_foreach (json, key, value)
+		if (strcasecmp(key, "name") == 0 && json_is_string(value))
+			name = json_string_value(value);
+	char printable_name[DEFINITION_NAME_SIZE_MAX + 1];
+	copy_printable(printable_name, sizeof printable_name, name);
+	(void)line_write_u64((uint8_t *)cause, hash_seeded(problem->text, strlen(problem->text), hash_name(printable_name)));
+	service_log_about(LOG_WARNING, "agent-service", cause, "rejected the registration of the %s '%s': %s", kind, printable_name,
+			  problem->text);
+}
+
+static void serve_registration(struct api_call *call, const char *kind,
+			       int (*apply)(const struct api_call *call, json_t *json, struct error_message *problem))
+{
 	struct error_message problem;
 	json_t *json = NULL;
-	int r = definition_load((const char *)evbuffer_pullup(body, -1), evbuffer_get_length(body), &json, &problem);
+	int r = load_body(call, &json, &problem);
 	if (r == 0)
 		r = apply(call, json, &problem);
+	if (r < 0)
+		log_rejected_registration(kind, json, &problem);
 	json_decref(json);
 	reply_outcome(call, r, &problem);
 }
@@ -131,7 +159,7 @@ static int register_service(const struct api_call *call, json_t *json, struct er
 
 void host_register_service(struct api_call *call)
 {
-	serve_body(call, register_service);
+	serve_registration(call, "service", register_service);
 }
 
 void host_deregister_service(struct api_call *call)
@@ -154,7 +182,7 @@ static int register_check(const struct api_call *call, json_t *json, struct erro
 
 void host_register_check(struct api_call *call)
 {
-	serve_body(call, register_check);
+	serve_registration(call, "check", register_check);
 }
 
 void host_deregister_check(struct api_call *call)
@@ -184,7 +212,13 @@ static int update_check(const struct api_call *call, json_t *json, struct error_
 
 void host_update_check(struct api_call *call)
 {
-	serve_body(call, update_check);
+	struct error_message problem;
+	json_t *json = NULL;
+	int r = load_body(call, &json, &problem);
+	if (r == 0)
+		r = update_check(call, json, &problem);
+	json_decref(json);
+	reply_outcome(call, r, &problem);
 }
 
 static void set_check_status(struct api_call *call, enum check_status status)

@@ -1,7 +1,7 @@
 /*
  * A result keeps its index for as long as its text is the same, so no view needs a rule for the changes that concern it. A new index is
- * the time in microseconds, and so also grows across restarts. A call waits only if it has exactly the current index. Forgetting a query,
- * or setting the clock back, therefore costs a client one early reply, and never a missed change.
+ * taken from the real-time clock, and so also grows across restarts. A call waits only if it has exactly the current index. Forgetting a
+ * query, or setting the clock back, therefore costs a client one early reply, and never a missed change.
  */
 #include "bridge/agent/api/queries.h"
 
@@ -9,6 +9,8 @@
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
 
+/* With this unit an index has 14 digits until the year 2286. Clients in Lua write a longer number with an exponent. */
+#define INDEX_UNIT_US 100u
 #define BUCKETS 1024u
 #define IDLE_QUERIES_MAX 8192u
 /* A view of all services is expensive, and every change may concern it. So it is evaluated only once for all changes within this time. */
@@ -28,7 +30,7 @@ struct catalog_query {
 	LIST_HEAD(, catalog_waiter) waiters;
 	struct event *refresh; /* This event exists only while clients wait. A query without it is in the idle list. */
 	struct catalog_queries *queries;
-	api_view view;
+	struct api_view view;
 	uint64_t service_hash, request_hash, result_hash, index;
 };
 
@@ -61,7 +63,8 @@ static void leave_idle(struct catalog_query *query)
 	query->queries->n_idle--;
 }
 
-static struct catalog_query *get_query(struct catalog_queries *queries, const struct api_call *call, api_view view, const char *service)
+static struct catalog_query *get_query(struct catalog_queries *queries, const struct api_call *call, struct api_view view,
+				       const char *service)
 {
 	const struct catalog_query wanted = {
 		.queries = queries, .view = view, .service_hash = hash_name(service), .request_hash = hash_request(call)};
@@ -118,12 +121,13 @@ static struct evbuffer *evaluate(struct catalog_query *query, const struct api_c
 {
 	struct evbuffer *result = must_have(evbuffer_new());
 	struct json json = json_to_buffer(result);
-	query->view(&json, call);
+	query->view.write(&json, call);
 	const uint8_t *text = must_have(evbuffer_pullup(result, -1));
-	uint64_t hash = hash_bytes(text, evbuffer_get_length(result));
+	uint64_t details = query->view.hash_details != NULL ? query->view.hash_details(call) : 0;
+	uint64_t hash = hash_seeded(text, evbuffer_get_length(result), details);
 	if (query->index == 0 || hash != query->result_hash) {
 		query->result_hash = hash;
-		query->index = max_u64(query->queries->last_index + 1, now.real_us);
+		query->index = max_u64(query->queries->last_index + 1, now.real_us / INDEX_UNIT_US);
 		query->queries->last_index = query->index;
 		while (!LIST_EMPTY(&query->waiters))
 			send_result(end_wait(LIST_FIRST(&query->waiters)), query, result, now);
@@ -166,7 +170,7 @@ static void begin_wait(struct api_call *call, struct catalog_query *query)
 	timer_set(waiter->end, call->wait_ms);
 }
 
-void queries_serve(struct catalog_queries *queries, struct api_call *call, api_view view, const char *service)
+void queries_serve(struct catalog_queries *queries, struct api_call *call, struct api_view view, const char *service)
 {
 	if (!copy_is_known(call->agent->copy)) {
 		api_reject(call, 503, "raft-agent has not been able to read the catalog yet; run 'raftctl health'");

@@ -2,6 +2,7 @@
 
 #include "bridge/agent/api/encode.h"
 #include "common/base/assert.h"
+#include "common/base/hash.h"
 
 /* Clients expect this check on every node. It always passes, because a dead host leaves the catalog. */
 static const struct instance_check host_check = {
@@ -91,6 +92,25 @@ void view_services(struct json *json, const struct api_call *call)
 		json_decref(tags);
 	}
 	json_end_object(json);
+}
+
+static uint64_t hash_text(const char *text, uint64_t seed)
+{
+	return hash_seeded(text, strlen(text), seed);
+}
+
+uint64_t view_hash_instances(const struct api_call *call)
+{
+	struct instance_list all = copy_instances(call->agent->copy);
+	uint64_t hash = 0;
+	for (size_t k = 0; k < all.count; k++) {
+		const struct instance *instance = all.items[k];
+		hash = hash_text(instance->key, hash + instance->port);
+		hash = hash_text(instance->address[0] != '\0' ? instance->address : instance->node_address, hash);
+		for (unsigned j = 0; j < instance->n_meta; j++)
+			hash = hash_text(instance->meta[j].value, hash_text(instance->meta[j].name, hash));
+	}
+	return hash;
 }
 
 void view_service(struct json *json, const struct api_call *call)

@@ -1,4 +1,4 @@
-/* The results of catalog and health reads. Each is an api_view, and routes.c has its path. */
+/* The results of catalog and health reads. Each belongs to a struct api_view, and routes.c has its path. */
 #ifndef RAFT_KV_BRIDGE_AGENT_API_VIEWS_H
 #define RAFT_KV_BRIDGE_AGENT_API_VIEWS_H
 
@@ -8,6 +8,8 @@ void view_datacenters(struct json *json, const struct api_call *call);
 void view_nodes(struct json *json, const struct api_call *call);
 void view_node(struct json *json, const struct api_call *call);
 void view_services(struct json *json, const struct api_call *call);
+/* Hashes which instances exist and where they listen. Spring Boot Admin reads them again only when the index of view_services moves. */
+uint64_t view_hash_instances(const struct api_call *call);
 void view_service(struct json *json, const struct api_call *call);
 void view_service_health(struct json *json, const struct api_call *call);
 void view_service_checks(struct json *json, const struct api_call *call);
