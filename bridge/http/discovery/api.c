@@ -3,6 +3,7 @@
 #include "common/base/assert.h"
 #include "common/base/duration.h"
 #include "common/base/minmax.h"
+#include "common/service/service.h"
 
 #include <errno.h>
 #include <event2/bufferevent.h>
@@ -10,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/queue.h>
 #include <sys/un.h>
+#include <syslog.h>
 #include <unistd.h>
 
 #define BODY_SIZE_MAX 65536u
@@ -202,10 +204,37 @@ static bool is_discovery_path(struct line_word path)
 	return false;
 }
 
+/* Spring Cloud Consul and python-consul read these lists without their token, and fail unless the status is 200. */
+static enum http_audience audience(struct line_word path)
+{
+	bool is_service_list = line_word_is(&path, "/v1/catalog/services") || line_word_is(&path, "/v1/agent/services");
+	return is_service_list ? AUDIENCE_ANONYMOUS : AUDIENCE_CLIENTS;
+}
+
+/* Replies as Consul does if its ACLs deny everything. The Go library fails without the index and the last contact. */
+static void reply_empty_list(struct http_call *call)
+{
+	const char *path = (const char *)call->target.path.data;
+	service_log_about(LOG_NOTICE, "http-rejected", path,
+			  "a client without a token has read %s, and got an empty list. Spring's health check and python-consul do that "
+			  "even if they have a token; give any other client the token",
+			  path);
+	http_add_header(call, "X-Consul-Index", "1");
+	http_add_header(call, "X-Consul-LastContact", "0");
+	http_add_header(call, "X-Consul-KnownLeader", "true");
+	http_add_header(call, "X-Consul-Results-Filtered-By-ACLs", "true");
+	evbuffer_add_printf(http_output(call), "{}");
+	http_reply_json(call);
+}
+
 static bool serve(struct http_call *call)
 {
 	if (!is_discovery_path(call->target.path))
 		return false;
+	if (call->is_anonymous) {
+		reply_empty_list(call);
+		return true;
+	}
 	call->waited = target_has(&call->target, "index");
 	if (call->method != EVHTTP_REQ_GET && call->method != EVHTTP_REQ_PUT) {
 		http_add_header(call, "Allow", "GET, PUT");
@@ -220,7 +249,7 @@ static bool serve(struct http_call *call)
 	return true;
 }
 
-const struct http_api discovery_api = {.serve = serve};
+const struct http_api discovery_api = {.serve = serve, .audience = audience};
 
 void discovery_init(struct event_base *base, const char *agent_path, unsigned waits_max)
 {

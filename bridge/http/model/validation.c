@@ -3,7 +3,7 @@
 struct http_problem check_namespace(struct line_word name)
 {
 	if (name.size > 0 && !line_word_is(&name, "default"))
-		return bad_request("namespaces and partitions are not supported; use a key prefix");
+		return bad_request("namespaces and partitions are not supported; omit ns, Namespace and Partition, and use a key prefix");
 	return NO_PROBLEM;
 }
 

@@ -19,11 +19,15 @@ static bool is_own_host(const char *header)
 	return strcasecmp(host, "localhost") == 0 || inet_pton(is_ipv6 ? AF_INET6 : AF_INET, host, &address) == 1;
 }
 
-static struct http_problem check_token(struct line_word header, struct line_word authorization, struct line_word option)
+static struct line_word choose_token(struct line_word header, struct line_word authorization, struct line_word option)
 {
 	size_t scheme_size = strlen("Bearer ");
 	bool is_bearer = authorization.size >= scheme_size && strncasecmp((const char *)authorization.data, "Bearer ", scheme_size) == 0;
-	struct line_word given = header.data != NULL ? header : is_bearer ? word_after(authorization, scheme_size) : option;
+	return header.data != NULL ? header : is_bearer ? word_after(authorization, scheme_size) : option;
+}
+
+static struct http_problem check_token(struct line_word given)
+{
 	if (!tokens_exist() || tokens_contain(given))
 		return NO_PROBLEM;
 	return (struct http_problem){403, given.size == 0 ? "Permission denied: send the token in the header X-Consul-Token"
@@ -37,7 +41,8 @@ struct http_problem admission_check_early(const struct request_preview *preview)
 	struct line_word header = preview_header(preview, "X-Consul-Token");
 	if (header.data == NULL && tokens_exist())
 		(void)target_decode(&arena, (const char *)arena_copy(&arena, preview_target(preview)).data, &target);
-	struct http_problem problem = check_token(header, preview_header(preview, "Authorization"), target_option(&target, "token"));
+	struct http_problem problem =
+		check_token(choose_token(header, preview_header(preview, "Authorization"), target_option(&target, "token")));
 	arena_release(&arena);
 	return problem;
 }
@@ -46,6 +51,11 @@ static struct line_word find_header(const struct http_call *call, const char *na
 {
 	const char *value = evhttp_find_header(evhttp_request_get_input_headers(call->request), name);
 	return value != NULL ? word_of(value) : (struct line_word){0};
+}
+
+static struct line_word find_token(const struct http_call *call)
+{
+	return choose_token(find_header(call, "X-Consul-Token"), find_header(call, "Authorization"), target_option(&call->target, "token"));
 }
 
 /* A page cannot forge either header. Sec-Fetch-Site decides if the browser sends it, because it stays right behind a proxy. */
@@ -66,7 +76,7 @@ static struct http_problem check_browser(struct http_call *call, const char *hos
 		return (struct http_problem){403, "Permission denied: browsers need a token, but this gateway has none; use --token-file"};
 	if (target_has(&call->target, "token"))
 		return (struct http_problem){403, "Permission denied: a browser must send the token in a header, and not in the URL"};
-	return check_token(find_header(call, "X-Consul-Token"), find_header(call, "Authorization"), (struct line_word){0});
+	return check_token(find_token(call));
 }
 
 struct http_problem admission_check(struct http_call *call, bool is_tcp)
@@ -93,5 +103,9 @@ struct http_problem admission_check(struct http_call *call, bool is_tcp)
 	/* The token would give a monitoring system access to all keys. */
 	if (audience == AUDIENCE_MONITORING)
 		return NO_PROBLEM;
-	return check_token(find_header(call, "X-Consul-Token"), find_header(call, "Authorization"), target_option(&call->target, "token"));
+	struct line_word token = find_token(call);
+	/* A watcher without a token must get an error, because it would otherwise wait for ever on an empty list. */
+	bool is_plain_read = call->method == EVHTTP_REQ_GET && !target_has(&call->target, "index");
+	call->is_anonymous = audience == AUDIENCE_ANONYMOUS && is_plain_read && tokens_exist() && token.size == 0;
+	return call->is_anonymous ? NO_PROBLEM : check_token(token);
 }

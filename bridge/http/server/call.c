@@ -3,6 +3,7 @@
 #include "bridge/http/server/counters.h"
 #include "common/base/assert.h"
 #include "common/base/clock.h"
+#include "common/base/hash.h"
 #include "common/json/json.h"
 #include "common/service/service.h"
 #include "kv/client/base/memory.h"
@@ -128,11 +129,24 @@ void http_reply_bool(struct http_call *call, bool value)
 	http_reply_json(call);
 }
 
+/* Quoted parts are left out, because a client with many wrong IDs would otherwise use up the journal's limit for all causes. */
+static uint64_t hash_cause(const char *text)
+{
+	uint64_t hash = 0;
+	for (bool is_quoted = false; *text != '\0'; is_quoted = !is_quoted) {
+		size_t size = strcspn(text, "'");
+		if (!is_quoted)
+			hash = hash_seeded(text, size, hash);
+		text += size + (text[size] != '\0');
+	}
+	return hash;
+}
+
 /* The line has no part of the URL, which can contain the token or a session ID. */
 void http_log_rejection(struct http_problem problem)
 {
 	char cause[32];
-	(void)snprintf(cause, sizeof cause, "%d %.24s", problem.status, problem.status == 400 ? "" : problem.text);
+	(void)snprintf(cause, sizeof cause, "%d %jx", problem.status, (uintmax_t)hash_cause(problem.text));
 	service_log_about(problem.status == 429 || problem.status == 500 ? LOG_WARNING : LOG_NOTICE, "http-rejected", cause,
 			  "a request failed with the status %d: %s", problem.status, problem.text);
 }

@@ -40,9 +40,23 @@ static void serve_unknown_path(struct http_call *call)
 						     "services and health checks, but no ACLs, events or prepared queries"});
 }
 
+/* Ignoring one of these headers would mix the keys and services of several namespaces. */
+static struct http_problem check_namespace_headers(const struct http_call *call)
+{
+	static const char *const names[] = {"X-Consul-Namespace", "X-Consul-Partition"};
+	for (size_t k = 0; k < sizeof names / sizeof *names; k++) {
+		const char *value = evhttp_find_header(evhttp_request_get_input_headers(call->request), names[k]);
+		if (value != NULL && value[0] != '\0' && strcmp(value, "default") != 0)
+			return bad_request("namespaces and partitions are not supported; omit X-Consul-Namespace and X-Consul-Partition");
+	}
+	return NO_PROBLEM;
+}
+
 void router_serve(struct http_call *call)
 {
 	struct http_problem problem = identity_check_datacenter(call);
+	if (problem.status == 0)
+		problem = check_namespace_headers(call);
 	if (problem.status != 0 && router_audience(call->target.path) != AUDIENCE_PUBLIC) {
 		http_reject(call, problem);
 		return;

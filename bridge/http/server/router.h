@@ -7,6 +7,7 @@
 /* The audience of a path decides the access checks. */
 enum http_audience {
 	AUDIENCE_CLIENTS,    /* The request needs the token. */
+	AUDIENCE_ANONYMOUS,  /* A plain GET without any token is admitted, and its reply must reveal nothing. */
 	AUDIENCE_MONITORING, /* Only a browser needs the token. */
 	AUDIENCE_BROWSERS,   /* The rules for browsers apply to every request. */
 	AUDIENCE_PUBLIC,     /* This is a static file, which a browser loads before it has the token. */

@@ -48,7 +48,8 @@ static struct http_problem read_session(struct arena *arena, json_t *object, str
 	if (session->name.size > NAME_SIZE_MAX || session->node.size > NAME_SIZE_MAX)
 		return bad_request("Name and Node have at most 1024 bytes");
 	if (has_checks(object, "Checks") || has_checks(object, "NodeChecks") || has_checks(object, "ServiceChecks"))
-		return bad_request("health checks are not supported; give the session a TTL instead");
+		return bad_request(
+			"health checks are not supported; omit Checks, NodeChecks and ServiceChecks, and give the session a TTL instead");
 	if (session->ttl.size > 0 &&
 	    (!duration_parse(session->ttl.data, session->ttl.size, &ttl_ms) || (ttl_ms > 0 && ttl_ms < TTL_MIN_MS) || ttl_ms > TTL_MAX_MS))
 		return (struct http_problem){500, "Invalid Session TTL: it must be a duration from 10s to 24h"};

@@ -43,8 +43,11 @@ static void get_leader(struct store_call *call)
 	append_text(lane_request(LANE_READS, on_leader_line, call, NULL), "txn get " RESERVED_PREFIX "\n");
 }
 
+/* Spring Cloud Consul asks for the leader in its health check, and omits the token there even if one is configured. */
 static enum http_audience audience(struct line_word path)
 {
+	if (line_word_is(&path, "/v1/status/leader"))
+		return AUDIENCE_ANONYMOUS;
 	return line_word_is(&path, "/metrics") ? AUDIENCE_MONITORING : AUDIENCE_CLIENTS;
 }
 

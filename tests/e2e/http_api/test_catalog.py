@@ -3,6 +3,7 @@
 import contextlib
 import os
 import pathlib
+import re
 import select
 import shutil
 import signal
@@ -78,6 +79,7 @@ def test_reads(cluster, agent, gateway):
     assert len({entry["Node"]["ID"] for entry in get(gateway, "health/service/web").json()}) == 2
     assert list(get(gateway, "catalog/node/host2").json()["Services"]) == ["web/2", "web/3"] and get(gateway, "catalog/node/none").json() is None
     assert get(gateway, "agent/services").json() == {"web/1": get(gateway, "agent/service/web/1").json()}
+    assert get(gateway, "agent/services").json()["web/1"]["Datacenter"] == "dc1"
     assert get(gateway, "agent/self").json()["Config"] == {"NodeName": "host1", "Datacenter": "dc1"}
 
     put(other, "maintenance?enable=true&reason=new+kernel")
@@ -110,6 +112,8 @@ def test_blocking_queries(cluster, agent, gateway):
     put(other, "check/pass/service:web?note=again")
     gateway.put("web", b"1")
     register(gateway, "web", ID="untagged")
+    names.reply()
+    names = park(gateway, "catalog/services?stale")
     put(other, "check/fail/service:db")
     agent.wait_resolves("db", [])
     assert get(gateway, f"{path}&index={index}&wait=300ms").index == index
@@ -214,7 +218,7 @@ def test_truncated_reply(cluster):
 def test_rejections(gateway):
     """What is wrong or not supported is rejected by its name, and changes nothing."""
     cases = [
-        *(("GET", f"health/service/web?{option}=x", None, 400, option) for option in "filter near node-meta ns peer passing index wait pasing".split()),
+        *(("GET", f"health/service/web?{option}=x", None, 400, option) for option in "filter node-meta ns peer passing index wait pasing".split()),
         ("GET", "catalog/services?tag=a", None, 400, "tag"),
         ("GET", "agent/services?filter=x", None, 400, "filter"),
         ("GET", "catalog/nodes?dc=other", None, 500, "dc=dc1"),
@@ -233,8 +237,8 @@ def test_rejections(gateway):
         ("PUT", "agent/check/deregister/_node_maintenance", None, 400, "enable=false"),
         ("PUT", "agent/check/update/none", {"Status": "fine"}, 400, "status"),
         ("PUT", "agent/check/register", {"Name": "c", "Args": ["true"], "Interval": "1s"}, 400, "Args"),
-        ("PUT", "agent/service/register", {"Name": "web", "Connect": {"Native": True}}, 400, "Connect"),
-        ("PUT", "agent/service/register", {"Name": "web", "Connect": {"SidecarService": {}}}, 400, "Connect"),
+        ("PUT", "agent/service/register", {"Name": "web", "Connect": {"Native": True}}, 400, "connect"),
+        ("PUT", "agent/service/register", {"Name": "web", "Connect": {"SidecarService": {}}}, 400, "connect"),
         ("PUT", "agent/service/register", None, 400, "empty"),
         ("PUT", "agent/service/register", "[" * 60000, 400, "JSON"),
         ("PUT", "agent/service/register", " " * 70000, 413, "too large"),
@@ -242,8 +246,40 @@ def test_rejections(gateway):
     for method, path, body, status, word in cases:
         reply = gateway.request(method, f"/v1/{path}", body)
         assert reply.status == status and word in reply.body.decode() and reply.headers["X-Raft-Outcome"] == "not-executed", (path, reply)
-    assert gateway.request("GET", "/v1/catalog/services", headers={}).status == 403
     assert get(gateway, "agent/services").json() == get(gateway, "agent/checks").json() == {}
+
+
+def test_journal_names_rejections(agent, gateway):
+    """Each cause has one line, and many unknown IDs do not use up the limit of lines."""
+    for k in range(40):
+        put(gateway, f"check/pass/unknown-{k}", status=500)
+    for _ in range(2):
+        for option in ("filter", "peer"):
+            get(gateway, f"health/service/web?{option}=x")
+        for name, field in (("orders", "GRPC"), ("orders", "Args"), ("billing", "GRPC")):
+            register(gateway, name, 400, Check={field: "x"})
+    put(gateway, "check/register", {"Name": "last"}, 400)
+    wait_for(lambda: "the check 'last'" in agent.process.log_since_start() and "exactly one" in gateway.process.log_since_start(), 30, "the last lines")
+    lines = re.findall(r"rejected the registration of the service '(\w+)': the field '(\w+)'", agent.process.log_since_start())
+    assert lines == [("orders", "GRPC"), ("orders", "Args"), ("billing", "GRPC")]
+    assert [gateway.process.log_since_start().count(text) for text in ("unknown-", "option filter", "option peer")] == [1, 1, 1]
+
+
+def test_reads_without_a_token(gateway):
+    """Three reads succeed without any token and show no service. A wrong token, a watch, a write and a web page still get 403."""
+    register(gateway, "web")
+    assert gateway.request("GET", "/v1/status/leader", headers={}).json() == f"127.0.0.1:{gateway.port}"
+    for path in ("catalog/services", "agent/services"):
+        for headers in ({}, {"X-Consul-Token": ""}):
+            assert gateway.request("GET", f"/v1/{path}", headers=headers).json() == {}
+        assert list(get(gateway, path).json()) == ["web"]
+        wait_for(lambda: f"a client without a token has read /v1/{path}" in gateway.process.log_since_start(), 30, "the line in the journal")
+    denied = [("GET", "", {"X-Consul-Token": "wrong"}), ("GET", "?token=wrong", {}), ("GET", "?index=1", {}), ("PUT", "", {}), ("GET", "/", {}),
+              ("GET", "", {"Host": "shop.example"}), ("GET", "", {"Origin": "http://shop.example"}), ("GET", "", {"Sec-Fetch-Site": "same-origin"})]
+    for path in ("status/leader", "catalog/services", "agent/services"):
+        assert [gateway.request(method, f"/v1/{path}{rest}", headers=headers).status for method, rest, headers in denied] == [403] * len(denied)
+    for path in ("catalog/service/web", "health/service/web", "agent/checks", "agent/service/web", "raft/services", "agent/self"):
+        assert gateway.request("GET", f"/v1/{path}", headers={}).status == 403
 
 
 def gateway_in_groups(cluster, agent, name, *gids):
