@@ -43,6 +43,7 @@ PREREQUISITES = {
     "services-system": Prerequisite(downloads.services_system),
     **{name: Prerequisite(downloads.conda_program) for name in CONDA_PACKAGES},
     "promtool": Prerequisite(downloads.promtool),
+    "ansible-collections": Prerequisite(downloads.ansible_collections),
     "npm-clients": Prerequisite(downloads.npm_clients),
     "arm64": Prerequisite(builds.arm64, from_tree=True),
     "rpms": Prerequisite(builds.rpms, ("--unoptimised",), from_tree=True),

@@ -350,6 +350,10 @@ def test_consul_command(env):
         assert must(consul("catalog", "services")) == ""
         assert "install the package raft-kv-agent" in run(consul("catalog", "services", gateway=gateways[1])).stderr
 
+        missing = manual.section("http", "What is missing")
+        for command in ("members", "info"):
+            assert run(consul(command)).returncode != 0 and f"`consul {command}`" in missing
+
         for limit in (1, 2):
             events = pathlib.Path(cluster.dir, f"events-{limit}")
             events.touch()
@@ -377,6 +381,7 @@ def write_consul_files(folder):
         "db": {"services": [{"id": "db1", "name": "db", "address": "db.example", "port": 5432, "weights": {"passing": 5, "warning": 1}},
                             {"id": "db2", "name": "db", "checks": [{"tcp": closed, "interval": "5s"}, {"ttl": "1m", "notes": "n"}]}]},
         "acl": {"service": {"name": "acl", "token": "secret"}},
+        "rpc": {"service": {"name": "rpc", "check": {"grpc": closed, "interval": "10s"}}},
         "disk": {"check": {"name": "disk", "ttl": "1m"}},
         "mail": {"Service": {"Name": "mail", "Port": 25}},
     }
@@ -411,10 +416,10 @@ def test_move_from_consul(env):
         shell(copy.replace("/etc/consul.d", str(folder)).replace("/etc/raft/services", str(agent.services)).replace("raft-agent", str(os.getgid())), gateway.port)
         agent.process.start()
         said = cluster.raftctl(*health.split()[1:]).stdout.decode()
-        assert "acl.json" in said and "'token'" in said and "consul.json" not in said, said
+        assert "rpc.json" in said and "'grpc'" in said and "acl.json" not in said and "consul.json" not in said, said
         assert "disk.json" in said and "'check'" in said, said
-        del services["acl"], checks["disk"]
-        assert gateway.request("GET", "/v1/agent/services").json() == services
+        del services["rpc"], checks["service:rpc"], checks["disk"]
+        assert gateway.request("GET", "/v1/agent/services").json() == {id: service | {"Datacenter": "dc1"} for id, service in services.items()}
         assert gateway.request("GET", "/v1/agent/checks").json().keys() == checks.keys()
 
 

@@ -91,6 +91,16 @@ def promtool(path):
             shutil.move(f"{work}/usr/bin", path)
 
 
+def ansible_collections(path):
+    """Unpacks the collection community.general from Debian's package ansible, which has hundreds of megabytes of other collections."""
+    if (path / "ansible_collections").exists():
+        return
+    needs("apt-get", "dpkg-deb")
+    with tempfile.TemporaryDirectory(prefix="raft-ansible-") as work:
+        run("sh", "-ec", "apt-get download -qq ansible; dpkg-deb --fsys-tarfile ansible_*.deb | tar -x --wildcards '*/community/general/*'", cwd=work)
+        shutil.move(f"{work}/usr/lib/python3/dist-packages", path)
+
+
 def npm_clients(path):
     """Installs the libraries of the Node programs in tests/redis/clients, unless package-lock.json is unchanged."""
     needs("npm")
