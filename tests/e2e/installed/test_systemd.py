@@ -661,6 +661,18 @@ def test_removal_keeps_data_and_purge_does_not(env):
     assert all(" not-found inactive " in line for line in units.splitlines()), units  # systemd forgets these when it likes
 
 
+@shows_journal
+def test_a_removed_member_leaves_no_failed_unit():
+    """raftd exits with 69, also when it is started again as at a boot. systemd neither restarts it nor counts that as a failure."""
+    machine = healthy()
+    machine.run("raftctl", "member", "remove", "5")
+    for _ in range(2):
+        wait_for(lambda: machine.show("raft@5", "ActiveState") in ("inactive", "failed"), 60, "the member to stop")
+        assert machine.show("raft@5", "ActiveState") == "inactive" and machine.show("raft@5", "NRestarts") == "0"
+        machine.systemctl("start", "raft@5")
+    machine.run("dpkg", "--purge", "raft-kv")
+
+
 def test_the_package_on_debian_13():
     """The package that was built here installs on Debian 13, and its members run there under systemd."""
     check_host()
