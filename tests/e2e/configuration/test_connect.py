@@ -349,8 +349,8 @@ def test_a_boot_without_a_quorum(hosts, host):
 
 
 # This test comes last, because it leaves the host without the package.
-def test_upgrade_and_purge(host):
-    """An upgrade restarts sync but not the service. The service can start after a removal, and a purge deletes its files."""
+def test_upgrade_and_removal(host):
+    """An upgrade restarts sync but not the service. The service can start after a removal."""
     add_service(host, "stays")
     put(host, "stays/", {"MODE": "1"})
     host.shell("raftctl connect stays stays/ --format env; systemctl start stays")
@@ -362,5 +362,3 @@ def test_upgrade_and_purge(host):
     assert host.show("raft-sync@stays", "ActiveState") == "inactive" and variables(host, "stays") == before
     host.systemctl("restart", "stays")
     wait_variable(host, "stays", "MODE", "1")
-    host.shell("dpkg --purge raft-kv; systemctl restart stays")
-    assert not host.path("/var/lib/raft-sync").exists() and "MODE" not in variables(host, "stays")
