@@ -41,6 +41,7 @@ Requires:       shadow-utils
 %if 0%{!?sysusers_create_compat:1}
 Requires(pre):  shadow-utils
 %endif
+Requires(post): coreutils
 %{?systemd_requires}
 
 %description
@@ -69,7 +70,7 @@ Summary:        Service discovery for the replicated key-value store
 Requires:       %{name} >= %{version}
 Requires:       dbus
 Requires:       iproute
-Requires(post): grep systemd
+Requires(post): coreutils grep systemd
 %{?systemd_requires}
 
 %description agent
@@ -118,6 +119,7 @@ export CFLAGS="%{?build_cflags}%{!?build_cflags:%{optflags}}" LDFLAGS="%{?build_
 %endif
 
 # No script creates, formats or deletes a data directory. Only a removal stops several members at the same time.
+# A removal stops the units but leaves them enabled, so that the next installation can start what ran before.
 %pre
 # Credentials are generated only for the package's own configuration. An existing one may belong to a cluster without credentials.
 if [ $1 -eq 1 ] && [ ! -e %{_sysconfdir}/raft/raft.conf ]; then
@@ -134,33 +136,46 @@ exit 0
 %endif
 
 %post
+was_installed=no
 if [ -e /run/raft-kv.keys ]; then
   unlink /run/raft-kv.keys
-  if [ ! -e %{_sysconfdir}/raft/authorized_keys ] && ! raftctl init --force --keys >/dev/null; then
+  # A removal renames an edited raft.conf. The members would otherwise start with the package's file, which describes another cluster.
+  if [ -e %{_sysconfdir}/raft/raft.conf.rpmsave ]; then
+    mv -f %{_sysconfdir}/raft/raft.conf.rpmsave %{_sysconfdir}/raft/raft.conf
+    echo 'raft-kv: raft.conf.rpmsave, which the removal had saved, is %{_sysconfdir}/raft/raft.conf again.' >&2
+    was_installed=yes
+  elif [ ! -e %{_sysconfdir}/raft/authorized_keys ] && ! raftctl init --force --keys >/dev/null; then
     echo 'raft-kv: no credentials were generated, so every user of this host can use the store. Run "raftctl init --keys".' >&2
   fi
 fi
-%if 0%{?systemd_post:1}
-%systemd_post raft.target raft-bridge.socket raft-bridge.service raft-backup.timer
-%else
-if [ $1 -eq 1 ] && [ -d /run/systemd/system ]; then
-  systemctl --no-reload preset raft.target raft-bridge.socket raft-bridge.service raft-backup.timer || :
-fi
-%endif
-if [ $1 -gt 1 ] && [ -d /run/systemd/system ]; then
+if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || :
+fi
+[ $1 -eq 1 ] || exit 0
+cd %{_sysconfdir}/systemd/system || exit 0
+for link in sockets.target.wants/raft-bridge.socket raft.target.wants/raft@*.service; do
+  [ ! -L "$link" ] || was_installed=yes
+done
+# The presets must not undo what the operator has enabled or disabled before a removal.
+if [ ! -L sockets.target.wants/raft-bridge.socket ]; then
+  systemctl preset --preset-mode=enable-only raft.target raft-bridge.socket raft-bridge.service raft-backup.timer || :
+fi
+# A first installation starts nothing, and a later one starts what a boot would start. The sockets of applications come first, because
+# systemd opens no socket for a bridge that is already running.
+if [ $was_installed = yes ] && [ -d /run/systemd/system ]; then
+  set --
+  for link in sockets.target.wants/raft-socket@*.socket sockets.target.wants/raft-bridge.socket \
+    multi-user.target.wants/raft.target multi-user.target.wants/raft-bridge.service \
+    timers.target.wants/raft-backup.timer timers.target.wants/raft-sync-metrics.timer; do
+    [ ! -L "$link" ] || set -- "$@" "${link##*/}"
+  done
+  systemctl start "$@" raft-sync-start.service || :
 fi
 
 %preun
-%if 0%{?systemd_preun:1}
-%systemd_preun raft-sync-metrics.timer raft-backup.timer raft-bridge.socket raft-bridge.service raft.target
-%else
 if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
-  systemctl --no-reload disable --now raft-sync-metrics.timer raft-backup.timer raft-bridge.socket raft-bridge.service raft.target || :
-fi
-%endif
-if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
-  systemctl stop 'raft-sync@*.service' 'raft@*.service' 'raft-socket@*.socket' || :
+  systemctl stop 'raft-sync@*.service' raft-sync-metrics.timer raft-backup.timer raft-backup-retry.timer raft-backup.service \
+    raft-bridge.socket 'raft-socket@*.socket' raft-bridge.service 'raft@*.service' raft-clock.service raft.target || :
 fi
 
 # After an upgrade has removed the old files, the running members are restarted one at a time, and the bridge last.
@@ -172,6 +187,10 @@ raft-kv: the rolling restart did not finish, so some services on this host still
 When "raftctl status" shows a healthy cluster, run "raftctl restart --rolling --bridge".
 MESSAGE
 fi
+# A connected service would otherwise still start its sync, whose program is gone.
+if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
+  systemctl daemon-reload || :
+fi
 exit 0
 
 %post http
@@ -179,21 +198,34 @@ token=%{_sysconfdir}/raft/private/http.token
 if [ ! -s $token ]; then
   (umask 077 && mkdir -p %{_sysconfdir}/raft/private && head -c 24 /dev/urandom | basenc --base16 >$token)
 fi
-if [ $1 -eq 1 ]; then
-  # At boot, an enabled socket would take the port from the program that has it now. 2134 is 8500, and the state 0A is "listening".
-  if [ -L %{_sysconfdir}/systemd/system/multi-user.target.wants/consul.service ] || grep -qs ':2134 0*:0000 0A ' /proc/net/tcp /proc/net/tcp6; then
-    echo 'raft-kv-http: raft-http.socket is disabled, because Consul or another program uses port 8500.' >&2
-    echo 'To enable it, see "Change the address" or "Move from Consul" in raft-kv-http(7).' >&2
-  else
-    systemctl --no-reload preset raft-http.socket || :
+[ $1 -eq 1 ] || exit 0
+explain_disabled() {
+  echo 'raft-kv-http: raft-http.socket is disabled, because Consul or another program uses port 8500.' >&2
+  echo 'To enable it, see "Change the address" or "Move from Consul" in raft-kv-http(7).' >&2
+}
+# At boot, an enabled socket would take the port from the program that has it now. 2134 is 8500, and the state 0A is "listening".
+units=%{_sysconfdir}/systemd/system
+if [ -L $units/sockets.target.wants/raft-http.socket ]; then
+  if [ -d /run/systemd/system ] && systemctl daemon-reload && ! systemctl start raft-http.socket; then
+    systemctl disable raft-http.socket || :
+    explain_disabled
   fi
+elif [ -L $units/multi-user.target.wants/consul.service ] || grep -qs ':2134 0*:0000 0A ' /proc/net/tcp /proc/net/tcp6; then
+  explain_disabled
+else
+  systemctl --no-reload preset raft-http.socket || :
+fi
+set --
+for link in $units/sockets.target.wants/raft-http@*.socket; do
+  [ ! -L "$link" ] || set -- "$@" "${link##*/}"
+done
+if [ $# -gt 0 ] && [ -d /run/systemd/system ]; then
+  systemctl daemon-reload && systemctl start "$@" || :
 fi
 
 %preun http
 if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
-  systemctl --no-reload disable --now raft-http.socket raft-http.service || :
-  systemctl stop 'raft-http@*.socket' 'raft-http@*.service' || :
-  systemctl --no-reload disable raft-http@.socket || :
+  systemctl stop raft-http.socket raft-http.service 'raft-http@*.socket' 'raft-http@*.service' || :
 fi
 
 %postun http
@@ -204,22 +236,48 @@ fi
 
 %post agent
 systemd-sysusers raft-kv-agent.conf || :
-if [ $1 -eq 1 ]; then
-  # The rule is that of the gateway's port. 2198 is 8600.
-  if [ -L %{_sysconfdir}/systemd/system/multi-user.target.wants/consul.service ] || grep -qs ':2198 0*:0000 ' /proc/net/tcp* /proc/net/udp*; then
-    echo 'raft-kv-agent: the agent is disabled, because Consul or another program uses port 8600.' >&2
-    echo 'When the port is free, run "systemctl enable --now raft-agent".' >&2
-  else
-    systemctl --no-reload preset raft-agent.socket raft-agent.service || :
+[ $1 -eq 1 ] || exit 0
+explain_disabled() {
+  echo 'raft-kv-agent: the agent is disabled, because Consul or another program uses port 8600.' >&2
+  echo 'When the port is free, run "systemctl enable --now raft-agent".' >&2
+}
+# At boot, an enabled socket would take the port from the program that has it now. 2198 is 8600.
+units=%{_sysconfdir}/systemd/system
+if [ -L $units/sockets.target.wants/raft-agent.socket ]; then
+  if [ -d /run/systemd/system ] && systemctl daemon-reload; then
+    if ! systemctl start raft-agent.socket; then
+      systemctl disable raft-agent.socket raft-agent.service || :
+      explain_disabled
+    elif [ -L $units/multi-user.target.wants/raft-agent.service ]; then
+      systemctl start raft-agent.service || :
+    fi
   fi
+elif [ -L $units/multi-user.target.wants/consul.service ] || grep -qs ':2198 0*:0000 ' /proc/net/tcp* /proc/net/udp*; then
+  explain_disabled
+else
+  systemctl --no-reload preset raft-agent.socket raft-agent.service || :
+fi
+# A removal leaves this file if it has disconnected the resolver.
+if [ -e /var/lib/raft-agent.reconnect ]; then
+  if [ ! -d /run/systemd/system ] || ! raftctl service resolver >/dev/null; then
+    echo 'raft-kv-agent: names in .consul do not resolve as they did before the removal. Run "raftctl service resolver".' >&2
+  fi
+  unlink /var/lib/raft-agent.reconnect || :
 fi
 
-# An agent that merely stops leaves its services in DNS. The signal withdraws them.
 %preun agent
-if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
+[ $1 -eq 0 ] || exit 0
+# The resolver must not ask a port that any user can take after the removal. This file makes the next installation connect it again.
+link=%{_sysconfdir}/systemd/system/systemd-resolved.service.wants/raft-agent-resolver.service
+if [ -L $link ] || [ -e %{_sysconfdir}/dnsmasq.d/raft-agent.conf ]; then
+  : >/var/lib/raft-agent.reconnect
+  echo 'raft-kv-agent: this host no longer resolves names in .consul.' >&2
+fi
+if [ -d /run/systemd/system ]; then
   raftctl service resolver --off >/dev/null || :
+  # An agent that merely stops leaves its services in DNS. This signal withdraws them.
   systemctl kill --signal=USR1 raft-agent.service 2>/dev/null || :
-  systemctl --no-reload disable --now raft-agent.socket raft-agent.service || :
+  systemctl stop raft-agent.socket raft-agent.service || :
 fi
 
 %postun agent

@@ -197,6 +197,7 @@ def test_debian_scripts(env):
         if os.path.exists("/usr/sbin/policy-rc.d"):
             scripts.policy = 101
             assert scripts.run(script["postinst"], "configure", "0.2.0")[1][-1] == "systemctl --system daemon-reload"
+            assert "systemctl start raft-sync-start.service" not in scripts.run(script["postinst"], "configure", "", mark=mark)[1]
             scripts.policy = 104
         scripts.answers["raftctl"] = "exit 1"
         status, calls, left, said = scripts.run(script["postinst"], "configure", "0.2.0")
@@ -437,7 +438,10 @@ def check_rpm_scripts(directory, package):
     name = {tag: rpm_script(package, tag, directory / tag) for tag in ("PREIN", "POSTIN", "PREUN", "POSTUN")}
     status, calls, left, said = scripts.run(name["POSTIN"], "1")
     assert status == 0 and left == DATA and stops_or_restarts(calls) == [], f"{calls} {left} {said}"
-    assert calls == ["systemctl --no-reload preset raft.target raft-bridge.socket raft-bridge.service raft-backup.timer"], f"{calls}"
+    preset = "systemctl preset --preset-mode=enable-only raft.target raft-bridge.socket raft-bridge.service raft-backup.timer"
+    assert calls == ["systemctl daemon-reload", preset, "systemctl start raft-sync-start.service"], "0.8 leaves only its members enabled"
+    (directory / "first").write_text(f"rm -r /etc/systemd/system/raft.target.wants; sh {name['POSTIN']} 1", encoding="utf-8")
+    assert scripts.run(directory / "first")[:2] == (0, ["systemctl daemon-reload", preset])
     keys = "/run/raft-kv.keys"
     assert keys in scripts.run(name["PREIN"], "1")[2] and keys not in scripts.run(name["PREIN"], "2")[2]
     status, calls, left, said = scripts.run(name["POSTIN"], "1", mark=keys)
@@ -450,8 +454,17 @@ def check_rpm_scripts(directory, package):
     status, calls, left, said = scripts.run(name["POSTUN"], "1")
     assert status == 0 and "the rolling restart did not finish" in said, said
     status, calls, left, said = scripts.run(name["PREUN"], "0")
-    assert status == 0 and left == DATA and "systemctl stop raft-sync@*.service raft@*.service raft-socket@*.socket" in calls, f"{calls} {left} {said}"
-    assert scripts.run(name["POSTUN"], "0")[:3] == (0, [], DATA)
+    assert status == 0 and left == DATA and calls == stops_or_restarts(calls) and "raft@*.service" in calls[0], f"{calls} {left} {said}"
+    assert scripts.run(name["POSTUN"], "0")[:3] == (0, ["systemctl daemon-reload"], DATA)
+
+
+def check_taken_port_after_a_removal(scripts, post, socket):
+    """A socket that the removal has left enabled is disabled if it cannot start."""
+    wants = "/etc/systemd/system/sockets.target.wants"
+    (scripts.directory / "again").write_text(f"mkdir {wants}; ln -s nowhere {wants}/{socket}; sh {post} 1", encoding="utf-8")
+    scripts.answers["systemctl"] = '[ "$1" != start ]'
+    status, calls, _, said = scripts.run(scripts.directory / "again")
+    assert status == 0 and calls[-1].startswith(f"systemctl disable {socket}") and "is disabled" in said, f"{calls} {said}"
 
 
 def check_rpm_scripts_of_the_gateway(directory, package):
@@ -467,8 +480,8 @@ def check_rpm_scripts_of_the_gateway(directory, package):
         assert (status, calls) == (0, []) and "raft-http.socket is disabled" in said, said
     assert scripts.run(preun, "1")[:2] == (0, [])
     assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-http.service raft-http@*.service"]
-    assert scripts.run(preun, "0")[:2] == (0, ["systemctl --no-reload disable --now raft-http.socket raft-http.service",
-                                               "systemctl stop raft-http@*.socket raft-http@*.service", "systemctl --no-reload disable raft-http@.socket"])
+    assert scripts.run(preun, "0")[:2] == (0, ["systemctl stop raft-http.socket raft-http.service raft-http@*.socket raft-http@*.service"])
+    check_taken_port_after_a_removal(scripts, post, "raft-http.socket")
 
 
 def check_rpm_scripts_of_the_agent(directory, package):
@@ -484,13 +497,17 @@ def check_rpm_scripts_of_the_agent(directory, package):
     assert scripts.run(preun, "1")[:2] == (0, [])
     assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-agent.service"]
     assert scripts.run(preun, "0")[:2] == (0, ["raftctl service resolver --off", "systemctl kill --signal=USR1 raft-agent.service",
-                                               "systemctl --no-reload disable --now raft-agent.socket raft-agent.service"])
+                                               "systemctl stop raft-agent.socket raft-agent.service"])
     assert scripts.run(rpm_script(package, "TRIGGERSCRIPTS", directory / "trigger"), "1", "1")[1][-1] == "raftctl service resolver"
     link = "/etc/systemd/system/systemd-resolved.service.wants/raft-agent-resolver.service"
     connect = f"mkdir /etc/dnsmasq.d $(dirname {link}); touch /etc/dnsmasq.d/raft-agent.conf; ln -s nowhere {link}"
     (directory / "connected").write_text(f'{connect}; sh {postun} "$1"', encoding="utf-8")
     assert {link, "/etc/dnsmasq.d/raft-agent.conf"} < set(scripts.run(directory / "connected", "1")[2])
     assert scripts.run(directory / "connected", "0")[2] == sorted([*DATA, "/etc/dnsmasq.d"])
+    scripts.answers["raftctl"] = "exit 4"
+    status, _, left, said = scripts.run(post, "1", mark="/var/lib/raft-agent.reconnect")
+    assert (status, left) == (0, DATA) and 'Run "raftctl service resolver"' in said, said
+    check_taken_port_after_a_removal(scripts, post, "raft-agent.socket")
 
 
 @pytest.mark.parametrize("build", ["rpms", pytest.param("optimised-rpms", marks=pytest.mark.before_release)])
