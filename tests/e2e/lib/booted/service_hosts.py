@@ -32,14 +32,16 @@ class ServiceHosts:
 
     def add(self, *numbers, debs=None):
         """Boots hosts, and installs these package files on them, by default raft-kv and raft-kv-http. Returns the hosts."""
-        debs = debs or [package(), package("raft-kv-http")]
+        if debs is None:
+            debs = [package(), package("raft-kv-http")]
 
         def make(k):
             host = Host(self.base, self.network, k, own_disk=False)
             self.all.append(host)
             (host.root / "etc/hosts").write_text(f"127.0.0.1 localhost\n127.0.1.1 {host.name}\n", encoding="ascii")
             host.power_on()
-            install(host, *debs)
+            if debs:
+                install(host, *debs)
             return host
 
         return on_each(numbers, make)

@@ -18,10 +18,10 @@ from third_party.conda_programs import install_conda_program
 
 # Whatever the package needs comes from its own Depends.
 BASE_PACKAGES = ["systemd-sysv", "dbus", "init-system-helpers", "netcat-openbsd"]
-# The second base system has the services that depend on the store, and the libraries of all our packages.
+# The second base system has the services that depend on the store, the libraries of all our packages, and rpm to install our rpms.
 SERVICE_PACKAGES = [
     *BASE_PACKAGES, "patroni", "postgresql", "python3-consul", "nginx", "haproxy", "dnsmasq", "systemd-resolved", "bind9-dnsutils", "curl", "iproute2",
-    "libzmq5", "libevent-dev", "libiniparser-dev", "libxxhash0", "libjansson4", "ldnsutils", "unbound", "network-manager",
+    "libzmq5", "libevent-dev", "libiniparser-dev", "libxxhash0", "libjansson4", "ldnsutils", "unbound", "network-manager", "rpm",
 ]
 SERVICE_HOOKS = [
     '''--essential-hook=d="$1/etc/postgresql-common/createcluster.d"; mkdir -p "$d"; echo create_main_cluster=false >"$d/none.conf"''',
