@@ -21,7 +21,7 @@ function readFolder(where, onProgress) {
 }
 
 const readSessions = (where) => read("sessions", { key: where.filter, from: where.from, stale: "1" });
-const CATALOG = { read: readInstances, show: showInstances, staleText: OLD_COPY };
+const CATALOG = { read: readInstances, show: showInstances, staleText: OLD_COPY, searchHint: "Search names, addresses, tags or status" };
 const VIEWS = {
 	"": { read: readFolder, show: showFolder, staleText: NO_QUORUM },
 	sessions: { read: readSessions, show: showSessions, staleText: NO_QUORUM },
@@ -99,21 +99,22 @@ async function refresh() {
 }
 
 function followAddress() {
-	const { token, view = "", key = "", folder = folderOf(key), filter = "", from = "" } = decodeOptions(location.hash);
+	const { token, view = "", key = "", folder = folderOf(key), group = "", filter = "", from = "" } = decodeOptions(location.hash);
 	const before = place;
 	// A typed folder may lack its slash, and deleting it must not reach the keys of its siblings.
 	place = { view: Object.hasOwn(VIEWS, view) ? view : "", folder: folder === folderOf(folder) ? folder : `${folder}/`, filter, from, key };
+	place.group = VIEWS[place.view] === CATALOG ? group : "";
 	if (token !== undefined) {
 		setToken(token);
 		history.replaceState(null, "", addressOf(place));
 	}
-	const isOtherList = ["view", "folder", "from"].some((name) => place[name] !== before[name]);
+	const isOtherList = ["view", "folder", "group", "from"].some((name) => place[name] !== before[name]);
 	if (isOtherList || !getToken()) {
-		for (const id of ["rows", "pages", "search-note"]) setText(id, "");
+		for (const id of ["totals", "rows", "pages", "search-note"]) setText(id, "");
 		forgetSearch();
 	}
 	showKey((entry = null));
-	showPlace(place);
+	showPlace(place, VIEWS[place.view].searchHint);
 	showAccess();
 	refresh();
 }

@@ -1,4 +1,4 @@
-// Shows a folder, a key and the sessions. A place is what the address names: view, folder, filter, from and key.
+// Shows a folder, a key and the sessions. A place is what the address names: view, folder, group, filter, from and key.
 import { byId, element, link, setChildren, setText } from "./dom.js";
 import { VALUE_SIZE_MAX, counted, displayName, folderOf, hexDump, indentJson, isJsonDocument, toText } from "./text.js";
 
@@ -13,18 +13,21 @@ function duration(ms) {
 	return parts.filter(([number]) => number >= 1).map(([number, unit]) => `${Math.floor(number)} ${unit}`).join(" ") || "0 s";
 }
 
-export function showPlace(place) {
+export function showPlace(place, searchHint = "Search names") {
 	const tab = byId(`${place.view || "keys"}-tab`);
 	const path = [link({ view: place.view }, tab.textContent)];
+	const separator = () => element("span", { className: "soft" }, " / ");
 	let folder = "";
 	for (const name of place.folder.match(/[^/]*\//g) || []) {
 		folder += name;
-		path.push(element("span", { className: "soft" }, " / "), link({ folder }, displayName(name.slice(0, -1)) || '""'));
+		path.push(separator(), link({ folder }, displayName(name.slice(0, -1)) || '""'));
 	}
+	if (place.group) path.push(separator(), link({ view: place.view, group: place.group }, displayName(place.group)));
 	setChildren("path", path);
 	for (const other of byId("tabs").querySelectorAll("a")) other.ariaCurrent = other === tab;
 	byId("tools").hidden = place.view === "sessions";
 	byId("filter").value = toText(place.filter) || "";
+	byId("filter").placeholder = byId("filter").ariaLabel = searchHint;
 	byId("key").hidden = !place.key;
 	byId("main").classList.toggle("has-key", place.key !== "");
 	setText("key-name", displayName(place.key));
