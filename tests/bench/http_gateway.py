@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Measures raft-http beside Consul: puts, consistent gets, a contended lock, long lists, and the cost of many blocking queries.
 
-wrk makes the puts and gets, and the stores take turns. Consul gets its load directly at its leader, which is its best case, and does not encrypt.
+wrk makes the puts and gets, and the stores take turns. Consul does not encrypt, and is measured twice: "consul-agent" gets its load through a
+client agent, as on a host without a server, and "consul" directly at its leader, which is its best case.
 """
 import argparse
 import contextlib
@@ -44,19 +45,15 @@ class RaftHttp:
 
 
 class Consul:
+    """Consul's servers, whose leader gets the load."""
     name = "consul"
     token = ""
 
     def __init__(self, options, directory, launcher, program):
-        servers = [consul_settings(f"server-{k}", port) for k, port in enumerate(free_ports(options.members))]
-        self.pids = []
-        for settings in servers:
-            name = settings["node_name"]
-            settings |= {"data_dir": f"{directory}/{name}", "bootstrap_expect": options.members, "retry_interval": "1s",
-                         "retry_join": [f"127.0.0.1:{servers[0]['ports']['serf_lan']}"], "performance": {"raft_multiplier": 1},
-                         "limits": {"http_max_conns_per_client": 0}}
-            pathlib.Path(directory, f"{name}.json").write_text(json.dumps(settings))
-            self.pids.append(launcher.launch(name, isolated(directory, program, "agent", "-config-file", f"{directory}/{name}.json")).pid)
+        self.directory, self.launcher, self.program = directory, launcher, program
+        servers = [consul_settings(f"{self.name}-server-{k}", port) for k, port in enumerate(free_ports(options.members))]
+        self.join_address = f"127.0.0.1:{servers[0]['ports']['serf_lan']}"
+        self.pids = [self.launch(settings | {"bootstrap_expect": options.members}) for settings in servers]
 
         def leader_port():
             leader = fetch(servers[0]["ports"]["http"], "GET", "/v1/status/leader")[1].decode()
@@ -64,6 +61,37 @@ class Consul:
 
         self.port = launcher.wait("Consul's election", leader_port)
         launcher.wait("Consul's first write", lambda: put(self, "ready"))
+
+    def launch(self, settings):
+        """Starts a server or a client agent, and returns its pid."""
+        name = settings["node_name"]
+        config = pathlib.Path(self.directory, f"{name}.json")
+        config.write_text(json.dumps(settings | {
+            "data_dir": f"{self.directory}/{name}", "retry_join": [self.join_address], "retry_interval": "1s",
+            "performance": {"raft_multiplier": 1}, "limits": {"http_max_conns_per_client": 0}}))
+        return self.launcher.launch(name, isolated(self.directory, self.program, "agent", "-config-file", config)).pid
+
+
+class ConsulAgent(Consul):
+    """A client agent, which gets the load. It has servers of its own, because memory that other loads have left would hide its costs."""
+    name = "consul-agent"
+
+    def __init__(self, options, directory, launcher, program):
+        super().__init__(options, directory, launcher, program)
+        self.port, = free_ports(1)
+        self.pids.append(self.launch(consul_settings("client", self.port) | {"server": False}))
+        # Consul creates sessions only after it has registered the agent's node.
+        launcher.wait("the start of Consul's client agent", lambda: b"serfHealth" in fetch(self.port, "GET", "/v1/health/node/client")[1])
+
+    def server_role(self):
+        """Returns whether the agent now uses the "leader", or a "follower" that forwards its requests. Consul has no setting for that choice.
+
+        The server that the agent uses answers a stale read itself, and only the leader's last contact with the leader is always 0 ms ago."""
+        for _ in range(10):
+            if fetch(self.port, "GET", "/v1/kv/ready?stale")[2]["X-Consul-LastContact"] != "0":
+                return "follower"
+            time.sleep(0.01)
+        return "leader"
 
 
 def put(store, key, value="x"):
@@ -87,7 +115,7 @@ def measure_loads(options, stores):
         written = 0
         while written < options.keys + options.connections:  # This also warms the store up.
             written = run_wrk(options, store, "put", 1 + options.keys // max(written, 1000))["requests"]
-    table = script.Table(("load", "<10"), ("store", "<10"), ("ops/s", ">10", "{:,.0f}"), ("p50 ms", ">10", "{:.2f}"), ("p99 ms", ">10", "{:.2f}"),
+    table = script.Table(("load", "<10"), ("store", "<14"), ("ops/s", ">10", "{:,.0f}"), ("p50 ms", ">10", "{:.2f}"), ("p99 ms", ">10", "{:.2f}"),
                          ("us/op", ">10", "{:,.0f}"), ("   rounds", ""))
     results = {}
     for load in ("put", "get"):
@@ -102,7 +130,7 @@ def measure_loads(options, stores):
 def measure_scenarios(options, stores, scenarios):
     """Returns {scenario: {store: the median of the rounds}}."""
     print()
-    table = script.Table(("scenario", "<40"), ("store", "<10"), ("median", ">10", "{:,.1f}"), ("   rounds", ""))
+    table = script.Table(("scenario", "<40"), ("store", "<14"), ("median", ">10", "{:,.1f}"), ("   rounds", ""))
     results = {}
     for name, run in scenarios.items():
         rounds = [[run(store) for store in stores] for _ in range(options.rounds)]
@@ -173,14 +201,17 @@ def hold_queries(options, store):
     return {"rss_before": before, "rss_after": after, "wake_up_p50_ms": statistics.median(latencies), "wake_up_max_ms": max(latencies)}
 
 
+def growth_mib(row):
+    return (sum(row["rss_after"]) - sum(row["rss_before"])) / 2**20
+
+
 def measure_blocking(options, stores):
     print(f"\n{options.queries:,} blocking queries on {options.watched_keys:,} keys")
     results = {}
     for store in stores:
         row = results[store.name] = hold_queries(options, store)
-        growth = (sum(row["rss_after"]) - sum(row["rss_before"])) / 2**20
         own = f" (raft-http has {row['rss_after'][0] / 2**20:.0f} MiB in all)" if isinstance(store, RaftHttp) else ""
-        print(f"{store.name:<10}all processes grew by {growth:.0f} MiB{own}; "
+        print(f"{store.name:<14}all processes grew by {growth_mib(row):.0f} MiB{own}; "
               f"wake-up: median {row['wake_up_p50_ms']:.1f} ms, slowest {row['wake_up_max_ms']:.1f} ms", flush=True)
     return results
 
@@ -196,10 +227,31 @@ def start_stores(options, stack):
         base = argparse.Namespace(**vars(options) | {"bin": options.base})
         return [ours, RaftHttp(base, *stack.enter_context(script.workspace(base)), name="base")]
     try:
-        return [ours, Consul(options, directory, launcher, options.consul or install_conda_program("consul"))]
+        program = options.consul or install_conda_program("consul")
     except Skip as reason:
         print(f"Consul is left out: {reason}. --consul names the program.")
         return [ours]
+    return [ours, ConsulAgent(options, directory, launcher, program), Consul(options, directory, launcher, program)]
+
+
+def print_summary(stores, results):
+    """Prints the main figures with a column for each store."""
+    print()
+    table = script.Table(("summary", "<40"), *((store.name, ">14", "{:,.1f}") for store in stores))
+
+    def line(label, by_store, figure_of=float):
+        table.line(label, *(figure_of(by_store[store.name]) for store in stores))
+
+    for load, rows in results.get("loads", {}).items():
+        line(f"{load}s/s", rows, lambda row: f"{row['per_second']:,.0f}")
+    for scenario, medians in (results.get("lock", {}) | results.get("lists", {})).items():
+        line(scenario, medians)
+    if "blocking" in results:
+        line("memory for the blocking queries, MiB", results["blocking"], growth_mib)
+        line("median wake-up, ms", results["blocking"], lambda row: row["wake_up_p50_ms"])
+        line("slowest wake-up, ms", results["blocking"], lambda row: row["wake_up_max_ms"])
+    for part, (before, after) in results["agent_server"].items():
+        print(f"consul-agent's server before and after the part '{part}': {before}, {after}")
 
 
 def measure(options):
@@ -208,7 +260,15 @@ def measure(options):
     print(f"{options.members} servers, values of {options.value_size} bytes; {script.describe_machine()}")
     with contextlib.ExitStack() as stack:
         stores = start_stores(options, stack)
-        return {"options": vars(options)} | {name: part(options, stores) for name, part in PARTS.items() if name in options.only}
+        agent = next((store for store in stores if isinstance(store, ConsulAgent)), None)
+        results = {"options": vars(options), "agent_server": {}}
+        for name in (name for name in PARTS if name in options.only):
+            role_before = agent and agent.server_role()
+            results[name] = PARTS[name](options, stores)
+            if agent:
+                results["agent_server"][name] = (role_before, agent.server_role())
+        print_summary(stores, results)
+        return results
 
 
 def parse_options():
