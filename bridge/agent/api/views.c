@@ -215,6 +215,21 @@ static const struct instance_check *find_cause(const struct instance *instance)
 	return cause;
 }
 
+static void write_reason(struct json *json, const struct instance_check *cause)
+{
+	char text[DEFINITION_ID_SIZE_MAX + 64];
+	if (cause == NULL) {
+		encode_text(json, "reason", "");
+	} else if (cause->output[0] != '\0') {
+		encode_text(json, "reason", cause->output);
+	} else if (strcmp(cause->type, check_kind_name(CHECK_TTL)) == 0) {
+		(void)snprintf(text, sizeof text, "the check '%s' has not reported yet, or gave no reason", cause->id);
+		encode_text(json, "reason", text);
+	} else {
+		encode_text(json, "reason", cause->name);
+	}
+}
+
 void view_summary(struct json *json, const struct api_call *call)
 {
 	struct instance_list all = copy_instances(call->agent->copy);
@@ -222,9 +237,6 @@ void view_summary(struct json *json, const struct api_call *call)
 	for (size_t k = 0; k < all.count; k++) {
 		const struct instance *instance = all.items[k];
 		const struct instance_check *cause = find_cause(instance);
-		const char *reason = "";
-		if (cause != NULL)
-			reason = cause->output[0] != '\0' ? cause->output : cause->name;
 		json_begin_object(json, NULL);
 		encode_text(json, "name", instance->name);
 		encode_text(json, "id", instance->id);
@@ -235,7 +247,7 @@ void view_summary(struct json *json, const struct api_call *call)
 		encode_text(json, "status", check_status_name(instance->status));
 		json_bool(json, "drained", is_maintenance(cause));
 		json_bool(json, "confirmed", instance->is_local || instance->is_confirmed);
-		encode_text(json, "reason", reason);
+		write_reason(json, cause);
 		json_end_object(json);
 	}
 	json_end_array(json);

@@ -425,7 +425,7 @@ def test_services_ignore_case_and_explain_a_silent_check(cluster, agent, page):
     gateway = Gateway(cluster, agent=agent)
     visit(page, gateway, "view=services")
     page.expect("#rows :is(h2, strong)", ["Web", "critical", "passing", "web2", "passing"])
-    page.expect(".reason", ["A check has not reported yet, or gave no reason."])
+    page.expect(".reason", ["the check 'service:a' has not reported yet, or gave no reason"])
     page.press("Hosts")
     page.press("web")
     page.expect("#path a, #rows strong", ["Services", "web", "critical", "passing"])

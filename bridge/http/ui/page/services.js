@@ -36,8 +36,6 @@ function addressOf({ address, port }) {
 }
 
 function reasonOf(instance) {
-	// For a check without output the agent gives the check's name, and the default name explains nothing.
-	if (instance.reason === `Service '${instance.name}' check`) return "A check has not reported yet, or gave no reason.";
 	return instance.reason || (stateOf(instance) === "unconfirmed" ? "Its host does not publish it any more." : "");
 }
 
