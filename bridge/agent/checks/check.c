@@ -29,11 +29,6 @@ static bool has_same_target(const struct check_definition *a, const struct check
 	return a->kind == b->kind && strcmp(a->target, b->target) == 0;
 }
 
-static bool has_expired(const struct local_check *check, uint64_t now_ms)
-{
-	return check->status == CHECK_CRITICAL && now_ms >= check->expires_ms;
-}
-
 struct local_check *check_new(const struct check_definition *definition, const struct local_check *before, uint64_t now_ms)
 {
 	struct local_check *check = must_have(calloc(1, sizeof *check));
@@ -47,7 +42,8 @@ struct local_check *check_new(const struct check_definition *definition, const s
 		uint64_t last_heartbeat_ms = before->expires_ms - before->definition.ttl_ms;
 		set_status(check, before->status, before->output, now_ms);
 		check->critical_since_ms = before->critical_since_ms;
-		check->expires_ms = has_expired(before, now_ms) ? before->expires_ms : last_heartbeat_ms + definition->ttl_ms;
+		check->expires_ms = last_heartbeat_ms + definition->ttl_ms;
+		check->has_expired = before->has_expired;
 	}
 	return check;
 }
@@ -108,6 +104,7 @@ static void start_ttl(struct local_check *check, uint64_t now_ms)
 {
 	raft_assert(check_accepts_heartbeats(check));
 	check->expires_ms = now_ms + check->definition.ttl_ms;
+	check->has_expired = false;
 	check->runner->heartbeat(check->run, now_ms);
 }
 
@@ -117,12 +114,18 @@ void check_heartbeat(struct local_check *check, enum check_status status, const 
 	check_report(check, status, output, now_ms);
 }
 
+void check_expire(struct local_check *check, uint64_t now_ms)
+{
+	check->has_expired = true;
+	check_report(check, CHECK_CRITICAL, "TTL expired", now_ms);
+}
+
 void check_restart_ttl(struct local_check *check, uint64_t now_ms)
 {
 	if (!check_accepts_heartbeats(check))
 		return;
 	/* An expired TTL describes an earlier run of the service, so the check begins with its initial status, like a new one. */
-	bool had_expired = has_expired(check, now_ms);
+	bool had_expired = check->has_expired;
 	start_ttl(check, now_ms);
 	if (had_expired)
 		check_report(check, check->definition.initial_status, "", now_ms);

@@ -47,6 +47,7 @@ struct local_check {
 	char output[CHECK_OUTPUT_SIZE];
 	bool has_result;     /* This is false while the status is only assumed, because the check has not run yet. */
 	uint64_t expires_ms; /* A TTL check becomes critical at this time, unless a heartbeat arrives first. */
+	bool has_expired;    /* The TTL has run out, and no heartbeat or registration has arrived since then. */
 	uint64_t critical_since_ms;
 	bool has_unpublished_reason; /* The output of a failing check has changed, but the observer has not been told yet. */
 	uint64_t next_reason_ms;     /* A changed output without a new status is not published before this time. */
@@ -72,6 +73,7 @@ void check_publish_reason(struct local_check *check, uint64_t now_ms);
 /* Records a status that the service itself has sent, and starts the TTL again. The check must accept heartbeats. */
 void check_heartbeat(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms);
 bool check_accepts_heartbeats(const struct local_check *check);
+void check_expire(struct local_check *check, uint64_t now_ms); /* Reports that the TTL has run out. */
 /* Restarts the TTL of a check that was registered again, and does nothing for other kinds. The status stays, unless the TTL had expired. */
 void check_restart_ttl(struct local_check *check, uint64_t now_ms);
 /* Discards a result that describes an earlier run of the service, and checks again. The observer is not called. */

@@ -5,7 +5,7 @@
 
 static void on_expiry(EVENT_ARGUMENTS)
 {
-	check_report(arg, CHECK_CRITICAL, "TTL expired", clock_ms(CLOCK_MONOTONIC));
+	check_expire(arg, clock_ms(CLOCK_MONOTONIC));
 }
 
 static void schedule_expiry(void *timer, uint64_t now_ms)

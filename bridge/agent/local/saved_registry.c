@@ -38,8 +38,9 @@ int saved_service_write(const char *folder, const struct local_service *service,
 	json_t *checks = json_array();
 	for (unsigned k = 0; k < service->n_checks; k++) {
 		const struct local_check *check = service->checks[k];
-		json_array_append_new(checks, json_pack("{sO ss ss}", "check", check->definition.json, "status",
-							check_status_name(check->status), "output", check->output));
+		json_array_append_new(checks,
+				      json_pack("{sO ss ss sb}", "check", check->definition.json, "status",
+						check_status_name(check->status), "output", check->output, "expired", check->has_expired));
 	}
 	json_t *json = json_pack("{ss ss sO* so}", "owner", service->owner, "file", service->file, "service", service->definition.json,
 				 "checks", checks);
@@ -66,6 +67,7 @@ static bool read_check(json_t *json, struct local_service *service, uint64_t now
 		return false;
 	struct local_check *check = check_new(&definition, NULL, now_ms);
 	check->status = status;
+	check->has_expired = json_is_true(json_object_get(json, "expired"));
 	copy_printable(check->output, sizeof check->output, output);
 	service->checks[service->n_checks++] = check;
 	definition_release_check(&definition);

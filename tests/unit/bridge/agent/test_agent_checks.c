@@ -172,11 +172,14 @@ static void registering_again_keeps_the_status_unless_the_ttl_has_expired(void *
 	struct world *world = *state;
 	register_web(world, "{'ttl':'10s','status':'passing'}", START_MS);
 	assert_int_equal(send_heartbeat(world, CHECK_CRITICAL, "no disk", START_MS), 0);
-	register_web(world, "{'ttl':'10s','status':'passing'}", START_MS + 9000);
+	struct local_check *check = register_web(world, "{'ttl':'10s','status':'passing'}", START_MS + 9000)[0];
 	assert_int_equal(served_status(world), CHECK_CRITICAL);
-	register_web(world, "{'ttl':'10s','status':'passing'}", START_MS + 19000);
+	check_expire(check, START_MS + 69000);
+	stop_agent(world);
+	start_agent(world, START_MS + 70000);
+	register_web(world, "{'ttl':'1h','status':'passing'}", START_MS + 70000);
 	assert_int_equal(served_status(world), CHECK_PASSING);
-	register_web(world, "{'ttl':'10s','status':'critical'}", START_MS + 20000);
+	register_web(world, "{'ttl':'1h','status':'critical'}", START_MS + 71000);
 	assert_int_equal(served_status(world), CHECK_PASSING);
 }
 
