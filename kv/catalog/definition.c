@@ -211,6 +211,18 @@ static void read_tagged_addresses(struct field_reader *reader, struct service_de
 	json_object_set_new(reader->json, "tagged_addresses", service->tagged_addresses);
 }
 
+/* Go writes the empty parts of a Proxy that is not in use, so only a Proxy with a setting is rejected. */
+static void reject_proxy(struct field_reader *reader)
+{
+	static const char *const known[] = {NULL};
+	json_t *json = fields_get(reader, "proxy", JSON_OBJECT);
+	if (json == NULL)
+		return;
+	struct field_reader proxy = fields_open(json, "'proxy'", known, reader->problem);
+	reader->error = proxy.error;
+	json_decref(proxy.json);
+}
+
 /* Clients send {"Native": false} for a service outside the mesh. Even an empty SidecarService asks for a proxy. */
 static void reject_service_mesh(struct field_reader *reader)
 {
@@ -220,13 +232,28 @@ static void reject_service_mesh(struct field_reader *reader)
 	json_object_foreach (connect, name, value)
 		fields_require(reader, json_is_null(value) || json_is_false(value),
 			       "'%.64s' in 'connect' is not supported, because there is no service mesh", name);
+	reject_proxy(reader);
 }
 
 int definition_parse_service(json_t *json, struct service_definition *ret, struct error_message *problem)
 {
-	static const char *const known[] = {
-		"id",	 "name",   "address", "port",	 "tags",     "meta",	    "weights", "enable_tag_override", "tagged_addresses",
-		"check", "checks", "kind",    "connect", "locality", ACCESS_FIELDS, NULL};
+	static const char *const known[] = {"id",
+					    "name",
+					    "address",
+					    "port",
+					    "tags",
+					    "meta",
+					    "weights",
+					    "enable_tag_override",
+					    "tagged_addresses",
+					    "check",
+					    "checks",
+					    "kind",
+					    "connect",
+					    "proxy",
+					    "locality",
+					    ACCESS_FIELDS,
+					    NULL};
 	struct field_reader reader = fields_open(json, "a service", known, problem);
 	struct service_definition service = {.json = reader.json, .passing_weight = 1, .warning_weight = 1};
 	read_access_fields(&reader);

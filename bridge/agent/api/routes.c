@@ -133,5 +133,6 @@ void api_route(struct catalog_queries *queries, struct api_call *call)
 	if (route != NULL)
 		serve(queries, call, route);
 	else /* The status is not 404, which clients would take for an empty result. */
-		api_reject(call, 501, "%.*s is not supported; see \"Services\" in raft-http(8)", (int)min_u64(strcspn(uri, "?"), 64), uri);
+		api_reject(call, 501, "'%.*s' is not supported; see \"Services\" in raft-http(8)", (int)min_u64(strcspn(uri, "?"), 64),
+			   uri);
 }

@@ -107,6 +107,8 @@ uint64_t view_hash_instances(const struct api_call *call)
 		const struct instance *instance = all.items[k];
 		hash = hash_text(instance->key, hash + instance->port);
 		hash = hash_text(instance->address[0] != '\0' ? instance->address : instance->node_address, hash);
+		for (unsigned j = 0; j < instance->n_tags; j++)
+			hash = hash_text(instance->tags[j], hash);
 		for (unsigned j = 0; j < instance->n_meta; j++)
 			hash = hash_text(instance->meta[j].value, hash_text(instance->meta[j].name, hash));
 	}

@@ -23,7 +23,7 @@ static struct line_word choose_token(struct line_word header, struct line_word a
 {
 	size_t scheme_size = strlen("Bearer ");
 	bool is_bearer = authorization.size >= scheme_size && strncasecmp((const char *)authorization.data, "Bearer ", scheme_size) == 0;
-	return header.data != NULL ? header : is_bearer ? word_after(authorization, scheme_size) : option;
+	return header.size > 0 ? header : is_bearer ? word_after(authorization, scheme_size) : option;
 }
 
 static struct http_problem check_token(struct line_word given)
@@ -39,7 +39,7 @@ struct http_problem admission_check_early(const struct request_preview *preview)
 	struct arena arena = {0};
 	struct http_target target = {0};
 	struct line_word header = preview_header(preview, "X-Consul-Token");
-	if (header.data == NULL && tokens_exist())
+	if (header.size == 0 && tokens_exist())
 		(void)target_decode(&arena, (const char *)arena_copy(&arena, preview_target(preview)).data, &target);
 	struct http_problem problem =
 		check_token(choose_token(header, preview_header(preview, "Authorization"), target_option(&target, "token")));

@@ -250,9 +250,10 @@ def test_rejections(gateway):
 
 
 def test_journal_names_rejections(agent, gateway):
-    """Each cause has one line, and many unknown IDs do not use up the limit of lines."""
+    """Each cause has one line, and many unknown IDs or paths do not use up the limit of lines."""
     for k in range(40):
         put(gateway, f"check/pass/unknown-{k}", status=500)
+        assert get(gateway, f"health/connect/service-{k}").status == 501
     for _ in range(2):
         for option in ("filter", "peer"):
             get(gateway, f"health/service/web?{option}=x")
@@ -274,7 +275,7 @@ def test_reads_without_a_token(gateway):
             assert gateway.request("GET", f"/v1/{path}", headers=headers).json() == {}
         assert list(get(gateway, path).json()) == ["web"]
         wait_for(lambda: f"a client without a token has read /v1/{path}" in gateway.process.log_since_start(), 30, "the line in the journal")
-    denied = [("GET", "", {"X-Consul-Token": "wrong"}), ("GET", "?token=wrong", {}), ("GET", "?index=1", {}), ("PUT", "", {}), ("GET", "/", {}),
+    denied = [("GET", "", {"X-Consul-Token": "wrong"}), ("GET", "?token=wrong", {"X-Consul-Token": ""}), ("GET", "?index=1", {}), ("PUT", "", {}), ("GET", "/", {}),
               ("GET", "", {"Host": "shop.example"}), ("GET", "", {"Origin": "http://shop.example"}), ("GET", "", {"Sec-Fetch-Site": "same-origin"})]
     for path in ("status/leader", "catalog/services", "agent/services"):
         assert [gateway.request(method, f"/v1/{path}{rest}", headers=headers).status for method, rest, headers in denied] == [403] * len(denied)

@@ -16,10 +16,12 @@ pytestmark = pytest.mark.cluster(n_members=1)
 TREATMENTS = ("Honoured", "Ignored", "Rejected")
 UNKNOWN_SESSION = "00000000-0000-0000-0000-000000000000"
 SCHEDULE = {"Interval": "1h", "Status": "warning"}
-# A name that is missing here gets the value "x". The values of `index` and of most durations are malformed, because a correct one has no effect that
-# a single request shows. The error proves that the name is read, and other tests cover its effect.
+# A correct value of these names has no effect that a single request shows, so they get a wrong one. An error with this status proves that the name is read.
+# As in Consul, a session with a wrong TTL gets 500.
+NAMES_WITH_WRONG_VALUES = {"token": 403, "dc": 500, "acquire": 500,
+                           **dict.fromkeys(["index", "wait", "TTL", "Interval", "Timeout", "DeregisterCriticalServiceAfter", "Method", "Header"], 400)}
+# A name that is missing here gets the value "x".
 VALUES = {
-    "index": "x", "wait": "x", "TTL": "x", "Interval": "x", "Timeout": "x", "DeregisterCriticalServiceAfter": "x",
     "dc": "other", "flags": 7, "cas": 1, "acquire": UNKNOWN_SESSION, "release": UNKNOWN_SESSION, "separator": "/",
     "consistent": "", "stale": "", "cached": "", "recurse": "", "keys": "", "raw": "", "passing": "", "replace-existing-checks": "", "enable": "false",
     "Behavior": "delete", "LockDelay": "1s", "Status": "passing", "TCP": "localhost:1", "HTTP": "http://localhost:1/", "Method": "not a method",
@@ -37,7 +39,7 @@ class Refusal(Exception):
 
 def send(gateway, method, path, options=None, body=None):
     options = dict(options or {})
-    headers = {name: options.pop(name) for name in list(options) if name.startswith("X-")}
+    headers = {name: options.pop(name) for name in list(options) if name.startswith("X-") or name == "Cache-Control"}
     query = urllib.parse.urlencode({"token": gateway.token} | options)
     reply = gateway.request(method, f"/v1/{path}?{query}", body, headers)
     if reply.status not in (200, 404):
@@ -152,9 +154,10 @@ def find_treatment(probe, gateway, name, value):
     except Refusal as refusal:
         status, text = refusal.args
         registrations(gateway)
-        if "not supported" not in text:
+        if name in NAMES_WITH_WRONG_VALUES and "not supported" not in text:
+            assert status == NAMES_WITH_WRONG_VALUES[name] or (name, status) == ("TTL", 500), (name, status, text)
             return "Honoured"
-        assert status == 400 and normalised(name) in normalised(text), (name, status, text)
+        assert status == 400 and "not supported" in text and normalised(name) in normalised(text), (name, status, text)
         return "Rejected"
 
 
@@ -168,6 +171,8 @@ def test_table(cluster, agent):
     wrong = []
     for place, name, value, treatment in entries:
         expected = "Ignored" if name in CONSISTENCY else treatment
-        wrong += [(place, name, found) for probe in PROBES[place] if (found := find_treatment(probe, gateway, name, value)) != expected]
+        # The honoured fields of any check include those that select its kind, so only the other fields can be sent with each kind.
+        probes = CHECKS.values() if place == "Any check" and treatment != "Honoured" else PROBES[place]
+        wrong += [(place, name, found) for probe in probes if (found := find_treatment(probe, gateway, name, value)) != expected]
     assert not wrong
     cluster.env.note(f"{len(entries)} names")

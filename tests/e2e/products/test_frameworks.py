@@ -51,15 +51,15 @@ def application(status=lambda: 200):
             server.shutdown()
 
 
-def spring_service(port):
-    """Spring sends null for each field that it does not use, and names the host by its name."""
-    check = {"HTTP": f"http://host1:{port}/actuator/health", "Interval": "10s", "Header": {}, "TTL": None, "Timeout": None, "TLSSkipVerify": None, "Args": None}
-    return {"ID": f"shop-{port}", "Name": "shop", "Tags": [], "Address": "host1", "Port": port, "Meta": {"secure": "false"}, "EnableTagOverride": None,
+def spring_service(port, host="host1"):
+    """Spring sends null for each field that it does not use."""
+    check = {"HTTP": f"http://{host}:{port}/actuator/health", "Interval": "10s", "Header": {}, "TTL": None, "Timeout": None, "TLSSkipVerify": None, "Args": None}
+    return {"ID": f"shop-{port}", "Name": "shop", "Tags": [], "Address": host, "Port": port, "Meta": {"secure": "false"}, "EnableTagOverride": None,
             "Check": check, "Checks": None}
 
 
 def test_spring_cloud_consul(gateway):
-    """A service passes although its health endpoint reads without the token. It drains itself, and follows its configuration."""
+    """A service passes although its health endpoint reads without the token. It leaves at its stop, and follows its configuration."""
     headers = JAVA_HEADERS | {"X-Consul-Token": gateway.token}
 
     def actuator_health():
@@ -70,9 +70,13 @@ def test_spring_cloud_consul(gateway):
         wait_for(lambda: passing(gateway, "shop"), 30, "the instance to pass")
         entry, = must(gateway, "GET", "health/service/shop?passing=false", headers=headers).json()
         assert (entry["Service"]["Address"], entry["Service"]["Port"]) == ("host1", port)
-        must(gateway, "PUT", f"agent/service/maintenance/shop-{port}?enable=true", headers=headers)
-        assert "Service Maintenance Mode" in [check["Name"] for check in must(gateway, "GET", "health/checks/shop").json()]
         must(gateway, "PUT", f"agent/service/deregister/shop-{port}", headers=headers)
+        assert passing(gateway, "shop") == []
+
+        # The manual advises prefer-ip-address if the reverse lookup gives another name than the host's.
+        assert gateway.request("PUT", "/v1/agent/service/register", spring_service(port, "ip-10-0-0-1.invalid"), headers).status == 400
+        must(gateway, "PUT", "agent/service/register", spring_service(port, "127.0.0.1"), headers)
+        wait_for(lambda: passing(gateway, "shop"), 30, "the instance to pass by its address")
 
     context = "/v1/kv/" + urllib.parse.quote("config/shop/", safe="") + "?recurse"
     missing = gateway.request("GET", context, headers=headers)
@@ -142,6 +146,7 @@ def test_apisix(gateway):
         index = must(gateway, "GET", f"{path}?token={gateway.token}&wait=60s&index=0", headers={}).index
         written = f"{float(index):.14g}"
         assert written == str(index)
+        assert must(gateway, "GET", f"{path}?wait=10ms&index={written}").index == index
         return gateway.send("GET", f"/v1/{path}?token={gateway.token}&wait=60s&index={written}", headers={})
 
     catalog = watch("catalog/services")

@@ -57,6 +57,7 @@ static void fields_without_an_effect_are_accepted(void **state)
 		"'check':{'tcp':':80','interval':'1s','Method':'GET','Header':{'A':['b']},'Body':'a','SuccessBeforePassing':1}",
 		"'check':{'http':'http://:80','interval':'1s','TCPUseTLS':true,'TTL':'0s'}",
 		"'check':{'unit':'a','Token':'secret'},'Token':'secret','Namespace':'default','Connect':{'Native':false}",
+		"'check':{'ttl':'1s'},'Proxy':{'MeshGateway':{},'Expose':{}}",
 	};
 	(void)state;
 	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
@@ -109,6 +110,7 @@ static void a_rejection_names_its_cause(void **state)
 		{"'check':{'ttl':'1s','Namespace':'team'}", "'namespace'"},
 		{"'Partition':'team'", "'partition'"},
 		{"'Kind':'connect-proxy'", "'kind'"},
+		{"'Proxy':{'LocalServicePort':80}", "'proxy'"},
 		{"'Connect':{'Native':true}", "'Native'"},
 		{"'tagged_addresses':{'wan':{'address':1}}", "'address' must be a string"},
 		{"'check':{'tcp':':80'}", "'interval'"},
