@@ -8,6 +8,7 @@
 #include "daemon/raftctl/commands/rolling.h"
 #include "daemon/raftctl/commands/service_checks.h"
 #include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/files.h"
 #include "daemon/raftctl/systemctl.h"
 #include "daemon/raftctl/systemd/query.h"
 #include "common/base/assert.h"
@@ -15,6 +16,7 @@
 #include "common/base/minmax.h"
 #include "common/base/role.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -325,12 +327,17 @@ static int restart_bridge(const struct restart *restart)
 static int check_next_starts(const struct restart *restart)
 {
 	char why[KEY_WHY_SIZE];
-	for (unsigned k = 0; k < restart->n && !restart->ctl->options.force; k++)
-		if (!ctl_check_next_start(restart->ctl, restart->remaining_ids[k], why))
-			return ctl_fail(CTL_NEGATIVE,
-					"nothing was restarted, because member %" PRIu64
-					" could not start again: %s. --force restarts it anyway",
-					restart->remaining_ids[k], why);
+	const struct fixed_string keys = path_beside(restart->ctl->options.config_path, "private");
+	for (unsigned k = 0; k < restart->n && !restart->ctl->options.force; k++) {
+		if (ctl_check_next_start(restart->ctl, restart->remaining_ids[k], why))
+			continue;
+		if (access(keys.text, X_OK) != 0 && errno == EACCES)
+			return ctl_fail(CTL_NEGATIVE, "nothing was restarted, because this user cannot read %s. Run the command as root",
+					keys.text);
+		return ctl_fail(CTL_NEGATIVE,
+				"nothing was restarted, because member %" PRIu64 " could not start again: %s. --force restarts it anyway",
+				restart->remaining_ids[k], why);
+	}
 	return CTL_OK;
 }
 

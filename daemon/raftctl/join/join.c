@@ -83,8 +83,7 @@ static int lock_directory(const char *config_path)
 	const struct fixed_string path = path_beside(config_path, ".");
 	int fd = access(path.text, W_OK) == 0 ? open(path.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
 	if (fd < 0) {
-		ctl_note("cannot write to %s: %s%s", path_folder(config_path).text, strerror(errno),
-			 errno == EACCES ? ". Run the command as root" : "");
+		ctl_note("cannot write to %s: %s", path_folder(config_path).text, strerror(errno));
 	} else if (flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
 		ctl_note("another 'raftctl join' is running on this host");
 		(void)close(fd);
@@ -494,7 +493,11 @@ static int start_member(struct ctl *ctl, const struct config_member *own)
 	if (ctl->changed)
 		printf("Member %" PRIu64 " copies the data.\n", own->id);
 	ctl_discover(ctl, CTL_LIST_NEWEST);
-	return join_catch_up(ctl, own);
+	code = join_catch_up(ctl, own);
+	if (code == CTL_OK)
+		puts("After the last host has joined, run 'raftctl init --from-cluster' on each member's host, because a restore needs all "
+		     "members in raft.conf.");
+	return code;
 }
 
 static int join_cluster(struct join *join)
@@ -531,6 +534,8 @@ static int run_join(struct ctl *ctl)
 	if (!ctl->options.timeout_given)
 		ctl->options.timeout_ms = START_TIMEOUT_MS;
 	int code = read_token(ctl->arguments[0], &join.token);
+	if (code == CTL_OK)
+		code = previous_check_permission(ctl->options.config_path);
 	if (code != CTL_OK)
 		return code;
 	int lock = lock_directory(ctl->options.config_path);

@@ -257,6 +257,8 @@ static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 		ctl->config.members[0] = (struct config_member){.id = 1};
 		memcpy(ctl->config.members[0].client, ctl->arguments[0], strlen(ctl->arguments[0]) + 1);
 	}
+	if (ctl_needs_bridge(ctl))
+		return ctl_fail(CTL_FAILED, "%s", ctl->access.why);
 	ctl_discover(ctl, CTL_LIST_NEWEST);
 	if (ctl->membership.count == 0 && links_report_refusal(&ctl->links))
 		return CTL_UNREACHABLE;
@@ -361,6 +363,9 @@ static int run_init(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "--ignore-peers needs --start");
 	if (n_modes == 0 && ctl->n_arguments == 0)
 		return ctl_fail(CTL_USAGE, "init needs the number of members on this host, or the address of each host");
+	/* --from-cluster writes only what is outdated, so it may succeed without that permission. */
+	if (!options->from_cluster && previous_check_permission(options->config_path) != CTL_OK)
+		return CTL_FAILED;
 	warn_of_unused_options(options);
 	files = (struct host_files){
 		.config_path = options->config_path, .cluster_name = ctl->config.cluster_name, .replace = options->force};

@@ -19,6 +19,16 @@
 
 /* Inspecting ------------------------------------------------------------------------------------------ */
 
+int previous_check_permission(const char *config_path)
+{
+	const struct fixed_string folder = path_folder(config_path);
+	const struct fixed_string folders[] = {folder.text[0] != '\0' ? folder : string_format("./"), path_beside(config_path, "private/")};
+	for (size_t k = 0; k < sizeof folders / sizeof folders[0]; k++)
+		if (access(folders[k].text, W_OK | X_OK) != 0 && errno == EACCES)
+			return ctl_fail(CTL_FAILED, "cannot write to %s: %s. Run the command as root", folders[k].text, strerror(EACCES));
+	return CTL_OK;
+}
+
 /* A running member holds an exclusive lock on this file. */
 static bool is_locked(const char *directory)
 {

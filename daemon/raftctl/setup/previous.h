@@ -29,6 +29,10 @@ struct previous_setup {
 	struct fixed_string copies;	       /* The directory that previous_save has filled, or "". */
 };
 
+/* Fails with the advice to use root if this user may not change the setup. Call it first, because a setup whose private keys cannot be
+ * read looks like that of another cluster. */
+int previous_check_permission(const char *config_path) __attribute__((warn_unused_result));
+
 /* Reads the host's setup. It changes nothing. */
 void previous_inspect(const char *config_path, struct previous_setup *ret);
 

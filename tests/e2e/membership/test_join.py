@@ -12,6 +12,7 @@ import pytest
 from booted.booted_hosts import printed_steps
 from cluster import wait_for
 from namespaces.fresh_hosts import FreshHosts
+from operating.unprivileged_user import NOBODY
 
 THREE_VOTERS = {1: "voter", 2: "voter", 3: "voter"}
 
@@ -40,7 +41,8 @@ def test_three_hosts_and_a_client_host(env):
         token = first.invite()["token"]
         wrapped = "\r\n".join(token[k : k + 60] for k in range(0, len(token), 60))
         hosts[3].path("/run/mail").write_text(f"\ufeffRun this:\r\n  raftctl join {wrapped}\r\nRegards\r\n", encoding="utf-8")
-        assert "tolerates the loss of 1" in hosts[3].expect("join", "/run/mail")
+        *_, result, advice = hosts[3].expect("join", "/run/mail").splitlines()
+        assert "tolerates the loss of 1" in result and "'raftctl init --from-cluster'" in advice
         assert first.roles() == THREE_VOTERS
         files = hosts[3].files()
         assert "does not use the token" in hosts[3].expect("join", token) and hosts[3].files() == files
@@ -56,6 +58,22 @@ def test_three_hosts_and_a_client_host(env):
         first.kill("raft@1")
         for k in (1, 2, 3, 9):
             wait_for(lambda k=k: hosts[k].ask("get", "early")[2:] == [b"bird"], 30, f"a read on host {k}")
+
+
+def test_setup_without_root(env):
+    """Every command that sets up a host advises root, and neither --force nor a look at members that are running."""
+    with FreshHosts(env) as hosts:
+        first, fresh = hosts.form(1), hosts[2]
+        token = first.invite()["token"]
+        commands = [f"join {token}", "init --name shop --start {}", "init --force --name other --start {}", "init 3", "init --keys",
+                    "init --add 10.0.0.9", "init --from-cluster", "key new bridge", "key remove other", "key adopt 1", "key save"]
+        for host in first, fresh:
+            shutil.copy(f"{env.bin}/raftctl", host.path("/run"))  # The user may have no access to the build directory.
+            for command in commands:
+                words = command.format(host.address).split()
+                result = host.run("setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups", "/run/raftctl", *words)
+                assert result.returncode == 4 and result.stderr.count("\n") == 1, result
+                assert "as root" in result.stderr and "--force" not in result.stderr, result
 
 
 def test_an_emptied_first_host_creates_no_cluster(env):
