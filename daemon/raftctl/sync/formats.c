@@ -133,7 +133,7 @@ static const char *check_key(enum sync_format format, const struct sync_entry *k
 	if (key->name.size == 0)
 		return "it equals the prefix, so it has no name";
 	if (key->name.data[0] == '/')
-		return "its name begins with a slash, which the prefix may lack";
+		return "its name after the prefix begins with a slash";
 	if (format == SYNC_FORMAT_ENV)
 		return check_variable(key);
 	return format == SYNC_FORMAT_JSON ? check_member(key, next) : check_path(key, next);
@@ -145,8 +145,14 @@ static int reject(const char *prefix, struct line_word name, const char *fault, 
 	size_t size = strlen(prefix) + name.size;
 	raft_assert(size <= KV_KEY_SIZE_MAX);
 	memcpy(stpcpy(key, prefix), name.data, name.size);
-	return sync_fail(problem, CTL_NEGATIVE, "cannot write the key %s: %s",
-			 key_quote_short((struct line_word){(uint8_t *)key, size}, 700).text, fault);
+	const size_t prefix_size = strlen(prefix);
+	const bool prefix_ends_with_slash = prefix_size > 0 && prefix[prefix_size - 1] == '/';
+	struct fixed_string advice = {""};
+	if (name.size > 0 && name.data[0] == '/' && !prefix_ends_with_slash)
+		advice = string_format(". Write the prefix as %s",
+				       key_quote_short((struct line_word){(uint8_t *)key, prefix_size + 1}, 200).text);
+	return sync_fail(problem, CTL_NEGATIVE, "cannot write the key %s: %s%s",
+			 key_quote_short((struct line_word){(uint8_t *)key, size}, 700).text, fault, advice.text);
 }
 
 static void write_document(struct sync_contents *contents, enum sync_format format)

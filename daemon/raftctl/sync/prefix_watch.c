@@ -44,8 +44,12 @@ static bool apply(struct prefix_watch *watch, const struct reply_line *line)
 
 static int receive(struct prefix_watch *watch, const struct reply_line *line, struct sync_problem *problem)
 {
+	/* The bridge's own text advises the client to start over, which sync does by itself. */
+	if (reply_line_is_error(line, LINE_E_COMPACTED))
+		return sync_fail(problem, CTL_UNREACHABLE,
+				 "reading all keys again, because the cluster was restored or sync has missed changes");
 	if (line->kind == REPLY_ERROR) {
-		bool is_temporary = connection_is_temporary_error(line) || reply_line_is_error(line, LINE_E_COMPACTED);
+		bool is_temporary = connection_is_temporary_error(line);
 		struct fixed_string cause;
 		(void)connection_explain(&watch->connection, line, &cause);
 		return sync_fail(problem, is_temporary ? CTL_UNREACHABLE : CTL_FAILED, "cannot read the keys: %s", cause.text);

@@ -164,10 +164,30 @@ static void run_reload(struct sync_server *server)
 			service_log(LOG_WARNING, "sync-reload-failed", "the reload will be tried again: %s", problem.text);
 		return;
 	}
-	bool had_failed = sync_step_has_failed(&server->reload);
 	finish_reload(server);
-	if (had_failed)
+}
+
+/* A command or systemctl can exit with 0 beside a unit that has failed or does not run, so only the status tells the result. */
+static void log_end_of_retries(const struct sync_server *server)
+{
+	struct sync_problem status;
+	if (server->settings->unit == NULL) {
 		service_log(LOG_NOTICE, "sync-resumed", "the reload has succeeded");
+		return;
+	}
+	(void)sync_describe(server, &status);
+	service_log(LOG_NOTICE, "sync-resumed", "the reload is no longer retried: %s", status.text);
+}
+
+static void observe_reload(struct sync_server *server, const struct sync_unit *before, bool is_first)
+{
+	const struct sync_unit after = read_unit(server);
+	const bool has_started = after.invocation.id[0] != '\0' && strcmp(after.invocation.id, before->invocation.id) != 0;
+	if (has_started && is_first && after.state != SYNC_UNIT_JOB)
+		sync_pace_record_restart(&server->pace, now_ms());
+	if (has_started || before->state != SYNC_UNIT_STOPPED)
+		sync_trial_open(&server->trial);
+	observe(server, after);
 }
 
 /* Only the first attempt for a state is paced, because the retries have their own backoff. */
@@ -185,15 +205,10 @@ static void reload(struct sync_server *server)
 		return; /* Only its end tells whether the unit has failed, and needs a start. */
 	report(server);
 	run_reload(server);
-	if (server->settings->unit == NULL)
-		return;
-	const struct sync_unit after = read_unit(server);
-	const bool has_started = after.invocation.id[0] != '\0' && strcmp(after.invocation.id, before.invocation.id) != 0;
-	if (has_started && is_first && after.state != SYNC_UNIT_JOB)
-		sync_pace_record_restart(&server->pace, now_ms());
-	if (has_started || before.state != SYNC_UNIT_STOPPED)
-		sync_trial_open(&server->trial);
-	observe(server, after);
+	if (server->settings->unit != NULL)
+		observe_reload(server, &before, is_first);
+	if (!is_first && !server->needs_reload)
+		log_end_of_retries(server);
 }
 
 static void become_ready(struct sync_server *server)

@@ -145,6 +145,14 @@ def test_a_key_that_does_not_fit(sync, client, kind):
         words_ok(client.ask("delete", os.fsencode(f"c/{name}")))
 
 
+def test_a_prefix_without_its_slash(cluster, sync):
+    """The error shows the right prefix, unless the key itself has a slash too many."""
+    sync.put({"/a": b"1"})
+    assert "Write the prefix" not in sync.once(status=1)
+    result = cluster.raftctl("sync", "--once", "c", sync.dir)
+    assert result.returncode == 1 and result.stderr.endswith(b"Write the prefix as c/\n"), result
+
+
 @pytest.mark.parametrize("kind, n, size, limit", [("json", 20000, 1, "20000 keys"), ("env", 10, 100000, "1 MiB"), ("files", 67, 1000000, "64 MiB")])
 def test_limits(sync, kind, n, size, limit):
     """A prefix within the limits is written, and one more key is rejected."""
@@ -226,6 +234,22 @@ def test_a_new_cluster(cluster, sync):
     assert len(sync.reloads()) == 2
 
 
+def test_a_restore_needs_no_action(cluster, sync):
+    """Sync says that it reads the keys again, and does not pass on the bridge's advice to a client."""
+    sync.put({"a": b"1"})
+    assert cluster.raftctl("backup", sync.home / "backup").returncode == 0
+    sync.put({"a": b"2"})
+    sync.start(*sync.record)
+    sync.wait_reload({"a": b"2"})
+    cluster.members[1].stop()
+    cluster.wipe(1)
+    assert cluster.raftctl("restore", "--no-wait", "--data", cluster.data(1), sync.home / "backup").returncode == 0
+    cluster.members[1].start()
+    sync.wait_reload({"a": b"1"})
+    log = sync.process.log_since_start()
+    assert "reading all keys again" in log and "start over" not in log, log
+
+
 def test_only_the_check_sees_the_candidate(sync):
     """The check finds the new files at the usual path, even the first ones, while everybody else finds the old ones."""
     need_root()
@@ -302,6 +326,24 @@ def test_a_slow_restart_is_not_repeated(sync, monkeypatch):
     state.write_text("active")
     sync.once("--restart", "slow")
     assert restarts.read_text() == "\n"
+
+
+FAILS_ONCE = """#!/bin/sh
+cd "$(dirname "$0")"
+case "$*" in
+*restart*) grep -q failed state || { echo failed >state; exit 1; } ;;
+esac
+"""
+
+
+def test_a_repeated_reload_beside_a_failed_unit(sync, monkeypatch):
+    """systemctl can succeed although the unit fails at once. The journal then does not call the reload a success."""
+    (sync.home / "state").write_text("active")
+    replace_systemd(sync, monkeypatch, FAILS_ONCE)
+    sync.put({"a": b"1"})
+    sync.start("--restart", "shop")
+    sync.wait_log("the reload is no longer retried: shop has failed")
+    assert "succeeded" not in sync.process.log_since_start()
 
 
 HANGS_AFTER_THE_RESET = """#!/bin/sh
