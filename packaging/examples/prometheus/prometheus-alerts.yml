@@ -88,6 +88,51 @@ groups:
           summary: "The HTTP gateway {{ $labels.instance }} cannot reach a quorum"
           description: "Its clients get errors, and give up their locks. Run raftctl health on its host."
 
+      - alert: RaftAgentDown
+        expr: up{job="raft-kv-agent"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The agent {{ $labels.instance }} does not respond"
+          description: "Without it, its host resolves no .consul names, and its services leave DNS. Run systemctl status raft-agent there."
+
+      - alert: RaftAgentCannotPublish
+        expr: raftkv_agent_published{job="raft-kv-agent"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The agent {{ $labels.instance }} cannot publish its host's services"
+          description: "Other hosts miss their changes, and may drop them from DNS. raftctl health on that host names the cause."
+
+      - alert: RaftAgentCopyOld
+        expr: raftkv_agent_copy_age_seconds{job="raft-kv-agent"} > 10
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The agent {{ $labels.instance }} answers from an old copy of the catalog"
+          description: "DNS on its host misses the changes of other hosts. raftctl health on that host names the cause."
+
+      - alert: RaftAgentRejectsDefinition
+        expr: raftkv_agent_rejected_files{job="raft-kv-agent"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The agent {{ $labels.instance }} has rejected the definition of a service"
+          description: "That service is missing from DNS, or will be after a reboot. raftctl health on that host names the file."
+
+      - alert: RaftInstanceMissing
+        # The second comparison keeps the rule quiet if an instance has only moved to another host, as a database's primary does.
+        expr: >-
+          sum by (job, instance) (raftkv_agent_local_instances{job="raft-kv-agent", status!="critical"})
+          < sum by (job, instance) (raftkv_agent_local_instances{job="raft-kv-agent", status!="critical"} offset 1h)
+          and on (job) sum by (job) (raftkv_agent_local_instances{job="raft-kv-agent", status!="critical"})
+          < sum by (job) (raftkv_agent_local_instances{job="raft-kv-agent", status!="critical"} offset 1h)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The host of the agent {{ $labels.instance }} has fewer healthy instances than an hour ago"
+          description: "An instance fails its check, is drained, or was removed. raftctl service list shows the first two."
+
       # The next two metrics come from raft-sync-metrics.timer through the node exporter, so they have that exporter's job.
       - alert: RaftSyncBehind
         expr: max by (host, unit) (raftkv_sync_behind) == 1

@@ -1,12 +1,15 @@
-"""Tests the Grafana dashboard, and the metric and the alert for the age of the last backup."""
+"""Tests the Grafana dashboard, the alerts for the agents, and the metric and the alert for the age of the last backup."""
 
 import json
 import pathlib
 import re
 import subprocess
 import tempfile
+import textwrap
 import time
 
+import manual
+from agent import Agent
 from cluster import Cluster
 from gateway import Gateway
 from prerequisites import prepared
@@ -24,9 +27,9 @@ def read_queries():
     return {p["title"]: [t["expr"].replace("$job", "raft-kv").replace("$__rate_interval", "1m") for t in p["targets"]] for p in panels}
 
 
-def run_promtool(tests):
+def run_promtool(tests, interval="10m"):
     with tempfile.NamedTemporaryFile("w", suffix=".yml", encoding="utf-8") as file:
-        json.dump({"rule_files": [str(EXAMPLES / "prometheus-alerts.yml")], "evaluation_interval": "10m", "tests": tests}, file)
+        json.dump({"rule_files": [str(EXAMPLES / "prometheus-alerts.yml")], "evaluation_interval": interval, "tests": tests}, file)
         file.flush()
         command = [prepared("promtool") / "promtool", "test", "rules", file.name]
         result = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
@@ -34,11 +37,12 @@ def run_promtool(tests):
 
 
 def test_the_dashboard_uses_metrics_that_exist(env):
-    """Every metric and label in the dashboard is one that a leader or a gateway exports."""
+    """Every metric and label in the dashboard is one that a leader, a gateway or an agent exports."""
     text = (EXAMPLES / "grafana-dashboard.json").read_text(encoding="utf-8")
     with Cluster(env, n_members=2, raft=SOCKETS, sockets={"shop": {"prefix": "shop/", "max": "1MiB", "path": "{dir}/shop.sock"}}) as cluster:
         cluster.wait_voters(cluster.ids)
         exported = Metrics(f"{cluster.dir}/{cluster.wait_leader()}.metrics").text + Metrics(("127.0.0.1", Gateway(cluster).port)).text
+        exported += Metrics(Agent(cluster).metrics_socket).text
     names = set(re.findall(r"\b(?:raftkv|process)_\w+", text))
     assert len(names) > 20 and names <= set(re.findall(r"^\w+", exported, re.M)), names
     labels = set(re.findall(r"(?:by \(|\{\{)(\w+)", text)) - {"instance"}
@@ -85,3 +89,47 @@ def test_an_old_backup_raises_an_alert():
     series = [{"series": f'{BACKUP}{{job="raft-kv",instance="a"}}', "values": f"0x71 {72 * 3600} 0x60"}]
     checks = [{"eval_time": at, "alertname": "RaftBackupTooOld", "exp_alerts": alerts} for at, alerts in (("71h", [alert]), ("119h", []), ("122h", [alert]))]
     run_promtool([{"interval": "1h", "input_series": series, "alert_rule_test": checks}])
+
+
+def test_the_manuals_lines_configure_prometheus(tmp_path):
+    """Pasted one after another, the page's blocks are valid, and define every job that the rules and the dashboard use."""
+    blocks = manual.blocks(manual.page("monitoring"))
+    config = "\n".join(block if "scrape_configs" in block else textwrap.indent(block, "  ") for block in blocks if "job_name" in block)
+    shipped = (EXAMPLES / "prometheus-alerts.yml").read_text(encoding="utf-8")
+    (own_rule,) = (textwrap.indent(block, " " * 6) for block in blocks if "alert:" in block)
+    (tmp_path / "prometheus.yml").write_text(config)
+    (tmp_path / "prometheus-alerts.yml").write_text(shipped + own_rule)
+    subprocess.run([prepared("promtool") / "promtool", "check", "config", tmp_path / "prometheus.yml"], timeout=300, check=True)
+    for queries in shipped, str(read_queries()):
+        assert set(re.findall(r'job="(.*?)"', queries)) == set(re.findall(r"job_name: (.*)", config))
+
+
+def expect_alerts(name, at, instances):
+    rule = (EXAMPLES / "prometheus-alerts.yml").read_text(encoding="utf-8").partition(f"alert: {name}\n")[2]
+    texts = re.findall(r'(summary|description): "(.*)"', rule)[:2]
+    alerts = [{"exp_labels": {"severity": "warning", "job": "raft-kv-agent", "instance": instance},
+               "exp_annotations": {key: text.replace("{{ $labels.instance }}", instance) for key, text in texts}} for instance in instances]
+    return {"eval_time": at, "alertname": name, "exp_alerts": alerts}
+
+
+def test_an_agent_with_a_problem_raises_an_alert():
+    """Each rule fires for the agent a, and neither for the healthy agent b nor for c, whose problem is brief."""
+    rules = {"RaftAgentDown": ("up", 1, 0), "RaftAgentCannotPublish": ("raftkv_agent_published", 1, 0),
+             "RaftAgentCopyOld": ("raftkv_agent_copy_age_seconds", 10, 11), "RaftAgentRejectsDefinition": ("raftkv_agent_rejected_files", 0, 1)}
+    series = [{"series": f'{metric}{{job="raft-kv-agent",instance="{instance}"}}', "values": values}
+              for metric, good, bad in rules.values()
+              for instance, values in (("a", f"{bad}x5"), ("b", f"{good}x5"), ("c", f"{good}x4 {bad}"))]
+    run_promtool([{"interval": "1m", "input_series": series, "alert_rule_test": [expect_alerts(name, "5m", "a") for name in rules]}], "1m")
+
+
+def test_a_missing_instance_raises_an_alert():
+    """The alert names the host that has lost an instance, and ends an hour later. A switchover or a warning raises none."""
+    tests = []
+    for instances, missing in (({("a", "passing"): "2x70 1x70", ("a", "critical"): "0x70 1x70", ("b", "passing"): "1x141"}, "a"),
+                               ({("a", "passing"): "1x70 0x70", ("b", "passing"): "0x70 1x70"}, ""),
+                               ({("a", "passing"): "1x70 0x70", ("a", "warning"): "0x70 1x70"}, "")):
+        series = [{"series": f'raftkv_agent_local_instances{{job="raft-kv-agent",instance="{instance}",status="{status}"}}', "values": values}
+                  for (instance, status), values in instances.items()]
+        checks = [expect_alerts("RaftInstanceMissing", at, hosts) for at, hosts in (("73m", ""), ("77m", missing), ("135m", ""))]
+        tests.append({"interval": "1m", "input_series": series, "alert_rule_test": checks})
+    run_promtool(tests, "1m")

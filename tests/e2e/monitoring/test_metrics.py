@@ -87,6 +87,7 @@ def test_alerts_for_prometheus(env):
         metrics = Metrics(where(cluster, cluster.wait_leader()))
         names = {name.removesuffix("_bucket") for name in re.findall(r"\braftkv_\w+", text)}
         names -= set(manual.terms(manual.section("metrics", "HTTP gateways")))
+        names -= set(manual.terms(manual.section("raft-agent", "Metrics")))
         names -= {term.partition("{")[0] for term in manual.terms(manual.section("metrics", "Connected services"))}
         assert names and names <= set(metrics.types), names - set(metrics.types)
         assert 'raftkv_alarm{alarm="disk_full"} 0' in metrics.text
