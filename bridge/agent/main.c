@@ -188,6 +188,8 @@ static void create_servers(struct agent *agent, struct agent_time now)
 	const struct dns_zone zone = {.copy = agent->copy, .datacenter = agent->host.datacenter, .seed = (unsigned)now.real_us};
 	struct dns_server *dns = dns_server_new(agent->base, zone);
 	agent->monitor = (struct agent_monitor){
+		.base = agent->base,
+		.listen = &agent->options.metrics_address,
 		.host = &agent->host,
 		.copy = agent->copy,
 		.watch = agent->watch,
@@ -224,8 +226,8 @@ static int start(struct agent *agent, struct error_message *problem)
 	const struct agent_time now = agent_time_now();
 	create_registry(agent, now.monotonic_ms);
 	create_servers(agent, now);
-	r = agent_monitor_start(&agent->monitor, agent->base, &agent->options.metrics_address, now, problem);
-	return r < 0 ? r : agent_sockets_open(&agent->sockets, problem);
+	agent_monitor_start(&agent->monitor, now);
+	return agent_sockets_open(&agent->sockets, problem);
 }
 
 /* A soft reboot of systemd keeps /run, but ends all services like any other reboot. */

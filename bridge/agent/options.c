@@ -9,6 +9,8 @@
 #include <sysexits.h>
 #include <unistd.h>
 
+#define OPEN_TO_NETWORK "open-to-network"
+
 static const char usage[] = "Usage: raft-agent [OPTION...]\n"
 			    "Checks and publishes this host's services, and answers DNS queries for those of all hosts.\n\n"
 			    "  --node NAME        this host's name in the catalog (default: the host name)\n"
@@ -16,7 +18,8 @@ static const char usage[] = "Usage: raft-agent [OPTION...]\n"
 			    "  --datacenter NAME  the datacenter in DNS names (default dc1)\n"
 			    "  --dns IP:PORT      where to serve DNS (default 127.0.0.1:8600)\n"
 			    "  --api PATH         the socket for raftctl and raft-http (default /run/raft/agent.sock)\n"
-			    "  --metrics ADDRESS  where to serve metrics: tcp://IP:PORT or a path (default off)\n"
+			    "  --metrics ADDRESS  where to serve metrics (default off): a path, tcp://127.0.0.1:PORT,\n"
+			    "                     or " OPEN_TO_NETWORK " tcp://IP:PORT\n"
 			    "  --socket PATH      the socket of raft-bridge (default /run/raft/kv.sock)\n"
 			    "  --config FILE      the file that names the members (default /etc/raft/raft.conf)\n"
 			    "  --services DIR     the definitions (default " DEFINITION_FOLDER ")\n"
@@ -54,6 +57,16 @@ static int check_options(struct agent_options *options, struct error_message *pr
 		return error_set(problem, -EINVAL, "the paths of --socket and --api must have 1 to %u bytes", CONFIG_SOCKET_PATH_MAX);
 	const char *why = config_parse_listen(options->metrics, 0, &options->metrics_address);
 	return why != NULL ? error_set(problem, -EINVAL, "--metrics: %s", why) : 0;
+}
+
+/* systemd splits $OPTIONS at spaces, so the two words of an address that is open to the network arrive as two arguments. */
+static void join_metrics_words(int argc, char **argv, struct agent_options *options)
+{
+	const bool has_next_word = optind < argc && argv[optind][0] != '-';
+	if (strcmp(options->metrics, OPEN_TO_NETWORK) != 0 || !has_next_word)
+		return;
+	(void)snprintf(options->metrics_words, sizeof options->metrics_words, OPEN_TO_NETWORK " %s", argv[optind++]);
+	options->metrics = options->metrics_words;
 }
 
 static void set_defaults(struct agent_options *options)
@@ -94,11 +107,18 @@ int agent_options_parse(int argc, char **argv, struct agent_options *options)
 		long_options[k] = (struct option){texts[k].name, required_argument, NULL, k};
 	set_defaults(options);
 	for (int c; (c = getopt_long(argc, argv, "h", long_options, NULL)) != -1;) {
+		/* getopt_long has named the wrong option. The whole usage would push that line out of `systemctl status`. */
+		if (c == '?') {
+			fputs("Try 'raft-agent --help'.\n", stderr);
+			return EX_USAGE;
+		}
 		if (c >= N_TEXTS) {
-			fputs(c == 'v' ? "raft-agent " RAFT_KV_VERSION "\n" : usage, c == '?' ? stderr : stdout);
-			return c == '?' ? EX_USAGE : 0;
+			fputs(c == 'v' ? "raft-agent " RAFT_KV_VERSION "\n" : usage, stdout);
+			return 0;
 		}
 		*texts[c].value = optarg;
+		if (texts[c].value == &options->metrics)
+			join_metrics_words(argc, argv, options);
 		options->has_dns |= texts[c].value == &options->dns;
 		options->has_api |= texts[c].value == &options->api;
 	}

@@ -15,6 +15,7 @@ struct agent_options {
 	bool has_dns, has_api; /* The command line has these options, so they are not just the defaults. */
 	union ip_socket_address dns_address;
 	struct config_listen metrics_address;
+	char metrics_words[256];	   /* `metrics` points here if its value was given as two arguments. */
 	char host_name[HOST_NAME_MAX + 1]; /* host.node points here by default, so the structure must keep its address. */
 };
 

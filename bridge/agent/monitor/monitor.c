@@ -51,7 +51,8 @@ static void write_metrics(void *arg, struct metrics_text *text)
 	for (enum check_status status = CHECK_PASSING; status <= CHECK_CRITICAL; status++)
 		metrics_value(text, METRICS_LABEL("status", check_status_name(status)), n_local[status]);
 	write_gauge(text, "raftkv_agent_instances", "Instances in this host's copy of the catalog.", all.count);
-	write_gauge(text, "raftkv_agent_unconfirmed_instances", "Other hosts' instances that the store lacks.",
+	write_gauge(text, "raftkv_agent_unconfirmed_instances",
+		    "Other hosts' instances that the store lacks, or that could not be read from it.",
 		    copy_count_unconfirmed(monitor->copy));
 	write_gauge(text, "raftkv_agent_copy_age_seconds", "Time since the copy was known to be current.",
 		    catalog_watch_age_ms(monitor->watch, now) / 1000);
@@ -83,8 +84,29 @@ static bool check_health(void *arg, bool asks_readiness, struct metrics_text *te
 	return is_fine;
 }
 
-void agent_monitor_tick(const struct agent_monitor *monitor, struct agent_time now)
+/* DNS matters more than metrics, so the agent runs without them while their address is missing or in use. */
+static void open_endpoint(struct agent_monitor *monitor)
 {
+	const struct config_listen *listen = monitor->listen;
+	const bool is_off = listen->path[0] == '\0' && listen->host[0] == '\0';
+	if (is_off || monitor->endpoint != NULL)
+		return;
+	char message[METRICS_MESSAGE_MAX];
+	struct metrics_endpoint_options options = {.base = monitor->base,
+						   .path = listen->path,
+						   .mode = 0666,
+						   .host = listen->host,
+						   .port = listen->port,
+						   .render = write_metrics,
+						   .check = check_health,
+						   .arg = monitor};
+	if (metrics_endpoint_open(&options, &monitor->endpoint, message) < 0)
+		service_log_lasting(LOG_ERR, "metrics-failed", NULL, "%s; see the option --metrics; trying again", message);
+}
+
+void agent_monitor_tick(struct agent_monitor *monitor, struct agent_time now)
+{
+	open_endpoint(monitor);
 	const struct error_message copy_problem = catalog_watch_problem(monitor->watch, now), problem = first_problem(monitor, now);
 	const char *publish_problem = publisher_link_problem(monitor->publisher, now.monotonic_ms),
 		   *units_problem = unit_watcher_problem(monitor->units);
@@ -97,27 +119,14 @@ void agent_monitor_tick(const struct agent_monitor *monitor, struct agent_time n
 	if (error_is_set(&problem))
 		service_notify_status("%s", problem.text);
 	else
-		service_notify_status("%s at %s has %zu of %zu instances", monitor->host->node, monitor->host->address,
-				      count_local(monitor), copy_instances(monitor->copy).count);
+		service_notify_status("serving as %s at %s; instances on this host: %zu, on all hosts: %zu", monitor->host->node,
+				      monitor->host->address, count_local(monitor), copy_instances(monitor->copy).count);
 }
 
-int agent_monitor_start(struct agent_monitor *monitor, struct event_base *base, const struct config_listen *listen, struct agent_time now,
-			struct error_message *problem)
+void agent_monitor_start(struct agent_monitor *monitor, struct agent_time now)
 {
-	char message[METRICS_MESSAGE_MAX];
-	struct metrics_endpoint_options options = {.base = base,
-						   .path = listen->path,
-						   .mode = 0666,
-						   .host = listen->host,
-						   .port = listen->port,
-						   .render = write_metrics,
-						   .check = check_health,
-						   .arg = monitor};
 	monitor->started_us = now.monotonic_ms * 1000;
-	if (listen->path[0] == '\0' && listen->host[0] == '\0')
-		return 0;
-	int r = metrics_endpoint_open(&options, &monitor->endpoint, message);
-	return r < 0 ? error_set(problem, r, "%s", message) : 0;
+	open_endpoint(monitor);
 }
 
 void agent_monitor_stop(struct agent_monitor *monitor)

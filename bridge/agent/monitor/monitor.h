@@ -11,6 +11,8 @@
 
 /* The owner sets the parts that the monitor reports on, and zeroes the last two fields. */
 struct agent_monitor {
+	struct event_base *base;
+	const struct config_listen *listen;
 	const struct agent_host *host;
 	const struct catalog_copy *copy;
 	const struct catalog_watch *watch;
@@ -33,11 +35,10 @@ struct agent_monitor {
  */
 json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now);
 
-/* Serves the metrics, unless they are turned off. Returns 0 or a negative errno. */
-int agent_monitor_start(struct agent_monitor *monitor, struct event_base *base, const struct config_listen *listen, struct agent_time now,
-			struct error_message *problem);
-void agent_monitor_tick(const struct agent_monitor *monitor,
-			struct agent_time now); /* Reports lasting problems to the journal and to systemd. */
+/* Serves the metrics, unless they are turned off. If their address is unavailable, each tick tries again. */
+void agent_monitor_start(struct agent_monitor *monitor, struct agent_time now);
+/* Reports lasting problems to the journal and to systemd. */
+void agent_monitor_tick(struct agent_monitor *monitor, struct agent_time now);
 void agent_monitor_stop(struct agent_monitor *monitor);
 
 #endif

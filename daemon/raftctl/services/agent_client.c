@@ -1,7 +1,10 @@
 /* See agent_client.h. With HTTP/1.0, the reply has no chunks, and ends with the connection. */
 #include "daemon/raftctl/services/agent_client.h"
 
+#include "common/base/clock.h"
 #include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/setup/hosts.h"
+#include "daemon/raftctl/systemd/query.h"
 #include "kv/catalog/names.h"
 
 #include <ctype.h>
@@ -42,6 +45,18 @@ static int parse_reply(const char *reply, json_t **ret, struct fixed_string *why
 	return *ret != NULL ? CTL_OK : CTL_FAILED;
 }
 
+bool agent_has_failed(const struct ctl *ctl)
+{
+	struct systemd_unit unit;
+	struct fixed_string ignored;
+	/* The unit creates this folder at its first start, so a host without an agent needs no query of systemd. */
+	if (!hosts_is_usual(ctl->options.config_path) || access("/run/raft-agent", F_OK) < 0)
+		return false;
+	const uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + ctl_local_wait_ms(ctl) * 1000U;
+	return systemd_read_unit_quietly("raft-agent.service", deadline_us, &unit, &ignored) == CTL_OK &&
+	       strcmp(unit.load_state, "loaded") == 0 && strcmp(unit.active_state, "failed") == 0;
+}
+
 int agent_request(const struct ctl *ctl, const char *request, json_t **ret, struct fixed_string *why)
 {
 	const struct fixed_string path = path_beside(connection_path(&ctl->options), "agent.sock");
@@ -64,7 +79,9 @@ int agent_ask(const struct ctl *ctl, const char *request, json_t **ret)
 {
 	struct fixed_string why;
 	int code = agent_request(ctl, request, ret, &why);
-	if (code != CTL_OK)
+	if (code == CTL_UNREACHABLE && agent_has_failed(ctl))
+		ctl_note(AGENT_FAILED_TEXT);
+	else if (code != CTL_OK)
 		ctl_note("%s", why.text);
 	return code;
 }

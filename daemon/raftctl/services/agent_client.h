@@ -22,4 +22,8 @@ struct fixed_string agent_escape(const char *text);
 /* Returns a string of a reply, or "". */
 const char *agent_text(const json_t *object, const char *key);
 
+/* Returns true if systemd has given up on raft-agent.service, as it does after a wrong option. The agent's socket is then missing. */
+bool agent_has_failed(const struct ctl *ctl);
+#define AGENT_FAILED_TEXT "the agent has failed; correct what 'journalctl -u raft-agent' names, and run 'systemctl restart raft-agent'"
+
 #endif

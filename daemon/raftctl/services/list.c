@@ -35,7 +35,7 @@ static void print_row(const json_t *instance, const size_t widths[N_COLUMNS])
 	if (reason.text[0] != '\0')
 		printf("  %s\n", reason.text);
 	if (json_is_false(json_object_get(instance, "confirmed")))
-		puts("  unconfirmed: the store has no record of it now");
+		puts("  unconfirmed: the store has no record of it, or this host has not been able to read the store");
 }
 
 static void print_table(const json_t *instances)

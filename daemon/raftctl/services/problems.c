@@ -19,7 +19,9 @@ static json_t *find_problems(const struct ctl *ctl, json_t *warnings)
 	struct fixed_string why;
 	int code = agent_request(ctl, AGENT_GET_STATUS, &status, &why);
 	const struct fixed_string folder = services_path(ctl, "");
-	if (code == CTL_UNREACHABLE && directory_has_files(folder.text))
+	if (code == CTL_UNREACHABLE && agent_has_failed(ctl))
+		add_problem(problems, "failed", AGENT_FAILED_TEXT);
+	else if (code == CTL_UNREACHABLE && directory_has_files(folder.text))
 		add_problem(problems, "not published", string_format("%s has files, but raftctl %s", folder.text, why.text).text);
 	/* The agent rejects an operator who has a credential, but is in none of its groups. That is no problem of the agent. */
 	if (code == CTL_TIMEOUT)

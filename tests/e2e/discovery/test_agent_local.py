@@ -12,6 +12,7 @@ import threading
 import time
 
 import pytest
+import scrape
 from agent import CATALOG, Agent
 from cluster import built, free_ports, wait_for
 from injection.slow_disk import SlowDisk
@@ -134,11 +135,38 @@ def test_daemon(cluster):
         systemd.bind(f"{cluster.dir}/notify")
         systemd.settimeout(30)
         agent = Agent(cluster, address=None, wrapper=[f"NOTIFY_SOCKET={cluster.dir}/notify", "WATCHDOG_USEC=2000000"])
-        awaited = {"READY=1", "WATCHDOG=1", "STATUS=host1 at 127.0.0.1 has 0 of 0 instances"}
+        awaited = {"READY=1", "WATCHDOG=1", "STATUS=serving as host1 at 127.0.0.1; instances on this host: 0, on all hosts: 0"}
         while awaited:
             awaited -= set(systemd.recv(4096).decode().splitlines())
     second = subprocess.run(agent.process.command, capture_output=True, text=True, timeout=30, check=False)
     assert second.returncode == 74 and "cannot run a second agent" in second.stderr
+
+
+@pytest.mark.parametrize("words", [["open-to-network", "tcp://0.0.0.0:{}"], ["open-to-network tcp://0.0.0.0:{}"], ["tcp://127.0.0.1:{}"]])
+def test_the_address_of_the_metrics(cluster, words):
+    """The address may be one argument or two. While its port is in use, DNS works, and the journal names the problem once."""
+    with socket.create_server(("127.0.0.1", free_ports(1)[0])) as other:
+        address = other.getsockname()
+        value = [word.format(address[1]) for word in words]
+        agent = Agent(cluster, options=["--metrics", *value, "--datacenter", "dc1"])
+
+    def serves_metrics():
+        with contextlib.suppress(ConnectionRefusedError):
+            return "raftkv_agent_published 1" in scrape.get(address, "/metrics")[1]
+        return False
+
+    wait_for(serves_metrics, 60, "the metrics", interval=0.1)
+    assert agent.process.log_since_start().count("cannot serve metrics") == 1
+
+
+@pytest.mark.parametrize("words", ["--metrcs off", "--metrics", "--metrics open-to-network", "--metrics open-to-network --node a",
+                                   "--metrics tcp://127.0.0.1:1 more",
+                                   pytest.param("--metrics open-to-network tcp://" + "1" * 300, id="too long")])
+def test_a_wrong_option(env, tmp_path, words):
+    """The agent exits with the status after which systemd does not restart it, and its message is short enough for `systemctl status`."""
+    command = [f"{env.bin}/raft-agent", "--state", tmp_path / "missing/state", *words.split()]
+    result = subprocess.run(command, capture_output=True, text=True, timeout=30, check=False)
+    assert result.returncode == 64 and 1 <= result.stderr.count("\n") <= 2, result
 
 
 def test_addresses_of_the_host(cluster):

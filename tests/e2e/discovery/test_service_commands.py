@@ -83,6 +83,16 @@ def test_the_list_shows_all_hosts_and_why_an_instance_fails(cluster, agent, gate
     service.text("list", "unknown", status=NEGATIVE)
 
 
+def test_an_instance_is_unconfirmed_while_the_store_cannot_be_read(cluster, agent, service):
+    """The store still has the record of such an instance, so the list must not claim that it is gone."""
+    Agent(cluster, "host2", "127.0.0.2").define("web")
+    agent.wait_resolves("web", ["127.0.0.2"])
+    agent.process.stop()
+    cluster.bridge.kill()
+    agent.start()
+    assert "unconfirmed: the store has no record of it, or this host has not been able to read the store" in service.text("list")
+
+
 def test_rejected_service_commands_change_nothing(agent, service):
     """The message names the cause, and the earlier definition and the files that a person wrote stay as they were."""
     agent.define("mine")

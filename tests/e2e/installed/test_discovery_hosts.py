@@ -49,6 +49,13 @@ def instances(host, name):
     return json.loads(host.raftctl("service", "list", name, "--json", check=False))["instances"]
 
 
+def edit_agent(host, drop_in):
+    """Does what `systemctl edit --runtime raft-agent` does."""
+    host.shell("mkdir -p /run/systemd/system/raft-agent.service.d")
+    host.path("/run/systemd/system/raft-agent.service.d/override.conf").write_text(f"{drop_in}\n")
+    host.systemctl("daemon-reload")
+
+
 def set_up_site(first, second, third):
     for host, setting in (first, f"address=/site.example/{OUTSIDE}\nlocal=/site.example/"), (second, f"server={ONE}"):
         host.path("/etc/dnsmasq.d/site.conf").write_text(f"no-resolv\nexcept-interface=none\n{setting}\n")
@@ -86,7 +93,7 @@ def hosts():
 
 
 def test_the_agent_is_at_home_under_systemd(hosts):
-    """Its units are valid and sandboxed, it pings the watchdog, it logs with fields, and a drop-in gives it metrics."""
+    """Its units are valid and sandboxed, it pings the watchdog, it logs with fields, and the manual's drop-in gives it metrics."""
     host = hosts[2]
     said = host.shell(recipe("Publish a service")[1])
     assert sorted(said.split()[:2]) == BOTH and said.count("passing") == 2, said
@@ -96,9 +103,43 @@ def test_the_agent_is_at_home_under_systemd(hosts):
     ping = host.show("raft-agent", "WatchdogTimestampMonotonic")
     wait_for(lambda: host.show("raft-agent", "WatchdogTimestampMonotonic") != ping, 60, "a ping", interval=0.3)
     assert host.journal("-u", "raft-agent", "RAFT_EVENT=started")
-    host.shell("mkdir /run/systemd/system/raft-agent.service.d")
-    host.path("/run/systemd/system/raft-agent.service.d/metrics.conf").write_text('[Service]\nEnvironment="OPTIONS=--metrics tcp://127.0.0.1:7610"\n')
-    assert "raftkv_agent_instances 2\n" in host.shell("systemctl daemon-reload; systemctl restart raft-agent; curl -s 127.0.0.1:7610/metrics")
+    drop_in, check = manual.blocks(manual.section("monitoring", "Monitor the agents"))[:2]
+    edit_agent(host, drop_in)
+    command, *output = check.removeprefix("$ ").splitlines()
+    host.systemctl("restart", "raft-agent")
+    assert host.shell(command).splitlines() == output
+    wait_for(lambda: "raftkv_agent_instances 2\n" in hosts[0].shell(f"curl -s {host.address}:7602/metrics"), 60, "the metrics", interval=0.2)
+
+
+def test_a_restart_without_root(hosts):
+    """The member's key is unreadable only for this user, which is no reason for --force."""
+    said = hosts[0].run("runuser", "-u", "nobody", "--", "raftctl", "restart", "--rolling", check=False).stderr
+    assert "Run the command as root" in said and "--force" not in said, said
+
+
+@pytest.mark.parametrize("k", [2, 3])
+def test_a_wrong_option_is_named_once(hosts, k):
+    """The agent stays down with closed sockets, although a query was waiting. raftctl says so, and one restart ends it. A crash does not."""
+    host = hosts[k - 1]
+    edit_agent(host, '[Service]\nEnvironment="OPTIONS=--misspelt"\nExecStartPre=sleep 1')
+    host.systemctl("stop", "raft-agent")
+    with host.namespace.entered(), socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.sendto(dns_client.encode(WEB, "A", None), ("127.0.0.1", 8600))
+    assert "Job for raft-agent.service failed" in host.systemctl("start", "raft-agent", check=False).stderr
+    wait_for(lambda: host.show("raft-agent.socket", "ActiveState") == "inactive", 60, "the sockets to close", interval=0.1)
+    with pytest.raises(ConnectionRefusedError):
+        resolve(host)
+    assert resolves_other_names(host) and "agent on this host: [-]failed" in host.raftctl("health", check=False)
+    assert "systemctl restart raft-agent" in host.run("raftctl", "service", "list", check=False).stderr
+    assert host.show("raft-agent", "ActiveState") == "failed"
+    wait_for(lambda: host.journal_text().count("unrecognized option '--misspelt'") == 1, 60, "one line about the option", interval=0.2)
+
+    edit_agent(host, "")
+    host.systemctl("restart", "raft-agent")
+    wait_for(lambda: getent(host) == BOTH, 60, "the resolver to use the agent again", interval=0.2)
+    host.systemctl("kill", "--kill-who=main", "--signal=KILL", "raft-agent")
+    wait_for(lambda: host.show("raft-agent", "NRestarts") == "1", 60, "a restart", interval=0.2)
+    wait_resolves([host], BOTH)
 
 
 @pytest.mark.parametrize("k, resolver", [(2, "dnsmasq"), (3, "systemd-resolved")])
