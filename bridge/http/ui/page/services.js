@@ -36,7 +36,8 @@ function addressOf({ address, port }) {
 }
 
 function reasonOf(instance) {
-	return instance.reason || (stateOf(instance) === "unconfirmed" ? "Its host does not publish it any more." : "");
+	if (instance.reason || stateOf(instance) !== "unconfirmed") return instance.reason;
+	return "The store has no record of it, or this host has not been able to read the store.";
 }
 
 function findMatches(place, instances) {
