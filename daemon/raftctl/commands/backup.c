@@ -494,12 +494,24 @@ bool backups_report(const struct ctl *ctl, struct json *json)
 	return fresh;
 }
 
+/* raft-backup.service gets only operator.key from systemd. If the host has no valid one, raftctl turns to bridge.key, and fails to read it.
+ * The usual advice to run as root would not help, because the bridge's credential cannot take a backup. */
+static bool service_lacks_credential(const struct ctl *ctl)
+{
+	const bool runs_as_service = getenv("CREDENTIALS_DIRECTORY") != NULL && geteuid() != 0;
+	return runs_as_service && ctl->options.key_path == NULL && strstr(ctl->access.why, "/bridge.key") != NULL;
+}
+
 int ctl_backup(struct ctl *ctl)
 {
 	char path[BACKUPS_PATH_SIZE];
 	struct kv_backup_header header = {0};
 	const char *target = ctl->arguments[0];
 	struct stat status;
+	if (service_lacks_credential(ctl))
+		return ctl_fail(CTL_FAILED,
+				"a backup needs an operator's credential, and this host has no valid one. If it is a client host, "
+				"run 'systemctl disable --now raft-backup.timer', and enable the timer on a host with a member");
 	if (ctl->options.keep == 0 && stat(target, &status) == 0 && S_ISDIR(status.st_mode))
 		return ctl_fail(CTL_FAILED,
 				"%s is a directory. Name a new file in it, or add --keep N to write a dated file there and keep the "
