@@ -348,6 +348,14 @@ static int check_nothing_foreign(const char *directory)
 	return code;
 }
 
+/* The warning is unconditional, because neither this host nor the data know all connections of the other hosts. */
+void ctl_data_warn_of_sync(void)
+{
+	ctl_note("the files of connected services may be the newest surviving configuration, and sync will replace them with these data. "
+		 "To prevent that, mask and stop sync on every host, also on client hosts, before you start the member; see \"Keep the "
+		 "files of connected services\" in raft-kv-recovery(7)");
+}
+
 int ctl_data_create(const struct ctl *ctl, const char *directory, const struct ctl_new_data *data, struct kv_store *store)
 {
 	struct storage_options options = {
@@ -377,7 +385,8 @@ int ctl_data_create(const struct ctl *ctl, const char *directory, const struct c
 		return ctl_fail(CTL_FAILED, "%s is not empty: it has the data of a member, up to entry %" PRIu64 ". Use an empty directory",
 				directory, state.last_index);
 	}
-	/* This can wait, so it follows all checks. Meanwhile, the directory's lock keeps the member from starting. */
+	ctl_data_warn_of_sync();
+	/* Ending the leases can wait, so it follows all checks. Meanwhile, the directory's lock keeps the member from starting. */
 	end_inherited_leases(store, data->index, !ctl->options.no_wait);
 	r = write_state(ctl, data, state.incarnation, storage, store);
 	storage_free(storage);

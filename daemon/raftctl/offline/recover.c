@@ -137,6 +137,7 @@ static void warn(const struct recovered *recovered, const char *directory)
 		      "  - Entries after %" PRIu64 " may never have been committed. They count as committed from now on.\n"
 		      "  - Leases and sessions with a TTL end, and lose their locks.\n"
 		      "  - Clients may hold locks that had not reached this member. Stop them, or a lock can have two holders.\n"
+		      "  - Connected services lose the changes that had not reached this member, unless you mask their sync.\n"
 		      "  - Keys will expire by the clock of this host alone. Check its date before you start the member.\n"
 		      "  - The other members cannot keep their data. They stop serving when they reach this member at its\n"
 		      "    present address. Move their data directories aside. Then add them with 'raftctl member add'.\n",
@@ -199,6 +200,7 @@ static int resume(const struct ctl *ctl, const char *directory)
 	int code = replace_resume(directory);
 	if (code != CTL_OK)
 		return code;
+	ctl_data_warn_of_sync();
 	warn_of_unseen_holders();
 	printf("OK finished the interrupted recovery of %s\n", directory);
 	return CTL_OK;

@@ -2,6 +2,7 @@
 
 import pathlib
 
+import pytest
 from cluster import Cluster, wait_for
 from operating.keyed_cluster import WithKeys
 from operating.membership_commands import done, refused
@@ -22,6 +23,23 @@ def test_ttl_after_a_recovery(cluster):
     done(cluster.raftctl("--id", 2, "recover", "--no-wait", "--data", cluster.data(2), "--yes"))
     cluster.members[2].start()
     wait_ttl_works(cluster)
+
+
+@pytest.mark.parametrize("command", ["restore", "recover"])
+def test_the_warning_about_connected_services(env, command):
+    """Both commands say that sync will replace newer files, and name the manual's section that prevents it."""
+    with Cluster(env, n_members=1) as cluster:
+        done(cluster.raftctl("put", "key", "value"))
+        done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
+        cluster.members[1].stop()
+        words = (command, "--no-wait", "--data", cluster.data(1))
+        if command == "restore":
+            cluster.wipe(1)
+        else:
+            assert b"Connected services" in cluster.raftctl(*words).stderr, "the operator must know it before giving --yes"
+        result = cluster.raftctl(*words, f"{cluster.dir}/backup" if command == "restore" else "--yes")
+        done(result)
+        assert b"newest surviving configuration" in result.stderr and b'"Keep the files of connected services"' in result.stderr, result
 
 
 def test_ttl_without_the_learners(env):

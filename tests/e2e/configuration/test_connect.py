@@ -192,6 +192,40 @@ def test_local_damage_is_repaired(host):
     assert host.run("runuser", "-u", "nobody", "--", "sh", "-c", show).returncode == 0
 
 
+def test_a_masked_sync_keeps_the_files(hosts, host):
+    """The manual's mask keeps a client host's files from `connect` and from raft-sync-start, and the previous version can be imported."""
+    add_service(host, "kept")
+    connect = "raftctl connect kept kept/ --format json"
+    values = {"db/port": "5432", "greeting": 'a "b"\\\n$c'}
+    put(host, "kept/", values)
+    host.shell(f"{connect}; systemctl start kept")
+    document = host.path("/var/lib/raft-sync/kept/current/config.json")
+    before = document.read_text(encoding="utf-8")
+    mask, warning = manual.blocks(manual.section("recovery", "Keep the files of connected services"))
+    try:
+        host.shell(mask)
+        put(host, "kept/", {"db/port": "1"})
+        for options in "", "--allow-empty":
+            assert "is masked" in host.run("sh", "-c", f"{connect} {options}", check=False).stderr
+        host.shell("systemctl start raft-sync-start; systemctl restart kept")
+        assert document.read_text(encoding="utf-8") == before
+        assert warning.replace("nginx", "kept") in host.raftctl("health", check=False)
+    finally:
+        host.shell(manual.blocks(manual.section("recovery", "Put the newer files back"))[-1])
+    eventually(lambda: document.read_text(encoding="utf-8") != before, "sync to replace the files")
+    host.shell("raftctl import --format json --prefix kept/ --delete kept/ /var/lib/raft-sync/kept/version-1/current/config.json")
+    assert {name: hosts[0].raftctl("get", f"kept/{name}") for name in values} == values
+    host.raftctl("disconnect", "kept")
+
+
+def test_the_backup_of_a_client_host(host):
+    """The timer's service says that this host cannot take backups, and does not advise running it as root."""
+    assert host.systemctl("start", "raft-backup", check=False).returncode != 0
+    host.shell("systemctl stop raft-backup-retry.timer; systemctl reset-failed raft-backup")
+    said = eventually(lambda: host.journal_text("--quiet", "--identifier=raftctl", "--unit=raft-backup"), "the error")
+    assert "on a host with a member" in said and "as root" not in said, said
+
+
 def test_a_mount_of_the_parent(host):
     """A service that mounts the directory as the manual says finds each change at a reload, also after its first version is deleted."""
     add_service(host, "boxed", "BindReadOnlyPaths=/var/lib/raft-sync/boxed:/mnt", "RuntimeDirectory=boxed", "ExecReload=true",

@@ -266,6 +266,21 @@ static int read_settings(struct sync_connection *connection)
 	return code;
 }
 
+/* An operator masks sync during a restore to keep the files, and `connect` would replace them itself. */
+static int check_not_masked(const struct sync_connection *connection)
+{
+	struct systemd_unit unit;
+	const char *sync_unit = connection->names.sync_unit.text;
+	int code = systemd_read_unit(sync_unit, systemd_default_deadline_us(), &unit);
+	if (code == CTL_OK && strcmp(unit.load_state, "masked") == 0)
+		return ctl_fail(
+			CTL_FAILED,
+			"%s is masked, so nothing was changed. To start sync again after a restore, see \"Put the newer files back\" "
+			"in raft-kv-recovery(7)",
+			sync_unit);
+	return code;
+}
+
 int ctl_connect_service(struct ctl *ctl)
 {
 	struct sync_connection connection;
@@ -280,6 +295,8 @@ int ctl_connect_service(struct ctl *ctl)
 		code = sync_drop_ins_make(&connection.names, &connection.settings, &connection.new);
 	if (code == CTL_OK)
 		code = sync_check_service(&connection.settings, &connection.parts);
+	if (code == CTL_OK)
+		code = check_not_masked(&connection);
 	if (code != CTL_OK)
 		return code;
 	bool is_installed = strcmp(connection.old.sync_unit.text, connection.new.sync_unit.text) == 0 &&

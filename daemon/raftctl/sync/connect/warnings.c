@@ -20,6 +20,8 @@ static struct fixed_string find_problem(const struct sync_names *names, uint64_t
 	if (clock_us(CLOCK_MONOTONIC) >= deadline_us || systemd_read_unit(names->sync_unit.text, deadline_us, &unit) != CTL_OK)
 		return string_format("systemd has not reported the state of %s", names->sync_unit.text);
 	const bool runs = strcmp(unit.active_state, "active") == 0 || strcmp(unit.active_state, "activating") == 0;
+	if (!runs && strcmp(unit.load_state, "masked") == 0)
+		return string_format("it gets no changes, because %s is masked", names->sync_unit.text);
 	if (!runs || unit.status_text.text[0] == '\0')
 		return string_format("it gets no changes, because %s does not run", names->sync_unit.text);
 	return begins(unit.status_text.text, SYNC_UP_TO_DATE) ? (struct fixed_string){""} : unit.status_text;
