@@ -1,6 +1,7 @@
 """Goes through the manual's procedures on booted hosts, while PostgreSQL under Patroni takes inserts.
 
-Hosts 1 and 2 have a member and a database. The third member's host has no database, and is replaced twice."""
+Hosts 1 and 2 have a member and a database. The third member's host has no database, and is replaced twice. All hosts have connected and
+published services."""
 
 import contextlib
 import json
@@ -9,19 +10,20 @@ import pytest
 import manual
 from booted.booted_hosts import carry_out, is_healthy, on_each
 from booted.booted_patroni import TIMEOUT_S, Inserts, start_databases
+from booted.booted_shop import Shop
 from cluster import wait_for
+from manual import block
 from namespaces.hosts import need_programs
 from booted.installed_package import package, upload
 from operating.releases import release_debs
 from booted.service_hosts import ServiceHosts, form_cluster
 
-OLD_RELEASE = "0.7.0"
+OLD_RELEASE = "0.8.0"
 START_TIME = "SELECT pg_postmaster_start_time()"
 
 
-def block(page, heading, word):
-    """Returns the first code block of a section that contains the word."""
-    return next(text for text in manual.blocks(manual.section(page, heading)) if word in text)
+def new_packages():
+    return [package(name) for name in ("raft-kv", "raft-kv-http", "raft-kv-agent")]
 
 
 class Site:
@@ -30,6 +32,7 @@ class Site:
     def __init__(self, world, debs):
         self.world, self.hosts = world, world.add(1, 2, 3, debs=debs)
         form_cluster(self.hosts)
+        self.shop = Shop(self.hosts)
         self.primary, self.replica = start_databases(self.hosts[:2])
         self.primaries = [self.primary.name]
         self.inserts = Inserts([self.primary, self.replica])
@@ -74,7 +77,7 @@ class Site:
         firewall.shell("nft delete table ip lag")
 
     def join_new_host(self, printed):
-        [self.hosts[2]] = self.world.add(self.hosts[2].k + 1)
+        [self.hosts[2]] = self.world.add(self.hosts[2].k + 1, debs=new_packages())
         self.hosts[2].shell(printed)
         on_each(self.hosts, lambda host: host.raftctl("init", "--from-cluster"))
 
@@ -82,8 +85,8 @@ class Site:
         install, wait = (block("upgrading", "Upgrade one host at a time", word) for word in ("raft-kv-http", "until"))
         for host in self.hosts:
             host.shell("rm /root/*.deb")
-            upload(host, package(), package("raft-kv-http"))
-            host.shell(f"cd /root\n{install} -y -o Dpkg::Options::=--force-confold\n{wait}")
+            upload(host, *new_packages())
+            host.shell(f"cd /root\n{install} ./raft-kv-agent_*.deb -y -o Dpkg::Options::=--force-confold\n{wait}")
 
         def is_upgraded():
             members = json.loads(self.hosts[0].raftctl("status", "--json", check=False))["members"]
@@ -103,8 +106,11 @@ class Site:
         self.replica.host.power_on()
 
     def host_replacement(self):
-        self.world.destroy(self.hosts[2])
+        lost = self.hosts[2]
+        saved = self.shop.save_setup(lost)
+        self.world.destroy(lost)
         self.join_new_host(self.hosts[0].shell(block("operations", "Replace a host", "--replace")))
+        self.shop.repeat_setup(self.hosts[2], lost, saved)
 
     def credential_rotation(self):
         first, second, third = self.hosts
@@ -114,35 +120,45 @@ class Site:
 
     def switchover_after_a_backup(self):
         self.hosts[0].shell(block("backup", "Back up", "raftctl backup"))
+        self.shop.change()
         self.switch_over()
 
     def restore(self):
+        """The backup lacks the last change of the services. The third host reboots, and each host has the directory of an earlier restore."""
+        first, second, third = self.hosts
         stop, restore = (block("recovery", "Restore a backup", word) for word in ("key save", "FILE"))
-        with self.lagging_replica():
+        with self.shop.keeping_files(self.hosts), self.lagging_replica():
             for host in self.hosts:
-                host.shell(stop.replace("1", str(host.k)))
-            self.hosts[0].shell(restore.replace("FILE", "/srv/backup/raft-*"))
-            for host in self.hosts[1:]:
-                host.systemctl("start", f"raft@{host.k}")
-        on_each(self.hosts, lambda host: host.shell("rm -r /var/lib/raft/*.old"))
+                old = f"/var/lib/raft/{host.k}.old"
+                host.shell(f"mkdir -p {old}/earlier\n{stop.replace('1', str(host.k))}")
+                assert host.path(f"{old}.~1~/earlier").exists() and not host.path(f"{old}/{host.k}").exists()
+            third.power_off()
+            first.shell(restore.replace("FILE", "/srv/backup/raft-*"))
+            second.systemctl("start", "raft@2")
+            third.power_on()
+        on_each(self.hosts, lambda host: host.shell("rm -r /var/lib/raft/*.old*"))
         self.replica.host.systemctl("restart", "patroni")  # "Locks after a restore or a recovery" says why.
 
     def switchover_without_member_2(self):
         self.hosts[1].systemctl("stop", "raft@2")
+        self.shop.change()
         self.switch_over()
 
     def recovery(self):
-        """Member 2 has missed the switchover. Then the third host dies, and member 1 loses its data."""
+        """Member 2 has missed the switchover and a change of the services. Then the third host dies, and member 1 loses its data."""
         first, second, third = self.hosts
         words = ("--yes", "--from-cluster", "--replace", "mv ", "member add")
         recover, update, invite, start_empty, add = (block("recovery", "Recover from quorum loss", word) for word in words)
-        with self.lagging_replica():
-            self.world.destroy(third)
-            first.systemctl("stop", "raft@*")
-            second.shell(f"{recover}\n{update}")
-        first.shell("raftctl key save\n" + start_empty.replace("3", "1"))
-        second.shell(add.replace("3", "1"))
-        self.join_new_host(second.shell(invite.replace("1", str(third.k))))
+        saved = self.shop.save_setup(third)
+        with self.shop.keeping_files([first, second]):
+            with self.lagging_replica():
+                self.world.destroy(third)
+                first.systemctl("stop", "raft@*")
+                second.shell(f"{recover}\n{update}")
+            first.shell("raftctl key save\n" + start_empty.replace("3", "1"))
+            second.shell(add.replace("3", "1"))
+            self.join_new_host(second.shell(invite.replace("1", str(third.k))))
+        self.shop.repeat_setup(self.hosts[2], third, saved)
 
     def check(self, procedure):
         """Carries out the procedure, and returns the longest time without an acknowledged insert."""
@@ -154,6 +170,7 @@ class Site:
         self.wait_for_patroni()
         self.replica.wait_replica_of(self.primary)
         self.inserts.wait_more()
+        self.shop.check()
         assert self.inserts.primaries() == self.primaries, f"{procedure.__name__} caused a failover or a second primary"
         assert not self.inserts.missing_on(self.primary), f"{procedure.__name__} lost acknowledged inserts"
         assert self.primary is not primary or primary.sql(START_TIME) == started, f"{procedure.__name__} demoted the primary for a while"
@@ -163,7 +180,8 @@ class Site:
 @pytest.mark.long
 @pytest.mark.timeout(1500)
 def test_procedures_under_patroni(env):
-    """No procedure loses an acknowledged insert or makes two primaries, and only a reboot or a switchover changes the primary."""
+    """No procedure loses an acknowledged insert or makes two primaries, and only a reboot or a switchover changes the primary.
+    No procedure reverts a connected service, and each leaves the services connected and published on all hosts."""
     need_programs("nft")
     with ServiceHosts() as world:
         site = Site(world, release_debs(OLD_RELEASE))

@@ -16,7 +16,7 @@ def page(name):
 def section(name, heading):
     """Returns the text under a heading of a page, including its subsections."""
     text = page(name)
-    prose = FENCED.sub(lambda block: " " * len(block[0]), text)  # A comment in a code block is no heading.
+    prose = FENCED.sub(lambda code: " " * len(code[0]), text)  # A comment in a code block is no heading.
     start = re.search(rf"^(#+) {re.escape(heading)}\n", prose, re.M)
     assert start, f"the page {name} has no heading {heading!r}"
     end = re.compile(rf"^#{{1,{len(start[1])}}} ", re.M).search(prose, start.end())
@@ -25,12 +25,17 @@ def section(name, heading):
 
 def blocks(text):
     """Returns the contents of the code blocks in the text."""
-    return [textwrap.dedent(block).rstrip("\n") for block in FENCED.findall(text)]
+    return [textwrap.dedent(code).rstrip("\n") for code in FENCED.findall(text)]
+
+
+def block(name, heading, word):
+    """Returns the first code block of a section that contains the word."""
+    return next(text for text in blocks(section(name, heading)) if word in text)
 
 
 def commands(name, heading):
     """Returns the lines of all code blocks in a section."""
-    return [line for block in blocks(section(name, heading)) for line in block.splitlines()]
+    return [line for code in blocks(section(name, heading)) for line in code.splitlines()]
 
 
 def without_wait(lines):

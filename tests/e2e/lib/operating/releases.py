@@ -43,5 +43,5 @@ def release(version):
 
 
 def release_debs(version):
-    """Returns that release's packages raft-kv and raft-kv-http."""
+    """Returns that release's packages raft-kv, raft-kv-http and raft-kv-agent."""
     return sorted(prepared(f"{version}-debs").glob("raft-kv*.deb"))
