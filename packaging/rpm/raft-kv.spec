@@ -278,6 +278,8 @@ if [ -d /run/systemd/system ]; then
   # An agent that merely stops leaves its services in DNS. This signal withdraws them.
   systemctl kill --signal=USR1 raft-agent.service 2>/dev/null || :
   systemctl stop raft-agent.socket raft-agent.service || :
+  # An agent that had failed would keep the host degraded.
+  systemctl reset-failed raft-agent.service 2>/dev/null || :
 fi
 
 %postun agent

@@ -71,6 +71,16 @@ def check_works(host, mode):
         eventually(lambda: host.shell(f"dig +short @{resolver} web.service.consul").split() == [host.address], f"an answer from {resolver}")
 
 
+def check_purge_by_hand(host):
+    """The manual's commands for rpm leave nothing but the service's own drop-in, which no longer starts sync."""
+    remove(host, "rpm", *NAMES)
+    host.shell(manual.blocks(manual.section("installation", "Uninstall"))[0])
+    assert host.shell("find /etc/systemd/system -name 'raft*' -not -type d").split() == ["/etc/systemd/system/shop.service.d/raft-sync.conf"]
+    assert "raft-sync@" not in host.show("shop", "Wants")
+    host.systemctl("restart", "shop")
+    wait_variable(host, "shop", "MODE", "third")
+
+
 @pytest.mark.parametrize("kind", ["rpm", "deb"])
 def test_an_installation_restores_what_the_removal_has_stopped(kind):
     """That holds for all packages together, and for the gateway and the agent without the store. What the operator has turned off stays off."""
@@ -95,6 +105,7 @@ def test_an_installation_restores_what_the_removal_has_stopped(kind):
     assert set(UNITS) - set(running(host)) == {*turned_off, "raft-agent-resolver.service"}
     host.raftctl("service", "resolver")
     if kind == "rpm":
+        check_purge_by_hand(host)
         discard()
 
 
@@ -103,7 +114,11 @@ def test_a_purge_leaves_services_their_configuration():
     host = debian_host()
     put(host, "shop/", {"MODE": "last"})
     wait_variable(host, "shop", "MODE", "last")
+    host.shell("systemctl mask raft-sync@.service; mkdir /run/systemd/system/raft-agent.service.d")
+    host.path("/run/systemd/system/raft-agent.service.d/wrong.conf").write_text("[Service]\nEnvironment=OPTIONS=--misspelt\n")
+    host.shell("systemctl daemon-reload; ! systemctl restart raft-agent")
     said = host.shell(f"dpkg --purge {' '.join(NAMES)} 2>&1")
+    assert "raft" not in host.systemctl("--failed").stdout
     message, clean_up = manual.blocks(manual.section("installation", "Delete the files of connected services"))
     assert all(line in said for line in [message.replace("nginx", "shop"), *clean_up.splitlines()]), said
     left = host.shell("find /etc /var/lib -name 'raft*' -not -path '/var/lib/dpkg/*' -not -name raft-backup").split()
