@@ -200,7 +200,12 @@ def comparable_services(item):
     if not isinstance(item, dict):
         return item
     dropped = {"consul", "CreateIndex", "ModifyIndex", "TaggedAddresses", "ServiceTaggedAddresses", "NodeMeta", "Proxy", "ServiceProxy", "Definition"}
-    dropped |= {"Name", "Output", "ServiceTags"} if "CheckID" in item else {"ID", "Meta"} if "Datacenter" in item else set()
+    if "CheckID" in item:
+        dropped |= {"Name", "Output", "ServiceTags"}
+    elif "Service" in item:
+        dropped |= {"Datacenter"}  # Only later releases of Consul have this field in agent/services.
+    elif "Datacenter" in item:
+        dropped |= {"ID", "Meta"}
     return {name: comparable_services(value) for name, value in sorted(item.items()) if name not in dropped and (value or name.islower())}
 
 
