@@ -80,8 +80,15 @@ DEBIAN_PACKAGES = ("raft-kv", "raft-kv-http", "raft-kv-agent", "libreplicator0",
 CONFFILES = ["/etc/needrestart/conf.d/raft-kv.conf", "/etc/raft/raft.conf"]
 
 
+def is_word_of_machine_code(finding):
+    """lintian also takes instructions for text, such as a comparison with "fail" and the jump after it. No source file has such a word."""
+    word = re.search(r" spelling-error-in-binary (\w+) ", finding)
+    sources = [ROOT / folder for folder in ("bridge", "common", "daemon", "kv")]
+    return word is not None and subprocess.run(["grep", "-rqiF", word[1], *sources], check=False).returncode == 1
+
+
 def test_debian_packages():
-    """The .debs hold what is listed, owned by root; lintian finds nothing at all."""
+    """The .debs hold what is listed, owned by root; lintian finds nothing in them."""
     folder = prepared("debs")
     arch = run("dpkg-architecture", "-qDEB_HOST_MULTIARCH").stdout.strip()
     packages = {name: next(folder.glob(f"{name}_{makefile_version()}_*.deb")) for name in DEBIAN_PACKAGES}
@@ -93,7 +100,7 @@ def test_debian_packages():
     # An override for either hint would be an error or a hint in the other one of Debian 12 and 13.
     hints = "package-supports-alternative-init-but-no-init.d-script,out-of-date-standards-version"
     found = run("lintian", "--allow-root", "--pedantic", "--display-info", "--tag-display-limit", "0", "--suppress-tags", hints, changes)
-    assert found.stdout == "", found.stdout
+    assert [line for line in found.stdout.splitlines() if not is_word_of_machine_code(line)] == [], found.stdout
 
 
 @pytest.mark.before_release
