@@ -5,9 +5,8 @@
 #include <string.h>
 #include <syslog.h>
 
-/* Each published output wakes the blocking queries of all hosts, and the output of a failing check often has a number that keeps changing.
- */
-#define REASON_INTERVAL_MS 60000u
+/* Each published note wakes the blocking queries of all hosts, and the note of a heartbeat often has a number that keeps changing. */
+#define NOTE_INTERVAL_MS 60000u
 
 static void set_status(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms)
 {
@@ -65,7 +64,8 @@ void check_free(struct local_check *check)
 	free(check);
 }
 
-void check_report(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms)
+/* Returns true if other hosts must learn the result. */
+static bool record_result(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms)
 {
 	const struct local_check before = *check;
 	raft_assert(check->runner != NULL);
@@ -77,22 +77,27 @@ void check_report(struct local_check *check, enum check_status status, const cha
 	if (has_new_status || (has_new_reason && is_first_result))
 		service_log(status == CHECK_PASSING ? LOG_INFO : LOG_WARNING, "agent-check", "the check '%s' is %s: %s",
 			    check->definition.id, check_status_name(status), check->output);
-	if (has_new_status || is_first_result) {
-		check->has_unpublished_reason = false;
-		check->observer.status_changed(check->observer.arg);
-		return;
-	}
-	check->has_unpublished_reason |= has_new_reason;
-	check_publish_reason(check, now_ms);
+	return has_new_status || has_new_reason || is_first_result;
 }
 
-void check_publish_reason(struct local_check *check, uint64_t now_ms)
+static void publish(struct local_check *check)
 {
-	if (!check->has_unpublished_reason || now_ms < check->next_reason_ms)
-		return;
-	check->has_unpublished_reason = false;
-	check->next_reason_ms = now_ms + REASON_INTERVAL_MS;
+	check->has_unpublished_note = false;
 	check->observer.status_changed(check->observer.arg);
+}
+
+void check_report(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms)
+{
+	if (record_result(check, status, output, now_ms))
+		publish(check);
+}
+
+void check_publish_note(struct local_check *check, uint64_t now_ms)
+{
+	if (!check->has_unpublished_note || now_ms < check->next_note_ms)
+		return;
+	check->next_note_ms = now_ms + NOTE_INTERVAL_MS;
+	publish(check);
 }
 
 bool check_accepts_heartbeats(const struct local_check *check)
@@ -111,7 +116,12 @@ static void start_ttl(struct local_check *check, uint64_t now_ms)
 void check_heartbeat(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms)
 {
 	start_ttl(check, now_ms);
-	check_report(check, status, output, now_ms);
+	if (status != check->status) {
+		check_report(check, status, output, now_ms);
+		return;
+	}
+	check->has_unpublished_note |= record_result(check, status, output, now_ms);
+	check_publish_note(check, now_ms);
 }
 
 void check_expire(struct local_check *check, uint64_t now_ms)
@@ -136,7 +146,6 @@ void check_restart(struct local_check *check, uint64_t now_ms)
 	if (check->runner->restart == NULL)
 		return;
 	set_status(check, CHECK_CRITICAL, CATALOG_NOT_CHECKED, now_ms);
-	check->next_reason_ms = now_ms;
 	check->runner->restart(check->run);
 }
 

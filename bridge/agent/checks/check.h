@@ -49,8 +49,8 @@ struct local_check {
 	uint64_t expires_ms; /* A TTL check becomes critical at this time, unless a heartbeat arrives first. */
 	bool has_expired;    /* The TTL has run out, and no heartbeat or registration has arrived since then. */
 	uint64_t critical_since_ms;
-	bool has_unpublished_reason; /* The output of a failing check has changed, but the observer has not been told yet. */
-	uint64_t next_reason_ms;     /* A changed output without a new status is not published before this time. */
+	bool has_unpublished_note; /* A heartbeat has changed only the note, and the observer has not been told yet. */
+	uint64_t next_note_ms;	   /* Such a note is not published before this time. */
 
 	/* check_start sets these fields. */
 	const struct check_runner *runner;
@@ -68,8 +68,8 @@ void check_start(struct local_check *check, const struct check_environment *envi
 void check_free(struct local_check *check);
 
 void check_report(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms);
-/* Tells the observer about an output that check_report has held back, if its time has come. */
-void check_publish_reason(struct local_check *check, uint64_t now_ms);
+/* Tells the observer about a note that check_heartbeat has held back, if its time has come. */
+void check_publish_note(struct local_check *check, uint64_t now_ms);
 /* Records a status that the service itself has sent, and starts the TTL again. The check must accept heartbeats. */
 void check_heartbeat(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms);
 bool check_accepts_heartbeats(const struct local_check *check);

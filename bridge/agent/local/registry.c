@@ -284,7 +284,7 @@ void registry_tick(struct registry *registry, uint64_t now_ms)
 	for (struct local_service *service = registry_first(registry), *next; service != NULL; service = next) {
 		next = TAILQ_NEXT(service, entry);
 		for (unsigned k = 0; k < service->n_checks; k++)
-			check_publish_reason(service->checks[k], now_ms);
+			check_publish_note(service->checks[k], now_ms);
 		if (local_service_is_host(service))
 			continue;
 		end_long_wait(service, now_ms);

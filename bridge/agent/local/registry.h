@@ -64,7 +64,7 @@ int registry_define(struct registry *registry, const char *file, const struct se
 int registry_remove(struct local_service *service, struct error_message *problem);
 /* Removes a service that its file no longer defines. The operator has made that change, so it also ends a drain of raftctl. */
 int registry_undefine(struct local_service *service, struct error_message *problem);
-/* Removes the services that have been critical for too long, ends the wait for slow first results, and publishes outputs that are due. */
+/* Removes the services that have been critical for too long, ends the wait for slow first results, and publishes notes that are due. */
 void registry_tick(struct registry *registry, uint64_t now_ms);
 
 #endif

@@ -121,6 +121,17 @@ static void a_changing_note_is_published_once_a_minute(void **state)
 	assert_true(is_sent(world));
 }
 
+static void a_reason_that_the_agent_finds_itself_is_published_at_once(void **state)
+{
+	static const char *const unit_states[] = {"activating", "deactivating", "failed", "inactive"};
+	struct world *world = *state;
+	struct local_check *check = register_web(world, "{'unit':'web'}", START_MS)[0];
+	for (size_t k = 0; k < sizeof unit_states / sizeof *unit_states; k++) {
+		unit_check_report(check, unit_states[k], START_MS);
+		assert_true(is_sent(world));
+	}
+}
+
 static void a_ttl_counts_from_the_last_heartbeat_or_a_restart_of_the_agent(void **state)
 {
 	struct world *world = *state;
@@ -292,6 +303,7 @@ int main(void)
 		WORLD_TEST(one_failed_check_settles_the_status),
 		WORLD_TEST(only_the_note_of_a_passing_heartbeat_is_not_published),
 		WORLD_TEST(a_changing_note_is_published_once_a_minute),
+		WORLD_TEST(a_reason_that_the_agent_finds_itself_is_published_at_once),
 		WORLD_TEST(a_ttl_counts_from_the_last_heartbeat_or_a_restart_of_the_agent),
 		WORLD_TEST(only_a_check_with_a_ttl_accepts_heartbeats),
 		WORLD_TEST(a_service_is_removed_after_it_was_critical_without_a_break),
