@@ -167,6 +167,23 @@ def test_run_local_prints_its_suggestions_last(env, tmp_path):
             local.end()
 
 
+def test_run_local_waits_for_its_raftctl_when_it_stops(env):
+    """A signal during the start leaves no raftctl behind. The stand-in sends that signal itself, so it always arrives while the stand-in runs."""
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
+        programs, ended = pathlib.Path(directory, "bin"), pathlib.Path(directory, "ended")
+        programs.mkdir()
+        for name in ("raftd", "raft-bridge", "raft-agent", "raft-http"):
+            (programs / name).symlink_to(os.path.abspath(f"{env.bin}/{name}"))
+        (programs / "raftctl").write_text(f'#!/bin/sh\ncase "$*" in *"member list"*) kill $PPID; sleep 1; : >{ended};; esac\n'
+                                          f'exec {shlex.quote(env.bin)}/raftctl "$@"\n', encoding="utf-8")
+        (programs / "raftctl").chmod(0o755)
+        local = LocalRun(dataclasses.replace(env, bin=str(programs)), directory, 1)
+        try:
+            assert local.process.wait(60) == 0 and ended.exists(), local.output()
+        finally:
+            local.end()
+
+
 def test_run_local_starts_the_members_of_its_configuration(env):
     """After a member was replaced, the next run starts the new one, with all data."""
     with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
