@@ -504,7 +504,7 @@ def check_rpm_scripts_of_the_agent(directory, package):
     assert scripts.run(preun, "1")[:2] == (0, [])
     assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-agent.service"]
     assert scripts.run(preun, "0")[:2] == (0, ["raftctl service resolver --off", "systemctl kill --signal=USR1 raft-agent.service",
-                                               "systemctl stop raft-agent.socket raft-agent.service"])
+                                               "systemctl stop raft-agent.socket raft-agent.service", "systemctl reset-failed raft-agent.service"])
     assert scripts.run(rpm_script(package, "TRIGGERSCRIPTS", directory / "trigger"), "1", "1")[1][-1] == "raftctl service resolver"
     link = "/etc/systemd/system/systemd-resolved.service.wants/raft-agent-resolver.service"
     connect = f"mkdir /etc/dnsmasq.d $(dirname {link}); touch /etc/dnsmasq.d/raft-agent.conf; ln -s nowhere {link}"
