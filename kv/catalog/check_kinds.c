@@ -61,7 +61,8 @@ bool check_parse_url(const char *text, struct check_endpoint *ret)
 
 /* The fields of each kind ------------------------------------------------------------------------------ */
 
-/* Every result changes the status at once, which is what a threshold of 1 means. Consul applies no threshold to a TTL. */
+/* Consul can require several equal results in a row before a check changes its status. Here each result sets the status, which equals a
+ * threshold of 1, so only larger thresholds are rejected. */
 static void reject_thresholds(struct field_reader *reader)
 {
 	static const char *const fields[] = {CHECK_THRESHOLD_FIELDS};

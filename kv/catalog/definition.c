@@ -211,7 +211,7 @@ static void read_tagged_addresses(struct field_reader *reader, struct service_de
 	json_object_set_new(reader->json, "tagged_addresses", service->tagged_addresses);
 }
 
-/* Go writes the empty parts of a Proxy that is not in use, so only a Proxy with a setting is rejected. */
+/* Consul's Go client encodes an unused Proxy as an object of empty objects, so only a `proxy` with a value in it is rejected. */
 static void reject_proxy(struct field_reader *reader)
 {
 	static const char *const known[] = {NULL};

@@ -112,7 +112,7 @@ static int load_body(const struct api_call *call, json_t **ret_json, struct erro
 	return definition_load((const char *)evbuffer_pullup(body, -1), evbuffer_get_length(body), ret_json, problem);
 }
 
-/* Some clients discard the reply to a registration, so that only the journal can tell the operator why a service is missing. */
+/* Some clients discard the reply to a registration, so only the journal can tell the operator why a service is missing. */
 static void log_rejected_registration(const char *kind, json_t *json, const struct error_message *problem)
 {
 	const char *key, *name = "";

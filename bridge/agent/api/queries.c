@@ -9,7 +9,8 @@
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
 
-/* With this unit an index has 14 digits until the year 2286. Clients in Lua write a longer number with an exponent. */
+/* An index is the Unix time in units of 100 microseconds, which has 14 digits until the year 2286. It must not be longer, because clients
+ * in LuaJIT, such as APISIX, would send it back rounded, as 1.79e+15. */
 #define INDEX_UNIT_US 100u
 #define BUCKETS 1024u
 #define IDLE_QUERIES_MAX 8192u

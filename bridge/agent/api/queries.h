@@ -6,7 +6,8 @@
 
 #define QUERY_ALL_SERVICES ""
 
-/* Both functions may depend only on the copy, the path, and the options `tag` and `passing`. */
+/* A view produces the reply to one kind of catalog read. Its functions may depend only on the copy, the path, and the options `tag` and
+ * `passing`. */
 struct api_view {
 	void (*write)(struct json *json, const struct api_call *call);
 	/* This function is optional. It hashes details that the result does not show, but whose change must move its index. */

@@ -77,7 +77,7 @@ static const char *read_option(struct api_call *call, const struct route *route,
 	/* The gateway has checked `token`, and `dc` and `consistent` are checked later. */
 	if (is_listed(name, route->options) || is_listed(name, "token dc consistent"))
 		return NULL;
-	/* These options cannot change which instances a reply has. They choose its source, its order or its layout. */
+	/* These options are accepted and ignored, because they cannot change which instances the reply contains. */
 	if (is_listed(name, "stale cached near pretty merge-central-config"))
 		return NULL;
 	if (is_listed(name, "index wait ns partition peer sameness-group filter node-meta hash tag") && value.size == 0)

@@ -8,7 +8,8 @@ void view_datacenters(struct json *json, const struct api_call *call);
 void view_nodes(struct json *json, const struct api_call *call);
 void view_node(struct json *json, const struct api_call *call);
 void view_services(struct json *json, const struct api_call *call);
-/* Hashes which instances exist and where they listen. Spring Boot Admin reads them again only when the index of view_services moves. */
+/* Returns a hash of the IDs, addresses, ports, tags and metadata of all instances. The reply of catalog/services lists only names and tags,
+ * but its X-Consul-Index must also change with these details, because Spring Boot Admin reloads instances only when that index changes. */
 uint64_t view_hash_instances(const struct api_call *call);
 void view_service(struct json *json, const struct api_call *call);
 void view_service_health(struct json *json, const struct api_call *call);

@@ -5,7 +5,8 @@
 #include <string.h>
 #include <syslog.h>
 
-/* Each published note wakes the blocking queries of all hosts, and the note of a heartbeat often has a number that keeps changing. */
+/* A service can send a note with each heartbeat, such as "12034 messages waiting". Publishing a note wakes blocking queries on all hosts,
+ * so a check publishes a changed note at most once in this interval. */
 #define NOTE_INTERVAL_MS 60000u
 
 static void set_status(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms)
@@ -64,7 +65,7 @@ void check_free(struct local_check *check)
 	free(check);
 }
 
-/* Returns true if other hosts must learn the result. */
+/* Stores a result in the check. Returns true if the result changes what the catalog shows, and so must be published. */
 static bool record_result(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms)
 {
 	const struct local_check before = *check;
@@ -94,9 +95,9 @@ void check_report(struct local_check *check, enum check_status status, const cha
 
 void check_publish_note(struct local_check *check, uint64_t now_ms)
 {
-	if (!check->has_unpublished_note || now_ms < check->next_note_ms)
+	if (!check->has_unpublished_note || now_ms < check->earliest_note_ms)
 		return;
-	check->next_note_ms = now_ms + NOTE_INTERVAL_MS;
+	check->earliest_note_ms = now_ms + NOTE_INTERVAL_MS;
 	publish(check);
 }
 

@@ -49,8 +49,10 @@ struct local_check {
 	uint64_t expires_ms; /* A TTL check becomes critical at this time, unless a heartbeat arrives first. */
 	bool has_expired;    /* The TTL has run out, and no heartbeat or registration has arrived since then. */
 	uint64_t critical_since_ms;
-	bool has_unpublished_note; /* A heartbeat has changed only the note, and the observer has not been told yet. */
-	uint64_t next_note_ms;	   /* Such a note is not published before this time. */
+	/* A heartbeat that changes only its note, and not the status, is published with a delay. These fields say that such a note is
+	 * waiting, and when the next one may be published. */
+	bool has_unpublished_note;
+	uint64_t earliest_note_ms;
 
 	/* check_start sets these fields. */
 	const struct check_runner *runner;
@@ -68,17 +70,19 @@ void check_start(struct local_check *check, const struct check_environment *envi
 void check_free(struct local_check *check);
 
 void check_report(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms);
-/* Tells the observer about a note that check_heartbeat has held back, if its time has come. */
+/* Publishes the note of a heartbeat if that note is waiting and its delay has passed. */
 void check_publish_note(struct local_check *check, uint64_t now_ms);
 /* Records a status that the service itself has sent, and starts the TTL again. The check must accept heartbeats. */
 void check_heartbeat(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms);
 bool check_accepts_heartbeats(const struct local_check *check);
-void check_expire(struct local_check *check, uint64_t now_ms); /* Reports that the TTL has run out. */
-/* Restarts the TTL of a check that was registered again, and does nothing for other kinds. The status stays, unless the TTL had expired. */
+void check_expire(struct local_check *check, uint64_t now_ms);
+/* Starts the TTL of a check again, because its service has registered again. The check keeps its status, but returns to its initial status
+ * if the TTL had already expired. For a check without a TTL, this function does nothing. */
 void check_restart_ttl(struct local_check *check, uint64_t now_ms);
 /* Discards a result that describes an earlier run of the service, and checks again. The observer is not called. */
 void check_restart(struct local_check *check, uint64_t now_ms);
-void check_postpone_removal(struct local_check *check, uint64_t now_ms); /* The time for check_is_abandoned begins again. */
+/* A service is removed when a check has been critical for `deregister_after_ms`. This function starts that period again. */
+void check_postpone_removal(struct local_check *check, uint64_t now_ms);
 /* Returns true if the check has been critical for so long that its service is to be removed. */
 bool check_is_abandoned(const struct local_check *check, uint64_t now_ms);
 

@@ -84,7 +84,8 @@ static bool check_health(void *arg, bool asks_readiness, struct metrics_text *te
 	return is_fine;
 }
 
-/* DNS matters more than metrics, so the agent runs without them while their address is missing or in use. */
+/* Opens the metrics endpoint unless it is open. If its address cannot be bound, the agent logs that and keeps running, because exiting
+ * would also stop DNS on this host. */
 static void open_endpoint(struct agent_monitor *monitor)
 {
 	const struct config_listen *listen = monitor->listen;

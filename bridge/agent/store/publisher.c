@@ -46,7 +46,7 @@ struct publisher {
 	TAILQ_HEAD(, publication) publications;
 	bool has_lease;
 	bool is_locked_out; /* The last claim of the lease has failed, so the next batch sends only the claim. */
-	bool has_changes;   /* A record has changed since the last batch began, so the next batch starts at once. */
+	bool has_changes;   /* A record has changed but is not sent yet, so sending does not wait for the next renewal. */
 	bool is_leaving;
 	unsigned n_requests; /* the requests of the running batch that have no reply yet */
 	uint64_t retry_ms;

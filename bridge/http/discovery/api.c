@@ -211,7 +211,8 @@ static enum http_audience audience(struct line_word path)
 	return is_service_list ? AUDIENCE_ANONYMOUS : AUDIENCE_CLIENTS;
 }
 
-/* Replies as Consul does if its ACLs deny everything. The Go library fails without the index and the last contact. */
+/* Sends the empty list that Consul sends if its ACLs deny everything. Consul's Go client rejects a reply without the headers X-Consul-Index
+ * and X-Consul-LastContact. */
 static void reply_empty_list(struct http_call *call)
 {
 	const char *path = (const char *)call->target.path.data;

@@ -129,8 +129,9 @@ void http_reply_bool(struct http_call *call, bool value)
 	http_reply_json(call);
 }
 
-/* Quoted parts are left out, because a client with many wrong IDs would otherwise use up the journal's limit for all causes. */
-static uint64_t hash_cause(const char *text)
+/* The journal gets a limited number of lines about rejected requests, one for each distinct message. Messages that differ only in a quoted
+ * name count as the same. Otherwise one client that sends many unknown IDs would use up the limit, and hide the errors of other clients. */
+static uint64_t hash_without_quoted_names(const char *text)
 {
 	uint64_t hash = 0;
 	for (bool is_quoted = false; *text != '\0'; is_quoted = !is_quoted) {
@@ -146,7 +147,7 @@ static uint64_t hash_cause(const char *text)
 void http_log_rejection(struct http_problem problem)
 {
 	char cause[32];
-	(void)snprintf(cause, sizeof cause, "%d %jx", problem.status, (uintmax_t)hash_cause(problem.text));
+	(void)snprintf(cause, sizeof cause, "%d %jx", problem.status, (uintmax_t)hash_without_quoted_names(problem.text));
 	service_log_about(problem.status == 429 || problem.status == 500 ? LOG_WARNING : LOG_NOTICE, "http-rejected", cause,
 			  "a request failed with the status %d: %s", problem.status, problem.text);
 }

@@ -43,7 +43,8 @@ static void get_leader(struct store_call *call)
 	append_text(lane_request(LANE_READS, on_leader_line, call, NULL), "txn get " RESERVED_PREFIX "\n");
 }
 
-/* Spring Cloud Consul asks for the leader in its health check, and omits the token there even if one is configured. */
+/* status/leader is served without a token, because the health check of Spring Cloud Consul requests it and never sends its token there. A
+ * reply of 403 would mark every Spring service as unhealthy. */
 static enum http_audience audience(struct line_word path)
 {
 	if (line_word_is(&path, "/v1/status/leader"))

@@ -348,7 +348,7 @@ static int check_nothing_foreign(const char *directory)
 	return code;
 }
 
-/* The warning is unconditional, because neither this host nor the data know all connections of the other hosts. */
+/* The warning is unconditional, because this command cannot find out whether other hosts have connected services. */
 void ctl_data_warn_of_sync(void)
 {
 	ctl_note("the files of connected services may be the newest surviving configuration, and sync will replace them with these data. "
@@ -386,7 +386,8 @@ int ctl_data_create(const struct ctl *ctl, const char *directory, const struct c
 				directory, state.last_index);
 	}
 	ctl_data_warn_of_sync();
-	/* Ending the leases can wait, so it follows all checks. Meanwhile, the directory's lock keeps the member from starting. */
+	/* Ending the leases sleeps for up to a minute, so all checks come first. The directory's lock keeps the member from
+	 * starting meanwhile. */
 	end_inherited_leases(store, data->index, !ctl->options.no_wait);
 	r = write_state(ctl, data, state.incarnation, storage, store);
 	storage_free(storage);

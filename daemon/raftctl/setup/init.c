@@ -363,7 +363,7 @@ static int run_init(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "--ignore-peers needs --start");
 	if (n_modes == 0 && ctl->n_arguments == 0)
 		return ctl_fail(CTL_USAGE, "init needs the number of members on this host, or the address of each host");
-	/* --from-cluster writes only what is outdated, so it may succeed without that permission. */
+	/* --from-cluster needs no write permission if the files are already up to date, so it is exempt from this check. */
 	if (!options->from_cluster && previous_check_permission(options->config_path) != CTL_OK)
 		return CTL_FAILED;
 	warn_of_unused_options(options);

@@ -420,7 +420,8 @@ static int run_with_list(struct ctl *ctl, int (*run)(struct key_list *list))
 {
 	static struct key_list list;
 	int code = key_list_open(ctl, &list);
-	/* To a user who cannot read this host's credentials, all members would seem to be down. `key show` explains that itself. */
+	/* Without a readable credential no member replies, which looks like an outage, so the error names the credential. `key show`
+	 * has its own message for this case. */
 	const bool lacks_credential = code == CTL_OK && list.members.n == 0 && ctl->access.why[0] != '\0';
 	if (lacks_credential && run != key_show && ctl_needs_bridge(ctl))
 		code = ctl_fail(CTL_FAILED, "%s", ctl->access.why);

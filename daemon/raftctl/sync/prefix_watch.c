@@ -44,7 +44,7 @@ static bool apply(struct prefix_watch *watch, const struct reply_line *line)
 
 static int receive(struct prefix_watch *watch, const struct reply_line *line, struct sync_problem *problem)
 {
-	/* The bridge's own text advises the client to start over, which sync does by itself. */
+	/* The bridge's error text tells the user to restart the watch. Sync does that by itself, so it logs its own text. */
 	if (reply_line_is_error(line, LINE_E_COMPACTED))
 		return sync_fail(problem, CTL_UNREACHABLE,
 				 "reading all keys again, because the cluster was restored or sync has missed changes");

@@ -167,7 +167,8 @@ static void run_reload(struct sync_server *server)
 	finish_reload(server);
 }
 
-/* A command or systemctl can exit with 0 beside a unit that has failed or does not run, so only the status tells the result. */
+/* A reload command can exit with 0 although the service has failed or is stopped. For a unit, the journal therefore gets sync's status
+ * instead of a claim that the reload has succeeded. */
 static void log_end_of_retries(const struct sync_server *server)
 {
 	struct sync_problem status;

@@ -5,25 +5,28 @@
 #include "kv/client/base/line_details.h"
 #include "kv/client/base/words.h"
 
+/* Most kinds are named after the first word of the line. The comments say which fields of struct reply_line hold the other words. */
 enum reply_line_kind {
 	REPLY_KEY, /* A KEY, LEASED or APP line is one item of a reply, so more lines follow it. */
 	REPLY_OK,
 	REPLY_MORE,
-	REPLY_COUNT, /* `number` is the count. */
+	REPLY_COUNT, /* The field `number` holds the count that the line reports. */
 	REPLY_MISMATCH,
-	REPLY_TTL, /* `number` is the remaining TTL in milliseconds or KV_LEASE_ENDLESS, and `key` is that TTL as it was sent. */
+	/* The field `number` holds the remaining TTL in milliseconds, or KV_LEASE_ENDLESS if there is no TTL. The field `key` holds the
+	 * same value as unparsed text. */
+	REPLY_TTL,
 	REPLY_VALUE,
-	REPLY_HELD, /* `revision` and `value` are those of the lock's holder. */
+	REPLY_HELD, /* The lock is taken. The fields `revision` and `value` are those of the key that its holder wrote. */
 	REPLY_NOT_FOUND,
 	REPLY_PONG,
-	REPLY_IDENTITY, /* `key` is the cluster, and `value` is the application. */
-	REPLY_MEMBER,	/* A reply to `status` has this line for each member. `number` is the member's id, and `value` is its role. */
+	REPLY_IDENTITY, /* The field `key` holds the cluster's name, and the field `value` the application's name. */
+	REPLY_MEMBER,	/* A reply to `status` has this line for each member, with its id in `number` and its role in `value`. */
 	REPLY_REPORTED, /* An OK without a revision ends the reply to `status`, `health` or `apps`. `value` may name a warning. */
-	REPLY_STUCK,	/* `value` explains why the bridge is stuck. */
+	REPLY_STUCK,	/* The bridge has failed its health check, and the field `value` holds the reason. */
 	REPLY_AT,
 	REPLY_PUT,
 	REPLY_DELETE,	  /* A watch reports a DELETE or an EXPIRE. */
-	REPLY_ERROR,	  /* `key` is the error's code, and `value` is its text. */
+	REPLY_ERROR,	  /* The field `key` holds the error's code, and the field `value` its text. */
 	REPLY_UNREADABLE, /* The line is not in the line protocol, and none of its fields has a meaning. */
 	REPLY_CLOSED,	  /* A client makes up this line when its connection ends. The line has a code and a text like an error. */
 };

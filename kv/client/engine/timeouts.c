@@ -56,7 +56,8 @@ static const char *timeout_text(enum timeout timeout, bool writes)
 	return writes && timeout_texts[timeout].for_writes != NULL ? timeout_texts[timeout].for_writes : timeout_texts[timeout].text;
 }
 
-/* Each timeout has its own constant string. Comparing pointers therefore recognises a timeout without depending on its wording. */
+/* The text of a timeout error always points into the table timeout_texts. This function compares those pointers and not the characters, so
+ * that rewording a message cannot break it. */
 bool engine_is_timeout(const struct line_problem *error)
 {
 	for (enum timeout timeout = 0; timeout < TIMEOUTS; timeout++)
