@@ -134,6 +134,12 @@ class Machine:
     def shell(self, script):
         return self.run("bash", "-ec", script).stdout
 
+    def terminal(self, script, status=0):
+        """Runs a script that must end with this exit status. Returns its standard output and standard error together, as a terminal shows them."""
+        result = self.run("bash", "-ec", f"exec 2>&1\n{script}", check=False)
+        assert result.returncode == status, f"{script}: exit status {result.returncode} instead of {status}\n{result.stdout}"
+        return result.stdout
+
     def systemctl(self, *words, check=True, timeout=120):
         return self.run("systemctl", *words, check=check, timeout=timeout)
 

@@ -5,7 +5,7 @@ import re
 import textwrap
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-FENCED = re.compile(r"^ *```.*\n((?:.*\n)*?) *```$", re.M)
+FENCED = re.compile(r"^ *```(.*)\n((?:.*\n)*?) *```$", re.M)
 
 
 def page(name):
@@ -24,8 +24,8 @@ def section(name, heading):
 
 
 def blocks(text):
-    """Returns the contents of the code blocks in the text."""
-    return [textwrap.dedent(code).rstrip("\n") for code in FENCED.findall(text)]
+    """Returns the contents of the code blocks in the text, without the blocks of output, which shown_output.py reads."""
+    return [textwrap.dedent(code).rstrip("\n") for language, code in FENCED.findall(text) if not language.startswith("text")]
 
 
 def block(name, heading, word):
