@@ -371,6 +371,7 @@ fi
 
 %changelog
 * Tue Dec 29 2026 raft-kv authors - 0.9.0-1
+- This release is the candidate for 1.0
 - Feature level 9 begins when all members run 0.9. From then on 0.8 rejects
   the data directories
 
