@@ -13,6 +13,8 @@ from cluster import Cluster, free_ports, wait_for
 from injection.held_socket import held_bridge
 from third_party.redis_server import RedisServer
 from resp import Connection
+from shown_output import expect_shown
+from store_clients.example_shell import run_example
 from system_python import PYTHON
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[3] / "packaging/examples"
@@ -109,6 +111,23 @@ def test_copy_from_redis(env):
             assert result.returncode == 0 and re.match("1199 keys copied, 2 deleted\n", result.stdout), result
             assert new.ask("TTL", "app:3").number() == -1 and new.ask("EXISTS", "app:1", "other").number() == 1
             assert new.ask("DBSIZE").number() == 1201
+
+
+def test_the_move_of_the_manual(env):
+    """The steps under "Moving from Redis" in raft-redis(7) print what the manual shows, and leave only the wanted keys in raft-kv."""
+    checking, copying, finishing = manual.blocks(manual.section("redis", "Moving from Redis"))
+    folder = EXAMPLES / "copy-from-redis"
+    with RedisServer() as redis, Cluster(env, n_members=1) as cluster, Connection(redis.socket) as old, Connection(cluster.socket) as new:
+        here = {"./copy-from-redis": f"{PYTHON} {folder}/copy-from-redis --to {cluster.socket}", "redis://localhost": f"unix://{redis.socket}"}
+        for key in [*(f"session:{k}" for k in range(118)), "flag:dark-mode", "flag:new-cart", "lock:report"]:
+            old.ask("SET", key, "1")
+        for k in range(14):
+            old.ask("HSET", "cart:7", k, "1")
+        expect_shown("redis-move-checked", run_example(cluster, checking, {"/usr/share/doc/raft-kv/examples": str(folder)} | here, status=1))
+        expect_shown("redis-move-copied", run_example(cluster, copying, here))
+        old.ask("DEL", "session:1", "session:2")
+        expect_shown("redis-move-finished", run_example(cluster, finishing, here))
+        assert new.ask("DBSIZE").number() == 118 and new.ask("EXISTS", "session:1", "lock:report").number() == 0
 
 
 def test_copy_takes_a_password_that_others_cannot_see(env):

@@ -3,9 +3,14 @@
 import re
 import subprocess
 
-from cluster import wait_for
+import manual
+from cluster import Cluster, free_ports, wait_for
+from shown_output import expect_shown
+from store_clients.example_shell import run_example, wait_for_leases
+from store_clients.protocol_clients import PATIENT
 
 TIMEOUT_S = 60
+AS_IN_A_TERMINAL = {"redis-cli": "redis-cli --no-raw"}
 
 
 def cli(path, *arguments, text=None, status=0, errors=""):
@@ -63,6 +68,34 @@ def test_redis_cli(cluster):
             assert counting.wait(TIMEOUT_S) == 0
         output.seek(0)
         assert output.read().split() == [str(number) for number in range(1, 1001)]
+
+
+def type_guarded_write(path):
+    """Types the example of RAFT.HELD into redis-cli, with the token that its first command returns. Returns all that redis-cli prints."""
+    hold, transaction = manual.block("redis", "Commands of raft-kv", "RAFT.HELD").split("\n", 1)
+    with subprocess.Popen(["redis-cli", "--no-raw", "-s", path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as typed:
+        print(hold, file=typed.stdin, flush=True)
+        reply = typed.stdout.readline()
+        assert reply == "1) (integer) 1\n", reply
+        reply += typed.stdout.readline()
+        output = reply + typed.communicate(transaction.replace("902", reply.split()[-1]) + "\n", timeout=TIMEOUT_S)[0]
+    return re.sub(r"^\([\d.]+s\)\n", "", output, flags=re.M)  # redis-cli adds the duration of a command that was slow.
+
+
+def test_the_redis_cli_examples_of_the_manual(env):
+    """The examples of raft-redis(7) that use redis-cli print what the manual shows, on the Unix socket and on a TCP port with a password."""
+    port = free_ports(1)[0]
+    with Cluster(env, n_members=1, bridge=PATIENT | {"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster:
+        wait_for_leases(cluster)
+        expect_shown("redis-greeting", run_example(cluster, manual.block("redis", "Connecting", "SET greeting"), AS_IN_A_TERMINAL))
+        expect_shown("redis-unsupported", run_example(cluster, manual.block("redis", "Which programs can move", "redis-cli"), AS_IN_A_TERMINAL))
+        expect_shown("redis-guarded-write", type_guarded_write(cluster.socket))
+
+        set_password = [line for line in manual.commands("redis", "Connect over TCP") if line.startswith(("mkdir", "(umask"))]
+        run_example(cluster, "\n".join(set_password), {"/etc/raft": cluster.dir})
+        cluster.restart_bridge()
+        ping = manual.block("redis", "Connect over TCP", "PING")
+        expect_shown("redis-tcp-ping", run_example(cluster, ping, {"6380": str(port), "/etc/raft": cluster.dir} | AS_IN_A_TERMINAL))
 
 
 def test_redis_benchmark(cluster):
