@@ -7,7 +7,10 @@ import shutil
 import subprocess
 import sys
 
+import manual
 from cluster import Cluster, Process, Skip, free_ports, wait_for, words_ok
+from shown_output import expect_shown
+from store_clients.example_shell import run_example
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[3] / "packaging/examples"
 
@@ -85,6 +88,22 @@ def test_copy_from_etcd(env):
         assert client.ask("get", b"zero/\x00269")[2] == b"269" and int(client.ask("ttl", b"zero/longest")[2]) > 8_999_000_000_000
         result = copy("--user", "root:secret", "--password=secret")
         assert result.returncode == 2 and "secret" not in result.stderr, result
+
+
+def test_the_migration_of_the_manual(env):
+    """The steps in raft-kv-etcd(7) print what the manual shows. A key that is deleted in etcd after the trial copy does not arrive."""
+    copying, deleting, listing = manual.blocks(manual.section("etcd", "Migrate the keys"))
+    with Cluster(env, n_members=1) as cluster, Etcd(cluster.dir) as etcd:
+        here = {"/usr/share/doc/raft-kv/examples": str(EXAMPLES / "copy-from-etcd"), "http://10.0.0.20:2379": etcd.environment["ETCDCTL_ENDPOINTS"],
+                "./copy-from-etcd": f"{sys.executable} copy-from-etcd --socket {cluster.socket}"}
+        for key, value in ("db/host", "10.0.0.7"), ("db/port", "5432"), ("obsolete", "1"):
+            etcd.ask("put", f"/config/{key}", value)
+        expect_shown("etcd-copied", run_example(cluster, copying, here))
+        etcd.ask("del", "/config/obsolete")
+        etcd.ask("put", "/config/mode", "fast")
+        expect_shown("etcd-copy-deleted", run_example(cluster, deleting))
+        run_example(cluster, copying, here)
+        expect_shown("etcd-keys-arrived", run_example(cluster, listing))
 
 
 def test_follow_configuration(cluster):
