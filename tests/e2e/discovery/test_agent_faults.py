@@ -1,4 +1,4 @@
-"""The table "Discovery during failures" of docs/discovery.md: healthy services stay in DNS, and a host that leaves or dies goes."""
+"""The section "Discovery during failures" of docs/discovery.md: healthy services stay in DNS, and a host that leaves or dies goes."""
 
 import concurrent.futures
 import contextlib

@@ -16,6 +16,7 @@ from booted.installed_package import install, package
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import lifetime, shared
 from cluster import wait_for
+from shown_output import expect_shown
 from store_clients import dns_client
 
 pytestmark = [pytest.mark.long, pytest.mark.xdist_group("discovery")]
@@ -92,11 +93,46 @@ def hosts():
     world.print_journals()
 
 
+def list_web(host, *reasons):
+    """Runs the page's `service list` once both instances are confirmed, and each has a reason that ends with the given text."""
+    def is_settled():
+        found = instances(host, "web")
+        return len(found) == len(reasons) and all(each["confirmed"] and each["reason"].endswith(reason) and bool(each["reason"]) == bool(reason)
+                                                  for each, reason in zip(found, reasons))
+
+    wait_for(is_settled, 90, f"the instances to have the reasons {reasons}", interval=0.2)
+    return host.shell(recipe("See which instances are healthy")[0])
+
+
+def check_shown_outputs(first, second, client):
+    """Runs the page's commands from the installation to the drain. Those that the setup has already run print the same when they are repeated."""
+    add, addresses, srv = recipe("Publish a service")
+    expect_shown("discovery-node", first.shell(recipe("Install the agent")[1]))
+    expect_shown("discovery-added", first.shell(add))
+    expect_shown("discovery-list", list_web(client, "", ""))
+    said = client.shell(addresses)
+    assert sorted(said.split()) == BOTH, said
+    expect_shown("discovery-addresses", said)
+    expect_shown("discovery-srv", client.shell(srv))
+    connect, look_up = recipe("Connect the resolver")
+    expect_shown("discovery-resolver", client.shell(connect))
+    expect_shown("discovery-getent", client.shell(look_up))
+
+    second.systemctl("stop", "nginx")
+    expect_shown("discovery-list-critical", list_web(client, "", "is inactive"))
+    second.systemctl("start", "nginx")
+    drain, finish = recipe("Drain for maintenance")
+    expect_shown("discovery-drained", first.shell(drain))
+    expect_shown("discovery-list-drained", list_web(client, "upgrade", ""))
+    expect_shown("discovery-undrained", first.shell(finish))
+    wait_resolves([first, second, client], BOTH)
+
+
 def test_the_agent_is_at_home_under_systemd(hosts):
-    """Its units are valid and sandboxed, it pings the watchdog, it logs with fields, and the manual's drop-in gives it metrics."""
+    """The page's commands print what the page shows. The agent's units are valid and sandboxed, it pings the watchdog, it logs with fields,
+    and the manual's drop-in gives it metrics."""
     host = hosts[2]
-    said = host.shell(recipe("Publish a service")[1])
-    assert sorted(said.split()[:2]) == BOTH and said.count("passing") == 2, said
+    check_shown_outputs(*hosts)
     verify = host.run("systemd-analyze", "verify", "--man=no", "raft-agent.socket", "raft-agent.service", "raft-agent-resolver.service")
     assert verify.stdout + verify.stderr == ""
     host.run("systemd-analyze", "security", "--threshold=20", "raft-agent.service", "raft-agent-resolver.service")
@@ -105,9 +141,10 @@ def test_the_agent_is_at_home_under_systemd(hosts):
     assert host.journal("-u", "raft-agent", "RAFT_EVENT=started")
     drop_in, check = manual.blocks(manual.section("monitoring", "Monitor the agents"))[:2]
     edit_agent(host, drop_in)
-    command, *output = check.removeprefix("$ ").splitlines()
     host.systemctl("restart", "raft-agent")
-    assert host.shell(command).splitlines() == output
+    said = host.shell(check)
+    expect_shown("monitoring-agent-metric", said)
+    assert said.split()[-1] == "1"
     wait_for(lambda: "raftkv_agent_instances 2\n" in hosts[0].shell(f"curl -s {host.address}:7602/metrics"), 60, "the metrics", interval=0.2)
 
 
@@ -147,8 +184,8 @@ def test_programs_resolve_services_and_other_names(hosts, k, resolver):
     """getent follows a drain without a cache. Other names work while the agent is down, and the setup survives the resolver's restart."""
     host = hosts[k - 1]
     assert getent(host) == BOTH and resolves_other_names(host)
-    drain, *rest = recipe("Drain for maintenance")[0].splitlines()
-    for steps, addresses in (drain, []), ("\n".join(rest), BOTH):
+    drain, finish = recipe("Drain for maintenance")
+    for steps, addresses in (drain, []), (finish, BOTH):
         for server in hosts[:2]:
             server.shell(steps)
         wait_resolves([host], addresses)
@@ -295,7 +332,7 @@ def test_removing_the_package_and_installing_it_beside_consul(hosts):
 
 def test_psql_follows_patroni(env, hosts):
     """The name leads to the primary after a switchover and after a power cut. So does the name that Patroni registers itself."""
-    publish, psql = recipe("Find the PostgreSQL primary")
+    publish, look_up, psql = recipe("Find the PostgreSQL primary")
     client = hosts[2]
     first, second = start_databases(hosts[:2], register_service=True)
     on_each(hosts[:2], lambda host: host.shell(publish))
@@ -311,6 +348,7 @@ def test_psql_follows_patroni(env, hosts):
         return delay
 
     wait_reaches(first)
+    expect_shown("discovery-primary", client.shell(look_up))
     first.switch_over_to(second)
     wait_reaches(second)
     second.host.cut_power()

@@ -13,6 +13,7 @@ from cluster import Skip, wait_for
 from machine import repack
 from operating.releases import RELEASED
 from prerequisites import ROOT, prepared
+from shown_output import expect_shown
 from third_party.conda_programs import conda_program
 
 pytestmark = [pytest.mark.long, pytest.mark.xdist_group("resolver")]
@@ -292,7 +293,9 @@ def test_the_recipe_for_unbound(host):
           f'forward-zone:\n name: "."\n forward-addr: {SITE_SERVER}\n')
     write(host, "/etc/unbound/unbound.conf.d/raft-agent.conf", settings)
     set_name_server(host, "127.0.0.1")
-    assert ADDRESS in host.shell(commands) and resolves_both(host)
+    said = host.shell(commands)
+    expect_shown("discovery-unbound", said)
+    assert ADDRESS in said and resolves_both(host)
     host.shell("raftctl service drain web")
     assert getent(host, WEB) == ""
     host.shell("raftctl service drain web --off; rm /etc/unbound/unbound.conf.d/raft-agent.conf")
@@ -301,7 +304,7 @@ def test_the_recipe_for_unbound(host):
 
 def test_the_recipe_for_containers(host):
     """A network namespace with its own resolv.conf stands in for the container. Its network appears after the socket has opened."""
-    drop_in, command, resolv_conf = recipe("Resolve from containers")
+    drop_in, command, check, resolv_conf = recipe("Resolve from containers")
     inside = "ip netns exec box"
     use_resolved(host)
     write(host, "/run/systemd/system/raft-agent.socket.d/override.conf", drop_in)
@@ -309,6 +312,7 @@ def test_the_recipe_for_containers(host):
     host.shell(f"""systemctl daemon-reload; {command}
                    ip netns add box; ip link add docker0 up type veth peer name eth0 netns box; ip address add 172.17.0.1/16 dev docker0
                    ip -n box address add 172.17.0.2/16 dev eth0; ip -n box link set eth0 up; ip -n box route add default via 172.17.0.1""")
+    expect_shown("discovery-container-address", host.shell(check))
     assert resolves_both(host, inside) and getent(host, WEB, f"{inside} env RES_OPTIONS=use-vc") == ADDRESS
     host.shell("rm -r /run/systemd/system/*; systemctl daemon-reload; systemctl restart raft-agent.socket")
     write(host, "/etc/netns/box/resolv.conf", resolv_conf.splitlines()[0])

@@ -14,6 +14,7 @@ from cluster import Cluster
 from gateway import Gateway
 from prerequisites import prepared
 from scrape import Metrics
+from shown_output import expect_shown
 
 TOP = pathlib.Path(__file__).resolve().parents[3]
 EXAMPLES = TOP / "packaging/examples/prometheus"
@@ -99,7 +100,9 @@ def test_the_manuals_lines_configure_prometheus(tmp_path):
     (own_rule,) = (textwrap.indent(block, " " * 6) for block in blocks if "alert:" in block)
     (tmp_path / "prometheus.yml").write_text(config)
     (tmp_path / "prometheus-alerts.yml").write_text(shipped + own_rule)
-    subprocess.run([prepared("promtool") / "promtool", "check", "config", tmp_path / "prometheus.yml"], timeout=300, check=True)
+    check = manual.block("monitoring", "Monitor with Prometheus", "promtool").replace("/etc/prometheus", str(tmp_path)).split()
+    said = subprocess.run([prepared("promtool") / check[0], *check[1:]], stdout=subprocess.PIPE, text=True, timeout=300, check=True).stdout
+    expect_shown("monitoring-promtool", said.replace(str(tmp_path), "/etc/prometheus"))
     for queries in shipped, str(read_queries()):
         assert set(re.findall(r'job="(.*?)"', queries)) == set(re.findall(r"job_name: (.*)", config))
 

@@ -1,0 +1,85 @@
+"""Runs the commands of docs/monitoring.md, and compares their output with the output that the page shows."""
+
+import contextlib
+import re
+
+import manual
+import pytest
+from cluster import wait_for
+from namespaces.fresh_hosts import FreshHosts
+from namespaces.hosts import need_programs
+from shown_output import expect_shown, is_shown
+from third_party.other_products import isolated, must
+
+SLOWNESS = re.compile(r"^(?:election timeouts in effect|.*(?:ALARM |\[!\])(?:slow_|disk_stalled)).*\n", re.M)
+
+
+def command(heading, word):
+    return manual.block("monitoring", heading, word)
+
+
+def without_slowness(output):
+    """Removes what a busy machine changes in the output: the warnings about slowness, and the minutes of an uptime.
+
+    A busy machine can also cause an election, after which the leader does not know how many entries the stopped member has."""
+    output = re.sub(r"silent +unknown +unknown", "silent 0 0", SLOWNESS.sub("", output))
+    return re.sub(r"\b\d+m(\d+s)", r"\1", output)
+
+
+def expect_soon(name, host, line, status=0):
+    """Repeats a command until the cluster has settled, and the output has the form that the page shows."""
+    results = []
+
+    def has_settled():
+        results.append(host.run("sh", "-ec", f"export no_proxy=*; {line}"))
+        return results[-1].returncode == status and is_shown(name, without_slowness(results[-1].stdout))
+
+    with contextlib.suppress(TimeoutError):  # The checks below explain the failure.
+        wait_for(has_settled, 60, name, interval=0.2)
+    assert results[-1].returncode == status, results[-1]
+    expect_shown(name, without_slowness(results[-1].stdout))
+
+
+def test_status_and_health(env):
+    """Both commands have the page's output and exit status, in a healthy cluster and with one member down."""
+    status, health = command("See the state of the members", "status"), command("Check the health", "health")
+    status = f"raftctl transfer 1 >/dev/null; {status}"  # The page shows member 1 as the leader.
+    with FreshHosts(env) as hosts:
+        first = hosts.form(3)
+        first.expect("init", "--from-cluster")
+        first.expect("put", "greeting", "hello world")
+        expect_soon("monitoring-health", first, health)
+        expect_soon("monitoring-status", first, status)
+        hosts[3].kill()
+        expect_soon("monitoring-status-down", first, status)
+        expect_soon("monitoring-health-down", first, health, status=1)
+
+
+def test_the_metrics_of_a_host(env):
+    """With the page's settings, the bridge and the member serve their ports. The command of the timer's service writes its file."""
+    need_programs("curl")
+    dashboard, prometheus = "View the dashboard in a browser", "Monitor with Prometheus"
+    with FreshHosts(env) as hosts:
+        host = hosts.form(1)
+        host.kill()
+        config = host.path("/etc/raft/raft.conf")
+        text = config.read_text(encoding="utf-8")
+        for section, heading in ("\n[bridge]\n", dashboard), ("\n[member 1]\n", prometheus):
+            assert section in text
+            text = text.replace(section, f"{section}{command(heading, 'metrics_listen')}\n")
+        config.write_text(text, encoding="utf-8")
+        host.run("systemctl", "start", "raft@1", "raft-bridge.service")
+        expect_soon("monitoring-bridge-live", host, command(dashboard, "curl"))
+        expect_soon("monitoring-member-metric", host, command(prometheus, "curl"))
+
+        unit = (manual.ROOT / "systemd/raft-sync-metrics.service").read_text(encoding="utf-8")
+        folder, start = re.search(r"^Environment=(.*)\nExecStart=/usr/bin/(.*)$", unit, re.M).groups()
+        expect_soon("monitoring-sync-metric", host, f"{folder}; mkdir -p $FOLDER; {start} >/dev/null; {command('Monitor connected services', 'grep')}")
+
+
+@pytest.mark.cluster(n_members=1)
+def test_the_metrics_of_a_gateway(cluster, gateway):
+    """The gateway serves its metrics without a token."""
+    need_programs("curl")
+    line = command("Monitor the HTTP gateway", "curl").replace(":8500", f":{gateway.port}")
+    expect_shown("monitoring-gateway-metric", must(isolated(cluster.dir, "sh", "-ec", line)))
