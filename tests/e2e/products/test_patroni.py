@@ -19,6 +19,7 @@ from agent import Agent
 from cluster import Cluster, Process, Skip, wait_for
 from namespaces.hosts import CLIENT_PORT, PEER_PORT, HostsCluster
 from operating.http_upgrade import convert, old_environment, upgrade_hosts
+from shown_output import expect_shown
 from third_party.other_products import isolated, must, run, running
 
 TIMEOUT_S = 90
@@ -219,7 +220,9 @@ def test_patroni(env):
 
         primaries = [name for name, _ in itertools.groupby(accepted)]
         assert primaries == [first.name, second.name, first.name], f"two primaries accepted writes at the same time: {primaries}"
-        assert cluster.raftctl("get", "service/shop/leader").stdout.decode() == first.name
+        leader = cluster.raftctl(*manual.block("http", "Patroni", "raftctl").split()[1:]).stdout.decode()
+        assert leader == first.name
+        expect_shown("http-patroni-leader", leader)
         env.note(f"{len(accepted)} writes")
 
 

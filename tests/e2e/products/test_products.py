@@ -19,6 +19,7 @@ from third_party.conda_programs import conda_program
 from gateway import Gateway, value_of
 from injection.held_socket import held_bridge, hold_port
 from operating.http_upgrade import convert, old_environment, upgrade_hosts, wait_renewal
+from shown_output import expect_shown
 from third_party.other_products import fetch, isolated, must, real_consul, run, running
 
 
@@ -27,6 +28,11 @@ def recipe(heading, gateway, block=0):
     text = manual.blocks(manual.section("http", heading))[block]
     text = text.replace("127.0.0.1:8500", f"127.0.0.1:{gateway.port}").replace('"TOKEN"', f'"{gateway.token}"')
     return text.replace("$(head -n 1 /etc/raft/private/http.token)", gateway.token)
+
+
+def raftctl_of_recipe(cluster, heading):
+    """Runs the raftctl command with which a recipe checks its result, and returns the output."""
+    return cluster.raftctl(*manual.block("http", heading, "raftctl").split()[1:]).stdout.decode()
 
 
 def with_certificate(text, folder, name):
@@ -82,6 +88,7 @@ def test_opentofu(env):
         must(isolated(cluster.dir, "sh", "-ec", steps, PATH=f"{os.path.dirname(program)}:/usr/bin:/bin"), cwd=folder, input="yes\n")
         with cluster.connect() as client:
             assert b'"small"' in words_value(client.ask("get", b"tofu/shop"))[1]
+        expect_shown("http-tofu-state", raftctl_of_recipe(cluster, "OpenTofu and Terraform"))
 
         large = random.Random(1).randbytes(400_000).hex()  # The state has it twice.
         (folder / "text").write_text(large, encoding="ascii")
@@ -156,6 +163,7 @@ def test_vault(env):
         first, second = (Vault(cluster, name, program, registers=True) for name in ("vault-1", "vault-2"))
         with running(cluster, "vault-1", first.command) as active, running(cluster, "vault-2", second.command):
             token = initialise_vault(first, second)
+            expect_shown("http-vault-lock", raftctl_of_recipe(cluster, "Vault"))
             first.call("PUT", "secret/before", {"password": "one"}, token)
             kill_leader(cluster)
             first.call("PUT", "secret/after", {"password": "two"}, token)
@@ -262,6 +270,9 @@ def check_traefik_loses_no_request(cluster, gateway, agents, port):
         for agent in agents:
             raftctl(agent, recipe("Traefik", gateway, 1).replace("8080", str(backend_port)))
         wait_for(lambda: ask()[0] == 200, 60, "the route from the tags", interval=0.1)
+        status = must(isolated(cluster.dir, "sh", "-ec", recipe("Traefik", gateway, 2).replace(":80/", f":{port}/")))
+        assert status == "200\n"
+        expect_shown("http-traefik-status", status)
         with requesting(ask) as replies:
             wait_served_by(near, far)
             kill_leader(cluster)
@@ -408,7 +419,7 @@ def test_move_from_consul(env):
             services, checks = (json.loads(fetch(port, "GET", f"/v1/agent/{what}")[1]) for what in ("services", "checks"))
             assert all(fetch(port, "PUT", f"/v1/kv/{key}", value)[0] == 200 for key, value in keys.items())
             shell(recipe("Move from Consul", gateway, 0), port)
-        shell(recipe("Move from Consul", gateway, 2), gateway.port)
+        expect_shown("http-consul-import", shell(recipe("Move from Consul", gateway, 2), gateway.port))
         assert {key: value_of(gateway.get(key)) for key in keys} == keys
         assert shell("consul lock job echo done", gateway.port, CONSUL_HTTP_TOKEN_FILE=gateway.token_file) == "done\n"
 
@@ -418,6 +429,7 @@ def test_move_from_consul(env):
         said = cluster.raftctl(*health.split()[1:]).stdout.decode()
         assert "rpc.json" in said and "'grpc'" in said and "acl.json" not in said and "consul.json" not in said, said
         assert "disk.json" in said and "'check'" in said, said
+        expect_shown("http-consul-rejected", said.replace(cluster.dir, "/etc/raft"))
         del services["rpc"], checks["service:rpc"], checks["disk"]
         assert gateway.request("GET", "/v1/agent/services").json() == {id: service | {"Datacenter": "dc1"} for id, service in services.items()}
         assert gateway.request("GET", "/v1/agent/checks").json().keys() == checks.keys()
@@ -443,6 +455,9 @@ def test_tls_proxy(env):
 
         with running(cluster, "nginx", isolated(folder, nginx, "-e", "stderr", "-c", config)):
             wait_for(lambda: curl("a") == " 404", 30, "nginx to serve", interval=0.1)
+            check = recipe("A TLS proxy for remote clients", gateway, 1).replace(":8501", f":{port}")
+            check += f" --cacert {folder}/raft-http.crt --resolve kv.example:{port}:127.0.0.1"
+            expect_shown("http-proxy-leader", must(isolated(folder, "sh", "-ec", check)))
             value = "x" * (512 << 10)
             assert curl("a/b%20c", "-X", "PUT", "--data-binary", "@-", input=value).split() == ["true", "200"]
             assert curl("a/b%20c?raw") == f"{value} 200"
