@@ -23,6 +23,7 @@ from namespaces.hosts import unshare
 from load import Counting
 from steps import Steps
 from operating.membership_commands import Unstarted, done, fill, refused, verify
+from shown_output import expect_shown
 from store_clients.watcher import Watcher
 
 HINT_S = 7  # a member without a leader says so after 5 s
@@ -203,10 +204,11 @@ def test_the_manual_brings_a_deleted_key_back(env):
         done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
         words_ok(client.ask("delete", "shop/price"))
         look, bring_back = manual.commands("recovery", "Read single keys from a backup")
-        for command, said in ((look, b'put shop/price "12 EUR"\n'), (bring_back, b"OK ")):
+        for command, name in ((look, "recovery-dump"), (bring_back, "recovery-import")):
             command = command.replace("FILE", f"{cluster.dir}/backup").replace("raftctl ", f"raftctl --config {cluster.config} ")
             result = subprocess.run(["sh", "-c", f'PATH="{os.path.abspath(env.bin)}:$PATH"; {command}'], capture_output=True, timeout=20, check=False)
-            assert result.returncode == 0 and result.stdout.startswith(said), result
+            assert result.returncode == 0, result
+            expect_shown(name, (result.stderr + result.stdout).decode())
         assert client.ask("get", "shop/price")[-1] == b"12 EUR"
 
 

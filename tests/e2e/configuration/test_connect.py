@@ -16,6 +16,7 @@ from booted.installed_package import install, package
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import lifetime, shared
 from prerequisites import prepared
+from shown_output import expect_shown
 
 pytestmark = [pytest.mark.xdist_group("connect"), pytest.mark.long]
 SITE = """server {
@@ -201,7 +202,7 @@ def test_a_masked_sync_keeps_the_files(hosts, host):
     host.shell(f"{connect}; systemctl start kept")
     document = host.path("/var/lib/raft-sync/kept/current/config.json")
     before = document.read_text(encoding="utf-8")
-    mask, warning = manual.blocks(manual.section("recovery", "Keep the files of connected services"))
+    [mask] = manual.blocks(manual.section("recovery", "Keep the files of connected services"))
     try:
         host.shell(mask)
         put(host, "kept/", {"db/port": "1"})
@@ -209,7 +210,8 @@ def test_a_masked_sync_keeps_the_files(hosts, host):
             assert "is masked" in host.run("sh", "-c", f"{connect} {options}", check=False).stderr
         host.shell("systemctl start raft-sync-start; systemctl restart kept")
         assert document.read_text(encoding="utf-8") == before
-        assert warning.replace("nginx", "kept") in host.raftctl("health", check=False)
+        warnings = [line for line in host.raftctl("health", check=False).splitlines() if "kept.service" in line]
+        expect_shown("recovery-sync-masked", "\n".join(warnings).replace("kept.service", "nginx.service"))
     finally:
         host.shell(manual.blocks(manual.section("recovery", "Put the newer files back"))[-1])
     eventually(lambda: document.read_text(encoding="utf-8") != before, "sync to replace the files")

@@ -7,6 +7,7 @@ import shutil
 import manual
 from cluster import Cluster, Process, member_ready, wait_for, words_ok
 from operating.membership_commands import done
+from shown_output import expect_shown
 
 
 def use_state_directory(bridge, directory):
@@ -62,6 +63,7 @@ def restore_drill(env, moved):
             assert "member 1 at " in log() and "data directory" not in log(), log()
             health = cluster.raftctl("health", "--id", k)
             assert b"[!]other_cluster" in health.stdout and b"[-]founding" not in health.stdout, f"{health}"
+            expect_shown("recovery-other-cluster", health.stdout.decode())
         if not moved:
             wait_for(lambda: "rejects writes and reads" in drill.log_since_start(), 30, "the drill to restrain itself")
         for k in (2, 3):  # The bridge has to find its leader again while the drill, with its higher term, is running.

@@ -8,6 +8,7 @@ import time
 from cluster import Cluster, wait_for, words_ok
 from scrape import Metrics
 from operating.membership_commands import done, refused
+from shown_output import expect_shown
 
 HOUR_S = 3600
 DAY_S = 24 * HOUR_S
@@ -140,10 +141,16 @@ def test_time_has_passed(env):
         cluster.put("long", "10h")
         cluster.set_clocks(*[8 * HOUR_S] * 3)
         cluster.wait_alarms(*[["cluster_time"]] * 3)
+        shown = cluster.raftctl("time").stdout.decode()
+        for k, (_peer, client) in cluster.endpoints.items():
+            shown = shown.replace(f"{client}\n", f"tcp://10.0.0.{k}:7501\n")
+        expect_shown("operations-time-behind", shown)
         asked = cluster.raftctl("time", "passed")
         assert asked.returncode == 2 and b"TTL: 2." in asked.stdout and b"DELETED" in asked.stdout, asked
         assert cluster.left_s("short") is not None
-        done(cluster.raftctl("time", "passed", "--yes"))
+        corrected = cluster.raftctl("time", "passed", "--yes")
+        done(corrected)
+        expect_shown("operations-time-passed", corrected.stdout.decode())
         wait_for(lambda: cluster.left_s("short") is None, 10, "the key to go")
         assert abs(cluster.left_s("long") - 2 * HOUR_S) < 60
         cluster.wait_alarms([], [], [])

@@ -6,6 +6,7 @@ import pytest
 from cluster import Cluster, wait_for, words_ok
 from load import Counting
 from operating.fake_systemctl import Systemd
+from shown_output import expect_shown
 
 NEGATIVE = 1
 USAGE = 2
@@ -35,6 +36,20 @@ def test_one_after_another_and_the_leader_last(env):
         cluster.wait_agreement()
         load.history.check(env)
         env.note(f"{load.requests()} requests, the longest {load.longest() * 1000:.0f} ms")
+
+
+def test_output_on_a_host_with_one_member(env):
+    """The manual shows what the command prints on a host whose only member is a follower."""
+    with Cluster(env, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        systemd = Systemd(cluster)
+        systemd.units = {"raft@1.service": "active"}
+        cluster.raftctl("transfer", 2)
+        result = systemd.raftctl("restart", "--rolling", "--bridge")
+        assert result.returncode == 0, f"{result}"
+        # An election can make member 1 the leader again, before or after its restart.
+        said = result.stdout.replace(", the leader; it transfers the leadership first", "").replace("back, leader", "back, follower")
+        expect_shown("operations-restart", said)
 
 
 def test_dry_run_and_one_member(env):

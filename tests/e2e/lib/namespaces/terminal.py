@@ -1,0 +1,43 @@
+"""Runs the manual's commands on simulated hosts, and returns what an operator would see in a terminal."""
+
+import contextlib
+import re
+import subprocess
+
+import manual
+from cluster import wait_for
+from shown_output import expect_shown, is_shown
+
+
+def terminal(host, script, status=0):
+    """Returns standard output and standard error together. The script must end with this exit status, unless that is None."""
+    result = subprocess.run(host.inside("sh", "-ec", script), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                            encoding="utf-8", timeout=120, check=False)
+    assert status in (None, result.returncode), f"{script}: exit status {result.returncode} instead of {status}\n{result.stdout}"
+    return result.stdout
+
+
+def terminal_without_the_wait(host, line):
+    """Returns the whole output of `restore` or `recover`, but spares the test their minute of waiting.
+
+    As their message allows, the command is interrupted when the wait begins, and is repeated with --no-wait."""
+    before = []
+    with subprocess.Popen(host.inside("sh", "-c", f"exec {line}"), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8") as command:
+        for printed in command.stdout:
+            before.append(printed)
+            if "you can interrupt this and add --no-wait" in printed:
+                command.terminate()
+    repeated = terminal(host, *manual.without_wait([line])).splitlines(keepends=True)
+    return "".join(before + [printed for printed in repeated if printed not in before])
+
+
+def in_seconds(text):
+    """Rewrites durations such as 1m05s in seconds, so that the output has the same form on a slow machine."""
+    return re.sub(r"\b(\d+)m(\d\d)s\b", lambda span: f"{int(span[1]) * 60 + int(span[2])}s", text)
+
+
+def wait_shown(name, read):
+    """Waits until read() returns the output that the manual shows. A failure prints both texts."""
+    with contextlib.suppress(TimeoutError):
+        return expect_shown(name, wait_for(lambda: is_shown(name, text := read()) and text, 60, name, interval=0.2))
+    return expect_shown(name, read())

@@ -1,0 +1,67 @@
+"""Follows the manual's procedures for members and credentials on hosts that joined with tokens, and compares what the commands print."""
+
+import manual
+from cluster import wait_for
+from manual import block
+from namespaces.fresh_hosts import FreshHosts
+from namespaces.terminal import terminal, wait_shown
+from shown_output import expect_shown
+
+
+def wait_healthy(host):
+    wait_for(lambda: host.raftctl("health").returncode == 0, 60, "all members to be ready", interval=0.2)
+
+
+def test_a_member_is_removed(env):
+    """After the steps of "Remove a member", the cluster has the other three voters, and the member's host still serves clients."""
+    remove, disable, update, revoke, members = manual.commands("operations", "Remove a member")
+    with FreshHosts(env) as hosts:
+        first = hosts.form(4)
+        expect_shown("operations-member-removed", terminal(first, remove))
+        terminal(hosts[3], disable)
+        for host in hosts.all.values():
+            terminal(host, update)
+        # Standard error is left out, because it names any member that is slow to get the new list.
+        expect_shown("operations-member-revoked", terminal(first, f"{revoke} 2>/dev/null"))
+        wait_shown("operations-member-list", lambda: terminal(first, members))
+        assert first.roles() == dict.fromkeys((1, 2, 4), "voter")
+        assert hosts[3].ask("put", "still", "served")[0] == b"OK"
+
+
+def test_a_disk_is_replaced(env):
+    """After the steps of "Replace a lost disk", the emptied member has the data again."""
+    stop, start = manual.blocks(manual.section("operations", "Replace a lost disk"))
+    start, health = start.splitlines()
+    with FreshHosts(env) as hosts:
+        hosts.form(3).expect("put", "kept", "yes")
+        terminal(hosts[3], f"{stop}\nrm -r /var/lib/raft/3/*\n{start}")
+        wait_healthy(hosts[3])
+        wait_shown("operations-disk-replaced", lambda: terminal(hosts[3], health, status=None))
+        assert hosts[3].expect("get", "-s", "--id", 3, "kept") == "yes"
+
+
+def test_a_host_gets_a_new_address(env):
+    """After the steps of "Change the address of a host", all members are ready."""
+    move, update = manual.commands("operations", "Change the address of a host")
+    with FreshHosts(env) as hosts:
+        first = hosts.form(3)
+        terminal(first, update)
+        hosts[3].set_address("10.0.0.13")
+        expect_shown("operations-member-moved", terminal(first, move))
+        expect_shown("operations-address-updated", terminal(first, update))
+        for k in (2, 3):
+            terminal(hosts[k], update)
+        terminal(hosts[3], "systemctl stop raft@3; systemctl start raft@3")
+        wait_healthy(first)
+
+
+def test_credentials_of_a_client_host(env):
+    """A client host gets a new key and an operator, and then loses its access. test_access.py checks which keys work after such steps."""
+    with FreshHosts(env) as hosts:
+        first, client = hosts.form(1), hosts[9]
+        wait_shown("security-key-show", lambda: terminal(first, block("security", "Credentials (access keys)", "key show")))
+        client.expect("join", first.invite("--client")["token"])
+        expect_shown("security-key-new", terminal(client, manual.commands("security", "Rotate a credential")[0]))
+        expect_shown("security-new-operator", terminal(client, block("security", "Let an operator in from another computer", "key new")))
+        expect_shown("security-revoked", terminal(first, block("security", "Revoke access", "key remove")))
+        assert client.address not in first.expect("key", "show")
