@@ -15,6 +15,7 @@ import manual
 import pytest
 from cluster import Cluster, words_ok
 from operating.membership_commands import CTL_FAILED, CTL_NEGATIVE, done
+from shown_output import expect_shown
 
 
 def make_backup(cluster):
@@ -24,7 +25,10 @@ def make_backup(cluster):
         words_ok(connection.ask("put", "shop/price", "5"))
         words_ok(connection.ask("hold", "shop/web/old", "10.0.0.5:80"))
         file = pathlib.Path(cluster.dir, "backup")
-        return file, int(done(cluster.raftctl("backup", file))[2].rstrip(b","))
+        result = cluster.raftctl("backup", file)
+        revision = int(done(result)[2].rstrip(b","))
+        expect_shown("backup-written", result.stdout.decode().replace(str(file), time.strftime("/srv/backup/raft-%F")))
+        return file, revision
 
 
 def piped(cluster, data, *words):
@@ -42,6 +46,7 @@ def test_check_describes_a_backup(env):
         text = cluster.raftctl("check", file).stdout.decode()
         date = time.strftime("%F %T UTC", time.gmtime(facts["time_ms"] // 1000))
         assert text == f"cluster   e2e, id {facts['identity']}\ntime      {date}\nrevision  {revision}\nkeys      3\nthe backup is intact\n"
+        expect_shown("backup-checked", text.replace("e2e,", "shop,"))
         elsewhere = cluster.raftctl("check", file, config=f"{cluster.dir}/missing.conf")
         assert elsewhere.returncode == 0 and facts["name_hash"].encode() in elsewhere.stdout, elsewhere
 
@@ -94,7 +99,8 @@ def test_restore_drill_beside_the_cluster(env, cluster):
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGKILL)
-        *_, count, put, price, directory = shell.stdout.read().splitlines()
+        *_, restored, count, put, price, directory = shell.stdout.read().splitlines()
+    expect_shown("backup-drill", "\n".join([restored, count, put]))
     assert count in ("2", "3") and put.startswith("OK") and price == "5" and not os.path.exists(directory), (count, put, price)
     assert done(cluster.raftctl("get", "after")) == [b"the", b"backup"]
     assert cluster.raftctl("get", "drill/works").returncode == CTL_NEGATIVE

@@ -19,6 +19,7 @@ from machine import Machine, check_host, repack, seconds_since
 from prerequisites import ROOT, prepared
 from booted.installed_package import Load, SOCKET, connect, install, package
 from booted.shared_hosts import lifetime, shared
+from shown_output import expect_shown
 
 pytestmark = pytest.mark.xdist_group("systemd")
 IDS = [1, 2, 3, 4, 5]
@@ -397,7 +398,9 @@ def test_the_timer_makes_backups_that_can_be_restored(env):
     names = machine.run("ls", "/var/lib/raft-backup").stdout.split()
     assert len(names) == 1 and names[0].startswith("example-"), names
     assert machine.run("stat", "-c", "%U %a", f"/var/lib/raft-backup/{names[0]}").stdout == "raft 600\n"
-    assert "is 0 hours old" in machine.run("raftctl", "health").stdout
+    health = machine.run("raftctl", "health").stdout
+    assert "is 0 hours old" in health
+    expect_shown("backup-age", health)
     machine.run("mkdir", "/root/restored")
     restore = ["raftctl", "--id", "1", "restore", "--no-wait", "--force", "--data", "/root/restored", f"/var/lib/raft-backup/{names[0]}"]
     env.note(machine.run(*restore).stdout.strip())

@@ -11,6 +11,7 @@ from booted.booted_hosts import on_each
 from booted.connected_services import add_service, eventually, listed, put, variables
 from booted.installed_package import SOCKET
 from manual import block
+from shown_output import expect_shown
 from store_clients import dns_client
 
 NGINX_CONF = "pid /run/nginx.pid; events {} http { include /var/lib/raft-sync/nginx/current/site.conf; }\n"
@@ -105,7 +106,9 @@ class Shop:
 
     def save_setup(self, host):
         """Saves the host's setup, and copies it to the first host. Returns the folder there."""
-        host.shell(block("backup", "Save the setup of each host", "setup.tar"))
+        paths = host.shell(block("backup", "Save the setup of each host", "setup.tar")).splitlines()
+        # The manual's example has only nginx, and the order of the files depends on the file system.
+        expect_shown("backup-setup-saved", "\n".join(sorted(path for path in paths if "nginx" in path or "/web." in path)))
         return shutil.copytree(host.path(f"/srv/backup/{host.name}"), self.hosts[0].root / "root" / host.name)
 
     def repeat_setup(self, host, lost, saved):
