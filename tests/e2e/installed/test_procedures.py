@@ -86,7 +86,7 @@ class Site:
         for host in self.hosts:
             host.shell("rm /root/*.deb")
             upload(host, *new_packages())
-            host.shell(f"cd /root\n{install} ./raft-kv-agent_*.deb -y -o Dpkg::Options::=--force-confold\n{wait}")
+            host.shell(f"cd /root\n{install} -y -o Dpkg::Options::=--force-confold\n{wait}")
 
         def is_upgraded():
             members = json.loads(self.hosts[0].raftctl("status", "--json", check=False))["members"]

@@ -22,6 +22,7 @@ from load import Load, Worker
 from operating.releases import LATER_VERSION, RELEASED, level_of, release, runs_in_ci
 from resp import Connection as RedisConnection
 from operating.config_keys import keys_of
+from namespaces.terminal import in_seconds, wait_shown
 
 WITHOUT_KEYS = ("0.1.0", "0.2.0")  # These releases have no access keys.
 KEYS = [b"shared-%d" % k for k in range(3)]
@@ -486,6 +487,32 @@ def test_return_to_0_2_0_after_a_day(env):
         cluster.wait_agreement()
         assert len({cluster.dump(k) for k in cluster.ids}) == 1
         env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
+
+
+def test_status_during_an_upgrade(env):
+    """The manual shows the status after the first member, with a pinned level, and at the end. shown_output.py describes the comparison."""
+    with Mixed(env, release("0.8.0"), env.bin, n_members=3) as cluster:
+        def status():
+            cluster.tool(env.bin, "transfer", 1)
+            return in_seconds(cluster.tool(env.bin, "status").stdout.decode()).replace("cluster e2e:", "cluster shop:")
+
+        cluster.wait_voters(cluster.ids)
+        cluster.wait_level(8)
+        cluster.replace(1, env.bin)
+        wait_shown("upgrading-first-host", status)
+
+        cluster.settings["raft"]["feature_level_max"] = 8
+        cluster.write_config()
+        for k in cluster.ids:
+            cluster.replace(k, env.bin)
+        wait_shown("upgrading-pinned", status)
+
+        del cluster.settings["raft"]["feature_level_max"]
+        cluster.write_config()
+        for k in cluster.ids:
+            assert cluster.tool(env.bin, "reload", "--id", k).returncode == 0
+        cluster.wait_level(cluster.newest_level())
+        wait_shown("upgrading-finished", status)
 
 
 def test_the_marker_of_the_newest_segment_survives_a_return_to_0_6_0(env):
