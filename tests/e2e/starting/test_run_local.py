@@ -10,13 +10,17 @@ import shlex
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 
 import pytest
 import curve
+import manual
 import zmtp
 from cluster import Skip, free_ports, wait_for, words_ok, words_value
+from guide_steps import expect_shown_soon
 from kvclient import Connection, Pipeline, ask_all, join, run_pipelines, split_reply
+from shown_output import expect_shown, shown
 
 # Two runs that start together would both find the default ports free, and one of them would lose its agent or gateway.
 pytestmark = pytest.mark.xdist_group("run-local")
@@ -144,6 +148,49 @@ def test_run_local_encrypts_and_survives_a_killed_leader(env):
             found = ask_all(local.socket, [join("get", key) for key, _ in pairs])
             assert [words_value(words)[1] for words in found] == [value for _, value in pairs]
             wait_for(lambda: f"(pid {victim}) was killed by SIGKILL" in local.output(), 10, "run-local to report the kill")
+            local.stop(signal.SIGTERM)
+        finally:
+            local.end()
+
+
+def type_session(name):
+    """Sends the lowercase lines of a session that the manual shows, and returns them together with the real replies."""
+    requests = [line + "\n" for line in shown(name).splitlines() if line[0].islower()]
+    with socket.socket(socket.AF_UNIX) as client, client.makefile(encoding="utf-8") as replies:
+        client.connect("build/run/kv.sock")
+        session = ""
+        for request in requests:
+            client.sendall(request.encode())
+            session += request + replies.readline()
+    return session
+
+
+def test_getting_started(env, monkeypatch):
+    """The README's first steps and those of docs/getting-started.md print what these pages show, including the failover."""
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
+        pathlib.Path(directory, "build").mkdir()
+        for name in ("raftd", "raft-bridge", "raft-agent", "raft-http", "raftctl"):
+            pathlib.Path(directory, "build", name).symlink_to(os.path.abspath(f"{env.bin}/{name}"))
+        monkeypatch.chdir(directory)
+        [status_command] = manual.commands("getting-started", "Watch a failover")
+
+        def status():
+            return subprocess.run(status_command.split(), capture_output=True, text=True, timeout=60, check=False).stdout
+
+        local = LocalRun(dataclasses.replace(env, bin="build"), "build", 5)
+        try:
+            wait_for(lambda: "stop it all" in local.output(), 60, "run-local to print its suggestions")
+            suggestions = re.search(r"^ *talk to it.*stop it all[^\n]*", local.output(), re.M | re.S)[0]
+            expect_shown("getting-started-suggestions", suggestions)
+            expect_shown_soon("readme-session", lambda: type_session("readme-session"))
+            expect_shown_soon("getting-started-session", lambda: type_session("getting-started-session"))
+            expect_shown_soon("getting-started-status", status)
+
+            leader = wait_for(lambda: re.match(r"cluster \w+: leader (\d)", status()), 60, "a leader")[1]
+            os.kill(int(re.search(rf"[( ]{leader}: (\d+)", suggestions)[1]), signal.SIGKILL)
+            expect_shown_soon("getting-started-failover", status)
+            program = manual.block("getting-started", "Connect a program", "import socket").replace("/run/raft/kv.sock", "build/run/kv.sock")
+            expect_shown_soon("getting-started-program", lambda: subprocess.check_output([sys.executable, "-c", program], text=True, timeout=60))
             local.stop(signal.SIGTERM)
         finally:
             local.end()
