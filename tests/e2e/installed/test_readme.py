@@ -8,6 +8,8 @@ from booted.booted_hosts import boot_hosts, is_healthy, on_each, printed_steps
 from cluster import wait_for
 from booted.installed_package import install, package
 from booted.playbook import attempt_playbook, run_playbook
+from guide_steps import expect_shown_soon
+from shown_output import expect_shown
 
 TOKEN_PREFIX = "raftkv1_"
 
@@ -23,6 +25,13 @@ def try_five_members(host):
     wait_for(lambda: "became leader" in host.run("cat", "/run/watched", check=False).stdout, 60, "journalctl to show the election", interval=0.2)
     host.systemctl("stop", "watch")
     wait_for(host.writes, 60, "a write")
+    expect_shown_soon("installation-one-host", lambda: host.raftctl("status", check=False))
+
+
+def let_a_user_connect(host):
+    add_to_group, put = manual.blocks(manual.section("installation", "Let users and hosts connect"))
+    assert host.terminal(f"useradd alice; {add_to_group}") == ""
+    expect_shown("installation-user-put", host.terminal(put))
 
 
 def reinstall(host):
@@ -98,6 +107,7 @@ def test_trial_and_installation(env):
         wait_for(lambda: all(map(is_healthy, hosts)), 60, "three members that are ready", interval=0.2)
         for host in hosts:
             wait_for(host.writes, 60, f"a write on {host.name}")
+        let_a_user_connect(first)
 
         for host in hosts:
             host.cut_power()

@@ -7,6 +7,7 @@ from booted.installed_package import package, upload
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import discard, lifetime, shared
 from prerequisites import prepared
+from shown_output import expect_shown
 
 pytestmark = [pytest.mark.long, pytest.mark.xdist_group("reinstallation")]
 CORE, GATEWAY, AGENT = NAMES = ("raft-kv", "raft-kv-http", "raft-kv-agent")
@@ -74,7 +75,7 @@ def check_works(host, mode):
 def check_purge_by_hand(host):
     """The manual's commands for rpm leave nothing but the service's own drop-in, which no longer starts sync."""
     remove(host, "rpm", *NAMES)
-    host.shell(manual.blocks(manual.section("installation", "Uninstall"))[0])
+    host.shell(manual.blocks(manual.section("installation", "Clean up after the rpms"))[0])
     assert host.shell("find /etc/systemd/system -name 'raft*' -not -type d").split() == ["/etc/systemd/system/shop.service.d/raft-sync.conf"]
     assert "raft-sync@" not in host.show("shop", "Wants")
     host.systemctl("restart", "shop")
@@ -85,13 +86,18 @@ def check_purge_by_hand(host):
 def test_an_installation_restores_what_the_removal_has_stopped(kind):
     """That holds for all packages together, and for the gateway and the agent without the store. What the operator has turned off stays off."""
     host = debian_host() if kind == "deb" else set_up(kind)
-    assert "no longer resolves names in .consul" in remove(host, kind, GATEWAY, AGENT)
+    expect_shown("installation-removed", remove(host, kind, GATEWAY, AGENT))
     assert running(host) == [unit for unit in UNITS if not unit.startswith(("raft-http", "raft-agent"))]
-    install(host, kind, GATEWAY, AGENT)
+    with_apt, check_units, _ = manual.blocks(manual.section("installation", "Install the gateway and the agent"))
+    if kind == "deb":
+        host.shell(f"cd /root; {with_apt}")
+    else:
+        install(host, kind, GATEWAY, AGENT)
     check_works(host, "second")
+    expect_shown("installation-optional-units", host.terminal(check_units))
 
     remove(host, kind, *NAMES)
-    assert running(host) == []
+    assert running(host) == [] and host.terminal("systemctl list-units --no-legend --state=active 'raft*'") == ""
     host.systemctl("restart", "shop")
     wait_variable(host, "shop", "MODE", "second")
     install(host, kind, *NAMES)
@@ -119,8 +125,9 @@ def test_a_purge_leaves_services_their_configuration():
     host.shell("systemctl daemon-reload; ! systemctl restart raft-agent")
     said = host.shell(f"dpkg --purge {' '.join(NAMES)} 2>&1")
     assert "raft" not in host.systemctl("--failed").stdout
-    message, clean_up = manual.blocks(manual.section("installation", "Delete the files of connected services"))
-    assert all(line in said for line in [message.replace("nginx", "shop"), *clean_up.splitlines()]), said
+    [clean_up] = manual.blocks(manual.section("installation", "Delete the files of connected services"))
+    expect_shown("installation-purged", said)
+    assert all(line in said for line in clean_up.splitlines()), said
     left = host.shell("find /etc /var/lib -name 'raft*' -not -path '/var/lib/dpkg/*' -not -name raft-backup").split()
     assert sorted(left) == ["/etc/systemd/system/shop.service.d/raft-sync.conf", "/var/lib/raft-sync"]
     host.power_off()
