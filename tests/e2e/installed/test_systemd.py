@@ -287,8 +287,9 @@ def test_the_http_gateway():
 def test_an_application_is_set_up_as_the_manual_says():
     """A user, a service and a gateway get access while other clients stay connected. Repeating a command changes nothing."""
     machine = healthy()
-    (setup, put), (gateway, get), (removal,) = (manual.blocks(manual.section("applications", heading)) for heading in
-                                                ("Add an application", "Give an application an HTTP gateway", "Change or remove an application"))
+    add, grant, put, list_applications = manual.blocks(manual.section("applications", "Add an application"))
+    gateway, get = manual.blocks(manual.section("applications", "Give an application an HTTP gateway"))
+    change, revoke, remove = manual.blocks(manual.section("applications", "Change or remove an application"))
     token = "/etc/raft/tokens/billing.token"
 
     def run_as(user, script):
@@ -310,8 +311,13 @@ def test_an_application_is_set_up_as_the_manual_says():
     try:
         with connect(machine) as bystander:
             assert bystander.ask("hold", b"bystander", b"1")[0] == b"OK"
-            machine.run("sh", "-ec", f"{setup}\n{gateway}")
-            assert run_as("carol", put).returncode == 0 and "belongs to no application" in run_as("nobody", put).stderr
+            expect_shown("applications-added", machine.terminal(add))
+            expect_shown("applications-granted", machine.terminal(grant))
+            expect_shown("applications-put", machine.terminal(f"runuser -u carol -- {put}"))
+            expect_shown("applications-listed", machine.terminal(list_applications))
+            expect_shown("applications-gateway", machine.terminal(gateway))
+            expect_shown("applications-curl", curl(token))
+            assert "belongs to no application" in run_as("nobody", put).stderr
             machine.run("sg", "raft-app-billing", put)
             assert curl(token) == "hello" != curl("/etc/raft/private/http.token")
             assert [run_as(user, f"cat {token}").returncode for user in ("carol", "nobody")] == [0, 1]
@@ -342,7 +348,10 @@ def test_an_application_is_set_up_as_the_manual_says():
         assert "systemctl restart raft-bridge" in str(app("grant", "billing", "carol"))
         machine.systemctl("stop", "raft-bridge.service")
         assert app("grant", "billing", "carol") is True and run_as("carol", put).returncode == 0
-        machine.run("sh", "-ec", f"{removal}\nraftctl app remove mail")
+        expect_shown("applications-changed", machine.terminal(change))
+        expect_shown("applications-revoked", machine.terminal(revoke))
+        expect_shown("applications-removed", machine.terminal(remove))
+        machine.run("raftctl", "app", "remove", "mail")
         assert "belongs to no application" in run_as("carol", put).stderr
     finally:
         machine.run("sh", "-c", "systemctl reset-failed invoices; rm /run/systemd/system/invoices.service; userdel carol; dpkg --purge raft-kv-http")
