@@ -196,7 +196,8 @@ def test_alarms_page():
                                                    "backups: [-]unknown", "[?]leader", "configuration on this host: [!]", "agent on this host: [!]address",
                                                    "agent on this host: [-]", "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
                                                    "[-]vote", "[-]next start", "cluster: [-]writes", "bridge on this host: [-]stuck",
-                                                   "slow_cpu", "slow_disk", "slow_link", "quotas: [!]differ", "quotas: [!]full", "quotas: [!]leases"}, checks | alarms)
+                                                   "slow_cpu", "slow_disk", "slow_link", "quotas: [!]differ", "quotas: [!]full", "quotas: [!]leases",
+                                                   "upgrade: [!]unfinished"}, checks | alarms)
 
 
 class Completion:
