@@ -22,7 +22,8 @@ struct http_problem check_key(struct line_word key, bool is_prefix)
 	if (key.size > KV_KEY_SIZE_MAX)
 		return bad_request("the key is longer than 1024 bytes");
 	if (key_is_reserved(key))
-		return (struct http_problem){403, "keys under " RESERVED_PREFIX " are reserved for sessions, locks and flags"};
+		return (struct http_problem){403,
+					     "keys under " RESERVED_PREFIX " are reserved for raft-kv's own records, such as sessions"};
 	return NO_PROBLEM;
 }
 

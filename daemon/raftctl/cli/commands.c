@@ -194,7 +194,7 @@ const struct ctl_command ctl_commands[] = {
 	 .summary = "Runs a command under a lock.",
 	 .details = "It exits with the command's status. Without a command, it holds the lock until it gets a signal.",
 	 .options = {{OPTION_wait, "Gives up with exit status 75 after this time, or at once with 0."},
-		     {OPTION_value, "Sets the key's value, by default the host name and process id."},
+		     {OPTION_value, "Sets the key's value, by default HOST:PID:RANDOM."},
 		     {OPTION_keep_running, "Lets the command outlive a restart of the bridge, which ends its fencing token."}},
 	 .ignored = {OPTION_id, OPTION_key_path},
 	 .example = "lock --wait 0 locks/report -- make report",

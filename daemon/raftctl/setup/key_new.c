@@ -159,8 +159,10 @@ static unsigned print_use(const struct fresh *fresh, unsigned step)
 		printf("     raftctl --id %" PRIu64 " restart --rolling\n", fresh->line.member);
 	else if (fresh->line.role == KEY_CLIENT)
 		printf("     systemctl restart raft-bridge\n");
-	else
+	else if (fresh->is_listed)
 		printf("     raftctl status\n");
+	else /* Without --key, raftctl uses an operator key only if this host's authorized_keys lists it. */
+		printf("     raftctl --key %s status\n", fresh->final_path.text);
 	return step + 1;
 }
 
