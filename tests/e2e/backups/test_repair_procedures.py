@@ -4,8 +4,8 @@ import manual
 from cluster import wait_for
 from manual import block
 from namespaces.fresh_hosts import FreshHosts
-from namespaces.terminal import in_seconds, terminal, terminal_without_the_wait, wait_shown
-from shown_output import expect_shown
+from namespaces.terminal import in_seconds, terminal, terminal_without_the_wait
+from shown_output import expect_shown, wait_shown
 
 SOCKET = "\n[socket billing]\nprefix = billing/\n"
 

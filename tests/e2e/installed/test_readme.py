@@ -8,8 +8,7 @@ from booted.booted_hosts import boot_hosts, is_healthy, on_each, printed_steps
 from cluster import wait_for
 from booted.installed_package import install, package
 from booted.playbook import attempt_playbook, run_playbook
-from guide_steps import expect_shown_soon
-from shown_output import expect_shown
+from shown_output import expect_shown, wait_shown
 
 TOKEN_PREFIX = "raftkv1_"
 
@@ -25,7 +24,7 @@ def try_five_members(host):
     wait_for(lambda: "became leader" in host.run("cat", "/run/watched", check=False).stdout, 60, "journalctl to show the election", interval=0.2)
     host.systemctl("stop", "watch")
     wait_for(host.writes, 60, "a write")
-    expect_shown_soon("installation-one-host", lambda: host.raftctl("status", check=False))
+    wait_shown("installation-one-host", lambda: host.raftctl("status", check=False))
 
 
 def let_a_user_connect(host):

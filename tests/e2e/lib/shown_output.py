@@ -5,14 +5,17 @@ numbers, the unit of a size or a duration, and hexadecimal ids. In the manual, "
 "…" stands for any number of lines.
 """
 
+import contextlib
 import os
 import pathlib
 import re
 import textwrap
 
 import manual
+from cluster import wait_for
 
 NAMED_BLOCK = re.compile(r"^ *```text (\S+)\n((?:.*\n)*?) *```$", re.M)
+SETTLE_S = 120  # A warning about a slow machine stays in the output for 30 seconds.
 OMISSION = "…"
 HEX_ID = r"\b[0-9a-f]{8,}\b"
 NUMBER = r"\d+(?:[.,]\d+)*"
@@ -56,7 +59,7 @@ def has_form(example, real):
 
 
 def is_shown(name, real):
-    """Returns True if the real output has the form that the manual shows. A test can wait for that."""
+    """Returns True if the real output has the form that the manual shows."""
     return has_form(shown(name), real)
 
 
@@ -68,3 +71,16 @@ def expect_shown(name, real):
         pathlib.Path(folder, name).write_text(real, encoding="utf-8")
         return
     assert is_shown(name, real), f"the manual shows as {name}:\n{shown(name)}\nbut the real output is:\n{real}"
+
+
+def wait_shown(name, get_output):
+    """Waits until get_output() returns what the manual shows. A run that saves the outputs waits only briefly, because the manual may be outdated."""
+    outputs = []
+
+    def has_settled():
+        outputs.append(get_output())
+        return is_shown(name, outputs[-1])
+
+    with contextlib.suppress(TimeoutError):
+        wait_for(has_settled, 10 if os.environ.get("RAFT_E2E_OUTPUTS") else SETTLE_S, name, interval=0.2)
+    expect_shown(name, outputs[-1])

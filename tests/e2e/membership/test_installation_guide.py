@@ -5,10 +5,10 @@ import shutil
 
 import manual
 from cluster import wait_for
-from guide_steps import expect_shown_soon, terminal
+from namespaces.terminal import terminal
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.hosts import need_programs
-from shown_output import expect_shown
+from shown_output import expect_shown, wait_shown
 
 PUBLIC_SUBNET = "203.0.113"
 
@@ -32,8 +32,8 @@ def test_three_hosts_print_what_the_manual_shows(env):
         expect_shown("installation-join-second", terminal(hosts[2], invitation.splitlines()[-1]))
         expect_shown("installation-join-third", terminal(hosts[3], join.replace("TOKEN", first.invite()["token"])))
         expect_shown("installation-from-cluster", terminal(first, from_cluster))
-        expect_shown_soon("installation-members", lambda: terminal(first, list_members))
-        expect_shown_soon("readme-status", lambda: status_as_leader(first))
+        wait_shown("installation-members", lambda: terminal(first, list_members))
+        wait_shown("readme-status", lambda: status_as_leader(first))
         expect_shown("installation-join-client", terminal(hosts[9], first.expect("invite", "--client")))
 
 
@@ -69,7 +69,7 @@ def test_the_steps_for_hosts_behind_nat(env):
         run_with_copies(hosts, copy)
         for k in (1, 2, 3):
             terminal(hosts[k], re.sub(r"(member |10\.0\.0\.|raft@)1", rf"\g<1>{k}", start))
-        expect_shown_soon("installation-nat-members", lambda: first.run("sh", "-c", list_members).stdout)
+        wait_shown("installation-nat-members", lambda: first.run("sh", "-c", list_members).stdout)
         wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, 60, "the list of credentials to be in the log", interval=0.2)
 
         generate, start, add, from_cluster = manual.blocks(manual.section("installation", "Add a member behind NAT"))

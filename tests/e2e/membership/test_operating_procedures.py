@@ -4,8 +4,8 @@ import manual
 from cluster import wait_for
 from manual import block
 from namespaces.fresh_hosts import FreshHosts
-from namespaces.terminal import terminal, wait_shown
-from shown_output import expect_shown
+from namespaces.terminal import terminal
+from shown_output import expect_shown, wait_shown
 
 
 def wait_healthy(host):

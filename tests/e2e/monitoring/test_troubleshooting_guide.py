@@ -5,9 +5,9 @@ import subprocess
 
 import manual
 from cluster import wait_for, words_ok
-from guide_steps import expect_shown_soon, terminal
+from namespaces.terminal import terminal
 from namespaces.fresh_hosts import FreshHosts
-from shown_output import expect_shown
+from shown_output import expect_shown, wait_shown
 
 
 def output_of_section(host, heading):
@@ -48,7 +48,7 @@ def test_health_with_problems(env):
         first.path("/etc/raft/services/web.json").write_text('{"service": {"port": 8080}}', encoding="ascii")
         start_agent(first)
         hosts[3].kill()
-        expect_shown_soon("troubleshooting-health", lambda: output_of_section(first, "Find the problem"))
+        wait_shown("troubleshooting-health", lambda: output_of_section(first, "Find the problem"))
         assert first.raftctl("health").returncode == 1
 
 
@@ -66,11 +66,11 @@ def test_the_three_symptoms(env):
 
         start_agent(first)
         first.expect("service", "add", "web", 8080)
-        expect_shown_soon("troubleshooting-services", lambda: output_of_section(first, "A name does not resolve"))
+        wait_shown("troubleshooting-services", lambda: output_of_section(first, "A name does not resolve"))
 
         first.expect("put", "web/site.conf", "old")
         with connected_nginx(first), connected_nginx(second):
             wait_for(second.path("/var/lib/raft-sync/nginx/current").is_symlink, 60, "the first files")
             second.path("/run/broken").touch()
             first.expect("put", "web/site.conf", "new")
-            expect_shown_soon("troubleshooting-connections", lambda: output_of_section(first, "A service lacks a change"))
+            wait_shown("troubleshooting-connections", lambda: output_of_section(first, "A service lacks a change"))

@@ -18,9 +18,8 @@ import curve
 import manual
 import zmtp
 from cluster import Skip, free_ports, wait_for, words_ok, words_value
-from guide_steps import expect_shown_soon
 from kvclient import Connection, Pipeline, ask_all, join, run_pipelines, split_reply
-from shown_output import expect_shown, shown
+from shown_output import expect_shown, shown, wait_shown
 
 # Two runs that start together would both find the default ports free, and one of them would lose its agent or gateway.
 pytestmark = pytest.mark.xdist_group("run-local")
@@ -182,15 +181,15 @@ def test_getting_started(env, monkeypatch):
             wait_for(lambda: "stop it all" in local.output(), 60, "run-local to print its suggestions")
             suggestions = re.search(r"^ *talk to it.*stop it all[^\n]*", local.output(), re.M | re.S)[0]
             expect_shown("getting-started-suggestions", suggestions)
-            expect_shown_soon("readme-session", lambda: type_session("readme-session"))
-            expect_shown_soon("getting-started-session", lambda: type_session("getting-started-session"))
-            expect_shown_soon("getting-started-status", status)
+            wait_shown("readme-session", lambda: type_session("readme-session"))
+            wait_shown("getting-started-session", lambda: type_session("getting-started-session"))
+            wait_shown("getting-started-status", status)
 
             leader = wait_for(lambda: re.match(r"cluster \w+: leader (\d)", status()), 60, "a leader")[1]
             os.kill(int(re.search(rf"[( ]{leader}: (\d+)", suggestions)[1]), signal.SIGKILL)
-            expect_shown_soon("getting-started-failover", status)
+            wait_shown("getting-started-failover", status)
             program = manual.block("getting-started", "Connect a program", "import socket").replace("/run/raft/kv.sock", "build/run/kv.sock")
-            expect_shown_soon("getting-started-program", lambda: subprocess.check_output([sys.executable, "-c", program], text=True, timeout=60))
+            wait_shown("getting-started-program", lambda: subprocess.check_output([sys.executable, "-c", program], text=True, timeout=60))
             local.stop(signal.SIGTERM)
         finally:
             local.end()

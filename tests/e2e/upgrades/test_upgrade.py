@@ -22,8 +22,9 @@ from load import Load, Worker
 from operating.releases import LATER_VERSION, RELEASED, level_of, release, runs_in_ci
 from resp import Connection as RedisConnection
 from operating.config_keys import keys_of
-from namespaces.terminal import in_seconds, wait_shown
+from namespaces.terminal import in_seconds
 
+from shown_output import wait_shown
 WITHOUT_KEYS = ("0.1.0", "0.2.0")  # These releases have no access keys.
 KEYS = [b"shared-%d" % k for k in range(3)]
 # A snapshot after little log, so that a wiped member has to be sent one.
@@ -490,7 +491,7 @@ def test_return_to_0_2_0_after_a_day(env):
 
 
 def test_status_during_an_upgrade(env):
-    """The manual shows the status after the first member, with a pinned level, and at the end. shown_output.py describes the comparison."""
+    """The manual shows the status after the first member, with a pinned level, and at the end."""
     with Mixed(env, release("0.8.0"), env.bin, n_members=3) as cluster:
         def status():
             cluster.tool(env.bin, "transfer", 1)

@@ -1,12 +1,9 @@
 """Runs the manual's commands on simulated hosts, and returns what an operator would see in a terminal."""
 
-import contextlib
 import re
 import subprocess
 
 import manual
-from cluster import wait_for
-from shown_output import expect_shown, is_shown
 
 
 def terminal(host, script, status=0):
@@ -34,10 +31,3 @@ def terminal_without_the_wait(host, line):
 def in_seconds(text):
     """Rewrites durations such as 1m05s in seconds, so that the output has the same form on a slow machine."""
     return re.sub(r"\b(\d+)m(\d\d)s\b", lambda span: f"{int(span[1]) * 60 + int(span[2])}s", text)
-
-
-def wait_shown(name, read):
-    """Waits until read() returns the output that the manual shows. A failure prints both texts."""
-    with contextlib.suppress(TimeoutError):
-        return expect_shown(name, wait_for(lambda: is_shown(name, text := read()) and text, 60, name, interval=0.2))
-    return expect_shown(name, read())
