@@ -52,3 +52,28 @@ def redis(client, *words):
     client.send(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words))
     line = client.receive_line().strip()
     return client.receive_line().strip() if line.startswith(b"$") and line != b"$-1" else line
+
+
+def terminal(host, script, code=0, text=None):
+    """Runs a script in /run of one of the FreshHosts. Returns its standard output and standard error together, as a terminal shows them."""
+    result = host.run("bash", "-ec", f"exec 2>&1; cd /run\n{script}", text=text)
+    assert result.returncode == code, result
+    return result.stdout
+
+
+def compact_history(host):
+    """Makes the only member of the FreshHosts write two snapshots, so that its history no longer reaches back to any earlier write."""
+
+    def force_snapshot():
+        revision = int(host.expect("put", "filler", "").split()[1])
+        host.expect("snapshot", "--id", "1")
+        wait_for(lambda: json.loads(host.expect("status", "--json"))["members"][0]["snapshot_index"] >= revision, 30, "the snapshot")
+        return revision
+
+    def oldest_revision():
+        result = host.raftctl("history", "--json", "filler")  # The command fails if the member removes the snapshot that it is reading.
+        return json.loads(result.stdout)["oldest_revision"] if result.returncode == 0 else 0
+
+    older = force_snapshot()
+    force_snapshot()
+    wait_for(lambda: oldest_revision() >= older, 30, "the log to be compacted")
