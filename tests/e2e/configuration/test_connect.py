@@ -51,11 +51,14 @@ def host(hosts):
 def test_connect_and_disconnect(host):
     """The manual's commands connect a service, whose files nobody else can read. Failures and repetitions change nothing."""
     add_service(host, "shop", "ExecStartPre=cat ${RAFT_SYNC_DIR}/env")
-    store, connect = manual.commands("configuration", "Connect a service")
+    store, connect, show = manual.commands("configuration", "Connect a service")
     assert "has no keys" in host.run("sh", "-c", connect, check=False).stderr
     assert "no unit shpo.service" in host.run("raftctl", "connect", "shpo", "config/shop/", check=False).stderr
     assert host.show("shop", "DropInPaths") == ""
-    assert "the group raft-sync-shop" in host.shell(f"umask 077; {store}; {connect} 2>&1; systemctl start shop")
+    expect_shown("shop-stored", host.terminal(store))
+    expect_shown("shop-connected", host.terminal(f"umask 077; {connect}"))
+    expect_shown("shop-variables", host.terminal(show))
+    host.systemctl("start", "shop")
     before = wait_variable(host, "shop", "PORT", "8080")
     assert host.run("systemd-analyze", "verify", "--man=no", "shop.service", "raft-sync@shop.service").stderr == ""
     reader = host.run("systemd-run", "--pipe", "--property=DynamicUser=yes", "cat", f"{before['RAFT_SYNC_DIR']}/env", check=False, input="")
@@ -71,9 +74,9 @@ def test_connect_and_disconnect(host):
     wait_status(host, "shop", "keeping the last files: the prefix config/shop/ has no keys")
     assert eventually(lambda: host.journal("RAFT_EVENT=sync-kept", "--unit=raft-sync@shop"), "the warning")[-1]["PRIORITY"] == "4"
 
-    assert "next start, shop.service loses $RAFT_SYNC_DIR, all variables from the store, and the group" in host.shell("raftctl disconnect shop.service 2>&1")
+    expect_shown("shop-disconnected", host.terminal(manual.block("configuration", "Change or end a connection", "disconnect")))
     assert "shop.service" not in host.raftctl("connect", "--list", check=False)
-    assert "nothing was changed" in host.raftctl("disconnect", "shop")
+    assert "nothing was changed" in host.raftctl("disconnect", "shop.service")
     assert not list(host.path("/etc/systemd/system").glob("*shop.service.d"))
     assert host.show("raft-sync@shop", "ActiveState") == "inactive"
     assert variables(host, "shop") == before, "the service was restarted"
@@ -246,7 +249,7 @@ def test_postgresql(host):
     """The manual's recipe connects a running database, which gets a change by a reload and never a wrong one. A wrong unit is reported."""
     version = host.shell("ls /usr/lib/postgresql").strip()
     unit = f"postgresql@{version}-main"
-    store, include, connect = (line.replace("15", version) for line in manual.commands("configuration", "Connect PostgreSQL"))
+    store, include, connect, show = (line.replace("15", version) for line in manual.commands("configuration", "Connect PostgreSQL"))
     host.shell(f"pg_createcluster {version} main -- --no-sync; systemctl daemon-reload; systemctl start postgresql {unit}; {store}; {include}")
 
     def work_mem():
@@ -259,6 +262,7 @@ def test_postgresql(host):
 
     assert "warning" not in host.shell(f"{connect} 2>&1")
     assert work_mem() == "16MB"
+    expect_shown("postgresql-setting", host.shell(show))
     pid = host.show(unit, "MainPID")
     put(host, "pg/", {"tuning.conf": "work_mem = much"})
     wait_status(host, unit, "the check failed")
@@ -325,9 +329,10 @@ def test_nginx(env, hosts, host):
     """On two hosts under requests, nginx changes its configuration and certificate together, and never gets broken files."""
     store, *connect = manual.commands("configuration", "Check before reloading")
     certificates, first_seen, ended, delays = {0: make_site(host, 0)}, {}, threading.Event(), []
-    host.shell(f"cd /root; {store}")
+    expect_shown("site-imported", host.terminal(f"cd /root; {store}"))
     for each in hosts:
-        each.shell("; ".join(["systemctl start nginx", *connect]))
+        each.systemctl("start", "nginx")
+        expect_shown("site-connected", each.terminal("\n".join(connect)))
     masters = [each.show("nginx", "MainPID") for each in hosts]
 
     def wait_served(version):
