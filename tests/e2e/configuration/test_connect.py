@@ -58,6 +58,8 @@ def test_connect_and_disconnect(host):
     expect_shown("shop-stored", host.terminal(store))
     expect_shown("shop-connected", host.terminal(f"umask 077; {connect}"))
     expect_shown("shop-variables", host.terminal(show))
+    host.run("journalctl", "--sync")
+    assert "has no ExecStart=" not in host.run("journalctl", "--unit=raft-sync@shop").stdout
     host.systemctl("start", "shop")
     before = wait_variable(host, "shop", "PORT", "8080")
     assert host.run("systemd-analyze", "verify", "--man=no", "shop.service", "raft-sync@shop.service").stderr == ""

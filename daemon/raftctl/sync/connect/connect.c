@@ -266,19 +266,31 @@ static int read_settings(struct sync_connection *connection)
 	return code;
 }
 
+/* A mask is a link to /dev/null. Asking systemd instead would load the unit, and before the first `connect` that logs an error about the
+ * missing ExecStart=. */
+static bool is_masked(const char *unit)
+{
+	const char *folders[] = {UNITS_FOLDER, "/run/systemd/system/"};
+	for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+		const struct fixed_string link = string_format("%s%s", folders[i], unit);
+		struct fixed_string target = {""};
+		if (readlink(link.text, target.text, sizeof target.text - 1) > 0 && strcmp(target.text, "/dev/null") == 0)
+			return true;
+	}
+	return false;
+}
+
 /* An operator masks sync during a restore to keep the files, and `connect` would replace them itself. */
 static int check_not_masked(const struct sync_connection *connection)
 {
-	struct systemd_unit unit;
 	const char *sync_unit = connection->names.sync_unit.text;
-	int code = systemd_read_unit(sync_unit, systemd_default_deadline_us(), &unit);
-	if (code == CTL_OK && strcmp(unit.load_state, "masked") == 0)
+	if (is_masked(sync_unit) || is_masked(SYNC_UNIT_PREFIX ".service"))
 		return ctl_fail(
 			CTL_FAILED,
 			"%s is masked, so nothing was changed. To start sync again after a restore, see \"Put the newer files back\" "
 			"in raft-kv-recovery(7)",
 			sync_unit);
-	return code;
+	return CTL_OK;
 }
 
 int ctl_connect_service(struct ctl *ctl)
