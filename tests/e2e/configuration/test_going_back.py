@@ -5,7 +5,8 @@ import json
 
 import manual
 from namespaces.fresh_hosts import FreshHosts
-from operating.exports import NEGATIVE, compact_history, terminal
+from namespaces.terminal import terminal
+from operating.exports import NEGATIVE, compact_history
 from shown_output import expect_shown
 
 PRINTED_TIME = "2026-12-29 18:00"
@@ -42,7 +43,7 @@ def test_going_back_to_yesterday(env):
 
         spoil_settings(host)
         compact_history(host)
-        expect_shown("yesterday-too-old", terminal(host, export, code=NEGATIVE).replace(yesterday, PRINTED_TIME))
+        expect_shown("yesterday-too-old", terminal(host, export, status=NEGATIVE).replace(yesterday, PRINTED_TIME))
         assert terminal(host, export_backup.replace("FILE", "/run/backup")) == ""
         expect_shown("yesterday-preview", terminal(host, preview))
         expect_shown("yesterday-imported", terminal(host, load))

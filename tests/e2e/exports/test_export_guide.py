@@ -6,7 +6,8 @@ import re
 import manual
 import pytest
 from namespaces.fresh_hosts import FreshHosts
-from operating.exports import compact_history, terminal
+from namespaces.terminal import terminal
+from operating.exports import compact_history
 from shown_output import expect_shown
 
 
@@ -29,7 +30,7 @@ def test_editing_as_the_manual_shows(host):
     keys = 'put config/colour red\nput config/greeting "hello world"\nput -t 1h config/sale 20\nput -f 42 config/theme dark\n'
     host.expect("import", "-", text=keys)
     (edit,) = steps("Edit keys")
-    said = terminal(host, f"EDITOR='sed -i s/red$/blue/' {edit}", text="y\n")
+    said = terminal(host, f"EDITOR='sed -i s/red$/blue/' {edit}", typed="y\n")
     expect_shown("keys-edited", said.replace("[y/N] ", "[y/N] y"))  # A terminal would echo the answer.
 
     export, preview, load = steps("Edit keys as a file")

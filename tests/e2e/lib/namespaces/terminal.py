@@ -6,9 +6,9 @@ import subprocess
 import manual
 
 
-def terminal(host, script, status=0):
-    """Returns standard output and standard error together. The script must end with this exit status, unless that is None."""
-    result = subprocess.run(host.inside("sh", "-ec", script), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+def terminal(host, script, status=0, typed=""):
+    """Runs a script in the host's /run, and returns standard output and standard error together. It must end with this status, unless that is None."""
+    result = subprocess.run(host.inside("bash", "-ec", f"cd /run\n{script}"), input=typed, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                             encoding="utf-8", timeout=120, check=False)
     assert status in (None, result.returncode), f"{script}: exit status {result.returncode} instead of {status}\n{result.stdout}"
     return result.stdout

@@ -54,13 +54,6 @@ def redis(client, *words):
     return client.receive_line().strip() if line.startswith(b"$") and line != b"$-1" else line
 
 
-def terminal(host, script, code=0, text=None):
-    """Runs a script in /run of one of the FreshHosts. Returns its standard output and standard error together, as a terminal shows them."""
-    result = host.run("bash", "-ec", f"exec 2>&1; cd /run\n{script}", text=text)
-    assert result.returncode == code, result
-    return result.stdout
-
-
 def compact_history(host):
     """Makes the only member of the FreshHosts write two snapshots, so that its history no longer reaches back to any earlier write."""
 
