@@ -103,6 +103,34 @@ def test_lost_data(env):
         expect_shown("recovery-import-files", terminal(first, compare.replace(" --dry-run", "")))
 
 
+def test_a_restore_is_undone(env):
+    """The steps of "Undo a recovery or a restore" bring back a write that is newer than the backup, and discard the writes since the restore."""
+    _stop, save, move_aside, _make_directory, restore, start = manual.without_wait(manual.commands("recovery", "Restore a backup"))
+    move_back, start_again = manual.blocks(manual.section("recovery", "Undo a recovery or a restore"))
+    # The simulated systemctl restarts the bridge only in this spelling.
+    start_again = start_again.replace("restart raft-bridge", "try-restart raft-bridge.service")
+    with FreshHosts(env) as hosts:
+        def on_every_host(script):
+            for k, host in hosts.all.items():
+                run(host, script.replace("1", str(k)))
+
+        first = hosts.form(3)
+        on_every_host("raftctl init --from-cluster")
+        first.expect("put", "kept", "no")
+        first.expect("backup", "/run/backup")
+        first.expect("put", "kept", "yes")
+        on_every_host("\n".join(["systemctl stop raft@1", save, move_aside, "mkdir /var/lib/raft/1"]))
+        run(first, restore.replace("FILE", "/run/backup"))
+        on_every_host(start)
+        wait_for(lambda: first.ask("put", "discarded", "yes")[0] == b"OK", 60, "a write to the restored cluster", interval=0.2)
+        assert first.ask("get", "kept")[2:] == [b"no"]
+
+        on_every_host(move_back)
+        on_every_host(start_again)
+        expect_repaired(hosts, (1, 2, 3))
+        assert first.ask("get", "discarded") == [b"NOT_FOUND"]
+
+
 def test_a_total_loss(env):
     """The steps of "Restore onto new hosts" need only the backup. A surviving client host keeps its sockets."""
     steps = manual.without_wait(manual.commands("recovery", "Restore onto new hosts"))
