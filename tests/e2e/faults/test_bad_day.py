@@ -117,7 +117,7 @@ def fill_one(cluster, load, k, disk):
     disk.fill()
     load.wait_progress(3000)
     disk.free()
-    cluster.wait_agreement()
+    cluster.wait_caught_up(k)
     assert cluster.members[k].running() and cluster.members[k].pid == pid, "the member did not outlive its full disk"
 
 

@@ -55,12 +55,7 @@ def test_rolling_restart_fails_no_request(env):
                 cluster.members[k].stop()
                 load.wait_progress()
                 cluster.members[k].start()
-                goal = max(member["applied"] for member in cluster.status()["members"] if member["reachable"])
-                wait_for(
-                    lambda member=k, index=goal: cluster.member_status()[member].get("applied", 0) >= index,
-                    20,
-                    f"member {k} to catch up",
-                )
+                cluster.wait_caught_up(k)
                 load.wait_progress()
         cluster.wait_agreement()
         load.history.check(env)

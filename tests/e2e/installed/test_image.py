@@ -112,6 +112,7 @@ def test_without_a_terminal(env):
             engine.podman("start", "trial")
 
 
+@pytest.mark.timeout(600)
 def test_compose(env):
     """Three containers form a cluster that serves an application and rejects clients without permission.
     The data survive a killed member and `docker-compose down`."""

@@ -494,6 +494,16 @@ class Cluster(Launcher):
     def followers(self, leader):
         return [k for k in self.ids if k != leader and self.members[k].running()]
 
+    def wait_caught_up(self, k, timeout=60):
+        """Waits until member k has applied all that any member has applied by now. Unlike wait_agreement, this also works while clients write."""
+
+        def applied():
+            """On a busy machine, raftctl can find all members unreachable."""
+            return {member["id"]: member["applied"] for member in self.status()["members"] if member["reachable"]}
+
+        goal = max(wait_for(applied, timeout, "a reachable member").values())
+        wait_for(lambda: applied().get(k, 0) >= goal, timeout, f"member {k} to catch up")
+
     def wait_agreement(self, timeout=60):
         """Until all members are reachable and have applied the same index, with the same hash. Returns the members."""
 

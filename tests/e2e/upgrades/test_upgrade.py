@@ -137,10 +137,6 @@ class Mixed(Cluster):
         self.members[k].start()
         self.wait_caught_up(k)
 
-    def wait_caught_up(self, k):
-        goal = max(member["applied"] for member in self.status()["members"] if member["reachable"])
-        wait_for(lambda: self.member_status()[k].get("applied", 0) >= goal, 20, f"member {k} to catch up")
-
     def level(self):
         """What the newer raftctl says of the cluster."""
         self.bin = self.new
