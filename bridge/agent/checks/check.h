@@ -70,7 +70,7 @@ void check_start(struct local_check *check, const struct check_environment *envi
 void check_free(struct local_check *check);
 
 void check_report(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms);
-/* Publishes the note of a heartbeat if that note is waiting and its delay has passed. */
+/* Publishes the text that a service sent with its last heartbeat, if the rate limit had held that text back and now allows it. */
 void check_publish_note(struct local_check *check, uint64_t now_ms);
 /* Records a status that the service itself has sent, and starts the TTL again. The check must accept heartbeats. */
 void check_heartbeat(struct local_check *check, enum check_status status, const char *output, uint64_t now_ms);

@@ -348,7 +348,7 @@ static int check_nothing_foreign(const char *directory)
 	return code;
 }
 
-/* The warning is unconditional, because this command cannot find out whether other hosts have connected services. */
+/* restore and recover always print this warning, because they cannot find out whether any host runs `raftctl sync`. */
 void ctl_data_warn_of_sync(void)
 {
 	ctl_note("the files of connected services may be the newest surviving configuration, and sync will replace them with these data. "

@@ -161,7 +161,7 @@ static unsigned print_use(const struct fresh *fresh, unsigned step)
 		printf("     systemctl restart raft-bridge\n");
 	else if (fresh->is_listed)
 		printf("     raftctl status\n");
-	else /* Without --key, raftctl uses an operator key only if this host's authorized_keys lists it. */
+	else /* This host's authorized_keys lacks the new key, so without --key raftctl would authenticate with the bridge's key. */
 		printf("     raftctl --key %s status\n", fresh->final_path.text);
 	return step + 1;
 }

@@ -16,7 +16,7 @@ enum reply_line_kind {
 	 * same value as unparsed text. */
 	REPLY_TTL,
 	REPLY_VALUE,
-	REPLY_HELD, /* The lock is taken. The fields `revision` and `value` are those of the key that its holder wrote. */
+	REPLY_HELD, /* Another client holds the lock. The fields `revision` and `value` describe the lock's key. */
 	REPLY_NOT_FOUND,
 	REPLY_PONG,
 	REPLY_IDENTITY, /* The field `key` holds the cluster's name, and the field `value` the application's name. */

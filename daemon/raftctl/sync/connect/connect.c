@@ -266,8 +266,8 @@ static int read_settings(struct sync_connection *connection)
 	return code;
 }
 
-/* A mask is a link to /dev/null. Asking systemd instead would load the unit, and before the first `connect` that logs an error about the
- * missing ExecStart=. */
+/* Looks for the link to /dev/null that `systemctl mask` creates. A query to systemd would load the unit, and systemd would then log an
+ * error, because the unit has no ExecStart= until the first `connect` has written its drop-in. */
 static bool is_masked(const char *unit)
 {
 	const char *folders[] = {UNITS_FOLDER, "/run/systemd/system/"};
