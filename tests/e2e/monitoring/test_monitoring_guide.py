@@ -1,14 +1,12 @@
 """Runs the commands of docs/monitoring.md, and compares their output with the output that the page shows."""
 
-import contextlib
 import re
 
 import manual
 import pytest
-from cluster import wait_for
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.hosts import need_programs
-from shown_output import expect_shown, is_shown
+from shown_output import expect_shown, wait_shown
 from third_party.other_products import isolated, must
 
 SLOWNESS = re.compile(r"^(?:election timeouts in effect|.*(?:ALARM |\[!\])(?:slow_|disk_stalled)).*\n", re.M)
@@ -30,14 +28,12 @@ def expect_soon(name, host, line, status=0):
     """Repeats a command until the cluster has settled, and the output has the form that the page shows."""
     results = []
 
-    def has_settled():
+    def output():
         results.append(host.run("sh", "-ec", f"export no_proxy=*; {line}"))
-        return results[-1].returncode == status and is_shown(name, without_slowness(results[-1].stdout))
+        return without_slowness(results[-1].stdout) if results[-1].returncode == status else f"an unexpected exit status: {results[-1]}"
 
-    with contextlib.suppress(TimeoutError):  # The checks below explain the failure.
-        wait_for(has_settled, 60, name, interval=0.2)
+    wait_shown(name, output)
     assert results[-1].returncode == status, results[-1]
-    expect_shown(name, without_slowness(results[-1].stdout))
 
 
 def test_status_and_health(env):
