@@ -59,7 +59,7 @@ static int read_page(struct log_search *search)
 
 int later_changes_mark(struct difference *difference, uint64_t revision, bool *ret_is_complete)
 {
-	const struct kv_watch_prefix prefix = {difference->range.data, (uint16_t)difference->range.size};
+	const struct kv_watch_prefix prefix = {.bytes = difference->range.data, .size = (uint16_t)difference->range.size};
 	struct log_search search = {.difference = difference,
 				    .watch = {.position.after = revision, .n_prefixes = 1, .prefixes = {prefix}},
 				    .is_complete = true};

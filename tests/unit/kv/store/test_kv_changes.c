@@ -277,7 +277,7 @@ static void an_event_says_what_was_done(void **state)
 static struct kv_watch_page page_of(struct trial *trial, uint8_t name, uint64_t after)
 {
 	static uint8_t data[KV_WATCH_DATA_SIZE_MAX];
-	const struct kv_watch watch = {.position = {.after = after}, .n_prefixes = 1, .prefixes = {{&name, 1}}};
+	const struct kv_watch watch = {.position = {.after = after}, .n_prefixes = 1, .prefixes = {{.bytes = &name, .size = 1}}};
 	struct kv_watch_writer writer;
 	struct kv_watch_page page;
 	bool more = kv_watch_page_begin(&writer, &watch, trial->store, 0, trial->index, data);

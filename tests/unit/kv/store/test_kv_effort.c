@@ -286,7 +286,7 @@ static void count_reads(struct trial *trial)
 	}
 	/* comparing is slow, because the watched prefixes differ from the written keys only in their last bytes */
 	for (unsigned k = 0; k < KV_WATCH_PREFIXES_MAX; k++)
-		watch.prefixes[k] = (struct kv_watch_prefix){(const uint8_t *)trial->keys[STEPS + k], key_size};
+		watch.prefixes[k] = (struct kv_watch_prefix){.bytes = (const uint8_t *)trial->keys[STEPS + k], .size = key_size};
 	count(trial, "watch-nothing", read_changes, &watch);
 	watch.prefixes[KV_WATCH_PREFIXES_MAX - 1].size = 0;
 	count(trial, "watch-all", read_changes, &watch);
