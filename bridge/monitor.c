@@ -222,6 +222,8 @@ static void render_numbers(const struct monitor *monitor, struct metrics_text *t
 		{FAMILY(COUNTER, "compacted_watches_total", "Watches that ended because their changes were compacted."),
 		 .number = engine.watches.compacted},
 		{FAMILY(COUNTER, "told_changes_total", "Changes delivered to watches."), .number = engine.watches.delivered},
+		{FAMILY(COUNTER, "watch_received_bytes_total", "Bytes that members have sent for watches, locks and subscriptions."),
+		 .number = engine.watches.received_bytes},
 		{FAMILY(GAUGE, "changes_reach_entries",
 			"Length of the leader's change history in log entries, or 0 without watches."),
 		 .number = engine.watches.reach_entries},

@@ -81,6 +81,7 @@ bool codecs_start(struct bridge_clients *clients)
 				       .time_us = clock_wall_us,
 				       .get_server_stats = get_server_stats,
 				       .push = push,
+				       .subscribe = client_notify_subscribe,
 				       .describe = describe,
 				       .warn = warn,
 				       .arg = clients,

@@ -124,13 +124,19 @@ TAILQ_HEAD(client_queue, bridge_client);
 struct notify {
 	struct watch *watch; /* the watch that fetches the events; NULL if no client subscribes, or if the watch has ended */
 	uint64_t after;	     /* the log index after which the watch begins; RESP_AFTER_NOW lets the leader choose */
-	bool has_keys;	     /* the watch reports changes of keys, and not only published messages */
 	bool has_begun;	     /* the watch that fetches events for subscribers has reported its first event or log index */
 	bool has_gap;	     /* events are missing */
 	uint64_t open_ms;    /* the watch that fetches events for subscribers is not opened before this time */
 	/* The time at which the unread output of all clients rose above CONGESTED_BYTES; 0 while the output is within that limit. */
 	uint64_t congested_ms;
 	bool waits; /* delivery waits until the clients have read some of their output */
+};
+
+/* The search for the prefixes that the subscriptions still need. */
+struct narrowing {
+	uint64_t due_ms; /* when the next search begins, or 0 if none is needed */
+	bool runs;
+	struct cover cover;
 };
 
 /* The error for a rejected connection, in both protocols. */
@@ -172,6 +178,7 @@ struct bridge_clients {
 	struct line_protocol line;
 	struct resp *resp;
 	struct notify notify;
+	struct narrowing narrowing;
 };
 
 /* listen.c */
@@ -232,6 +239,7 @@ void client_on_socket_event(evutil_socket_t fd, short what, void *arg);
 void client_notify_tick(struct bridge_clients *clients, uint64_t now_ms);
 /* Returns true if the next event loop iteration has events to deliver to subscribers. */
 bool client_notify_pending(const struct bridge_clients *clients);
+void client_notify_subscribe(void *arg, struct kv_watch_prefix prefix, bool begins); /* resp_options.subscribe */
 void client_notify_stop(struct bridge_clients *clients);
 
 /* input.c */

@@ -1,9 +1,9 @@
 /* Delivers published messages and changes of keys to subscribed Redis clients. */
 #include "bridge/front/internal.h"
 
-/* While any Redis client is subscribed, the bridge runs one watch that receives all published messages in log order. The watch also
- * receives all changes of keys if a subscriber wants them. The events wait in the backlog of the Redis codec, which knows the subscribers.
- * Each event loop iteration lets the codec deliver a part. */
+/* While any Redis client is subscribed, the bridge runs one watch that receives the messages and the changes of keys for all subscriptions
+ * in log order. The events wait in the backlog of the Redis codec, which knows the subscribers. Each event loop iteration lets the codec
+ * deliver a part. */
 
 /* The watch that serves Redis subscribers pauses when this many bytes of events wait for delivery. The watch later catches up from the
  * members' logs. */
@@ -12,10 +12,7 @@
 /* the longest time that delivery of events to Redis subscribers pauses so that clients can read their output */
 #define CONGESTED_WAIT_MS 2000u
 #define OPEN_RETRY_MS 1000u /* the pause between attempts to open the watch that serves Redis subscribers */
-
-/* A watch needs a key prefix even if it wants only published messages, so it gets this prefix, which hardly any key has. The Redis codec
- * drops the changes of any key that does have it. */
-static const uint8_t no_keys[] = {0xff, 0xff, 0xff, 0xff, 0, 0xff};
+#define NARROW_MS 1000u	    /* After this time, the bridge stops asking for the events of a subscription that has ended. */
 
 static bool has_capacity(void *arg)
 {
@@ -36,6 +33,7 @@ static void handle_progress(void *arg, uint64_t index)
 	struct bridge_clients *clients = arg;
 	(void)index;
 	clients->notify.has_begun = true;
+	clients->notify.has_gap |= !resp_entry_ended(clients->resp);
 }
 
 static void handle_end(void *arg, const struct line_problem *why)
@@ -63,19 +61,37 @@ static void follow_demand(struct bridge_clients *clients, const struct resp_dema
 	if (notify->watch == NULL && now_ms >= notify->open_ms) {
 		const struct watch_options wanted = {.events = &events,
 						     .arg = clients,
-						     .prefix = no_keys,
-						     .prefix_size = sizeof no_keys,
-						     .messages = true,
+						     .serves_subscriptions = true,
 						     .has_after = demand->after != RESP_AFTER_NOW,
 						     .after = demand->after != RESP_AFTER_NOW ? demand->after : 0};
 		notify->watch = watch_open(engine_watches(clients->options.engine), &wanted, now_ms);
 		notify->after = demand->after;
 		notify->open_ms = now_ms + OPEN_RETRY_MS;
-		notify->has_keys = false;
 	}
-	if (notify->watch != NULL && notify->has_keys != demand->keys)
-		watch_use_prefix(engine_watches(clients->options.engine), notify->watch, demand->keys ? 0 : sizeof no_keys);
-	notify->has_keys = demand->keys;
+}
+
+void client_notify_subscribe(void *arg, struct kv_watch_prefix prefix, bool begins)
+{
+	struct watches *watches = engine_watches(((struct bridge_clients *)arg)->options.engine);
+	if (begins)
+		watches_begin_subscription(watches, prefix);
+	else
+		watches_expect_subscription(watches, prefix);
+}
+
+/* Finds out which prefixes the subscriptions still need. There can be a million of them, so this takes several iterations. */
+static void narrow(struct bridge_clients *clients, const struct resp_demand *demand, uint64_t now_ms, uint32_t work_max)
+{
+	struct narrowing *narrowing = &clients->narrowing;
+	if (!narrowing->runs && demand->may_narrow && narrowing->due_ms == 0)
+		narrowing->due_ms = now_ms + NARROW_MS;
+	bool begins = narrowing->due_ms != 0 && now_ms >= narrowing->due_ms;
+	if (!begins && !narrowing->runs)
+		return;
+	narrowing->due_ms = 0;
+	narrowing->runs = !resp_collect_prefixes(clients->resp, &narrowing->cover, &clients->work, work_max);
+	if (!narrowing->runs)
+		watches_narrow_subscriptions(engine_watches(clients->options.engine), &narrowing->cover);
 }
 
 /* Closes the connections of all subscribers after events were lost, because Redis clients expect to miss messages only while they are
@@ -116,6 +132,7 @@ void client_notify_tick(struct bridge_clients *clients, uint64_t now_ms)
 		close_subscribers(clients);
 	clients->work += resp_sweep(clients->resp, work_max);
 	const struct resp_demand demand = resp_get_demand(clients->resp);
+	narrow(clients, &demand, now_ms, work_max);
 	if (!demand.messages) {
 		client_notify_stop(clients);
 		return;
@@ -131,12 +148,14 @@ bool client_notify_pending(const struct bridge_clients *clients)
 {
 	const struct notify *notify = &clients->notify;
 	const struct resp_demand demand = resp_get_demand(clients->resp);
-	return notify->has_gap || demand.sweeps || (demand.backlog > 0 && !(notify->waits && is_congested(clients)));
+	return notify->has_gap || demand.sweeps || clients->narrowing.runs ||
+	       (demand.backlog > 0 && !(notify->waits && is_congested(clients)));
 }
 
 void client_notify_stop(struct bridge_clients *clients)
 {
 	close_watch(clients);
+	(void)resp_entry_ended(clients->resp);
 	resp_drop_backlog(clients->resp);
 	clients->notify = (struct notify){.watch = NULL};
 }

@@ -7,6 +7,7 @@
 #include "bridge/resp/internal.h"
 
 #include "common/base/hash.h"
+#include "common/base/minmax.h"
 
 #define SUBSCRIPTIONS_MAX 10000u /* per connection */
 
@@ -48,24 +49,12 @@ struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struc
 	return topic;
 }
 
-/* `start` is a channel's whole name, or a pattern's literal prefix. */
-static enum resp_source source_of(const uint8_t *start, size_t size, bool is_pattern)
-{
-	static const char keys[] = "__key", changes[] = RESP_CHANGES_CHANNEL;
-	size_t common = size < sizeof keys - 1 ? size : sizeof keys - 1;
-	if (size >= sizeof changes - 1 && memcmp(start, changes, sizeof changes - 1) == 0)
-		return RESP_FROM_CHANGES;
-	if ((is_pattern || size > common) && memcmp(start, keys, common) == 0)
-		return RESP_FROM_KEYSPACE;
-	return RESP_FROM_PUBLISH;
-}
-
 static void add_pattern(struct resp_topics *topics, struct resp_topic *topic)
 {
 	uint8_t start[RESP_START_SIZE_MAX];
 	topic->start_size = (uint8_t)resp_glob_prefix(topic->name, topic->size, start, sizeof start);
 	topic->start_hash = hash_bytes(start, topic->start_size);
-	topic->source = (uint8_t)source_of(start, topic->start_size, true);
+	topic->source = (uint8_t)resp_source_of(start, topic->start_size, true);
 	LIST_INSERT_HEAD(&topics->tables->starts[topic->start_hash % RESP_START_BUCKETS], topic, of_kind);
 	topics->n_of_start_size[topic->start_size]++;
 	topic->audience->n_patterns++;
@@ -84,7 +73,7 @@ static struct resp_topic *add_topic(struct resp_topics *topics, const struct key
 	*topic = (struct resp_topic){.rank = UINT64_MAX - ++topics->last_number,
 				     .audience = audience,
 				     .size = (uint32_t)name->size,
-				     .source = (uint8_t)source_of(name->data, name->size, false),
+				     .source = (uint8_t)resp_source_of(name->data, name->size, false),
 				     .is_pattern = is_pattern};
 	TAILQ_INIT(&topic->subscriptions);
 	put_bytes(topic->name, name->data, name->size);
@@ -94,6 +83,9 @@ static struct resp_topic *add_topic(struct resp_topics *topics, const struct key
 		add_pattern(topics, topic);
 	else
 		LIST_INSERT_HEAD(&audience->channels, topic, of_kind);
+	TAILQ_INSERT_TAIL(&topics->all, topic, of_all);
+	if (topics->collects && topics->unvisited == NULL)
+		topics->unvisited = topic;
 	topics->n_topics++;
 	topics->n_of_source[topic->source]++;
 	return topic;
@@ -101,6 +93,10 @@ static struct resp_topic *add_topic(struct resp_topics *topics, const struct key
 
 static void remove_topic(struct resp_topics *topics, struct resp_topic *topic)
 {
+	if (topics->unvisited == topic)
+		topics->unvisited = TAILQ_NEXT(topic, of_all);
+	topics->may_narrow = true;
+	TAILQ_REMOVE(&topics->all, topic, of_all);
 	LIST_REMOVE(topic, of_name);
 	LIST_REMOVE(topic, of_kind);
 	if (topic->is_pattern) {
@@ -216,7 +212,7 @@ struct resp_demand resp_get_demand(const struct resp *resp)
 {
 	const struct resp_topics *topics = &resp->topics;
 	return (struct resp_demand){.messages = topics->n_subscriptions > 0,
-				    .keys = topics->n_topics > topics->n_of_source[RESP_FROM_PUBLISH],
+				    .may_narrow = topics->may_narrow,
 				    .after = resp->first_after,
 				    .backlog = resp->backlog.len,
 				    .sweeps = !SLIST_EMPTY(&resp->leaving)};
@@ -258,6 +254,9 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 				"can have 16384 different patterns");
 		return false;
 	}
+	resp_announce_topic(resp, client->codec_state->space, name, is_pattern, true);
+	/* The events in the backlog were selected without this subscription, so it would get only some of them. */
+	after = max_u64(after, resp->backlog_index);
 	*subscription = (struct resp_subscription){.number = ++resp->topics.last_number, .topic = topic, .client = client, .after = after};
 	struct resp_pair_list *pairs = pairs_of(call, topic);
 	LIST_INSERT_HEAD(pairs, subscription, of_pair);
@@ -279,6 +278,7 @@ void resp_subscribe(struct resp_call *call)
 		uint32_t size = (uint32_t)call->words[k].size;
 		resp_add_context(call, &size, sizeof size);
 		resp_add_context(call, call->words[k].data, size);
+		resp_announce_topic(call->resp, call->client->codec_state->space, &call->words[k], call->form == FORM_PSUBSCRIBE, false);
 	}
 	(void)resp_step(call, KV_STEP_SIZE, &resp_message_key);
 	call->client->subscribing = call->problem == NULL;

@@ -5,6 +5,7 @@
 #ifndef RAFT_KV_BRIDGE_RESP_PUBSUB_SUBSCRIPTIONS_H
 #define RAFT_KV_BRIDGE_RESP_PUBSUB_SUBSCRIPTIONS_H
 
+#include "kv/client/base/cover.h"
 #include "kv/client/base/key_space.h"
 
 #include <sys/queue.h>
@@ -28,6 +29,9 @@ struct resp_audience {
 
 /* The name of the channel that reports a key's changes is this prefix followed by the key's name. */
 #define RESP_CHANGES_CHANNEL "__changes__:"
+/* The channels of keyspace notifications begin with these texts, which a key's name or an event's name follows. */
+#define RESP_KEYSPACE_CHANNEL "__keyspace@0__:"
+#define RESP_KEYEVENT_CHANNEL "__keyevent@0__:"
 
 /* The kinds of message that a channel or pattern can receive. */
 enum resp_source {
@@ -40,6 +44,7 @@ enum resp_source {
 
 /* A channel or pattern that has subscribers. */
 struct resp_topic {
+	TAILQ_ENTRY(resp_topic) of_all;
 	LIST_ENTRY(resp_topic) of_name;
 	LIST_ENTRY(resp_topic) of_kind; /* links a pattern into resp_tables.starts, and a channel into its audience */
 	uint64_t rank;			/* newer topics have lower ranks, so ranks ascend in each list */
@@ -66,6 +71,10 @@ struct resp_subscription {
 
 struct resp_topics {
 	STAILQ_HEAD(, resp_audience) audiences;
+	TAILQ_HEAD(, resp_topic) all; /* the oldest topic comes first */
+	bool may_narrow;	      /* the bridge may be fetching events that no topic needs any more */
+	bool collects;		      /* resp_collect_prefixes has begun a pass over all topics, and has not finished it */
+	struct resp_topic *unvisited; /* the next topic of that pass, or NULL */
 	struct resp_tables {
 		struct resp_topic_list names[RESP_BUCKETS];
 		struct resp_topic_list starts[RESP_START_BUCKETS];		  /* patterns by their literal start */
@@ -92,5 +101,12 @@ struct resp_position {
 struct resp_audience *resp_audience_find(const struct resp_topics *topics, const struct key_space *space);
 struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struct resp_audience *audience, const struct line_word *name,
 				   bool is_pattern);
+
+/* prefixes.c */
+/* Tells the bridge which events a topic needs, when a client asks for it and again when the subscription begins. */
+struct resp;
+void resp_announce_topic(struct resp *resp, const struct key_space *space, const struct line_word *name, bool is_pattern, bool begins);
+/* `start` is a channel's whole name, or a pattern's literal prefix. */
+enum resp_source resp_source_of(const uint8_t *start, size_t size, bool is_pattern);
 
 #endif

@@ -1,286 +1,236 @@
 /*
- * Serves the watches that catch up or list the existing keys. Both read a page at a time.
+ * Serves the watches that are behind, because their subscribers want older changes or have read slowly. They read from the members' logs at
+ * their own pace, so the bridge buffers nothing for them, and the watches that are up to date do not wait.
  *
- * A subscriber that wants older changes, or whose connection is slow, is "behind" and must catch up. It reads from the members' logs at its
- * own pace, so the bridge buffers nothing for it and other subscribers do not wait.
+ * A page serves every watch whose position lies within it. One request starts at the oldest position, and so collects all watches in one
+ * pass over the log. A second one starts at the newest position, so that a watch which is nearly up to date need not wait for that pass.
  */
 #include "kv/client/engine/watches/internal.h"
 
-#include <stdio.h>
-
-/* The text must outlive the watch, so all watches share it. A later watch can only replace it by newer information. */
-static struct line_problem compacted(struct watches *watches, const struct watch *watch)
+static bool is_same(struct kv_watch_position a, struct kv_watch_position b)
 {
-	(void)snprintf(watches->compacted_text, sizeof watches->compacted_text,
-		       "the changes after your revision were compacted, or you read too slowly; the oldest available revision is %llu; "
-		       "start over with 'watch -i' or 'scan'",
-		       (unsigned long long)watch->oldest);
-	return (struct line_problem){.error = LINE_E_COMPACTED, .text = watches->compacted_text};
+	return a.after == b.after && a.skip == b.skip;
 }
 
-/* Returns true if the watch reads a page of keys next, and not a page of changes. */
-static bool reads_keys(const struct watch *watch)
+/* Returns true if a page from `from` on can serve the watch. The events of a page do not show their number within their entry, so a watch
+ * that stands inside an entry needs a page that begins exactly there. */
+static bool can_share(const struct watch *watch, struct kv_watch_position from)
 {
-	return watch->state == WATCH_LISTING && watch->listing->until == 0;
+	return is_same(from, watch->position) || (watch->position.skip == 0 && kv_watch_is_before(from, watch->position));
 }
 
-/* Chooses the member to read from: the leader first, and other members if the leader no longer has the changes that the watch needs. */
-static int choose_member(const struct watches *watches, const struct watch *watch)
+static void end_read(struct watches *watches, struct watch_shared_read *shared)
 {
-	int leader = members_leader(watches->engine);
-	if (reads_keys(watch) || (leader != MEMBERS_NONE && (watch->rejected >> leader & 1) == 0))
-		return leader;
-	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
-		if ((watch->rejected >> k & 1) == 0 && members_is_heard(watches->engine, k))
-			return (int)k;
-	return MEMBERS_NONE;
+	shared->read.id = 0;
+	watches->behind_has_changed = true;
 }
 
-/* Records that the member cannot supply the changes that the watch needs next. */
-static void record_rejection(struct watches *watches, struct watch *watch, unsigned member)
+static void pause_reads(struct watches *watches)
 {
-	if (watch->rejected == 0)
-		watch->rejected_ms = watches->engine->now_ms;
-	watch->rejected |= 1u << member;
+	watches->catch_up_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
+	watches->behind_has_changed = true;
 }
 
-/* Ends a watch whose changes no member can supply: all members have rejected it, or some have and the rest did not help within the timeout.
- * Returns true if the watch has ended. */
-static bool give_up(struct watches *watches, struct watch *watch)
+void watch_catch_up_drop_requests(struct watches *watches)
 {
-	bool all = true;
-	if (watch->rejected == 0)
-		return false; /* the watch keeps waiting, because no member has rejected it */
-	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
-		all = all && (watches->engine->members.all[k].id == 0 || (watch->rejected >> k & 1) != 0);
-	if (!all && watches->engine->now_ms < watch->rejected_ms + watches->engine->options.timeout_ms)
+	for (unsigned k = 0; k < WATCH_SHARED_ROLES; k++) {
+		end_read(watches, &watches->shared[k]);
+		watches->shared[k].rejected = 0;
+	}
+}
+
+/* Requests --------------------------------------------------------------------------------------------- */
+
+/* Finds the oldest and the newest position of the watches that are behind. Returns false if there is no such watch. */
+static bool find_positions(struct watches *watches, struct kv_watch_position ret_positions[WATCH_SHARED_ROLES])
+{
+	struct kv_watch_position oldest = {.after = UINT64_MAX}, newest = {.after = 0};
+	for (struct watch *next, *watch = TAILQ_FIRST(&watches->behind); watch != NULL; watch = next) {
+		next = TAILQ_NEXT(watch, in_list);
+		if (!watch_has_capacity(watch)) {
+			watch_unlist(watch); /* watch_resume puts the watch back when its subscriber has capacity again */
+			continue;
+		}
+		if (kv_watch_is_before(watch->position, oldest))
+			oldest = watch->position;
+		newest = kv_watch_later(newest, watch->position);
+	}
+	ret_positions[WATCH_SHARED_OLDEST] = oldest;
+	ret_positions[WATCH_SHARED_NEWEST] = newest;
+	return !TAILQ_EMPTY(&watches->behind);
+}
+
+/* Lets the watches for which no member had the shared page ask by themselves. */
+static void stop_sharing(struct watches *watches, struct watch_shared_read *shared)
+{
+	for (struct watch *next, *watch = TAILQ_FIRST(&watches->behind); watch != NULL; watch = next) {
+		next = TAILQ_NEXT(watch, in_list);
+		if (is_same(watch->position, shared->from) || watch->position.after < shared->oldest) {
+			watch->is_alone = true;
+			watch_enlist(watches, watch, (enum watch_state)watch->state);
+		}
+	}
+	shared->rejected = 0;
+	watches->behind_has_changed = true;
+}
+
+static void choose_prefixes(const struct watches *watches, struct watch_shared_read *shared)
+{
+	const struct watch *watch;
+	shared->cover.n = 0;
+	shared->has_details = shared->has_subscriptions = false;
+	TAILQ_FOREACH (watch, &watches->behind, in_list) {
+		if (!can_share(watch, shared->from))
+			continue;
+		watch_add_to_cover(watches, watch, &shared->cover);
+		shared->has_details |= watch->wants_details;
+		shared->has_subscriptions |= watch == watches->message_watch;
+	}
+}
+
+/* Returns false if no request was sent. */
+static bool ask(struct watches *watches, struct watch_shared_read *shared, struct kv_watch_position from)
+{
+	if (!is_same(shared->from, from))
+		shared->rejected = 0;
+	if (shared->rejected == 0)
+		shared->oldest = 0;
+	shared->from = from;
+	int member = watch_choose_member(watches, shared->rejected);
+	if (member == MEMBERS_NONE && shared->rejected != 0) {
+		stop_sharing(watches, shared);
 		return false;
-	const struct line_problem why = watch->rejected == watch->unknown ? watch_unknown_request : compacted(watches, watch);
-	watch_end(watches, watch, &why);
+	}
+	choose_prefixes(watches, shared);
+	struct kv_watch request = {.position = from, .flags = KV_WATCH_STALE | (shared->has_details ? KV_WATCH_DETAILS : 0)};
+	uint64_t id = watch_next_id(watches, WATCH_SHARED_SLOT);
+	if (member == MEMBERS_NONE || !watch_ask_changes(watches, &request, &shared->cover, (unsigned)member, id)) {
+		pause_reads(watches);
+		return false;
+	}
+	shared->read = (struct watch_read){.id = id, .member = (unsigned)member, .sent_ms = watches->engine->now_ms};
 	return true;
 }
 
-/* An older leader would reject a request for details. Omitting them loses no attributes, because its cluster has none yet. */
-static bool asks_details(const struct watches *watches, const struct watch *watch)
+static bool is_asked_for(const struct watches *watches, struct kv_watch_position from)
 {
-	return watch->wants_details && watches->engine->members.knows_level_7;
-}
-
-static bool ask_keys(struct watches *watches, const struct watch *watch, unsigned member, uint64_t id)
-{
-	const struct watch_listing *listing = watch->listing;
-	uint8_t end[KV_KEY_SIZE_MAX];
-	const struct kv_range range = {.flags = (listing->begun ? KV_RANGE_AFTER : 0) |
-						(asks_details(watches, watch) ? KV_RANGE_DETAILS : 0),
-				       .from = listing->begun ? listing->last : watch->prefix,
-				       .from_size = listing->begun ? listing->last_size : watch->size,
-				       .end = end,
-				       .end_size = kv_prefix_end(watch->prefix, watch->size, end)};
-	uint8_t *body = members_add(watches->engine, member, id, KV_REQUEST_RANGE, KV_RANGE_BODY_SIZE(range.from_size, range.end_size));
-	if (body != NULL)
-		kv_range_encode(body, &range);
-	return members_send(watches->engine, member);
-}
-
-static void ask(struct watches *watches, struct watch *watch, unsigned slot, unsigned member)
-{
-	uint64_t id = watch_next_id(watches, slot);
-	const struct kv_watch request = {.position = watch->position,
-					 .flags = KV_WATCH_STALE | watch_messages_flag(watches, watch) |
-						  (asks_details(watches, watch) ? KV_WATCH_DETAILS : 0),
-					 .n_prefixes = 1,
-					 .prefixes = {{watch->prefix, watch->size}}};
-	if (!(reads_keys(watch) ? ask_keys(watches, watch, member, id) : watch_ask_changes(watches, &request, member, id))) {
-		watches->catch_up_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
-		return;
-	}
-	watch_unlist(watches, watch);
-	watch->slot = (uint8_t)(slot + 1);
-	watches->reads[slot] = (struct watch_read){.watch = watch, .id = id, .member = member, .sent_ms = watches->engine->now_ms};
-}
-
-/* Returns true if the read should move from a silent member to the leader. */
-static bool should_move(const struct watches *watches, const struct watch_read *read)
-{
-	int leader = members_leader(watches->engine);
-	return members_is_silent(watches->engine, read->member) && leader != MEMBERS_NONE &&
-	       watches->engine->members.all[leader].heard_ms >= read->sent_ms + watches->engine->options.timeout_ms;
-}
-
-/* Returns how many pages may be in flight at once. */
-static unsigned reads_max(const struct watches *watches)
-{
-	uint64_t size = byte_window_size(&watches->engine->reads.linear.bytes, watches->engine->now_ms);
-	return (unsigned)min_u64(size / RAFT_ENTRY_SIZE_MAX, WATCH_READS_MAX);
-}
-
-static void check_reads(struct watches *watches)
-{
-	for (unsigned k = 0; k < WATCH_READS_MAX; k++) {
-		struct watch_read *read = &watches->reads[k];
-		if (read->watch != NULL && (!watches->engine->members.all[read->member].up ||
-					    loss_check(watches->engine, read->member, read->sent_ms) || should_move(watches, read)))
-			watch_resume(watches, watch_end_read(read));
-	}
+	for (unsigned k = 0; k < WATCH_SHARED_ROLES; k++)
+		if (watches->shared[k].read.id != 0 && is_same(watches->shared[k].from, from))
+			return true;
+	return false;
 }
 
 void watch_catch_up_tick(struct watches *watches)
 {
-	check_reads(watches);
-	for (unsigned slot = 0; slot < reads_max(watches) && watches->engine->now_ms >= watches->catch_up_retry_ms; slot++) {
-		struct watch *watch;
-		while (watches->reads[slot].watch == NULL && watches->engine->now_ms >= watches->catch_up_retry_ms &&
-		       (watch = TAILQ_FIRST(&watches->behind)) != NULL) {
-			if (!watch_has_capacity(watch)) {
-				/* watch_resume puts the watch back into its list when the subscriber has capacity for more changes */
-				watch_unlist(watches, watch);
-				continue;
-			}
-			int member = choose_member(watches, watch);
-			if (member != MEMBERS_NONE)
-				ask(watches, watch, slot, (unsigned)member);
-			else if (!give_up(watches, watch))
-				watches->catch_up_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
-		}
+	struct kv_watch_position positions[WATCH_SHARED_ROLES];
+	bool has_free_read = false;
+	for (unsigned k = 0; k < WATCH_SHARED_ROLES; k++) {
+		struct watch_shared_read *shared = &watches->shared[k];
+		if (shared->read.id != 0 && watch_read_is_lost(watches, &shared->read))
+			end_read(watches, shared);
+		has_free_read |= shared->read.id == 0;
 	}
+	if (!watches->behind_has_changed || watches->engine->now_ms < watches->catch_up_retry_ms)
+		return;
+	watches->behind_has_changed = false;
+	if (!has_free_read || !find_positions(watches, positions))
+		return;
+	for (unsigned k = 0; k < WATCH_SHARED_ROLES; k++)
+		if (watches->shared[k].read.id == 0 && !is_asked_for(watches, positions[k]) &&
+		    !ask(watches, &watches->shared[k], positions[k]))
+			return;
 }
 
 uint64_t watch_catch_up_due_ms(const struct watches *watches)
 {
-	uint64_t due = UINT64_MAX;
-	for (unsigned k = 0; k < WATCH_READS_MAX; k++) {
-		if (watches->reads[k].watch != NULL)
-			due = min_u64(due, loss_due_ms(watches->engine, watches->reads[k].sent_ms));
-		else if (k < reads_max(watches) && !TAILQ_EMPTY(&watches->behind))
-			due = min_u64(due, watches->catch_up_retry_ms);
-	}
+	uint64_t due = watches->behind_has_changed && !TAILQ_EMPTY(&watches->behind) ? watches->catch_up_retry_ms : UINT64_MAX;
+	for (unsigned k = 0; k < WATCH_SHARED_ROLES; k++)
+		if (watches->shared[k].read.id != 0)
+			due = min_u64(due, loss_due_ms(watches->engine, watches->shared[k].read.sent_ms));
 	return due;
 }
 
-/* Replies for watches that are catching up ------------------------------------------------------------ */
+/* Replies ---------------------------------------------------------------------------------------------- */
 
-/* Returns true if the watch's subscriber should get the event. A watch that is still listing keys gets an event only if the key was on
- * an earlier page, and the event is not newer than the latest page. */
-static bool is_wanted(const struct watch *watch, const struct kv_event *event)
+/* The delivery of one shared page. A watch that the page serves is in `waiting` until its first event, and then in `served`. */
+struct page_delivery {
+	struct watches *watches;
+	struct watch_queue waiting, served;
+	uint64_t page_size;
+	uint64_t bytes; /* the most that the watches in `served` can get */
+};
+
+static bool serves(const struct watches *watches, const struct watch_shared_read *shared, struct kv_watch_position end,
+		   const struct watch *watch)
 {
-	const struct watch_listing *listing = watch->listing;
-	if (listing == NULL)
-		return true;
-	return event->index <= listing->until && line_compare(&(struct line_word){event->key, event->key_size},
-							      &(struct line_word){listing->former, listing->former_size}) <= 0;
+	/* A page can jump over the gap that a restore leaves in the log indexes. A position in that gap refers to lost entries. */
+	bool has_gap = end.after - shared->from.after >= RAFT_RECOVERY_GAP;
+	bool is_within = has_gap ? is_same(shared->from, watch->position)
+				 : can_share(watch, shared->from) && !kv_watch_is_before(end, watch->position);
+	if (!is_within || (watch->wants_details && !shared->has_details))
+		return false;
+	return watch == watches->message_watch ? shared->has_subscriptions : cover_has(&shared->cover, watch_prefix(watch));
 }
 
-/* Continues a watch's initial listing of keys. Call this when the subscriber has received all changes to the keys listed so far, up to
- * log entry listing->until. */
-static void finish_changes(struct watches *watches, struct watch *watch)
+static void deliver(void *arg, struct watch *watch, const struct kv_event *event)
 {
-	struct watch_listing *listing = watch->listing;
-	listing->applied = listing->until;
-	listing->until = 0;
-	watch->position = (struct kv_watch_position){.after = listing->applied};
-	if (listing->more) {
-		watch_enlist(watches, watch, WATCH_LISTING);
+	struct page_delivery *delivery = arg;
+	if (event->index <= watch->position.after)
 		return;
+	if (watch->list == &delivery->waiting) {
+		bool fits = delivery->bytes + delivery->page_size <= WATCH_DELIVERED_BYTES_MAX && watch_has_capacity(watch);
+		delivery->bytes += fits ? delivery->page_size : 0;
+		watch_move(watch, fits ? &delivery->served : &delivery->watches->behind);
 	}
-	memory_free(watch->listing);
-	watch->listing = NULL;
-	watch_continue(watches, watch);
+	if (watch->list == &delivery->served)
+		watch_deliver_late(delivery->watches, watch, event);
 }
 
-static void handle_changes_page(struct watches *watches, struct watch *watch, unsigned member, struct kv_watch_page page)
+static void handle_page(struct watches *watches, const struct watch_shared_read *shared, struct kv_watch_page page)
 {
+	struct page_delivery delivery = {.watches = watches, .page_size = page.events_size};
 	struct kv_event event;
-	uint64_t before = watch->position.after;
-	uint32_t skip = watch->position.skip;
-	if (page.begin > page.position.after) {
-		if (watch->rejected == watch->unknown || page.begin < watch->oldest)
-			watch->oldest = page.begin;
-		record_rejection(watches, watch, member);
-		watch_resume(watches, watch);
-		return;
+	TAILQ_INIT(&delivery.waiting);
+	TAILQ_INIT(&delivery.served);
+	for (struct watch *next, *watch = TAILQ_FIRST(&watches->behind); watch != NULL; watch = next) {
+		next = TAILQ_NEXT(watch, in_list);
+		if (serves(watches, shared, page.position, watch))
+			watch_move(watch, &delivery.waiting);
 	}
-	bool has_moved = page.position.after != before || page.position.skip != skip;
-	if (has_moved)
-		watch->rejected = watch->unknown = 0;
-	else if (give_up(watches, watch))
-		return; /* give_up has ended the watch, because no member can supply the watch's changes */
 	while (kv_watch_event_decode(&page, &event))
-		if (is_wanted(watch, &event))
-			watch_deliver(watches, watch, &event);
-	watch->position = page.position;
-	if (watch->listing != NULL && page.position.after >= watch->listing->until) {
-		finish_changes(watches, watch);
-		return;
-	}
-	if (watch->listing != NULL)
-		watch_enlist(watches, watch, WATCH_LISTING);
-	else
-		watch_continue(watches, watch);
-	/* A member that has no new changes for a watch that is catching up lags behind the leader. So the bridge pauses before it asks
-	 * again. */
-	if (watch->state != WATCH_FOLLOWING && !has_moved)
-		watches->catch_up_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
+		watch_visit_matches(watches, &event, deliver, &delivery);
+	while (!TAILQ_EMPTY(&delivery.served))
+		watch_finish_page(watches, TAILQ_FIRST(&delivery.served), page.position);
+	while (!TAILQ_EMPTY(&delivery.waiting))
+		watch_finish_page(watches, TAILQ_FIRST(&delivery.waiting), page.position);
 }
 
-static void handle_keys_page(struct watches *watches, struct watch *watch, struct kv_range_page page, uint64_t applied)
+static void record_rejection(struct watch_shared_read *shared, uint64_t oldest)
 {
-	struct watch_listing *listing = watch->listing;
-	struct kv_item item;
-	bool first = !listing->begun;
-	memcpy(listing->former, listing->last, listing->last_size);
-	listing->former_size = listing->last_size;
-	while (kv_range_item_decode(&page, &item)) {
-		const struct kv_event event = {.index = item.revision,
-					       .kind = KV_EVENT_PUT,
-					       .key = item.key,
-					       .key_size = item.key_size,
-					       .value = item.value,
-					       .value_size = item.value_size,
-					       .details = {.attributes = item.attributes, .lease = item.lease}};
-		watch_deliver(watches, watch, &event);
-		memcpy(listing->last, item.key, item.key_size);
-		listing->last_size = item.key_size;
-		listing->begun = true;
-	}
-	listing->more = page.more;
-	listing->until = applied;
-	/* The watch continues at once if this page of keys is the first, or if the store has not advanced since the previous page.
-	 * Otherwise the watch first reads the changes to the keys that it has already listed. */
-	if (first || listing->applied >= applied)
-		finish_changes(watches, watch);
-	else
-		watch_enlist(watches, watch, WATCH_LISTING);
+	shared->rejected |= 1u << shared->read.member;
+	if (oldest != 0 && (shared->oldest == 0 || oldest < shared->oldest))
+		shared->oldest = oldest;
 }
 
-static void handle_rejection(struct watches *watches, struct watch *watch, unsigned member, uint8_t why)
+void watch_catch_up_handle_reply(struct watches *watches, struct watch_shared_read *shared, const struct kv_answer_body *answer)
 {
-	bool is_unknown = why == KV_ANSWER_BAD_REQUEST || why == KV_ANSWER_REFUSED;
-	if (is_unknown && reads_keys(watch)) {
-		watch_end(watches, watch, &watch_unknown_request);
-		return;
+	struct kv_watch_page page;
+	end_read(watches, shared);
+	if (answer->answer == KV_ANSWER_BAD_REQUEST || answer->answer == KV_ANSWER_REFUSED) {
+		record_rejection(shared, 0);
+	} else if (answer->answer != KV_ANSWER_OK || !kv_watch_page_decode(answer->data, answer->size, &page)) {
+		pause_reads(watches);
+	} else if (kv_watch_page_is_lost(&page)) {
+		record_rejection(shared, page.begin);
+	} else if (kv_watch_is_before(shared->from, page.position)) {
+		shared->rejected = 0;
+		handle_page(watches, shared, page);
+	} else if (shared->rejected != 0) {
+		record_rejection(shared, 0); /* This member lags, and the others no longer have the changes. */
+	} else {
+		/* The watches are up to date, or else this member lags behind the leader. */
+		handle_page(watches, shared, page);
+		if (!TAILQ_EMPTY(&watches->behind))
+			pause_reads(watches);
 	}
-	if (is_unknown) {
-		record_rejection(watches, watch, member);
-		watch->unknown |= 1u << member;
-	} else if (why == KV_ANSWER_NOT_LEADER || why == KV_ANSWER_LOST) {
-		members_demote(watches->engine, member);
-	}
-	watch_resume(watches, watch);
-	watches->catch_up_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
-}
-
-void watch_catch_up_handle_reply(struct watches *watches, struct watch_read *read, const struct kv_answer_body *answer)
-{
-	struct watch *watch = watch_end_read(read);
-	bool lists = reads_keys(watch);
-	struct kv_watch_page changes;
-	struct kv_range_page keys;
-	if (answer->answer != KV_ANSWER_OK)
-		handle_rejection(watches, watch, read->member, answer->answer);
-	else if (lists && kv_range_page_decode(answer->data, answer->size, &keys))
-		handle_keys_page(watches, watch, keys, answer->number);
-	else if (!lists && kv_watch_page_decode(answer->data, answer->size, &changes))
-		handle_changes_page(watches, watch, read->member, changes);
-	else
-		watch_resume(watches, watch);
 }

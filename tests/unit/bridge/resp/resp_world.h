@@ -22,6 +22,7 @@ struct resp_world {
 	unsigned n_waits;	   /* counts requests that had to wait because the connection was busy */
 	bool ended;		   /* the codec has asked to close the connection */
 	enum line_error problem;   /* the error that every request gets while `fails` is set */
+	struct cover subscribed;   /* the prefixes of all subscriptions that have begun */
 	bool fails;
 	bool mutes; /* PUBLISH is not replicated, as in a cluster of an older version */
 };

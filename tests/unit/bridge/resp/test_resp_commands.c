@@ -538,7 +538,7 @@ static void a_subscription_needs_no_leader(void **state)
 	world->problem = LINE_E_NO_QUORUM;
 	expect(world, "SUBSCRIBE a\r\n", "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
 	const struct resp_demand wish = resp_get_demand(world->resp);
-	assert_true(wish.messages && !wish.keys && wish.after == RESP_AFTER_NOW);
+	assert_true(wish.messages && wish.after == RESP_AFTER_NOW);
 }
 
 static void changes_have_revision_and_value(void **state)
@@ -550,6 +550,73 @@ static void changes_have_revision_and_value(void **state)
 	       ">3\r\n$7\r\nmessage\r\n$13\r\n__changes__:a\r\n$8\r\ndelete 3\r\n:1\r\n:0\r\n");
 	/* A pattern without the __changes__ prefix gets only the notifications that Redis would send. */
 	expect(world, "SET a_ 1\r\n", ">4\r\n$8\r\npmessage\r\n$4\r\n*:a_\r\n$17\r\n__keyspace@0__:a_\r\n$3\r\nset\r\n+OK\r\n");
+}
+
+/* The fixture sends only the events that the prefixes select, so each subscriber sees one half of the rename. */
+static void a_rename_is_reported_for_either_name_alone(void **state)
+{
+	struct resp_world *world = *state;
+	expect(world, "HELLO 3\r\nSET a 1\r\nSUBSCRIBE __keyspace@0__:b\r\n", NULL);
+	expect(world, "RENAME a b\r\n", ">3\r\n$7\r\nmessage\r\n$16\r\n__keyspace@0__:b\r\n$9\r\nrename_to\r\n+OK\r\n");
+	expect(world, "RENAME b a\r\n", ">3\r\n$7\r\nmessage\r\n$16\r\n__keyspace@0__:b\r\n$11\r\nrename_from\r\n+OK\r\n");
+	expect(world, "MULTI\r\nRENAME a b\r\nRENAME b c\r\n", NULL);
+	expect(world, "EXEC\r\n",
+	       ">3\r\n$7\r\nmessage\r\n$16\r\n__keyspace@0__:b\r\n$9\r\nrename_to\r\n"
+	       ">3\r\n$7\r\nmessage\r\n$16\r\n__keyspace@0__:b\r\n$11\r\nrename_from\r\n*2\r\n+OK\r\n+OK\r\n");
+}
+
+/* Returns the cover's prefixes as text, each after a letter for its kind. */
+static const char *show_cover(const struct cover *cover)
+{
+	static char text[200];
+	size_t size = 0;
+	text[0] = '\0';
+	for (unsigned k = 0; k < cover->n; k++) {
+		struct kv_watch_prefix prefix = cover_get(cover, k);
+		size += (size_t)snprintf(text + size, sizeof text - size, "%c=%.*s ", "knc"[prefix.kind], prefix.size, prefix.bytes);
+	}
+	return text;
+}
+
+static void a_topic_asks_only_for_what_it_can_match(void **state)
+{
+	static const char *const cases[][2] = {
+		{"SUBSCRIBE news\r\n", "c=!news "},
+		{"SUBSCRIBE __keyspace@0__:q/a\r\n", "n=q/a c=!__keyspace@0__:q/a "},
+		{"SUBSCRIBE __keyspace@1__:q/a __keyspace\r\n", "c=!__keyspace "},
+		{"SUBSCRIBE __keyevent@0__:expired\r\n", "n= c=!__keyevent@0__:expired "},
+		{"SUBSCRIBE __changes__:q/a\r\n", "k=q/a "},
+		{"PSUBSCRIBE __changes__:q/[ab]*\r\n", "k=q/ "},
+		{"PSUBSCRIBE __keyspace@0__:q/* news.?\r\n", "n=q/ c=!__keyspace@0__:q/ c=!news. "},
+		{"PSUBSCRIBE __keyspace@*__:q/*\r\n", "n= c=!__keyspace@ "},
+		{"PSUBSCRIBE *\r\n", "n= c=! "},
+	};
+	static struct cover cover;
+	struct resp_world *world = *state;
+	expect(world, "HELLO 3\r\n", NULL);
+	for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
+		uint32_t work = 0;
+		world->subscribed.n = 0;
+		expect(world, cases[k][0], NULL);
+		assert_string_equal(show_cover(&world->subscribed), cases[k][1]);
+		assert_true(resp_get_demand(world->resp).may_narrow);
+		while (!resp_collect_prefixes(world->resp, &cover, &work, 1))
+			;
+		assert_string_equal(show_cover(&cover), cases[k][1]);
+		expect(world, "UNSUBSCRIBE\r\nPUNSUBSCRIBE\r\n", NULL);
+	}
+}
+
+static void topics_come_and_go_while_their_prefixes_are_collected(void **state)
+{
+	static struct cover cover;
+	struct resp_world *world = *state;
+	uint32_t work = 0;
+	expect(world, "SUBSCRIBE a b\r\n", NULL);
+	assert_false(resp_collect_prefixes(world->resp, &cover, &work, 1));
+	expect(world, "UNSUBSCRIBE b\r\nSUBSCRIBE c\r\n", NULL);
+	assert_true(resp_collect_prefixes(world->resp, &cover, &work, 1));
+	assert_string_equal(show_cover(&cover), "c=!a c=!c ");
 }
 
 static void patterns_are_found_by_their_start(void **state)
@@ -1059,6 +1126,9 @@ int main(void)
 		TEST(a_subscription_gets_the_events_after_its_revision),
 		TEST(a_subscription_needs_no_leader),
 		TEST(changes_have_revision_and_value),
+		TEST(a_rename_is_reported_for_either_name_alone),
+		TEST(a_topic_asks_only_for_what_it_can_match),
+		TEST(topics_come_and_go_while_their_prefixes_are_collected),
 		TEST(patterns_are_found_by_their_start),
 		TEST(a_paused_message_reaches_each_subscription_once),
 		TEST(patterns_of_a_closed_connection_do_not_count),
