@@ -376,6 +376,7 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	sim_keys_check_calm(sim);
 	sim_watchers_check_calm(sim);
 	sim_submitters_check_calm(sim);
+	sim_busy_neighbour(sim);
 	sim_failovers(sim);
 	sim_black_hole(sim);
 	sim_slowness(sim);

@@ -266,6 +266,16 @@ static void stop(struct host *host, bool killed)
 	sim_note(host->sim, "host %u is %s", host->number, killed ? "killed" : "stopped");
 }
 
+void sim_hosts_restart_bridge(struct sim *sim, unsigned host, uint64_t down_us)
+{
+	current = &sim->hosts->hosts[host];
+	if (current->engine != NULL)
+		stop(current, true);
+	/* In the calm, the bridge starts again at once. So its tenants stay away instead. */
+	for (unsigned k = 0; k < HOST_TENANTS; k++)
+		current->tenants[k].connect_us = sim->now_us + down_us;
+}
+
 static void inject_faults(struct host *host)
 {
 	const struct sim *sim = host->sim;
@@ -328,6 +338,7 @@ static bool run_iteration(struct host *host)
 	for (unsigned k = 0; k < HOST_LOCKERS; k++)
 		host_locker_read(host, k);
 	host_lessee_read(host);
+	host_tenants_read(host);
 	return again || clients_pending(host->clients);
 }
 
@@ -352,6 +363,7 @@ static void step(struct host *host)
 	for (unsigned k = 0; k < HOST_LOCKERS; k++)
 		host_locker_step(host, k);
 	host_lessee_step(host);
+	host_tenants_step(host);
 	run(host);
 	inject_faults(host);
 }

@@ -7,6 +7,7 @@
 #include "tests/sim/members/machine.h"
 
 #include "tests/sim/checks/check.h"
+#include "tests/sim/clients/hosts.h"
 #include "tests/sim/faults/fault_steps.h"
 #include "tests/sim/operators/operator.h"
 
@@ -181,7 +182,7 @@ static void begin(struct sim *sim, struct watcher *watcher, struct sim_random *r
 		prefix->bytes = watcher->bytes[k];
 		prefix->size = (uint16_t)sim_random_below(random, SIM_KEY_SIZE + 1);
 		if (sim_random_below(random, 3) == 0)
-			*prefix = (struct kv_watch_prefix){others, sizeof others - 1};
+			*prefix = (struct kv_watch_prefix){.bytes = others, .size = sizeof others - 1};
 	}
 	if (!from_the_start)
 		watch->flags = KV_WATCH_NOW;
@@ -209,6 +210,15 @@ static bool leads(const struct sim_member *member)
 	return status.role == RAFT_LEADER;
 }
 
+void sim_watchers_add_wait(struct sim *sim, unsigned number, uint64_t client, uint64_t id, const uint8_t *body, size_t size)
+{
+	struct sim_member *member = &sim->members[number];
+	member->account.max = BUDGET_MAX;
+	member->waits.budget = &member->account;
+	bool accepted = changes_wait(&member->waits, client, id, body, size, 0);
+	raft_assert(accepted);
+}
+
 /* Registers a long-poll request, to which the leader replies once it has applied a matching change. */
 static void wait(struct sim *sim, unsigned number, struct watcher *watcher)
 {
@@ -216,10 +226,7 @@ static void wait(struct sim *sim, unsigned number, struct watcher *watcher)
 	uint64_t client = (uint64_t)(watcher - sim->watchers->watchers);
 	uint8_t body[BODY_MAX];
 	kv_watch_encode(body, &watcher->watch);
-	member->account.max = BUDGET_MAX;
-	member->waits.budget = &member->account;
-	bool accepted = changes_wait(&member->waits, client, client, body, kv_watch_size(&watcher->watch), 0);
-	raft_assert(accepted);
+	sim_watchers_add_wait(sim, number, client, client, body, kv_watch_size(&watcher->watch));
 	watcher->waits_at = number + 1;
 	watcher->life = member->life;
 }
@@ -291,6 +298,10 @@ struct poll_context {
 static void on_reply(void *arg, uint64_t client, uint64_t id, const uint8_t *page, size_t size)
 {
 	const struct poll_context *poll_context = arg;
+	if (client >= SIM_HOST_CLIENT) {
+		sim_hosts_changed(poll_context->sim, poll_context->member, (unsigned)client, id, page, size);
+		return;
+	}
 	struct watcher *watcher = &poll_context->sim->watchers->watchers[id];
 	raft_assert(client == id);
 	if (watcher->waits_at != poll_context->member + 1 || watcher->life != poll_context->sim->members[poll_context->member].life)

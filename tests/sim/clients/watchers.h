@@ -12,7 +12,9 @@ void sim_watchers_new(struct sim *sim);
 void sim_watchers_free(struct sim *sim);
 /* Lets a random watcher ask the member for changes. Returns 1 if a request was sent, otherwise 0. */
 int sim_watchers_ask(struct sim *sim, unsigned member, uint64_t seed);
-/* Replies to the watchers that wait at this member. Called after each of the member's event loop iterations. */
+/* Makes a valid request with KV_WATCH_WAIT wait at the member. */
+void sim_watchers_add_wait(struct sim *sim, unsigned number, uint64_t client, uint64_t id, const uint8_t *body, size_t size);
+/* Replies to the watchers and bridges that wait at this member. Called after each of the member's event loop iterations. */
 void sim_watchers_turn(struct sim *sim, unsigned member);
 /* Checks at the end of a run that every member can bring each watcher up to date. */
 void sim_watchers_check_calm(struct sim *sim);
