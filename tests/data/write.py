@@ -19,6 +19,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "e2e/lib"))
 
 from operating.applications import app  # noqa: E402
+from operating.releases import level_of  # noqa: E402
 from cluster import Cluster, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
 from kvclient import Connection  # noqa: E402
@@ -109,7 +110,7 @@ def write_rules_of_level_9(cluster, client, name):
 
 
 def write(cluster, version):
-    level = int(version.removesuffix("-http").split(".")[1])
+    level = level_of(version.removesuffix("-http") + ".0")
     new = level >= 3
     holders = []
     if new:
