@@ -47,7 +47,7 @@ PREREQUISITES = {
     "npm-clients": Prerequisite(downloads.npm_clients),
     "arm64": Prerequisite(builds.arm64, from_tree=True),
     "rpms": Prerequisite(builds.rpms, ("--unoptimised",), from_tree=True),
-    "0.8.0-debs": Prerequisite(builds.release_debs, (COMMITS["0.8.0"],)),
+    f"{RELEASED[-1].version}-debs": Prerequisite(builds.release_debs, (RELEASED[-1].commit,)),
     "base-system": Prerequisite(downloads.base_system, after="debs"),
     "debian-13-system": Prerequisite(downloads.debian_13_system, after="debs"),
     **{version: Prerequisite(builds.release_programs, (commit,), in_ci=runs_in_ci(version)) for version, commit in COMMITS.items()},

@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 from cluster import Cluster, wait_for
 from gateway import SIDE_KEYS, Gateway, operation, reserved_keys
 from operating.http_upgrade import convert, old_environment, restart_upgraded, upgrade_hosts
@@ -27,6 +28,7 @@ def check_rejects_everything(gateway, session):
         assert reply.status == 500, (path, reply)
 
 
+@pytest.mark.before_release
 def test_http_upgrade_with_old_and_new_gateways(env):
     """Both releases share locks until the conversion, which keeps them. Afterwards a forgotten gateway or bridge only fails."""
     with Cluster(old_environment(env), n_members=3) as cluster:
@@ -63,6 +65,7 @@ def test_http_upgrade_with_old_and_new_gateways(env):
         assert reply.status == 404 or reply.json() == before[0]
 
 
+@pytest.mark.before_release
 def test_an_old_gateway_shows_in_health_and_journal(env):
     """A forgotten gateway of 0.6 is reported on its host. New gateways also try the old keys first, and are not reported."""
     with Cluster(old_environment(env), n_members=1) as cluster:
@@ -84,6 +87,7 @@ def test_an_old_gateway_shows_in_health_and_journal(env):
         assert ask_all(other_socket, [b"health\n"]) == [[b"OK"]]
 
 
+@pytest.mark.before_release
 def test_http_encoding_changes_under_a_gateway(env):
     """The conversion comes between two pages of a list, and between the read and the commit of a lock. A restore then undoes it."""
     with Cluster(old_environment(env), n_members=1) as cluster:

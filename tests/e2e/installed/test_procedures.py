@@ -15,10 +15,10 @@ from cluster import wait_for
 from manual import block
 from namespaces.hosts import need_programs
 from booted.installed_package import package, upload
-from operating.releases import release_debs
+from operating.releases import RELEASED, release_debs
 from booted.service_hosts import ServiceHosts, form_cluster
 
-OLD_RELEASE = "0.8.0"
+OLD_RELEASE = RELEASED[-1].version
 START_TIME = "SELECT pg_postmaster_start_time()"
 
 
@@ -92,7 +92,7 @@ class Site:
             members = json.loads(self.hosts[0].raftctl("status", "--json", check=False))["members"]
             return all(it.get("version") not in (None, OLD_RELEASE) and it["feature_level"] == it["feature_level_known"] for it in members)
 
-        wait_for(is_upgraded, 60, "the feature level to rise", interval=0.5)
+        wait_for(is_upgraded, 60, "all members to run the new release at its feature level", interval=0.5)
 
     def rolling_restart(self):
         for host in self.hosts:

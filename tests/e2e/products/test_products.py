@@ -12,6 +12,7 @@ import shutil
 import ssl
 import threading
 
+import pytest
 import manual
 from agent import Agent
 from cluster import Cluster, Skip, free_ports, wait_for, words_ok, words_value
@@ -184,6 +185,7 @@ def test_vault(env):
             assert second.call("LIST", "secret", token=token)["data"]["keys"] == ["after"]
 
 
+@pytest.mark.before_release
 def test_vault_through_the_upgrade(env):
     """Vault's active node keeps its session through a rolling upgrade from 0.6 and the conversion. It can then hand over to the standby."""
     program = conda_program("vault")

@@ -512,6 +512,7 @@ def test_status_during_an_upgrade(env):
         wait_shown("upgrading-finished", status)
 
 
+@pytest.mark.before_release
 def test_the_marker_of_the_newest_segment_survives_a_return_to_0_6_0(env):
     """0.6 ignores the marker. After it has added segments, or begun a new log, the outdated marker is updated and not taken for a loss."""
     with Mixed(env, release("0.6.0"), env.bin, n_members=1, raft={"segment_size": "4MiB", "feature_level_max": 6}) as cluster:
@@ -699,6 +700,7 @@ def test_the_largest_frames_pass_to_and_from_0_5_0(env):
     exchange_largest_frames(env, "0.5.0")
 
 
+@pytest.mark.before_release
 def test_authors_while_0_6_0_is_upgraded(env):
     """A new bridge writes through old and new leaders, and no author reaches an old member. At level 7 even an old raftctl leaves its credential."""
     with Mixed(env, release("0.6.0"), env.bin, n_members=2) as cluster:
