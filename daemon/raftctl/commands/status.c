@@ -258,12 +258,44 @@ static void print_history(struct history_point oldest, uint64_t now_ms)
 		       date_format(oldest.time_ms).text);
 }
 
-static void write_history(struct json *json, struct history_point oldest)
+/* Finds the oldest revision after which every watch can start. A watch reads from any member, so another member's history extends the
+ * leader's if the two overlap. Returns false if a member is too old to report its reach. */
+static bool find_watch_reach(const struct survey *survey, uint64_t *ret_revision)
 {
+	*ret_revision = survey->leader->watch_reach;
+	for (unsigned k = 0; k < survey->n_members; k++) {
+		const struct kv_member_status *status = &survey->members[k].status;
+		if (!survey->members[k].has_status)
+			continue;
+		if (!kv_status_has(status, KV_FACT_watch_reach))
+			return false;
+		if (status->applied >= survey->leader->watch_reach && status->watch_reach < *ret_revision)
+			*ret_revision = status->watch_reach;
+	}
+	return true;
+}
+
+static void print_reach(struct ctl *ctl, const struct survey *survey)
+{
+	const struct history_point oldest = replay_find_base(ctl, survey);
+	uint64_t watch_reach;
+	print_history(oldest, survey->leader->time_ms);
+	if (find_watch_reach(survey, &watch_reach) && watch_reach > oldest.revision)
+		printf("watches and 'import --if-unchanged' reach back only to revision %" PRIu64
+		       "; see raft-kv-export(7), \"How far the history reaches\"\n",
+		       watch_reach);
+}
+
+static void write_reach(struct ctl *ctl, const struct survey *survey, struct json *json)
+{
+	const struct history_point oldest = replay_find_base(ctl, survey);
+	uint64_t watch_reach;
+	bool is_known = find_watch_reach(survey, &watch_reach);
 	json_begin_object(json, "history");
 	json_u64(json, "oldest_revision", oldest.revision);
 	json_u64_or_null(json, "oldest_time_ms", oldest.time_ms != 0, oldest.time_ms);
 	json_end_object(json);
+	json_u64_or_null(json, "oldest_watch_revision", is_known, watch_reach);
 }
 
 static void print_table(struct ctl *ctl, const struct survey *survey, const struct kv_applications *applications)
@@ -278,7 +310,7 @@ static void print_table(struct ctl *ctl, const struct survey *survey, const stru
 	print_clocks(survey);
 	print_timeouts(survey, config->election_timeout_min_ms);
 	if (leader != NULL)
-		print_history(replay_find_base(ctl, survey), leader->time_ms);
+		print_reach(ctl, survey);
 	printf("\n%6s  %-13s %8s %6s %*s %*s %*s %8s %10s %10s %10s %8s %8s  %s\n", "member", "role", "version", "term", width, "snapshot",
 	       width, "commit", width, "applied", "lag", "keys", "disk", "rss", "uptime", "pid", "state");
 	for (unsigned k = 0; k < survey->n; k++) {
@@ -371,7 +403,7 @@ int ctl_status(struct ctl *ctl)
 		status_write_members(&json, ctl->config.cluster_name, survey.members, survey.n_members);
 		status_write_applications(&json, &applications);
 		if (survey.leader != NULL)
-			write_history(&json, replay_find_base(ctl, &survey));
+			write_reach(ctl, &survey, &json);
 		ctl_json_end(&json);
 	} else {
 		print_table(ctl, &survey, &applications);

@@ -6,8 +6,8 @@
 
 #include "daemon/raftctl/export/difference.h"
 
-/* Turns CHANGE_WRITE into CHANGE_REVERT for those keys. A key's revision shows a later write, but only the member's log shows a deletion or
- * a new TTL. *ret_is_complete is false if the log was needed and does not reach back to `revision`. */
+/* Turns CHANGE_WRITE into CHANGE_REVERT for those keys. A key's revision shows a later write, but only the change history shows a deletion
+ * or a new TTL. *ret_is_complete is false if the history was needed, and no member has it back to `revision`. */
 int later_changes_mark(struct difference *difference, uint64_t revision, bool *ret_is_complete) __attribute__((warn_unused_result));
 
 #endif

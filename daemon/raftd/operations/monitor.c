@@ -222,7 +222,7 @@ static void render_queues(const struct view *view)
 	labelled(view, "queue", "log_cache", view->more.log_cache_bytes_max);
 	labelled(view, "queue", "all_clients", clients_memory_max(health->clients));
 	labelled(view, "queue", "clients", health->clients->account.max);
-	labelled(view, "queue", "sessions", KV_KEPT_MEMORY_MAX);
+	labelled(view, "queue", "sessions", kv_store_kept_memory_max(health->member->store));
 }
 
 static void render_syncs(const struct view *view)

@@ -82,8 +82,8 @@ def test_import_names_later_changes(env):
             cluster.raftctl("snapshot", "--id", 1)
             return cluster.member_status()[1]["first"] > deleted
         wait_for(is_compacted, 30, "the compaction", interval=0.2)
-        assert b"log no longer shows" in load(cluster, text, "--if-unchanged", code=NEGATIVE).stderr
-        assert b"log no longer shows" in load(cluster, text).stderr and b"c/deleted" in state(cluster)
+        assert b"history no longer shows" in load(cluster, text, "--if-unchanged", code=NEGATIVE).stderr
+        assert b"history no longer shows" in load(cluster, text).stderr and b"c/deleted" in state(cluster)
 
 
 def test_import_resets_a_busy_counter(env):

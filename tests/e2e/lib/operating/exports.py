@@ -27,6 +27,15 @@ def start(cluster):
     return client
 
 
+def snapshot(cluster, k=1):
+    """Makes member k write a snapshot, and returns a revision that it includes."""
+    revision = put(cluster, "filler", "x")
+    cluster.wait_agreement()
+    ctl(cluster, "snapshot", "--id", k)
+    wait_for(lambda: cluster.member_status()[k]["snapshot_index"] >= revision, 30, "the snapshot")
+    return revision
+
+
 def state(cluster, prefix=""):
     def exact(item, name):
         return base64.b64decode(item[name + "_base64"]) if name + "_base64" in item else item[name].encode()
@@ -64,7 +73,7 @@ def compact_history(host):
         return revision
 
     def oldest_revision():
-        result = host.raftctl("history", "--json", "filler")  # The command fails if the member removes the snapshot that it is reading.
+        result = host.raftctl("history", "--json", "filler")  # The command fails if the log is compacted after it has printed a change.
         return json.loads(result.stdout)["oldest_revision"] if result.returncode == 0 else 0
 
     older = force_snapshot()

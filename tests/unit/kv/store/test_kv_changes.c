@@ -298,7 +298,7 @@ static void apply_step(struct trial *trial, struct kv_step step, unsigned times)
 	uint8_t *bytes = encode_steps(steps, times, &size);
 	apply(trial, &(struct kv_command){.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size});
 	free(bytes);
-	assert_true(trial->store->changes.memory <= KV_HISTORY_SIZE_MAX);
+	assert_true(trial->store->changes.memory <= trial->store->changes.memory_max);
 }
 
 static void large_values_end_only_the_history_of_their_key(void **state)
@@ -342,6 +342,53 @@ static void the_memory_of_the_history_is_bounded(void **state)
 	/* each log entry adds 320 KiB of change history, so only the last 20 to 102 entries are kept */
 	assert_in_range(begin_before, 201 - 102, 201 - 20);
 	assert_true(page_of(trial, 'a', begin_before).count > 0);
+	end(trial);
+	free(trial);
+}
+
+static void the_limit_of_the_history_can_change(void **state)
+{
+	struct trial *trial = malloc(sizeof(*trial));
+
+	(void)state;
+	begin(trial, 1);
+	uint64_t first = trial->index;
+	kv_changes_trim(trial->store, 2 * KV_HISTORY_SIZE_MIN, 0);
+	assert_int_equal(kv_store_kept_memory_max(trial->store), KV_KEPT_MEMORY_MAX + KV_HISTORY_SIZE_MIN);
+	for (unsigned i = 0; i < 50; i++)
+		apply_step(trial, STEP(KV_STEP_OVERWRITE, "a", .first = 1000000 + i, ARGUMENT("x")), 1);
+	assert_int_equal(kv_changes_reach(trial->store, 0), 0);
+	assert_true(page_of(trial, 'a', first).count > 0);
+
+	kv_changes_trim(trial->store, KV_HISTORY_SIZE_MIN, 0);
+	assert_true(trial->store->changes.memory <= KV_HISTORY_SIZE_MIN);
+	uint64_t reach = kv_changes_reach(trial->store, 0);
+	assert_true(page_of(trial, 'a', reach).count > 0);
+	assert_int_equal(page_of(trial, 'a', reach - 1).count, 0);
+	end(trial);
+	free(trial);
+}
+
+static void changes_before_the_log_are_freed(void **state)
+{
+	struct trial *trial = malloc(sizeof(*trial));
+
+	(void)state;
+	begin(trial, 1);
+	for (unsigned i = 0; i < 10; i++) {
+		apply_step(trial, STEP(KV_STEP_OVERWRITE, "a", .first = 100000 + i, ARGUMENT("x")), 1);
+		apply_step(trial, STEP(KV_STEP_OVERWRITE, "b", .first = 63, ARGUMENT("x")), 1000);
+	}
+	for (uint64_t log_begin = 0; log_begin < trial->index - 1; log_begin++) {
+		kv_changes_trim(trial->store, KV_HISTORY_SIZE_MIN, log_begin);
+		assert_true(kv_changes_reach(trial->store, 0) <= log_begin);
+		assert_int_equal(kv_changes_reach(trial->store, log_begin), log_begin);
+		assert_true(page_of(trial, 'a', log_begin).count > 0 && page_of(trial, 'b', log_begin).count > 0);
+	}
+	kv_changes_trim(trial->store, KV_HISTORY_SIZE_MIN, trial->index);
+	assert_int_equal(trial->store->changes.memory, 0);
+	apply_step(trial, STEP(KV_STEP_OVERWRITE, "a", .first = 0, ARGUMENT("y")), 1);
+	assert_int_equal(page_of(trial, 'a', trial->index - 1).count, 1);
 	end(trial);
 	free(trial);
 }
@@ -413,6 +460,8 @@ int main(void)
 		cmocka_unit_test(an_event_says_what_was_done),
 		cmocka_unit_test(large_values_end_only_the_history_of_their_key),
 		cmocka_unit_test(the_memory_of_the_history_is_bounded),
+		cmocka_unit_test(the_limit_of_the_history_can_change),
+		cmocka_unit_test(changes_before_the_log_are_freed),
 		cmocka_unit_test(small_change_sets_are_kept_for_long),
 		cmocka_unit_test(history_begins_where_a_snapshot_was_loaded),
 	};
