@@ -22,6 +22,7 @@ struct export_command {
 	struct line_word prefix;
 	FILE *file;
 	uint64_t n_keys;
+	struct history_point point; /* --at names this point. */
 };
 
 static int fail_temporary_file(void)
@@ -109,22 +110,21 @@ static int check_reach(const struct replay *replay, struct history_point point)
 	return CTL_OK;
 }
 
+static int export_replayed(void *arg, struct replay *replay)
+{
+	struct export_command *command = arg;
+	int code = check_reach(replay, command->point);
+	if (code == CTL_OK)
+		code = replay_run(replay, command->point, NULL, NULL);
+	return code == CTL_OK ? export_store(command, replay, replay->revision) : code;
+}
+
 static int export_past(struct export_command *command)
 {
-	struct history_point point;
-	struct replay replay;
-	const char *at = command->ctl->options.at, *problem = history_point_parse(at, clock_ms(CLOCK_REALTIME), &point);
+	const char *at = command->ctl->options.at, *problem = history_point_parse(at, clock_ms(CLOCK_REALTIME), &command->point);
 	if (problem != NULL)
 		return ctl_fail(CTL_USAGE, "--at %s: %s", at, problem);
-	int code = replay_open(command->ctl, &replay);
-	if (code == CTL_OK)
-		code = check_reach(&replay, point);
-	if (code == CTL_OK)
-		code = replay_run(&replay, point, NULL, NULL);
-	if (code == CTL_OK)
-		code = export_store(command, &replay, replay.revision);
-	kv_store_free(replay.store);
-	return code;
+	return replay_with(command->ctl, export_replayed, command);
 }
 
 static int export_backup(struct export_command *command)

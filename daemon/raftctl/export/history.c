@@ -16,13 +16,12 @@
 #include <inttypes.h>
 
 struct history {
-	struct replay replay;
+	struct replay *replay;
 	struct line_word key; /* With -p, this is a prefix. */
 	struct json json;
 	uint64_t time_ms;	   /* The entry that was just applied has this time. */
 	struct kv_command command; /* That entry holds this command. */
 	struct key_view keys;
-	bool has_printed;
 };
 
 /* An expiry has no author, even if it was a client's write that came across the expired key. */
@@ -39,7 +38,7 @@ static uint64_t expiry_of(const struct history *history, const struct kv_event *
 	struct kv_results results;
 	struct kv_result result;
 	kv_step_encode(&get, bytes);
-	struct kv_reply reply = kv_store_read(history->replay.store, history->time_ms, bytes, kv_step_size(&get));
+	struct kv_reply reply = kv_store_read(history->replay->store, history->time_ms, bytes, kv_step_size(&get));
 	return kv_results_decode(reply.results, reply.results_size, &results) && kv_results_next(&results, &result)
 		       ? (uint64_t)result.number
 		       : 0;
@@ -77,9 +76,24 @@ static void print_text(const struct history *history, const char *name, const st
 		uint64_t expires_ms = expiry_of(history, event);
 		printf(" %s", expires_ms != 0 ? date_format(expires_ms).text : "never");
 	}
-	if (is_by_client(history, event) && !history->replay.ctl->options.no_authors)
+	if (is_by_client(history, event) && !history->replay->ctl->options.no_authors)
 		authors_print_text(history->keys.list, history->command.author);
 	(void)putchar('\n');
+}
+
+/* The output begins as late as possible, because the replay can start again with a newer base until then. */
+static void begin_output(struct history *history)
+{
+	struct replay *replay = history->replay;
+	if (replay->has_output)
+		return;
+	replay->has_output = true;
+	if (!replay->ctl->options.json)
+		return;
+	history->json = ctl_json_begin();
+	json_u64(&history->json, "oldest_revision", replay->base.revision);
+	json_u64_or_null(&history->json, "oldest_time_ms", replay->base.time_ms != 0, replay->base.time_ms);
+	json_begin_array(&history->json, "changes");
 }
 
 static bool print_event(void *arg, const struct kv_event *event)
@@ -90,16 +104,16 @@ static bool print_event(void *arg, const struct kv_event *event)
 					    [KV_EVENT_TIME] = "ttl",
 					    [KV_EVENT_TIMELESS] = "ttl"};
 	struct history *history = arg;
-	const struct ctl_options *options = &history->replay.ctl->options;
+	const struct ctl_options *options = &history->replay->ctl->options;
 	if (event->kind >= sizeof names / sizeof names[0] || !key_has_prefix(event->key, event->key_size, history->key) ||
 	    (!options->prefix && event->key_size != history->key.size))
 		return true;
 	progress_clear();
+	begin_output(history);
 	if (options->json)
 		print_json(history, names[event->kind], event);
 	else
 		print_text(history, names[event->kind], event);
-	history->has_printed = true;
 	return true;
 }
 
@@ -110,31 +124,31 @@ static void print_changes(void *arg, const struct kv_log_item *entry)
 	bool is_decoded = kv_command_decode(entry->data, entry->size, &history->command) == KV_DECODE_OK;
 	raft_assert(is_decoded); /* The replay stops at any other entry. */
 	history->time_ms = entry->time_ms;
-	kv_changes_read(history->replay.store, entry->index - 1, &reader);
+	kv_changes_read(history->replay->store, entry->index - 1, &reader);
 	(void)kv_changes_visit(&reader, entry->index, entry->data, entry->size, print_event, history);
 }
 
-static int print_history(struct history *history)
+static int print_history(void *arg, struct replay *replay)
 {
-	const struct history_point base = history->replay.base;
-	bool as_json = history->replay.ctl->options.json;
-	if (as_json) {
-		history->json = ctl_json_begin();
-		json_u64(&history->json, "oldest_revision", base.revision);
-		json_u64_or_null(&history->json, "oldest_time_ms", base.time_ms != 0, base.time_ms);
-		json_begin_array(&history->json, "changes");
-	}
-	kv_changes_loaded(history->replay.store, base.revision);
-	int code = replay_run(&history->replay, (struct history_point){UINT64_MAX, UINT64_MAX}, print_changes, history);
+	struct history *history = arg;
+	const struct history_point base = replay->base;
+	bool as_json = replay->ctl->options.json;
+	history->replay = replay;
+	kv_changes_loaded(replay->store, base.revision);
+	int code = authors_fetch_keys(replay->ctl, replay->member, &history->keys);
+	if (code == CTL_OK)
+		code = replay_run(replay, (struct history_point){UINT64_MAX, UINT64_MAX}, print_changes, history);
+	key_view_fini(&history->keys);
 	if (code != CTL_OK)
-		return history->has_printed && !as_json ? ctl_mark_incomplete(code) : code;
+		return replay->has_output && !as_json ? ctl_mark_incomplete(code) : code;
 	if (as_json) {
+		begin_output(history);
 		json_end_array(&history->json);
 		ctl_json_end(&history->json);
 		return CTL_OK;
 	}
 	(void)fflush(stdout); /* The note follows the changes also in a pipe. raftctl checks stdout before it exits. */
-	const char *none = history->has_printed ? "" : "no changes; ";
+	const char *none = replay->has_output ? "" : "no changes; ";
 	if (base.revision == 0)
 		ctl_note("%sthe history reaches back to the creation of the cluster (revision 0)", none);
 	else
@@ -148,13 +162,5 @@ int ctl_history(struct ctl *ctl)
 	const char *key = ctl->arguments[0];
 	struct history history = {.key = word_of(key)};
 	int code = ctl->options.prefix ? ctl_check_prefix(key) : ctl_check_key(key);
-	if (code == CTL_OK)
-		code = replay_open(ctl, &history.replay);
-	if (code == CTL_OK)
-		code = authors_fetch_keys(ctl, history.replay.member, &history.keys);
-	if (code == CTL_OK)
-		code = print_history(&history);
-	key_view_fini(&history.keys);
-	kv_store_free(history.replay.store);
-	return code;
+	return code == CTL_OK ? replay_with(ctl, print_history, &history) : code;
 }

@@ -9,6 +9,10 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+/* A second attempt begins just after a compaction, so it has a whole period between two snapshots. It fails only if it is slower than the
+ * clients' writes, and then many further attempts would not help. */
+#define ATTEMPTS_MAX 3u
+
 static bool has_data_here(const struct ctl *ctl, uint64_t id)
 {
 	const struct config_member *member = config_find_member(&ctl->config, id);
@@ -93,7 +97,7 @@ static int load_empty_store(struct replay *replay)
 	return replay->store != NULL ? CTL_OK : ctl_out_of_memory();
 }
 
-int replay_open(struct ctl *ctl, struct replay *ret)
+static int replay_open(struct ctl *ctl, struct replay *ret)
 {
 	uint64_t confirmed = 0, leader = 0;
 	*ret = (struct replay){.ctl = ctl, .member = ctl->options.id};
@@ -112,6 +116,23 @@ int replay_open(struct ctl *ctl, struct replay *ret)
 	return code;
 }
 
+int replay_with(struct ctl *ctl, int (*use)(void *arg, struct replay *replay), void *arg)
+{
+	struct replay replay;
+	for (unsigned attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+		int code = replay_open(ctl, &replay);
+		if (code == CTL_OK)
+			code = use(arg, &replay);
+		kv_store_free(replay.store);
+		if (!replay.is_outrun)
+			return code;
+	}
+	return ctl_fail(CTL_FAILED,
+			"member %" PRIu64 " compacts its log faster than this host replays it. Try again when clients write less, or raise "
+			"snapshot_log_size",
+			replay.member);
+}
+
 static int fetch_page(struct replay *replay, struct kv_log_page *ret_page)
 {
 	struct ctl *ctl = replay->ctl;
@@ -122,12 +143,14 @@ static int fetch_page(struct replay *replay, struct kv_log_page *ret_page)
 		return code;
 	if (!kv_log_page_decode(ctl->answer.data, ctl->answer.size, ret_page))
 		return ctl_unreadable_answer();
-	if (ret_page->first != replay->revision + 1 || ret_page->count == 0)
-		return ctl_fail(CTL_FAILED,
-				"member %" PRIu64 " has compacted the log after revision %" PRIu64
-				" in the meantime. Run the command again",
-				replay->member, replay->revision);
-	return CTL_OK;
+	if (ret_page->first == replay->revision + 1 && ret_page->count > 0)
+		return CTL_OK;
+	replay->is_outrun = !replay->has_output;
+	if (replay->is_outrun)
+		return CTL_FAILED;
+	return ctl_fail(CTL_FAILED,
+			"member %" PRIu64 " has compacted the log after revision %" PRIu64 " in the meantime. Run the command again",
+			replay->member, replay->revision);
 }
 
 /* Returns false if this program cannot decode the entry. A leader appends only commands that it can decode itself. */

@@ -22,16 +22,19 @@ struct replay {
 	/* The base is the state at this point. Its time is 0 for the empty store. */
 	struct history_point base;
 	uint64_t revision; /* The store is the state at this revision. */
+	bool has_output;   /* The user of the replay sets this when it has printed something, because it then cannot start again. */
+	bool is_outrun;	   /* The member has removed the snapshot or the log that this replay needs, and no error was printed. */
 };
 
-/* Chooses the member, checks the memory, and loads the base. The caller frees ret->store in any case. */
-int replay_open(struct ctl *ctl, struct replay *ret) __attribute__((warn_unused_result));
+/* Chooses the member, checks the memory, loads the base, and returns the result of `use`. If a compaction of the member's log gets in the
+ * way, all that is repeated a few times with a newer base. */
+int replay_with(struct ctl *ctl, int (*use)(void *arg, struct replay *replay), void *arg) __attribute__((warn_unused_result));
 
 /* Applies the log up to `end`, or all of it. `applied`, unless NULL, is called after each command. */
 int replay_run(struct replay *replay, struct history_point end, void (*applied)(void *arg, const struct kv_log_item *entry), void *arg)
 	__attribute__((warn_unused_result));
 
-/* Finds the base that replay_open would load on this host, without loading it. If only other hosts have the snapshot, or if the disk
+/* Finds the base that replay_with would load on this host, without loading it. If only other hosts have the snapshot, or if the disk
  * hangs, the time is 0. The survey must have a leader. */
 struct history_point replay_find_base(struct ctl *ctl, const struct survey *survey);
 

@@ -153,7 +153,7 @@ static const char *read_snapshot(struct replay *replay, int fd, struct kv_store_
 		if (parsed == SNAPSHOT_NEWER)
 			return newer_release;
 		if (parsed != SNAPSHOT_OK)
-			return "it is corrupt, or the member has just removed it";
+			return "it is corrupt";
 		if (found.part == SNAPSHOT_PART_BLOCK)
 			r = kv_store_load_feed(loader, found.payload, found.payload_size);
 		if (found.part != SNAPSHOT_PART_HEADER)
@@ -205,6 +205,9 @@ int replay_load_snapshot(struct replay *replay)
 	if (fd >= 0)
 		(void)close(fd);
 	kv_store_load_free(loader);
+	replay->is_outrun = problem != NULL && access(path.text, F_OK) != 0 && errno == ENOENT;
+	if (replay->is_outrun)
+		return CTL_FAILED;
 	if (problem == newer_release)
 		return ctl_fail(CTL_FAILED, "cannot load %s: %s. Install the raftctl of the member's release", path.text, problem);
 	if (problem != NULL)
