@@ -60,13 +60,18 @@ static bool find_positions(struct watches *watches, struct kv_watch_position ret
 	return !TAILQ_EMPTY(&watches->behind);
 }
 
-/* Lets the watches for which no member had the shared page ask by themselves. */
+/* Lets the watches for which no member had the shared page ask by themselves. They need not ask a member whose whole history begins later.
+ */
 static void stop_sharing(struct watches *watches, struct watch_shared_read *shared)
 {
 	for (struct watch *next, *watch = TAILQ_FIRST(&watches->behind); watch != NULL; watch = next) {
 		next = TAILQ_NEXT(watch, in_list);
 		if (is_same(watch->position, shared->from) || watch->position.after < shared->oldest) {
 			watch->is_alone = true;
+			watch->rejected = shared->compacted;
+			watch->unknown = 0;
+			watch->oldest = shared->oldest;
+			watch->rejected_ms = watches->engine->now_ms;
 			watch_enlist(watches, watch, (enum watch_state)watch->state);
 		}
 	}
@@ -94,7 +99,7 @@ static bool ask(struct watches *watches, struct watch_shared_read *shared, struc
 	if (!is_same(shared->from, from))
 		shared->rejected = 0;
 	if (shared->rejected == 0)
-		shared->oldest = 0;
+		shared->oldest = shared->compacted = 0;
 	shared->from = from;
 	int member = watch_choose_member(watches, shared->rejected);
 	if (member == MEMBERS_NONE && shared->rejected != 0) {
@@ -221,6 +226,8 @@ void watch_catch_up_handle_reply(struct watches *watches, struct watch_shared_re
 	} else if (answer->answer != KV_ANSWER_OK || !kv_watch_page_decode(answer->data, answer->size, &page)) {
 		pause_reads(watches);
 	} else if (kv_watch_page_is_lost(&page)) {
+		/* A page that lacks only a value ends just before that value's entry. */
+		shared->compacted |= (uint32_t)(page.begin > page.position.after + 1) << shared->read.member;
 		record_rejection(shared, page.begin);
 	} else if (kv_watch_is_before(shared->from, page.position)) {
 		shared->rejected = 0;
