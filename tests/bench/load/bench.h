@@ -50,10 +50,13 @@ struct bench_options {
 	double duration_s; /* of the measurement; 0: until ops are done */
 	uint64_t ops;	   /* 0: until the time is over */
 	double warmup_s;
+	double rate; /* the most operations to start in a second; 0: no limit */
 	uint64_t seed;
 	unsigned n_groups;
 	struct bench_group groups[BENCH_GROUPS_MAX];
 	bool watch;	  /* how soon a change reaches all connections, and nothing else */
+	double pause_ms;  /* with watch: the mean pause between two changes */
+	bool samples;	  /* with watch: print each latency */
 	const char *disk; /* directory: measure the disk and nothing else */
 	size_t disk_block;
 	bool json;

@@ -108,6 +108,8 @@ static bool may_issue(const struct load *load, const struct connection *connecti
 {
 	if (!load->issuing || connection->outstanding == load->options->depth)
 		return false;
+	if (load->options->rate > 0 && load->paced >= load->paced_max)
+		return false;
 	return load->options->ops == 0 || load->issued < load->options->ops;
 }
 
@@ -121,6 +123,7 @@ static int fill(struct load *load, struct connection *connection)
 			return r;
 		connection->outstanding++;
 		load->outstanding++;
+		load->paced++;
 		load->issued += load->measuring ? 1 : 0;
 	}
 	return 0;
@@ -334,6 +337,8 @@ static int timeout_ms(const struct load *load, const struct phases *phases)
 	uint64_t now = bench_now_ns();
 	if (next <= now)
 		return 0;
+	if (load->issuing && load->options->rate > 0)
+		return 1; /* Operations become due all the time. */
 	uint64_t ms = (next - now) / 1000000u + 1;
 	return ms < 1000 ? (int)ms : 1000;
 }
@@ -349,6 +354,19 @@ static int start_all(struct load *load)
 		flush(load, connection);
 	}
 	return 0;
+}
+
+/* Starts the operations that options->rate has made due. A server that was slow gets the backlog as fast as it replies. */
+static int start_due(struct load *load, const struct phases *phases)
+{
+	int r = 0;
+	load->paced_max = (uint64_t)((double)(load->now_ns - phases->start_ns) / 1e9 * load->options->rate);
+	for (unsigned k = 0; r == 0 && k < load->options->connections && load->paced < load->paced_max; k++) {
+		struct connection *connection = &load->connections[load->next_paced++ % load->options->connections];
+		if (connection->fd >= 0)
+			r = serve(load, connection, 0);
+	}
+	return r;
 }
 
 static int run(struct load *load)
@@ -370,6 +388,8 @@ static int run(struct load *load)
 			if (connection->fd >= 0)
 				r = serve(load, connection, events[k].events);
 		}
+		if (r == 0)
+			r = start_due(load, &phases);
 	}
 	load->result->unanswered += load->outstanding;
 	load->result->total_seconds = (double)(bench_now_ns() - phases.start_ns) / 1e9;

@@ -85,6 +85,9 @@ struct load {
 	bool issuing;
 	uint64_t issued;      /* while measuring */
 	uint64_t outstanding; /* of all connections */
+	uint64_t paced;	      /* operations started so far, including the warm-up */
+	uint64_t paced_max;   /* how many of them options->rate allows by now */
+	unsigned next_paced;  /* the connection that gets the next operations that become due */
 	uint8_t *input;	      /* what is being received */
 };
 

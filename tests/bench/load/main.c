@@ -17,6 +17,9 @@ enum {
 	OPTION_REDIS,
 	OPTION_DISK,
 	OPTION_WATCH,
+	OPTION_PAUSE,
+	OPTION_SAMPLES,
+	OPTION_RATE,
 	OPTION_BLOCK,
 	OPTION_GET,
 	OPTION_TRANSACTIONS,
@@ -41,6 +44,9 @@ static const struct option long_options[] = {
 	{"redis", required_argument, NULL, OPTION_REDIS},
 	{"disk", required_argument, NULL, OPTION_DISK},
 	{"watch", no_argument, NULL, OPTION_WATCH},
+	{"pause", required_argument, NULL, OPTION_PAUSE},
+	{"samples", no_argument, NULL, OPTION_SAMPLES},
+	{"rate", required_argument, NULL, OPTION_RATE},
 	{"block", required_argument, NULL, OPTION_BLOCK},
 	{"connections", required_argument, NULL, 'c'},
 	{"depth", required_argument, NULL, 'd'},
@@ -70,8 +76,11 @@ static const char help[] =
 	"  --disk DIR           only the disk: overwrite a block, fdatasync, again (--block BYTES, 4096)\n"
 	"  --watch              how soon a change reaches all connections, which watch its key (with --socket, "
 	"--etcd)\n"
+	"  --pause MS           with --watch, the mean pause between two changes (0)\n"
+	"  --samples            with --watch, first print each latency in microseconds, one a line\n"
 	"  -c, --connections N  (1)\n"
 	"  -d, --depth N        operations under way on each connection (1)\n"
+	"  --rate N             start at most N operations a second (no limit)\n"
 	"  --get PERCENT        of all operations that read (0)\n"
 	"  --transactions       each write is a transaction that puts two keys\n"
 	"  --page N             each read takes N neighbouring keys\n"
@@ -214,6 +223,13 @@ static bool take_option(int option, const char *text, struct bench_options *opti
 	case OPTION_WATCH:
 		options->watch = true;
 		return true;
+	case OPTION_PAUSE:
+		return parse_number(text, 0, 60000, &options->pause_ms);
+	case OPTION_SAMPLES:
+		options->samples = true;
+		return true;
+	case OPTION_RATE:
+		return parse_number(text, 1, 1e9, &options->rate);
 	case OPTION_TRANSACTIONS:
 		options->transactions = true;
 		return true;
@@ -238,8 +254,8 @@ static const char *check_options(const struct bench_options *options)
 		      (options->disk != NULL);
 	if (targets != 1)
 		return "one of --socket, --etcd, --redis, --disk is needed";
-	if (options->watch && (options->ops == 0 || (options->socket == NULL && options->etcd == NULL)))
-		return "--watch needs --ops, and --socket or --etcd";
+	if (options->watch && options->socket == NULL && options->etcd == NULL)
+		return "--watch needs --socket or --etcd";
 	if (options->redis != NULL && (options->transactions || options->page > 0))
 		return "--redis knows neither --transactions nor --page";
 	if (options->distribution == BENCH_ZIPF && options->keys < 3)

@@ -15,6 +15,7 @@
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <time.h>
 #include <unistd.h>
 
 #define KEY "bench/watched"
@@ -221,16 +222,31 @@ static int64_t run_round(struct watching *watching)
 	return left == 0 ? (int64_t)(now - begin) : 0;
 }
 
+/* The pauses vary between a half and one and a half of their mean, so that the changes do not keep step with another load. */
+static void pause_between_rounds(const struct watching *watching)
+{
+	double share = 0.5 + ((double)(watching->round * 37 % 101) / 100);
+	uint64_t ns = (uint64_t)(watching->options->pause_ms * share * 1e6);
+	if (ns > 0)
+		(void)nanosleep(&(struct timespec){.tv_sec = (time_t)(ns / 1000000000), .tv_nsec = (long)(ns % 1000000000)}, NULL);
+}
+
+static bool is_over(const struct bench_options *options, uint64_t n_rounds, uint64_t begin_ns)
+{
+	return (options->ops > 0 && n_rounds >= options->ops) ||
+	       (options->duration_s > 0 && (double)(bench_now_ns() - begin_ns) / 1e9 >= options->duration_s);
+}
+
 static int run(struct watching *watching, struct bench_result *result)
 {
-	uint64_t begin = 0;
+	uint64_t begin = bench_now_ns();
 	for (unsigned k = 0; k < watching->options->connections; k++)
 		if (watch(watching, &watching->watchers[k]) < 0)
 			return -1;
 	watching->writer = open_connection(watching);
 	if (watching->writer < 0)
 		return -1;
-	for (unsigned warm = 0, done = 0; done < watching->options->ops;) {
+	for (unsigned warm = 0, done = 0; !is_over(watching->options, done, begin);) {
 		int64_t ns = run_round(watching);
 		if (ns < 0)
 			return -1;
@@ -242,7 +258,10 @@ static int run(struct watching *watching, struct bench_result *result)
 		result->errors += ns == 0;
 		if (ns > 0)
 			histogram_record(&result->all_ns, (uint64_t)ns);
+		if (ns > 0 && watching->options->samples)
+			printf("%.1f\n", (double)ns / 1e3);
 		done++;
+		pause_between_rounds(watching);
 	}
 	result->seconds = (double)(bench_now_ns() - begin) / 1e9;
 	return 0;
