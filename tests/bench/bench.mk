@@ -2,7 +2,7 @@
 
 .PHONY: bench bench-calls bench-large
 
-all: $(OUT)/raft-bench $(OUT)/raft-delay
+all: $(OUT)/raft-bench $(OUT)/raft-delay $(OUT)/raft-hosts
 LOAD_GENERATOR := $(call sources,tests/bench/load)
 $(OUT)/raft-bench: $(call obj,$(filter-out %/channel_tls.c,$(LOAD_GENERATOR))) $(LIBKV)
 	$(call link,$(EVENT_LIBS) $(XXH_LIBS) -lm -lpthread)
@@ -10,6 +10,9 @@ $(OUT)/raft-bench-tls: $(call obj,$(filter-out %/channel_plain.c,$(LOAD_GENERATO
 	$(call link,$(call pkg_libs,openssl) $(EVENT_LIBS) $(XXH_LIBS) -lm -lpthread)
 $(OUT)/raft-delay: $(call obj,$(call sources,tests/bench/delay))
 	$(call link)
+SHARE_CONTEXT = -Wl,--wrap=zmq_context_new
+$(OUT)/raft-hosts: $(call obj,$(call sources,tests/bench/hosts)) $(LIBKV) $(LIBCOMMON)
+	$(call link,$(SHARE_CONTEXT) $(BASE_LIBS))
 
 # With BASE, this tree against another revision. With ENCRYPTED, a cluster with keys against one without. With REDIS, clients of Redis.
 # With WATCHERS, clients that watch. With DISTURBED, clients while the members are busy. With FAILOVER, clients without a leader. With BUSY,

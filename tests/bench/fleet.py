@@ -1,130 +1,37 @@
 #!/usr/bin/env python3
-"""Measures what many bridges cost the leader, and how soon they all serve again after a failure.
+"""Measures what many client hosts cost the members, and whether they keep their locks and watches through a failover and a restart.
 
-    fleet.py --bin build [--bridges 20,200] [--rounds 3]
+    fleet.py --bin build [--hosts 1000] [--bridges 20] [--rounds 3]
 
-Each bridge has its own credential, one lock and one watch. Each trial starts a new cluster with the default timeouts.
+Each host has its own credential, one lock and one watch. raft-hosts plays the large fleet with the bridge's engine, and the small fleet
+has real bridges. Each trial starts a new cluster with the default timeouts.
 """
 import argparse
 import os
-import statistics
 import sys
-import time
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
 
+import fleet_bridges
+import fleet_played
 import script
-from store_clients.client_hosts import ClientHosts
-from cluster import cpu_seconds
-from stores import RaftKv
-
-BASELINE_SECONDS = 2
-IDLE_SECONDS = 5  # This is the longest period among a bridge's regular requests.
-CHANGES = 15
-# A holder can read its lock only if the lease was renewed within three seconds. So a read after this time proves a renewal since the failure.
-AFTERMATH_SECONDS = 3.5
-
-# Each row has its key in a trial, a title, a number format, and the function that combines the trials.
-ROWS = [
-    ("idle_cpu_us", "leader's CPU for each bridge, us/s", "{:,.0f}", statistics.median),
-    ("idle_memory_kib", "leader's memory for each bridge, KiB", "{:,.0f}", statistics.median),
-    ("change_ms", "a change reaches all, ms", "{:,.1f}", statistics.median),
-    ("failover_ms", "all serve after the leader is killed, ms", "{:,.0f}", statistics.median),
-    ("failover_elections", "  elections, in the worst trial", "{}", max),
-    ("failover_lost_locks", "  lost locks, in all trials", "{}", sum),
-    ("failover_failed_writes", "  failed writes, in all trials", "{}", sum),
-    ("restart_ms", "all serve after all members restart, ms", "{:,.0f}", statistics.median),
-    ("restart_elections", "  elections, in the worst trial", "{}", max),
-    ("restart_lost_locks", "  lost locks, in all trials", "{}", sum),
-    ("restart_failed_writes", "  failed writes, in all trials", "{}", sum),
-]
-
-
-def idle_usage(store: RaftKv, seconds: float) -> tuple[float, int]:
-    """Returns the share of a core that the leader uses during this time, and its resident bytes afterwards."""
-    leader = store.members[store.wait("a leader", store.ready)["leader"]]
-    began, before = time.monotonic(), cpu_seconds(leader.pid)
-    time.sleep(seconds)
-    return (cpu_seconds(leader.pid) - before) / (time.monotonic() - began), leader.rss()
-
-
-def time_change(fleet: ClientHosts) -> float:
-    time.sleep(0.03)  # The bridges first renew their watch requests after the previous change.
-    began = time.monotonic()
-    fleet.broadcast()
-    return 1000 * (time.monotonic() - began)
-
-
-def start_missing(store: RaftKv) -> None:
-    for member in store.members.values():
-        if not member.running():
-            member.start(wait=False)
-
-
-def kill_leader(store: RaftKv, leader: int) -> None:
-    store.members[leader].kill()
-
-
-def restart_all(store: RaftKv, _leader: int) -> None:
-    for member in store.members.values():
-        member.kill(wait=False)
-    for member in store.members.values():
-        member.reap()
-    start_missing(store)
-
-
-def recover(store: RaftKv, fleet: ClientHosts, name: str, fail) -> dict[str, float]:
-    """Measures the time from the failure until every bridge has acknowledged a write. Elections and lost locks are counted for longer,
-    while the bridges reconnect to the members that have returned."""
-    before = store.wait("a leader", store.ready)
-    began = time.monotonic()
-    fail(store, before["leader"])
-    n_failed = fleet.write_everywhere()
-    took_ms = 1000 * (time.monotonic() - began)
-    start_missing(store)
-    time.sleep(AFTERMATH_SECONDS)
-    fleet.broadcast()
-    return {f"{name}_ms": took_ms, f"{name}_failed_writes": n_failed, f"{name}_lost_locks": fleet.count_lost_locks(),
-            f"{name}_elections": store.wait("all members", store.ready)["term"] - before["term"]}
-
-
-def run_trial(options: argparse.Namespace, n_bridges: int) -> dict[str, float]:
-    with script.workspace(options) as (directory, launcher):
-        store = RaftKv(options, directory, launcher)
-        fleet = ClientHosts(store, n_bridges)
-        launcher.processes += fleet.bridges
-        store.start()
-        store.wait_voters(store.ids)
-        cpu_before, memory_before = idle_usage(store, BASELINE_SECONDS)
-        fleet.start()
-        cpu, memory = idle_usage(store, IDLE_SECONDS)
-        return {"idle_cpu_us": 1e6 * (cpu - cpu_before) / n_bridges,
-                "idle_memory_kib": (memory - memory_before) / 1024 / n_bridges,
-                "change_ms": statistics.median(time_change(fleet) for _ in range(CHANGES)),
-                **recover(store, fleet, "failover", kill_leader),
-                **recover(store, fleet, "restart", restart_all)}
 
 
 def measure(options: argparse.Namespace) -> dict:
-    print(f"{script.describe_machine()}; {options.members} members; medians of {options.rounds} trials, which take about 20 s each", flush=True)
-    trials = {n: [run_trial(options, n) for _ in range(options.rounds)] for n in options.bridges}
-    summary = {n: {key: combine(trial[key] for trial in trials[n]) for key, _, _, combine in ROWS} for n in trials}
-    table = script.Table(("", "<44"), *((f"{n} bridges", ">14") for n in summary))
-    for key, title, number, _ in ROWS:
-        table.line(title, *(number.format(figures[key]) for figures in summary.values()))
-    return {"options": vars(options), "summary": summary, "trials": trials}
-
-
-def counts(text: str) -> list[int]:
-    return [int(word) for word in text.split(",")]
+    print(f"{script.describe_machine()}; {options.members} members; {options.rounds} trials of each fleet", flush=True)
+    results = {"options": vars(options)}
+    if options.hosts > 0:
+        results["played"] = fleet_played.measure(options)
+    if options.bridges > 0:
+        results["bridges"] = fleet_bridges.measure(options)
+    return results
 
 
 def parse_options() -> argparse.Namespace:
     parser = script.make_parser(__doc__, members=3, rounds=3)
-    parser.add_argument("--bridges", type=counts, default="20,200", help="the sizes of the fleets; default: %(default)s")
+    parser.add_argument("--hosts", type=int, default=1000, help="the number of played hosts, or 0; default: %(default)s")
+    parser.add_argument("--bridges", type=int, default=20, help="the number of real bridges, or 0; default: %(default)s")
     options = script.parse(parser)
-    if min(options.bridges) < 1:
-        parser.error("--bridges must be at least 1")
     if options.members < 3:
         parser.error("--members must be at least 3, because the others must form a quorum without the leader")
     return options
