@@ -31,10 +31,13 @@
 
 /* A connection counts as unauthenticated for at most this time, by which libzmq has ended its handshake. */
 #define UNAUTHENTICATED_MS (ZMQ_HANDSHAKE_MS + 1000)
-#define UNAUTHENTICATED_MAX 512U
+#define UNAUTHENTICATED_MAX 512U  /* A client port with enough memory allows more; see unauthenticated_max. */
 #define UNAUTHENTICATED_FRAMES 2U /* the unauthenticated connections may together send this many frames' worth of bytes */
 /* The bytes of unauthenticated connections are counted at this interval, while there are more than UNAUTHENTICATED_FRAMES of them. */
 #define UNAUTHENTICATED_COUNT_MS 2
+/* A client port also counts them whenever the process has grown, so it can use a longer interval. It needs one, because a count costs a
+ * system call for each connection, and would take the CPU from the handshakes of a large fleet. */
+#define UNAUTHENTICATED_CLIENTS_COUNT_MS 1000
 /* An upper bound for the size of a handshake. A connection that holds less is never closed for its bytes. */
 #define HANDSHAKE_BYTES 2048U
 /* ZMTP fixes these sizes. With keys, the server writes its greeting and WELCOME, and then READY or an ERROR of 12 bytes. Even a READY
@@ -361,13 +364,20 @@ static bool is_authenticated(struct accepted *accepted, struct accepted_connecti
 	return has_shaken_hands(connection);
 }
 
+/* After a restart, all bridges shake hands at once. If they exceed the limit, each evicted one returns and evicts another, and hardly any
+ * handshake ends. So a client port lets half of the connections that its memory allows be in their handshake. */
+static uint64_t unauthenticated_max(const struct accepted *accepted)
+{
+	return min_u64(descriptor_limit() / 4, max_u64(UNAUTHENTICATED_MAX, TRANSPORT_DESCRIPTORS_MAX(accepted->memory_max) / 2));
+}
+
 /*
  * Marks the unauthenticated connections beyond their limit for closing, and returns the number of those that remain. The newest stay, so
  * that silent connections lock nobody out. The oldest stay too, or the retries of many distant bridges would evict each other for ever.
  */
 static uint64_t limit_unauthenticated(struct accepted *accepted)
 {
-	uint64_t max = min_u64(descriptor_limit() / 4, UNAUTHENTICATED_MAX);
+	uint64_t max = unauthenticated_max(accepted);
 	uint64_t n_newest = max - (max / 4);
 	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC);
 	uint64_t n = 0;
@@ -428,6 +438,12 @@ static void limit_bytes(struct accepted *accepted, bool only_unauthenticated, ui
 	}
 }
 
+static void limit_unauthenticated_bytes(struct accepted *accepted)
+{
+	/* Closing only the largest would leave libzmq busy reading the others, and slow to accept connections. */
+	limit_bytes(accepted, true, UNAUTHENTICATED_FRAMES * accepted->frame_size_max, 0, "it sent more bytes than a handshake needs");
+}
+
 /* Returns how much the resident memory of the process has grown since the last call. Without /proc it always seems to grow. */
 static uint64_t measure_growth(struct accepted *accepted)
 {
@@ -442,7 +458,7 @@ static uint64_t measure_growth(struct accepted *accepted)
 }
 
 /* Keeps all connections within memory_max. A count costs a system call for each connection, so it waits until the process has grown. */
-static void limit_memory(struct accepted *accepted)
+static void limit_memory(struct accepted *accepted, bool crowded)
 {
 	uint64_t growth = measure_growth(accepted);
 	uint64_t budget = accepted->memory_max - (2 * accepted->memory_max / MARGIN_PARTS);
@@ -455,6 +471,8 @@ static void limit_memory(struct accepted *accepted)
 	if (accepted->uncounted_growth < COUNT_GROWTH_BYTES)
 		return;
 	accepted->uncounted_growth = 0;
+	if (crowded)
+		limit_unauthenticated_bytes(accepted);
 	TAILQ_FOREACH (connection, &accepted->connections, link)
 		budget -= connection->to_close ? 0 : min_u64(budget, TRANSPORT_CONNECTION_BYTES);
 	/* A quarter of the budget stays free for bytes that arrive while this thread waits for a CPU. */
@@ -495,6 +513,7 @@ static void *run(void *arg)
 	struct signalfd_siginfo expiry;
 	struct hang_up_request request = {0};
 	uint64_t counted_ms = 0;
+	unsigned count_ms = timer_fd >= 0 ? UNAUTHENTICATED_CLIENTS_COUNT_MS : UNAUTHENTICATED_COUNT_MS;
 
 	/* The owner stops this thread by shutting its end of the socket pair down. */
 	while (fds[0].revents == 0 || recv(accepted->thread_fd, &request, sizeof(request), 0) != 0) {
@@ -502,17 +521,15 @@ static void *run(void *arg)
 		if (fds[0].revents != 0)
 			mark_requested(accepted, &request);
 		bool crowded = limit_unauthenticated(accepted) > UNAUTHENTICATED_FRAMES;
-		if (crowded && clock_ms(CLOCK_MONOTONIC) >= counted_ms + UNAUTHENTICATED_COUNT_MS) {
+		if (crowded && clock_ms(CLOCK_MONOTONIC) >= counted_ms + count_ms) {
 			counted_ms = clock_ms(CLOCK_MONOTONIC);
-			/* Closing only the largest would leave libzmq busy reading the others, and slow to accept connections. */
-			limit_bytes(accepted, true, UNAUTHENTICATED_FRAMES * accepted->frame_size_max, 0,
-				    "it sent more bytes than a handshake needs");
+			limit_unauthenticated_bytes(accepted);
 		}
 		if (lacks_timer || (fds[1].revents != 0 && read(timer_fd, &expiry, sizeof(expiry)) > 0))
-			limit_memory(accepted);
+			limit_memory(accepted, crowded);
 		close_marked(accepted);
 		int wait_ms = lacks_timer ? CHECK_CPU_MS : -1;
-		(void)poll(fds, 3, crowded ? UNAUTHENTICATED_COUNT_MS : wait_ms); /* a failure only causes another iteration */
+		(void)poll(fds, 3, crowded ? (int)count_ms : wait_ms); /* a failure only causes another iteration */
 	}
 	if (timer_fd >= 0) {
 		(void)timer_delete(timer); /* neither call fails for what open_cpu_timer has made */

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import pathlib
+import select
 import socket
 import struct
 import time
@@ -100,21 +101,34 @@ def test_a_bridge_of_a_fleet_reconnects_sparingly(env):
 
 @pytest.mark.parametrize("keys", [True, False])
 def test_idle_connections_of_a_fleet_are_no_unfinished_handshakes(env, keys):
-    """Bridges send nothing to a follower. It keeps more of their connections than the 512 that may be in their handshake."""
-    with Cluster(env, n_members=1, keys=keys) as cluster, connections_to(cluster, 1, 600) as connections:
+    """Bridges send nothing to a follower. It keeps more of their connections than the 2,048 that may be in their handshake."""
+    with Cluster(env, n_members=1, keys=keys) as cluster, connections_to(cluster, 1, 2100) as connections:
         ask_for_leader(cluster, connections)
 
 
+def test_all_handshakes_of_a_fleet_can_be_unfinished_at_once(env):
+    """The 2,000 connections of 1,000 bridges all arrive before any of them finishes its handshake, as after a restart. None is evicted."""
+    if env.files < 8192:
+        raise Skip(f"only {env.files} descriptors are allowed")
+    with Cluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
+        poller = select.poll()
+        for _ in range(2000):
+            poller.register(stack.enter_context(zmtp.connect(cluster.endpoints[1][1])), select.POLLRDHUP)
+        with cluster.dial(1) as connection:  # The member accepts this connection after the others.
+            ask_for_leader(cluster, [connection])
+        assert not poller.poll(0) and "are waiting for their handshake" not in cluster.members[1].log_since_start()
+
+
 def test_some_handshakes_of_a_distant_fleet_always_finish(env):
-    """A slow handshake survives more than 512 newer ones. Otherwise the retries of distant bridges would evict each other for ever."""
-    if env.files < 2400:
+    """A slow handshake survives more than 2,048 newer ones. Otherwise the retries of distant bridges would evict each other for ever."""
+    if env.files < 4400:
         raise Skip(f"only {env.files} descriptors are allowed")
     with Cluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
         endpoint = cluster.endpoints[1][1]
 
         class Overtaken(curve.Connection):
             def shake_hands(self):
-                for _ in range(600):
+                for _ in range(2100):
                     stack.enter_context(zmtp.connect(endpoint))
                 wait_for(lambda: "are waiting for their handshake" in cluster.members[1].log_since_start(), 30, "an eviction")
                 super().shake_hands()

@@ -12,8 +12,9 @@ import zmtp
 from cluster import Cluster, Skip, process_field, wait_for, words_ok
 
 MIB = 1024 * 1024
-COUNT = 1500  # number of unfinished connections that a test opens to each port
-STRANGERS_MAX = 512  # limit of unfinished handshakes per port, from common/transport/connection_limits.c
+COUNT = 2500  # number of unfinished connections that a test opens to each port
+# The limits of unfinished handshakes at the peer port and, with enough memory, at the client port, from common/transport/connection_limits.c.
+STRANGERS_MAX = (512, 2048)
 COMMAND_SIZE = 4_000_000  # size of an oversized handshake command; it stays below the frame size limit of both ports
 REQUEST_LEADER = 7  # from kv/protocol/request.h
 
@@ -52,19 +53,19 @@ def assert_serves(cluster):
 
 
 def test_unfinished_handshakes_are_few(env):
-    """With 1,500 unfinished handshakes at each port, a member drops the surplus, and clients and members can still connect."""
+    """With 2,500 unfinished handshakes at each port, a member drops the surplus, and clients and members can still connect."""
     need_descriptors(env)
     with Cluster(env, n_members=3) as cluster, contextlib.ExitStack() as stack:
         member, other, absent = cluster.members.values()
         before, rss = count_descriptors(member.pid), member.rss()
-        for endpoint in cluster.endpoints[1]:
+        for endpoint, limit in zip(cluster.endpoints[1], STRANGERS_MAX):
             connections = [stack.enter_context(zmtp.connect(endpoint)) for _ in range(COUNT)]
             for connection in connections:
                 send_what_fits(connection, zmtp.GREETING[:20])
             # Until then, a new connection waits in the kernel's queue behind these.
-            wait_for(lambda: count_closed(connections) >= COUNT - STRANGERS_MAX, 30, "the member to accept all connections")
+            wait_for(lambda: count_closed(connections) >= COUNT - limit, 30, "the member to accept all connections")
         wait_for(lambda: "are waiting for their handshake" in member.log_since_start(), 10, "the journal to say it")
-        wait_for(lambda: count_descriptors(member.pid) - before <= 2 * STRANGERS_MAX + 8, 10, "the member to close old connections")
+        wait_for(lambda: count_descriptors(member.pid) - before <= sum(STRANGERS_MAX) + 8, 10, "the member to close old connections")
         growth = process_field(member.pid, "VmHWM") - rss
         assert growth < 64 * MIB, f"{growth} bytes"
         assert_serves(cluster)
@@ -98,7 +99,7 @@ def check_large_handshakes(env, cluster, greeting):
 
 
 def test_large_unfinished_handshakes_cost_little(env):
-    """The member's memory grows by less than 64 MiB when 1,500 connections per port send megabytes instead of a handshake."""
+    """The member's memory grows by less than 64 MiB when 2,500 connections per port send megabytes instead of a handshake."""
     need_descriptors(env)
     with Cluster(env, n_members=1) as cluster:
         check_large_handshakes(env, cluster, curve.GREETING)
@@ -127,7 +128,7 @@ def test_a_large_first_frame_gets_through_among_strangers(env):
         for _ in range(5):  # Five rounds exceed both limits for unfinished handshakes: bytes and connections.
             client.send(frame)
             assert b"RKVC" in client.receive()
-            for _ in range(STRANGERS_MAX // 2):
+            for _ in range(max(STRANGERS_MAX) // 4):
                 stack.enter_context(zmtp.connect(endpoint))
 
 
