@@ -100,18 +100,46 @@ static void a_paused_leader_is_not_believed_until_no_other_member_led_for_a_seco
 	assert_true(claim(engine, 2, 4, 12000));
 }
 
-static void polls_become_rarer_until_something_changes(void **state)
+/* Returns how often member 0 is asked for the leader during this time. It knows none. */
+static unsigned count_polls(struct engine *engine, uint64_t from_ms, uint64_t to_ms)
 {
-	struct engine *engine = *state;
-	for (uint64_t now_ms = 1000; now_ms < 2000; now_ms++) {
+	unsigned before = n_sent[0];
+	for (uint64_t now_ms = from_ms; now_ms < to_ms; now_ms++) {
 		engine_tick(engine, now_ms);
 		assert_false(refuse(engine, 0, 1, now_ms));
 	}
-	assert_in_range(n_sent[0], 1000 / POLL_MS_MAX, 1000 / POLL_MS_MAX + 4);
+	return n_sent[0] - before;
+}
+
+static void polls_become_rarer_until_something_changes(void **state)
+{
+	struct engine *engine = *state;
+	assert_in_range(count_polls(engine, 1600, 2000), 400 / POLL_MS_MAX, 400 / POLL_MS_MAX + 4);
 	assert_true(engine_due_ms(engine, 2000) > 2000);
 	assert_true(claim(engine, 0, 1, 2000));
 	assert_false(refuse(engine, 0, 1, 2000));
 	assert_true(engine_due_ms(engine, 2000) <= 2000);
+}
+
+static void polls_slow_down_in_a_long_outage_but_not_in_the_next_one(void **state)
+{
+	struct engine *engine = *state;
+	assert_in_range(count_polls(engine, 1000, 4000), 25, 35);
+	assert_int_equal(count_polls(engine, 4000, 9000), 5000 / POLL_OUTAGE_MS_MAX);
+	assert_true(claim(engine, 0, 1, 9000));
+	engine_tick(engine, 9000);
+	assert_false(refuse(engine, 0, 1, 10000));
+	assert_in_range(count_polls(engine, 10000, 10400), 400 / POLL_MS_MAX, 400 / POLL_MS_MAX + 4);
+}
+
+static void a_new_connection_in_a_long_outage_causes_only_one_more_poll(void **state)
+{
+	struct engine *engine = *state;
+	(void)count_polls(engine, 1000, 4000);
+	engine_link(engine, 1, ENGINE_LINK_DOWN, 4000);
+	engine_link(engine, 1, ENGINE_LINK_UP, 4000);
+	assert_int_equal(count_polls(engine, 4000, 4001), 1);
+	assert_int_equal(count_polls(engine, 4001, 4000 + POLL_OUTAGE_MS_MAX), 0);
 }
 
 static void a_stopped_member_is_asked_rarely(void **state)
@@ -193,6 +221,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(the_claim_of_the_highest_term_counts, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_paused_leader_is_not_believed_until_no_other_member_led_for_a_second, setup, teardown),
 		cmocka_unit_test_setup_teardown(polls_become_rarer_until_something_changes, setup, teardown),
+		cmocka_unit_test_setup_teardown(polls_slow_down_in_a_long_outage_but_not_in_the_next_one, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_new_connection_in_a_long_outage_causes_only_one_more_poll, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_stopped_member_is_asked_rarely, setup, teardown),
 		cmocka_unit_test_setup_teardown(only_a_new_leader_is_reconnected_at_once, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_member_is_asked_as_soon_as_its_link_is_up, setup, teardown),
