@@ -4,10 +4,9 @@ import base64
 import http.client
 import json
 import re
-import select
 import socket
 
-from protocols import REPLY_TIMEOUT_S, Disconnected, LeaseEnded, Rejected, Unknown
+from protocols import REPLY_TIMEOUT_S, Disconnected, LeaseEnded, Rejected, Unknown, is_readable
 
 FOLLOWED = b"followed"
 EXCUSED_ERRORS = r"\((no_quorum|busy|unknown|lost|no_bridge)\)$"
@@ -93,7 +92,7 @@ class Follower:
     def poll(self):
         if not self.waiting:
             self.client.send("GET", f"kv/{FOLLOWED.decode()}?index={self.index}&wait=10m")
-        self.waiting = not select.select([self.client.connection.sock], [], [], 0.2)[0]
+        self.waiting = not is_readable(self.client.connection.sock, 0.2)
         if not self.waiting:
             found, self.index = self.client.receive()
             revision = found[0]["ModifyIndex"] if found else 0

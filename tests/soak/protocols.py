@@ -33,9 +33,14 @@ class Compacted(Failed):
     """The watch must start again with a listing."""
 
 
+class OverQuota(AssertionError):
+    """No fault excuses this reply, so it fails the test unless the client expects it."""
+
+
 ERRORS = {
     b"no_quorum": Rejected, b"busy": Rejected, b"unknown": Unknown, b"lost": Disconnected, b"compacted": Compacted, b"no_lease": LeaseEnded,
     b"NOMAJORITY": Rejected, b"OVERLOADED": Rejected, b"UNKNOWN": Unknown, b"LOST": Disconnected, b"COMPACTED": Compacted,
+    b"quota": OverQuota,
 }
 
 
@@ -43,6 +48,13 @@ def error_for(code, text):
     """Returns the exception for an error reply. Codes that no fault excuses, such as `internal`, fail the test."""
     message = (code + b" " + text).decode(errors="replace")
     return ERRORS[code](message) if code in ERRORS else AssertionError(f"unexpected error reply: {message}")
+
+
+def is_readable(connection, seconds):
+    """This uses poll, because the test has more descriptors than select can handle."""
+    poll = select.poll()
+    poll.register(connection, select.POLLIN)
+    return bool(poll.poll(seconds * 1000))
 
 
 class Client:
@@ -66,15 +78,18 @@ class Client:
 
     def is_silent(self, seconds=0):
         """Returns True if nothing is unread and nothing arrives within this time, not even the end of the connection."""
-        return not self.connection.buffer and not select.select([self.connection.socket], [], [], seconds)[0]
+        return not self.connection.buffer and not is_readable(self.connection.socket, seconds)
 
     def send(self, *words):
+        self.send_data(self.encode(words))
+
+    def send_data(self, data):
         try:
             self.connection = self.connection or self.connect()
         except (FileNotFoundError, ConnectionError) as error:
             raise Rejected(f"cannot connect: {error}") from error
         try:
-            self.connection.send(self.encode(words))
+            self.connection.send(data)
         except ConnectionError as error:
             self.close()
             raise Disconnected(str(error)) from error
