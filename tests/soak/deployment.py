@@ -5,11 +5,13 @@ import os
 import pathlib
 import subprocess
 
+import scrape
 from agent import Agent
 from cluster import Launcher, built, wait_for
 from gateway import Gateway
 from namespaces.hosts import address
 from injection.slow_disk import SlowDisk
+from protocols import Failed
 
 MEMBERS = (1, 2, 3)  # Member N runs on host N.
 CLIENT_HOST = 4  # This host has only a bridge.
@@ -19,11 +21,15 @@ APP_PREFIX = "app/"  # Each bridge has a second socket, for an application that 
 APP_GATEWAY = 3  # The gateway of this host uses the application's socket.
 SPARE_HOST = 5  # This host has the files and keys of a member that was never added. Faults start foreign clusters there.
 SPARE_MEMBER = 4
+# Nothing that is watched on these hosts changes often, because one busy watch keeps a bridge current and hides a silence of the others.
+WATCHER_HOST, SUBSCRIBER_HOST = QUIET_HOSTS = 6, 7
+TENANTS = "shop", "billing"  # These applications have the prefix NAME/, and a socket on each host.
+QUOTA_TENANT, QUOTA_BYTES = "billing", 128 << 10
 RAFTCTL_TIMEOUT_S = 120
 
 
 class Deployment(Launcher):
-    """Host N keeps everything in the folder hostN. Only the sockets and the path of the data differ from what `raftctl init` wrote."""
+    """Host N keeps everything in the folder hostN. Only the sockets, the applications and the path of the data differ from what `raftctl init` wrote."""
 
     def __init__(self, programs, tools, directory, network):
         super().__init__(programs, pathlib.Path(directory))
@@ -45,11 +51,17 @@ class Deployment(Launcher):
     def app_socket(self, host):
         return str(self.folder(host) / "app.sock")
 
+    def tenant_socket(self, host, tenant):
+        return str(self.folder(host) / f"{tenant}.sock")
+
+    def metrics_socket(self, host, member):
+        return str(self.folder(host) / f"metrics-{member}.sock")
+
     def http_socket(self, host):
         return str(self.folder(host) / "http.sock")
 
     def start(self):
-        for host in (*BRIDGES, SPARE_HOST):
+        for host in (*BRIDGES, SPARE_HOST, *QUIET_HOSTS):
             self.network.add_host(host)
             self.folder(host).mkdir()
             self.disks[host] = SlowDisk(built(self.tools, "libslow-disk.so"), self.folder(host) / "sync-delay")
@@ -61,28 +73,34 @@ class Deployment(Launcher):
             self.members[host] = self.new_member(f"member-{host}", host, self.config(host), host)
             self.members[host].start()
         wait_for(lambda: self.raftctl(1, "health").returncode == 0, 60, "the cluster to form", interval=0.2)
-        self.must(1, "init", "--add", address(CLIENT_HOST))
-        self.install(CLIENT_HOST)
+        for host in (CLIENT_HOST, *QUIET_HOSTS):
+            self.must(1, "init", "--add", address(host))
+            self.install(host)
         self.must(1, "init", "--add", "--id", SPARE_MEMBER, address(SPARE_HOST))
         self.install(SPARE_HOST)
-        for host in BRIDGES:
+        for host in (*BRIDGES, *QUIET_HOSTS):
             self.bridges[host] = self.new_bridge(f"bridge-{host}", host, self.folder(host))
             self.bridges[host].start()
-        for host in (*GATEWAYS, APP_GATEWAY):
+        for host in (*GATEWAYS, APP_GATEWAY, *QUIET_HOSTS):
             socket = self.app_socket(host) if host == APP_GATEWAY else self.socket(host)
             # The gateway listens on a Unix socket, because the clients run outside the host's network namespace.
             self.gateways[host] = Gateway(self, f"gateway-{host}", socket, self.http_socket(host), self.network[host].inside()).process
         if os.path.exists(self.program("raft-agent")):  # Releases before 0.8 have none.
-            for host in BRIDGES:
+            for host in self.bridges:
                 self.agents[host] = Agent(self, f"host{host}", address(host), self.socket(host), self.network[host])
 
     def install(self, host):
         """Moves the files that `raftctl init` made for a host to that host, and points data and socket into its folder."""
         if host != 1:
             (self.config(1).parent / "hosts" / address(host)).rename(self.config(host).parent)
-        paths = {"[raft]": f"data_root = {self.folder(host)}/data", "[bridge]": f"socket = {self.socket(host)}",
+        paths = {"[raft]": f"data_root = {self.folder(host)}/data\nmetrics_listen = {self.metrics_socket(host, '%i')}",
+                 "[bridge]": f"socket = {self.socket(host)}",
                  "[socket app]": f"prefix = {APP_PREFIX}\npath = {self.app_socket(host)}"}
-        lines = [line for line in self.config(host).read_text().splitlines() if not line.startswith(("data_root =", "socket =", "prefix =", "path ="))]
+        for tenant in TENANTS:
+            quota = f"\nmax = {QUOTA_BYTES >> 10}KiB" if tenant == QUOTA_TENANT else ""
+            paths[f"[socket {tenant}]"] = f"prefix = {tenant}/\npath = {self.tenant_socket(host, tenant)}{quota}"
+        replaced = "data_root =", "metrics_listen =", "socket =", "prefix =", "path =", "max ="
+        lines = [line for line in self.config(host).read_text().splitlines() if not line.startswith(replaced)]
         lines += [section for section in paths if section not in lines]
         self.config(host).write_text("".join(f"{line}\n{paths[line]}\n" if line in paths else f"{line}\n" for line in lines))
 
@@ -108,6 +126,12 @@ class Deployment(Launcher):
 
     def status(self):
         return json.loads(self.raftctl(1, "status", "--json").stdout or "{}")
+
+    def metrics(self, member):
+        try:
+            return scrape.Metrics(self.metrics_socket(member, member))
+        except (OSError, IndexError) as error:  # A member that is killed meanwhile leaves an empty reply.
+            raise Failed(f"member {member} serves no metrics: {error}") from error
 
     def wait_leader(self):
         """Returns the leader and its term."""

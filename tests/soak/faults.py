@@ -8,7 +8,7 @@ import shutil
 import signal
 import typing
 
-from deployment import BRIDGES, CLIENT_HOST, MEMBERS, SPARE_HOST, SPARE_MEMBER, Deployment
+from deployment import BRIDGES, CLIENT_HOST, MEMBERS, QUIET_HOSTS, SPARE_HOST, SPARE_MEMBER, Deployment
 from namespaces.hosts import LARGE_PACKETS, address
 from protocols import Failed, LineClient
 from registers import FILLER
@@ -50,15 +50,17 @@ class Fault:
     layer: str  # A "process" fault and a "network" fault can coincide. Faults of the layer "" always come alone.
     imports: bool  # Bulk imports may run during the fault.
     short: bool  # The fault is part of the short run in CI.
+    floods: bool  # The neighbour writes 10 MB a second throughout the round. Otherwise it does so in some rounds that allow imports.
+    site: bool  # The round exists for the quiet tenants, and decides itself when their keys change.
 
 
 FAULTS = {}
 
 
-def fault(seconds, layer="", imports=True, short=False):
+def fault(seconds, layer="", imports=True, short=False, floods=False, site=False):
     def register(function):
         name = function.__name__.replace("_", "-")
-        FAULTS[name] = Fault(name, contextlib.contextmanager(function), seconds, layer, imports, short)
+        FAULTS[name] = Fault(name, contextlib.contextmanager(function), seconds, layer, imports, short, floods, site)
         return function
 
     return register
@@ -88,10 +90,12 @@ def paused(*processes):
 
 
 @contextlib.contextmanager
-def stopped(process):
-    process.stop()
+def stopped(*processes):
+    for process in processes:
+        process.stop()
     yield
-    process.start()
+    for process in processes:
+        process.start()
 
 
 @fault((0.5, 4), "process", short=True)
@@ -204,6 +208,48 @@ def slow_bridge_stop(scene):
     jobs.endless = False
 
 
+# The quiet tenants. The members and the links work in these rounds, so the costs are bounded.
+
+
+@contextlib.contextmanager
+def without_a_fault(scene):
+    tenants = scene.workload.tenants
+    with tenants.measuring(scene.leader), tenants.staying_calm():
+        yield
+
+
+@fault((11, 25), imports=False, short=True, site=True)
+def calm(scene):
+    """Nothing fails, and nothing changes for the quiet tenants, for longer than a watch may be silent."""
+    with without_a_fault(scene):
+        yield "no fault"
+
+
+@fault((11, 40), imports=False, floods=True, site=True)
+def flood(scene):
+    with without_a_fault(scene):
+        yield "no fault"
+
+
+@fault((2, 4), imports=False, short=True, floods=True, site=True)
+def restart_quiet_bridges(scene):
+    """Hundreds of watches resume together, as after an upgrade. They must find a change that they have missed, and then catch up."""
+    tenants = scene.workload.tenants
+    with tenants.measuring(scene.leader, resumes=True), stopped(*(scene.deployment.bridges[host] for host in QUIET_HOSTS)):
+        tenants.changes.request()
+        yield "all"
+
+
+@fault((0.5, 3), imports=False, short=True, floods=True, site=True)
+def restart_quiet_gateways(scene):
+    """Hundreds of blocking queries resume together, with indexes that the neighbour has left far behind."""
+    with scene.workload.tenants.measuring(scene.leader, resumes=True):
+        scene.workload.sleep(5)
+        with stopped(*(scene.deployment.gateways[host] for host in QUIET_HOSTS)):
+            yield "all"
+        scene.workload.sleep(1)  # A query that finds a change at once would not have to wait from its old index.
+
+
 # Partitions
 
 
@@ -211,6 +257,14 @@ def slow_bridge_stop(scene):
 def isolate_host(scene):
     """The host of a member is cut off, together with its bridge and clients."""
     host = scene.any_member()
+    with scene.deployment.network.partitioned([host]):
+        yield scene.role(host)
+
+
+@fault((2, 40), "network")
+def isolate_quiet_host(scene):
+    """If the neighbour floods meanwhile, the host can be away for longer than the history reaches."""
+    host = scene.rng.choice(QUIET_HOSTS)
     with scene.deployment.network.partitioned([host]):
         yield scene.role(host)
 
@@ -242,7 +296,7 @@ def one_way_partition(scene):
 
 @contextlib.contextmanager
 def without_large_packets(scene, links, affected):
-    with scene.deployment.network.dropping(links, LARGE_PACKETS):
+    with scene.workload.tenants.without_deadlines(), scene.deployment.network.dropping(links, LARGE_PACKETS):
         yield
         scene.workload.put_watched_large_value(scene.leader)  # It reaches the leader without crossing a link.
         scene.workload.check_large_writes([host for host in BRIDGES if host not in affected])
@@ -277,8 +331,9 @@ def link_loses_large_packets(scene):
 
 @contextlib.contextmanager
 def making_progress(scene, slowness):
-    """Large values are limited to one here. A steady stream of them would exceed the capacity, and then no store could keep up."""
-    with scene.workload.large_values, slowness:
+    """The neighbour pauses, and large values are limited to one. A steady stream would exceed the capacity, and then no store could keep up."""
+    tenants = scene.workload.tenants
+    with scene.workload.large_values, tenants.neighbour.paused(), tenants.without_deadlines(), slowness:
         yield
         scene.workload.put_watched_large_value(scene.rng.choice(BRIDGES))
         scene.workload.check_service(slow=True)

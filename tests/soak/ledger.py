@@ -51,10 +51,10 @@ def check_entry(entry, found, where):
 
 
 class Watcher:
-    """Follows the ledger through one bridge, and resumes after errors as the manual says."""
+    """Follows the ledger through one bridge, and resumes after errors as the manual says. `compactions` decides whether `compacted` is allowed."""
 
-    def __init__(self, name, client):
-        self.name, self.client = name, client
+    def __init__(self, name, client, witness, compactions):
+        self.name, self.client, self.witness, self.compactions = name, client, witness, compactions
         self.seen = {}  # key -> (value, revision)
         self.position = None  # The revision of the last AT, or None while a listing is needed.
         self.previous = None  # The revision of the last line on this connection, or None during a listing.
@@ -71,6 +71,7 @@ class Watcher:
         except Failed as error:
             self.client.close()
             if isinstance(error, Compacted):
+                self.compactions.record(self.name, self.witness, self.position, str(error))
                 self.position = None
             raise
 

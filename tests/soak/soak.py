@@ -2,7 +2,8 @@
 """Runs the real programs in the shipped configuration on hosts of their own, under a mixed load and one fault after another.
 
 After each fault, every bridge must serve again without a restart. Acknowledged writes must survive, the history must be linearizable,
-watchers must miss nothing, and no two lock holders may overlap. Needs root. README.md in this folder has the details.
+watchers must miss nothing, and no two lock holders may overlap. Quiet tenants must get their changes in time beside a busy neighbour.
+Needs root. README.md in this folder has the details.
 """
 
 import argparse
@@ -11,6 +12,7 @@ import itertools
 import os
 import pathlib
 import random
+import resource
 import shlex
 import shutil
 import signal
@@ -34,6 +36,7 @@ from workload import CONTENDERS, Workload
 SHORT_FAULT_S = 2.5  # In the short run, no fault lasts longer than this, or than its own minimum.
 ROUND_TRIP_MS = 0.5
 LOG_TAIL_LINES = 25
+FLOOD_CHANCE = 0.25  # The neighbour writes 10 MB a second in this share of the rounds that allow it.
 
 
 class Soak:
@@ -41,7 +44,7 @@ class Soak:
         self.options = options
         self.began = time.monotonic()
         self.deployment = Deployment(options.bin, options.tools, directory, network)
-        self.workload = Workload(self.deployment, options.seed, self.clock, options.contenders)
+        self.workload = Workload(self.deployment, options.seed, self.clock, self.say, options.contenders, not options.no_site)
         self.round = 0
         self.stage = "the start"
 
@@ -65,20 +68,22 @@ class Soak:
         self.deployment.start()
         self.workload.start()
         self.workload.check_service()
+        self.workload.tenants.check_service()
         for self.round, fault in itertools.islice(enumerate(self.schedule(), 1), self.options.first_round - 1, None):
             self.run_round(fault, random.Random(f"{self.options.seed}/{self.round}"))
             if not self.options.short and self.clock() >= self.options.minutes * 60:
                 break
         self.stage = "the final checks"
         self.workload.check_locks_change_hands()
+        self.workload.tenants.finish()
         self.workload.stop()
         summary = self.workload.check_everything()
         self.deployment.must(1, "verify")
         self.deployment.finish()
-        return summary
+        return f"{summary}\n{'':11}tenants: {self.workload.tenants.summary()}"
 
     def plan_round(self, fault, rng):
-        """Returns the faults of a round, their duration, and the imports as (host, shape) pairs."""
+        """Returns the faults of a round, their duration, the imports as (host, shape) pairs, and whether the neighbour floods."""
         faults = [fault]
         others = [other for other in self.options.faults if {other.layer, fault.layer} == {"process", "network"}]
         if others and rng.random() < 0.3:
@@ -87,11 +92,17 @@ class Soak:
         if self.options.short:
             seconds = min(seconds, max(SHORT_FAULT_S, fault.seconds[0]))
         hosts = rng.sample(BRIDGES, rng.choice([0, 1, 1, 2])) if fault.imports else []
-        return faults, seconds, [(host, rng.choice(SHAPES)) for host in hosts]
+        imports = [(host, rng.choice(SHAPES)) for host in hosts]
+        floods = fault.floods or (fault.imports and not self.options.short and rng.random() < FLOOD_CHANCE)
+        return faults, seconds, imports, floods and not self.options.no_site
 
     def run_round(self, fault, rng):
+        faults, seconds, imports, floods = self.plan_round(fault, rng)
+        with self.workload.tenants.neighbour.flooding() if floods else contextlib.nullcontext():
+            self.run_faults(faults, seconds, imports, floods, rng)
+
+    def run_faults(self, faults, seconds, imports, floods, rng):
         leader, term = self.deployment.wait_leader()
-        faults, seconds, imports = self.plan_round(fault, rng)
         self.stage = f"round {self.round} ({' and '.join(each.name for each in faults)})"
         imports_first = rng.random() < 0.3
         self.deployment.mark_logs(f"{self.clock():.1f} s  {self.stage} begins")
@@ -104,11 +115,14 @@ class Soak:
             if not imports_first:
                 self.start_imports(imports, rng)
             loads = "".join(f"; {shape.__name__} import on host {host}" for host, shape in imports)
-            self.say(f"round {self.round}: {' and '.join(words)} for {seconds:.1f} s{loads}")
+            self.say(f"round {self.round}: {' and '.join(words)} for {seconds:.1f} s{loads}{'; the neighbour floods' if floods else ''}")
+            if not faults[0].site:  # The rounds of the site decide themselves when the quiet keys change.
+                self.workload.tenants.changes.request()
             self.workload.sleep(seconds)
         ended = self.clock()
         self.deployment.mark_logs(f"{ended:.1f} s  the fault has ended")
         self.workload.check_service()
+        self.workload.tenants.check_service()
         served = self.clock()
         self.workload.join_imports()
         self.workload.check_safety()
@@ -165,6 +179,7 @@ def parse_options():
     parser.add_argument("--seed", type=int, default=random.randrange(1, 10**6), help="chooses faults and load; default: a new one")
     parser.add_argument("--faults", help="only these, separated by commas: " + ", ".join(FAULTS))
     parser.add_argument("--contenders", nargs="+", choices=CONTENDERS, default=CONTENDERS, help="who uses the contested locks; default: all")
+    parser.add_argument("--no-site", action="store_true", help="leave out the neighbour, the quiet tenants and sync, as releases before 0.10 need")
     parser.add_argument("--first-round", type=int, default=1, metavar="N", help="skip the rounds before this one")
     parser.add_argument("--short", action="store_true", help="the run for CI: some brief faults, once each; skipped without root")
     parser.add_argument("--keep", action="store_true", help="keep logs and data after a success, too")
@@ -179,6 +194,9 @@ def parse_options():
         if name not in FAULTS:
             parser.error(f"there is no fault {name}; the faults are {', '.join(FAULTS)}")
     options.faults = [FAULTS[name] for name in names] or [fault for fault in FAULTS.values() if fault.short or not options.short]
+    options.faults = [fault for fault in options.faults if not (fault.site and options.no_site)]
+    if not options.faults:
+        parser.error("--no-site leaves none of these faults")
     for folder, files in ((options.bin, "raftd raft-bridge raft-http raftctl"), (options.tools, "raft-delay raft-linearizability libslow-disk.so")):
         for name in files.split():
             if not os.path.exists(os.path.join(folder, name)):
@@ -198,6 +216,8 @@ def main():
         return 0 if options.short else 2
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
+    _, descriptors_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors_max, descriptors_max))  # The quiet tenants need more than the usual 1,024.
     directory = tempfile.mkdtemp(prefix="raft-soak-", dir=options.dir)
     print(f"soak with seed {options.seed} in {directory}", flush=True)
     soak, status = Soak(options, directory, network), 0

@@ -19,6 +19,7 @@ from jobs import Jobs
 from locks import KEYS, Editor, Locks
 from protocols import PROTOCOLS, Failed, LineClient
 from registers import FILLER, RegisterClient
+from tenants import Tenants
 
 # How long the cluster may take to serve again. It is far above the usual time, so that only a stuck cluster exceeds it.
 RECOVERY_TIMEOUT_S = 60
@@ -28,12 +29,14 @@ CONTENDERS = Hold.kind, Lease.kind, Session.kind, Editor.kind
 
 
 class Workload:
-    def __init__(self, deployment, seed, clock, contenders):
-        self.deployment, self.seed, self.contenders = deployment, seed, contenders
+    def __init__(self, deployment, seed, clock, say, contenders, has_site):
+        self.deployment, self.seed, self.say, self.contenders, self.has_site = deployment, seed, say, contenders, has_site
         self.stopping = threading.Event()
         self.history = History()
         self.ledger = ledger.Ledger(clock)
-        self.watchers = [ledger.Watcher(f"the watcher on host {host}", self.client(host, host)) for host in BRIDGES]
+        self.tenants = Tenants(self)
+        self.watchers = [ledger.Watcher(f"the watcher on host {host}", self.client(host, host), self.tenants.bridges[host], self.tenants.compactions)
+                         for host in BRIDGES]
         self.locks = Locks(clock, self.stopping)
         self.editor = Editor(deployment, self.stopping)
         self.followers = [Follower(f"the blocking query on host {host}", self.http_client(host)) for host in GATEWAYS]
@@ -56,6 +59,7 @@ class Workload:
     # Clients
 
     def start(self):
+        self.tenants.start()
         for host, watcher in zip(BRIDGES, self.watchers):
             for protocol in range(len(PROTOCOLS)):
                 name = f"registers-{host}-{protocol}"
@@ -74,7 +78,7 @@ class Workload:
         self.discovery.register()
         self.check_switchover()
         for host in self.deployment.agents:
-            self.repeat(f"dns-{host}", 0.25, self.discovery.check_answers, host)
+            self.repeat(f"dns-{host}", 0.5, self.discovery.check_answers, host)
             self.repeat(f"dns-{host}-writes", 0.25, self.discovery.write, host, self.client(host))
 
     def start_contenders(self):
@@ -166,8 +170,8 @@ class Workload:
 
     # Checks
 
-    def check_running(self):
-        assert not self.failures, self.failures[0]
+    def check_running(self, remark=""):
+        assert not self.failures, self.failures[0] + remark
         self.deployment.check_running()
 
     def sleep(self, seconds):
@@ -178,13 +182,14 @@ class Workload:
 
     def retry(self, what, attempt, timeout=RECOVERY_TIMEOUT_S):
         """Repeats attempt() until it does not raise Failed, and returns its result."""
-        deadline = time.monotonic() + timeout
+        deadline, remark = time.monotonic() + timeout, ""
         while True:
-            self.check_running()
+            self.check_running(remark)
             try:
                 return attempt()
             except Failed as error:
                 assert time.monotonic() < deadline, f"{what} within {timeout} s; last error: {error}"
+                remark = f"; meanwhile {what}: {error}"
                 time.sleep(0.1)
 
     def check_service(self, slow=False):
@@ -262,6 +267,7 @@ class Workload:
     def check_everything(self):
         """Runs all checks after the clients have stopped. Returns a summary."""
         self.check_safety()
+        self.retry("a watch that ended with compacted could not be checked", self.tenants.compactions.check)
         with LineClient(self.deployment.socket(CLIENT_HOST)) as client:
             self.retry("the ledger could not be read", lambda: self.ledger.check_store(client))
             for importer in self.importers.values():
