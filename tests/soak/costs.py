@@ -12,8 +12,10 @@ READS_PER_WRITE_MAX = 4
 READ_ALLOWANCE = 32 * MB
 # Clients that resume may make each quiet host's bridge read the whole history, which is about two and a half times snapshot_log_size.
 RESUME_ALLOWANCE = len(QUIET_HOSTS) * 340 * MB
-# A quiet host receives heartbeats, and the replies to the test's probes. The allowance is for the changes and for resumed clients.
+# A quiet host receives heartbeats and the replies to the test's probes. While it catches up, it also gets an empty page for each part of
+# the log. The allowance is for the changes and for resumed clients.
 RECEIVED_PER_SECOND_MAX = 30_000
+RECEIVED_PER_WRITE_MAX = 0.02
 RECEIVED_ALLOWANCE = 1 * MB
 
 Sample = collections.namedtuple("Sample", "time leadership read written received n_small_writes")
@@ -42,7 +44,8 @@ class Costs:
         figures = (f"in {seconds:.0f} s with {(after.n_small_writes - before.n_small_writes) / seconds:.0f} small writes a second, the leader wrote "
                    f"{written / MB:.0f} MB and read {read / MB:.0f} MB, and quiet host {host} received {received / MB:.2f} MB")
         assert read <= READS_PER_WRITE_MAX * written + (RESUME_ALLOWANCE if resumes else READ_ALLOWANCE), f"the leader reads its log too often: {figures}"
-        assert received <= RECEIVED_PER_SECOND_MAX * seconds + RECEIVED_ALLOWANCE, f"a quiet host receives what nobody there asked for: {figures}"
+        received_max = RECEIVED_PER_SECOND_MAX * seconds + RECEIVED_PER_WRITE_MAX * written + RECEIVED_ALLOWANCE
+        assert received <= received_max, f"a quiet host receives what nobody there asked for: {figures}"
         return figures
 
     def summary(self):
