@@ -5,7 +5,7 @@ import time
 
 from changes import CHANNEL, QUERIED_SLOTS, WATCHED_SLOTS, Changes
 from compactions import Compactions
-from complaints import Complaints
+from complaints import ConsistentQuery, LogReader
 from costs import Costs
 from deployment import BRIDGES, CLIENT_HOST, GATEWAYS, MEMBERS, QUIET_HOSTS, QUOTA_BYTES, QUOTA_TENANT, SUBSCRIBER_HOST, TENANTS, WATCHER_HOST
 from neighbour import BATCH_PAUSE_S, Neighbour
@@ -47,7 +47,7 @@ class Tenants:
         self.compactions = Compactions(self.deployment)
         self.costs = Costs(self.deployment, self.neighbour)
         self.rolling = Rolling(self.deployment, self.bridges)
-        self.clients, self.complaints = [], []
+        self.clients, self.logs, self.agent_queries = [], [], []
         self.snapshots = {}  # This maps (member, process id) to a count, because a member's counter starts again when it restarts.
 
     def make_clients(self, host, tenant):
@@ -68,7 +68,7 @@ class Tenants:
         if self.workload.has_site:
             self.start_site()
         self.workload.repeat("compactions", 0.2, self.compactions.check)
-        streams = [*self.witnesses, *self.clients]
+        streams = [*self.witnesses, *self.clients, *self.agent_queries]
         self.workload.threads.append(self.workload.spawn("observer", lambda: observe(streams, self.workload.stopping, self.check_logs)))
 
     def start_site(self):
@@ -78,8 +78,9 @@ class Tenants:
         workload.retry("the tenants' keys could not be written", self.changes.write_next)
         self.write_settings(0)
         self.rolling.start(SYNC_HOSTS)
-        self.complaints += [Complaints(service.process, self.bridges[service.host]) for service in self.rolling.services]
-        self.complaints += [Complaints(agent.process, self.bridges[host]) for host, agent in self.deployment.agents.items()]
+        self.logs += [LogReader(service.process, self.bridges[service.host]) for service in self.rolling.services]
+        self.logs += [LogReader(agent.process, self.bridges[host]) for host, agent in self.deployment.agents.items()]
+        self.agent_queries = [ConsistentQuery(agent, self.bridges[host]) for host, agent in self.deployment.agents.items()]
         workload.repeat("changes", 0.05, self.changes.write_next)
         self.neighbour.small.is_on = True
         for writer in self.neighbour.writers:
@@ -124,8 +125,8 @@ class Tenants:
     # Checks
 
     def check_logs(self):
-        for complaints in self.complaints:
-            complaints.check()
+        for log in self.logs:
+            log.check()
 
     def check_delivery(self):
         """Makes a change once all clients wait for it. The clients have their own deadline, so this one ends only a stuck cluster."""
