@@ -59,12 +59,14 @@ class QuietClient:
 
 
 class Watch(QuietClient, LineStream):
-    """Watches a prefix or a key, and must get every change in order. `on_compacted` decides whether `ERR compacted` is allowed."""
+    """Watches a prefix or a key, and must get every change in order.
 
-    def __init__(self, prefix, on_compacted, *arguments):
+    It begins after a revision before the first change, or with a listing if `after` is None. `on_compacted` judges `ERR compacted`."""
+
+    def __init__(self, prefix, after, on_compacted, *arguments):
         super().__init__(f"the watch of {prefix}", *arguments)
         self.prefix, self.on_compacted = prefix, on_compacted
-        self.position = None  # This is the revision of the last AT, or None while a listing is needed.
+        self.position = after  # This is the revision of the last AT, or None while a listing is needed.
         self.received_at_position = 0
         self.heard = 0
 

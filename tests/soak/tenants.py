@@ -50,11 +50,12 @@ class Tenants:
         self.clients, self.logs, self.agent_queries = [], [], []
         self.snapshots = {}  # This maps (member, process id) to a count, because a member's counter starts again when it restarts.
 
-    def make_clients(self, host, tenant):
+    def make_clients(self, host, tenant, revision):
         n_watches, n_queries, n_waiters = CLIENTS[host]
         bridge = self.deployment.tenant_socket(host, tenant), self.bridges[host], self.changes
         for slot in range(n_watches):
-            yield Watch(f"watched/{slot}/{'key' if slot % 2 else ''}", self.compactions.record, *bridge)
+            # A bridge lists the keys for one watch after another, so hundreds of listings would depend on the speed of the machine.
+            yield Watch(f"watched/{slot}/{'key' if slot % 2 else ''}", revision if slot % 25 else None, self.compactions.record, *bridge)
         for slot in range(n_queries if host in self.gateways else 0):
             yield BlockingQuery(tenant, slot, slot % 4 != 0 and slot % 8 != 3, self.deployment.http_socket(host), self.gateways[host], self.changes)
         for number in range(n_waiters):
@@ -73,7 +74,9 @@ class Tenants:
 
     def start_site(self):
         workload = self.workload
-        self.clients = [client for host in CLIENTS for tenant in TENANTS for client in self.make_clients(host, tenant)]
+        with workload.client(CLIENT_HOST) as writer:
+            revision = workload.retry("the first key could not be written", lambda: writer.put(b"probe", b"1"))
+        self.clients = [client for host in CLIENTS for tenant in TENANTS for client in self.make_clients(host, tenant, revision)]
         self.changes.request()
         workload.retry("the tenants' keys could not be written", self.changes.write_next)
         self.write_settings(0)
