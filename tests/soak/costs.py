@@ -10,7 +10,7 @@ MB = 1_000_000
 # Each follower that lags and each bridge that is behind may read an entry once more, which happens on a starved machine.
 READS_PER_WRITE_MAX = 4
 READ_ALLOWANCE = 32 * MB
-# Clients that resume may make each quiet host's bridge read the whole history, which is about two and a half times snapshot_log_size.
+# Watches that resume may make each quiet host's bridge read the whole history, which is about two and a half times snapshot_log_size.
 RESUME_ALLOWANCE = len(QUIET_HOSTS) * 340 * MB
 # A quiet host receives heartbeats and the replies to the test's probes. While it catches up, it also gets an empty page for each part of
 # the log. The allowance is for the changes and for resumed clients.

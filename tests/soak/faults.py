@@ -242,8 +242,8 @@ def restart_quiet_bridges(scene):
 
 @fault((0.5, 3), imports=False, short=True, floods=True, site=True)
 def restart_quiet_gateways(scene):
-    """Hundreds of blocking queries resume together, with indexes that the neighbour has left far behind."""
-    with scene.workload.tenants.measuring(scene.leader, resumes=True):
+    """Hundreds of blocking queries resume together, with indexes that the neighbour has left far behind. They must not search the log."""
+    with scene.workload.tenants.measuring(scene.leader):
         scene.workload.sleep(5)
         with stopped(*(scene.deployment.gateways[host] for host in QUIET_HOSTS)):
             yield "all"
