@@ -140,7 +140,11 @@ class Tenants:
 
         self.workload.retry("the quiet clients did not resume", lambda: expect("do not wait", lambda client: client.is_waiting()))
         number = self.changes.request()
-        self.workload.retry(f"change {number} did not arrive", lambda: expect("lack it", lambda client: self.changes.acknowledged >= number <= client.reached()))
+
+        def has_change(client):
+            return min(self.changes.acknowledged, client.reached()) >= number
+
+        self.workload.retry(f"change {number} did not arrive", lambda: expect("lack it", has_change))
 
     def check_service(self):
         """Runs the checks that follow every fault, and starts the next rolling change if the last one is complete."""
@@ -181,8 +185,8 @@ class Tenants:
         judged = self.bridges[WATCHER_HOST].served
         return (f"{len(self.clients)} quiet clients got {self.changes.acknowledged} changes beside {self.neighbour.small.n_acknowledged} small and "
                 f"{self.neighbour.large.n_acknowledged} large writes; in {judged:.0f} s with a quorum, the longest silence was {silence:.1f} s and "
-                f"the longest delay {delay:.1f} s; {self.compactions.n_allowed} watches were rightly compacted; {self.rolling.count_complete()} rolling changes, "
-                f"{sum(self.snapshots.values())} snapshots, {self.costs.summary()}")
+                f"the longest delay {delay:.1f} s; {self.compactions.n_allowed} watches were rightly compacted; "
+                f"{self.rolling.count_complete()} rolling changes, {sum(self.snapshots.values())} snapshots, {self.costs.summary()}")
 
 
 def expect_quota(client):
