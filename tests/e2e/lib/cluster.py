@@ -4,6 +4,7 @@ Every cluster has its own ports, sockets and data, waits for conditions with dea
 ids. A member that dies without having been killed, or that does not stop cleanly at the end, fails the test.
 """
 
+import collections
 import contextlib
 import ctypes
 import json
@@ -30,6 +31,7 @@ REST_MIN_S, REST_MAX_S = 0.01, 0.1
 # Below the range from which the kernel takes the ports of outgoing connections, or a member that is down for a moment
 # could find its port taken by a neighbour, even by a connection that reached itself.
 PORT_MIN, PORT_MAX = 12000, 30000
+RECENT_PORTS = collections.deque(maxlen=64)  # The programs that got these ports may not have bound them yet.
 
 
 class Skip(unittest.SkipTest):
@@ -63,12 +65,15 @@ def free_ports(count):
     ports = set()
     while len(ports) < count:
         port = random.randint(PORT_MIN, PORT_MAX)
+        if port in RECENT_PORTS:
+            continue
         with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
             try:
                 probe.bind(("127.0.0.1", port))
                 ports.add(port)
             except OSError:
                 continue
+    RECENT_PORTS.extend(ports)
     return sorted(ports)
 
 
