@@ -10,7 +10,7 @@
 void watches_expect_subscription(struct watches *watches, struct kv_watch_prefix prefix)
 {
 	(void)cover_add(&watches->subscribed, prefix);
-	/* The reply to the next confirmation replaces the waiting request, at a position that needs no catching up. */
+	/* A confirmation goes first, so that the waiting request with the new prefix starts at the end of the log. */
 	if (watches->message_watch != NULL && cover_add(&watches->stream.cover, prefix))
 		watches->stream.confirmed_ms = 0;
 }
