@@ -278,6 +278,7 @@ void resp_subscribe(struct resp_call *call)
 		uint32_t size = (uint32_t)call->words[k].size;
 		resp_add_context(call, &size, sizeof size);
 		resp_add_context(call, call->words[k].data, size);
+		resp_add_cost(call, 400);
 		resp_announce_topic(call->resp, call->client->codec_state->space, &call->words[k], call->form == FORM_PSUBSCRIBE, false);
 	}
 	(void)resp_step(call, KV_STEP_SIZE, &resp_message_key);
