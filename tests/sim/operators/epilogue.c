@@ -164,6 +164,7 @@ static void expect_rejections(struct world *world)
 static void return_unfenced(struct process *survivor, struct world_bridge *bridge)
 {
 	struct world *world = survivor->world;
+	bool has_origin = process_status(survivor).level >= RAFT_LEVEL_ORIGIN;
 	process_stop(survivor);
 	for (struct process *process = world->processes; process < world->processes + world->n_processes; process++)
 		if (process->is_former)
@@ -173,7 +174,12 @@ static void return_unfenced(struct process *survivor, struct world_bridge *bridg
 	for (uint64_t end_us = world->now_us + UINT64_C(1500) * CLUSTER_ID_MOVE_MS; world->now_us < end_us;)
 		(void)world_bridge_read(bridge);
 	process_start(survivor);
+	/* The recovered member usually fences the old leader within milliseconds. It must also serve while it only hears that leader. */
+	survivor->is_mute = has_origin && flip_coin(world);
+	if (survivor->is_mute)
+		world_run(world, SECOND);
 	(void)world_await_leader(world, 0, "after a recovered member has restarted");
+	survivor->is_mute = false;
 }
 
 /* The fence outlasts a restart of the old members, while the recovered member is down. */
