@@ -93,7 +93,7 @@ static void choose_prefixes(const struct watches *watches, struct watch_shared_r
 	}
 }
 
-/* Returns false if no request was sent. */
+/* Asks a member for the shared page that begins at `from`. Returns false if no request could be sent. */
 static bool ask(struct watches *watches, struct watch_shared_read *shared, struct kv_watch_position from)
 {
 	if (!is_same(shared->from, from))
@@ -233,7 +233,8 @@ void watch_catch_up_handle_reply(struct watches *watches, struct watch_shared_re
 		shared->rejected = 0;
 		handle_page(watches, shared, page);
 	} else if (shared->rejected != 0) {
-		record_rejection(shared, 0); /* This member lags, and the others no longer have the changes. */
+		/* This member has not applied the next entry yet, and the members asked before it no longer have that entry. */
+		record_rejection(shared, 0);
 	} else {
 		/* The watches are up to date, or else this member lags behind the leader. */
 		handle_page(watches, shared, page);
