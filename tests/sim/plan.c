@@ -161,11 +161,16 @@ static void meet_needs(struct sim_plan *plan)
 	}
 }
 
-/* Hardly any seed draws none of these by chance, so the parameter `right_clocks` leaves them out, unless a scene names them. */
-static bool makes_clocks_wrong(enum sim_fault_kind kind)
+/* The values of the parameter `right_clocks`. Hardly any seed would otherwise keep its clocks right enough for the tight bounds. */
+enum { CLOCKS_ANY, CLOCKS_ALL_RIGHT, CLOCKS_ONE_WRONG };
+
+/* True if `right_clocks` leaves out this kind of fault, unless a scene names it. */
+static bool spares_clocks_from(const struct sim_plan *plan, enum sim_fault_kind kind)
 {
-	return kind == SIM_FAULT_drift || kind == SIM_FAULT_wall_jump || kind == SIM_FAULT_leap || kind == SIM_FAULT_wall_decades ||
-	       kind == SIM_FAULT_wall_of_all || kind == SIM_FAULT_dead_battery || kind == SIM_FAULT_suspend || kind == SIM_FAULT_step_time;
+	bool sets_one_clock = kind == SIM_FAULT_wall_jump || kind == SIM_FAULT_wall_decades || kind == SIM_FAULT_dead_battery;
+	bool does_more = kind == SIM_FAULT_drift || kind == SIM_FAULT_leap || kind == SIM_FAULT_wall_of_all || kind == SIM_FAULT_suspend ||
+			 kind == SIM_FAULT_step_time;
+	return (does_more && plan->right_clocks != CLOCKS_ANY) || (sets_one_clock && plan->right_clocks == CLOCKS_ALL_RIGHT);
 }
 
 static void draw_parameters(struct sim_plan *plan)
@@ -179,8 +184,10 @@ static void draw_parameters(struct sim_plan *plan)
 		bool drawn = sim_random_chance(&random, row->chance);
 		*sim_plan_parameter(plan, k) = drawn ? draw_between(&random, row->low, row->high) : row->quiet;
 	}
-	if (plan->right_clocks != 0)
+	if (plan->right_clocks != CLOCKS_ANY)
 		plan->founder_ahead_ms = 0;
+	if (plan->right_clocks == CLOCKS_ONE_WRONG)
+		plan->wrong_clocks = 1;
 }
 
 void sim_plan_copy(struct sim_plan *ret_copy, const struct sim_plan *plan)
@@ -426,7 +433,7 @@ const char *sim_plan_draw_scene(struct sim_plan *ret_plan, uint64_t seed, uint64
 						1000000};
 		if (reader.every_us[kind] != 0)
 			draw_faults(plan, (enum sim_fault_kind)kind, &named, &reader.capacity);
-		else if (reader.has_others && (plan->right_clocks == 0 || !makes_clocks_wrong((enum sim_fault_kind)kind)))
+		else if (reader.has_others && !spares_clocks_from(plan, (enum sim_fault_kind)kind))
 			draw_faults(plan, (enum sim_fault_kind)kind, &fault_rows[kind], &reader.capacity);
 	}
 	if (plan->n_faults > 0)

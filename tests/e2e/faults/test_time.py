@@ -133,6 +133,46 @@ def test_a_hang_and_a_later_restart_shorten_no_lock(cluster, client):
     assert time.monotonic() - sent >= ttl_s
 
 
+def set_and_wait(cluster, offset):
+    """Sets all clocks, and waits until the cluster time has followed them by itself."""
+    def has_followed():
+        before = time.time()
+        time_s = cluster.member_status()[1].get("time_ms", 0) / 1000 - offset
+        return before - 1 < time_s < time.time() + 1
+
+    cluster.set_clocks(offset, offset, offset)
+    wait_for(has_followed, 30, f"the cluster time to be {offset} s ahead", 0.05)
+    cluster.put("stepped", "1h")  # this write commits after the step
+
+
+def test_a_brief_wrong_time_leaves_no_trace(env):
+    """All clocks are a minute ahead for a moment. The time follows them there and back, and absolute expiry times work again."""
+    with Hosts(env) as cluster:
+        cluster.wait_voters([1, 2, 3])
+        cluster.put("before", f"@{int((time.time() + HOUR_S) * 1000)}")
+        set_and_wait(cluster, 60)
+        set_and_wait(cluster, 0)
+        assert HOUR_S - 50 < cluster.left_s("before") <= HOUR_S
+        cluster.put("after", f"@{int((time.time() + 50) * 1000)}")
+        assert cluster.left_s("after") is not None
+
+
+def test_steps_of_the_time_neither_age_nor_stop_a_lease(env):
+    """The clocks are set forward three times. An entry before each step counts the time that has really passed."""
+    with Hosts(env) as cluster, cluster.connect() as client:
+        cluster.wait_voters([1, 2, 3])
+        cluster.put("cache", "1h")
+        sent = time.monotonic()
+        words_ok(client.ask("lease", "grant", "lease", "1h"))
+        for offset in (10, 20, 30):
+            set_and_wait(cluster, offset)
+        left_s = int(client.ask("lease", "ttl", "lease")[2]) / 1000
+        assert HOUR_S - left_s <= time.monotonic() - sent + 0.1
+        lines = cluster.raftctl("log", "--id", cluster.wait_leader()).stdout.splitlines()
+        before_steps = [before for before, line in zip(lines, lines[1:]) if b"move-deadlines" in line]
+        assert len(before_steps) >= 3 and all(b"expire" in line for line in before_steps), lines
+
+
 def test_time_has_passed(env):
     """After all hosts were suspended for 8 hours, no key expires until the operator confirms the jump. Then only overdue keys expire."""
     with Hosts(env) as cluster:

@@ -37,7 +37,7 @@ uint32_t sim_entry_find(const struct sim_checks *checks, uint64_t index, uint64_
 }
 
 static uint32_t entry_add(struct sim_checks *checks, uint32_t before, const struct raft_entry *entry, uint64_t hash,
-			  uint32_t config, int64_t stepped_ahead_ms)
+			  uint32_t config, int64_t stepped_ahead_ms, struct sim_aging aging)
 {
 	uint64_t index = sim_entry(checks, before)->index + 1;
 	uint64_t at = checks->n_entries - checks->forgotten;
@@ -52,6 +52,7 @@ static uint32_t entry_add(struct sim_checks *checks, uint32_t before, const stru
 		.term = entry->term,
 		.time_ms = entry->time_ms,
 		.stepped_ahead_ms = stepped_ahead_ms,
+		.aging = aging,
 		.hash = hash,
 		.bytes = previous->bytes + entry->size + ENTRY_OVERHEAD,
 		.commands = previous->commands + (raft_entry_untagged(*entry).type == RAFT_ENTRY_COMMAND),
@@ -90,8 +91,9 @@ uint32_t sim_entry_note(struct sim *sim, uint32_t before, const struct raft_entr
 		uint32_t config = previous->config;
 		if (entry->type == RAFT_ENTRY_CONFIG)
 			config = sim_config_note(sim, config, index, entry, where);
-		int64_t stepped_ahead_ms = sim_check_time(sim, where, previous, entry, config);
-		return entry_add(checks, before, entry, hash, config, stepped_ahead_ms);
+		const struct sim_timed_entry timed = sim_timed_entry(checks, previous, entry, config);
+		int64_t stepped_ahead_ms = sim_check_time(sim, where, &timed);
+		return entry_add(checks, before, entry, hash, config, stepped_ahead_ms, sim_check_ttls_entry(sim, where, &timed));
 	}
 	const struct sim_entry *known = sim_entry(checks, number);
 	if (known->hash != hash || known->time_ms != entry->time_ms)

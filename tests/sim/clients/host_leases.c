@@ -20,7 +20,7 @@
 
 static bool relies_on_lease(const struct host *host)
 {
-	return host->sim->now_us < host->lessee.until_us && host_clocks_are_right(host->sim);
+	return host->sim->now_us < host->lessee.until_us && sim_ttls_are_guaranteed(host->sim);
 }
 
 void host_lessee_check(const struct host *host)

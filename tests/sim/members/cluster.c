@@ -289,6 +289,19 @@ static uint64_t expiry_due(const struct sim_member *member)
 	return expiry_due_ms(&member->expiry, &status, member->store);
 }
 
+static int propose_removal(struct sim *sim, unsigned number, uint64_t time_ms)
+{
+	struct sim_member *member = &sim->members[number];
+	uint8_t bytes[EXPIRY_COMMAND_SIZE];
+	const struct replicator_command command = {bytes, sizeof bytes};
+	expiry_encode((struct kv_time_step){.step_ms = 0}, member->replica->level, false, bytes);
+	int r = sim_member_propose(sim, number, &command, 1, sim_ticket_expiry());
+	expiry_proposed(&member->expiry, r, time_ms);
+	if (r == 0)
+		sim_check_write_taken(sim, number);
+	return r;
+}
+
 /* As in raftd. True: the member has had another turn. */
 static bool step_time(struct sim *sim, unsigned number)
 {
@@ -300,17 +313,20 @@ static bool step_time(struct sim *sim, unsigned number)
 		return false;
 	replicator_get_status(member->replica, &status, sizeof status);
 	int64_t step_ms = expiry_step_ms(&member->expiry, &status, member->store);
-	if (step_ms != 0)
+	if (step_ms == 0)
+		return false;
+	int r = propose_removal(sim, number, replicator_time_ms(member->replica));
+	if (r != 0 || member->dying)
+		sim_member_go_on(sim, number, r);
+	else
 		(void)sim_member_step_time(sim, number, step_ms, true); /* a refusal is tried again */
-	return step_ms != 0;
+	return true;
 }
 
 /* As in raftd's loop: what is due is proposed after a turn, and calls for the next one. */
 static void propose_expiry(struct sim *sim, unsigned number)
 {
 	struct sim_member *member = &sim->members[number];
-	uint8_t bytes[EXPIRY_COMMAND_SIZE];
-	const struct replicator_command command = {bytes, sizeof bytes};
 	uint64_t due_ms = expiry_due(member);
 	if (due_ms == EXPIRY_NEVER)
 		return;
@@ -321,12 +337,7 @@ static void propose_expiry(struct sim *sim, unsigned number)
 		wake_at(sim, number, now_us + wait_ms * 1000);
 		return;
 	}
-	expiry_encode(0, bytes);
-	int r = sim_member_propose(sim, number, &command, 1, sim_ticket_expiry());
-	expiry_proposed(&member->expiry, r, time_ms);
-	if (r == 0)
-		sim_check_write_taken(sim, number);
-	sim_member_go_on(sim, number, r);
+	sim_member_go_on(sim, number, propose_removal(sim, number, time_ms));
 }
 
 /* A turn takes time by the work that it did. In some turns the store is packed, as in raftd. */

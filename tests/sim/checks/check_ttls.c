@@ -1,0 +1,265 @@
+/*
+ * Checks that the cluster time ends no TTL or lease early (docs/guarantees.md, "TTLs, locks and leases").
+ *
+ * While a quorum's clocks are right, the bounds are tight: no write is stamped with a time behind the true time, and no entry with a time
+ * ahead of it. Whatever happens between a write and the expiry of its key, the TTL has then really passed.
+ *
+ * However the wall clocks are set, keys age at most 0.1 % faster than the true time, until a leader has to take its time from those clocks.
+ * A step of the time never ages a lease.
+ */
+#include "tests/sim/checks/check.h"
+
+#include "common/base/minmax.h"
+#include "daemon/replicator/untagged.h"
+#include "kv/store/lease.h"
+
+#include <inttypes.h>
+
+/* A step of the time inherits three roundings to whole milliseconds: that of a clock reading, that of the reading's age, and that of the
+ * age of the quorum's time. MARGIN_MS covers them. */
+#define STAMP_ROUNDING_MS 3
+#define ROUNDING_MS 2 /* times are whole milliseconds, and each member rounds them down */
+#define MARGIN_MS 4
+#define SLEW_DIVISOR 1000
+#define READING_US 10000000u	 /* a leader counts a clock reading for this long */
+#define JOINING_WAIT_US 1000000u /* a leader waits this long for the clocks of joining members */
+#define HIDDEN_LAG_MAX_MS 400u	 /* a larger margin would exceed the shortest TTL of a lock */
+
+static uint64_t elapsed_ms(uint64_t from_ms, uint64_t to_ms)
+{
+	return to_ms > from_ms ? to_ms - from_ms : 0;
+}
+
+static unsigned count_wrong_clocks(const struct sim *sim)
+{
+	unsigned n = 0;
+	for (unsigned k = 0; k < sim_members(sim); k++)
+		n += sim->members[k].clock.was_wrong;
+	return n;
+}
+
+/* True if the cluster may have taken its time from a single clock, as it does after `bootstrap` and at feature levels 3 and 4. */
+static bool may_follow_one_clock(const struct sim_checks *checks)
+{
+	for (uint32_t k = 1; k <= checks->n_configs; k++)
+		if (sim_level_of(checks, k) >= RAFT_LEVEL_CLOCK && sim_level_of(checks, k) < RAFT_LEVEL_MAJORITY_TIME)
+			return true;
+	return checks->has_bootstrapped;
+}
+
+/* True if only a minority of the wall clocks has ever been wrong, in each configuration, and no monotonic clock. */
+static bool quorum_was_right(const struct sim *sim)
+{
+	unsigned n_wrong = count_wrong_clocks(sim);
+	if (sim->checks->pace_was_wrong)
+		return false;
+	return n_wrong == 0 || (2 * n_wrong < sim_fewest_clocks(sim) && !may_follow_one_clock(sim->checks));
+}
+
+bool sim_ttls_are_guaranteed(const struct sim *sim)
+{
+	return quorum_was_right(sim) && (count_wrong_clocks(sim) == 0 || sim->checks->excused_lag_ms <= HIDDEN_LAG_MAX_MS);
+}
+
+uint64_t sim_ttl_margin_us(const struct sim *sim)
+{
+	return (sim->checks->excused_lag_ms + MARGIN_MS) * 1000;
+}
+
+/* Entries --------------------------------------------------------------------------------------------- */
+
+/* Returns the longest round trip of the leader's clock readings, including the part of its event loop iteration that has passed. */
+static int64_t longest_round_trip_ms(const struct sim *sim, unsigned number)
+{
+	const struct replicator *replica = sim->members[number].replica;
+	uint64_t longest_us = 0;
+	for (unsigned id = 1; id <= sim_members(sim); id++) {
+		const struct replica_peer *peer = replica_find_peer(replica, id);
+		if (peer != NULL && peer->reading.asked_us != 0)
+			longest_us = max_u64(longest_us, sim_clock_us(sim, number) - peer->reading.asked_us);
+	}
+	return (int64_t)(longest_us / 1000) + MARGIN_MS;
+}
+
+static bool may_believe_own_clock(const struct sim *sim, unsigned number, const struct sim_timed_entry *timed, int64_t ahead_ms)
+{
+	const struct sim_member *member = &sim->members[number];
+	bool may_be_author = timed->leader == 0 || timed->leader == number + 1; /* the first entry of a cluster has no leader */
+	bool is_first_step = timed->is_step && member->time.settled_term != timed->entry->term;
+	if (!may_be_author || (!is_first_step && !timed->starts_clock) || ahead_ms > member->clock.most_ahead_ms)
+		return false;
+	return member->replica == NULL || ahead_ms <= longest_round_trip_ms(sim, number);
+}
+
+/* Checks that wrong clocks of a minority do not put the time ahead. Only a new leader may believe its own clock: within a round trip, and
+ * only in an entry that shortens no TTL. */
+static void check_ahead(struct sim *sim, const char *where, const struct sim_timed_entry *timed)
+{
+	struct sim_checks *checks = sim->checks;
+	int64_t ahead_ms = (int64_t)(timed->entry->time_ms - sim_clock_true_ms(sim));
+	bool is_shared = timed->level >= RAFT_LEVEL_CLOCK || timed->starts_clock;
+	bool is_excused = false;
+
+	if (ahead_ms <= checks->believed_ahead_ms + ROUNDING_MS || !quorum_was_right(sim) || (!is_shared && count_wrong_clocks(sim) > 0))
+		return;
+	for (unsigned k = 0; k < sim_members(sim); k++)
+		is_excused |= may_believe_own_clock(sim, k, timed, ahead_ms);
+	if (!is_excused)
+		sim_fail(sim, "%s: a quorum's clocks are right, but entry %" PRIu64 " is %" PRId64 " ms ahead of them", where,
+			 timed->previous->index + 1, ahead_ms);
+	checks->believed_ahead_ms = ahead_ms;
+}
+
+/* Records whether the member has started the time anew as leader. Its status counts such starts together with the steps. */
+static void record_starts(struct sim *sim, unsigned number)
+{
+	const struct sim_member *member = &sim->members[number];
+	sim->checks->time_was_started |= member->replica == NULL || member->replica->counted.time_steps != member->time.n_stepped;
+}
+
+static void check_lease_step(struct sim *sim, const char *where, const struct sim_timed_entry *timed, const struct kv_command *command)
+{
+	const struct sim_entry *previous = timed->previous;
+	uint64_t aged_ms = min_u64(elapsed_ms(previous->time_ms, timed->entry->time_ms), KV_LEASE_STEP_MAX_MS);
+	uint64_t passed_ms = (sim->now_us - previous->aging.seen_us) / 1000;
+
+	if (timed->is_step && !command->is_stalled && timed->level >= KV_COMMAND_LEVEL_MARK && aged_ms > passed_ms + MARGIN_MS)
+		sim_fail(sim, "%s: the step of entry %" PRIu64 " ages leases by %" PRIu64 " ms, and only %" PRIu64 " have passed", where,
+			 previous->index + 1, aged_ms, passed_ms);
+}
+
+static struct sim_aging check_aging(struct sim *sim, const char *where, const struct sim_timed_entry *timed, int64_t moved_ms)
+{
+	const struct sim_entry *previous = timed->previous;
+	struct sim_aging aging = {.seen_us = sim->now_us};
+	int64_t passed_us = (int64_t)(sim->now_us - previous->aging.seen_us);
+
+	if (timed->level < RAFT_LEVEL_CLOCK) {
+		int64_t ahead_ms = (int64_t)(timed->entry->time_ms - sim_clock_true_ms(sim));
+		aging.gained_us = ahead_ms < 0 ? ahead_ms * 1000 : 0;
+		return aging;
+	}
+	int64_t aged_ms = (int64_t)(timed->entry->time_ms - previous->time_ms) - moved_ms;
+	aging.gained_us = previous->aging.gained_us + (aged_ms * 1000) - passed_us - (passed_us / SLEW_DIVISOR);
+	if (aging.gained_us > (int64_t)MARGIN_MS * 1000 && !sim->checks->pace_was_wrong && !sim->checks->time_was_started)
+		sim_fail(sim, "%s: entry %" PRIu64 " shortens TTLs by %" PRId64 " ms, although the members have kept their time", where,
+			 previous->index + 1, aging.gained_us / 1000);
+	return aging;
+}
+
+struct sim_aging sim_check_ttls_entry(struct sim *sim, const char *where, const struct sim_timed_entry *timed)
+{
+	const struct raft_entry shown = raft_entry_untagged(*timed->entry);
+	struct kv_command command;
+	bool is_command = shown.type == RAFT_ENTRY_COMMAND && kv_command_decode(shown.data, shown.size, &command) == KV_DECODE_OK;
+	bool moves_deadlines = is_command && timed->is_step && command.operation == KV_MOVE_DEADLINES;
+
+	check_ahead(sim, where, timed);
+	if (is_command)
+		check_lease_step(sim, where, timed, &command);
+	if (timed->leader != 0) {
+		struct sim_time *time = &sim->members[timed->leader - 1].time;
+		bool begins_term = shown.type == RAFT_ENTRY_NOOP && timed->level >= RAFT_LEVEL_MAJORITY_TIME;
+		if (begins_term || (timed->starts_by_quorum && count_wrong_clocks(sim) == 0))
+			time->exact_term = shown.term;
+		if (timed->is_step)
+			time->settled_term = shown.term;
+		record_starts(sim, timed->leader - 1);
+	}
+	return check_aging(sim, where, timed, moves_deadlines ? (int64_t)command.expected : 0);
+}
+
+/* Writes ---------------------------------------------------------------------------------------------- */
+
+/* True if this leader has polled in vain for a second, while members are joining whose clocks count, too. */
+static bool lacks_joining_clocks(const struct replicator *replica)
+{
+	const struct replica_poll *poll = &replica->poll;
+	if (poll->term == 0 || poll->majority.at_us >= poll->began_us || replica->now_us < poll->began_us + JOINING_WAIT_US)
+		return false;
+	const struct raft_config *config = replica_config_or_file(replica);
+	for (unsigned k = 0; k < config->n_members; k++)
+		if (config->members[k].role == RAFT_MEMBER_JOINING)
+			return true;
+	return false;
+}
+
+void sim_check_ttls_leader(struct sim *sim, unsigned number)
+{
+	struct sim_member *member = &sim->members[number];
+	record_starts(sim, number);
+	if (member->replica != NULL && lacks_joining_clocks(member->replica))
+		member->time.exact_term = 0;
+}
+
+/* What a leader has learned of the voters' clocks in its term. Its own clock is included. */
+struct evidence {
+	bool has_heard_quorum;
+	bool has_right_quorum; /* the clocks that are right are a quorum of all that can count, and their readings are fresh */
+	uint64_t delay_ms;     /* the longest time that one of those readings took to arrive */
+};
+
+static struct evidence collect_evidence(const struct sim *sim, unsigned number)
+{
+	const struct replicator *replica = sim->members[number].replica;
+	const struct raft_config *config = replica_config_or_file(replica);
+	uint64_t now_us = sim_clock_us(sim, number);
+	unsigned n_clocks = 0, n_heard = 0, n_right = 0;
+	struct evidence evidence = {0};
+
+	for (const struct raft_config_member *listed = config->members; listed < config->members + config->n_members; listed++) {
+		const struct replica_peer *peer = replica_find_peer(replica, listed->id);
+		bool has_replied = peer != NULL && replica->poll.term != 0 && peer->reading.asked_us >= replica->poll.began_us;
+		n_clocks += listed->role == RAFT_MEMBER_VOTER || listed->role == RAFT_MEMBER_JOINING;
+		if (listed->role != RAFT_MEMBER_VOTER || (!has_replied && listed->id != number + 1))
+			continue;
+		n_heard++;
+		if (sim->members[listed->id - 1].clock.was_wrong || (has_replied && now_us - peer->reading.asked_us >= READING_US))
+			continue;
+		n_right++;
+		if (has_replied) {
+			uint64_t shown_ms = peer->reading.wall.ms + ((now_us - peer->reading.wall.at_us) / 1000);
+			evidence.delay_ms = max_u64(evidence.delay_ms, elapsed_ms(shown_ms, sim_clock_true_ms(sim)));
+		}
+	}
+	evidence.has_heard_quorum = n_heard > 1 || replica->status.n_voters < n_clocks || n_clocks == 1;
+	evidence.has_right_quorum = 2 * n_right > n_clocks;
+	return evidence;
+}
+
+/*
+ * Returns by how much the time of a write may lag, or UINT64_MAX. A leader can correct its time only by the clocks of a quorum. It has none
+ * if it was elected below RAFT_LEVEL_MAJORITY_TIME, or while members are joining and no quorum of all members runs. A clock that is behind
+ * hides a lag until a quorum of right clocks has replied, and then a lag that is smaller than the delay of those replies.
+ */
+static uint64_t allowed_lag_ms(const struct sim *sim, unsigned number, const struct replicator_status *status, uint64_t lag_ms)
+{
+	bool must_compare = sim->members[number].time.exact_term == status->term;
+	if (status->time_provisional)
+		return UINT64_MAX;
+	if (count_wrong_clocks(sim) == 0)
+		return must_compare ? 0 : UINT64_MAX;
+	struct evidence evidence = collect_evidence(sim, number);
+	bool calls_operator = lag_ms > KV_TIME_ALARM_MS;
+	if (evidence.has_right_quorum && status->level >= RAFT_LEVEL_MAJORITY_TIME && !calls_operator)
+		return evidence.delay_ms;
+	return must_compare && !evidence.has_heard_quorum ? 0 : UINT64_MAX;
+}
+
+void sim_check_ttls_write(struct sim *sim, unsigned number)
+{
+	struct sim_member *member = &sim->members[number];
+	struct replicator_status status;
+	if (!quorum_was_right(sim))
+		return;
+	replicator_get_status(member->replica, &status, sizeof status);
+	if (!status.time_provisional)
+		member->time.settled_term = status.term;
+	uint64_t lag_ms = elapsed_ms(status.time_ms, sim_clock_true_ms(sim));
+	if (lag_ms <= STAMP_ROUNDING_MS)
+		return;
+	if (lag_ms - STAMP_ROUNDING_MS > allowed_lag_ms(sim, number, &status, lag_ms))
+		sim_fail(sim, "a quorum's clocks are right, but member %u accepts a write at a time that is %" PRIu64 " ms behind them",
+			 number + 1, lag_ms);
+	sim->checks->excused_lag_ms = max_u64(sim->checks->excused_lag_ms, lag_ms);
+}
