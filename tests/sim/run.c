@@ -21,6 +21,7 @@
  * a while after they have asked for the last time. */
 #define TIME_US 11000000u /* the leader has asked for the clocks again, and older answers count no more */
 #define TIME_TRIES 5u
+#define TIME_DELAY_MS 1000 /* a clock reading is uncertain by its round trip */
 #define DEADLINES_US 1000000u
 #define DEADLINES_MORE 900u /* each request to extend a deadline adds some seconds */
 #define CALM_MORE 3u
@@ -212,16 +213,21 @@ static uint64_t next_deadline(const struct sim *sim)
 	return next < SIM_DEADLINE_NEVER / 2 ? next : UINT64_MAX;
 }
 
-/* So many members run that the leader hears a majority, however many its configuration file has. */
-static bool is_majority_of_any_file(const struct sim *sim)
+/* True if the voters that run are a quorum of the clocks that count, whichever joining members the leader's configuration file lists. The
+ * clocks of learners never count. */
+static bool is_majority_of_any_file(const struct sim *sim, unsigned leader)
 {
-	unsigned n = 0;
-	for (unsigned k = 0; k < sim_members(sim); k++)
-		n += sim->members[k].up && sim_member_belongs(sim, k);
-	return n > sim_members(sim) / 2;
+	const struct raft_config *config = replica_config_or_file(sim->members[leader].replica);
+	unsigned n_running = 0, n_missing = 0;
+	for (const struct raft_config_member *member = config->members; member < config->members + config->n_members; member++) {
+		bool runs = sim->members[member->id - 1].up && sim_member_belongs(sim, (unsigned)member->id - 1);
+		n_running += runs && member->role == RAFT_MEMBER_VOTER;
+		n_missing += !runs && (member->role == RAFT_MEMBER_VOTER || member->role == RAFT_MEMBER_JOINING);
+	}
+	return n_running > n_missing;
 }
 
-/* As an operator would, if the cluster's time has stayed wrong. */
+/* The leader must correct its time by itself, unless the difference raises the alarm. This then corrects it as an operator would. */
 static void run_time(struct sim *sim, size_t *fault)
 {
 	struct replicator_status status;
@@ -231,14 +237,14 @@ static void run_time(struct sim *sim, size_t *fault)
 			return; /* other checks say so */
 		replicator_get_status(sim->members[leader].replica, &status, sizeof status);
 		if (status.level < RAFT_LEVEL_MAJORITY_TIME ||
-		    (!status.majority_heard && !is_majority_of_any_file(sim)))
+		    (!status.majority_heard && !is_majority_of_any_file(sim, leader)))
 			return;
 		if (status.majority_heard &&
-		    llabs((int64_t)(status.time_ms - sim_clock_true_ms(sim))) <= KV_TIME_ALARM_MS)
+		    llabs((int64_t)(status.time_ms - sim_clock_true_ms(sim))) <= KV_TIME_TOLERANCE_MS + TIME_DELAY_MS)
 			return;
 		if (tries > 0)
 			sim_check_time_calm(sim, &status);
-		if (tries > 0 && sim_member_listens(sim, leader))
+		if (tries > 0 && llabs(status.majority_ahead_ms) > KV_TIME_ALARM_MS && sim_member_listens(sim, leader))
 			(void)sim_member_step_time(sim, leader, status.majority_ahead_ms,
 						   true); /* or at the next try */
 		run_until(sim, sim->now_us + TIME_US, fault);
