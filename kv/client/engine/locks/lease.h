@@ -8,7 +8,7 @@
  *     at 8 s       holders are notified that they have lost their keys
  *     from 10 s    the members may remove the keys
  *
- * The last two seconds allow for clock drift, and for a jump of the cluster's time, which shortens a lease by at most one second.
+ * The last two seconds allow for clock drift, and for a leader of release 0.9 or earlier, whose step of the time takes up to a second.
  */
 #ifndef RAFT_KV_KV_CLIENT_ENGINE_LOCKS_LEASE_H
 #define RAFT_KV_KV_CLIENT_ENGINE_LOCKS_LEASE_H
