@@ -19,7 +19,7 @@ from third_party.conda_programs import conda_program
 pytestmark = [pytest.mark.long, pytest.mark.xdist_group("resolver")]
 WEB, ADDRESS = "web.service.consul", "10.0.0.1"
 SITE_SERVER, OUTSIDE = "10.0.0.53", "10.0.9.9"  # The site's name server gives the second address to all names in site.example and consul.
-UNIT = "raft-agent-resolver.service"
+UNIT, REPAIR_UNIT = "raft-agent-resolver.service", "raft-agent-resolver-repair.service"
 NETWORK_FILE, MANAGER_FILE = "/usr/lib/systemd/network/00-raft-dns.network", "/usr/lib/NetworkManager/conf.d/raft-dns.conf"
 RESOLVED_FILE, DNSMASQ_FILE = "/run/systemd/resolved.conf.d/site.conf", "/etc/dnsmasq.d/site.conf"
 DNSMASQ_TEXT = "no-resolv\nbind-interfaces\nlisten-address=127.0.0.1\n"
@@ -194,7 +194,13 @@ def networkd_states(host):
     return [line.split()[-1] for line in host.shell("networkctl list --no-legend raft-dns raft-dns-peer").splitlines()]
 
 
+def wait_for_repair(host):
+    """Waits until the repair that follows a start of networkd has ended, and also the job that it may have queued for the link."""
+    wait_for(lambda: host.shell(f"systemctl list-jobs --no-legend {REPAIR_UNIT} {UNIT}") == "", 60, "the repair to end", interval=0.1)
+
+
 def check_beside_networkd(host):
+    wait_for_repair(host)  # A repair that is still running would take the place of the next one.
     assert networkd_states(host) == ["unmanaged"] * 2 and resolves_both(host)
     host.shell("resolvectl revert raft-dns")  # With udev, which these hosts lack, the restart itself can do this to an old systemd-resolved.
     restart(host, "systemd-networkd")
@@ -211,6 +217,22 @@ def test_networkd_leaves_the_link_alone(host):
     host.run("mv", "/root/saved", NETWORK_FILE)
     host.raftctl("service", "resolver")
     check_beside_networkd(host)
+
+
+def test_a_late_repair_keeps_a_link_that_works(host):
+    """The repair finds the settings missing, but acts only after the command has replaced the link and reported success."""
+    folder = f"/run/systemd/system/{REPAIR_UNIT}.d"
+    write(host, f"{folder}/hold.conf", f"[Service]\nEnvironment=PATH={folder}:/usr/bin:/bin\n")
+    write(host, f"{folder}/systemctl", f'#!/bin/sh\necho held\nuntil [ -e {folder}/go ]; do sleep 0.1; done\nexec /bin/systemctl "$@"\n')
+    use_resolved(host)
+    host.shell(f"chmod +x {folder}/systemctl; systemctl daemon-reload; raftctl service resolver; resolvectl revert raft-dns")
+    start_networkd(host)
+    wait_for(lambda: "held" in host.shell(f"journalctl --output=cat --unit {REPAIR_UNIT}").split(), 60, "the repair to decide", interval=0.1)
+    host.raftctl("service", "resolver")
+    link = host.show(UNIT, "InvocationID")
+    write(host, f"{folder}/go", "")
+    wait_for_repair(host)
+    assert host.show(UNIT, "InvocationID") == link and resolves_both(host)
 
 
 def test_network_manager_leaves_the_link_alone(host):
