@@ -279,6 +279,20 @@ def test_an_upgrade_corrects_a_connected_host(host, tmp_path, has_networkd):
         assert host.show(UNIT, "InvocationID") == link
 
 
+def test_an_upgrade_corrects_a_link_that_is_being_replaced(host, tmp_path):
+    """The host counts as connected although the link does not exist at that moment, as after a restart of systemd-resolved."""
+    drop_in = f"/run/systemd/system/{UNIT}.d/hold.conf"
+    use_resolved(host)
+    connect_as_0_8(host, tmp_path)
+    start_networkd(host)
+    write(host, drop_in, "[Service]\nExecStartPre=\nExecStartPre=sleep infinity\n")
+    host.shell(f"systemctl daemon-reload; systemctl stop {UNIT}; systemctl start --no-block {UNIT}")
+    wait_for(lambda: host.show(UNIT, "SubState") == "start-pre", 30, "the start to begin", interval=0.1)
+    host.path(drop_in).unlink()  # Only this start is held, because the upgrade reloads the units.
+    assert "raftctl" not in install(host, package("raft-kv-agent")).stderr
+    assert resolves_both(host) and networkd_states(host) == ["unmanaged"] * 2
+
+
 @pytest.mark.before_release
 def test_an_old_resolved_reaches_the_agent(host, tmp_path):
     """The systemd-resolved of Debian 11 sends queries through the link, as that of Ubuntu 22.04 does. The agent still listens only on loopback."""
