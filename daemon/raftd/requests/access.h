@@ -38,6 +38,8 @@ void access_warn(const struct access *access);
 
 /* Records the sender of a frame. Returns false if the event is not a frame; events about closed connections are logged. */
 bool access_identify(struct access *access, const struct transport_event *event);
+/* Remembers the credential of the frame's sender, so that a later revocation also stops the replies to this frame. */
+void access_record_key(const struct access *access, struct client *client);
 /* Returns false, after replying to the client, if the frame's sender may not make this request. */
 bool access_allows(const struct access *access, struct client *client, const struct kv_frame_item *item);
 /* Applies changes of the key list to the clients' port, and logs rejected connections. */

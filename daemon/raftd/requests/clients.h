@@ -1,6 +1,7 @@
 /*
  * Tracks a member's clients (bridges and raftctl), and collects their replies. All replies to a client in one turn of the event loop are
- * sent as one frame. A client is remembered only while it has pending requests or unwritten replies.
+ * sent as one frame. A client is remembered only while it has pending requests or unwritten replies. No reply is sent to a client whose
+ * credential has been revoked, even if its request arrived earlier.
  *
  * What this must not know: what requests mean, the store.
  */
@@ -18,12 +19,16 @@
 
 #define CLIENTS_WAITING_MAX 1000000u /* limit of pending writes, and of pending reads; further requests are answered "busy" */
 
+struct replica_keys;
+
 struct client {
 	struct clients *all; /* NULL: the slot is free */
 	LIST_ENTRY(client) bucket_link;
 	uint64_t connection;
 	bool blocked;	    /* the client's send queue was full at the last attempt, so the frame is kept and gets no large replies */
 	bool gone;	    /* the connection had ended at the last attempt */
+	bool has_key;	    /* the client has proved `key` */
+	bool is_revoked;    /* the list of credentials with the generation `keys_generation` lacks `key` */
 	uint32_t waiting;   /* number of pending requests; reads.c and writes.c update it */
 	uint64_t returning; /* expected bytes of values in the replies to the client's pending writes */
 	uint64_t read_round;	 /* the last value of reads.pass in which the client used up a turn's share of work */
@@ -33,11 +38,14 @@ struct client {
 	struct kv_frame frame;
 	uint32_t last_size;		/* size of the frame at the last attempt to send */
 	STAILQ_HEAD(, reply) unwritten; /* frames that were passed to libzmq and are not freed yet */
+	struct key key;
+	uint64_t keys_generation;
 };
 
 struct clients {
 	const struct member *member;
 	struct transport *transport;
+	const struct replica_keys *keys; /* the credentials that this member accepts */
 	struct budget account;
 	uint64_t transport_max; /* the most that libzmq keeps for clients, besides the replies in the account */
 	uint64_t frames, frame_bytes, bad_frames; /* received */
@@ -57,6 +65,17 @@ uint64_t clients_memory_max(const struct clients *clients);
 
 /* Returns the client of this connection, and adds it if it is new. Returns NULL if all slots are in use. */
 struct client *clients_find(struct clients *clients, uint64_t connection);
+/* Records the credential of the client's latest frame, and the generation of the list in which that credential was found. */
+static inline void client_set_key(struct client *client, const struct key *key, uint64_t keys_generation)
+{
+	client->key = *key;
+	client->keys_generation = keys_generation;
+	client->has_key = true;
+	client->is_revoked = false;
+}
+
+/* Returns true, and closes the connection, if its key is no longer in the list of credentials. */
+bool clients_close_if_revoked(struct clients *clients, uint64_t connection, const struct key *key);
 unsigned clients_count(const struct clients *clients);
 /* Sends the collected replies, and forgets idle clients. When memory or slots are short, closes the connections of clients that do not
  * read. Returns a short timeout while any client has no room for replies. */
