@@ -120,6 +120,56 @@ static void queued_lists_do_not_make_a_chunk_look_lost(void **state)
 	cluster_free(cluster);
 }
 
+/* Removes the key of member `id` from the list, and runs until the leader has committed that. */
+static void revoke_member_key(struct replica_cluster *cluster, unsigned id)
+{
+	struct replicator *leader = cluster_node(cluster, LEADER)->replica;
+	const struct keyring *list = replica_get_keys(leader)->list;
+	struct keyring *next = keyring_new(keyring_stamp(list));
+	char why[KEY_WHY_SIZE];
+	assert_non_null(next);
+	for (size_t k = 0; k < keyring_size(list); k++)
+		if (keyring_at(list, k)->member != id)
+			assert_int_equal(keyring_add(next, keyring_at(list, k)), 0);
+	assert_int_equal(replica_change_keys(leader, next, why), 0);
+	(void)keyring_free(next);
+	cluster_run_ms(cluster, 10);
+	assert_int_equal(keyring_count(replica_get_keys(leader)->list, KEY_MEMBER, id), 0);
+}
+
+static uint64_t last_waiting_entry(struct replica_cluster *cluster, unsigned id)
+{
+	static struct raft_entry entries[WIRE_ENTRIES_MAX];
+	struct wire_message wire;
+	uint64_t last = 0;
+	for (const struct frame *frame = cluster_node(cluster, id)->inbox; frame != NULL; frame = frame->next)
+		if (wire_decode(frame->bytes, frame->len, entries, WIRE_ENTRIES_MAX, &wire) == WIRE_OK && wire.type == WIRE_APPEND &&
+		    wire.append.n_entries > 0)
+			last = wire.append.prev_index + wire.append.n_entries;
+	return last;
+}
+
+/* The leader sends its log to a removed member for another election timeout, so that the member learns of its removal. */
+static void a_removed_member_gets_no_entry_after_its_key_was_revoked(void **state)
+{
+	struct replica_cluster *cluster = start_with_keys();
+	(void)state;
+	cluster_node(cluster, AWAY)->deaf = true;
+	cluster_change(cluster, LEADER, REPLICATOR_REMOVE, AWAY);
+	cluster_run_ms(cluster, 10);
+	revoke_member_key(cluster, AWAY);
+	uint64_t revocation = cluster_status(cluster, LEADER).last_index;
+	assert_int_equal(cluster_propose(cluster, LEADER, 1, 10), 0);
+	cluster_run_ms(cluster, 1000);
+	assert_true(cluster_status(cluster, LEADER).commit > revocation);
+	assert_int_equal(last_waiting_entry(cluster, AWAY), revocation);
+
+	cluster_node(cluster, AWAY)->deaf = false;
+	cluster_run_ms(cluster, 100);
+	assert_int_equal(cluster_node(cluster, AWAY)->result, REPLICATOR_E_REMOVED);
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -127,6 +177,7 @@ int main(void)
 		cmocka_unit_test(the_leader_offers_no_list_to_a_follower_that_has_it),
 		cmocka_unit_test(a_reply_without_a_list_confirms_nothing),
 		cmocka_unit_test(queued_lists_do_not_make_a_chunk_look_lost),
+		cmocka_unit_test(a_removed_member_gets_no_entry_after_its_key_was_revoked),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
