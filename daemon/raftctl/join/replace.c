@@ -72,7 +72,7 @@ void replace_report(const struct replaced_host *host, const struct keyring *list
 		const struct key_line *line = keyring_at(list, k);
 		if (replace_revokes(host, list, line))
 			ctl_note("revoked the %s key %s of %s", key_role_name(line->role), key_format(&line->key, text), key_host(line));
-		else if (key_role_is_invitation(line->role) && !invitation_is_used(line) && (uint64_t)time(NULL) < line->expires_s)
+		else if (invitation_is_open(line, (uint64_t)time(NULL)))
 			ctl_note("invitation %s is still open. If its token may be on the old host, revoke it",
 				 invitation_id(&line->key).text);
 		else if (is_on_host(host, list, line))

@@ -4,6 +4,7 @@
  */
 #include "daemon/raftctl/setup/key_list.h"
 
+#include "common/keys/invitation.h"
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/setup/keyfiles.h"
 #include "daemon/raftctl/setup/hosts.h"
@@ -12,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 /* Parsing arguments ----------------------------------------------------------------------------------- */
 
@@ -322,12 +324,53 @@ static void print_still_valid(const struct keyring *rest, const char *host)
 	}
 }
 
+/* Returns the newest list with its invitations, or NULL if no member sends it. Only an operator's key may ask for it. */
+static struct keyring *fetch_invitations(const struct key_list *list)
+{
+	struct links *links = &list->ctl->links;
+	struct keyring *ring = NULL;
+	for (unsigned k = 0; k < list->members.n; k++) {
+		if (keyring_stamp(list->members.views[k].list).version != keyring_stamp(list->ring).version)
+			continue;
+		const struct kv_answer_body *answer = links_ask_one(links, list->members.ids[k], KV_REQUEST_INVITATIONS, links->connect_us);
+		if (answer != NULL && keyring_decode(answer->data, answer->size, &ring) == 0)
+			return ring;
+	}
+	return NULL;
+}
+
+static bool may_have_invitations(const struct key_list *list)
+{
+	struct links *links = &list->ctl->links;
+	struct kv_member_status status;
+	const struct kv_answer_body *answer = links_ask_one(links, list->members.ids[0], KV_REQUEST_STATUS, links->connect_us);
+	return answer == NULL || !kv_status_decode(answer->data, answer->size, &status) || status.feature_level >= INVITATION_LEVEL;
+}
+
+/* The list does not record which hosts have seen a token, so every open invitation is named. */
+static void note_open_invitations(const struct key_list *list)
+{
+	struct keyring *ring = fetch_invitations(list);
+	(void)fflush(stdout); /* The notes follow the result, also if both go to one file. */
+	if (ring == NULL && may_have_invitations(list))
+		ctl_note("could not check for open invitations, with which a revoked host could join again. Run 'raftctl invite --list' "
+			 "with the key of an operator");
+	for (size_t k = 0; ring != NULL && k < keyring_size(ring); k++) {
+		const struct key_line *line = keyring_at(ring, k);
+		if (invitation_is_open(line, (uint64_t)time(NULL)))
+			ctl_note("an invitation for a %s is still open, so a revoked host that has its token can join again. To revoke it, "
+				 "run: raftctl invite --revoke %s",
+				 line->role == KEY_MEMBER_INVITATION ? "member" : "client host", invitation_id(&line->key).text);
+	}
+	(void)keyring_free(ring);
+}
+
 /* `lines` and `keys` are scratch arrays with space for the whole list. */
 static int remove_chosen(struct key_list *list, const struct choice *choice, struct key_line *lines, struct key *keys)
 {
 	struct key_change change = {.removed = keys};
 	char text[KEY_TEXT_SIZE];
-	bool of_cluster = false;
+	bool of_cluster = false, of_host = false;
 	int code = key_list_check(list);
 	for (size_t k = 0; code == CTL_OK && k < keyring_size(list->ring); k++) {
 		const struct key_line *line = keyring_at(list->ring, k);
@@ -335,6 +378,7 @@ static int remove_chosen(struct key_list *list, const struct choice *choice, str
 			continue;
 		code = check_line(list, choice, line);
 		of_cluster = of_cluster || line->role == KEY_CLUSTER;
+		of_host = of_host || line->role != KEY_CLUSTER;
 		lines[change.n_removed] = *line;
 		keys[change.n_removed++] = line->key;
 	}
@@ -355,6 +399,8 @@ static int remove_chosen(struct key_list *list, const struct choice *choice, str
 		print_remains(list->ring, lines, change.n_removed);
 	if (choice->host[0] != '\0')
 		print_still_valid(list->ring, choice->host);
+	if (of_host && list->in_log)
+		note_open_invitations(list);
 	return CTL_OK;
 }
 

@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import re
 import shutil
 import struct
 import time
@@ -56,6 +57,29 @@ def test_bad_tokens(env):
         first.install()
         hosts.form(1)
         new.fails(4, "the token is for another cluster", "join", token)
+
+
+def test_a_revocation_names_the_open_invitations(env):
+    """`key remove` says on stderr how to revoke each invitation that still admits a host, and names no used or expired one."""
+    with FreshHosts(env) as hosts:
+        first = hosts.form(1)
+        used, shared, for_member = first.invite("--client"), first.invite("--client", "--uses", "3"), first.invite()
+        hosts[2].expect("join", used["token"])
+        hosts[3].expect("join", shared["token"])
+        expired = first.invite("--client", "--ttl", "1s")
+        wait_for(lambda: expired["id"] not in first.expect("invite", "--list"), 10, "the token to expire", interval=0.2)
+        removal = first.raftctl("key", "remove", "10.0.0.3")
+        assert removal.returncode == 0 and "invit" not in removal.stdout, removal
+        commands = re.findall(r"raftctl (invite --revoke \w+)$", removal.stderr, re.M)
+        assert sorted(commands) == sorted(f"invite --revoke {invitation['id']}" for invitation in (shared, for_member)), removal
+        for command in commands:
+            first.expect(*command.split())
+        hosts[3].fails(4, "it was revoked", "join", shared["token"])
+        removal = first.raftctl("key", "remove", "10.0.0.2")
+        assert (removal.returncode, removal.stderr) == (0, ""), removal
+        # The command removes the only operator key with the member's key, which may not see the invitations.
+        removal = first.raftctl("key", "remove", next(key["key"] for key in first.keys() if key["role"] == "operator"))
+        assert removal.returncode == 0 and "raftctl invite --list" in removal.stderr, removal
 
 
 def test_restore_and_recovery_revive_no_token(env):
@@ -157,3 +181,5 @@ def test_invitations_need_level_6(env):
         line = bytes([CLIENT_INVITATION, 0, 0]) + curve.new_pair()[0] + struct.pack("<QQ", 0, 2**40)
         answer, text = operator.ask(CHANGE_INVITATIONS, listed + line)
         assert answer == REFUSED and b"needs level 6" in text, text
+        result = cluster.raftctl("key", "remove", "bridge")
+        assert (result.returncode, result.stderr) == (0, b""), result
