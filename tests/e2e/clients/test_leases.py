@@ -8,7 +8,7 @@ import time
 
 import pytest
 import manual
-from cluster import Cluster, wait_for
+from cluster import Cluster, wait_for, words_ok
 from gateway import SIDE_KEYS, Gateway
 from kvclient import Connection, ask_all
 from operating.membership_commands import done
@@ -46,6 +46,21 @@ def wait_gone(client, key):
 
 def fill(cluster, request, count):
     assert {reply[0] for reply in ask_all(cluster.socket, [request % n + b"\n" for n in range(count)])} == {b"OK"}
+
+
+def test_the_revokes_of_a_transaction_share_their_limit(env):
+    """A transaction deletes 1,000 keys of the leases that it revokes. Its later operations still see the others, which go soon after."""
+    with with_leases(env) as (cluster, client):
+        for name in b"a", b"b":
+            words_ok(client.ask("lease", "grant", name, "1h"))
+            fill(cluster, b"put -l " + name + b" k" + name + b"/%04d v", 600)
+        gets = " ".join(f"get k{name}/{n:04d}" for name in "ab" for n in range(600))
+        client.send(f"txn lease revoke a lease revoke b {gets}\n".encode())
+        lines = [client.receive() for _ in range(1200)]
+        words_ok(client.receive())
+        kept = [words[2] for words in lines if words[1] != b"0"]
+        assert len(kept) == 200 and all(key.startswith(b"kb/") for key in kept), (len(kept), lines[:2])
+        wait_for(lambda: client.ask("count", "k")[2] == b"0", 60, "the other keys to be deleted")
 
 
 @pytest.mark.quick
