@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from cluster import Cluster, wait_for, words_ok
+from cluster import Cluster, wait_for, words_error, words_ok
 from kvclient import Connection, join
 from scrape import Metrics, exchange
 from injection.slow_disk import SlowDisks
@@ -61,6 +61,18 @@ def redis(path, *commands):
     with Connection(path) as client:
         client.send(b"".join(command + b"\r\n" for command in commands))
         return [client.receive_line().strip() for _ in commands]
+
+
+def test_the_quota_error_says_that_deletions_need_a_separate_write(env):
+    """The deletions of a transaction make no space for its writes. The error says so, and its advice works."""
+    with Cluster(env, n_members=1, sockets=SOCKETS) as cluster, Connection(f"{cluster.dir}/shop.sock") as shop:
+        wait_for(lambda: shop.ask("lease renew none") == [b"NOT_FOUND"], 30, "the feature level to rise")
+        words_ok(shop.ask("put", "q/old", b"v" * (QUOTA * 3 // 4)))
+        value = b"v" * (QUOTA // 2)
+        text = words_error(shop.ask("txn", "clear", "q/", "put", "q/new", value), "quota")
+        assert "Deletions in the same transaction make no space" in text and text.endswith("raft.conf"), text
+        words_ok(shop.ask("txn", "clear", "q/"))
+        words_ok(shop.ask("put", "q/new", value))
 
 
 def test_a_quota_has_an_error_of_its_own(env):
