@@ -215,7 +215,7 @@ void sim_watchers_add_wait(struct sim *sim, unsigned number, uint64_t client, ui
 	struct sim_member *member = &sim->members[number];
 	member->account.max = BUDGET_MAX;
 	member->waits.budget = &member->account;
-	bool accepted = changes_wait(&member->waits, client, id, body, size, 0);
+	bool accepted = changes_wait(&member->waits, client, NULL, id, body, size, 0);
 	raft_assert(accepted);
 }
 
