@@ -48,11 +48,14 @@ def test_mget_of_many_keys(env):
 
 
 def test_a_long_mget_sees_one_moment(env):
-    """While a token moves between the first and the last key, every long MGET finds it exactly once, also at a socket with a prefix."""
+    """While a token moves between the first and the last key, every long MGET finds it exactly once, also at a socket with a prefix.
+
+    The connection holds a lock, so the bridge also inspects each of its requests for that key."""
     keys = [b"k/%d" % k for k in range(13000)]
     sockets = {"app": {"path": "{dir}/app.sock", "prefix": "app/"}}
     with Cluster(env, n_members=3, sockets=sockets) as cluster, connect(f"{cluster.dir}/app.sock") as client, connect(cluster.socket) as mover:
         client.ask("SET", keys[0], "token")
+        assert client.ask("RAFT.HOLD", "lock", "mine").kind != b"-"
         done = threading.Event()
 
         def move():
