@@ -1,6 +1,6 @@
 /*
  * A member is displaced if it starts at another address than its log gives it. It has either moved or been cloned, and cannot know which.
- * So it stays away from the addresses in its log until the log has its own. ../README.md, "Endpoints", has the rule.
+ * So it stays away from the addresses in its log unless the log has its own. ../README.md, "Endpoints", has the rule.
  */
 #include "daemon/replicator/members/members.h"
 
@@ -39,13 +39,27 @@ static bool listens_elsewhere(const struct replicator *replica)
 	return logged != NULL && replica_file_moves(replica, id) && strcmp(logged->peer_endpoint, replica->options.also_peer) != 0;
 }
 
+/*
+ * A configuration with this member's new address cannot have been copied along with a clone, so its other addresses are those of this
+ * member's own cluster. It need not be known as committed: the member learns that only from a leader, and may be the only one that can be
+ * elected. The member stays displaced until then, so it avoids the log again if that configuration is truncated.
+ */
+bool replica_avoids_log(const struct replicator *replica)
+{
+	if (!replica->is_displaced)
+		return false;
+	const struct raft_config_member *newest = replica_find_member(replica, replica->options.raft.id);
+	const struct raft_config_member *listed = raft_config_find(&replica->options.file_config, replica->options.raft.id);
+	return newest == NULL || listed == NULL || strcmp(newest->peer_endpoint, listed->peer_endpoint) != 0;
+}
+
 void replica_displaced_start(struct replicator *replica)
 {
 	uint64_t id = replica->options.raft.id;
 
 	replica->connections.first_config_index = replica->status.config_index;
 	replica->is_displaced = listens_elsewhere(replica);
-	if (replica->is_displaced)
+	if (replica_avoids_log(replica))
 		replica_log(replica, LOG_NOTICE, "configuration-differs",
 			    "this member has the address %s in its configuration file, and %s in its log. It may be a clone, so it does "
 			    "not contact members at their logged addresses until they contact it",

@@ -559,6 +559,104 @@ static void possible_clone_stays_away_from_its_cluster(void **state)
 	cluster_free(cluster);
 }
 
+/* Starts the member at its new address, which only its own file has. */
+static void start_at_new_address(struct replica_cluster *cluster, unsigned id)
+{
+	char *listed = cluster->options.file_config.members[id - 1].peer_endpoint;
+
+	(void)snprintf(listed, RAFT_ENDPOINT_MAX, "moved:%u", id);
+	cluster_node(cluster, id)->moved = true;
+	assert_int_equal(cluster_start(cluster, id), 0);
+	(void)snprintf(listed, RAFT_ENDPOINT_MAX, "test:%u", id);
+}
+
+/* Members 1 and 2 commit the move of member 2 while member 3 is down. Then member 1 is lost, and member 2 restarts, so that it does not
+ * know whether its move is committed. Member 3 knows only the old address, and cannot be elected. */
+static void moved_member_contacts_one_that_missed_the_move(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	(void)state;
+	cluster_kill(cluster, 3);
+	cluster_change(cluster, 1, REPLICATOR_MOVE, 2);
+	cluster_run_ms(cluster, 100);
+	cluster_kill(cluster, 1);
+	cluster_kill(cluster, 2);
+	start_at_new_address(cluster, 2);
+	assert_true(cluster_status(cluster, 2).displaced);
+	assert_int_equal(cluster_start(cluster, 3), 0);
+	cluster_run_ms(cluster, 4000);
+	assert_int_equal(cluster_leader(cluster), 2);
+	cluster_write(cluster, 2, 1, 10);
+	assert_false(cluster_status(cluster, 2).displaced);
+	cluster_free(cluster);
+}
+
+/* Member 2 starts at its new address before it has the entry that moves it. It gets that entry, but member 1 is lost before it can say
+ * that the entry is committed. Member 3 was down all the time. */
+static void member_that_learns_of_its_move_contacts_the_others(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	(void)state;
+	cluster_kill(cluster, 3);
+	cluster_kill(cluster, 2);
+	start_at_new_address(cluster, 2);
+	uint64_t index = cluster_status(cluster, 1).last_index + 1;
+	cluster_change(cluster, 1, REPLICATOR_MOVE, 2);
+	for (unsigned ms = 0; ms < 5000 && cluster_status(cluster, 2).last_index < index; ms++)
+		cluster_run_ms(cluster, 1);
+	cluster_kill(cluster, 1);
+	cluster_run_ms(cluster, 100);
+	assert_true(cluster_status(cluster, 2).last_index >= index);
+	assert_true(cluster_status(cluster, 2).displaced);
+	assert_int_equal(cluster_start(cluster, 3), 0);
+	cluster_run_ms(cluster, 4000);
+	assert_int_equal(cluster_leader(cluster), 2);
+	cluster_free(cluster);
+}
+
+/* Member 3 receives an append of `from` in `term`, with a no-op after entry `prev`, followed by `config` unless that is NULL. */
+static void append_arrives(struct replica_cluster *cluster, unsigned from, uint64_t term, uint64_t prev, const struct raft_config *config)
+{
+	const struct raft *core = cluster_node(cluster, 3)->replica->core;
+	uint8_t bytes[RAFT_CONFIG_SIZE_MAX];
+	uint64_t index = 0;
+	struct raft_entry entries[2] = {{.term = term, .type = RAFT_ENTRY_NOOP}, {.term = term, .type = RAFT_ENTRY_CONFIG, .data = bytes}};
+	struct wire_message append = {.type = WIRE_APPEND, .from = from, .to = 3, .term = term};
+
+	append.from_incarnation = raft_config_at(core, prev, &index)->members[from - 1].incarnation;
+	entries[1].size = config != NULL ? (uint32_t)raft_config_encode(config, bytes) : 0;
+	append.append.prev_index = prev;
+	append.append.prev_term = raft_term_at(core, prev);
+	append.append.n_entries = config != NULL ? 2 : 1;
+	append.append.entries = entries;
+	cluster_arrives(cluster, append);
+	cluster_run_ms(cluster, 10);
+	assert_int_equal(cluster_status(cluster, 3).last_index, prev + append.append.n_entries);
+}
+
+/* Member 3 belongs to a cluster of clones, whose leader logs the new addresses. Another leader truncates that entry, so the log has the
+ * addresses of the original members again. */
+static void clone_stays_away_after_its_new_addresses_are_truncated(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	struct replicator_status before = cluster_status(cluster, 3);
+	struct raft_config config = *replica_config(cluster_node(cluster, 3)->replica);
+	(void)state;
+	for (unsigned id = 1; id <= 3; id++) {
+		cluster_kill(cluster, id);
+		(void)snprintf(config.members[id - 1].peer_endpoint, RAFT_ENDPOINT_MAX, "moved:%u", id);
+		(void)snprintf(cluster->options.file_config.members[id - 1].peer_endpoint, RAFT_ENDPOINT_MAX, "moved:%u", id);
+	}
+	start_at_new_address(cluster, 3);
+	append_arrives(cluster, 1, before.term + 1, before.last_index, &config);
+	append_arrives(cluster, 2, before.term + 2, before.last_index, NULL);
+	for (unsigned ms = 0; ms < 30000; ms += 10) {
+		assert_int_equal(cluster_node(cluster, 3)->told_moved, 1u << 1 | 1u << 2);
+		cluster_run_ms(cluster, 10);
+	}
+	cluster_free(cluster);
+}
+
 static void count_clients(struct replica_cluster *cluster, const unsigned *n_served, const unsigned *n_lost,
 			  unsigned ms)
 {
@@ -617,6 +715,9 @@ int main(void)
 		cmocka_unit_test(leader_that_did_not_move_keeps_followers_that_did),
 		cmocka_unit_test(moved_voter_is_found_by_the_file),
 		cmocka_unit_test(possible_clone_stays_away_from_its_cluster),
+		cmocka_unit_test(moved_member_contacts_one_that_missed_the_move),
+		cmocka_unit_test(member_that_learns_of_its_move_contacts_the_others),
+		cmocka_unit_test(clone_stays_away_after_its_new_addresses_are_truncated),
 		cmocka_unit_test(moved_candidate_is_found_by_the_file),
 		cmocka_unit_test(strangers_do_not_part_a_wiped_member_from_its_leader),
 	};
