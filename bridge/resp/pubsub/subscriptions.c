@@ -1,13 +1,14 @@
 /*
  * SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE, PUNSUBSCRIBE and PUBSUB. messages.c delivers the messages.
  *
- * SUBSCRIBE sends a read to the leader, and the subscription begins when that read is answered. So the confirmation precedes every
- * message. The subscription gets the log events after the read's revision.
+ * SUBSCRIBE asks the leader for its position in the log, and the subscription begins with the reply. So the confirmation precedes every
+ * message. The subscription gets the log events after that position.
  */
 #include "bridge/resp/internal.h"
 
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
+#include "kv/protocol/watch.h"
 
 #define SUBSCRIPTIONS_MAX 10000u /* per connection */
 
@@ -270,10 +271,11 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 	return true;
 }
 
-/* Sends a dummy read to the leader; the subscription begins when it is answered. Until then the request keeps the channel names, each as
- * a u32 size followed by the bytes. */
+/* Asks the leader for its position. This is a watch request, because every leader that can serve the subscription accepts one, whatever the
+ * feature level is. Until the reply, the request keeps the channel names, each as a u32 size followed by the bytes. */
 void resp_subscribe(struct resp_call *call)
 {
+	static const struct kv_watch now = {.flags = KV_WATCH_NOW, .n_prefixes = 1};
 	for (uint32_t k = 1; k < call->n; k++) {
 		uint32_t size = (uint32_t)call->words[k].size;
 		resp_add_context(call, &size, sizeof size);
@@ -281,7 +283,11 @@ void resp_subscribe(struct resp_call *call)
 		resp_add_cost(call, 400);
 		resp_announce_topic(call->resp, call->client->codec_state->space, &call->words[k], call->form == FORM_PSUBSCRIBE, false);
 	}
-	(void)resp_step(call, KV_STEP_SIZE, &resp_message_key);
+	uint8_t *body = resp_scratch(call, kv_watch_size(&now));
+	if (body != NULL)
+		kv_watch_encode(body, &now);
+	call->request.type = KV_REQUEST_WATCH;
+	call->request.value = (struct line_word){body, kv_watch_size(&now)};
 	call->client->subscribing = call->problem == NULL;
 	call->request.kind = REQUEST_READ; /* This read must not be stale, even after READONLY. */
 }

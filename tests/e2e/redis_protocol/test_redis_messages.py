@@ -66,6 +66,15 @@ def test_commands_after_a_subscription_are_answered(env):
         assert words(client)[0] == b"subscribe" and [client.receive(), client.receive()] == [b"+RESET\r\n", b"+PONG\r\n"]
 
 
+def test_the_holder_of_a_lock_subscribes(env):
+    """A connection that holds a lock can subscribe, and gets its messages."""
+    with Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as holder, Connection(cluster.socket) as publisher:
+        wait_for(lambda: holder.ask("RAFT.HOLD", "lock", "mine").kind != b"-", 30, "the lock")
+        assert holder.ask("SUBSCRIBE", "news").is_list()
+        publisher.ask("PUBLISH", "news", "hello")
+        assert words(holder) == [b"message", b"news", b"hello"]
+
+
 def test_a_transaction_publishes_without_its_client(env):
     """A PUBLISH inside a transaction is delivered even if the client disconnects before the cluster executes the EXEC."""
     with Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as other:

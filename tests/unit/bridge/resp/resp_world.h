@@ -24,7 +24,8 @@ struct resp_world {
 	enum line_error problem;   /* the error that every request gets while `fails` is set */
 	struct cover subscribed;   /* the prefixes of all subscriptions that have begun */
 	bool fails;
-	bool mutes; /* PUBLISH is not replicated, as in a cluster of an older version */
+	bool rejects_reads; /* the cluster is below KV_READ_LEVEL, so it serves no read transactions and no ranges */
+	bool mutes;	    /* PUBLISH is not replicated, as in a cluster of an older version */
 };
 
 void resp_world_init(struct resp_world *world, const struct key_space *space);

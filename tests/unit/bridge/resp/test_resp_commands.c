@@ -541,6 +541,15 @@ static void a_subscription_needs_no_leader(void **state)
 	assert_true(wish.messages && wish.after == RESP_AFTER_NOW);
 }
 
+/* Without a start index, the bridge's watch would begin whenever the leader confirms it, and miss the events until then. */
+static void a_subscription_knows_its_start_at_every_feature_level(void **state)
+{
+	struct resp_world *world = *state;
+	world->rejects_reads = true;
+	expect(world, "SET a 1\r\nSET a 2\r\nSUBSCRIBE a\r\n", "+OK\r\n+OK\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
+	assert_int_equal(resp_get_demand(world->resp).after, 2);
+}
+
 static void changes_have_revision_and_value(void **state)
 {
 	struct resp_world *world = *state;
@@ -1125,6 +1134,7 @@ int main(void)
 		TEST(a_line_that_waits_keeps_its_words),
 		TEST(a_subscription_gets_the_events_after_its_revision),
 		TEST(a_subscription_needs_no_leader),
+		TEST(a_subscription_knows_its_start_at_every_feature_level),
 		TEST(changes_have_revision_and_value),
 		TEST(a_rename_is_reported_for_either_name_alone),
 		TEST(a_topic_asks_only_for_what_it_can_match),
