@@ -23,7 +23,6 @@
 #define SLEW_DIVISOR 1000
 #define READING_US 10000000u	 /* a leader counts a clock reading for this long */
 #define JOINING_WAIT_US 1000000u /* a leader waits this long for the clocks of joining members */
-#define HIDDEN_LAG_MAX_MS 400u	 /* a larger margin would exceed the shortest TTL of a lock */
 
 static uint64_t elapsed_ms(uint64_t from_ms, uint64_t to_ms)
 {
@@ -47,8 +46,7 @@ static bool may_follow_one_clock(const struct sim_checks *checks)
 	return checks->has_bootstrapped;
 }
 
-/* True if only a minority of the wall clocks has ever been wrong, in each configuration, and no monotonic clock. */
-static bool quorum_was_right(const struct sim *sim)
+bool sim_quorum_was_right(const struct sim *sim)
 {
 	unsigned n_wrong = count_wrong_clocks(sim);
 	if (sim->checks->pace_was_wrong)
@@ -56,14 +54,10 @@ static bool quorum_was_right(const struct sim *sim)
 	return n_wrong == 0 || (2 * n_wrong < sim_fewest_clocks(sim) && !may_follow_one_clock(sim->checks));
 }
 
-bool sim_ttls_are_guaranteed(const struct sim *sim)
+/* The margin is added only now, because the write that sets a TTL can meet a lag that was unknown when its request was sent. */
+bool sim_ttl_may_have_ended(const struct sim *sim, uint64_t ends_us)
 {
-	return quorum_was_right(sim) && (count_wrong_clocks(sim) == 0 || sim->checks->excused_lag_ms <= HIDDEN_LAG_MAX_MS);
-}
-
-uint64_t sim_ttl_margin_us(const struct sim *sim)
-{
-	return (sim->checks->excused_lag_ms + MARGIN_MS) * 1000;
+	return !sim_quorum_was_right(sim) || sim->now_us + ((sim->checks->excused_lag_ms + MARGIN_MS) * 1000) >= ends_us;
 }
 
 /* Entries --------------------------------------------------------------------------------------------- */
@@ -100,7 +94,8 @@ static void check_ahead(struct sim *sim, const char *where, const struct sim_tim
 	bool is_shared = timed->level >= RAFT_LEVEL_CLOCK || timed->starts_clock;
 	bool is_excused = false;
 
-	if (ahead_ms <= checks->believed_ahead_ms + ROUNDING_MS || !quorum_was_right(sim) || (!is_shared && count_wrong_clocks(sim) > 0))
+	if (ahead_ms <= checks->believed_ahead_ms + ROUNDING_MS || !sim_quorum_was_right(sim) ||
+	    (!is_shared && count_wrong_clocks(sim) > 0))
 		return;
 	for (unsigned k = 0; k < sim_members(sim); k++)
 		is_excused |= may_believe_own_clock(sim, k, timed, ahead_ms);
@@ -188,6 +183,10 @@ void sim_check_ttls_leader(struct sim *sim, unsigned number)
 {
 	struct sim_member *member = &sim->members[number];
 	record_starts(sim, number);
+	if (member->replica != NULL && member->replica->status.config_index != member->time.config_index) {
+		member->time.config_index = member->replica->status.config_index;
+		member->time.config_us = member->replica->now_us;
+	}
 	if (member->replica != NULL && lacks_joining_clocks(member->replica))
 		member->time.exact_term = 0;
 }
@@ -203,6 +202,7 @@ static struct evidence collect_evidence(const struct sim *sim, unsigned number)
 {
 	const struct replicator *replica = sim->members[number].replica;
 	const struct raft_config *config = replica_config_or_file(replica);
+	const struct sim_time *time = &sim->members[number].time;
 	uint64_t now_us = sim_clock_us(sim, number);
 	unsigned n_clocks = 0, n_heard = 0, n_right = 0;
 	struct evidence evidence = {0};
@@ -223,7 +223,9 @@ static struct evidence collect_evidence(const struct sim *sim, unsigned number)
 		}
 	}
 	evidence.has_heard_quorum = n_heard > 1 || replica->status.n_voters < n_clocks || n_clocks == 1;
-	evidence.has_right_quorum = 2 * n_right > n_clocks;
+	/* After a change of the members, the leader counts their clocks again only at its next poll. */
+	bool has_counted = time->config_index == replica->status.config_index && time->config_us <= replica->poll.asked_us;
+	evidence.has_right_quorum = has_counted && 2 * n_right > n_clocks;
 	return evidence;
 }
 
@@ -250,7 +252,7 @@ void sim_check_ttls_write(struct sim *sim, unsigned number)
 {
 	struct sim_member *member = &sim->members[number];
 	struct replicator_status status;
-	if (!quorum_was_right(sim))
+	if (!sim_quorum_was_right(sim))
 		return;
 	replicator_get_status(member->replica, &status, sizeof status);
 	if (!status.time_provisional)

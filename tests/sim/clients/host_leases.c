@@ -20,7 +20,7 @@
 
 static bool relies_on_lease(const struct host *host)
 {
-	return host->sim->now_us < host->lessee.until_us && sim_ttls_are_guaranteed(host->sim);
+	return !sim_ttl_may_have_ended(host->sim, host->lessee.until_us);
 }
 
 void host_lessee_check(const struct host *host)
@@ -54,7 +54,7 @@ void host_lessee_read(struct host *host)
 		lessee->token = strtoull(text + 3, NULL, 10);
 		host->sim->counts.leased_locks++;
 	} else if (succeeded && lessee->request != LESSEE_REVOKE) {
-		lessee->until_us = lessee->sent_us + (lessee->ttl_ms * 1000) - sim_ttl_margin_us(host->sim);
+		lessee->until_us = lessee->sent_us + (lessee->ttl_ms * 1000);
 	}
 	lessee->request = LESSEE_NONE;
 	host_lessee_check(host);
