@@ -114,8 +114,9 @@ static int export_replayed(void *arg, struct replay *replay)
 {
 	struct export_command *command = arg;
 	int code = check_reach(replay, command->point);
+	bool is_time = command->point.time_ms != UINT64_MAX;
 	if (code == CTL_OK)
-		code = replay_run(replay, command->point, NULL, NULL);
+		code = is_time ? replay_run_to_time(replay, command->point.time_ms) : replay_run(replay, command->point, NULL, NULL);
 	return code == CTL_OK ? export_store(command, replay, replay->revision) : code;
 }
 

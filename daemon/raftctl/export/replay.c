@@ -133,24 +133,33 @@ int replay_with(struct ctl *ctl, int (*use)(void *arg, struct replay *replay), v
 			replay.member);
 }
 
-static int fetch_page(struct replay *replay, struct kv_log_page *ret_page)
+static int fetch_page(struct replay *replay, uint64_t after, struct kv_log_page *ret_page)
 {
 	struct ctl *ctl = replay->ctl;
 	uint8_t body[KV_LOG_BODY_SIZE];
-	kv_log_encode(body, replay->revision + 1, KV_LOG_PAGE_ENTRIES);
+	kv_log_encode(body, after + 1, KV_LOG_PAGE_ENTRIES);
 	int code = ctl_ask(ctl, &(struct ctl_query){.member = replay->member, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body});
 	if (code != CTL_OK)
 		return code;
 	if (!kv_log_page_decode(ctl->answer.data, ctl->answer.size, ret_page))
 		return ctl_unreadable_answer();
-	if (ret_page->first == replay->revision + 1 && ret_page->count > 0)
+	if (ret_page->first == after + 1 && ret_page->count > 0)
 		return CTL_OK;
 	replay->is_outrun = !replay->has_output;
 	if (replay->is_outrun)
 		return CTL_FAILED;
 	return ctl_fail(CTL_FAILED,
 			"member %" PRIu64 " has compacted the log after revision %" PRIu64 " in the meantime. Run the command again",
-			replay->member, replay->revision);
+			replay->member, after);
+}
+
+/* Reads the entry that follows the revision `after`. `page` holds the entries that were fetched but not yet read. */
+static int read_entry(struct replay *replay, uint64_t after, struct kv_log_page *page, struct kv_log_item *ret_entry)
+{
+	int code = page->entries_size == 0 ? fetch_page(replay, after, page) : CTL_OK;
+	if (code == CTL_OK && (!kv_log_item_decode(page, ret_entry) || ret_entry->index != after + 1))
+		return ctl_unreadable_answer();
+	return code;
 }
 
 /* Returns false if this program cannot decode the entry. A leader appends only commands that it can decode itself. */
@@ -166,15 +175,12 @@ int replay_run(struct replay *replay, struct history_point end, void (*applied)(
 {
 	uint64_t last = end.revision < replay->status.commit ? end.revision : replay->status.commit;
 	struct kv_log_page page = {0};
-	for (struct kv_log_item entry; replay->revision < last; replay->revision = entry.index) {
-		if (page.entries_size == 0) {
+	for (struct kv_log_item entry = {0}; replay->revision < last; replay->revision = entry.index) {
+		if (page.entries_size == 0)
 			progress_show("log entries replayed", replay->revision - replay->base.revision, last - replay->base.revision);
-			int code = fetch_page(replay, &page);
-			if (code != CTL_OK)
-				return code;
-		}
-		if (!kv_log_item_decode(&page, &entry) || entry.index != replay->revision + 1)
-			return ctl_unreadable_answer();
+		int code = read_entry(replay, replay->revision, &page, &entry);
+		if (code != CTL_OK)
+			return code;
 		if (entry.type == RAFT_ENTRY_NOOP || entry.type == RAFT_ENTRY_CONFIG)
 			continue;
 		if (entry.time_ms > end.time_ms)
@@ -192,4 +198,18 @@ int replay_run(struct replay *replay, struct history_point end, void (*applied)(
 	}
 	progress_clear();
 	return CTL_OK;
+}
+
+int replay_run_to_time(struct replay *replay, uint64_t time_ms)
+{
+	struct history_point end = {.revision = 0, .time_ms = UINT64_MAX};
+	struct kv_log_page page = {0};
+	struct kv_log_item entry = {0};
+	int code = replay_run(replay, (struct history_point){.revision = UINT64_MAX, .time_ms = time_ms}, NULL, NULL);
+	for (uint64_t after = replay->revision; code == CTL_OK && after < replay->status.commit; after++) {
+		code = read_entry(replay, after, &page, &entry);
+		if (code == CTL_OK && entry.type == RAFT_ENTRY_COMMAND && entry.time_ms <= time_ms)
+			end.revision = entry.index;
+	}
+	return code == CTL_OK ? replay_run(replay, end, NULL, NULL) : code;
 }

@@ -33,6 +33,9 @@ int replay_with(struct ctl *ctl, int (*use)(void *arg, struct replay *replay), v
 /* Applies the log up to `end`, or all of it. `applied`, unless NULL, is called after each command. */
 int replay_run(struct replay *replay, struct history_point end, void (*applied)(void *arg, const struct kv_log_item *entry), void *arg)
 	__attribute__((warn_unused_result));
+/* Applies the log up to the last command whose time is not after `time_ms`. This reads the whole log, because the cluster time may have
+ * been stepped back after a later command. */
+int replay_run_to_time(struct replay *replay, uint64_t time_ms) __attribute__((warn_unused_result));
 
 /* Finds the base that replay_with would load on this host, without loading it. If only other hosts have the snapshot, or if the disk
  * hangs, the time is 0. The survey must have a leader. */

@@ -2,17 +2,18 @@
 
 import os
 import pathlib
+import shutil
 import subprocess
 import time
 
-from cluster import Cluster, wait_for, words_ok
+from cluster import Cluster, wait_for, words_error, words_ok
 from scrape import Metrics
 from operating.membership_commands import done, refused
 from shown_output import expect_shown
 
 HOUR_S = 3600
 DAY_S = 24 * HOUR_S
-# An LD_PRELOAD library that adds the seconds in the file $WALL_CLOCK to CLOCK_REALTIME. Timers and other clocks are unaffected.
+# An LD_PRELOAD library that adds the milliseconds in the file $WALL_CLOCK to CLOCK_REALTIME. Timers and other clocks are unaffected.
 WALL_CLOCK = r"""
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -25,8 +26,10 @@ int clock_gettime(clockid_t clock, struct timespec *now)
     char text[32] = "";
     int r = (int)syscall(SYS_clock_gettime, clock, now);
     int fd = clock == CLOCK_REALTIME ? open(getenv("WALL_CLOCK"), O_RDONLY | O_CLOEXEC) : -1;
-    if (fd >= 0 && read(fd, text, sizeof text - 1) > 0)
-        now->tv_sec += atol(text);
+    if (fd >= 0 && read(fd, text, sizeof text - 1) > 0) {
+        long long ns = now->tv_sec * 1000000000LL + now->tv_nsec + atoll(text) * 1000000;
+        *now = (struct timespec){ns / 1000000000, ns % 1000000000};
+    }
     if (fd >= 0)
         close(fd);
     return r;
@@ -48,7 +51,7 @@ class Hosts(Cluster):
 
     def set_clocks(self, *offsets):
         for k, offset in zip(self.ids, offsets):
-            pathlib.Path(self.dir, "clock").write_text(str(offset), encoding="ascii")
+            pathlib.Path(self.dir, "clock").write_text(str(round(offset * 1000)), encoding="ascii")
             os.rename(f"{self.dir}/clock", f"{self.dir}/clock-{k}")
 
     def wait_alarms(self, *wanted):
@@ -138,7 +141,7 @@ def set_and_wait(cluster, offset):
     def has_followed():
         before = time.time()
         time_s = cluster.member_status()[1].get("time_ms", 0) / 1000 - offset
-        return before - 1 < time_s < time.time() + 1
+        return before - 0.1 < time_s < time.time() + 5  # a step back can end a round trip ahead
 
     cluster.set_clocks(offset, offset, offset)
     wait_for(has_followed, 30, f"the cluster time to be {offset} s ahead", 0.05)
@@ -171,6 +174,36 @@ def test_steps_of_the_time_neither_age_nor_stop_a_lease(env):
         lines = cluster.raftctl("log", "--id", cluster.wait_leader()).stdout.splitlines()
         before_steps = [before for before, line in zip(lines, lines[1:]) if b"move-deadlines" in line]
         assert len(before_steps) >= 3 and all(b"expire" in line for line in before_steps), lines
+
+
+def test_exports_bear_steps_of_the_time(env):
+    """A small step does not make the keys of an export look changed, and `--at` finds entries that follow a step back."""
+    with Hosts(env) as cluster:
+        cluster.wait_voters([1, 2, 3])
+        cluster.put("app/session", "1h")
+        exported = pathlib.Path(cluster.dir, "export")
+        exported.write_bytes(cluster.raftctl("export", "app/").stdout)
+        set_and_wait(cluster, 0.3)
+        assert b"1 unchanged" in cluster.raftctl("import", "--yes", exported).stdout
+
+        set_and_wait(cluster, 60)
+        set_and_wait(cluster, 0)
+        cluster.put("app/later", "1h")
+        now_ms = max(status.get("time_ms", 0) for status in cluster.member_status().values())
+        assert b"app/later" in cluster.raftctl("export", "--at", f"@{now_ms + 1000}", "app/").stdout
+
+
+def test_a_step_that_cannot_be_written_does_not_hide_the_cause(env):
+    """Writes wait for a step of the time. If the disks reject that step, the writes get the disks' error."""
+    with Hosts(env, bridge={"request_timeout_ms": 1000}) as cluster, cluster.connect() as client:
+        cluster.wait_voters([1, 2, 3])
+        cluster.wait_agreement()
+        for k in cluster.ids:
+            shutil.rmtree(cluster.data(k))
+        wait_for(lambda: all("data_deleted" in status["alarms"] for status in cluster.member_status().values()), 30, "the alarms", 0.1)
+        cluster.set_clocks(30, 30, 30)
+        wait_for(lambda: all(status.get("majority_ahead_ms", 0) > 0 for status in cluster.member_status().values()), 30, "the lag", 0.1)
+        words_error(client.ask("put", "k", "v"), "disk_full")
 
 
 def test_time_has_passed(env):
