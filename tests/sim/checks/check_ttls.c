@@ -160,6 +160,8 @@ struct sim_aging sim_check_ttls_entry(struct sim *sim, const char *where, const 
 		if (timed->is_step)
 			time->settled_term = shown.term;
 		record_starts(sim, timed->leader - 1);
+	} else if (timed->level >= RAFT_LEVEL_CLOCK) {
+		sim->checks->time_was_started = true; /* a sole voter has elected itself and written this entry in its first iteration */
 	}
 	return check_aging(sim, where, timed, moves_deadlines ? (int64_t)command.expected : 0);
 }
