@@ -38,10 +38,10 @@ int clock_gettime(clockid_t clock, struct timespec *now)
 
 
 class Hosts(Cluster):
-    """A cluster of three members, each with its own wall clock offset."""
+    """A cluster whose members each have their own wall clock offset."""
 
     def __init__(self, env, offsets=(0, 0, 0), **more):
-        super().__init__(env, 3, **more)
+        super().__init__(env, len(offsets), **more)
         library = f"{self.dir}/wall_clock.so"
         subprocess.run(["cc", "-shared", "-fPIC", "-o", library, "-x", "c", "-"], input=WALL_CLOCK.encode(), check=True)
         preload = ["env", f"LD_PRELOAD={library}", "ASAN_OPTIONS=verify_asan_link_order=0"]
@@ -194,15 +194,13 @@ def test_exports_bear_steps_of_the_time(env):
 
 
 def test_a_step_that_cannot_be_written_does_not_hide_the_cause(env):
-    """Writes wait for a step of the time. If the disks reject that step, the writes get the disks' error."""
-    with Hosts(env, bridge={"request_timeout_ms": 1000}) as cluster, cluster.connect() as client:
-        cluster.wait_voters([1, 2, 3])
-        cluster.wait_agreement()
-        for k in cluster.ids:
-            shutil.rmtree(cluster.data(k))
-        wait_for(lambda: all("data_deleted" in status["alarms"] for status in cluster.member_status().values()), 30, "the alarms", 0.1)
-        cluster.set_clocks(30, 30, 30)
-        wait_for(lambda: all(status.get("majority_ahead_ms", 0) > 0 for status in cluster.member_status().values()), 30, "the lag", 0.1)
+    """Writes wait for a step of the time. If the disk rejects that step, the writes get the disk's error."""
+    with Hosts(env, (0,)) as cluster, cluster.connect() as client:
+        cluster.put("k", "1h")
+        shutil.rmtree(cluster.data(1))
+        wait_for(lambda: "data_deleted" in cluster.member_status()[1]["alarms"], 30, "the alarm", 0.1)
+        cluster.set_clocks(30)
+        wait_for(lambda: cluster.member_status()[1]["majority_ahead_ms"] > 1000, 30, "the lag", 0.1)
         words_error(client.ask("put", "k", "v"), "disk_full")
 
 
