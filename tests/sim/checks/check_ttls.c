@@ -123,6 +123,14 @@ static void check_lease_step(struct sim *sim, const char *where, const struct si
 			 previous->index + 1, aged_ms, passed_ms);
 }
 
+/* Returns how long ago the leader has read its clock. If it was paused since, its next entry makes up for that time. */
+static int64_t stamp_age_us(const struct sim *sim, unsigned leader)
+{
+	const struct replicator *replica = leader != 0 ? sim->members[leader - 1].replica : NULL;
+	uint64_t now_us = replica != NULL ? sim_clock_us(sim, leader - 1) : 0;
+	return replica != NULL && now_us > replica->now_us ? (int64_t)(now_us - replica->now_us) : 0;
+}
+
 static struct sim_aging check_aging(struct sim *sim, const char *where, const struct sim_timed_entry *timed, int64_t moved_ms)
 {
 	const struct sim_entry *previous = timed->previous;
@@ -131,7 +139,7 @@ static struct sim_aging check_aging(struct sim *sim, const char *where, const st
 
 	if (timed->level < RAFT_LEVEL_CLOCK) {
 		int64_t ahead_ms = (int64_t)(timed->entry->time_ms - sim_clock_true_ms(sim));
-		aging.gained_us = ahead_ms < 0 ? ahead_ms * 1000 : 0;
+		aging.gained_us = (ahead_ms < 0 ? ahead_ms * 1000 : 0) - stamp_age_us(sim, timed->leader);
 		return aging;
 	}
 	int64_t aged_ms = (int64_t)(timed->entry->time_ms - previous->time_ms) - moved_ms;
