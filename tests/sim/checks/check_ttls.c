@@ -78,7 +78,7 @@ static int64_t longest_round_trip_ms(const struct sim *sim, unsigned number)
 static bool may_believe_own_clock(const struct sim *sim, unsigned number, const struct sim_timed_entry *timed, int64_t ahead_ms)
 {
 	const struct sim_member *member = &sim->members[number];
-	bool may_be_author = timed->leader == 0 || timed->leader == number + 1; /* the first entry of a cluster has no leader */
+	bool may_be_author = timed->leader == 0 || timed->leader == number + 1; /* entry 1 is written before any election */
 	bool is_first_step = timed->is_step && member->time.settled_term != timed->entry->term;
 	if (!may_be_author || (!is_first_step && !timed->starts_clock) || ahead_ms > member->clock.most_ahead_ms)
 		return false;

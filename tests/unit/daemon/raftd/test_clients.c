@@ -65,7 +65,7 @@ static struct key key_of(uint64_t connection)
 	return (struct key){.bytes = {(uint8_t)connection}};
 }
 
-/* Makes a new list, with the keys of the connections from `first` to VALID. */
+/* Replaces the list of credentials with one that has the keys of the connections `first` to VALID. */
 static void accept_from(enum connection first)
 {
 	(void)keyring_free(port->keys.accepted);

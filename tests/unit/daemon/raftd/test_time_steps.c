@@ -15,7 +15,7 @@
 #define HOSTS 3u
 #define HOURS 8u
 #define HEARTBEAT_MS 500u
-#define AWAKE_MS 3u /* of each heartbeat interval; this is enough for a query, its reply and a step */
+#define AWAKE_MS 3u /* the members run this long per heartbeat interval, which suffices for a query, its reply and a step */
 
 struct time_service {
 	const char *name;
