@@ -12,7 +12,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "daemon/raftctl/cluster/bridge_connection.h"
-#include "daemon/raftctl/commands/job.h"
+#include "daemon/raftctl/job.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 

@@ -2,7 +2,7 @@
 #include "daemon/raftctl/sync/hooks.h"
 
 #include "common/base/clock.h"
-#include "daemon/raftctl/commands/job.h"
+#include "daemon/raftctl/job.h"
 #include "daemon/raftctl/sync/tree.h"
 
 #include <errno.h>

@@ -1,7 +1,8 @@
 /* See settings.h. */
 #include "daemon/raftctl/sync/settings.h"
 
-#include "daemon/raftctl/sync/service/turn_key.h"
+#include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/sync/layout.h"
 
 #include <strings.h>
 

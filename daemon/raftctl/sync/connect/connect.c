@@ -3,13 +3,13 @@
 #include "daemon/raftctl/sync/connect/drop_ins.h"
 #include "daemon/raftctl/sync/connect/list.h"
 #include "daemon/raftctl/sync/connect/properties.h"
-#include "daemon/raftctl/sync/connect/record.h"
+#include "daemon/raftctl/sync/host/record.h"
 #include "daemon/raftctl/sync/hooks.h"
 #include "daemon/raftctl/sync/identity.h"
-#include "daemon/raftctl/sync/service/reload.h"
-#include "daemon/raftctl/sync/service/turn_key.h"
-#include "daemon/raftctl/sync/status.h"
-#include "daemon/raftctl/sync/sync.h"
+#include "daemon/raftctl/sync/host/reload.h"
+#include "daemon/raftctl/sync/host/turn_key.h"
+#include "daemon/raftctl/sync/host/status.h"
+#include "daemon/raftctl/sync/host/sync.h"
 #include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
 
@@ -17,8 +17,6 @@
 #include <grp.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#define FIRST_LOOK_S 1U /* A service that cannot read its files usually fails within this time. */
 
 struct sync_connection {
 	struct ctl *ctl;
@@ -139,35 +137,6 @@ static int write_first_files(struct sync_connection *connection)
 	return sync_once(&settings, &connection->changed);
 }
 
-static int find_failure(const struct sync_settings *settings, struct sync_problem *problem)
-{
-	struct sync_unit unit;
-	int code = sync_read_unit(settings, &unit, problem);
-	if (code == CTL_OK && (unit.state == SYNC_UNIT_FAILED || (unit.state == SYNC_UNIT_RUNNING && unit.was_restarted)))
-		return sync_fail(problem, CTL_FAILED, "%s has failed; see 'journalctl -u %s'", settings->unit, settings->unit);
-	return code;
-}
-
-/* Only a new process gets the group and the variables. */
-static int restart_service(const struct sync_connection *connection, struct sync_problem *problem)
-{
-	struct sync_settings settings = connection->settings;
-	struct sync_unit unit;
-	settings.command = NULL;
-	settings.restarts = true;
-	int code = sync_read_unit(&settings, &unit, problem);
-	if (code != CTL_OK || unit.state == SYNC_UNIT_JOB || sync_unit_is_down(&unit))
-		return code;
-	code = sync_reload(&settings, NULL, false, problem);
-	if (code != CTL_OK)
-		return code;
-	(void)sleep(FIRST_LOOK_S);
-	struct fixed_string units = string_format("%s %s", settings.unit, connection->parts.text);
-	for (char *rest = units.text; code == CTL_OK && (settings.unit = strtok_r(rest, " ", &rest)) != NULL;)
-		code = find_failure(&settings, problem);
-	return code;
-}
-
 static void explain_connection(const struct sync_connection *connection)
 {
 	const char *service = connection->names.service.text, *prefix = connection->settings.prefix;
@@ -215,7 +184,7 @@ static int install(struct sync_connection *connection)
 	if (code != CTL_OK)
 		return code;
 	explain_connection(connection);
-	if (restart_service(connection, &problem) != CTL_OK)
+	if (sync_restart_service(&connection->settings, connection->parts.text, &problem) != CTL_OK)
 		return ctl_fail(CTL_FAILED, "%s is connected, but has not restarted: %s", names->service.text, problem.text);
 	return CTL_OK;
 }

@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_CONNECT_DROP_INS_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_CONNECT_DROP_INS_H
 
-#include "daemon/raftctl/sync/connect/names.h"
+#include "daemon/raftctl/sync/host/names.h"
 #include "daemon/raftctl/sync/settings.h"
 
 struct sync_drop_ins {

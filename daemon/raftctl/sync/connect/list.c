@@ -7,7 +7,7 @@
 #include "common/json/json.h"
 #include "daemon/raftctl/sync/connect/roster.h"
 #include "daemon/raftctl/sync/identity.h"
-#include "daemon/raftctl/sync/service/turn_key.h"
+#include "daemon/raftctl/sync/host/turn_key.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

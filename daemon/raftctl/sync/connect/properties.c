@@ -1,7 +1,7 @@
 /* See properties.h. */
 #include "daemon/raftctl/sync/connect/properties.h"
 
-#include "daemon/raftctl/sync/service/reload.h"
+#include "daemon/raftctl/sync/host/reload.h"
 #include "daemon/raftctl/systemd/query.h"
 
 #include <string.h>

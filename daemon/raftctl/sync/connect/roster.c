@@ -2,7 +2,7 @@
 #include "daemon/raftctl/sync/connect/roster.h"
 
 #include "daemon/raftctl/sync/prefix_watch.h"
-#include "daemon/raftctl/sync/service/turn_key.h"
+#include "daemon/raftctl/sync/host/turn_key.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_CONNECT_ROSTER_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_CONNECT_ROSTER_H
 
-#include "daemon/raftctl/sync/connect/record.h"
+#include "daemon/raftctl/sync/host/record.h"
 
 struct sync_row {
 	char name[KV_KEY_SIZE_MAX + 1]; /* See sync_own_name. */

@@ -4,8 +4,8 @@
 #include "common/base/clock.h"
 #include "common/json/json.h"
 #include "daemon/raftctl/cluster/bridge_connection.h"
-#include "daemon/raftctl/sync/connect/names.h"
-#include "daemon/raftctl/sync/status.h"
+#include "daemon/raftctl/sync/host/names.h"
+#include "daemon/raftctl/sync/host/status.h"
 #include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
 

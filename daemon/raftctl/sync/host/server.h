@@ -1,11 +1,11 @@
 /* The state of a sync that runs as a service. serve.c changes it, and status.c describes it. */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVER_H
-#define RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVER_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_SERVER_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_SERVER_H
 
-#include "daemon/raftctl/sync/connect/record.h"
+#include "daemon/raftctl/sync/host/record.h"
 #include "daemon/raftctl/sync/mirror.h"
 #include "daemon/raftctl/sync/service/pace.h"
-#include "daemon/raftctl/sync/service/turn_key.h"
+#include "daemon/raftctl/sync/host/turn_key.h"
 
 /* A step that has succeeded is all zeros. */
 struct sync_step {

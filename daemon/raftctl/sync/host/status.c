@@ -1,8 +1,8 @@
 /* See status.h. The functions describe_… return CTL_OK, and leave the status alone, if they have nothing to report. */
-#include "daemon/raftctl/sync/status.h"
+#include "daemon/raftctl/sync/host/status.h"
 
 #include "daemon/raftctl/sync/identity.h"
-#include "daemon/raftctl/sync/server.h"
+#include "daemon/raftctl/sync/host/server.h"
 
 #include <inttypes.h>
 

@@ -1,5 +1,5 @@
 /* See turn_key.h. */
-#include "daemon/raftctl/sync/service/turn_key.h"
+#include "daemon/raftctl/sync/host/turn_key.h"
 
 #include "common/base/assert.h"
 #include "daemon/raftctl/sync/identity.h"

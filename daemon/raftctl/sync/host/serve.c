@@ -2,15 +2,15 @@
  * Runs `raftctl sync` as a service: retries the steps that have failed, and reports to systemd, the journal and the store. The steps run
  * one after another, so the files never change during a check or a reload.
  */
-#include "daemon/raftctl/sync/sync.h"
+#include "daemon/raftctl/sync/host/sync.h"
 
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/service/service.h"
 #include "daemon/raftctl/sync/hooks.h"
-#include "daemon/raftctl/sync/server.h"
-#include "daemon/raftctl/sync/service/reload.h"
-#include "daemon/raftctl/sync/status.h"
+#include "daemon/raftctl/sync/host/server.h"
+#include "daemon/raftctl/sync/host/reload.h"
+#include "daemon/raftctl/sync/host/status.h"
 
 #include <inttypes.h>
 #include <poll.h>

@@ -1,6 +1,6 @@
 /* The two ways to run `raftctl sync`. Both print their errors, and return an exit status. */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SYNC_H
-#define RAFT_KV_DAEMON_RAFTCTL_SYNC_SYNC_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_SYNC_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_SYNC_H
 
 #include "daemon/raftctl/sync/settings.h"
 

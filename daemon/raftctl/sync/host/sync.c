@@ -1,10 +1,10 @@
 /* The command `raftctl sync`, and its single pass for --once. */
-#include "daemon/raftctl/sync/sync.h"
+#include "daemon/raftctl/sync/host/sync.h"
 
-#include "daemon/raftctl/sync/connect/names.h"
+#include "daemon/raftctl/sync/host/names.h"
 #include "daemon/raftctl/sync/hooks.h"
 #include "daemon/raftctl/sync/mirror.h"
-#include "daemon/raftctl/sync/service/reload.h"
+#include "daemon/raftctl/sync/host/reload.h"
 
 static int wait_for_state(struct sync_mirror *mirror, struct sync_problem *problem)
 {

@@ -1,6 +1,6 @@
 /* The units, the directory and the group that belong to the connection of a service. */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_CONNECT_NAMES_H
-#define RAFT_KV_DAEMON_RAFTCTL_SYNC_CONNECT_NAMES_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_NAMES_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_NAMES_H
 
 #include "daemon/raftctl/files.h"
 #include "daemon/raftctl/sync/permissions.h"

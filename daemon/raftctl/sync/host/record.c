@@ -1,5 +1,5 @@
 /* See record.h. */
-#include "daemon/raftctl/sync/connect/record.h"
+#include "daemon/raftctl/sync/host/record.h"
 
 #include "common/base/clock.h"
 #include "common/base/entry.h"

@@ -1,5 +1,5 @@
 /* See job.h. */
-#include "daemon/raftctl/commands/job.h"
+#include "daemon/raftctl/job.h"
 
 #include "daemon/raftctl/fail.h"
 #include "common/base/clock.h"

@@ -1,9 +1,13 @@
 /* See reload.h. */
-#include "daemon/raftctl/sync/service/reload.h"
+#include "daemon/raftctl/sync/host/reload.h"
 
 #include "common/base/clock.h"
 #include "daemon/raftctl/sync/hooks.h"
 #include "daemon/raftctl/systemd/query.h"
+
+#include <unistd.h>
+
+#define FIRST_LOOK_S 1U /* A service that cannot read its files usually fails within this time. */
 
 int sync_read_unit(const struct sync_settings *settings, struct sync_unit *ret, struct sync_problem *problem)
 {
@@ -98,4 +102,32 @@ int sync_reload(const struct sync_settings *settings, const struct sync_director
 		return start_failed(settings, directory, &unit, problem);
 	set_needs_start(directory, false);
 	return unit.state == SYNC_UNIT_JOB || sync_unit_is_down(&unit) ? CTL_OK : reload_active(settings, directory, &unit, problem);
+}
+
+static int find_failure(const struct sync_settings *settings, struct sync_problem *problem)
+{
+	struct sync_unit unit;
+	int code = sync_read_unit(settings, &unit, problem);
+	if (code == CTL_OK && (unit.state == SYNC_UNIT_FAILED || (unit.state == SYNC_UNIT_RUNNING && unit.was_restarted)))
+		return sync_fail(problem, CTL_FAILED, "%s has failed; see 'journalctl -u %s'", settings->unit, settings->unit);
+	return code;
+}
+
+int sync_restart_service(const struct sync_settings *connected, const char *parts, struct sync_problem *problem)
+{
+	struct sync_settings settings = *connected;
+	struct sync_unit unit;
+	settings.command = NULL;
+	settings.restarts = true;
+	int code = sync_read_unit(&settings, &unit, problem);
+	if (code != CTL_OK || unit.state == SYNC_UNIT_JOB || sync_unit_is_down(&unit))
+		return code;
+	code = sync_reload(&settings, NULL, false, problem);
+	if (code != CTL_OK)
+		return code;
+	(void)sleep(FIRST_LOOK_S);
+	struct fixed_string units = string_format("%s %s", settings.unit, parts);
+	for (char *rest = units.text; code == CTL_OK && (settings.unit = strtok_r(rest, " ", &rest)) != NULL;)
+		code = find_failure(&settings, problem);
+	return code;
 }

@@ -2,16 +2,13 @@
  * The key that represents the turn of a prefix. Its value is the holder's name. It has no lease, because a reboot of a broken host must not
  * pass the change on.
  */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_TURN_KEY_H
-#define RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_TURN_KEY_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_TURN_KEY_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_TURN_KEY_H
 
 #include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/sync/layout.h"
 #include "daemon/raftctl/sync/service/turn.h"
 #include "daemon/raftctl/sync/settings.h"
-#include "kv/store/http/layout.h"
-
-#define SYNC_TURN_FOLDER KV_HTTP_SYNC_FOLDER "turns/"
-#define SYNC_TURN_PREFIX_SIZE_MAX (KV_KEY_SIZE_MAX - (sizeof SYNC_TURN_FOLDER - 1))
 
 struct sync_turn_key {
 	const struct sync_settings *settings;

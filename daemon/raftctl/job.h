@@ -3,8 +3,8 @@
  * process, which starts the command. The keeper inherits every orphan of the job, and exits when the last process has ended. The keeper
  * also enforces the deadlines, so the job ends in time even if raftctl is blocked or killed.
  */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_COMMANDS_JOB_H
-#define RAFT_KV_DAEMON_RAFTCTL_COMMANDS_JOB_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_JOB_H
+#define RAFT_KV_DAEMON_RAFTCTL_JOB_H
 
 #include <signal.h>
 #include <stdbool.h>

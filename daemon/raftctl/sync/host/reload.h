@@ -1,6 +1,6 @@
 /* Makes the service use the current files. docs/configuration.md has the table of what happens to each kind of unit. */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_RELOAD_H
-#define RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_RELOAD_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_RELOAD_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_RELOAD_H
 
 #include "daemon/raftctl/sync/directory.h"
 #include "daemon/raftctl/sync/service/unit.h"
@@ -15,5 +15,8 @@ int sync_check_can_roll(const struct sync_settings *settings) __attribute__((war
  * blames_exit, a service that has exited successfully is started like one that has failed. */
 int sync_reload(const struct sync_settings *settings, const struct sync_directory *directory, bool blames_exit,
 		struct sync_problem *problem);
+/* Restarts a running or failed service for `connect`, because only a new process gets the group and the variables. It then checks that
+ * neither the service nor one of the units in `parts` has failed at once. */
+int sync_restart_service(const struct sync_settings *connected, const char *parts, struct sync_problem *problem);
 
 #endif

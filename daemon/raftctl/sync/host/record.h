@@ -2,15 +2,13 @@
  * Each connected sync keeps a record in the store, from which `connect --list` tells whether a change has arrived. The key ends with the
  * sync's name. The value has pairs of a field's name and its value, as words of the line protocol, and readers ignore unknown fields.
  */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_CONNECT_RECORD_H
-#define RAFT_KV_DAEMON_RAFTCTL_SYNC_CONNECT_RECORD_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_RECORD_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_RECORD_H
 
 #include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/sync/layout.h"
 #include "daemon/raftctl/sync/problem.h"
 #include "daemon/raftctl/sync/settings.h"
-#include "kv/store/http/layout.h"
-
-#define SYNC_RECORD_FOLDER KV_HTTP_SYNC_FOLDER "hosts/"
 
 struct sync_record {
 	char prefix[KV_KEY_SIZE_MAX + 1];

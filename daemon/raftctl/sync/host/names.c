@@ -1,5 +1,5 @@
 /* See names.h. */
-#include "daemon/raftctl/sync/connect/names.h"
+#include "daemon/raftctl/sync/host/names.h"
 
 #include "common/base/hash.h"
 #include "daemon/raftctl/units.h"
