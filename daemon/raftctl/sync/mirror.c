@@ -56,29 +56,21 @@ static int check(struct sync_mirror *mirror, struct sync_problem *problem)
 	return sync_fail(problem, (enum ctl_exit)code, "%.900s, and has opened none of the new files", failure.text);
 }
 
-static int replace_files(struct sync_mirror *mirror, const struct sync_contents *contents, bool may_switch, struct sync_problem *problem)
+static int stage(struct sync_mirror *mirror, const struct sync_contents *contents, bool will_switch, struct sync_problem *problem)
 {
 	const bool has_check = mirror->settings->check != NULL;
-	const uint64_t version = mirror->directory.version;
-	int code = may_switch || has_check ? sync_directory_prepare(&mirror->directory, contents, problem) : CTL_OK;
-	if (code == CTL_OK && has_check)
-		code = check(mirror, problem);
-	mirror->is_held_back = code == CTL_OK && !may_switch;
-	if (code != CTL_OK || mirror->is_held_back)
-		return code;
-	mirror->deletion = (struct sync_deletion){0};
-	code = sync_directory_switch(&mirror->directory, problem);
-	mirror->n_switches += mirror->directory.version != version;
-	return code;
+	const bool needs_candidate = will_switch || has_check || !sync_directory_has_files(&mirror->directory);
+	int code = needs_candidate ? sync_directory_prepare(&mirror->directory, contents, problem) : CTL_OK;
+	return code == CTL_OK && has_check ? check(mirror, problem) : code;
 }
 
-int sync_mirror_update(struct sync_mirror *mirror, bool may_switch, struct sync_problem *problem)
+int sync_mirror_stage(struct sync_mirror *mirror, bool will_switch, bool *ret_has_change, struct sync_problem *problem)
 {
 	const struct sync_settings *settings = mirror->settings;
 	struct sync_keys *keys = &mirror->watch.keys;
 	struct sync_contents contents;
 	keys->changed = false;
-	mirror->is_held_back = false;
+	*ret_has_change = false;
 	int code = sync_directory_refresh(&mirror->directory, problem);
 	if (code != CTL_OK)
 		return code;
@@ -91,8 +83,19 @@ int sync_mirror_update(struct sync_mirror *mirror, bool may_switch, struct sync_
 	if (sync_mirror_is_waiting(mirror))
 		return CTL_OK;
 	code = sync_contents_make(&contents, settings->format, keys, settings->prefix, problem);
-	if (code == CTL_OK && (settings->rewrites || !sync_directory_equals(&mirror->directory, &contents)))
-		code = replace_files(mirror, &contents, may_switch || !sync_directory_has_files(&mirror->directory), problem);
+	if (code == CTL_OK && (settings->rewrites || !sync_directory_equals(&mirror->directory, &contents))) {
+		code = stage(mirror, &contents, will_switch, problem);
+		*ret_has_change = code == CTL_OK;
+	}
 	sync_contents_free(&contents);
+	return code;
+}
+
+int sync_mirror_switch(struct sync_mirror *mirror, bool *ret_has_switched, struct sync_problem *problem)
+{
+	const uint64_t version = mirror->directory.version;
+	mirror->deletion = (struct sync_deletion){0};
+	int code = sync_directory_switch(&mirror->directory, problem);
+	*ret_has_switched = mirror->directory.version != version;
 	return code;
 }

@@ -19,8 +19,6 @@ struct sync_mirror {
 	struct prefix_watch watch;
 	struct sync_directory directory;
 	struct sync_deletion deletion;
-	uint64_t n_switches;
-	bool is_held_back;   /* The last state has passed the check, and only lacks the permission to switch. */
 	bool check_is_blind; /* The last check has opened none of the new files. */
 };
 
@@ -30,18 +28,15 @@ void sync_mirror_close(struct sync_mirror *mirror);
 
 /* Waits a tick or two for a state. The results are those of prefix_watch_wait. */
 int sync_mirror_wait(struct sync_mirror *mirror, struct sync_problem *problem);
-/* Handles the state that has just arrived. After CTL_OK, the files equal it, unless sync_mirror_is_waiting or is_held_back.
- * Without may_switch, existing files stay. */
-int sync_mirror_update(struct sync_mirror *mirror, bool may_switch, struct sync_problem *problem);
+/* Compares the state that has just arrived with the files. If they differ, it writes the candidate and checks it. A candidate that no
+ * check needs is written only with will_switch, or if there are no files yet. */
+int sync_mirror_stage(struct sync_mirror *mirror, bool will_switch, bool *ret_has_change, struct sync_problem *problem);
+/* Makes the candidate the current version. *ret_has_switched can be true after a failure to make that durable. */
+int sync_mirror_switch(struct sync_mirror *mirror, bool *ret_has_switched, struct sync_problem *problem);
 
 static inline bool sync_mirror_is_waiting(const struct sync_mirror *mirror)
 {
 	return mirror->deletion.confirmations_left > 0;
-}
-
-static inline bool sync_mirror_needs_reload(const struct sync_mirror *mirror)
-{
-	return sync_has_reload(mirror->settings) && sync_directory_needs_reload(&mirror->directory);
 }
 
 #endif

@@ -8,8 +8,7 @@
 #include "daemon/raftctl/cluster/bridge_connection.h"
 #include "daemon/raftctl/sync/keys.h"
 #include "daemon/raftctl/sync/problem.h"
-
-#define SYNC_TICK_MS 1000U
+#include "daemon/raftctl/sync/settings.h"
 
 enum prefix_watch_state {
 	PREFIX_WATCH_LISTING,

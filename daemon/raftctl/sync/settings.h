@@ -6,6 +6,8 @@
 #include "daemon/raftctl/sync/formats.h"
 #include "daemon/raftctl/sync/permissions.h"
 
+#define SYNC_TICK_MS 1000U /* Sync waits for the store at most this long before it attends to its other work. */
+
 struct sync_settings {
 	const struct ctl_options *options; /* They name the bridge's socket and the timeout. */
 	const char *prefix, *directory;

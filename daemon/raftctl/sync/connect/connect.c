@@ -8,7 +8,7 @@
 #include "daemon/raftctl/sync/identity.h"
 #include "daemon/raftctl/sync/host/reload.h"
 #include "daemon/raftctl/sync/host/turn_key.h"
-#include "daemon/raftctl/sync/host/status.h"
+#include "daemon/raftctl/sync/service/status.h"
 #include "daemon/raftctl/sync/host/sync.h"
 #include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"

@@ -5,7 +5,7 @@
 #include "common/json/json.h"
 #include "daemon/raftctl/cluster/bridge_connection.h"
 #include "daemon/raftctl/sync/host/names.h"
-#include "daemon/raftctl/sync/host/status.h"
+#include "daemon/raftctl/sync/service/status.h"
 #include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
 

@@ -1,10 +1,17 @@
 /* The command `raftctl sync`, and its single pass for --once. */
 #include "daemon/raftctl/sync/host/sync.h"
 
-#include "daemon/raftctl/sync/host/names.h"
+#include "common/service/service.h"
 #include "daemon/raftctl/sync/hooks.h"
-#include "daemon/raftctl/sync/mirror.h"
+#include "daemon/raftctl/sync/host/names.h"
+#include "daemon/raftctl/sync/host/port.h"
 #include "daemon/raftctl/sync/host/reload.h"
+#include "daemon/raftctl/sync/service/loop.h"
+#include "daemon/raftctl/sync/service/reload.h"
+
+#include <signal.h>
+#include <syslog.h>
+#include <unistd.h>
 
 static int wait_for_state(struct sync_mirror *mirror, struct sync_problem *problem)
 {
@@ -13,40 +20,66 @@ static int wait_for_state(struct sync_mirror *mirror, struct sync_problem *probl
 	return prefix_watch_await(&mirror->watch, mirror->settings->options->timeout_ms, problem);
 }
 
-static int update_once(struct sync_mirror *mirror, bool *changed)
+static int update_once(struct sync_port *port, bool *changed)
 {
+	struct sync_mirror *mirror = &port->mirror;
 	struct sync_problem problem;
+	bool has_change = false, has_switched = false;
 	int code;
 	do {
 		code = wait_for_state(mirror, &problem);
 		if (code == CTL_OK)
-			code = sync_mirror_update(mirror, true, &problem);
+			code = sync_mirror_stage(mirror, true, &has_change, &problem);
 	} while (code == CTL_OK && sync_mirror_is_waiting(mirror));
+	if (code == CTL_OK && has_change)
+		code = sync_mirror_switch(mirror, &has_switched, &problem);
 	if (code != CTL_OK)
 		return ctl_fail((enum ctl_exit)code, "%s", problem.text);
-	*changed |= mirror->n_switches > 0;
+	*changed |= has_switched;
 	if (mirror->check_is_blind)
 		ctl_note("warning: the check has opened none of the new files, so it cannot reject them. %s",
-			 sync_blind_check_advice(mirror->settings));
-	if (!sync_mirror_needs_reload(mirror))
+			 sync_blind_check_advice(port->settings));
+	if (!sync_port_needs_reload(port))
 		return CTL_OK;
 	*changed = true;
-	if (sync_reload(mirror->settings, &mirror->directory, false, &problem) != CTL_OK)
+	if (sync_reload(port, port->settings, false, &problem) != CTL_OK)
 		return ctl_fail(CTL_FAILED, "the files are up to date, but %s. The next run tries it again", problem.text);
-	sync_directory_record_reload(&mirror->directory);
+	sync_port_record_reload(port);
 	return CTL_OK;
 }
 
 int sync_once(const struct sync_settings *settings, bool *changed)
 {
-	struct sync_mirror mirror;
-	int code = sync_mirror_open(&mirror, settings);
+	struct sync_port port;
+	int code = sync_port_open(&port, settings);
 	if (code == CTL_OK) {
-		code = update_once(&mirror, changed);
-		sync_directory_prune(&mirror.directory);
+		code = update_once(&port, changed);
+		sync_port_prune(&port);
 	}
-	sync_mirror_close(&mirror);
+	sync_port_close(&port);
 	return code;
+}
+
+/* Every step can be interrupted, so there is nothing to clean up. The keeper of a running command ends that command. */
+static void stop(int signal_number)
+{
+	(void)signal_number;
+	_exit(CTL_OK);
+}
+
+/* Runs until a signal ends the process. It returns only if the directory cannot be used. */
+static int serve(const struct sync_settings *settings)
+{
+	struct sync_port port;
+	(void)signal(SIGTERM, stop);
+	(void)signal(SIGINT, stop);
+	int code = sync_port_open(&port, settings);
+	if (code != CTL_OK) {
+		sync_port_close(&port);
+		return code;
+	}
+	service_init("raft-sync", 0, LOG_INFO);
+	sync_loop(&port, settings);
 }
 
 static int read_unit(const struct ctl_options *options, struct sync_settings *settings)
@@ -100,7 +133,7 @@ int ctl_sync(struct ctl *ctl)
 	if (code != CTL_OK)
 		return code;
 	if (!ctl->options.once)
-		return sync_serve(&settings);
+		return serve(&settings);
 	code = sync_once(&settings, &changed);
 	if (code == CTL_OK)
 		printf("OK %s%s/" SYNC_CURRENT " is up to date\n", changed ? "" : "nothing was changed: ", settings.directory);

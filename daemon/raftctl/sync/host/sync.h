@@ -1,4 +1,4 @@
-/* The two ways to run `raftctl sync`. Both print their errors, and return an exit status. */
+/* The single pass of `raftctl sync`, which `connect` uses too. It prints its errors, and returns an exit status. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_SYNC_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_SYNC_H
 
@@ -6,7 +6,5 @@
 
 /* Updates the files and reloads once. Sets *changed if it has done either. */
 int sync_once(const struct sync_settings *settings, bool *changed) __attribute__((warn_unused_result));
-/* Runs until a signal ends the process. It returns only if the directory cannot be used. */
-int sync_serve(const struct sync_settings *settings) __attribute__((warn_unused_result));
 
 #endif

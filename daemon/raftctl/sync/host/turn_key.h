@@ -7,7 +7,7 @@
 
 #include "daemon/raftctl/cluster/bridge_connection.h"
 #include "daemon/raftctl/sync/layout.h"
-#include "daemon/raftctl/sync/service/turn.h"
+#include "daemon/raftctl/sync/service/port.h"
 #include "daemon/raftctl/sync/settings.h"
 
 struct sync_turn_key {

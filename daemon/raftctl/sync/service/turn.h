@@ -6,9 +6,8 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_TURN_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_TURN_H
 
+#include "daemon/raftctl/sync/service/port.h"
 #include "daemon/raftctl/sync/service/trial.h"
-
-enum sync_holder { SYNC_HOLDER_UNKNOWN, SYNC_HOLDER_NONE, SYNC_HOLDER_SELF, SYNC_HOLDER_OTHER };
 
 enum sync_turn_action {
 	SYNC_TURN_WAIT,

@@ -1,6 +1,6 @@
 /* Says what the service has. The same text goes to systemd, and from there to `health`, and into the record for `connect --list`. */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_STATUS_H
-#define RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_STATUS_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_STATUS_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_STATUS_H
 
 #include "daemon/raftctl/sync/problem.h"
 

@@ -1,17 +1,13 @@
 /* See status.h. The functions describe_… return CTL_OK, and leave the status alone, if they have nothing to report. */
-#include "daemon/raftctl/sync/host/status.h"
+#include "daemon/raftctl/sync/service/status.h"
 
-#include "daemon/raftctl/sync/identity.h"
-#include "daemon/raftctl/sync/host/server.h"
+#include "daemon/raftctl/sync/service/server.h"
 
 #include <inttypes.h>
 
-/* service_notify_status cuts a longer text, and a part of a command could delete the wrong key. */
-#define UNCUT_SIZE_MAX 255U
-
 const char *sync_describe_files(const struct sync_server *server)
 {
-	return sync_directory_has_files(&server->mirror.directory) ? "keeping the last files" : "no files yet";
+	return sync_port_has_files(server->port) ? "keeping the last files" : "no files yet";
 }
 
 static int describe_wait_for_turn(const struct sync_server *server, struct sync_problem *status)
@@ -25,11 +21,7 @@ static int describe_wait_for_turn(const struct sync_server *server, struct sync_
 		return sync_fail(status, CTL_NEGATIVE, "%s: %s does not run, so other hosts go first", files, server->settings->unit);
 	if (server->turn_key.holder != SYNC_HOLDER_OTHER)
 		return sync_fail(status, CTL_NEGATIVE, "%s: waiting for the turn", files);
-	const struct fixed_string wait = string_format("%s: waiting for %s, which has the turn. If it is gone or no longer uses --rolling,",
-						       files, sync_identity_describe(server->turn_key.holder_name.text).text);
-	(void)sync_fail(status, CTL_NEGATIVE, "%s run: %s", wait.text, sync_turn_free_command(server->settings->prefix).text);
-	if (strlen(status->text) > UNCUT_SIZE_MAX)
-		(void)sync_fail(status, CTL_NEGATIVE, "%s see 'raftctl connect --list'", wait.text);
+	sync_port_describe_holder(server->port, files, status);
 	return CTL_NEGATIVE;
 }
 
@@ -44,9 +36,9 @@ static int describe_delivery(const struct sync_server *server, struct sync_probl
 		return sync_fail(status, CTL_NEGATIVE, "the reload will be tried again: %s", server->reload.problem.text);
 	if (!server->has_state)
 		return sync_fail(status, CTL_NEGATIVE, "%s: waiting for the bridge and a quorum", files);
-	if (sync_mirror_is_waiting(&server->mirror))
+	if (server->stage.awaits_deletion)
 		return sync_fail(status, CTL_NEGATIVE, "%s: waiting for a deletion to end", files);
-	if (server->mirror.is_held_back)
+	if (server->stage.has_change)
 		return describe_wait_for_turn(server, status);
 	if (server->is_paced)
 		return sync_fail(status, CTL_NEGATIVE,
@@ -93,6 +85,6 @@ bool sync_describe(const struct sync_server *server, struct sync_problem *ret_st
 	    (server->settings->unit != NULL && describe_unit(server, ret_status) != CTL_OK))
 		return false;
 	(void)snprintf(ret_status->text, sizeof ret_status->text, SYNC_UP_TO_DATE " at revision %" PRIu64 "%.500s%s", server->revision,
-		       remark_on_unit(server).text, server->mirror.check_is_blind ? "; the check has opened none of the files" : "");
+		       remark_on_unit(server).text, server->stage.check_is_blind ? "; the check has opened none of the files" : "");
 	return true;
 }

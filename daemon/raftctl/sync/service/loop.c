@@ -1,60 +1,50 @@
 /*
- * Runs `raftctl sync` as a service: retries the steps that have failed, and reports to systemd, the journal and the store. The steps run
- * one after another, so the files never change during a check or a reload.
+ * The loop of `raftctl sync` as a service. It retries the steps that have failed, and reports to systemd, the journal and the store. The
+ * steps run one after another, so the files never change during a check or a reload.
  */
-#include "daemon/raftctl/sync/host/sync.h"
+#include "daemon/raftctl/sync/service/loop.h"
 
-#include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/service/service.h"
-#include "daemon/raftctl/sync/hooks.h"
-#include "daemon/raftctl/sync/host/server.h"
-#include "daemon/raftctl/sync/host/reload.h"
-#include "daemon/raftctl/sync/host/status.h"
+#include "daemon/raftctl/sync/service/reload.h"
+#include "daemon/raftctl/sync/service/server.h"
+#include "daemon/raftctl/sync/service/status.h"
 
-#include <inttypes.h>
-#include <poll.h>
-#include <signal.h>
 #include <syslog.h>
-#include <unistd.h>
 
 #define SILENCE_MS 10000U /* A bridge that reaches a quorum confirms a watch every five seconds. */
 #define BACKOFF_MAX_MS 60000U
 #define IDLE_LOOK_MS 5000U
 #define BUSY_LOOK_MS (SYNC_TICK_MS / 2) /* Sync then looks after every tick, even if that ends a little early. */
 
-static uint64_t now_ms(void)
+static uint64_t now_ms(const struct sync_server *server)
 {
-	return clock_ms(CLOCK_MONOTONIC);
+	return sync_port_now_ms(server->port);
 }
 
 /* Schedules the retry. Returns true if the problem differs from that of the last attempt. */
-static bool record_failure(struct sync_step *step, const struct sync_problem *problem, uint64_t backoff_max_ms)
+static bool record_failure(const struct sync_server *server, struct sync_step *step, const struct sync_problem *problem,
+			   uint64_t backoff_max_ms)
 {
 	bool is_new = strcmp(step->problem.text, problem->text) != 0;
 	step->problem = *problem;
 	step->backoff_ms = min_u64(max_u64(2 * step->backoff_ms, SYNC_TICK_MS), backoff_max_ms);
-	step->retry_ms = now_ms() + step->backoff_ms;
+	step->retry_ms = now_ms(server) + step->backoff_ms;
 	return is_new;
 }
 
 static void keep_files(const struct sync_server *server, struct sync_step *step, const struct sync_problem *problem,
 		       uint64_t backoff_max_ms)
 {
-	if (record_failure(step, problem, backoff_max_ms))
+	if (record_failure(server, step, problem, backoff_max_ms))
 		service_log(LOG_WARNING, "sync-kept", "%s: %s", sync_describe_files(server), problem->text);
 }
 
 static void report(struct sync_server *server)
 {
-	const struct sync_settings *settings = server->settings;
-	struct sync_record record = {.hash = server->hash};
-	record.is_up_to_date = sync_describe(server, &record.status);
-	service_notify_status("%s", record.status.text);
-	if (!server->keeps_record || !server->has_state)
-		return;
-	(void)snprintf(record.prefix, sizeof record.prefix, "%s", settings->prefix);
-	sync_reporter_update(&server->reporter, &record, server->mirror.watch.revision);
+	struct sync_problem status;
+	const bool is_up_to_date = sync_describe(server, &status);
+	sync_port_report(server->port, &status, is_up_to_date, server->has_state ? &server->state : NULL);
 }
 
 /* The files -------------------------------------------------------------------------------------------- */
@@ -63,63 +53,60 @@ static void report(struct sync_server *server)
 static bool read_state(struct sync_server *server)
 {
 	struct sync_problem problem;
-	if (now_ms() < server->read.retry_ms) {
-		(void)poll(NULL, 0, SYNC_TICK_MS);
+	if (now_ms(server) < server->read.retry_ms) {
+		sync_port_pause(server->port);
 		return false;
 	}
-	int code = sync_mirror_wait(&server->mirror, &problem);
+	int code = sync_port_wait_for_state(server->port, &server->state, &problem);
 	if (code == CTL_OK) {
 		if (sync_step_has_failed(&server->read))
 			service_log(LOG_NOTICE, "sync-resumed", "the keys can be read again");
 		server->read = (struct sync_step){0};
 		server->has_state = true;
-		server->hash = server->mirror.watch.keys.hash;
-		server->confirmed_ms = now_ms();
+		server->confirmed_ms = now_ms(server);
 	} else if (code != CTL_TIMEOUT) {
 		/* It costs the cluster much to find out that a prefix is still too large. */
 		keep_files(server, &server->read, &problem, code == CTL_NEGATIVE ? BACKOFF_MAX_MS : SYNC_TICK_MS);
-	} else if (!sync_step_has_failed(&server->read) && now_ms() >= server->confirmed_ms + SILENCE_MS) {
+	} else if (!sync_step_has_failed(&server->read) && now_ms(server) >= server->confirmed_ms + SILENCE_MS) {
 		keep_files(server, &server->read, &(struct sync_problem){"the bridge hangs or reaches no quorum"}, 0);
 	}
 	return code == CTL_OK;
 }
 
-static void log_switch(const struct sync_server *server)
+static int switch_files(struct sync_server *server, struct sync_problem *problem)
 {
-	const struct sync_mirror *mirror = &server->mirror;
-	service_log(LOG_INFO, "sync-updated", "updated %s/" SYNC_CURRENT " to revision %" PRIu64, mirror->directory.place.path.text,
-		    mirror->watch.revision);
-	if (mirror->check_is_blind)
-		service_log(LOG_WARNING, "sync-blind-check", "the check has opened none of the new files. %s",
-			    sync_blind_check_advice(server->settings));
+	bool has_switched = false;
+	int code = sync_port_switch(server->port, &has_switched, problem);
+	server->stage.has_change = false;
+	if (has_switched) {
+		server->reload = (struct sync_step){0};
+		server->needs_reload = sync_has_reload(server->settings);
+	}
+	return code;
 }
 
 static void update_files(struct sync_server *server, bool may_switch)
 {
-	struct sync_mirror *mirror = &server->mirror;
-	const uint64_t n_switches = mirror->n_switches;
+	struct sync_stage *stage = &server->stage;
 	const bool had_failed = sync_step_has_failed(&server->update);
-	bool is_due = had_failed ? now_ms() >= server->update.retry_ms : !sync_directory_has_files(&mirror->directory);
+	const bool is_due = had_failed ? now_ms(server) >= server->update.retry_ms : !sync_port_has_files(server->port);
 	struct sync_problem problem;
-	if (!mirror->watch.keys.changed && !is_due && !sync_mirror_is_waiting(mirror))
+	if (!server->state.has_changed && !is_due && !stage->awaits_deletion)
 		return;
-	int code = sync_mirror_update(mirror, may_switch, &problem);
-	bool has_switched = mirror->n_switches != n_switches;
-	if (has_switched) {
-		log_switch(server);
-		server->reload = (struct sync_step){0};
-		server->needs_reload = sync_has_reload(server->settings);
-	}
+	int code = sync_port_stage(server->port, may_switch, stage, &problem);
+	const bool switches = stage->has_change && (may_switch || !sync_port_has_files(server->port));
+	if (switches)
+		code = switch_files(server, &problem);
 	if (code != CTL_OK) {
 		keep_files(server, &server->update, &problem, BACKOFF_MAX_MS);
 		return;
 	}
 	server->update = (struct sync_step){0};
-	if (mirror->is_held_back || sync_mirror_is_waiting(mirror))
+	if (stage->has_change || stage->awaits_deletion)
 		return;
-	if (had_failed && !has_switched)
+	if (had_failed && !switches)
 		service_log(LOG_NOTICE, "sync-resumed", "the keys equal the files again");
-	server->revision = mirror->watch.revision;
+	server->revision = server->state.revision;
 }
 
 /* The unit --------------------------------------------------------------------------------------------- */
@@ -129,19 +116,18 @@ static struct sync_unit read_unit(const struct sync_server *server)
 	struct sync_unit unit = {.state = SYNC_UNIT_UNKNOWN};
 	struct sync_problem ignored; /* The status reports an unknown state. */
 	if (server->settings->unit != NULL)
-		(void)sync_read_unit(server->settings, &unit, &ignored);
+		(void)sync_read_unit(server->port, server->settings->unit, &unit, &ignored);
 	return unit;
 }
 
 static void observe(struct sync_server *server, struct sync_unit unit)
 {
-	const struct sync_directory *directory = &server->mirror.directory;
-	sync_trial_observe(&server->trial, unit, now_ms());
+	sync_trial_observe(&server->trial, unit, now_ms(server));
 	/* systemd does not remember such an exit as a failure, so the file start-pending records it for a restarted sync. While a reload is
 	 * pending, only sync_reload changes the mark. */
 	const bool is_blamed = unit.has_exited && server->trial.unit.state == SYNC_UNIT_FAILED;
-	if (!server->needs_reload && unit.state != SYNC_UNIT_UNKNOWN && is_blamed != sync_directory_needs_start(directory))
-		sync_directory_set_needs_start(directory, is_blamed);
+	if (!server->needs_reload && unit.state != SYNC_UNIT_UNKNOWN && is_blamed != sync_port_needs_start(server->port))
+		sync_port_set_needs_start(server->port, is_blamed);
 	if (sync_trial_is_failing(&server->trial) && !server->has_logged_failure) {
 		service_log(LOG_WARNING, "sync-unit-failed", "%s has failed", server->settings->unit);
 		server->has_logged_failure = true;
@@ -151,7 +137,7 @@ static void observe(struct sync_server *server, struct sync_unit unit)
 
 static void finish_reload(struct sync_server *server)
 {
-	sync_directory_record_reload(&server->mirror.directory);
+	sync_port_record_reload(server->port);
 	server->reload = (struct sync_step){0};
 	server->needs_reload = false;
 }
@@ -159,8 +145,8 @@ static void finish_reload(struct sync_server *server)
 static void run_reload(struct sync_server *server)
 {
 	struct sync_problem problem;
-	if (sync_reload(server->settings, &server->mirror.directory, sync_trial_blames_exit(&server->trial), &problem) != CTL_OK) {
-		if (record_failure(&server->reload, &problem, BACKOFF_MAX_MS))
+	if (sync_reload(server->port, server->settings, sync_trial_blames_exit(&server->trial), &problem) != CTL_OK) {
+		if (record_failure(server, &server->reload, &problem, BACKOFF_MAX_MS))
 			service_log(LOG_WARNING, "sync-reload-failed", "the reload will be tried again: %s", problem.text);
 		return;
 	}
@@ -185,7 +171,7 @@ static void observe_reload(struct sync_server *server, const struct sync_unit *b
 	const struct sync_unit after = read_unit(server);
 	const bool has_started = after.invocation.id[0] != '\0' && strcmp(after.invocation.id, before->invocation.id) != 0;
 	if (has_started && is_first && after.state != SYNC_UNIT_JOB)
-		sync_pace_record_restart(&server->pace, now_ms());
+		sync_pace_record_restart(&server->pace, now_ms(server));
 	if (has_started || before->state != SYNC_UNIT_STOPPED)
 		sync_trial_open(&server->trial);
 	observe(server, after);
@@ -195,7 +181,7 @@ static void observe_reload(struct sync_server *server, const struct sync_unit *b
 static void reload(struct sync_server *server)
 {
 	const bool is_first = !sync_step_has_failed(&server->reload);
-	server->is_paced = is_first && !sync_pace_allows(&server->pace, now_ms());
+	server->is_paced = is_first && !sync_pace_allows(&server->pace, now_ms(server));
 	if (server->is_paced) {
 		service_log_lasting(LOG_WARNING, "sync-paced", &(struct service_fields){0},
 				    "pacing the restarts of %s, because the keys change too often", server->settings->unit);
@@ -214,12 +200,12 @@ static void reload(struct sync_server *server)
 
 static void become_ready(struct sync_server *server)
 {
-	bool has_decided = server->has_state && !sync_mirror_is_waiting(&server->mirror);
-	bool has_waited = now_ms() >= server->confirmed_ms + server->settings->options->timeout_ms;
-	if (!(has_decided || has_waited) || !sync_directory_has_files(&server->mirror.directory))
+	bool has_decided = server->has_state && !server->stage.awaits_deletion;
+	bool has_waited = now_ms(server) >= server->confirmed_ms + server->settings->options->timeout_ms;
+	if (!(has_decided || has_waited) || !sync_port_has_files(server->port))
 		return;
 	/* A unit that only waits for this notification would otherwise start twice. */
-	if (server->needs_reload && server->settings->command == NULL && !sync_directory_needs_start(&server->mirror.directory)) {
+	if (server->needs_reload && server->settings->command == NULL && !sync_port_needs_start(server->port)) {
 		const struct sync_unit unit = read_unit(server);
 		if (unit.state == SYNC_UNIT_QUEUED) {
 			finish_reload(server);
@@ -228,7 +214,7 @@ static void become_ready(struct sync_server *server)
 		}
 	}
 	report(server);
-	service_notify_ready();
+	sync_port_notify_ready(server->port);
 	server->is_ready = true;
 }
 
@@ -237,7 +223,7 @@ static void become_ready(struct sync_server *server)
 /* Another host may have failed with the waiting state, and got its correction, in the meantime. */
 static bool read_state_again(struct sync_server *server)
 {
-	prefix_watch_read_again(&server->mirror.watch);
+	sync_port_read_again(server->port);
 	while (!read_state(server))
 		if (sync_step_has_failed(&server->read))
 			return false;
@@ -246,24 +232,24 @@ static bool read_state_again(struct sync_server *server)
 
 static int claim_and_switch(struct sync_server *server, struct sync_problem *problem)
 {
-	struct sync_turn_key *key = &server->turn_key;
+	struct sync_turn_view *key = &server->turn_key;
 	const bool had_turn = key->holder == SYNC_HOLDER_SELF;
-	int code = sync_turn_key_claim(key, problem);
+	int code = sync_port_claim_turn(server->port, key, problem);
 	if (key->holder != SYNC_HOLDER_SELF)
 		return code;
 	if (!had_turn)
 		service_log(LOG_INFO, "sync-turn", "this host has taken the turn");
 	if (read_state_again(server))
-		update_files(server, server->mirror.watch.revision >= key->revision);
+		update_files(server, server->state.revision >= key->revision);
 	return CTL_OK;
 }
 
 static int follow_rules(struct sync_server *server, struct sync_problem *problem)
 {
-	const struct sync_turn_facts facts = {.now_ms = now_ms(),
+	const struct sync_turn_facts facts = {.now_ms = now_ms(server),
 					      .holder = server->turn_key.holder,
-					      .has_change = server->mirror.is_held_back,
-					      .change_hash = server->hash,
+					      .has_change = server->stage.has_change,
+					      .change_hash = server->state.hash,
 					      .needs_reload = server->needs_reload,
 					      .trial = &server->trial};
 	int code = CTL_OK;
@@ -274,10 +260,10 @@ static int follow_rules(struct sync_server *server, struct sync_problem *problem
 		return claim_and_switch(server, problem);
 	case SYNC_TURN_SWITCH:
 		if (read_state_again(server))
-			update_files(server, server->hash == facts.change_hash);
+			update_files(server, server->state.hash == facts.change_hash);
 		break;
 	case SYNC_TURN_GIVE_BACK:
-		code = sync_turn_key_give_back(&server->turn_key, problem);
+		code = sync_port_give_back_turn(server->port, &server->turn_key, problem);
 		if (server->turn_key.holder == SYNC_HOLDER_NONE)
 			service_log(LOG_INFO, "sync-turn", "this host has given the turn back");
 		break;
@@ -289,24 +275,24 @@ static int follow_rules(struct sync_server *server, struct sync_problem *problem
 static void roll(struct sync_server *server)
 {
 	struct sync_problem problem;
-	int code = sync_turn_key_read(&server->turn_key, &problem);
+	int code = sync_port_read_turn(server->port, &server->turn_key, &problem);
 	server->trial.is_open |= server->turn_key.holder == SYNC_HOLDER_SELF; /* The trial may be that of an earlier process. */
 	observe(server, read_unit(server));
 	if (code == CTL_OK)
 		code = follow_rules(server, &problem);
 	if (code == CTL_OK)
 		server->roll = (struct sync_step){0};
-	else if (record_failure(&server->roll, &problem, 0))
+	else if (record_failure(server, &server->roll, &problem, 0))
 		service_log(LOG_WARNING, "sync-turn-failed", "%s", problem.text);
 }
 
 static void look(struct sync_server *server, bool is_urgent)
 {
-	const bool is_busy = server->trial.is_open || server->trial.was_interrupted || server->mirror.is_held_back ||
+	const bool is_busy = server->trial.is_open || server->trial.was_interrupted || server->stage.has_change ||
 			     server->turn_key.holder == SYNC_HOLDER_SELF;
-	if (!is_urgent && now_ms() < server->looked_ms + (is_busy ? BUSY_LOOK_MS : IDLE_LOOK_MS))
+	if (!is_urgent && now_ms(server) < server->looked_ms + (is_busy ? BUSY_LOOK_MS : IDLE_LOOK_MS))
 		return;
-	server->looked_ms = now_ms();
+	server->looked_ms = now_ms(server);
 	if (server->settings->is_rolling && server->has_state && !sync_step_has_failed(&server->read))
 		roll(server);
 	else
@@ -314,13 +300,6 @@ static void look(struct sync_server *server, bool is_urgent)
 }
 
 /* The loop --------------------------------------------------------------------------------------------- */
-
-/* Every step can be interrupted, so there is nothing to clean up. The keeper of a running command ends that command. */
-static void stop(int signal_number)
-{
-	(void)signal_number;
-	_exit(CTL_OK);
-}
 
 static void take_steps(struct sync_server *server)
 {
@@ -333,30 +312,18 @@ static void take_steps(struct sync_server *server)
 	/* Readiness comes first, because systemd delays the reload of a unit that is ordered after this one until then. */
 	if (!server->is_ready)
 		become_ready(server);
-	if (server->is_ready && server->needs_reload && now_ms() >= server->reload.retry_ms)
+	if (server->is_ready && server->needs_reload && now_ms(server) >= server->reload.retry_ms)
 		reload(server);
 	report(server);
 	if (has_new_state)
-		sync_directory_prune(&server->mirror.directory);
+		sync_port_prune(server->port);
 }
 
-int sync_serve(const struct sync_settings *settings)
+void sync_loop(struct sync_port *port, const struct sync_settings *settings)
 {
-	struct sync_server server = {.settings = settings,
-				     .confirmed_ms = now_ms(),
-				     .keeps_record = settings->is_connected && sync_has_main_socket(settings->options)};
-	(void)signal(SIGTERM, stop);
-	(void)signal(SIGINT, stop);
-	int code = sync_mirror_open(&server.mirror, settings);
-	if (code != CTL_OK) {
-		sync_mirror_close(&server.mirror);
-		return code;
-	}
-	service_init("raft-sync", 0, LOG_INFO);
-	sync_turn_key_init(&server.turn_key, settings);
-	sync_reporter_init(&server.reporter, settings);
-	server.needs_reload = sync_mirror_needs_reload(&server.mirror);
-	server.trial.is_open = sync_directory_needs_start(&server.mirror.directory);
+	struct sync_server server = {.port = port, .settings = settings, .confirmed_ms = sync_port_now_ms(port)};
+	server.needs_reload = sync_port_needs_reload(port);
+	server.trial.is_open = sync_port_needs_start(port);
 	report(&server);
 	for (;;)
 		take_steps(&server);

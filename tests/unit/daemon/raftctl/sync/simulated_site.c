@@ -1,0 +1,156 @@
+/* See simulated_site.h. */
+#include "tests/unit/daemon/raftctl/sync/simulated_site.h"
+
+#include "common/base/assert.h"
+#include "common/service/service.h"
+#include "daemon/raftctl/sync/service/loop.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <syslog.h>
+
+#define STACK_SIZE (512U << 10)
+#define SYNC_RESTART_MS 1000U
+
+static struct site_host *resumed_host; /* makecontext cannot pass a pointer. */
+
+unsigned site_random(struct site *site, unsigned n)
+{
+	return (unsigned)nrand48(site->random) % n;
+}
+
+/* The checks ------------------------------------------------------------------------------------------- */
+
+void site_violate(const struct site_host *host, const char *text)
+{
+	struct site *site = host->site;
+	if (site->violation[0] == '\0')
+		(void)snprintf(site->violation, sizeof site->violation, "host %td at %" PRIu64 " ms: %s", host - site->hosts, site->now_ms,
+			       text);
+}
+
+static bool is_healthy(const struct site_host *host)
+{
+	return host->service.phase == PHASE_RUNNING && host->service.fails_ms == 0 && !host->files.is_wrong;
+}
+
+void site_check_switch(struct site_host *host, struct site_state state)
+{
+	struct site *site = host->site;
+	host->is_hurt &= state.is_wrong;
+	if (!state.is_wrong || !is_healthy(host) || !site->settings.is_rolling)
+		return;
+	for (unsigned k = 0; k < site->n_hosts; k++)
+		if (site->hosts[k].is_hurt)
+			site_violate(host, "two healthy hosts have got wrong files");
+	if (state.put_revision <= site->hurting_revision)
+		site_violate(host, "a wrong value has reached a second healthy host");
+	host->is_hurt = true;
+	site->hurting_revision = state.put_revision;
+	site->n_hurt++;
+}
+
+struct site_host *site_holder(struct site *site)
+{
+	return site->turn.revision != 0 ? &site->hosts[site->turn.value] : NULL;
+}
+
+bool site_lists_up_to_date(const struct site_host *host)
+{
+	return host->reported_up_to_date && host->reported_hash == host->site->state.value;
+}
+
+/* The processes of sync -------------------------------------------------------------------------------- */
+
+static void run_sync(void)
+{
+	sync_loop(&resumed_host->port, &resumed_host->site->settings);
+}
+
+void site_kill_sync(struct site_host *host)
+{
+	host->port = (struct sync_port){.host = host};
+	host->wakes_ms = host->site->now_ms + SYNC_RESTART_MS;
+	raft_assert(getcontext(&host->context) == 0);
+	host->context.uc_stack = (stack_t){.ss_sp = host->stack, .ss_size = STACK_SIZE};
+	makecontext(&host->context, run_sync, 0);
+}
+
+void site_sleep(struct site_host *host, uint64_t ms)
+{
+	host->wakes_ms = host->site->now_ms + ms;
+	raft_assert(swapcontext(&host->context, &host->site->context) == 0);
+}
+
+static void step_host(struct site_host *host)
+{
+	struct site *site = host->site;
+	service_advance(&host->service, site->now_ms);
+	if (host->late_give_back != 0 && host->late_give_back == site->turn.revision && site_random(site, 40) == 0)
+		site->turn = (struct site_key){0};
+	if (site->now_ms < host->wakes_ms)
+		return;
+	resumed_host = host;
+	raft_assert(swapcontext(&site->context, &host->context) == 0);
+}
+
+void site_run(struct site *site, uint64_t ms)
+{
+	for (const uint64_t end_ms = site->now_ms + ms; site->now_ms < end_ms;) {
+		site->now_ms += SITE_STEP_MS;
+		const unsigned first = site_random(site, site->n_hosts);
+		for (unsigned k = 0; k < site->n_hosts; k++)
+			step_host(&site->hosts[(first + k) % site->n_hosts]);
+	}
+}
+
+/* What operators do ------------------------------------------------------------------------------------ */
+
+void site_put(struct site *site, uint64_t value, bool is_wrong)
+{
+	site->state = (struct site_state){.value = value, .put_revision = ++site->revision, .is_wrong = is_wrong};
+}
+
+void site_reboot(struct site_host *host)
+{
+	site_kill_sync(host);
+	service_boot(&host->service, UINT64_MAX);
+}
+
+void site_stop_service(struct site_host *host)
+{
+	service_enqueue(&host->service, JOB_STOP, host->site->now_ms);
+}
+
+void site_start_service(struct site_host *host)
+{
+	service_enqueue(&host->service, JOB_START, host->site->now_ms);
+	if (host->service.kind->has_dependent)
+		service_start_dependent(&host->service, host->site->now_ms);
+}
+
+struct site *site_create(const struct service_kind *kind, unsigned n_hosts, unsigned seed)
+{
+	struct site *site = calloc(1, sizeof *site);
+	raft_assert(site != NULL && n_hosts <= SITE_HOSTS_MAX);
+	service_set_level(LOG_ERR);
+	memcpy(site->random, (unsigned short[]){(unsigned short)(seed >> 16), (unsigned short)seed, 2}, sizeof site->random);
+	site->options.timeout_ms = 5000;
+	site->settings = (struct sync_settings){.options = &site->options, .unit = SERVICE_NAME, .is_rolling = true, .command_ms = 120000};
+	site->n_hosts = n_hosts;
+	site_put(site, 1, false);
+	for (struct site_host *host = site->hosts; host < site->hosts + n_hosts; host++) {
+		*host = (struct site_host){.site = site, .service.kind = kind, .files = site->state, .stack = malloc(STACK_SIZE)};
+		raft_assert(host->stack != NULL);
+		site_reboot(host);
+	}
+	site_run(site, 40000);
+	return site;
+}
+
+void site_destroy(struct site *site)
+{
+	for (unsigned k = 0; k < site->n_hosts; k++)
+		free(site->hosts[k].stack);
+	free(site);
+}

@@ -1,0 +1,106 @@
+/*
+ * Several hosts that run sync's real loop against one simulated store. Each loop is a coroutine, which gives way whenever its port would
+ * block, so a run depends only on its seed. The site checks sync's promises as it runs, and keeps the first violation.
+ */
+#ifndef RAFT_KV_TESTS_UNIT_DAEMON_RAFTCTL_SYNC_SIMULATED_SITE_H
+#define RAFT_KV_TESTS_UNIT_DAEMON_RAFTCTL_SYNC_SIMULATED_SITE_H
+
+#include "daemon/raftctl/sync/service/port.h"
+#include "daemon/raftctl/sync/settings.h"
+#include "tests/unit/daemon/raftctl/sync/simulated_systemd.h"
+
+#include <ucontext.h>
+
+#define SITE_HOSTS_MAX 16U
+#define SITE_STEP_MS 100U
+
+/* This is what one write has stored in the prefix. Two writes can store the same value, which also serves as the hash. */
+struct site_state {
+	uint64_t value, put_revision;
+	bool is_wrong;
+};
+
+/* This is one of sync's own keys. The revision is 0 if it does not exist. */
+struct site_key {
+	uint64_t value, revision;
+};
+
+struct site_host;
+
+/* A killed sync loses these fields. */
+struct sync_port {
+	struct site_host *host;
+	struct site_state state;
+	uint64_t revision, confirmed_ms;
+	bool has_state, has_changed, reads_again, has_candidate;
+};
+
+struct site_host {
+	struct site *site;
+	struct simulated_service service;
+	bool is_cut_off;
+	uint64_t lags_until_ms;	 /* Until then, the watch confirms the state that it has. */
+	uint64_t late_give_back; /* A request that has timed out still deletes the turn, if that has this revision. */
+
+	/* These fields are on the disk. */
+	struct site_state files;
+	bool needs_reload, needs_start;
+	char replaced_invocation[SYSTEMD_INVOCATION_SIZE];
+
+	/* These fields are the record in the store. */
+	uint64_t reported_hash;
+	bool reported_up_to_date;
+	struct sync_problem status;
+
+	/* These fields serve the checks. */
+	bool is_hurt; /* It has replaced the files of a healthy service by wrong ones, and still has those. */
+
+	struct sync_port port;
+	ucontext_t context;
+	void *stack;
+	uint64_t wakes_ms;
+};
+
+struct site {
+	unsigned short random[3];
+	uint64_t now_ms;
+	struct ctl_options options;
+	struct sync_settings settings;
+	bool has_faults; /* Requests are then slow, and some of them time out. */
+
+	uint64_t revision, n_writes;
+	struct site_state state;
+	struct site_key turn; /* Its value is the index of the holder. */
+
+	uint64_t hurting_revision; /* This write is the last one that has hurt a host. */
+	unsigned n_hurt;
+	char violation[256];
+
+	unsigned n_hosts;
+	struct site_host hosts[SITE_HOSTS_MAX];
+	ucontext_t context;
+};
+
+/* Returns a site whose hosts run the service with the value 1. The settings are those of --rolling, and a test may change them. */
+struct site *site_create(const struct service_kind *kind, unsigned n_hosts, unsigned seed);
+void site_destroy(struct site *site);
+void site_run(struct site *site, uint64_t ms);
+unsigned site_random(struct site *site, unsigned n);
+
+void site_put(struct site *site, uint64_t value, bool is_wrong);
+void site_kill_sync(struct site_host *host);
+void site_reboot(struct site_host *host);
+void site_stop_service(struct site_host *host);
+void site_start_service(struct site_host *host);
+
+/* Returns NULL if the turn is free. */
+struct site_host *site_holder(struct site *site);
+/* Judges a row as `connect --list` does. */
+bool site_lists_up_to_date(const struct site_host *host);
+
+/* The port calls these functions. */
+void site_sleep(struct site_host *host, uint64_t ms);
+void site_check_switch(struct site_host *host, struct site_state state);
+void site_violate(const struct site_host *host, const char *text);
+
+#endif
