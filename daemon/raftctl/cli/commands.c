@@ -2,21 +2,12 @@
 #include "daemon/raftctl/cli/commands.h"
 
 #include "daemon/raftctl/services/services.h"
-#include "common/keys/invitation.h"
 #include "daemon/raftctl/cli/help.h"
 
 #include <limits.h>
 
-/* clang-format off */
-#define OPTION(c_type, member, ...) \
-	[OPTION_##member] = {.type = _Generic((c_type){0}, bool: OPTION_TYPE_FLAG, uint64_t: OPTION_TYPE_NUMBER, \
-					      const char *: OPTION_TYPE_TEXT, struct ctl_words: OPTION_TYPE_WORDS), \
-			     .offset = offsetof(struct ctl_options, member), __VA_ARGS__},
-/* clang-format on */
-const struct option_row option_rows[OPTION_END] = {
-#include "daemon/raftctl/options.def"
-};
-#undef OPTION
+/* The rows of `sync` and `connect` include sync_options.def with this macro. */
+#define OPTION(type, member, ...) {OPTION_##member, NULL},
 
 const struct ctl_command ctl_commands[] = {
 	{.group = "Inspect the cluster",
@@ -339,14 +330,8 @@ const struct ctl_command ctl_commands[] = {
 	 .summary = "Gives a systemd service its configuration from a prefix.",
 	 .details = "It writes the files to /var/lib/raft-sync/UNIT/current, and restarts the service if it runs. From then on, "
 		    "raft-sync@UNIT reloads the service after each change, or runs the command.",
-	 .options = {{OPTION_sync_format, NULL},
-		     {OPTION_check_command, NULL},
-		     {OPTION_allow_empty, NULL},
-		     {OPTION_command_timeout, NULL},
-		     {OPTION_restart, "Restarts the service instead of reloading it, as --format env always does."},
-		     {OPTION_rolling, "Changes one host at a time, and stops at the first on which the service fails."},
-		     {OPTION_owner, NULL},
-		     {OPTION_mode, NULL},
+	 .options = {{OPTION_restart, "Restarts the service instead of reloading it, as --format env always does."},
+#include "daemon/raftctl/sync_options.def"
 		     {OPTION_list_connections, "Shows the connections of all hosts, and fails while one is behind."},
 		     {OPTION_metrics_path, "Writes that list to a file for Prometheus."},
 		     {OPTION_json, "Prints as JSON whether anything was changed, or the list."}},
@@ -375,15 +360,9 @@ const struct ctl_command ctl_commands[] = {
 	 .details = "The files are in DIRECTORY/current, and are replaced together. The command runs after each change.",
 	 .surplus_hint = "Write -- before a command",
 	 .options = {{OPTION_once, "Exits when the files are up to date."},
-		     {OPTION_sync_format, NULL},
-		     {OPTION_check_command, NULL},
-		     {OPTION_allow_empty, NULL},
-		     {OPTION_command_timeout, NULL},
+#include "daemon/raftctl/sync_options.def"
 		     {OPTION_reload_unit, "Reloads this unit after each change."},
-		     {OPTION_restart_unit, "Restarts this unit after each change."},
-		     {OPTION_rolling, "Changes one host at a time, and stops at the first on which the unit fails."},
-		     {OPTION_owner, NULL},
-		     {OPTION_mode, NULL}},
+		     {OPTION_restart_unit, "Restarts this unit after each change."}},
 	 .completions = {NULL, ":directories"},
 	 .example = "sync --once --format json config/shop/ settings",
 	 .ignored = {OPTION_id, OPTION_key_path},

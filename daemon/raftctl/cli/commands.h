@@ -1,32 +1,8 @@
-/* The tables of raftctl's commands and options. Parsing, help and shell completion come from them. */
+/* The table of raftctl's commands. Parsing, help and shell completion come from it, and from the table of options. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLI_COMMANDS_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLI_COMMANDS_H
 
-#include "daemon/raftctl/raftctl.h"
-
-enum option_id {
-	OPTION_NONE,
-#define OPTION(type, member, ...) OPTION_##member,
-#include "daemon/raftctl/options.def"
-#undef OPTION
-	OPTION_END
-};
-
-enum option_type { OPTION_TYPE_FLAG, OPTION_TYPE_NUMBER, OPTION_TYPE_TEXT, OPTION_TYPE_WORDS };
-
-struct option_row {
-	const char *name;	/* The name has no leading "--". It is NULL if the option has only a letter. */
-	const char *value;	/* The help shows this placeholder for the value. */
-	const char *completion; /* This has the form of ctl_command.completions. */
-	const char *preset;	/* This value applies if the option is not given. */
-	const char *must_be;	/* This describes the valid numbers, for the error message. */
-	const char *help;	/* This applies to commands that have no text of their own for the option. */
-	uint64_t max;
-	size_t offset; /* The value is stored at this offset in struct ctl_options. */
-	enum option_type type;
-	char letter;
-	bool everywhere; /* All commands accept the option. */
-};
+#include "daemon/raftctl/options.h"
 
 enum command_flag {
 	/* The required arguments are keys or values, so those after the first are never taken for options. */
@@ -71,7 +47,6 @@ struct ctl_command {
 	int (*run)(struct ctl *ctl); /* This is NULL for a parent that needs a subcommand. */
 };
 
-extern const struct option_row option_rows[OPTION_END];
 extern const struct ctl_command ctl_commands[]; /* The last row has no name. */
 
 /* In the following functions, the command or parent NULL stands for raftctl itself. */

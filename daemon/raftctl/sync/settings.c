@@ -52,7 +52,7 @@ int sync_settings_read(const struct ctl *ctl, const char *prefix, struct sync_se
 	*ret = (struct sync_settings){.options = options,
 				      .prefix = prefix,
 				      .allow_empty = options->allow_empty,
-				      .is_rolling = options->rolling,
+				      .is_rolling = options->rolling_change,
 				      .check = options->check_command,
 				      .command = ctl->program,
 				      .command_ms = COMMAND_MS_DEFAULT};

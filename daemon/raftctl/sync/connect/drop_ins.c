@@ -1,6 +1,7 @@
 /* See drop_ins.h. */
 #include "daemon/raftctl/sync/connect/drop_ins.h"
 
+#include "daemon/raftctl/options.h"
 #include "daemon/raftctl/sync/hooks.h"
 #include "daemon/raftctl/units.h"
 
@@ -38,7 +39,7 @@ static void add_option(FILE *file, const char *option, const char *value)
 {
 	if (value == NULL)
 		return;
-	(void)fprintf(file, " %s", option);
+	(void)fprintf(file, " --%s", option);
 	add_word(file, value);
 }
 
@@ -46,21 +47,17 @@ static void add_arguments(FILE *file, const struct sync_settings *settings)
 {
 	const struct ctl_options *options = settings->options;
 	if (strcmp(options->config_path, CTL_CONFIG_PATH_DEFAULT) != 0)
-		add_option(file, "--config", options->config_path);
-	add_option(file, "--socket", options->socket_path);
-	add_option(file, "--format", options->sync_format);
-	add_option(file, "--check", settings->check);
-	add_option(file, "--command-timeout", options->command_timeout);
-	add_option(file, "--owner", options->owner);
-	add_option(file, "--mode", options->mode);
+		add_option(file, "config", options->config_path);
+	add_option(file, "socket", options->socket_path);
+	for (const enum option_id *id = sync_option_ids; *id != OPTION_NONE; id++)
+		add_option(file, option_rows[*id].name, option_text(options, *id));
 	if (settings->command == NULL)
-		add_option(file, settings->restarts ? "--restart" : "--reload", settings->unit);
+		add_option(file, settings->restarts ? "restart" : "reload", settings->unit);
 	if (options->timeout_given)
 		(void)fprintf(file, " --timeout %" PRIu64, options->timeout_ms);
-	if (settings->allow_empty)
-		(void)fputs(" --allow-empty", file);
-	if (settings->is_rolling)
-		(void)fputs(ROLLING_OPTION, file);
+	for (const enum option_id *id = sync_option_ids; *id != OPTION_NONE; id++)
+		if (option_flag(options, *id))
+			(void)fprintf(file, " --%s", option_rows[*id].name);
 	if (settings->prefix[0] == '-')
 		(void)fputs(" --", file);
 	add_word(file, settings->prefix);

@@ -5,6 +5,7 @@
 #include "common/base/minmax.h"
 #include "common/files/atomic_file.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/options.h"
 #include "daemon/raftctl/sync/connect/roster.h"
 #include "daemon/raftctl/sync/identity.h"
 #include "daemon/raftctl/sync/host/turn_key.h"
@@ -116,9 +117,9 @@ static int write_metrics(const struct sync_roster *roster, const char *path)
 
 static int check_options(const struct ctl_options *options)
 {
-	const bool has_settings = options->sync_format != NULL || options->check_command != NULL || options->command_timeout != NULL ||
-				  options->owner != NULL || options->mode != NULL || options->allow_empty || options->restart ||
-				  options->rolling;
+	bool has_settings = options->restart;
+	for (const enum option_id *id = sync_option_ids; *id != OPTION_NONE; id++)
+		has_settings |= option_flag(options, *id) || option_text(options, *id) != NULL;
 	if (has_settings || (options->json && options->metrics_path != NULL))
 		return ctl_fail(CTL_USAGE, "--list can be used only with either --json or --metrics");
 	if (!sync_has_main_socket(options))
