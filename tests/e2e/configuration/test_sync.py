@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import subprocess
 
@@ -409,9 +410,20 @@ def test_a_full_disk(sync):
         subprocess.run(["umount", "--lazy", sync.dir], check=True)
 
 
+def expect_durable_switch(trace, directory):
+    """Checks in the output of `strace -y` that the whole version is durable before the rename, and the link after it."""
+    before, after = (set(map(pathlib.Path, re.findall(r"^fsync\(\d+<(.*)>\)", part, re.M))) for part in re.split(r"(?m)^rename.*/current\.new.*", trace))
+    files = (directory / "current").resolve()
+    version = files.parent
+    assert {*files.rglob("*"), files, version / "names", version, version.parent} - before == set()
+    assert version.parent in after
+
+
 @pytest.mark.parametrize("call", ["mkdir", "write", "fsync", "symlink", "rename", "clone", "unlink"])
 def test_killed_at_every_step(cluster, sync, call):
-    """SIGKILL before any system call that changes something leaves one whole version, and the next run finishes with the reload."""
+    """SIGKILL before any system call that changes something leaves one whole version, and the next run finishes with the reload.
+
+    The last run is not killed, and shows that a power failure would leave a whole version too."""
     if not shutil.which("strace"):
         raise Skip("there is no strace here")
     old = {"a": b"0", "b/c": b"0"}
@@ -420,7 +432,7 @@ def test_killed_at_every_step(cluster, sync, call):
     for k in range(1, 100):
         new = dict.fromkeys(old, b"%d" % k)
         sync.put(new)
-        killer = ["strace", "-o", os.devnull, "-E", "ASAN_OPTIONS=detect_leaks=0", "-e", f"inject=/^{call}:signal=KILL:when={k}"]
+        killer = ["strace", "-y", "-o", sync.home / "trace", "-E", "ASAN_OPTIONS=detect_leaks=0", "-e", f"inject=/^{call}:signal=KILL:when={k}"]
         command = cluster.raftctl_command("sync", "--once", "c/", sync.dir, *sync.record)
         status = subprocess.run([*killer, *command], capture_output=True, timeout=TIMEOUT_S, check=False).returncode
         assert status in (0, -9) and sync.files() in (old, new)
@@ -430,6 +442,7 @@ def test_killed_at_every_step(cluster, sync, call):
             break
         old = new
     assert status == 0 and k > 1
+    expect_durable_switch((sync.home / "trace").read_text(), sync.dir)
 
 
 def test_the_directory(sync):
