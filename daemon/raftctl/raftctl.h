@@ -1,14 +1,14 @@
 /*
  * The options and the commands of raftctl.
  *
- * raftctl.c calls a command of the table in cli/. ask.c sends the command's requests through the engine. raftctl has no event
+ * cli/main.c calls a command of the table in cli/. ask.c sends the command's requests through the engine. raftctl has no event
  * loop: it asks, prints and exits.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_RAFTCTL_H
 #define RAFT_KV_DAEMON_RAFTCTL_RAFTCTL_H
 
 #include "daemon/raftctl/fail.h"
-#include "daemon/raftctl/cluster/links.h"
+#include "daemon/raftctl/links.h"
 #include "common/config/config.h"
 #include "kv/protocol/admin.h"
 

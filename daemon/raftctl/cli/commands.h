@@ -18,7 +18,7 @@ enum command_flag {
 	COMMAND_MAY_READ_FILE = 1U << 7,    /* With arguments, the command reads a backup and needs neither a member nor raft.conf. */
 	COMMAND_IS_HELP = 1U << 8,	    /* The command reads only these tables. */
 	COMMAND_ASKS_AGENT = 1U << 9,	    /* The command needs raft.conf, but neither a member nor a credential. */
-	COMMAND_HAS_TIME_BUDGET = 1U << 10, /* All steps of the command share --timeout; see cluster/time_budget.h. */
+	COMMAND_HAS_TIME_BUDGET = 1U << 10, /* All steps of the command share --timeout; see time_budget.h. */
 };
 
 #define COMMAND_OPTIONS_MAX 16U

@@ -7,7 +7,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "daemon/raftctl/offline/backup_file.h"
-#include "daemon/raftctl/offline/restore_files.h"
+#include "daemon/raftctl/recovery/restore_files.h"
 #include "daemon/raftctl/disk_read.h"
 #include "daemon/raftctl/offline/data_directory.h"
 #include "common/base/assert.h"

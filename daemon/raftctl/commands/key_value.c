@@ -5,7 +5,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "daemon/raftctl/cluster/line_client.h"
-#include "daemon/raftctl/export/dates.h"
+#include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/files.h"
 #include "daemon/raftctl/terminal.h"
 #include "common/json/json.h"

@@ -9,7 +9,7 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
-#include "daemon/raftctl/export/dates.h"
+#include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/offline/data_directory.h"
 #include "common/base/minmax.h"
 #include "daemon/storage/storage.h"

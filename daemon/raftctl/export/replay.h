@@ -9,7 +9,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_REPLAY_H
 
 #include "daemon/raftctl/cluster/survey.h"
-#include "daemon/raftctl/export/dates.h"
+#include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/raftctl.h"
 #include "kv/store/store.h"
 

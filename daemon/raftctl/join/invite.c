@@ -7,7 +7,7 @@
 #include "common/base/minmax.h"
 #include "common/json/json.h"
 #include "common/transport/curve.h"
-#include "daemon/raftctl/export/dates.h"
+#include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/setup/init.h"
 #include "daemon/raftctl/setup/keyfiles.h"
 #include "daemon/raftctl/setup/listen.h"

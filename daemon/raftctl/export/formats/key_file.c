@@ -3,7 +3,7 @@
 
 #include "common/base/minmax.h"
 #include "common/base/utf8.h"
-#include "daemon/raftctl/export/dates.h"
+#include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/export/formats/encoding.h"
 #include "daemon/raftctl/fail.h"
 #include "daemon/raftctl/progress.h"

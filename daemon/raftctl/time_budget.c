@@ -1,5 +1,5 @@
 /* See time_budget.h. */
-#include "daemon/raftctl/cluster/time_budget.h"
+#include "daemon/raftctl/time_budget.h"
 
 #include "common/base/clock.h"
 #include "common/base/minmax.h"

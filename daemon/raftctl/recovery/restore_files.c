@@ -1,5 +1,5 @@
 /* See restore_files.h. */
-#include "daemon/raftctl/offline/restore_files.h"
+#include "daemon/raftctl/recovery/restore_files.h"
 
 #include "daemon/raftctl/cluster/saved.h"
 #include "daemon/raftctl/setup/key_list.h"

@@ -1,4 +1,4 @@
-/* Prepares what the command on the command line needs, and runs it. cli/ has the table of commands and the parser. */
+/* Prepares what the command on the command line needs, and runs it. commands.c has the table of commands. */
 #include "daemon/raftctl/raftctl.h"
 
 #include "daemon/raftctl/cli/help.h"

@@ -1,5 +1,5 @@
 /* See dates.h. */
-#include "daemon/raftctl/export/dates.h"
+#include "daemon/raftctl/dates.h"
 
 #include "kv/client/base/line.h"
 

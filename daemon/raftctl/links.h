@@ -2,10 +2,10 @@
  * Runs an engine in this process, with a connection, called a link, to each member of a configuration. The engine finds the leader and
  * retries requests. This module waits for the engine and keeps its replies, but does not interpret them.
  */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_LINKS_H
-#define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_LINKS_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_LINKS_H
+#define RAFT_KV_DAEMON_RAFTCTL_LINKS_H
 
-#include "daemon/raftctl/cluster/time_budget.h"
+#include "daemon/raftctl/time_budget.h"
 #include "kv/client/links/access.h"
 #include "kv/client/engine/engine.h"
 #include "common/config/config.h"

@@ -9,7 +9,7 @@
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/offline/backup_file.h"
-#include "daemon/raftctl/offline/restore_files.h"
+#include "daemon/raftctl/recovery/restore_files.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /*
  * Reads and writes the dates and points in history that appear on raftctl's command line.
  */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_DATES_H
-#define RAFT_KV_DAEMON_RAFTCTL_EXPORT_DATES_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_DATES_H
+#define RAFT_KV_DAEMON_RAFTCTL_DATES_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -2,8 +2,8 @@
  * A backup has neither members nor credentials. A restore takes them from raft.conf and authorized_keys, which do not change when another
  * host joins. These checks compare the two files with what else is known about the cluster.
  */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_OFFLINE_RESTORE_FILES_H
-#define RAFT_KV_DAEMON_RAFTCTL_OFFLINE_RESTORE_FILES_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_RECOVERY_RESTORE_FILES_H
+#define RAFT_KV_DAEMON_RAFTCTL_RECOVERY_RESTORE_FILES_H
 
 #include "daemon/raftctl/raftctl.h"
 

@@ -2,8 +2,8 @@
  * Keeps `status` and `health` within --timeout. They take several steps, and each would otherwise wait anew for the same failed member or
  * disk. So they wait for a member for at most half of the timeout, and only once. What is left goes to the steps on this host.
  */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_TIME_BUDGET_H
-#define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_TIME_BUDGET_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_TIME_BUDGET_H
+#define RAFT_KV_DAEMON_RAFTCTL_TIME_BUDGET_H
 
 #include "common/config/config.h"
 

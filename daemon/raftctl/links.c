@@ -1,5 +1,5 @@
 /* See links.h. */
-#include "daemon/raftctl/cluster/links.h"
+#include "daemon/raftctl/links.h"
 
 #include "kv/client/base/key_space.h"
 #include "kv/client/links/membership.h"
