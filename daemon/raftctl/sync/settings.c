@@ -7,7 +7,9 @@
 #include <strings.h>
 
 #define COMMAND_MS_DEFAULT 120000U
-#define COMMAND_MS_MAX (24U * 3600000U)
+#define TRIAL_MS_DEFAULT 30000U
+#define TRIAL_MS_MIN 1000U
+#define DURATION_MS_MAX (24U * 3600000U)
 
 static int read_format(const char *text, enum sync_format *ret)
 {
@@ -21,14 +23,12 @@ static int read_format(const char *text, enum sync_format *ret)
 	return ctl_fail(CTL_USAGE, "--format must be files, env or json");
 }
 
-static int read_duration(const char *text, uint64_t *ret_ms)
+static bool read_duration(const char *text, uint64_t min_ms, uint64_t *ret_ms)
 {
 	uint8_t kind = KV_DEADLINE_NONE;
 	bool is_duration =
 		line_read_ttl(&(struct line_word){(const uint8_t *)text, strlen(text)}, &kind, ret_ms) == NULL && kind == KV_DEADLINE_AFTER;
-	if (!is_duration || *ret_ms == 0 || *ret_ms > COMMAND_MS_MAX)
-		return ctl_fail(CTL_USAGE, "--command-timeout must be a time such as 30s or 10m, and at most a day");
-	return CTL_OK;
+	return is_duration && *ret_ms >= min_ms && *ret_ms <= DURATION_MS_MAX;
 }
 
 bool sync_has_main_socket(const struct ctl_options *options)
@@ -55,14 +55,17 @@ int sync_settings_read(const struct ctl *ctl, const char *prefix, struct sync_se
 				      .is_rolling = options->rolling_change,
 				      .check = options->check_command,
 				      .command = ctl->program,
-				      .command_ms = COMMAND_MS_DEFAULT};
+				      .command_ms = COMMAND_MS_DEFAULT,
+				      .trial_ms = TRIAL_MS_DEFAULT};
 	if (ret->command != NULL && ret->command[0] == NULL)
 		return ctl_fail(CTL_USAGE, "a command must follow --");
 	int code = ctl_check_prefix(prefix);
 	if (code == CTL_OK && options->sync_format != NULL)
 		code = read_format(options->sync_format, &ret->format);
-	if (code == CTL_OK && options->command_timeout != NULL)
-		code = read_duration(options->command_timeout, &ret->command_ms);
+	if (code == CTL_OK && options->command_timeout != NULL && !read_duration(options->command_timeout, 1, &ret->command_ms))
+		code = ctl_fail(CTL_USAGE, "--command-timeout must be a time such as 30s or 10m, and at most a day");
+	if (code == CTL_OK && options->trial != NULL && !read_duration(options->trial, TRIAL_MS_MIN, &ret->trial_ms))
+		code = ctl_fail(CTL_USAGE, "--trial must be a time such as 30s or 10m, from a second to a day");
 	if (code == CTL_OK)
 		code = sync_permissions_read(options->owner, options->mode, &ret->permissions);
 	return code == CTL_OK && ret->is_rolling ? check_rolling(ret) : code;

@@ -24,6 +24,7 @@ struct sync_settings {
 	bool restarts;
 	char *const *command;
 	uint64_t command_ms;
+	uint64_t trial_ms; /* The service must run for this time on the first host of a rolling change, and after a failure. */
 };
 
 /* Reads what the two commands have in common, and prints what is wrong. */

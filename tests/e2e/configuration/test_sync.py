@@ -516,7 +516,7 @@ def test_a_deleted_directory(sync):
 
 @pytest.mark.parametrize("words, message", [
     ("--owner no-such-user", "no user"), ("--owner root:no-such-group", "no group"), ("--owner root:", "USER:GROUP"), ("--mode 666", "octal"),
-    ("--mode 4755", "octal"), ("--mode u+r", "octal"), ("--rolling", "main socket"),
+    ("--mode 4755", "octal"), ("--mode u+r", "octal"), ("--rolling", "main socket"), ("--trial 999ms", "a second to a day"), ("--trial 25h", "a second to a day"),
     ("--format yaml", "files, env or json"), ("--format env --reload a", "Use --restart"), ("--restart a -- true", "only one of"),
     ("--reload a*", "one unit"), ("--command-timeout soon", "such as 30s"), ("true", "-- before a command"), ("--", "command")])
 def test_usage(env, tmp_path, words, message):
