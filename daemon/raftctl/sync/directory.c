@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #define LOCK_FILE "sync.lock"
-#define START_FILE "start-pending"
+#define MARKER_FILE "start-pending"
 #define VERSION_PREFIX "version-"
 #define NAMES_FILE "names"
 #define PENDING_FILE "reload-pending"
@@ -200,10 +200,9 @@ bool sync_directory_track_invocation(const struct sync_directory *directory, con
 	const struct fixed_string path = in_version(directory, directory->version, PENDING_FILE), line = string_format("%s\n", invocation);
 	struct fixed_string first = {""};
 	FILE *file = fopen(path.text, "re");
-	if (file == NULL)
-		return false;
-	bool is_known = fgets(first.text, sizeof first.text, file) != NULL;
-	(void)fclose(file);
+	const bool is_known = file != NULL && fgets(first.text, sizeof first.text, file) != NULL;
+	if (file != NULL)
+		(void)fclose(file);
 	if (is_known)
 		return strcmp(first.text, line.text) != 0;
 	int r = atomic_file_replace(path.text, &(struct atomic_file){.bytes = line.text, .size = strlen(line.text), .mode = 0600});
@@ -217,16 +216,25 @@ void sync_directory_record_reload(const struct sync_directory *directory)
 	(void)unlink(in_version(directory, directory->version, PENDING_FILE).text);
 }
 
-bool sync_directory_needs_start(const struct sync_directory *directory)
+bool sync_directory_read_marker(const char *path, struct fixed_string *ret)
 {
-	return path_exists(inside(directory, START_FILE));
+	*ret = (struct fixed_string){""};
+	FILE *file = fopen(string_format("%s/" MARKER_FILE, path).text, "re");
+	if (file == NULL)
+		return false;
+	ret->text[fread(ret->text, 1, sizeof ret->text - 1, file)] = '\0';
+	(void)fclose(file);
+	return true;
 }
 
-void sync_directory_set_needs_start(const struct sync_directory *directory, bool needs_start)
+void sync_directory_write_marker(const char *path, const char *text)
 {
-	const struct fixed_string path = inside(directory, START_FILE);
-	int r = needs_start ? atomic_file_replace(path.text, &(struct atomic_file){.mode = 0600}) : unlink(path.text);
-	(void)r; /* A full disk must not prevent the start. */
+	const struct fixed_string marker = string_format("%s/" MARKER_FILE, path);
+	const struct atomic_file file = {.bytes = text, .size = strlen(text), .mode = 0600, .durable = true};
+	int r = file.size > 0 ? atomic_file_replace(marker.text, &file) : unlink(marker.text);
+	if (r == 0)
+		r = atomic_file_sync_parent(marker.text);
+	(void)r; /* A full disk must not prevent a start, and the debt is also in memory. */
 }
 
 /* The next version ------------------------------------------------------------------------------------- */

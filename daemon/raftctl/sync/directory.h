@@ -39,14 +39,14 @@ int sync_directory_begin_check(const struct sync_directory *directory, int *ret_
 void sync_directory_end_check(const struct sync_directory *directory);
 /* Makes the candidate the current version. */
 int sync_directory_switch(struct sync_directory *directory, struct sync_problem *problem) __attribute__((warn_unused_result));
-/* Remembers the unit's invocation at the first call for this version. Returns true if it has another one now, which has the current files.
- */
+/* Notes that a reload is pending, and remembers the unit's invocation at the first call. Returns true if it has another one now, which has
+ * the current files. */
 bool sync_directory_track_invocation(const struct sync_directory *directory, const char *invocation);
 void sync_directory_record_reload(const struct sync_directory *directory);
-/* A failed unit that sync has reset, or that has exited successfully, looks as if the operator had stopped it. This mark tells the next
- * sync that the unit must still start. */
-bool sync_directory_needs_start(const struct sync_directory *directory);
-void sync_directory_set_needs_start(const struct sync_directory *directory, bool needs_start);
+/* The marker in the directory at `path` holds the debt of service/debt.h. Reading returns false if there is none, and the empty text
+ * deletes it. */
+bool sync_directory_read_marker(const char *path, struct fixed_string *ret);
+void sync_directory_write_marker(const char *path, const char *text);
 /* Removes all versions but the current one, and the previous one, in which a reader may still be. */
 void sync_directory_prune(const struct sync_directory *directory);
 

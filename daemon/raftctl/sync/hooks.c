@@ -6,6 +6,7 @@
 #include "daemon/raftctl/sync/tree.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <sched.h>
 #include <stdlib.h>
 #include <sys/mount.h>
@@ -19,6 +20,8 @@ struct hook {
 	const struct sync_settings *settings;
 	const struct sync_directory *directory; /* If this is set, the command gets SYNC_VARIABLE. */
 	bool is_check;
+	const struct sync_listener *listener;
+	int pipe[2]; /* This carries stderr to the listener. */
 };
 
 /* In the process of the command ------------------------------------------------------------------------ */
@@ -45,13 +48,20 @@ static struct fixed_string show_candidate(const struct hook *hook)
 	return sync_directory_candidate(hook->directory);
 }
 
+/* The variables keep the messages of systemctl as the listener knows them. */
+static bool redirect_messages(int fd)
+{
+	return dup2(fd, STDERR_FILENO) >= 0 && setenv("SYSTEMD_LOG_TARGET", "console", 1) == 0 &&
+	       setenv("SYSTEMD_LOG_LEVEL", "info", 1) == 0 && setenv("SYSTEMD_LOG_COLOR", "0", 1) == 0;
+}
+
 static void prepare_process(const void *arg)
 {
 	const struct hook *hook = arg;
 	(void)signal(SIGTERM, SIG_DFL);
 	(void)signal(SIGINT, SIG_DFL);
 	(void)unsetenv("NOTIFY_SOCKET");
-	if (freopen("/dev/null", "r", stdin) == NULL)
+	if (freopen("/dev/null", "r", stdin) == NULL || (hook->listener != NULL && !redirect_messages(hook->pipe[1])))
 		_exit(ctl_fail(CTL_FAILED, "cannot run %s: %s", hook->name, strerror(errno)));
 	if (hook->directory == NULL)
 		return;
@@ -61,6 +71,21 @@ static void prepare_process(const void *arg)
 }
 
 /* In the process of sync ------------------------------------------------------------------------------- */
+
+/* The pipe ends with the job, at the latest at its deadline. */
+static void listen_to(const struct hook *hook)
+{
+	struct fixed_string line;
+	(void)close(hook->pipe[1]);
+	FILE *file = fdopen(hook->pipe[0], "r");
+	if (file == NULL)
+		exit(ctl_out_of_memory());
+	while (fgets(line.text, sizeof line.text, file) != NULL) {
+		line.text[strcspn(line.text, "\n")] = '\0';
+		hook->listener->read_line(hook->listener->arg, line.text);
+	}
+	(void)fclose(file);
+}
 
 static int run(const struct hook *hook, struct sync_problem *problem)
 {
@@ -80,6 +105,8 @@ static int run(const struct hook *hook, struct sync_problem *problem)
 	(void)sigprocmask(SIG_BLOCK, &all, &previous);
 	bool has_started = job_start(&job, &options);
 	(void)sigprocmask(SIG_SETMASK, &previous, NULL);
+	if (hook->listener != NULL)
+		listen_to(hook);
 	if (!has_started || !job_reap(&job, true, &status))
 		return sync_fail(problem, CTL_FAILED, "cannot run %s: %s", hook->name, strerror(errno));
 	if (status == 0)
@@ -115,7 +142,11 @@ int sync_run_command(const struct sync_settings *settings, const struct sync_dir
 	return run(&(struct hook){"the command", (const char *const *)settings->command, settings, .directory = directory}, problem);
 }
 
-int sync_run(const struct sync_settings *settings, const char *name, const char *const *command, struct sync_problem *problem)
+int sync_run(const struct sync_settings *settings, const char *name, const char *const *command, const struct sync_listener *listener,
+	     struct sync_problem *problem)
 {
-	return run(&(struct hook){.name = name, .command = command, .settings = settings}, problem);
+	struct hook hook = {.name = name, .command = command, .settings = settings, .listener = listener};
+	if (listener != NULL && pipe2(hook.pipe, O_CLOEXEC) < 0)
+		return sync_fail(problem, CTL_FAILED, "cannot run %s: %s", name, strerror(errno));
+	return run(&hook, problem);
 }

@@ -16,7 +16,13 @@ const char *sync_blind_check_advice(const struct sync_settings *settings);
 
 int sync_run_command(const struct sync_settings *settings, const struct sync_directory *directory, struct sync_problem *problem);
 
-/* Runs another program, whose `name` is for messages. */
-int sync_run(const struct sync_settings *settings, const char *name, const char *const *command, struct sync_problem *problem);
+struct sync_listener {
+	void (*read_line)(void *arg, const char *line);
+	void *arg;
+};
+
+/* Runs systemctl, whose `name` is for messages. Unless the listener is NULL, it gets the program's stderr. */
+int sync_run(const struct sync_settings *settings, const char *name, const char *const *command, const struct sync_listener *listener,
+	     struct sync_problem *problem);
 
 #endif

@@ -1,11 +1,22 @@
-/* The folders in which sync keeps its own keys. README.md shows their values. */
+/* Where sync keeps its own keys and files. README.md shows their contents. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_LAYOUT_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_LAYOUT_H
 
+#include "common/base/entry.h"
 #include "kv/store/http/layout.h"
+
+#define SYNC_DROP_IN "raft-sync.conf"
 
 #define SYNC_RECORD_FOLDER KV_HTTP_SYNC_FOLDER "hosts/"
 #define SYNC_TURN_FOLDER KV_HTTP_SYNC_FOLDER "turns/"
+#define SYNC_PASS_FOLDER KV_HTTP_SYNC_FOLDER "tried/"
 #define SYNC_TURN_PREFIX_SIZE_MAX (KV_KEY_SIZE_MAX - (sizeof SYNC_TURN_FOLDER - 1))
+_Static_assert(sizeof SYNC_PASS_FOLDER <= sizeof SYNC_TURN_FOLDER, "each prefix with a turn must have room for a pass");
+
+/* Returns true if a restore or a recovery may have brought the key back. Both raise the revision by at least this gap. */
+static inline bool sync_key_is_restored(uint64_t key_revision, uint64_t store_revision)
+{
+	return store_revision >= key_revision + RAFT_RECOVERY_GAP;
+}
 
 #endif

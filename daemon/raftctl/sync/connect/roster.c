@@ -106,7 +106,7 @@ static void judge(struct sync_row *row, const struct prefix_watch *watch, const 
 	if (too_large != NULL) {
 		row->record.is_up_to_date = false;
 		row->record.status = *too_large;
-	} else if (sync_record_is_restored(row->revision, watch->revision)) {
+	} else if (sync_key_is_restored(row->revision, watch->revision)) {
 		mark_silent(row, "its sync has not reported since the cluster was restored or recovered");
 	} else if (row->record.hash != watch->keys.hash) {
 		mark_silent(row, "its sync has not reported on this change: it is stopped, cut off, or still checking");

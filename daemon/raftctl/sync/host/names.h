@@ -3,10 +3,10 @@
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_HOST_NAMES_H
 
 #include "daemon/raftctl/files.h"
+#include "daemon/raftctl/sync/layout.h"
 #include "daemon/raftctl/sync/permissions.h"
 
 #define SYNC_ROOT "/var/lib/raft-sync"
-#define SYNC_DROP_IN "raft-sync.conf"
 #define SYNC_UNIT_PREFIX "raft-sync@"
 
 struct sync_names {

@@ -4,7 +4,6 @@
 #include "common/base/clock.h"
 #include "common/service/service.h"
 #include "daemon/raftctl/sync/hooks.h"
-#include "daemon/raftctl/sync/identity.h"
 #include "daemon/raftctl/systemd/query.h"
 
 #include <inttypes.h>
@@ -72,21 +71,20 @@ int sync_port_claim_turn(struct sync_port *port, struct sync_turn_view *turn, st
 	return view_turn(port, sync_turn_key_claim(&port->turn_key, problem), turn);
 }
 
-int sync_port_give_back_turn(struct sync_port *port, struct sync_turn_view *turn, struct sync_problem *problem)
+int sync_port_give_back_turn(struct sync_port *port, struct sync_turn_view *turn, const struct sync_state *passed,
+			     struct sync_problem *problem)
 {
-	return view_turn(port, sync_turn_key_give_back(&port->turn_key, problem), turn);
+	return view_turn(port, sync_turn_key_give_back(&port->turn_key, passed, problem), turn);
 }
 
-/* service_notify_status cuts a longer text, and a part of a command could delete the wrong key. */
-#define UNCUT_SIZE_MAX 255U
-
-void sync_port_describe_holder(const struct sync_port *port, const char *files, struct sync_problem *ret)
+int sync_port_read_pass(struct sync_port *port, struct sync_pass *ret, struct sync_problem *problem)
 {
-	const struct fixed_string wait = string_format("%s: waiting for %s, which has the turn. If it is gone or no longer uses --rolling,",
-						       files, sync_identity_describe(port->turn_key.holder_name.text).text);
-	(void)sync_fail(ret, CTL_NEGATIVE, "%s run: %s", wait.text, sync_turn_free_command(port->settings->prefix).text);
-	if (strlen(ret->text) > UNCUT_SIZE_MAX)
-		(void)sync_fail(ret, CTL_NEGATIVE, "%s see 'raftctl connect --list'", wait.text);
+	return sync_turn_key_read_pass(&port->turn_key, ret, problem);
+}
+
+int sync_port_delete_pass(struct sync_port *port, const struct sync_pass *pass, struct sync_problem *problem)
+{
+	return sync_turn_key_delete_pass(&port->turn_key, pass, problem);
 }
 
 void sync_port_report(struct sync_port *port, const struct sync_problem *status, bool is_up_to_date, const struct sync_state *state)
@@ -149,14 +147,14 @@ void sync_port_record_reload(struct sync_port *port)
 	sync_directory_record_reload(&port->mirror.directory);
 }
 
-bool sync_port_needs_start(const struct sync_port *port)
+bool sync_port_read_marker(const struct sync_port *port, struct fixed_string *ret)
 {
-	return sync_directory_needs_start(&port->mirror.directory);
+	return sync_directory_read_marker(port->mirror.directory.place.pinned.text, ret);
 }
 
-void sync_port_set_needs_start(struct sync_port *port, bool needs_start)
+void sync_port_write_marker(struct sync_port *port, const char *text)
 {
-	sync_directory_set_needs_start(&port->mirror.directory, needs_start);
+	sync_directory_write_marker(port->mirror.directory.place.pinned.text, text);
 }
 
 /* systemd ---------------------------------------------------------------------------------------------- */
@@ -180,10 +178,28 @@ int sync_port_read_unit(struct sync_port *port, const char *name, struct systemd
 	return CTL_OK;
 }
 
-int sync_port_systemctl(struct sync_port *port, const char *verb, const char *name, struct sync_problem *problem)
+/* The transaction would only clutter the journal. */
+static void pass_line_on(void *arg, const char *line)
 {
-	const char *const command[] = {"systemctl", "--no-ask-password", verb, "--", name, NULL};
-	return sync_run(port->settings, string_format("'systemctl %s %s'", verb, name).text, command, problem);
+	const struct sync_request *request = arg;
+	request->follow(request->arg, line);
+	if (!begins(line, "Enqueued "))
+		(void)fprintf(stderr, "%s\n", line);
+}
+
+int sync_port_systemctl(struct sync_port *port, const struct sync_request *request, struct sync_problem *problem)
+{
+	const char *command[8] = {"systemctl", "--no-ask-password", "--job-mode=fail"};
+	size_t n = 3;
+	if (request->no_block || request->follow != NULL)
+		command[n++] = request->no_block ? "--no-block" : "--show-transaction";
+	command[n++] = request->verb;
+	command[n++] = "--";
+	command[n] = request->unit;
+	struct sync_request copy = *request;
+	const struct sync_listener listener = {.read_line = pass_line_on, .arg = &copy};
+	return sync_run(port->settings, string_format("'systemctl %s %s'", request->verb, request->unit).text, command,
+			request->follow != NULL ? &listener : NULL, problem);
 }
 
 int sync_port_run_command(struct sync_port *port, struct sync_problem *problem)

@@ -63,13 +63,6 @@ bool sync_record_decode(struct line_word encoded, struct sync_record *ret)
 	return has_prefix && has_hash;
 }
 
-/* A restore and a recovery raise the revision by at least this gap. Sync renews its record after half of it, so ordinary writes never look
- * like a restore. */
-bool sync_record_is_restored(uint64_t record_revision, uint64_t store_revision)
-{
-	return store_revision >= record_revision + RAFT_RECOVERY_GAP;
-}
-
 static struct fixed_string key_of(const char *service)
 {
 	return string_format(SYNC_RECORD_FOLDER "%s", sync_own_name(service).text);
@@ -109,7 +102,8 @@ static void disconnect(struct sync_reporter *reporter)
 
 static void compare(struct sync_reporter *reporter, const struct reply_line *reply, uint64_t store_revision)
 {
-	bool is_fresh = !sync_record_is_restored(reply->revision, store_revision + RAFT_RECOVERY_GAP / 2);
+	/* Sync renews its record after half of the gap, so that ordinary writes never look like a restore. */
+	bool is_fresh = !sync_key_is_restored(reply->revision, store_revision + RAFT_RECOVERY_GAP / 2);
 	if (reply->kind != REPLY_VALUE || !is_fresh || !is_written(reporter, reply->value.data, reply->value.size))
 		forget_written(reporter);
 }

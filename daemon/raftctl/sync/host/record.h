@@ -19,8 +19,6 @@ struct sync_record {
 
 /* Returns false if the value is no record. */
 bool sync_record_decode(struct line_word value, struct sync_record *ret);
-/* Returns true if a restore or a recovery may have brought the record back. It says nothing about the host's present files then. */
-bool sync_record_is_restored(uint64_t record_revision, uint64_t store_revision);
 
 struct sync_reporter {
 	const struct sync_settings *settings;

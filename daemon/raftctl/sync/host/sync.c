@@ -6,8 +6,8 @@
 #include "daemon/raftctl/sync/host/names.h"
 #include "daemon/raftctl/sync/host/port.h"
 #include "daemon/raftctl/sync/host/reload.h"
+#include "daemon/raftctl/sync/service/care.h"
 #include "daemon/raftctl/sync/service/loop.h"
-#include "daemon/raftctl/sync/service/reload.h"
 
 #include <signal.h>
 #include <syslog.h>
@@ -24,28 +24,32 @@ static int update_once(struct sync_port *port, bool *changed)
 {
 	struct sync_mirror *mirror = &port->mirror;
 	struct sync_problem problem;
-	bool has_change = false, has_switched = false;
+	struct sync_care care;
+	bool has_change = false;
 	int code;
+	sync_care_init(&care, port, port->settings);
+	care.service.canary_ms = 0; /* A single pass cannot wait for a trial, so a service that is up has paid the debt. */
 	do {
 		code = wait_for_state(mirror, &problem);
 		if (code == CTL_OK)
 			code = sync_mirror_stage(mirror, true, &has_change, &problem);
 	} while (code == CTL_OK && sync_mirror_is_waiting(mirror));
-	if (code == CTL_OK && has_change)
-		code = sync_mirror_switch(mirror, &has_switched, &problem);
+	if (code == CTL_OK && has_change) {
+		sync_care_observe(&care);
+		code = sync_care_switch(&care, &problem);
+	}
 	if (code != CTL_OK)
 		return ctl_fail((enum ctl_exit)code, "%s", problem.text);
-	*changed |= has_switched;
+	*changed |= has_change || care.service.needs_reload;
 	if (mirror->check_is_blind)
 		ctl_note("warning: the check has opened none of the new files, so it cannot reject them. %s",
 			 sync_blind_check_advice(port->settings));
-	if (!sync_port_needs_reload(port))
+	if (!care.service.needs_reload)
 		return CTL_OK;
-	*changed = true;
-	if (sync_reload(port, port->settings, false, &problem) != CTL_OK)
-		return ctl_fail(CTL_FAILED, "the files are up to date, but %s. The next run tries it again", problem.text);
-	sync_port_record_reload(port);
-	return CTL_OK;
+	sync_care_observe(&care);
+	code = sync_care_reload(&care, &problem);
+	sync_care_observe(&care);
+	return code == CTL_OK ? code : ctl_fail(CTL_FAILED, "the files are up to date, but %s. The next run tries it again", problem.text);
 }
 
 int sync_once(const struct sync_settings *settings, bool *changed)

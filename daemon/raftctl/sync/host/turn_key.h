@@ -26,7 +26,11 @@ int sync_turn_key_read(struct sync_turn_key *key, struct sync_problem *problem);
 /* The holder also claims the turn before each switch. That changes the revision, so that an earlier attempt to give the turn back, which
  * has timed out, can no longer succeed. */
 int sync_turn_key_claim(struct sync_turn_key *key, struct sync_problem *problem);
-int sync_turn_key_give_back(struct sync_turn_key *key, struct sync_problem *problem);
+int sync_turn_key_give_back(struct sync_turn_key *key, const struct sync_state *passed, struct sync_problem *problem);
+
+/* The pass is a second key, whose value is the hash of a state. */
+int sync_turn_key_read_pass(struct sync_turn_key *key, struct sync_pass *ret, struct sync_problem *problem);
+int sync_turn_key_delete_pass(struct sync_turn_key *key, const struct sync_pass *pass, struct sync_problem *problem);
 
 /* Returns the shell command that frees the turn of a prefix. */
 struct fixed_string sync_turn_free_command(const char *prefix);

@@ -6,7 +6,6 @@
 
 #include "common/base/minmax.h"
 #include "common/service/service.h"
-#include "daemon/raftctl/sync/service/reload.h"
 #include "daemon/raftctl/sync/service/server.h"
 #include "daemon/raftctl/sync/service/status.h"
 
@@ -47,7 +46,7 @@ static void report(struct sync_server *server)
 	sync_port_report(server->port, &status, is_up_to_date, server->has_state ? &server->state : NULL);
 }
 
-/* The files -------------------------------------------------------------------------------------------- */
+/* The state -------------------------------------------------------------------------------------------- */
 
 /* Returns true if a state has arrived. */
 static bool read_state(struct sync_server *server)
@@ -73,84 +72,25 @@ static bool read_state(struct sync_server *server)
 	return code == CTL_OK;
 }
 
-static int switch_files(struct sync_server *server, struct sync_problem *problem)
+/* Another host may have failed with the waiting state, and got its correction, in the meantime. */
+static bool read_state_again(struct sync_server *server)
 {
-	bool has_switched = false;
-	int code = sync_port_switch(server->port, &has_switched, problem);
-	server->stage.has_change = false;
-	if (has_switched) {
-		server->reload = (struct sync_step){0};
-		server->needs_reload = sync_has_reload(server->settings);
-	}
-	return code;
-}
-
-static void update_files(struct sync_server *server, bool may_switch)
-{
-	struct sync_stage *stage = &server->stage;
-	const bool had_failed = sync_step_has_failed(&server->update);
-	const bool is_due = had_failed ? now_ms(server) >= server->update.retry_ms : !sync_port_has_files(server->port);
-	struct sync_problem problem;
-	if (!server->state.has_changed && !is_due && !stage->awaits_deletion)
-		return;
-	int code = sync_port_stage(server->port, may_switch, stage, &problem);
-	const bool switches = stage->has_change && (may_switch || !sync_port_has_files(server->port));
-	if (switches)
-		code = switch_files(server, &problem);
-	if (code != CTL_OK) {
-		keep_files(server, &server->update, &problem, BACKOFF_MAX_MS);
-		return;
-	}
-	server->update = (struct sync_step){0};
-	if (stage->has_change || stage->awaits_deletion)
-		return;
-	if (had_failed && !switches)
-		service_log(LOG_NOTICE, "sync-resumed", "the keys equal the files again");
-	server->revision = server->state.revision;
+	sync_port_read_again(server->port);
+	while (!read_state(server))
+		if (sync_step_has_failed(&server->read))
+			return false;
+	return true;
 }
 
 /* The unit --------------------------------------------------------------------------------------------- */
 
-static struct sync_unit read_unit(const struct sync_server *server)
+static void observe(struct sync_server *server)
 {
-	struct sync_unit unit = {.state = SYNC_UNIT_UNKNOWN};
-	struct sync_problem ignored; /* The status reports an unknown state. */
-	if (server->settings->unit != NULL)
-		(void)sync_read_unit(server->port, server->settings->unit, &unit, &ignored);
-	return unit;
-}
-
-static void observe(struct sync_server *server, struct sync_unit unit)
-{
-	sync_trial_observe(&server->trial, unit, now_ms(server));
-	/* systemd does not remember such an exit as a failure, so the file start-pending records it for a restarted sync. While a reload is
-	 * pending, only sync_reload changes the mark. */
-	const bool is_blamed = unit.has_exited && server->trial.unit.state == SYNC_UNIT_FAILED;
-	if (!server->needs_reload && unit.state != SYNC_UNIT_UNKNOWN && is_blamed != sync_port_needs_start(server->port))
-		sync_port_set_needs_start(server->port, is_blamed);
-	if (sync_trial_is_failing(&server->trial) && !server->has_logged_failure) {
+	const struct sync_service *service = &server->care.service;
+	sync_care_observe(&server->care);
+	if (service->has_failed_with_files && !server->has_logged_failure)
 		service_log(LOG_WARNING, "sync-unit-failed", "%s has failed", server->settings->unit);
-		server->has_logged_failure = true;
-	}
-	server->has_logged_failure &= !server->trial.is_steady;
-}
-
-static void finish_reload(struct sync_server *server)
-{
-	sync_port_record_reload(server->port);
-	server->reload = (struct sync_step){0};
-	server->needs_reload = false;
-}
-
-static void run_reload(struct sync_server *server)
-{
-	struct sync_problem problem;
-	if (sync_reload(server->port, server->settings, sync_trial_blames_exit(&server->trial), &problem) != CTL_OK) {
-		if (record_failure(server, &server->reload, &problem, BACKOFF_MAX_MS))
-			service_log(LOG_WARNING, "sync-reload-failed", "the reload will be tried again: %s", problem.text);
-		return;
-	}
-	finish_reload(server);
+	server->has_logged_failure = service->has_failed_with_files || (server->has_logged_failure && service->debt.has_failed);
 }
 
 /* A reload command can exit with 0 although the service has failed or is stopped. For a unit, the journal therefore gets sync's status
@@ -166,137 +106,234 @@ static void log_end_of_retries(const struct sync_server *server)
 	service_log(LOG_NOTICE, "sync-resumed", "the reload is no longer retried: %s", status.text);
 }
 
-static void observe_reload(struct sync_server *server, const struct sync_unit *before, bool is_first)
+/* Only the end of a stop tells whether somebody has asked for it, or whether the service has failed and needs a start. */
+static bool must_postpone_reload(const struct sync_care *care)
 {
-	const struct sync_unit after = read_unit(server);
-	const bool has_started = after.invocation.id[0] != '\0' && strcmp(after.invocation.id, before->invocation.id) != 0;
-	if (has_started && is_first && after.state != SYNC_UNIT_JOB)
-		sync_pace_record_restart(&server->pace, now_ms(server));
-	if (has_started || before->state != SYNC_UNIT_STOPPED)
-		sync_trial_open(&server->trial);
-	observe(server, after);
+	const struct sync_unit *unit = &care->service.unit;
+	const bool is_stopping = unit->state == SYNC_UNIT_STOPPING || (unit->state == SYNC_UNIT_ACTIVE && unit->has_job);
+	return (care->service.verdict != SYNC_UNKNOWN && is_stopping) || (sync_care_lacks_drop_in(care) && care->settings->command == NULL);
 }
 
 /* Only the first attempt for a state is paced, because the retries have their own backoff. */
 static void reload(struct sync_server *server)
 {
+	const struct sync_unit *unit = &server->care.service.unit;
 	const bool is_first = !sync_step_has_failed(&server->reload);
+	struct sync_problem problem;
 	server->is_paced = is_first && !sync_pace_allows(&server->pace, now_ms(server));
 	if (server->is_paced) {
 		service_log_lasting(LOG_WARNING, "sync-paced", &(struct service_fields){0},
 				    "pacing the restarts of %s, because the keys change too often", server->settings->unit);
 		return;
 	}
-	const struct sync_unit before = read_unit(server);
-	if (before.state == SYNC_UNIT_STOPPING)
-		return; /* Only its end tells whether the unit has failed, and needs a start. */
 	report(server);
-	run_reload(server);
-	if (server->settings->unit != NULL)
-		observe_reload(server, &before, is_first);
-	if (!is_first && !server->needs_reload)
+	observe(server);
+	if (must_postpone_reload(&server->care))
+		return;
+	const struct sync_invocation before = unit->invocation;
+	if (sync_care_reload(&server->care, &problem) == CTL_OK)
+		server->reload = (struct sync_step){0};
+	else if (record_failure(server, &server->reload, &problem, BACKOFF_MAX_MS))
+		service_log(LOG_WARNING, "sync-reload-failed", "the reload will be tried again: %s", problem.text);
+	observe(server);
+	if (is_first && unit->state != SYNC_UNIT_JOB && strcmp(unit->invocation.id, before.id) != 0)
+		sync_pace_record_restart(&server->pace, now_ms(server));
+	if (!is_first && !sync_step_has_failed(&server->reload))
 		log_end_of_retries(server);
 }
 
 static void become_ready(struct sync_server *server)
 {
+	const struct sync_service *service = &server->care.service;
 	bool has_decided = server->has_state && !server->stage.awaits_deletion;
 	bool has_waited = now_ms(server) >= server->confirmed_ms + server->settings->options->timeout_ms;
 	if (!(has_decided || has_waited) || !sync_port_has_files(server->port))
 		return;
 	/* A unit that only waits for this notification would otherwise start twice. */
-	if (server->needs_reload && server->settings->command == NULL && !sync_port_needs_start(server->port)) {
-		const struct sync_unit unit = read_unit(server);
-		if (unit.state == SYNC_UNIT_QUEUED) {
-			finish_reload(server);
-			sync_trial_open(&server->trial);
-			observe(server, unit);
-		}
+	if (service->needs_reload && server->settings->command == NULL) {
+		observe(server);
+		if (service->verdict != SYNC_UNKNOWN && service->unit.state == SYNC_UNIT_QUEUED)
+			sync_care_finish_reload(&server->care);
 	}
 	report(server);
 	sync_port_notify_ready(server->port);
 	server->is_ready = true;
 }
 
-/* The turn --------------------------------------------------------------------------------------------- */
+/* The files -------------------------------------------------------------------------------------------- */
 
-/* Another host may have failed with the waiting state, and got its correction, in the meantime. */
-static bool read_state_again(struct sync_server *server)
+static bool note_turn_result(struct sync_server *server, int code, const struct sync_problem *problem)
 {
-	sync_port_read_again(server->port);
-	while (!read_state(server))
-		if (sync_step_has_failed(&server->read))
-			return false;
-	return true;
+	server->has_turn_failure |= code != CTL_OK;
+	if (code != CTL_OK && record_failure(server, &server->roll, problem, 0))
+		service_log(LOG_WARNING, "sync-turn-failed", "%s", problem->text);
+	return code == CTL_OK;
 }
 
-static int claim_and_switch(struct sync_server *server, struct sync_problem *problem)
+/* Old values may no longer work when they come back, so a pass ends with the first switch to another state. */
+static bool end_other_pass(struct sync_server *server)
 {
-	struct sync_turn_view *key = &server->turn_key;
-	const bool had_turn = key->holder == SYNC_HOLDER_SELF;
-	int code = sync_port_claim_turn(server->port, key, problem);
-	if (key->holder != SYNC_HOLDER_SELF)
-		return code;
+	struct sync_problem problem;
+	int code = sync_port_read_pass(server->port, &server->pass, &problem);
+	if (code == CTL_OK && server->pass.revision != 0 && server->pass.hash != server->state.hash) {
+		code = sync_port_delete_pass(server->port, &server->pass, &problem);
+		server->pass = (struct sync_pass){0};
+	}
+	return note_turn_result(server, code, &problem);
+}
+
+/* A check can take long, so the service is observed again. One that has started meanwhile needs the turn. */
+static bool confirm_switch(struct sync_server *server, enum sync_turn_action action)
+{
+	const struct sync_service *service = &server->care.service;
+	const enum sync_verdict decisive = service->verdict;
+	const bool needs_permission = server->settings->is_rolling && sync_port_has_files(server->port);
+	if (needs_permission && (action == SYNC_TURN_WAIT || !end_other_pass(server)))
+		return false;
+	observe(server);
+	return !needs_permission || action == SYNC_TURN_CLAIM || service->verdict == decisive;
+}
+
+/* With --rolling, `action` is the decision that permits a switch. */
+static void update_files(struct sync_server *server, enum sync_turn_action action)
+{
+	struct sync_stage *stage = &server->stage;
+	const bool had_failed = sync_step_has_failed(&server->update);
+	const bool is_due = had_failed ? now_ms(server) >= server->update.retry_ms : !sync_port_has_files(server->port);
+	struct sync_problem problem;
+	if (!server->state.has_changed && !is_due && !stage->awaits_deletion)
+		return;
+	int code = sync_port_stage(server->port, !server->settings->is_rolling || action != SYNC_TURN_WAIT, stage, &problem);
+	const bool switches = stage->has_change && confirm_switch(server, action);
+	if (switches) {
+		stage->has_change = false;
+		server->reload = (struct sync_step){0};
+		server->files = (struct sync_state){0};
+		code = sync_care_switch(&server->care, &problem);
+	}
+	if (code != CTL_OK) {
+		keep_files(server, &server->update, &problem, BACKOFF_MAX_MS);
+		return;
+	}
+	server->update = (struct sync_step){0};
+	if (stage->has_change || stage->awaits_deletion)
+		return;
+	if (had_failed && !switches)
+		service_log(LOG_NOTICE, "sync-resumed", "the keys equal the files again");
+	server->files = server->state;
+}
+
+/* The turn --------------------------------------------------------------------------------------------- */
+
+static void note_holder(struct sync_server *server)
+{
+	const enum sync_holder holder = server->turn_key.holder;
+	if (holder != SYNC_HOLDER_UNKNOWN)
+		server->care.service.debt.has_turn = holder == SYNC_HOLDER_SELF;
+	server->has_used_turn &= server->care.service.debt.has_turn;
+}
+
+static void claim_and_switch(struct sync_server *server)
+{
+	const bool had_turn = server->turn_key.holder == SYNC_HOLDER_SELF;
+	struct sync_problem problem;
+	(void)note_turn_result(server, sync_port_claim_turn(server->port, &server->turn_key, &problem), &problem);
+	note_holder(server);
+	if (server->turn_key.holder != SYNC_HOLDER_SELF)
+		return;
+	server->has_used_turn = true;
 	if (!had_turn)
 		service_log(LOG_INFO, "sync-turn", "this host has taken the turn");
 	if (read_state_again(server))
-		update_files(server, server->state.revision >= key->revision);
-	return CTL_OK;
+		update_files(server, server->state.revision >= server->turn_key.revision ? SYNC_TURN_CLAIM : SYNC_TURN_WAIT);
 }
 
-static int follow_rules(struct sync_server *server, struct sync_problem *problem)
+static void switch_without_turn(struct sync_server *server)
 {
-	const struct sync_turn_facts facts = {.now_ms = now_ms(server),
-					      .holder = server->turn_key.holder,
-					      .has_change = server->stage.has_change,
-					      .change_hash = server->state.hash,
-					      .needs_reload = server->needs_reload,
-					      .trial = &server->trial};
-	int code = CTL_OK;
-	switch (sync_turn_decide(&server->turn, &facts)) {
-	case SYNC_TURN_WAIT:
-		break;
-	case SYNC_TURN_CLAIM:
-		return claim_and_switch(server, problem);
-	case SYNC_TURN_SWITCH:
-		if (read_state_again(server))
-			update_files(server, server->state.hash == facts.change_hash);
-		break;
-	case SYNC_TURN_GIVE_BACK:
-		code = sync_port_give_back_turn(server->port, &server->turn_key, problem);
-		if (server->turn_key.holder == SYNC_HOLDER_NONE)
-			service_log(LOG_INFO, "sync-turn", "this host has given the turn back");
-		break;
-	}
-	return code;
+	const uint64_t decided_hash = server->state.hash;
+	if (read_state_again(server))
+		update_files(server, server->state.hash == decided_hash ? SYNC_TURN_SWITCH : SYNC_TURN_WAIT);
+}
+
+static void give_back(struct sync_server *server)
+{
+	const bool files_are_current = server->files.revision != 0 && server->files.hash == server->state.hash;
+	const struct sync_state *passed = server->care.service.is_canary && files_are_current ? &server->files : NULL;
+	struct sync_problem problem;
+	(void)note_turn_result(server, sync_port_give_back_turn(server->port, &server->turn_key, passed, &problem), &problem);
+	note_holder(server);
+	if (server->turn_key.holder != SYNC_HOLDER_NONE)
+		return;
+	service_log(LOG_INFO, "sync-turn", "this host has given the turn back");
+	observe(server);
+}
+
+/* No change can go on without the holder's service, so each process of sync starts it once, unless it was stopped. */
+static void resume_turn(struct sync_server *server)
+{
+	struct sync_service *service = &server->care.service;
+	if (server->has_used_turn || server->turn_key.holder != SYNC_HOLDER_SELF || service->verdict == SYNC_UNKNOWN)
+		return;
+	const bool needs_start = sync_service_is_down(service) && service->debt.is_owed && service->verdict != SYNC_STEADY;
+	service->needs_reload |= needs_start && server->settings->command == NULL;
+	server->has_used_turn = true;
+}
+
+static bool read_turn(struct sync_server *server)
+{
+	struct sync_service *service = &server->care.service;
+	struct sync_problem problem;
+	int code = sync_port_read_turn(server->port, &server->turn_key, &problem);
+	note_holder(server);
+	server->pass = (struct sync_pass){0};
+	if (code == CTL_OK && (service->debt.has_turn || (server->stage.has_change && service->verdict != SYNC_STEADY)))
+		code = sync_port_read_pass(server->port, &server->pass, &problem);
+	service->is_canary = !sync_has_passed(server, &server->files);
+	return note_turn_result(server, code, &problem);
 }
 
 /* The unit is observed after the turn was read, because that can take long, and a decision needs its present state. */
 static void roll(struct sync_server *server)
 {
-	struct sync_problem problem;
-	int code = sync_port_read_turn(server->port, &server->turn_key, &problem);
-	server->trial.is_open |= server->turn_key.holder == SYNC_HOLDER_SELF; /* The trial may be that of an earlier process. */
-	observe(server, read_unit(server));
-	if (code == CTL_OK)
-		code = follow_rules(server, &problem);
-	if (code == CTL_OK)
+	server->has_turn_failure = false;
+	const bool knows_turn = read_turn(server);
+	observe(server);
+	resume_turn(server);
+	const struct sync_turn_facts facts = {.now_ms = now_ms(server),
+					      .holder = knows_turn ? server->turn_key.holder : SYNC_HOLDER_UNKNOWN,
+					      .has_change = server->stage.has_change && !sync_care_lacks_drop_in(&server->care),
+					      .change_hash = server->state.hash,
+					      .has_passed = sync_has_passed(server, &server->state),
+					      .has_failed_reload = sync_step_has_failed(&server->reload),
+					      .service = &server->care.service};
+	const enum sync_turn_action action = sync_turn_decide(&server->turn, &facts);
+	if (action == SYNC_TURN_CLAIM)
+		claim_and_switch(server);
+	else if (action == SYNC_TURN_SWITCH)
+		switch_without_turn(server);
+	else if (action == SYNC_TURN_GIVE_BACK)
+		give_back(server);
+	if (!server->has_turn_failure)
 		server->roll = (struct sync_step){0};
-	else if (record_failure(server, &server->roll, &problem, 0))
-		service_log(LOG_WARNING, "sync-turn-failed", "%s", problem.text);
+}
+
+/* A unit that is down changes only when somebody acts, so it needs no close watch. */
+static bool is_busy(const struct sync_server *server)
+{
+	const struct sync_service *service = &server->care.service;
+	const bool is_on_trial = (service->debt.is_owed || service->debt.has_failed) && service->unit.state != SYNC_UNIT_DOWN;
+	return is_on_trial || service->debt.has_turn || server->stage.has_change || sync_care_lacks_drop_in(&server->care);
 }
 
 static void look(struct sync_server *server, bool is_urgent)
 {
-	const bool is_busy = server->trial.is_open || server->trial.was_interrupted || server->stage.has_change ||
-			     server->turn_key.holder == SYNC_HOLDER_SELF;
-	if (!is_urgent && now_ms(server) < server->looked_ms + (is_busy ? BUSY_LOOK_MS : IDLE_LOOK_MS))
+	if (!is_urgent && now_ms(server) < server->looked_ms + (is_busy(server) ? BUSY_LOOK_MS : IDLE_LOOK_MS))
 		return;
 	server->looked_ms = now_ms(server);
 	if (server->settings->is_rolling && server->has_state && !sync_step_has_failed(&server->read))
 		roll(server);
 	else
-		observe(server, read_unit(server));
+		observe(server);
 }
 
 /* The loop --------------------------------------------------------------------------------------------- */
@@ -306,13 +343,13 @@ static void take_steps(struct sync_server *server)
 	const bool had_state = server->has_state;
 	const bool has_new_state = read_state(server);
 	if (has_new_state)
-		update_files(server, !server->settings->is_rolling);
+		update_files(server, SYNC_TURN_WAIT);
 	if (server->settings->unit != NULL)
 		look(server, has_new_state && !had_state);
 	/* Readiness comes first, because systemd delays the reload of a unit that is ordered after this one until then. */
 	if (!server->is_ready)
 		become_ready(server);
-	if (server->is_ready && server->needs_reload && now_ms(server) >= server->reload.retry_ms)
+	if (server->is_ready && server->care.service.needs_reload && now_ms(server) >= server->reload.retry_ms)
 		reload(server);
 	report(server);
 	if (has_new_state)
@@ -322,8 +359,7 @@ static void take_steps(struct sync_server *server)
 void sync_loop(struct sync_port *port, const struct sync_settings *settings)
 {
 	struct sync_server server = {.port = port, .settings = settings, .confirmed_ms = sync_port_now_ms(port)};
-	server.needs_reload = sync_port_needs_reload(port);
-	server.trial.is_open = sync_port_needs_start(port);
+	sync_care_init(&server.care, port, settings);
 	report(&server);
 	for (;;)
 		take_steps(&server);

@@ -38,11 +38,21 @@ struct sync_turn_view {
 	uint64_t revision;	 /* This is the revision of the key, or 0 if nobody has the turn. */
 };
 
+/* The pass names the state that has last survived a canary's trial. */
+struct sync_pass {
+	uint64_t hash;
+	uint64_t revision; /* This is the revision of the key, or 0 if there is none. */
+};
+
 int sync_port_read_turn(struct sync_port *port, struct sync_turn_view *ret, struct sync_problem *problem);
 /* These two write only if the turn is still as it was read. A write that has failed may still take effect later. */
 int sync_port_claim_turn(struct sync_port *port, struct sync_turn_view *turn, struct sync_problem *problem);
-int sync_port_give_back_turn(struct sync_port *port, struct sync_turn_view *turn, struct sync_problem *problem);
-void sync_port_describe_holder(const struct sync_port *port, const char *files, struct sync_problem *ret);
+/* If `passed` is not NULL, the same transaction stores its pass. */
+int sync_port_give_back_turn(struct sync_port *port, struct sync_turn_view *turn, const struct sync_state *passed,
+			     struct sync_problem *problem);
+int sync_port_read_pass(struct sync_port *port, struct sync_pass *ret, struct sync_problem *problem);
+/* Deletes the pass, unless it has changed since it was read. */
+int sync_port_delete_pass(struct sync_port *port, const struct sync_pass *pass, struct sync_problem *problem);
 
 /* Passes the status to systemd, and to the host's record unless `state` is NULL. */
 void sync_port_report(struct sync_port *port, const struct sync_problem *status, bool is_up_to_date, const struct sync_state *state);
@@ -66,15 +76,24 @@ void sync_port_prune(struct sync_port *port);
 bool sync_port_needs_reload(const struct sync_port *port);
 bool sync_port_track_invocation(struct sync_port *port, const char *invocation);
 void sync_port_record_reload(struct sync_port *port);
-bool sync_port_needs_start(const struct sync_port *port);
-void sync_port_set_needs_start(struct sync_port *port, bool needs_start);
+bool sync_port_read_marker(const struct sync_port *port, struct fixed_string *ret);
+void sync_port_write_marker(struct sync_port *port, const char *text);
 
 /* systemd ---------------------------------------------------------------------------------------------- */
 
 void sync_port_notify_ready(struct sync_port *port);
 int sync_port_read_unit(struct sync_port *port, const char *name, struct systemd_unit *ret, struct sync_problem *problem);
-/* Runs systemctl, which waits for its job. */
-int sync_port_systemctl(struct sync_port *port, const char *verb, const char *name, struct sync_problem *problem);
+
+struct sync_request {
+	const char *verb, *unit;
+	bool no_block;
+	/* If this is set, it gets each line of --show-transaction and each error, as soon as systemctl prints it. */
+	void (*follow)(void *arg, const char *line);
+	void *arg;
+};
+
+/* Runs systemctl with --job-mode=fail, so that the request never cancels a stop. */
+int sync_port_systemctl(struct sync_port *port, const struct sync_request *request, struct sync_problem *problem);
 /* Runs the operator's command. */
 int sync_port_run_command(struct sync_port *port, struct sync_problem *problem);
 

@@ -2,9 +2,10 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_SERVER_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_SERVER_H
 
+#include "daemon/raftctl/sync/layout.h"
+#include "daemon/raftctl/sync/service/care.h"
 #include "daemon/raftctl/sync/service/pace.h"
 #include "daemon/raftctl/sync/service/turn.h"
-#include "daemon/raftctl/sync/settings.h"
 
 /* A step that has succeeded is all zeros. */
 struct sync_step {
@@ -15,25 +16,38 @@ struct sync_step {
 struct sync_server {
 	const struct sync_settings *settings;
 	struct sync_port *port;
-	struct sync_state state;
-	struct sync_stage stage;
 	struct sync_step read, update, reload, roll;
+	struct sync_state state;
 	uint64_t confirmed_ms; /* This is the time of the last state, or of the start. */
-	uint64_t revision;     /* The files were last found equal to the state at this revision. */
-	bool has_state, is_ready, needs_reload;
+	struct sync_stage stage;
+	struct sync_state files; /* The files were last found equal to this state. Its revision is 0 until then. */
+	struct sync_care care;
+	bool has_state, is_ready;
 
-	/* The remaining fields need a unit. */
-	struct sync_trial trial;
+	/* These fields need a unit. */
 	uint64_t looked_ms; /* At this time, sync last looked at the unit and the turn. */
 	struct sync_pace pace;
 	bool is_paced, has_logged_failure;
+
+	/* These fields need --rolling. */
 	struct sync_turn turn;
 	struct sync_turn_view turn_key;
+	struct sync_pass pass;
+	bool has_turn_failure; /* A request has failed during the present look at the turn. */
+	bool has_used_turn;    /* This process has claimed the turn that it holds, or has tried to start the service for it. */
 };
 
 static inline bool sync_step_has_failed(const struct sync_step *step)
 {
 	return step->problem.text[0] != '\0';
+}
+
+/* The pass is read only while the rules need it. */
+static inline bool sync_has_passed(const struct sync_server *server, const struct sync_state *state)
+{
+	const struct sync_pass *pass = &server->pass;
+	const bool counts = pass->revision != 0 && !sync_key_is_restored(pass->revision, server->state.revision);
+	return counts && state->revision != 0 && pass->hash == state->hash;
 }
 
 #endif

@@ -10,19 +10,42 @@ const char *sync_describe_files(const struct sync_server *server)
 	return sync_port_has_files(server->port) ? "keeping the last files" : "no files yet";
 }
 
+/* The text names no holder, and does not depend on there being one. Otherwise each move of the turn would rewrite every host's record. */
 static int describe_wait_for_turn(const struct sync_server *server, struct sync_problem *status)
 {
-	const char *files = sync_describe_files(server);
+	const struct sync_service *service = &server->care.service;
+	const char *files = sync_describe_files(server), *unit = server->settings->unit;
 	if (sync_step_has_failed(&server->roll))
 		return sync_fail(status, CTL_NEGATIVE, "%s: %s", files, server->roll.problem.text);
-	if (server->turn_key.holder == SYNC_HOLDER_SELF)
+	if (service->debt.has_turn)
 		return sync_fail(status, CTL_NEGATIVE, "%s: this host has the turn, and is still trying the previous change", files);
-	if (server->turn_key.holder != SYNC_HOLDER_OTHER && server->trial.unit.state != SYNC_UNIT_RUNNING)
-		return sync_fail(status, CTL_NEGATIVE, "%s: %s does not run, so other hosts go first", files, server->settings->unit);
-	if (server->turn_key.holder != SYNC_HOLDER_OTHER)
-		return sync_fail(status, CTL_NEGATIVE, "%s: waiting for the turn", files);
-	sync_port_describe_holder(server->port, files, status);
-	return CTL_NEGATIVE;
+	if (service->verdict == SYNC_STEADY)
+		return sync_fail(status, CTL_NEGATIVE, "%s: waiting for the turn; 'raftctl connect --list' shows who has it", files);
+	if (service->verdict == SYNC_UNSETTLED)
+		return sync_fail(status, CTL_NEGATIVE, "%s: waiting until %s runs steadily", files, unit);
+	if (service->verdict == SYNC_FAILING)
+		return sync_fail(status, CTL_NEGATIVE, "%s: %s has failed, so other hosts go first", files, unit);
+	if (service->verdict == SYNC_IDLE && !sync_has_passed(server, &server->state))
+		return sync_fail(status, CTL_NEGATIVE,
+				 "%s: %s is idle, and no host has tried the change yet. Start it on one host to try it", files, unit);
+	return sync_fail(status, CTL_NEGATIVE, "%s: %s does not run, so other hosts go first", files, unit);
+}
+
+/* These states of the unit hold up whatever else is under way. */
+static int describe_obstacle(const struct sync_server *server, struct sync_problem *status)
+{
+	const char *unit = server->settings->unit;
+	const char *files = server->stage.has_change ? "keeping the last files, because" : "the files are current, but";
+	if (unit == NULL)
+		return CTL_OK;
+	if (server->care.service.verdict == SYNC_UNKNOWN)
+		return sync_fail(status, CTL_NEGATIVE, "%s systemd has not reported the state of %s", files, unit);
+	if (server->care.service.verdict == SYNC_MISSING)
+		return sync_fail(status, CTL_NEGATIVE, "%s this host has no unit %s", files, unit);
+	if (sync_care_lacks_drop_in(&server->care))
+		return sync_fail(status, CTL_NEGATIVE, "%s %s has lost its drop-in " SYNC_DROP_IN ". Repeat 'raftctl connect'", files,
+				 unit);
+	return CTL_OK;
 }
 
 static int describe_delivery(const struct sync_server *server, struct sync_problem *status)
@@ -38,44 +61,51 @@ static int describe_delivery(const struct sync_server *server, struct sync_probl
 		return sync_fail(status, CTL_NEGATIVE, "%s: waiting for the bridge and a quorum", files);
 	if (server->stage.awaits_deletion)
 		return sync_fail(status, CTL_NEGATIVE, "%s: waiting for a deletion to end", files);
+	if (describe_obstacle(server, status) != CTL_OK)
+		return CTL_NEGATIVE;
 	if (server->stage.has_change)
 		return describe_wait_for_turn(server, status);
 	if (server->is_paced)
 		return sync_fail(status, CTL_NEGATIVE,
 				 "pacing the restarts of %s, because the keys change too often. Does it write below its prefix?",
 				 server->settings->unit);
-	if (server->needs_reload)
-		return sync_fail(status, CTL_NEGATIVE, "reloading at revision %" PRIu64, server->revision);
+	if (server->care.service.needs_reload)
+		return sync_fail(status, CTL_NEGATIVE, "reloading at revision %" PRIu64, server->files.revision);
 	return CTL_OK;
 }
 
 static int describe_unit(const struct sync_server *server, struct sync_problem *status)
 {
-	const struct sync_trial *trial = &server->trial;
+	const struct sync_service *service = &server->care.service;
 	const char *unit = server->settings->unit;
-	const bool has_turn = server->turn_key.holder == SYNC_HOLDER_SELF;
-	if (trial->unit.state == SYNC_UNIT_UNKNOWN)
-		return sync_fail(status, CTL_NEGATIVE, "the files are current, but systemd has not reported the state of %s", unit);
-	if (trial->unit.state == SYNC_UNIT_MISSING)
-		return sync_fail(status, CTL_NEGATIVE, "the files are current, but this host has no unit %s", unit);
-	if (sync_trial_is_failing(trial))
-		return sync_fail(status, CTL_NEGATIVE, "%s has failed with the files of revision %" PRIu64 "%s", unit, server->revision,
-				 has_turn ? ", so this host keeps the turn" : "");
+	const bool has_turn = service->debt.has_turn;
+	const bool needs_start = has_turn && service->unit.state == SYNC_UNIT_DOWN && service->verdict != SYNC_STEADY;
+	const double trial_s = (double)sync_service_trial_ms(service) / 1000;
+	if (service->has_failed_with_files)
+		return sync_fail(status, CTL_NEGATIVE, "%s has failed with the files of revision %" PRIu64 "%s", unit,
+				 server->files.revision,
+				 has_turn ? ", so this host keeps the turn. Correct the keys, or repair and restart the service" : "");
+	if (needs_start)
+		return sync_fail(status, CTL_NEGATIVE, "this host keeps the turn, because %s does not run. Start it to go on", unit);
 	if (has_turn && sync_step_has_failed(&server->roll))
 		return sync_fail(status, CTL_NEGATIVE, "%s", server->roll.problem.text);
 	if (has_turn)
-		return sync_fail(status, CTL_NEGATIVE, "this host keeps the turn until %s has run for five seconds", unit);
-	if (trial->is_open)
-		return sync_fail(status, CTL_NEGATIVE, "waiting until %s has run for five seconds with the new files", unit);
+		return sync_fail(status, CTL_NEGATIVE, "this host keeps the turn until %s has run for %g s", unit, trial_s);
+	if (service->verdict == SYNC_FAILING)
+		return sync_fail(status, CTL_NEGATIVE, "waiting until %s has run for %g s, because it had failed", unit, trial_s);
+	if (service->debt.is_owed)
+		return sync_fail(status, CTL_NEGATIVE, "waiting until %s has run for %g s with the new files", unit, trial_s);
 	return CTL_OK;
 }
 
 static struct fixed_string remark_on_unit(const struct sync_server *server)
 {
-	if (server->trial.unit.state == SYNC_UNIT_JOB)
+	const enum sync_verdict verdict = server->care.service.verdict;
+	if (verdict == SYNC_JOB)
 		return string_format("; %s is a job, and reads the files at its next run", server->settings->unit);
-	if (server->trial.unit.state == SYNC_UNIT_STOPPED)
-		return string_format("; %s is stopped, and reads the files at its next start", server->settings->unit);
+	if (verdict == SYNC_STOPPED || verdict == SYNC_IDLE)
+		return string_format("; %s is %s, and reads the files at its next start", server->settings->unit,
+				     verdict == SYNC_IDLE ? "idle" : "stopped");
 	return (struct fixed_string){""};
 }
 
@@ -84,7 +114,8 @@ bool sync_describe(const struct sync_server *server, struct sync_problem *ret_st
 	if (describe_delivery(server, ret_status) != CTL_OK ||
 	    (server->settings->unit != NULL && describe_unit(server, ret_status) != CTL_OK))
 		return false;
-	(void)snprintf(ret_status->text, sizeof ret_status->text, SYNC_UP_TO_DATE " at revision %" PRIu64 "%.500s%s", server->revision,
-		       remark_on_unit(server).text, server->stage.check_is_blind ? "; the check has opened none of the files" : "");
+	(void)snprintf(ret_status->text, sizeof ret_status->text, SYNC_UP_TO_DATE " at revision %" PRIu64 "%.500s%s",
+		       server->files.revision, remark_on_unit(server).text,
+		       server->stage.check_is_blind ? "; the check has opened none of the files" : "");
 	return true;
 }

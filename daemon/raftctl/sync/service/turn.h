@@ -1,35 +1,34 @@
 /*
  * The rules of --rolling. A host with a running service switches to a new state only while it has the prefix's turn, and keeps the turn
- * until that service is steady. A state that breaks the service therefore stops at the first host. This code is pure, and turn_key.h has
- * the key that represents the turn.
+ * until that service is steady. A state that breaks the service therefore stops at the first host. The other hosts cannot try a state, so
+ * they go last, without the turn. This code is pure.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_TURN_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_TURN_H
 
 #include "daemon/raftctl/sync/service/port.h"
-#include "daemon/raftctl/sync/service/trial.h"
+#include "daemon/raftctl/sync/service/verdict.h"
 
 enum sync_turn_action {
 	SYNC_TURN_WAIT,
 	SYNC_TURN_CLAIM,  /* The host writes its name into the key, reads the prefix again, and switches to what it finds. */
-	SYNC_TURN_SWITCH, /* The host switches without the turn, provided that the prefix still has the waiting state. */
+	SYNC_TURN_SWITCH, /* The host switches without the turn, provided that the waiting state and the verdict stay the same. */
 	SYNC_TURN_GIVE_BACK,
 };
 
 struct sync_turn_facts {
 	uint64_t now_ms;
 	enum sync_holder holder;
-	bool has_change;      /* A state that has passed the check differs from the files. */
+	bool has_change;      /* A state that the check accepts differs from the files. */
 	uint64_t change_hash; /* This identifies that state. */
-	bool needs_reload;    /* The service has not loaded the current files yet. */
-	const struct sync_trial *trial;
+	bool has_passed;      /* That state has lasted a canary's trial. */
+	bool has_failed_reload;
+	const struct sync_service *service;
 };
 
 /* This state is only in memory. A restarted sync begins with zeros, and the key in the store still says who has the turn. */
 struct sync_turn {
 	uint64_t yields_until_ms; /* Until this time, the host leaves a free turn to those that have waited for it. */
-	bool was_idle;		  /* The host had no change at the last call. */
-	bool had_failed;	  /* The unit has been failed ever since this process saw the change arrive. */
 	bool is_unclaimed;	  /* The state with unclaimed_hash has been waiting since unclaimed_ms, and the turn has been free. */
 	uint64_t unclaimed_hash, unclaimed_ms;
 };

@@ -1,21 +1,26 @@
-/* Interprets the properties of a unit. This code is pure. */
+/* Reduces the properties of a unit to the facts from which verdict.h judges it. This code is pure. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_UNIT_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_UNIT_H
 
 #include "daemon/raftctl/systemd/unit.h"
 
-#include <stdbool.h>
-
 enum sync_unit_state {
 	SYNC_UNIT_UNKNOWN, /* The properties could not be read. */
 	SYNC_UNIT_MISSING,
-	SYNC_UNIT_JOB,	   /* The unit has Type=oneshot without RemainAfterExit=. */
-	SYNC_UNIT_STOPPED, /* It was stopped on request, has ended successfully, or was never started. */
-	SYNC_UNIT_QUEUED,  /* It has no process yet, but waits for its start. */
+	SYNC_UNIT_JOB,	  /* The unit has Type=oneshot without RemainAfterExit=. */
+	SYNC_UNIT_DOWN,	  /* It is inactive or failed, and has no job. */
+	SYNC_UNIT_QUEUED, /* It is inactive or failed, and waits for its job. */
 	SYNC_UNIT_STARTING,
-	SYNC_UNIT_RUNNING,
+	SYNC_UNIT_ACTIVE,
 	SYNC_UNIT_STOPPING,
-	SYNC_UNIT_FAILED, /* It has failed by itself, and may be waiting for an automatic restart. */
+	SYNC_UNIT_RESTARTING, /* It waits for an automatic restart. */
+};
+
+enum sync_ending {
+	SYNC_ENDING_NONE, /* The unit has not been started since the boot, or its ExecCondition= has skipped the start. */
+	SYNC_ENDING_STOP, /* A job has stopped it, which can also be the first half of a restart. */
+	SYNC_ENDING_EXIT, /* Its process has exited by itself, with success. */
+	SYNC_ENDING_FAILURE,
 };
 
 struct sync_invocation {
@@ -24,14 +29,20 @@ struct sync_invocation {
 
 struct sync_unit {
 	enum sync_unit_state state;
+	enum sync_ending ending; /* This is valid if the unit is down or restarting. */
 	struct sync_invocation invocation;
-	bool can_reload;
-	bool has_exited;    /* The unit is stopped because its process has exited, which systemd does not call a failure. */
-	bool was_restarted; /* NRestarts is above 0: Restart= has restarted the unit since it was last started manually. */
+	uint32_t n_restarts;	       /* Restart= has restarted the unit this often since it was last started on request. */
+	uint64_t active_ms;	       /* At this time, the unit became active. */
+	uint64_t started_ms, ended_ms; /* These are the times of its main process. */
+	bool has_exit_error;	       /* The main process has not exited with 0. This outlasts `systemctl reset-failed`. */
+	bool is_failed;		       /* systemd calls the unit failed. */
+	bool is_masked, has_job, has_trigger, can_reload;
+	bool outlives_daemon;	      /* The unit stays active when its daemon dies, as that of an init script does. */
+	bool has_process, has_exited; /* The active unit is in the substate "running", or "exited". */
+	bool has_drop_in;	      /* The unit has the drop-in of `connect`. */
 };
 
 struct sync_unit sync_unit_interpret(const struct systemd_unit *properties);
-/* Returns true if the unit has no process that will go on using old files. */
-bool sync_unit_is_down(const struct sync_unit *unit);
+bool sync_unit_has_invocation(const struct sync_unit *unit, const struct sync_invocation *invocation);
 
 #endif

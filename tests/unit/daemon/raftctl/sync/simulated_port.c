@@ -69,10 +69,9 @@ void sync_port_read_again(struct sync_port *port)
 	port->reads_again = true;
 }
 
-static int time_out(struct site_host *host, struct sync_turn_view *turn, struct sync_problem *problem)
+static int time_out(struct site_host *host, struct sync_problem *problem)
 {
 	site_sleep(host, host->is_cut_off ? REPLY_MS : SITE_STEP_MS);
-	turn->holder = SYNC_HOLDER_UNKNOWN;
 	return sync_fail(problem, CTL_UNREACHABLE, "the store does not reply");
 }
 
@@ -88,55 +87,77 @@ static struct sync_turn_view view_turn(struct site_host *host)
 int sync_port_read_turn(struct sync_port *port, struct sync_turn_view *ret, struct sync_problem *problem)
 {
 	struct site_host *host = port->host;
+	ret->holder = SYNC_HOLDER_UNKNOWN;
 	if (host->is_cut_off || fault(host->site, 40))
-		return time_out(host, ret, problem);
+		return time_out(host, problem);
 	*ret = view_turn(host);
 	hesitate(host);
 	return CTL_OK;
 }
 
-/* Returns false if the turn is no longer as the host has read it. */
-static bool write_turn(struct site_host *host, struct sync_turn_view *turn, bool claims)
+/* Returns true if the write takes effect now. The holder is unknown unless the caller finds it out. */
+static bool begin_write(struct site_host *host, struct sync_turn_view *turn)
 {
-	struct site *site = host->site;
-	site->n_writes++;
-	if (turn->revision != site->turn.revision) {
-		turn->holder = SYNC_HOLDER_UNKNOWN;
-		return false;
-	}
-	site->revision++;
-	site->turn = (struct site_key){.value = (uint64_t)(host - site->hosts), .revision = claims ? site->revision : 0};
-	*turn = view_turn(host);
-	return true;
+	host->site->n_writes++;
+	turn->holder = SYNC_HOLDER_UNKNOWN;
+	return !host->is_cut_off && turn->revision == host->site->turn.revision;
 }
 
 int sync_port_claim_turn(struct sync_port *port, struct sync_turn_view *turn, struct sync_problem *problem)
 {
 	struct site_host *host = port->host;
+	struct site *site = host->site;
 	raft_assert(turn->holder == SYNC_HOLDER_NONE || turn->holder == SYNC_HOLDER_SELF);
-	if (!host->is_cut_off)
-		(void)write_turn(host, turn, true);
-	if (host->is_cut_off || fault(host->site, 5))
-		return time_out(host, turn, problem);
+	const bool wins = begin_write(host, turn);
+	if (wins) {
+		site->turn = (struct site_key){.value = (uint64_t)(host - site->hosts), .revision = ++site->revision};
+		host->n_turns++;
+	}
+	if (host->is_cut_off || fault(site, 5))
+		return time_out(host, problem);
+	if (wins)
+		*turn = view_turn(host);
 	hesitate(host);
 	return CTL_OK;
 }
 
-int sync_port_give_back_turn(struct sync_port *port, struct sync_turn_view *turn, struct sync_problem *problem)
+int sync_port_give_back_turn(struct sync_port *port, struct sync_turn_view *turn, const struct sync_state *passed,
+			     struct sync_problem *problem)
 {
 	struct site_host *host = port->host;
 	raft_assert(turn->holder == SYNC_HOLDER_SELF);
+	const bool wins = begin_write(host, turn);
 	if (host->is_cut_off || fault(host->site, 5)) {
 		host->late_give_back = turn->revision;
-		return time_out(host, turn, problem);
+		host->late_pass = passed != NULL ? passed->hash : 0;
+		return time_out(host, problem);
 	}
-	(void)write_turn(host, turn, false);
+	if (wins) {
+		site_give_back(host->site, passed != NULL ? passed->hash : 0);
+		*turn = view_turn(host);
+	}
 	return CTL_OK;
 }
 
-void sync_port_describe_holder(const struct sync_port *port, const char *files, struct sync_problem *ret)
+int sync_port_read_pass(struct sync_port *port, struct sync_pass *ret, struct sync_problem *problem)
 {
-	(void)sync_fail(ret, CTL_NEGATIVE, "%s: waiting for host %d", files, (int)port->host->site->turn.value);
+	struct site_host *host = port->host;
+	*ret = (struct sync_pass){0};
+	if (host->is_cut_off || fault(host->site, 40))
+		return time_out(host, problem);
+	*ret = (struct sync_pass){.hash = host->site->pass.value, .revision = host->site->pass.revision};
+	return CTL_OK;
+}
+
+int sync_port_delete_pass(struct sync_port *port, const struct sync_pass *pass, struct sync_problem *problem)
+{
+	struct site *site = port->host->site;
+	site->n_writes++;
+	if (port->host->is_cut_off || fault(site, 5))
+		return time_out(port->host, problem);
+	if (pass->revision == site->pass.revision)
+		site->pass = (struct site_key){0};
+	return CTL_OK;
 }
 
 void sync_port_report(struct sync_port *port, const struct sync_problem *status, bool is_up_to_date, const struct sync_state *state)
@@ -195,8 +216,9 @@ bool sync_port_needs_reload(const struct sync_port *port)
 bool sync_port_track_invocation(struct sync_port *port, const char *invocation)
 {
 	char *replaced = port->host->replaced_invocation;
-	if (replaced[0] == '\0')
+	if (replaced[0] == '\0' || !port->host->needs_reload)
 		(void)snprintf(replaced, SYSTEMD_INVOCATION_SIZE, "%s", invocation);
+	port->host->needs_reload = true;
 	return strcmp(replaced, invocation) != 0;
 }
 
@@ -205,14 +227,15 @@ void sync_port_record_reload(struct sync_port *port)
 	port->host->needs_reload = false;
 }
 
-bool sync_port_needs_start(const struct sync_port *port)
+bool sync_port_read_marker(const struct sync_port *port, struct fixed_string *ret)
 {
-	return port->host->needs_start;
+	*ret = port->host->marker;
+	return ret->text[0] != '\0';
 }
 
-void sync_port_set_needs_start(struct sync_port *port, bool needs_start)
+void sync_port_write_marker(struct sync_port *port, const char *text)
 {
-	port->host->needs_start = needs_start;
+	port->host->marker = string_format("%s", text);
 }
 
 /* systemd ---------------------------------------------------------------------------------------------- */
@@ -227,44 +250,82 @@ void sync_port_notify_ready(struct sync_port *port)
 
 int sync_port_read_unit(struct sync_port *port, const char *name, struct systemd_unit *ret, struct sync_problem *problem)
 {
-	if (fault(port->host->site, 200))
+	struct site_host *host = port->host;
+	if (fault(host->site, 200))
 		return sync_fail(problem, CTL_FAILED, "systemd does not respond");
-	if (strcmp(name, SERVICE_NAME) == 0)
-		service_show(&port->host->service, ret);
-	else
-		service_show_dependent(&port->host->service, ret);
+	if (strcmp(name, SERVICE_NAME) == 0) {
+		service_show(&host->service, ret);
+		host->has_shown_stop = true;
+	} else {
+		service_show_other(&host->service, name, ret);
+	}
 	return CTL_OK;
 }
 
-static int restart(struct site_host *host, struct sync_problem *problem)
+static void print(const struct sync_request *request, const char *line)
 {
-	struct simulated_service *service = &host->service;
-	const uint64_t end_ms = host->site->now_ms + host->site->settings.command_ms;
-	service_enqueue(service, JOB_RESTART, host->site->now_ms);
-	while (service->job_result == JOB_PENDING && host->site->now_ms < end_ms)
-		site_sleep(host, SITE_STEP_MS);
-	return service->job_result == JOB_DONE ? CTL_OK : sync_fail(problem, CTL_FAILED, "the restart has failed");
+	if (request->follow != NULL)
+		request->follow(request->arg, line);
 }
 
-int sync_port_systemctl(struct sync_port *port, const char *verb, const char *name, struct sync_problem *problem)
+static int await_job(struct sync_port *port, const struct sync_request *request, struct sync_problem *problem)
 {
 	struct site_host *host = port->host;
-	raft_assert(strcmp(name, SERVICE_NAME) == 0);
-	if (strcmp(verb, "reset-failed") == 0) {
+	const uint64_t end_ms = host->site->now_ms + host->site->settings.command_ms;
+	port->awaits_job = true;
+	while (host->service.job_outcome == JOB_PENDING && host->site->now_ms < end_ms)
+		site_sleep(host, SITE_STEP_MS);
+	port->awaits_job = false;
+	if (host->service.job_outcome == JOB_CANCELED)
+		print(request, "Job for " SERVICE_NAME " canceled.");
+	return host->service.job_outcome == JOB_DONE ? CTL_OK : sync_fail(problem, CTL_FAILED, "the restart has failed");
+}
+
+static int restart(struct sync_port *port, const struct sync_request *request, struct sync_problem *problem)
+{
+	struct site_host *host = port->host;
+	struct simulated_service *service = &host->service;
+	if (strcmp(request->verb, "try-restart") == 0 && service_is_inactive(service)) {
+		print(request, "Enqueued anchor job 1 " SERVICE_NAME "/nop.");
+		return CTL_OK;
+	}
+	if (service->job == JOB_STOP) {
+		print(request, "Failed to restart " SERVICE_NAME ": Transaction for " SERVICE_NAME "/restart is destructive (…).");
+		return sync_fail(problem, CTL_FAILED, "a stop is pending");
+	}
+	if (host->is_stopped && host->has_shown_stop)
+		site_violate(host, "sync has started a service that was stopped");
+	host->is_stopped = false;
+	host->is_excused &= service->kind->has_dependent && !service->dependent_runs;
+	print(request, "Enqueued anchor job 1 " SERVICE_NAME "/restart.");
+	print(request, "Enqueued auxiliary job 2 network.target/start.");
+	if (service->dependent_runs)
+		print(request, "Enqueued auxiliary job 3 " DEPENDENT_NAME "/restart.");
+	service_enqueue(service, JOB_RESTART, host->site->now_ms);
+	return await_job(port, request, problem);
+}
+
+int sync_port_systemctl(struct sync_port *port, const struct sync_request *request, struct sync_problem *problem)
+{
+	struct site_host *host = port->host;
+	if (strcmp(request->unit, SERVICE_NAME) != 0) {
+		raft_assert(strcmp(request->unit, DEPENDENT_NAME) == 0 && strcmp(request->verb, "start") == 0);
+		service_start_dependent(&host->service, host->site->now_ms);
+		return CTL_OK;
+	}
+	if (strcmp(request->verb, "reset-failed") == 0) {
 		service_reset_failed(&host->service);
 		hesitate(host);
 		return CTL_OK;
 	}
-	if (strcmp(verb, "reload") == 0)
+	if (strcmp(request->verb, "reload") == 0)
 		return service_reload(&host->service, host->site->now_ms) ? CTL_OK
 									  : sync_fail(problem, CTL_FAILED, "the reload has failed");
-	if (strcmp(verb, "try-restart") == 0 && service_is_inactive(&host->service))
-		return CTL_OK;
-	return restart(host, problem);
+	return restart(port, request, problem);
 }
 
 /* The operator's command is `systemctl try-restart`. */
 int sync_port_run_command(struct sync_port *port, struct sync_problem *problem)
 {
-	return service_is_inactive(&port->host->service) ? CTL_OK : restart(port->host, problem);
+	return restart(port, &(struct sync_request){.verb = "try-restart"}, problem);
 }

@@ -11,6 +11,8 @@
 
 #define STACK_SIZE (512U << 10)
 #define SYNC_RESTART_MS 1000U
+#define NOTICE_MS 16000U /* Sync looks at a unit every five seconds, and a request to the store can take longer. */
+#define CRASH_ECHO_MS 8000U
 
 static struct site_host *resumed_host; /* makecontext cannot pass a pointer. */
 
@@ -29,9 +31,34 @@ void site_violate(const struct site_host *host, const char *text)
 			       text);
 }
 
+static bool is_idle(const struct simulated_service *service)
+{
+	const bool awaits_start = (service->phase == PHASE_DEAD && service->kind->has_trigger) || service->phase == PHASE_AUTO_RESTART;
+	return awaits_start && service->kind->life_ms != 0 && service->exit_status == 0;
+}
+
+/* A service that has crashed a moment ago is not healthy, even if it has been restarted. */
 static bool is_healthy(const struct site_host *host)
 {
-	return host->service.phase == PHASE_RUNNING && host->service.fails_ms == 0 && !host->files.is_wrong;
+	const struct simulated_service *service = &host->service;
+	const bool has_crashed = service->crashed_ms != 0 && host->site->now_ms < service->crashed_ms + CRASH_ECHO_MS;
+	const bool works = (service->phase == PHASE_RUNNING && service->fails_ms == 0) || is_idle(service);
+	return works && !has_crashed && !host->files.is_wrong;
+}
+
+static void check_list(struct site_host *host)
+{
+	const struct simulated_service *service = &host->service;
+	const bool is_down = service_is_inactive(service) || service->phase == PHASE_EXITED || service->phase == PHASE_AUTO_RESTART;
+	const bool lacks_dependent = service->kind->has_dependent && !service->dependent_runs && !service->dependent_has_job;
+	const bool is_dead = (is_down || lacks_dependent) && service->job == JOB_NONE && !is_idle(service) && !host->is_stopped;
+	const bool shows_crash = service->phase == PHASE_FAILED && service->crashed_ms > service->inactive_exit_us / 1000U;
+	const bool is_hidden = is_dead && (!host->is_excused || shows_crash) && site_lists_up_to_date(host);
+	const bool can_report = !host->is_cut_off;
+	if (!is_hidden || !can_report)
+		host->misled_since_ms = host->site->now_ms;
+	if (host->site->now_ms > host->misled_since_ms + NOTICE_MS)
+		site_violate(host, "the list is up to date beside a dead service");
 }
 
 void site_check_switch(struct site_host *host, struct site_state state)
@@ -69,6 +96,7 @@ static void run_sync(void)
 
 void site_kill_sync(struct site_host *host)
 {
+	host->n_syncs++;
 	host->port = (struct sync_port){.host = host};
 	host->wakes_ms = host->site->now_ms + SYNC_RESTART_MS;
 	raft_assert(getcontext(&host->context) == 0);
@@ -82,12 +110,40 @@ void site_sleep(struct site_host *host, uint64_t ms)
 	raft_assert(swapcontext(&host->context, &host->site->context) == 0);
 }
 
+void site_give_back(struct site *site, uint64_t passed_value)
+{
+	site->revision++;
+	site->turn = (struct site_key){0};
+	if (passed_value != 0)
+		site->pass = (struct site_key){.value = passed_value, .revision = site->revision};
+}
+
+static void trace(struct site_host *host)
+{
+	const struct simulated_service *service = &host->service;
+	struct sync_problem line;
+	(void)sync_fail(&line, CTL_OK,
+			"value %d, files %d, phase %d, job %d, invocation %u, dependent %d, stopped %d, sick %d, sync %u: %.200s",
+			(int)host->site->state.value, (int)host->files.value, service->phase, service->job, service->invocation,
+			service->dependent_runs, host->is_stopped, service->is_sick, host->n_syncs, host->status.text);
+	if (strcmp(line.text, host->traced.text) != 0)
+		(void)fprintf(stderr, "host %td at %" PRIu64 " ms: %s\n", host - host->site->hosts, host->site->now_ms, line.text);
+	host->traced = line;
+}
+
 static void step_host(struct site_host *host)
 {
 	struct site *site = host->site;
 	service_advance(&host->service, site->now_ms);
+	if (host->is_stopped && host->service.crashed_ms == site->now_ms) { /* A crash that overtakes a stop hides it. */
+		host->is_stopped = false;
+		host->is_excused = true;
+	}
 	if (host->late_give_back != 0 && host->late_give_back == site->turn.revision && site_random(site, 40) == 0)
-		site->turn = (struct site_key){0};
+		site_give_back(site, host->late_pass);
+	check_list(host);
+	if (site->traces && site->violation[0] == '\0')
+		trace(host);
 	if (site->now_ms < host->wakes_ms)
 		return;
 	resumed_host = host;
@@ -115,18 +171,43 @@ void site_reboot(struct site_host *host)
 {
 	site_kill_sync(host);
 	service_boot(&host->service, UINT64_MAX);
+	host->is_stopped = false;
+	host->is_excused = true;
 }
 
+/* A stop leaves no trace on a unit that is down. If it cancels a job of sync, only the process that waits for the job learns that. */
 void site_stop_service(struct site_host *host)
 {
-	service_enqueue(&host->service, JOB_STOP, host->site->now_ms);
+	struct simulated_service *service = &host->service;
+	const bool cancels_unseen = service->job != JOB_NONE && !host->port.awaits_job;
+	const bool has_ended = service_is_inactive(service) || (service->phase == PHASE_STOPPING && service->is_ending_by_itself);
+	const bool leaves_trace = !has_ended && !cancels_unseen;
+	if (!leaves_trace)
+		return;
+	service_enqueue(service, JOB_STOP, host->site->now_ms);
+	host->is_stopped = true;
+	host->has_shown_stop = false;
 }
 
 void site_start_service(struct site_host *host)
 {
-	service_enqueue(&host->service, JOB_START, host->site->now_ms);
+	host->is_excused |= host->is_stopped;
+	host->is_stopped = false;
+	service_enqueue(&host->service, host->service.phase == PHASE_EXITED ? JOB_RESTART : JOB_START, host->site->now_ms);
 	if (host->service.kind->has_dependent)
 		service_start_dependent(&host->service, host->site->now_ms);
+}
+
+void site_reset_failed(struct site_host *host)
+{
+	host->is_excused |= host->service.phase == PHASE_FAILED;
+	service_reset_failed(&host->service);
+}
+
+void site_trigger(struct site_host *host)
+{
+	if (host->service.kind->has_trigger && host->service.job == JOB_NONE)
+		site_start_service(host);
 }
 
 struct site *site_create(const struct service_kind *kind, unsigned n_hosts, unsigned seed)
@@ -136,7 +217,12 @@ struct site *site_create(const struct service_kind *kind, unsigned n_hosts, unsi
 	service_set_level(LOG_ERR);
 	memcpy(site->random, (unsigned short[]){(unsigned short)(seed >> 16), (unsigned short)seed, 2}, sizeof site->random);
 	site->options.timeout_ms = 5000;
-	site->settings = (struct sync_settings){.options = &site->options, .unit = SERVICE_NAME, .is_rolling = true, .command_ms = 120000};
+	site->settings = (struct sync_settings){.options = &site->options,
+						.unit = SERVICE_NAME,
+						.is_connected = true,
+						.is_rolling = true,
+						.command_ms = 120000,
+						.trial_ms = 30000};
 	site->n_hosts = n_hosts;
 	site_put(site, 1, false);
 	for (struct site_host *host = site->hosts; host < site->hosts + n_hosts; host++) {

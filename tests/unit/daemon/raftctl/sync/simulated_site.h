@@ -33,6 +33,7 @@ struct sync_port {
 	struct site_state state;
 	uint64_t revision, confirmed_ms;
 	bool has_state, has_changed, reads_again, has_candidate;
+	bool awaits_job;
 };
 
 struct site_host {
@@ -41,10 +42,12 @@ struct site_host {
 	bool is_cut_off;
 	uint64_t lags_until_ms;	 /* Until then, the watch confirms the state that it has. */
 	uint64_t late_give_back; /* A request that has timed out still deletes the turn, if that has this revision. */
+	uint64_t late_pass;	 /* It then also stores the pass for this value, unless that is 0. */
 
 	/* These fields are on the disk. */
 	struct site_state files;
-	bool needs_reload, needs_start;
+	bool needs_reload;
+	struct fixed_string marker;
 	char replaced_invocation[SYSTEMD_INVOCATION_SIZE];
 
 	/* These fields are the record in the store. */
@@ -53,7 +56,14 @@ struct site_host {
 	struct sync_problem status;
 
 	/* These fields serve the checks. */
-	bool is_hurt; /* It has replaced the files of a healthy service by wrong ones, and still has those. */
+	bool is_hurt;	     /* It has replaced the files of a healthy service by wrong ones, and still has those. */
+	bool is_stopped;     /* The operator has stopped the service, and nobody has had a reason to start it since. */
+	bool has_shown_stop; /* Sync has read the unit since that stop. */
+	bool is_excused; /* Sync cannot know that the service should run, because it has not seen it run since the operator's last action.
+			  */
+	uint64_t misled_since_ms; /* Since this time, the list has been up to date beside a dead service. */
+	unsigned n_turns, n_syncs;
+	struct sync_problem traced;
 
 	struct sync_port port;
 	ucontext_t context;
@@ -67,10 +77,12 @@ struct site {
 	struct ctl_options options;
 	struct sync_settings settings;
 	bool has_faults; /* Requests are then slow, and some of them time out. */
+	bool traces;	 /* The site prints each change of a host. */
 
 	uint64_t revision, n_writes;
 	struct site_state state;
 	struct site_key turn; /* Its value is the index of the holder. */
+	struct site_key pass;
 
 	uint64_t hurting_revision; /* This write is the last one that has hurt a host. */
 	unsigned n_hurt;
@@ -92,6 +104,9 @@ void site_kill_sync(struct site_host *host);
 void site_reboot(struct site_host *host);
 void site_stop_service(struct site_host *host);
 void site_start_service(struct site_host *host);
+void site_reset_failed(struct site_host *host);
+/* A request arrives at the socket of the service, if it has one. */
+void site_trigger(struct site_host *host);
 
 /* Returns NULL if the turn is free. */
 struct site_host *site_holder(struct site *site);
@@ -101,6 +116,7 @@ bool site_lists_up_to_date(const struct site_host *host);
 /* The port calls these functions. */
 void site_sleep(struct site_host *host, uint64_t ms);
 void site_check_switch(struct site_host *host, struct site_state state);
+void site_give_back(struct site *site, uint64_t passed_value);
 void site_violate(const struct site_host *host, const char *text);
 
 #endif

@@ -34,10 +34,10 @@ static void enter(struct simulated_service *service, enum service_phase phase, u
 	service->phase_ends_ms = now_ms + lasts_ms;
 }
 
-static void finish_job(struct simulated_service *service, enum job_result result)
+static void finish_job(struct simulated_service *service, enum job_outcome result)
 {
 	if (service->job != JOB_STOP)
-		service->job_result = result;
+		service->job_outcome = result;
 	service->job = JOB_NONE;
 	service->dependent_runs |= service->dependent_has_job && result == JOB_DONE;
 	service->dependent_has_job = false;
@@ -53,7 +53,9 @@ static void load_files(struct simulated_service *service, uint64_t now_ms)
 
 static void end_process(struct simulated_service *service, int status, uint64_t now_ms)
 {
-	const bool restarts = service->kind->restart_ms != 0 && service->job != JOB_STOP && service->job != JOB_RESTART;
+	const bool restarts = service->kind->restart_ms != 0 && (service->job == JOB_NONE || service->phase == PHASE_STARTING) &&
+			      service->job != JOB_STOP && service->job != JOB_RESTART;
+	const bool was_starting = service->phase == PHASE_STARTING;
 	service->fails_ms = service->exits_ms = 0;
 	if (service->kind->remains_after_exit) {
 		enter(service, service->phase == PHASE_STOPPING ? PHASE_DEAD : PHASE_EXITED, now_ms, 0);
@@ -63,7 +65,7 @@ static void end_process(struct simulated_service *service, int status, uint64_t 
 	service->exit_status = status;
 	service->result = status == 0 ? "success" : "exit-code";
 	enter(service, status == 0 ? PHASE_DEAD : PHASE_FAILED, now_ms, 0);
-	if (service->job == JOB_START)
+	if (service->job == JOB_START && was_starting)
 		finish_job(service, JOB_FAILED);
 	if (restarts)
 		enter(service, PHASE_AUTO_RESTART, now_ms, service->kind->restart_ms);
@@ -71,12 +73,13 @@ static void end_process(struct simulated_service *service, int status, uint64_t 
 
 static void fail(struct simulated_service *service, uint64_t now_ms)
 {
-	const enum service_failure failure = service->fails_by_sickness ? EXITS_WITH_ERROR : service->kind->failure;
-	service->is_ending_by_itself = failure == SHUTS_DOWN_IN_ORDER;
+	const enum service_failure failure = service->fails_by_sickness ? FAILURE_EXITS_WITH_ERROR : service->kind->failure;
+	service->crashed_ms = now_ms;
+	service->is_ending_by_itself = failure == FAILURE_SHUTS_DOWN_IN_ORDER;
 	if (service->is_ending_by_itself)
 		enter(service, PHASE_STOPPING, now_ms, SHUTDOWN_MS);
 	else
-		end_process(service, failure == EXITS_WITH_SUCCESS ? 0 : 1, now_ms);
+		end_process(service, failure == FAILURE_EXITS_WITH_SUCCESS ? 0 : 1, now_ms);
 }
 
 static bool fails_with(const struct simulated_service *service, enum service_failure failure)
@@ -87,7 +90,7 @@ static bool fails_with(const struct simulated_service *service, enum service_fai
 static void start(struct simulated_service *service, uint64_t now_ms)
 {
 	const struct service_kind *kind = service->kind;
-	if (fails_with(service, DEPENDENCY_FAILS)) {
+	if (fails_with(service, FAILURE_DEPENDENCY_FAILS)) {
 		finish_job(service, JOB_FAILED);
 		return;
 	}
@@ -97,8 +100,8 @@ static void start(struct simulated_service *service, uint64_t now_ms)
 	service->exit_status = 0;
 	service->main_start_us = service->main_exit_us = 0;
 	service->is_automatic_start = service->is_ending_by_itself = service->fails_by_sickness = false;
-	enter(service, PHASE_STARTING, now_ms, fails_with(service, NEVER_GETS_READY) ? UINT32_MAX : kind->start_ms);
-	if (fails_with(service, CONDITION_REJECTS)) {
+	enter(service, PHASE_STARTING, now_ms, fails_with(service, FAILURE_NEVER_GETS_READY) ? UINT32_MAX : kind->start_ms);
+	if (fails_with(service, FAILURE_CONDITION_REJECTS)) {
 		service->result = "exec-condition";
 		enter(service, PHASE_DEAD, now_ms, 0);
 		finish_job(service, JOB_DONE);
@@ -156,6 +159,8 @@ void service_advance(struct simulated_service *service, uint64_t now_ms)
 	}
 	if ((service->job == JOB_STOP || service->job == JOB_RESTART) && now_ms >= service->job_runs_ms)
 		run_stop(service, now_ms);
+	if (service->job == JOB_START && is_active(service->phase))
+		finish_job(service, JOB_DONE);
 	if (service->job == JOB_START && service_is_inactive(service) && now_ms >= service->job_runs_ms)
 		start(service, now_ms);
 	if (service->phase == PHASE_STARTING || service->phase == PHASE_RUNNING)
@@ -179,9 +184,9 @@ void service_enqueue(struct simulated_service *service, enum service_job job, ui
 	if (job == JOB_START && service->job != JOB_STOP && (service->job != JOB_NONE || is_active(service->phase)))
 		return;
 	if (job != JOB_STOP)
-		service->job_result = JOB_PENDING;
-	else if (service->job_result == JOB_PENDING)
-		service->job_result = JOB_CANCELED;
+		service->job_outcome = JOB_PENDING;
+	else if (service->job_outcome == JOB_PENDING)
+		service->job_outcome = JOB_CANCELED;
 	service->job_runs_ms = now_ms;
 	if (job != JOB_START) {
 		service->job_runs_ms += service->dependent_runs ? DEPENDENT_STOP_MS : 0;
@@ -204,8 +209,10 @@ void service_start_dependent(struct simulated_service *service, uint64_t now_ms)
 
 bool service_reload(struct simulated_service *service, uint64_t now_ms)
 {
-	if (!is_active(service->phase) || fails_with(service, RELOAD_FAILS))
+	if (!is_active(service->phase) || fails_with(service, FAILURE_RELOAD_FAILS))
 		return false;
+	if (!service->has_wrong_files && !service->fails_by_sickness)
+		service->fails_ms = 0;
 	load_files(service, now_ms);
 	return true;
 }
@@ -240,6 +247,8 @@ void service_show(const struct simulated_service *service, struct systemd_unit *
 	SET(ret->sub_state, states[service->phase][1]);
 	SET(ret->result, service->result);
 	SET(ret->type, kind->type);
+	SET(ret->notify_access, strcmp(kind->type, "notify") == 0 ? "main" : "none");
+	SET(ret->drop_in_paths.text, service->is_reverted ? "" : "/etc/systemd/system/" SERVICE_NAME ".d/raft-sync.conf");
 	SET(ret->restart, kind->restart_ms != 0 ? "always" : "no");
 	SET(ret->triggered_by.text, kind->has_trigger ? "shop.socket" : "");
 	if (service->invocation != 0)
@@ -251,14 +260,16 @@ void service_show(const struct simulated_service *service, struct systemd_unit *
 	ret->inactive_exit_us = service->inactive_exit_us;
 	ret->active_enter_us = service->active_enter_us;
 	ret->active_exit_us = service->active_exit_us;
+	ret->exec_main_status = service->exit_status;
+	ret->exec_main_start_us = service->main_start_us;
 	ret->exec_main_exit_us = service->main_exit_us;
 }
 
-void service_show_dependent(const struct simulated_service *service, struct systemd_unit *ret)
+void service_show_other(const struct simulated_service *service, const char *name, struct systemd_unit *ret)
 {
 	memset(ret, 0, sizeof *ret);
 	SET(ret->load_state, "loaded");
-	SET(ret->active_state, service->dependent_runs ? "active" : "inactive");
+	SET(ret->active_state, service->dependent_runs || strcmp(name, DEPENDENT_NAME) != 0 ? "active" : "inactive");
 	SET(ret->result, "success");
 	ret->has_job = service->dependent_has_job;
 }

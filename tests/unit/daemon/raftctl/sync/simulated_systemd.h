@@ -12,13 +12,13 @@
 
 /* This says what wrong files do to the service. */
 enum service_failure {
-	EXITS_WITH_ERROR,
-	EXITS_WITH_SUCCESS,
-	SHUTS_DOWN_IN_ORDER, /* It sends STOPPING=1, and then exits with 1. */
-	NEVER_GETS_READY,
-	DEPENDENCY_FAILS,  /* A job that it requires fails, so systemd does not start it. */
-	CONDITION_REJECTS, /* ExecCondition= skips the start. */
-	RELOAD_FAILS,	   /* ExecReload= fails, and the service runs on. It would not survive a restart. */
+	FAILURE_EXITS_WITH_ERROR,
+	FAILURE_EXITS_WITH_SUCCESS,
+	FAILURE_SHUTS_DOWN_IN_ORDER, /* It sends STOPPING=1, and then exits with 1. */
+	FAILURE_NEVER_GETS_READY,
+	FAILURE_DEPENDENCY_FAILS,  /* A job that it requires fails, so systemd does not start it. */
+	FAILURE_CONDITION_REJECTS, /* ExecCondition= skips the start. */
+	FAILURE_RELOAD_FAILS,	   /* ExecReload= fails, and the service runs on. It would not survive a restart. */
 };
 
 struct service_kind {
@@ -35,18 +35,20 @@ struct service_kind {
 
 enum service_phase { PHASE_DEAD, PHASE_FAILED, PHASE_STARTING, PHASE_RUNNING, PHASE_EXITED, PHASE_STOPPING, PHASE_AUTO_RESTART };
 enum service_job { JOB_NONE, JOB_START, JOB_RESTART, JOB_STOP };
-enum job_result { JOB_PENDING, JOB_DONE, JOB_FAILED, JOB_CANCELED };
+enum job_outcome { JOB_PENDING, JOB_DONE, JOB_FAILED, JOB_CANCELED };
 
 struct simulated_service {
 	const struct service_kind *kind;
 	bool has_wrong_files, is_sick; /* The host sets these. A sick service exits with 1 after three seconds, whatever its files are. */
+	bool is_reverted;	       /* `systemctl revert` has deleted the drop-in of `connect`. */
 
 	enum service_phase phase;
 	uint64_t phase_ends_ms, fails_ms, exits_ms; /* 0 means never. */
+	uint64_t crashed_ms;
 	bool fails_by_sickness, is_ending_by_itself;
 
 	enum service_job job;
-	enum job_result job_result; /* This belongs to the last job that service_enqueue has accepted. A stop only cancels it. */
+	enum job_outcome job_outcome; /* This belongs to the last job that service_enqueue has accepted. A stop only cancels it. */
 	uint64_t job_runs_ms;
 	bool dependent_runs, dependent_has_job;
 
@@ -67,7 +69,8 @@ void service_start_dependent(struct simulated_service *service, uint64_t now_ms)
 bool service_reload(struct simulated_service *service, uint64_t now_ms);
 void service_reset_failed(struct simulated_service *service);
 void service_show(const struct simulated_service *service, struct systemd_unit *ret);
-void service_show_dependent(const struct simulated_service *service, struct systemd_unit *ret);
+/* The other unit is the dependent one, or the socket, which is always active. */
+void service_show_other(const struct simulated_service *service, const char *name, struct systemd_unit *ret);
 
 static inline bool service_is_inactive(const struct simulated_service *service)
 {

@@ -1,22 +1,23 @@
-/* Runs sync's loop on simulated hosts, with seeded changes and faults. */
+/*
+ * Runs sync's loop on simulated hosts, with seeded changes, faults and operators. simulated_site.c checks the promises that hold at every
+ * moment, and this file checks that a good value arrives in the end. `test_sync_seeded FIRST COUNT` runs other seeds, and
+ * traces a single one.
+ */
+#include "tests/unit/daemon/raftctl/sync/service_kinds.h"
 #include "tests/unit/daemon/raftctl/sync/simulated_site.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
 #define N_HOSTS 4U
-#define N_SEEDS 60U
-#define FAULTY_S 400U
-#define CALM_MS 120000U
+#define FAULTY_S 500U
+#define CALM_MS 240000U
 
-static const struct service_kind kinds[] = {
-	{"crash", "simple", EXITS_WITH_ERROR, .fails_after_ms = 2000},
-	{"loop", "simple", EXITS_WITH_ERROR, .fails_after_ms = 2000, .restart_ms = 100, .can_reload = true},
-	{"start", "notify", NEVER_GETS_READY, .fails_after_ms = 3000, .start_ms = 1000},
-};
+static unsigned first_seed, n_seeds = 140;
 
 static bool one_in(struct site *site, unsigned n)
 {
@@ -26,53 +27,127 @@ static bool one_in(struct site *site, unsigned n)
 static void disturb(struct site_host *host)
 {
 	struct site *site = host->site;
-	if (one_in(site, 30))
+	/* A killed sync cannot learn that the job for which it waited is canceled. */
+	if (one_in(site, 60) && !(host->port.awaits_job && host->is_stopped))
 		site_kill_sync(host);
-	if (one_in(site, 200))
+	if (one_in(site, 400))
 		site_reboot(host);
-	if (one_in(site, host->is_cut_off ? 10 : 200))
+	if (one_in(site, host->is_cut_off ? 10 : 300))
 		host->is_cut_off = !host->is_cut_off;
-	if (one_in(site, 40))
+	if (one_in(site, 60))
 		host->lags_until_ms = site->now_ms + site_random(site, 60000);
+	if (one_in(site, host->service.is_sick ? 60 : 600))
+		host->service.is_sick = !host->service.is_sick;
+}
+
+static void operate(struct site_host *host)
+{
+	struct site *site = host->site;
+	if (one_in(site, 150))
+		site_stop_service(host);
+	else if (one_in(site, host->is_stopped ? 60 : 300))
+		site_start_service(host);
+	else if (one_in(site, 200))
+		site_reset_failed(host);
+	else if (one_in(site, 25))
+		site_trigger(host);
+}
+
+/* An odd value is wrong. Values come back, as they do when a change is reverted. */
+static void run_faults(struct site *site, unsigned seconds_per_change)
+{
+	site->has_faults = true;
+	for (unsigned n = 0; n < FAULTY_S; n++) {
+		if (one_in(site, seconds_per_change)) {
+			const uint64_t value = 2 + site_random(site, 6);
+			site_put(site, value, value % 2 == 1);
+		}
+		for (unsigned k = 0; k < N_HOSTS; k++) {
+			disturb(&site->hosts[k]);
+			operate(&site->hosts[k]);
+		}
+		site_run(site, 1000);
+	}
+	site->has_faults = false;
+	for (unsigned k = 0; k < N_HOSTS; k++)
+		site->hosts[k].is_cut_off = false;
+}
+
+static bool says(const struct site_host *host, const char *text)
+{
+	return !site_lists_up_to_date(host) && strstr(host->status.text, text) != NULL;
+}
+
+/* A change may wait for a holder that is stopped or sick, or for any start of a service that is idle on all hosts. */
+static void check_arrival(struct site *site)
+{
+	const struct site_host *holder = site_holder(site);
+	if (holder != NULL) {
+		const bool is_stopped =
+			(holder->is_stopped || holder->is_excused || holder->service.kind->has_trigger) && says(holder, "Start it");
+		if (!is_stopped && !(holder->service.is_sick && says(holder, "fail")))
+			site_violate(holder, holder->status.text);
+		return;
+	}
+	for (const struct site_host *host = site->hosts; host < site->hosts + N_HOSTS; host++) {
+		const bool may_be_down = host->is_stopped || host->is_excused || host->service.is_sick;
+		const bool is_idle = host->service.kind->has_trigger && says(host, "Start it");
+		const bool has_files = host->files.value == site->state.value;
+		if (!is_idle && !(has_files && (may_be_down || site_lists_up_to_date(host))))
+			site_violate(host, host->status.text);
+	}
+}
+
+static void check_recovery(struct site *site)
+{
+	for (unsigned k = 0; k < N_HOSTS; k++) {
+		site->hosts[k].service.is_sick = false;
+		site_run(site, 4000);
+		site_start_service(&site->hosts[k]);
+	}
+	site_run(site, CALM_MS);
+	for (const struct site_host *host = site->hosts; host < site->hosts + N_HOSTS; host++)
+		if (!site_lists_up_to_date(host) || strstr(host->marker.text, "owed 1") != NULL || site_holder(site) != NULL)
+			site_violate(host, host->status.text);
 }
 
 static unsigned run_seed(unsigned seed)
 {
-	struct site *site = site_create(&kinds[seed % (sizeof kinds / sizeof kinds[0])], N_HOSTS, seed);
-	site->has_faults = true;
-	for (unsigned n = 0; n < FAULTY_S; n++) {
-		if (one_in(site, 5 + seed % 40))
-			site_put(site, site->state.value + 1, one_in(site, 2));
-		for (unsigned k = 0; k < N_HOSTS; k++)
-			disturb(&site->hosts[k]);
-		site_run(site, 1000);
-	}
-	site->has_faults = false;
-	site_put(site, site->state.value + 1, false);
-	for (unsigned k = 0; k < N_HOSTS; k++)
-		site->hosts[k].is_cut_off = false;
+	const struct service_kind *kind = &service_kinds[seed % n_service_kinds];
+	struct site *site = site_create(kind, N_HOSTS, seed);
+	site->settings.is_rolling = seed % 5 != 0;
+	site->traces = n_seeds == 1;
+	run_faults(site, 5 + site_random(site, 100));
+	site_put(site, 100, false);
 	site_run(site, CALM_MS);
-	for (unsigned k = 0; k < N_HOSTS; k++)
-		if (!site_lists_up_to_date(&site->hosts[k]) || site->hosts[k].service.phase != PHASE_RUNNING)
-			site_violate(&site->hosts[k], site->hosts[k].status.text);
+	check_arrival(site);
+	check_recovery(site);
 	if (site->violation[0] != '\0')
-		fail_msg("seed %u, %s", seed, site->violation);
-	const unsigned n_hurt = site->n_hurt;
+		print_error("seed %u, kind %s, %s\n", seed, kind->name, site->violation);
+	const unsigned n_hurt = site->violation[0] == '\0' ? site->n_hurt : UINT_MAX;
 	site_destroy(site);
 	return n_hurt;
 }
 
-static void test_a_wrong_value_reaches_one_host_and_its_correction_all(void **state)
+static void test_the_promises_hold_for_each_kind_of_service(void **state)
 {
 	(void)state;
-	unsigned n_hurt = 0;
-	for (unsigned seed = 0; seed < N_SEEDS; seed++)
-		n_hurt += run_seed(seed);
-	assert_true(n_hurt > N_SEEDS);
+	unsigned n_hurt = 0, n_failed = 0;
+	for (unsigned seed = first_seed; seed < first_seed + n_seeds; seed++) {
+		const unsigned result = run_seed(seed);
+		n_failed += result == UINT_MAX;
+		n_hurt += result == UINT_MAX ? 0 : result;
+	}
+	assert_int_equal(n_failed, 0);
+	assert_true(n_hurt >= n_seeds / 2); /* Otherwise the seeds have hardly tried a wrong value. */
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_wrong_value_reaches_one_host_and_its_correction_all)};
+	if (argc == 3) {
+		first_seed = (unsigned)strtoul(argv[1], NULL, 10);
+		n_seeds = (unsigned)strtoul(argv[2], NULL, 10);
+	}
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_the_promises_hold_for_each_kind_of_service)};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,114 +1,100 @@
-/* What sync concludes from the properties of a unit, at one moment and over time. */
+/* What sync concludes from the properties of a unit. These cases are those that the simulated systemd does not produce. */
 #include "daemon/raftctl/sync/service/pace.h"
-#include "daemon/raftctl/sync/service/trial.h"
+#include "daemon/raftctl/sync/service/verdict.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <string.h>
 
 #include <cmocka.h>
 
 #define UNIT(...) (&(const struct systemd_unit){__VA_ARGS__})
 #define TIMES(started, deactivated, exited) .inactive_exit_us = (started), .active_exit_us = (deactivated), .exec_main_exit_us = (exited)
-#define FAILED .active_state = "failed"
+#define FAILED(why) .active_state = "failed", .result = why
 #define EXITED .active_state = "inactive", .result = "success"
+#define NOTIFY .type = "notify", .notify_access = "main"
 
-static void test_each_kind_of_unit_gets_its_state(void **state)
+static enum sync_verdict judge(const struct systemd_unit *properties, bool is_owed)
+{
+	struct sync_service service = {.canary_ms = 30000, .debt.is_owed = is_owed};
+	const struct sync_unit unit = sync_unit_interpret(properties);
+	sync_service_observe(&service, &unit, 60000);
+	return service.verdict;
+}
+
+static void test_each_kind_of_unit_gets_its_verdict(void **state)
 {
 	(void)state;
 	const struct {
 		const struct systemd_unit *unit;
-		enum sync_unit_state state;
+		enum sync_verdict without_debt, with_debt;
 	} cases[] = {
-		{UNIT(.load_state = "not-found", .active_state = "inactive"), SYNC_UNIT_MISSING},
-		{UNIT(.type = "oneshot", .remain_after_exit = false, FAILED), SYNC_UNIT_JOB},
-		{UNIT(.type = "oneshot", .remain_after_exit = false, .active_state = "activating"), SYNC_UNIT_JOB},
-		{UNIT(.type = "oneshot", .remain_after_exit = true, .active_state = "active"), SYNC_UNIT_RUNNING},
-		{UNIT(.active_state = "reloading"), SYNC_UNIT_RUNNING},
-		{UNIT(.active_state = "activating", .sub_state = "start"), SYNC_UNIT_STARTING},
-		{UNIT(.active_state = "activating", .sub_state = "auto-restart"), SYNC_UNIT_FAILED},
-		{UNIT(.active_state = "deactivating"), SYNC_UNIT_STOPPING},
-		{UNIT(.active_state = "inactive", .n_restarts = 7), SYNC_UNIT_STOPPED},
-		{UNIT(.active_state = "inactive", .has_job = true), SYNC_UNIT_QUEUED},
-		{UNIT(.active_state = "failed", .has_job = true), SYNC_UNIT_QUEUED},
-		{UNIT(FAILED, .result = "exit-code", TIMES(1, 2, 3)), SYNC_UNIT_STOPPED}, /* It has exited with 143 after a stop. */
-		{UNIT(FAILED, .result = "timeout", TIMES(1, 2, 3)), SYNC_UNIT_STOPPED},	  /* It was killed after a stop. */
-		{UNIT(FAILED, .result = "exit-code", TIMES(1, 3, 2)), SYNC_UNIT_FAILED},  /* It has crashed. */
-		{UNIT(FAILED, .result = "exit-code", TIMES(4, 2, 5)), SYNC_UNIT_FAILED},  /* It has failed to start after a stop. */
-		{UNIT(FAILED, .result = "exit-code", TIMES(1, 0, 2)), SYNC_UNIT_FAILED},  /* It has never started. */
-		{UNIT(FAILED, .result = "watchdog", TIMES(1, 2, 3)), SYNC_UNIT_FAILED},
-		{UNIT(FAILED, .result = "oom-kill", TIMES(1, 2, 3)), SYNC_UNIT_FAILED},
-		{UNIT(FAILED, .result = "start-limit-hit", TIMES(1, 2, 3)), SYNC_UNIT_FAILED},
-		{UNIT(FAILED, .type = "oneshot", .remain_after_exit = true, TIMES(1, 3, 2)),
-		 SYNC_UNIT_STOPPED}, /* Its ExecStop= has failed. */
+		{UNIT(.load_state = "not-found", .active_state = "inactive"), SYNC_MISSING, SYNC_MISSING},
+		{UNIT(.type = "oneshot", FAILED("exit-code")), SYNC_JOB, SYNC_JOB},
+		{UNIT(.type = "oneshot", .remain_after_exit = true, .active_state = "active", .sub_state = "exited"), SYNC_STEADY,
+		 SYNC_STEADY},
+		{UNIT(.type = "forking", .remain_after_exit = true, .active_state = "active", .sub_state = "exited"), SYNC_STEADY,
+		 SYNC_STEADY},
+		{UNIT(.active_state = "reloading"), SYNC_STEADY, SYNC_STEADY},
+		{UNIT(.active_state = "activating", .sub_state = "start"), SYNC_UNSETTLED, SYNC_UNSETTLED},
+		{UNIT(.active_state = "activating", .sub_state = "auto-restart-queued"), SYNC_FAILING, SYNC_FAILING},
+		{UNIT(FAILED("exit-code"), .has_job = true), SYNC_UNSETTLED, SYNC_UNSETTLED},
+		/* An automatic restart counts only while it is recent. */
+		{UNIT(.active_state = "active", .invocation_id = "a", .n_restarts = 1, .active_enter_us = 20000000), SYNC_STEADY,
+		 SYNC_STEADY},
+		{UNIT(.active_state = "active", .invocation_id = "a", .n_restarts = 1, .active_enter_us = 40000000), SYNC_FAILING,
+		 SYNC_FAILING},
+		/* These units were stopped on request, however they have ended. */
+		{UNIT(EXITED, TIMES(1, 2, 3)), SYNC_STOPPED, SYNC_STOPPED},
+		{UNIT(FAILED("exit-code"), .exec_main_status = 1, TIMES(1, 2, 3)), SYNC_STOPPED, SYNC_STOPPED},
+		{UNIT(FAILED("exit-code"), NOTIFY, .exec_main_status = 143, TIMES(1, 2, 3)), SYNC_STOPPED, SYNC_STOPPED},
+		{UNIT(FAILED("exit-code"), NOTIFY, .exec_main_status = 143, TIMES(4, 2, 5)), SYNC_STOPPED, SYNC_STOPPED},
+		{UNIT(FAILED("timeout"), NOTIFY, TIMES(1, 2, 3)), SYNC_STOPPED, SYNC_STOPPED},
+		{UNIT(FAILED("exit-code"), .type = "oneshot", .remain_after_exit = true, TIMES(1, 3, 2)), SYNC_STOPPED, SYNC_STOPPED},
+		{UNIT(EXITED, .restart = "always", TIMES(1, 3, 2)), SYNC_STOPPED, SYNC_STOPPED},
+		{UNIT(EXITED, NOTIFY, TIMES(4, 2, 5)), SYNC_STOPPED, SYNC_STOPPED},
+		{UNIT(FAILED("exit-code"), .load_state = "masked", TIMES(1, 3, 2)), SYNC_STOPPED, SYNC_STOPPED},
+		/* These units have failed. */
+		{UNIT(FAILED("exit-code"), TIMES(1, 3, 2)), SYNC_FAILING, SYNC_FAILING},
+		{UNIT(FAILED("exit-code"), TIMES(4, 2, 5)), SYNC_FAILING, SYNC_FAILING},
+		{UNIT(FAILED("exit-code"), TIMES(1, 2, 5), .exec_main_start_us = 4), SYNC_FAILING, SYNC_FAILING}, /* RestartMode=direct */
+		{UNIT(FAILED("exit-code"), NOTIFY, .exec_main_status = 1, TIMES(1, 2, 3)), SYNC_FAILING, SYNC_FAILING},
+		{UNIT(FAILED("exit-code"), .type = "dbus", .exec_main_status = 1, TIMES(1, 2, 3)), SYNC_FAILING, SYNC_FAILING},
+		{UNIT(FAILED("watchdog"), TIMES(1, 2, 3)), SYNC_FAILING, SYNC_FAILING},
+		{UNIT(FAILED("oom-kill"), TIMES(1, 2, 3)), SYNC_FAILING, SYNC_FAILING},
+		{UNIT(FAILED("start-limit-hit"), TIMES(1, 2, 3)), SYNC_FAILING, SYNC_FAILING},
+		/* Only the debt tells whether these units should run. */
+		{UNIT(EXITED), SYNC_STOPPED, SYNC_FAILING},
+		{UNIT(EXITED, TIMES(1, 3, 2)), SYNC_STOPPED, SYNC_FAILING},
+		{UNIT(EXITED, .type = "forking", TIMES(1, 2, 0)), SYNC_STOPPED, SYNC_FAILING},
+		{UNIT(EXITED, .triggered_by = {"a.socket"}), SYNC_IDLE, SYNC_FAILING},
+		{UNIT(EXITED, NOTIFY, .triggered_by = {"a.socket"}, TIMES(1, 2, 3)), SYNC_IDLE, SYNC_IDLE},
 	};
 	for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++)
-		if (sync_unit_interpret(cases[k].unit).state != cases[k].state)
-			fail_msg("the state is %d in case %zu", sync_unit_interpret(cases[k].unit).state, k);
+		if (judge(cases[k].unit, false) != cases[k].without_debt || judge(cases[k].unit, true) != cases[k].with_debt)
+			fail_msg("the verdicts are %d and %d in case %zu", judge(cases[k].unit, false), judge(cases[k].unit, true), k);
 }
 
-static void test_only_a_successful_exit_without_a_request_counts_as_one(void **state)
+static void test_a_full_marker_is_read_back(void **state)
 {
 	(void)state;
-	assert_true(sync_unit_interpret(UNIT(EXITED, TIMES(1, 3, 2))).has_exited);
-	assert_true(sync_unit_interpret(UNIT(EXITED, TIMES(4, 2, 5))).has_exited); /* It has ended before systemd could call it active. */
-	assert_false(sync_unit_interpret(UNIT(EXITED, TIMES(1, 2, 3))).has_exited);
-	assert_false(sync_unit_interpret(UNIT(EXITED, .remain_after_exit = true, TIMES(1, 3, 2))).has_exited);
-	assert_false(sync_unit_interpret(UNIT(EXITED, .restart = "always", TIMES(1, 3, 2))).has_exited);
-	assert_false(sync_unit_interpret(UNIT(EXITED, .triggered_by = {"a.timer"}, TIMES(1, 3, 2))).has_exited);
-	assert_false(sync_unit_interpret(UNIT(EXITED, TIMES(0, 0, 0))).has_exited);
+	struct sync_debt debt = {.has_failed = true, .had_process = true, .has_turn = true};
+	memset(debt.stopped.id, 'a', sizeof debt.stopped.id - 1);
+	memset(debt.served.id, 'b', sizeof debt.served.id - 1);
+	unsigned n = 0;
+	while (sync_debt_add_dependent(&debt, string_format("worker@%u.service", n).text))
+		assert_true(sync_debt_add_dependent(&debt, string_format("worker@%u.service", n++).text));
+	assert_in_range(n, 200, 210);
+	const struct sync_debt read = sync_debt_decode(sync_debt_encode(&debt).text);
+	assert_memory_equal(&read, &debt, sizeof debt);
 }
 
-static void observe(struct sync_trial *trial, const struct systemd_unit *unit, uint64_t now_ms)
-{
-	sync_trial_observe(trial, sync_unit_interpret(unit), now_ms);
-}
-
-static void test_a_crash_loop_never_becomes_steady(void **state)
+static void test_the_empty_marker_of_an_earlier_release_is_a_debt(void **state)
 {
 	(void)state;
-	struct sync_trial trial = {0};
-	observe(&trial, UNIT(.active_state = "active", .invocation_id = "a", .n_restarts = 1), 1000);
-	assert_false(sync_trial_is_failing(&trial)); /* That restart may be long ago. */
-	observe(&trial, UNIT(.active_state = "active", .invocation_id = "b", .n_restarts = 2), 7000);
-	assert_true(sync_trial_is_failing(&trial));
-	observe(&trial, UNIT(.active_state = "active", .invocation_id = "b", .n_restarts = 2), 6999 + SYNC_TRIAL_MS);
-	assert_true(sync_trial_is_failing(&trial) && !trial.is_steady);
-	observe(&trial, UNIT(.active_state = "active", .invocation_id = "b", .n_restarts = 2), 7000 + SYNC_TRIAL_MS);
-	assert_true(trial.is_steady && !sync_trial_is_failing(&trial));
-}
-
-static void test_a_reload_starts_the_time_again(void **state)
-{
-	(void)state;
-	struct sync_trial trial = {0};
-	observe(&trial, UNIT(.active_state = "active", .invocation_id = "a"), 1000);
-	sync_trial_open(&trial);
-	observe(&trial, UNIT(.active_state = "active", .invocation_id = "a"), 9000);
-	assert_true(trial.is_open && !trial.is_steady);
-	observe(&trial, UNIT(.active_state = "active", .invocation_id = "a"), 9000 + SYNC_TRIAL_MS);
-	assert_true(trial.is_steady && !trial.is_open);
-}
-
-static void test_an_exit_is_a_failure_only_during_a_trial(void **state)
-{
-	(void)state;
-	struct sync_trial trial = {0};
-	observe(&trial, UNIT(EXITED, TIMES(1, 3, 2)), 1000);
-	assert_false(sync_trial_is_failing(&trial));
-	sync_trial_open(&trial);
-	observe(&trial, UNIT(EXITED, TIMES(1, 3, 2)), 2000);
-	observe(&trial, UNIT(EXITED, TIMES(1, 3, 2)), 60000);
-	assert_true(sync_trial_is_failing(&trial));
-}
-
-static void test_a_reset_is_no_exit(void **state)
-{
-	(void)state;
-	struct sync_trial trial = {.is_open = true};
-	observe(&trial, UNIT(FAILED, TIMES(1, 3, 2)), 1000);
-	observe(&trial, UNIT(EXITED, TIMES(1, 3, 2)), 2000);
-	assert_int_equal(trial.unit.state, SYNC_UNIT_STOPPED);
+	assert_true(sync_debt_decode("").is_owed);
+	assert_string_equal(sync_debt_encode(&(struct sync_debt){.has_turn = true}).text, "");
 }
 
 static void test_restarts_are_paced_after_a_burst(void **state)
@@ -129,12 +115,9 @@ static void test_restarts_are_paced_after_a_burst(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_each_kind_of_unit_gets_its_state),
-		cmocka_unit_test(test_only_a_successful_exit_without_a_request_counts_as_one),
-		cmocka_unit_test(test_a_crash_loop_never_becomes_steady),
-		cmocka_unit_test(test_a_reload_starts_the_time_again),
-		cmocka_unit_test(test_an_exit_is_a_failure_only_during_a_trial),
-		cmocka_unit_test(test_a_reset_is_no_exit),
+		cmocka_unit_test(test_each_kind_of_unit_gets_its_verdict),
+		cmocka_unit_test(test_a_full_marker_is_read_back),
+		cmocka_unit_test(test_the_empty_marker_of_an_earlier_release_is_a_debt),
 		cmocka_unit_test(test_restarts_are_paced_after_a_burst),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,30 @@
+/*
+ * Sync owes a running service once it has disturbed one. systemd cannot tell the traces of sync's own actions from an operator's wish, so
+ * sync keeps these facts in one marker, which outlasts its process and the boot. This code is pure.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_DEBT_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_SERVICE_DEBT_H
+
+#include "daemon/raftctl/sync/service/unit.h"
+
+#define SYNC_DEPENDENTS_SIZE 3840U /* The whole marker fits into a fixed_string. */
+
+struct sync_debt {
+	bool is_owed;	  /* The service has not become steady since sync disturbed it, and nobody has stopped it. */
+	bool has_failed;  /* The service is failing. This needs no debt, and new files do not clear it. */
+	bool had_process; /* The unit that outlives its daemon has had one, so it is dead without a process. This needs no debt either. */
+	bool has_turn;	  /* This host had the turn when it last read it. */
+	struct sync_invocation stopped; /* If this invocation is down, a restart has left it so, and not an operator. */
+	/* Sync's restarts have stopped these units, whose names each end with a space. It has started them for the invocation `served`. */
+	char dependents[SYNC_DEPENDENTS_SIZE];
+	struct sync_invocation served;
+};
+
+/* Returns the empty text if no marker is needed. */
+struct fixed_string sync_debt_encode(const struct sync_debt *debt);
+struct sync_debt sync_debt_decode(const char *marker);
+
+/* Returns false if there is no room for the name. */
+bool sync_debt_add_dependent(struct sync_debt *debt, const char *name);
+
+#endif

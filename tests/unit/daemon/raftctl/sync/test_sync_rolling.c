@@ -1,0 +1,315 @@
+/* Single courses of a change, with sync's real loop on simulated hosts. */
+#include "daemon/raftctl/sync/layout.h"
+#include "tests/unit/daemon/raftctl/sync/service_kinds.h"
+#include "tests/unit/daemon/raftctl/sync/simulated_site.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#define WRONG 3U
+#define GOOD 4U
+#define SETTLE_MS 120000U
+
+static struct site *begin(const char *kind, unsigned n_hosts)
+{
+	return site_create(service_kind_named(kind), n_hosts, 1);
+}
+
+static void end(struct site *site)
+{
+	assert_string_equal(site->violation, "");
+	site_destroy(site);
+}
+
+static void change(struct site *site, uint64_t value, uint64_t wait_ms)
+{
+	site_put(site, value, value == WRONG);
+	site_run(site, wait_ms);
+}
+
+static unsigned count_files(const struct site *site, uint64_t value)
+{
+	unsigned n = 0;
+	for (unsigned k = 0; k < site->n_hosts; k++)
+		n += site->hosts[k].files.value == value;
+	return n;
+}
+
+static unsigned count_up_to_date(const struct site *site)
+{
+	unsigned n = 0;
+	for (unsigned k = 0; k < site->n_hosts; k++)
+		n += site_lists_up_to_date(&site->hosts[k]);
+	return n;
+}
+
+static bool says(const struct site_host *host, const char *text)
+{
+	return strstr(host->status.text, text) != NULL;
+}
+
+static uint64_t time_change(struct site *site, uint64_t value)
+{
+	const uint64_t began_ms = site->now_ms;
+	site_put(site, value, false);
+	while (count_up_to_date(site) < site->n_hosts && site->now_ms < began_ms + 10 * SETTLE_MS)
+		site_run(site, SITE_STEP_MS);
+	return site->now_ms - began_ms;
+}
+
+static void test_a_wrong_value_stops_at_one_host_and_its_correction_repairs_that(void **state)
+{
+	(void)state;
+	for (const struct service_kind *kind = service_kinds; kind < service_kinds + n_service_kinds; kind++) {
+		struct site *site = site_create(kind, 3, 1);
+		site_trigger(&site->hosts[0]);
+		change(site, WRONG, SETTLE_MS);
+		struct site_host *holder = site_holder(site);
+		if (count_files(site, WRONG) != 1 || count_up_to_date(site) != 0 || holder == NULL || !says(holder, "fail"))
+			fail_msg("the wrong value has not stopped at one service of the kind %s", kind->name);
+		change(site, GOOD, 2 * SETTLE_MS);
+		if (count_up_to_date(site) != 3 || holder->service.dependent_runs != kind->has_dependent)
+			fail_msg("the correction has not repaired the service of the kind %s: %s", kind->name, holder->status.text);
+		end(site);
+	}
+}
+
+static void test_only_the_first_host_is_a_canary(void **state)
+{
+	(void)state;
+	struct site *site = begin("crash", 3);
+	assert_in_range(time_change(site, GOOD), 40000, 46000);
+	site->settings.trial_ms = 60000;
+	for (unsigned k = 0; k < site->n_hosts; k++)
+		site_kill_sync(&site->hosts[k]);
+	assert_in_range(time_change(site, GOOD + 2), 70000, 77000);
+	end(site);
+}
+
+static void test_writes_grow_in_proportion_to_the_hosts(void **state)
+{
+	(void)state;
+	for (unsigned n_hosts = 4; n_hosts <= SITE_HOSTS_MAX; n_hosts *= 2) {
+		struct site *site = begin("crash", n_hosts);
+		site->n_writes = 0;
+		(void)time_change(site, GOOD);
+		assert_in_range(site->n_writes, 4 * n_hosts, 8 * n_hosts);
+		end(site);
+	}
+}
+
+static void test_a_host_reads_the_prefix_again_after_taking_the_turn(void **state)
+{
+	(void)state;
+	struct site *site = begin("crash", 2);
+	change(site, WRONG, 10000);
+	for (unsigned k = 0; k < site->n_hosts; k++)
+		site->hosts[k].lags_until_ms = site_holder(site) == &site->hosts[k] ? 0 : UINT64_MAX;
+	change(site, GOOD, SETTLE_MS);
+	assert_int_equal(count_files(site, GOOD), 2);
+	end(site);
+}
+
+static void test_a_sick_host_does_not_take_the_turn(void **state)
+{
+	(void)state;
+	struct site *site = begin("loop", 3);
+	struct site_host *sick = &site->hosts[2];
+	sick->service.is_sick = true;
+	site_run(site, 10000);
+	change(site, GOOD, SETTLE_MS);
+	assert_int_equal(count_files(site, GOOD), 3);
+	assert_int_equal(count_up_to_date(site), 2);
+	assert_int_equal(sick->n_turns, 0);
+	end(site);
+}
+
+static void test_a_crash_loop_is_never_up_to_date(void **state)
+{
+	(void)state;
+	struct site *site = begin("loop", 1);
+	site->settings.is_rolling = false;
+	change(site, WRONG, 20000);
+	for (unsigned n = 0; n < 100; n++) {
+		if (n % 17 == 0)
+			site_kill_sync(&site->hosts[0]);
+		site_run(site, 1000);
+		assert_int_equal(count_up_to_date(site), 0);
+	}
+	end(site);
+}
+
+static void test_a_pass_does_not_outlast_another_state_or_a_restore(void **state)
+{
+	(void)state;
+	struct site *site = begin("socket", 2);
+	site_trigger(&site->hosts[0]);
+	change(site, GOOD, SETTLE_MS);
+	assert_int_equal(site->pass.value, GOOD);
+	site_trigger(&site->hosts[0]);
+	change(site, WRONG, 10000);
+	assert_int_equal(site->pass.revision, 0);
+	end(site);
+
+	site = begin("socket", 2);
+	site->pass = (struct site_key){.value = GOOD, .revision = site->revision};
+	site->revision += RAFT_RECOVERY_GAP;
+	change(site, GOOD, SETTLE_MS);
+	assert_int_equal(count_files(site, GOOD), 0);
+	assert_true(says(&site->hosts[0], "no host has tried the change yet"));
+	end(site);
+}
+
+static void test_a_stream_of_changes_reaches_other_hosts(void **state)
+{
+	(void)state;
+	struct site *site = begin("crash", 4);
+	change(site, WRONG, 5000);
+	for (uint64_t value = GOOD; value < 600; value++)
+		change(site, value, 1000);
+	assert_int_equal(count_files(site, 1), 0);
+	end(site);
+}
+
+static void test_a_reset_ends_the_debt_unless_the_host_has_the_turn(void **state)
+{
+	(void)state;
+	for (int is_rolling = 0; is_rolling <= 1; is_rolling++) {
+		struct site *site = begin("crash", 1);
+		site->settings.is_rolling = is_rolling;
+		change(site, WRONG, 10000);
+		site_reset_failed(&site->hosts[0]);
+		site_run(site, 10000);
+		site_kill_sync(&site->hosts[0]);
+		change(site, GOOD, SETTLE_MS);
+		assert_int_equal(site->hosts[0].service.phase, is_rolling ? PHASE_RUNNING : PHASE_DEAD);
+		assert_int_equal(count_up_to_date(site), 1);
+		end(site);
+	}
+}
+
+static void test_a_new_sync_starts_the_service_of_the_holder(void **state)
+{
+	(void)state;
+	struct site *site = begin("crash", 2);
+	change(site, GOOD, 3000);
+	struct site_host *holder = site_holder(site);
+	holder->service.is_sick = true;
+	site_run(site, 10000);
+	holder->service.is_sick = false;
+	site_run(site, SETTLE_MS);
+	assert_true(says(holder, "restart the service"));
+	site_kill_sync(holder);
+	site_run(site, SETTLE_MS);
+	assert_int_equal(count_up_to_date(site), 2);
+	end(site);
+}
+
+static void test_a_stopped_holder_stays_stopped_and_says_so(void **state)
+{
+	(void)state;
+	struct site *site = begin("required", 2);
+	change(site, GOOD, 10000);
+	struct site_host *holder = site_holder(site);
+	site_stop_service(holder);
+	change(site, GOOD + 2, 10000);
+	site_kill_sync(holder);
+	site_run(site, SETTLE_MS);
+	assert_true(holder->service.phase == PHASE_DEAD && says(holder, "Start it"));
+	site_start_service(holder);
+	site_run(site, SETTLE_MS);
+	assert_int_equal(count_up_to_date(site), 2);
+	end(site);
+}
+
+static void test_a_stop_during_the_restart_is_respected(void **state)
+{
+	(void)state;
+	struct site *site = begin("late", 1);
+	site->settings.is_rolling = false;
+	change(site, GOOD, 2000);
+	assert_int_equal(site->hosts[0].service.job, JOB_RESTART);
+	site_stop_service(&site->hosts[0]);
+	change(site, GOOD + 2, SETTLE_MS);
+	assert_true(says(&site->hosts[0], "is stopped"));
+	end(site);
+}
+
+static void test_a_dependent_that_was_stopped_stays_stopped(void **state)
+{
+	(void)state;
+	struct site *site = begin("required", 1);
+	site->settings.is_rolling = false;
+	change(site, GOOD, 7000);
+	assert_true(says(&site->hosts[0], "waiting until") && site->hosts[0].service.dependent_runs);
+	site->hosts[0].service.dependent_runs = false;
+	change(site, GOOD + 2, 15000);
+	assert_false(site->hosts[0].service.dependent_runs);
+	end(site);
+}
+
+static void test_a_host_whose_turn_was_freed_gets_the_correction(void **state)
+{
+	(void)state;
+	struct site *site = begin("reload", 2);
+	change(site, WRONG, 10000);
+	site->turn = (struct site_key){0};
+	change(site, GOOD, SETTLE_MS);
+	assert_int_equal(count_up_to_date(site), 2);
+	end(site);
+}
+
+static void test_a_command_is_responsible_for_the_start(void **state)
+{
+	(void)state;
+	static char *const command[] = {NULL};
+	struct site *site = begin("migrated", 1);
+	site->settings.command = command;
+	change(site, WRONG, 20000);
+	change(site, GOOD, SETTLE_MS);
+	assert_true(service_is_inactive(&site->hosts[0].service) && says(&site->hosts[0], "has failed"));
+	end(site);
+}
+
+static void test_a_unit_without_its_drop_in_is_behind_and_not_restarted(void **state)
+{
+	(void)state;
+	for (int is_rolling = 0; is_rolling <= 1; is_rolling++) {
+		struct site *site = begin("crash", 2);
+		struct site_host *host = &site->hosts[0];
+		site->settings.is_rolling = is_rolling;
+		host->service.is_reverted = true;
+		change(site, GOOD, SETTLE_MS);
+		assert_true(count_up_to_date(site) == 1 && says(host, "has lost its drop-in") && host->service.n_starts == 1);
+		host->service.is_reverted = false;
+		site_run(site, SETTLE_MS);
+		assert_int_equal(count_up_to_date(site), 2);
+		end(site);
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_wrong_value_stops_at_one_host_and_its_correction_repairs_that),
+		cmocka_unit_test(test_only_the_first_host_is_a_canary),
+		cmocka_unit_test(test_writes_grow_in_proportion_to_the_hosts),
+		cmocka_unit_test(test_a_host_reads_the_prefix_again_after_taking_the_turn),
+		cmocka_unit_test(test_a_sick_host_does_not_take_the_turn),
+		cmocka_unit_test(test_a_crash_loop_is_never_up_to_date),
+		cmocka_unit_test(test_a_pass_does_not_outlast_another_state_or_a_restore),
+		cmocka_unit_test(test_a_stream_of_changes_reaches_other_hosts),
+		cmocka_unit_test(test_a_reset_ends_the_debt_unless_the_host_has_the_turn),
+		cmocka_unit_test(test_a_new_sync_starts_the_service_of_the_holder),
+		cmocka_unit_test(test_a_stopped_holder_stays_stopped_and_says_so),
+		cmocka_unit_test(test_a_stop_during_the_restart_is_respected),
+		cmocka_unit_test(test_a_dependent_that_was_stopped_stays_stopped),
+		cmocka_unit_test(test_a_host_whose_turn_was_freed_gets_the_correction),
+		cmocka_unit_test(test_a_command_is_responsible_for_the_start),
+		cmocka_unit_test(test_a_unit_without_its_drop_in_is_behind_and_not_restarted),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
