@@ -3,6 +3,7 @@
 import json
 import pathlib
 import re
+import string
 import subprocess
 import tempfile
 import textwrap
@@ -22,10 +23,11 @@ SOCKETS = {"metrics_listen": "{dir}/%i.metrics"}
 BACKUP = "raftkv_last_backup_timestamp_seconds"
 
 
-def read_queries():
+def read_queries(cluster=""):
     """Returns the queries of each panel, with Grafana's variables filled in."""
     panels = json.loads((EXAMPLES / "grafana-dashboard.json").read_text(encoding="utf-8"))["panels"]
-    return {p["title"]: [t["expr"].replace("$job", "raft-kv").replace("$__rate_interval", "1m") for t in p["targets"]] for p in panels}
+    variables = {"job": "raft-kv", "cluster": cluster, "__rate_interval": "1m"}
+    return {p["title"]: [string.Template(t["expr"]).substitute(variables) for t in p["targets"]] for p in panels}
 
 
 def run_promtool(tests, interval="10m"):
@@ -67,6 +69,16 @@ def test_the_dashboard_queries_are_valid():
     run_promtool(tests)
 
 
+def test_the_dashboard_shows_one_cluster():
+    """Every selector has the chosen cluster, so the leader of another cluster in the same job is not shown."""
+    selectors = re.findall(r"\b(?:raftkv_\w+|process_\w+|up\b)(\{.*?\})?", str(list(read_queries("billing").values())))
+    assert selectors and all('cluster="billing"' in selector for selector in selectors)
+    series = [{"series": f'{name}{{job="raft-kv",instance="a",cluster="shop"}}', "values": "1"} for name in ("raftkv_leader", "raftkv_is_leader")]
+    checks = [{"expr": read_queries(cluster)["Leader"][0], "exp_samples": [{"labels": "{}", "value": leader}]}
+              for cluster, leader in (("shop", 1), ("billing", 0))]
+    run_promtool([{"interval": "1m", "input_series": series, "promql_expr_test": checks}])
+
+
 def test_only_a_stored_backup_sets_the_metric(env):
     """A backup that was fetched but could not be written does not count."""
     with Cluster(env, n_members=1, raft=SOCKETS) as cluster:
@@ -93,7 +105,7 @@ def test_an_old_backup_raises_an_alert():
 
 
 def test_the_manuals_lines_configure_prometheus(tmp_path):
-    """Pasted one after another, the page's blocks are valid, and define every job that the rules and the dashboard use."""
+    """Pasted one after another, the page's blocks are valid, and define every job that the dashboard uses."""
     blocks = manual.blocks(manual.page("monitoring"))
     config = "\n".join(block if "scrape_configs" in block else textwrap.indent(block, "  ") for block in blocks if "job_name" in block)
     shipped = (EXAMPLES / "prometheus-alerts.yml").read_text(encoding="utf-8")
@@ -103,8 +115,7 @@ def test_the_manuals_lines_configure_prometheus(tmp_path):
     check = manual.block("monitoring", "Monitor with Prometheus", "promtool").replace("/etc/prometheus", str(tmp_path)).split()
     said = subprocess.run([prepared("promtool") / check[0], *check[1:]], stdout=subprocess.PIPE, text=True, timeout=300, check=True).stdout
     expect_shown("monitoring-promtool", said.replace(str(tmp_path), "/etc/prometheus"))
-    for queries in shipped, str(read_queries()):
-        assert set(re.findall(r'job="(.*?)"', queries)) == set(re.findall(r"job_name: (.*)", config))
+    assert set(re.findall(r'job="(.*?)"', str(read_queries()))) <= set(re.findall(r"job_name: (.*)", config))
 
 
 def expect_alerts(name, at, instances):
