@@ -1,42 +1,67 @@
-# Prometheus alerts for a raft-kv cluster. "Monitor with Prometheus" in raft-kv-monitoring(7) explains the setup.
+# Prometheus alerts for raft-kv. "Monitor with Prometheus" in raft-kv-monitoring(7) explains the setup, and "Alerts" in
+# raft-kv-troubleshooting(7) says what to do about each alert.
+#
+# The targets of one cluster are those with the same job and the same label "cluster", which may be absent. A target that is down has no
+# metrics, so only its job tells what it is: the name begins with raft-kv, and ends in -bridge, -http or -agent unless the job has members.
+#
+# The rules that a reboot of one host would trigger wait for five minutes.
 
 groups:
   - name: raft-kv
     rules:
       - alert: RaftMemberDown
-        expr: up{job="raft-kv"} == 0
-        for: 1m
+        expr: up{job=~"raft-kv.*", job!~".*-(bridge|http|agent)"} == 0
+        for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not respond"
           description: "Run systemctl status 'raft@*' on its host. Three members survive the loss of one, five the loss of two."
 
       - alert: RaftNoLeader
-        # absent() is needed because max() returns nothing if no member reports metrics.
-        expr: max by (job) (raftkv_has_leader{job="raft-kv"}) == 0 or absent(raftkv_has_leader{job="raft-kv"})
+        # A member that is down counts as 0. So does a member whose disk hangs, because it keeps naming a leader that has died.
+        expr: >-
+          max by (job, cluster) (
+            (raftkv_has_leader unless on (job, instance) raftkv_alarm{alarm="disk_stalled"} == 1)
+            or 0 * up{job=~"raft-kv.*", job!~".*-(bridge|http|agent)"}
+          ) == 0
+          or on () absent(raftkv_has_leader)
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "No member reports a leader: the cluster accepts no writes, or all metrics are lost"
           description: "Start the members that are down, and check the network between the hosts."
 
+      - alert: RaftWritesFail
+        # The comparison of the indexes finds a leader that still has not committed the entries that it had a minute ago. That
+        # happens when too many followers have a full or hanging disk.
+        expr: >-
+          max by (job, cluster) (raftkv_is_leader == 1 and on (job, instance) (
+            raftkv_commit_index < raftkv_last_index < raftkv_last_index offset 1m
+            or raftkv_alarm{alarm=~"store_full|disk_full|data_deleted"} == 1
+          ))
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster has a leader, but it rejects writes or cannot commit them"
+          description: "The store is full, or too many disks are full or hang. raftctl health names the cause."
+
       - alert: RaftLogConflict
-        expr: raftkv_log_conflict_index{job="raft-kv"} > 0
+        expr: raftkv_log_conflict_index > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has acknowledged writes that the leader lacks"
           description: "Keep this member's data. See log_conflict in raft-kv-troubleshooting(7)."
 
       - alert: RaftMemberNotHeard
-        expr: raftkv_peer_silent{job="raft-kv"} == 1
-        for: 1m
+        expr: raftkv_peer_silent == 1
+        for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The leader gets no replies from member {{ $labels.peer }}"
           description: "It does not count towards the quorum, even if it runs. See raftctl status, and the journal on its host."
 
       - alert: RaftAlarm
-        expr: raftkv_alarm{job="raft-kv"} == 1
+        expr: raftkv_alarm == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -45,8 +70,8 @@ groups:
 
       - alert: RaftMemberBehind
         expr: >-
-          raftkv_commit_index{job="raft-kv"} - raftkv_applied_index > 1000
-          or raftkv_peer_behind{job="raft-kv"} == 1 or raftkv_peer_needs_snapshot{job="raft-kv"} == 1
+          raftkv_commit_index - raftkv_applied_index > 1000
+          or raftkv_peer_behind == 1 or raftkv_peer_needs_snapshot == 1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -54,14 +79,18 @@ groups:
           description: "Its disk or its network is too slow. raftctl status shows which member it is."
 
       - alert: RaftManyElections
-        expr: increase(raftkv_leader_changes_total{job="raft-kv"}[1h]) > 5
+        # A planned restart can move the leadership, so each restart excuses one election. Only three restarts of each member count,
+        # because more suggest that it crashes.
+        expr: >-
+          max by (job, cluster) (changes(raftkv_term[1h]))
+          - sum by (job, cluster) (clamp_max(changes(process_start_time_seconds{job=~"raft-kv.*"}[1h]), 3) or 0 * raftkv_term) > 5
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has seen {{ $value | printf \"%.0f\" }} new leaders in an hour"
-          description: "Disks or the network may be too slow for the election timeouts in raft.conf(5)."
+          summary: "The cluster has had {{ $value }} unplanned elections in an hour"
+          description: "A member keeps crashing, or the disks or the network are too slow for the election timeouts in raft.conf(5)."
 
       - alert: RaftSlowDisk
-        expr: histogram_quantile(0.99, rate(raftkv_sync_duration_seconds_bucket{job="raft-kv"}[5m])) > 0.1
+        expr: histogram_quantile(0.99, rate(raftkv_sync_duration_seconds_bucket[5m])) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -70,18 +99,36 @@ groups:
 
       - alert: RaftManyLeases
         expr: >-
-          max by (job) (raftkv_top_application_leases{job="raft-kv"}) / 8192 >= 0.8
-          or max by (job) (raftkv_client_leases{job="raft-kv"}) / 32768 >= 0.8
-          or max by (job) (raftkv_lease_delays{job="raft-kv"}) / 65536 >= 0.8
-          or max by (job) (raftkv_leases{job="raft-kv"}) / 4096 >= 0.8
+          max by (job, cluster) (raftkv_top_application_leases) / 8192 >= 0.8
+          or max by (job, cluster) (raftkv_client_leases) / 32768 >= 0.8
+          or max by (job, cluster) (raftkv_lease_delays) / 65536 >= 0.8
+          or max by (job, cluster) (raftkv_leases) / 4096 >= 0.8
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of a limit for leases and sessions is in use"
           description: "At the limit, clients get no new ones. raftctl health names the limit and the application."
 
+      - alert: RaftBridgeOrGatewayDown
+        expr: up{job=~"raft-kv.*-(bridge|http)"} == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The bridge or HTTP gateway {{ $labels.instance }} does not respond"
+          description: "Its clients cannot use the store. Run systemctl status raft-bridge raft-http on its host."
+
+      - alert: RaftBridgeOutage
+        expr: >-
+          max without (cause) (raftkv_bridge_stuck == 1 or raftkv_bridge_has_leader == 0
+          or raftkv_bridge_connections >= raftkv_bridge_connections_limit)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The bridge {{ $labels.instance }} cannot serve its clients"
+          description: "It reaches no leader, its requests time out, or it has too many connections. See journalctl -u raft-bridge there."
+
       - alert: RaftHttpOutage
-        expr: raftkv_http_outage{job="raft-kv-http"} == 1
+        expr: raftkv_http_outage == 1
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -89,15 +136,15 @@ groups:
           description: "Its clients get errors, and give up their locks. Run raftctl health on its host."
 
       - alert: RaftAgentDown
-        expr: up{job="raft-kv-agent"} == 0
-        for: 1m
+        expr: up{job=~"raft-kv.*-agent"} == 0
+        for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The agent {{ $labels.instance }} does not respond"
           description: "Without it, its host resolves no .consul names, and its services leave DNS. Run systemctl status raft-agent there."
 
       - alert: RaftAgentCannotPublish
-        expr: raftkv_agent_published{job="raft-kv-agent"} == 0
+        expr: raftkv_agent_published == 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -105,7 +152,7 @@ groups:
           description: "Other hosts miss their changes, and may drop them from DNS. raftctl health on that host names the cause."
 
       - alert: RaftAgentCopyOld
-        expr: raftkv_agent_copy_age_seconds{job="raft-kv-agent"} > 10
+        expr: raftkv_agent_copy_age_seconds > 10
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -113,7 +160,7 @@ groups:
           description: "DNS on its host misses the changes of other hosts. raftctl health on that host names the cause."
 
       - alert: RaftAgentRejectsDefinition
-        expr: raftkv_agent_rejected_files{job="raft-kv-agent"} > 0
+        expr: raftkv_agent_rejected_files > 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -123,10 +170,10 @@ groups:
       - alert: RaftInstanceMissing
         # The second comparison keeps the rule quiet if an instance has only moved to another host, as a database's primary does.
         expr: >-
-          sum by (job, instance) (raftkv_agent_local_instances{job="raft-kv-agent", status!="critical"})
-          < sum by (job, instance) (raftkv_agent_local_instances{job="raft-kv-agent", status!="critical"} offset 1h)
-          and on (job) sum by (job) (raftkv_agent_local_instances{job="raft-kv-agent", status!="critical"})
-          < sum by (job) (raftkv_agent_local_instances{job="raft-kv-agent", status!="critical"} offset 1h)
+          sum by (job, cluster, instance) (raftkv_agent_local_instances{status!="critical"})
+          < sum by (job, cluster, instance) (raftkv_agent_local_instances{status!="critical"} offset 1h)
+          and on (job, cluster) sum by (job, cluster) (raftkv_agent_local_instances{status!="critical"})
+          < sum by (job, cluster) (raftkv_agent_local_instances{status!="critical"} offset 1h)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -135,7 +182,7 @@ groups:
 
       # The next two metrics come from raft-sync-metrics.timer through the node exporter, so they have that exporter's job.
       - alert: RaftSyncBehind
-        expr: max by (host, unit) (raftkv_sync_behind) == 1
+        expr: max by (cluster, host, unit) (raftkv_sync_behind) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -143,17 +190,47 @@ groups:
           description: "raftctl connect --list shows the reason on any host."
 
       - alert: RaftSyncUnknown
-        expr: time() - raftkv_sync_listed_timestamp_seconds > 300
+        # The metric vanishes with its host. The rule then uses the last report for a week, unless that host now reports with other
+        # labels, or another host reports for the cluster.
+        expr: >-
+          time() - (raftkv_sync_listed_timestamp_seconds or (
+            max_over_time(raftkv_sync_listed_timestamp_seconds[7d])
+            unless on (instance) raftkv_sync_listed_timestamp_seconds
+            unless on (job, cluster) raftkv_sync_listed_timestamp_seconds
+          )) > 300
+        for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} no longer reports which hosts have their configuration"
-          description: "See journalctl -u raft-sync-metrics on that host."
+          description: "See journalctl -u raft-sync-metrics on that host. If the host is gone, enable raft-sync-metrics.timer on another."
 
       - alert: RaftBackupTooOld
-        # A member forgets the time when it restarts, so the rule looks at earlier samples, too.
-        expr: time() - max by (job) (max_over_time(raftkv_last_backup_timestamp_seconds{job="raft-kv"}[2d])) > 2 * 86400
+        # A member forgets the time when it restarts, so the rule looks at earlier samples, too. The last line leaves out a cluster that was
+        # retired or has got other labels.
+        expr: >-
+          time() - max by (job, cluster) (max_over_time(raftkv_last_backup_timestamp_seconds[2d])) > 2 * 86400
+          and on (job, cluster) max_over_time(raftkv_last_backup_timestamp_seconds[1h])
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "No backup has been stored in the last two days"
           description: "Enable raft-backup.timer on a host with a member. If it is enabled, see journalctl -u raft-backup."
+
+      - alert: RaftTargetsMislabelled
+        # The other rules would miss an outage of two clusters with the same labels, or of a target whose job has the wrong name. Two
+        # reporters of connected services belong to different clusters if they list different services.
+        expr: >-
+          sum by (job, cluster) (raftkv_is_leader) > 1
+          or count by (job, cluster) (
+            (raftkv_has_leader unless up{job=~"raft-kv.*", job!~".*-(bridge|http|agent)"})
+            or raftkv_bridge_has_leader{job!~"raft-kv.*-bridge"}
+            or raftkv_http_outage{job!~"raft-kv.*-http"}
+            or raftkv_agent_published{job!~"raft-kv.*-agent"}
+            or count by (job, cluster, machine_id, unit) (raftkv_sync_behind)
+              < on (job, cluster) group_left () count by (job, cluster) (raftkv_sync_listed_timestamp_seconds)
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The job {{ $labels.job }} mixes clusters or has the wrong name, so an outage may raise no alert"
+          description: "See \"Monitor several clusters\" in raft-kv-monitoring(7). If the labels are right, run raftctl health to look for two leaders."

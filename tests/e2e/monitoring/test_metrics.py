@@ -86,9 +86,9 @@ def test_alerts_for_prometheus(env):
     with Cluster(env, n_members=3, raft=SOCKETS) as cluster:
         metrics = Metrics(where(cluster, cluster.wait_leader()))
         names = {name.removesuffix("_bucket") for name in re.findall(r"\braftkv_\w+", text)}
-        names -= set(manual.terms(manual.section("metrics", "HTTP gateways")))
         names -= set(manual.terms(manual.section("raft-agent", "Metrics")))
-        names -= {term.partition("{")[0] for term in manual.terms(manual.section("metrics", "Connected services"))}
+        for heading in "Bridges", "HTTP gateways", "Connected services":
+            names -= {term.partition("{")[0] for term in manual.terms(manual.section("metrics", heading))}
         assert names and names <= set(metrics.types), names - set(metrics.types)
         assert 'raftkv_alarm{alarm="disk_full"} 0' in metrics.text
     shown = {
@@ -115,7 +115,7 @@ def test_alerts_for_prometheus(env):
     figures['raftkv_sync_behind{instance="a",host="a",unit="web"}'] = "1x40"
     figures['raftkv_sync_behind{instance="a",host="recent",unit="web"}'] = "0 1x39"
     figures['raftkv_sync_listed_timestamp_seconds{instance="a"}'] = "0+15x40"
-    figures['raftkv_sync_listed_timestamp_seconds{instance="b"}'] = "-1x40"
+    figures['raftkv_sync_listed_timestamp_seconds{instance="b"}'] = "-301x40"
     series = [{"series": name, "values": values} for name, values in figures.items()]
     with tempfile.NamedTemporaryFile("w", suffix=".yml", encoding="utf-8") as file:
         json.dump({"rule_files": [rules], "tests": [{"interval": "15s", "input_series": series, "alert_rule_test": expected}]}, file)

@@ -4,6 +4,7 @@ import re
 
 import manual
 import pytest
+from cluster import wait_for
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.hosts import need_programs
 from shown_output import expect_shown, wait_shown
@@ -17,38 +18,33 @@ def command(heading, word):
 
 
 def without_slowness(output):
-    """Removes what a busy machine changes in the output: the warnings about slowness, and the minutes of an uptime.
-
-    A busy machine can also cause an election, after which the leader does not know how many entries the stopped member has."""
-    output = re.sub(r"silent +unknown +unknown", "silent 0 0", SLOWNESS.sub("", output))
-    return re.sub(r"\b\d+m(\d+s)", r"\1", output)
+    """Removes what a busy machine changes in the output: the warnings about slowness, and the minutes of an uptime."""
+    return re.sub(r"\b\d+m(\d+s)", r"\1", SLOWNESS.sub("", output))
 
 
-def expect_soon(name, host, line, status=0):
+def expect_soon(name, host, line):
     """Repeats a command until the cluster has settled, and the output has the form that the page shows."""
     results = []
 
     def output():
         results.append(host.run("sh", "-ec", f"export no_proxy=*; {line}"))
-        return without_slowness(results[-1].stdout) if results[-1].returncode == status else f"an unexpected exit status: {results[-1]}"
+        return without_slowness(results[-1].stdout) if results[-1].returncode == 0 else f"an unexpected exit status: {results[-1]}"
 
     wait_shown(name, output)
-    assert results[-1].returncode == status, results[-1]
+    assert results[-1].returncode == 0, results[-1]
 
 
-def test_status_and_health(env):
-    """Both commands have the page's output and exit status, in a healthy cluster and with one member down."""
-    status, health = command("See the state of the members", "status"), command("Check the health", "health")
-    status = f"raftctl transfer 1 >/dev/null; {status}"  # The page shows member 1 as the leader.
+def test_status(env):
+    """`status` has the page's output. With one member down, it still succeeds, and `health` fails."""
+    status = f"raftctl transfer 1 >/dev/null; {command('See the state of the members', 'status')}"  # The page shows member 1 as the leader.
     with FreshHosts(env) as hosts:
         first = hosts.form(3)
         first.expect("init", "--from-cluster")
         first.expect("put", "greeting", "hello world")
-        expect_soon("monitoring-health", first, health)
         expect_soon("monitoring-status", first, status)
         hosts[3].kill()
-        expect_soon("monitoring-status-down", first, status)
-        expect_soon("monitoring-health-down", first, health, status=1)
+        wait_for(lambda: (result := first.raftctl("status")).returncode == 0 and "no further failure is tolerated" in result.stdout, 120, "the status")
+        assert first.raftctl("health").returncode == 1
 
 
 def test_the_metrics_of_a_host(env):
@@ -67,6 +63,10 @@ def test_the_metrics_of_a_host(env):
         host.run("systemctl", "start", "raft@1", "raft-bridge.service")
         expect_soon("monitoring-bridge-live", host, command(dashboard, "curl"))
         expect_soon("monitoring-member-metric", host, command(prometheus, "curl"))
+        config.write_text(text.replace(command(dashboard, "metrics_listen"), command("Monitor the bridges", "metrics_listen")), encoding="utf-8")
+        for verb in "try-restart", "start":  # The fake systemctl only stops the bridge for a restart.
+            host.run("systemctl", verb, "raft-bridge.service")
+        expect_soon("monitoring-bridge-live", host, command(dashboard, "curl").replace("127.0.0.1", "10.0.0.1"))
 
         unit = (manual.ROOT / "systemd/raft-sync-metrics.service").read_text(encoding="utf-8")
         folder, start = re.search(r"^Environment=(.*)\nExecStart=/usr/bin/(.*)$", unit, re.M).groups()

@@ -1,0 +1,245 @@
+"""Lets promtool evaluate the shipped alerting rules against the samples of a whole site, in which one thing goes wrong at a time."""
+
+import json
+import re
+import subprocess
+
+import manual
+import pytest
+from prerequisites import prepared
+
+RULES = manual.ROOT / "packaging/examples/prometheus/prometheus-alerts.yml"
+MEMBERS = ("m1", "m2", "m3")
+# There is one sample a minute. A fault begins in the minute FAULT, and the alerts are compared in the minute END.
+FAULT, END = 5, 25
+ALL_MEMBERS_DOWN = [f"RaftMemberDown warning {member}" for member in MEMBERS]
+
+
+class Cluster:
+    """The samples of a healthy cluster, whose leader is m1. It also has a bridge, a gateway, an agent, and a reporter of connected services."""
+
+    def __init__(self, name, job="raft-kv", has_label=True, node_job="node", members=MEMBERS):
+        self.name, self.members, self.samples = name, members, {}
+        jobs = dict.fromkeys(members, job) | {"bridge": f"{job}-bridge", "gateway": f"{job}-http", "agent": f"{job}-agent", "node": node_job}
+        self.labels = {target: f'job="{job}",instance="{name}-{target}"' + f',cluster="{name}"' * has_label for target, job in jobs.items()}
+        for target in jobs:
+            self.set(target, {"up": 1}, start=0)
+        for member in members:
+            self.set(member, {"raftkv_has_leader": 1, "raftkv_is_leader": int(member == "m1"), "raftkv_term": 1, "process_start_time_seconds": 0,
+                              "raftkv_last_index": lambda minute: 100 * minute + 5, "raftkv_commit_index": lambda minute: 100 * minute}, start=0)
+        self.set("bridge", {"raftkv_bridge_has_leader": 1, "raftkv_bridge_connections": 9, "raftkv_bridge_connections_limit": 10}, start=0)
+        self.set("gateway", {"raftkv_http_outage": 0}, start=0)
+        self.set("agent", {"raftkv_agent_published": 1, 'raftkv_agent_local_instances{status="passing"}': 1}, start=0)
+        self.set("node", {"raftkv_sync_listed_timestamp_seconds": lambda minute: 60 * minute}, start=0)
+
+    def set(self, targets, values, start=FAULT, minutes=END + 1):
+        """Changes some metrics of the targets. A value is a number, a function of the minute, or None for no sample."""
+        for target in targets.split():
+            for metric, value in values.items():
+                samples = self.samples.setdefault((target, metric), [None] * (END + 1))
+                for minute in range(start, min(start + minutes, END + 1)):
+                    samples[minute] = value(minute) if callable(value) else value
+
+    def stop(self, targets, up=0, **when):
+        for target in targets.split():
+            self.set(target, {metric: None for each, metric in self.samples if each == target} | {"up": up}, **when)
+
+    def series(self):
+        for (target, metric), samples in self.samples.items():
+            name, _, labels = metric.rstrip("}").partition("{")
+            values = " ".join("stale" if sample is None else str(sample) for sample in samples)
+            yield {"series": f"{name}{{{self.labels[target]},{labels}}}", "values": values}
+
+
+def alarm(name):
+    return {f'raftkv_alarm{{alarm="{name}"}}': 1}
+
+
+def lose_quorum(cluster):
+    cluster.stop("m1 m2")
+    cluster.set("m3", {"raftkv_has_leader": 0})
+
+
+def hang_disks_and_lose_leader(cluster):
+    """A member whose disk hangs starts no election, so it keeps naming the dead leader."""
+    cluster.stop("m1")
+    cluster.set("m2 m3", alarm("disk_stalled"))
+
+
+def cut_off_follower(cluster):
+    cluster.set("m3", {"raftkv_has_leader": 0, "raftkv_last_index": 505, "raftkv_commit_index": 500})
+    cluster.set("m1", {'raftkv_peer_silent{peer="3"}': 1})
+
+
+def fill_disks_of_followers(cluster):
+    """The leader has no alarm of its own, but cannot commit."""
+    cluster.set("m2 m3", alarm("disk_full"))
+    cluster.set("m1 m2 m3", {"raftkv_last_index": 505, "raftkv_commit_index": 500})
+
+
+def fill_all_disks(cluster):
+    """A leader with a full disk transfers the leadership, so the alert must not depend on one member."""
+    for k, member in enumerate(MEMBERS):
+        cluster.set(member, alarm("disk_full") | {"raftkv_is_leader": lambda minute, k=k: int(minute % 3 == k)})
+
+
+def crash_repeatedly(cluster):
+    cluster.set("m1", {"process_start_time_seconds": lambda minute: 60 * minute})
+    cluster.set("m1 m2 m3", {"raftkv_term": lambda minute: minute})
+
+
+def lose_reporter(cluster):
+    cluster.set("node", {'raftkv_sync_behind{host="a",unit="web"}': 1}, start=0)
+    cluster.stop("node", up=None)
+
+
+# Each fault has the alerts that it must raise, and no others. An alert is its name, its severity, and its target if it has one.
+FAULTS = {
+    "nothing": (lambda cluster: None, []),
+    "no quorum": (lose_quorum, ["RaftNoLeader critical", *ALL_MEMBERS_DOWN[:2]]),
+    "all members down": (lambda cluster: cluster.stop("m1 m2 m3"), ["RaftNoLeader critical", *ALL_MEMBERS_DOWN]),
+    "members never started": (lambda cluster: cluster.stop("m1 m2 m3", start=0), ["RaftNoLeader critical", *ALL_MEMBERS_DOWN]),
+    "hung disks, dead leader": (hang_disks_and_lose_leader, ["RaftNoLeader critical", ALL_MEMBERS_DOWN[0], "RaftAlarm warning m2", "RaftAlarm warning m3"]),
+    "follower down": (lambda cluster: cluster.stop("m3"), ALL_MEMBERS_DOWN[2:]),
+    "follower cut off": (cut_off_follower, ["RaftMemberNotHeard warning m1"]),
+    "full store": (lambda cluster: cluster.set("m1", alarm("store_full")), ["RaftWritesFail critical", "RaftAlarm warning m1"]),
+    "nearly full store": (lambda cluster: cluster.set("m1", alarm("store_nearly_full")), ["RaftAlarm warning m1"]),
+    "deleted data": (lambda cluster: cluster.set("m1", alarm("data_deleted")), ["RaftWritesFail critical", "RaftAlarm warning m1"]),
+    "one full disk": (lambda cluster: cluster.set("m2", alarm("disk_full")), ["RaftAlarm warning m2"]),
+    "two full disks": (fill_disks_of_followers, ["RaftWritesFail critical", "RaftAlarm warning m2", "RaftAlarm warning m3"]),
+    "three full disks": (fill_all_disks, ["RaftWritesFail critical", *(f"RaftAlarm warning {member}" for member in MEMBERS)]),
+    "log conflict": (lambda cluster: cluster.set("m2", {"raftkv_log_conflict_index": 7}), ["RaftLogConflict critical m2"]),
+    "many elections": (lambda cluster: cluster.set("m1 m2 m3", {"raftkv_term": lambda minute: minute // 3 + 1}), ["RaftManyElections warning"]),
+    "crashing leader": (crash_repeatedly, ["RaftManyElections warning"]),
+    "many leases": (lambda cluster: cluster.set("m1", {"raftkv_client_leases": 30000}), ["RaftManyLeases warning"]),
+    "bridge down": (lambda cluster: cluster.stop("bridge"), ["RaftBridgeOrGatewayDown critical bridge"]),
+    "bridge never started": (lambda cluster: cluster.stop("bridge", start=0), ["RaftBridgeOrGatewayDown critical bridge"]),
+    "bridge cut off": (lambda cluster: cluster.set("bridge", {"raftkv_bridge_has_leader": 0}), ["RaftBridgeOutage critical bridge"]),
+    "bridge stuck": (lambda cluster: cluster.set("bridge", {'raftkv_bridge_stuck{cause="slow"}': 1}), ["RaftBridgeOutage critical bridge"]),
+    "bridge at its limit": (lambda cluster: cluster.set("bridge", {"raftkv_bridge_connections": 10}), ["RaftBridgeOutage critical bridge"]),
+    "gateway down": (lambda cluster: cluster.stop("gateway"), ["RaftBridgeOrGatewayDown critical gateway"]),
+    "gateway cut off": (lambda cluster: cluster.set("gateway", {"raftkv_http_outage": 1}), ["RaftHttpOutage critical gateway"]),
+    "agent down": (lambda cluster: cluster.stop("agent"), ["RaftAgentDown warning agent"]),
+    "agent cut off": (lambda cluster: cluster.set("agent", {"raftkv_agent_published": 0}), ["RaftAgentCannotPublish warning agent"]),
+    "service behind": (lambda cluster: cluster.set("node", {'raftkv_sync_behind{host="a",unit="web"}': 1}), ["RaftSyncBehind warning"]),
+    "timer stopped": (lambda cluster: cluster.set("node", {"raftkv_sync_listed_timestamp_seconds": 300}), ["RaftSyncUnknown warning node"]),
+    "reporter lost": (lose_reporter, ["RaftSyncUnknown warning node"]),
+}
+# Each setup has the arguments of the cluster with the fault, and those of a healthy cluster beside it.
+SETUPS = {
+    "one_job_without_labels": ({"has_label": False}, None),
+    "shared_jobs": ({}, {}),
+    "own_jobs": ({"job": "raft-kv-billing", "has_label": False, "node_job": "node-billing"}, {"has_label": False}),
+}
+
+
+def case(title, clusters, alerts, ever=False):
+    """Returns a test for promtool. Exactly these alerts of the first cluster must fire at the end, or with `ever` at any time."""
+    firing = 'ALERTS{alertstate="firing"}'
+    firing = f"max_over_time({firing}[{END}m])" if ever else firing
+    expected = []
+    for name, severity, *target in map(str.split, alerts):
+        instance = "".join(f',instance="{clusters[0].name}-{each}"' for each in target)
+        expected.append({"labels": f'{{alertname="{name}",severity="{severity}"{instance}}}', "value": 1})
+    # promtool does not print the name of a failed test, but it prints the expression with its comment.
+    checks = [{"expr": f"count by (alertname, severity, instance) ({firing}) # {title}", "eval_time": f"{END}m", "exp_samples": expected}]
+    if clusters and "cluster=" in clusters[0].labels["m1"]:
+        checks.append({"expr": f'ALERTS{{cluster!="{clusters[0].name}"}} # {title}', "eval_time": f"{END}m", "exp_samples": []})
+    return {"interval": "1m", "input_series": [series for cluster in clusters for series in cluster.series()], "promql_expr_test": checks}
+
+
+@pytest.fixture
+def evaluate(tmp_path):
+    def run(*cases):
+        (tmp_path / "cases.yml").write_text(json.dumps({"rule_files": [str(RULES)], "evaluation_interval": "1m", "tests": cases}), encoding="utf-8")
+        result = subprocess.run([prepared("promtool") / "promtool", "test", "rules", tmp_path / "cases.yml"], capture_output=True, text=True,
+                                timeout=200, check=False)
+        assert result.returncode == 0, result.stdout + result.stderr
+
+    return run
+
+
+@pytest.mark.parametrize("setup", SETUPS)
+def test_each_fault_raises_its_alerts(evaluate, setup):
+    """A fault raises a critical alert exactly if clients lose the store, also beside a healthy cluster."""
+    faulty, healthy = SETUPS[setup]
+    cases = []
+    for title, (cause, alerts) in FAULTS.items():
+        clusters = [Cluster("billing", **faulty), *([] if healthy is None else [Cluster("shop", **healthy)])]
+        cause(clusters[0])
+        cases.append(case(title, clusters, alerts))
+    evaluate(*cases)
+
+
+def test_planned_restarts_raise_nothing(evaluate):
+    """Every host is upgraded and then rebooted for four minutes, and each of these restarts moves the leadership."""
+    cases = []
+    for members, reboot_minutes in (MEMBERS, 4), (tuple(f"m{k}" for k in range(1, 8)), 1):
+        cluster, minute = Cluster("shop", members=members), 2
+        restarts = [(k, minutes) for minutes in (0, reboot_minutes) for k in range(len(members))]
+        for term, (k, minutes) in enumerate(restarts, 2):
+            member, successor = members[k], members[(k + 1) % len(members)]
+            cluster.set(" ".join(members), {"raftkv_term": term, "raftkv_is_leader": 0}, start=minute)
+            cluster.set(successor, {"raftkv_is_leader": 1}, start=minute)
+            cluster.set(successor, {f'raftkv_peer_silent{{peer="{member}"}}': 1}, start=minute, minutes=minutes)
+            cluster.set(member, {"process_start_time_seconds": 60 * minute}, start=minute)
+            cluster.stop(member, start=minute, minutes=minutes)
+            minute += minutes + 1
+        assert minute <= END
+        cluster.stop("bridge gateway agent node", minutes=4)
+        cases.append(case(f"{len(members)} members", [cluster], [], ever=True))
+    evaluate(*cases)
+
+
+def test_a_new_leader_with_a_shorter_log_raises_nothing(evaluate):
+    """Entries that were truncated do not count as waiting for their commit."""
+    cluster = Cluster("shop")
+    cluster.set("m1", {"raftkv_last_index": lambda minute: 1000 - minute, "raftkv_commit_index": lambda minute: 1000 - minute})
+    evaluate(case("truncated", [cluster], [], ever=True))
+
+
+def test_another_reporter_ends_the_alert(evaluate):
+    """A lost reporter of connected services is not missed if another host reports for its cluster, or if only its labels have changed."""
+    lost, successor, unlabelled = Cluster("shop"), Cluster("shop"), Cluster("shop", has_label=False)
+    for cluster in lost, successor:
+        cluster.set("node", {'raftkv_sync_behind{machine_id="a",unit="web"}': 0}, start=0)
+    lost.stop("node", up=None, start=10)
+    successor.labels["node"] = successor.labels["node"].replace("shop-node", "shop-successor")
+    successor.samples = {key: samples for key, samples in successor.samples.items() if key[0] == "node"}
+    unlabelled.stop(" ".join(unlabelled.labels), up=None)
+    evaluate(case("successor", [lost, successor], [], ever=True), case("new label", [Cluster("shop"), unlabelled], []))
+
+
+def test_labels_that_would_hide_a_fault_raise_an_alert(evaluate):
+    """The rules say so if they cannot tell two clusters apart, cannot recognise a job, or get no samples at all."""
+    misplaced = Cluster("shop")
+    misplaced.labels["gateway"] = misplaced.labels["gateway"].replace("raft-kv-http", "raft-kv")
+    other_names = case("other names", [Cluster("shop", job="shop")], ["RaftTargetsMislabelled warning"])
+    other_names["promql_expr_test"][0]["exp_samples"][0]["value"] = 4  # Each of the four jobs has an alert.
+    reporters = [Cluster("billing", job="raft-kv-billing", has_label=False), Cluster("shop", has_label=False)]
+    for cluster in reporters:
+        cluster.set("node", {f'raftkv_sync_behind{{machine_id="{cluster.name}",unit="web"}}': 0})
+    evaluate(case("no labels", [Cluster("billing", has_label=False), Cluster("shop", has_label=False)], ["RaftTargetsMislabelled warning"]),
+             case("a gateway among the members", [misplaced], ["RaftTargetsMislabelled warning"]), other_names,
+             case("reporters without labels", reporters, ["RaftTargetsMislabelled warning"]), case("no targets", [], ["RaftNoLeader critical"]))
+
+
+def test_slow_rules_keep_clusters_apart(evaluate):
+    """Another cluster's backup or new instance hides nothing, and a cluster that was retired or relabelled needs no backup."""
+    backup = 'raftkv_last_backup_timestamp_seconds{job="raft-kv",instance="%s",cluster="%s"}'
+    instances = 'raftkv_agent_local_instances{job="raft-kv-agent",instance="%s",cluster="%s",status="passing"}'
+    old = "-200000"  # The test's clock begins in 1970.
+    series = {backup % ("a", "billing"): f"{old}x80", backup % ("b", "shop"): "0x80", backup % ("c", "retired"): f"{old}x5 stale",
+              instances % ("a", "billing"): "2x65 1x14", instances % ("b", "shop"): "1x65 2x14"}
+    names = ("RaftBackupTooOld", "RaftInstanceMissing")
+    check = {"expr": f'count by (alertname, cluster) (ALERTS{{alertstate="firing",alertname=~"{"|".join(names)}"}})', "eval_time": "80m",
+             "exp_samples": [{"labels": f'{{alertname="{name}",cluster="billing"}}', "value": 1} for name in names]}
+    evaluate({"interval": "1m", "input_series": [{"series": name, "values": values} for name, values in series.items()], "promql_expr_test": [check]})
+
+
+def test_the_manual_has_every_alert():
+    """The troubleshooting page has exactly the alerts of the rules, each with its severity."""
+    shipped = dict(re.findall(r"alert: (\w+)\n.*?severity: (\w+)", RULES.read_text(encoding="utf-8"), re.S))
+    documented = {name: severity for severity, heading in (("critical", "Critical alerts"), ("warning", "Warning alerts"))
+                  for name in manual.terms(manual.section("troubleshooting", heading))}
+    assert documented == shipped
