@@ -80,10 +80,10 @@ def conda_program(path):
 
 
 def promtool(path):
-    """Takes this host's promtool, or unpacks it from Debian's package prometheus, whose installation would start a service."""
-    if installed := shutil.which("promtool"):
+    """Takes this host's promtool and Prometheus, or unpacks them from Debian's package prometheus, whose installation would start a service."""
+    if (installed := shutil.which("promtool")) and pathlib.Path(installed).with_name("prometheus").exists():
         link(path, pathlib.Path(installed).parent)
-    elif not (path / "promtool").exists():
+    elif not (path / "prometheus").exists():
         needs("apt-get", "dpkg-deb")
         with tempfile.TemporaryDirectory(prefix="raft-promtool-") as work:
             run("sh", "-ec", "apt-get download -qq prometheus; dpkg-deb --extract prometheus_*.deb .", cwd=work)
