@@ -93,7 +93,7 @@ def stop_a_change(hosts):
     failed = next(host for host in hosts if host.name == turn["host"])
     others = [host for host in hosts if host is not failed]
     wait_listed(hosts[0], failed, "nginx", "'systemctl restart nginx.service' failed")
-    wait_all_listed(others, f"waiting for nginx.service on {failed.name}")
+    wait_all_listed(others, "waiting for the turn")
 
     # Any host can take the turn, but the pages show the failed host in the first row.
     heading, *lines = hosts[0].terminal(show, status=BEHIND).splitlines(keepends=True)
