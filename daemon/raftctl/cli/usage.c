@@ -100,7 +100,7 @@ static int report_syntax(const struct command_line *line, enum parse_result resu
 		ctl_note("%s is short for several options, such as --%s. Write the whole name", show(line->word).text, option->name);
 		break;
 	case PARSE_MISSING_VALUE:
-		ctl_note("a value is missing after %s", show(line->word).text);
+		ctl_note("a value is missing after --%s", option->name);
 		break;
 	case PARSE_SURPLUS_VALUE:
 		ctl_note("--%s takes no value", option->name);

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 from operating.exports import USAGE, ctl, put, start, state
+from operating.releases import RELEASED, numbers, release
 
 pytestmark = pytest.mark.cluster(n_members=1)
 
@@ -76,6 +77,8 @@ def test_overview(offline, rows):
     ("member remvoe 1", "'raftctl member remove'"), ("help lease keepalive", "'raftctl lease keep-alive'"),
     ("import f --dryrun", "Did you mean --dry-run?"), ("status -json", "Did you mean --json?"), ("--timout=5 status", "--timeout?"),
     ("log --value", "--values?"), ("import --f x", "several options"), ("status --json=no", "takes no value"),
+    ("sync --c", "several options"), ("connect --m", "several options"), ("sync --ow", "after --owner"), ("sync --tr", "after --trial"),
+    ("--o sync", "an argument is missing"),
     ("member", "raftctl member promote ID"), ("member replace 1 2 a b --learner", "unknown option --learner"),
     ("member remove 1 --json", "'member remove' ignores --json"), ("time --yes", "ignores --yes"), ("init 0 --rolling", "ignored without --keys"),
     ("lock k --key f", "'lock' ignores --key"),
@@ -84,6 +87,30 @@ def test_overview(offline, rows):
 def test_typing_errors(offline, line, message):
     """A mistyped word gets a suggestion, and an option without effect gets a warning."""
     assert message in offline(*line.split()).stderr
+
+
+def options_by_command(program):
+    """Returns for each command {name: whether it takes a value}, which includes the options of all commands."""
+    rows = json.loads(subprocess.check_output([program, "help", "commands", "--json"], timeout=60))["commands"]
+    return {row["name"]: {option["name"]: bool(option["value"]) for option in rows[0]["options"] + row["options"]} for row in rows[1:]}
+
+
+@pytest.mark.parametrize("version", [row.version for row in RELEASED if numbers(row.version) >= (0, 8)])
+def test_abbreviations_keep_their_meaning(env, version):
+    """Each abbreviation that an earlier release has accepted still names the same option, although later options fit it too."""
+    programs = f"{release(version)}/raftctl", f"{env.bin}/raftctl"
+    old, new = map(options_by_command, programs)
+    added = {name for command, options in new.items() for name in options if name not in old.get(command, {})}
+    for command, options in old.items():
+        for word in {name[:size] for name in options for size in range(1, len(name))} - set(options):
+            meant, *others = (name for name in options if name.startswith(word))
+            if others or not any(name.startswith(word) for name in added):
+                continue
+            # A flag gets a value and any other option gets none, so that the error names the option and the command never runs.
+            words = [*command.split(), "--help", f"--{word}" if options[meant] else f"--{word}=x"]
+            before, after = (subprocess.run([program, *words], capture_output=True, text=True, timeout=60, check=False).stderr for program in programs)
+            if "takes no value" in before or "a value is missing" in before:
+                assert (f"missing after --{meant}\n" if options[meant] else f"--{meant} takes no value") in after, words
 
 
 def test_options_after_the_arguments(cluster, tmp_path):
