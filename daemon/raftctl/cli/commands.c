@@ -324,7 +324,7 @@ const struct ctl_command ctl_commands[] = {
 
 	{.group = "Configure services",
 	 .name = "connect",
-	 .usage = "UNIT PREFIX [-- COMMAND...]\n--list",
+	 .usage = "UNIT PREFIX [-- COMMAND...]\n--list [PREFIX]",
 	 .arguments_min = 2,
 	 .arguments_max = 2,
 	 .summary = "Gives a systemd service its configuration from a prefix.",

@@ -132,9 +132,9 @@ static int check_options(const struct command_line *line)
 static int check_arguments(const struct command_line *line)
 {
 	const struct ctl_command *command = line->command;
-	const bool takes_none = line->options.list_connections;
-	const int max = takes_none ? 0 : command->arguments_max;
-	if (line->n_arguments < command->arguments_min && !takes_none) {
+	const bool lists = line->options.list_connections;
+	const int max = lists ? 1 : command->arguments_max;
+	if (line->n_arguments < command->arguments_min && !lists) {
 		ctl_note("an argument is missing after %s", command->name);
 		if (command->missing_hint != NULL)
 			(void)fprintf(stderr, "%s\n", command->missing_hint);

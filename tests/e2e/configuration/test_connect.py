@@ -182,6 +182,30 @@ def test_the_list_and_health(hosts, host):
     wait_listed(hosts[0], host, "listed", "up to date", up_to_date=True)
 
 
+def test_the_list_of_one_prefix(host):
+    """The list of a prefix ignores all others. A held turn is behind, whether its holder reports no problem, or another prefix."""
+    add_service(host, "single")
+    put(host, "single/", {"a": "1"})
+    host.shell("raftctl connect single single/; raftctl put .raft-http/sync/tried/single/ 1")
+    wait_listed(host, host, "single", "up to date", up_to_date=True)
+    [key] = (row["key"] for row in listed(host)["connections"] if row["unit"] == "single.service")
+
+    def shown(prefix):
+        result = host.run("raftctl", "connect", "--list", "--json", prefix, check=False)
+        found = json.loads(result.stdout)
+        return result.returncode, found["behind"], [(row["unit"], row["up_to_date"]) for row in found["connections"]], len(found["turns"])
+
+    missing = host.run("raftctl", "connect", "--list", "single", check=False)
+    assert missing.returncode == 1 and "exactly the prefix single." in missing.stderr
+    for prefix in "single/former/", "single/":
+        assert host.raftctl("connect", "--list", "single/").splitlines()[2:] == ["OK all connections are up to date"]
+        host.raftctl("put", f".raft-http/sync/turns/{prefix}", key.removeprefix(".raft-http/sync/hosts/"))
+        assert shown(prefix) == (1, 1, [("single.service", False)], 1)
+        assert host.shell("raftctl connect --list --metrics /run/single.prom; grep single.service /run/single.prom").split()[1:] == ["1"]
+    host.shell("raftctl delete -p .raft-http/sync/turns/single/")
+    assert shown("single/") == (0, 0, [("single.service", True)], 0)
+
+
 def test_local_damage_is_repaired(host):
     """A repeated connect repairs edited and deleted files, and the next start of sync a deleted directory, with their group or owner."""
     add_service(host, "damaged", "ExecStartPre=grep -x good ${RAFT_SYNC_DIR}/a ${RAFT_SYNC_DIR}/b")

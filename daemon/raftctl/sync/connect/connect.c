@@ -266,7 +266,7 @@ int ctl_connect_service(struct ctl *ctl)
 {
 	struct sync_connection connection;
 	if (ctl->options.list_connections)
-		return sync_list_connections(&ctl->options);
+		return sync_list_connections(&ctl->options, ctl->n_arguments > 0 ? ctl->arguments[0] : NULL);
 	if (ctl->options.metrics_path != NULL)
 		return ctl_fail(CTL_USAGE, "--metrics needs --list");
 	int code = begin(ctl, &connection);

@@ -90,6 +90,15 @@ static void print_json(const struct sync_roster *roster)
 	ctl_json_end(&json);
 }
 
+/* A service has several rows if it still has the turn of a former prefix. Prometheus would reject two series with the same labels. */
+static bool is_shown_by_other_row(const struct sync_roster *roster, const struct sync_row *row)
+{
+	for (const struct sync_row *other = roster->rows; other < roster->rows + roster->n_rows; other++)
+		if (!other->record.is_up_to_date && (row->record.is_up_to_date || other < row) && strcmp(other->name, row->name) == 0)
+			return true;
+	return false;
+}
+
 /* The metrics name no prefix, because no metric exposes keys. The parts of an identity need no escapes. */
 static int write_metrics(const struct sync_roster *roster, const char *path)
 {
@@ -100,6 +109,8 @@ static int write_metrics(const struct sync_roster *roster, const char *path)
 		    file);
 	for (size_t k = 0; k < roster->n_rows; k++) {
 		const struct sync_identity identity = sync_identity_parse(roster->rows[k].name);
+		if (is_shown_by_other_row(roster, &roster->rows[k]))
+			continue;
 		(void)fprintf(file, "raftkv_sync_behind{host=\"%s\",machine_id=\"%s\",unit=\"%s\"} %d\n", identity.host,
 			      identity.machine_id, identity.unit, !roster->rows[k].record.is_up_to_date);
 	}
@@ -115,7 +126,7 @@ static int write_metrics(const struct sync_roster *roster, const char *path)
 	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot write %s: %s", path, strerror(-r));
 }
 
-static int check_options(const struct ctl_options *options)
+static int check_options(const struct ctl_options *options, const char *prefix)
 {
 	bool has_settings = options->restart;
 	for (const enum option_id *id = sync_option_ids; *id != OPTION_NONE; id++)
@@ -124,7 +135,9 @@ static int check_options(const struct ctl_options *options)
 		return ctl_fail(CTL_USAGE, "--list can be used only with either --json or --metrics");
 	if (!sync_has_main_socket(options))
 		return ctl_fail(CTL_USAGE, "--list needs the main socket of this host. Leave out --socket");
-	return CTL_OK;
+	if (prefix != NULL && options->metrics_path != NULL)
+		return ctl_fail(CTL_USAGE, "--metrics covers all connections. Leave out the prefix");
+	return prefix != NULL ? ctl_check_prefix(prefix) : CTL_OK;
 }
 
 static int show(const struct ctl_options *options, const struct sync_roster *roster)
@@ -138,12 +151,15 @@ static int show(const struct ctl_options *options, const struct sync_roster *ros
 	return roster->n_behind == 0 ? CTL_OK : CTL_NEGATIVE;
 }
 
-int sync_list_connections(const struct ctl_options *options)
+int sync_list_connections(const struct ctl_options *options, const char *prefix)
 {
 	struct sync_roster roster = {0};
-	int code = check_options(options);
+	int code = check_options(options, prefix);
 	if (code == CTL_OK)
-		code = sync_roster_read(options, &roster);
+		code = sync_roster_read(options, prefix, &roster);
+	if (code == CTL_OK && prefix != NULL && roster.n_rows == 0)
+		code = ctl_fail(CTL_NEGATIVE, "no host has reported a connection with exactly the prefix %s. See 'raftctl connect --list'",
+				sync_word(prefix).text);
 	if (code == CTL_OK)
 		code = show(options, &roster);
 	sync_roster_free(&roster);

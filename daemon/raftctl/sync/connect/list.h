@@ -4,7 +4,8 @@
 
 #include "daemon/raftctl/raftctl.h"
 
-int sync_list_connections(const struct ctl_options *options) __attribute__((warn_unused_result));
+/* Shows the connections with exactly this prefix, or all of them if it is NULL. */
+int sync_list_connections(const struct ctl_options *options, const char *prefix) __attribute__((warn_unused_result));
 /* Writes into `json`, or prints text if it is NULL. */
 void sync_report_health(const struct ctl *ctl, struct json *json);
 

@@ -126,24 +126,66 @@ static int judge_prefix(const struct ctl_options *options, struct sync_roster *r
 	return code == CTL_OK || code == CTL_NEGATIVE ? CTL_OK : ctl_fail((enum ctl_exit)code, "%s", problem.text);
 }
 
+static void keep_only(struct sync_roster *roster, const char *prefix)
+{
+	size_t n_rows = 0, n_turns = 0;
+	for (size_t k = 0; k < roster->n_rows; k++)
+		if (strcmp(roster->rows[k].record.prefix, prefix) == 0)
+			roster->rows[n_rows++] = roster->rows[k];
+	for (size_t k = 0; k < roster->n_turns; k++)
+		if (strcmp(roster->turns[k].prefix, prefix) == 0)
+			roster->turns[n_turns++] = roster->turns[k];
+	roster->n_rows = n_rows;
+	roster->n_turns = n_turns;
+}
+
+/* A held turn stalls the next change, even if all records are up to date. */
+static void mark_holder(struct sync_roster *roster, const struct sync_held_turn *turn)
+{
+	for (size_t k = 0; k < roster->n_rows; k++) {
+		struct sync_record *record = &roster->rows[k].record;
+		if (strcmp(roster->rows[k].name, turn->holder) != 0 || strcmp(record->prefix, turn->prefix) != 0)
+			continue;
+		if (record->is_up_to_date)
+			record->status = (struct sync_problem){"it has the turn, although its sync has last reported no problem"};
+		record->is_up_to_date = false;
+		return;
+	}
+	roster->rows = grow(roster->rows, roster->n_rows, sizeof *roster->rows);
+	struct sync_row *row = &roster->rows[roster->n_rows++];
+	*row = (struct sync_row){.is_valid = true, .record.status = {"it has the turn, but reports no connection with this prefix"}};
+	memcpy(row->name, turn->holder, sizeof row->name);
+	memcpy(row->record.prefix, turn->prefix, sizeof row->record.prefix);
+}
+
+static void sort_rows(struct sync_roster *roster)
+{
+	if (roster->n_rows > 0)
+		qsort(roster->rows, roster->n_rows, sizeof *roster->rows, by_prefix_and_name);
+}
+
 /* The prefixes are read after the records, so a host is never shown as up to date with a change that precedes the call. */
-int sync_roster_read(const struct ctl_options *options, struct sync_roster *ret)
+int sync_roster_read(const struct ctl_options *options, const char *prefix, struct sync_roster *ret)
 {
 	*ret = (struct sync_roster){0};
 	int code = read_folder(options, ret);
-	if (ret->n_rows > 0)
-		qsort(ret->rows, ret->n_rows, sizeof *ret->rows, by_prefix_and_name);
+	if (prefix != NULL)
+		keep_only(ret, prefix);
+	sort_rows(ret);
 	for (size_t at = 0; code == CTL_OK && at < ret->n_rows;) {
 		if (ret->rows[at].is_valid)
 			code = judge_prefix(options, ret, &at);
 		else
 			at++;
 	}
-	for (size_t k = 0; k < ret->n_rows; k++) {
+	for (size_t k = 0; k < ret->n_rows; k++)
 		if (!ret->rows[k].is_valid)
 			mark_silent(&ret->rows[k], "its record is malformed");
+	for (size_t k = 0; k < ret->n_turns; k++)
+		mark_holder(ret, &ret->turns[k]);
+	sort_rows(ret);
+	for (size_t k = 0; k < ret->n_rows; k++)
 		ret->n_behind += !ret->rows[k].record.is_up_to_date;
-	}
 	return code;
 }
 

@@ -22,8 +22,9 @@ struct sync_roster {
 	size_t n_rows, n_turns, n_behind;
 };
 
-/* Prints what is wrong. The caller frees the roster in any case. */
-int sync_roster_read(const struct ctl_options *options, struct sync_roster *ret) __attribute__((warn_unused_result));
+/* Reads only the rows and the turn of `prefix`, unless it is NULL. The holder of a turn always has a row that is behind. Prints what is
+ * wrong. The caller frees the roster in any case. */
+int sync_roster_read(const struct ctl_options *options, const char *prefix, struct sync_roster *ret) __attribute__((warn_unused_result));
 void sync_roster_free(struct sync_roster *roster);
 
 #endif
