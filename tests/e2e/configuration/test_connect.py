@@ -206,6 +206,29 @@ def test_the_list_of_one_prefix(host):
     assert shown("single/") == (0, 0, [("single.service", True)], 0)
 
 
+def test_warnings_of_rolling(host):
+    """`connect --rolling` warns where it could miss a failure, and nowhere else."""
+    forking = ["Type=forking", "RemainAfterExit=yes", "ExecStart="]
+    units = {"reloaded": ["ExecReload=true"], "triggered": [], "remaining": ["Type=oneshot", "RemainAfterExit=yes", "ExecStart=", "ExecStart=true"],
+             "emptied": [*forking, "ExecStart=true"], "forked": [*forking, "ExecStart=sh -c 'sleep infinity &'"]}
+    for name, lines in units.items():
+        add_service(host, name, *lines)
+    host.path("/etc/systemd/system/triggered.socket").write_text("[Socket]\nListenStream=/run/triggered.sock\n")
+    host.systemctl("start", "triggered.socket", "emptied", "forked")
+    eventually(lambda: host.show("emptied", "SubState") == "exited", "the unit to lose its process")
+
+    def warnings(name, *options):
+        """The prefix has no keys, so the command ends soon after its warnings."""
+        said = host.run("raftctl", "connect", name, "no-keys/", *options, check=False).stderr
+        assert "has no keys" in said
+        return "".join(line for line in said.splitlines() if "warning" in line)
+
+    assert "Add --restart" in warnings("reloaded", "--rolling")
+    assert "triggered.socket" in warnings("triggered", "--rolling")
+    assert "without a process" in warnings("remaining", "--rolling") and "without a process" in warnings("emptied", "--rolling")
+    assert warnings("reloaded") == warnings("reloaded", "--rolling", "--restart") == warnings("forked", "--rolling") == ""
+
+
 def test_local_damage_is_repaired(host):
     """A repeated connect repairs edited and deleted files, and the next start of sync a deleted directory, with their group or owner."""
     add_service(host, "damaged", "ExecStartPre=grep -x good ${RAFT_SYNC_DIR}/a ${RAFT_SYNC_DIR}/b")

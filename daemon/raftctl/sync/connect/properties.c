@@ -38,6 +38,27 @@ static int check_can_wait(const struct systemd_unit *unit)
 	return CTL_OK;
 }
 
+/* A forking unit with RemainAfterExit= usually has a process, as those for init scripts do. */
+static bool may_lack_process(const struct systemd_unit *unit)
+{
+	return unit->remain_after_exit && (strcmp(unit->type, "forking") != 0 || strcmp(unit->sub_state, "exited") == 0);
+}
+
+static void warn_of_hidden_failures(const struct sync_settings *settings, const struct systemd_unit *unit)
+{
+	if (settings->command == NULL && !settings->restarts && unit->can_reload)
+		ctl_note("warning: a change only reloads %s. If it rejects the files and keeps running, --rolling passes them on to all "
+			 "hosts. Add --restart",
+			 unit->id);
+	if (unit->triggered_by.text[0] != '\0')
+		ctl_note("warning: %s is started by %s, so --rolling can try a change only on a host where it is running", unit->id,
+			 unit->triggered_by.text);
+	if (may_lack_process(unit))
+		ctl_note("warning: %s stays active without a process (RemainAfterExit=), so --rolling may notice only a failure of its "
+			 "start. Use --check too",
+			 unit->id);
+}
+
 int sync_check_service(const struct sync_settings *settings, struct fixed_string *ret_parts)
 {
 	struct systemd_unit unit;
@@ -52,5 +73,8 @@ int sync_check_service(const struct sync_settings *settings, struct fixed_string
 	if (ret_parts->text[0] != '\0')
 		return ctl_fail(CTL_USAGE, "%s only groups other units, so --rolling cannot tell whether they run. Connect one of them: %s",
 				settings->unit, ret_parts->text);
-	return sync_check_can_roll(settings);
+	code = sync_check_can_roll(settings);
+	if (code == CTL_OK)
+		warn_of_hidden_failures(settings, &unit);
+	return code;
 }

@@ -7,7 +7,7 @@
 /* Fails if the service is missing, or if the name is an alias. */
 int sync_check_service_name(const char *service) __attribute__((warn_unused_result));
 /* Fails if settings->unit cannot be connected with these settings. If the unit only groups other units, as postgresql.service does,
- * *ret_parts gets their names, with spaces between them. */
+ * *ret_parts gets their names, with spaces between them. Warns if --rolling could miss a failure of the unit. */
 int sync_check_service(const struct sync_settings *settings, struct fixed_string *ret_parts) __attribute__((warn_unused_result));
 
 #endif
