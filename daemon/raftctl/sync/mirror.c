@@ -83,10 +83,10 @@ int sync_mirror_stage(struct sync_mirror *mirror, bool will_switch, bool *ret_ha
 	if (sync_mirror_is_waiting(mirror))
 		return CTL_OK;
 	code = sync_contents_make(&contents, settings->format, keys, settings->prefix, problem);
-	if (code == CTL_OK && (settings->rewrites || !sync_directory_equals(&mirror->directory, &contents))) {
+	const bool differs = code == CTL_OK && !sync_directory_equals(&mirror->directory, &contents);
+	if (code == CTL_OK && (settings->rewrites || differs))
 		code = stage(mirror, &contents, will_switch, problem);
-		*ret_has_change = code == CTL_OK;
-	}
+	*ret_has_change = code == CTL_OK && differs && !(settings->keeps_files && sync_directory_has_files(&mirror->directory));
 	sync_contents_free(&contents);
 	return code;
 }

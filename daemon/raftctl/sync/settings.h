@@ -16,7 +16,8 @@ struct sync_settings {
 	bool allow_empty;
 	bool is_rolling;
 	bool is_connected; /* `raftctl connect` has set this sync up for the unit. */
-	bool rewrites;	   /* The files are written and checked even if they equal the keys. */
+	bool rewrites;	   /* A candidate is written and checked even if the files equal the keys. Equal files are not replaced. */
+	bool keeps_files;  /* The keys are only checked, unless there are no files yet. */
 	const char *check; /* This is a command for the shell, or NULL. */
 	/* After a change, sync runs `command` if it is set, and otherwise reloads or restarts `unit`. In both cases it reports a failure of
 	 * the unit. Either may be NULL. */
