@@ -26,7 +26,8 @@ struct option_row {
 	size_t offset; /* The value is stored at this offset in struct ctl_options. */
 	enum option_type type;
 	char letter;
-	bool everywhere; /* All commands accept the option. */
+	bool everywhere;   /* All commands accept the option. */
+	bool shapes_files; /* The files of a connection depend on the option's text, so `connect` must write them again if it changes. */
 };
 
 extern const struct option_row option_rows[OPTION_END];

@@ -229,6 +229,48 @@ def test_warnings_of_rolling(host):
     assert warnings("reloaded") == warnings("reloaded", "--rolling", "--restart") == warnings("forked", "--rolling") == ""
 
 
+def test_a_repetition_restarts_only_for_a_change(host):
+    """Options that do not change what the service gets restart nothing, and leave a waiting change to the turn."""
+    add_service(host, "again", "ExecReload=true")
+    put(host, "again/", {"a": "1"})
+    connect, turn = "raftctl connect again again/", ".raft-http/sync/turns/again/"
+    host.shell(f"{connect}; systemctl start again")
+
+    def state():
+        return host.show("again", "InvocationID"), host.shell("cd /var/lib/raft-sync/again; readlink current; cat current/a")
+
+    before = state()
+    host.shell(f"{connect} --format files --mode 640; {connect} --timeout 9000 --restart --rolling --allow-empty --trial 10s --command-timeout 1m")
+    assert state() == before
+    assert (' sync --command-timeout "1m" --trial "10s" --restart "again.service" --timeout 9000 --allow-empty --rolling "again/" "/var/lib/raft-sync/again"\n'
+            in host.systemctl("cat", "raft-sync@again").stdout)
+
+    host.raftctl("put", turn, "elsewhere/1/again.service")
+    put(host, "again/", {"a": "2"})
+    assert "the check failed" in host.run("sh", "-c", f"{connect} --rolling --check 'grep -q 1 $RAFT_SYNC_DIR/a'", check=False).stderr
+    connect += " --rolling --check 'grep -q 2 $RAFT_SYNC_DIR/a'"
+    assert json.loads(host.shell(f"{connect} --json"))["changed"] and state() == before
+    assert "has the turn" in host.run("sh", "-c", f"{connect} --mode 644", check=False).stderr
+
+    host.shell(f"systemctl revert again; {connect}")
+    assert "raft-sync.conf" in host.show("again", "DropInPaths") and state()[0] != before[0] and state()[1] == before[1]
+    host.shell(f"raftctl disconnect again; raftctl delete {turn}; raftctl connect again again/")
+    before = state()
+    host.shell("raftctl connect again again/ --mode 644")
+    assert state()[0] != before[0]
+
+
+def test_a_repetition_keeps_a_pending_reload(host):
+    """A reload that has failed is still owed after `connect` has corrected its command."""
+    add_service(host, "owed")
+    put(host, "owed/", {"a": "1"})
+    host.shell("raftctl connect owed owed/ -- false; systemctl start owed")
+    put(host, "owed/", {"a": "2"})
+    wait_status(host, "owed", "the command failed")
+    host.shell("raftctl connect owed owed/ -- touch /run/owed")
+    eventually(host.path("/run/owed").exists, "the command")
+
+
 def test_local_damage_is_repaired(host):
     """A repeated connect repairs edited and deleted files, and the next start of sync a deleted directory, with their group or owner."""
     add_service(host, "damaged", "ExecStartPre=grep -x good ${RAFT_SYNC_DIR}/a ${RAFT_SYNC_DIR}/b")

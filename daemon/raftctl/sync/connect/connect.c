@@ -25,6 +25,8 @@ struct sync_connection {
 	struct sync_drop_ins old, new;
 	struct fixed_string files;
 	struct fixed_string parts; /* See sync_check_service. */
+	bool keeps_files;   /* The new options lead to the same files, so only sync may deliver a change of the keys, by its usual rules. */
+	bool needs_restart; /* What the service gets has changed: its drop-in, or its files. */
 	bool changed;
 	bool is_behind; /* The sync has yet to deliver a change, so the result must not say that nothing was changed. */
 };
@@ -83,7 +85,7 @@ static void warn_of_turn(const struct sync_connection *connection)
 	sync_turn_key_close(&key);
 }
 
-/* Connecting anew -------------------------------------------------------------------------------------- */
+/* Connecting ------------------------------------------------------------------------------------------- */
 
 static struct fixed_string name_of_group(gid_t id)
 {
@@ -104,12 +106,12 @@ static struct fixed_string describe_readers(const struct sync_connection *connec
 			     connection->names.group.text);
 }
 
-/* New options make `connect` write the files itself, which must not pass on a change that has stopped at another host. */
+/* Options for other files make `connect` write the files itself, which must not pass on a change that has stopped at another host. */
 static int check_turn(const struct sync_connection *connection)
 {
 	struct sync_turn_key key;
 	struct sync_problem problem;
-	if (!connection->settings.is_rolling || !path_exists(connection->files))
+	if (!connection->settings.is_rolling || connection->keeps_files || !path_exists(connection->files))
 		return CTL_OK;
 	sync_turn_key_init(&key, &connection->settings);
 	int code = sync_turn_key_read(&key, &problem);
@@ -123,10 +125,12 @@ static int check_turn(const struct sync_connection *connection)
 }
 
 /* This comes before the drop-ins, so that a wrong prefix or check is reported here, and the service never depends on missing files. */
-static int write_first_files(struct sync_connection *connection)
+static int try_settings(struct sync_connection *connection)
 {
 	struct sync_settings settings = connection->settings;
 	settings.rewrites = true;
+	settings.keeps_files = connection->keeps_files;
+	settings.permissions.is_strict = true;
 	settings.unit = NULL;
 	settings.command = NULL;
 	if (!settings.permissions.has_owner && units_ensure_group(connection->names.group.text, &connection->changed) != CTL_OK)
@@ -134,7 +138,7 @@ static int write_first_files(struct sync_connection *connection)
 	sync_names_set_group(&connection->names, &settings.permissions);
 	if (file_make_directory(SYNC_ROOT, 0755) != CTL_OK)
 		return CTL_FAILED;
-	return sync_once(&settings, &connection->changed);
+	return sync_once(&settings, &connection->needs_restart);
 }
 
 static void explain_connection(const struct sync_connection *connection)
@@ -157,39 +161,24 @@ static void explain_connection(const struct sync_connection *connection)
 	ctl_note("%s is connected. %s", service, describe_readers(connection).text);
 }
 
-static int install(struct sync_connection *connection)
+/* Stops sync while the new settings are tried. After a failure, it runs again with the old ones. */
+static int prepare(struct sync_connection *connection)
 {
 	const struct sync_names *names = &connection->names;
-	struct sync_problem problem;
+	if (connection->keeps_files && strcmp(connection->old.sync_unit.text, connection->new.sync_unit.text) == 0)
+		return CTL_OK;
 	int code = check_turn(connection);
 	const bool stops_sync = code == CTL_OK && was_connected(connection);
 	if (stops_sync)
 		code = systemctl_sync(connection, "stop");
 	if (code == CTL_OK)
-		code = write_first_files(connection);
-	if (code != CTL_OK) {
-		if (stops_sync)
-			(void)units_run("systemctl", (const char *[]){"start", "--no-block", names->sync_unit.text, NULL});
-		return ctl_fail((enum ctl_exit)code, "%s was not changed", names->service.text);
-	}
-	if (was_connected(connection) && !sync_has_main_socket(&connection->ctl->options))
-		sync_record_delete(&(struct ctl_options){.config_path = connection->ctl->options.config_path,
-							 .timeout_ms = connection->ctl->options.timeout_ms},
-				   names->service.text);
-	code = units_write_drop_in(names->sync_unit.text, SYNC_DROP_IN, connection->new.sync_unit.text, &connection->changed);
+		code = try_settings(connection);
 	if (code == CTL_OK)
-		code = systemctl_sync(connection, "restart");
-	if (code == CTL_OK)
-		code = units_write_drop_in(names->service.text, SYNC_DROP_IN, connection->new.service.text, &connection->changed);
-	if (code != CTL_OK)
-		return code;
-	explain_connection(connection);
-	if (sync_restart_service(&connection->settings, connection->parts.text, &problem) != CTL_OK)
-		return ctl_fail(CTL_FAILED, "%s is connected, but has not restarted: %s", names->service.text, problem.text);
-	return CTL_OK;
+		return CTL_OK;
+	if (stops_sync)
+		(void)units_run("systemctl", (const char *[]){"start", "--no-block", names->sync_unit.text, NULL});
+	return ctl_fail((enum ctl_exit)code, "%s was not changed", names->service.text);
 }
-
-/* Repeating the same command --------------------------------------------------------------------------- */
 
 static struct fixed_string current_version(const struct sync_connection *connection)
 {
@@ -198,23 +187,67 @@ static struct fixed_string current_version(const struct sync_connection *connect
 }
 
 /* A new sync compares the files with the prefix, and repairs them by its usual rules, before it becomes ready. */
-static int repair(struct sync_connection *connection)
+static int restart_sync(struct sync_connection *connection)
 {
 	const char *sync_unit = connection->names.sync_unit.text;
 	const struct fixed_string version = current_version(connection);
-	struct systemd_unit before, after;
-	int code = systemd_read_unit(sync_unit, systemd_default_deadline_us(), &before);
-	if (code == CTL_OK)
-		code = systemctl_sync(connection, "restart");
-	if (code == CTL_OK)
-		code = systemd_read_unit(sync_unit, systemd_default_deadline_us(), &after);
+	struct systemd_unit unit;
+	int code = systemctl_sync(connection, "restart");
+	if (code != CTL_OK || connection->needs_restart)
+		return code;
+	code = systemd_read_unit(sync_unit, systemd_default_deadline_us(), &unit);
 	if (code != CTL_OK)
 		return code;
 	const bool has_new_files = strcmp(version.text, current_version(connection).text) != 0;
-	connection->changed |= has_new_files || strcmp(before.active_state, "active") != 0;
-	connection->is_behind = !begins(after.status_text.text, SYNC_UP_TO_DATE);
+	connection->changed |= has_new_files;
+	connection->is_behind = !begins(unit.status_text.text, SYNC_UP_TO_DATE);
 	if (connection->is_behind && !has_new_files)
-		ctl_note("warning: %s says: %s", sync_unit, after.status_text.text);
+		ctl_note("warning: %s says: %s", sync_unit, unit.status_text.text);
+	return CTL_OK;
+}
+
+static int write_drop_ins(struct sync_connection *connection)
+{
+	const struct sync_names *names = &connection->names;
+	const struct ctl_options *options = &connection->ctl->options;
+	if (was_connected(connection) && !connection->keeps_files && !sync_has_main_socket(options))
+		sync_record_delete(&(struct ctl_options){.config_path = options->config_path, .timeout_ms = options->timeout_ms},
+				   names->service.text);
+	int code = units_write_drop_in(names->sync_unit.text, SYNC_DROP_IN, connection->new.sync_unit.text, &connection->changed);
+	if (code == CTL_OK)
+		code = restart_sync(connection);
+	if (code == CTL_OK)
+		code = units_write_drop_in(names->service.text, SYNC_DROP_IN, connection->new.service.text, &connection->changed);
+	return code;
+}
+
+/* Starting a stopped sync counts as a change. */
+static int notice_stopped_sync(struct sync_connection *connection)
+{
+	struct systemd_unit unit;
+	int code = systemd_read_unit(connection->names.sync_unit.text, systemd_default_deadline_us(), &unit);
+	connection->changed |= code == CTL_OK && strcmp(unit.active_state, "active") != 0;
+	return code;
+}
+
+static int install(struct sync_connection *connection)
+{
+	const struct sync_drop_ins *old = &connection->old, *new = &connection->new;
+	struct sync_problem problem;
+	connection->keeps_files = sync_drop_ins_have_same_files(old, new, &connection->names) && path_exists(connection->files);
+	connection->needs_restart = strcmp(old->service.text, new->service.text) != 0;
+	int code = connection->keeps_files ? notice_stopped_sync(connection) : CTL_OK;
+	if (code == CTL_OK)
+		code = prepare(connection);
+	if (code == CTL_OK)
+		code = write_drop_ins(connection);
+	if (code != CTL_OK)
+		return code;
+	connection->changed |= connection->needs_restart;
+	if (connection->needs_restart || strcmp(old->sync_unit.text, new->sync_unit.text) != 0)
+		explain_connection(connection);
+	if (connection->needs_restart && sync_restart_service(&connection->settings, connection->parts.text, &problem) != CTL_OK)
+		return ctl_fail(CTL_FAILED, "%s is connected, but has not restarted: %s", connection->names.service.text, problem.text);
 	return CTL_OK;
 }
 
@@ -278,11 +311,8 @@ int ctl_connect_service(struct ctl *ctl)
 		code = sync_check_service(&connection.settings, &connection.parts);
 	if (code == CTL_OK)
 		code = check_not_masked(&connection);
-	if (code != CTL_OK)
-		return code;
-	bool is_installed = strcmp(connection.old.sync_unit.text, connection.new.sync_unit.text) == 0 &&
-			    strcmp(connection.old.service.text, connection.new.service.text) == 0 && path_exists(connection.files);
-	code = is_installed ? repair(&connection) : install(&connection);
+	if (code == CTL_OK)
+		code = install(&connection);
 	return code == CTL_OK ? report(&connection, string_format("gets its configuration from %s", connection.files.text).text) : code;
 }
 

@@ -140,6 +140,37 @@ bool sync_drop_ins_find_prefix(const struct sync_drop_ins *drop_ins, const struc
 	return false;
 }
 
+/* Returns the word after an option, with its quotes, or "". Only the names of options stand outside quotes. */
+static struct fixed_string find_value(const struct sync_drop_ins *drop_ins, const char *name)
+{
+	const struct fixed_string option = string_format(" --%s \"", name);
+	const char *value = NULL;
+	bool is_quoted = false;
+	for (const char *at = drop_ins->sync_unit.text; *at != '\0'; at++) {
+		if (!is_quoted && strncmp(at, option.text, strlen(option.text)) == 0)
+			value = at + strlen(option.text) - 1;
+		if (*at == '\\' && at[1] != '\0')
+			at++;
+		else if (*at == '"' && is_quoted && value != NULL)
+			return string_format("%.*s", (int)(at + 1 - value), value);
+		else if (*at == '"')
+			is_quoted = !is_quoted;
+	}
+	return (struct fixed_string){""};
+}
+
+bool sync_drop_ins_have_same_files(const struct sync_drop_ins *first, const struct sync_drop_ins *second, const struct sync_names *names)
+{
+	struct fixed_string first_prefix, second_prefix;
+	for (enum option_id id = OPTION_NONE + 1; id < OPTION_END; id++) {
+		const struct option_row *row = &option_rows[id];
+		if (row->shapes_files && strcmp(find_value(first, row->name).text, find_value(second, row->name).text) != 0)
+			return false;
+	}
+	return sync_drop_ins_find_prefix(first, names, &first_prefix) && sync_drop_ins_find_prefix(second, names, &second_prefix) &&
+	       strcmp(first_prefix.text, second_prefix.text) == 0;
+}
+
 bool sync_drop_ins_roll(const struct sync_drop_ins *drop_ins)
 {
 	return strstr(drop_ins->sync_unit.text, ROLLING_OPTION) != NULL;

@@ -18,6 +18,8 @@ int sync_drop_ins_make(const struct sync_names *names, const struct sync_setting
 struct sync_drop_ins sync_drop_ins_read(const struct sync_names *names);
 /* Returns false if the drop-in of the sync unit is missing, or if somebody has rewritten it. */
 bool sync_drop_ins_find_prefix(const struct sync_drop_ins *drop_ins, const struct sync_names *names, struct fixed_string *ret);
+/* Returns true if both make sync write the same files, with the same owner and mode. */
+bool sync_drop_ins_have_same_files(const struct sync_drop_ins *first, const struct sync_drop_ins *second, const struct sync_names *names);
 bool sync_drop_ins_roll(const struct sync_drop_ins *drop_ins);
 bool sync_drop_ins_give_variables(const struct sync_drop_ins *drop_ins);
 bool sync_drop_ins_give_group(const struct sync_drop_ins *drop_ins);
