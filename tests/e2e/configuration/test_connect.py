@@ -271,6 +271,16 @@ def test_a_repetition_keeps_a_pending_reload(host):
     eventually(host.path("/run/owed").exists, "the command")
 
 
+def test_advice_on_access(host):
+    """`connect` says truly who can read the files, and that an owner can change them."""
+    add_service(host, "advised")
+    put(host, "advised/", {"a": "1"})
+    connect = "2>&1 raftctl connect advised advised/"
+    assert "needs --owner root:GROUP" in host.shell(connect)
+    assert "Only root can read" in host.shell(f"{connect} --mode 600")
+    assert "can change" in host.shell(f"{connect} --owner nobody") and "can change" not in host.shell(f"{connect} --owner root:nogroup")
+
+
 def test_local_damage_is_repaired(host):
     """A repeated connect repairs edited and deleted files, and the next start of sync a deleted directory, with their group or owner."""
     add_service(host, "damaged", "ExecStartPre=grep -x good ${RAFT_SYNC_DIR}/a ${RAFT_SYNC_DIR}/b")

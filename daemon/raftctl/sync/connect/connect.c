@@ -95,14 +95,16 @@ static struct fixed_string name_of_group(gid_t id)
 
 static struct fixed_string describe_readers(const struct sync_connection *connection)
 {
-	if ((connection->settings.permissions.file_mode & S_IROTH) != 0)
+	const struct sync_permissions *permissions = &connection->settings.permissions;
+	if ((permissions->file_mode & S_IROTH) != 0)
 		return string_format("All users can read the files");
-	if (connection->settings.permissions.has_owner)
+	if (permissions->has_owner)
 		return string_format("The files belong to %s, and their folders are open only to the group %s",
-				     sync_word(connection->ctl->options.owner).text,
-				     name_of_group(connection->settings.permissions.group).text);
+				     sync_word(connection->ctl->options.owner).text, name_of_group(permissions->group).text);
+	if ((permissions->file_mode & S_IRGRP) == 0)
+		return string_format("Only root can read the files. For a service that runs as another user, leave out --mode");
 	return string_format("Only root and the group %s can read the files. A service that switches users itself loses that group, and "
-			     "needs --owner USER",
+			     "needs --owner root:GROUP, with a group of its new user",
 			     connection->names.group.text);
 }
 
@@ -159,6 +161,9 @@ static void explain_connection(const struct sync_connection *connection)
 	if (!sync_has_main_socket(&connection->ctl->options))
 		ctl_note("'raftctl connect --list' does not show a connection that uses the socket of an application");
 	ctl_note("%s is connected. %s", service, describe_readers(connection).text);
+	if (connection->settings.permissions.has_owner && connection->settings.permissions.owner != 0)
+		ctl_note("the owner can change the files, and so controls what root reads from them. Prefer --owner root:GROUP, unless the "
+			 "service must own its files");
 }
 
 /* Stops sync while the new settings are tried. After a failure, it runs again with the old ones. */
