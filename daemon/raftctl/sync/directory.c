@@ -310,7 +310,20 @@ int sync_directory_switch(struct sync_directory *directory, struct sync_problem 
 	return r == 0 ? CTL_OK : cannot_write(directory, -r, problem);
 }
 
-void sync_directory_prune(const struct sync_directory *directory)
+/* The previous version may have the same secrets as the current one. It stays, because an operator can go back to it. */
+static void restrict_previous(struct sync_directory *directory)
+{
+	if (directory->version <= 1 || directory->version == directory->restricted_at)
+		return;
+	const uint64_t previous = directory->version - 1;
+	const struct sync_permissions permissions = permissions_for(directory);
+	const struct fixed_string files = in_version(directory, directory->version, SYNC_CURRENT);
+	if (sync_tree_has_same_access(in_version(directory, previous, SYNC_CURRENT), files, &permissions) ||
+	    chmod(in_version(directory, previous, "").text, S_IRWXU) == 0)
+		directory->restricted_at = directory->version;
+}
+
+void sync_directory_prune(struct sync_directory *directory)
 {
 	DIR *listing = opendir(directory->place.pinned.text);
 	if (listing == NULL)
@@ -321,4 +334,5 @@ void sync_directory_prune(const struct sync_directory *directory)
 			sync_tree_remove(inside(directory, entry->d_name));
 	}
 	(void)closedir(listing);
+	restrict_previous(directory);
 }

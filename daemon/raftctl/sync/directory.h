@@ -11,7 +11,8 @@ struct sync_directory {
 	const struct sync_settings *settings;
 	struct sync_place place;
 	int lock;
-	uint64_t version; /* This is the version that the link selects, or 0. The candidate has the next number. */
+	uint64_t version;	/* This is the version that the link selects, or 0. The candidate has the next number. */
+	uint64_t restricted_at; /* While this version is current, the previous one is known to give no wider access. */
 };
 
 /* Creates the directory if necessary, and locks it. The caller closes it in any case. */
@@ -47,7 +48,8 @@ void sync_directory_record_reload(const struct sync_directory *directory);
  * deletes it. */
 bool sync_directory_read_marker(const char *path, struct fixed_string *ret);
 void sync_directory_write_marker(const char *path, const char *text);
-/* Removes all versions but the current one, and the previous one, in which a reader may still be. */
-void sync_directory_prune(const struct sync_directory *directory);
+/* Removes all versions but the current one, and the previous one, in which a reader may still be. If its permissions differ from
+ * those of the current one, it is closed to other users. */
+void sync_directory_prune(struct sync_directory *directory);
 
 #endif

@@ -146,6 +146,28 @@ bool sync_tree_equals(struct fixed_string root, const struct sync_list *files, c
 	return walk(root, count_file, &n) == 0 && n == files->n;
 }
 
+struct access_comparison {
+	size_t root_size;
+	const char *model;
+	const struct sync_permissions *permissions;
+};
+
+static int compare_access(const FTSENT *entry, void *arg)
+{
+	const struct access_comparison *comparison = arg;
+	struct stat own, model;
+	if (lstat(entry->fts_path, &own) < 0)
+		return -errno;
+	if (lstat(string_format("%s%s", comparison->model, entry->fts_path + comparison->root_size).text, &model) < 0)
+		return S_ISDIR(own.st_mode) || has_permissions(&own, comparison->permissions) ? 0 : -EACCES;
+	return own.st_uid == model.st_uid && own.st_gid == model.st_gid && own.st_mode == model.st_mode ? 0 : -EACCES;
+}
+
+bool sync_tree_has_same_access(struct fixed_string root, struct fixed_string model, const struct sync_permissions *permissions)
+{
+	return walk(root, compare_access, &(struct access_comparison){strlen(root.text), model.text, permissions}) == 0;
+}
+
 static int remove_entry(const FTSENT *entry, void *arg)
 {
 	(void)arg;

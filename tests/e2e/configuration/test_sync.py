@@ -479,6 +479,24 @@ def test_owner_and_mode(sync):
     assert permissions() == [(0, 7002, 0o755), (0, 7002, 0o755), (7001, 7002, 0o755)]
 
 
+def test_old_versions_give_no_wider_access(sync):
+    """The previous version is closed once its permissions differ, also if an earlier release has left it. A rejected one is deleted."""
+    need_root()
+
+    def modes():
+        return {path.name: path.stat().st_mode & 0o777 for path in sync.dir.glob("version-*")}
+
+    for value in b"1", b"2":
+        sync.put({"secret": value})
+        sync.once("--mode", "644")
+    assert modes() == {"version-1": 0o755, "version-2": 0o755}
+    sync.once("--owner", "nobody")
+    assert modes() == {"version-2": 0o700, "version-3": 0o750}
+    (sync.dir / "version-2").chmod(0o755)
+    sync.once("--mode", "644", "--check", "false", status=1)
+    assert modes() == {"version-2": 0o700, "version-3": 0o750}
+
+
 def test_the_owner_of_the_parent_cannot_redirect_sync(sync):
     """Sync writes nothing behind another user's link, whether that appears during a check, between two changes, or before a start."""
     need_root()
