@@ -281,6 +281,24 @@ def test_advice_on_access(host):
     assert "can change" in host.shell(f"{connect} --owner nobody") and "can change" not in host.shell(f"{connect} --owner root:nogroup")
 
 
+def test_the_socket_of_an_application(hosts, host):
+    """`connect` succeeds only while the unit of sync has a grant, whatever the operator's own groups are."""
+    add_service(host, "billed")
+    hosts[0].raftctl("app", "add", "billing", "--connections", "1")
+    put(host, "billing/config/", {"a": "1"})
+    connect, grant = "raftctl connect billed config/ --socket /run/raft/app/kv.sock", "raftctl app grant APP raft-sync@billed.service"
+    host.raftctl("app", "grant", "billing", "nobody")
+    denied = host.run("sg", "raft-app-billing", "-c", connect, check=False)
+    assert denied.returncode == 4 and grant in denied.stderr and host.show("billed", "DropInPaths") == ""
+    host.shell(f"{grant.replace('APP', 'billing')}; {connect}")
+    put(host, "billing/config/", {"a": "2"})
+    eventually(lambda: host.shell("cat /var/lib/raft-sync/billed/current/a") == "2", "the change")
+    assert "OK" in host.shell(connect)
+    host.shell("raftctl app revoke billing raft-sync@billed.service")
+    assert grant in host.run("sh", "-c", connect, check=False).stderr
+    host.raftctl("disconnect", "billed")
+
+
 def test_local_damage_is_repaired(host):
     """A repeated connect repairs edited and deleted files, and the next start of sync a deleted directory, with their group or owner."""
     add_service(host, "damaged", "ExecStartPre=grep -x good ${RAFT_SYNC_DIR}/a ${RAFT_SYNC_DIR}/b")

@@ -1,5 +1,6 @@
 /* The commands `raftctl connect` and `disconnect`. Their results go to stdout, and their advice to stderr. */
 #include "common/json/json.h"
+#include "daemon/raftctl/sync/connect/access.h"
 #include "daemon/raftctl/sync/connect/drop_ins.h"
 #include "daemon/raftctl/sync/connect/list.h"
 #include "daemon/raftctl/sync/connect/properties.h"
@@ -166,17 +167,22 @@ static void explain_connection(const struct sync_connection *connection)
 			 "service must own its files");
 }
 
-/* Stops sync while the new settings are tried. After a failure, it runs again with the old ones. */
+/* Stops sync while the new settings are tried, because it locks the directory, and may use an application's only connection. After
+ * a failure, it runs again with the old settings. */
 static int prepare(struct sync_connection *connection)
 {
 	const struct sync_names *names = &connection->names;
-	if (connection->keeps_files && strcmp(connection->old.sync_unit.text, connection->new.sync_unit.text) == 0)
+	const bool is_tried = connection->keeps_files && strcmp(connection->old.sync_unit.text, connection->new.sync_unit.text) == 0;
+	const bool needs_grant = !sync_has_main_socket(&connection->ctl->options);
+	if (is_tried && !needs_grant)
 		return CTL_OK;
 	int code = check_turn(connection);
 	const bool stops_sync = code == CTL_OK && was_connected(connection);
 	if (stops_sync)
 		code = systemctl_sync(connection, "stop");
-	if (code == CTL_OK)
+	if (code == CTL_OK && needs_grant)
+		code = sync_assume_access(names->sync_unit.text, &connection->settings);
+	if (code == CTL_OK && !is_tried)
 		code = try_settings(connection);
 	if (code == CTL_OK)
 		return CTL_OK;

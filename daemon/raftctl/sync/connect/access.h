@@ -1,0 +1,10 @@
+/* The socket of an application admits a process by its groups, and those of the operator say nothing about those of sync's unit. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_CONNECT_ACCESS_H
+#define RAFT_KV_DAEMON_RAFTCTL_SYNC_CONNECT_ACCESS_H
+
+#include "daemon/raftctl/sync/settings.h"
+
+/* Gives this process the groups of the unit for good, and reads the keys with them. Prints what is wrong. */
+int sync_assume_access(const char *sync_unit, const struct sync_settings *settings) __attribute__((warn_unused_result));
+
+#endif
