@@ -226,9 +226,14 @@ static int write_drop_ins(struct sync_connection *connection)
 				   names->service.text);
 	int code = units_write_drop_in(names->sync_unit.text, SYNC_DROP_IN, connection->new.sync_unit.text, &connection->changed);
 	if (code == CTL_OK)
-		code = restart_sync(connection);
-	if (code == CTL_OK)
 		code = units_write_drop_in(names->service.text, SYNC_DROP_IN, connection->new.service.text, &connection->changed);
+	if (code != CTL_OK)
+		return code;
+	/* Sync starts last, or it would report a lost drop-in. If it cannot start, the service must not come to depend on it. */
+	code = restart_sync(connection);
+	if (code != CTL_OK &&
+	    units_write_drop_in(names->service.text, SYNC_DROP_IN, connection->old.service.text, &connection->changed) == CTL_OK)
+		ctl_note("%s was not changed", names->service.text);
 	return code;
 }
 
@@ -352,6 +357,7 @@ int ctl_disconnect_service(struct ctl *ctl)
 		code = sync_check_service_name(names->service.text);
 	if (code != CTL_OK || !connection.changed)
 		return code == CTL_OK ? report(&connection, "is not connected") : code;
+	sync_directory_write_marker(names->directory.text, ""); /* A later connection must not start the service for an old debt. */
 	sync_record_delete(&ctl->options, names->service.text);
 	warn_of_turn(&connection);
 	explain_losses(&connection);
