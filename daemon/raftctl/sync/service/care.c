@@ -54,7 +54,10 @@ void sync_care_init(struct sync_care *ret, struct sync_port *port, const struct 
 		return;
 	ret->service.debt = sync_debt_decode(ret->marker.text);
 	ret->marker = sync_debt_encode(&ret->service.debt);
+	/* The options may have changed since the marker was written. */
 	ret->service.debt.has_turn &= settings->is_rolling;
+	if (settings->command != NULL)
+		ret->service.debt.dependents[0] = '\0';
 }
 
 /* Returns false if systemd has not replied. */
@@ -92,7 +95,7 @@ void sync_care_observe(struct sync_care *care)
 	const uint64_t now_ms = sync_port_now_ms(care->port); /* The reply may be late, and proves nothing about a later time. */
 	(void)sync_read_unit(care->port, care->settings->unit, &unit, &care->problem);
 	sync_service_observe(service, &unit, now_ms);
-	if (service->verdict != SYNC_UNKNOWN && care->settings->command == NULL && sync_service_owes_dependents(service)) {
+	if (service->verdict != SYNC_UNKNOWN && sync_service_owes_dependents(service)) {
 		start_dependents(care);
 		sync_service_observe(service, &unit, now_ms); /* The debt may be paid now. */
 	}

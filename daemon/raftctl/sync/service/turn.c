@@ -51,6 +51,6 @@ enum sync_turn_action sync_turn_decide(struct sync_turn *turn, const struct sync
 	if (service->verdict != SYNC_STEADY)
 		return may_switch_without_turn(turn, facts) ? SYNC_TURN_SWITCH : SYNC_TURN_WAIT;
 	/* A job is probably a stop that waits for other units, and a stopped holder would hold up the change. */
-	const bool can_try = !service->debt.is_owed && !service->unit.has_job;
-	return can_try && turn->is_unclaimed && facts->now_ms >= turn->yields_until_ms ? SYNC_TURN_CLAIM : SYNC_TURN_WAIT;
+	const bool can_try = !service->unit.has_job && turn->is_unclaimed;
+	return can_try && facts->now_ms >= turn->yields_until_ms ? SYNC_TURN_CLAIM : SYNC_TURN_WAIT;
 }

@@ -19,6 +19,13 @@ static void hesitate(struct site_host *host)
 		site_sleep(host, site_random(host->site, 1000));
 }
 
+static void end_call(struct sync_port *port, enum site_call call)
+{
+	while ((port->is_held = port->host->held_call == call))
+		site_sleep(port->host, SITE_STEP_MS);
+	hesitate(port->host);
+}
+
 /* The clock -------------------------------------------------------------------------------------------- */
 
 uint64_t sync_port_now_ms(const struct sync_port *port)
@@ -184,7 +191,8 @@ int sync_port_stage(struct sync_port *port, bool will_switch, struct sync_stage 
 	*ret = (struct sync_stage){.has_change = port->state.value != port->host->files.value};
 	port->has_changed = false;
 	port->has_candidate = ret->has_change && will_switch;
-	hesitate(port->host);
+	if (port->has_candidate)
+		end_call(port, CALL_STAGE);
 	return CTL_OK;
 }
 
@@ -199,7 +207,7 @@ int sync_port_switch(struct sync_port *port, bool *ret_has_switched, struct sync
 	host->service.has_wrong_files = host->files.is_wrong;
 	host->needs_reload = *ret_has_switched = true;
 	host->replaced_invocation[0] = '\0';
-	hesitate(host);
+	end_call(port, CALL_SWITCH);
 	return CTL_OK;
 }
 
@@ -285,6 +293,8 @@ static int restart(struct sync_port *port, const struct sync_request *request, s
 {
 	struct site_host *host = port->host;
 	struct simulated_service *service = &host->service;
+	if (host->rejects_restarts)
+		return sync_fail(problem, CTL_FAILED, "systemctl cannot reach systemd");
 	if (strcmp(request->verb, "try-restart") == 0 && service_is_inactive(service)) {
 		print(request, "Enqueued anchor job 1 " SERVICE_NAME "/nop.");
 		return CTL_OK;
@@ -315,7 +325,7 @@ int sync_port_systemctl(struct sync_port *port, const struct sync_request *reque
 	}
 	if (strcmp(request->verb, "reset-failed") == 0) {
 		service_reset_failed(&host->service);
-		hesitate(host);
+		end_call(port, CALL_RESET);
 		return CTL_OK;
 	}
 	if (strcmp(request->verb, "reload") == 0)

@@ -25,6 +25,9 @@ struct site_key {
 	uint64_t value, revision;
 };
 
+/* A test can hold sync at the end of one of these calls. */
+enum site_call { CALL_NONE, CALL_STAGE, CALL_SWITCH, CALL_RESET };
+
 struct site_host;
 
 /* A killed sync loses these fields. */
@@ -33,13 +36,14 @@ struct sync_port {
 	struct site_state state;
 	uint64_t revision, confirmed_ms;
 	bool has_state, has_changed, reads_again, has_candidate;
-	bool awaits_job;
+	bool awaits_job, is_held;
 };
 
 struct site_host {
 	struct site *site;
 	struct simulated_service service;
-	bool is_cut_off;
+	bool is_cut_off, rejects_restarts;
+	enum site_call held_call;
 	uint64_t lags_until_ms;	 /* Until then, the watch confirms the state that it has. */
 	uint64_t late_give_back; /* A request that has timed out still deletes the turn, if that has this revision. */
 	uint64_t late_pass;	 /* It then also stores the pass for this value, unless that is 0. */

@@ -1,55 +1,6 @@
 /* Single courses of a change, with sync's real loop on simulated hosts. */
 #include "daemon/raftctl/sync/layout.h"
-#include "tests/unit/daemon/raftctl/sync/service_kinds.h"
-#include "tests/unit/daemon/raftctl/sync/simulated_site.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
-#define WRONG 3U
-#define GOOD 4U
-#define SETTLE_MS 120000U
-
-static struct site *begin(const char *kind, unsigned n_hosts)
-{
-	return site_create(service_kind_named(kind), n_hosts, 1);
-}
-
-static void end(struct site *site)
-{
-	assert_string_equal(site->violation, "");
-	site_destroy(site);
-}
-
-static void change(struct site *site, uint64_t value, uint64_t wait_ms)
-{
-	site_put(site, value, value == WRONG);
-	site_run(site, wait_ms);
-}
-
-static unsigned count_files(const struct site *site, uint64_t value)
-{
-	unsigned n = 0;
-	for (unsigned k = 0; k < site->n_hosts; k++)
-		n += site->hosts[k].files.value == value;
-	return n;
-}
-
-static unsigned count_up_to_date(const struct site *site)
-{
-	unsigned n = 0;
-	for (unsigned k = 0; k < site->n_hosts; k++)
-		n += site_lists_up_to_date(&site->hosts[k]);
-	return n;
-}
-
-static bool says(const struct site_host *host, const char *text)
-{
-	return strstr(host->status.text, text) != NULL;
-}
+#include "tests/unit/daemon/raftctl/sync/scenario.h"
 
 static uint64_t time_change(struct site *site, uint64_t value)
 {
@@ -120,10 +71,26 @@ static void test_a_sick_host_does_not_take_the_turn(void **state)
 	struct site_host *sick = &site->hosts[2];
 	sick->service.is_sick = true;
 	site_run(site, 10000);
-	change(site, GOOD, SETTLE_MS);
-	assert_int_equal(count_files(site, GOOD), 3);
+	change(site, GOOD, 37000);
+	assert_int_equal(sick->files.value, GOOD);
+	site_run(site, SETTLE_MS);
 	assert_int_equal(count_up_to_date(site), 2);
 	assert_int_equal(sick->n_turns, 0);
+	end(site);
+}
+
+static void test_a_service_that_recovers_needs_the_turn(void **state)
+{
+	(void)state;
+	struct site *site = begin("loop", 1);
+	site->hosts[0].service.is_sick = true;
+	site_run(site, 1000);
+	site->hosts[0].service.is_sick = false;
+	site_run(site, 10000);
+	change(site, WRONG, 15000);
+	assert_true(count_files(site, WRONG) == 0 && says(&site->hosts[0], "has failed, so other hosts go first"));
+	site_run(site, SETTLE_MS);
+	assert_non_null(site_holder(site));
 	end(site);
 }
 
@@ -299,6 +266,7 @@ int main(void)
 		cmocka_unit_test(test_writes_grow_in_proportion_to_the_hosts),
 		cmocka_unit_test(test_a_host_reads_the_prefix_again_after_taking_the_turn),
 		cmocka_unit_test(test_a_sick_host_does_not_take_the_turn),
+		cmocka_unit_test(test_a_service_that_recovers_needs_the_turn),
 		cmocka_unit_test(test_a_crash_loop_is_never_up_to_date),
 		cmocka_unit_test(test_a_pass_does_not_outlast_another_state_or_a_restore),
 		cmocka_unit_test(test_a_stream_of_changes_reaches_other_hosts),
