@@ -80,6 +80,14 @@ DEBIAN_PACKAGES = ("raft-kv", "raft-kv-http", "raft-kv-agent", "libreplicator0",
 CONFFILES = ["/etc/needrestart/conf.d/raft-kv.conf", "/etc/raft/raft.conf"]
 
 
+@pytest.mark.quick
+def test_the_packaged_configuration_is_frozen():
+    """init and join rewrite raft.conf on every host, so any change of the packaged file would stop each upgrade at a question of dpkg."""
+    digest = hashlib.sha256((ROOT / "packaging/raft.conf").read_bytes()).hexdigest()
+    as_in_0_9 = "b80e5bdb730028b2e6655c72a518cc1597a6c66243ac2cc4b41877eb8a21a37d"
+    assert digest == as_in_0_9, "leave packaging/raft.conf unchanged, and describe the setting in docs/raft.conf.md"
+
+
 def is_word_of_machine_code(finding):
     """lintian also takes instructions for text, such as a comparison with "fail" and the jump after it. No source file has such a word."""
     word = re.search(r" spelling-error-in-binary (\w+) ", finding)

@@ -86,7 +86,10 @@ class Site:
         for host in self.hosts:
             host.shell("rm /root/*.deb")
             upload(host, *new_packages())
-            host.shell(f"cd /root\n{install} -y -o Dpkg::Options::=--force-confold\n{wait}")
+            # A question about raft.conf, which init and join have rewritten, would fail for lack of input.
+            kept = host.shell("sha256sum /etc/raft/raft.conf /etc/raft/private/http.token")
+            host.shell(f"cd /root\n{install} -y </dev/null\n{wait}")
+            host.run("sha256sum", "--check", input=kept)
 
         def is_upgraded():
             members = json.loads(self.hosts[0].raftctl("status", "--json", check=False))["members"]
