@@ -1,6 +1,7 @@
 /* See previous.h. */
 #include "daemon/raftctl/setup/previous.h"
 
+#include "daemon/raftctl/http_token.h"
 #include "daemon/raftctl/setup/init.h"
 #include "daemon/raftctl/setup/keyfiles.h"
 
@@ -16,6 +17,8 @@
 #include <unistd.h>
 
 #define COPIES_PER_SECOND_MAX 100U
+#define SAMPLE_NAME "example"
+#define SAMPLE_HOST "tcp://127.0.0.1:"
 
 /* Inspecting ------------------------------------------------------------------------------------------ */
 
@@ -186,7 +189,7 @@ static void warn_about_members(const struct previous_setup *previous)
 			 previous->with_data->data, previous->with_data->id, previous->config.cluster_name);
 }
 
-int previous_save(struct previous_setup *previous)
+static int save_files(struct previous_setup *previous)
 {
 	static const char *const names[] = {"authorized_keys", "private", "hosts"};
 	const char *path = previous->config_path;
@@ -207,6 +210,25 @@ int previous_save(struct previous_setup *previous)
 	previous->copies = copies;
 	warn_about_members(previous);
 	return CTL_OK;
+}
+
+/* A machine image may have changed the sample's settings, or have run its members. */
+static bool has_only_sample_cluster(const struct previous_setup *previous)
+{
+	const struct config *config = &previous->config;
+	bool is_sample = previous->has_config && strcmp(config->cluster_name, SAMPLE_NAME) == 0;
+	for (unsigned k = 0; is_sample && k < config->n_members; k++)
+		is_sample = strncmp(config->members[k].peer, SAMPLE_HOST, strlen(SAMPLE_HOST)) == 0;
+	/* Only the sample's own credentials show that an upgrade has not put the sample in place of a real cluster's raft.conf. */
+	return previous->kind != PREVIOUS_CLUSTER || (is_sample && has_sample_credentials(previous));
+}
+
+int previous_save(struct previous_setup *previous)
+{
+	/* Programs on a host of a real cluster use its tokens, so those stay. */
+	bool replaces_tokens = hosts_is_usual(previous->config_path) && has_only_sample_cluster(previous);
+	int code = save_files(previous);
+	return code == CTL_OK && replaces_tokens ? http_token_replace_generated() : code;
 }
 
 void previous_print_undo(const struct previous_setup *previous)

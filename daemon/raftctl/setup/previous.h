@@ -46,7 +46,8 @@ bool previous_has_credentials(const struct previous_setup *previous);
 int previous_check(const struct previous_setup *previous, bool force) __attribute__((warn_unused_result));
 
 /* Prepares the replacement. The files of a cluster are copied to a dated directory beside raft.conf, with a warning if a member runs or has
- * data on this host. The sample's cluster key and member keys are deleted. */
+ * data on this host. The sample's cluster key and member keys are deleted. A host that has had only the sample's cluster
+ * gets new HTTP tokens, because all hosts from one machine image have the same ones. */
 int previous_save(struct previous_setup *previous) __attribute__((warn_unused_result));
 
 /* Prints the commands that bring the copied files back. Prints nothing if previous_save has made no copies. */

@@ -485,8 +485,7 @@ def check_taken_port_after_a_removal(scripts, post, socket):
 def check_rpm_scripts_of_the_gateway(directory, package):
     scripts = Scripts(directory)
     post, preun, postun = (rpm_script(package, tag, directory / tag) for tag in ("POSTIN", "PREUN", "POSTUN"))
-    with_token = sorted([*DATA, "/etc/raft/private", "/etc/raft/private/http.token"])
-    assert scripts.run(post, "1")[:3] == (0, ["systemctl --no-reload preset raft-http.socket"], with_token)
+    assert scripts.run(post, "1")[:3] == (0, ["systemctl --no-reload preset raft-http.socket"], DATA)
     listen = "import os, socket, sys; port = socket.create_server(('', 8500)); sys.exit(os.system(sys.argv[1]) != 0)"
     wants = "/etc/systemd/system/multi-user.target.wants"
     for beside in (f'python3 -c "{listen}" "sh {post} 1"', f"mkdir {wants}; ln -s nowhere {wants}/consul.service; sh {post} 1"):

@@ -45,7 +45,11 @@ def set_up(kind):
     """Boots a host on which all of UNITS run. The Debian base system has rpm too, so it can install both kinds of packages."""
     (host,) = lifetime.enter_context(ServiceHosts()).add(1, debs=[])
     install(host, kind, *NAMES)
+    # The host is now like one from an image that was booted once, and whose gateway runs.
+    host.shell("systemctl start raft-http; cp /etc/raft/private/http.token /root/image.token")
     form_cluster([host])
+    get = 'curl -s -o /dev/null -w "%{{http_code}}" -H "X-Consul-Token: $(cat {})" 127.0.0.1:8500/v1/kv/missing'
+    assert [host.shell(get.format(path)) for path in ("/root/image.token", "/etc/raft/private/http.token")] == ["403", "404"]
     add_service(host, "shop", "ExecStartPre=cat ${RAFT_SYNC_DIR}/env")
     host.shell(SETUP)
     return host

@@ -325,3 +325,27 @@ def test_killed_at_every_stage(env):
         assert first.roles() == THREE_VOTERS and first.log("raft@1").count("host 10.0.0.3, connected") == 1
         assert sorted(key["role"] for key in first.keys() if key["name"] == "10.0.0.3") == ["client", "member", "operator"]
         assert not [name for name in new.files() if "joining" in name or "replaced" in name or name.endswith(".new")]
+
+
+def test_hosts_from_one_image_get_their_own_http_tokens(env):
+    """A host's first cluster replaces the generated tokens, also if the image has other settings. An operator's token stays, and so does a used one."""
+    image, chosen = "0123456789ABCDEF" * 3 + "\n", "chosen-by-the-operator\n"
+    files = {"private/http.token": image, "tokens/billing.token": image, "tokens/mail.token": chosen}
+
+    def tokens(host):
+        return [host.path(f"/etc/raft/{name}").read_text(encoding="ascii") for name in files]
+
+    with FreshHosts(env) as hosts:
+        for host in (hosts[1], hosts[2], hosts[3]):
+            host.path("/etc/raft/tokens").mkdir()
+            for name, token in files.items():
+                host.path(f"/etc/raft/{name}").write_text(token, encoding="ascii")
+                host.path(f"/etc/raft/{name}").chmod(0o640)
+        first = hosts.form(2)
+        hosts[3].run("sed", "-i", "s/^#store_max.*//; s/^\\[raft\\]/&\\nstore_max = 1GiB/", "/etc/raft/raft.conf")
+        hosts[3].expect("join", "--force", first.invite("--client")["token"])
+        found = [tokens(hosts[k]) for k in (1, 2, 3)]
+        assert len({image, *(token for row in found for token in row[:2])}) == 7 and {row[2] for row in found} == {chosen}
+        assert first.path("/etc/raft/tokens/billing.token").stat().st_mode & 0o777 == 0o640
+        hosts[3].expect("init", "--force", "--name", "other", hosts[3].address)
+        assert tokens(hosts[3]) == found[2]
