@@ -11,7 +11,7 @@ bool client_is_blocked(const struct bridge_client *client)
 
 static void handle_call(struct bridge_client *client, struct request_call *call, uint64_t now_ms)
 {
-	const struct key_space *space = client->codec_state.space;
+	const struct key_space *space = call->is_whole_key ? &key_space_all : client->codec_state.space;
 	struct line_problem problem;
 	if (call->kind == REQUEST_WATCH || call->kind == REQUEST_HOLD || call->kind == REQUEST_STATUS)
 		client->clients->work += SPECIAL_REQUEST_WORK;

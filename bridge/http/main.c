@@ -8,6 +8,7 @@
 #include "bridge/http/status/api.h"
 #include "bridge/http/status/metrics.h"
 #include "bridge/http/store/blocking.h"
+#include "bridge/http/store/generation.h"
 #include "bridge/http/store/start.h"
 #include "bridge/http/ui/api.h"
 #include "common/base/assert.h"
@@ -19,6 +20,7 @@
 #include <arpa/inet.h>
 #include <getopt.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <sys/resource.h>
 #include <sysexits.h>
 #include <syslog.h>
@@ -30,7 +32,7 @@
 #define STOP_TICK_MS 50
 #define STOP_TICKS_MAX 200u
 
-static const struct http_api *const apis[] = {&key_value_api, &session_api, &status_api, &discovery_api, &ui_api, NULL};
+static const struct http_api *const apis[] = {&key_value_api, &session_api, &ui_api, &generation_api, &status_api, &discovery_api, NULL};
 
 union socket_address {
 	struct sockaddr any;
@@ -316,6 +318,7 @@ int main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN);
 	if (!tokens_read(gateway.token_path))
 		return EX_CONFIG;
+	generation_init(getenv("RAFT_TOKEN_GENERATION"));
 	budget_init();
 	uint64_t n_descriptors = min_u64(raise_descriptor_limit(), budget_total() / DESCRIPTOR_MEMORY);
 	unsigned connections_max = (unsigned)min_u64(n_descriptors / 3 * 2, CONNECTIONS_MAX);

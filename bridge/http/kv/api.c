@@ -5,6 +5,7 @@
 #include "bridge/http/model/validation.h"
 #include "bridge/http/server/slashes.h"
 #include "bridge/http/store/blocking.h"
+#include "bridge/http/store/generation.h"
 #include "bridge/http/store/routes.h"
 #include "bridge/http/store/transaction.h"
 #include "common/base/utf8.h"
@@ -138,7 +139,7 @@ static void put_transaction(struct store_call *call)
 	if (only_reads)
 		call_start_read(call, run_transaction);
 	else
-		run_transaction(call);
+		generation_check(call, run_transaction);
 }
 
 /* Routing ---------------------------------------------------------------------------------------------- */
@@ -151,7 +152,7 @@ static struct http_problem prepare(struct store_call *call)
 
 static const struct store_route routes[] = {
 	{"/v1/kv/", .get = get_keys, .put = put_key, .delete = delete_keys},
-	{"/v1/txn", .put = put_transaction},
+	{"/v1/txn", .put = put_transaction, .may_only_read = true},
 	{0},
 };
 

@@ -17,9 +17,10 @@ struct http_call {
 	struct arena arena;  /* It lasts as long as the call. */
 	struct http_target target;
 	uint64_t began_us;
-	bool waited;	   /* The call has waited for a change, so the metrics ignore its duration. */
-	bool in_doubt;	   /* If the call fails, something may have been written nevertheless. */
-	bool is_anonymous; /* The call has no token, and was admitted only because its path has AUDIENCE_ANONYMOUS. */
+	bool waited;	       /* The call has waited for a change, so the metrics ignore its duration. */
+	bool in_doubt;	       /* If the call fails, something may have been written nevertheless. */
+	bool is_anonymous;     /* The call has no token, and was admitted only because its path has AUDIENCE_ANONYMOUS. */
+	bool skips_generation; /* generation_api has seen the call, so the API that serves it does not check the generation again. */
 
 	/* The API that serves the call can set these fields. on_end runs after the reply, before the arena is released. */
 	void (*on_end)(void *state);

@@ -1,5 +1,7 @@
 #include "bridge/http/store/routes.h"
 
+#include "bridge/http/store/generation.h"
+
 static store_step handler_of(const struct store_route *route, enum evhttp_cmd_type method)
 {
 	if (method == EVHTTP_REQ_GET)
@@ -30,8 +32,10 @@ static void serve_route(struct http_call *http, const struct store_route *route,
 		http_reject(http, (struct http_problem){405, "this endpoint does not have this method; writes use PUT (curl -X PUT)"});
 	} else if (http->method == EVHTTP_REQ_GET) {
 		call_start_read(call, call->serve);
-	} else {
+	} else if (route->may_only_read) {
 		call->serve(call);
+	} else {
+		generation_check(call, call->serve);
 	}
 }
 

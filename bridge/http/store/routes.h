@@ -8,6 +8,7 @@
 struct store_route {
 	const char *path; /* If it ends with a slash, the rest of the request's path becomes call->key. */
 	store_step get, put, delete;
+	bool may_only_read; /* The PUT can be a read, so its handler calls either call_start_read or generation_check. */
 };
 
 /* Reads the options of an API into call->state. */

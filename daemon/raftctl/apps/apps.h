@@ -32,6 +32,13 @@ int app_check_exists(const struct app_command *command) __attribute__((warn_unus
 /* Prints the result of a successful change: the text, or with --json the name and whether anything has changed. Returns CTL_OK. */
 int app_report(const struct app_command *command, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
+/* generation.c. These functions print their errors, and return an exit status. */
+
+/* Returns the application's generation in the cluster, or "" if it was never removed. */
+int app_read_generation(const struct app_command *command, struct fixed_string *ret) __attribute__((warn_unused_result));
+/* Stores a new generation, which invalidates the application's tokens on all hosts. */
+int app_end_generation(const struct app_command *command) __attribute__((warn_unused_result));
+
 /* host.c. These functions print their errors, return an exit status, and set command->changed if they change a file. */
 
 struct fixed_string app_group(const char *name);

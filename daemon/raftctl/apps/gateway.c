@@ -1,19 +1,19 @@
 /* `raftctl app http` and `app token` set up an application's own HTTP gateway, the unit raft-http@NAME. */
 #include "daemon/raftctl/apps/apps.h"
 
+#include "daemon/raftctl/http_token.h"
 #include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
 
 #include <errno.h>
 #include <grp.h>
 #include <netinet/in.h>
+#include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #define TOKEN_FOLDER CTL_CONFIG_FOLDER "tokens/"
-#define TOKEN_BYTES 24U
 
 /* The token -------------------------------------------------------------------------------------------- */
 
@@ -31,27 +31,60 @@ static int give_to_group(void *arg, const char *path)
 	return CTL_OK;
 }
 
-static int ensure_token(struct app_command *command)
+static struct fixed_string generation_path(const char *name)
+{
+	return string_format(TOKEN_FOLDER "%s.generation", name);
+}
+
+static int write_token(struct app_command *command)
 {
 	const struct fixed_string path = app_token_path(command->name);
-	uint8_t random[TOKEN_BYTES];
-	char token[2 * TOKEN_BYTES + 1];
-	int code = app_ensure_group(command);
-	if (code != CTL_OK)
-		return code;
-	if (path_exists(path))
-		return CTL_OK;
-	if (getrandom(random, sizeof random, 0) != sizeof random)
-		return ctl_fail(CTL_FAILED, "cannot get random bytes: %s", strerror(errno));
-	for (size_t k = 0; k < sizeof random; k++)
-		(void)snprintf(token + 2 * k, 3, "%02X", random[k]);
-	token[sizeof token - 1] = '\n';
-	if (file_make_directory(TOKEN_FOLDER, 0755) != CTL_OK)
+	struct fixed_string token;
+	if (http_token_make(&token) != CTL_OK || file_make_directory(TOKEN_FOLDER, 0755) != CTL_OK)
 		return CTL_FAILED;
+	token = string_format("%s\n", token.text);
 	command->changed = true;
 	file_remove_unfinished(path.text);
-	return file_write(&(struct new_file){.path = path.text, .mode = 0640, .check = give_to_group, .arg = command},
-			  &(struct file_text){token, sizeof token});
+	return file_write(&(struct new_file){.path = path.text, .mode = 0640, .replace = true, .check = give_to_group, .arg = command},
+			  &(struct file_text){token.text, strlen(token.text)});
+}
+
+/* This runs early in the boot, so it must not ask the cluster. */
+static int ensure_token(struct app_command *command)
+{
+	int code = app_ensure_group(command);
+	return code != CTL_OK || path_exists(app_token_path(command->name)) ? code : write_token(command);
+}
+
+static bool file_has_text(struct fixed_string path, const char *text)
+{
+	struct file_text found = {0};
+	bool is_same = path_exists(path) && file_read(path.text, PATH_MAX, &found) == CTL_OK && strcmp(found.bytes, text) == 0;
+	free(found.bytes);
+	return is_same;
+}
+
+/* Replaces a token from before the last removal of the application. The generation is written last, so that it never admits that token. */
+static int renew_token(struct app_command *command)
+{
+	const struct fixed_string path = generation_path(command->name);
+	struct fixed_string generation;
+	int code = app_read_generation(command, &generation);
+	struct fixed_string text = string_format("RAFT_TOKEN_GENERATION=%s\n", generation.text);
+	if (code != CTL_OK || generation.text[0] == '\0' || file_has_text(path, text.text))
+		return code;
+	bool had_token = path_exists(app_token_path(command->name));
+	code = app_ensure_group(command);
+	if (code == CTL_OK)
+		code = write_token(command);
+	file_remove_unfinished(path.text);
+	if (code == CTL_OK)
+		code = file_write(&(struct new_file){.path = path.text, .mode = 0644, .replace = true},
+				  &(struct file_text){text.text, strlen(text.text)});
+	if (code != CTL_OK || !had_token)
+		return code;
+	ctl_note("the token was from before the removal of %s, and has been replaced. Give the new token to the clients", command->name);
+	return units_run("systemctl", (const char *[]){"try-restart", string_format("raft-http@%s.service", command->name).text, NULL});
 }
 
 int app_token(struct app_command *command)
@@ -105,6 +138,8 @@ static int turn_on(struct app_command *command, const char *unit, uint16_t port)
 	int code = app_check_exists(command);
 	if (code == CTL_OK && port != 0)
 		code = set_port(command, unit, port);
+	if (code == CTL_OK)
+		code = renew_token(command);
 	command->changed |= !is_enabled(unit) || !path_exists(socket_path);
 	if (code == CTL_OK)
 		code = units_run("systemctl", (const char *[]){"enable", "--quiet", "--now", unit, NULL});
@@ -125,6 +160,7 @@ static int turn_off(struct app_command *command, const char *unit)
 		code = app_write_drop_in(command, unit, "");
 	if (code == CTL_OK && unlink(token.text) < 0 && errno != ENOENT)
 		code = ctl_fail(CTL_FAILED, "cannot delete %s: %s", token.text, strerror(errno));
+	(void)unlink(generation_path(command->name).text); /* A file that stays does no harm, because it is no secret. */
 	return code == CTL_OK ? app_report(command, "%s has no gateway and no token on this host", command->name) : code;
 }
 

@@ -308,7 +308,12 @@ int app_set(struct app_command *command)
 int app_remove(struct app_command *command)
 {
 	struct kv_app_table table = {0};
-	int code = change_table(command, remove_row, &table);
+	int code = open_table(command->ctl, &table);
+	/* The tokens end first, because a repeated command would no longer find the application. */
+	if (code == CTL_OK && kv_app_table_find(&table, command->name) != NULL)
+		code = app_end_generation(command);
+	if (code == CTL_OK)
+		code = change_table(command, remove_row, &table);
 	if (code != CTL_OK)
 		return code;
 	return app_report(command, command->changed ? "%s is removed; its keys stay" : "the cluster has no application %s", command->name);

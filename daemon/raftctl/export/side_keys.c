@@ -30,7 +30,8 @@ bool side_keys_is_sync_record(struct line_word key)
 
 bool side_keys_is_reserved(struct line_word key)
 {
-	return kv_http_layout_of(key.data, key.size) != 0 || side_keys_is_sync_record(key);
+	return kv_http_layout_of(key.data, key.size) != 0 || side_keys_is_sync_record(key) ||
+	       key_has_prefix(key.data, key.size, word_of(KV_HTTP_APPS_FOLDER));
 }
 
 bool side_keys_fit(struct line_word key)

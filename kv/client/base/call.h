@@ -36,6 +36,7 @@ struct request_call {
 	uint8_t type;	   /* for a read, KV_REQUEST_GET, _READ or _RANGE; for a watch or a status query, WATCH_CALL_* or STATUS_CALL_* */
 	uint8_t form;	   /* tells the codec how to format the reply; opaque to the engine */
 	bool repeats;	   /* the write is a single KV_STEP_CLEAR, which the bridge repeats until no matching keys remain */
+	bool is_whole_key; /* the codec has chosen the key of this `get`, which therefore lies outside the connection's prefix */
 	uint64_t expected; /* for cas, the expected revision; for REQUEST_HOLD, how many ms to wait for the locked key */
 	uint64_t ttl_ms;   /* for REQUEST_HOLD, the key's TTL, which a repeated request restarts, or 0 for no TTL */
 	struct line_word key;

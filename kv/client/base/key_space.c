@@ -1,11 +1,12 @@
 #include "kv/client/base/key_space.h"
 
 #include "kv/store/commands/author.h"
+#include "kv/store/http/layout.h"
 
 #include <stdio.h>
 #include <string.h>
 
-const struct key_space key_space_all = {.may_write = true, .name = ""};
+const struct key_space key_space_all = {.may_write = true, .name = "", .generation_key = KV_HTTP_APPS_FOLDER};
 
 void key_space_init(struct key_space *space, const char *name, const uint8_t *prefix, size_t prefix_size, bool may_write)
 {
@@ -13,6 +14,7 @@ void key_space_init(struct key_space *space, const char *name, const uint8_t *pr
 	*space = (struct key_space){.prefix = prefix, .prefix_size = prefix_size, .may_write = may_write, .name = name};
 	(void)snprintf(space->too_long, sizeof space->too_long,
 		       "the key is longer than %zu bytes, which is the limit on this socket; shorten it", KV_KEY_SIZE_MAX - prefix_size);
+	(void)snprintf(space->generation_key, sizeof space->generation_key, KV_HTTP_APPS_FOLDER "%s", name);
 }
 
 bool key_space_is_same(const struct key_space *a, const struct key_space *b)

@@ -19,8 +19,9 @@ struct key_space {
 	const uint8_t *prefix; /* The caller owns these bytes. */
 	size_t prefix_size;
 	bool may_write;
-	const char *name;   /* the name of the socket's section in raft.conf; "" for the main socket */
-	char too_long[160]; /* the error text for a key that becomes too long when the prefix is added */
+	const char *name;	 /* the name of the socket's section in raft.conf; "" for the main socket */
+	char too_long[160];	 /* the error text for a key that becomes too long when the prefix is added */
+	char generation_key[64]; /* the whole key that the request `generation` reads */
 };
 extern const struct key_space key_space_all;
 

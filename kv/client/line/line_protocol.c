@@ -317,6 +317,17 @@ static void parse_apps(struct parser *parser)
 	parser->input->work += APPS_WORK;
 }
 
+static void parse_generation(struct parser *parser)
+{
+	struct line_word words[LINE_WORDS_MAX];
+	const struct line_word *end = read_arguments(parser, words, 0, "-s");
+	const char *key = parser->space->generation_key;
+	parser->call->kind = end == words ? REQUEST_READ : REQUEST_STALE;
+	parser->call->type = KV_REQUEST_GET;
+	parser->call->key = (struct line_word){(const uint8_t *)key, strlen(key)};
+	parser->call->is_whole_key = true;
+}
+
 static void answer_text(struct parser *parser, const char *text)
 {
 	parser->call->kind = REQUEST_LOCAL;

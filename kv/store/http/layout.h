@@ -13,6 +13,7 @@
 #define KV_HTTP_ROOT ".raft-http/"
 #define KV_HTTP_LAST_FOLDER KV_HTTP_ROOT "last/"
 #define KV_HTTP_SYNC_FOLDER KV_HTTP_ROOT "sync/"
+#define KV_HTTP_APPS_FOLDER KV_HTTP_ROOT "apps/"
 #define KV_HTTP_PREFIX_SIZE_MAX 255u /* The root follows the key prefix of the gateway's socket. */
 
 enum kv_http_folder {

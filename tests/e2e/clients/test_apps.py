@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import json
+import pathlib
 import select
 import time
 
@@ -258,3 +259,57 @@ def test_an_application_and_a_section_both_limit_a_prefix(env):
         assert [line.split()[-1] for line in metrics if line.startswith("raftkv_application_limit_bytes")] == ["65536"]
         app(cluster, "set", "billing", "--quota", "none")
         words_ok(client.ask("put", b"b", b"small"))
+
+
+def test_a_removal_ends_the_tokens_of_gateways(env):
+    """A token stays dead after the application is added again, also in a gateway that has not seen the removal. Other tokens keep working."""
+    with AppCluster(env, n_members=1) as cluster:
+
+        def start(name, generation, application="billing"):
+            wrapper = ["env", f"RAFT_TOKEN_GENERATION={generation}", *cluster.in_group(application)]
+            return Gateway(cluster, name, socket=cluster.app_socket, wrapper=wrapper)
+
+        def statuses(gateway):
+            requests = [("PUT", "/v1/kv/a", b"1"), ("GET", "/v1/kv/a", None), ("GET", "/v1/kv/a?stale", None), ("GET", "/v1/agent/self", None),
+                        ("PUT", "/v1/txn", [{"KV": {"Verb": "set", "Key": "a"}}]), ("PUT", "/v1/txn", [{"KV": {"Verb": "get", "Key": "a"}}])]
+            return {gateway.request(*request).status for request in requests}
+
+        for name in ("billing", "mail"):
+            app(cluster, "add", name)
+        running, other = start("running", ""), start("other", "", "mail")
+        assert statuses(running) == {200}
+        app(cluster, "remove", "billing")
+        app(cluster, "add", "billing")
+        # Neither a cleanup of the application's keys nor an import that deletes all other keys brings the token back.
+        assert cluster.raftctl("delete", "-p", "billing/").returncode == 0
+        pathlib.Path(cluster.dir, "keys.json").write_text('[{"key": "a", "flags": 0, "value": "MQ=="}]', encoding="ascii")
+        assert cluster.raftctl("import", "--format", "consul", "--delete", "", "--yes", f"{cluster.dir}/keys.json").returncode == 0
+        assert statuses(start("was-down", "")) == {403}
+        cluster.wait("the running gateway to reject its token", lambda: statuses(running) == {403}, interval=0.2)
+        assert running.request("GET", "/v1/catalog/service/web").status == 403
+        assert [running.request("GET", path, headers={}).status for path in ("/metrics", "/v1/status/leader")] == [200, 200]
+        generation = words_value(cluster.ask_as("billing", "generation"))[1].decode()
+        assert statuses(start("renewed", generation)) == statuses(other) == {200}
+
+
+def test_a_gateway_checks_its_token_without_a_quorum(env):
+    """A gateway that starts during an outage still serves stale reads, but not for a dead token."""
+    with AppCluster(env, n_members=2) as cluster:
+        for verb in ("add", "remove", "add"):
+            app(cluster, verb, "billing")
+        generation = words_value(cluster.ask_as("billing", "generation"))[1].decode()
+        words_ok(cluster.ask_as("billing", "put", b"a", b"1"))
+        cluster.members[cluster.followers(cluster.wait_leader())[0]].stop()
+        for name, value, status in (("current", generation, 200), ("dead", "", 403)):
+            wrapper = ["env", f"RAFT_TOKEN_GENERATION={value}", *cluster.in_group("billing")]
+            gateway = Gateway(cluster, name, socket=cluster.app_socket, wrapper=wrapper)
+            assert gateway.read("a?stale").status == gateway.request("PUT", "/v1/txn?stale", [{"KV": {"Verb": "get", "Key": "a"}}]).status == status
+
+
+def test_a_full_store_does_not_prevent_a_removal(env):
+    """The removal cannot be recorded then, so the command says how to delete the tokens."""
+    with AppCluster(env, n_members=1) as cluster, cluster.connect() as root:
+        words_ok(root.ask("put", b"large", LARGE))
+        app(cluster, "add", "all", "--prefix", "*", "--quota", "64KiB")
+        result = cluster.raftctl("app", "remove", "all")
+        assert result.returncode == 0 and b"raftctl app http all off" in result.stderr and not listed(cluster), result

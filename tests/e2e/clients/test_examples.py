@@ -9,7 +9,8 @@ from cluster import Cluster, wait_for
 from kvclient import Connection
 from system_python import PYTHON
 
-WITHOUT_EXAMPLE = {"apps", "help", "status", "health", "ping", "quit", "whoami"}  # These requests take no arguments, so the manual describes only their replies.
+# These requests take no arguments, so the manual describes only their replies.
+WITHOUT_EXAMPLE = {"apps", "generation", "help", "status", "health", "ping", "quit", "whoami"}
 
 
 def protocol():

@@ -348,13 +348,19 @@ def test_an_application_is_set_up_as_the_manual_says():
         assert "systemctl restart raft-bridge" in str(app("grant", "billing", "carol"))
         machine.systemctl("stop", "raft-bridge.service")
         assert app("grant", "billing", "carol") is True and run_as("carol", put).returncode == 0
+        app("http", "billing", "8502")
+        machine.run("sh", "-ec", f"cp {token} /root/old.token; {remove}; {add}")
+        wait_for(lambda: "before the application was removed" in curl(token, "8502"), 30, "the end of the token", interval=0.2)
+        assert [app("http", "billing") for _ in range(2)] == [True, False] and run_as("carol", f"cat {token}").returncode == 0
+        assert curl(token, "8502") == "hello" and "the token is wrong" in curl("/root/old.token", "8502")
+        assert app("http", "billing", "off") is True
         expect_shown("applications-changed", machine.terminal(change))
         expect_shown("applications-revoked", machine.terminal(revoke))
         expect_shown("applications-removed", machine.terminal(remove))
         machine.run("raftctl", "app", "remove", "mail")
         assert "belongs to no application" in run_as("carol", put).stderr
     finally:
-        machine.run("sh", "-c", "systemctl reset-failed invoices; rm /run/systemd/system/invoices.service; userdel carol; dpkg --purge raft-kv-http")
+        machine.run("sh", "-c", "systemctl reset-failed invoices; rm -f /run/systemd/system/invoices.service /root/old.token; userdel carol; dpkg --purge raft-kv-http")
     assert machine.run("find", "/etc", "-name", "raft-http@*", "-o", "-name", "*.token").stdout == ""
     assert machine.show("raft-http@mail.service", "ActiveState") == "inactive"
 

@@ -1,0 +1,102 @@
+#include "bridge/http/store/generation.h"
+
+#include "bridge/http/store/quorum.h"
+#include "common/base/clock.h"
+
+/* A confirmation lasts as long as a bridge may take to notice the removal of an application. */
+#define CONFIRMED_FOR_MS 5000U
+
+static const struct http_problem outdated_problem = {
+	403, "Permission denied: the token is from before the application was removed; get a new one with 'raftctl app http NAME'"};
+
+static struct {
+	const char *generation;
+	uint64_t confirmed_until_ms;
+	bool is_outdated;
+} tokens;
+
+void generation_init(const char *generation)
+{
+	tokens.generation = generation;
+}
+
+static bool is_confirmed(void)
+{
+	return tokens.generation == NULL || clock_ms(CLOCK_BOOTTIME) < tokens.confirmed_until_ms;
+}
+
+/* A bridge before 0.10 does not know the request. That counts like an application that was never removed. */
+static bool is_result(const struct reply_line *line)
+{
+	return line->kind == REPLY_VALUE || line->kind == REPLY_NOT_FOUND || reply_line_is_error(line, LINE_E_UNKNOWN_COMMAND);
+}
+
+static bool shows_other_generation(const struct reply_line *line)
+{
+	return line->kind == REPLY_VALUE && !line_word_is(&line->value, tokens.generation);
+}
+
+static void record_result(const struct reply_line *line)
+{
+	tokens.is_outdated = shows_other_generation(line);
+	tokens.confirmed_until_ms = tokens.is_outdated ? 0 : clock_ms(CLOCK_BOOTTIME) + CONFIRMED_FOR_MS;
+}
+
+/* Calls that use the store ----------------------------------------------------------------------------- */
+
+static void on_store_line(struct store_call *call, void *context, const struct reply_line *line)
+{
+	(void)context;
+	if (!is_result(line)) {
+		(void)call_record_error(call, line, false);
+		call_reject(call, call->problem);
+		return;
+	}
+	if (!call->is_stale) /* A stale result admits only the stale read that has asked for it. */
+		record_result(line);
+	if (tokens.is_outdated || shows_other_generation(line))
+		http_reject(call->http, outdated_problem);
+	else
+		call->checked_step(call);
+}
+
+void generation_check(struct store_call *call, store_step step)
+{
+	if (call->http->skips_generation || is_confirmed()) {
+		step(call);
+		return;
+	}
+	call->checked_step = step;
+	/* A renewal of a session must not wait behind large reads. Other calls avoid that lane, because it costs a connection. */
+	bool changes_session = call->read == NULL && route_matches("/v1/session/", call->http->target.path);
+	append_text(call_read(call, changes_session ? LANE_SESSION_READS : LANE_READS, "generation", on_store_line, NULL), "\n");
+}
+
+/* Other calls ------------------------------------------------------------------------------------------ */
+
+static void on_other_line(struct store_call *call, void *context, const struct reply_line *line)
+{
+	struct http_call *http = context;
+	(void)call;
+	quorum_remove_call();
+	if (is_result(line))
+		record_result(line);
+	if (tokens.is_outdated)
+		http_reject(http, outdated_problem);
+	else
+		router_serve(http);
+}
+
+static bool serve(struct http_call *http)
+{
+	bool needs_token = !http->is_anonymous && router_audience(http->target.path) != AUDIENCE_MONITORING;
+	bool is_admitted = http->skips_generation || !needs_token || is_confirmed() || (quorum_is_lost() && !tokens.is_outdated);
+	http->skips_generation = true;
+	if (is_admitted)
+		return false;
+	quorum_add_call(); /* The monitor of the quorum ends the request below after a second. */
+	append_text(lane_request(LANE_MAY_BE_STALE, on_other_line, NULL, http), "generation\n");
+	return true;
+}
+
+const struct http_api generation_api = {.serve = serve};
