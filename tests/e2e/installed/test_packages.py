@@ -175,10 +175,10 @@ def stops_or_restarts(calls):
     return [call for call in calls if re.match(r"(systemctl|deb-systemd-invoke) (-\S+ )*(stop|restart|try-restart|reload)\b", call)]
 
 
-def packed_scripts(directory):
-    """Returns the maintainer scripts of the package raft-kv, of which the build writes a part."""
-    run("dpkg-deb", "--control", next(prepared("debs").glob("raft-kv_*.deb")), directory / "control")
-    return {name: directory / "control" / name for name in ("preinst", "postinst", "prerm", "postrm")}
+def packed_scripts(directory, package="raft-kv"):
+    """Returns the maintainer scripts of a package, of which the build writes a part."""
+    run("dpkg-deb", "--control", next(prepared("debs").glob(f"{package}_*.deb")), directory / package)
+    return {name: directory / package / name for name in ("preinst", "postinst", "prerm", "postrm") if (directory / package / name).exists()}
 
 
 def test_debian_scripts(env):
@@ -224,6 +224,56 @@ def test_debian_scripts(env):
         assert status == 0 and left == DATA and stops_or_restarts(calls) == [], f"{calls} {left}"
         status, calls, left, _ = scripts.run(script["postrm"], "purge")
         assert status == 0 and left == ["/etc/systemd", "/etc/systemd/system"], f"{calls} {left}"
+
+
+# The packages and raftctl leave these files on a host, and a purge deletes them.
+PURGED = """
+etc/raft/authorized_keys etc/raft/private/http.token etc/raft/hosts/a etc/raft/replaced-1/a etc/raft/tokens/a.token etc/raft/services/a.json
+etc/dnsmasq.d/raft-agent.conf run/raft/a run/raft-agent/a var/lib/raft/1/log var/lib/raft-bridge/a var/lib/private/raft-bridge/a var/lib/raft-agent/a
+var/lib/systemd/timers/stamp-raft-backup.timer var/lib/prometheus/node-exporter/raft-sync.prom
+""".split() + [f"etc/systemd/system/{name}" for name in """
+raft.target.wants/raft@2.service sockets.target.wants/raft-socket@a.socket raft-bridge.socket.wants/raft-socket@a.socket
+multi-user.target.wants/raft-bridge.service timers.target.wants/raft-backup.timer timers.target.wants/raft-sync-metrics.timer
+a.service.d/raft-app.conf raft-sync@a.service.d/raft-sync.conf sockets.target.wants/raft-http@a.socket raft-http@a.socket.d/raft-app.conf
+""".split()]
+
+
+def test_debian_scripts_in_another_root(env):
+    """With DPKG_ROOT, the scripts purge that tree, and neither change the running host's files nor call its programs. They create no token."""
+    needs("dpkg", "unshare")
+    with scratch(env) as directory:
+        scripts, root = Scripts(directory), directory / "root"
+        scripts.answers["systemctl"] = f'[ "$SYSTEMD_OFFLINE" != 1 ] || sed -i \'$d\' {scripts.calls}'  # systemctl then leaves systemd alone.
+        packed = [packed_scripts(directory, name) for name in ("raft-kv-agent", "raft-kv-http", "raft-kv")]
+
+        def steps(*calls):
+            return "".join(f"sh {package[name]} {arguments}\n" for name, arguments in calls for package in packed if name in package)
+
+        def fill(top):
+            return f"for file in {' '.join(PURGED)}; do mkdir -p {top}/${{file%/*}}; echo 1 >{top}/$file; done\n"
+
+        state = "find /etc /run /var/lib -printf '%p %T@\\n' | sort"
+        (directory / "life").write_text(
+            f"set -e\n{fill('')}touch /run/raft-kv.keys /run/raft-kv.install /etc/systemd/system/a.service.d/raft-sync.conf\n"
+            f"ln -s /dev/null /etc/systemd/system/raft-sync@.service\n{state} >{directory}/before\nmkdir {root}\nexport DPKG_ROOT={root}\n"
+            + steps(("preinst", "install"), ("postinst", "configure"), ("prerm", "upgrade 0.8.0"))
+            + f"[ -z \"$(find {root} -type f)\" ]\n{fill(root)}"
+            + steps(("prerm", "remove"), ("postrm", "remove"), ("postrm", "purge"))
+            + f"{state} | diff {directory}/before -\n", encoding="utf-8")
+        status, calls, _, said = scripts.run(directory / "life")
+        assert status == 0, said
+        # deb-systemd-helper reads DPKG_ROOT itself.
+        assert [call for call in calls if not call.startswith("deb-systemd-helper") and f"--root={root}" not in call] == []
+        assert [path for path in root.rglob("*") if not path.is_dir()] == []
+
+
+def test_debian_removal_of_the_agent_obeys_the_policy(env):
+    """The signal that withdraws the services also ends the agent, so policy-rc.d can forbid it."""
+    needs("unshare", "/usr/sbin/policy-rc.d")
+    with scratch(env) as directory:
+        scripts, prerm = Scripts(directory), packed_scripts(directory, "raft-kv-agent")["prerm"]
+        for scripts.policy, signals in ((104, True), (101, False)):
+            assert any("USR1" in call for call in scripts.run(prerm, "remove")[1]) == signals
 
 
 def test_debian_removal_that_stops_the_cluster(env):
@@ -310,6 +360,29 @@ def test_debian_downgrade_at_the_same_feature_level(env):
         assert status == 1 and "raft.conf:2:" in said, said
 
 
+def test_debian_downgrade_with_connections(env):
+    """A downgrade names each connection with an option that the older sync lacks. Words in values and in the command are no options."""
+    needs("dpkg", "unshare")
+    connections = {
+        "trial": '--restart "trial.service" --trial "10s" "a/" "/a"',
+        "rolls@1": r'--check "echo \\" --owner "x" --mode "600" --rolling "a/" "/a"',
+        "quoted": r'--check "echo \" --trial \" --rolling" "a/" "/a"',
+        "command": '"a/" "/a" -- "echo" --trial "--mode"',
+    }
+    with scratch(env) as directory:
+        scripts, prerm = Scripts(directory), packed_scripts(directory)["prerm"]
+        scripts.answers["raftctl"] = """echo '{"feature_level":8}'"""
+        for name, words in connections.items():
+            drop_in = directory / "units" / f"raft-sync@{name}.service.d" / "raft-sync.conf"
+            drop_in.parent.mkdir(parents=True)
+            drop_in.write_text(f'# --trial\n[Service]\nExecStart="/usr/bin/raftctl" sync {words}\n', encoding="ascii")
+        (directory / "downgrade").write_text(f'cp -r {directory}/units/* /etc/systemd/system; sh {prerm} upgrade "$1"', encoding="utf-8")
+        trial, rolls = "trial.service: --trial", "rolls@1.service: --rolling --owner --mode"
+        for version, named in ((makefile_version(), []), ("0.9.1", [trial]), ("0.8.0", [rolls, trial])):
+            status, _, _, said = scripts.run(directory / "downgrade", version)
+            assert (status, re.findall(r"^    (.*)$", said, re.M)) == (1 if named else 0, named), said
+
+
 def test_debian_downgrade_to_the_first_version(env):
     """0.1.0 does not know that it may refuse, so that dpkg installs it all the same: the operator is told what that means."""
     needs("dpkg", "dpkg-deb")
@@ -323,15 +396,12 @@ def test_debian_downgrade_to_the_first_version(env):
             (control / "prerm").write_text(prerm, encoding="utf-8")
             (control / "prerm").chmod(0o755)
             run("dpkg-deb", "--root-owner-group", "--build", directory / version, directory / f"{version}.deb")
-        fake = directory / "raftctl"
-        fake.write_text("""#!/bin/sh\necho '{"feature_level":2}'\n""", encoding="ascii")
-        fake.chmod(0o755)
-        for name in ("host", "admin/info", "admin/updates", "admin/triggers"):
+        for name in ("host/var/lib/raft/1/log", "admin/info", "admin/updates", "admin/triggers"):
             (directory / name).mkdir(parents=True)
         (directory / "admin/status").touch()
         dpkg = ["dpkg", f"--instdir={directory}/host", f"--admindir={directory}/admin", f"--log={directory}/log"]
         dpkg += ["--force-script-chrootless", "--force-not-root", "--install"]
-        environ = os.environ | {"PATH": f"{directory}:{os.environ['PATH']}:/usr/sbin:/sbin", "LC_ALL": "C.UTF-8"}
+        environ = os.environ | {"PATH": f"{os.environ['PATH']}:/usr/sbin:/sbin", "LC_ALL": "C.UTF-8"}
         run(*dpkg, directory / "0.2.0.deb", env=environ)
         said = run(*dpkg, directory / "0.1.0.deb", env=environ).stderr
         assert "version 0.1.0 cannot read" in said and "It is not installed" not in said, said
