@@ -27,7 +27,7 @@ class Service:
         bus = FakeBus(self.folder / "run", self.read_unit)
         # All hosts have the same name and machine ID, so only the name of the unit tells their turns apart.
         sync = bus.inside("env", f"PATH={self.folder}:{os.environ['PATH']}", deployment.program("raftctl"), "--config", deployment.config(host),
-                          "sync", "--restart", f"shop{host}", "--rolling", PREFIX, self.folder / "files")
+                          "sync", "--restart", f"shop{host}", "--rolling", "--trial", f"{TRIAL_S}s", PREFIX, self.folder / "files")
         self.process = deployment.launch(f"sync-{host}", deployment.network[host].inside(*sync))
 
     def restarts(self):

@@ -15,7 +15,7 @@ from booted.service_hosts import ServiceHosts, form_cluster
 from store_clients import dns_client
 
 pytestmark = pytest.mark.long
-CONNECT = "raftctl connect nginx web/ --restart --rolling"
+CONNECT = "raftctl connect nginx web/ --restart --rolling --trial 5s"
 
 
 def site(text):
@@ -87,8 +87,9 @@ def deploy(hosts, text):
 def assert_contained(broken, others, client):
     """The broken host has reported on the present state, and keeps the turn. The others wait for it, and serve their last good site."""
     wait_listed(others[0], broken, "nginx", "the reload will be tried again|has failed")
+    assert [turn["host"] for turn in eventually(lambda: listed(others[0]), "the list")["turns"]] == [broken.name]
     for host in others:
-        wait_listed(others[0], host, "nginx", f"waiting for nginx.service on {broken.name}, which has the turn")
+        wait_listed(others[0], host, "nginx", "waiting for the turn")
         eventually(lambda: host.show("nginx", "ActiveState") == "active", "nginx to run")
         assert files(host) == site("second")
     client.wait_served()
@@ -128,7 +129,7 @@ def break_and_disturb(hosts, client):
     for host in hosts:
         eventually(lambda: host.show("raft-sync@nginx", "NRestarts") == "1", "sync to be restarted")
     for host in others:
-        wait_status(host, "nginx", "which has the turn")
+        wait_status(host, "nginx", "waiting for the turn")
 
     others[1].systemctl("kill", "--signal=KILL", "nginx")
     eventually(lambda: others[1].journal("RAFT_EVENT=sync-unit-failed"), "sync to notice a crash during its wait")
@@ -141,7 +142,7 @@ def break_and_disturb(hosts, client):
 
     reboot(broken, hosts, broken.cut_power)
     reboot(others[1], hosts, others[1].power_off)
-    wait_status(others[1], "nginx", "which has the turn")
+    wait_status(others[1], "nginx", "waiting for the turn")
     wait_status(broken, "nginx", "failed")
     assert_contained(broken, others, client)
 

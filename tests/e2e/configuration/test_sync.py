@@ -299,12 +299,22 @@ esac
 """
 
 
+# These timestamps are those of a unit that has run, and whose process has ended after a stop.
+STOPPED = {"Result": "success", "InactiveExitTimestampMonotonic": 1, "ExecMainStartTimestampMonotonic": 2, "ActiveEnterTimestampMonotonic": 3,
+           "ActiveExitTimestampMonotonic": 4, "ExecMainExitTimestampMonotonic": 5}
+
+
 def replace_systemd(sync, monkeypatch, script):
     """The script takes the place of systemctl. The unit has the state in the file `state`, and an invocation for each line in `restarts`."""
     state, restarts = sync.home / "state", sync.home / "restarts"
     restarts.touch()
-    bus = FakeBus(sync.home / "run", lambda _name: {"ActiveState": state.read_text().strip(),
-                                                    "InvocationID": bytes([0x0A + len(restarts.read_text()), 0xF0] * 8)})
+
+    def read_unit(_name):
+        active_state = state.read_text().strip()
+        invocation = bytes([0x0A + len(restarts.read_text()), 0xF0] * 8)
+        return {"ActiveState": active_state, "InvocationID": invocation, **(STOPPED if active_state == "inactive" else {})}
+
+    bus = FakeBus(sync.home / "run", read_unit)
     plain_command = sync.cluster.raftctl_command
     monkeypatch.setattr(sync.cluster, "raftctl_command", lambda *words, **options: bus.inside(*plain_command(*words, **options)))
     systemctl = sync.home / "systemctl"
@@ -352,7 +362,7 @@ cd "$(dirname "$0")"
 case "$*" in
 *reset-failed*) if grep -q failed state; then echo inactive >state; exec sleep 600; fi ;;
 *try-restart*) ;;
-*restart*) echo active >state ;;
+*restart*) echo >>restarts; echo active >state ;;
 esac
 """
 
