@@ -92,10 +92,9 @@ static void notice_reset(struct sync_service *service, const struct sync_unit *u
 static void notice_restart(struct sync_service *service, const struct sync_unit *unit)
 {
 	const bool is_new = strcmp(unit->invocation.id, service->unit.invocation.id) != 0;
-	const bool has_crashed = is_new && unit->n_restarts > 0 && unit->n_restarts != service->excused_restart;
+	const bool has_crashed = is_new && unit->n_restarts > 0 && !service->expects_restart;
 	service->has_just_crashed = has_crashed && service->unit.state != SYNC_UNIT_UNKNOWN;
-	if (is_new)
-		service->excused_restart = 0;
+	service->expects_restart &= !is_new;
 	if (has_crashed)
 		(void)fail(service);
 	/* An automatic restart that a dependency has prevented leaves the same traces as a stop, except for this count. */
@@ -133,7 +132,7 @@ static enum sync_verdict judge_restarting(struct sync_service *service)
 	const struct sync_unit *unit = &service->unit;
 	if (unit->ending != SYNC_ENDING_EXIT || unit->ended_ms < unit->started_ms + SYNC_SHORT_TRIAL_MS)
 		return fail(service);
-	service->excused_restart = unit->n_restarts + 1;
+	service->expects_restart = true;
 	return judge_idle(service);
 }
 

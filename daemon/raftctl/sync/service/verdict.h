@@ -30,7 +30,7 @@ struct sync_service {
 	uint64_t switched_ms, loaded_ms;
 	bool has_failed_with_files; /* The service is failing, and not only because of what happened with earlier files. */
 	bool has_just_crashed;	    /* The last observation has found a new invocation after a failure. */
-	uint32_t excused_restart;   /* The automatic restart with this number follows an idle wait. */
+	bool expects_restart;	    /* This invocation has ended idle, so the next one is no crash, however often systemd counts it. */
 };
 
 /* Updates the verdict and the debt. */

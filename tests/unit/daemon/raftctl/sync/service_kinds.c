@@ -19,7 +19,7 @@ const struct service_kind service_kinds[] = {
 	{"script", "forking", FAILURE_EXITS_WITH_ERROR, .fails_after_ms = 2000, .start_ms = 200, .remains_after_exit = true},
 	{"reload", "simple", FAILURE_RELOAD_FAILS, .fails_after_ms = 100, .can_reload = true},
 	{"socket", "simple", FAILURE_EXITS_WITH_ERROR, .fails_after_ms = 1000, .life_ms = 10000, .has_trigger = true},
-	{"worker", "simple", FAILURE_EXITS_WITH_ERROR, .fails_after_ms = 1000, .life_ms = 10000, .restart_ms = 20000},
+	{"worker", "simple", FAILURE_EXITS_WITH_ERROR, .fails_after_ms = 1000, .life_ms = 10000, .restart_ms = 13000, .queued_ms = 7000},
 };
 const size_t n_service_kinds = sizeof service_kinds / sizeof service_kinds[0];
 

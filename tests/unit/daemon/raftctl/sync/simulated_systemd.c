@@ -146,16 +146,29 @@ static void run_stop(struct simulated_service *service, uint64_t now_ms)
 		service->job = JOB_START;
 }
 
+/* systemd counts the restart when it queues the job, and the unit keeps its state until the job runs. In between, systemd 252 counts it
+ * again at each daemon-reload, of which there are two here. */
+static void restart_automatically(struct simulated_service *service, uint64_t now_ms)
+{
+	if (!service->is_automatic_start) {
+		service->n_restarts++;
+		service->is_automatic_start = true;
+		service->job = JOB_START;
+		service->phase_ends_ms = now_ms + service->kind->queued_ms;
+	}
+	if (now_ms < service->phase_ends_ms)
+		return;
+	service->n_restarts += service->kind->queued_ms != 0 ? 2 : 0;
+	enter(service, PHASE_DEAD, now_ms, 0);
+}
+
 void service_advance(struct simulated_service *service, uint64_t now_ms)
 {
 	const bool has_phase_ended = now_ms >= service->phase_ends_ms;
 	if (service->phase == PHASE_STOPPING && has_phase_ended) {
 		end_process(service, service->is_ending_by_itself ? 1 : service->kind->stop_status, now_ms);
 	} else if (service->phase == PHASE_AUTO_RESTART && has_phase_ended && service->job != JOB_STOP) {
-		enter(service, PHASE_DEAD, now_ms, 0);
-		service->n_restarts++;
-		service->is_automatic_start = true;
-		service->job = JOB_START;
+		restart_automatically(service, now_ms);
 	}
 	if ((service->job == JOB_STOP || service->job == JOB_RESTART) && now_ms >= service->job_runs_ms)
 		run_stop(service, now_ms);

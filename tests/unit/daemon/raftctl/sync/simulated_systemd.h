@@ -27,6 +27,7 @@ struct service_kind {
 	uint64_t fails_after_ms;
 	uint64_t start_ms, stop_ms;
 	uint64_t restart_ms; /* This is RestartSec= with Restart=always, or 0 for Restart=no. */
+	uint64_t queued_ms;  /* The job of an automatic restart waits this long for other units. */
 	uint64_t life_ms;    /* A healthy process exits with 0 after this time, unless it is 0. */
 	int stop_status;     /* The process exits with this status when it is stopped. */
 	bool can_reload, has_trigger, has_dependent;

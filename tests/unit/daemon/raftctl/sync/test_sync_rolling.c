@@ -109,6 +109,18 @@ static void test_a_crash_loop_is_never_up_to_date(void **state)
 	end(site);
 }
 
+static void test_a_worker_that_exits_regularly_stays_up_to_date(void **state)
+{
+	(void)state;
+	struct site *site = begin("worker", 1);
+	for (unsigned n = 0; n < 100; n++) {
+		site_run(site, 1000);
+		assert_int_equal(count_up_to_date(site), 1);
+	}
+	assert_true(site->hosts[0].service.n_restarts >= 3);
+	end(site);
+}
+
 static void test_a_pass_does_not_outlast_another_state_or_a_restore(void **state)
 {
 	(void)state;
@@ -268,6 +280,7 @@ int main(void)
 		cmocka_unit_test(test_a_sick_host_does_not_take_the_turn),
 		cmocka_unit_test(test_a_service_that_recovers_needs_the_turn),
 		cmocka_unit_test(test_a_crash_loop_is_never_up_to_date),
+		cmocka_unit_test(test_a_worker_that_exits_regularly_stays_up_to_date),
 		cmocka_unit_test(test_a_pass_does_not_outlast_another_state_or_a_restore),
 		cmocka_unit_test(test_a_stream_of_changes_reaches_other_hosts),
 		cmocka_unit_test(test_a_reset_ends_the_debt_unless_the_host_has_the_turn),
