@@ -1,19 +1,263 @@
-"""Walks the manual's table of what a change does to each kind of unit, on a booted host."""
+"""What a change does to each kind of unit, on a booted host. This confirms the simulated systemd of sync's unit tests."""
 
 import pytest
-from booted.connected_services import add_service, eventually, listed, put, wait_listed, wait_status, wait_variable
-from booted.installed_package import package
-from booted.service_hosts import ServiceHosts, form_cluster
-from booted.shared_hosts import lifetime, shared
+from booted.connected_services import add_service, eventually, put, wait_status
+from booted.overlapping import MARKS, booted, overlapping
+from booted.scripted_services import CRASHES, FAILED, RUNS, Service, requires
 
-pytestmark = [pytest.mark.xdist_group("kinds_of_units"), pytest.mark.long]
+pytestmark = MARKS
 
 
-@shared
-def booted():
-    hosts = lifetime.enter_context(ServiceHosts()).add(1, debs=[package()])
-    form_cluster(hosts)
-    return hosts[0]
+@overlapping("job")
+def test_a_job(host, name):
+    """Neither a change nor connect ends a running job, or repeats a failed one."""
+    job = Service(host, name, "until test -e $FILE.end; do sleep 0.5; done; exit 1", "Type=oneshot").connect()
+    assert "is a job" in host.run("raftctl", "connect", name, job.prefix, "--rolling", check=False).stderr
+    job.systemctl("start", "--no-block")
+    job.wait_start("good")
+    job.change("second")
+    job.wait_up_to_date("is a job")
+    host.raftctl("connect", name, job.prefix, "--format", "env", "--allow-empty")
+    assert job.show("ActiveState") == "activating"
+    job.file("end").touch()
+    job.wait_state("failed")
+    job.change("third")
+    job.wait_up_to_date("is a job")
+    host.raftctl("connect", name, job.prefix, "--format", "env")
+    job.systemctl("start", check=False)
+    assert job.starts() == ["good", "third"]
+
+
+# Stops ----------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("status", [0, 143])
+@overlapping("stopped")
+def test_a_stopped_unit(host, name, status):
+    """A unit that was stopped on request stays stopped through a change and a connect, whatever its exit status."""
+    service = Service(host, name, f"trap 'exit {status}' TERM; touch $FILE.ready; sleep infinity & wait").connect().start()
+    eventually(service.file("ready").exists, "the service")
+    service.systemctl("stop")
+    service.change("later")
+    service.wait_up_to_date("is stopped")
+    host.raftctl("connect", name, service.prefix, "--format", "env", "--allow-empty")
+    assert service.show("ActiveState") == ("failed" if status else "inactive") and service.starts() == ["good"]
+
+
+def start_slow_dependent(service):
+    """Returns a unit that delays each stop or restart of the service, until its own file `end` exists."""
+    name = f"{service.name}-slow"
+    stop = f"ExecStop=sh -c 'until test -e /run/{name}.end; do sleep 0.5; done'"
+    return Service(service.host, name, RUNS, requires(service.name), stop).start()
+
+
+@overlapping("pending")
+def test_a_pending_stop(host, name):
+    """A change does not cancel a stop that waits for another unit. systemctl also has the words that sync expects if it comes too late."""
+    service = Service(host, name, RUNS).connect().start()
+    dependent = start_slow_dependent(service)
+    restart = ["--job-mode=fail", "--show-transaction", "try-restart"]
+    service.systemctl("stop", "--no-block")
+    service.change("later")
+    service.wait_behind("reloading")
+    assert " is destructive" in service.systemctl(*restart, check=False).stderr
+    dependent.file("end").touch()
+    service.wait_up_to_date("is stopped")
+    assert f" {name}.service/nop." in service.systemctl(*restart).stderr
+    assert service.starts() == ["good"] and dependent.starts() == ["none"]
+
+
+@overlapping("canceled")
+def test_a_stop_that_cancels_the_restart(host, name):
+    """A stop that replaces sync's waiting restart counts as the operator's, so the next change starts nothing."""
+    service = Service(host, name, RUNS).connect().start()
+    dependent = start_slow_dependent(service)
+    service.change("second")
+    dependent.wait_state("deactivating")
+    service.systemctl("stop", "--no-block")
+    dependent.file("end").touch()
+    service.wait_up_to_date("is stopped")
+    service.change("third")
+    service.wait_up_to_date("is stopped")
+    assert service.starts() == ["good"] and dependent.starts() == ["none"]
+
+
+# Failures -------------------------------------------------------------------------------------------------
+
+DAEMON = "(test $MODE = bad || exec sleep infinity; sleep 1) &"
+NOTIFY = "Type=notify\nNotifyAccess=all"
+FAILURES = {
+    "start": (RUNS, "ExecStartPre=test ${MODE} != bad"),
+    "crash": (CRASHES,),
+    "exit": ("test $MODE = bad || exec sleep infinity",),
+    "signal": ("test $MODE = bad && kill $$; exec sleep infinity",),
+    "backoff": (CRASHES, "Restart=always", "RestartSec=1h"),
+    "loop": (f"{CRASHES}; sleep 2; exit 1", "Restart=always", "RestartSec=0"),
+    "limit": (CRASHES, "Restart=always", "RestartMode=direct", "[Unit]", "StartLimitIntervalSec=1h"),  # systemd 254 introduces the mode.
+    "unready": (f"test $MODE != bad || exit 1; systemd-notify --ready; {RUNS}", NOTIFY, "Restart=always", "RestartSec=2"),
+    "orderly": (f"systemd-notify --ready; {CRASHES}; sleep 1; systemd-notify STOPPING=1; exit 1", NOTIFY),
+    "condition": (RUNS, "ExecCondition=test ${MODE} != bad"),
+    "forking": (DAEMON, "Type=forking", "GuessMainPID=no"),
+    "script": (DAEMON, "Type=forking", "GuessMainPID=no", "RemainAfterExit=yes"),  # This is what systemd makes of an init script.
+}
+
+
+def break_and_correct(service):
+    service.change("bad")
+    service.wait_behind(FAILED)
+    service.host.systemctl("restart", service.sync)
+    wait_status(service.host, service.name, "fail")
+    service.change("corrected")
+    service.wait_steady("corrected")
+
+
+@pytest.mark.parametrize("kind", FAILURES)
+@overlapping("failed")
+def test_a_failed_unit(host, name, kind):
+    """Sync reports a unit that a value has made fail, and also after its own restart, and the correction starts it."""
+    break_and_correct(Service(host, name, *FAILURES[kind]).connect().start())
+
+
+@overlapping("migrated")
+def test_a_required_job_that_fails(host, name):
+    """A service that systemd does not start again, because the value has broken a job that it requires, has failed."""
+    Service(host, f"{name}-job", "test $MODE != bad", "Type=oneshot", f"EnvironmentFile=/var/lib/raft-sync/{name}/current/env")
+    service = Service(host, name, RUNS, requires(f"{name}-job")).connect().start()
+    break_and_correct(service)
+    assert service.starts() == ["good", "corrected"]
+
+
+@overlapping("prevented")
+def test_a_prevented_automatic_restart(host, name):
+    """A crashed service whose automatic restart a required job prevents has failed, and the next change starts it."""
+    job = Service(host, f"{name}-job", "test ! -e $FILE.broken", "Type=oneshot")
+    service = Service(host, name, RUNS, requires(job.name), "Restart=always").connect().start()
+    service.change("second")
+    service.wait_steady("second")
+    job.file("broken").touch()
+    service.systemctl("kill", "--signal=KILL")
+    job.wait_state("failed")
+    service.wait_behind("has failed")
+    job.file("broken").unlink()
+    service.change("third")
+    service.wait_start("third")
+
+
+@overlapping("reload")
+def test_a_failed_reload(host, name):
+    """A service whose reload fails runs on and is behind. The correction reloads it, without a restart."""
+    service = Service(host, name, RUNS, "ExecReload=grep -v bad ${RAFT_SYNC_DIR}/MODE")
+    service.put("good")
+    host.raftctl("connect", name, service.prefix)
+    service.start().put("bad")
+    service.wait_behind("'systemctl reload .*' failed")
+    service.put("corrected")
+    service.wait_up_to_date()
+    assert len(service.starts()) == 1
+
+
+@overlapping("crashing")
+def test_a_slow_crash_loop(host, name):
+    """A service that lives for more than five seconds between its crashes stays behind all the time."""
+    service = Service(host, name, f"{CRASHES}; sleep 9; exit 1", "Restart=always").connect(trial=None).start()
+    service.change("bad")
+    service.wait_behind("has failed")
+    n_starts = len(service.starts())
+
+    def has_crashed_twice():
+        assert not service.row()["up_to_date"]
+        return len(service.starts()) >= n_starts + 2
+
+    eventually(has_crashed_twice, "two more crashes")
+    service.systemctl("stop")
+
+
+@overlapping("reset")
+def test_a_failure_that_was_reset(host, name):
+    """After `systemctl reset-failed`, a change does not start the unit."""
+    service = Service(host, name, CRASHES).connect().start()
+    service.change("bad")
+    service.wait_behind("has failed")
+    service.systemctl("reset-failed")
+    service.change("corrected")
+    service.wait_up_to_date("is stopped")
+    assert service.starts() == ["good", "bad"]
+
+
+# Other units, and other ways to connect -------------------------------------------------------------------
+
+
+@overlapping("required")
+def test_dependent_units(host, name):
+    """The correction starts the units that sync's failed restart has stopped, except a job. A unit that was stopped before stays so."""
+    service = Service(host, name, *FAILURES["start"]).connect().start()
+    proxy, stopped = (Service(host, f"{name}-{role}", RUNS, requires(name)).start() for role in ("proxy", "stopped"))
+    connected = Service(host, f"{name}-connected", RUNS, requires(name)).connect().start()
+    job = Service(host, f"{name}-job", RUNS, requires(name), "Type=oneshot")
+    job.systemctl("start", "--no-block")
+    job.wait_start("none")
+    stopped.systemctl("stop")
+    break_and_correct(service)
+    for dependent in (proxy, connected):
+        eventually(lambda: len(dependent.starts()) == 2, f"{dependent.name} to start again")
+    connected.wait_steady("good")
+    assert job.starts() == stopped.starts() == ["none"]
+
+
+@overlapping("worker")
+def test_a_worker_that_exits_regularly(host, name):
+    """The automatic restart after an idle wait is no failure, even if systemd counts it several times while it waits for another unit."""
+    script = f"test -e $FILE.ended && {RUNS}; sleep 5.5; until test -e $FILE.end; do sleep 0.5; done; touch $FILE.ended"
+    service = Service(host, name, script, "Restart=always", "RestartSec=1").connect(trial="1h").start()
+    dependent = start_slow_dependent(service)
+    service.file("end").touch()
+    service.wait_up_to_date("is idle")
+    dependent.wait_state("deactivating")
+    for _ in range(2):
+        host.systemctl("daemon-reload")
+    dependent.file("end").touch()
+    service.wait_up_to_date()
+    assert service.starts() == ["good", "good"]
+
+
+@overlapping("reverted")
+def test_a_reverted_drop_in(host, name):
+    """After `systemctl revert`, the service is behind, and no change restarts it without its variables. Repeating connect repairs it."""
+    service = Service(host, name, RUNS).connect().start()
+    service.systemctl("revert")
+    service.wait_behind("has lost its drop-in")
+    service.change("later")
+    service.wait_behind("has lost its drop-in")
+    assert service.starts() == ["good"]
+    host.raftctl("connect", name, service.prefix, "--format", "env", "--trial", "5s")
+    service.wait_steady("later")
+    assert "none" not in service.starts()
+
+
+@overlapping("locked")
+def test_a_command(host, name):
+    """A connection with the recipe of 0.8 for one host at a time still restarts its service, and reports that it has failed."""
+    service = Service(host, name, CRASHES).connect(*f"-- raftctl lock locks/{name} -- systemctl try-restart {name}".split()).start()
+    service.change("second")
+    service.wait_start("second")
+    service.change("bad")
+    service.wait_behind("has failed")
+    service.change("corrected")
+    service.wait_behind("has failed|because it had failed")
+    assert service.starts() == ["good", "second", "bad"]
+    service.start().wait_steady("corrected")
+
+
+@overlapping("writer")
+def test_a_service_that_writes_below_its_prefix(host, name):
+    """The restarts that the service causes are paced, and the status names the likely cause."""
+    service = Service(host, name, f"raftctl put {name}/STARTED $INVOCATION_ID; {RUNS}").connect().start()
+    service.wait_behind("pacing the restarts .* Does it write below its prefix?")
+    assert len(service.starts()) >= 4
+    service.systemctl("stop")
+
+
+# These tests change the whole host, so they run after the others ------------------------------------------
 
 
 @pytest.fixture
@@ -22,137 +266,15 @@ def host():
     print(booted().journal_text("--lines=60"))
 
 
-def connect(host, name, script, *lines, options="--format env"):
-    """Connects a service that runs the shell script, and has MODE=good."""
-    host.path(f"/usr/local/bin/{name}").write_text(script + "\n")
-    add_service(host, name, "DynamicUser=no", "ExecStart=", f"ExecStart=sh /usr/local/bin/{name}", *lines)
-    put(host, f"{name}/", {"MODE": "good"})
-    host.shell(f"raftctl connect {name} {name}/ {options}")
-
-
-def change(host, name, mode):
-    """Returns when sync has replaced the files."""
-    put(host, f"{name}/", {"MODE": mode})
-    eventually(lambda: f'"{mode}"' in host.path(f"/var/lib/raft-sync/{name}/current/env").read_text(), "the files")
-
-
-def test_a_job(host):
-    """Neither a change nor connect ends a running job, or repeats a failed one."""
-    connect(host, "job", "echo $MODE >>/run/job.runs; until test -e /run/job.end; do sleep 0.1; done; exit 1", "Type=oneshot")
-    assert "is a job" in host.run("raftctl", "connect", "job", "job/", "--rolling", check=False).stderr
-    host.systemctl("start", "--no-block", "job")
-    eventually(host.path("/run/job.runs").exists, "the job")
-    change(host, "job", "second")
-    wait_listed(host, host, "job", "is a job", up_to_date=True)
-    host.raftctl("connect", "job", "job/", "--format", "env", "--allow-empty")
-    assert host.show("job", "ActiveState") == "activating"
-    host.path("/run/job.end").touch()
-    eventually(lambda: host.show("job", "ActiveState") == "failed", "the job to fail")
-    change(host, "job", "third")
-    wait_listed(host, host, "job", "is a job", up_to_date=True)
-    host.raftctl("connect", "job", "job/", "--format", "env")
-    host.systemctl("start", "job", check=False)
-    assert host.path("/run/job.runs").read_text().split() == ["good", "third"]
-
-
-@pytest.mark.parametrize("status, state", [(0, "inactive"), (143, "failed")])
-def test_a_stopped_unit(host, status, state):
-    """A unit that was stopped on request stays stopped through a change and a connect, whatever its exit status."""
-    name = f"stopped{status}"
-    connect(host, name, f"trap 'exit {status}' TERM; touch /run/{name}; while :; do sleep 1; done")
-    host.systemctl("start", name)
-    eventually(host.path(f"/run/{name}").exists, "the service")
-    host.systemctl("stop", name)
-    change(host, name, "later")
-    wait_listed(host, host, name, "is stopped", up_to_date=True)
-    host.raftctl("connect", name, f"{name}/", "--format", "env", "--allow-empty")
-    assert host.show(name, "ActiveState") == state
-
-
-FAILURES = {
-    "start": ("exec sleep infinity", "ExecStartPre=test ${MODE} != bad", "the reload will be tried again"),
-    "crash": ("test $MODE != bad && exec sleep infinity", "Restart=no", "has failed"),
-    "exit": ("test $MODE = bad || exec sleep infinity", "Restart=no", "has failed"),
-    "signal": ("test $MODE = bad && kill $$; exec sleep infinity", "Restart=no", "has failed"),
-    "backoff": ("test $MODE != bad && exec sleep infinity", "Restart=always\nRestartSec=1h", "has failed"),
-    "loop": ("test $MODE != bad && exec sleep infinity; sleep 2; exit 1", "Restart=always\nRestartSec=0", "has failed"),
-}
-
-
-@pytest.mark.parametrize("kind", FAILURES)
-def test_a_failed_unit(host, kind):
-    """Sync reports a unit that a value has made fail, and also after its own restart, and the correction starts it."""
-    script, setting, status = FAILURES[kind]
-    connect(host, kind, script, setting)
-    host.systemctl("start", kind)
-    change(host, kind, "bad")
-    wait_listed(host, host, kind, status)
-    host.systemctl("restart", f"raft-sync@{kind}")
-    wait_status(host, kind, "fail")
-    change(host, kind, "corrected")
-    wait_variable(host, kind, "MODE", "corrected")
-
-
-def test_a_failure_that_was_reset(host):
-    """After `systemctl reset-failed`, a change does not start the unit."""
-    connect(host, "reset", FAILURES["crash"][0])
-    host.systemctl("start", "reset")
-    change(host, "reset", "bad")
-    wait_listed(host, host, "reset", "has failed")
-    host.systemctl("reset-failed", "reset")
-    change(host, "reset", "corrected")
-    wait_listed(host, host, "reset", "is stopped", up_to_date=True)
-
-
-def test_a_turn_that_is_left_behind(host):
-    """Neither connect without --rolling nor disconnect frees the turn, and both print the command that does."""
-    for name, command in ("dropped", "connect dropped dropped/ --format env"), ("gone", "disconnect gone"):
-        connect(host, name, FAILURES["crash"][0], options="--format env --rolling")
-        host.systemctl("start", name)
-        change(host, name, "bad")
-        wait_listed(host, host, name, "keeps the turn")
-        advice = next(line for line in host.run("raftctl", *command.split(), check=False).stderr.splitlines() if "still has the turn" in line)
-        assert [turn["unit"] for turn in listed(host)["turns"]] == [f"{name}.service"]
-        host.shell(advice.partition("run: ")[2])
-        assert not listed(host)["turns"]
-
-
-def test_a_command(host):
-    """A connection with the recipe of 0.8 for one host at a time still restarts its service, and reports that it has failed."""
-    recipe = "--format env -- raftctl lock locks/locked -- systemctl try-restart locked"
-    connect(host, "locked", "test $MODE != bad && exec sleep infinity", options=recipe)
-    host.systemctl("start", "locked")
-    change(host, "locked", "second")
-    wait_variable(host, "locked", "MODE", "second")
-    change(host, "locked", "bad")
-    wait_listed(host, host, "locked", "locked.service has failed")
-    change(host, "locked", "corrected")
-    wait_listed(host, host, "locked", "locked.service has failed")
-    host.systemctl("start", "locked")
-    wait_listed(host, host, "locked", "up to date", up_to_date=True)
-
-
-def test_a_service_that_writes_below_its_prefix(host):
-    """The restarts that the service causes are paced, and the status names the likely cause."""
-    connect(host, "writer", "echo >>/run/writer.starts; raftctl put writer/STARTED $INVOCATION_ID; exec sleep infinity")
-    host.systemctl("start", "writer")
-    wait_status(host, "writer", "Does it write below its prefix?")
-    wait_listed(host, host, "writer", "pacing the restarts")
-    assert len(host.path("/run/writer.starts").read_text()) >= 4
-    host.systemctl("stop", "writer")
-
-
 def test_a_host_without_dbus(host):
     """Root needs no D-Bus daemon to ask systemd, and a running sync still reaches systemd after that has executed itself again."""
     host.shell("systemctl mask --runtime dbus.socket dbus.service; systemctl stop dbus.socket dbus.service")
-    connect(host, "nobus", "exec sleep infinity")
-    host.systemctl("start", "nobus")
-    invocation = host.show("raft-sync@nobus", "InvocationID")
+    service = Service(host, "nobus", RUNS).connect(trial="1s").start()
+    invocation = host.show(service.sync, "InvocationID")
     host.systemctl("daemon-reexec")
-    change(host, "nobus", "later")
-    wait_variable(host, "nobus", "MODE", "later")
-    wait_listed(host, host, "nobus", "up to date", up_to_date=True)
-    assert host.show("raft-sync@nobus", "InvocationID") == invocation
+    service.change("later")
+    service.wait_steady("later")
+    assert host.show(service.sync, "InvocationID") == invocation
     assert "member 1: would restart" in host.shell("raftctl restart --rolling --dry-run")
     host.shell("systemctl unmask --runtime dbus.socket dbus.service; systemctl start dbus.socket dbus.service")
 
