@@ -1,0 +1,80 @@
+"""Connections that the raftctl of an earlier release has made, on a booted host whose member and bridge are from this tree."""
+
+import shutil
+
+import pytest
+from booted.connected_services import eventually, wait_status
+from booted.overlapping import MARKS, overlapping
+from booted.scripted_services import CRASHES, RUNS, Service, pair
+from operating.releases import release
+
+pytestmark = MARKS
+
+
+def program_of(service):
+    return f"/opt/{service.name}/raftctl"
+
+
+def connect_with(version, service, *options):
+    """The drop-in names the program that wrote it, so each service has a copy of its own, which can be upgraded alone."""
+    service.host.path(program_of(service)).parent.mkdir(parents=True)
+    shutil.copy(f"{release(version)}/raftctl", service.host.path(program_of(service)))
+    return service.connect(*options, program=program_of(service), trial=None)
+
+
+def upgrade(service):
+    """Does what the package does: it replaces the program, and restarts sync."""
+    service.host.run("ln", "--force", "--symbolic", "/usr/bin/raftctl", program_of(service))
+    service.host.systemctl("try-restart", service.sync)
+    assert service.host.path(f"/proc/{service.host.show(service.sync, 'MainPID')}/exe").readlink().parent.name == "bin"
+
+
+@pytest.mark.parametrize("version, kind", [("0.8.0", "plain"), ("0.8.0", "command"), ("0.9.0", "plain"), ("0.9.0", "rolling")])
+@overlapping("upgraded")
+def test_an_upgrade(host, name, version, kind):
+    """The upgrade does not restart a connected service, and the next change reaches it."""
+    options = {"plain": [], "command": ["--", "systemctl", "try-restart", name], "rolling": ["--rolling"]}[kind]
+    service = connect_with(version, Service(host, name, RUNS), *options).start()
+    service.change("second")
+    service.wait_start("second")
+    wait_status(host, name, "up to date")
+    upgrade(service)
+    service.wait_up_to_date()
+    assert service.starts() == ["good", "second"]
+    service.change("third")
+    service.wait_start("third")
+    assert service.starts() == ["good", "second", "third"]
+
+
+@overlapping("marked")
+def test_an_upgrade_beside_a_failed_service(host, name):
+    """0.9 marks a service that has exited after a change with an empty file. The service stays behind, and the correction starts it."""
+    service = connect_with("0.9.0", Service(host, name, f"test $MODE = bad || {RUNS}")).start()
+    service.change("bad")
+    eventually((service.directory / "start-pending").exists, "the marker")
+    assert (service.directory / "start-pending").read_text() == ""
+    upgrade(service)
+    wait_status(host, name, "has failed")
+    assert service.starts() == ["good", "bad"]
+    service.change("corrected")
+    service.wait_start("corrected")
+
+
+@pytest.mark.parametrize("role", ["holder", "waiter"])
+@overlapping("mixed")
+def test_a_rolling_change_with_an_older_host(host, name, role):
+    """Sync of 0.9 and that of this tree respect each other's turn, and a correction reaches both."""
+    old, new = pair(host, name, CRASHES)
+    connect_with("0.9.0", old, "--rolling").start()
+    new.connect("--rolling").start()
+    holder, waiter = (old, new) if role == "holder" else (new, old)
+    host.systemctl("stop", waiter.sync)
+    holder.change("bad")
+    holder.wait_behind("has failed .* keeps the turn")
+    host.systemctl("start", waiter.sync)
+    waiter.wait_behind("waiting for .*the turn")
+    assert holder.has_turn()
+    holder.put("corrected")
+    for service in (holder, waiter):
+        service.wait_steady("corrected")
+    assert waiter.starts() == ["good", "corrected"] and not holder.has_turn() and not waiter.has_turn()
