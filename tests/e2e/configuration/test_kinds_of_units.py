@@ -3,7 +3,7 @@
 import pytest
 from booted.connected_services import add_service, eventually, put, wait_status
 from booted.overlapping import MARKS, booted, overlapping
-from booted.scripted_services import CRASHES, FAILED, RUNS, Service, requires
+from booted.scripted_services import CONNECTING, CRASHES, FAILED, RUNS, Service, requires
 
 pytestmark = MARKS
 
@@ -148,7 +148,8 @@ def test_a_failed_reload(host, name):
     """A service whose reload fails runs on and is behind. The correction reloads it, without a restart."""
     service = Service(host, name, RUNS, "ExecReload=grep -v bad ${RAFT_SYNC_DIR}/MODE")
     service.put("good")
-    host.raftctl("connect", name, service.prefix)
+    with CONNECTING:
+        host.raftctl("connect", name, service.prefix)
     service.start().put("bad")
     service.wait_behind("'systemctl reload .*' failed")
     service.put("corrected")

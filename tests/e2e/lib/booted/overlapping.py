@@ -11,7 +11,8 @@ from booted.installed_package import package
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import lifetime, shared
 
-MARKS = [pytest.mark.xdist_group("overlapping"), pytest.mark.long]  # These belong into the pytestmark of each file.
+# Each file uses these as its pytestmark. The first test lasts as long as all of them, including the waits of those that fail.
+MARKS = [pytest.mark.xdist_group("overlapping"), pytest.mark.long, pytest.mark.timeout(480)]
 
 
 @shared

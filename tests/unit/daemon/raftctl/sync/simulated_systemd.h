@@ -1,6 +1,6 @@
 /*
- * One service under a simulated systemd, with its jobs, its timestamps, and a unit that requires it. The end-to-end test
- * configuration/test_kinds_of_units.py confirms each kind of unit on a booted host.
+ * One service under a simulated systemd, with its jobs, its timestamps, and a unit that requires it. The end-to-end tests
+ * test_kinds_of_units.py and test_taking_turns.py confirm each kind of unit on a booted host.
  */
 #ifndef RAFT_KV_TESTS_UNIT_DAEMON_RAFTCTL_SYNC_SIMULATED_SYSTEMD_H
 #define RAFT_KV_TESTS_UNIT_DAEMON_RAFTCTL_SYNC_SIMULATED_SYSTEMD_H
