@@ -246,10 +246,23 @@ static int notice_stopped_sync(struct sync_connection *connection)
 	return code;
 }
 
+/* After a failure, sync takes over the debt, so that a correction of the keys starts the service and the units that require it. */
+static int restart_service(const struct sync_connection *connection)
+{
+	struct fixed_string marker = {""};
+	struct sync_problem problem;
+	if (sync_restart_service(&connection->settings, connection->parts.text, &marker, &problem) == CTL_OK)
+		return CTL_OK;
+	if (marker.text[0] != '\0' && systemctl_sync(connection, "stop") == CTL_OK) {
+		sync_directory_write_marker(connection->names.directory.text, marker.text);
+		(void)systemctl_sync(connection, "start"); /* It prints its own error. */
+	}
+	return ctl_fail(CTL_FAILED, "%s is connected, but has not restarted: %s", connection->names.service.text, problem.text);
+}
+
 static int install(struct sync_connection *connection)
 {
 	const struct sync_drop_ins *old = &connection->old, *new = &connection->new;
-	struct sync_problem problem;
 	connection->keeps_files = sync_drop_ins_have_same_files(old, new, &connection->names) && path_exists(connection->files);
 	connection->needs_restart = strcmp(old->service.text, new->service.text) != 0;
 	int code = connection->keeps_files ? notice_stopped_sync(connection) : CTL_OK;
@@ -262,9 +275,7 @@ static int install(struct sync_connection *connection)
 	connection->changed |= connection->needs_restart;
 	if (connection->needs_restart || strcmp(old->sync_unit.text, new->sync_unit.text) != 0)
 		explain_connection(connection);
-	if (connection->needs_restart && sync_restart_service(&connection->settings, connection->parts.text, &problem) != CTL_OK)
-		return ctl_fail(CTL_FAILED, "%s is connected, but has not restarted: %s", connection->names.service.text, problem.text);
-	return CTL_OK;
+	return connection->needs_restart ? restart_service(connection) : CTL_OK;
 }
 
 /* The commands ----------------------------------------------------------------------------------------- */

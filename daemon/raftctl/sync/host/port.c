@@ -183,7 +183,7 @@ static void pass_line_on(void *arg, const char *line)
 {
 	const struct sync_request *request = arg;
 	request->follow(request->arg, line);
-	if (!begins(line, "Enqueued "))
+	if (!begins(line, "Enqueued ") && strstr(line, " finished.") == NULL)
 		(void)fprintf(stderr, "%s\n", line);
 }
 

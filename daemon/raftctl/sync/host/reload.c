@@ -20,51 +20,64 @@ int sync_check_can_roll(const struct sync_settings *settings)
 	return CTL_OK;
 }
 
-static int observe(struct sync_port *port, const char *name, struct sync_service *service, struct sync_problem *problem)
+static int fail_with_unit(const char *name, struct sync_problem *problem)
 {
-	struct sync_unit unit;
-	int code = sync_read_unit(port, name, &unit, problem);
-	service->canary_ms = port->settings->trial_ms;
-	sync_service_observe(service, &unit, sync_port_now_ms(port));
-	return code;
+	return sync_fail(problem, CTL_FAILED, "%s has failed; see 'journalctl -u %s'", name, name);
 }
 
-/* Returns true if the service runs, or should. The debt of its sync tells a failure that looks like a stop. */
-static bool needs_restart(struct sync_port *port, struct sync_service *service, int *ret_code, struct sync_problem *problem)
+static int find_failed_part(struct sync_port *port, const char *parts, struct sync_problem *problem)
 {
-	struct fixed_string marker;
-	if (sync_directory_read_marker(port->settings->directory, &marker))
-		service->debt = sync_debt_decode(marker.text);
-	*ret_code = observe(port, port->settings->unit, service, problem);
-	const bool has_process = sync_service_is_up(service) || service->unit.state == SYNC_UNIT_STARTING;
-	return has_process || (sync_service_is_down(service) && service->verdict == SYNC_FAILING);
+	struct fixed_string names = string_format("%s", parts);
+	char *rest = names.text;
+	for (const char *name; (name = strtok_r(rest, " ", &rest)) != NULL;) {
+		struct sync_service part = {.canary_ms = port->settings->trial_ms};
+		struct sync_unit unit;
+		if (sync_read_unit(port, name, &unit, problem) != CTL_OK)
+			return CTL_FAILED;
+		sync_service_observe(&part, &unit, sync_port_now_ms(port));
+		if (part.verdict == SYNC_FAILING)
+			return fail_with_unit(name, problem);
+	}
+	return CTL_OK;
 }
 
-static int find_failure(struct sync_port *port, const char *name, struct sync_problem *problem)
+static int restart_and_look(struct sync_care *care, struct sync_problem *problem)
 {
-	struct sync_service service = {0};
-	int code = observe(port, name, &service, problem);
-	if (service.verdict == SYNC_FAILING)
-		return sync_fail(problem, CTL_FAILED, "%s has failed; see 'journalctl -u %s'", name, name);
-	return code;
-}
-
-int sync_restart_service(const struct sync_settings *settings, const char *parts, struct sync_problem *problem)
-{
-	struct sync_port port = {.settings = settings};
-	struct sync_service service = {0};
-	int code;
-	if (!needs_restart(&port, &service, &code, problem))
-		return code;
-	const char *verb = service.unit.state == SYNC_UNIT_ACTIVE ? "try-restart" : "restart";
-	(void)sync_port_systemctl(&port, &(struct sync_request){.verb = "reset-failed", .unit = settings->unit}, problem);
-	code = sync_port_systemctl(&port, &(struct sync_request){.verb = verb, .unit = settings->unit}, problem);
+	const struct sync_service *service = &care->service;
+	care->service.needs_reload = true;
+	int code = sync_care_reload(care, problem);
+	sync_care_observe(care);
 	if (code != CTL_OK)
 		return code;
 	(void)sleep(FIRST_LOOK_S);
-	struct fixed_string units = string_format("%s %s", settings->unit, parts);
-	char *rest = units.text;
-	for (const char *name; code == CTL_OK && (name = strtok_r(rest, " ", &rest)) != NULL;)
-		code = find_failure(&port, name, problem);
-	return code;
+	sync_care_observe(care);
+	if (service->verdict == SYNC_UNKNOWN)
+		return sync_fail(problem, CTL_FAILED, "%s", care->problem.text);
+	return service->has_failed_with_files ? fail_with_unit(care->settings->unit, problem) : CTL_OK;
+}
+
+int sync_restart_service(const struct sync_settings *connected, const char *parts, struct fixed_string *ret_marker,
+			 struct sync_problem *problem)
+{
+	struct sync_settings settings = *connected;
+	settings.command = NULL;
+	settings.restarts = true;
+	struct sync_port port = {.settings = &settings, .mirror.directory.place.fd = -1};
+	struct sync_care care;
+	struct fixed_string marker;
+	sync_place_close(&port.mirror.directory.place); /* The running sync owns the directory, so this debt stays in memory. */
+	sync_care_init(&care, &port, &settings);
+	if (sync_directory_read_marker(settings.directory, &marker))
+		care.service.debt = sync_debt_decode(marker.text);
+	sync_care_observe(&care);
+	const struct sync_service *service = &care.service;
+	if (service->verdict == SYNC_UNKNOWN)
+		return sync_fail(problem, CTL_FAILED, "%s", care.problem.text);
+	const bool has_process = sync_service_is_up(service) || service->unit.state == SYNC_UNIT_STARTING;
+	if (!has_process && !(sync_service_is_down(service) && service->verdict == SYNC_FAILING))
+		return CTL_OK;
+	int code = restart_and_look(&care, problem);
+	if (code != CTL_OK)
+		*ret_marker = care.marker;
+	return code == CTL_OK ? find_failed_part(&port, parts, problem) : code;
 }

@@ -44,9 +44,11 @@ static int update_once(struct sync_port *port, bool *changed)
 	if (mirror->check_is_blind)
 		ctl_note("warning: the check has opened none of the new files, so it cannot reject them. %s",
 			 sync_blind_check_advice(port->settings));
+	/* A run without a change must still notice that an earlier debt is paid. */
+	if (care.service.needs_reload || care.marker.text[0] != '\0')
+		sync_care_observe(&care);
 	if (!care.service.needs_reload)
 		return CTL_OK;
-	sync_care_observe(&care);
 	code = sync_care_reload(&care, &problem);
 	sync_care_observe(&care);
 	return code == CTL_OK ? code : ctl_fail(CTL_FAILED, "the files are up to date, but %s. The next run tries it again", problem.text);

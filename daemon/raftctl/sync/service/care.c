@@ -80,10 +80,32 @@ static void start_dependents(struct sync_care *care)
 {
 	struct fixed_string names = string_format("%s", care->service.debt.dependents);
 	char *rest = names.text;
-	for (const char *name; (name = strtok_r(rest, " ", &rest)) != NULL;)
+	for (const char *name; !care->has_restarted_dependents && (name = strtok_r(rest, " ", &rest)) != NULL;)
 		if (!start_dependent(care, name))
 			return;
 	care->service.debt.served = care->service.unit.invocation;
+}
+
+/* The other dependents stay in the debt, because a crash of the service during its trial may stop them again. */
+static void forget_stopped_dependents(struct sync_care *care)
+{
+	struct sync_debt *debt = &care->service.debt;
+	struct fixed_string names = string_format("%s", debt->dependents);
+	char *rest = names.text;
+	debt->dependents[0] = '\0';
+	for (const char *name; (name = strtok_r(rest, " ", &rest)) != NULL;) {
+		struct sync_unit unit;
+		struct sync_problem ignored;
+		(void)sync_read_unit(care->port, name, &unit, &ignored);
+		if (unit.state != SYNC_UNIT_DOWN || unit.ending == SYNC_ENDING_FAILURE)
+			(void)sync_debt_add_dependent(debt, name);
+	}
+}
+
+static bool runs_with_dependents(const struct sync_service *service)
+{
+	const bool is_served = service->debt.dependents[0] == '\0' || sync_unit_has_invocation(&service->unit, &service->debt.served);
+	return service->verdict != SYNC_UNKNOWN && sync_service_is_up(service) && !service->unit.has_job && is_served;
 }
 
 void sync_care_observe(struct sync_care *care)
@@ -98,15 +120,19 @@ void sync_care_observe(struct sync_care *care)
 	if (service->verdict != SYNC_UNKNOWN && sync_service_owes_dependents(service)) {
 		start_dependents(care);
 		sync_service_observe(service, &unit, now_ms); /* The debt may be paid now. */
+	} else if (runs_with_dependents(service)) {
+		forget_stopped_dependents(care);
 	}
+	care->has_restarted_dependents = false;
 	store_debt(care);
 }
 
-bool sync_care_lacks_drop_in(const struct sync_care *care)
+bool sync_care_is_detached(const struct sync_care *care)
 {
 	const struct sync_service *service = &care->service;
-	const bool is_loaded = service->verdict != SYNC_UNKNOWN && service->verdict != SYNC_MISSING && !service->unit.is_masked;
-	return care->settings->is_connected && is_loaded && !service->unit.has_drop_in;
+	if (service->verdict == SYNC_UNKNOWN || service->verdict == SYNC_MISSING)
+		return false;
+	return service->unit.is_masked ? sync_service_is_up(service) : care->settings->is_connected && !service->unit.has_drop_in;
 }
 
 /* Restarting ------------------------------------------------------------------------------------------- */
@@ -148,12 +174,11 @@ static int restart_unit(struct sync_care *care, struct sync_problem *problem)
 	const char *unit = care->settings->unit;
 	const bool is_down = service->unit.state == SYNC_UNIT_DOWN;
 	struct sync_restart restart = {.care = care};
-	/* This restart names the dependents that run now. The others have been stopped by somebody else since sync has started them. */
-	if (sync_service_is_up(service) && sync_unit_has_invocation(&service->unit, &service->debt.served))
-		service->debt.dependents[0] = '\0';
+	const bool covers_dependents = runs_with_dependents(service);
 	sync_service_disturb(service);
+	service->debt.failed = (struct sync_invocation){""};
+	service->debt.awaits_start = true;
 	mark_own_stop(care, is_down);
-	service->unit.is_failed = false;
 	(void)sync_port_systemctl(care->port, &(struct sync_request){.verb = "reset-failed", .unit = unit}, problem);
 	mark_own_stop(care, true);
 	const struct sync_request request = {.verb = sync_service_is_up(service) ? "try-restart" : "restart",
@@ -161,8 +186,10 @@ static int restart_unit(struct sync_care *care, struct sync_problem *problem)
 					     .follow = follow_transaction,
 					     .arg = &restart};
 	int code = sync_port_systemctl(care->port, &request, problem);
+	care->has_restarted_dependents = code == CTL_OK && covers_dependents;
 	if (!restart.was_void)
 		return code;
+	service->debt.awaits_start = false;
 	mark_own_stop(care, false);
 	return code != CTL_OK ? code : sync_fail(problem, CTL_FAILED, "%s has ended just before its restart", unit);
 }

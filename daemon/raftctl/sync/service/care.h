@@ -11,8 +11,9 @@ struct sync_care {
 	struct sync_port *port;
 	const struct sync_settings *settings;
 	struct sync_service service;
-	struct fixed_string marker;  /* This is the debt as it is stored. */
-	struct sync_problem problem; /* This is the reason if the verdict is unknown. */
+	struct fixed_string marker;    /* This is the debt as it is stored. */
+	struct sync_problem problem;   /* This is the reason if the verdict is unknown. */
+	bool has_restarted_dependents; /* The last restart has succeeded, and has covered all dependents of the debt. */
 };
 
 void sync_care_init(struct sync_care *ret, struct sync_port *port, const struct sync_settings *settings);
@@ -25,8 +26,9 @@ int sync_care_reload(struct sync_care *care, struct sync_problem *problem);
 /* Ends the need for a reload, because the service has the files, or will read them when it starts. */
 void sync_care_finish_reload(struct sync_care *care);
 
-/* Returns true if a connected service has lost its drop-in, as after `systemctl revert`. A restart would take its variables away. */
-bool sync_care_lacks_drop_in(const struct sync_care *care);
+/* Returns true if sync must not restart the service. systemd ignores the restart of a masked one that still runs. A connected one that has
+ * lost its drop-in, as after `systemctl revert`, would lose its variables. */
+bool sync_care_is_detached(const struct sync_care *care);
 
 /* After a failure, the unit's state is SYNC_UNIT_UNKNOWN. */
 int sync_read_unit(struct sync_port *port, const char *name, struct sync_unit *ret, struct sync_problem *problem);

@@ -8,8 +8,9 @@ struct fixed_string sync_debt_encode(const struct sync_debt *debt)
 {
 	if (!debt->is_owed && !debt->has_failed && !debt->had_process)
 		return (struct fixed_string){""};
-	return string_format("owed %d\nfailed %d\nprocess %d\nturn %d\nstopped %s\nserved %s\ndependents %s\n", debt->is_owed,
-			     debt->has_failed, debt->had_process, debt->has_turn, debt->stopped.id, debt->served.id, debt->dependents);
+	return string_format("owed %d\nfailed %d\nprocess %d\nturn %d\ndue %d\ncrashed %s\nstopped %s\nserved %s\ndependents %s\n",
+			     debt->is_owed, debt->has_failed, debt->had_process, debt->has_turn, debt->awaits_start, debt->failed.id,
+			     debt->stopped.id, debt->served.id, debt->dependents);
 }
 
 static void decode_field(struct sync_debt *debt, const char *name, const char *value)
@@ -23,6 +24,10 @@ static void decode_field(struct sync_debt *debt, const char *name, const char *v
 		debt->had_process = is_set;
 	else if (strcmp(name, "turn") == 0)
 		debt->has_turn = is_set;
+	else if (strcmp(name, "due") == 0)
+		debt->awaits_start = is_set;
+	else if (strcmp(name, "crashed") == 0)
+		(void)snprintf(debt->failed.id, sizeof debt->failed.id, "%s", value);
 	else if (strcmp(name, "stopped") == 0)
 		(void)snprintf(debt->stopped.id, sizeof debt->stopped.id, "%s", value);
 	else if (strcmp(name, "served") == 0)

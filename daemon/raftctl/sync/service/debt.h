@@ -10,10 +10,12 @@
 #define SYNC_DEPENDENTS_SIZE 3840U /* The whole marker fits into a fixed_string. */
 
 struct sync_debt {
-	bool is_owed;	  /* The service has not become steady since sync disturbed it, and nobody has stopped it. */
-	bool has_failed;  /* The service is failing. This needs no debt, and new files do not clear it. */
-	bool had_process; /* The unit that outlives its daemon has had one, so it is dead without a process. This needs no debt either. */
-	bool has_turn;	  /* This host had the turn when it last read it. */
+	bool is_owed;	   /* The service has not become steady since sync disturbed it, and nobody has stopped it. */
+	bool has_failed;   /* The service is failing. This needs no debt, and new files do not clear it. */
+	bool had_process;  /* The unit that outlives its daemon has had one, so it is dead without a process. This needs no debt either. */
+	bool has_turn;	   /* This host had the turn when it last read it. */
+	bool awaits_start; /* A start of the unit was due, and has not happened yet. */
+	struct sync_invocation failed;	/* systemd has called this invocation failed, so it was reset if it is merely inactive now. */
 	struct sync_invocation stopped; /* If this invocation is down, a restart has left it so, and not an operator. */
 	/* Sync's restarts have stopped these units, whose names each end with a space. It has started them for the invocation `served`. */
 	char dependents[SYNC_DEPENDENTS_SIZE];

@@ -111,7 +111,7 @@ static bool must_postpone_reload(const struct sync_care *care)
 {
 	const struct sync_unit *unit = &care->service.unit;
 	const bool is_stopping = unit->state == SYNC_UNIT_STOPPING || (unit->state == SYNC_UNIT_ACTIVE && unit->has_job);
-	return (care->service.verdict != SYNC_UNKNOWN && is_stopping) || (sync_care_lacks_drop_in(care) && care->settings->command == NULL);
+	return (care->service.verdict != SYNC_UNKNOWN && is_stopping) || (sync_care_is_detached(care) && care->settings->command == NULL);
 }
 
 /* Only the first attempt for a state is paced, because the retries have their own backoff. */
@@ -301,7 +301,7 @@ static void roll(struct sync_server *server)
 	resume_turn(server);
 	const struct sync_turn_facts facts = {.now_ms = now_ms(server),
 					      .holder = knows_turn ? server->turn_key.holder : SYNC_HOLDER_UNKNOWN,
-					      .has_change = server->stage.has_change && !sync_care_lacks_drop_in(&server->care),
+					      .has_change = server->stage.has_change && !sync_care_is_detached(&server->care),
 					      .change_hash = server->state.hash,
 					      .has_passed = sync_has_passed(server, &server->state),
 					      .has_failed_reload = sync_step_has_failed(&server->reload),
@@ -322,7 +322,7 @@ static bool is_busy(const struct sync_server *server)
 {
 	const struct sync_service *service = &server->care.service;
 	const bool is_on_trial = (service->debt.is_owed || service->debt.has_failed) && service->unit.state != SYNC_UNIT_DOWN;
-	return is_on_trial || service->debt.has_turn || server->stage.has_change || sync_care_lacks_drop_in(&server->care);
+	return is_on_trial || service->debt.has_turn || server->stage.has_change || sync_care_is_detached(&server->care);
 }
 
 static void look(struct sync_server *server, bool is_urgent)

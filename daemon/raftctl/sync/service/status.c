@@ -27,7 +27,7 @@ static int describe_wait_for_turn(const struct sync_server *server, struct sync_
 		return sync_fail(status, CTL_NEGATIVE, "%s: %s has failed, so other hosts go first", files, unit);
 	if (service->verdict == SYNC_IDLE && !sync_has_passed(server, &server->state))
 		return sync_fail(status, CTL_NEGATIVE,
-				 "%s: %s is idle, and no host has tried the change yet. Start it on one host to try it", files, unit);
+				 "%s: %s is idle, and no host has tried the change yet. Start it on this host to try it", files, unit);
 	return sync_fail(status, CTL_NEGATIVE, "%s: %s does not run, so other hosts go first", files, unit);
 }
 
@@ -42,7 +42,9 @@ static int describe_obstacle(const struct sync_server *server, struct sync_probl
 		return sync_fail(status, CTL_NEGATIVE, "%s systemd has not reported the state of %s", files, unit);
 	if (server->care.service.verdict == SYNC_MISSING)
 		return sync_fail(status, CTL_NEGATIVE, "%s this host has no unit %s", files, unit);
-	if (sync_care_lacks_drop_in(&server->care))
+	if (sync_care_is_detached(&server->care) && server->care.service.unit.is_masked)
+		return sync_fail(status, CTL_NEGATIVE, "%s %s is masked and still runs. Stop it, or unmask it", files, unit);
+	if (sync_care_is_detached(&server->care))
 		return sync_fail(status, CTL_NEGATIVE, "%s %s has lost its drop-in " SYNC_DROP_IN ". Repeat 'raftctl connect'", files,
 				 unit);
 	return CTL_OK;
@@ -81,6 +83,12 @@ static int describe_unit(const struct sync_server *server, struct sync_problem *
 	const bool has_turn = service->debt.has_turn;
 	const bool needs_start = has_turn && service->unit.state == SYNC_UNIT_DOWN && service->verdict != SYNC_STEADY;
 	const double trial_s = (double)sync_service_trial_ms(service) / 1000;
+	if (service->has_failed_with_files && service->may_recycle)
+		return sync_fail(status, CTL_NEGATIVE,
+				 "%s has failed with the files of revision %" PRIu64
+				 "%s: it restarts before it has run for %g s. If that is "
+				 "normal, shorten --trial",
+				 unit, server->files.revision, has_turn ? ", so this host keeps the turn" : "", trial_s);
 	if (service->has_failed_with_files)
 		return sync_fail(status, CTL_NEGATIVE, "%s has failed with the files of revision %" PRIu64 "%s", unit,
 				 server->files.revision,

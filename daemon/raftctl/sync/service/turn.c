@@ -24,18 +24,27 @@ static void track_wait(struct sync_turn *turn, const struct sync_turn_facts *fac
 	turn->unclaimed_hash = facts->change_hash;
 }
 
-static bool may_switch_without_turn(const struct sync_turn *turn, const struct sync_turn_facts *facts)
+static enum sync_turn_action switch_if(bool condition)
+{
+	return condition ? SYNC_TURN_SWITCH : SYNC_TURN_WAIT;
+}
+
+/* These hosts go last, because their services cannot show that a state works. */
+static enum sync_turn_action decide_as_bystander(const struct sync_turn *turn, const struct sync_turn_facts *facts)
 {
 	const struct sync_service *service = facts->service;
 	const bool is_last = turn->is_unclaimed && facts->now_ms >= turn->unclaimed_ms + UNCLAIMED_MS;
 	if (service->verdict == SYNC_STOPPED || service->verdict == SYNC_JOB)
-		return is_last;
+		return switch_if(is_last);
 	/* Nobody decides when an idle service starts, so wrong files would take it down as surely as a running one. */
 	if (service->verdict == SYNC_IDLE)
-		return is_last && facts->has_passed;
+		return switch_if(is_last && facts->has_passed);
 	/* A failing service that is up or starting may be recovering with its old files, and then needs the turn. */
 	const bool is_down = service->verdict == SYNC_FAILING && (sync_service_is_down(service) || service->has_just_crashed);
-	return (is_down || facts->has_failed_reload) && (is_last || facts->has_passed);
+	/* One that may be healthy needs it too for an untried state, but takes it only if no other host wants it. */
+	if (is_down && service->may_recycle && !facts->has_passed)
+		return is_last ? SYNC_TURN_CLAIM : SYNC_TURN_WAIT;
+	return switch_if((is_down || facts->has_failed_reload) && (is_last || facts->has_passed));
 }
 
 enum sync_turn_action sync_turn_decide(struct sync_turn *turn, const struct sync_turn_facts *facts)
@@ -49,7 +58,7 @@ enum sync_turn_action sync_turn_decide(struct sync_turn *turn, const struct sync
 	if (!facts->has_change)
 		return SYNC_TURN_WAIT;
 	if (service->verdict != SYNC_STEADY)
-		return may_switch_without_turn(turn, facts) ? SYNC_TURN_SWITCH : SYNC_TURN_WAIT;
+		return decide_as_bystander(turn, facts);
 	/* A job is probably a stop that waits for other units, and a stopped holder would hold up the change. */
 	const bool can_try = !service->unit.has_job && turn->is_unclaimed;
 	return can_try && facts->now_ms >= turn->yields_until_ms ? SYNC_TURN_CLAIM : SYNC_TURN_WAIT;

@@ -42,7 +42,7 @@ static enum sync_verdict fail(struct sync_service *service)
 
 static void recover(struct sync_service *service)
 {
-	service->debt.has_failed = service->has_failed_with_files = false;
+	service->debt.has_failed = service->has_failed_with_files = service->may_recycle = false;
 }
 
 static void cancel_debt(struct sync_service *service)
@@ -81,11 +81,23 @@ void sync_service_record_reload(struct sync_service *service, uint64_t now_ms)
 /* `systemctl reset-failed` cancels the debt, except that of the holder, without whose service no change can go on. */
 static void notice_reset(struct sync_service *service, const struct sync_unit *unit)
 {
-	const bool is_same_invocation = strcmp(unit->invocation.id, service->unit.invocation.id) == 0;
-	const bool was_reset = service->unit.is_failed && unit->state == SYNC_UNIT_DOWN && !unit->is_failed && is_same_invocation;
+	const bool was_reset = sync_unit_has_invocation(unit, &service->debt.failed) && unit->state == SYNC_UNIT_DOWN && !unit->is_failed;
+	service->debt.failed = unit->is_failed ? unit->invocation : (struct sync_invocation){""};
 	if (was_reset && service->debt.has_turn && service->debt.is_owed)
 		service->debt.stopped = unit->invocation;
 	else if (was_reset)
+		cancel_debt(service);
+}
+
+/* systemd forgets an inactive unit at a reboot, and also as soon as nothing refers to it. Nobody then wants the unit to run, unless its
+ * start was due. Only the holder keeps its debt through a reboot. */
+static void notice_oblivion(struct sync_service *service, const struct sync_unit *unit)
+{
+	struct sync_debt *debt = &service->debt;
+	const bool has_invocation = unit->invocation.id[0] != '\0';
+	const bool was_unloaded = service->unit.invocation.id[0] != '\0';
+	debt->awaits_start = !has_invocation && (debt->awaits_start || unit->state == SYNC_UNIT_QUEUED);
+	if (unit->state == SYNC_UNIT_DOWN && !has_invocation && !debt->awaits_start && (was_unloaded || !debt->has_turn))
 		cancel_debt(service);
 }
 
@@ -95,10 +107,14 @@ static void notice_restart(struct sync_service *service, const struct sync_unit 
 	const bool has_crashed = is_new && unit->n_restarts > 0 && !service->expects_restart;
 	service->has_just_crashed = has_crashed && service->unit.state != SYNC_UNIT_UNKNOWN;
 	service->expects_restart &= !is_new;
-	if (has_crashed)
+	if (has_crashed) {
+		const bool has_lived = unit->started_ms >= service->unit.started_ms + SYNC_SHORT_TRIAL_MS;
+		service->may_recycle = service->unit.state == SYNC_UNIT_ACTIVE && has_lived;
 		(void)fail(service);
+	}
 	/* An automatic restart that a dependency has prevented leaves the same traces as a stop, except for this count. */
-	if (!is_new && unit->n_restarts > service->unit.n_restarts)
+	const bool was_attempted = unit->state == SYNC_UNIT_DOWN || unit->has_job;
+	if (!is_new && was_attempted && unit->n_restarts > service->unit.n_restarts)
 		service->debt.stopped = unit->invocation;
 }
 
@@ -187,8 +203,10 @@ void sync_service_observe(struct sync_service *service, const struct sync_unit *
 		return;
 	}
 	notice_reset(service, unit);
+	notice_oblivion(service, unit);
 	notice_restart(service, unit);
 	service->unit = *unit;
+	service->may_recycle &= !sync_service_is_down(service);
 	service->debt.is_owed |= service->debt.has_turn && (unit->state != SYNC_UNIT_DOWN || unit->ending == SYNC_ENDING_FAILURE);
 	service->verdict = judge(service, now_ms);
 }

@@ -29,8 +29,11 @@ struct sync_service {
 	/* At these times, the files were replaced, and the service had loaded them. A new process assumes the time of its own start. */
 	uint64_t switched_ms, loaded_ms;
 	bool has_failed_with_files; /* The service is failing, and not only because of what happened with earlier files. */
-	bool has_just_crashed;	    /* The last observation has found a new invocation after a failure. */
-	bool expects_restart;	    /* This invocation has ended idle, so the next one is no crash, however often systemd counts it. */
+	/* The last automatic restart came after a life of some seconds, and sync has not seen how that ended. systemd forgets the exit
+	 * status at the restart, so the service may be a healthy worker that replaces itself. */
+	bool may_recycle;
+	bool has_just_crashed; /* The last observation has found a new invocation after a failure. */
+	bool expects_restart;  /* This invocation has ended idle, so the next one is no crash, however often systemd counts it. */
 };
 
 /* Updates the verdict and the debt. */

@@ -18,6 +18,7 @@ static struct site_host *resumed_host; /* makecontext cannot pass a pointer. */
 
 unsigned site_random(struct site *site, unsigned n)
 {
+	raft_assert(n > 0);
 	return (unsigned)nrand48(site->random) % n;
 }
 
@@ -213,7 +214,7 @@ void site_trigger(struct site_host *host)
 struct site *site_create(const struct service_kind *kind, unsigned n_hosts, unsigned seed)
 {
 	struct site *site = calloc(1, sizeof *site);
-	raft_assert(site != NULL && n_hosts <= SITE_HOSTS_MAX);
+	raft_assert(site != NULL && n_hosts > 0 && n_hosts <= SITE_HOSTS_MAX);
 	service_set_level(LOG_ERR);
 	memcpy(site->random, (unsigned short[]){(unsigned short)(seed >> 16), (unsigned short)seed, 2}, sizeof site->random);
 	site->options.timeout_ms = 5000;

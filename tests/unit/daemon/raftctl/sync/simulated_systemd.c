@@ -255,7 +255,7 @@ void service_show(const struct simulated_service *service, struct systemd_unit *
 	};
 	const struct service_kind *kind = service->kind;
 	memset(ret, 0, sizeof *ret);
-	SET(ret->load_state, "loaded");
+	SET(ret->load_state, service->is_masked ? "masked" : "loaded");
 	SET(ret->active_state, states[service->phase][0]);
 	SET(ret->sub_state, states[service->phase][1]);
 	SET(ret->result, service->result);

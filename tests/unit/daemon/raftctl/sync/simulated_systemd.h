@@ -41,7 +41,8 @@ enum job_outcome { JOB_PENDING, JOB_DONE, JOB_FAILED, JOB_CANCELED };
 struct simulated_service {
 	const struct service_kind *kind;
 	bool has_wrong_files, is_sick; /* The host sets these. A sick service exits with 1 after three seconds, whatever its files are. */
-	bool is_reverted;	       /* `systemctl revert` has deleted the drop-in of `connect`. */
+	bool is_masked;
+	bool is_reverted; /* `systemctl revert` has deleted the drop-in of `connect`. */
 
 	enum service_phase phase;
 	uint64_t phase_ends_ms, fails_ms, exits_ms; /* 0 means never. */

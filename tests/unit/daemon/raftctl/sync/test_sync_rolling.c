@@ -18,8 +18,8 @@ static void test_a_wrong_value_stops_at_one_host_and_its_correction_repairs_that
 		struct site *site = site_create(kind, 3, 1);
 		site_trigger(&site->hosts[0]);
 		change(site, WRONG, SETTLE_MS);
-		struct site_host *holder = site_holder(site);
-		if (count_files(site, WRONG) != 1 || count_up_to_date(site) != 0 || holder == NULL || !says(holder, "fail"))
+		const struct site_host *holder = &site->hosts[site->turn.value];
+		if (count_files(site, WRONG) != 1 || count_up_to_date(site) != 0 || site_holder(site) == NULL || !says(holder, "fail"))
 			fail_msg("the wrong value has not stopped at one service of the kind %s", kind->name);
 		change(site, GOOD, 2 * SETTLE_MS);
 		if (count_up_to_date(site) != 3 || holder->service.dependent_runs != kind->has_dependent)
@@ -225,6 +225,9 @@ static void test_a_dependent_that_was_stopped_stays_stopped(void **state)
 	change(site, GOOD, 7000);
 	assert_true(says(&site->hosts[0], "waiting until") && site->hosts[0].service.dependent_runs);
 	site->hosts[0].service.dependent_runs = false;
+	site_run(site, 1000);
+	service_enqueue(&site->hosts[0].service, JOB_RESTART, site->now_ms);
+	site_run(site, 4000);
 	change(site, GOOD + 2, 15000);
 	assert_false(site->hosts[0].service.dependent_runs);
 	end(site);
@@ -270,9 +273,52 @@ static void test_a_unit_without_its_drop_in_is_behind_and_not_restarted(void **s
 	}
 }
 
+static void test_workers_that_replace_themselves_take_turns(void **state)
+{
+	(void)state;
+	const struct service_kind kind = {"recycled",	    "simple",	      FAILURE_EXITS_WITH_ERROR, .fails_after_ms = 100,
+					  .life_ms = 11900, .restart_ms = 100};
+	struct site *site = site_create(&kind, 3, 1);
+	assert_true(says(&site->hosts[0], "shorten --trial"));
+	change(site, WRONG, SETTLE_MS);
+	assert_int_equal(count_files(site, WRONG), 1);
+	site->settings.trial_ms = 5000;
+	for (unsigned k = 0; k < site->n_hosts; k++)
+		site_kill_sync(&site->hosts[k]);
+	change(site, GOOD, SETTLE_MS);
+	assert_int_equal(count_files(site, GOOD), 3);
+	end(site);
+}
+
+static void test_a_masked_service_that_still_runs_is_no_canary(void **state)
+{
+	(void)state;
+	struct site *site = begin("crash", 1);
+	site->hosts[0].service.is_masked = true;
+	change(site, WRONG, SETTLE_MS);
+	assert_true(site->hosts[0].n_turns == 0 && says(&site->hosts[0], "is masked"));
+	end(site);
+}
+
+static void test_a_new_sync_notices_a_reset(void **state)
+{
+	(void)state;
+	struct site *site = begin("crash", 1);
+	site->settings.is_rolling = false;
+	change(site, WRONG, 10000);
+	site_kill_sync(&site->hosts[0]);
+	site_reset_failed(&site->hosts[0]);
+	change(site, GOOD, SETTLE_MS);
+	assert_true(says(&site->hosts[0], "is stopped"));
+	end(site);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_workers_that_replace_themselves_take_turns),
+		cmocka_unit_test(test_a_masked_service_that_still_runs_is_no_canary),
+		cmocka_unit_test(test_a_new_sync_notices_a_reset),
 		cmocka_unit_test(test_a_wrong_value_stops_at_one_host_and_its_correction_repairs_that),
 		cmocka_unit_test(test_only_the_first_host_is_a_canary),
 		cmocka_unit_test(test_writes_grow_in_proportion_to_the_hosts),

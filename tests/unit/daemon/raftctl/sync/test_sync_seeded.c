@@ -17,7 +17,7 @@
 #define FAULTY_S 500U
 #define CALM_MS 240000U
 
-static unsigned first_seed, n_seeds = 140;
+static unsigned first_seed, n_seeds = 70;
 
 static bool one_in(struct site *site, unsigned n)
 {

@@ -18,7 +18,8 @@
 static enum sync_verdict judge(const struct systemd_unit *properties, bool is_owed)
 {
 	struct sync_service service = {.canary_ms = 30000, .debt.is_owed = is_owed};
-	const struct sync_unit unit = sync_unit_interpret(properties);
+	struct sync_unit unit = sync_unit_interpret(properties);
+	unit.invocation.id[0] = 'a';
 	sync_service_observe(&service, &unit, 60000);
 	return service.verdict;
 }
@@ -76,10 +77,30 @@ static void test_each_kind_of_unit_gets_its_verdict(void **state)
 			fail_msg("the verdicts are %d and %d in case %zu", judge(cases[k].unit, false), judge(cases[k].unit, true), k);
 }
 
+static enum sync_verdict judge_forgotten(struct sync_service service, const struct systemd_unit *before)
+{
+	const struct sync_unit first = sync_unit_interpret(before), forgotten = sync_unit_interpret(UNIT(EXITED));
+	service.debt.is_owed = true;
+	sync_service_observe(&service, &first, 1);
+	sync_service_observe(&service, &forgotten, 2);
+	return service.verdict;
+}
+
+static void test_a_unit_that_systemd_has_forgotten_is_stopped_unless_its_start_was_due(void **state)
+{
+	(void)state;
+	const struct sync_service other = {.canary_ms = 30000}, holder = {.canary_ms = 30000, .debt.has_turn = true};
+	assert_int_equal(judge_forgotten(other, UNIT(EXITED)), SYNC_STOPPED);
+	assert_int_equal(judge_forgotten(holder, UNIT(EXITED)), SYNC_FAILING);
+	assert_int_equal(judge_forgotten(holder, UNIT(.active_state = "active", .invocation_id = "a")), SYNC_STOPPED);
+	assert_int_equal(judge_forgotten(other, UNIT(EXITED, .has_job = true)), SYNC_FAILING);
+}
+
 static void test_a_full_marker_is_read_back(void **state)
 {
 	(void)state;
-	struct sync_debt debt = {.has_failed = true, .had_process = true, .has_turn = true};
+	struct sync_debt debt = {.has_failed = true, .had_process = true, .has_turn = true, .awaits_start = true};
+	memset(debt.failed.id, 'c', sizeof debt.failed.id - 1);
 	memset(debt.stopped.id, 'a', sizeof debt.stopped.id - 1);
 	memset(debt.served.id, 'b', sizeof debt.served.id - 1);
 	unsigned n = 0;
@@ -116,6 +137,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_each_kind_of_unit_gets_its_verdict),
+		cmocka_unit_test(test_a_unit_that_systemd_has_forgotten_is_stopped_unless_its_start_was_due),
 		cmocka_unit_test(test_a_full_marker_is_read_back),
 		cmocka_unit_test(test_the_empty_marker_of_an_earlier_release_is_a_debt),
 		cmocka_unit_test(test_restarts_are_paced_after_a_burst),
