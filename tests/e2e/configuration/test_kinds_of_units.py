@@ -205,6 +205,21 @@ def test_dependent_units(host, name):
     assert job.starts() == stopped.starts() == ["none"]
 
 
+@overlapping("first")
+def test_a_restart_by_connect_that_fails(host, name):
+    """Sync takes over the debt of `connect`, so the correction starts the service and the unit that requires it."""
+    service = Service(host, name, RUNS, "ExecStartPre=sh -c 'test x$$MODE != xbad'").start()
+    proxy = Service(host, f"{name}-proxy", RUNS, requires(name)).start()
+    service.put("bad")
+    with CONNECTING:
+        result = host.run("raftctl", "connect", name, service.prefix, "--format", "env", "--trial", "5s", check=False)
+    assert "has not restarted" in result.stderr
+    service.wait_behind("has failed")
+    service.change("corrected")
+    service.wait_steady("corrected")
+    proxy.wait_state("active")
+
+
 @overlapping("worker")
 def test_a_worker_that_exits_regularly(host, name):
     """The automatic restart after an idle wait is no failure, even if systemd counts it several times while it waits for another unit."""
