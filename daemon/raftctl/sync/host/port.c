@@ -13,6 +13,7 @@
 int sync_port_open(struct sync_port *ret, const struct sync_settings *settings)
 {
 	ret->settings = settings;
+	ret->logs_switches = false;
 	ret->keeps_record = settings->is_connected && sync_has_main_socket(settings->options);
 	sync_turn_key_init(&ret->turn_key, settings);
 	sync_reporter_init(&ret->reporter, settings);
@@ -117,7 +118,7 @@ int sync_port_switch(struct sync_port *port, bool *ret_has_switched, struct sync
 {
 	struct sync_mirror *mirror = &port->mirror;
 	int code = sync_mirror_switch(mirror, ret_has_switched, problem);
-	if (!*ret_has_switched)
+	if (!*ret_has_switched || !port->logs_switches)
 		return code;
 	service_log(LOG_INFO, "sync-updated", "updated %s/" SYNC_CURRENT " to revision %" PRIu64, mirror->directory.place.path.text,
 		    mirror->watch.revision);

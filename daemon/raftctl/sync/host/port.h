@@ -13,6 +13,7 @@ struct sync_port {
 	struct sync_turn_key turn_key;
 	struct sync_reporter reporter;
 	bool keeps_record;
+	bool logs_switches; /* A single pass prints its own result instead. */
 };
 
 /* Opens and locks the directory, and prints what is wrong. The caller closes the port in any case. */

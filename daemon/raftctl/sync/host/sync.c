@@ -85,6 +85,7 @@ static int serve(const struct sync_settings *settings)
 		return code;
 	}
 	service_init("raft-sync", 0, LOG_INFO);
+	port.logs_switches = true;
 	sync_loop(&port, settings);
 }
 

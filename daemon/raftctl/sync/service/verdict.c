@@ -96,8 +96,8 @@ static void notice_oblivion(struct sync_service *service, const struct sync_unit
 	struct sync_debt *debt = &service->debt;
 	const bool has_invocation = unit->invocation.id[0] != '\0';
 	const bool was_unloaded = service->unit.invocation.id[0] != '\0';
-	debt->awaits_start = !has_invocation && (debt->awaits_start || unit->state == SYNC_UNIT_QUEUED);
-	if (unit->state == SYNC_UNIT_DOWN && !has_invocation && !debt->awaits_start && (was_unloaded || !debt->has_turn))
+	const bool was_due = debt->awaits_start || service->unit.state == SYNC_UNIT_QUEUED;
+	if (unit->state == SYNC_UNIT_DOWN && !has_invocation && !was_due && (was_unloaded || !debt->has_turn))
 		cancel_debt(service);
 }
 
@@ -209,4 +209,6 @@ void sync_service_observe(struct sync_service *service, const struct sync_unit *
 	service->may_recycle &= !sync_service_is_down(service);
 	service->debt.is_owed |= service->debt.has_turn && (unit->state != SYNC_UNIT_DOWN || unit->ending == SYNC_ENDING_FAILURE);
 	service->verdict = judge(service, now_ms);
+	if (unit->state != SYNC_UNIT_QUEUED)
+		service->debt.awaits_start = service->verdict == SYNC_FAILING && unit->state == SYNC_UNIT_DOWN && !unit->is_failed;
 }

@@ -93,6 +93,7 @@ static void test_a_unit_that_systemd_has_forgotten_is_stopped_unless_its_start_w
 	assert_int_equal(judge_forgotten(other, UNIT(EXITED)), SYNC_STOPPED);
 	assert_int_equal(judge_forgotten(holder, UNIT(EXITED)), SYNC_FAILING);
 	assert_int_equal(judge_forgotten(holder, UNIT(.active_state = "active", .invocation_id = "a")), SYNC_STOPPED);
+	assert_int_equal(judge_forgotten(other, UNIT(EXITED, .invocation_id = "a", TIMES(1, 3, 2))), SYNC_FAILING);
 	assert_int_equal(judge_forgotten(other, UNIT(EXITED, .has_job = true)), SYNC_FAILING);
 }
 
