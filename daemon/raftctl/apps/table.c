@@ -305,13 +305,21 @@ int app_set(struct app_command *command)
 	return code == CTL_OK ? report_row(command, kv_app_table_find(&table, command->name)) : code;
 }
 
+/* Any client may write a generation, but only an operator may change the table. Storing the unchanged table tests that permission first. */
+static int end_tokens(struct app_command *command, const struct kv_app_table *table)
+{
+	int code = store_table(command, table);
+	command->changed = false;
+	return code == CTL_OK ? app_end_generation(command) : code;
+}
+
 int app_remove(struct app_command *command)
 {
 	struct kv_app_table table = {0};
 	int code = open_table(command->ctl, &table);
 	/* The tokens end first, because a repeated command would no longer find the application. */
 	if (code == CTL_OK && kv_app_table_find(&table, command->name) != NULL)
-		code = app_end_generation(command);
+		code = end_tokens(command, &table);
 	if (code == CTL_OK)
 		code = change_table(command, remove_row, &table);
 	if (code != CTL_OK)

@@ -82,6 +82,9 @@ def test_app_commands_can_be_repeated_and_run_in_parallel(env):
         assert b"set-applications billing gone\n" in cluster.raftctl("log", "--id", 1).stdout
 
         fails(cluster, 4, "change the applications", "--key", f"{cluster.dir}/private/bridge.key", "app", "remove", "billing")
+        with cluster.connect() as root:
+            assert root.ask("get", b".raft-http/apps/billing") == [b"NOT_FOUND"], "a rejected removal has ended the tokens"
+            words_value(root.ask("get", b".raft-http/apps/gone"))
         fails(cluster, 4, "other settings", "app", "add", "billing")
         fails(cluster, 4, "cannot change", "app", "set", "billing", "--prefix", "other/")
         fails(cluster, 1, "no application gone", "app", "set", "gone", "--quota", "none")
