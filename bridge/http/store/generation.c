@@ -1,10 +1,15 @@
 #include "bridge/http/store/generation.h"
 
 #include "bridge/http/store/quorum.h"
+#include "common/base/assert.h"
 #include "common/base/clock.h"
+#include "kv/client/base/memory.h"
 
 /* A confirmation lasts as long as a bridge may take to notice the removal of an application. */
 #define CONFIRMED_FOR_MS 5000U
+/* A call that needs no quorum waits this long for its check. If no quorum replies, such calls are not checked during the pause. */
+#define TIMEOUT_S 1
+#define PAUSE_MS 4000U
 
 static const struct http_problem outdated_problem = {
 	403, "Permission denied: the token is from before the application was removed; get a new one with 'raftctl app http NAME'"};
@@ -12,6 +17,7 @@ static const struct http_problem outdated_problem = {
 static struct {
 	const char *generation;
 	uint64_t confirmed_until_ms;
+	uint64_t paused_until_ms;
 	bool is_outdated;
 } tokens;
 
@@ -74,29 +80,84 @@ void generation_check(struct store_call *call, store_step step)
 
 /* Other calls ------------------------------------------------------------------------------------------ */
 
-static void on_other_line(struct store_call *call, void *context, const struct reply_line *line)
+/* The check shares its lane with other reads, so it has its own timer. It lives until the reply, which may come after the timeout. */
+struct check {
+	struct http_call *http; /* It is NULL once the call has stopped waiting. */
+	struct event *timer;
+};
+
+static void end_wait(struct http_call *http)
 {
-	struct http_call *http = context;
-	(void)call;
-	quorum_remove_call();
-	if (is_result(line))
-		record_result(line);
 	if (tokens.is_outdated)
 		http_reject(http, outdated_problem);
 	else
 		router_serve(http);
 }
 
+static void pause_checks(void)
+{
+	tokens.paused_until_ms = clock_ms(CLOCK_BOOTTIME) + PAUSE_MS;
+}
+
+static void on_timeout(evutil_socket_t fd, short what, void *arg)
+{
+	struct check *check = arg;
+	struct http_call *http = check->http;
+	(void)fd;
+	(void)what;
+	check->http = NULL;
+	pause_checks();
+	end_wait(http);
+}
+
+static bool shows_outage(const struct reply_line *line)
+{
+	return line->kind == REPLY_CLOSED || reply_line_is_error(line, LINE_E_NO_QUORUM) || reply_line_is_error(line, LINE_E_UNKNOWN);
+}
+
+static void on_other_line(struct store_call *call, void *context, const struct reply_line *line)
+{
+	struct check *check = context;
+	struct http_call *http = check->http;
+	event_free(check->timer);
+	memory_free(check);
+	quorum_remove_call();
+	if (is_result(line))
+		record_result(line);
+	if (http == NULL)
+		return;
+	if (reply_line_is_error(line, LINE_E_NO_QUORUM))
+		pause_checks();
+	if (is_result(line) || shows_outage(line) || tokens.is_outdated) {
+		end_wait(http);
+		return;
+	}
+	call = call_new(http);
+	(void)call_record_error(call, line, false);
+	http_reject(http, call->problem);
+}
+
+static void start_check(struct http_call *http)
+{
+	struct check *check = memory_get(sizeof *check);
+	raft_assert(check != NULL);
+	*check = (struct check){http, evtimer_new(lanes_address()->base, on_timeout, check)};
+	raft_assert(check->timer != NULL);
+	evtimer_add(check->timer, &(struct timeval){.tv_sec = TIMEOUT_S});
+	quorum_add_call();
+	/* Any other lane would cost one more of the application's connections. */
+	append_text(lane_request(LANE_READS, on_other_line, NULL, check), "generation\n");
+}
+
 static bool serve(struct http_call *http)
 {
 	bool needs_token = !http->is_anonymous && router_audience(http->target.path) != AUDIENCE_MONITORING;
-	bool is_admitted = http->skips_generation || !needs_token || is_confirmed() || (quorum_is_lost() && !tokens.is_outdated);
+	bool is_outage = quorum_is_lost() || clock_ms(CLOCK_BOOTTIME) < tokens.paused_until_ms;
+	bool is_admitted = http->skips_generation || !needs_token || is_confirmed() || (is_outage && !tokens.is_outdated);
 	http->skips_generation = true;
-	if (is_admitted)
-		return false;
-	quorum_add_call(); /* The monitor of the quorum ends the request below after a second. */
-	append_text(lane_request(LANE_MAY_BE_STALE, on_other_line, NULL, http), "generation\n");
-	return true;
+	if (!is_admitted)
+		start_check(http);
+	return !is_admitted;
 }
 
 const struct http_api generation_api = {.serve = serve};

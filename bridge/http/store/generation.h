@@ -17,7 +17,7 @@ void generation_init(const char *generation);
 void generation_check(struct store_call *call, store_step step);
 
 /* This API has no paths. It guards the APIs that follow it in the router's list, which must also work without a quorum. If the cluster
- * does not reply, the last result therefore applies. */
+ * does not reply, the last result therefore applies. Any other failure of the check fails the call. */
 extern const struct http_api generation_api;
 
 #endif

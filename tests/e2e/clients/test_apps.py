@@ -309,6 +309,30 @@ def test_a_gateway_checks_its_token_without_a_quorum(env):
             assert gateway.read("a?stale").status == gateway.request("PUT", "/v1/txn?stale", [{"KV": {"Verb": "get", "Key": "a"}}]).status == status
 
 
+def test_the_check_of_a_token_needs_no_further_connection(env):
+    """Two connections are enough for reads, writes and the agent's paths. A gateway that gets no connection admits no unchecked token."""
+    with AppCluster(env, n_members=1) as cluster:
+        app(cluster, "add", "billing", "--connections", 2)
+        wrapper = ["env", "RAFT_TOKEN_GENERATION=", *cluster.in_group("billing")]
+        first, second = (Gateway(cluster, name, socket=cluster.app_socket, wrapper=wrapper) for name in ("first", "second"))
+        requests = [("GET", "/v1/agent/self", None), ("PUT", "/v1/kv/a", b"1"), ("GET", "/v1/kv/a", None)]
+        assert [first.request(*request).status for request in requests] == [200, 200, 200]
+        assert second.request("GET", "/v1/agent/self").status == 500
+
+
+def test_only_one_request_to_the_agent_waits_for_a_lost_quorum(env):
+    """After a check of the token has timed out, the next requests are served without one."""
+    with AppCluster(env, n_members=2) as cluster:
+        app(cluster, "add", "billing")
+        words_ok(cluster.ask_as("billing", "put", b"a", b"1"))
+        gateway = Gateway(cluster, "gateway", socket=cluster.app_socket, wrapper=["env", "RAFT_TOKEN_GENERATION=", *cluster.in_group("billing")])
+        cluster.members[cluster.followers(cluster.wait_leader())[0]].stop()
+        assert gateway.request("GET", "/v1/agent/self").status == 200
+        started = time.monotonic()
+        assert {gateway.request("GET", "/v1/agent/self").status for _ in range(4)} == {200}
+        assert time.monotonic() - started < 3
+
+
 def test_a_full_store_does_not_prevent_a_removal(env):
     """The removal cannot be recorded then, so the command says how to delete the tokens."""
     with AppCluster(env, n_members=1) as cluster, cluster.connect() as root:
