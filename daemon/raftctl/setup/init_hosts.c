@@ -29,6 +29,8 @@ static void print_client_hosts(unsigned step)
 static int save_credentials(struct previous_setup *previous)
 {
 	previous->with_data = NULL;
+	/* A real cluster on one host can have the sample's name and address, so only the exact settings identify the sample. */
+	previous->keeps_tokens = !previous->has_sample_settings;
 	return path_exists(path_beside(previous->config_path, "authorized_keys")) ? previous_save(previous) : CTL_OK;
 }
 

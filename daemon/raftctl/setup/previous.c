@@ -145,6 +145,9 @@ static int copy_entry(const FTSENT *entry, const char *target)
 	int code = file_read(entry->fts_path, (size_t)entry->fts_statp->st_size, &text);
 	if (code == CTL_OK)
 		code = file_write(&(struct new_file){.path = target, .mode = entry->fts_statp->st_mode & 0777U}, &text);
+	/* An application reads its token through the file's group, so the undo must bring that back, too. */
+	if (code == CTL_OK && chown(target, (uid_t)-1, entry->fts_statp->st_gid) < 0)
+		ctl_note("warning: %s does not have the group of the original: %s", target, strerror(errno));
 	if (text.bytes != NULL)
 		explicit_bzero(text.bytes, text.len);
 	free(text.bytes);
@@ -191,7 +194,7 @@ static void warn_about_members(const struct previous_setup *previous)
 
 static int save_files(struct previous_setup *previous)
 {
-	static const char *const names[] = {"authorized_keys", "private", "hosts"};
+	static const char *const names[] = {"authorized_keys", "private", "hosts", "tokens"};
 	const char *path = previous->config_path;
 	if (previous->kind == PREVIOUS_SAMPLE) {
 		(void)unlink(path_beside(path, "private/cluster.key").text);
@@ -226,7 +229,7 @@ static bool has_only_sample_cluster(const struct previous_setup *previous)
 int previous_save(struct previous_setup *previous)
 {
 	/* Programs on a host of a real cluster use its tokens, so those stay. */
-	bool replaces_tokens = hosts_is_usual(previous->config_path) && has_only_sample_cluster(previous);
+	bool replaces_tokens = !previous->keeps_tokens && hosts_is_usual(previous->config_path) && has_only_sample_cluster(previous);
 	int code = save_files(previous);
 	return code == CTL_OK && replaces_tokens ? http_token_replace_generated() : code;
 }

@@ -23,6 +23,7 @@ struct previous_setup {
 	enum previous_kind kind;
 	bool has_config; /* raft.conf exists and is valid, and `config` has its contents. */
 	bool has_sample_settings;
+	bool keeps_tokens; /* The caller sets this if the cluster stays in use, so that previous_save replaces no HTTP token. */
 	struct config config;
 	const struct config_member *running;   /* A member that runs on this host, or NULL. */
 	const struct config_member *with_data; /* A member whose data directory on this host is not empty, or NULL. */

@@ -349,3 +349,17 @@ def test_hosts_from_one_image_get_their_own_http_tokens(env):
         assert first.path("/etc/raft/tokens/billing.token").stat().st_mode & 0o777 == 0o640
         hosts[3].expect("init", "--force", "--name", "other", hosts[3].address)
         assert tokens(hosts[3]) == found[2]
+
+
+def test_new_credentials_replace_only_the_http_tokens_of_the_sample(env):
+    """A cluster on one host keeps its tokens through `init --keys --force`, although it has the sample's name and address."""
+    token = "0123456789ABCDEF" * 3 + "\n"
+    with FreshHosts(env) as hosts:
+        sample, real = hosts[1], hosts[2]
+        real.expect("init", "127.0.0.1")
+        for host in (sample, real):
+            host.path("/etc/raft/tokens").mkdir()
+            host.path("/etc/raft/tokens/billing.token").write_text(token, encoding="ascii")
+            host.expect("init", "--keys", "--force")
+        assert [host.path("/etc/raft/tokens/billing.token").read_text(encoding="ascii") == token for host in (sample, real)] == [False, True]
+        assert [path.read_text(encoding="ascii") for path in real.path("/etc/raft").glob("replaced-*/tokens/billing.token")] == [token]
