@@ -110,7 +110,10 @@ groups:
           description: "At the limit, clients get no new ones. raftctl health names the limit and the application."
 
       - alert: RaftBridgeOrGatewayDown
-        expr: up{job=~"raft-kv.*-(bridge|http)"} == 0
+        # The second part finds a target that is down most of the time, but never for five minutes in a row.
+        expr: >-
+          up{job=~"raft-kv.*-(bridge|http)"} == 0
+          or avg_over_time(up{job=~"raft-kv.*-(bridge|http)"}[15m]) < 0.5 and changes(up{job=~"raft-kv.*-(bridge|http)"}[15m]) > 3
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -182,7 +185,11 @@ groups:
 
       # The next two metrics come from raft-sync-metrics.timer through the node exporter, so they have that exporter's job.
       - alert: RaftSyncBehind
-        expr: max by (cluster, host, unit) (raftkv_sync_behind) == 1
+        # An old report does not count here, because it raises RaftSyncUnknown.
+        expr: >-
+          max by (cluster, host, unit) (
+            raftkv_sync_behind unless on (job, cluster, instance) time() - raftkv_sync_listed_timestamp_seconds > 300
+          ) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -218,7 +225,8 @@ groups:
 
       - alert: RaftTargetsMislabelled
         # The other rules would miss an outage of two clusters with the same labels, or of a target whose job has the wrong name. Two
-        # reporters of connected services belong to different clusters if they list different services.
+        # reporters of connected services belong to different clusters if they list different services. An old report stops counting
+        # before the five minutes of this rule are over.
         expr: >-
           sum by (job, cluster) (raftkv_is_leader) > 1
           or count by (job, cluster) (
@@ -226,8 +234,9 @@ groups:
             or raftkv_bridge_has_leader{job!~"raft-kv.*-bridge"}
             or raftkv_http_outage{job!~"raft-kv.*-http"}
             or raftkv_agent_published{job!~"raft-kv.*-agent"}
-            or count by (job, cluster, machine_id, unit) (raftkv_sync_behind)
-              < on (job, cluster) group_left () count by (job, cluster) (raftkv_sync_listed_timestamp_seconds)
+            or count by (job, cluster, machine_id, unit) (
+              raftkv_sync_behind unless on (job, cluster, instance) time() - raftkv_sync_listed_timestamp_seconds > 240
+            ) < on (job, cluster) group_left () count by (job, cluster) (time() - raftkv_sync_listed_timestamp_seconds <= 240)
           )
         for: 5m
         labels: {severity: warning}

@@ -114,6 +114,7 @@ FAULTS = {
     "many leases": (lambda cluster: cluster.set("m1", {"raftkv_client_leases": 30000}), ["RaftManyLeases warning"]),
     "bridge down": (lambda cluster: cluster.stop("bridge"), ["RaftBridgeOrGatewayDown critical bridge"]),
     "bridge never started": (lambda cluster: cluster.stop("bridge", start=0), ["RaftBridgeOrGatewayDown critical bridge"]),
+    "bridge rarely up": (lambda cluster: cluster.set("bridge", {"up": lambda minute: int(minute % 5 == 0)}), ["RaftBridgeOrGatewayDown critical bridge"]),
     "bridge cut off": (lambda cluster: cluster.set("bridge", {"raftkv_bridge_has_leader": 0}), ["RaftBridgeOutage critical bridge"]),
     "bridge stuck": (lambda cluster: cluster.set("bridge", {'raftkv_bridge_stuck{cause="slow"}': 1}), ["RaftBridgeOutage critical bridge"]),
     "bridge at its limit": (lambda cluster: cluster.set("bridge", {"raftkv_bridge_connections": 10}), ["RaftBridgeOutage critical bridge"]),
@@ -208,6 +209,17 @@ def test_another_reporter_ends_the_alert(evaluate):
     successor.samples = {key: samples for key, samples in successor.samples.items() if key[0] == "node"}
     unlabelled.stop(" ".join(unlabelled.labels), up=None)
     evaluate(case("successor", [lost, successor], [], ever=True), case("new label", [Cluster("shop"), unlabelled], []))
+
+
+def test_an_old_report_raises_only_its_own_alert(evaluate):
+    """One of two reporters keeps an old file, which shows a service that has caught up since, and lacks a new one."""
+    old, fresh = Cluster("shop"), Cluster("shop")
+    web = 'raftkv_sync_behind{machine_id="a",unit="web"}'
+    old.set("node", {web: 1, "raftkv_sync_listed_timestamp_seconds": 0}, start=0)
+    fresh.set("node", {web: 0, 'raftkv_sync_behind{machine_id="a",unit="new"}': 0}, start=0)
+    fresh.labels["node"] = fresh.labels["node"].replace("shop-node", "shop-fresh")
+    fresh.samples = {key: samples for key, samples in fresh.samples.items() if key[0] == "node"}
+    evaluate(case("old report", [old, fresh], ["RaftSyncUnknown warning node"]))
 
 
 def test_labels_that_would_hide_a_fault_raise_an_alert(evaluate):
