@@ -147,7 +147,9 @@ static void a_write_that_a_slow_leader_has_no_capacity_for_is_not_in_doubt(void 
  * sends the get. The bridge must then give the get time to succeed, although the get has already waited long. */
 static void a_request_that_waited_for_a_leader_gets_a_full_timeout_when_others_succeed(void **state)
 {
-	enum { STATUSES = 6 }; /* the number of status requests; they run one after another and take 500 ms each */
+	/* The status requests run one after another and take 500 ms each. The election comes early, because the bridge must find the leader
+	 * before the other client's timeout, and polls for it only every 250 ms in a long outage. */
+	enum { STATUSES = 8, BEFORE_ELECTION = 2 };
 	struct fixture *f = *state;
 	int fd = fixture_connect(f), other = fixture_connect(f);
 	fixture_say(f, fd, "put a 1\n");
@@ -158,14 +160,14 @@ static void a_request_that_waited_for_a_leader_gets_a_full_timeout_when_others_s
 	fixture_say(f, fd, "get a\n");
 	fixture_depose_all(f);
 	fixture_say(f, other, "get a\n");
-	for (unsigned k = 0; k < (STATUSES - 1) * (FAKE_MEMBERS + 1); k++)
+	for (unsigned k = 0; k < BEFORE_ELECTION * (FAKE_MEMBERS + 1); k++)
 		free(fixture_read_line(f, fd, NULL));
 	for (unsigned k = 0; k < 10; k++)
 		fixture_pump(f, 5);
 	f->members[0].answers_next = f->members[0].loses_next = 1;
 	fixture_elect(f, 0);
 	fixture_expect(f, other, "VALUE 2 1");
-	for (unsigned k = 0; k < FAKE_MEMBERS + 1; k++)
+	for (unsigned k = 0; k < (STATUSES - BEFORE_ELECTION) * (FAKE_MEMBERS + 1); k++)
 		free(fixture_read_line(f, fd, NULL));
 	fixture_expect(f, fd, "VALUE 2 1");
 	assert_int_equal(f->members[0].loses_next, 0);
