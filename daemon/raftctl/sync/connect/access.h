@@ -4,7 +4,7 @@
 
 #include "daemon/raftctl/sync/settings.h"
 
-/* Gives this process the groups of the unit for good, and reads the keys with them. Prints what is wrong. */
+/* Permanently switches this process to the groups of the unit, and checks that it can then read the keys. Prints any error. */
 int sync_assume_access(const char *sync_unit, const struct sync_settings *settings) __attribute__((warn_unused_result));
 
 #endif

@@ -30,7 +30,7 @@ static enum sync_turn_action switch_if(bool condition)
 }
 
 /* These hosts go last, because their services cannot show that a state works. */
-static enum sync_turn_action decide_as_bystander(const struct sync_turn *turn, const struct sync_turn_facts *facts)
+static enum sync_turn_action decide_without_steady_service(const struct sync_turn *turn, const struct sync_turn_facts *facts)
 {
 	const struct sync_service *service = facts->service;
 	const bool is_last = turn->is_unclaimed && facts->now_ms >= turn->unclaimed_ms + UNCLAIMED_MS;
@@ -58,7 +58,7 @@ enum sync_turn_action sync_turn_decide(struct sync_turn *turn, const struct sync
 	if (!facts->has_change)
 		return SYNC_TURN_WAIT;
 	if (service->verdict != SYNC_STEADY)
-		return decide_as_bystander(turn, facts);
+		return decide_without_steady_service(turn, facts);
 	/* A job is probably a stop that waits for other units, and a stopped holder would hold up the change. */
 	const bool can_try = !service->unit.has_job && turn->is_unclaimed;
 	return can_try && facts->now_ms >= turn->yields_until_ms ? SYNC_TURN_CLAIM : SYNC_TURN_WAIT;

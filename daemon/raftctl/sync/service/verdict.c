@@ -78,7 +78,7 @@ void sync_service_record_reload(struct sync_service *service, uint64_t now_ms)
 
 /* What has happened between two observations ----------------------------------------------------------- */
 
-/* `systemctl reset-failed` cancels the debt, except that of the holder, without whose service no change can go on. */
+/* `systemctl reset-failed` cancels the debt. The holder keeps its debt, because no change can go on until its service runs. */
 static void notice_reset(struct sync_service *service, const struct sync_unit *unit)
 {
 	const bool was_reset = sync_unit_has_invocation(unit, &service->debt.failed) && unit->state == SYNC_UNIT_DOWN && !unit->is_failed;
@@ -91,7 +91,7 @@ static void notice_reset(struct sync_service *service, const struct sync_unit *u
 
 /* systemd forgets an inactive unit at a reboot, and also as soon as nothing refers to it. Nobody then wants the unit to run, unless its
  * start was due. Only the holder keeps its debt through a reboot. */
-static void notice_oblivion(struct sync_service *service, const struct sync_unit *unit)
+static void notice_forgotten_unit(struct sync_service *service, const struct sync_unit *unit)
 {
 	struct sync_debt *debt = &service->debt;
 	const bool has_invocation = unit->invocation.id[0] != '\0';
@@ -203,7 +203,7 @@ void sync_service_observe(struct sync_service *service, const struct sync_unit *
 		return;
 	}
 	notice_reset(service, unit);
-	notice_oblivion(service, unit);
+	notice_forgotten_unit(service, unit);
 	notice_restart(service, unit);
 	service->unit = *unit;
 	service->may_recycle &= !sync_service_is_down(service);
