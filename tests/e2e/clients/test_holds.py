@@ -143,7 +143,7 @@ def test_waiting_clients_of_a_host_get_the_key_in_order(env):
         began = time.monotonic()
         with hosts.here() as impatient:
             assert impatient.ask("hold", "-w", "200ms", b"k", b"v")[0] == b"HELD"
-        assert time.monotonic() - began >= 0.2
+        assert time.monotonic() - began >= 0.199  # The bridge counts whole milliseconds.
         holder.close()
         tokens = []
         for client in waiting:

@@ -122,7 +122,7 @@ def break_and_disturb(hosts, client):
     eventually(lambda: files(broken) == "wrong again", "the broken host to try the next change")
     assert_contained(broken, others, client)
 
-    assert "has the turn" in others[1].run("sh", "-c", f"{CONNECT} --allow-empty", check=False).stderr
+    assert "has the turn" in others[1].run("sh", "-c", f"{CONNECT} --mode 644", check=False).stderr
     assert "nothing was changed" not in others[1].shell(CONNECT)
     for host in hosts:
         host.systemctl("kill", "--signal=KILL", "raft-sync@nginx")

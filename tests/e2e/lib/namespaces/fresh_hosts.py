@@ -80,7 +80,8 @@ class Host(HostWithFiles):
         pid_file = self.path("/run/bridge.pid" if unit == "raft-bridge.service" else f"/run/{unit.removesuffix('.service')}.pid")
         is_active = pid_file.exists() and pid_file.stat().st_size > 0
         is_enabled = self.path(f"/etc/systemd/system/raft.target.wants/{unit}").exists()
-        return {"ActiveState": "active" if is_active else "inactive", "UnitFileState": "enabled" if is_enabled else "disabled"}
+        return {"ActiveState": "active" if is_active else "inactive", "UnitFileState": "enabled" if is_enabled else "disabled",
+                "DropInPaths": [f"/etc/systemd/system/{name}.d/raft-sync.conf"] if name == "nginx.service" else []}
 
     def install(self):
         """Leaves the files that the package leaves. The data directories of the first members stand in for StateDirectory=."""

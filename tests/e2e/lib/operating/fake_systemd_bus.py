@@ -12,7 +12,7 @@ from namespaces.hosts import unshare
 METHOD_RETURN = 2
 PATH, MEMBER, REPLY_SERIAL, SIGNATURE = 1, 3, 5, 8  # These are the codes of header fields.
 NUMBERS = {"y": "<B", "b": "<I", "u": "<I", "t": "<Q"}
-PROPERTY_TYPES = {str: "s", int: "t", bool: "b", bytes: "ay"}
+PROPERTY_TYPES = {str: "s", int: "t", bool: "b", bytes: "ay", list: "as"}
 # raftctl would otherwise ask no systemd if the tests run in a chroot, and it must never find the machine's bus.
 ENVIRONMENT = ["env", "-u", "DBUS_SYSTEM_BUS_ADDRESS", "SYSTEMD_OFFLINE=0"]
 
