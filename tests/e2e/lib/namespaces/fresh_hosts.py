@@ -81,7 +81,7 @@ class Host(HostWithFiles):
         is_active = pid_file.exists() and pid_file.stat().st_size > 0
         is_enabled = self.path(f"/etc/systemd/system/raft.target.wants/{unit}").exists()
         return {"ActiveState": "active" if is_active else "inactive", "UnitFileState": "enabled" if is_enabled else "disabled",
-                "DropInPaths": [f"/etc/systemd/system/{name}.d/raft-sync.conf"] if name == "nginx.service" else []}
+                "DropInPaths": [f"/etc/systemd/system/{unit}.d/raft-sync.conf"] if unit == "nginx.service" else []}
 
     def install(self):
         """Leaves the files that the package leaves. The data directories of the first members stand in for StateDirectory=."""
