@@ -1,4 +1,4 @@
-/* Where sync keeps its own keys and files. README.md shows their contents. */
+/* The names of sync's own keys and of its drop-in. README.md shows their contents. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SYNC_LAYOUT_H
 #define RAFT_KV_DAEMON_RAFTCTL_SYNC_LAYOUT_H
 

@@ -28,7 +28,7 @@ static int update_once(struct sync_port *port, bool *changed)
 	bool has_change = false;
 	int code;
 	sync_care_init(&care, port, port->settings);
-	care.service.canary_ms = 0; /* A single pass cannot wait for a trial, so a service that is up has paid the debt. */
+	care.service.canary_ms = 0; /* --once does not wait for a trial, so the debt ends as soon as the service is up. */
 	do {
 		code = wait_for_state(mirror, &problem);
 		if (code == CTL_OK)

@@ -15,7 +15,7 @@ struct sync_debt {
 	bool had_process;  /* The unit that outlives its daemon has had one, so it is dead without a process. This needs no debt either. */
 	bool has_turn;	   /* This host had the turn when it last read it. */
 	bool awaits_start; /* The unit should run, although systemd shows no failure and may therefore forget it. */
-	struct sync_invocation failed;	/* systemd has called this invocation failed, so it was reset if it is merely inactive now. */
+	struct sync_invocation failed;	/* This invocation was seen failed. If it is inactive later, `reset-failed` has run. */
 	struct sync_invocation stopped; /* If this invocation is down, a restart has left it so, and not an operator. */
 	/* Sync's restarts have stopped these units, whose names each end with a space. It has started them for the invocation `served`. */
 	char dependents[SYNC_DEPENDENTS_SIZE];

@@ -21,7 +21,7 @@ struct sync_turn_facts {
 	enum sync_holder holder;
 	bool has_change;      /* A state that the check accepts differs from the files. */
 	uint64_t change_hash; /* This identifies that state. */
-	bool has_passed;      /* That state has lasted a canary's trial. */
+	bool has_passed;      /* One host has already run with that state for --trial. */
 	bool has_failed_reload;
 	const struct sync_service *service;
 };

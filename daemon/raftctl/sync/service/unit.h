@@ -9,7 +9,7 @@ enum sync_unit_state {
 	SYNC_UNIT_MISSING,
 	SYNC_UNIT_JOB,	  /* The unit has Type=oneshot without RemainAfterExit=. */
 	SYNC_UNIT_DOWN,	  /* It is inactive or failed, and has no job. */
-	SYNC_UNIT_QUEUED, /* It is inactive or failed, and waits for its job. */
+	SYNC_UNIT_QUEUED, /* It is inactive or failed, and a systemd job for it is queued. */
 	SYNC_UNIT_STARTING,
 	SYNC_UNIT_ACTIVE,
 	SYNC_UNIT_STOPPING,
@@ -18,7 +18,7 @@ enum sync_unit_state {
 
 enum sync_ending {
 	SYNC_ENDING_NONE, /* The unit has not been started since the boot, or its ExecCondition= has skipped the start. */
-	SYNC_ENDING_STOP, /* A job has stopped it, which can also be the first half of a restart. */
+	SYNC_ENDING_STOP, /* systemd has stopped it on request, possibly as part of a restart. */
 	SYNC_ENDING_EXIT, /* Its process has exited by itself, with success. */
 	SYNC_ENDING_FAILURE,
 };

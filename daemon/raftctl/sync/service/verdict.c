@@ -51,7 +51,7 @@ static void cancel_debt(struct sync_service *service)
 	recover(service);
 }
 
-/* The holder owes a running service until it has given the turn back. */
+/* The host that has the turn keeps its debt until it gives the turn back. */
 static void pay_debt(struct sync_service *service)
 {
 	if (!service->debt.has_turn && !sync_service_owes_dependents(service))

@@ -12,7 +12,7 @@ enum sync_verdict {
 	SYNC_JOB,	/* The unit only gets its files. */
 	SYNC_STOPPED,	/* Somebody else has stopped it, or it is inactive without a debt or a trigger. */
 	SYNC_IDLE,	/* It awaits its trigger, or its restart after a successful exit that did not come at once. */
-	SYNC_FAILING,	/* It has failed or was restarted automatically, and has neither lasted a canary's trial nor become idle since. */
+	SYNC_FAILING,	/* It has failed or was restarted automatically, and has neither run for --trial nor become idle since. */
 	SYNC_UNSETTLED, /* It is starting or stopping, or its trial is under way. */
 	SYNC_STEADY,	/* It is active without a debt, or one invocation has lasted its trial or has ended idle with the present files. */
 };
@@ -28,7 +28,7 @@ struct sync_service {
 	struct sync_debt debt;
 	/* At these times, the files were replaced, and the service had loaded them. A new process assumes the time of its own start. */
 	uint64_t switched_ms, loaded_ms;
-	bool has_failed_with_files; /* The service is failing, and not only because of what happened with earlier files. */
+	bool has_failed_with_files; /* The service has failed since it loaded the current files. */
 	/* The last automatic restart came after a life of some seconds, and sync has not seen how that ended. systemd forgets the exit
 	 * status at the restart, so the service may be a healthy worker that replaces itself. */
 	bool may_recycle;

@@ -62,7 +62,7 @@ struct site_host {
 	/* These fields serve the checks. */
 	bool is_hurt;	     /* It has replaced the files of a healthy service by wrong ones, and still has those. */
 	bool is_stopped;     /* The operator has stopped the service, and nobody has had a reason to start it since. */
-	bool has_shown_stop; /* Sync has read the unit since that stop. */
+	bool has_shown_stop; /* Sync has queried the unit since the operator's stop. */
 	bool is_excused; /* Sync cannot know that the service should run, because it has not seen it run since the operator's last action.
 			  */
 	uint64_t misled_since_ms; /* Since this time, the list has been up to date beside a dead service. */
