@@ -154,50 +154,55 @@ int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snaps
 	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot open the snapshot: %s", ctl_data_error(r));
 }
 
-/* Replaces *ring by the list of credentials in this configuration. Does nothing if the configuration has no list. */
-static int load_list(const struct raft_config *config, struct keyring **ring)
+static int read_config(struct ctl_data_summary *summary, const struct raft_config *config)
 {
+	summary->identity = config->identity;
 	if (config->keys_size == 0)
 		return CTL_OK;
 	struct keyring *whole = NULL;
 	int r = keyring_decode(config->keys, config->keys_size, &whole);
-	(void)keyring_free(*ring);
+	(void)keyring_free(summary->keys);
 	/* The invitations are dropped, because this directory may not know that one was used or revoked. */
-	*ring = r == 0 ? keyring_with_invitations_of(whole, NULL) : NULL;
+	summary->keys = r == 0 ? keyring_with_invitations_of(whole, NULL) : NULL;
 	(void)keyring_free(whole);
-	return r != -EBADMSG && *ring == NULL ? ctl_out_of_memory() : CTL_OK;
+	return r != -EBADMSG && summary->keys == NULL ? ctl_out_of_memory() : CTL_OK;
 }
 
-static int load_list_of_entry(void *ring, uint64_t index, const struct raft_entry *entry)
+static int read_entry(void *arg, uint64_t index, const struct raft_entry *entry)
 {
+	struct ctl_data_summary *summary = arg;
 	struct raft_config config;
-	(void)index;
+	summary->last_index = index;
+	summary->last_term = entry->term;
+	summary->last_time_ms = entry->time_ms;
 	bool is_config = entry->type == RAFT_ENTRY_CONFIG && raft_config_decode(entry->data, entry->size, &config) == RAFT_CONFIG_OK;
-	return is_config ? load_list(&config, (struct keyring **)ring) : CTL_OK;
+	return is_config ? read_config(summary, &config) : CTL_OK;
 }
 
-int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret)
+int ctl_data_summarise(const struct ctl *ctl, const char *directory, uint64_t id, struct ctl_data_summary *ret)
 {
 	struct storage *storage = NULL;
 	struct storage_state state = {0};
-	*ret = NULL;
+	*ret = (struct ctl_data_summary){0};
 	int code = ctl_data_open(ctl, directory, id, &storage, &state);
 	if (code != CTL_OK)
 		return code;
+	ret->last_index = state.snapshot_index;
+	ret->last_term = state.snapshot_term;
 	if (state.snapshot_index > 0) {
 		struct snapshot_reader *reader;
 		struct raft_config config = {0};
-		code = ctl_data_open_snapshot(storage, state.snapshot_index, &reader, &(uint64_t){0}, &config);
+		code = ctl_data_open_snapshot(storage, state.snapshot_index, &reader, &ret->last_time_ms, &config);
 		if (code == CTL_OK)
-			code = load_list(&config, ret);
+			code = read_config(ret, &config);
 		(void)snapshot_reader_free(reader);
 	}
 	if (code == CTL_OK && !state.snapshot_beyond_log)
-		code = ctl_data_walk(storage, state.snapshot_index + 1, state.last_index, load_list_of_entry, (void *)ret);
+		code = ctl_data_walk(storage, state.snapshot_index + 1, state.last_index, read_entry, ret);
 	storage_free(storage);
 	if (code == CTL_OK)
 		return CTL_OK;
-	*ret = keyring_free(*ret);
+	ret->keys = keyring_free(ret->keys);
 	return ctl_fail(CTL_FAILED, "cannot read the list of keys in %s", directory);
 }
 

@@ -37,8 +37,15 @@ struct snapshot_reader;
 int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snapshot_reader **ret_reader, uint64_t *ret_time_ms,
 			   struct raft_config *ret_config) __attribute__((warn_unused_result));
 
-/* Reads the newest list of credentials from the directory of a stopped member. *ret is NULL if its log has no list. */
-int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret) __attribute__((warn_unused_result));
+struct ctl_data_summary {
+	uint64_t last_index, last_term, last_time_ms; /* These describe the last entry. The index is 0 if the member has no data. */
+	uint64_t identity;			      /* the cluster ID, or 0 */
+	struct keyring *keys;			      /* the newest list of credentials, or NULL if the log has none */
+};
+
+/* Reads the log of a stopped member, but not its state. Prints any error. The caller frees ret->keys. */
+int ctl_data_summarise(const struct ctl *ctl, const char *directory, uint64_t id, struct ctl_data_summary *ret)
+	__attribute__((warn_unused_result));
 
 struct ctl_new_data {
 	uint64_t id;
@@ -68,26 +75,5 @@ int ctl_data_create(const struct ctl *ctl, const char *directory, const struct c
 /* Syncs the directory that contains `path`, so that its file names survive a crash. `path` must not end with '/'.
  * Returns 0 or a negative errno. */
 int ctl_sync_parent(const char *path) __attribute__((warn_unused_result));
-
-/* Replacing a data directory by a new directory (replace_directory.c) -------------------------------- */
-
-struct replacement {
-	const char *directory;
-	bool in_place;
-	struct fixed_string fresh; /* The caller writes the new files into this empty directory. */
-	struct fixed_string aside; /* The old files are moved to this directory. */
-};
-
-/* Creates the directory for the new files on the same file system, after removing the remains of an interrupted attempt. Prints any error
- * and returns an exit status. */
-int replace_begin(const char *directory, struct replacement *ret) __attribute__((warn_unused_result));
-int replace_finish(const struct replacement *replacement) __attribute__((warn_unused_result));
-/* Removes the new files. Call this instead of replace_finish after a failure. */
-void replace_cancel(const struct replacement *replacement);
-
-/* Returns true if replace_finish was interrupted while it moved files. No member can start in such a directory. */
-bool replace_is_interrupted(const char *directory);
-/* Moves the remaining files after an interruption. */
-int replace_resume(const char *directory) __attribute__((warn_unused_result));
 
 #endif

@@ -1,10 +1,6 @@
-/*
- * Replaces a data directory by a new directory. If raftctl or the host dies at any step, the member starts with the old files, with the new
- * files, or not at all. The member never starts with an empty or incomplete directory.
- *
- * An ordinary directory is swapped with the new directory atomically. A mount point cannot be swapped, so its files are moved. During the
- * move, a subdirectory named STORAGE_CLOSED_NAME keeps members from starting.
- */
+/* See replace_directory.h. */
+#include "daemon/raftctl/offline/replace_directory.h"
+
 #include "daemon/raftctl/offline/data_directory.h"
 
 #include <dirent.h>

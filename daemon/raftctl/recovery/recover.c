@@ -9,6 +9,7 @@
 
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/offline/end_leases.h"
+#include "daemon/raftctl/offline/replace_directory.h"
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "common/base/minmax.h"

@@ -209,11 +209,11 @@ static bool has_list_in_data(const struct ctl *ctl)
 {
 	for (unsigned k = 0; k < ctl->known.n_members; k++) {
 		const struct config_member *member = &ctl->known.members[k];
-		struct keyring *ring = NULL;
+		struct ctl_data_summary summary;
 		if (member->data[0] == '\0' || access(string_format("%s/lock", member->data).text, R_OK) != 0 ||
-		    ctl_data_read_keys(ctl, member->data, member->id, &ring) != CTL_OK || ring == NULL)
+		    ctl_data_summarise(ctl, member->data, member->id, &summary) != CTL_OK || summary.keys == NULL)
 			continue;
-		(void)keyring_free(ring);
+		(void)keyring_free(summary.keys);
 		return true;
 	}
 	return false;
@@ -257,35 +257,57 @@ int key_list_save(struct key_list *list, bool *ret_changed)
 	return code;
 }
 
+int key_list_read_file(const struct ctl *ctl, struct keyring **ret)
+{
+	const struct fixed_string path = path_beside(ctl->options.config_path, "authorized_keys");
+	*ret = NULL;
+	return path_exists(path) ? keyfiles_read_ring(path.text, ret) : CTL_OK;
+}
+
+int key_list_is_newer(const struct ctl *ctl, const struct keyring *from_data, const struct keyring *file, bool *ret)
+{
+	struct key cluster;
+	bool found = false;
+	*ret = false;
+	if (from_data == NULL || file == NULL)
+		return CTL_OK;
+	const struct key_stamp saved = keyring_stamp(file), stamp = keyring_stamp(from_data);
+	int code = keyfiles_read_public(ctl->options.config_path, "cluster.key", &cluster, &found);
+	/* After 'raftctl init --keys --force' the file is newer than the log, whose list then lacks this host's cluster key. */
+	bool is_older = (saved.identity == stamp.identity && saved.version > stamp.version) ||
+			(found && !keyring_has(from_data, &cluster, KEY_CLUSTER, 0));
+	*ret = code == CTL_OK && !is_older && keyring_digest(from_data) != keyring_digest(file);
+	return code;
+}
+
+int key_list_save_if_newer(const struct ctl *ctl, struct keyring *from_data, const char *directory)
+{
+	const struct fixed_string path = path_beside(ctl->options.config_path, "authorized_keys");
+	struct keyring *file = NULL;
+	bool is_newer = false, changed = false;
+	int code = key_list_read_file(ctl, &file);
+	if (code == CTL_OK)
+		code = key_list_is_newer(ctl, from_data, file, &is_newer);
+	(void)keyring_free(file);
+	if (!is_newer)
+		return code;
+	/* The list is saved without a version, because its last change in the log may never have been committed. */
+	keyring_set_stamp(from_data, (struct key_stamp){0});
+	code = keyfiles_save(path.text, from_data, true, &changed);
+	if (changed)
+		ctl_note("%s now has the list of keys from %s", path.text, directory);
+	return code;
+}
+
 int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64_t id)
 {
-	char path[KEY_PATH_SIZE];
-	struct keyring *file = NULL, *ring = NULL;
-	bool changed = false;
-	if (key_path(ctl->options.config_path, "authorized_keys", path) == NULL || access(path, F_OK) != 0)
+	struct ctl_data_summary summary;
+	if (!path_exists(path_beside(ctl->options.config_path, "authorized_keys")))
 		return CTL_OK;
-	int code = keyfiles_read_ring(path, &file);
+	int code = ctl_data_summarise(ctl, directory, id, &summary);
 	if (code == CTL_OK)
-		code = ctl_data_read_keys(ctl, directory, id, &ring);
-	if (code == CTL_OK && ring != NULL) {
-		struct key_stamp saved = keyring_stamp(file), stamp = keyring_stamp(ring);
-		struct key cluster;
-		bool found = false;
-		/* Keep authorized_keys if the list in the log lacks this host's cluster key. That happens after 'raftctl init --keys
-		 * --force', when the file is newer than the log. */
-		code = keyfiles_read_public(ctl->options.config_path, "cluster.key", &cluster, &found);
-		bool is_older = (saved.identity == stamp.identity && saved.version > stamp.version) ||
-				(found && !keyring_has(ring, &cluster, KEY_CLUSTER, 0));
-		/* The list is saved to authorized_keys without a version, because its last change in the log may never have been
-		 * committed. */
-		keyring_set_stamp(ring, (struct key_stamp){0});
-		if (code == CTL_OK && !is_older && keyring_digest(ring) != keyring_digest(file))
-			code = keyfiles_save(path, ring, true, &changed);
-	}
-	if (changed)
-		ctl_note("%s now has the list of keys from %s", path, directory);
-	(void)keyring_free(file);
-	(void)keyring_free(ring);
+		code = key_list_save_if_newer(ctl, summary.keys, directory);
+	(void)keyring_free(summary.keys);
 	return code;
 }
 

@@ -81,8 +81,14 @@ enum key_lists key_lists_compare(struct ctl *ctl);
 void key_views_ask(struct ctl *ctl, uint64_t connect_us, struct key_views *members);
 void key_views_forget(struct key_views *members);
 
-/* Copies the list from a stopped member's directory to authorized_keys, unless the file is newer. A restored or recovered cluster takes its
- * list from that file. */
+/* Reads this host's authorized_keys. *ret is NULL if the cluster has no credentials. */
+int key_list_read_file(const struct ctl *ctl, struct keyring **ret) __attribute__((warn_unused_result));
+/* Finds out whether the list from a stopped member's directory should replace that of authorized_keys. Either list may be NULL. */
+int key_list_is_newer(const struct ctl *ctl, const struct keyring *from_data, const struct keyring *file, bool *ret)
+	__attribute__((warn_unused_result));
+/* Copies such a list to authorized_keys, from which a restored or recovered cluster takes its list. The list loses its version. */
+int key_list_save_if_newer(const struct ctl *ctl, struct keyring *from_data, const char *directory) __attribute__((warn_unused_result));
+/* Reads the list from a stopped member's directory, and then works like key_list_save_if_newer. */
 int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64_t id) __attribute__((warn_unused_result));
 
 /* The subcommands of `raftctl key`, and the functions that they share -------------------------------- */

@@ -1,0 +1,32 @@
+/*
+ * Replaces a data directory by a new directory. If raftctl or the host dies at any step, the member starts with the old files, with the new
+ * files, or not at all. The member never starts with an empty or incomplete directory.
+ *
+ * An ordinary directory is swapped with the new directory atomically. A mount point cannot be swapped, so its files are moved. During the
+ * move, a subdirectory named STORAGE_CLOSED_NAME keeps members from starting.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_OFFLINE_REPLACE_DIRECTORY_H
+#define RAFT_KV_DAEMON_RAFTCTL_OFFLINE_REPLACE_DIRECTORY_H
+
+#include "daemon/raftctl/files.h"
+
+struct replacement {
+	const char *directory;
+	bool in_place;
+	struct fixed_string fresh; /* The caller writes the new files into this empty directory. */
+	struct fixed_string aside; /* The old files are moved to this directory. */
+};
+
+/* Creates the directory for the new files on the same file system, after removing the remains of an interrupted attempt. Prints any error
+ * and returns an exit status. */
+int replace_begin(const char *directory, struct replacement *ret) __attribute__((warn_unused_result));
+int replace_finish(const struct replacement *replacement) __attribute__((warn_unused_result));
+/* Removes the new files. Call this instead of replace_finish after a failure. */
+void replace_cancel(const struct replacement *replacement);
+
+/* Returns true if replace_finish was interrupted while it moved files. No member can start in such a directory. */
+bool replace_is_interrupted(const char *directory);
+/* Moves the remaining files after an interruption. */
+int replace_resume(const char *directory) __attribute__((warn_unused_result));
+
+#endif
