@@ -279,25 +279,23 @@ static void report_own_difference(struct replicator *replica, const struct raft_
 		    listed->peer_endpoint, listed->client_endpoint);
 }
 
+/* A member that is only in the file, or only in the log, is normal after a change of the membership. */
 static void report_difference(struct replicator *replica, const struct raft_config *config)
 {
 	const struct raft_config *file = &replica->options.file_config;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const struct raft_config_member *member = &config->members[k];
 		const struct raft_config_member *other = raft_config_find(file, member->id);
-		if (member->id == replica->options.raft.id && other != NULL)
+		if (other == NULL)
+			continue;
+		if (member->id == replica->options.raft.id)
 			report_own_difference(replica, member);
-		else if (other == NULL || strcmp(other->peer_endpoint, member->peer_endpoint) != 0)
+		else if (strcmp(other->peer_endpoint, member->peer_endpoint) != 0)
 			replica_log(
 				replica, LOG_NOTICE, "configuration-differs",
 				"the cluster has member %ju at %s, but the configuration file has it at %s. The cluster's address is used",
-				member->id, member->peer_endpoint, other != NULL ? other->peer_endpoint : "no address");
+				member->id, member->peer_endpoint, other->peer_endpoint);
 	}
-	for (unsigned k = 0; k < file->n_members; k++)
-		if (raft_config_find(config, file->members[k].id) == NULL)
-			replica_log(replica, LOG_NOTICE, "configuration-differs",
-				    "the configuration file lists member %ju, which is not in the cluster and is ignored",
-				    file->members[k].id);
 }
 
 void replica_tick_warnings(struct replicator *replica)

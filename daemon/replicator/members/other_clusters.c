@@ -5,6 +5,7 @@
 #include "common/base/minmax.h"
 #include "daemon/replicator/members/members.h"
 
+#include <string.h>
 #include <syslog.h>
 
 #define CERTAIN_US 1000000U /* Without identities, signs of another cluster must keep arriving for at least this long. */
@@ -17,6 +18,20 @@ static bool was_recovered(const struct replicator *replica)
 	return config != NULL && config->origin.recovered_incarnation != 0;
 }
 
+/* Returns true if the cluster has given the address of a member that is only in the file to another member, as a replacement does. Without
+ * a leader the log may be the outdated one of the two. */
+static bool is_replaced(const struct replicator *replica, const struct raft_config_member *listed)
+{
+	const struct raft_config *config = replica_config(replica);
+
+	if (config == NULL || replica_find_member(replica, replica->status.leader) == NULL)
+		return false;
+	for (unsigned k = 0; k < config->n_members; k++)
+		if (strcmp(config->members[k].peer_endpoint, listed->peer_endpoint) == 0)
+			return true;
+	return false;
+}
+
 /* Sends hellos to members that are only in the file. Two clusters without a common member would otherwise never exchange a frame. */
 void replica_probe_other_clusters(struct replicator *replica)
 {
@@ -27,6 +42,10 @@ void replica_probe_other_clusters(struct replicator *replica)
 	for (unsigned k = 0; k < file_config->n_members; k++) {
 		if (replica_find_member(replica, file_config->members[k].id) != NULL)
 			continue;
+		if (is_replaced(replica, &file_config->members[k])) {
+			replica->transport->ops->remove_peer(replica->transport, file_config->members[k].id);
+			continue;
+		}
 		replica_send_hello(replica, file_config->members[k].id);
 		/*
 		 * Members from before a recovery may be unable to reply to a hello, because they lack this member's new endpoint or an

@@ -379,6 +379,25 @@ static void no_two_members_have_the_same_endpoint(void **state)
 	cluster_free(cluster);
 }
 
+/* The file still lists the removed member. Frames for it would fill the journal of the member that has its address now. */
+static void a_removed_member_is_not_sought_at_the_address_of_another(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(4);
+	struct node *second = cluster_node(cluster, 2);
+	(void)state;
+	cluster_kill(cluster, 4);
+	cluster_change(cluster, 1, REPLICATOR_REMOVE, 4);
+	cluster_run_ms(cluster, 10000);
+	assert_true((second->connected & (1U << 4)) != 0);
+	assert_false(cluster_journal_has(cluster, 2, "configuration-differs"));
+
+	memcpy(second->replica->options.file_config.members[3].peer_endpoint, "test:3", sizeof "test:3");
+	cluster_run_ms(cluster, 10000);
+	assert_true((second->connected & (1U << 4)) == 0);
+	assert_true((second->connected & (1U << 3)) != 0);
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -397,6 +416,7 @@ int main(void)
 		cmocka_unit_test(strangers_do_not_keep_others_from_hearing_that_they_are_none),
 		cmocka_unit_test(change_during_a_hand_over_belongs_to_the_next_leader),
 		cmocka_unit_test(no_two_members_have_the_same_endpoint),
+		cmocka_unit_test(a_removed_member_is_not_sought_at_the_address_of_another),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
