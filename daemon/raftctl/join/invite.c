@@ -56,7 +56,7 @@ static int choose_id(struct invite *invite)
 {
 	const struct kv_membership *membership = &invite->ctl->membership;
 	uint64_t wanted = invite->ctl->options.id;
-	uint64_t highest = 0;
+	uint64_t highest = invite->ctl->options.replace; /* The cluster may have neither that member nor its key any more. */
 	bool is_taken = kv_membership_find(membership, wanted) != NULL;
 	for (uint32_t k = 0; k < membership->count; k++)
 		highest = max_u64(highest, membership->members[k].id);
