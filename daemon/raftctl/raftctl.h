@@ -176,6 +176,7 @@ int ctl_restore(struct ctl *ctl);
 int ctl_verify(struct ctl *ctl);
 int ctl_check(struct ctl *ctl);
 int ctl_recover(struct ctl *ctl);
+int ctl_rejoin(struct ctl *ctl);
 int ctl_restart(struct ctl *ctl);
 int ctl_init(struct ctl *ctl);
 int ctl_key_new(struct ctl *ctl);

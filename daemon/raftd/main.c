@@ -95,8 +95,8 @@ static void server_stop_for(struct server *server, int why)
 	case REPLICATOR_E_DIVERGED:
 		service_log(
 			LOG_CRIT, "stopped",
-			"stopped: the state of this member differs from that of the others. If they have a leader, move this member's "
-			"data directory aside and start it again, so that it copies their data");
+			"stopped: the state of this member differs from that of the others. If they have a leader, run 'raftctl "
+			"rejoin', so that it copies their data");
 		exit_code = EXIT_CODE_DAMAGED;
 		break;
 	case REPLICATOR_E_LEVEL: /* the replicator has already logged the required level */

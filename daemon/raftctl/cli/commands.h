@@ -19,6 +19,7 @@ enum command_flag {
 	COMMAND_IS_HELP = 1U << 8,	    /* The command reads only these tables. */
 	COMMAND_ASKS_AGENT = 1U << 9,	    /* The command needs raft.conf, but neither a member nor a credential. */
 	COMMAND_HAS_TIME_BUDGET = 1U << 10, /* All steps of the command share --timeout; see time_budget.h. */
+	COMMAND_IS_REPAIR = 1U << 11,	    /* The command starts from the members in raft.conf, because the cluster is probably down. */
 };
 
 #define COMMAND_OPTIONS_MAX 16U

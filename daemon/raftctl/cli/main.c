@@ -47,8 +47,8 @@ static int run_command(struct ctl *ctl, const struct ctl_command *command, bool 
 	if (ctl->asks_bridge)
 		return command->run(ctl);
 	ctl->known = ctl->config;
-	if (ctl->options.data != NULL)
-		(void)ctl_read_access(ctl); /* restore and recover need the keys to look for running members. */
+	if (ctl->options.data != NULL || command_has_flag(command, COMMAND_IS_REPAIR))
+		(void)ctl_read_access(ctl); /* These commands need the keys to look for running members. */
 	else if (ctl->options.id != 0 || command_has_flag(command, COMMAND_MAY_ASK_BRIDGE))
 		ctl_discover(ctl, CTL_LIST_FIRST);
 	else

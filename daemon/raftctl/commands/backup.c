@@ -199,7 +199,7 @@ static int backup_file(struct ctl *ctl, const char *path, struct kv_backup_heade
 	}
 	print_result(stdout, ret_header, path);
 	report_stored(ctl, ret_header);
-	restore_files_compare(ctl);
+	restore_files_update_keys(ctl);
 	return CTL_OK;
 }
 
@@ -250,7 +250,7 @@ static int backup_stream(struct ctl *ctl, FILE *to, const char *path)
 		return code;
 	print_result(stderr, &header, path);
 	report_stored(ctl, &header);
-	restore_files_compare(ctl);
+	restore_files_update_keys(ctl);
 	return CTL_OK;
 }
 

@@ -350,7 +350,7 @@ static int replace_member(struct ctl *ctl, const struct kv_change *add, uint64_t
 	if (old == add->id)
 		return ctl_fail(CTL_USAGE,
 				"a new member needs an id that was never used. If member %" PRIu64 " only has a new "
-				"disk, start it with an empty directory: it joins by itself",
+				"disk, run 'raftctl rejoin' on its host",
 				old);
 	int code = ctl_ask_membership(ctl, &membership);
 	if (code != CTL_OK)

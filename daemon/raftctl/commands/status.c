@@ -373,10 +373,8 @@ static void advise(const struct ctl *ctl, const struct survey *survey)
 	(void)fflush(stdout); /* The table must appear before the advice. */
 	if (n > 0 && !has_data && ctl->config.bootstrap == 0)
 		ctl_note("no member that responds has data, and with bootstrap = no they wait for a leader. Start the other members. If "
-			 "raft.conf does not list them, run 'raftctl init --from-cluster tcp://HOST:%u' with the address of one, and "
-			 "restart "
-			 "the member on this host. If all data are lost, see \"Restore a backup\" in raft-kv-recovery(7)",
-			 port_of_clients(&ctl->config));
+			 "raft.conf does not list them, stop the member on this host, and run 'raftctl rejoin'. If all data are lost, see "
+			 "\"Restore a backup\" in raft-kv-recovery(7)");
 	else if (n > 0 && !has_data)
 		ctl_note("no member that responds has data. A new cluster bootstraps when all members in raft.conf are running and reach "
 			 "each other. %s",

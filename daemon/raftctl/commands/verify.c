@@ -57,7 +57,7 @@ static int report_difference(const struct verification *verification, const unsi
 	return ctl_fail(CTL_NEGATIVE, n < 3 ? "the copies differ, and two copies cannot show which one is wrong. Start the other "
 					      "members, if there are any, and run the command again"
 					    : "the copies differ. The one that differs from most others is wrong. Stop that member, "
-					      "move its data directory aside, and start it again");
+					      "and run 'raftctl rejoin' on its host");
 }
 
 /* Reports the members that did not reply. n is the number of members that replied. */

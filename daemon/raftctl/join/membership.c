@@ -55,12 +55,22 @@ int join_remove_member(struct ctl *ctl, uint64_t id)
 	return change_membership(ctl, &(struct kv_change){.type = KV_CHANGE_REMOVE, .id = id});
 }
 
-int join_add_learner(struct ctl *ctl, const struct config_member *member)
+static int add_member(struct ctl *ctl, const struct config_member *member, uint8_t flags)
 {
-	struct kv_change change = {.type = KV_CHANGE_ADD, .flags = KV_CHANGE_STAY_LEARNER, .id = member->id};
+	struct kv_change change = {.type = KV_CHANGE_ADD, .flags = flags, .id = member->id};
 	memcpy(change.peer, member->peer, sizeof change.peer);
 	memcpy(change.client, member->client, sizeof change.client);
 	return change_membership(ctl, &change);
+}
+
+int join_add_learner(struct ctl *ctl, const struct config_member *member)
+{
+	return add_member(ctl, member, KV_CHANGE_STAY_LEARNER);
+}
+
+int join_add_future_voter(struct ctl *ctl, const struct config_member *member)
+{
+	return add_member(ctl, member, 0);
 }
 
 /* Catching up ----------------------------------------------------------------------------------------- */

@@ -68,7 +68,7 @@ int ctl_check(struct ctl *ctl)
 	}
 	return ctl_fail(CTL_NEGATIVE,
 			"%" PRIu64
-			" corruptions were found. If a quorum of the other members is running, keep a copy of the directory, empty "
-			"it, and start the member. It copies the data from the others",
+			" corruptions were found. If a quorum of the other members is running, run 'raftctl rejoin'. It keeps "
+			"this directory, and the member copies the data from the others",
 			check.damages);
 }

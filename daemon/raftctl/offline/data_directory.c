@@ -53,19 +53,26 @@ uint64_t ctl_data_owner(const struct ctl *ctl)
 }
 
 /* raftctl takes a shared lock, so that several commands can read at once. A member takes an exclusive lock. */
-int ctl_data_hold(const char *directory, int *ret_fd)
+bool ctl_data_try_hold(const char *directory, int *ret_fd)
 {
 	*ret_fd = -1;
 	int fd = open(string_format("%s/lock", directory).text, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		/* No member has used the directory, or it is unreadable. Opening the disk reports the second case. */
-		return CTL_OK;
+		return true;
 	if (flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK) {
 		(void)close(fd); /* Nothing was written, so errors do not matter. */
-		return ctl_fail(CTL_FAILED, "%s is in use by a running member. Stop the member first", directory);
+		return false;
 	}
 	*ret_fd = fd;
-	return CTL_OK;
+	return true;
+}
+
+int ctl_data_hold(const char *directory, int *ret_fd)
+{
+	if (ctl_data_try_hold(directory, ret_fd))
+		return CTL_OK;
+	return ctl_fail(CTL_FAILED, "%s is in use by a running member. Stop the member first", directory);
 }
 
 /* The lock is released at once, because holding it could keep a member from starting. */
@@ -357,7 +364,7 @@ static int check_nothing_foreign(const char *directory)
 void ctl_data_warn_of_sync(void)
 {
 	ctl_note("the files of connected services may be the newest surviving configuration, and sync will replace them with these data. "
-		 "To prevent that, mask and stop sync on every host, also on client hosts, before you start the member; see \"Keep the "
+		 "To prevent that, mask and stop sync on every host, also on client hosts, before the member starts; see \"Keep the "
 		 "files of connected services\" in raft-kv-recovery(7)");
 }
 
@@ -390,7 +397,10 @@ int ctl_data_create(const struct ctl *ctl, const char *directory, const struct c
 		return ctl_fail(CTL_FAILED, "%s is not empty: it has the data of a member, up to entry %" PRIu64 ". Use an empty directory",
 				directory, state.last_index);
 	}
-	ctl_data_warn_of_sync();
+	if (data->warns) {
+		ctl_data_warn_of_sync();
+		warn_of_lock_holders(store);
+	}
 	/* Ending the leases sleeps for up to a minute, so all checks come first. The directory's lock keeps the member from
 	 * starting meanwhile. */
 	end_inherited_leases(store, data->index, !ctl->options.no_wait);

@@ -22,6 +22,8 @@ bool ctl_data_is_in_use(const char *directory);
 /* Keeps members from starting in the directory until *ret_fd is closed. *ret_fd is -1 if the directory has no readable lock file. Prints an
  * error and returns CTL_FAILED if a member is running there. */
 int ctl_data_hold(const char *directory, int *ret_fd) __attribute__((warn_unused_result));
+/* Works like ctl_data_hold, but prints nothing, and returns false if a member is running there. */
+bool ctl_data_try_hold(const char *directory, int *ret_fd) __attribute__((warn_unused_result));
 
 /* Opens the directory of a stopped member for reading, and prints any error. After CTL_OK the caller frees *ret_storage. */
 int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, struct storage **ret_storage, struct storage_state *ret_state)
@@ -57,6 +59,7 @@ struct ctl_new_data {
 	/* If this is true, the other members in raft.conf join with empty directories. Otherwise the member is alone. */
 	bool others_join;
 	uint64_t recovered_incarnation, recovered_identity; /* as in struct raft_origin; 0 for a restore */
+	bool warns;					    /* ctl_data_create prints the warnings about sync and lock holders. */
 };
 
 /* Returns the feature level of a new cluster whose data need the level `needed`. That is this program's level, unless feature_level_max
@@ -64,7 +67,7 @@ struct ctl_new_data {
  * need an upgrade. */
 unsigned ctl_data_choose_level(const struct ctl *ctl, unsigned needed);
 
-/* Says how to keep the files that sync would replace with older keys. ctl_data_create calls this too. */
+/* Says how to keep the files that sync would replace with older keys. */
 void ctl_data_warn_of_sync(void);
 
 /* Fills an empty data directory with the state in `store`, after ending its leases (end_leases.h). The directory's member becomes the only

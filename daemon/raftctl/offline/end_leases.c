@@ -51,7 +51,7 @@ static void print_if_long(void *file, const struct kv_inherited_lease *lease)
 
 void warn_of_unseen_holders(void)
 {
-	ctl_note("clients may hold locks that these data do not show. Stop or fence them before you start the member, unless the old "
+	ctl_note("clients may hold locks that these data do not show. Stop or fence them before the member starts, unless the old "
 		 "cluster has been down for their whole TTL plus lock-delay. Otherwise a lock can have two holders; see \"Locks after a "
 		 "restore or a recovery\" in raft-kv-recovery(7)");
 }
@@ -67,7 +67,7 @@ static void wait_for_holders(void)
 		seconds = sleep(seconds);
 }
 
-void end_inherited_leases(struct kv_store *store, uint64_t index, bool waits)
+void warn_of_lock_holders(const struct kv_store *store)
 {
 	struct lease_totals totals = {0};
 	kv_store_visit_leases(store, count_lease, &totals);
@@ -79,11 +79,15 @@ void end_inherited_leases(struct kv_store *store, uint64_t index, bool waits)
 	if (totals.n_timed > 0)
 		ctl_note("ending %u %s with a TTL", totals.n_timed, totals.n_timed == 1 ? "lease or session" : "leases or sessions");
 	if (totals.longest_ms > WAIT_MS) {
-		ctl_note("the holders of these leases can rely on their locks for longer than a minute. Stop them before you start the "
-			 "member:");
+		ctl_note("the holders of these leases can rely on their locks for longer than a minute. Stop them before the member "
+			 "starts:");
 		kv_store_visit_leases(store, print_if_long, stderr);
 	}
 	warn_of_unseen_holders();
+}
+
+void end_inherited_leases(struct kv_store *store, uint64_t index, bool waits)
+{
 	if (waits)
 		wait_for_holders();
 	kv_store_end_timed_leases(store, index);

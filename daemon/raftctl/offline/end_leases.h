@@ -8,10 +8,12 @@
 
 #include "kv/store/store.h"
 
-/* Reports the leases on stderr, and sleeps for a minute if `waits` is set. The new cluster's log begins after `index`. */
-void end_inherited_leases(struct kv_store *store, uint64_t index, bool waits);
-
-/* Says what to do about the holders of locks that are newer than the data. end_inherited_leases calls this too. */
+/* Lists the leases whose holders the operator must stop, and then calls warn_of_unseen_holders. */
+void warn_of_lock_holders(const struct kv_store *store);
+/* Says what to do about the holders of locks that are newer than the data. */
 void warn_of_unseen_holders(void);
+
+/* Ends the leases, after sleeping for a minute if `waits` is set. The new cluster's log begins after `index`. */
+void end_inherited_leases(struct kv_store *store, uint64_t index, bool waits);
 
 #endif

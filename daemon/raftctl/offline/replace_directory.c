@@ -1,11 +1,13 @@
 /* See replace_directory.h. */
 #include "daemon/raftctl/offline/replace_directory.h"
 
+#include "common/base/minmax.h"
 #include "daemon/raftctl/offline/data_directory.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -15,6 +17,46 @@
 #define WRITING_NAME "recovering"    /* holds the recovered files until the old data files have been moved away */
 #define INSTALLING_NAME "recovered"  /* holds the recovered files while they are moved into the data directory */
 #define ASIDE_NAME "before-recovery" /* holds the old data files after the recovery */
+
+#define NUMBERED_PREFIX "old-"
+
+/* Naming the old files --------------------------------------------------------------------------------- */
+
+/* Returns N if the name is the prefix followed by the number N, and otherwise 0. */
+static uint64_t number_in(const char *name, const char *prefix)
+{
+	uint64_t number = 0;
+	size_t size = strlen(prefix);
+	return strncmp(name, prefix, size) == 0 && config_parse_u64(name + size, 1, UINT32_MAX, &number) ? number : 0;
+}
+
+/* Returns the highest N for which the path `stem` followed by N exists, or 0. */
+static uint64_t highest_number(const char *stem)
+{
+	const struct dirent *entry;
+	uint64_t highest = 0;
+	const char *prefix = stem + strlen(path_folder(stem).text);
+	DIR *dir = opendir(path_beside(stem, ".").text);
+	if (dir == NULL)
+		return 0;
+	while ((entry = readdir(dir)) != NULL)
+		highest = max_u64(highest, number_in(entry->d_name, prefix));
+	(void)closedir(dir); /* Nothing was written, so errors do not matter. */
+	return highest;
+}
+
+static struct fixed_string numbered_stem(const char *directory, bool in_place)
+{
+	return string_format("%s%c" NUMBERED_PREFIX, directory, in_place ? '/' : '.');
+}
+
+static struct fixed_string name_aside(const char *directory, bool in_place, enum aside_name name)
+{
+	if (name == ASIDE_BEFORE_RECOVERY)
+		return string_format("%s%c" ASIDE_NAME, directory, in_place ? '/' : '.');
+	const struct fixed_string stem = numbered_stem(directory, in_place);
+	return string_format("%s%" PRIu64, stem.text, highest_number(stem.text) + 1);
+}
 
 /* Preparing -------------------------------------------------------------------------------------------- */
 
@@ -52,10 +94,17 @@ static int remove_directory(const char *directory)
 	return rmdir(directory) < 0 ? -errno : 0;
 }
 
-int replace_begin(const char *directory, struct replacement *ret)
+struct fixed_string replace_find_newest_aside(const char *directory)
+{
+	const struct fixed_string stem = numbered_stem(directory, is_mount_point(directory));
+	uint64_t number = highest_number(stem.text);
+	return number > 0 ? string_format("%s%" PRIu64, stem.text, number) : (struct fixed_string){""};
+}
+
+int replace_begin(const char *directory, enum aside_name name, struct replacement *ret)
 {
 	*ret = (struct replacement){.directory = directory, .in_place = is_mount_point(directory)};
-	ret->aside = string_format(ret->in_place ? "%s/" ASIDE_NAME : "%s." ASIDE_NAME, directory);
+	ret->aside = name_aside(directory, ret->in_place, name);
 	ret->fresh = string_format(ret->in_place ? "%s/" WRITING_NAME : "%s." INSTALLING_NAME, directory);
 	if (access(ret->aside.text, F_OK) == 0)
 		return ctl_fail(CTL_FAILED, "%s already exists, from an earlier recovery. Move it elsewhere, and try again",
@@ -117,7 +166,20 @@ static bool stays(const char *name)
 	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
 		if (strcmp(name, names[k]) == 0)
 			return true;
-	return name[0] == '.';
+	return name[0] == '.' || number_in(name, NUMBERED_PREFIX) > 0;
+}
+
+bool replace_has_old_files(const char *directory)
+{
+	const struct dirent *entry;
+	bool found = false;
+	DIR *dir = opendir(directory);
+	if (dir == NULL)
+		return errno != ENOENT;
+	while (!found && (entry = readdir(dir)) != NULL)
+		found = !stays(entry->d_name);
+	(void)closedir(dir); /* Nothing was written, so errors do not matter. */
+	return found;
 }
 
 static int open_directory(int parent, const char *name)
@@ -152,7 +214,7 @@ static int rename_synced(int directory, const char *from, const char *to)
 
 /* Moves the old files to STORAGE_CLOSED_NAME, and then the new files to their place. Steps that an interrupted run has completed are
  * skipped. */
-static int move_all(int directory)
+static int move_all(int directory, const char *aside_name)
 {
 	int old = open_directory(directory, STORAGE_CLOSED_NAME);
 	int new = open_directory(directory, WRITING_NAME);
@@ -175,10 +237,10 @@ static int move_all(int directory)
 		(void)close(new);
 	if (old >= 0)
 		(void)close(old);
-	return r == 0 ? rename_synced(directory, STORAGE_CLOSED_NAME, ASIDE_NAME) : r;
+	return r == 0 ? rename_synced(directory, STORAGE_CLOSED_NAME, aside_name) : r;
 }
 
-static int replace_files(const char *path)
+static int replace_files(const char *path, const char *aside)
 {
 	int directory = open_directory(AT_FDCWD, path);
 	int r = directory < 0 ? directory : make_directory(string_format("%s/" STORAGE_CLOSED_NAME, path).text, path);
@@ -187,7 +249,7 @@ static int replace_files(const char *path)
 	if (r == 0 && fsync(directory) < 0)
 		r = -errno;
 	if (r == 0)
-		r = move_all(directory);
+		r = move_all(directory, aside + strlen(path_folder(aside).text));
 	if (directory >= 0)
 		(void)close(directory);
 	return r;
@@ -198,18 +260,24 @@ bool replace_is_interrupted(const char *directory)
 	return path_exists(string_format("%s/" STORAGE_CLOSED_NAME, directory));
 }
 
-int replace_resume(const char *directory)
+static int replace_in_place(const char *directory, const char *aside)
 {
-	int r = replace_files(directory);
+	int r = replace_files(directory, aside);
 	return r == 0 ? CTL_OK
 		      : ctl_fail(CTL_FAILED, "cannot move the files in %s: %s. Correct this, then run the same command again", directory,
 				 strerror(-r));
 }
 
+int replace_resume(const char *directory, enum aside_name name, struct fixed_string *ret_aside)
+{
+	*ret_aside = name_aside(directory, true, name);
+	return replace_in_place(directory, ret_aside->text);
+}
+
 int replace_finish(const struct replacement *replacement)
 {
 	if (replacement->in_place)
-		return replace_resume(replacement->directory);
+		return replace_in_place(replacement->directory, replacement->aside.text);
 	int r = replace_by_name(replacement);
 	return r == 0 ? CTL_OK
 		      : ctl_fail(CTL_FAILED, "cannot rename %s to %s, and %s to %s: %s", replacement->directory, replacement->aside.text,

@@ -10,6 +10,12 @@
 
 #include "daemon/raftctl/files.h"
 
+/* The old files of a mount point stay inside it, in a subdirectory without the prefix "DIRECTORY.". */
+enum aside_name {
+	ASIDE_BEFORE_RECOVERY, /* DIRECTORY.before-recovery, which must not exist yet */
+	ASIDE_NUMBERED,	       /* DIRECTORY.old-N, where N is higher than in all existing names */
+};
+
 struct replacement {
 	const char *directory;
 	bool in_place;
@@ -19,14 +25,19 @@ struct replacement {
 
 /* Creates the directory for the new files on the same file system, after removing the remains of an interrupted attempt. Prints any error
  * and returns an exit status. */
-int replace_begin(const char *directory, struct replacement *ret) __attribute__((warn_unused_result));
+int replace_begin(const char *directory, enum aside_name name, struct replacement *ret) __attribute__((warn_unused_result));
 int replace_finish(const struct replacement *replacement) __attribute__((warn_unused_result));
 /* Removes the new files. Call this instead of replace_finish after a failure. */
 void replace_cancel(const struct replacement *replacement);
 
 /* Returns true if replace_finish was interrupted while it moved files. No member can start in such a directory. */
 bool replace_is_interrupted(const char *directory);
-/* Moves the remaining files after an interruption. */
-int replace_resume(const char *directory) __attribute__((warn_unused_result));
+/* Moves the remaining files after an interruption. *ret_aside gets the directory with the old files. */
+int replace_resume(const char *directory, enum aside_name name, struct fixed_string *ret_aside) __attribute__((warn_unused_result));
+
+/* Returns the numbered directory with the newest old files, or "" if there is none. */
+struct fixed_string replace_find_newest_aside(const char *directory);
+/* Returns true if a replacement would move any file aside. */
+bool replace_has_old_files(const char *directory);
 
 #endif

@@ -3,15 +3,18 @@
  *
  * The old files are read and kept. The new files have a new incarnation, and the state after the last entry of the old log. Acknowledged
  * writes may be missing, because other members may have had more entries. Entries that were never committed may be included. raftctl cannot
- * detect either case, so the operator must confirm with --yes.
+ * detect either case, so the operator must confirm. With --data, the command only rewrites that directory.
  */
 #include "daemon/raftctl/raftctl.h"
 
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/offline/end_leases.h"
 #include "daemon/raftctl/offline/replace_directory.h"
+#include "daemon/raftctl/recovery/new_cluster.h"
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/dates.h"
+#include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "daemon/replicator/untagged.h"
 #include "daemon/raft/snapshot_meta.h"
@@ -105,7 +108,7 @@ static void lower_term(struct ctl_new_data *data)
 		data->term = data->entry_term + 1;
 }
 
-static int read_directory(const struct ctl *ctl, struct storage *storage, const struct storage_state *state, struct recovered *recovered)
+static int read_state(struct storage *storage, const struct storage_state *state, struct recovered *recovered)
 {
 	int code = CTL_OK;
 	recovered->data.index = state->snapshot_index;
@@ -122,12 +125,36 @@ static int read_directory(const struct ctl *ctl, struct storage *storage, const 
 		code = ctl_data_walk(storage, state->snapshot_index + 1, state->last_index, apply_entry, recovered);
 	if (code == CTL_OK)
 		lower_term(&recovered->data);
-	if (code == CTL_OK && recovered->data.index == 0)
-		code = ctl_fail(CTL_FAILED, "%s contains no member's data, so there is nothing to recover", ctl->options.data);
 	return code;
 }
 
-/* Writing the new directory --------------------------------------------------------------------------- */
+static int read_directory(const struct ctl *ctl, const char *directory, struct recovered *recovered)
+{
+	struct storage *storage = NULL;
+	struct storage_state state;
+	int code = ctl_data_open(ctl, directory, recovered->data.id, &storage, &state);
+	if (code == CTL_OK)
+		code = read_state(storage, &state, recovered);
+	storage_free(storage);
+	if (code == CTL_OK && recovered->data.index == 0)
+		code = ctl_fail(CTL_FAILED, "%s contains no member's data, so there is nothing to recover", directory);
+	return code;
+}
+
+/* `used_index` is the highest index that the old cluster is known to have used. */
+static struct ctl_new_data describe_data(const struct ctl *ctl, const struct recovered *recovered, uint64_t used_index)
+{
+	struct ctl_new_data data = recovered->data;
+	/* The log skips many indexes, so that the recovered cluster can recognise members that still have data from before the recovery. */
+	data.index = used_index + RAFT_RECOVERY_GAP;
+	/* A sole member would raise the level as soon as it runs, and the origin needs the newer level now. Data from before the cluster's
+	 * clock keep their level, because the entry that raises it also corrects a wrong date. */
+	if (data.level >= RAFT_LEVEL_CLOCK)
+		data.level = ctl_data_choose_level(ctl, data.level);
+	return data;
+}
+
+/* recover --data DIR ---------------------------------------------------------------------------------- */
 
 static void warn(const struct recovered *recovered, const char *directory)
 {
@@ -172,16 +199,11 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	/* The old data's list of credentials is saved to authorized_keys, because the recovered cluster takes its list from that file. */
 	code = key_list_save_from_data(ctl, directory, recovered->data.id);
 	if (code == CTL_OK)
-		code = replace_begin(directory, &replacement);
+		code = replace_begin(directory, ASIDE_BEFORE_RECOVERY, &replacement);
 	if (code != CTL_OK)
 		return code;
-	struct ctl_new_data data = recovered->data;
-	/* The log skips many indexes, so that the recovered cluster can recognise members that still have data from before the recovery. */
-	data.index += RAFT_RECOVERY_GAP;
-	/* A sole member would raise the level as soon as it runs, and the origin needs the newer level now. Data from before the cluster's
-	 * clock keep their level, because the entry that raises it also corrects a wrong date. */
-	if (data.level >= RAFT_LEVEL_CLOCK)
-		data.level = ctl_data_choose_level(ctl, data.level);
+	struct ctl_new_data data = describe_data(ctl, recovered, recovered->data.index);
+	data.warns = true;
 	code = ctl_data_create(ctl, replacement.fresh.text, &data, recovered->store);
 	if (code == CTL_OK)
 		code = replace_finish(&replacement);
@@ -198,7 +220,8 @@ static int resume(const struct ctl *ctl, const char *directory)
 {
 	if (!ctl->options.yes)
 		return ctl_fail(CTL_USAGE, "an earlier recovery of %s was interrupted. Add --yes to finish it", directory);
-	int code = replace_resume(directory);
+	struct fixed_string aside;
+	int code = replace_resume(directory, ASIDE_BEFORE_RECOVERY, &aside);
 	if (code != CTL_OK)
 		return code;
 	ctl_data_warn_of_sync();
@@ -209,23 +232,18 @@ static int resume(const struct ctl *ctl, const char *directory)
 
 static int recover(const struct ctl *ctl, const char *directory, struct recovered *recovered)
 {
-	struct storage *storage = NULL;
-	struct storage_state state;
 	if (replace_is_interrupted(directory))
 		return resume(ctl, directory);
-	int code = ctl_data_open(ctl, directory, recovered->data.id, &storage, &state);
-	if (code == CTL_OK)
-		code = read_directory(ctl, storage, &state, recovered);
-	storage_free(storage);
+	int code = read_directory(ctl, directory, recovered);
 	return code == CTL_OK ? write_directory(ctl, directory, recovered) : code;
 }
 
-int ctl_recover(struct ctl *ctl)
+static int recover_directory(const struct ctl *ctl)
 {
 	struct recovered recovered = {0};
 	int lock = -1;
-	if (ctl->options.data == NULL)
-		return ctl_fail(CTL_USAGE, "--data DIR is missing. Name the data directory of the stopped member");
+	if (ctl->n_arguments > 0)
+		return ctl_fail(CTL_USAGE, "--data names the directory to recover, so the command takes no argument");
 	recovered.data.id = ctl_data_owner(ctl);
 	if (recovered.data.id == 0)
 		return CTL_USAGE;
@@ -240,5 +258,73 @@ int ctl_recover(struct ctl *ctl)
 	free(directory);
 	if (lock >= 0)
 		(void)close(lock); /* Nothing was written, so errors do not matter. */
+	return code;
+}
+
+/* recover [OLD-DIRECTORY] ----------------------------------------------------------------------------- */
+
+static int report_no_data(const struct own_member *own)
+{
+	const struct fixed_string old = replace_find_newest_aside(own->directory.text);
+	const struct fixed_string earlier = string_format(
+		". An earlier command has kept old files, which you can recover: raftctl recover %s", shell_quote(old.text).text);
+	return ctl_fail(CTL_FAILED,
+			"%s has no readable data, so there is nothing to recover. Run the command on a host whose member has its data, or "
+			"run 'raftctl restore FILE'%s",
+			own->directory.text, old.text[0] != '\0' ? earlier.text : "");
+}
+
+static void print_summary(const struct ctl *ctl, const struct own_member *own, const struct ctl_data_summary *old)
+{
+	if (ctl->n_arguments > 0)
+		printf("source    %s ends with %s\n", ctl->arguments[0], own_member_describe_end(old).text);
+	own_member_print_data(own);
+	printf("clock     %s; keys will expire by the clock of this host alone\n", date_format(clock_ms(CLOCK_REALTIME)).text);
+	new_cluster_print_members(ctl, own);
+}
+
+/* The present directory has newer credentials than an old one, which would bring revoked keys back and lack those of newer hosts. */
+static int create_cluster(struct ctl *ctl, struct own_member *own, const struct recovered *recovered, const struct ctl_data_summary *old)
+{
+	const bool uses_old_directory = ctl->n_arguments > 0;
+	print_summary(ctl, own, old);
+	const struct new_cluster cluster = {.data = describe_data(ctl, recovered, new_cluster_highest_index(own, recovered->data.index)),
+					    .store = recovered->store,
+					    .keys = own->data.keys,
+					    .keys_directory = own->directory.text,
+					    .question = uses_old_directory
+								? "All writes that the source lacks will be lost. Recover from it?"
+								: "Writes that had not reached this member will be lost. Recover from it?",
+					    .adjective = "recovered"};
+	return new_cluster_create(ctl, own, &cluster);
+}
+
+static int recover_member(struct ctl *ctl, struct own_member *own)
+{
+	const bool uses_old_directory = ctl->n_arguments > 0;
+	const char *source = uses_old_directory ? ctl->arguments[0] : own->directory.text;
+	struct recovered recovered = {.data.id = own->member->id};
+	struct ctl_data_summary old = {0};
+	if (!uses_old_directory && (own->is_unreadable || own->data.last_index == 0))
+		return report_no_data(own);
+	int code = uses_old_directory ? ctl_data_summarise(ctl, source, own->member->id, &old) : CTL_OK;
+	if (code == CTL_OK)
+		code = read_directory(ctl, source, &recovered);
+	if (code == CTL_OK)
+		code = create_cluster(ctl, own, &recovered, &old);
+	(void)keyring_free(old.keys);
+	kv_store_free(recovered.store);
+	return code;
+}
+
+int ctl_recover(struct ctl *ctl)
+{
+	static struct own_member own;
+	if (ctl->options.data != NULL)
+		return recover_directory(ctl);
+	int code = new_cluster_open(ctl, &own);
+	if (code == CTL_OK)
+		code = recover_member(ctl, &own);
+	own_member_close(&own);
 	return code;
 }

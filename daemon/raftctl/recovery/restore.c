@@ -1,6 +1,6 @@
 /*
- * raftctl restore: creates the data directory for the first member of a new cluster from a backup. The other members in raft.conf join with
- * empty directories.
+ * raftctl restore: creates the first member of a new cluster from a backup. The other members join with empty directories. With --data, the
+ * command only fills an empty directory, and takes the members from raft.conf.
  *
  * The whole backup is read and checked before anything is written.
  */
@@ -9,10 +9,13 @@
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/offline/backup_file.h"
+#include "daemon/raftctl/dates.h"
+#include "daemon/raftctl/recovery/new_cluster.h"
 #include "daemon/raftctl/recovery/restore_files.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 /* This must equal PLAUSIBLE_MS in daemon/replicator/entries/clock.c. */
 #define YEAR_2001_MS UINT64_C(1000000000000)
@@ -33,19 +36,56 @@ static uint64_t choose_time_ms(const struct kv_backup_header *header, const stru
 	return first_ms > YEAR_2001_MS ? YEAR_2001_MS : 0;
 }
 
+struct backup {
+	struct kv_backup_header header;
+	struct kv_store *store;
+};
+
+static int read_backup(const struct ctl *ctl, struct backup *ret)
+{
+	int code = ctl_read_backup(ctl->arguments[0], &ret->header, &ret->store);
+	if (code == CTL_OK && kv_store_level(ret->store) > RAFT_LEVEL_MAX)
+		return ctl_fail(CTL_FAILED,
+				"%s needs feature level %u, but this version of raft-kv supports only %u. Install a newer "
+				"version",
+				ctl->arguments[0], kv_store_level(ret->store), RAFT_LEVEL_MAX);
+	return code;
+}
+
+static bool has_other_name(const struct ctl *ctl, const struct backup *backup)
+{
+	return backup->header.cluster != kv_cluster_id(ctl->config.cluster_name);
+}
+
+static uint64_t count_keys(const struct backup *backup)
+{
+	struct kv_stats stats;
+	kv_store_stats(backup->store, &stats);
+	return stats.keys;
+}
+
+/* `used_index` is the highest index that the old cluster is known to have used. */
+static struct ctl_new_data describe_data(const struct ctl *ctl, const struct backup *backup, uint64_t id, uint64_t used_index)
+{
+	return (struct ctl_new_data){.id = id,
+				     .index = used_index + RESTORE_GAP,
+				     .entry_term = 1,
+				     .term = 1,
+				     .time_ms = choose_time_ms(&backup->header, backup->store),
+				     .level = ctl_data_choose_level(ctl, kv_store_level(backup->store)),
+				     .others_join = true};
+}
+
+/* restore --data DIR FILE ----------------------------------------------------------------------------- */
+
 static const struct neighbour_advice advice = {
 	.text = "If the backup is to replace this cluster, first stop all members and move their data directories aside; see \"Restore "
 		"a backup\" in raft-kv-recovery(7). If you need only some keys from the backup, run 'raftctl dump FILE'. A second cluster "
 		"needs "
 		"its own configuration file (--config) with another cluster name. --force skips this check"};
 
-int ctl_restore(struct ctl *ctl)
+static int fill_directory(const struct ctl *ctl, struct backup *backup)
 {
-	struct kv_backup_header header = {0};
-	struct kv_store *store = NULL;
-	struct kv_stats stats;
-	if (ctl->options.data == NULL)
-		return ctl_fail(CTL_USAGE, "--data DIR is missing. Name an empty data directory for the first member");
 	uint64_t id = ctl_data_owner(ctl);
 	if (id == 0)
 		return CTL_USAGE;
@@ -53,30 +93,77 @@ int ctl_restore(struct ctl *ctl)
 	if (code == CTL_OK)
 		code = restore_files_check(ctl);
 	if (code == CTL_OK)
-		code = ctl_read_backup(ctl->arguments[0], &header, &store);
-	if (code == CTL_OK && kv_store_level(store) > RAFT_LEVEL_MAX)
-		code = ctl_fail(CTL_FAILED,
-				"%s needs feature level %u, but this version of raft-kv supports only %u. Install a newer "
-				"version",
-				ctl->arguments[0], kv_store_level(store), RAFT_LEVEL_MAX);
-	if (code != CTL_OK) {
-		kv_store_free(store);
+		code = read_backup(ctl, backup);
+	if (code != CTL_OK)
 		return code;
-	}
-	kv_store_stats(store, &stats);
-	const struct ctl_new_data data = {.id = id,
-					  .index = header.applied + RESTORE_GAP,
-					  .entry_term = 1,
-					  .term = 1,
-					  .time_ms = choose_time_ms(&header, store),
-					  .level = ctl_data_choose_level(ctl, kv_store_level(store)),
-					  .others_join = true};
-	code = ctl_data_create(ctl, ctl->options.data, &data, store);
-	kv_store_free(store);
+	const uint64_t n_keys = count_keys(backup);
+	struct ctl_new_data data = describe_data(ctl, backup, id, backup->header.applied);
+	/* A drill has a name of its own, and --no-wait says that it has no clients. */
+	const bool is_drill = has_other_name(ctl, backup) && ctl->options.no_wait;
+	data.warns = !is_drill;
+	code = ctl_data_create(ctl, ctl->options.data, &data, backup->store);
 	if (code != CTL_OK)
 		return code;
 	restore_files_check_keys(ctl);
 	printf("OK revision %" PRIu64 ", %" PRIu64 " keys. Start member %" PRIu64 ", then the others with empty data directories\n",
-	       header.applied, stats.keys, id);
+	       backup->header.applied, n_keys, id);
+	return code;
+}
+
+/* restore FILE ---------------------------------------------------------------------------------------- */
+
+static void print_summary(const struct ctl *ctl, const struct own_member *own, const struct backup *backup)
+{
+	const struct kv_backup_header *header = &backup->header;
+	printf("backup    revision %" PRIu64 " with %" PRIu64 " keys, taken at %s\n", header->applied, count_keys(backup),
+	       header->time_ms != 0 ? date_format(header->time_ms).text : "an unknown time");
+	own_member_print_data(own);
+	new_cluster_print_members(ctl, own);
+	const bool knows_identities = header->identity != 0 && own->data.identity != 0;
+	if (knows_identities && header->identity != own->data.identity)
+		ctl_note("the backup has another cluster ID than these data. It is from another cluster, or from before a restore or "
+			 "recovery");
+}
+
+static int restore_member(struct ctl *ctl, struct own_member *own, struct backup *backup)
+{
+	int code = read_backup(ctl, backup);
+	if (code == CTL_OK && has_other_name(ctl, backup) && !ctl->options.force)
+		return ctl_fail(CTL_FAILED,
+				"the backup is from a cluster with another name than %s, so nothing was changed. If you want its data "
+				"anyway, add --force",
+				ctl->config.cluster_name);
+	if (code == CTL_OK)
+		code = restore_files_check_new_list(ctl, own->data.keys);
+	if (code != CTL_OK)
+		return code;
+	print_summary(ctl, own, backup);
+	const struct new_cluster cluster = {
+		.data = describe_data(ctl, backup, own->member->id, new_cluster_highest_index(own, backup->header.applied)),
+		.store = backup->store,
+		.keys = own->data.keys,
+		.keys_directory = own->directory.text,
+		.question = "All writes since the backup will be lost. Restore it?",
+		.adjective = "restored"};
+	return new_cluster_create(ctl, own, &cluster);
+}
+
+static int restore_host(struct ctl *ctl, struct backup *backup)
+{
+	static struct own_member own;
+	if (strcmp(ctl->arguments[0], "-") == 0 && !ctl->options.yes)
+		return ctl_fail(CTL_USAGE, "restore cannot ask while it reads the backup from standard input. Add --yes and --id N");
+	int code = new_cluster_open(ctl, &own);
+	if (code == CTL_OK)
+		code = restore_member(ctl, &own, backup);
+	own_member_close(&own);
+	return code;
+}
+
+int ctl_restore(struct ctl *ctl)
+{
+	struct backup backup = {0};
+	int code = ctl->options.data != NULL ? fill_directory(ctl, &backup) : restore_host(ctl, &backup);
+	kv_store_free(backup.store);
 	return code;
 }

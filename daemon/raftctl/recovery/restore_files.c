@@ -19,17 +19,40 @@ static bool lists_members(const struct config *file, const struct kv_membership 
 	return same;
 }
 
-void restore_files_compare(struct ctl *ctl)
+void restore_files_update_keys(struct ctl *ctl)
 {
-	static struct config file;
-	enum key_lists keys = ctl->config.keyed_ports.n_ranges > 0 ? key_lists_compare(ctl) : KEY_LISTS_AGREE;
-	bool members_differ = ctl->membership.count > 0 && config_read(ctl->options.config_path, &file, ctl_ignore_error, NULL) == 0 &&
-			      (file.n_members != ctl->membership.count || !lists_members(&file, &ctl->membership));
-	if (members_differ || keys == KEY_LISTS_COPY_OUTDATED || keys == KEY_LISTS_COPY_INCOMPLETE)
-		ctl_note("warning: the backup is complete, but a restore also needs the members in raft.conf and the credentials in "
-			 "authorized_keys, "
-			 "and this host's %s are out of date. Run 'raftctl init --from-cluster' on each host with a member",
-			 members_differ ? "members" : "credentials");
+	if (ctl->config.keyed_ports.n_ranges == 0)
+		return;
+	enum key_lists keys = key_lists_update_copy(ctl);
+	if (keys == KEY_LISTS_COPY_OUTDATED || keys == KEY_LISTS_COPY_INCOMPLETE)
+		ctl_note("warning: the backup is complete, but a restore may also need the credentials in this host's authorized_keys, "
+			 "which "
+			 "are out of date. Run 'raftctl init --from-cluster' here, as root");
+}
+
+static bool lacks_key(const struct config *config, const struct config_member *member, const struct keyring *list)
+{
+	return config_is_keyed(config, member->peer) && keyring_count(list, KEY_MEMBER, member->id) == 0;
+}
+
+int restore_files_check_new_list(const struct ctl *ctl, const struct keyring *from_data)
+{
+	const struct config *config = &ctl->config;
+	struct keyring *file = NULL;
+	bool is_newer = false;
+	int code = key_list_read_file(ctl, &file);
+	if (code == CTL_OK)
+		code = key_list_is_newer(ctl, from_data, file, &is_newer);
+	for (unsigned k = 0; code == CTL_OK && file != NULL && !ctl->options.force && k < config->n_members; k++)
+		if (lacks_key(config, &config->members[k], is_newer ? from_data : file))
+			code = ctl_fail(CTL_FAILED,
+					"this host does not know the key of member %" PRIu64
+					", which could not rejoin, so nothing was changed. Restore on a host that still has its data "
+					"directory, or that took the backup, or that joined last. To restore here, add --force, and then "
+					"replace that member with 'raftctl invite --replace %" PRIu64 "'",
+					config->members[k].id, config->members[k].id);
+	(void)keyring_free(file);
+	return code;
 }
 
 /* These are only warnings, because both can be put right after the restore. */
@@ -40,7 +63,7 @@ void restore_files_check_keys(const struct ctl *ctl)
 	if (keyring_read(path_beside(ctl->options.config_path, "authorized_keys").text, &ring, ctl_ignore_error, NULL) != 0)
 		return;
 	for (unsigned k = 0; k < config->n_members; k++)
-		if (config_is_keyed(config, config->members[k].peer) && keyring_count(ring, KEY_MEMBER, config->members[k].id) == 0)
+		if (lacks_key(config, &config->members[k], ring))
 			ctl_note("warning: authorized_keys has no key of member %" PRIu64
 				 ", which could not join. Before you start a member, run "
 				 "'raftctl --id N key save --data OLD-DIRECTORY', or copy the file from the member that joined last",
@@ -61,8 +84,8 @@ int restore_files_check(const struct ctl *ctl)
 	struct kv_membership saved;
 	if (ctl->options.force || !ctl_read_saved_members(ctl, &saved) || lists_members(&ctl->config, &saved))
 		return CTL_OK;
-	ctl_note("the members in %s are not those that this host saw last, so nothing was restored. Stop all members, and give the "
-		 "file exactly the following ones. --force skips this check",
+	ctl_note("the members in %s are not those that this host saw last, so nothing was restored. Leave out --data, or stop all members "
+		 "and give the file exactly the following ones. --force skips this check",
 		 ctl->options.config_path);
 	for (const struct kv_member *member = saved.members; member < saved.members + saved.count; member++)
 		(void)fprintf(stderr, "\n[member %" PRIu64 "]\npeer = %s\nclient = %s\n", member->id, member->peer, member->client);

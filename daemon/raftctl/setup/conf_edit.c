@@ -117,6 +117,8 @@ static bool is_superfluous(const struct conf_edit *edit, const struct scan_item 
 	if (item == NULL || item->key == NULL || item->value == NULL)
 		return false;
 	bool is_new = edit->new_name != NULL;
+	if (strcmp(item->section, "cluster") == 0 && strcmp(item->key, "bootstrap") == 0 && edit->cluster_lines != NULL)
+		return true; /* The new lines have this setting. */
 	if (strcmp(item->section, "cluster") == 0)
 		return is_new ? strcmp(item->key, "name") != 0 : edit->drop_keyed_ports && strcmp(item->key, "keyed_ports") == 0;
 	if (member == NULL)

@@ -130,7 +130,12 @@ static void print_next_steps(const struct host_files *files, const struct layout
 	}
 	printf("%u. In the firewall of each host, allow ", step++);
 	ports_print(&ports);
-	printf(" from the hosts of the cluster.\n%u. Start each member, on its own host:\n", step++);
+	printf(" from the hosts of the cluster.\n");
+	if (!has_other_hosts && layout->n == 1)
+		printf("%u. For a cluster with the data of a backup, run 'raftctl restore FILE'. For an empty one, start the member:\n",
+		       step++);
+	else
+		printf("%u. Start each member, on its own host:\n", step++);
 	for (unsigned k = 0; k < layout->n; k++)
 		printf("     on %s:  systemctl enable --now raft-bridge.socket raft@%u\n", layout->hosts[k], k + 1);
 	printf("   If a host was in use before, its bridge must load the new credential. Run this on that host:\n" HOSTS_RESTART_BRIDGE);

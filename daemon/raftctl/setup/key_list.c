@@ -105,7 +105,23 @@ static bool has_revoked_key(const struct key_list *list)
 	return false;
 }
 
-enum key_lists key_lists_compare(struct ctl *ctl)
+/* A member that has not followed a leader since its start may have an older list than the file. */
+static bool is_list_current(const struct key_list *list)
+{
+	for (unsigned k = 0; k < list->members.n; k++)
+		if (list->members.views[k].list == list->ring)
+			return list->members.views[k].is_current;
+	return false;
+}
+
+static bool update_copy(struct key_list *list)
+{
+	bool changed = false;
+	list->is_member_host = true;
+	return is_list_current(list) && access(list->file_path, W_OK) == 0 && key_list_save(list, &changed) == CTL_OK && changed;
+}
+
+static enum key_lists compare_lists(struct ctl *ctl, bool updates_copy)
 {
 	struct key_list list = {0};
 	enum key_lists result = KEY_LISTS_AGREE;
@@ -117,8 +133,21 @@ enum key_lists key_lists_compare(struct ctl *ctl)
 		 keyring_read(list.file_path, &list.file, ctl_ignore_error, NULL) == 0 && keyfiles_has_members(list.file) &&
 		 keyring_digest(list.file) != keyring_digest(list.ring))
 		result = has_revoked_key(&list) ? KEY_LISTS_COPY_OUTDATED : KEY_LISTS_COPY_INCOMPLETE;
+	const bool is_copy_stale = result == KEY_LISTS_COPY_OUTDATED || result == KEY_LISTS_COPY_INCOMPLETE;
+	if (is_copy_stale && updates_copy && update_copy(&list))
+		result = KEY_LISTS_AGREE;
 	key_list_close(&list);
 	return result;
+}
+
+enum key_lists key_lists_compare(struct ctl *ctl)
+{
+	return compare_lists(ctl, false);
+}
+
+enum key_lists key_lists_update_copy(struct ctl *ctl)
+{
+	return compare_lists(ctl, true);
 }
 
 /* Choosing the private key ---------------------------------------------------------------------------- */
@@ -293,6 +322,7 @@ int key_list_save_if_newer(const struct ctl *ctl, struct keyring *from_data, con
 		return code;
 	/* The list is saved without a version, because its last change in the log may never have been committed. */
 	keyring_set_stamp(from_data, (struct key_stamp){0});
+	file_remove_unfinished(path.text);
 	code = keyfiles_save(path.text, from_data, true, &changed);
 	if (changed)
 		ctl_note("%s now has the list of keys from %s", path.text, directory);

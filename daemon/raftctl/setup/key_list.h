@@ -75,6 +75,8 @@ enum key_lists {
 };
 /* Compares the lists of all members that are already connected. */
 enum key_lists key_lists_compare(struct ctl *ctl);
+/* Works like key_lists_compare, but first brings this host's authorized_keys up to date if this user may write it. */
+enum key_lists key_lists_update_copy(struct ctl *ctl);
 
 /* Asks the members of ctl->links for their lists. connect_us limits the wait for members that are not connected yet. Members of version 0.4
  * send no list. */

@@ -81,6 +81,17 @@ int start_disable_previous(const struct previous_setup *previous)
 	return code;
 }
 
+int start_member_unit(uint64_t id)
+{
+	const struct fixed_string unit = string_format("raft@%" PRIu64, id);
+	int code = ctl_systemctl((const char *[]){"--quiet", "enable", "--now", unit.text, NULL}, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US);
+	if (code == CTL_OK)
+		return code;
+	return ctl_fail(CTL_FAILED,
+			"the member's files are ready, but it did not start. See 'journalctl -e -u %s', and then run: systemctl start %s",
+			unit.text, unit.text);
+}
+
 int start_stop_member(uint64_t id)
 {
 	return run_systemctl((const char *[]){"stop", string_format("raft@%" PRIu64, id).text, NULL});

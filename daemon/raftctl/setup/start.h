@@ -16,6 +16,8 @@ int start_check_endpoints(const char *peer, const char *client, const char *list
 int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster) __attribute__((warn_unused_result));
 /* Disables the units of the members that this host has in its previous raft.conf. They could not start with the new files. */
 int start_disable_previous(const struct previous_setup *previous) __attribute__((warn_unused_result));
+/* Enables and starts the unit of one member, and no other unit. */
+int start_member_unit(uint64_t id) __attribute__((warn_unused_result));
 /* Stops the unit of a member that has left the cluster. */
 int start_stop_member(uint64_t id) __attribute__((warn_unused_result));
 /* Enables and starts the bridge, and the member unless `id` is 0. The units use only the default raft.conf, so for another file this

@@ -85,7 +85,7 @@ static void log_missing(struct replicator *replica)
 	if (replica->options.no_bootstrap) {
 		replica_log_lasting(replica, ABOUT_NOTHING, LOG_WARNING, "no-bootstrap",
 				    "this member has no data and waits for a leader, because raft.conf says bootstrap = no. If the "
-				    "cluster runs, run 'raftctl init --from-cluster tcp://OTHER-MEMBER:7501' here and restart this member");
+				    "cluster runs, stop this member, and run 'raftctl rejoin'");
 		return;
 	}
 	for (const struct raft_config_member *member = file_config->members; member < file_config->members + file_config->n_members;

@@ -198,18 +198,19 @@ def test_single_keys_are_read_from_a_backup(env):
 
 
 def test_the_manual_brings_a_deleted_key_back(env):
-    """raft-kv-recovery(7), "Read single keys from a backup", as it stands there."""
+    """raft-kv-recovery(7), "Bring keys back from a backup", as it stands there."""
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         words_ok(client.ask("put", "shop/price", b"12 EUR"))
         done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
         words_ok(client.ask("delete", "shop/price"))
-        look, bring_back = manual.commands("recovery", "Read single keys from a backup")
-        for command, name in ((look, "recovery-dump"), (bring_back, "recovery-import")):
-            command = command.replace("FILE", f"{cluster.dir}/backup").replace("raftctl ", f"raftctl --config {cluster.config} ")
-            result = subprocess.run(["sh", "-c", f'PATH="{os.path.abspath(env.bin)}:$PATH"; {command}'], capture_output=True, timeout=20, check=False)
+        for key in ("shop/newer", "other"):
+            words_ok(client.ask("put", key, b"yes"))
+        for command in manual.commands("recovery", "Bring keys back from a backup"):
+            command = command.replace("FILE", "backup").replace("/root/", "").replace("raftctl ", f"raftctl --config {cluster.config} ")
+            script = f'PATH="{os.path.abspath(env.bin)}:$PATH"; cd {cluster.dir}; {command}'
+            result = subprocess.run(["sh", "-c", script], capture_output=True, timeout=20, check=False)
             assert result.returncode == 0, result
-            expect_shown(name, (result.stderr + result.stdout).decode())
-        assert client.ask("get", "shop/price")[-1] == b"12 EUR"
+        assert [client.ask("get", key)[-1] for key in ("shop/price", "shop/newer", "other")] == [b"12 EUR", b"NOT_FOUND", b"yes"]
 
 
 def test_a_restored_cluster_takes_all_requests_before_the_others_start(env):

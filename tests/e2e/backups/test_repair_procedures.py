@@ -4,8 +4,8 @@ import manual
 from cluster import wait_for
 from manual import block
 from namespaces.fresh_hosts import FreshHosts
-from namespaces.terminal import in_seconds, terminal, terminal_without_the_wait
-from shown_output import expect_shown, wait_shown
+from namespaces.terminal import terminal, terminal_without_the_wait
+from shown_output import expect_shown
 
 SOCKET = "\n[socket billing]\nprefix = billing/\n"
 
@@ -48,93 +48,82 @@ def test_a_reinstalled_host(env):
 
 def test_a_lost_quorum(env):
     """status points to "Recover from quorum loss", whose steps lead back to three voters and revoke the lost hosts' credentials."""
-    status, last_entry, recover, start, update, invite = manual.commands("recovery", "Recover from quorum loss")[:6]
+    stop, recover, _rejoin, invite, join, health = manual.commands("recovery", "Recover from quorum loss")
     with FreshHosts(env) as hosts:
         hosts.form(3).expect("put", "kept", "yes")
         survivor = hosts[2]
-        run(survivor, update)
         wait_for(lambda: survivor.raftctl("get", "-s", "--id", 2, "kept").stdout == "yes", 30, "the write to reach member 2")
         lost = credentials_of(survivor, hosts[1], hosts[3])
         for k in (1, 3):
             reinstall(hosts[k])
         wait_for(lambda: "Recover from quorum loss" in survivor.raftctl("status").stdout, 30, "the advice of status")
-        wait_shown("recovery-no-quorum", lambda: in_seconds(terminal(survivor, status, status=1)))
-        survivor.kill("raft@2")
-        expect_shown("recovery-last-entry", terminal(survivor, last_entry))
+        run(survivor, stop)
         expect_shown("recovery-recover", terminal_without_the_wait(survivor, recover))
-        run(survivor, start)
-        expect_shown("recovery-update-file", terminal(survivor, update))
         for k in (1, 3):
-            run(hosts[k], run(survivor, invite.replace("1", str(k))))
+            run(hosts[k], join.replace("TOKEN", run(survivor, invite.replace("1", str(k))).split()[-1]))
         assert len(lost) == 6 and not lost & credentials_of(survivor, hosts[1], hosts[3])
         expect_repaired(hosts, (2, 4, 5))
+        wait_for(lambda: survivor.run("sh", "-c", health).returncode == 0, 30, "health to succeed")
 
 
 def test_lost_data(env):
-    """The steps of "Restore a backup" bring three members back, and "Put the newer files back" writes a service's files to the store."""
-    _stop, save, move_aside, _make_directory, restore, start = manual.commands("recovery", "Restore a backup")
-    status, read = manual.commands("recovery", "Check the new cluster")
+    """The steps of "Restore a backup" work on a host that has lost its data, and whose files are from before the others joined.
+    "Put the newer files back" then writes a service's files to the store."""
+    stop, restore, rejoin, health = manual.commands("recovery", "Restore a backup")
     with FreshHosts(env) as hosts:
         first = hosts.form(3)
-        for host in hosts.all.values():
-            host.expect("init", "--from-cluster")
         first.expect("txn", "put", "kept", "yes", "put", "shop/price", "12 EUR", "put", "web/site.conf", "server { listen 80; }")
         first.expect("backup", "/run/backup")
-        for k, host in hosts.all.items():
-            run(host, "\n".join(["systemctl stop raft@1", save, move_aside, "mkdir /var/lib/raft/1"]).replace("1", str(k)))
+        first.wait_saved_members(3)
+        for host in hosts.all.values():
+            run(host, stop)
+        run(first, "rm -r /var/lib/raft/1")
         expect_shown("recovery-restore", terminal_without_the_wait(first, restore.replace("FILE", "/run/backup")))
-        for k, host in hosts.all.items():
-            run(host, start.replace("1", str(k)))
-
-        def status_with_leader_1():
-            first.raftctl("transfer", 1)
-            return in_seconds(terminal(first, status, status=None))
-
-        wait_for(lambda: first.raftctl("health").returncode == 0, 60, "three members that are ready", interval=0.2)
-        wait_shown("recovery-status", status_with_leader_1)
+        for k in (2, 3):
+            expect_shown("recovery-rejoin", terminal(hosts[k], rejoin, typed="y\n"))
+        wait_for(lambda: first.run("sh", "-c", health).returncode == 0, 30, "health to succeed")
         expect_repaired(hosts, (1, 2, 3))
-        assert run(hosts[3], read) == "12 EUR"
 
         files = first.path("/var/lib/raft-sync/nginx/current")
         files.mkdir(parents=True)
         (files / "site.conf").write_text("server { listen 8080; }", encoding="ascii")
         compare = block("recovery", "Put the newer files back", "raft-sync/nginx/")
         expect_shown("recovery-compare-files", terminal(first, compare))
-        expect_shown("recovery-import-files", terminal(first, compare.replace(" --dry-run", "")))
+        terminal(first, compare.replace(" --dry-run", ""))
+        assert first.expect("get", "web/site.conf") == "server { listen 8080; }"
 
 
 def test_a_restore_is_undone(env):
-    """The steps of "Undo a recovery or a restore" bring back a write that is newer than the backup, and discard the writes since the restore."""
-    _stop, save, move_aside, _make_directory, restore, start = manual.without_wait(manual.commands("recovery", "Restore a backup"))
-    move_back, start_again = manual.blocks(manual.section("recovery", "Undo a recovery or a restore"))
-    # The simulated systemctl restarts the bridge only in this spelling.
-    start_again = start_again.replace("restart raft-bridge", "try-restart raft-bridge.service")
+    """"Return to the old data" brings back a write that is newer than the backup, although a host was replaced since the restore."""
+    stop, restore, rejoin, _health = manual.commands("recovery", "Restore a backup")
     with FreshHosts(env) as hosts:
-        def on_every_host(script):
-            for k, host in hosts.all.items():
-                run(host, script.replace("1", str(k)))
-
         first = hosts.form(3)
-        on_every_host("raftctl init --from-cluster")
         first.expect("put", "kept", "no")
         first.expect("backup", "/run/backup")
         first.expect("put", "kept", "yes")
-        on_every_host("\n".join(["systemctl stop raft@1", save, move_aside, "mkdir /var/lib/raft/1"]))
-        run(first, restore.replace("FILE", "/run/backup"))
-        on_every_host(start)
-        wait_for(lambda: first.ask("put", "discarded", "yes")[0] == b"OK", 60, "a write to the restored cluster", interval=0.2)
-        assert first.ask("get", "kept")[2:] == [b"no"]
+        wait_for(lambda: first.raftctl("get", "-s", "--id", 1, "kept").stdout == "yes", 30, "the write to reach member 1")
+        for host in hosts.all.values():
+            run(host, stop)
+        reinstall(hosts[3])
+        run(first, manual.agreeing([restore.replace("FILE", "/run/backup")]))
+        run(hosts[2], manual.agreeing([rejoin]))
+        run(hosts[3], first.expect("invite", "--replace", 3))
+        assert first.expect("get", "kept") == "no"
+        discarded = int(first.expect("put", "discarded", "yes").split()[1])
 
-        on_every_host(move_back)
-        on_every_host(start_again)
-        expect_repaired(hosts, (1, 2, 3))
+        for host in hosts.all.values():
+            run(host, stop)
+        run(first, manual.agreeing(manual.commands("recovery", "Return to the old data")))
+        for k in (2, 3):
+            run(hosts[k], manual.agreeing([rejoin]))
+        assert int(first.expect("put", "later", "yes").split()[1]) > discarded
+        expect_repaired(hosts, (1, 2, 4))
         assert first.ask("get", "discarded") == [b"NOT_FOUND"]
 
 
 def test_a_total_loss(env):
     """The steps of "Restore onto new hosts" need only the backup. A surviving client host keeps its sockets."""
-    steps = manual.without_wait(manual.commands("recovery", "Restore onto new hosts"))
-    init, _make_directory, restore, start, bridge, invite, _enable_timer = steps
+    init, restore, invite = manual.commands("recovery", "Restore onto new hosts")[:3]
     with FreshHosts(env) as hosts:
         first, client = hosts.form(1), hosts[9]
         client.expect("join", first.invite("--client")["token"])
@@ -145,12 +134,8 @@ def test_a_total_loss(env):
         first.expect("lease", "grant", "jobs/report", "10m")
         first.expect("backup", "/run/backup")
         reinstall(first)
-        run(first, init)
-        restored = terminal(first, restore.replace("FILE", "/run/backup"))
-        expect_shown("recovery-leases", restored)
-        expect_shown("recovery-restore-new-hosts", restored)
-        for line in (start, bridge):
-            run(first, line)
+        assert "'raftctl restore FILE'" in run(first, init)
+        expect_shown("recovery-leases", terminal(first, manual.agreeing([restore.replace("FILE", "/run/backup")])))
         for k in (2, 3):
             run(hosts[k], run(first, invite))
         run(client, run(first, f"{invite} --client").replace("join", "join --force", 1))

@@ -324,16 +324,16 @@ def test_a_masked_sync_keeps_the_files(hosts, host):
     host.shell(f"{connect}; systemctl start kept")
     document = host.path("/var/lib/raft-sync/kept/current/config.json")
     before = document.read_text(encoding="utf-8")
-    [mask] = manual.blocks(manual.section("recovery", "Keep the files of connected services"))
+    mask = manual.block("recovery", "Keep the files of connected services", "systemctl mask")
     try:
-        host.shell(mask)
+        assert "Warning" not in host.shell(f"exec 2>&1\n{mask}")
         put(host, "kept/", {"db/port": "1"})
         for options in "", "--allow-empty":
             assert "is masked" in host.run("sh", "-c", f"{connect} {options}", check=False).stderr
         host.shell("systemctl start raft-sync-start; systemctl restart kept")
         assert document.read_text(encoding="utf-8") == before
         warnings = [line for line in host.raftctl("health", check=False).splitlines() if "kept.service" in line]
-        expect_shown("recovery-sync-masked", "\n".join(warnings).replace("kept.service", "nginx.service"))
+        assert warnings == ["configuration on this host: [!]kept.service: it gets no changes, because raft-sync@kept.service is masked"]
     finally:
         host.shell(manual.blocks(manual.section("recovery", "Put the newer files back"))[-1])
     eventually(lambda: document.read_text(encoding="utf-8") != before, "sync to replace the files")

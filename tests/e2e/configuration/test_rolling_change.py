@@ -65,7 +65,6 @@ class Client:
 def set_up(world):
     hosts = world.add(1, 2, 3, debs=[package(), package("raft-kv-agent")])
     form_cluster(hosts)
-    on_each(hosts, lambda host: host.raftctl("init", "--from-cluster"))
     put(hosts[0], "web/", {"nginx.conf": site("first")})
     link = "ln -sf /var/lib/raft-sync/nginx/current/nginx.conf /etc/nginx/nginx.conf"
     on_each(hosts, lambda host: host.shell(f"{CONNECT}; {link}; systemctl enable --now nginx; raftctl service add web 8080 --unit nginx"))
@@ -103,11 +102,10 @@ def reboot(host, hosts, shut_down):
 
 def restore(hosts):
     """Follows the manual with the backup that the first host has."""
-    stop, restoration = (block.splitlines() for block in manual.blocks(manual.section("recovery", "Restore a backup")))
-    on_each(hosts, lambda host: host.shell(stop[0]))
-    on_each(hosts, lambda host: host.shell("\n".join(stop[1:]).replace("1", str(host.k))))
-    hosts[0].shell("\n".join(manual.without_wait(restoration)).replace("FILE", "/root/backup"))
-    on_each(hosts[1:], lambda host: host.systemctl("start", f"raft@{host.k}"))
+    stop, restoration, rejoin, _health = manual.commands("recovery", "Restore a backup")
+    on_each(hosts, lambda host: host.shell(stop))
+    hosts[0].shell(manual.agreeing([restoration.replace("FILE", "/root/backup")]))
+    on_each(hosts[1:], lambda host: host.shell(manual.agreeing([rejoin])))
     eventually(lambda: all(map(is_healthy, hosts)), "the restored cluster")
 
 

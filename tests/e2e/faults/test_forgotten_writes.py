@@ -5,7 +5,7 @@ import pathlib
 
 import pytest
 from cluster import Cluster, wait_for, words_value
-from namespaces.manual_hosts import World, carry_out, procedure
+from namespaces.manual_hosts import MOVE_ASIDE, RESTORE, World, carry_out, procedure
 
 
 def put(cluster, value):
@@ -85,9 +85,9 @@ def test_disk_rolled_back(env):
         *_, kept_dump, leader_dump, _, log = (kept.run(line if line.startswith("systemctl") else f"cd /run; {line}")
                                               for line in procedure("troubleshooting", "`[-]log`, `[!]log_conflict`"))
         assert (kept_dump, leader_dump) == ("put key new\n", "put key old\nput later 1\n") and "new" in log, log
-        *put_aside, _, restore, start = procedure("recovery", "Restore a backup")
+        restore, start = RESTORE
         for k in (1, 2, 3):
-            carry_out(world, [line.replace("1", str(k)) for line in [*put_aside, "mkdir /var/lib/raft/1"]], [k] * 4)
+            carry_out(world, [line.replace("1", str(k)) for line in MOVE_ASIDE], [k] * 4)
         carry_out(world, [restore.replace("FILE", "/run/kept.backup"), start, "systemctl start raft@2", "systemctl start raft@3"], [1, 1, 2, 3])
         world.wait_healthy()
         assert world[3].run("raftctl get key").strip() == "new"

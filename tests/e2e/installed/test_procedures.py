@@ -79,7 +79,6 @@ class Site:
     def join_new_host(self, printed):
         [self.hosts[2]] = self.world.add(self.hosts[2].k + 1, debs=new_packages())
         self.hosts[2].shell(printed)
-        on_each(self.hosts, lambda host: host.raftctl("init", "--from-cluster"))
 
     def upgrade(self):
         install, wait = (block("upgrading", "Upgrade one host at a time", word) for word in ("raft-kv-http", "until"))
@@ -127,19 +126,16 @@ class Site:
         self.switch_over()
 
     def restore(self):
-        """The backup lacks the last change of the services. The third host reboots, and each host has the directory of an earlier restore."""
+        """The backup lacks the last change of the services. The third host is off meanwhile, and comes back with its old data."""
         first, second, third = self.hosts
-        stop, restore = (block("recovery", "Restore a backup", word) for word in ("key save", "FILE"))
+        stop, restore, rejoin, _health = manual.commands("recovery", "Restore a backup")
         with self.shop.keeping_files(self.hosts), self.lagging_replica():
-            for host in self.hosts:
-                old = f"/var/lib/raft/{host.k}.old"
-                host.shell(f"mkdir -p {old}/earlier\n{stop.replace('1', str(host.k))}")
-                assert host.path(f"{old}.~1~/earlier").exists() and not host.path(f"{old}/{host.k}").exists()
+            on_each(self.hosts, lambda host: host.shell(stop))
             third.power_off()
-            first.shell(restore.replace("FILE", "/srv/backup/raft-*"))
-            second.systemctl("start", "raft@2")
+            first.shell("echo y | " + restore.replace("FILE", "/srv/backup/raft-*"))
+            second.shell(manual.agreeing([rejoin]))
             third.power_on()
-        on_each(self.hosts, lambda host: host.shell("rm -r /var/lib/raft/*.old*"))
+            third.shell(manual.agreeing([stop, rejoin]))
         self.replica.host.systemctl("restart", "patroni")  # "Locks after a restore or a recovery" says why.
 
     def switchover_without_member_2(self):
@@ -150,16 +146,14 @@ class Site:
     def recovery(self):
         """Member 2 has missed the switchover and a change of the services. Then the third host dies, and member 1 loses its data."""
         first, second, third = self.hosts
-        words = ("--yes", "--from-cluster", "--replace", "mv ", "member add")
-        recover, update, invite, start_empty, add = (block("recovery", "Recover from quorum loss", word) for word in words)
+        stop, recover, rejoin, invite = manual.commands("recovery", "Recover from quorum loss")[:4]
         saved = self.shop.save_setup(third)
         with self.shop.keeping_files([first, second]):
             with self.lagging_replica():
                 self.world.destroy(third)
-                first.systemctl("stop", "raft@*")
-                second.shell(f"{recover}\n{update}")
-            first.shell("raftctl key save\n" + start_empty.replace("3", "1"))
-            second.shell(add.replace("3", "1"))
+                first.shell(stop)
+                second.shell(f"echo y | {recover}")
+            first.shell(manual.agreeing([rejoin]))
             self.join_new_host(second.shell(invite.replace("1", str(third.k))))
         self.shop.repeat_setup(self.hosts[2], third, saved)
 

@@ -40,7 +40,12 @@ def commands(name, heading):
 
 def without_wait(lines):
     """Spares a test the minute for which `restore` and `recover` wait, as the manual allows if no client uses locks."""
-    return [re.sub(r"\b(restore|recover) --data", r"\1 --no-wait --data", line) for line in lines]
+    return [re.sub(r"\b(raftctl (?:--id \d )?(?:restore|recover))\b", r"\1 --no-wait", line) for line in lines]
+
+
+def agreeing(lines):
+    """Returns a script of the lines, in which the questions of `restore`, `recover` and `rejoin` get the answer yes, and nothing waits."""
+    return "\n".join(re.sub(r"^(?=raftctl (restore|recover|rejoin)\b)", "echo y | ", line) for line in without_wait(lines))
 
 
 def rows(text):

@@ -14,13 +14,11 @@ def wait_healthy(host):
 
 def test_a_member_is_removed(env):
     """After the steps of "Remove a member", the cluster has the other three voters, and the member's host still serves clients."""
-    remove, disable, update, revoke, members = manual.commands("operations", "Remove a member")
+    remove, disable, revoke, members = manual.commands("operations", "Remove a member")
     with FreshHosts(env) as hosts:
         first = hosts.form(4)
         expect_shown("operations-member-removed", terminal(first, remove))
         terminal(hosts[3], disable)
-        for host in hosts.all.values():
-            terminal(host, update)
         # Standard error is left out, because it names any member that is slow to get the new list.
         expect_shown("operations-member-revoked", terminal(first, f"{revoke} 2>/dev/null"))
         wait_shown("operations-member-list", lambda: terminal(first, members))
@@ -30,13 +28,13 @@ def test_a_member_is_removed(env):
 
 def test_a_disk_is_replaced(env):
     """After the steps of "Replace a lost disk", the emptied member has the data again."""
-    stop, start = manual.blocks(manual.section("operations", "Replace a lost disk"))
-    start, health = start.splitlines()
+    stop, rejoin, health = manual.commands("operations", "Replace a lost disk")
     with FreshHosts(env) as hosts:
         hosts.form(3).expect("put", "kept", "yes")
-        terminal(hosts[3], f"{stop}\nrm -r /var/lib/raft/3/*\n{start}")
+        terminal(hosts[3], f"{stop}\nrm -r /var/lib/raft/3")
+        rejoined = terminal(hosts[3], rejoin, typed="y\n")
         wait_healthy(hosts[3])
-        wait_shown("operations-disk-replaced", lambda: terminal(hosts[3], health, status=None))
+        expect_shown("operations-disk-replaced", rejoined + terminal(hosts[3], health, status=None))
         assert hosts[3].expect("get", "-s", "--id", 3, "kept") == "yes"
 
 

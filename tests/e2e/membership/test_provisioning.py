@@ -55,10 +55,9 @@ def test_no_further_step_after_parallel_joins(env):
         first.fails(3, "cannot connect", "--timeout", 500, "delete", "kept")
         first.path(CONFIG).write_text(text, encoding="utf-8")
 
-        assert "'raftctl init --from-cluster'" in first.raftctl("backup", "/run/early").stderr
-        assert first.changes("init", "--from-cluster")
-        result = first.raftctl("backup", "/run/late")
+        result = first.raftctl("backup", "/run/backup")
         assert (result.returncode, result.stderr) == (0, ""), result
+        assert first.changes("init", "--from-cluster")
 
         # Another cluster with the same name and credentials now replies at a saved address.
         for k in (9, 2, 3):

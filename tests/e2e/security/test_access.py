@@ -6,8 +6,7 @@ import shutil
 import time
 
 from cluster import wait_for
-from namespaces.manual_hosts import World, carry_out, procedure
-from shown_output import expect_shown
+from namespaces.manual_hosts import MOVE_ASIDE, RECOVER, RESTORE, World, carry_out, procedure
 
 UNREACHABLE, FAILED = 3, 4
 FOUNDERS = {(f"host{k}", name) for k in (1, 2, 3) for name in ("bridge", "operator", f"member-{k}")}
@@ -89,7 +88,7 @@ def test_a_member_joins_and_another_leaves(env):
         world.wait_healthy()
         assert "version 2 of the list" in world[2].member.log_since_start()
 
-        said = carry_out(world, procedure("operations", "Remove a member"), [1, 3, [1, 2, 3, 4], 1, None])[-1]
+        said = carry_out(world, procedure("operations", "Remove a member"), [1, 3, 1, None])[-1]
         world[3].member.wait_exit(69)
         remains = re.findall(r"^  (/etc/\S+)$", said, re.M)
         assert sorted(map(os.path.basename, remains)) == ["cluster.key", "member-3.key", "operator.key"] and "/var/lib/raft/3" in said, said
@@ -172,14 +171,12 @@ def test_new_clusters_keep_the_list(env):
             world[k].run("systemctl stop 'raft@*'")
         assert world[2].attempt("raftctl key remove host9").returncode == UNREACHABLE, "a change of the file would count for nothing"
 
-        stop, save, put_away, _, restore, start = procedure("recovery", "Restore a backup")
-        carry_out(world, [stop, save, put_away, "mkdir /var/lib/raft/1", restore.replace("FILE", "/run/backup"), start], [1] * 6)
+        carry_out(world, [line.replace("FILE", "/run/backup") for line in MOVE_ASIDE + RESTORE], [1] * 6)
         wait_for(world[9].writes, 30, "a write to the restored cluster")
         expect_access(world, expected)
         world[1].member.stop()
 
-        recover, start = procedure("recovery", "Recover from quorum loss")[2:4]
-        carry_out(world, [recover, start], [2, 2])
+        carry_out(world, RECOVER, [2, 2])
         wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
         world[1].run("raftctl init --from-cluster")
         expect_access(world, expected)
@@ -194,12 +191,10 @@ def test_an_outdated_copy_is_found(env):
         assert "[!]outdated copy" not in world[2].run("raftctl health") and "[!]outdated copy" in world[3].run("raftctl health")
         for k in (1, 2, 3):
             world[k].run("systemctl stop 'raft@*'")
-        recover, start = procedure("recovery", "Recover from quorum loss")[2:4]
-        put_away, start_empty, add = procedure("recovery", "Bring back another survivor")
-        carry_out(world, [recover, start], [2, 2])
+        carry_out(world, RECOVER, [2, 2])
         wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
-        said = carry_out(world, [put_away, "mkdir /var/lib/raft/3", "raftctl key save", start_empty, add], [3, 3, 3, 3, 2])[-1]
-        expect_shown("recovery-member-added", said)
+        start_empty = ["mv /var/lib/raft/3 /var/lib/raft/3.old", "mkdir /var/lib/raft/3", "raftctl key save", "systemctl start raft@3"]
+        carry_out(world, [*start_empty, "raftctl member add 3 tcp://host3:7401 tcp://host3:7501"], [3, 3, 3, 3, 2])
         world.wait_healthy(3)
         assert "[!]outdated copy" not in world[3].run("raftctl health")
 

@@ -8,6 +8,7 @@ import fcntl
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -38,7 +39,7 @@ mkdir -p $enabled /var/lib/raft-bridge
 [ "$1" = --quiet ] && shift
 case $1 in
 try-restart) stop bridge ;;
-stop) stop "$2"; exit ;;
+stop) for file in /run/$2.pid; do (stop "$(basename "$file" .pid)"); done; exit 0 ;;
 disable) exec rm "$enabled/$2.service" ;;
 add-wants) exit ;;
 esac
@@ -132,6 +133,11 @@ class Host(HostWithFiles):
 
     def keys(self):
         return json.loads(self.expect("key", "show", "--json"))["authorized"]
+
+    def wait_saved_members(self, n):
+        """Waits until the bridge has saved n members, which it learns in the background. The file has the members of raft.conf too."""
+        path = self.path("/var/lib/raft-bridge/members")
+        wait_for(lambda: path.exists() and len(set(re.findall(rb"tcp://[\d.]+:7401", path.read_bytes()))) == n, 30, "the bridge to save the members")
 
     def log(self, unit):
         path = self.path(f"/run/{unit}.log")

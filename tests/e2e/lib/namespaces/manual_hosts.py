@@ -21,6 +21,12 @@ def procedure(page, heading):
     return [re.sub(r"10\.0\.0\.(\d)", r"host\1", line) for line in manual.without_wait(manual.commands(page, heading))]
 
 
+# Scripts repair a cluster with --data, and start the members themselves.
+MOVE_ASIDE = ["systemctl stop 'raft@*'", "raftctl --id 1 key save --data /var/lib/raft/1", "mv /var/lib/raft/1 /var/lib/raft/1.old", "mkdir /var/lib/raft/1"]
+RESTORE = ["raftctl --id 1 restore --no-wait --data /var/lib/raft/1 FILE", "systemctl start raft@1"]
+RECOVER = ["raftctl --id 2 recover --no-wait --data /var/lib/raft/2 --yes", "systemctl start raft@2"]
+
+
 class Host(HostWithFiles):
     """There is no systemd or SSH, so this emulates systemctl, scp and `raftctl restart`."""
 

@@ -15,17 +15,18 @@ def terminal(host, script, status=0, typed=""):
 
 
 def terminal_without_the_wait(host, line):
-    """Returns the whole output of `restore` or `recover`, but spares the test their minute of waiting.
+    """Agrees to `restore` or `recover`, and returns the whole output, but spares the test their minute of waiting.
 
     As their message allows, the command is interrupted when the wait begins, and is repeated with --no-wait."""
     before = []
-    with subprocess.Popen(host.inside("sh", "-c", f"exec {line}"), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8") as command:
+    with subprocess.Popen(host.inside("sh", "-c", f"exec {line} <<EOF\ny\nEOF"), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8") as command:
         for printed in command.stdout:
             before.append(printed)
             if "you can interrupt this and add --no-wait" in printed:
                 command.terminate()
-    repeated = terminal(host, *manual.without_wait([line])).splitlines(keepends=True)
-    return "".join(before + [printed for printed in repeated if printed not in before])
+    repeated = terminal(host, manual.agreeing([line])).splitlines(keepends=True)
+    n_repeated = next(k for k, printed in enumerate(repeated) if "[y/N]" in printed) + 1
+    return "".join(before + repeated[n_repeated:])
 
 
 def in_seconds(text):

@@ -1,0 +1,26 @@
+/*
+ * Uses the members' client ports as a lock among hosts that have no cluster. A command that creates a cluster first listens at its own
+ * member's port, and then tries the ports of the others. Of two such commands, at least one therefore finds the other.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_RECOVERY_PORTS_H
+#define RAFT_KV_DAEMON_RAFTCTL_RECOVERY_PORTS_H
+
+#include "common/transport/endpoint.h"
+
+struct port_claim {
+	unsigned n;
+	int fds[ENDPOINT_ADDRESSES_MAX];
+};
+
+/* Listens at the endpoint until ports_release, and accepts nobody. A Unix socket is not claimed. Prints any error, and returns an exit
+ * status. Call ports_release in both cases. */
+int ports_claim(const char *endpoint, struct port_claim *ret) __attribute__((warn_unused_result));
+void ports_release(struct port_claim *claim);
+
+bool ports_is_tcp(const char *endpoint);
+
+/* Connects to all TCP endpoints at once, and sets ret_listens[k] if any address of endpoints[k] accepts within a few seconds. Prints any
+ * error, and returns an exit status. */
+int ports_probe(const char *const *endpoints, unsigned n, bool *ret_listens) __attribute__((warn_unused_result));
+
+#endif

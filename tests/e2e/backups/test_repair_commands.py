@@ -1,0 +1,301 @@
+"""Runs `restore`, `recover` and `rejoin` as an operator in a hurry might: twice, in the wrong order, on all hosts at once, and killed anywhere.
+
+No order may lose a write or found an empty cluster, and each refusal must say what to do. test_repair_procedures.py has the right order."""
+
+import concurrent.futures
+import os
+import re
+import shutil
+import subprocess
+
+import pytest
+from cluster import wait_for
+from namespaces.fresh_hosts import FreshHosts
+from steps import Steps
+
+NEGATIVE, USAGE, UNREACHABLE, FAILED = 1, 2, 3, 4
+RESTORE = ("restore", "--no-wait", "/run/backup")
+RECOVER = ("recover", "--no-wait")
+REJOIN = ("--timeout", 1000, "rejoin")
+
+
+def form(hosts, n=3):
+    """Forms a cluster whose key "k" is "old" in each host's /run/backup, and "new" in each member's directory."""
+    first = hosts.form(n)
+    first.expect("put", "k", "old")
+    first.expect("backup", "/run/backup")
+    first.expect("put", "k", "new")
+    for k in range(2, n + 1):
+        shutil.copy(first.path("/run/backup"), hosts[k].path("/run/backup"))
+    for k in range(1, n + 1):
+        wait_for(lambda k=k: first.raftctl("get", "-s", "--id", k, "k").stdout == "new", 30, f"the write to reach member {k}")
+        hosts[k].wait_saved_members(n)
+    return [hosts[k] for k in range(1, n + 1)]
+
+
+def stop(*hosts):
+    for host in hosts:
+        assert host.run("systemctl", "stop", "raft@*").returncode == 0
+
+
+def start(*hosts):
+    for host in hosts:
+        assert host.run("systemctl", "start", f"raft@{host.k}").returncode == 0
+
+
+def agree(host, *words):
+    return host.expect(*words, text="y\n")
+
+
+def data_folders(host):
+    return {path.name: path.stat().st_ino for path in host.path("/var/lib/raft").iterdir()}
+
+
+def refuses(host, code, advice, *words, answer="y\n"):
+    before = host.files(), data_folders(host)
+    result = host.raftctl(*words, text=answer)
+    assert result.returncode == code and advice in result.stderr, result
+    assert (host.files(), data_folders(host)) == before, result
+    return result
+
+
+def expect_complete(hosts, value):
+    wait_for(lambda: hosts[0].raftctl("health").returncode == 0, 30, "health to succeed", interval=0.2)
+    assert hosts[0].roles() == {host.k: "voter" for host in hosts}
+    assert [host.expect("get", "-s", "--id", host.k, "k") for host in hosts] == [value] * len(hosts)
+
+
+def has_write(host, directory):
+    return "put k new" in host.raftctl("--id", host.k, "log", "--values", "--data", directory).stdout
+
+
+def old_directory(output):
+    return re.search(r"The old files are in (\S+)\.$", output, re.M)[1]
+
+
+def test_the_wrong_order_changes_nothing(env):
+    """Each command is refused until its turn has come, and a repetition changes nothing."""
+    with FreshHosts(env) as world:
+        hosts = first, second, third = form(world)
+        for words in (RESTORE, RECOVER):
+            refuses(first, FAILED, "stop every member first: systemctl stop 'raft@*'", *words, "--force")
+        assert "Nothing was changed" in agree(first, "rejoin")
+        stop(first)
+        wait_for(lambda: second.raftctl("put", "other", "1").returncode == 0, 30, "a leader")
+        for words in (RESTORE, RECOVER):
+            refuses(first, FAILED, "run 'raftctl rejoin' instead", *words, "--force")
+        stop(second)
+        refuses(first, NEGATIVE, "If the other members have their data, start them", *REJOIN)
+        refuses(first, FAILED, "member 3 at tcp://10.0.0.3:7501 is running", *RECOVER)
+        stop(third)
+        refuses(second, NEGATIVE, "first run 'raftctl restore FILE' or 'raftctl recover'", *REJOIN)
+        refuses(first, NEGATIVE, "nothing was changed", *RESTORE, answer="n\n")
+        refuses(first, NEGATIVE, "A script needs --yes", *RECOVER, answer="")
+        refuses(first, USAGE, "--yes needs --id", *RESTORE, "--yes")
+        refuses(second, USAGE, "member 1 is not on this host", *RESTORE, "--yes", "--id", 1)
+        refuses(first, USAGE, "Add --yes and --id", "restore", "-")
+        refuses(first, FAILED, "cannot open /run/missing", "restore", "/run/missing")
+
+        assert has_write(first, old_directory(agree(first, *RESTORE)))
+        refuses(first, FAILED, "cluster shop is running", *RESTORE)
+        refuses(second, FAILED, "run 'raftctl rejoin' instead", *RECOVER)
+        assert "Nothing was changed" in agree(first, "rejoin")
+        start(second)
+        refuses(second, FAILED, "first run 'systemctl stop raft@2'", "rejoin")
+        stop(second)
+        refuses(second, NEGATIVE, "nothing was changed", "rejoin", answer="no\n")
+        for host in (second, third):
+            assert has_write(host, old_directory(agree(host, "rejoin")))
+            assert "Nothing was changed" in agree(host, "rejoin")
+        expect_complete(hosts, "old")
+
+
+def test_a_second_restore_repeats_no_revision(env):
+    """The same backup is restored twice. The old directories are numbered, and the others rejoin without --force."""
+    with FreshHosts(env) as world:
+        hosts = form(world)
+        revisions = []
+        for n in (1, 2):
+            stop(*hosts)
+            assert old_directory(agree(hosts[0], *RESTORE)) == f"/var/lib/raft/1.old-{n}"
+            revisions.append(int(hosts[0].expect("put", "first", "write").split()[1]))
+            for host in hosts[1:]:
+                assert old_directory(agree(host, "rejoin")) == f"/var/lib/raft/{host.k}.old-{n}"
+            revisions.append(int(hosts[0].expect("put", "last", "write").split()[1]))
+        assert revisions == sorted(set(revisions))
+        expect_complete(hosts, "old")
+
+
+def test_old_members_return_after_a_restore(env):
+    """rejoin chooses neither of two leaders, and gives up the newer log only with --force. That takes the restore back."""
+    with FreshHosts(env) as world:
+        hosts = first, second, third, fourth, fifth = form(world, 5)
+        stop(*hosts)
+        agree(first, *RESTORE)
+        start(second, third, fourth)
+        wait_for(lambda: "two clusters" in fifth.raftctl(*REJOIN, text="n\n").stderr, 30, "the old members to elect a leader")
+        refuses(fifth, FAILED, "Stop all members of the cluster that you want to discard", *REJOIN)
+        stop(first)
+        refuses(first, FAILED, "To give them up, add --force", "rejoin")
+        agree(first, "rejoin", "--force")
+        start(fifth)
+        expect_complete(hosts, "new")
+
+
+def test_rejoin_spares_a_vote_that_the_leader_needs(env):
+    """A leader that has just lost its quorum still calls itself the leader. Emptying the missing member would stop the cluster."""
+    with FreshHosts(env) as world:
+        first, second, third = form(world)
+        for host in (first, second, third):
+            config = host.path("/etc/raft/raft.conf")
+            config.write_text(config.read_text(encoding="utf-8").replace("[raft]\n", "[raft]\nelection_timeout_min_ms = 4000\nelection_timeout_max_ms = 4100\n"),
+                              encoding="utf-8")
+        stop(first, third)
+        start(first)
+        wait_for(lambda: first.raftctl("transfer", 1).returncode == 0, 60, "member 1 to lead")
+        stop(second)
+        refuses(second, NEGATIVE, "no leader with a quorum", "--timeout", 300, "rejoin")
+
+
+@pytest.mark.parametrize("words, value", [(RESTORE, "old"), (RECOVER, "new")], ids=["restore", "recover"])
+def test_on_all_hosts_at_once(env, words, value):
+    """At most one of the hosts creates a cluster, and the others then rejoin at once."""
+    with FreshHosts(env) as world, concurrent.futures.ThreadPoolExecutor() as pool:
+        hosts = form(world)
+        stop(*hosts)
+        # The third host has not noticed the others, and asks. The first one has been told yes, and waits for the lock holders.
+        asking = subprocess.Popen(hosts[2].inside("raftctl", *words), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8")
+        waiting = subprocess.Popen(hosts[0].inside("raftctl", "--yes", "--id", "1", *(word for word in words if word != "--no-wait")), stdout=subprocess.PIPE,
+                                   stderr=subprocess.STDOUT, encoding="utf-8") if any("two holders" in line for line in asking.stdout) else None
+        with asking, waiting:
+            try:
+                assert any("waiting 60 s" in line for line in waiting.stdout)
+                assert "must run on one host only" in asking.communicate("y\n")[0] and asking.returncode == FAILED
+            finally:
+                waiting.kill()
+
+        results = list(pool.map(lambda host: host.raftctl(*words, text="y\n"), hosts))
+        assert sorted(result.returncode for result in results) in ([0, FAILED, FAILED], [FAILED] * 3), results
+        if all(result.returncode == FAILED for result in results):
+            agree(hosts[0], *words)
+        list(pool.map(lambda host: agree(host, "rejoin"), hosts))
+        expect_complete(hosts, value)
+
+
+def test_another_cluster_and_a_missing_key(env):
+    """restore needs --force for both. The member whose key is missing is then told how to come back, and that works."""
+    with FreshHosts(env) as world:
+        hosts = first, second, third = form(world)
+        other = world[8]
+        other.expect("init", "--name", "staging", "--start", "--ignore-peers", other.address)
+        other.expect("put", "k", "staging")
+        other.expect("backup", "/run/backup")
+        shutil.copy(other.path("/run/backup"), second.path("/run/staging"))
+        stop(*hosts)
+        refuses(second, FAILED, "another name than shop", "restore", "--no-wait", "/run/staging")
+        shutil.rmtree(second.path("/var/lib/raft/2"))
+        refuses(second, FAILED, "does not know the key of member 3", *RESTORE)
+        refuses(second, FAILED, "nothing to recover", *RECOVER)
+        agree(second, "restore", "--no-wait", "--force", "/run/staging")
+        agree(first, "rejoin")
+        refuses(third, UNREACHABLE, "Run 'raftctl invite --replace 3'", *REJOIN)
+        third.expect("join", "--force", second.invite("--replace", 3)["token"])
+        assert third.expect("get", "k") == "staging" and len(third.roles()) == 3
+
+
+def test_a_removed_member(env):
+    """A removed member does not become the first of a new cluster. It rejoins only as long as the cluster has its key."""
+    with FreshHosts(env) as world:
+        hosts = first, _, third = form(world)
+        stop(third)
+        first.expect("member", "remove", 3)
+        assert "does not have member 3, which will be added" in agree(third, "rejoin")
+        expect_complete(hosts, "new")
+        stop(third)
+        first.expect("member", "remove", 3)
+        first.expect("key", "remove", next(key["key"] for key in first.keys() if key["role"] == "member" and key["host"] == third.address))
+        refuses(third, FAILED, "does not have the key of member 3", "rejoin")
+        third.ask("put", "through", "the bridge")
+        wait_for(lambda: third.path("/var/lib/raft-bridge/members").read_bytes().count(b"10.0.0.3:7401") < 2, 30, "the bridge to save the removal")
+        stop(*hosts)
+        refuses(third, FAILED, "Run the command on the host of member 1", *RECOVER)
+
+
+def test_several_members_on_one_host(env):
+    """--id chooses the member. The others stay stopped and in raft.conf, and an emptied cluster does not bootstrap again."""
+    with FreshHosts(env) as world:
+        host = world[1]
+        host.expect("init", "--name", "shop", 3)
+        assert host.run("systemctl", "start", "raft@1", "raft@2", "raft@3").returncode == 0
+        wait_for(lambda: host.raftctl("health").returncode == 0, 30, "the cluster to bootstrap")
+        host.expect("put", "k", "new")
+        wait_for(lambda: host.raftctl("get", "-s", "--id", 2, "k").stdout == "new", 30, "the write to reach member 2")
+        stop(host)
+        refuses(host, USAGE, "the members 1, 2, 3. Choose one with --id", *RECOVER)
+        host.expect(*RECOVER, "--yes", "--id", 2)
+        assert host.roles() == {2: "voter"}
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(lambda k: host.expect("rejoin", "--yes", "--id", k), (1, 3)))
+        assert host.roles() == dict.fromkeys((1, 2, 3), "voter") and host.expect("get", "-s", "--id", 1, "k") == "new"
+        assert "\nbootstrap = no\n" in host.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
+
+
+def names_below(folder):
+    return tuple(sorted(os.path.join(path, name) for path, folders, files in os.walk(folder) for name in folders + files))
+
+
+def copy_files(source, target):
+    """Steps holds only the first thread of a program, so another one may rename a file meanwhile."""
+    while subprocess.run(["cp", "-aT", source, target], capture_output=True, check=False).returncode != 0:
+        shutil.rmtree(target)
+
+
+def collect_states(host, words, folder):
+    """Holds the command at each system call, and copies each different state of the host's files. Ends when the member is started."""
+    states = {}
+    log = host.path("/run/systemctl.log")
+    n_started = log.stat().st_size
+    with Steps(host.inside("raftctl", *map(str, words))) as command:
+        for _ in command:
+            if log.stat().st_size != n_started:
+                break
+            key = names_below(host.path("/var/lib/raft")), host.path(f"/var/lib/raft/{host.k}").stat().st_ino, tuple(sorted(host.files().items()))
+            if key not in states:
+                states[key] = folder / str(len(states))
+                states[key].mkdir(parents=True)
+                for name in ("etc", "var/lib"):
+                    copy_files(host.path(f"/{name}/raft"), states[key] / name.replace("/", "-"))
+        assert command.finish().returncode == 0
+    return list(states.values())
+
+
+def put_back(host, state):
+    """Gives the host the files that a kill in this state would have left. A mount point stays in place."""
+    data = host.path(f"/var/lib/raft/{host.k}")
+    for path in [*host.path("/etc/raft").iterdir(), *data.iterdir(), *(path for path in data.parent.iterdir() if path != data)]:
+        subprocess.run(["rm", "-r", path], check=True)
+    for name in ("etc", "var/lib"):
+        copy_files(state / name.replace("/", "-"), host.path(f"/{name}/raft"))
+
+
+@pytest.mark.parametrize("on_a_mount_point", [False, True], ids=["directory", "mount_point"])
+@pytest.mark.parametrize("words, value", [(RESTORE, "old"), (RECOVER, "new"), (("rejoin",), "new")], ids=["restore", "recover", "rejoin"])
+def test_killed_at_each_step(env, words, value, on_a_mount_point):
+    """Wherever the command is killed, its repetition succeeds, and an old directory has the last write."""
+    with FreshHosts(env) as world:
+        first, second = form(world, 2)
+        host = second if words == ("rejoin",) else first
+        data, command = f"/var/lib/raft/{host.k}", (*words, "--yes", "--id", host.k)
+        stop(second, host)
+        if on_a_mount_point:
+            host.shell(f"mount -n --bind {data} {data}")
+        states = collect_states(host, command, world.dir / "states")
+        assert len(states) > (8 if on_a_mount_point else 3), states
+        for state in states:
+            stop(host)
+            put_back(host, state)
+            host.expect(*command)
+            wait_for(lambda: host.raftctl("get", "-s", "--id", host.k, "k").stdout == value, 30, f"the value after the state {state.name}")
+            old = host.run("sh", "-c", f"ls -d {data}{'/' if on_a_mount_point else '.'}old-*").stdout.split()
+            assert any(has_write(host, directory) for directory in old), (state.name, old)
+        env.note(f"{len(states)} states of the files")
