@@ -100,30 +100,58 @@ def test_a_large_value_on_links_of_2_mbit(env):
         assert cluster.members[1].log_since_start().count("the links to the other members are slow") == 1
 
 
+def leave_a_follower_behind(cluster, client):
+    """Stops a follower, and writes until it needs a snapshot of 1 MB. Returns the leader and that follower."""
+    leader = settle(cluster)
+    late = cluster.followers(leader)[-1]
+    last = cluster.member_status()[late]["last"]
+    cluster.members[late].stop()
+
+    def is_compacted():
+        for n in range(10):
+            words_ok(client.ask("put", b"key%d" % n, b"x" * (LARGE // 10)))
+        return cluster.member_status()[leader]["first"] > last + 20
+
+    wait_for(is_compacted, 60, "the leader to compact its log")
+    assert cluster.raftctl("snapshot", "--id", leader).returncode == 0
+    wait_for(lambda: (status := cluster.member_status()[leader])["snapshot_index"] == status["applied"], 30, "the last snapshot")
+    return leader, late
+
+
+def check_catching_up(env, cluster, client, leader, late):
+    """Starts the late member, and checks that it receives the snapshot once and that the leader keeps its term."""
+    term, received = cluster.member_status()[leader]["term"], cluster.network[late].received_bytes()
+    cluster.members[late].start()
+    wait_for(lambda: "installed the snapshot" in cluster.members[late].log_since_start(), 90, "the snapshot", 0.1)
+    # Repeated chunks would arrive after the installation, but before this entry, which uses the same connection.
+    words_ok(client.ask("put", b"small", b"1"))
+    cluster.wait_agreement(90)
+    received = cluster.network[late].received_bytes() - received
+    status = cluster.member_status()[leader]
+    share = received / status["snapshot_bytes"]
+    env.note(f"the member received {share:.2f} times the snapshot")
+    assert (status["role"], status["term"]) == ("leader", term)
+    assert share < 1.2
+
+
+def test_a_snapshot_on_links_of_2_mbit(env):
+    """A snapshot causes no election, although it fills the link that carries the leader's heartbeats to both followers."""
+    with HostsCluster(env, round_trip_ms=1, raft={"snapshot_log_size": "64KiB"}) as cluster, cluster.connect() as client:
+        leader, late = leave_a_follower_behind(cluster, client)
+        cluster.network.limit(cluster.ids, mbit=2)
+        check_catching_up(env, cluster, client, leader, late)
+
+
 def test_a_snapshot_on_a_link_of_1_mbit(env):
-    """A snapshot crosses the link once, although each of its chunks takes longer than the receiver's timer."""
+    """A snapshot crosses the link once, although each of its chunks takes longer than the receiver's timer.
+
+    That timer is twice the longest election timeout, so the timeouts must be short. They are too short for heartbeats on this link, whose
+    full queue takes 230 ms and drops packets. Only the link to the late member is therefore slow."""
     hasty = {"heartbeat_ms": 200, "election_timeout_min_ms": 700, "election_timeout_max_ms": 800, "snapshot_log_size": "64KiB"}
-    with HostsCluster(env, round_trip_ms=1, raft=hasty) as cluster, cluster.connect() as client:
-        leader = settle(cluster)
-        late = cluster.followers(leader)[-1]
-        last = cluster.member_status()[late]["last"]
-        cluster.members[late].stop()
-
-        def is_compacted():
-            for n in range(10):
-                words_ok(client.ask("put", b"key%d" % n, b"x" * (LARGE // 10)))
-            return cluster.member_status()[leader]["first"] > last + 20
-
-        wait_for(is_compacted, 60, "the leader to compact its log")
-        assert cluster.raftctl("snapshot", "--id", leader).returncode == 0
-        wait_for(lambda: (status := cluster.member_status()[leader])["snapshot_index"] == status["applied"], 30, "the last snapshot")
-        received = cluster.network[late].received_bytes()
-        cluster.network.limit(cluster.ids, mbit=1)
-        cluster.members[late].start()
-        wait_for(lambda: "installed the snapshot" in cluster.members[late].log_since_start(), 90, "the snapshot", 0.1)
-        share = (cluster.network[late].received_bytes() - received) / cluster.member_status()[leader]["snapshot_bytes"]
-        env.note(f"the member received {share:.2f} times the snapshot")
-        assert share < 1.2
+    with HostsCluster(env, raft=hasty) as cluster, cluster.connect() as client:
+        leader, late = leave_a_follower_behind(cluster, client)
+        cluster.network.limit_towards(late, mbit=1)
+        check_catching_up(env, cluster, client, leader, late)
 
 
 def test_a_round_trip_of_600_ms(env):

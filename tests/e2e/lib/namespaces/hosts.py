@@ -94,6 +94,11 @@ class NetworkNamespace:
     def set_address(self, new, prefix_length=24):
         self.shell(f"ip address flush dev eth0 scope global; ip address add {new}/{prefix_length} dev eth0; ip link set eth0 txqueuelen 10000 up")
 
+    def limit(self, interface, mbit, queue_ms):
+        """Limits the rate at which an interface sends. Its queue holds 16 KiB more than it sends in `queue_ms`, and drops the rest."""
+        need_programs("tc")
+        self.shell(f"tc qdisc replace dev {interface} root tbf rate {mbit}mbit burst 16k latency {queue_ms}ms")
+
     def counters(self):
         return pathlib.Path(f"/proc/{self.pid}/net/dev").read_text(encoding="ascii").partition("eth0:")[2].split()
 
@@ -212,9 +217,12 @@ class Network:
 
     def limit(self, ids, mbit, queue_ms=100):
         """Limits the rate at which these hosts send."""
-        need_programs("tc")
         for k in ids:
-            self[k].shell(f"tc qdisc replace dev eth0 root tbf rate {mbit}mbit burst 16k latency {queue_ms}ms")
+            self[k].limit("eth0", mbit, queue_ms)
+
+    def limit_towards(self, k, mbit, queue_ms=100):
+        """Limits the rate at which host k receives. The queue is in the switch, so packets to other hosts do not wait in it."""
+        self.switch.limit(f"p{k}", mbit, queue_ms)
 
     @contextlib.contextmanager
     def throttled(self, ids, mbit, queue_ms):
