@@ -12,6 +12,7 @@
 /* An index is the Unix time in units of 100 microseconds, which has 14 digits until the year 2286. It must not be longer, because clients
  * in LuaJIT, such as APISIX, would send it back rounded, as 1.79e+15. */
 #define INDEX_UNIT_US 100u
+#define QUERY_ALL_SERVICES ""
 #define BUCKETS 1024u
 #define IDLE_QUERIES_MAX 8192u
 /* A view of all services is expensive, and every change may concern it. So it is evaluated only once for all changes within this time. */
@@ -31,7 +32,7 @@ struct catalog_query {
 	LIST_HEAD(, catalog_waiter) waiters;
 	struct event *refresh; /* This event exists only while clients wait. A query without it is in the idle list. */
 	struct catalog_queries *queries;
-	struct api_view view;
+	const struct api_view *view;
 	uint64_t service_hash, request_hash, result_hash, index;
 };
 
@@ -42,12 +43,17 @@ struct catalog_queries {
 	uint64_t last_index;
 };
 
+static bool is_tag(const struct http_option *option)
+{
+	return line_word_is(&option->name, "tag") && option->value.size > 0;
+}
+
 static uint64_t hash_request(const struct api_call *call)
 {
 	const struct http_target *target = &call->target;
 	uint64_t hash = hash_seeded(target->path.data, target->path.size, api_flag(call, "passing"));
 	for (unsigned k = 0; k < target->n_options; k++)
-		if (line_word_is(&target->options[k].name, "tag") && target->options[k].value.size > 0)
+		if (is_tag(&target->options[k]))
 			hash = hash_seeded(target->options[k].value.data, target->options[k].value.size, hash);
 	return hash;
 }
@@ -64,9 +70,9 @@ static void leave_idle(struct catalog_query *query)
 	query->queries->n_idle--;
 }
 
-static struct catalog_query *get_query(struct catalog_queries *queries, const struct api_call *call, struct api_view view,
-				       const char *service)
+static struct catalog_query *get_query(struct catalog_queries *queries, const struct api_call *call, const struct api_view *view)
 {
+	const char *service = view->scope == VIEW_OF_SERVICE ? call->subject : QUERY_ALL_SERVICES;
 	const struct catalog_query wanted = {
 		.queries = queries, .view = view, .service_hash = hash_name(service), .request_hash = hash_request(call)};
 	struct catalog_query *query;
@@ -117,15 +123,26 @@ static struct api_call *end_wait(struct catalog_waiter *waiter)
 	return waiter->call;
 }
 
+static uint64_t render(const struct api_view *view, const struct api_call *call, struct evbuffer *result)
+{
+	const char **tags = must_have(calloc(call->target.n_options + 1, sizeof(void *)));
+	struct view_request request = {.datacenter = call->agent->host->datacenter,
+				       .subject = call->subject,
+				       .tags = tags,
+				       .worst = api_flag(call, "passing") ? CHECK_PASSING : CHECK_CRITICAL};
+	for (unsigned k = 0; k < call->target.n_options; k++)
+		if (is_tag(&call->target.options[k]))
+			tags[request.n_tags++] = (const char *)call->target.options[k].value.data;
+	uint64_t hash = view_render(view, call->agent->copy, &request, result);
+	free(tags);
+	return hash;
+}
+
 /* Returns the current result, which the caller frees. If it has changed, all waiters get it. */
 static struct evbuffer *evaluate(struct catalog_query *query, const struct api_call *call, struct agent_time now)
 {
 	struct evbuffer *result = must_have(evbuffer_new());
-	struct json json = json_to_buffer(result);
-	query->view.write(&json, call);
-	const uint8_t *text = must_have(evbuffer_pullup(result, -1));
-	uint64_t details = query->view.hash_details != NULL ? query->view.hash_details(call) : 0;
-	uint64_t hash = hash_seeded(text, evbuffer_get_length(result), details);
+	uint64_t hash = render(query->view, call, result);
 	if (query->index == 0 || hash != query->result_hash) {
 		query->result_hash = hash;
 		query->index = max_u64(query->queries->last_index + 1, now.real_us / INDEX_UNIT_US);
@@ -171,13 +188,13 @@ static void begin_wait(struct api_call *call, struct catalog_query *query)
 	timer_set(waiter->end, call->wait_ms);
 }
 
-void queries_serve(struct catalog_queries *queries, struct api_call *call, struct api_view view, const char *service)
+void queries_serve(struct catalog_queries *queries, struct api_call *call, const struct api_view *view)
 {
 	if (!copy_is_known(call->agent->copy)) {
 		api_reject(call, 503, "raft-agent has not been able to read the catalog yet; run 'raftctl health'");
 		return;
 	}
-	struct catalog_query *query = get_query(queries, call, view, service);
+	struct catalog_query *query = get_query(queries, call, view);
 	/* A query with waiters is evaluated after every change, so its index is current without another evaluation. */
 	if (call->index == query->index && !LIST_EMPTY(&query->waiters)) {
 		begin_wait(call, query);

@@ -11,21 +11,20 @@
 /* A path that ends with a slash is followed by a subject. A route has either a view of the catalog, which can block, or handlers. */
 static const struct route {
 	const char *path;
-	struct api_view view;
-	bool is_of_service; /* The subject names the only service on which the view depends. */
+	const struct api_view *view;
 	void (*get)(struct api_call *call), (*put)(struct api_call *call);
 	const char *options;
 } routes[] = {
-	{"/v1/catalog/datacenters", .view.write = view_datacenters},
-	{"/v1/catalog/nodes", .view.write = view_nodes},
-	{"/v1/catalog/node/", .view.write = view_node},
-	{"/v1/catalog/services", .view = {.write = view_services, .hash_details = view_hash_instances}},
-	{"/v1/catalog/service/", .view.write = view_service, .is_of_service = true, .options = "tag"},
-	{"/v1/health/service/", .view.write = view_service_health, .is_of_service = true, .options = "tag passing"},
-	{"/v1/health/checks/", .view.write = view_service_checks, .is_of_service = true},
-	{"/v1/health/node/", .view.write = view_node_checks},
-	{"/v1/health/state/", .view.write = view_checks_in_state},
-	{"/v1/raft/services", .view.write = view_summary},
+	{"/v1/catalog/datacenters", .view = &view_datacenters},
+	{"/v1/catalog/nodes", .view = &view_nodes},
+	{"/v1/catalog/node/", .view = &view_node},
+	{"/v1/catalog/services", .view = &view_services},
+	{"/v1/catalog/service/", .view = &view_service, .options = "tag"},
+	{"/v1/health/service/", .view = &view_service_health, .options = "tag passing"},
+	{"/v1/health/checks/", .view = &view_service_checks},
+	{"/v1/health/node/", .view = &view_node_checks},
+	{"/v1/health/state/", .view = &view_checks_in_state},
+	{"/v1/raft/services", .view = &view_summary},
 	{"/v1/raft/agent", .get = host_get_status},
 	{"/v1/agent/reload", .put = host_reload},
 	{"/v1/agent/services", .get = host_list_services},
@@ -104,7 +103,7 @@ static void serve(struct catalog_queries *queries, struct api_call *call, const 
 	call->subject = (const char *)call->target.path.data + strlen(route->path);
 	const char *datacenter = api_option(call, "dc");
 	bool is_put = evhttp_request_get_command(call->request) == EVHTTP_REQ_PUT;
-	if (is_put ? route->put == NULL : route->get == NULL && route->view.write == NULL) {
+	if (is_put ? route->put == NULL : route->get == NULL && route->view == NULL) {
 		api_add_header(call, "Allow", is_put ? "GET" : "PUT");
 		api_reject(call, 405, "this endpoint needs the method %s", is_put ? "GET" : "PUT");
 	} else if (datacenter[0] != '\0' && strcasecmp(datacenter, call->agent->host->datacenter) != 0) {
@@ -112,8 +111,8 @@ static void serve(struct catalog_queries *queries, struct api_call *call, const 
 			   call->agent->host->datacenter);
 	} else if (has_subject(route) && call->subject[0] == '\0') {
 		api_reject(call, 400, "a name or an ID must follow %s", route->path);
-	} else if (route->view.write != NULL) {
-		queries_serve(queries, call, route->view, route->is_of_service ? call->subject : QUERY_ALL_SERVICES);
+	} else if (route->view != NULL) {
+		queries_serve(queries, call, route->view);
 	} else {
 		(is_put ? route->put : route->get)(call);
 	}

@@ -4,31 +4,11 @@
 #include "common/base/assert.h"
 #include "common/base/hash.h"
 
+#include <string.h>
+
 /* Clients expect this check on every node. It always passes, because a dead host leaves the catalog. */
 static const struct instance_check host_check = {
 	.id = NODE_CHECK_ID, .name = "Host is in the catalog", .type = "", .notes = "", .output = "", .status = CHECK_PASSING};
-
-static bool is_visible(const struct catalog_node *node)
-{
-	return node != NULL && (node->is_local || node->n_instances > 0);
-}
-
-/* Returns the instances of the service that the call selects. The caller frees the array. */
-static const struct instance **select_instances(const struct api_call *call, size_t *ret_count)
-{
-	struct instance_list service = copy_service(call->agent->copy, call->subject);
-	const struct instance **selected = must_have(malloc((service.count + 1) * sizeof(void *)));
-	const char **tags = must_have(calloc(call->target.n_options + 1, sizeof(void *)));
-	unsigned n_tags = 0;
-	for (unsigned k = 0; k < call->target.n_options; k++) {
-		const struct http_option *option = &call->target.options[k];
-		if (line_word_is(&option->name, "tag") && option->value.size > 0)
-			tags[n_tags++] = (const char *)option->value.data;
-	}
-	*ret_count = copy_select(service, tags, n_tags, api_flag(call, "passing") ? CHECK_PASSING : CHECK_CRITICAL, selected);
-	free(tags);
-	return selected;
-}
 
 /* Returns true if the text was not in the set, which is a JSON object. */
 static bool add_to_set(json_t *set, const char *text)
@@ -41,33 +21,43 @@ static bool add_to_set(json_t *set, const char *text)
 
 /* /v1/catalog ------------------------------------------------------------------------------------------ */
 
-void view_datacenters(struct json *json, const struct api_call *call)
+static void write_datacenters(struct json *json, const struct view_input *input)
 {
 	json_begin_array(json, NULL);
-	encode_text(json, NULL, call->agent->host->datacenter);
+	encode_text(json, NULL, input->datacenter);
 	json_end_array(json);
 }
 
-void view_nodes(struct json *json, const struct api_call *call)
+const struct api_view view_datacenters = {.scope = VIEW_OF_CATALOG, .write = write_datacenters};
+
+static void write_nodes(struct json *json, const struct view_input *input)
 {
-	const struct catalog_node *node;
 	json_begin_array(json, NULL);
-	for (size_t k = 0; (node = copy_node_at(call->agent->copy, k)) != NULL; k++)
-		if (is_visible(node))
-			encode_node(json, NULL, call->agent->host->datacenter, node->name, node->address);
+	for (size_t k = 0; k < input->n_nodes; k++)
+		encode_node(json, NULL, input->datacenter, input->nodes[k]->name, input->nodes[k]->address);
 	json_end_array(json);
 }
 
-void view_node(struct json *json, const struct api_call *call)
+const struct api_view view_nodes = {.scope = VIEW_OF_CATALOG, .write = write_nodes};
+
+static const struct catalog_node *find_node(const struct view_input *input, const char *name)
 {
-	const struct catalog_node *node = copy_node(call->agent->copy, call->subject);
-	struct instance_list all = copy_instances(call->agent->copy);
-	if (!is_visible(node)) {
+	for (size_t k = 0; k < input->n_nodes; k++)
+		if (strcasecmp(input->nodes[k]->name, name) == 0)
+			return input->nodes[k];
+	return NULL;
+}
+
+static void write_node(struct json *json, const struct view_input *input)
+{
+	const struct catalog_node *node = find_node(input, input->subject);
+	struct instance_list all = input->instances;
+	if (node == NULL) {
 		json_none(json, NULL);
 		return;
 	}
 	json_begin_object(json, NULL);
-	encode_node(json, "Node", call->agent->host->datacenter, node->name, node->address);
+	encode_node(json, "Node", input->datacenter, node->name, node->address);
 	json_begin_object(json, "Services");
 	for (size_t k = 0; k < all.count; k++)
 		if (strcasecmp(all.items[k]->node, node->name) == 0)
@@ -76,9 +66,34 @@ void view_node(struct json *json, const struct api_call *call)
 	json_end_object(json);
 }
 
-void view_services(struct json *json, const struct api_call *call)
+const struct api_view view_node = {.scope = VIEW_OF_CATALOG, .write = write_node};
+
+static uint64_t hash_text(const char *text, uint64_t seed)
 {
-	struct instance_list all = copy_instances(call->agent->copy);
+	return hash_seeded(text, strlen(text), seed);
+}
+
+/* Returns a hash of the IDs, addresses, ports, tags and metadata of all instances. The reply of catalog/services lists only names and tags,
+ * but its X-Consul-Index must also change with these details, because Spring Boot Admin reloads instances only when that index changes. */
+static uint64_t hash_instances(const struct view_input *input)
+{
+	struct instance_list all = input->instances;
+	uint64_t hash = 0;
+	for (size_t k = 0; k < all.count; k++) {
+		const struct instance *instance = all.items[k];
+		hash = hash_text(instance->key, hash + instance->port);
+		hash = hash_text(instance->address[0] != '\0' ? instance->address : instance->node_address, hash);
+		for (unsigned j = 0; j < instance->n_tags; j++)
+			hash = hash_text(instance->tags[j], hash);
+		for (unsigned j = 0; j < instance->n_meta; j++)
+			hash = hash_text(instance->meta[j].value, hash_text(instance->meta[j].name, hash));
+	}
+	return hash;
+}
+
+static void write_services(struct json *json, const struct view_input *input)
+{
+	struct instance_list all = input->instances;
 	json_begin_object(json, NULL);
 	for (size_t k = 0; k < all.count;) {
 		const char *name = all.items[k]->name;
@@ -94,37 +109,17 @@ void view_services(struct json *json, const struct api_call *call)
 	json_end_object(json);
 }
 
-static uint64_t hash_text(const char *text, uint64_t seed)
-{
-	return hash_seeded(text, strlen(text), seed);
-}
+const struct api_view view_services = {.scope = VIEW_OF_CATALOG, .write = write_services, .hash_details = hash_instances};
 
-uint64_t view_hash_instances(const struct api_call *call)
+static void write_service(struct json *json, const struct view_input *input)
 {
-	struct instance_list all = copy_instances(call->agent->copy);
-	uint64_t hash = 0;
-	for (size_t k = 0; k < all.count; k++) {
-		const struct instance *instance = all.items[k];
-		hash = hash_text(instance->key, hash + instance->port);
-		hash = hash_text(instance->address[0] != '\0' ? instance->address : instance->node_address, hash);
-		for (unsigned j = 0; j < instance->n_tags; j++)
-			hash = hash_text(instance->tags[j], hash);
-		for (unsigned j = 0; j < instance->n_meta; j++)
-			hash = hash_text(instance->meta[j].value, hash_text(instance->meta[j].name, hash));
-	}
-	return hash;
-}
-
-void view_service(struct json *json, const struct api_call *call)
-{
-	size_t count;
-	const struct instance **selected = select_instances(call, &count);
 	json_begin_array(json, NULL);
-	for (size_t k = 0; k < count; k++)
-		encode_catalog_entry(json, call->agent->host->datacenter, selected[k]);
+	for (size_t k = 0; k < input->instances.count; k++)
+		encode_catalog_entry(json, input->datacenter, input->instances.items[k]);
 	json_end_array(json);
-	free(selected);
 }
+
+const struct api_view view_service = {.scope = VIEW_OF_SERVICE, .write = write_service};
 
 /* /v1/health ------------------------------------------------------------------------------------------- */
 
@@ -142,15 +137,13 @@ static void write_checks(struct json *json, const struct instance *instance, con
 	}
 }
 
-void view_service_health(struct json *json, const struct api_call *call)
+static void write_service_health(struct json *json, const struct view_input *input)
 {
-	size_t count;
-	const struct instance **selected = select_instances(call, &count);
 	json_begin_array(json, NULL);
-	for (size_t k = 0; k < count; k++) {
-		const struct instance *instance = selected[k];
+	for (size_t k = 0; k < input->instances.count; k++) {
+		const struct instance *instance = input->instances.items[k];
 		json_begin_object(json, NULL);
-		encode_node(json, "Node", call->agent->host->datacenter, instance->node, instance->node_address);
+		encode_node(json, "Node", input->datacenter, instance->node, instance->node_address);
 		encode_service(json, "Service", instance);
 		json_begin_array(json, "Checks");
 		encode_check(json, NULL, instance->node, NULL, &host_check);
@@ -159,30 +152,29 @@ void view_service_health(struct json *json, const struct api_call *call)
 		json_end_object(json);
 	}
 	json_end_array(json);
-	free(selected);
 }
 
-void view_service_checks(struct json *json, const struct api_call *call)
+const struct api_view view_service_health = {.scope = VIEW_OF_SERVICE, .write = write_service_health};
+
+static void write_service_checks(struct json *json, const struct view_input *input)
 {
-	size_t count;
-	const struct instance **selected = select_instances(call, &count);
 	json_begin_array(json, NULL);
-	for (size_t k = 0; k < count; k++)
-		write_checks(json, selected[k], "any", false);
+	for (size_t k = 0; k < input->instances.count; k++)
+		write_checks(json, input->instances.items[k], "any", false);
 	json_end_array(json);
-	free(selected);
 }
+
+const struct api_view view_service_checks = {.scope = VIEW_OF_SERVICE, .write = write_service_checks};
 
 /* A name of NULL selects all nodes. Every instance carries the checks of its node, so only the first one contributes them. */
-static void write_checks_of_nodes(struct json *json, const struct api_call *call, const char *name, const char *state)
+static void write_checks_of_nodes(struct json *json, const struct view_input *input, const char *name, const char *state)
 {
-	const struct catalog_node *node;
-	struct instance_list all = copy_instances(call->agent->copy);
+	struct instance_list all = input->instances;
 	json_t *seen_nodes = json_object();
 	json_begin_array(json, NULL);
-	for (size_t k = 0; is_in_state(&host_check, state) && (node = copy_node_at(call->agent->copy, k)) != NULL; k++)
-		if (is_visible(node) && (name == NULL || strcasecmp(node->name, name) == 0))
-			encode_check(json, NULL, node->name, NULL, &host_check);
+	for (size_t k = 0; is_in_state(&host_check, state) && k < input->n_nodes; k++)
+		if (name == NULL || strcasecmp(input->nodes[k]->name, name) == 0)
+			encode_check(json, NULL, input->nodes[k]->name, NULL, &host_check);
 	for (size_t k = 0; k < all.count; k++)
 		if (name == NULL || strcasecmp(all.items[k]->node, name) == 0)
 			write_checks(json, all.items[k], state, add_to_set(seen_nodes, all.items[k]->node));
@@ -190,15 +182,19 @@ static void write_checks_of_nodes(struct json *json, const struct api_call *call
 	json_decref(seen_nodes);
 }
 
-void view_node_checks(struct json *json, const struct api_call *call)
+static void write_node_checks(struct json *json, const struct view_input *input)
 {
-	write_checks_of_nodes(json, call, call->subject, "any");
+	write_checks_of_nodes(json, input, input->subject, "any");
 }
 
-void view_checks_in_state(struct json *json, const struct api_call *call)
+const struct api_view view_node_checks = {.scope = VIEW_OF_CATALOG, .write = write_node_checks};
+
+static void write_checks_in_state(struct json *json, const struct view_input *input)
 {
-	write_checks_of_nodes(json, call, NULL, call->subject);
+	write_checks_of_nodes(json, input, NULL, input->subject);
 }
+
+const struct api_view view_checks_in_state = {.scope = VIEW_OF_CATALOG, .write = write_checks_in_state};
 
 /* /v1/raft/services ------------------------------------------------------------------------------------ */
 
@@ -232,9 +228,9 @@ static void write_reason(struct json *json, const struct instance_check *cause)
 	}
 }
 
-void view_summary(struct json *json, const struct api_call *call)
+static void write_summary(struct json *json, const struct view_input *input)
 {
-	struct instance_list all = copy_instances(call->agent->copy);
+	struct instance_list all = input->instances;
 	json_begin_array(json, NULL);
 	for (size_t k = 0; k < all.count; k++) {
 		const struct instance *instance = all.items[k];
@@ -254,3 +250,5 @@ void view_summary(struct json *json, const struct api_call *call)
 	}
 	json_end_array(json);
 }
+
+const struct api_view view_summary = {.scope = VIEW_OF_COPY, .write = write_summary};

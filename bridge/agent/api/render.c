@@ -1,0 +1,52 @@
+#include "bridge/agent/api/render.h"
+
+#include "common/base/hash.h"
+
+#include <string.h>
+
+static size_t select_instances(enum view_scope scope, const struct catalog_copy *copy, const struct view_request *request,
+			       const struct instance **ret_instances)
+{
+	struct instance_list all = copy_instances(copy);
+	switch (scope) {
+	case VIEW_OF_SERVICE:
+		return copy_select(copy_service(copy, request->subject), request->tags, request->n_tags, request->worst, ret_instances);
+	case VIEW_OF_CATALOG:
+	case VIEW_OF_COPY:
+		break;
+	}
+	memcpy(ret_instances, all.items, all.count * sizeof(void *));
+	return all.count;
+}
+
+static size_t select_nodes(const struct catalog_copy *copy, const struct catalog_node **ret_nodes)
+{
+	const struct catalog_node *node;
+	size_t count = 0;
+	for (size_t k = 0; (node = copy_node_at(copy, k)) != NULL; k++)
+		if (node->is_local || node->n_instances > 0)
+			ret_nodes[count++] = node;
+	return count;
+}
+
+uint64_t view_render(const struct api_view *view, const struct catalog_copy *copy, const struct view_request *request,
+		     struct evbuffer *result)
+{
+	/* Every node that is shown has an instance, except for this host. */
+	size_t size = (copy_instances(copy).count + 1) * sizeof(void *);
+	const struct instance **instances = must_have(malloc(size));
+	const struct catalog_node **nodes = must_have(malloc(size));
+	const struct view_input input = {
+		.datacenter = request->datacenter,
+		.subject = request->subject,
+		.instances = {instances, select_instances(view->scope, copy, request, instances)},
+		.nodes = nodes,
+		.n_nodes = view->scope == VIEW_OF_CATALOG ? select_nodes(copy, nodes) : 0,
+	};
+	struct json json = json_to_buffer(result);
+	view->write(&json, &input);
+	uint64_t details = view->hash_details != NULL ? view->hash_details(&input) : 0;
+	free(instances);
+	free(nodes);
+	return hash_seeded(must_have(evbuffer_pullup(result, -1)), evbuffer_get_length(result), details);
+}
