@@ -12,21 +12,12 @@ static size_t select_instances(enum view_scope scope, const struct catalog_copy 
 	case VIEW_OF_SERVICE:
 		return copy_select(copy_service(copy, request->subject), request->tags, request->n_tags, request->worst, ret_instances);
 	case VIEW_OF_CATALOG:
+		return copy_select(all, NULL, 0, CHECK_CRITICAL, ret_instances);
 	case VIEW_OF_COPY:
 		break;
 	}
 	memcpy(ret_instances, all.items, all.count * sizeof(void *));
 	return all.count;
-}
-
-static size_t select_nodes(const struct catalog_copy *copy, const struct catalog_node **ret_nodes)
-{
-	const struct catalog_node *node;
-	size_t count = 0;
-	for (size_t k = 0; (node = copy_node_at(copy, k)) != NULL; k++)
-		if (node->is_local || node->n_instances > 0)
-			ret_nodes[count++] = node;
-	return count;
 }
 
 uint64_t view_render(const struct api_view *view, const struct catalog_copy *copy, const struct view_request *request,
@@ -41,7 +32,7 @@ uint64_t view_render(const struct api_view *view, const struct catalog_copy *cop
 		.subject = request->subject,
 		.instances = {instances, select_instances(view->scope, copy, request, instances)},
 		.nodes = nodes,
-		.n_nodes = view->scope == VIEW_OF_CATALOG ? select_nodes(copy, nodes) : 0,
+		.n_nodes = view->scope == VIEW_OF_CATALOG ? copy_select_nodes(copy, nodes) : 0,
 	};
 	struct json json = json_to_buffer(result);
 	view->write(&json, &input);

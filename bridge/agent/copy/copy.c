@@ -14,6 +14,7 @@ struct catalog_copy {
 	struct sorted_table instances, nodes;
 	const struct catalog_node *local_node;
 	bool is_known;
+	bool awaits_replacement; /* The last aging found an overdue instance that nothing has replaced. */
 	uint64_t n_changes;
 	copy_observer observer;
 	void *observer_arg;
@@ -152,11 +153,6 @@ const struct catalog_node *copy_node(const struct catalog_copy *copy, const char
 	return table_find(&copy->nodes, name);
 }
 
-const struct catalog_node *copy_node_at(const struct catalog_copy *copy, size_t index)
-{
-	return index < copy->nodes.count ? copy->nodes.items[index] : NULL;
-}
-
 static bool is_absent(const struct instance *instance)
 {
 	return !instance->is_confirmed && !instance->is_local;
@@ -195,6 +191,46 @@ static void notify(struct catalog_copy *copy, const struct instance *before, con
 		copy->observer(copy->observer_arg, before, after);
 }
 
+/* Even a local instance must be confirmed before it can replace another. If a store lost its records and accepted no writes, each host
+ * would otherwise drop all instances but its own. */
+static bool can_replace(const struct instance *instance)
+{
+	return instance->is_confirmed && instance->status != CHECK_CRITICAL;
+}
+
+static bool is_overdue(const struct instance *instance)
+{
+	return instance->absent_ms > instance->grace_ms;
+}
+
+static void mark_replaced(struct catalog_copy *copy, struct instance *instance)
+{
+	struct catalog_node *node = table_find(&copy->nodes, instance->node);
+	instance->is_replaced = true;
+	node->n_replaced++;
+	notify(copy, instance, instance);
+}
+
+/* A new primary replaces a dead one at once, and not only at the next aging, so that no answer names both. */
+static void replace_overdue(struct catalog_copy *copy, const struct instance *replacement)
+{
+	if (!copy->awaits_replacement || !can_replace(replacement))
+		return;
+	struct instance_list service = copy_service(copy, replacement->name);
+	for (size_t k = 0; k < service.count; k++)
+		if (is_overdue(service.items[k]) && !service.items[k]->is_replaced)
+			mark_replaced(copy, table_find(&copy->instances, service.items[k]->key));
+}
+
+static void set_confirmed(struct catalog_copy *copy, struct instance *instance, bool is_confirmed)
+{
+	if (instance->is_confirmed == is_confirmed)
+		return;
+	instance->is_confirmed = is_confirmed;
+	notify(copy, instance, instance);
+	replace_overdue(copy, instance);
+}
+
 static void put(struct catalog_copy *copy, struct instance *instance)
 {
 	struct instance *before = table_find(&copy->instances, instance->key);
@@ -206,12 +242,14 @@ static void put(struct catalog_copy *copy, struct instance *instance)
 		node->n_instances++;
 	} else {
 		copy->instances.items[lower_bound(&copy->instances, instance->key)] = instance;
+		node->n_replaced -= before->is_replaced;
 	}
 	if (before == NULL || strcmp(before->record, instance->record) != 0)
 		notify(copy, before, instance);
-	else if (before->absent_ms > 0)
+	else if (before->is_confirmed != instance->is_confirmed)
 		notify(copy, instance, instance);
 	free(before);
+	replace_overdue(copy, instance);
 }
 
 static void drop(struct catalog_copy *copy, const struct instance *instance)
@@ -219,6 +257,7 @@ static void drop(struct catalog_copy *copy, const struct instance *instance)
 	struct catalog_node *node = table_find(&copy->nodes, instance->node);
 	raft_assert(node != NULL && node->n_instances > 0);
 	notify(copy, instance, NULL);
+	node->n_replaced -= instance->is_replaced;
 	table_delete(&copy->instances, instance->key);
 	node->n_instances--;
 	drop_node_if_unused(copy, node);
@@ -268,7 +307,7 @@ void copy_begin_listing(struct catalog_copy *copy)
 		struct instance *instance = copy->instances.items[k];
 		if (instance->is_confirmed)
 			instance->grace_ms = COPY_REPUBLISH_MS;
-		instance->is_confirmed = false;
+		set_confirmed(copy, instance, false);
 	}
 	for (size_t k = copy->nodes.count; k-- > 0;)
 		copy_expire_anchor(copy, key_at(&copy->nodes, k));
@@ -313,9 +352,7 @@ void copy_apply_record(struct catalog_copy *copy, const char *key, uint64_t leas
 	bool is_from_owner = node != NULL && lease != 0 && lease == node->lease;
 	bool is_gone = size == strlen(RECORD_GONE) && memcmp(record, RECORD_GONE, size) == 0;
 	if (known != NULL)
-		known->is_confirmed = known->is_local && is_from_owner && !is_gone;
-	if (known != NULL && known->is_local)
-		notify(copy, known, known);
+		set_confirmed(copy, known, known->is_local && is_from_owner && !is_gone);
 	if (!is_from_owner || node->is_local)
 		return;
 	if (is_gone) {
@@ -332,13 +369,6 @@ void copy_apply_record(struct catalog_copy *copy, const char *key, uint64_t leas
 	put(copy, instance);
 }
 
-/* Even a local instance must be confirmed before it can replace another. If a store lost its records and accepted no writes, each host
- * would otherwise drop all instances but its own. */
-static bool can_replace(const struct instance *instance)
-{
-	return instance->is_confirmed && instance->status != CHECK_CRITICAL;
-}
-
 static bool has_tags(const struct instance *instance, const char *const *tags, unsigned n_tags)
 {
 	for (unsigned k = 0; k < n_tags; k++)
@@ -347,17 +377,13 @@ static bool has_tags(const struct instance *instance, const char *const *tags, u
 	return true;
 }
 
-static bool has_replacement(struct instance_list service, const char *const *tags, unsigned n_tags)
+static bool has_healthy(struct instance_list service, const char *const *tags, unsigned n_tags)
 {
 	for (size_t k = 0; k < service.count; k++)
-		if (can_replace(service.items[k]) && has_tags(service.items[k], tags, n_tags))
+		if (!service.items[k]->is_replaced && service.items[k]->status != CHECK_CRITICAL &&
+		    has_tags(service.items[k], tags, n_tags))
 			return true;
 	return false;
-}
-
-static bool is_overdue(const struct instance *instance)
-{
-	return instance->absent_ms > instance->grace_ms;
 }
 
 static bool is_withdrawn(const struct catalog_copy *copy, const struct instance *instance)
@@ -379,13 +405,16 @@ static void age_leases(struct catalog_copy *copy, uint64_t contact_ms)
 
 static void age_instance(struct catalog_copy *copy, struct instance *instance, struct instance_list replacements, uint64_t contact_ms)
 {
-	bool is_first = instance->absent_ms == 0, was_overdue = is_overdue(instance);
 	instance->absent_ms += contact_ms;
-	bool is_replaced = is_overdue(instance) && has_replacement(replacements, instance->tags, instance->n_tags);
-	if (is_replaced || is_withdrawn(copy, instance) || instance->absent_ms > COPY_ABANDONED_MS)
+	bool is_superfluous = is_overdue(instance) && has_healthy(replacements, instance->tags, instance->n_tags);
+	if (is_superfluous || is_withdrawn(copy, instance) || instance->absent_ms > COPY_ABANDONED_MS) {
 		drop(copy, instance);
-	else if (is_first || is_overdue(instance) != was_overdue)
-		notify(copy, instance, instance);
+	} else if (is_overdue(instance) && !instance->is_replaced) {
+		if (replacements.count > 0)
+			mark_replaced(copy, instance);
+		else
+			copy->awaits_replacement = true;
+	}
 }
 
 /* The loop goes backwards, service by service, so that dropping an instance moves none that it has yet to visit. */
@@ -393,6 +422,7 @@ void copy_age(struct catalog_copy *copy, uint64_t contact_ms)
 {
 	const struct instance **replacements = must_have(malloc((copy->instances.count + 1) * sizeof(void *)));
 	age_leases(copy, contact_ms);
+	copy->awaits_replacement = false;
 	for (size_t end = copy->instances.count; end > 0;) {
 		struct instance_list service = copy_service(copy, copy_instances(copy).items[end - 1]->name);
 		size_t count = 0;
@@ -408,15 +438,28 @@ void copy_age(struct catalog_copy *copy, uint64_t contact_ms)
 	free(replacements);
 }
 
-size_t copy_select(struct instance_list service, const char *const *tags, unsigned n_tags, enum check_status worst,
+/* What clients see ------------------------------------------------------------------------------------- */
+
+size_t copy_select(struct instance_list instances, const char *const *tags, unsigned n_tags, enum check_status worst,
 		   const struct instance **ret_instances)
 {
-	bool is_replaced = has_replacement(service, tags, n_tags);
+	bool needs_replaced = n_tags > 0 && !has_healthy(instances, tags, n_tags);
 	size_t count = 0;
-	for (size_t k = 0; k < service.count; k++) {
-		const struct instance *instance = service.items[k];
-		if (instance->status <= worst && !(is_replaced && is_overdue(instance)) && has_tags(instance, tags, n_tags))
+	for (size_t k = 0; k < instances.count; k++) {
+		const struct instance *instance = instances.items[k];
+		if (instance->status <= worst && (needs_replaced || !instance->is_replaced) && has_tags(instance, tags, n_tags))
 			ret_instances[count++] = instance;
+	}
+	return count;
+}
+
+size_t copy_select_nodes(const struct catalog_copy *copy, const struct catalog_node **ret_nodes)
+{
+	size_t count = 0;
+	for (size_t k = 0; k < copy->nodes.count; k++) {
+		const struct catalog_node *node = copy->nodes.items[k];
+		if (node->is_local || node->n_instances > node->n_replaced)
+			ret_nodes[count++] = node;
 	}
 	return count;
 }

@@ -18,6 +18,10 @@
  * been renewed, and 0 for the saved instances of a host that has booted.
  * 2. Its host has held one lease for COPY_REPUBLISH_MS without publishing it. The host has then withdrawn it while this agent was away.
  * 3. It has been unconfirmed for COPY_ABANDONED_MS.
+ *
+ * If rule 1 fails only because of the tags, the instance is *replaced*, and is hidden as if it had been dropped. The copy keeps it for one
+ * purpose: to answer a query for its tags that would otherwise have no healthy result. So a primary whose agent has failed keeps its
+ * name primary.pg, and a tag for a zone or a version does not keep a dead host in a proxy.
  */
 #define COPY_SILENT_GRACE_MS 5000u
 #define COPY_REPUBLISH_MS (CATALOG_LEASE_MS + COPY_SILENT_GRACE_MS)
@@ -28,7 +32,8 @@ struct catalog_copy;
 struct catalog_node {
 	const char *name;
 	char address[46];
-	size_t n_instances; /* Another host's node is not shown to clients while this is 0. */
+	size_t n_instances; /* Another host's name is not in DNS while this is 0. The SRV record of a replaced instance needs that name. */
+	size_t n_replaced;  /* This many of the instances are replaced. */
 	bool is_local;
 	uint64_t lease;			    /* the lease of the node's anchor, or 0 if the store has no anchor */
 	uint64_t aged_lease, aged_lease_ms; /* the lease that copy_age has last seen, and the time that it has counted for it */
@@ -51,17 +56,20 @@ struct instance_list copy_instances(const struct catalog_copy *copy);
 struct instance_list copy_service(const struct catalog_copy *copy, const char *name);
 const struct instance *copy_instance(const struct catalog_copy *copy, const char *key);	 /* or NULL */
 const struct catalog_node *copy_node(const struct catalog_copy *copy, const char *name); /* or NULL */
-const struct catalog_node *copy_node_at(const struct catalog_copy *copy, size_t index);	 /* ordered by name; NULL after the last */
 size_t copy_count_unconfirmed(const struct catalog_copy *copy);				 /* Only other hosts count. */
 uint64_t copy_count_changes(const struct catalog_copy *copy);
-/* Selects a service's instances that have all the tags and no status beyond `worst`, and returns their number. An overdue unconfirmed
- * instance is left out if the selection has a replacement, because the copy then keeps it only for queries with other tags. */
-size_t copy_select(struct instance_list service, const char *const *tags, unsigned n_tags, enum check_status worst,
+
+/* The following two functions decide what clients see. Each returns the number of its results. */
+
+/* Selects the instances that have all the tags and no status beyond `worst`. With tags, the list must be that of one service. */
+size_t copy_select(struct instance_list instances, const char *const *tags, unsigned n_tags, enum check_status worst,
 		   const struct instance **ret_instances);
+/* Selects this host, and the hosts of the instances that a query without tags shows. They are ordered by name. */
+size_t copy_select_nodes(const struct catalog_copy *copy, const struct catalog_node **ret_nodes);
 
 /* The one observer learns of each instance that appears (`before` is NULL), changes its record, or goes (`after` is NULL). It runs in the
- * middle of a change, so it must read the copy only later, from an event of its own. `before` and `after` are the same if only the
- * instance's confirmation may have changed. */
+ * middle of a change, so it must read the copy only later, from an event of its own. `before` and `after` are the same if the
+ * instance has only gained or lost its confirmation, or has been replaced. */
 typedef void (*copy_observer)(void *arg, const struct instance *before, const struct instance *after);
 void copy_set_observer(struct catalog_copy *copy, copy_observer observer, void *arg);
 

@@ -57,6 +57,7 @@ struct instance {
 	/* The copy maintains these fields. */
 	bool is_local;
 	bool is_confirmed;  /* The store has the instance. */
+	bool is_replaced;   /* Only a query for its tags can still return the instance; see copy.h. */
 	uint64_t absent_ms; /* the time in contact with a leader since the store had it */
 	uint64_t grace_ms;  /* When absent_ms exceeds this time, another instance may replace this one. */
 };

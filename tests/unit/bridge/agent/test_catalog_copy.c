@@ -76,6 +76,21 @@ static void a_vanished_instance_stays_only_where_it_is_the_last(void **state)
 	copy_free(copy);
 }
 
+static void a_new_instance_replaces_an_overdue_one_at_once(void **state)
+{
+	struct catalog_copy *copy = copy_new(hosts[0], "::1");
+	struct modelled_instance dead = {.host = 1, .tags = 1}, successor = {.host = 2, .tags = 1};
+	(void)state;
+	publish(copy, &dead, record_of(&dead));
+	copy_expire_anchor(copy, hosts[1]);
+	put(copy, &dead, 0, "");
+	copy_age(copy, 5001);
+	publish(copy, &successor, record_of(&successor));
+	assert_int_equal(count_healthy(copy, NULL), 1);
+	assert_int_equal(count_healthy(copy, "a"), 1);
+	copy_free(copy);
+}
+
 static void a_host_that_holds_its_lease_without_an_instance_has_withdrawn_it(void **state)
 {
 	struct catalog_copy *copy = copy_new(hosts[0], "::1");
@@ -338,6 +353,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_vanished_instance_stays_only_where_it_is_the_last),
+		cmocka_unit_test(a_new_instance_replaces_an_overdue_one_at_once),
 		cmocka_unit_test(a_host_that_holds_its_lease_without_an_instance_has_withdrawn_it),
 		cmocka_unit_test(a_record_with_a_zero_byte_is_rejected),
 		cmocka_unit_test(random_histories_follow_the_rules),
