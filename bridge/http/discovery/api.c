@@ -1,5 +1,6 @@
 #include "bridge/http/discovery/api.h"
 
+#include "bridge/http/server/admission.h"
 #include "common/base/assert.h"
 #include "common/base/duration.h"
 #include "common/base/minmax.h"
@@ -211,8 +212,15 @@ static enum http_audience audience(struct line_word path)
 	return is_service_list ? AUDIENCE_ANONYMOUS : AUDIENCE_CLIENTS;
 }
 
-/* Sends the empty list that Consul sends if its ACLs deny everything. Consul's Go client rejects a reply without the headers X-Consul-Index
- * and X-Consul-LastContact. */
+/* An empty list makes consul-template empty its file, and Traefik drop its routes, so only the clients that omit a token which they have
+ * may get one. Those send no query. Traefik sends none either, but Go's client never omits its token. */
+static bool lacks_token(const struct http_call *call)
+{
+	const char *program = evhttp_find_header(evhttp_request_get_input_headers(call->request), "User-Agent");
+	return call->target.n_options > 0 || (program != NULL && word_begins(word_of(program), word_of("Go-http-client")));
+}
+
+/* Sends the empty list that Consul sends if its ACLs deny everything. */
 static void reply_empty_list(struct http_call *call)
 {
 	const char *path = (const char *)call->target.path.data;
@@ -233,7 +241,10 @@ static bool serve(struct http_call *call)
 	if (!is_discovery_path(call->target.path))
 		return false;
 	if (call->is_anonymous) {
-		reply_empty_list(call);
+		if (lacks_token(call))
+			http_reject(call, admission_no_token);
+		else
+			reply_empty_list(call);
 		return true;
 	}
 	call->waited = target_has(&call->target, "index");

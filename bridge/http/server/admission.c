@@ -6,6 +6,8 @@
 #include <arpa/inet.h>
 #include <strings.h>
 
+const struct http_problem admission_no_token = {403, "Permission denied: send the token in the header X-Consul-Token"};
+
 /* A web site can make its own name resolve to 127.0.0.1 (DNS rebinding), but the browser then sends that name as the host. */
 static bool is_own_host(const char *header)
 {
@@ -30,8 +32,7 @@ static struct http_problem check_token(struct line_word given)
 {
 	if (!tokens_exist() || tokens_contain(given))
 		return NO_PROBLEM;
-	return (struct http_problem){403, given.size == 0 ? "Permission denied: send the token in the header X-Consul-Token"
-							  : "Permission denied: the token is wrong"};
+	return given.size == 0 ? admission_no_token : (struct http_problem){403, "Permission denied: the token is wrong"};
 }
 
 struct http_problem admission_check_early(const struct request_preview *preview)

@@ -267,7 +267,7 @@ def test_journal_names_rejections(agent, gateway):
 
 
 def test_reads_without_a_token(gateway):
-    """Three reads succeed without any token and show no service. A wrong token, a watch, a write and a web page still get 403."""
+    """Three reads succeed without any token and show no service. A wrong token, a watch, a write, a web page and the list of a proxy get 403."""
     register(gateway, "web")
     assert gateway.request("GET", "/v1/status/leader", headers={}).json() == f"127.0.0.1:{gateway.port}"
     for path in ("catalog/services", "agent/services"):
@@ -279,6 +279,10 @@ def test_reads_without_a_token(gateway):
               ("GET", "", {"Host": "shop.example"}), ("GET", "", {"Origin": "http://shop.example"}), ("GET", "", {"Sec-Fetch-Site": "same-origin"})]
     for path in ("status/leader", "catalog/services", "agent/services"):
         assert [gateway.request(method, f"/v1/{path}{rest}", headers=headers).status for method, rest, headers in denied] == [403] * len(denied)
+    go = {"User-Agent": "Go-http-client/1.1"}
+    for path in ("catalog/services", "agent/services"):
+        assert [gateway.request("GET", f"/v1/{path}{query}", headers=headers).status for query, headers in (("?stale", {}), ("", go))] == [403, 403]
+    assert gateway.request("GET", "/v1/status/leader?dc=dc1", headers=go).status == 200
     for path in ("catalog/service/web", "health/service/web", "agent/checks", "agent/service/web", "raft/services", "agent/self"):
         assert gateway.request("GET", f"/v1/{path}", headers={}).status == 403
 
