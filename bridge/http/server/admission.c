@@ -80,6 +80,18 @@ static struct http_problem check_browser(struct http_call *call, const char *hos
 	return check_token(find_token(call));
 }
 
+static struct http_problem check_client(struct http_call *call, enum http_audience audience)
+{
+	/* The token would give a monitoring system access to all keys. */
+	if (audience == AUDIENCE_MONITORING)
+		return NO_PROBLEM;
+	struct line_word token = find_token(call);
+	/* A watcher without a token must get an error, because it would otherwise wait for ever on an empty list. */
+	bool is_plain_read = call->method == EVHTTP_REQ_GET && !target_has(&call->target, "index");
+	call->is_anonymous = audience == AUDIENCE_ANONYMOUS && is_plain_read && tokens_exist() && token.size == 0;
+	return call->is_anonymous ? NO_PROBLEM : check_token(token);
+}
+
 struct http_problem admission_check(struct http_call *call, bool is_tcp)
 {
 	const char *uri = evhttp_request_get_uri(call->request), *host = (const char *)find_header(call, "Host").data;
@@ -94,19 +106,13 @@ struct http_problem admission_check(struct http_call *call, bool is_tcp)
 	enum http_audience audience = router_audience(call->target.path);
 	bool is_browser = find_header(call, "Origin").data != NULL || find_header(call, "Sec-Fetch-Site").data != NULL ||
 			  audience == AUDIENCE_BROWSERS || audience == AUDIENCE_PUBLIC;
-	if ((is_tcp || is_browser) && host != NULL && !is_own_host(host))
-		return (struct http_problem){
-			403, "Permission denied: the Host header must be localhost or an IP address; a proxy must replace it"};
-	if (audience == AUDIENCE_PUBLIC)
-		return NO_PROBLEM;
-	if (is_browser)
-		return check_browser(call, host);
-	/* The token would give a monitoring system access to all keys. */
-	if (audience == AUDIENCE_MONITORING)
-		return NO_PROBLEM;
-	struct line_word token = find_token(call);
-	/* A watcher without a token must get an error, because it would otherwise wait for ever on an empty list. */
-	bool is_plain_read = call->method == EVHTTP_REQ_GET && !target_has(&call->target, "index");
-	call->is_anonymous = audience == AUDIENCE_ANONYMOUS && is_plain_read && tokens_exist() && token.size == 0;
-	return call->is_anonymous ? NO_PROBLEM : check_token(token);
+	if (audience != AUDIENCE_PUBLIC)
+		problem = is_browser ? check_browser(call, host) : check_client(call, audience);
+	/* DNS rebinding gives a web page no token, so a request with a valid one may have any host. */
+	bool is_foreign = (is_tcp || is_browser) && host != NULL && !is_own_host(host);
+	if (problem.status == 0 && is_foreign && !tokens_contain(find_token(call)))
+		return (struct http_problem){403,
+					     "Permission denied: without a token, the Host header must be localhost or an IP address; a "
+					     "proxy must replace it"};
+	return problem;
 }

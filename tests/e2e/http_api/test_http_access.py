@@ -41,17 +41,18 @@ def gauge(http, name):
 @pytest.mark.quick
 @pytest.mark.cluster(n_members=1)
 def test_http_access(cluster, gateway):
-    """Without the token, from a web page, or under a foreign host name, a request is rejected and has no effect."""
+    """Without the token or from a web page, a request is rejected and has no effect. A foreign host name needs the token for every path."""
     right = {"X-Consul-Token": gateway.token}
     for headers in ({}, {"X-Consul-Token": ""}, {"X-Consul-Token": gateway.token[:-1]}, {"X-Consul-Token": gateway.token * 2}, {"Authorization": "Bearer x"},
-                    right | {"Origin": "http://127.0.0.1"}, right | {"Sec-Fetch-Site": "cross-site"}, right | {"Host": f"rebound.example:{gateway.port}"},
-                    right | {"Host": "localhost.example"}):
+                    right | {"Origin": "http://127.0.0.1"}, right | {"Sec-Fetch-Site": "cross-site"}):
         for method, path in (("PUT", "/v1/kv/a"), ("GET", "/v1/agent/self"), ("OPTIONS", "/v1/kv/a")):
             reply = gateway.request(method, path, headers=headers)
             assert reply.status == 403 and reply.body.startswith(b"Permission denied"), (headers, reply)
-    for query, headers in (("", {"Authorization": f"Bearer {gateway.token}"}), (f"?token={gateway.token}", {}), ("", right | {"Host": "LocalHost:1"}),
-                           ("", right | {"Host": "[::1]:8500"})):
+    for query, headers in (("", {"Authorization": f"Bearer {gateway.token}"}), (f"?token={gateway.token}", {}), ("", right | {"Host": "consul"})):
         assert gateway.request("GET", f"/v1/kv/a{query}", headers=headers).status == 404
+    for host, status in (("LocalHost:1", 200), ("[::1]:8500", 200), (f"rebound.example:{gateway.port}", 403), ("localhost.example", 403)):
+        for token in ({}, {"X-Consul-Token": "wrong"}):
+            assert gateway.request("GET", "/metrics", headers={"Host": host} | token).status == status, host
     assert gateway.token not in gateway.process.log_since_start()
 
     local = Gateway(cluster, "local", path=f"{cluster.dir}/http.sock")

@@ -40,7 +40,8 @@ def test_http_forms_of_requests(env):
         assert converse(http, head("GET", "/v1/kv/large/?recurse", http.token) * 2).count(http.read("large/?recurse").body) == 2
 
         for host, status in (("127.0.0.1:8500", 200), ("localhost", 200), ("rebound.example", 403)):
-            assert statuses(converse(http, head("GET", f"http://{host}/v1/kv/?keys", http.token))) == [status]
+            assert statuses(converse(http, head("GET", f"http://{host}/metrics", ""))) == [status]
+            assert statuses(converse(http, head("GET", f"http://{host}/v1/kv/?keys", http.token))) == [200]
 
         def chunked(key, value):
             return head("PUT", f"/v1/kv/{key}", http.token, CHUNKED) + b'%x;a=b;c="d"\r\n%s\r\n' % (len(value), value) * 2 + b"0;last\r\n\r\n"

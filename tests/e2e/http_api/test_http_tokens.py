@@ -53,7 +53,7 @@ def test_one_url_fails_over(cluster, gateway):
     """With the same file on two gateways, a name with both addresses keeps serving a session."""
     _, socket = cluster.add_bridge("second")
     Gateway(cluster, "second-http", socket, options=["--listen", f"127.0.0.2:{gateway.port}", "--token-file", gateway.token_file])
-    renew = ["curl", "-sf", "--noproxy", "*", "-XPUT", "--resolve", f"kv.example:{gateway.port}:127.0.0.1,127.0.0.2", "-H", "Host: localhost",
+    renew = ["curl", "-sf", "--noproxy", "*", "-XPUT", "--resolve", f"kv.example:{gateway.port}:127.0.0.1,127.0.0.2",
              "-H", f"X-Consul-Token: {gateway.token}", f"http://kv.example:{gateway.port}/v1/session/renew/{gateway.session()}"]
     subprocess.run(renew, check=True)
     gateway.process.kill()

@@ -41,7 +41,7 @@ def assert_locked(http, key):
 
 @pytest.mark.quick
 def test_admission(env):
-    """Only the files need no token. A browser needs the same origin, a local host name and the token in a header, also on a Unix socket."""
+    """Only the files need no token, and they need a local host name. A browser needs the same origin and the token in a header, also on a Unix socket."""
     with Cluster(env, n_members=1) as cluster:
         http = Gateway(cluster)
         local = Gateway(cluster, "local", path=f"{cluster.dir}/local.sock", options=["--token-file", http.token_file])
@@ -56,7 +56,7 @@ def test_admission(env):
                 assert gateway.request("GET", path, headers=own | token).status == (403 if gateway is tokenless else 200)
                 assert gateway.request("GET", f"{path}?token={http.token}", headers=own).status == 403
                 for wrong in ({"X-Consul-Token": ""}, {"Origin": "http://localhost:8501"}, {"Origin": "null"}, {"Sec-Fetch-Site": "same-site"},
-                              {"Host": "other.example", "Origin": "http://other.example"}):
+                              {"Host": "other.example", "Origin": "http://other.example", "X-Consul-Token": ""}):
                     assert gateway.request("GET", path, headers=own | token | wrong).status == 403, wrong
         for method, name in (("GET", "folder"), ("GET", "key"), ("GET", "count"), ("PUT", "key"), ("DELETE", "key"), ("PUT", "delete-batch")):
             assert [api(http, method, name, key=key).status for key in (f"{RESERVED}x", "k" * 3000)] == [403, 400]
