@@ -5,6 +5,9 @@
 #include "bridge/http/store/routes.h"
 #include "common/json/json.h"
 
+/* Nomad places a job with a service only on a host whose Consul has at least this version. */
+#define CONSUL_VERSION "1.8.0"
+
 static void get_agent(struct store_call *call)
 {
 	struct json json = http_json(call->http);
@@ -12,6 +15,7 @@ static void get_agent(struct store_call *call)
 	json_begin_object(&json, "Config");
 	json_string(&json, "Datacenter", identity_datacenter());
 	json_string(&json, "NodeName", identity_node());
+	json_string(&json, "Version", CONSUL_VERSION);
 	json_end_object(&json);
 	json_begin_object(&json, "Member");
 	json_string(&json, "Name", identity_node());

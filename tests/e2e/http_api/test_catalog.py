@@ -80,7 +80,7 @@ def test_reads(cluster, agent, gateway):
     assert list(get(gateway, "catalog/node/host2").json()["Services"]) == ["web/2", "web/3"] and get(gateway, "catalog/node/none").json() is None
     assert get(gateway, "agent/services").json() == {"web/1": get(gateway, "agent/service/web/1").json()}
     assert get(gateway, "agent/services").json()["web/1"]["Datacenter"] == "dc1"
-    assert get(gateway, "agent/self").json()["Config"] == {"NodeName": "host1", "Datacenter": "dc1"}
+    assert get(gateway, "agent/self").json()["Config"] == {"NodeName": "host1", "Datacenter": "dc1", "Version": "1.8.0"}
 
     put(other, "maintenance?enable=true&reason=new+kernel")
     wait_for(lambda: [row[1:] for row in summary()[1:]] == [("critical", True, "new kernel")] * 2, 30, "the maintenance")
