@@ -42,18 +42,6 @@ void host_list_services(struct api_call *call)
 	api_reply(call);
 }
 
-void host_get_service(struct api_call *call)
-{
-	const struct local_service *service = registry_find(call->agent->registry, call->subject);
-	if (service == NULL) {
-		api_reject(call, 404, "this host has no service with this ID");
-		return;
-	}
-	struct json json = json_to_buffer(api_output(call));
-	encode_local_service(&json, NULL, call->agent->host->datacenter, instance_of(call, service));
-	api_reply(call);
-}
-
 /* Unlike the copy, the registry has the note of the latest heartbeat, and the checks of a host without services. */
 static void write_checks(struct json *json, const struct api_call *call, const struct local_service *service)
 {

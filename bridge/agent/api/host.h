@@ -7,7 +7,6 @@
 void host_get_status(struct api_call *call);
 void host_reload(struct api_call *call);
 void host_list_services(struct api_call *call);
-void host_get_service(struct api_call *call);
 void host_list_checks(struct api_call *call);
 void host_set_maintenance(struct api_call *call);
 void host_register_service(struct api_call *call);

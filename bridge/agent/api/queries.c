@@ -92,8 +92,45 @@ static struct catalog_query *get_query(struct catalog_queries *queries, const st
 	return query;
 }
 
+/* Consul's clients wait for an instance of their own host with the option `hash`, and for every other result with `index`. */
+static bool waits_by_hash(const struct api_view *view)
+{
+	return view->scope == VIEW_OF_HOST;
+}
+
+static const char *format_hash(char text[LINE_U64_SIZE_MAX + 1], const struct catalog_query *query)
+{
+	(void)snprintf(text, LINE_U64_SIZE_MAX + 1, "%016jx", (uintmax_t)query->result_hash);
+	return text;
+}
+
+static bool has_current_result(const struct api_call *call, const struct catalog_query *query)
+{
+	char hash[LINE_U64_SIZE_MAX + 1];
+	return waits_by_hash(query->view) ? strcmp(api_option(call, "hash"), format_hash(hash, query)) == 0 : call->index == query->index;
+}
+
+/* Go's watch plan takes the hash from the body, and its other callers from the header. The result is an object, which gets one more field.
+ */
+static void send_hashed_result(struct api_call *call, const struct catalog_query *query, struct evbuffer *result)
+{
+	char hash[LINE_U64_SIZE_MAX + 1];
+	if (evbuffer_get_length(result) == 0) {
+		api_reject(call, 404, "this host has no service with this ID");
+		return;
+	}
+	api_add_header(call, "X-Consul-ContentHash", format_hash(hash, query));
+	evbuffer_add_printf(api_output(call), "{\"ContentHash\":\"%s\",", hash);
+	evbuffer_add(api_output(call), evbuffer_pullup(result, -1) + 1, evbuffer_get_length(result) - 1);
+	api_reply(call);
+}
+
 static void send_result(struct api_call *call, const struct catalog_query *query, struct evbuffer *result, struct agent_time now)
 {
+	if (waits_by_hash(query->view)) {
+		send_hashed_result(call, query, result);
+		return;
+	}
 	const struct error_message problem = catalog_watch_problem(call->agent->watch, now);
 	bool is_old = error_is_set(&problem);
 	if (is_old && api_flag(call, "consistent")) {
@@ -190,18 +227,18 @@ static void begin_wait(struct api_call *call, struct catalog_query *query)
 
 void queries_serve(struct catalog_queries *queries, struct api_call *call, const struct api_view *view)
 {
-	if (!copy_is_known(call->agent->copy)) {
+	if (view->scope != VIEW_OF_HOST && !copy_is_known(call->agent->copy)) {
 		api_reject(call, 503, "raft-agent has not been able to read the catalog yet; run 'raftctl health'");
 		return;
 	}
 	struct catalog_query *query = get_query(queries, call, view);
 	/* A query with waiters is evaluated after every change, so its index is current without another evaluation. */
-	if (call->index == query->index && !LIST_EMPTY(&query->waiters)) {
+	if (has_current_result(call, query) && !LIST_EMPTY(&query->waiters)) {
 		begin_wait(call, query);
 		return;
 	}
 	struct evbuffer *result = evaluate(query, call, call->arrival);
-	if (call->index == query->index)
+	if (has_current_result(call, query))
 		begin_wait(call, query);
 	else
 		send_result(call, query, result, call->arrival);

@@ -4,6 +4,15 @@
 
 #include <string.h>
 
+static size_t select_local(struct instance_list all, const struct instance **ret_instances)
+{
+	size_t count = 0;
+	for (size_t k = 0; k < all.count; k++)
+		if (all.items[k]->is_local)
+			ret_instances[count++] = all.items[k];
+	return count;
+}
+
 static size_t select_instances(enum view_scope scope, const struct catalog_copy *copy, const struct view_request *request,
 			       const struct instance **ret_instances)
 {
@@ -13,6 +22,8 @@ static size_t select_instances(enum view_scope scope, const struct catalog_copy 
 		return copy_select(copy_service(copy, request->subject), request->tags, request->n_tags, request->worst, ret_instances);
 	case VIEW_OF_CATALOG:
 		return copy_select(all, NULL, 0, CHECK_CRITICAL, ret_instances);
+	case VIEW_OF_HOST:
+		return select_local(all, ret_instances);
 	case VIEW_OF_COPY:
 		break;
 	}
@@ -39,5 +50,6 @@ uint64_t view_render(const struct api_view *view, const struct catalog_copy *cop
 	uint64_t details = view->hash_details != NULL ? view->hash_details(&input) : 0;
 	free(instances);
 	free(nodes);
-	return hash_seeded(must_have(evbuffer_pullup(result, -1)), evbuffer_get_length(result), details);
+	size_t length = evbuffer_get_length(result);
+	return length > 0 ? hash_seeded(must_have(evbuffer_pullup(result, -1)), length, details) : details;
 }

@@ -11,6 +11,7 @@ enum view_scope {
 	VIEW_OF_SERVICE, /* The view gets those that the subject, `tag` and `passing` select, by the same rule as DNS. */
 	VIEW_OF_CATALOG, /* The view gets those of all services, and also their nodes. */
 	VIEW_OF_COPY,	 /* The view is for the operator, and gets every instance that any query could return. */
+	VIEW_OF_HOST,	 /* The view gets this host's own instances, which it knows without the store. */
 };
 
 struct view_request {
@@ -36,7 +37,8 @@ struct api_view {
 	uint64_t (*hash_details)(const struct view_input *input);
 };
 
-/* Writes the result into the empty buffer. Returns a hash that changes whenever the result needs a new index. */
+/* Writes the result into the empty buffer, which stays empty if the subject does not exist. Returns a hash that changes whenever the result
+ * needs a new index. */
 uint64_t view_render(const struct api_view *view, const struct catalog_copy *copy, const struct view_request *request,
 		     struct evbuffer *result);
 

@@ -40,7 +40,7 @@ static const struct route {
 	{"/v1/agent/check/pass/", .get = host_pass_check, .put = host_pass_check, .options = "note"},
 	{"/v1/agent/check/warn/", .get = host_warn_check, .put = host_warn_check, .options = "note"},
 	{"/v1/agent/check/fail/", .get = host_fail_check, .put = host_fail_check, .options = "note"},
-	{"/v1/agent/service/", .get = host_get_service},
+	{"/v1/agent/service/", .view = &view_local_service, .options = "hash"},
 };
 
 static bool has_subject(const struct route *route)

@@ -252,3 +252,14 @@ static void write_summary(struct json *json, const struct view_input *input)
 }
 
 const struct api_view view_summary = {.scope = VIEW_OF_COPY, .write = write_summary};
+
+/* /v1/agent/service ------------------------------------------------------------------------------------ */
+
+static void write_local_service(struct json *json, const struct view_input *input)
+{
+	for (size_t k = 0; k < input->instances.count; k++)
+		if (strcmp(input->instances.items[k]->id, input->subject) == 0)
+			encode_local_service(json, NULL, input->datacenter, input->instances.items[k]);
+}
+
+const struct api_view view_local_service = {.scope = VIEW_OF_HOST, .write = write_local_service};

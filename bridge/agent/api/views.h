@@ -6,6 +6,6 @@
 
 extern const struct api_view view_datacenters, view_nodes, view_node, view_services, view_service;
 extern const struct api_view view_service_health, view_service_checks, view_node_checks, view_checks_in_state;
-extern const struct api_view view_summary;
+extern const struct api_view view_summary, view_local_service;
 
 #endif

@@ -247,7 +247,7 @@ static bool serve(struct http_call *call)
 			reply_empty_list(call);
 		return true;
 	}
-	call->waited = target_has(&call->target, "index");
+	call->waited = target_has(&call->target, "index") || target_option(&call->target, "hash").size > 0;
 	if (call->method != EVHTTP_REQ_GET && call->method != EVHTTP_REQ_PUT) {
 		http_add_header(call, "Allow", "GET, PUT");
 		http_reject(call, (struct http_problem){405, "this endpoint does not have this method; writes use PUT (curl -X PUT)"});

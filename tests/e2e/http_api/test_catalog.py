@@ -78,8 +78,9 @@ def test_reads(cluster, agent, gateway):
     assert [(node["Node"], node["Address"]) for node in get(gateway, "catalog/nodes").json()] == [("host1", "127.0.0.1"), ("host2", "127.0.0.2")]
     assert len({entry["Node"]["ID"] for entry in get(gateway, "health/service/web").json()}) == 2
     assert list(get(gateway, "catalog/node/host2").json()["Services"]) == ["web/2", "web/3"] and get(gateway, "catalog/node/none").json() is None
-    assert get(gateway, "agent/services").json() == {"web/1": get(gateway, "agent/service/web/1").json()}
-    assert get(gateway, "agent/services").json()["web/1"]["Datacenter"] == "dc1"
+    one = get(gateway, "agent/service/web/1")
+    assert get(gateway, "agent/services").json()["web/1"] | {"ContentHash": one.headers["X-Consul-ContentHash"]} == one.json()
+    assert {id: service["Datacenter"] for id, service in get(gateway, "agent/services").json().items()} == {"web/1": "dc1"}
     assert get(gateway, "agent/self").json()["Config"] == {"NodeName": "host1", "Datacenter": "dc1", "Version": "1.8.0"}
 
     put(other, "maintenance?enable=true&reason=new+kernel")
@@ -128,6 +129,27 @@ def test_blocking_queries(cluster, agent, gateway):
     assert ids(get(gateway, f"{path}&index={replies[0].index}")) == ["web"], "a change between two queries must not be missed"
     assert get(other, "agent/service/deregister/db").status == 200
     assert names.reply().json() == {"web": ["a"]}
+
+
+def test_watch_of_one_instance(gateway):
+    """With the hash of its last reply, a read of one of this host's instances waits until that instance changes or is removed."""
+    def wait_with(reply):
+        pending = gateway.send("GET", f"/v1/agent/service/web?hash={reply.headers['X-Consul-ContentHash']}")
+        get(gateway, "agent/services")
+        return pending
+
+    register(gateway, "web", Port=1, Check=PASSING)
+    first = get(gateway, "agent/service/web")
+    query = wait_with(first)
+    register(gateway, "db")
+    put(gateway, "check/fail/service:web")
+    assert get(gateway, f"agent/service/web?wait=300ms&hash={first.headers['X-Consul-ContentHash']}").body == first.body and is_waiting(query)
+    register(gateway, "web", Port=2)
+    second = query.reply()
+    assert second.json()["Port"] == wait_with(first).reply().json()["Port"] == 2
+    query = wait_with(second)
+    put(gateway, "service/deregister/web")
+    assert query.reply().status == 404
 
 
 @pytest.mark.parametrize("limited", ["agent", "gateway"])
