@@ -153,7 +153,7 @@ static const char *apply(struct http_plan *plan, struct http_entry *entry, const
 			return stale;
 		break;
 	case VERB_LOCK:
-		error = acquire(plan, entry);
+		error = word_equals(operation->session, plan->session.id) ? acquire(plan, entry) : plan_invalid_session;
 		break;
 	case VERB_UNLOCK:
 		if (!entry_is_held_by(entry, operation->session))

@@ -29,12 +29,11 @@ struct http_problem check_key(struct line_word key, bool is_prefix)
 
 struct http_problem check_operation(struct http_plan *plan, const struct http_operation *operation)
 {
-	bool locks = operation->verb == VERB_LOCK;
+	/* A lock with a malformed session ID fails when the plan is evaluated, like one with an unknown session. */
+	bool locks = operation->verb == VERB_LOCK && is_session_id(operation->session);
 	/* OpenTofu splits its state into chunks only if the text has the words "too large". */
 	if (operation->value.size > HTTP_VALUE_SIZE_MAX)
 		return (struct http_problem){413, "the value is too large: the limit is 524288 bytes"};
-	if (locks && !is_session_id(operation->session))
-		return (struct http_problem){500, plan_invalid_session};
 	if (locks && plan->action == PLAN_SESSION_RENEW && !word_equals(plan->session.id, operation->session))
 		return bad_request("all lock operations of a transaction must use the same session");
 	if (locks) {
@@ -42,7 +41,7 @@ struct http_problem check_operation(struct http_plan *plan, const struct http_op
 		plan->session.id = operation->session;
 	}
 	struct http_problem problem = check_key(operation->key, verb_has_prefix(operation->verb));
-	if (problem.status == 0 && (locks || operation->flags != 0) && !key_fits_companions(operation->key))
+	if (problem.status == 0 && (operation->verb == VERB_LOCK || operation->flags != 0) && !key_fits_companions(operation->key))
 		return bad_request("a key with flags or a lock has at most 1008 bytes");
 	return problem;
 }

@@ -75,6 +75,8 @@ def test_http(cluster, client):
     for status, operations in (
         (409, [operation("get", "missing")]),
         (409, [operation("lock", "k", Session="00000000-0000-0000-0000-000000000000")]),
+        (409, [operation("lock", "k")]),
+        (409, [operation("lock", "other", Session=http.session()), operation("lock", "k")]),
         (413, [operation("delete", f"big/{k}") for k in range(65)]),
         (413, [operation("delete-tree", "big/")]),
     ):
