@@ -1,6 +1,7 @@
 #include "kv/catalog/definition.h"
 
 #include "common/base/minmax.h"
+#include "common/json/parse_error.h"
 #include "kv/catalog/check_kinds.h"
 #include "kv/catalog/fields.h"
 #include "kv/catalog/names.h"
@@ -269,8 +270,7 @@ int definition_parse_service(json_t *json, struct service_definition *ret, struc
 	service.address = fields_text(&reader, "address");
 	bool is_wildcard = strcmp(service.address, "0.0.0.0") == 0 || strcmp(service.address, "::") == 0;
 	fields_require(&reader, text_is_optional_address(service.address) && !is_wildcard,
-		       "'address' must be the IP address or host name to which clients connect, without a port, not '%.80s'",
-		       service.address);
+		       "'address' must be the IP address or host name to which clients connect, without a port");
 	service.port = fields_u16(&reader, "port");
 	service.enable_tag_override = fields_get(&reader, "enable_tag_override", JSON_TRUE) != NULL;
 	read_labels(&reader, &service);
@@ -307,7 +307,8 @@ int definition_load(const char *text, size_t size, json_t **ret_json, struct err
 	if (json == NULL && json_error_code(&error) == json_error_invalid_utf8)
 		return error_set(problem, -EINVAL, "line %d has another encoding; save the definition as UTF-8", error.line);
 	if (json == NULL)
-		return error_set(problem, -EINVAL, "line %d is not valid JSON: %s", error.line, error.text);
+		return error_set(problem, -EINVAL, "line %d is not valid JSON near column %d: %s", error.line, error.column,
+				 json_error_cause(&error));
 	*ret_json = json;
 	return 0;
 }

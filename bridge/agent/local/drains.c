@@ -2,6 +2,7 @@
 
 #include "bridge/agent/base/path.h"
 #include "bridge/agent/copy/instance.h"
+#include "common/json/parse_error.h"
 #include "common/files/background_file.h"
 #include "common/service/service.h"
 #include "kv/catalog/fields.h"
@@ -133,8 +134,12 @@ static void read_file(struct drains *drains)
 	json_t *file = json_load_file(drains->path, 0, &error);
 	if (json_is_object(file))
 		read_drains(drains, file);
+	else if (file != NULL)
+		error_set(&drains->damage, 0, "it is not a JSON object");
+	else if (json_error_code(&error) == json_error_cannot_open_file)
+		error_set(&drains->damage, 0, "%s", error.text); /* This text has only the path and the reason. */
 	else
-		error_set(&drains->damage, 0, "%s", file == NULL ? error.text : "it is not a JSON object");
+		error_set(&drains->damage, 0, "line %d, near column %d: %s", error.line, error.column, json_error_cause(&error));
 	json_decref(file);
 }
 

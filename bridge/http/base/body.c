@@ -2,6 +2,7 @@
 
 #include "bridge/http/base/budget.h"
 #include "common/base/bytes.h"
+#include "common/json/parse_error.h"
 
 #include <strings.h>
 
@@ -48,8 +49,9 @@ struct http_problem body_load(struct arena *arena, struct line_word body, json_t
 	*ret = json_loadb((const char *)text, n, JSON_ALLOW_NUL, &error);
 	if (*ret != NULL)
 		return NO_PROBLEM;
-	char message[sizeof error.text + 64];
-	(void)snprintf(message, sizeof message, "the body is not valid JSON: line %d: %s", error.line, error.text);
+	char message[128];
+	(void)snprintf(message, sizeof message, "the body is not valid JSON: line %d, near column %d: %s", error.line, error.column,
+		       json_error_cause(&error));
 	return bad_request((const char *)arena_copy(arena, word_of(message)).data);
 }
 

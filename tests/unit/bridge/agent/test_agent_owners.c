@@ -270,7 +270,7 @@ static void the_file_has_the_reason_where_0_8_reads_it(void **state)
 
 static void each_corrupt_file_is_kept_and_reported_until_it_is_deleted(void **state)
 {
-	static const char *const files[] = {"", "[]", "{\"web\":true}"};
+	static const char *const files[] = {"{\"web\" \"secret\"}", "[]", "{\"web\":true}"};
 	static const char *const kept[] = {"maintenance.json.damaged-1", "maintenance.json.damaged-2", "maintenance.json.damaged-3"};
 	char path[PATH_MAX];
 	struct stat status;
@@ -278,6 +278,7 @@ static void each_corrupt_file_is_kept_and_reported_until_it_is_deleted(void **st
 	for (size_t k = 0; k < sizeof files / sizeof *files; k++) {
 		boot_with_drains(world, files[k]);
 		assert_true(reports(world, "maintenance.json is unreadable or corrupt"));
+		assert_false(reports(world, "secret"));
 		assert_int_equal(add(world, OPERATOR, PASSING_WEB), 0);
 		assert_int_equal(drain_with_raftctl(world, "again"), 0);
 	}

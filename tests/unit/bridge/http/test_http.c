@@ -106,6 +106,20 @@ static void operations_have_base64_values_and_64_bit_flags(void **state)
 		assert_int_equal(decode_set(wrong[k], &operation), 400);
 }
 
+/* The gateway logs each rejection. */
+static void an_error_in_json_quotes_no_value(void **state)
+{
+	static const char *const bodies[] = {"[{\"Value\" \"secret\"}]", "[secret]",	     "[\"secret",
+					     "[\"secret\\x\"]",		 "[\"secret\xff\"]", "[] secret"};
+	(void)state;
+	for (size_t k = 0; k < sizeof bodies / sizeof *bodies; k++) {
+		struct http_problem problem = decode_transaction(&arena, word_of(bodies[k]), &(struct http_plan){0});
+		assert_int_equal(problem.status, 400);
+		assert_non_null(strstr(problem.text, "line 1"));
+		assert_null(strstr(problem.text, "secret"));
+	}
+}
+
 static void a_lock_delay_is_a_duration_seconds_or_nanoseconds(void **state)
 {
 	static const struct {
@@ -198,6 +212,7 @@ int main(void)
 		cmocka_unit_test(durations_are_read_as_go_writes_them),
 		cmocka_unit_test(a_target_is_split_before_it_is_decoded),
 		cmocka_unit_test(operations_have_base64_values_and_64_bit_flags),
+		cmocka_unit_test(an_error_in_json_quotes_no_value),
 		cmocka_unit_test(a_lock_delay_is_a_duration_seconds_or_nanoseconds),
 		cmocka_unit_test(any_key_becomes_valid_json),
 		cmocka_unit_test(a_lock_and_its_session_are_written_in_one_checked_transaction),

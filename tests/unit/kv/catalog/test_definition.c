@@ -130,6 +130,34 @@ static void a_rejection_names_its_cause(void **state)
 			fail_msg("%s gave: %s", cases[k][0], problem.text);
 }
 
+/* The agent logs each rejection, and a definition can have passwords in its tags, headers and URLs. */
+static void a_rejection_quotes_no_value(void **state)
+{
+	static const char *const texts[] = {
+		"{\"token\" \"secret\"}",
+		"{\"token\": secret}",
+		"{\"token\": \"secret",
+		"{\"token\": \"secret\\x\"}",
+		"{\"token\": \"secret\n\"}",
+		"{\"token\": \"secret\\ud800\"}",
+		"{\"token\": \"secret\\u0000\"}",
+		"{} secret",
+		"{\"name\": \"web\", \"address\": \"user:secret@db\"}",
+		"{\"name\": \"web\", \"check\": {\"http\": \"http://user:secret@localhost/\"}}",
+	};
+	(void)state;
+	for (size_t k = 0; k < sizeof texts / sizeof *texts; k++) {
+		struct service_definition service;
+		json_t *json = NULL;
+		int r = definition_load(texts[k], strlen(texts[k]), &json, &problem);
+		if (r == 0)
+			r = definition_parse_service(json, &service, &problem);
+		json_decref(json);
+		if (r == 0 || strstr(problem.text, "secret") != NULL || strcasestr(problem.text, "d800") != NULL)
+			fail_msg("%s gave: %s", texts[k], problem.text);
+	}
+}
+
 static void a_copied_text_fits_when_escaped(void **state)
 {
 	char text[6];
@@ -167,7 +195,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(endpoints_have_a_host_a_port_and_a_path), cmocka_unit_test(all_spellings_and_defaults_apply),
 		cmocka_unit_test(fields_without_an_effect_are_accepted),   cmocka_unit_test(a_rejection_names_its_cause),
-		cmocka_unit_test(a_copied_text_fits_when_escaped),
+		cmocka_unit_test(a_copied_text_fits_when_escaped),	   cmocka_unit_test(a_rejection_quotes_no_value),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
