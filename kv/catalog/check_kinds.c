@@ -116,6 +116,14 @@ static bool is_header(const char *name, const json_t *values)
 	return is_valid;
 }
 
+static bool has_user(const char *url)
+{
+	if (strncasecmp(url, HTTP_SCHEME, strlen(HTTP_SCHEME)) != 0)
+		return false;
+	const char *authority = url + strlen(HTTP_SCHEME);
+	return authority[strcspn(authority, "@/?#")] == '@';
+}
+
 static void read_http(struct field_reader *reader, struct check_definition *check)
 {
 	struct check_endpoint endpoint;
@@ -124,6 +132,7 @@ static void read_http(struct field_reader *reader, struct check_definition *chec
 	check->target = fields_text(reader, "http");
 	fields_require(reader, strncasecmp(check->target, "https:", strlen("https:")) != 0,
 		       "'http' does not support https; use a plain port or a 'tcp' check");
+	fields_require(reader, !has_user(check->target), "'http' does not support a user or a password; put Authorization into 'header'");
 	fields_require(reader, check_parse_url(check->target, &endpoint), "'http' must look like http://localhost:8080/health");
 	fields_require(reader, !fields_has(reader, "body"), "'body' is not supported; an 'http' check sends only a method and headers");
 	read_schedule(reader, check);
