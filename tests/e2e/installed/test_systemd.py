@@ -388,7 +388,7 @@ def test_the_gateway_leaves_a_taken_port_alone():
             install(machine, package("raft-kv-http"))
             assert not opens_at_boot() and not is_listening(), "an upgrade keeps the socket disabled"
             machine.systemctl("start", "consul.service")
-            machine.run("sh", "-ec", manual.blocks(manual.section("http", "Move from Consul"))[1])
+            machine.run("sh", "-ec", manual.block("http", "Move from Consul", "disable --now"))
             install(machine, package("raft-kv-http"))
             assert opens_at_boot() and machine.show("raft-http.socket", "ActiveState") == "active"
             machine.run("dpkg", "--purge", "raft-kv-http")

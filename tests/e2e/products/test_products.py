@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import shlex
 import shutil
 import ssl
@@ -404,11 +405,14 @@ def write_consul_files(folder):
 
 
 def test_move_from_consul(env):
-    """The manual's commands move the keys and services of a running Consul, and a lock that was used there works afterwards."""
+    """The manual's commands move the names, keys and services of a running Consul, and a lock that was used there works afterwards."""
     program = conda_program("consul")
     with Cluster(env, n_members=1) as cluster:
-        agent, folder = Agent(cluster, start=False), pathlib.Path(cluster.dir, "consul.d")
-        gateway = Gateway(cluster, agent=agent)
+        names = re.search('"OPTIONS=(.*)"', manual.block("http", "Move from Consul", "OPTIONS"))[1].split()
+        for unit in ("raft-http", "raft-http@", "raft-agent"):
+            assert re.search(r"(?m)^ExecStart=.* \$OPTIONS$", (manual.ROOT / f"systemd/{unit}.service").read_text(encoding="utf-8")), unit
+        agent, folder = Agent(cluster, start=False, options=names), pathlib.Path(cluster.dir, "consul.d")
+        gateway = Gateway(cluster, agent=agent, options=names)
         write_consul_files(folder)
 
         def shell(script, port, **variables):
@@ -420,12 +424,12 @@ def test_move_from_consul(env):
         with real_consul(cluster, program, "-config-dir", folder) as port:
             services, checks = (json.loads(fetch(port, "GET", f"/v1/agent/{what}")[1]) for what in ("services", "checks"))
             assert all(fetch(port, "PUT", f"/v1/kv/{key}", value)[0] == 200 for key, value in keys.items())
-            shell(recipe("Move from Consul", gateway, 0), port)
-        expect_shown("http-consul-import", shell(recipe("Move from Consul", gateway, 2), gateway.port))
+            shell(recipe("Move from Consul", gateway, 1), port)
+        expect_shown("http-consul-import", shell(recipe("Move from Consul", gateway, 3), gateway.port))
         assert {key: value_of(gateway.get(key)) for key in keys} == keys
         assert shell("consul lock job echo done", gateway.port, CONSUL_HTTP_TOKEN_FILE=gateway.token_file) == "done\n"
 
-        copy, _, health = recipe("Move from Consul", gateway, 3).splitlines()
+        copy, _, health = recipe("Move from Consul", gateway, 4).splitlines()
         shell(copy.replace("/etc/consul.d", str(folder)).replace("/etc/raft/services", str(agent.services)).replace("raft-agent", str(os.getgid())), gateway.port)
         agent.process.start()
         said = cluster.raftctl(*health.split()[1:]).stdout.decode()
@@ -433,8 +437,8 @@ def test_move_from_consul(env):
         assert "disk.json" in said and "'check'" in said, said
         expect_shown("http-consul-rejected", said.replace(cluster.dir, "/etc/raft"))
         del services["rpc"], checks["service:rpc"], checks["disk"]
-        assert gateway.request("GET", "/v1/agent/services").json() == {id: service | {"Datacenter": "dc1"} for id, service in services.items()}
-        assert gateway.request("GET", "/v1/agent/checks").json().keys() == checks.keys()
+        assert gateway.request("GET", "/v1/agent/services").json() == {id: service | {"Datacenter": "prod"} for id, service in services.items()}
+        assert gateway.request("GET", "/v1/agent/checks?dc=prod").json().keys() == checks.keys()
 
 
 def test_tls_proxy(env):
