@@ -1,6 +1,7 @@
 /* raft-agent: creates its parts, connects them, and runs the event loop. No other file knows all parts. */
 #include "bridge/agent/checks/runners.h"
 #include "bridge/agent/local/saved_registry.h"
+#include "bridge/agent/own_address.h"
 #include "bridge/agent/sockets.h"
 #include "bridge/agent/stop.h"
 #include "bridge/agent/store/saved_copy.h"
@@ -18,13 +19,11 @@
 #include <syslog.h>
 
 #define TICK_MS 1000u
-#define ADDRESS_CHECK_MS 5000u
 
 struct agent {
 	struct agent_options options;
 	struct agent_host host;
-	char detected_address[INET6_ADDRSTRLEN];
-	char routed_address[INET6_ADDRSTRLEN]; /* the source address that the routes to members with numeric addresses had at the start */
+	struct own_address address;
 	struct host_token token;
 
 	struct event_base *base;
@@ -43,7 +42,7 @@ struct agent {
 	struct agent_sockets sockets;
 	struct agent_stop stop;
 
-	int exit_status;
+	bool is_started; /* Until then, the event loop runs only for DNS and signals, and the other parts do not exist. */
 };
 
 /* Signals and timers ----------------------------------------------------------------------------------- */
@@ -57,14 +56,23 @@ static void reload(struct agent *agent, uint64_t now_ms)
 
 static void on_reload(EVENT_ARGUMENTS)
 {
+	struct agent *agent = arg;
+	if (!agent->is_started) /* The start will read the files. */
+		return;
 	service_notify_reloading();
-	reload(arg, clock_ms(CLOCK_MONOTONIC));
+	reload(agent, clock_ms(CLOCK_MONOTONIC));
 	service_notify_ready();
 }
 
 static void on_stop(EVENT_ARGUMENTS)
 {
-	agent_stop_begin(arg, fd, clock_ms(CLOCK_MONOTONIC));
+	struct agent *agent = arg;
+	if (agent->is_started) {
+		agent_stop_begin(&agent->stop, fd, clock_ms(CLOCK_MONOTONIC));
+		return;
+	}
+	service_log(LOG_NOTICE, "stopping", "stopping on signal %d, before this host's address was found", fd);
+	event_base_loopbreak(agent->base);
 }
 
 static void on_tick(EVENT_ARGUMENTS)
@@ -79,26 +87,6 @@ static void on_tick(EVENT_ARGUMENTS)
 	agent_monitor_tick(&agent->monitor, now);
 }
 
-/* The address is part of every record and check, so a restart is the simplest way to change it. This function resolves no host name,
- * because that could block the event loop. */
-static void check_address(EVENT_ARGUMENTS)
-{
-	struct agent *agent = arg;
-	char address[INET6_ADDRSTRLEN];
-	if (address_detect_without_names(agent->options.config, address) < 0)
-		return;
-	if (strcmp(address, agent->routed_address) == 0 || strcmp(address, agent->host.address) == 0)
-		return;
-	service_log(LOG_NOTICE, "stopping", "this host's address is now %s; exiting in order to be restarted", address);
-	agent->exit_status = EX_TEMPFAIL;
-	event_base_loopbreak(agent->base);
-}
-
-static void repeat(struct agent *agent, event_callback_fn callback, uint64_t interval_ms)
-{
-	timer_set(must_have(event_new(agent->base, -1, EV_PERSIST, callback, agent)), interval_ms);
-}
-
 /* Starting --------------------------------------------------------------------------------------------- */
 
 static void create_loop(struct agent *agent)
@@ -110,25 +98,16 @@ static void create_loop(struct agent *agent)
 	agent->base = must_have(event_base_new());
 	signal(SIGPIPE, SIG_IGN);
 	evsignal_add(evsignal_new(agent->base, SIGHUP, on_reload, agent), NULL);
-	evsignal_add(evsignal_new(agent->base, SIGTERM, on_stop, &agent->stop), NULL);
-	evsignal_add(evsignal_new(agent->base, SIGINT, on_stop, &agent->stop), NULL);
-	evsignal_add(evsignal_new(agent->base, SIGUSR1, on_stop, &agent->stop), NULL);
-	uint64_t watchdog_ms = service_watchdog_interval_us() / 1000;
-	repeat(agent, on_tick, watchdog_ms > 0 ? min_u64(watchdog_ms, TICK_MS) : TICK_MS);
+	evsignal_add(evsignal_new(agent->base, SIGTERM, on_stop, agent), NULL);
+	evsignal_add(evsignal_new(agent->base, SIGINT, on_stop, agent), NULL);
+	evsignal_add(evsignal_new(agent->base, SIGUSR1, on_stop, agent), NULL);
 }
 
-static int identify_host(struct agent *agent, struct error_message *problem)
+static void start_ticks(struct agent *agent)
 {
-	char saved[INET6_ADDRSTRLEN];
-	agent->host = agent->options.host;
-	if (agent->host.address != NULL)
-		return 0;
-	/* This call fails if all members have host names. A change of the address then goes unnoticed. */
-	(void)address_detect_without_names(agent->options.config, agent->routed_address);
-	agent->host.address = agent->detected_address;
-	repeat(agent, check_address, ADDRESS_CHECK_MS);
-	return address_detect(agent->options.config, token_saved_address(agent->options.state_folder, saved), agent->detected_address,
-			      problem);
+	uint64_t watchdog_ms = service_watchdog_interval_us() / 1000;
+	struct event *tick = must_have(event_new(agent->base, -1, EV_PERSIST, on_tick, agent));
+	timer_set(tick, watchdog_ms > 0 ? min_u64(watchdog_ms, TICK_MS) : TICK_MS);
 }
 
 static int open_folders(struct agent *agent, struct error_message *problem)
@@ -144,7 +123,29 @@ static int open_folders(struct agent *agent, struct error_message *problem)
 		return error_set(problem, -errno, "cannot open %s: %s", runtime, strerror(errno));
 	if (flock(fd, LOCK_EX | LOCK_NB) < 0)
 		return error_set(problem, -EBUSY, "cannot run a second agent in %s: %s", runtime, strerror(EBUSY));
-	int r = token_load(state, runtime, agent->host.address, &agent->token);
+	return 0;
+}
+
+static int open_dns(struct agent *agent, struct error_message *problem)
+{
+	const struct dns_zone zone = {.datacenter = agent->options.host.datacenter, .seed = (unsigned)clock_us(CLOCK_REALTIME)};
+	agent->sockets = (struct agent_sockets){.options = &agent->options, .dns = dns_server_new(agent->base, zone)};
+	return agent_sockets_open_dns(&agent->sockets, problem);
+}
+
+static int identify_host(struct agent *agent, struct error_message *problem)
+{
+	const char *runtime = agent->options.runtime_folder;
+	agent->host = agent->options.host;
+	if (agent->host.address == NULL) {
+		agent->address = (struct own_address){.base = agent->base, .options = &agent->options, .token = &agent->token};
+		int r = own_address_find(&agent->address, problem);
+		if (r < 0)
+			return r;
+		agent->host.address = agent->address.text;
+		own_address_follow(&agent->address);
+	}
+	int r = token_load(agent->options.state_folder, runtime, agent->host.address, &agent->token);
 	return r < 0 ? error_set(problem, r, "cannot write to %s: %s", runtime, strerror(-r)) : 0;
 }
 
@@ -183,10 +184,8 @@ static void create_registry(struct agent *agent, uint64_t now_ms)
 	reload(agent, now_ms);
 }
 
-static void create_servers(struct agent *agent, struct agent_time now)
+static void create_monitor(struct agent *agent, struct agent_time now)
 {
-	const struct dns_zone zone = {.copy = agent->copy, .datacenter = agent->host.datacenter, .seed = (unsigned)now.real_us};
-	struct dns_server *dns = dns_server_new(agent->base, zone);
 	agent->monitor = (struct agent_monitor){
 		.base = agent->base,
 		.listen = &agent->options.metrics_address,
@@ -197,8 +196,13 @@ static void create_servers(struct agent *agent, struct agent_time now)
 		.units = agent->checks.units,
 		.files = &agent->files,
 		.drains = agent->drains,
-		.dns = dns,
+		.dns = agent->sockets.dns,
 	};
+	agent_monitor_start(&agent->monitor, now);
+}
+
+static int open_api(struct agent *agent, struct error_message *problem)
+{
 	const struct api_parts parts = {
 		.base = agent->base,
 		.host = &agent->host,
@@ -210,24 +214,28 @@ static void create_servers(struct agent *agent, struct agent_time now)
 		.files = &agent->files,
 		.monitor = &agent->monitor,
 	};
-	agent->sockets = (struct agent_sockets){.options = &agent->options, .dns = dns, .api = api_server_new(parts)};
+	return agent_sockets_open_api(&agent->sockets, api_server_new(parts), problem);
 }
 
 static int start(struct agent *agent, struct error_message *problem)
 {
 	create_loop(agent);
-	int r = identify_host(agent, problem);
+	int r = open_folders(agent, problem);
 	if (r == 0)
-		r = open_folders(agent, problem);
+		r = open_dns(agent, problem);
+	if (r == 0)
+		r = identify_host(agent, problem);
 	if (r < 0)
 		return r;
 	create_catalog(agent, agent_time_now());
 	/* The clock is read again, because a TTL must not lose the time that a slow disk has taken to read the saved copy. */
 	const struct agent_time now = agent_time_now();
 	create_registry(agent, now.monotonic_ms);
-	create_servers(agent, now);
-	agent_monitor_start(&agent->monitor, now);
-	return agent_sockets_open(&agent->sockets, problem);
+	create_monitor(agent, now);
+	dns_server_set_copy(agent->sockets.dns, agent->copy);
+	start_ticks(agent);
+	agent->is_started = true;
+	return open_api(agent, problem);
 }
 
 /* A soft reboot of systemd keeps /run, but ends all services like any other reboot. */
@@ -252,7 +260,9 @@ static int run(struct agent *agent)
 		clear_runtime_folder(agent);
 	drains_free(agent->drains);
 	saved_copy_flush(&agent->saved_copy);
-	return r < 0 ? EX_IOERR : agent->exit_status;
+	if (r < 0)
+		return EX_IOERR;
+	return agent->address.has_changed ? EX_TEMPFAIL : EX_OK;
 }
 
 int main(int argc, char **argv)
@@ -263,8 +273,11 @@ int main(int argc, char **argv)
 	if (status >= 0)
 		return status;
 	service_init("raft-agent", 0, LOG_INFO);
-	if (start(&agent, &problem) == 0) {
+	int r = start(&agent, &problem);
+	if (r == 0) {
 		status = run(&agent);
+	} else if (r == -ECANCELED) {
+		status = EX_OK;
 	} else {
 		service_log(LOG_ERR, "start-failed", "%s", problem.text);
 		status = EX_IOERR;

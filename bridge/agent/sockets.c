@@ -45,7 +45,7 @@ static bool is_bound_to(int fd, const union ip_socket_address *address)
 	return sd_is_socket_sockaddr(fd, 0, &address->any, sizeof *address, -1) > 0;
 }
 
-int agent_sockets_open(struct agent_sockets *sockets, struct error_message *problem)
+int agent_sockets_open_dns(struct agent_sockets *sockets, struct error_message *problem)
 {
 	const struct agent_options *options = sockets->options;
 	int api = -1, end = SD_LISTEN_FDS_START + sd_listen_fds(1);
@@ -71,12 +71,15 @@ int agent_sockets_open(struct agent_sockets *sockets, struct error_message *prob
 	int r = has_dns ? 0 : open_dns(sockets, SOCK_DGRAM, dns_serve_udp, problem);
 	if (r == 0 && !has_dns)
 		r = open_dns(sockets, SOCK_STREAM, dns_serve_tcp, problem);
-	if (r < 0)
-		return r;
-	if (api < 0)
-		api = open_api(sockets);
-	r = api < 0 ? api : api_server_listen(sockets->api, api);
-	return r < 0 ? error_set(problem, r, "cannot listen at %s: %s", options->api, strerror(-r)) : 0;
+	sockets->passed_api_socket = api;
+	return r;
+}
+
+int agent_sockets_open_api(struct agent_sockets *sockets, struct api_server *server, struct error_message *problem)
+{
+	int fd = sockets->passed_api_socket >= 0 ? sockets->passed_api_socket : open_api(sockets);
+	int r = fd < 0 ? fd : api_server_listen(server, fd);
+	return r < 0 ? error_set(problem, r, "cannot listen at %s: %s", sockets->options->api, strerror(-r)) : 0;
 }
 
 void agent_sockets_remove_file(const struct agent_sockets *sockets)

@@ -1,14 +1,12 @@
 #include "bridge/agent/base/address.h"
 
 #include "common/config/config.h"
-#include "common/service/service.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <ifaddrs.h>
 #include <netdb.h>
 #include <string.h>
-#include <syslog.h>
 #include <unistd.h>
 
 #define PREFER_PUBLIC_SOURCE 2 /* This is IPV6_PREFER_SRC_PUBLIC of <linux/in6.h>, which the C library does not define. */
@@ -58,8 +56,7 @@ bool address_is_local(struct ip_address ip)
 /* One search for a route through the list of members. */
 struct route_search {
 	bool resolves_names;
-	bool gives_up_on_dns; /* After one temporary failure, no further name is resolved, because each could take many seconds to fail. */
-	int lookup_error;     /* the last error of getaddrinfo, or 0 */
+	int lookup_error; /* the last error of getaddrinfo, or 0 */
 };
 
 /* Connecting a UDP socket makes the kernel choose the route, and sends nothing. The result has the size 0 if there is no route. */
@@ -90,8 +87,6 @@ static struct ip_address source_towards(struct route_search *search, const char 
 	int r = getaddrinfo(host, port + 1, &hints, &targets);
 	if (r != 0 && search->resolves_names)
 		search->lookup_error = r;
-	if (r == EAI_AGAIN && search->gives_up_on_dns)
-		search->resolves_names = false;
 	if (r != 0)
 		return ip_of(NULL);
 	struct ip_address source = source_of_route(targets);
@@ -130,16 +125,7 @@ int address_detect_without_names(const char *config_path, char ret_address[INET6
 	return search_route(&(struct route_search){.resolves_names = false}, config_path, ret_address, &problem);
 }
 
-int address_detect(const char *config_path, const char *saved, char ret_address[INET6_ADDRSTRLEN], struct error_message *problem)
+int address_detect(const char *config_path, char ret_address[INET6_ADDRSTRLEN], struct error_message *problem)
 {
-	struct error_message cause;
-	bool has_saved = address_is_local(ip_address_parse(saved));
-	int r = search_route(&(struct route_search){.resolves_names = true, .gives_up_on_dns = has_saved}, config_path, ret_address,
-			     &cause);
-	if (r == -ENETUNREACH && has_saved) {
-		service_log(LOG_WARNING, "agent-address", "%s; using %s, the address that this host had before", cause.text, saved);
-		(void)snprintf(ret_address, INET6_ADDRSTRLEN, "%s", saved);
-		return 0;
-	}
-	return r < 0 ? error_set(problem, r, "cannot find this host's address without --address: %s", cause.text) : 0;
+	return search_route(&(struct route_search){.resolves_names = true}, config_path, ret_address, problem);
 }

@@ -187,7 +187,8 @@ static void add_srvs(struct dns_reply *reply, const struct instance **sorted, si
 	}
 }
 
-/* Most clients use only the first address, so a random order spreads their load. */
+/* Most clients use only the first address, so a random order spreads their load. glibc undoes that for its own subnet, by sorting. The
+ * reply still has all addresses, because proxies such as HAProxy need them. */
 static void add_addresses(struct dns_reply *reply, const struct instance **sorted, size_t count)
 {
 	/* A CNAME must be a name's only record, so it is used only if no instance has an IP address. Host names sort before addresses. */
@@ -343,6 +344,8 @@ static unsigned answer_question(struct dns_reply *reply, const ldns_pkt *query)
 	bool is_transfer = reply->type == LDNS_RR_TYPE_AXFR || reply->type == LDNS_RR_TYPE_IXFR;
 	if (ldns_rr_get_class(question) != LDNS_RR_CLASS_IN || is_transfer || !strip_last_label(name, DOMAIN))
 		return LDNS_RCODE_REFUSED;
+	if (reply->zone->copy == NULL)
+		return LDNS_RCODE_SERVFAIL;
 	bool exists = answer_name(reply, name);
 	if (!exists && !copy_is_known(reply->zone->copy))
 		return LDNS_RCODE_SERVFAIL;

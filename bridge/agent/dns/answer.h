@@ -7,7 +7,7 @@
 #define DNS_MESSAGE_SIZE_MAX 65535u
 
 struct dns_zone {
-	const struct catalog_copy *copy;
+	const struct catalog_copy *copy; /* While this is NULL, all names in the domain get SERVFAIL. */
 	const char *datacenter;
 	unsigned seed; /* for shuffling */
 };

@@ -42,6 +42,11 @@ struct dns_server *dns_server_new(struct event_base *base, struct dns_zone zone)
 	return server;
 }
 
+void dns_server_set_copy(struct dns_server *server, const struct catalog_copy *copy)
+{
+	server->zone.copy = copy;
+}
+
 static size_t answer(struct dns_server *server, const uint8_t *query, size_t size, bool is_tcp)
 {
 	size_t reply_size = dns_answer(&server->zone, query, size, is_tcp, server->reply);

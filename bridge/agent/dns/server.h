@@ -8,6 +8,7 @@
 #include <event2/event.h>
 
 struct dns_server *dns_server_new(struct event_base *base, struct dns_zone zone);
+void dns_server_set_copy(struct dns_server *server, const struct catalog_copy *copy);
 /* These functions take over a bound, non-blocking socket. A server can have several of each kind. */
 void dns_serve_udp(struct dns_server *server, int fd);
 void dns_serve_tcp(struct dns_server *server, int fd);

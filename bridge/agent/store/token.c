@@ -48,12 +48,23 @@ void token_end_boot(const char *runtime_folder)
 	(void)unlink(path_join(path, runtime_folder, "token")); /* After a failure, the next start merely counts as a restart. */
 }
 
+bool token_save_address(const char *state_folder, const struct host_token *token, const char *address)
+{
+	char path[PATH_MAX], text[TOKEN_FILE_SIZE];
+	(void)snprintf(text, sizeof text, "%s%s", token->text, address);
+	const struct atomic_file file = {.bytes = text, .size = strlen(text), .mode = 0600, .durable = true};
+	int r = atomic_file_replace(path_join(path, state_folder, "token"), &file);
+	if (r < 0)
+		service_log(LOG_WARNING, "agent-state", "cannot write %s: %s", path, strerror(-r));
+	return r == 0;
+}
+
 /* A restarted agent keeps its token, and so continues its lease. A host that has booted with its old address does too, because it could
  * otherwise not replace the records of its last boot until their lease has expired. A clone of the host's disk has another address, and
  * therefore gets a token of its own. */
 int token_load(const char *state_folder, const char *runtime_folder, const char *address, struct host_token *ret)
 {
-	char runtime_path[PATH_MAX], state_path[PATH_MAX], text[TOKEN_FILE_SIZE];
+	char runtime_path[PATH_MAX], state_path[PATH_MAX];
 	bool is_in_runtime = read_token(path_join(runtime_path, runtime_folder, "token"), "", ret);
 	bool is_in_state = read_token(path_join(state_path, state_folder, "token"), address, ret);
 	ret->is_first_start = !is_in_runtime;
@@ -63,11 +74,8 @@ int token_load(const char *state_folder, const char *runtime_folder, const char 
 			return -errno;
 		(void)snprintf(ret->text, sizeof ret->text, "%016jx", (uintmax_t)random);
 	}
-	(void)snprintf(text, sizeof text, "%s%s", ret->text, address);
-	struct atomic_file file = {.bytes = text, .size = strlen(text), .mode = 0600, .durable = true};
-	int r = is_in_state ? 0 : atomic_file_replace(state_path, &file);
-	if (r < 0)
-		service_log(LOG_WARNING, "agent-state", "cannot write %s: %s", state_path, strerror(-r));
-	file = (struct atomic_file){.bytes = ret->text, .size = TOKEN_SIZE, .mode = 0600};
+	if (!is_in_state)
+		(void)token_save_address(state_folder, ret, address); /* The agent can run without the file. */
+	const struct atomic_file file = {.bytes = ret->text, .size = TOKEN_SIZE, .mode = 0600};
 	return is_in_runtime ? 0 : atomic_file_replace(runtime_path, &file);
 }

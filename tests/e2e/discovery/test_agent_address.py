@@ -2,13 +2,17 @@
 
 import contextlib
 import pathlib
+import select
+import signal
 import socket
 import subprocess
+import threading
 
 import pytest
-from agent import Agent
+from agent import CATALOG, Agent
 from cluster import wait_for
 from namespaces.hosts import Host
+from store_clients import dns_client
 
 pytestmark = pytest.mark.cluster(n_members=1)
 
@@ -21,10 +25,104 @@ def host():
         yield new
 
 
-def agent_with_member_at(cluster, host, member):
+def agent_with_member_at(cluster, host, member, start=True):
     config = pathlib.Path(cluster.dir, "routed.conf")
     config.write_text(pathlib.Path(cluster.config).read_text().replace("127.0.0.1", member))
-    return Agent(cluster, address=None, host=host, options=["--config", config])
+    return Agent(cluster, address=None, host=host, options=["--config", config], start=start)
+
+
+class Resolver:
+    """The host's resolver, which forwards .consul to the agent, as dnsmasq would. The search list makes the agent's own lookup go there first.
+
+    All other names have the address `member`. Their queries wait while that is None."""
+
+    def __init__(self, cluster, host):
+        self.agent = agent_with_member_at(cluster, host, "kv1", start=False)
+        self.member, self.is_closed = "10.9.0.9", False
+        resolv_conf = pathlib.Path(cluster.dir, "resolv.conf")
+        resolv_conf.write_text("nameserver 127.0.0.1\nsearch service.consul site.invalid\noptions timeout:30 attempts:5\n")
+        host.shell(f"mount --bind {resolv_conf} /etc/resolv.conf")
+        with host.entered():
+            self.socket = socket.socket(type=socket.SOCK_DGRAM)
+        self.socket.bind(("127.0.0.1", 53))
+        self.thread = threading.Thread(target=self.serve)
+        self.thread.start()
+
+    def reply(self, query):
+        is_for_ipv4 = query[-4:-2] == b"\0\1"
+        record = b"\xc0\x0c\0\1\0\1\0\0\0\0\0\4" + socket.inet_aton(self.member) if is_for_ipv4 else b""
+        return query[:2] + b"\x81\x80\0\1\0" + bytes([is_for_ipv4]) + bytes(4) + query[12:] + record
+
+    def serve(self):
+        agent, clients, waiting = ("127.0.0.1", self.agent.port), {}, []
+        while not self.is_closed:
+            if select.select([self.socket], [], [], 0.05)[0]:
+                message, sender = self.socket.recvfrom(4096)
+                if sender == agent:
+                    self.socket.sendto(message, clients[message[:2]])
+                elif dns_client.read_name(message, 12)[0].endswith(".consul"):
+                    clients[message[:2]] = sender
+                    self.socket.sendto(message, agent)
+                else:
+                    waiting.append((message, sender))
+            while waiting and self.member is not None:
+                message, sender = waiting.pop()
+                self.socket.sendto(self.reply(message), sender)
+
+    def close(self):
+        self.is_closed = True
+        self.thread.join()
+        self.socket.close()
+
+
+@pytest.fixture
+def resolver(cluster, host):
+    with contextlib.closing(Resolver(cluster, host)) as new:
+        yield new
+
+
+def first_reply(agent, name):
+    """Returns the reply to the first query that finds the starting agent's port open."""
+    def ask():
+        with contextlib.suppress(ConnectionRefusedError):
+            return agent.query(name)
+        return None
+
+    return wait_for(ask, 60, "the agent to open its port")
+
+
+def test_first_start_behind_a_resolver_that_asks_the_agent(cluster, resolver):
+    """Until it has its address, the agent replies SERVFAIL, publishes nothing, and obeys signals."""
+    agent, resolver.member = resolver.agent, None
+    agent.define("web")
+    agent.process.start(wait=False)
+    assert first_reply(agent, "web.service.consul").code == "SERVFAIL"
+    agent.process.stop()
+    agent.process.start(wait=False)
+    assert first_reply(agent, "host1.node.consul").code == "SERVFAIL"
+    agent.process.signal(signal.SIGHUP)
+    assert agent.query("web.service.consul", tcp=True).code == "SERVFAIL" and agent.query("site.invalid").code == "REFUSED"
+    assert cluster.raftctl("get", CATALOG.decode() + "node/host1").returncode == 1
+    resolver.member = "10.9.0.9"
+    agent.process.wait_ready()
+    assert agent.resolve("web") == ["10.9.0.1"]
+
+
+def test_restart_while_a_lookup_hangs(host, resolver):
+    """The agent goes on with its saved address, and fails no query. If the lookup then yields another address, a restart keeps that one."""
+    agent = resolver.agent
+    agent.define("web")
+    agent.start()
+    host.shell("ip address add 10.8.0.1/24 dev eth0")
+    resolver.member = None
+    agent.process.stop()
+    agent.process.start(wait=False)
+    assert [record.value for record in first_reply(agent, "web.service.consul").answers] == ["10.9.0.1"]
+    resolver.member = "10.8.0.9"
+    agent.process.wait_exit(75)
+    resolver.member = None
+    agent.start()
+    assert agent.resolve("web") == ["10.8.0.1"]
 
 
 def test_start_while_dns_is_down(cluster, host):
