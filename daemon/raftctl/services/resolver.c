@@ -32,6 +32,7 @@ struct before {
 	bool link_is_enabled, link_is_active;
 	struct file_text dnsmasq_file;
 	struct other_names names;
+	struct fixed_string datacenter;
 };
 
 static bool has_state(const struct ctl *ctl, const char *name, const char *state)
@@ -179,6 +180,38 @@ static int explain_failed_lookup(const struct ctl *ctl, const struct before *bef
 			resolver, address, advice);
 }
 
+static bool is_in_domain(const char *name, const char *domain)
+{
+	const size_t size = strlen(name), domain_size = strlen(domain);
+	if (size < domain_size || strcasecmp(name + size - domain_size, domain) != 0)
+		return false;
+	return size == domain_size || name[size - domain_size - 1] == '.';
+}
+
+/* Other domains in .consul, such as that of another datacenter, contain no name that the agent serves. */
+static bool contains_agents_names(const char *domain, const void *datacenter)
+{
+	return is_in_domain(domain, "service.consul") || is_in_domain(domain, "node.consul") || is_in_domain(domain, "addr.consul") ||
+	       is_in_domain(domain, string_format("%s.consul", (const char *)datacenter).text);
+}
+
+/* systemd-resolved sends a query only to the links with the longest domain that matches. This check follows the change, because a drop-in
+ * may give the same domain to our link. */
+static int check_domains(const struct before *before)
+{
+	struct systemd_domain domain;
+	if (!systemd_find_foreign_domain(LINK, contains_agents_names, before->datacenter.text, systemd_default_deadline_us(), &domain))
+		return CTL_OK;
+	const struct fixed_string remedy =
+		domain.link[0] == '\0'
+			? string_format("Domains= in /etc/systemd/resolved.conf or resolved.conf.d, and restart systemd-resolved")
+			: string_format("the search domains of the link %s, which its network manager or DHCP sets", domain.link);
+	return ctl_fail(CTL_FAILED,
+			"systemd-resolved has the search domain %s, and so does not ask the agent for the names in it. Remove it from %s. "
+			"To keep short names, see \"Connect the resolver\" in raft-kv-discovery(7)",
+			domain.name.text, remedy.text);
+}
+
 static int check_result(const struct ctl *ctl, const struct before *before)
 {
 	const uint64_t deadline_us = ctl_deadline_us(ctl);
@@ -224,6 +257,8 @@ static int connect_or_undo(struct ctl *ctl, struct before *before)
 		code = set_dnsmasq(ctl, DNSMASQ_TEXT);
 	if (code == CTL_OK && before->has_resolved)
 		code = connect_resolved(ctl, before);
+	if (code == CTL_OK && before->has_resolved)
+		code = check_domains(before);
 	if (code == CTL_OK)
 		code = check_result(ctl, before);
 	if (code != CTL_OK && ctl->changed)
@@ -233,7 +268,8 @@ static int connect_or_undo(struct ctl *ctl, struct before *before)
 
 static int turn_on(struct ctl *ctl)
 {
-	int code = agent_ask(ctl, AGENT_GET_STATUS, NULL);
+	json_t *status = NULL;
+	int code = agent_ask(ctl, AGENT_GET_STATUS, &status);
 	if (code != CTL_OK)
 		return code;
 	struct before before = {
@@ -241,7 +277,9 @@ static int turn_on(struct ctl *ctl)
 		.has_dnsmasq = has_state(ctl, DNSMASQ_UNIT, "active"),
 		.link_is_enabled = path_exists(string_format(LINK_UNIT_ENABLED)),
 		.link_is_active = has_state(ctl, LINK_UNIT, "active"),
+		.datacenter = string_format("%s", agent_text(status, "datacenter")),
 	};
+	json_decref(status);
 	code = services_read_file(DNSMASQ_FILE, &before.dnsmasq_file);
 	if (code == CTL_OK)
 		code = check_host(ctl, &before);

@@ -84,6 +84,46 @@ bool systemd_link_displaces_fallback_dns(const char *link, uint64_t deadline_us)
 	return strtol(version.text + strcspn(version.text, "0123456789"), NULL, 10) < VERSION_THAT_KEEPS_FALLBACK;
 }
 
+/* Reads the next entry of the property Domains. The name is valid for as long as the reply. */
+static bool read_domain(sd_bus_message *reply, int32_t *ret_index, const char **ret_name)
+{
+	return sd_bus_message_read(reply, "(isb)", ret_index, ret_name, NULL) > 0;
+}
+
+static sd_bus_message *get_domains(uint64_t deadline_us)
+{
+	sd_bus_message *reply = get_property(&resolved, "Domains", deadline_us);
+	return reply != NULL && sd_bus_message_enter_container(reply, 'a', "(isb)") > 0 ? reply : sd_bus_message_unref(reply);
+}
+
+static bool link_has_domain(const char *link, const char *domain, uint64_t deadline_us)
+{
+	const unsigned link_index = if_nametoindex(link);
+	sd_bus_message *reply = link_index != 0 ? get_domains(deadline_us) : NULL;
+	const char *name = "";
+	bool is_found = false;
+	for (int32_t index = 0; !is_found && reply != NULL && read_domain(reply, &index, &name);)
+		is_found = (unsigned)index == link_index && strcasecmp(name, domain) == 0;
+	sd_bus_message_unref(reply);
+	return is_found;
+}
+
+bool systemd_find_foreign_domain(const char *link, bool (*matches)(const char *domain, const void *arg), const void *arg,
+				 uint64_t deadline_us, struct systemd_domain *ret)
+{
+	sd_bus_message *reply = get_domains(deadline_us);
+	const char *name = "";
+	int32_t index = 0;
+	bool is_found = false;
+	while (!is_found && reply != NULL && read_domain(reply, &index, &name))
+		is_found = matches(name, arg) && !link_has_domain(link, name, deadline_us);
+	*ret = (struct systemd_domain){.name = string_format("%s", name)};
+	if (is_found && index != 0)
+		(void)if_indextoname((unsigned)index, ret->link);
+	sd_bus_message_unref(reply);
+	return is_found;
+}
+
 bool systemd_networkd_manages(const char *link, uint64_t deadline_us)
 {
 	/* An object path escapes the first digit of a number, which is 0x30 to 0x39 in ASCII. */

@@ -114,7 +114,7 @@ def check_shown_outputs(first, second, client):
     assert sorted(said.split()) == BOTH, said
     expect_shown("discovery-addresses", said)
     expect_shown("discovery-srv", client.shell(srv))
-    connect, look_up = recipe("Connect the resolver")
+    connect, look_up = recipe("Connect the resolver")[:2]
     expect_shown("discovery-resolver", client.shell(connect))
     expect_shown("discovery-getent", client.shell(look_up))
 

@@ -140,6 +140,21 @@ def test_a_change_that_loses_a_members_name_is_undone(host):
     assert getent(host, "db1.node.consul") == OUTSIDE
 
 
+def test_a_search_domain_that_hides_services_is_named(host):
+    """The domain of another datacenter does no harm. With the manual's drop-in, short names resolve."""
+    use_resolved(host, f"DNS={SITE_SERVER}\nDomains=site.example service.consul")
+    check_fails_without_traces(host, 4, "search domain service.consul", "Domains= in /etc/systemd/resolved.conf", "the change is undone")
+    use_resolved(host, f"DNS={SITE_SERVER}\nDomains=consul ~service.dc2.consul ~myservice.consul")
+    host.raftctl("service", "resolver")
+    host.shell("raftctl service resolver --off; resolvectl domain eth0 ~Service.DC1.consul")
+    check_fails_without_traces(host, 4, "search domain Service.DC1.consul", "of the link eth0")
+    host.shell("resolvectl revert eth0")
+    use_resolved(host, f"DNS={SITE_SERVER}\nDomains=service.consul")
+    write(host, f"/run/systemd/system/{UNIT}.d/override.conf", recipe("Connect the resolver")[2])
+    host.shell("systemctl daemon-reload; raftctl service resolver")
+    assert resolves_both(host) and host.shell("resolvectl query --legend=no web").split()[1] == ADDRESS
+
+
 def test_a_link_that_cannot_be_set_up_is_undone(host):
     """Its unit is neither left enabled nor failed."""
     write(host, f"/run/systemd/system/{UNIT}.d/fail.conf", "[Service]\nExecStart=false\n")
