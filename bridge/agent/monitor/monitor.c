@@ -27,6 +27,7 @@ json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now)
 	json_object_set_new(status, "copy_age_ms", json_integer((json_int_t)catalog_watch_age_ms(monitor->watch, now)));
 	json_object_set_new(status, "copy_problem", json_pack("s?", error_is_set(&copy_problem) ? copy_problem.text : NULL));
 	json_object_set_new(status, "publish_problem", json_pack("s?", publisher_link_problem(monitor->publisher, now.monotonic_ms)));
+	json_object_set_new(status, "publishing", json_boolean(publisher_is_busy(monitor->publisher->publisher)));
 	json_object_set_new(status, "units_problem", json_pack("s?", unit_watcher_problem(monitor->units)));
 	json_object_set(status, "rejected_files", monitor->files->problems);
 	json_object_set_new(status, "drains_problem", json_pack("s?", error_is_set(&lost_drains) ? lost_drains.text : NULL));

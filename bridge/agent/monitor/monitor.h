@@ -30,7 +30,7 @@ struct agent_monitor {
  * Returns a new object. Each problem is a sentence, or null if all is well.
  *
  *   {"version", "node", "address", "datacenter", "local_instances", "instances", "unconfirmed", "copy_age_ms",
- *    "copy_problem", "publish_problem", "units_problem", "rejected_files": {FILE: REASON},
+ *    "copy_problem", "publish_problem", "publishing", "units_problem", "rejected_files": {FILE: REASON},
  *    "drains_problem", "drains": {ID: {"reason", "application", "raftctl", "registered"}}}
  */
 json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now);

@@ -371,6 +371,11 @@ void publisher_repeat(struct publisher *publisher)
 	}
 }
 
+bool publisher_is_busy(const struct publisher *publisher)
+{
+	return publisher->has_changes || publisher->n_requests > 0;
+}
+
 const char *publisher_problem(const struct publisher *publisher, uint64_t now_ms)
 {
 	if (error_is_set(&publisher->last_failure))

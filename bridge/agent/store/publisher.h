@@ -35,6 +35,8 @@ void publisher_observe(struct publisher *publisher, const char *key, const char 
 void publisher_notice_rival(struct publisher *publisher, const char *record, size_t size, uint64_t now_ms);
 /* Publishes all records again, because the store may have lost them. Records that the store still has are not changed. */
 void publisher_repeat(struct publisher *publisher);
+/* Returns true while a change is not sent yet, or a request has no reply yet. */
+bool publisher_is_busy(const struct publisher *publisher);
 /* Returns why the last batch has failed, or a description of a rival, or NULL. */
 const char *publisher_problem(const struct publisher *publisher, uint64_t now_ms);
 

@@ -146,7 +146,7 @@ static int report_added(const struct ctl *ctl, const char *id, const json_t *sta
 		if (code != CTL_OK)
 			return code;
 	} while (strcmp(failure.text, CATALOG_NOT_CHECKED) == 0 && ctl_pause(deadline_us));
-	services_warn(ctl);
+	services_warn_after_change(ctl);
 	const char *name = ctl->arguments[0], *node = agent_text(status, "node");
 	const char *address = ctl->options.address != NULL ? ctl->options.address : agent_text(status, "address");
 	bool is_healthy = failure.text[0] == '\0';
@@ -204,7 +204,7 @@ int ctl_service_remove(struct ctl *ctl)
 	ctl->changed = is_removed || was_drained;
 	if (was_drained && !is_removed)
 		ctl_note("ended the drain of %s", id);
-	services_warn(ctl);
+	services_warn_after_change(ctl);
 	return services_report(ctl, json_pack("{ss}", "id", id), is_removed ? "removed the instance %s" : "this host has no instance %s",
 			       id);
 }

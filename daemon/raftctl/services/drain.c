@@ -97,7 +97,7 @@ int ctl_service_drain(struct ctl *ctl)
 	json_decref(of_host);
 	if (code != CTL_OK)
 		return code;
-	services_warn(ctl);
+	services_warn_after_change(ctl);
 	return services_report(ctl, json_pack("{ss? sb}", "id", id, "drained", !ctl->options.off), "%s is %s",
 			       id != NULL ? id : "this host", describe_result(ctl));
 }

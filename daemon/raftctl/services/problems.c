@@ -86,3 +86,26 @@ void services_warn(const struct ctl *ctl)
 	json_decref(warnings);
 	json_decref(problems);
 }
+
+/* An agent that has a problem need not be waited for, because the problem is reported. */
+static bool is_still_publishing(const struct ctl *ctl)
+{
+	json_t *status = NULL;
+	(void)agent_request(ctl, AGENT_GET_STATUS, &status, &(struct fixed_string){""}); /* services_warn reports a failure. */
+	bool is_publishing = json_is_true(json_object_get(status, "publishing")) && agent_text(status, "publish_problem")[0] == '\0';
+	json_decref(status);
+	return is_publishing;
+}
+
+void services_warn_after_change(const struct ctl *ctl)
+{
+	const uint64_t deadline_us = ctl_deadline_us(ctl);
+	while (is_still_publishing(ctl)) {
+		if (!ctl_pause(deadline_us)) {
+			ctl_note("the cluster has not acknowledged the change yet, so other hosts may not see it. The agent keeps trying; "
+				 "check the cluster with 'raftctl health'");
+			break;
+		}
+	}
+	services_warn(ctl);
+}

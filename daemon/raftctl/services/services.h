@@ -15,5 +15,7 @@ int ctl_service_resolver(struct ctl *ctl);
 bool services_report_health(const struct ctl *ctl, struct json *json);
 /* Prints the same findings on stderr. */
 void services_warn(const struct ctl *ctl);
+/* Waits until the store has this host's changes, and says so if the time is up first. It then calls services_warn. */
+void services_warn_after_change(const struct ctl *ctl);
 
 #endif

@@ -162,6 +162,16 @@ def test_a_drain_outlasts_the_restart_of_its_service(cluster, agent, service):
     assert restart() == HERE
 
 
+@pytest.mark.parametrize("words", [("drain", "web"), ("remove", "web"), ("add", "api")], ids=lambda words: words[0])
+def test_a_change_that_other_hosts_cannot_see_is_reported(cluster, service, words):
+    """That holds from the first moment of an outage, before the agent counts the outage as a problem."""
+    assert "not acknowledged" not in service.text("add", "web")
+    cluster.bridge.pause()
+    result = cluster.raftctl("--timeout", 1000, "service", *words)
+    cluster.bridge.resume()
+    assert result.returncode == 0 and (b"has not acknowledged the change" in result.stderr or b"not published" in result.stderr), result
+
+
 def test_health_names_a_corrupt_file_of_drains(cluster, agent, service):
     """The report and the file's contents outlast a new drain and a restart, until the operator follows the advice."""
     service.text("add", "web")
