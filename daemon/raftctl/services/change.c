@@ -1,10 +1,13 @@
 /* See change.h. */
 #include "daemon/raftctl/services/change.h"
 
+#include "daemon/raftctl/apps/groups.h"
+#include "daemon/raftctl/setup/hosts.h"
 #include "kv/catalog/definition.h"
 
 #include <ctype.h>
 #include <errno.h>
+#include <grp.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -39,8 +42,9 @@ int services_read_file(const char *path, struct file_text *ret)
 	return CTL_OK;
 }
 
-int services_set_file(struct ctl *ctl, const char *path, const char *text)
+static int set_file(struct ctl *ctl, const struct new_file *file, const char *text)
 {
+	const char *path = file->path;
 	struct file_text before = {0};
 	int code = services_read_file(path, &before);
 	bool differs = code == CTL_OK && strcmp(before.bytes, text) != 0;
@@ -53,7 +57,29 @@ int services_set_file(struct ctl *ctl, const char *path, const char *text)
 	if (!path_exists(path_folder(path)) && file_make_directory(path_folder(path).text, 0755) != CTL_OK)
 		return CTL_FAILED;
 	file_remove_unfinished(path);
-	return file_write(&(struct new_file){.path = path, .mode = 0644, .replace = true}, &(struct file_text){(char *)text, strlen(text)});
+	return file_write(file, &(struct file_text){(char *)text, strlen(text)});
+}
+
+int services_set_file(struct ctl *ctl, const char *path, const char *text)
+{
+	return set_file(ctl, &(struct new_file){.path = path, .mode = 0644, .replace = true}, text);
+}
+
+static int give_to_group(void *gid, const char *path)
+{
+	if (lchown(path, (uid_t)-1, *(const gid_t *)gid) == 0)
+		return CTL_OK;
+	return ctl_fail(CTL_FAILED, "cannot give %s to the group " APP_ALL_KEYS_GROUP ": %s", path, strerror(errno));
+}
+
+/* Only the installed agent is known to be in the group. */
+int services_set_definition(struct ctl *ctl, const char *path, const char *text)
+{
+	const struct group *group = hosts_is_usual(ctl->options.config_path) ? getgrnam(APP_ALL_KEYS_GROUP) : NULL;
+	if (group == NULL)
+		return services_set_file(ctl, path, text);
+	gid_t gid = group->gr_gid;
+	return set_file(ctl, &(struct new_file){.path = path, .mode = 0640, .replace = true, .check = give_to_group, .arg = &gid}, text);
 }
 
 int services_report(const struct ctl *ctl, json_t *fields, const char *format, ...)

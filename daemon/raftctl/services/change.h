@@ -13,6 +13,8 @@ int services_check_name(const char *name);
 int services_read_file(const char *path, struct file_text *ret);
 /* Gives the file the text, or deletes it if the text is "". Sets ctl->changed if that changes it. */
 int services_set_file(struct ctl *ctl, const char *path, const char *text);
+/* This variant hides the file from users outside the group raft-client, because the URL of a check may contain a secret. */
+int services_set_definition(struct ctl *ctl, const char *path, const char *text);
 /* Prints the text, or with --json the fields and ctl->changed. Releases `fields`. */
 int services_report(const struct ctl *ctl, json_t *fields, const char *format, ...) __attribute__((format(printf, 3, 4)));
 

@@ -106,12 +106,12 @@ static int install(struct ctl *ctl, const char *id, const char *text)
 	struct file_text before = {0};
 	int code = services_read_file(path.text, &before);
 	if (code == CTL_OK)
-		code = services_set_file(ctl, path.text, text);
+		code = services_set_definition(ctl, path.text, text);
 	if (code == CTL_OK)
 		code = agent_ask(ctl, AGENT_RELOAD, NULL);
 	if (code == CTL_OK)
 		code = check_accepted(ctl, id);
-	if (code != CTL_OK && ctl->changed && services_set_file(ctl, path.text, before.bytes) == CTL_OK)
+	if (code != CTL_OK && ctl->changed && services_set_definition(ctl, path.text, before.bytes) == CTL_OK)
 		(void)agent_request(ctl, AGENT_RELOAD, NULL, &(struct fixed_string){""});
 	free(before.bytes);
 	return code;

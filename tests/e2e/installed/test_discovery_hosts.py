@@ -109,6 +109,7 @@ def check_shown_outputs(first, second, client):
     add, addresses, srv = recipe("Publish a service")
     expect_shown("discovery-node", first.shell(recipe("Install the agent")[1]))
     expect_shown("discovery-added", first.shell(add))
+    assert first.shell("stat --format '%a %G' /etc/raft/services/web.raftctl.json").split() == ["640", "raft-client"]
     expect_shown("discovery-list", list_web(client, "", ""))
     said = client.shell(addresses)
     assert sorted(said.split()) == BOTH, said
