@@ -106,6 +106,27 @@ static int take_link_from_networkd(struct ctl *ctl)
 	return code;
 }
 
+static bool is_in_domain(const char *name, const char *domain)
+{
+	const size_t size = strlen(name), domain_size = strlen(domain);
+	if (size < domain_size || strcasecmp(name + size - domain_size, domain) != 0)
+		return false;
+	return size == domain_size || name[size - domain_size - 1] == '.';
+}
+
+/* Other domains in .consul, such as that of another datacenter, contain no name that the agent serves. */
+static bool contains_agents_names(const char *domain, const void *datacenter)
+{
+	return is_in_domain(domain, "service.consul") || is_in_domain(domain, "node.consul") || is_in_domain(domain, "addr.consul") ||
+	       is_in_domain(domain, string_format("%s.consul", (const char *)datacenter).text);
+}
+
+/* systemd-resolved sends a query only to the links with the longest domain that matches. */
+static bool find_hiding_domain(const struct before *before, struct systemd_domain *ret)
+{
+	return systemd_find_foreign_domain(LINK, contains_agents_names, before->datacenter.text, systemd_default_deadline_us(), ret);
+}
+
 static int connect_resolved(struct ctl *ctl, const struct before *before)
 {
 	int code = CTL_OK;
@@ -118,7 +139,9 @@ static int connect_resolved(struct ctl *ctl, const struct before *before)
 		code = run_systemctl("enable", LINK_UNIT);
 	}
 	/* A link that works is kept, because names in .consul would fail while it is replaced. */
-	const bool link_works = before->link_is_active && probe_programs_resolve_consul(ctl_deadline_us(ctl));
+	struct systemd_domain domain;
+	const bool link_works =
+		before->link_is_active && probe_programs_resolve_consul(ctl_deadline_us(ctl)) && !find_hiding_domain(before, &domain);
 	if (code == CTL_OK && !link_works)
 		code = create_link(ctl);
 	return code == CTL_OK ? take_link_from_networkd(ctl) : code;
@@ -180,27 +203,11 @@ static int explain_failed_lookup(const struct ctl *ctl, const struct before *bef
 			resolver, address, advice);
 }
 
-static bool is_in_domain(const char *name, const char *domain)
-{
-	const size_t size = strlen(name), domain_size = strlen(domain);
-	if (size < domain_size || strcasecmp(name + size - domain_size, domain) != 0)
-		return false;
-	return size == domain_size || name[size - domain_size - 1] == '.';
-}
-
-/* Other domains in .consul, such as that of another datacenter, contain no name that the agent serves. */
-static bool contains_agents_names(const char *domain, const void *datacenter)
-{
-	return is_in_domain(domain, "service.consul") || is_in_domain(domain, "node.consul") || is_in_domain(domain, "addr.consul") ||
-	       is_in_domain(domain, string_format("%s.consul", (const char *)datacenter).text);
-}
-
-/* systemd-resolved sends a query only to the links with the longest domain that matches. This check follows the change, because a drop-in
- * may give the same domain to our link. */
+/* This check follows the change, because a drop-in may give the same domain to our link. */
 static int check_domains(const struct before *before)
 {
 	struct systemd_domain domain;
-	if (!systemd_find_foreign_domain(LINK, contains_agents_names, before->datacenter.text, systemd_default_deadline_us(), &domain))
+	if (!find_hiding_domain(before, &domain))
 		return CTL_OK;
 	const struct fixed_string remedy =
 		domain.link[0] == '\0'
