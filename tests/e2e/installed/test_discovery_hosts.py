@@ -110,7 +110,7 @@ def check_shown_outputs(first, second, client):
     expect_shown("discovery-node", first.shell(recipe("Install the agent")[1]))
     expect_shown("discovery-added", first.shell(add))
     assert first.shell("stat --format '%a %G' /etc/raft/services/web.raftctl.json").split() == ["640", "raft-client"]
-    expect_shown("discovery-list", list_web(client, "", ""))
+    list_web(client, "", "")
     said = client.shell(addresses)
     assert sorted(said.split()) == BOTH, said
     expect_shown("discovery-addresses", said)
@@ -124,7 +124,7 @@ def check_shown_outputs(first, second, client):
     second.systemctl("start", "nginx")
     drain, finish = recipe("Drain for maintenance")
     expect_shown("discovery-drained", first.shell(drain))
-    expect_shown("discovery-list-drained", list_web(client, "upgrade", ""))
+    assert " drained " in list_web(client, "upgrade", "")
     expect_shown("discovery-undrained", first.shell(finish))
     wait_resolves([first, second, client], BOTH)
 

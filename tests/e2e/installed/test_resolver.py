@@ -31,8 +31,8 @@ def write(host, path, text):
     host.path(path).write_text(text, encoding="utf-8")
 
 
-def recipe(heading):
-    return [block + "\n" for block in manual.blocks(manual.section("discovery", heading))]
+def recipe(heading, page="discovery"):
+    return [block + "\n" for block in manual.blocks(manual.section(page, heading))]
 
 
 def getent(host, name, prefix=""):
@@ -141,18 +141,33 @@ def test_a_change_that_loses_a_members_name_is_undone(host):
 
 
 def test_a_search_domain_that_hides_services_is_named(host):
-    """The domain of another datacenter does no harm. With the manual's drop-in, short names resolve."""
+    """The domain of another datacenter does no harm. With the manual's drop-in, short names resolve, also on a host that was connected before."""
     use_resolved(host, f"DNS={SITE_SERVER}\nDomains=site.example service.consul")
     check_fails_without_traces(host, 4, "search domain service.consul", "Domains= in /etc/systemd/resolved.conf", "the change is undone")
     use_resolved(host, f"DNS={SITE_SERVER}\nDomains=consul ~service.dc2.consul ~myservice.consul")
     host.raftctl("service", "resolver")
     host.shell("raftctl service resolver --off; resolvectl domain eth0 ~Service.DC1.consul")
     check_fails_without_traces(host, 4, "search domain Service.DC1.consul", "of the link eth0")
-    host.shell("resolvectl revert eth0")
+    host.shell("resolvectl revert eth0; raftctl service resolver")
     use_resolved(host, f"DNS={SITE_SERVER}\nDomains=service.consul")
+    assert "search domain service.consul" in host.run("raftctl", "service", "resolver", check=False).stderr
     write(host, f"/run/systemd/system/{UNIT}.d/override.conf", recipe("Connect the resolver")[2])
     host.shell("systemctl daemon-reload; raftctl service resolver")
     assert resolves_both(host) and host.shell("resolvectl query --legend=no web").split()[1] == ADDRESS
+
+
+def check_restart_keeps_the_link(host):
+    link = host.show(UNIT, "InvocationID")
+    for command in "systemctl restart systemd-resolved", "systemctl stop systemd-resolved; systemctl start systemd-resolved":
+        host.shell(f"systemctl reset-failed; {command}")
+        assert resolves_both(host) and host.show(UNIT, "InvocationID") == link
+
+
+def test_a_restart_of_resolved_keeps_the_link(host):
+    """The first lookup after the restart reaches the agent."""
+    use_resolved(host)
+    host.raftctl("service", "resolver")
+    check_restart_keeps_the_link(host)
 
 
 def test_a_link_that_cannot_be_set_up_is_undone(host):
@@ -295,7 +310,7 @@ def test_an_upgrade_corrects_a_connected_host(host, tmp_path, has_networkd):
 
 
 def test_an_upgrade_corrects_a_link_that_is_being_replaced(host, tmp_path):
-    """The host counts as connected although the link does not exist at that moment, as after a restart of systemd-resolved."""
+    """The host counts as connected although the link does not exist at that moment, as after a restart of systemd-resolved in 0.8."""
     drop_in = f"/run/systemd/system/{UNIT}.d/hold.conf"
     use_resolved(host)
     connect_as_0_8(host, tmp_path)
@@ -322,6 +337,7 @@ def test_an_old_resolved_reaches_the_agent(host, tmp_path):
     assert getent(host, WEB, "timeout 2") == "" and resolves_other_names(host)
     install(host, package("raft-kv-agent"))
     assert resolves_both(host)
+    check_restart_keeps_the_link(host)
     assert {line.split()[4] for line in host.shell("ss -Hlntu sport 8600").splitlines()} == {"127.0.0.1:8600"}
     # systemd-resolved must fetch so many SRV records over TCP.
     many = [{"name": "many", "id": f"many{k}", "address": f"10.1.0.{k}", "port": 80} for k in range(1, 101)]
@@ -355,7 +371,9 @@ def test_the_recipe_for_unbound(host):
 
 def test_the_recipe_for_containers(host):
     """A network namespace with its own resolv.conf stands in for the container. Its network appears after the socket has opened."""
-    drop_in, command, check, resolv_conf = recipe("Resolve from containers")
+    drop_in, commands = recipe("Resolve from containers")
+    command, check = commands.splitlines()
+    resolv_conf = f"nameserver 172.17.0.1\nnameserver {SITE_SERVER}\n"
     inside = "ip netns exec box"
     use_resolved(host)
     write(host, "/run/systemd/system/raft-agent.socket.d/override.conf", drop_in)
@@ -384,7 +402,7 @@ def test_consul_needs_its_address_beside_the_link(host, tmp_path):
     assert "is valid" in validate()
     host.raftctl("service", "resolver")
     assert "Multiple private IPv4 addresses found" in validate()
-    assert "is valid" in validate(**json.loads(recipe("The address 192.0.0.8")[0]))
+    assert "is valid" in validate(**json.loads(recipe("The address 192.0.0.8", "raft-agent")[0]))
 
 
 @pytest.mark.parametrize("is_running", [True, False])
