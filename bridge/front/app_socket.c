@@ -84,13 +84,26 @@ struct local_app *app_socket_first(const struct app_socket *apps)
 
 /* Rights ----------------------------------------------------------------------------------------------- */
 
-static void update_rights(struct local_app *app, const struct kv_app *row)
+/* Returns true if the application's prefix includes no keys of others. A read-only application with the same prefix only reads along. */
+static bool owns_its_keys(const struct kv_app_table *table, const struct kv_app *row)
+{
+	const size_t size = strlen(row->prefix);
+	for (const struct kv_app *other = table->rows; other < table->rows + table->n; other++) {
+		bool is_inside = other != row && strncmp(other->prefix, row->prefix, size) == 0;
+		if (is_inside && !(other->read_only && other->prefix[size] == '\0'))
+			return false;
+	}
+	return size > 0;
+}
+
+static void update_rights(const struct app_socket *apps, struct local_app *app, const struct kv_app *row)
 {
 	app->is_defined = row != NULL && strcmp(row->prefix, app->row.prefix) == 0;
 	app->lost_rights = !app->is_defined || (row->read_only && app->listener.space.may_write);
 	if (!app->is_defined)
 		return;
 	app->listener.space.may_write = !row->read_only;
+	app->listener.may_flush = apps->clients->options.config->redis_flush != 0 || (!row->read_only && owns_its_keys(&apps->table, row));
 	app->listener.connections_max = row->connections_max != 0 ? row->connections_max : UINT32_MAX;
 }
 
@@ -102,11 +115,9 @@ static struct local_app *find_or_add(struct app_socket *apps, const struct kv_ap
 		app = app->next;
 	if (app != NULL || (app = memory_get(sizeof *app)) == NULL)
 		return app;
-	*app = (struct local_app){.next = apps->first,
-				  .row = *row,
-				  .listener = {.fd = -1, .by_group = true, .may_flush = apps->clients->options.config->redis_flush != 0}};
+	*app = (struct local_app){.next = apps->first, .row = *row, .listener = {.fd = -1, .by_group = true}};
 	key_space_init(&app->listener.space, app->row.name, (const uint8_t *)app->row.prefix, strlen(row->prefix), false);
-	update_rights(app, row);
+	update_rights(apps, app, row);
 	apps->first = app;
 	return app;
 }
@@ -136,10 +147,13 @@ static void enforce_table(struct app_socket *apps, uint64_t now_ms)
 {
 	apps->enforced_version = apps->table.version;
 	for (struct local_app *app = apps->first; app != NULL; app = app->next) {
-		update_rights(app, kv_app_table_find(&apps->table, app->row.name));
+		update_rights(apps, app, kv_app_table_find(&apps->table, app->row.name));
 		if (app->lost_rights && app->listener.n_connections > 0)
 			disconnect_clients(apps, app, now_ms);
 	}
+	struct bridge_client *client;
+	TAILQ_FOREACH (client, &apps->clients->all, all)
+		client->codec_state.may_flush = client->listener->may_flush;
 }
 
 static void release_revoked(struct app_socket *apps)

@@ -142,7 +142,8 @@ bool client_new(struct bridge_clients *clients, struct socket_listener *listener
 	client->codec_state = (struct codec_state){.codec = listener->redis ? resp_codec(clients->resp) : &clients->line.codec,
 						   .space = &listener->space,
 						   .guarded = listener->redis,
-						   .may_flush = listener->may_flush};
+						   .may_flush = listener->may_flush,
+						   .is_application = listener->by_group};
 	client->fd = fd;
 	TAILQ_INSERT_TAIL(&clients->all, client, all);
 	clients->n++;

@@ -38,7 +38,7 @@ static const struct {
 	 "geosearchstore "
 	 "pfadd pfcount pfdebug pfmerge pfselftest ",
 	 "raft-kv stores strings only"},
-	{" acl ", "raft.conf controls the access to keys; see [socket NAME] in raft.conf(5)"},
+	{" acl ", "'raftctl app' controls the access to keys; see raft-kv-applications(7)"},
 	{" bgrewriteaof bgsave lastsave save ", "every acknowledged write is on disk already; 'raftctl backup' makes a copy"},
 	{" waitaof ", "every acknowledged write is already on the disks of a quorum, so there is nothing to wait for"},
 	{" increx ", "use MULTI with INCR and EXPIRE NX"},

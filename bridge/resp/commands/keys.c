@@ -93,14 +93,27 @@ void resp_copy(struct resp_call *call)
 	move(call, KV_STEP_COPY)->condition = replace ? KV_IF_ANY : KV_IF_ABSENT;
 }
 
-/* The request repeats until no key is left, and deletes up to 1000 keys per transaction. */
+static void reject_flush(struct resp_call *call)
+{
+	const struct codec_state *codec_state = call->client->codec_state;
+	const char *command = call->form == FORM_OK ? call->command->name : "flushdb", *name = codec_state->space->name;
+	if (codec_state->is_application)
+		resp_fail(call,
+			  "NOPERM '%s' is disabled, because the prefix of this application includes keys that are not its own. Use an "
+			  "application with a separate prefix; see 'raftctl app list'",
+			  command);
+	else
+		resp_fail(call, "NOPERM '%s' is disabled; to allow it, set redis_flush = yes in section [%s%s] of /etc/raft/raft.conf",
+			  command, name[0] != '\0' ? "socket " : "bridge", name);
+}
+
+/* The request repeats until no key is left, and deletes up to 1000 keys per transaction. A read-only key space rejects it like any write.
+ */
 void resp_clear(struct resp_call *call, const struct line_word *prefix)
 {
 	const struct codec_state *codec_state = call->client->codec_state;
-	const char *name = codec_state->space->name;
-	if (prefix->size == 0 && !codec_state->may_flush)
-		resp_fail(call, "NOPERM '%s' is disabled; to allow it, set redis_flush = yes in section [%s%s] of /etc/raft/raft.conf",
-			  call->form == FORM_OK ? call->command->name : "flushdb", name[0] != '\0' ? "socket " : "bridge", name);
+	if (prefix->size == 0 && !codec_state->may_flush && codec_state->space->may_write)
+		reject_flush(call);
 	resp_prefix_step(call, KV_STEP_CLEAR, prefix)->first = KV_REMOVED_KEYS_MAX;
 	call->request.repeats = true;
 }

@@ -300,12 +300,16 @@ void resp_script_exists(struct resp_call *call)
 		resp_put_integer(&call->reply, find_seen(call->resp, &call->words[k]) != NULL);
 }
 
+/* All clients of the bridge share the cache. A client with a prefix therefore gets OK, but leaves the cache as it is. */
 void resp_script_flush(struct resp_call *call)
 {
-	if (call->n > 3 || (call->n == 3 && !resp_is(&call->words[2], "sync async"))) {
+	const struct key_space *space = call->client->codec_state->space;
+	if (call->n > 3 || (call->n == 3 && !resp_is(&call->words[2], "sync async")))
 		resp_fail(call, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+	if (!space->may_write)
+		resp_fail(call, "NOPERM this socket is read-only; the scripts were not flushed");
+	if (resp_has_failed(call) || space->prefix_size > 0)
 		return;
-	}
 	memset(call->resp->scripts, 0, sizeof call->resp->scripts);
 	call->resp->n_scripts = 0;
 }

@@ -10,6 +10,7 @@ import time
 import pytest
 import zmtp
 from operating.applications import UID, AppCluster, app, listed
+from operating.exports import state
 from cluster import Cluster, words_error, words_ok, words_value
 from gateway import Gateway
 from namespaces.hosts import HostsCluster
@@ -143,6 +144,66 @@ def test_an_application_is_confined_in_every_protocol(env):
             words_value(cluster.ask_as("billing", "get", b"line"))
             assert all(first_reply(outsider, b"get secret\n").startswith(b"ERR denied ") for outsider in outsiders)
             words_ok(billing.ask("release", b"held"))
+
+
+def redis(client, command):
+    client.send(command + b"\r\n")
+    return client.receive_line().strip()
+
+
+@pytest.mark.parametrize("command", [b"FLUSHDB", b"FLUSHALL"])
+def test_an_application_clears_only_its_own_keys(env, command):
+    """Its locks and HTTP sessions end too, and its gateway goes on. The keys, locks and sessions of others stay."""
+    with AppCluster(env, n_members=1) as cluster, cluster.connect() as root, contextlib.ExitStack() as stack:
+        words_ok(root.ask("put", b".raft-http/apps/cache", b"1"))
+        holders, gateways, sessions = {}, {}, {}
+        for name in "cache", "cache2":
+            app(cluster, "add", name)
+            holders[name] = stack.enter_context(cluster.connect_as(name))
+            words_ok(holders[name].ask("hold", b"held", b"1"))
+            gateways[name] = Gateway(cluster, name=name, socket=cluster.app_socket, wrapper=cluster.in_group(name))
+            sessions[name] = gateways[name].session()
+            assert gateways[name].put("page", b"1") and gateways[name].put(f"lock?acquire={sessions[name]}", b"1")
+        before = state(cluster)
+        assert redis(stack.enter_context(cluster.connect_as("cache")), command) == b"+OK"
+        assert state(cluster) == {key: value for key, value in before.items() if not key.startswith(b"cache/")}
+        assert holders["cache"].receive_line().startswith(b"ERR lost")
+        assert [gateways[name].request("PUT", f"/v1/session/renew/{sessions[name]}").status for name in ("cache", "cache2")] == [404, 200]
+        assert gateways["cache"].put(f"lock?acquire={gateways['cache'].session()}", b"2")
+        words_ok(holders["cache2"].ask("release", b"held"))
+
+
+def test_a_flush_spares_other_applications(env):
+    """A prefix that includes the keys of another application cannot be flushed, also on a connection that is older than the other."""
+    with AppCluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
+        for name, prefix, access in ("all", "*", "write"), ("shop", "shop/", "write"), ("report", "shop/", "read"):
+            app(cluster, "add", name, "--prefix", prefix, "--access", access)
+        everything, shop, report = (stack.enter_context(cluster.connect_as(name)) for name in ("all", "shop", "report"))
+        assert redis(shop, b"SET page 1") == b"+OK"
+        assert b"read-only" in redis(report, b"FLUSHDB") and b"not its own" in redis(everything, b"FLUSHDB")
+        assert state(cluster) == {b"shop/page": b"1"} and redis(shop, b"FLUSHDB") == b"+OK"
+        for prefix, access in ("shop/", "write"), ("shop/cart/", "write"), ("shop/settings/", "read"):
+            app(cluster, "add", "other", "--prefix", prefix, "--access", access)
+            words_ok(cluster.ask_as("other", "scan", b"none"))  # The first client of an unknown application makes the bridge fetch the table.
+            cluster.wait("the rejection", lambda: b"not its own" in redis(shop, b"FLUSHDB"), interval=0.1)
+            app(cluster, "remove", "other")
+            app(cluster, "add", fresh := f"fresh{len(prefix)}")
+            words_ok(cluster.ask_as(fresh, "scan", b"none"))
+            cluster.wait("the permission", lambda: redis(shop, b"FLUSHDB") == b"+OK", interval=0.1)
+
+
+def test_an_application_cannot_flush_the_scripts_of_others(env):
+    """All clients of a bridge share one cache of scripts, so only a client that may write all keys empties it."""
+    script = b"""'local n = redis.call("INCR", KEYS[1]) if n == 1 then redis.call("EXPIRE", KEYS[1], ARGV[1]) end return n'"""
+    with AppCluster(env, n_members=1) as cluster, cluster.connect() as root:
+        app(cluster, "add", "shop")
+        app(cluster, "add", "report", "--prefix", "*", "--access", "read")
+        assert redis(root, b"SCRIPT LOAD " + script) == b"$40"
+        run = b"EVALSHA %s 1 n 60" % root.receive_line().strip()
+        assert first_reply(cluster.connect_as("report"), b"SCRIPT FLUSH\r\n").startswith(b"-NOPERM ")
+        assert first_reply(cluster.connect_as("shop"), b"SCRIPT FLUSH\r\n").startswith(b"+OK")
+        assert redis(root, run) == b":1"
+        assert redis(root, b"SCRIPT FLUSH") == b"+OK" and redis(root, run).startswith(b"-NOSCRIPT ")
 
 
 def test_an_application_that_loses_rights_is_disconnected(env):
