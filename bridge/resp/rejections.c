@@ -1,19 +1,12 @@
 /*
  * Counts the commands and scripts that raft-kv rejects although Redis would run them, and logs each name once. Several client libraries
- * swallow such errors, so the log may be the only sign that a rate limiter lets everything through.
+ * swallow such errors, so the log may be the only sign that a rate limiter lets everything through. No line quotes a request's arguments.
  */
 #include "bridge/resp/internal.h"
 
 #define OTHER_NAME "other"
 #define RECORD_COST_NS 500u /* estimated nanoseconds to record a rejection, apart from the search for its row */
 #define LOG_COST_NS 5000u
-
-static void make_printable(char *text)
-{
-	for (; *text != '\0'; text++)
-		if (*text < ' ' || *text > '~')
-			*text = ' ';
-}
 
 /* The last row collects all names that do not fit into the table, so that a client cannot flood the log or the metrics. */
 static struct resp_rejection *find_row(struct resp *resp, const char *name)
@@ -41,7 +34,6 @@ void resp_record_rejection(struct resp *resp, const struct resp_client *client, 
 	const char *socket = client->codec_state->space->name;
 	(void)snprintf(text, sizeof text, "rejected %s from a Redis client%s%s: %s", name, socket[0] != '\0' ? " at socket " : "", socket,
 		       why);
-	make_printable(text);
 	resp->options.warn(RESP_WARNING_REJECTED, text);
 }
 

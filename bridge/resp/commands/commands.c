@@ -225,7 +225,16 @@ static void reject_unknown(struct resp_call *call)
 		  (const char *)call->words->data, words);
 }
 
-/* An unknown name is recorded only if it looks like a command, and never with its arguments, which may be secret. */
+/* Clients send these subcommands when they connect, to learn what the server offers, and work without them. */
+static bool is_handshake_probe(const struct resp_call *call)
+{
+	char name[WHOLE_NAME_SIZE_MAX];
+	return call->n > 1 && whole_name(call->words, &call->words[1], name) &&
+	       is_among(" client|capa client|maint_notifications command|docs sentinel|masters ", name);
+}
+
+/* An unknown name is recorded only if it looks like a command, and never with its arguments, which may be secret. An inline request may be
+ * the second line of a value, so its name is recorded only if Redis has such a command. */
 static void record_unknown(struct resp_call *call, bool has_part, const char *advice)
 {
 	char name[WHOLE_NAME_SIZE_MAX];
@@ -233,7 +242,8 @@ static void record_unknown(struct resp_call *call, bool has_part, const char *ad
 		       strspn(name, "abcdefghijklmnopqrstuvwxyz._-|") == strlen(name) &&
 		       strlen(name) < sizeof call->resp->rejections[0].name;
 	advice = has_part && is_name ? find_unsupported(name) : advice;
-	resp_record_rejection(call->resp, call->client, is_name ? name : "unknown",
+	bool may_be_value = advice == NULL && call->resp->line.len > 0;
+	resp_record_rejection(call->resp, call->client, is_name && !may_be_value ? name : "unknown",
 			      advice != NULL ? advice : "raft-kv has no such command");
 }
 
@@ -254,7 +264,7 @@ void resp_answer_unknown(struct resp_call *call)
 		resp_fail(call, "UNSUPPORTED '%s' is not supported: %s", name, advice);
 	else
 		reject_unknown(call);
-	if (resp_has_failed(call))
+	if (resp_has_failed(call) && !is_handshake_probe(call))
 		record_unknown(call, container != NULL, advice);
 }
 

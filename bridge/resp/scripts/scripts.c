@@ -185,15 +185,14 @@ static const struct resp_script *find_seen(struct resp *resp, const struct line_
 	return NULL;
 }
 
-static void reject_script(struct resp_call *call, const struct line_word *text, const char *sha)
+/* The script's text is not logged, because a program may have put values into it. */
+static void reject_script(struct resp_call *call, const char *sha)
 {
-	char name[32], why[128];
+	char name[32];
 	resp_fail(call, "UNSUPPORTED only scripts of common libraries are known; use WATCH and MULTI, or SET and DELEX "
 			"with IFEQ, as SCRIPTS in raft-redis(7) shows");
 	(void)snprintf(name, sizeof name, "script:%.12s", sha);
-	(void)snprintf(why, sizeof why, "the script is not known. It begins: %.*s", (int)(text->size < 80 ? text->size : 80),
-		       (const char *)text->data);
-	resp_record_rejection(call->resp, call->client, name, why);
+	resp_record_rejection(call->resp, call->client, name, "the script is not known. MONITOR shows its text");
 	call->is_recorded = true;
 }
 
@@ -210,7 +209,7 @@ static bool learn(struct resp_call *call, const struct line_word *text, struct r
 		write_hex(digest, ret->name);
 	}
 	if (ret->script == SCRIPT_NONE) {
-		reject_script(call, text, ret->name);
+		reject_script(call, ret->name);
 		return false;
 	}
 	/* A script with a pattern in its text is not cached, because the cache keeps no text and EVALSHA would need the pattern. EVALSHA

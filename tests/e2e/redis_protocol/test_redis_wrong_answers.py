@@ -96,22 +96,28 @@ def test_after_a_rejected_select(env):
 
 
 def test_rejections_are_logged_once_and_counted(env):
-    """Each rejected command or script gets one log line and a counter. PUBSUB NUMSUB also gets a log line."""
+    """Each rejected command or script gets one log line and a counter, but no value does, and no probe of a handshake."""
     with Cluster(env, n_members=1, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster, connect(cluster.socket) as client:
         for _ in range(3):
-            for words in (["ZADD", "z", 1, "secret"], ["EVAL", "return\n1", 0], ["CLIENT", "TRACKING", "on"], ["NOSUCH", "secret"],
+            for words in (["ZADD", "z", 1, "secret"], ["EVAL", "return 'secret'", 0], ["CLIENT", "TRACKING", "on"], ["NOSUCH", "secret"],
                           ["INCR", "too", "many"], ["PUBSUB", "NUMSUB", "channel"]):
                 client.ask(*words)
+        for probe in "CLIENT MAINT_NOTIFICATIONS ON", "client capa redirect", "COMMAND DOCS", "SENTINEL MASTERS":
+            assert client.ask(*probe.split()).kind == b"-"
+        with cluster.connect() as inline:
+            inline.send(b"SET password first-line\r\nsecret\r\n")
+            assert inline.receive_line().startswith(b"+OK") and inline.receive_line().startswith(b"-ERR unknown command")
         client.ask("HSET", "last", "field", 1)
         log = wait_for(lambda: "rejected hset" in (text := pathlib.Path(cluster.bridge.log_path).read_text()) and text, 10, "the log")
-        for line in ("rejected zadd from a Redis client: raft-kv has no sorted sets", "It begins: return 1", "rejected client|tracking",
+        for line in ("rejected zadd from a Redis client: raft-kv has no sorted sets", "rejected script:", "rejected unknown", "rejected client|tracking",
                      "rejected nosuch", "Socket.IO or Hocuspocus"):
             assert log.count(line) == 1, (line, log)
         assert "secret" not in log and "rejected incr" not in log and "rejected eval" not in log, log
+        assert log.count("from a Redis client") == 6, log
         for k in range(200):
             client.ask("junk" + "".join("abcdefghij"[int(digit)] for digit in str(k)))
         metrics = Metrics(f"{cluster.dir}/bridge.metrics")
-        assert [metrics.value("raftkv_bridge_redis_rejected_total", command=name) for name in ("zadd", "other")] == [3, 200 - (127 - 5)]
+        assert [metrics.value("raftkv_bridge_redis_rejected_total", command=name) for name in ("zadd", "other")] == [3, 200 - (127 - 6)]
 
 
 LIMITERS = [
