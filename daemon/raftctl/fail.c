@@ -87,6 +87,6 @@ void ctl_ignore_error(void *arg, const char *line)
  * feed, so that no program takes it for an item: `while read` skips it, and xargs and the line protocol reject it. */
 int ctl_mark_incomplete(int code)
 {
-	(void)fputs(isatty(STDOUT_FILENO) ? "" : "\"incomplete: raftctl failed here", stdout);
+	(void)fputs(isatty(STDOUT_FILENO) ? "" : CTL_INCOMPLETE_MARKER, stdout);
 	return code;
 }

@@ -41,6 +41,7 @@ int ctl_too_slow(const char *what, unsigned tries);
 void ctl_print_error(void *arg, const char *line);
 void ctl_ignore_error(void *arg, const char *line);
 
+#define CTL_INCOMPLETE_MARKER "\"incomplete: raftctl failed here"
 /* Marks the list on stdout as incomplete after a failure. Returns `code`. */
 int ctl_mark_incomplete(int code);
 

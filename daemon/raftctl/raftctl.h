@@ -147,6 +147,7 @@ int ctl_time_was_wrong(struct ctl *ctl);
 int ctl_upgrade_http(struct ctl *ctl);
 int ctl_dump(struct ctl *ctl);
 int ctl_log(struct ctl *ctl);
+void ctl_export_begin(const struct ctl *ctl); /* Call this before anything that can take time, and then ctl_export. */
 int ctl_export(struct ctl *ctl);
 int ctl_import(struct ctl *ctl);
 int ctl_edit(struct ctl *ctl);

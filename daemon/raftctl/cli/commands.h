@@ -20,6 +20,7 @@ enum command_flag {
 	COMMAND_ASKS_AGENT = 1U << 9,	    /* The command needs raft.conf, but neither a member nor a credential. */
 	COMMAND_HAS_TIME_BUDGET = 1U << 10, /* All steps of the command share --timeout; see time_budget.h. */
 	COMMAND_IS_REPAIR = 1U << 11,	    /* The command starts from the members in raft.conf, because the cluster is probably down. */
+	COMMAND_FEEDS_IMPORT = 1U << 12,    /* Any failure marks the output, because `import --delete` takes an empty one for no keys. */
 };
 
 #define COMMAND_OPTIONS_MAX 16U

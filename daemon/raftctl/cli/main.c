@@ -8,6 +8,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 static int check_output(int code)
 {
@@ -66,38 +67,60 @@ static void on_file_too_large(int number)
 	(void)number;
 }
 
+static int run_line(const struct command_line *line, enum parse_result result)
+{
+	bool has_valid_options = result == PARSE_OK || result == PARSE_UNKNOWN_COMMAND;
+	if (has_valid_options && line->options.version) {
+		printf("raftctl %s\n", RAFT_KV_VERSION);
+		return check_output(CTL_OK);
+	}
+	if (has_valid_options && line->options.help) {
+		help_print(line->command);
+		return check_output(CTL_OK);
+	}
+	if (usage_check(line, result) != CTL_OK)
+		return CTL_USAGE;
+	struct ctl ctl = {.options = line->options,
+			  .command = line->command->name,
+			  .arguments = line->arguments,
+			  .n_arguments = line->n_arguments,
+			  .program = line->program};
+	ctl.options.timeout_given = line->given[OPTION_timeout_ms];
+	struct time_budget budget;
+	time_budget_init(&budget, ctl.options.timeout_ms);
+	if (command_has_flag(line->command, COMMAND_HAS_TIME_BUDGET))
+		ctl.budget = &budget;
+	if (line->command->run == ctl_export)
+		ctl_export_begin(&ctl);
+	int code = run_command(&ctl, line->command, line->given[OPTION_config_path]);
+	links_close(&ctl.links);
+	/* The clients of the bridge run for a long time, and check their output as they go. */
+	return command_has_flag(line->command, COMMAND_ASKS_BRIDGE) ? code : check_output(code);
+}
+
+/* The parser does not get as far as the command if an option before it is wrong. */
+static bool may_feed_import(const struct command_line *line, char *const *words)
+{
+	const struct ctl_command *command = line->command;
+	for (; command == NULL && *words != NULL; words++)
+		command = command_find(NULL, *words);
+	return command != NULL && command_has_flag(command, COMMAND_FEEDS_IMPORT);
+}
+
 int main(int argc, char **argv)
 {
 	struct command_line line;
+	char **words = argv + (argc > 0);
 	(void)signal(SIGXFSZ, on_file_too_large);
 	/* ctl_print_word takes at most KV_VALUE_SIZE_MAX bytes. Linux allows an argument 32 pages, which are 2 MiB on some machines. */
 	for (int k = 0; k < argc; k++)
 		if (strlen(argv[k]) > KV_VALUE_SIZE_MAX)
 			return ctl_fail(CTL_USAGE, "an argument is too long: at most %u bytes are allowed", KV_VALUE_SIZE_MAX);
-	enum parse_result result = command_line_parse(argv + (argc > 0), &line);
-	bool has_valid_options = result == PARSE_OK || result == PARSE_UNKNOWN_COMMAND;
-	if (has_valid_options && line.options.version) {
-		printf("raftctl %s\n", RAFT_KV_VERSION);
-		return check_output(CTL_OK);
-	}
-	if (has_valid_options && line.options.help) {
-		help_print(line.command);
-		return check_output(CTL_OK);
-	}
-	if (usage_check(&line, result) != CTL_OK)
-		return CTL_USAGE;
-	struct ctl ctl = {.options = line.options,
-			  .command = line.command->name,
-			  .arguments = line.arguments,
-			  .n_arguments = line.n_arguments,
-			  .program = line.program};
-	ctl.options.timeout_given = line.given[OPTION_timeout_ms];
-	struct time_budget budget;
-	time_budget_init(&budget, ctl.options.timeout_ms);
-	if (command_has_flag(line.command, COMMAND_HAS_TIME_BUDGET))
-		ctl.budget = &budget;
-	int code = run_command(&ctl, line.command, line.given[OPTION_config_path]);
-	links_close(&ctl.links);
-	/* The clients of the bridge run for a long time, and check their output as they go. */
-	return command_has_flag(line.command, COMMAND_ASKS_BRIDGE) ? code : check_output(code);
+	const enum parse_result result = command_line_parse(words, &line);
+	const int code = run_line(&line, result);
+	if (code == CTL_OK || !may_feed_import(&line, words))
+		return code;
+	if (isatty(STDOUT_FILENO) == 0)
+		(void)putchar('\n');
+	return ctl_mark_incomplete(code);
 }

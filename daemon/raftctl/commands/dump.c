@@ -127,7 +127,7 @@ static int print_file(FILE *file)
 	while ((n = fread(buf, 1, sizeof buf, file)) > 0 && fwrite(buf, 1, n, stdout) == n)
 		; /* A write error is not lost, because raftctl checks stdout before it exits. */
 	if (ferror(file) != 0)
-		return ctl_mark_incomplete(ctl_fail(CTL_FAILED, "cannot use the temporary file: %s", strerror(errno)));
+		return ctl_fail(CTL_FAILED, "cannot use the temporary file: %s", strerror(errno));
 	return CTL_OK;
 }
 

@@ -2,7 +2,9 @@
  * raftctl export: prints the keys of a prefix as of one revision, in a format that `raftctl import` reads. Holders and ephemeral keys are
  * left out, because they belong to running clients.
  *
- * The output is collected in a temporary file first, because the export begins again if the member drops its state.
+ * The output is collected in a temporary file first, because the export begins again if the member drops its state. Only its first bytes,
+ * which are always the same, are printed at once. An export that is killed therefore leaves a truncated file, which the import rejects,
+ * and not an empty one, which `import --delete --yes` would take for a prefix without keys.
  */
 #include "daemon/raftctl/raftctl.h"
 
@@ -28,6 +30,19 @@ struct export_command {
 static int fail_temporary_file(void)
 {
 	return ctl_fail(CTL_FAILED, "cannot collect the export in a temporary file in /tmp: %s", strerror(errno));
+}
+
+static const char *early_output(const struct ctl *ctl)
+{
+	if (isatty(STDOUT_FILENO) == 1)
+		return "";
+	return ctl->options.json ? "{" : KEY_FILE_HEADER;
+}
+
+void ctl_export_begin(const struct ctl *ctl)
+{
+	(void)fputs(early_output(ctl), stdout);
+	(void)fflush(stdout); /* raftctl checks stdout before it exits. */
 }
 
 static int begin_output(struct export_command *command, const struct state_source *source)
@@ -67,16 +82,17 @@ static int write_key(void *arg, const struct file_key *key)
 static int print_output(const struct export_command *command)
 {
 	char block[65536];
+	const long printed_size = (long)strlen(early_output(command->ctl));
 	progress_clear();
 	if (command->ctl->options.json)
 		(void)fputs("\n]}\n", command->file);
 	else
 		key_file_write_end(command->file, &command->origin);
-	if (fflush(command->file) != 0 || ferror(command->file) != 0 || fseek(command->file, 0, SEEK_SET) != 0)
+	if (fflush(command->file) != 0 || ferror(command->file) != 0 || fseek(command->file, printed_size, SEEK_SET) != 0)
 		return fail_temporary_file();
 	for (size_t size; (size = fread(block, 1, sizeof block, command->file)) > 0 && fwrite(block, 1, size, stdout) == size;)
 		; /* raftctl checks stdout before it exits. */
-	return ferror(command->file) == 0 ? CTL_OK : ctl_mark_incomplete(fail_temporary_file());
+	return ferror(command->file) == 0 ? CTL_OK : fail_temporary_file();
 }
 
 static int export_state(void *arg, struct state_reader *reader)

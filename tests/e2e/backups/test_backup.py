@@ -194,7 +194,7 @@ def test_single_keys_are_read_from_a_backup(env):
             damaged.seek(-1, os.SEEK_END)
             damaged.write(b"?")
         result = dump(file)
-        assert result.returncode == 4 and result.stdout == b"" and b"is corrupt" in result.stderr, result
+        assert result.returncode == 4 and b"put" not in result.stdout and b"is corrupt" in result.stderr, result
 
 
 def test_the_manual_brings_a_deleted_key_back(env):

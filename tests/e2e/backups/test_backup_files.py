@@ -64,7 +64,8 @@ def test_backups_from_standard_input(env):
                            (flipped, "is corrupt"), (data + b"\n", "is corrupt"), (b"put a 1\n", "not a raftctl backup")):
             for words, status in ((restore, CTL_FAILED), (("dump", "-"), CTL_FAILED), (("check", "-"), CTL_NEGATIVE)):
                 result = piped(cluster, bad, *words)
-                assert (result.returncode, result.stdout) == (status, b"") and cause in result.stderr.decode(), (cause, result.stderr)
+                output = b'\n"incomplete: raftctl failed here' if words[0] == "dump" else b""
+                assert (result.returncode, result.stdout) == (status, output) and cause in result.stderr.decode(), (cause, result.stderr)
         assert not list(pathlib.Path(cluster.data(1)).iterdir())
         assert b"intact" in piped(cluster, data, "check", "-").stdout
         assert piped(cluster, data, "dump", "-", "shop/p").stdout == b"put shop/price 5\n"

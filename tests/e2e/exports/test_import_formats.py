@@ -2,7 +2,10 @@
 
 import base64
 import json
+import pathlib
 import resource
+import signal
+import subprocess
 
 from cluster import Cluster
 from operating.exports import FAILED, USAGE, b64, ctl, load, put, start, state
@@ -42,7 +45,8 @@ MISTAKES = [
     (b"put a 1\nput b caf\xe9\n", "line 2: the line is not valid UTF-8"),
     (b"put a 1\nput " + b"k" * 1025 + b" 1\n", "line 2: the key has 1025 bytes"),
     (b"put a 1\nput b " + b"v" * (2**20 + 1), "line 2: the value has 1048577 bytes"),
-    (b'put a 1\n"incomplete: raftctl failed here', "line 2: a quoted word has no closing quote"),
+    (b'put a 1\n"incomplete: raftctl failed here', "the raftctl command that wrote it has failed"),
+    (b'put a 1\nput b "open', "line 2: a quoted word has no closing quote"),
     ("put a 1\n".encode("utf-16-le"), "UTF-16 without a byte-order mark"),
     ("put a 1\nput b 😀".encode("utf-16")[:-2], "line 2: the file is truncated"),
     ("put a 1\n".encode("utf-32"), "UTF-32"),
@@ -88,7 +92,7 @@ def test_import_rejects_a_truncated_export(env):
                 assert b"truncated" in load(cluster, whole[:size], "--delete", "a/", "--yes", code=USAGE).stderr, whole[:size]
         assert b"truncated" in load(cluster, text[:text.index(b"put a/2")] + other, code=USAGE).stderr
         limited = ctl(cluster, "export", "b/", code=FAILED, preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (16384, 16384)))
-        assert b"temporary file" in limited.stderr and not limited.stdout and state(cluster) == before
+        assert b"temporary file" in limited.stderr and b"put" not in limited.stdout and state(cluster) == before
         lines = text.splitlines(keepends=True)
         for kept in sorted(lines), lines[::-1], *([line for line in lines if word in line] for word in (b"a/", b"2", b"revision", b"put")):
             assert b"0 added, 0 changed" in load(cluster, b"".join(kept)).stdout
@@ -98,6 +102,33 @@ def test_import_rejects_a_truncated_export(env):
         assert b"1 added, 0 changed, 0 deleted, 3 unchanged" in load(cluster, text + other + b"put c 1").stdout
         assert b"1 changed" in load(cluster, b"# raftctl export of c at revision 1\nput c 2\n").stdout
         assert b"1 changed" in load(cluster, b'{"revision":1,"keys":[\n{"key":"c","value":"3","expires_ms":null}\n]}\n').stdout
+
+
+def test_a_failed_export_deletes_nothing(env):
+    """Whatever makes an export fail, the import rejects its output even with --yes, also between the outputs of other exports."""
+    with Cluster(env, n_members=1) as cluster, start(cluster):
+        load(cluster, b"put a/1 1\nput b/1 1\n")
+        before, whole = state(cluster), ctl(cluster, "export", "b/").stdout
+        ctl(cluster, "backup", backup := pathlib.Path(cluster.dir, "backup"))
+        backup.write_bytes(backup.read_bytes()[:-1])
+        failures = [["export"], ["export", "--colour", "a/"], ["--colour", "export", "a/"], ["--config", "/nonexistent", "export", "a/"],
+                    ["export", "--at", "soon", "a/"], ["export", "--backup", "/nonexistent", "a/"], ["export", "--backup", backup, "a/"]]
+        outputs = [ctl(cluster, *words, *form, code=None).stdout for words in failures for form in ([], ["--json"])]
+        outputs.append(ctl(cluster, "dump", backup, code=None).stdout)
+        cluster.members[1].stop()
+        for form in [], ["--json"]:
+            outputs.append(ctl(cluster, "export", "--timeout", 100, *form, "a/", code=None).stdout)
+            with subprocess.Popen(cluster.raftctl_command("export", *form, "a/"), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as export:
+                first = export.stdout.read(1)
+                export.send_signal(signal.SIGKILL)
+                outputs.append(first + export.stdout.read())
+        cluster.members[1].start()
+        cluster.wait_leader()
+        for output in outputs:
+            for data in output, output + b"\n", output + whole, whole + output:
+                load(cluster, data, "--delete", "a/", "--yes", code=USAGE)
+        assert state(cluster) == before
+        assert b"1 deleted" in load(cluster, b"", "--delete", "a/", "--yes").stdout
 
 
 ENV_FILE = r"""# settings

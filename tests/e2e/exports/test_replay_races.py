@@ -79,7 +79,7 @@ def test_a_replay_starts_again_after_a_compaction(env, truncates):
         assert json.loads(result.stdout) == json.loads(ctl(cluster, "history", "--json", "filler").stdout)
 
         result = replay.run(["export", "--at", put(cluster, "q/setting", "2"), "q/"], 1, truncates)
-        assert result.returncode == NEGATIVE and b"reaches back only to revision" in result.stderr and not result.stdout, result
+        assert result.returncode == NEGATIVE and b"reaches back only to revision" in result.stderr and b"put" not in result.stdout, result
 
         result = replay.run(["history", "filler"], 100, truncates)
         assert result.returncode == FAILED and b"faster than this host replays it" in result.stderr and not result.stdout, result

@@ -207,6 +207,13 @@ bool key_file_is_in_array(const struct key_file *file, struct line_word key)
 	return false;
 }
 
+/* No format has a line that begins with this marker, so the import names the cause instead of a syntax error. */
+static bool ends_with_failure(const struct key_file *file)
+{
+	const char *last_line = strrchr((const char *)file->text, '\n');
+	return last_line != NULL && strcmp(last_line + 1, CTL_INCOMPLETE_MARKER) == 0;
+}
+
 static int read_text(struct key_file *file, const char *path)
 {
 	bool is_stdin = strcmp(path, "-") == 0;
@@ -222,6 +229,8 @@ static int read_text(struct key_file *file, const char *path)
 		code = encoding_normalize(file);
 	if (code != CTL_OK)
 		return code;
+	if (ends_with_failure(file))
+		return key_file_reject(file, NULL, "the raftctl command that wrote it has failed. Correct that error, and export again");
 	file->is_blank = strspn((const char *)file->text, " \t\n") == file->size;
 	return file->size > 0 ? parse(file) : CTL_OK;
 }

@@ -86,7 +86,8 @@ int key_file_parse_json(struct key_file *file) __attribute__((warn_unused_result
 int key_file_parse_nested_json(struct key_file *file) __attribute__((warn_unused_result));
 int key_file_parse_env(struct key_file *file) __attribute__((warn_unused_result));
 
-/* An export in the text format is a header, a line for each key, and a closing line. */
+/* An export in the text format is a header, a line for each key, and a closing line. The first and the last begin with this text. */
+#define KEY_FILE_HEADER "# raftctl export of"
 void key_file_write_header(FILE *out, const struct export_origin *origin);
 void key_file_write_line(FILE *out, const struct file_key *key);
 void key_file_write_end(FILE *out, const struct export_origin *origin);

@@ -16,7 +16,6 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#define HEADER "# raftctl export of"
 #define CLOSING_WORD "(end)"
 
 struct text_parser {
@@ -27,7 +26,7 @@ struct text_parser {
 
 static void write_origin(FILE *out, const struct export_origin *origin, const char *suffix)
 {
-	(void)fputs(HEADER, out);
+	(void)fputs(KEY_FILE_HEADER, out);
 	ctl_add_word(out, origin->prefix.data, origin->prefix.size);
 	(void)fprintf(out, " at revision %" PRIu64 " of cluster %016" PRIx64 "%s\n", origin->revision, origin->cluster, suffix);
 }
@@ -151,7 +150,7 @@ static enum marker read_marker(const uint8_t *line, size_t len, struct export_or
 	struct line_word word = {0};
 	size_t at = skip_indentation(line, len);
 	char *end;
-	if (len >= sizeof text || !skip_phrase(line, &at, HEADER))
+	if (len >= sizeof text || !skip_phrase(line, &at, KEY_FILE_HEADER))
 		return MARKER_NONE;
 	memcpy(text, line, len);
 	text[len] = '\0';
@@ -165,17 +164,26 @@ static enum marker read_marker(const uint8_t *line, size_t len, struct export_or
 	return skip_phrase((const uint8_t *)end, &(size_t){0}, CLOSING_WORD) ? MARKER_CLOSING : MARKER_HEADER;
 }
 
+/* Returns true if the line has only the words that an export prints at once, perhaps followed by the header of another export. */
+static bool is_killed_export(const uint8_t *line, size_t len)
+{
+	const size_t size = strlen(KEY_FILE_HEADER);
+	return len >= size && memcmp(line, KEY_FILE_HEADER, size) == 0 && (len == size || line[size] == '#');
+}
+
 /* This check comes first, because a line that was cut would otherwise be reported as a syntax error. */
 static int check_complete(const struct key_file *file)
 {
 	size_t counts[MARKERS] = {0}, last = 0, len = 0;
+	bool has_killed_export = false;
 	for (size_t start = 0; start < file->size; start += len + 1) {
 		last = start;
 		len = line_length(file, start);
+		has_killed_export |= is_killed_export(file->text + start, len);
 		counts[read_marker(file->text + start, len, &(struct export_origin){0})]++;
 	}
-	bool ends_in_header = len == file->size && memcmp(file->text, HEADER, min_u64(len, strlen(HEADER))) == 0;
-	if (ends_in_header || counts[MARKER_HEADER] > counts[MARKER_CLOSING])
+	bool ends_in_header = len == file->size && memcmp(file->text, KEY_FILE_HEADER, min_u64(len, strlen(KEY_FILE_HEADER))) == 0;
+	if (ends_in_header || has_killed_export || counts[MARKER_HEADER] > counts[MARKER_CLOSING])
 		return key_file_reject(file, NULL,
 				       "the export is truncated: its closing line, which ends with " CLOSING_WORD
 				       ", is missing. Export or copy it again. If you shortened it on purpose, remove its first line too");
