@@ -23,6 +23,14 @@ static bool needs_log(const struct change *change)
 	return change->kind == CHANGE_WRITE && (change->old.revision == 0 || change->old.time != change->wanted.time);
 }
 
+bool later_changes_leave_edit(const struct difference *difference, bool is_complete)
+{
+	for (size_t k = 0; k < difference->n_changes; k++)
+		if (difference->changes[k].kind == CHANGE_WRITE && (is_complete || !needs_log(&difference->changes[k])))
+			return true;
+	return false;
+}
+
 /* Marks the keys that the page shows as changed, and moves the search past it. Returns false if its member lacks the next changes. */
 static bool use_page(struct log_search *search, struct kv_watch_page page)
 {

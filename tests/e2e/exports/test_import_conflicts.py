@@ -83,7 +83,22 @@ def test_import_names_later_changes(env):
             return cluster.member_status()[1]["first"] > deleted
         wait_for(is_compacted, 30, "the compaction", interval=0.2)
         assert b"history no longer shows" in load(cluster, text, "--if-unchanged", code=NEGATIVE).stderr
-        assert b"history no longer shows" in load(cluster, text).stderr and b"c/deleted" in state(cluster)
+        assert b"history no longer shows" in load(cluster, text.replace(b"blue", b"green"), "--dry-run").stderr
+        assert not load(cluster, text).stderr and b"c/deleted" in state(cluster)
+
+
+def test_import_warns_of_reverts_only_beside_edits(env):
+    """A file without edits is imported in order to revert keys, so the import names them without a warning."""
+    with Cluster(env, n_members=1) as cluster, start(cluster):
+        load(cluster, b"put c/colour red\nput c/deleted 1\nput c/password old\n")
+        ctl(cluster, "backup", backup := f"{cluster.dir}/backup")
+        revision = put(cluster, "unrelated", "1")
+        ctl(cluster, "txn", "put", "c/password", "new", "put", "c/added", "1", "delete", "c/deleted")
+        for source in ["--at", revision], ["--backup", backup, "--json"]:
+            text = ctl(cluster, "export", *source, "c/").stdout
+            for data, warns in (text, False), (text.replace(b"red", b"blue"), True):
+                result = load(cluster, data, "--dry-run", "--delete", "c/")
+                assert named_keys(result) == ["c/added", "c/deleted", "c/password"] and (b"--if-unchanged" in result.stderr) == warns
 
 
 def test_import_resets_a_busy_counter(env):
