@@ -33,9 +33,14 @@ static inline uint32_t utf8_code_point(const uint8_t *character, size_t length)
 	return point;
 }
 
-/* Returns true if a well-formed character is one that a terminal may act on. Its code point is then its last byte. */
+/* Returns true if a well-formed character is one that a terminal may act on: a C0 or C1 control, DEL, or one of the embeddings, overrides
+ * and isolates that reorder the text after them (U+202A to U+202E, and U+2066 to U+2069). */
 static inline bool utf8_is_control(const uint8_t *character)
 {
+	if (character[0] == 0xe2) {
+		uint32_t point = utf8_code_point(character, 3);
+		return (point >= 0x202a && point <= 0x202e) || (point >= 0x2066 && point <= 0x2069);
+	}
 	return character[0] < ' ' || character[0] == 0x7f || (character[0] == 0xc2 && character[1] < 0xa0);
 }
 

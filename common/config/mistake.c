@@ -4,6 +4,7 @@
 #include "common/config/mistake.h"
 
 #include "common/base/assert.h"
+#include "common/base/printable.h"
 #include "common/config/config.h"
 
 #include <stdarg.h>
@@ -47,11 +48,7 @@ const char *config_quote(const char *text, char ret[CONFIG_QUOTED_MAX])
 	const size_t shown_max = CONFIG_QUOTED_MAX - sizeof("...");
 
 	(void)snprintf(ret, CONFIG_QUOTED_MAX, "%.*s%s", (int)shown_max, text, strlen(text) > shown_max ? "..." : "");
-	/* Bytes from 0x80 on are left alone: names and paths may be UTF-8, and one cut in half does no harm. */
-	for (char *c = ret; *c != '\0'; c++) {
-		if ((unsigned char)*c < 0x20 || *c == 0x7f)
-			*c = '?';
-	}
+	replace_controls(ret, "");
 	return ret;
 }
 

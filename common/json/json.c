@@ -26,10 +26,15 @@ static inline void put(struct json *json, const void *data, size_t size)
 	memcpy(to, data, size);
 }
 
+static void write_escape(struct json *json, uint32_t point)
+{
+	static const char digits[] = "0123456789abcdef";
+	put(json, (char[]){'\\', 'u', digits[point >> 12], digits[point >> 8 & 15], digits[point >> 4 & 15], digits[point & 15]}, 6);
+}
+
 /* Writes a character that is not plain ASCII, or U+FFFD for a byte that begins none. Returns the number of bytes that it has consumed. */
 static size_t write_special(struct json *json, const uint8_t *text, size_t size)
 {
-	static const char digits[] = "0123456789abcdef";
 	size_t length = utf8_length(text, size);
 	if (length == 0) {
 		put(json, "\\ufffd", 6);
@@ -37,7 +42,7 @@ static size_t write_special(struct json *json, const uint8_t *text, size_t size)
 	}
 	uint8_t last = text[length - 1];
 	if (utf8_is_control(text))
-		put(json, (char[]){'\\', 'u', '0', '0', digits[last >> 4], digits[last & 15]}, 6);
+		write_escape(json, utf8_code_point(text, length));
 	else if (last == '"' || last == '\\')
 		put(json, (uint8_t[]){'\\', last}, 2);
 	else

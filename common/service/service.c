@@ -11,6 +11,7 @@
 
 #include "common/base/assert.h"
 #include "common/base/clock.h"
+#include "common/base/printable.h"
 #include "common/service/limiter.h"
 #include "common/service/messages.h"
 #include "common/service/outbox.h"
@@ -255,13 +256,9 @@ static void make_printable(char *text)
 
 	while (len > 0 && text[len - 1] == '\n')
 		text[--len] = '\0';
-	for (size_t i = 0; i < len; i++) {
-		unsigned char c = (unsigned char)text[i];
-		if (c == '\t')
-			text[i] = ' ';
-		else if ((c < 0x20 && c != '\n') || c == 0x7f)
-			text[i] = '?';
-	}
+	for (char *tab = text; (tab = strchr(tab, '\t')) != NULL;)
+		*tab = ' ';
+	replace_controls(text, "\n");
 }
 
 void service_get_stats(struct service_stats *ret_stats)
@@ -458,6 +455,7 @@ void service_notify_status(const char *format, ...)
 		if (*c == '\n')
 			*c = ' ';
 	}
+	replace_controls(status, "");
 	if (strcmp(status, service.status) == 0)
 		return;
 	memcpy(service.status, status, sizeof(status));

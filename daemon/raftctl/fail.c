@@ -1,18 +1,36 @@
 /* See fail.h. */
 #include "daemon/raftctl/fail.h"
 
+#include "common/base/printable.h"
 #include "daemon/raftctl/progress.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <unistd.h>
+
+/* The buffer is static, because a message may have to report that memory is short. A longer text is truncated. */
+#define TEXT_SIZE_MAX 65536U
+
+void ctl_vprint_text(FILE *file, const char *format, va_list arguments)
+{
+	static char text[TEXT_SIZE_MAX];
+	(void)vsnprintf(text, sizeof text, format, arguments);
+	replace_controls(text, "\n\t");
+	(void)fputs(text, file);
+}
+
+void ctl_print_text(FILE *file, const char *format, ...)
+{
+	va_list arguments;
+	va_start(arguments, format);
+	ctl_vprint_text(file, format, arguments);
+	va_end(arguments);
+}
 
 static void __attribute__((format(printf, 1, 0))) print_line(const char *format, va_list arguments)
 {
 	progress_clear();
 	(void)fputs("raftctl: ", stderr);
-	(void)vfprintf(stderr, format, arguments);
+	ctl_vprint_text(stderr, format, arguments);
 	(void)fputc('\n', stderr);
 }
 
@@ -74,7 +92,7 @@ int ctl_too_slow(const char *what, unsigned tries)
 void ctl_print_error(void *arg, const char *line)
 {
 	(void)arg;
-	(void)fprintf(stderr, "%s\n", line);
+	ctl_print_text(stderr, "%s\n", line);
 }
 
 void ctl_ignore_error(void *arg, const char *line)

@@ -4,7 +4,9 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_FAIL_H
 #define RAFT_KV_DAEMON_RAFTCTL_FAIL_H
 
+#include <stdarg.h>
 #include <stdint.h>
+#include <stdio.h>
 
 /* The exit statuses of raftctl. They are documented in raftctl(1). */
 enum ctl_exit {
@@ -19,6 +21,10 @@ enum ctl_exit {
 	 * return. */
 	CTL_HELD = 75,
 };
+
+/* These two functions print a message that may quote users' text. They replace all control characters but line feeds and tabs. */
+void ctl_print_text(FILE *file, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void ctl_vprint_text(FILE *file, const char *format, va_list arguments) __attribute__((format(printf, 2, 0)));
 
 /* Prints "raftctl: " and the text as one line on stderr. */
 void ctl_note(const char *format, ...) __attribute__((format(printf, 1, 2)));

@@ -2,6 +2,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "common/base/assert.h"
+#include "common/base/printable.h"
 #include "common/json/json.h"
 
 #include <errno.h>
@@ -33,6 +34,17 @@ void ctl_json_end(struct json *json)
 {
 	json_end_object(json);
 	(void)putchar('\n');
+}
+
+void ctl_print_json_text(const char *document)
+{
+	const uint8_t *text = (const uint8_t *)document;
+	for (size_t at = 0, size = strlen(document), length; at < size; at += length) {
+		if (begins_with_control(text + at, size - at, &length))
+			printf("\\u%04x", (unsigned)utf8_code_point(text + at, length));
+		else
+			(void)fwrite(text + at, 1, length, stdout);
+	}
 }
 
 void ctl_format_bytes(char text[CTL_BYTES_TEXT_SIZE], uint64_t bytes)

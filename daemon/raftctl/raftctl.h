@@ -123,6 +123,8 @@ void ctl_format_bytes(char text[CTL_BYTES_TEXT_SIZE], uint64_t bytes); /* writes
 /* These two functions enclose a JSON object that is one line on stdout. */
 struct json ctl_json_begin(void);
 void ctl_json_end(struct json *json);
+/* Prints compact JSON from jansson, and escapes the control characters that jansson leaves in its strings. */
+void ctl_print_json_text(const char *document);
 /* Runs init or join. With --json their text goes to stderr, and after a success stdout gets ctl->changed. */
 int ctl_run_reporting_change(struct ctl *ctl, int (*run)(struct ctl *ctl));
 

@@ -19,7 +19,7 @@ int app_report(const struct app_command *command, const char *format, ...)
 	}
 	printf(command->changed ? "OK " : "OK nothing was changed: ");
 	va_start(arguments, format);
-	vprintf(format, arguments);
+	ctl_vprint_text(stdout, format, arguments);
 	va_end(arguments);
 	printf("\n");
 	return CTL_OK;

@@ -80,8 +80,8 @@ static void print_row(const struct kv_app *app, const struct kv_application *usa
 		ctl_format_bytes(quota, app->quota);
 	if (app->connections_max != 0)
 		(void)snprintf(connections, sizeof connections, "%" PRIu32, app->connections_max);
-	printf("%-20s %-6s %10" PRIu64 " %10s %10s %12" PRIu64 " %9s  %-21s ", app->name, access_of(app), usage->keys, memory, quota,
-	       usage->connections, connections, prefix_of(app));
+	ctl_print_text(stdout, "%-20s %-6s %10" PRIu64 " %10s %10s %12" PRIu64 " %9s  %-21s ", app->name, access_of(app), usage->keys,
+		       memory, quota, usage->connections, connections, prefix_of(app));
 	print_grants(app, grants);
 }
 

@@ -1,11 +1,11 @@
 /* See usage.h. */
 #include "daemon/raftctl/cli/usage.h"
 
+#include "common/base/printable.h"
 #include "daemon/raftctl/cli/help.h"
 #include "daemon/raftctl/join/token.h"
 #include "daemon/raftctl/suggest.h"
 
-#include <ctype.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -23,9 +23,7 @@ static struct shown_word show(const char *word)
 	char *token = strstr(shown.text, TOKEN_PREFIX);
 	if (token != NULL)
 		memcpy(token, "TOKEN", sizeof "TOKEN");
-	for (char *c = shown.text; *c != '\0'; c++)
-		if (iscntrl((unsigned char)*c))
-			*c = '?';
+	replace_controls(shown.text, "");
 	return shown;
 }
 

@@ -4,6 +4,7 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
+#include "common/base/printable.h"
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/files.h"
@@ -167,19 +168,13 @@ static int check_delete(const struct ctl *ctl)
 	return ctl_check_prefix(key);
 }
 
-/* Returns true if the bytes contain a control character other than a line end or a tab. C1 controls count too, both as single bytes and in
- * UTF-8. */
+/* Returns true if the bytes contain a control character other than a line end or a tab. */
 static bool controls_terminal(const uint8_t *data, size_t size)
 {
-	unsigned n_following = 0; /* The current UTF-8 character still needs this many continuation bytes. */
-	for (size_t k = 0; k < size; k++) {
-		uint8_t byte = data[k];
-		bool follows = n_following > 0 && (byte & 0xc0) == 0x80;
-		bool ends_line = byte == '\n' || (byte == '\r' && k + 1 < size && data[k + 1] == '\n');
-		bool is_c1 = byte >= 0x80 && byte < 0xa0 && (!follows || data[k - 1] == 0xc2);
-		if ((byte < 0x20 && !ends_line && byte != '\t') || byte == 0x7f || is_c1)
+	for (size_t k = 0, length; k < size; k += length) {
+		bool ends_line = data[k] == '\n' || (data[k] == '\r' && k + 1 < size && data[k + 1] == '\n');
+		if (begins_with_control(data + k, size - k, &length) && !ends_line && data[k] != '\t')
 			return true;
-		n_following = follows ? n_following - 1 : byte >= 0xf0 ? 3 : byte >= 0xe0 ? 2 : byte >= 0xc2 ? 1 : 0;
 	}
 	return false;
 }

@@ -198,8 +198,8 @@ static void print_applications(const struct kv_applications *applications)
 		ctl_format_bytes(bytes, row->bytes);
 		if (row->max != 0)
 			ctl_format_bytes(max, row->max);
-		printf("%-20s %10" PRIu64 " %10s %10s %12" PRIu64 " %11" PRIu64 "  %s\n", row->name, row->keys, bytes, max,
-		       row->connections, row->requests_per_s, row->prefix[0] != '\0' ? row->prefix : "*");
+		ctl_print_text(stdout, "%-20s %10" PRIu64 " %10s %10s %12" PRIu64 " %11" PRIu64 "  %s\n", row->name, row->keys, bytes, max,
+			       row->connections, row->requests_per_s, row->prefix[0] != '\0' ? row->prefix : "*");
 	}
 }
 

@@ -243,7 +243,7 @@ static void show_event(const struct cluster_watch *watch, const struct kv_logged
 	else if (fitted)
 		show_event_fitted(event, &entry, time, explain);
 	else if (wants_text(event, &entry))
-		printf("%s  %s: %s\n", time, entry.title, event->text);
+		ctl_print_text(stdout, "%s  %s: %s\n", time, entry.title, event->text);
 	else
 		printf("%s  %s\n", time, entry.title);
 }

@@ -1,6 +1,7 @@
 /* See identity.h. */
 #include "daemon/raftctl/sync/identity.h"
 
+#include "common/base/printable.h"
 #include "daemon/raftctl/export/formats/key_file.h"
 
 #include <ctype.h>
@@ -60,9 +61,8 @@ struct fixed_string sync_word(const char *text)
 
 static bool has_control_character(const char *text)
 {
-	while (*text != '\0' && !iscntrl((unsigned char)*text))
-		text++;
-	return *text != '\0';
+	struct fixed_string copy = string_format("%s", text);
+	return replace_controls(copy.text, "");
 }
 
 struct fixed_string sync_delete_command(const char *key)

@@ -30,7 +30,7 @@ static struct fixed_string find_problem(const struct sync_names *names, uint64_t
 static void warn(const char *service, const char *problem, struct json *json)
 {
 	if (json == NULL) {
-		printf("configuration on this host: [!]%s: %s\n", service, problem);
+		ctl_print_text(stdout, "configuration on this host: [!]%s: %s\n", service, problem);
 		return;
 	}
 	json_begin_object(json, NULL);

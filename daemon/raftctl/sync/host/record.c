@@ -3,10 +3,10 @@
 
 #include "common/base/clock.h"
 #include "common/base/entry.h"
+#include "common/base/printable.h"
 #include "common/service/service.h"
 #include "daemon/raftctl/sync/identity.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <syslog.h>
@@ -34,9 +34,7 @@ static struct file_text encode(const struct sync_record *record)
 static void read_status(struct line_word word, struct sync_problem *ret)
 {
 	(void)snprintf(ret->text, sizeof ret->text, "%.*s", (int)word.size, (const char *)word.data);
-	for (char *at = ret->text; *at != '\0'; at++)
-		if (iscntrl((unsigned char)*at))
-			*at = '?';
+	replace_controls(ret->text, "");
 }
 
 bool sync_record_decode(struct line_word encoded, struct sync_record *ret)

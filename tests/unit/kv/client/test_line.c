@@ -253,6 +253,7 @@ static void ill_formed_utf8_is_escaped(void **state)
 	expect_written("\xed\xa0\x80", 3, "\"\\xed\\xa0\\x80\"");	   /* a surrogate */
 	expect_written("\xf4\x90\x80\x80", 4, "\"\\xf4\\x90\\x80\\x80\""); /* beyond U+10FFFF */
 	expect_written("\xf0\x8f\xbf\xbf", 4, "\"\\xf0\\x8f\\xbf\\xbf\""); /* overlong */
+	expect_written("\xe2\x80\xac", 3, "\"\\xe2\\x80\\xac\""); /* a control of the text's direction */
 	expect_written("\xc2\x9b", 2, "\"\\xc2\\x9b\"");		   /* a terminal's control sequence */
 	expect_written("\xe2\x82", 2, "\"\\xe2\\x82\"");
 }
