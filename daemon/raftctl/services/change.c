@@ -82,6 +82,15 @@ int services_set_definition(struct ctl *ctl, const char *path, const char *text)
 	return set_file(ctl, &(struct new_file){.path = path, .mode = 0640, .replace = true, .check = give_to_group, .arg = &gid}, text);
 }
 
+void services_print_json(const json_t *document)
+{
+	char *text = json_dumps(document, JSON_COMPACT);
+	if (text == NULL)
+		exit(ctl_out_of_memory());
+	ctl_print_json_text(text);
+	free(text);
+}
+
 int services_report(const struct ctl *ctl, json_t *fields, const char *format, ...)
 {
 	if (json_object_set_new(fields, "changed", json_boolean(ctl->changed)) < 0)
@@ -89,9 +98,9 @@ int services_report(const struct ctl *ctl, json_t *fields, const char *format, .
 	va_list arguments;
 	va_start(arguments, format);
 	if (ctl->options.json)
-		(void)json_dumpf(fields, stdout, JSON_COMPACT);
+		services_print_json(fields);
 	else
-		vprintf(format, arguments);
+		ctl_vprint_text(stdout, format, arguments);
 	va_end(arguments);
 	(void)putchar('\n');
 	json_decref(fields);

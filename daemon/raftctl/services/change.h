@@ -17,5 +17,6 @@ int services_set_file(struct ctl *ctl, const char *path, const char *text);
 int services_set_definition(struct ctl *ctl, const char *path, const char *text);
 /* Prints the text, or with --json the fields and ctl->changed. Releases `fields`. */
 int services_report(const struct ctl *ctl, json_t *fields, const char *format, ...) __attribute__((format(printf, 3, 4)));
+void services_print_json(const json_t *document);
 
 #endif

@@ -1,5 +1,6 @@
 /* `raftctl service list` prints this host's copy of the catalog, from which DNS answers too. It therefore needs no quorum. */
 #include "daemon/raftctl/services/agent_client.h"
+#include "daemon/raftctl/services/change.h"
 #include "daemon/raftctl/services/drain.h"
 #include "daemon/raftctl/services/services.h"
 
@@ -87,7 +88,7 @@ int ctl_service_list(struct ctl *ctl)
 	code = report_unregistered_drains(ctl, document);
 	bool is_empty = json_array_size(shown) == 0;
 	if (ctl->options.json) {
-		(void)json_dumpf(document, stdout, JSON_COMPACT);
+		services_print_json(document);
 		(void)putchar('\n');
 	} else if (is_empty) {
 		ctl_note("no host has %s; 'raftctl service add' registers one", name != NULL ? "a service of this name" : "a service");

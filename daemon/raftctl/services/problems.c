@@ -42,7 +42,7 @@ static void print_problems(FILE *file, const char *mark, const json_t *problems)
 	const json_t *problem;
 	size_t k;
 	json_array_foreach (problems, k, problem)
-		(void)fprintf(file, "agent on this host: %s%s: %s\n", mark, agent_text(problem, "check"), agent_text(problem, "text"));
+		ctl_print_text(file, "agent on this host: %s%s: %s\n", mark, agent_text(problem, "check"), agent_text(problem, "text"));
 }
 
 static void write_problems(struct json *json, const char *name, const json_t *problems)

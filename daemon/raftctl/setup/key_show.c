@@ -81,7 +81,7 @@ static void print_line(const struct key_list *list, const struct key_line *line)
 	keyfiles_print_line(stdout, line);
 	printf("%10s may %s", "", describe_rights(list, line));
 	if (find_host(line)[0] != '\0')
-		printf("; host %s", find_host(line));
+		ctl_print_text(stdout, "; host %s", find_host(line));
 	if (line->added_s != 0)
 		printf("; added %s", format_time(line->added_s, text));
 	if (use.any_member_answered)

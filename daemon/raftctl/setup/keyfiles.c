@@ -1,6 +1,7 @@
 /* See keyfiles.h. */
 #include "daemon/raftctl/setup/keyfiles.h"
 
+#include "common/base/printable.h"
 #include "daemon/raftctl/fail.h"
 #include "common/base/assert.h"
 #include "common/transport/curve.h"
@@ -110,7 +111,10 @@ void keyfiles_print_line(FILE *file, const struct key_line *line)
 		(void)snprintf(role, sizeof role, "%s %" PRIu64, key_role_name(line->role), line->member);
 	else
 		(void)snprintf(role, sizeof role, "%s", key_role_name(line->role));
-	fprintf(file, "%-10s %s%s%s\n", role, key_format(&line->key, text), line->comment[0] != '\0' ? "  " : "", line->comment);
+	struct fixed_string name = string_format("%s", line->comment);
+	if (file == stdout) /* A file keeps the exact name, because it is compared with the cluster's list. */
+		replace_controls(name.text, "");
+	fprintf(file, "%-10s %s%s%s\n", role, key_format(&line->key, text), name.text[0] != '\0' ? "  " : "", name.text);
 }
 
 static bool has_note(const struct key_line *line)
