@@ -127,10 +127,25 @@ def test_json_keeps_all_bytes(env):
         assert base64.b64decode(shown["key_base64"]) == b"odd/\xff" and shown["value"] == "", shown
 
 
+def test_no_command_prints_a_control_character(env):
+    """Keys, prefixes and the names of credentials can have C1 controls and direction overrides. JSON still has the exact text."""
+    text = "é\u009b2J\u202e"
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
+        wait_for(lambda: client.ask("hold", text.encode(), text.encode())[0] == b"OK", 30, "the lock")
+        for words in (["lock", "--wait", 0, text, "--", "true"], ["app", "add", "odd", "--prefix", text], ["app", "list"], ["scan", ""], ["locks"],
+                      ["history", text], ["scan", "--json", ""], ["key", "add", "client", base64.b64encode(b"k" * 32).decode(), text], ["key", "show"],
+                      ["import", text], [text]):
+            result = cluster.raftctl(*words)
+            said = (result.stdout + result.stderr).decode()
+            assert ("é" in said or words[:2] == ["key", "add"]) and "\u009b" not in said and "\u202e" not in said, result
+        assert json.loads(cluster.raftctl("get", "--json", text).stdout)["value"] == text
+
+
 def test_get_does_not_control_the_terminal(env):
     """On a terminal, `get` quotes values with control characters and prints plain text unchanged. A pipe gets the exact bytes."""
     text = "two\tlines\nof tëxt \u201b".encode()
-    shown = {b"\x1b[2J": b'"\\x1b[2J"', b"a\rb": b'"a\\rb"', b"\x9b2J": b'"\\x9b2J"', b"\xc2\x9b2J": b'"\\xc2\\x9b2J"', text: text}
+    shown = {b"\x1b[2J": b'"\\x1b[2J"', b"a\rb": b'"a\\rb"', b"\x9b2J": b'"\\x9b2J"', b"\xc2\x9b2J": b'"\\xc2\\x9b2J"', text: text,
+             "a\u202e".encode(): b'"a\\xe2\\x80\\xae"'}
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         terminal, end = pty.openpty()
         tty.setraw(end)

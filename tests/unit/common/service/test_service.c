@@ -259,8 +259,8 @@ static void test_control_characters_do_not_reach_the_terminal(void **state)
 	struct fixture *fixture = *state;
 
 	service_init("raftd", 3, 6);
-	service_log(6, NULL, "a%sb", "\033[2J\r\t\x7f");
-	assert_string_equal(skip_time(take_stderr(fixture)), "raftd@3 a?[2J? ?b\n");
+	service_log(6, NULL, "a%sb", "\033[2J\r\t\x7f\xc2\x9b\xe2\x80\xac\xc3\x9b");
+	assert_string_equal(skip_time(take_stderr(fixture)), "raftd@3 a?[2J? ???Ûb\n");
 }
 
 static void test_long_lines_are_cut_and_say_so(void **state)
