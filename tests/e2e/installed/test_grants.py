@@ -137,11 +137,14 @@ def test_the_list_of_grants(host):
 
 
 def test_a_container_through_a_restart_of_the_socket(host):
-    """The recipe admits a user that the host does not have, also after raft-app.socket has restarted. systemd stands in for Docker."""
+    """The recipe admits a process that cannot change its groups, also after raft-app.socket has restarted. systemd stands in for Docker."""
     [recipe] = manual.blocks(manual.section("applications", "Run an application in a container"))
-    mount, gid = re.fullmatch(r"run -v (\S+) --group-add (\d+) IMAGE\n", host.shell(f'docker() {{ echo "$@"; }}\n{recipe}')).groups()
+    words = host.shell(f'docker() {{ echo "$@"; }}\n{recipe}')
+    pattern = r"run --user ([1-9]\d*):(\d+) --cap-drop ALL --security-opt no-new-privileges -v (\S+) --group-add (\d+) IMAGE\n"
+    user, group, mount, gid = re.fullmatch(pattern, words).groups()
     host.run("systemd-run", "--unit=container", "-pType=exec", "-pTemporaryFileSystem=/run", f"-pBindPaths={mount}", "sleep", "infinity")
-    inside = f"nsenter -m -t {host.show('container', 'MainPID')} setpriv --reuid=54321 --regid=54321 --groups={gid}"
+    inside = f"nsenter -m -t {host.show('container', 'MainPID')} setpriv --reuid={user} --regid={group} --groups={gid} --bounding-set=-all --no-new-privs"
+    assert "not permitted" in host.shell(f"! {inside} setpriv --regid=0 --keep-groups true 2>&1")
     host.shell(f"{inside} test ! -e /run/raft/kv.sock; {inside} {PUT}")
     host.systemctl("restart", "raft-app.socket")
     host.shell(f"{inside} {PUT}")
