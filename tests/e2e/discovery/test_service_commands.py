@@ -67,10 +67,12 @@ def test_a_service_is_added_drained_and_removed(cluster, agent, service):
     assert service.json("list") == {"instances": []} and not os.listdir(agent.services)
 
 
-def test_the_id_of_an_instance_cannot_control_the_terminal(service):
+def test_the_id_of_an_instance_cannot_control_the_terminal(agent, service):
     """Earlier releases accepted this ID, so it stays valid, and JSON has its exact text."""
     name = "é\u009b2J\u202e"
-    for words in ["add", "web", 80, "--no-tcp", "--instance", name], ["list"], ["drain", name], ["drain", name, "--off"]:
+    agent.define("web", id=name, port=80)
+    agent.wait_resolves("web", HERE)
+    for words in ["list"], ["drain", name], ["drain", name, "--off"]:
         for said in service.text(*words), service.text(*words, "--json"):
             assert "é" in said and "\u009b" not in said and "\u202e" not in said, words
     assert [instance["id"] for instance in service.json("list")["instances"]] == [name]

@@ -128,13 +128,14 @@ def test_json_keeps_all_bytes(env):
 
 
 def test_no_command_prints_a_control_character(env):
-    """Keys, prefixes and the names of credentials can have C1 controls and direction overrides. JSON still has the exact text."""
+    """Keys, prefixes, sync's records and credentials can have C1 controls and direction overrides. JSON still has the exact text."""
     text = "é\u009b2J\u202e"
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         wait_for(lambda: client.ask("hold", text.encode(), text.encode())[0] == b"OK", 30, "the lock")
+        assert client.ask("put", b".raft-http/sync/hosts/host/1/web.service", f'prefix "{text}" hash 1 status "{text}"'.encode())[0] == b"OK"
         for words in (["lock", "--wait", 0, text, "--", "true"], ["app", "add", "odd", "--prefix", text], ["app", "list"], ["scan", ""], ["locks"],
                       ["history", text], ["scan", "--json", ""], ["key", "add", "client", base64.b64encode(b"k" * 32).decode(), text], ["key", "show"],
-                      ["import", text], [text]):
+                      ["connect", "--list"], ["import", text], [text]):
             result = cluster.raftctl(*words)
             said = (result.stdout + result.stderr).decode()
             assert ("é" in said or words[:2] == ["key", "add"]) and "\u009b" not in said and "\u202e" not in said, result
