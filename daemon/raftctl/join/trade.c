@@ -8,6 +8,7 @@
 #include "common/base/minmax.h"
 #include "common/transport/curve.h"
 #include "common/transport/endpoint.h"
+#include "daemon/raftctl/setup/hosts.h"
 #include "daemon/raftctl/terminal.h"
 
 #include <errno.h>
@@ -63,28 +64,6 @@ int trade_make_credentials(const struct token *token, const struct key *private_
 
 /* Plain sockets --------------------------------------------------------------------------------------- */
 
-/* Returns a connected socket, or -1 with the reason in *ret_why. */
-static int connect_to(const char *endpoint, int type, const char **ret_why)
-{
-	const struct timeval timeout = {.tv_sec = PROBE_S};
-	char host[ENDPOINT_TEXT_SIZE];
-	struct addrinfo *found = NULL;
-	endpoint_get_host(endpoint, host);
-	if (getaddrinfo(host, strrchr(endpoint, ':') + 1, &(struct addrinfo){.ai_socktype = type}, &found) != 0) {
-		*ret_why = "its name cannot be resolved";
-		return -1;
-	}
-	int fd = socket(found->ai_family, type | SOCK_CLOEXEC, 0);
-	bool failed = fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) != 0 ||
-		      connect(fd, found->ai_addr, found->ai_addrlen) != 0;
-	if (failed)
-		*ret_why = errno == EINPROGRESS ? "Connection timed out" : strerror(errno);
-	if (failed && fd >= 0)
-		(void)close(fd);
-	freeaddrinfo(found);
-	return failed ? -1 : fd;
-}
-
 /* Connecting a UDP socket sends nothing, and makes the kernel choose the source address. */
 int trade_find_address(const struct token *token, char ret[KEY_COMMENT_MAX + 1])
 {
@@ -92,7 +71,7 @@ int trade_find_address(const struct token *token, char ret[KEY_COMMENT_MAX + 1])
 	for (unsigned k = token->n_endpoints; k-- > 0;) {
 		struct sockaddr_storage address;
 		socklen_t size = sizeof address;
-		int fd = connect_to(token->endpoints[k], SOCK_DGRAM, &why);
+		int fd = hosts_connect(token->endpoints[k], SOCK_DGRAM, PROBE_S, &why);
 		if (fd < 0)
 			continue;
 		bool found = getsockname(fd, (struct sockaddr *)&address, &size) == 0 &&
@@ -132,7 +111,7 @@ static int explain_failure(const struct trade *trade, const struct token *token)
 		if (trade->links[k].is_up || trade->links[k].is_refused)
 			continue;
 		/* ZeroMQ does not say why it cannot connect. */
-		int fd = connect_to(config->members[k].client, SOCK_STREAM, &why);
+		int fd = hosts_connect(config->members[k].client, SOCK_STREAM, PROBE_S, &why);
 		ctl_note("cannot connect to %s: %s", config->members[k].client, fd < 0 ? why : "no member answers on that port");
 		if (fd >= 0)
 			(void)close(fd);

@@ -6,8 +6,10 @@
 #include "common/base/assert.h"
 
 #include <errno.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #define DISK_WAIT_MS 2000U
@@ -17,6 +19,27 @@ bool hosts_is_here(const char *endpoint)
 	static struct endpoint_addresses addresses;
 	int r = endpoint_resolve_local(endpoint, &addresses);
 	return r == 0 || r == -EADDRINUSE || r == -EACCES || r == -EEXIST;
+}
+
+int hosts_connect(const char *endpoint, int type, unsigned timeout_s, const char **ret_why)
+{
+	const struct timeval timeout = {.tv_sec = timeout_s};
+	char host[ENDPOINT_TEXT_SIZE];
+	struct addrinfo *found = NULL;
+	endpoint_get_host(endpoint, host);
+	if (getaddrinfo(host, strrchr(endpoint, ':') + 1, &(struct addrinfo){.ai_socktype = type}, &found) != 0) {
+		*ret_why = "its name cannot be resolved";
+		return -1;
+	}
+	int fd = socket(found->ai_family, type | SOCK_CLOEXEC, 0);
+	bool failed = fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) != 0 ||
+		      connect(fd, found->ai_addr, found->ai_addrlen) != 0;
+	if (failed)
+		*ret_why = errno == EINPROGRESS ? "Connection timed out" : strerror(errno);
+	if (failed && fd >= 0)
+		(void)close(fd);
+	freeaddrinfo(found);
+	return failed ? -1 : fd;
 }
 
 struct data_directory {

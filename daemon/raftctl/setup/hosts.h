@@ -41,6 +41,9 @@ bool hosts_is_here(const char *endpoint);
 /* Returns true if this member of `config` runs on this host. */
 bool hosts_has_member(const struct config *config, const struct config_member *member);
 
+/* Returns a socket of this type that is connected to the TCP endpoint, or -1 with the reason in *ret_why. */
+int hosts_connect(const char *endpoint, int type, unsigned timeout_s, const char **ret_why);
+
 /* Returns root@HOST for an scp command, with brackets around an IPv6 address. */
 struct fixed_string hosts_target(const char *host);
 
