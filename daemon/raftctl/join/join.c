@@ -493,11 +493,7 @@ static int start_member(struct ctl *ctl, const struct config_member *own)
 	if (ctl->changed)
 		printf("Member %" PRIu64 " copies the data.\n", own->id);
 	ctl_discover(ctl, CTL_LIST_NEWEST);
-	code = join_catch_up(ctl, own);
-	if (code == CTL_OK)
-		puts("After the last host has joined, run 'raftctl init --from-cluster' on each member's host, because a restore needs all "
-		     "members in raft.conf.");
-	return code;
+	return join_catch_up(ctl, own);
 }
 
 static int join_cluster(struct join *join)

@@ -266,8 +266,7 @@ static void print_host_steps(const struct key_list *list, const struct host_file
 	       member->id);
 	printf("%u. On this host, add the member. If it replaces another one, write 'replace OLD-ID' in place of 'add':\n"
 	       "     raftctl member add %" PRIu64 " %s %s\n",
-	       step++, member->id, member->peer, member->client);
-	printf("%u. On every host:\n     raftctl init --from-cluster\n", step);
+	       step, member->id, member->peer, member->client);
 }
 
 static bool is_local(const struct config *config)

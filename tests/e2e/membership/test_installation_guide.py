@@ -24,14 +24,13 @@ def test_three_hosts_print_what_the_manual_shows(env):
     with FreshHosts(env) as hosts:
         first = hosts[1]
         [init] = manual.commands("installation", "Start a cluster on several hosts")
-        invite, join, from_cluster, list_members = manual.commands("installation", "Add a host with a token")
+        invite, join, list_members = manual.commands("installation", "Add a host with a token")
         expect_shown("installation-version", terminal(first, "raftctl --version"))
         expect_shown("installation-init", terminal(first, init))
         invitation = terminal(first, invite)
         expect_shown("installation-invite", invitation)
         expect_shown("installation-join-second", terminal(hosts[2], invitation.splitlines()[-1]))
         expect_shown("installation-join-third", terminal(hosts[3], join.replace("TOKEN", first.invite()["token"])))
-        expect_shown("installation-from-cluster", terminal(first, from_cluster))
         wait_shown("installation-members", lambda: terminal(first, list_members))
         wait_shown("readme-status", lambda: status_as_leader(first))
         expect_shown("installation-join-client", terminal(hosts[9], first.expect("invite", "--client")))

@@ -41,8 +41,7 @@ def test_three_hosts_and_a_client_host(env):
         token = first.invite()["token"]
         wrapped = "\r\n".join(token[k : k + 60] for k in range(0, len(token), 60))
         hosts[3].path("/run/mail").write_text(f"\ufeffRun this:\r\n  raftctl join {wrapped}\r\nRegards\r\n", encoding="utf-8")
-        *_, result, advice = hosts[3].expect("join", "/run/mail").splitlines()
-        assert "tolerates the loss of 1" in result and "'raftctl init --from-cluster'" in advice
+        assert "tolerates the loss of 1" in hosts[3].expect("join", "/run/mail").splitlines()[-1]
         assert first.roles() == THREE_VOTERS
         files = hosts[3].files()
         assert "does not use the token" in hosts[3].expect("join", token) and hosts[3].files() == files
