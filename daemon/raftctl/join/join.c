@@ -164,8 +164,6 @@ static int choose_address(struct join *join)
 	(void)snprintf(join->own.client, sizeof join->own.client, format, host, config_port_of(join->token.endpoints[0]));
 	if (!key_trade_is_host(host) || !config_parse_endpoint(join->own.peer, &why) || endpoint_host_is_loopback(host))
 		return ctl_fail(CTL_USAGE, "other hosts cannot reach this one at %s. Write its address after the token", host);
-	if (join->own.id != 0)
-		join->listen = listen_choose(&(struct kv_membership){.count = 1, .members = {own_member(join)}});
 	return CTL_OK;
 }
 
@@ -254,8 +252,12 @@ static int check_host(struct join *join)
 	/* The files of the same cluster are outdated, and those of an interrupted join are a mixture. Neither needs --force. */
 	bool is_harmless = previous->running == NULL && (join->is_same_cluster || (join->keys.were_saved && previous->with_data == NULL));
 	int address_code = choose_address(join);
-	if (address_code == CTL_OK && replaces_running_member(join))
+	if (address_code == CTL_OK && replaces_running_member(join)) {
+		/* The running member has the ports, so the address cannot be tested. Its setting has worked for the same address. */
+		const struct kv_membership members = {.count = 1, .members = {own_member(join)}};
+		join->listen = listen_of(previous->running) != NULL ? listen_of(previous->running) : listen_choose(&members);
 		return CTL_OK;
+	}
 	bool has_other_cluster = !join->is_same_cluster && previous->with_data != NULL;
 	if (has_other_cluster && !previous->has_sample_settings && !join->ctl->options.force)
 		return report_other_cluster(previous, CTL_FAILED);
@@ -266,7 +268,10 @@ static int check_host(struct join *join)
 		code = address_code;
 	if (code != CTL_OK || join->own.id == 0)
 		return code;
-	code = start_check_endpoints(join->own.peer, join->own.client, join->listen);
+	const struct kv_member own = own_member(join);
+	code = listen_choose_own(&own, &join->listen);
+	if (code == CTL_OK)
+		code = start_check_endpoints(own.peer, own.client, join->listen);
 	return code != CTL_OK && has_other_cluster && previous->running != NULL ? report_other_cluster(previous, code) : code;
 }
 
@@ -362,7 +367,7 @@ static int install_files(struct join *join, const struct key_pair *cluster, cons
 	if (code == CTL_OK)
 		code = make_config(join, join->ctl->membership, true);
 	if (code == CTL_OK)
-		listen_report(join->listen);
+		listen_report_own(join->listen, join->own.peer);
 	if (!join->is_same_cluster)
 		previous_print_undo(previous);
 	else if (previous->copies.text[0] != '\0')

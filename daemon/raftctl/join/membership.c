@@ -150,7 +150,8 @@ static int report_silence(const struct config_member *member)
 	return ctl_fail(CTL_TIMEOUT,
 			"the leader gets no answer from member %" PRIu64
 			" at %s. Check that it runs, and that the firewalls of all members "
-			"admit the others to TCP port %u. Then run the same command again",
+			"admit the others to TCP port %u. Then run the same command again. If this host is behind NAT and that is not its "
+			"public address, follow \"Change the address of a host\" in raft-kv-operations(7) first",
 			member->id, member->peer, config_port_of(member->peer));
 }
 

@@ -131,8 +131,8 @@ static bool is_superfluous(const struct conf_edit *edit, const struct scan_item 
 static void write_listen(const struct refresh *refresh, const struct kv_member *member)
 {
 	const struct conf_edit *edit = refresh->edit;
-	bool is_chosen = edit->listen_member == 0 || edit->listen_member == member->id;
-	if (edit->listen != NULL && is_chosen && endpoint_has_name(member->client))
+	bool is_chosen = edit->listen_member != 0 ? edit->listen_member == member->id : endpoint_has_name(member->client);
+	if (edit->listen != NULL && is_chosen)
 		fprintf(refresh->file, "listen = %s\n", edit->listen);
 }
 

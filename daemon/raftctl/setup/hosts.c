@@ -3,6 +3,7 @@
 
 #include "daemon/raftctl/disk_read.h"
 #include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/setup/listen.h"
 #include "common/base/assert.h"
 
 #include <errno.h>
@@ -68,17 +69,33 @@ static bool has_endpoint_here(const struct config *config)
 	return false;
 }
 
-/* The address of `listen` does not identify a host, because several hosts may have the same private address, and all have 0.0.0.0. So the
- * member's endpoint decides, provided that any endpoint leads to this host. Behind NAT no endpoint does. The member's data directory then
- * decides, although it may be a leftover. */
-bool hosts_has_member(const struct config *config, const struct config_member *member)
+static bool listens_here(const struct config_member *member)
 {
 	char bound[CONFIG_ENDPOINT_MAX + 1];
+	return hosts_is_here(config_bound_endpoint(member, member->client, bound));
+}
+
+/* Returns true if `listen` names one address, and no other member could listen on this host. */
+static bool is_only_listener(const struct config *config, const struct config_member *member)
+{
+	for (unsigned k = 0; k < config->n_members; k++)
+		if (config->members[k].id != member->id && listens_here(&config->members[k]))
+			return false;
+	return strcmp(member->listen, LISTEN_ALL) != 0 && strcmp(member->listen, LISTEN_ALL_IPV4) != 0;
+}
+
+/* The address of `listen` may not identify a host, because several hosts may have the same private address, and all have 0.0.0.0. So the
+ * member's endpoint decides, provided that any endpoint leads to this host. Behind NAT no endpoint does. If `listen` is ambiguous there,
+ * the member's data directory decides, although it may be a leftover. */
+bool hosts_has_member(const struct config *config, const struct config_member *member)
+{
 	if (member->listen[0] == '\0')
 		return hosts_is_here(member->client);
-	if (!hosts_is_here(config_bound_endpoint(member, member->client, bound)))
+	if (!listens_here(member))
 		return false;
-	return has_endpoint_here(config) ? hosts_is_here(member->client) : has_data_directory(member);
+	if (has_endpoint_here(config))
+		return hosts_is_here(member->client);
+	return is_only_listener(config, member) || has_data_directory(member);
 }
 
 static struct host_entry *find_host(struct host_list *host_list, const struct config *config, const struct config_member *member)

@@ -195,10 +195,9 @@ static uint64_t find_own_member(const struct previous_setup *previous, const cha
 static int start_new(struct ctl *ctl, struct host_files *files, struct previous_setup *previous, const struct layout *layout,
 		     const struct kv_membership *membership)
 {
-	const char *listen = listen_choose(membership);
-	const struct conf_edit edit = {
-		.membership = membership, .new_name = layout->name, .cluster_lines = START_CLUSTER_LINES, .listen = listen};
 	const struct kv_member *wanted = &membership->members[0];
+	struct conf_edit edit = {
+		.membership = membership, .new_name = layout->name, .cluster_lines = START_CLUSTER_LINES, .listen_member = wanted->id};
 	const struct config_member *found = config_find_member(&previous->config, wanted->id);
 	if (layout->n != 1 || layout->here)
 		return ctl_fail(CTL_USAGE, "--start takes one argument, the address of this host. The other hosts join with a token");
@@ -209,14 +208,18 @@ static int start_new(struct ctl *ctl, struct host_files *files, struct previous_
 		return ctl_fail(CTL_FAILED,
 				"%s is not empty, and a new cluster needs an empty directory. Stop its member, and move it aside",
 				found->data);
+	if (is_repeated)
+		edit.listen = listen_of(config_find_member(&previous->config, own_id));
 	if (!is_repeated && code == CTL_OK)
-		code = start_check_endpoints(wanted->peer, wanted->client, listen);
+		code = listen_choose_own(wanted, &edit.listen);
+	if (!is_repeated && code == CTL_OK)
+		code = start_check_endpoints(wanted->peer, wanted->client, edit.listen);
 	if (code == CTL_OK && !ctl->options.ignore_peers && !(is_repeated && start_was_bootstrapped(ctl, own_id)))
-		code = former_peers_check(listen_bound_endpoint(listen, wanted->peer).text);
+		code = former_peers_check(listen_bound_endpoint(edit.listen, wanted->peer).text);
 	if (!is_repeated && code == CTL_OK)
 		code = write_new(ctl, files, previous, &edit);
 	if (!is_repeated && code == CTL_OK) {
-		listen_report(listen);
+		listen_report_own(edit.listen, wanted->peer);
 		code = start_disable_previous(previous);
 	}
 	previous_print_undo(previous);

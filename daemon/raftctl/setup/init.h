@@ -52,7 +52,7 @@ struct conf_edit {
 	bool drop_data;		   /* The members' `data` settings are dropped, so that data_root applies. */
 	/* If this is set, each new member with a host name gets it as its setting `listen`. With new_name, all members are new. */
 	const char *listen;
-	uint64_t listen_member; /* If this is not 0, no other member gets the setting. */
+	uint64_t listen_member; /* If this is not 0, only this member gets the setting, even without a host name. */
 };
 
 /* Applies the edit to the text. If ret_changes is not NULL, it gets one line for each change, which the caller prints once the file is

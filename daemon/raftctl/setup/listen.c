@@ -2,6 +2,7 @@
 #include "daemon/raftctl/setup/listen.h"
 
 #include "daemon/raftctl/setup/hosts.h"
+#include "daemon/raftctl/setup/nat.h"
 #include "kv/client/links/membership.h"
 
 #include <inttypes.h>
@@ -49,12 +50,17 @@ static bool shares_host_with_other_address(const struct kv_membership *members, 
 	return false;
 }
 
+const char *listen_all_addresses(const char *endpoint)
+{
+	bool kernel_has_ipv6 = hosts_is_here(listen_bound_endpoint(LISTEN_ALL, endpoint).text);
+	return kernel_has_ipv6 ? LISTEN_ALL : LISTEN_ALL_IPV4;
+}
+
 static const char *choose_for_member(const struct kv_membership *members, const struct kv_member *member)
 {
 	if (!is_own_name_on_loopback(member->client) || shares_host_with_other_address(members, member))
 		return NULL;
-	bool kernel_has_ipv6 = hosts_is_here(listen_bound_endpoint(LISTEN_ALL, member->client).text);
-	return kernel_has_ipv6 ? LISTEN_ALL : LISTEN_ALL_IPV4;
+	return listen_all_addresses(member->client);
 }
 
 const char *listen_choose(const struct kv_membership *members)
@@ -63,6 +69,21 @@ const char *listen_choose(const struct kv_membership *members)
 	for (uint32_t k = 0; k < members->count && listen == NULL; k++)
 		listen = choose_for_member(members, &members->members[k]);
 	return listen;
+}
+
+int listen_choose_own(const struct kv_member *member, const char **ret)
+{
+	static struct fixed_string behind_nat;
+	*ret = listen_choose(&(struct kv_membership){.count = 1, .members = {*member}});
+	if (*ret != NULL || !nat_is_needed(member->peer))
+		return CTL_OK;
+	*ret = behind_nat.text;
+	return nat_find_listen(member->peer, member->client, &behind_nat);
+}
+
+const char *listen_of(const struct config_member *member)
+{
+	return member->listen[0] != '\0' ? member->listen : NULL;
 }
 
 struct fixed_string listen_bound_endpoint(const char *listen, const char *endpoint)
@@ -78,6 +99,14 @@ void listen_report(const char *listen)
 		printf("This host maps its own name to a loopback address, which other hosts cannot reach. So each new member with a host "
 		       "name has 'listen = %s' in raft.conf. It listens on all addresses of its host, and requires credentials.\n",
 		       listen);
+}
+
+void listen_report_own(const char *listen, const char *peer)
+{
+	if (listen != NULL && nat_is_needed(peer))
+		printf("This host is behind NAT, so its member has 'listen = %s' in raft.conf.\n", listen);
+	else
+		listen_report(listen);
 }
 
 void listen_report_for_other_host(const char *listen)

@@ -10,7 +10,7 @@
 
 /* Starting the programs of this host (start.c) -------------------------------------------------------- */
 
-/* Returns an error unless this host could listen on these endpoints. `listen` is the result of listen_choose. */
+/* Returns an error unless this host could listen on these endpoints. `listen` is the member's setting, or NULL. */
 int start_check_endpoints(const char *peer, const char *client, const char *listen) __attribute__((warn_unused_result));
 /* Makes a running bridge load the new files. For another cluster, it also forgets the previous one. */
 int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster) __attribute__((warn_unused_result));

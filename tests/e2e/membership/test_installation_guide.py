@@ -37,8 +37,10 @@ def test_three_hosts_print_what_the_manual_shows(env):
 
 
 def put_behind_nat(host):
-    """The host translates the public addresses in its own packets. The route only lets those packets reach the translation."""
+    """The host translates the public addresses in its own packets. The route only lets those packets reach the translation.
+    The public address 5 leads to host 4, but only its peer port is forwarded."""
     rules = "".join(f"ip daddr {PUBLIC_SUBNET}.{k} dnat to 10.0.0.{k}; " for k in (1, 2, 3, 4))
+    rules += f"ip daddr {PUBLIC_SUBNET}.5 tcp dport 7401 dnat to 10.0.0.4; ip daddr {PUBLIC_SUBNET}.5 dnat to 10.0.0.9; "
     host.shell(f"ip route add {PUBLIC_SUBNET}.0/24 dev eth0")
     host.shell(f"nft 'table ip nat {{ chain output {{ type nat hook output priority -100; {rules}}}; }}'")
     for folder in host.path("/var/lib/raft").iterdir():
@@ -46,39 +48,55 @@ def put_behind_nat(host):
             folder.rmdir()
 
 
-def run_with_copies(hosts, script):
-    """Runs the lines on the first host. The hosts have no SSH, so scp is emulated."""
-    for line in script.splitlines():
-        if copy := re.fullmatch(r"scp -rp (\S+)/\* root@\S+\.(\d):(\S+)", line):
-            shutil.copytree(hosts[1].path(copy[1]), hosts[int(copy[2])].path(copy[3]), dirs_exist_ok=True)
-        else:
-            terminal(hosts[1], line)
+def listen_lines(host):
+    return re.findall(r"(?m)^\[member (\d+)\]\nlisten = (.*)$", host.path("/etc/raft/raft.conf").read_text(encoding="utf-8"))
 
 
 def test_the_steps_for_hosts_behind_nat(env):
-    """The manual's steps start a cluster behind NAT and add a member to it. A client host joins that cluster with a token."""
+    """init --start and join accept a public address that leads back to their host, and no other. A repeated init creates no second cluster."""
     need_programs("nft")
     with FreshHosts(env) as hosts:
         for k in (1, 2, 3, 4, 9):
             put_behind_nat(hosts[k])
-        first = hosts[1]
-        first.fails(2, "this host does not have the address", "init", "--name", "shop", "--start", f"{PUBLIC_SUBNET}.1")
-        init, copy, start, list_members = manual.blocks(manual.section("installation", "Start a cluster behind NAT"))
+        first, fourth = hosts[1], hosts[4]
+        init, join = manual.commands("installation", "Hosts behind NAT")
+        first.fails(2, "does not come back to it: Connection refused", "init", "--name", "shop", "--start", f"{PUBLIC_SUBNET}.2")
         expect_shown("installation-nat-init", terminal(first, init))
-        run_with_copies(hosts, copy)
-        for k in (1, 2, 3):
-            terminal(hosts[k], re.sub(r"(member |10\.0\.0\.|raft@)1", rf"\g<1>{k}", start))
-        wait_shown("installation-nat-members", lambda: first.run("sh", "-c", list_members).stdout)
-        wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, 60, "the list of credentials to be in the log", interval=0.2)
+        terminal(hosts[2], join.replace("TOKEN", first.invite()["token"]))
+        hosts[3].expect("join", first.invite()["token"], f"{PUBLIC_SUBNET}.3")
+        assert first.roles() == {1: "voter", 2: "voter", 3: "voter"}
 
-        generate, start, add, from_cluster = manual.blocks(manual.section("installation", "Add a member behind NAT"))
-        run_with_copies(hosts, generate)
-        terminal(hosts[4], start)
-        expect_shown("installation-nat-added", terminal(first, add.replace("raftctl", "raftctl --timeout 60000")))
-        wait_for(lambda: first.roles().get(4) == "voter", 60, "member 4 to vote", interval=0.2)
-        for k in (1, 2, 3, 4):
-            terminal(hosts[k], from_cluster)
-            assert f"[member {k}]\nlisten = 10.0.0.{k}\n" in hosts[k].path("/etc/raft/raft.conf").read_text(encoding="utf-8")
+        token = first.invite()["token"]
+        fourth.fails(2, "another host or port accepts it", "join", token, f"{PUBLIC_SUBNET}.2")
+        fourth.fails(2, "a connection to port 7501 there does not come back", "join", token, f"{PUBLIC_SUBNET}.5")
+        # A host without hairpin NAT can redirect its own connections. The other hosts do not arrive at that loopback address.
+        fourth.shell(f"nft insert rule ip nat output ip daddr {PUBLIC_SUBNET}.4 redirect")
+        fourth.expect("join", token, f"{PUBLIC_SUBNET}.4")
+        assert not fourth.changes("join", token, f"{PUBLIC_SUBNET}.4") and first.roles()[4] == "voter"
+        assert [listen_lines(hosts[k]) for k in (1, 2, 3)] == [[(str(k), f"10.0.0.{k}")] for k in (1, 2, 3)]
+        assert listen_lines(fourth) in ([("4", "::")], [("4", "0.0.0.0")])
 
         hosts[9].expect("join", first.invite("--client")["token"])
         wait_for(lambda: hosts[9].ask("put", "key", "value")[0] == b"OK", 60, "a write on the client host")
+
+        assert not first.changes(*init.split()[1:])
+        first.kill()
+        shutil.rmtree(first.path("/var/lib/raft/1"))
+        files = first.files()
+        result = first.raftctl(*init.split()[1:], "--force", "--ignore-peers", "--timeout", 1000)
+        assert result.returncode != 0 and first.files() == files, result
+
+
+def test_generated_files_for_hosts_behind_nat(env):
+    """init without --start writes the files for a public address, and its member runs once it has `listen`."""
+    need_programs("nft")
+    with FreshHosts(env) as hosts:
+        first = hosts[1]
+        put_behind_nat(first)
+        first.expect("init", "--name", "shop", f"{PUBLIC_SUBNET}.1")
+        terminal(first, f"""cp -rp /etc/raft/hosts/{PUBLIC_SUBNET}.1/* /etc/raft/
+                            sed -i '/^\\[member 1\\]/a listen = 10.0.0.1' /etc/raft/raft.conf
+                            systemctl enable --now raft-bridge.socket raft@1""")
+        wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, 60, "the list of credentials to be in the log", interval=0.2)
+        first.expect("init", "--add", "--id", 2, f"{PUBLIC_SUBNET}.2")
+        assert first.path(f"/etc/raft/hosts/{PUBLIC_SUBNET}.2/private/member-2.key").exists()
