@@ -20,6 +20,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -293,8 +294,10 @@ static int open_stream(struct ctl *ctl, const char *path)
 #define TIMER_DIRECTORY "/var/lib/raft-backup"
 /* `systemctl enable raft-backup.timer` makes this link. */
 #define TIMER_ENABLED_LINK "/etc/systemd/system/timers.target.wants/raft-backup.timer"
-/* The timer runs once a day, so a backup is overdue after two days. */
-#define BACKUP_AGE_MAX_S (2 * 86400)
+#define TIMER_DROP_INS "/etc/systemd/system/raft-backup.timer.d/*.conf"
+/* A backup is overdue when the timer should have run twice since. */
+#define DAILY_AGE_MAX_S (2 * 86400)
+#define HOURLY_AGE_MAX_S (2 * 3600)
 #define PARTIAL_AGE_MAX_S 86400
 
 /* The clock of a file server may be up to an hour ahead. A file date further in the future comes from a wrong clock. */
@@ -440,7 +443,35 @@ static time_t newest_date(const char *cluster, time_t now)
 	return newest;
 }
 
-static void print_age(struct json *json, bool any, uint64_t age_s, bool fresh)
+/* Follows the lines OnCalendar= of one drop-in. They add up, and an empty one clears the earlier ones. */
+static void read_schedule(const char *path, bool *is_hourly)
+{
+	char line[256], value[16];
+	FILE *file = fopen(path, "re");
+	if (file == NULL)
+		return;
+	while (fgets(line, sizeof line, file) != NULL) {
+		int value_at = 0;
+		const int n_values = sscanf(line, " OnCalendar =%n %15s", &value_at, value);
+		if (value_at > 0)
+			*is_hourly = n_values == 1 && (*is_hourly || strcmp(value, "hourly") == 0);
+	}
+	(void)fclose(file);
+}
+
+static bool timer_is_hourly(void)
+{
+	glob_t found;
+	bool is_hourly = false;
+	if (glob(TIMER_DROP_INS, 0, NULL, &found) != 0)
+		return false;
+	for (size_t k = 0; k < found.gl_pathc; k++)
+		read_schedule(found.gl_pathv[k], &is_hourly);
+	globfree(&found);
+	return is_hourly;
+}
+
+static void print_age(struct json *json, bool any, uint64_t age_s, bool fresh, bool is_hourly)
 {
 	if (json != NULL) {
 		json_begin_object(json, "backups");
@@ -454,7 +485,7 @@ static void print_age(struct json *json, bool any, uint64_t age_s, bool fresh)
 	else
 		printf("backups: none yet in " TIMER_DIRECTORY "\n");
 	if (!fresh)
-		printf("  [-]too old: the timer should run daily. See 'journalctl -u raft-backup'\n");
+		printf("  [-]too old: the timer should run %s. See 'journalctl -u raft-backup'\n", is_hourly ? "hourly" : "daily");
 }
 
 struct newest_backup {
@@ -471,7 +502,7 @@ static void find_newest(void *data)
 static void print_hang(struct json *json)
 {
 	if (json != NULL)
-		print_age(json, false, 0, false);
+		print_age(json, false, 0, false, false);
 	else
 		puts("backups: [-]unknown: " TIMER_DIRECTORY " does not respond. Check its disk or file server");
 }
@@ -488,9 +519,11 @@ bool backups_report(const struct ctl *ctl, struct json *json)
 		return false;
 	}
 	time_t newest = found.date;
-	bool just_enabled = enabled.st_mtime <= now + CLOCK_AHEAD_MAX_S && now - enabled.st_mtime <= BACKUP_AGE_MAX_S;
-	bool fresh = just_enabled || now - newest <= BACKUP_AGE_MAX_S;
-	print_age(json, newest != 0, now > newest ? (uint64_t)(now - newest) : 0, fresh);
+	const bool is_hourly = timer_is_hourly();
+	const time_t age_max_s = is_hourly ? HOURLY_AGE_MAX_S : DAILY_AGE_MAX_S;
+	bool just_enabled = enabled.st_mtime <= now + CLOCK_AHEAD_MAX_S && now - enabled.st_mtime <= age_max_s;
+	bool fresh = just_enabled || now - newest <= age_max_s;
+	print_age(json, newest != 0, now > newest ? (uint64_t)(now - newest) : 0, fresh, is_hourly);
 	return fresh;
 }
 

@@ -401,7 +401,7 @@ def test_backup_that_the_disk_has_changed_gets_no_name(env):
         assert not os.path.exists(file) and not os.path.exists(f"{file}.partial")
 
 
-def health_with_timer(cluster, *ages_h, enabled_h=1000, json_wanted=False):
+def health_with_timer(cluster, *ages_h, enabled_h=1000, json_wanted=False, drop_in=""):
     """raftctl health on a host where the timer was enabled some hours ago, with backups of these ages. Its own mounts make it one."""
     script = """
         set -e
@@ -409,6 +409,7 @@ def health_with_timer(cluster, *ages_h, enabled_h=1000, json_wanted=False):
         mount -t tmpfs none /etc/systemd && mkdir -p /etc/systemd/system/timers.target.wants
         link=/etc/systemd/system/timers.target.wants/raft-backup.timer
         [ "$ENABLED" = never ] || { ln -s x $link; touch -h -d "-$ENABLED hours" $link; }
+        mkdir /etc/systemd/system/raft-backup.timer.d && echo "$DROP_IN" >/etc/systemd/system/raft-backup.timer.d/override.conf
         for age in $AGES; do
             touch -d "$((-age)) hours" /var/lib/raft-backup/e2e-$(date -u -d "$((-age)) hours" +%Y%m%d-%H%M%S).backup
         done
@@ -416,12 +417,12 @@ def health_with_timer(cluster, *ages_h, enabled_h=1000, json_wanted=False):
     """
     namespace = unshare("--mount")
     command = cluster.raftctl_command("health", *(["--json"] if json_wanted else []))
-    environ = os.environ | {"AGES": " ".join(map(str, ages_h)), "ENABLED": str(enabled_h)}
+    environ = os.environ | {"AGES": " ".join(map(str, ages_h)), "ENABLED": str(enabled_h), "DROP_IN": drop_in}
     return subprocess.run([*namespace, "sh", "-c", script, "sh", *command], capture_output=True, check=False, env=environ, timeout=20)
 
 
 def test_health_says_when_backups_are_too_old(env):
-    """Only where the timer is enabled, and not before it had two days."""
+    """Only where the timer is enabled, and not before it had two days, or two hours if it is hourly."""
     with Cluster(env, n_members=1, endpoints="tcp") as cluster:
         cluster.wait_leader()
         wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "a healthy cluster")
@@ -440,6 +441,11 @@ def test_health_says_when_backups_are_too_old(env):
         ):
             result = health_with_timer(cluster, *ages, enabled_h=enabled_h)
             assert result.returncode == code and text in result.stdout, (ages, enabled_h, result)
+        hourly = "[Timer]\nOnCalendar=\nOnCalendar=hourly\n"
+        for drop_in, age, is_overdue in ((hourly, 1, False), (hourly, 3, True), (hourly + "OnCalendar=daily", 3, True),
+                                         (hourly + "OnCalendar=\nOnCalendar=daily", 3, False), ("#OnCalendar=hourly", 3, False)):
+            result = health_with_timer(cluster, age, drop_in=drop_in)
+            assert result.returncode == is_overdue == (b"should run hourly" in result.stdout), (drop_in, age, result)
         result = health_with_timer(cluster, 50, json_wanted=True)
         found = json.loads(result.stdout)["backups"]
         assert result.returncode == 1 and found["fresh"] is False and found["age_seconds"] // 3600 == 50, result
