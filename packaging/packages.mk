@@ -42,6 +42,7 @@ install-programs: $(PROGRAMS)
 	$(INSTALL_PROGRAM) $(OUT)/raft-http $(DEST)$(SBINDIR)/raft-http
 	$(INSTALL_PROGRAM) $(OUT)/raft-agent $(DEST)$(SBINDIR)/raft-agent
 	$(INSTALL_PROGRAM) $(OUT)/raftctl $(DEST)$(BINDIR)/raftctl
+	$(INSTALL_PROGRAM) packaging/raft-host-setup $(DEST)$(SBINDIR)/raft-host-setup
 
 # The units name /usr/sbin, /usr/bin and /etc/raft, which are replaced by the actual installation paths.
 UNITS := $(wildcard systemd/*.service systemd/*.socket systemd/*.target systemd/*.timer)
@@ -65,7 +66,7 @@ install-config:
 	$(INSTALL_DATA) packaging/raft.conf $(DEST)$(DOCDIR)/raft-kv/raft.conf
 	$(foreach e,$(EXAMPLES),$(INSTALL_PROGRAM) packaging/examples/$(e)/$(e) $(DEST)$(DOCDIR)/raft-kv/examples/$(e) &&) :
 	$(INSTALL_PROGRAM) packaging/examples/locks/once-a-day $(DEST)$(DOCDIR)/raft-kv/examples/once-a-day
-	$(call install_all,$(wildcard packaging/examples/locks/*.service packaging/examples/locks/*.timer) $(wildcard packaging/examples/prometheus/*),$(DOCDIR)/raft-kv/examples)
+	$(call install_all,$(wildcard packaging/examples/locks/*.service packaging/examples/locks/*.timer) $(wildcard packaging/examples/prometheus/* packaging/examples/ansible/*),$(DOCDIR)/raft-kv/examples)
 	sed -i '1s|^#!/usr/bin/env python3$$|#!/usr/bin/python3|' $(EXAMPLES:%=$(DEST)$(DOCDIR)/raft-kv/examples/%)
 	[ -e $(DEST)$(SYSCONFDIR)/raft/raft.conf ] || $(INSTALL_DATA) packaging/raft.conf $(DEST)$(SYSCONFDIR)/raft/raft.conf
 

@@ -1,4 +1,4 @@
-"""Runs the README's trial, its installation and the manual's playbook word for word, on three booted hosts that have only the package."""
+"""Runs the README's trial, its installation and the example playbook word for word, on three booted hosts that have only the package."""
 
 import re
 
@@ -11,6 +11,7 @@ from booted.playbook import attempt_playbook, run_playbook
 from shown_output import expect_shown, wait_shown
 
 TOKEN_PREFIX = "raftkv1_"
+PLAYBOOK = (manual.ROOT / "packaging/examples/ansible/ansible-playbook.yml").read_text(encoding="utf-8")
 
 
 def run(host, line):
@@ -41,16 +42,15 @@ def reinstall(host):
 
 def provision_twice(hosts):
     """The second run comes after a reboot, so it would report a change if a unit had not started by itself."""
-    [playbook] = manual.blocks(manual.section("installation", "Provision with Ansible"))
     groups = {"raft_members": hosts[:2], "raft_clients": hosts[2:]}
     checksums = "find /etc/raft -type f | sort | xargs md5sum"
     hosts[1].systemctl("disable", "raft.target")
-    changes = run_playbook(playbook, groups)
+    changes = run_playbook(PLAYBOOK, groups)
     assert all(changes[host.name] > 0 for host in hosts), changes
     files = [run(host, checksums) for host in hosts]
     on_each(hosts[1:], lambda host: (host.cut_power(), host.boot(), host.plug()))
     wait_for(lambda: hosts[0].raftctl("health", check=False).count(": ready") == 2, 60, "two members that are ready", interval=0.2)
-    assert run_playbook(playbook, groups) == {host.name: 0 for host in hosts}
+    assert run_playbook(PLAYBOOK, groups) == {host.name: 0 for host in hosts}
     assert [run(host, checksums) for host in hosts] == files
     assert "expires" not in hosts[0].raftctl("invite", "--list")
     for host in hosts:
@@ -59,9 +59,8 @@ def provision_twice(hosts):
 
 def provision_a_new_first_host(hosts):
     """A new host at the head of the inventory never creates a cluster, even if the play is limited to it."""
-    [playbook] = manual.blocks(manual.section("installation", "Provision with Ansible"))
     first, second, new = hosts
-    arguments = (playbook, {"raft_members": [new, first, second], "raft_clients": []}, f"--limit={new.name}", "-vvv")
+    arguments = (PLAYBOOK, {"raft_members": [new, first, second], "raft_clients": []}, f"--limit={new.name}", "-vvv")
 
     def fails(reason):
         result = attempt_playbook(*arguments)

@@ -90,9 +90,9 @@ def check_purge_by_hand(host):
 def test_an_installation_restores_what_the_removal_has_stopped(kind):
     """That holds for all packages together, and for the gateway and the agent without the store. What the operator has turned off stays off."""
     host = debian_host() if kind == "deb" else set_up(kind)
-    expect_shown("installation-removed", remove(host, kind, GATEWAY, AGENT))
+    assert "this host no longer resolves names in .consul" in remove(host, kind, GATEWAY, AGENT)
     assert running(host) == [unit for unit in UNITS if not unit.startswith(("raft-http", "raft-agent"))]
-    with_apt, check_units, _ = manual.blocks(manual.section("installation", "Install the gateway and the agent"))
+    with_apt, check_units = manual.blocks(manual.section("installation", "Install the gateway and the agent"))
     if kind == "deb":
         host.shell(f"cd /root; {with_apt}")
     else:
@@ -130,7 +130,7 @@ def test_a_purge_leaves_services_their_configuration():
     said = host.shell(f"dpkg --purge {' '.join(NAMES)} 2>&1")
     assert "raft" not in host.systemctl("--failed").stdout
     [clean_up] = manual.blocks(manual.section("installation", "Delete the files of connected services"))
-    expect_shown("installation-purged", said)
+    assert "shop.service keeps its last files and variables" in said, said
     assert all(line in said for line in clean_up.splitlines()), said
     left = host.shell("find /etc /var/lib -name 'raft*' -not -path '/var/lib/dpkg/*' -not -name raft-backup").split()
     assert sorted(left) == ["/etc/systemd/system/shop.service.d/raft-sync.conf", "/var/lib/raft-sync"]

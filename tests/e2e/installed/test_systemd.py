@@ -400,6 +400,22 @@ def test_the_gateway_leaves_a_taken_port_alone():
         machine.systemctl("reset-failed", check=False)
 
 
+def back_up_hourly_to_another_place(machine):
+    """Follows the manual, and undoes its steps."""
+    machine.run("sh", "-ec", manual.block("backup", "Back up to another place", "fstab"))
+    [first] = machine.run("find", "/srv/backup/raft", "-type", "f").stdout.split()
+    machine.run("sh", "-ec", f"for k in $(seq 10 89); do cp -p {first} /srv/backup/raft/example-20200101-0000$k.backup; done; rm {first}")
+    machine.run("sh", "-ec", manual.block("backup", "Back up hourly", "hourly"))
+    assert len(machine.run("ls", "/srv/backup/raft").stdout.split()) == 72
+    assert "*:00:00" in machine.show("raft-backup.timer", "TimersCalendar")
+    assert "is 0 hours old" in machine.run("raftctl", "health").stdout
+    machine.systemctl("stop", "raft-backup.timer", "raft-backup.service")
+    machine.run("sh", "-ec", "touch -h -d '-3 hours' /srv/backup/raft/* /etc/systemd/system/timers.target.wants/raft-backup.timer")
+    assert "the timer should run hourly" in machine.run("raftctl", "health", check=False).stdout
+    machine.run("sh", "-ec", """umount /var/lib/raft-backup; sed -i /raft-backup/d /etc/fstab
+                                rm -r /srv/backup /etc/systemd/system/raft-backup.*.d; systemctl daemon-reload""")
+
+
 @shows_journal
 def test_the_timer_makes_backups_that_can_be_restored(env):
     """systemctl enable --now raft-backup.timer, and a run of its service: a backup that raftctl restores; health knows its age."""
@@ -407,9 +423,8 @@ def test_the_timer_makes_backups_that_can_be_restored(env):
     with connect(machine) as client:
         assert client.ask("put", b"saved", b"yes")[0] == b"OK"
     assert "backups" not in machine.run("raftctl", "health").stdout
-    machine.systemctl("enable", "--now", "raft-backup.timer")
+    machine.run("sh", "-ec", manual.block("backup", "Back up", "enable"))
     assert machine.show("raft-backup.timer", "ActiveState") == "active"
-    machine.systemctl("start", "raft-backup.service")
     names = machine.run("ls", "/var/lib/raft-backup").stdout.split()
     assert len(names) == 1 and names[0].startswith("example-"), names
     assert machine.run("stat", "-c", "%U %a", f"/var/lib/raft-backup/{names[0]}").stdout == "raft 600\n"
@@ -419,6 +434,7 @@ def test_the_timer_makes_backups_that_can_be_restored(env):
     machine.run("mkdir", "/root/restored")
     restore = ["raftctl", "--id", "1", "restore", "--no-wait", "--force", "--data", "/root/restored", f"/var/lib/raft-backup/{names[0]}"]
     env.note(machine.run(*restore).stdout.strip())
+    back_up_hourly_to_another_place(machine)
     machine.systemctl("disable", "--now", "raft-backup.timer")
     machine.run("rm", "-r", "/root/restored")
 

@@ -25,7 +25,6 @@ def test_three_hosts_print_what_the_manual_shows(env):
         first = hosts[1]
         [init] = manual.commands("installation", "Start a cluster on several hosts")
         invite, join, list_members = manual.commands("installation", "Add a host with a token")
-        expect_shown("installation-version", terminal(first, "raftctl --version"))
         expect_shown("installation-init", terminal(first, init))
         invitation = terminal(first, invite)
         expect_shown("installation-invite", invitation)

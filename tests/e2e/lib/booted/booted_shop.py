@@ -1,11 +1,11 @@
 """The services of the manual's examples on ServiceHosts, and the manual's steps that keep them through a restore or a host's replacement.
 
 Each host runs nginx, which is connected to files and published as "web", and shop.service, which is connected to variables. The third host
-also has the grants and the gateway of the application "billing"."""
+also has the grants and the gateway of the application "billing", the backup timer, and a drop-in for the agent."""
 
 import contextlib
 import json
-import shutil
+import re
 
 from booted.booted_hosts import on_each
 from booted.connected_services import add_service, eventually, listed, put, variables
@@ -23,12 +23,21 @@ raftctl connect shop config/shop/ --format env
 systemctl start nginx shop
 raftctl service add web 8080 --unit nginx --interval 1s
 """
+# After the removal, the gateway accepts a token only together with the application's generation.
 SET_UP_BILLING = """
+raftctl app add billing
+raftctl app remove billing
 raftctl app add billing
 raftctl app grant billing carol
 raftctl app grant billing shop.service
 raftctl app http billing 8510
 raftctl put billing/greeting hello
+raftctl service allow billing invoices
+"""
+SET_UP_UNITS = """
+systemctl enable --now raft-backup.timer
+mkdir /etc/systemd/system/raft-agent.service.d
+printf '[Service]\\nNice=1\\n' >/etc/systemd/system/raft-agent.service.d/override.conf
 """
 
 
@@ -61,7 +70,7 @@ class Shop:
         self.hosts, self.version = hosts, 0
         self.store_next_version()
         on_each(hosts, install_services)
-        hosts[2].shell(SET_UP_BILLING)
+        hosts[2].shell(SET_UP_BILLING + SET_UP_UNITS)
         on_each(hosts, lambda host: host.shell(SET_UP))
 
     def store_next_version(self):
@@ -105,17 +114,21 @@ class Shop:
         return {name for name in names if names.count(name) == 2}
 
     def save_setup(self, host):
-        """Saves the host's setup, and copies it to the first host. Returns the folder there."""
-        paths = host.shell(block("backup", "Save the setup of each host", "setup.tar")).splitlines()
-        # The manual's example has only nginx, and the order of the files depends on the file system.
-        expect_shown("backup-setup-saved", "\n".join(sorted(path for path in paths if "nginx" in path or "/web." in path)))
-        return shutil.copytree(host.path(f"/srv/backup/{host.name}"), self.hosts[0].root / "root" / host.name)
+        """Saves the host's setup, and returns the file's content."""
+        expect_shown("backup-setup-saved", host.shell(block("backup", "Save the setup of each host", "raft-host-setup")))
+        return host.path(f"/srv/backup/{host.name}.setup").read_bytes()
 
     def repeat_setup(self, host, lost, saved):
+        """Follows the manual and the printed list. A second run finds nothing to do."""
         install_services(host)
-        shutil.copytree(saved, host.path("/root/saved"))
-        unpack, restart, publish, delete = (block("operations", "Repeat the setup of a lost host", word) for word in ("setup.tar", "nginx", "agent", "delete"))
-        host.shell("\n".join(["cd /root/saved", unpack, f"{restart} shop", publish, delete.replace("host3", lost.name)]))
+        host.path(f"/root/{lost.name}.setup").write_bytes(saved)
+        apply, restart = (block("backup", "Repeat the setup of a lost host", word) for word in ("raft-host-setup", "nginx"))
+        apply = f"cd /root; {apply.replace('host3', lost.name)}"
+        said = host.shell(apply)
+        expect_shown("backup-setup-applied", said)
+        assert "restarted raft-agent.service" in said, said
+        host.shell("\n".join([f"{restart} shop", *re.findall(r"raftctl delete .*", said)]))
+        assert host.shell(apply).strip() == f"This host has the setup of {lost.name}."
 
     def published_addresses(self):
         """Returns the addresses of the healthy instances that the store has, and not only the agent's copy."""
@@ -134,6 +147,7 @@ class Shop:
 
         third = self.hosts[2]
         assert variables(third, "shop")["GREETING"] == GREETING
+        assert third.show("raft-backup.timer", "ActiveState") == "active" and "invoices" in third.raftctl("service", "allow", "billing")
         assert "raft-app-billing" in third.show("shop", "SupplementaryGroups")
         assert third.shell("runuser -u carol -- raftctl --socket /run/raft/app/kv.sock get greeting") == "hello"
         assert third.shell(block("applications", "Give an application an HTTP gateway", "curl")) == "hello"

@@ -1,0 +1,171 @@
+"""Tests what raft-host-setup writes, keeps and rejects, on hosts without systemd. installed/test_procedures.py runs it on booted hosts."""
+
+import hashlib
+import shutil
+
+import pytest
+import manual
+from namespaces.fresh_hosts import FreshHosts
+from namespaces.hosts import need_programs
+
+SCRIPT = manual.ROOT / "packaging/raft-host-setup"
+UNITS = "/etc/systemd/system"
+# No unit runs, and only those with "missing" in their name do not exist.
+SYSTEMCTL = """#!/bin/sh
+printf '%s\\n' "$*" >>/run/systemctl.log
+case $* in
+*is-active* | *is-enabled*) exit 1 ;;
+show*missing*) echo not-found ;;
+esac
+"""
+FILES = {
+    "/etc/raft/services/web site.json": '{"service": {"name": "web"}}',
+    "/etc/raft/services/billing.allow": "",
+    f"{UNITS}/a\\x2db.service.d/raft-sync.conf": "[Service]\nSupplementaryGroups=raft-sync-ab\n",
+    f"{UNITS}/raft-sync@a\\x2db.service.d/raft-sync.conf": "[Service]\nExecStart=raftctl sync\n",
+    f"{UNITS}/job@.service.d/raft-app.conf": "[Service]\nSupplementaryGroups=raft-app-billing\n",
+}
+# These are the commands of the manual of release 0.9.
+SAVE_FOLDER = """
+saved=/run/host1
+install -d -m 700 $saved
+cp /etc/raft/raft.conf /etc/group $saved
+find /etc/raft /etc/systemd/system -path '/etc/raft/services/*' \\
+    -o -name raft-sync.conf -o -name raft-app.conf -o -name 'raft-http@*.socket' |
+    tar -cvPf $saved/setup.tar -T -
+"""
+
+
+def write(host, files):
+    for name, text in files.items():
+        host.path(name).parent.mkdir(parents=True, exist_ok=True)
+        host.path(name).write_text(text, encoding="ascii")
+
+
+def succeed(host, script):
+    result = host.run("sh", "-ec", script)
+    assert result.returncode == 0, result
+    return result.stdout
+
+
+def etc(host):
+    return {path: path.read_bytes() for path in host.path("/etc").rglob("*") if path.is_file()}
+
+
+def host_setup(host, status, *words):
+    result = host.run(SCRIPT, *words)
+    assert result.returncode == status, result
+    return result.stdout + result.stderr
+
+
+def rejects(host, message, *words):
+    before = etc(host)
+    assert message in host_setup(host, 2, *words) and etc(host) == before
+
+
+def carry_over(lost, new):
+    host_setup(lost, 0, "save", "/run/setup")
+    shutil.copy(lost.path("/run/setup"), new.path("/run"))
+
+
+@pytest.fixture(name="pair")
+def lost_and_new_host(env):
+    need_programs("groupadd", "gpasswd", "useradd", "hostname", "tar")
+    with FreshHosts(env) as hosts:
+        (hosts.dir / "bin/systemctl").write_text(SYSTEMCTL, encoding="ascii")
+        for k in (1, 2):
+            write(hosts[k], {"/etc/machine-id": f"{k:032}\n"})
+            succeed(hosts[k], "useradd --system --no-log-init carol")
+        write(hosts[1], FILES)
+        succeed(hosts[1], "chmod 640 /etc/raft/services/billing.allow; groupadd raft-app-billing; gpasswd --add carol raft-app-billing")
+        yield hosts[1], hosts[2]
+
+
+def expect_files_and_groups(host, names):
+    assert {name: host.path(name).read_text(encoding="ascii") for name in names} == {name: FILES[name] for name in names}
+    assert host.path("/etc/raft/services/billing.allow").stat().st_mode & 0o777 == 0o640
+    assert "raft-app-billing" in succeed(host, "id carol")
+
+
+def test_a_setup_is_repeated_without_secrets(pair):
+    """The new host gets the files, groups and timers, and no credential. A second run changes nothing, and an edited file is kept."""
+    lost, new = pair
+    private = ["/etc/raft/tokens/billing.token", "/etc/raft/tokens/billing.generation", f"{UNITS}/raft@1.service.d/override.conf",
+               f"{UNITS}/raft-http.service.d/override.conf", f"{UNITS}/nginx.service.d/override.conf"]
+    write(lost, dict.fromkeys(private, "x") | {private[3]: "[Service]\nSetCredential=token:secret\n"})
+    succeed(lost, f"mkdir {UNITS}/timers.target.wants; ln -s x {UNITS}/timers.target.wants/raft-sync-metrics.timer")
+    credentials = new.files()
+    carry_over(lost, new)
+    assert lost.path("/run/setup").stat().st_mode & 0o777 == 0o600
+    lines = lost.path("/run/setup").read_text(encoding="ascii").splitlines()
+    assert {line.split(" ", 5)[5] for line in lines if line.startswith("file ")} == set(FILES)
+
+    said = host_setup(new, 0, "apply", "/run/setup")
+    expect_files_and_groups(new, FILES)
+    assert credentials.items() <= new.files().items()
+    assert f"also had {private[2]}" in said and f"also had {private[3]}" in said and "raft.conf" not in said, said
+    assert "enable --now raft-sync-metrics.timer" in new.log("systemctl") and "start --no-block raft-sync@a\\x2db.service" in new.log("systemctl")
+    before = etc(new)
+    assert "wrote" not in host_setup(new, 0, "apply", "/run/setup") and etc(new) == before
+
+    write(new, {"/etc/raft/services/billing.allow": "mine\n"})
+    before = etc(new)
+    assert "billing.allow differs from the saved file" in host_setup(new, 1, "apply", "/run/setup") and etc(new) == before
+
+
+def test_apply_lists_what_it_cannot_do(pair):
+    """It names missing users and units, settings and the old address. A run that has written that address starts nothing."""
+    lost, new = pair
+    database = "/etc/raft/services/db.json"
+    write(lost, {database: '{"address": "10.0.0.1"}', "/etc/raft/services/other.json": '{"address": "10.0.0.11"}',
+                 f"{UNITS}/missing.service.d/raft-app.conf": ""})
+    succeed(lost, r"useradd --system --no-log-init --groups raft-app-billing dave; sed -i '/^\[raft\]/a store_max=1GiB' /etc/raft/raft.conf")
+    carry_over(lost, new)
+    said = host_setup(new, 1, "apply", "/run/setup")
+    assert all(text in said for text in ("Create the user dave", f"address 10.0.0.1 in {database}", "[raft] store_max = 1GiB")), said
+    assert said.count("Replace") == 1 and new.log("systemctl") == "", said
+
+    write(new, {database: '{"address": "10.0.0.2"}'})
+    succeed(new, "useradd --system --no-log-init dave")
+    said = host_setup(new, 1, "apply", "/run/setup")
+    assert "added dave to raft-app-billing" in said and "Install the unit missing.service" in said and database not in said, said
+
+
+def test_wrong_files_are_rejected(pair):
+    """apply changes nothing for a foreign or truncated file, or one with other paths or groups. save replaces only this host's own file."""
+    lost, new = pair
+    carry_over(lost, new)
+    saved = new.path("/run/setup").read_text(encoding="ascii")
+    rejects(new, "setup of another host", "save", "/run/setup")
+    rejects(new, "is not a saved setup", "save", "/etc/raft/raft.conf")
+    rejects(new, "is not a setup", "apply", "/etc/raft/raft.conf")
+    rejects(new, "there is no file", "apply", "/run/none")
+    rejects(new, "Usage", "apply")
+    host_setup(lost, 0, "save", "/run/setup")
+    body = saved[:saved.rindex("end ")]
+    for text in (body, saved[:len(saved) // 2], saved[:-5], saved.replace("carol", "dave")):
+        write(new, {"/run/setup": text})
+        rejects(new, "is truncated or was changed", "apply", "/run/setup")
+    paths = ["/etc/raft/private/new.key", "/etc/raft/services/../new", f"{UNITS}/raft-a.d/../b.d/c.conf", f"{UNITS}/other.service.d/a.conf"]
+    for record in [*(f"file 644 root root = {path}" for path in paths), "file 4755 root root = /etc/raft/services/a", "group other carol",
+                   "enabled other.service", "unknown"]:
+        text = f"{body}{record}\n"
+        write(new, {"/run/setup": f"{text}end {hashlib.sha256(text.encode()).hexdigest()}\n"})
+        rejects(new, "does not belong to a setup", "apply", "/run/setup")
+
+
+def test_a_folder_of_the_earlier_manual(pair):
+    """apply takes the files, groups and gateways from the folder, and nothing else. It rejects an archive that ends between two files."""
+    lost, new = pair
+    write(lost, {"/etc/other": ""})
+    succeed(lost, f"""rm -r {UNITS}/*x2d*  # tar would unescape these names.
+                      mkdir {UNITS}/sockets.target.wants; ln -s x {UNITS}/sockets.target.wants/raft-http@missing.socket
+                      {SAVE_FOLDER}tar -rPf $saved/setup.tar /etc/other""")
+    shutil.copytree(lost.path("/run/host1"), new.path("/run/host1"))
+    said = host_setup(new, 1, "apply", "/run/host1")
+    expect_files_and_groups(new, [name for name in FILES if "\\" not in name])
+    assert "Install the package that has raft-http@missing.socket" in said, said
+    assert "also had /etc/other" in said and not new.path("/etc/other").exists()
+    succeed(new, "tar -cPf /run/host1/setup.tar /etc/raft/services/billing.allow; truncate -s 512 /run/host1/setup.tar")
+    rejects(new, "is truncated", "apply", "/run/host1")
+    rejects(new, "is not a saved setup", "apply", "/run")
