@@ -36,12 +36,12 @@ static uint64_t choose_time_ms(const struct kv_backup_header *header, const stru
 	return first_ms > YEAR_2001_MS ? YEAR_2001_MS : 0;
 }
 
-struct backup {
+struct loaded_backup {
 	struct kv_backup_header header;
 	struct kv_store *store;
 };
 
-static int read_backup(const struct ctl *ctl, struct backup *ret)
+static int read_backup(const struct ctl *ctl, struct loaded_backup *ret)
 {
 	int code = ctl_read_backup(ctl->arguments[0], &ret->header, &ret->store);
 	if (code == CTL_OK && kv_store_level(ret->store) > RAFT_LEVEL_MAX)
@@ -52,12 +52,12 @@ static int read_backup(const struct ctl *ctl, struct backup *ret)
 	return code;
 }
 
-static bool has_other_name(const struct ctl *ctl, const struct backup *backup)
+static bool has_other_name(const struct ctl *ctl, const struct loaded_backup *backup)
 {
 	return backup->header.cluster != kv_cluster_id(ctl->config.cluster_name);
 }
 
-static uint64_t count_keys(const struct backup *backup)
+static uint64_t count_keys(const struct loaded_backup *backup)
 {
 	struct kv_stats stats;
 	kv_store_stats(backup->store, &stats);
@@ -65,7 +65,7 @@ static uint64_t count_keys(const struct backup *backup)
 }
 
 /* `used_index` is the highest index that the old cluster is known to have used. */
-static struct ctl_new_data describe_data(const struct ctl *ctl, const struct backup *backup, uint64_t id, uint64_t used_index)
+static struct ctl_new_data describe_data(const struct ctl *ctl, const struct loaded_backup *backup, uint64_t id, uint64_t used_index)
 {
 	return (struct ctl_new_data){.id = id,
 				     .index = used_index + RESTORE_GAP,
@@ -84,7 +84,7 @@ static const struct neighbour_advice advice = {
 		"needs "
 		"its own configuration file (--config) with another cluster name. --force skips this check"};
 
-static int fill_directory(const struct ctl *ctl, struct backup *backup)
+static int fill_directory(const struct ctl *ctl, struct loaded_backup *backup)
 {
 	uint64_t id = ctl_data_owner(ctl);
 	if (id == 0)
@@ -112,7 +112,7 @@ static int fill_directory(const struct ctl *ctl, struct backup *backup)
 
 /* restore FILE ---------------------------------------------------------------------------------------- */
 
-static void print_summary(const struct ctl *ctl, const struct own_member *own, const struct backup *backup)
+static void print_summary(const struct ctl *ctl, const struct own_member *own, const struct loaded_backup *backup)
 {
 	const struct kv_backup_header *header = &backup->header;
 	printf("backup    revision %" PRIu64 " with %" PRIu64 " keys, taken at %s\n", header->applied, count_keys(backup),
@@ -125,7 +125,7 @@ static void print_summary(const struct ctl *ctl, const struct own_member *own, c
 			 "recovery");
 }
 
-static int restore_member(struct ctl *ctl, struct own_member *own, struct backup *backup)
+static int restore_member(struct ctl *ctl, struct own_member *own, struct loaded_backup *backup)
 {
 	int code = read_backup(ctl, backup);
 	if (code == CTL_OK && has_other_name(ctl, backup) && !ctl->options.force)
@@ -148,7 +148,7 @@ static int restore_member(struct ctl *ctl, struct own_member *own, struct backup
 	return new_cluster_create(ctl, own, &cluster);
 }
 
-static int restore_host(struct ctl *ctl, struct backup *backup)
+static int restore_host(struct ctl *ctl, struct loaded_backup *backup)
 {
 	static struct own_member own;
 	if (strcmp(ctl->arguments[0], "-") == 0 && !ctl->options.yes)
@@ -162,7 +162,7 @@ static int restore_host(struct ctl *ctl, struct backup *backup)
 
 int ctl_restore(struct ctl *ctl)
 {
-	struct backup backup = {0};
+	struct loaded_backup backup = {0};
 	int code = ctl->options.data != NULL ? fill_directory(ctl, &backup) : restore_host(ctl, &backup);
 	kv_store_free(backup.store);
 	return code;
