@@ -169,3 +169,18 @@ def test_a_folder_of_the_earlier_manual(pair):
     succeed(new, "tar -cPf /run/host1/setup.tar /etc/raft/services/billing.allow; truncate -s 512 /run/host1/setup.tar")
     rejects(new, "is truncated", "apply", "/run/host1")
     rejects(new, "is not a saved setup", "apply", "/run")
+
+
+def test_what_only_the_lost_host_had(pair):
+    """A file stays private without its private folder, and the backups do not begin on the wrong disk."""
+    lost, new = pair
+    secret = f"{UNITS}/raft-agent.service.d/secret.conf"
+    write(lost, {secret: "[Service]\nEnvironment=PASSWORD=secret\n"})
+    succeed(lost, f"chmod 644 {secret}; chmod 700 {UNITS}/raft-agent.service.d; mkdir {UNITS}/timers.target.wants /var/lib/raft-backup\n"
+                  f"ln -s /nowhere {UNITS}/timers.target.wants/raft-backup.timer; mount -n --bind /var/lib/raft-backup /var/lib/raft-backup")
+    carry_over(lost, new)
+    assert "Mount the place for the backups" in host_setup(new, 1, "apply", "/run/setup")
+    assert new.path(secret).stat().st_mode & 0o777 == 0o600
+    assert "enable --now raft-backup.timer" not in new.log("systemctl")
+    succeed(new, "mkdir /var/lib/raft-backup; mount -n --bind /var/lib/raft-backup /var/lib/raft-backup")
+    assert "enabled raft-backup.timer" in host_setup(new, 0, "apply", "/run/setup")
