@@ -41,6 +41,9 @@ const char *storage_result_name(int result);
  * moves files, and keeps the old ones in it. */
 #define STORAGE_CLOSED_NAME "segment-ffffffffffffffff"
 
+/* For the operator of a member that cannot start. A member that repairs itself leaves this sentence out. */
+#define RECOVERY_ADVICE ". Nothing was changed. Do not empty this directory, it may be the only copy of its data. Restore a backup"
+
 struct storage_options {
 	uint64_t cluster_id; /* hash of the cluster's name */
 	uint64_t member_id;

@@ -93,6 +93,10 @@ static int open_storage(const struct ctl *ctl, const char *directory, struct dis
 	if (r == 0)
 		return CTL_OK;
 	disk->ops->close(disk);
+	/* Without --data, the command knows better what can be done about corruption. */
+	char *advice = ctl->options.data == NULL ? strstr(message, RECOVERY_ADVICE) : NULL;
+	if (advice != NULL)
+		*advice = '\0';
 	/* The storage knows only a hash of the cluster's name, so raftctl adds what it has expected. */
 	if (r == STORAGE_E_WRONG_CLUSTER)
 		return ctl_fail(CTL_FAILED, "%s has data of another cluster than %s, which %s describes, or of another member: %s",

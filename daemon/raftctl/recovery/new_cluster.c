@@ -3,23 +3,32 @@
 
 #include "common/base/minmax.h"
 #include "common/base/role.h"
+#include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/offline/end_leases.h"
 #include "daemon/raftctl/recovery/ports.h"
+#include "daemon/raftctl/setup/hosts.h"
 #include "daemon/raftctl/setup/key_list.h"
+#include "daemon/raftctl/setup/start.h"
 #include "kv/client/links/membership.h"
 
 #include <inttypes.h>
+#include <sys/stat.h>
 
 /* Looking for running members -------------------------------------------------------------------------- */
+
+/* With another raft.conf, the units belong to another cluster. */
+static const char *how_to_stop(const struct ctl *ctl)
+{
+	return hosts_is_usual(ctl->options.config_path) ? ": systemctl stop 'raft@*'" : "";
+}
 
 static int report_running(const struct ctl *ctl, const struct census_entry *entry)
 {
 	const char *with_leader = "Its cluster has a leader. To keep that cluster, and copy its data to this host's member, run "
 				  "'raftctl rejoin' instead. To replace it, stop every member first";
 	const char *without_leader = "Stop every member first";
-	return ctl_fail(CTL_FAILED, "member %" PRIu64 " at %s is running and has data of cluster %s. %s: systemctl stop 'raft@*'",
-			entry->status.id, entry->client, ctl->config.cluster_name,
-			entry->status.leader != 0 ? with_leader : without_leader);
+	return ctl_fail(CTL_FAILED, "member %" PRIu64 " at %s is running and has data of cluster %s. %s%s", entry->status.id, entry->client,
+			ctl->config.cluster_name, entry->status.leader != 0 ? with_leader : without_leader, how_to_stop(ctl));
 }
 
 static int report_listener(const struct ctl *ctl, const struct census_entry *entry)
@@ -68,10 +77,27 @@ static int check_all(const struct ctl *ctl, const struct own_member *own)
 		return ctl_fail(CTL_FAILED,
 				"cluster %s is running, and member %" PRIu64
 				" on this host belongs to it, so nothing was changed. To replace "
-				"that cluster, stop every member first: systemctl stop 'raft@*'",
-				ctl->config.cluster_name, own->member->id);
+				"that cluster, stop every member first%s",
+				ctl->config.cluster_name, own->member->id, how_to_stop(ctl));
 	code = check_census(ctl, &census, 1);
 	return code == CTL_OK && (own->uses_directory || itself->has_status) ? own_member_report_running(ctl, own) : code;
+}
+
+/* A host without data may not know where the other members are. Those that run keep connecting to its member, though. */
+static int check_former_peers(const struct ctl *ctl, const struct own_member *own)
+{
+	char bound[CONFIG_ENDPOINT_MAX + 1];
+	struct fixed_string address;
+	if (own->data.last_index > 0 || ctl->options.force || !ports_is_tcp(own->member->peer))
+		return CTL_OK;
+	int code = former_peers_find(config_bound_endpoint(own->member, own->member->peer, bound), &address);
+	if (code != CTL_OK || address.text[0] == '\0')
+		return code;
+	return ctl_fail(CTL_FAILED,
+			"a running member connects from %s to this host, so nothing was changed. If its cluster works, run 'raftctl rejoin "
+			"tcp://HOST:%u' with its address instead. If it belongs to an unrelated cluster, add --force. Otherwise stop every "
+			"member first%s",
+			address.text, port_of_clients(&own->file), how_to_stop(ctl));
 }
 
 /* Before the question ---------------------------------------------------------------------------------- */
@@ -96,6 +122,8 @@ int new_cluster_open(struct ctl *ctl, struct own_member *ret)
 	int code = own_member_open(ctl, ret);
 	if (code == CTL_OK)
 		code = check_all(ctl, ret);
+	if (code == CTL_OK)
+		code = check_former_peers(ctl, ret);
 	return code == CTL_OK ? use_saved_members(ctl, ret) : code;
 }
 
@@ -173,10 +201,23 @@ static int await_leadership(struct ctl *ctl, const struct own_member *own, uint6
 			own->directory.text, own->member->id, own->member->id);
 }
 
+/* A host's authorized_keys is only as new as the last backup or change of keys on that host. */
+static void warn_of_old_keys(const struct ctl *ctl, const struct own_member *own, const struct new_cluster *cluster)
+{
+	struct stat file;
+	const struct fixed_string path = path_beside(ctl->options.config_path, "authorized_keys");
+	const bool had_cluster = own->saved.count > 0 || own->file.n_members > 1;
+	if (cluster->keys == NULL && had_cluster && stat(path.text, &file) == 0)
+		ctl_note("the new cluster will accept the credentials in %s, which was written at %s. Revoke again those that you have "
+			 "revoked since then",
+			 path.text, date_format((uint64_t)file.st_mtime * 1000).text);
+}
+
 int new_cluster_create(struct ctl *ctl, struct own_member *own, const struct new_cluster *cluster)
 {
 	const bool has_others = ctl->config.n_members > 1;
 	bool is_started = false;
+	warn_of_old_keys(ctl, own, cluster);
 	ctl_data_warn_of_sync();
 	warn_of_lock_holders(cluster->store);
 	int code = own_member_confirm(ctl, cluster->question);

@@ -168,11 +168,13 @@ void own_member_list_addresses(const struct own_member *own, bool with_itself, s
 
 int own_member_report_running(const struct ctl *ctl, const struct own_member *own)
 {
+	const uint64_t id = own->member->id;
+	const struct fixed_string stop = string_format("run 'systemctl stop raft@%" PRIu64 "'", id);
 	return ctl_fail(CTL_FAILED,
 			"member %" PRIu64
-			" is running on this host, so nothing was changed. To replace its data, first run 'systemctl stop "
-			"raft@%" PRIu64 "', and then repeat 'raftctl %s'",
-			own->member->id, own->member->id, ctl->command);
+			" is running on this host, so nothing was changed. To replace its data, first %s, and then repeat "
+			"this command",
+			id, hosts_is_usual(ctl->options.config_path) ? stop.text : "stop it");
 }
 
 struct fixed_string own_member_describe_end(const struct ctl_data_summary *data)
@@ -205,6 +207,9 @@ static int create_directory(const struct ctl *ctl, const char *directory)
 {
 	const struct fixed_string parent = path_folder(directory);
 	const struct passwd *user = hosts_is_usual(ctl->options.config_path) ? getpwnam(MEMBER_USER) : NULL;
+	if (lstat(directory, &(struct stat){0}) == 0)
+		return ctl_fail(CTL_FAILED, "%s is a symbolic link whose target is missing. Mount its disk, or create the target",
+				directory);
 	int code = path_exists(parent) ? CTL_OK : file_make_directory(parent.text, 0755);
 	if (code == CTL_OK)
 		code = file_make_directory(directory, 0700);

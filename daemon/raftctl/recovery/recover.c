@@ -283,15 +283,30 @@ static void print_summary(const struct ctl *ctl, const struct own_member *own, c
 	new_cluster_print_members(ctl, own);
 }
 
-/* The present directory has newer credentials than an old one, which would bring revoked keys back and lack those of newer hosts. */
+/* An old directory could bring revoked keys back, and lack those of newer hosts. So its list counts only if the present directory has none,
+ * and authorized_keys is not from a later cluster. */
+static int prefers_old_keys(const struct ctl *ctl, const struct own_member *own, const struct ctl_data_summary *old, bool *ret)
+{
+	struct keyring *file = NULL;
+	int code = key_list_read_file(ctl, &file);
+	const uint64_t identity = file != NULL ? keyring_stamp(file).identity : 0;
+	*ret = own->data.keys == NULL && old->keys != NULL && (identity == 0 || identity == old->identity);
+	(void)keyring_free(file);
+	return code;
+}
+
 static int create_cluster(struct ctl *ctl, struct own_member *own, const struct recovered *recovered, const struct ctl_data_summary *old)
 {
 	const bool uses_old_directory = ctl->n_arguments > 0;
+	bool uses_old_keys = false;
+	int code = prefers_old_keys(ctl, own, old, &uses_old_keys);
+	if (code != CTL_OK)
+		return code;
 	print_summary(ctl, own, old);
 	const struct new_cluster cluster = {.data = describe_data(ctl, recovered, new_cluster_highest_index(own, recovered->data.index)),
 					    .store = recovered->store,
-					    .keys = own->data.keys,
-					    .keys_directory = own->directory.text,
+					    .keys = uses_old_keys ? old->keys : own->data.keys,
+					    .keys_directory = uses_old_keys ? ctl->arguments[0] : own->directory.text,
 					    .question = uses_old_directory
 								? "All writes that the source lacks will be lost. Recover from it?"
 								: "Writes that had not reached this member will be lost. Recover from it?",

@@ -121,9 +121,9 @@ static int report_no_leader(const struct rejoin *rejoin)
 				entry->client, rejoin->own.member->id);
 	return ctl_fail(
 		CTL_NEGATIVE,
-		"no leader with a quorum was found, so nothing was changed. If the other members have their data, start them. "
-		"Otherwise first run 'raftctl restore FILE' or 'raftctl recover' on one host; see raft-kv-recovery(7). If the cluster "
-		"runs at addresses that this host does not know, name one: raftctl rejoin tcp://HOST:%u",
+		"no leader with a quorum was found, so nothing was changed. If the cluster runs at addresses that this host does not "
+		"know, name one: 'raftctl rejoin tcp://HOST:%u'. If the other members have their data, start them. Otherwise first "
+		"run 'raftctl restore FILE' or 'raftctl recover' on one host; see raft-kv-recovery(7)",
 		port_of_clients(&rejoin->own.file));
 }
 
@@ -231,6 +231,26 @@ static int examine(struct rejoin *rejoin, bool *ret_is_done)
 
 /* Asking, and changing the files ----------------------------------------------------------------------- */
 
+/* A restore on a host with an outdated authorized_keys brings revoked keys back, and this member's old list may be the only evidence. */
+static void name_unknown_keys(const struct rejoin *rejoin)
+{
+	const struct keyring *before = rejoin->own.data.keys, *now = rejoin->keys.list;
+	bool has_heading = false;
+	if (before == NULL || now == NULL || rejoin->own.data.identity == rejoin->leader->status.identity)
+		return;
+	for (size_t k = 0; k < keyring_size(now); k++) {
+		const struct key_line *line = keyring_at(now, k);
+		if (key_role_is_invitation(line->role) || keyring_has(before, &line->key, line->role, line->member))
+			continue;
+		if (!has_heading)
+			ctl_note("the leader accepts these keys, which this member's cluster did not. If they are not new, they were "
+				 "revoked "
+				 "and have come back. Revoke them again with 'raftctl key remove KEY':");
+		has_heading = true;
+		keyfiles_print_line(stderr, line);
+	}
+}
+
 /* The cluster is examined again after the question, which may have waited for hours. */
 static int ask(struct rejoin *rejoin)
 {
@@ -242,6 +262,7 @@ static int ask(struct rejoin *rejoin)
 	own_member_print_data(own);
 	if (kv_membership_find(&rejoin->members, own->member->id) == NULL)
 		printf("The cluster does not have member %" PRIu64 ", which will be added as a voter.\n", own->member->id);
+	name_unknown_keys(rejoin);
 	if (rejoin->ctl->options.yes)
 		return CTL_OK;
 	int code = own_member_confirm(rejoin->ctl, string_format("Give member %" PRIu64 " the leader's data?", own->member->id).text);
@@ -322,11 +343,12 @@ static int await_data(struct ctl *ctl, const struct config_member *own)
 	} while (member == NULL && ctl_pause(deadline_us));
 	progress_clear();
 	if (member == NULL)
-		return ctl_fail(CTL_TIMEOUT,
-				"member %" PRIu64 " was started, but makes no progress in copying the data. It keeps trying, and 'raftctl "
-				"health' shows the result. Check that the firewalls admit the other members to %s. See: journalctl -e -u "
-				"raft@%" PRIu64,
-				own->id, own->peer, own->id);
+		return ctl_fail(
+			CTL_TIMEOUT,
+			"member %" PRIu64
+			" was started, but makes no progress in copying the data. It keeps trying. Its disk may be full, where "
+			"the old files take space too, or a firewall may keep the leader from %s. See: journalctl -e -u raft@%" PRIu64,
+			own->id, own->peer, own->id);
 	printf("OK member %" PRIu64 " has the data, and %s\n", own->id, member->role == KV_MEMBER_VOTER ? "votes" : "is a learner");
 	return CTL_OK;
 }

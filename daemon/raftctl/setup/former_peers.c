@@ -21,26 +21,21 @@ static bool is_always_keyed(const void *arg, const char *endpoint)
 	return true;
 }
 
-static int await_peers(struct transport *transport, const char *endpoint)
+static struct fixed_string await_peer(struct transport *transport)
 {
 	struct transport_event event;
 	for (uint64_t end_ms = clock_ms(CLOCK_MONOTONIC) + LISTEN_MS; clock_ms(CLOCK_MONOTONIC) < end_ms;) {
 		(void)poll(&(struct pollfd){.fd = transport->ops->fd(transport), .events = POLLIN}, 1, POLL_MS);
 		while (transport->ops->receive(transport, &event) == 1)
 			if (event.type == TRANSPORT_STRANGER_CLOSED && event.keys_differ)
-				return ctl_fail(
-					CTL_FAILED,
-					"a member of an existing cluster connects from %s to %s, so this host was probably "
-					"reinstalled. No second cluster was created, and nothing was changed. To rejoin, run "
-					"'raftctl invite --replace MEMBER' in that cluster; 'raftctl status' there shows the missing "
-					"member. To create a separate cluster anyway, add --ignore-peers after --start",
-					event.address, endpoint);
+				return string_format("%s", event.address);
 	}
-	return CTL_OK;
+	return (struct fixed_string){""};
 }
 
-int former_peers_check(const char *endpoint)
+int former_peers_find(const char *endpoint, struct fixed_string *ret_address)
 {
+	*ret_address = (struct fixed_string){""};
 	char message[TRANSPORT_MESSAGE_SIZE];
 	struct transport *transport = NULL;
 	struct key_pair pair;
@@ -58,11 +53,24 @@ int former_peers_check(const char *endpoint)
 		return ctl_fail(CTL_FAILED, "out of memory");
 	int r = transport_open(&options, &transport, message);
 	if (r == 0) {
-		code = await_peers(transport, endpoint);
+		*ret_address = await_peer(transport);
 		transport->ops->close(transport);
 	} else if (r != -EADDRINUSE) { /* The member of an interrupted run may be listening already. */
 		code = ctl_fail(CTL_FAILED, "%s. Nothing was changed", message);
 	}
 	(void)key_guard_free(options.guard);
 	return code;
+}
+
+int former_peers_check(const char *endpoint)
+{
+	struct fixed_string address;
+	int code = former_peers_find(endpoint, &address);
+	if (code != CTL_OK || address.text[0] == '\0')
+		return code;
+	return ctl_fail(CTL_FAILED,
+			"a member of an existing cluster connects from %s to %s, so this host was probably reinstalled. No second cluster "
+			"was created, and nothing was changed. To rejoin, run 'raftctl invite --replace MEMBER' in that cluster; 'raftctl "
+			"status' there shows the missing member. To create a separate cluster anyway, add --ignore-peers after --start",
+			address.text, endpoint);
 }

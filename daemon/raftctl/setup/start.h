@@ -30,7 +30,9 @@ int start_cluster(struct ctl *ctl, uint64_t id) __attribute__((warn_unused_resul
 
 /* Recognising a reinstalled host (former_peers.c) ----------------------------------------------------- */
 
-/* Listens at this peer endpoint for three seconds, and returns an error if a member of an existing cluster connects. */
+/* Listens at this peer endpoint for three seconds. *ret_address gets the address from which a member connects, or "". */
+int former_peers_find(const char *endpoint, struct fixed_string *ret_address) __attribute__((warn_unused_result));
+/* Works like former_peers_find, and returns an error for `init --start` if a member connects. */
 int former_peers_check(const char *endpoint) __attribute__((warn_unused_result));
 
 #endif

@@ -75,10 +75,6 @@ struct recovery {
 	bool config_in_snapshot;
 };
 
-/* For the operator of a member that cannot start. A member that repairs itself leaves this sentence out. */
-#define RECOVERY_ADVICE                                                                                                \
-	". Nothing was changed. Do not empty this directory, it may be the only copy of its data. Restore a backup"
-
 /* recovery.c: saying what is wrong; each returns the result that it was given or stands for. */
 __attribute__((format(printf, 5, 6))) int recovery_refuse(struct recovery *recovery, int result, const char *name,
 							  uint64_t offset, const char *format, ...);

@@ -203,6 +203,58 @@ def test_another_cluster_and_a_missing_key(env):
         assert third.expect("get", "k") == "staging" and len(third.roles()) == 3
 
 
+def test_a_host_that_has_forgotten_the_others(env):
+    """The first host loses all of /var/lib, and its raft.conf lists only itself. It must not create a second cluster beside the running one."""
+    with FreshHosts(env) as world:
+        first = world.form(1)
+        tokens = {k: first.invite()["token"] for k in (2, 3)}
+        for k, token in tokens.items():
+            world[k].expect("join", token)
+        first.expect("put", "k", "new")
+        first.expect("backup", "/run/backup")
+        first.kill()
+        assert first.run("sh", "-c", "rm -r /var/lib/raft/1 /var/lib/raft-bridge/*").returncode == 0
+        refuses(first, FAILED, "run 'raftctl rejoin tcp://HOST:7501' with its address", *RESTORE)
+        refuses(first, NEGATIVE, "name one: 'raftctl rejoin tcp://HOST:7501'", *REJOIN)
+        agree(first, "--timeout", 30000, "rejoin", "tcp://10.0.0.3:7501")
+        expect_complete([world[k] for k in (1, 2, 3)], "new")
+
+
+def test_a_revoked_key_does_not_return_unnoticed(env):
+    """The second host's authorized_keys still has the key. Its old directory does not, and neither does the first host's."""
+    with FreshHosts(env) as world:
+        hosts = first, second, _ = form(world)
+        world[9].expect("join", first.invite("--client")["token"])
+        revoked = next(key["key"] for key in first.keys() if world[9].address in (key["host"], key["name"]))
+        second.expect("backup", "/run/newer")
+        first.expect("key", "remove", revoked)
+        stop(*hosts)
+        second.path("/var/lib/raft/2").rename(second.path("/var/lib/raft/saved"))
+        outdated = second.path("/etc/raft/authorized_keys").read_bytes()
+
+        assert "Revoke again those that you have revoked since" in second.raftctl(*RESTORE, text="y\n").stderr
+        assert revoked in refuses(first, NEGATIVE, "Revoke them again", "rejoin", answer="n\n").stderr
+
+        stop(second)
+        shutil.rmtree(second.path("/var/lib/raft/2"))
+        second.path("/etc/raft/authorized_keys").write_bytes(outdated)
+        agree(second, *RECOVER, "/var/lib/raft/saved")
+        assert revoked not in {key["key"] for key in second.keys()}
+
+
+def test_corrupt_data(env):
+    """rejoin repairs the member, without the advice to restore a backup, and keeps the corrupt files."""
+    with FreshHosts(env) as world:
+        hosts = _, _, third = form(world)
+        stop(third)
+        with min(third.path("/var/lib/raft/3").glob("segment-*")).open("r+b") as segment:
+            segment.write(b"corrupt")
+        result = third.raftctl("--timeout", 30000, "rejoin", text="y\n")
+        assert result.returncode == 0 and "cannot be read" in result.stdout and "backup" not in result.stderr, result
+        assert list(third.path(old_directory(result.stdout)).glob("segment-*"))
+        expect_complete(hosts, "new")
+
+
 def test_a_removed_member(env):
     """A removed member does not become the first of a new cluster. It rejoins only as long as the cluster has its key."""
     with FreshHosts(env) as world:
