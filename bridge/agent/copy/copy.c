@@ -14,7 +14,7 @@ struct catalog_copy {
 	struct sorted_table instances, nodes;
 	const struct catalog_node *local_node;
 	bool is_known;
-	bool awaits_replacement; /* The last aging found an overdue instance that nothing has replaced. */
+	bool awaits_replacement; /* There may be an overdue instance that nothing has replaced. */
 	uint64_t n_changes;
 	copy_observer observer;
 	void *observer_arg;
@@ -203,12 +203,32 @@ static bool is_overdue(const struct instance *instance)
 	return instance->absent_ms > instance->grace_ms;
 }
 
-static void mark_replaced(struct catalog_copy *copy, struct instance *instance)
+/* An instance that has only just lost its confirmation still counts, or each new listing would bring the replaced ones back. */
+static bool is_alternative(const struct instance *instance)
 {
+	return instance->status != CHECK_CRITICAL && !is_overdue(instance);
+}
+
+static void set_replaced(struct catalog_copy *copy, const char *key, bool is_replaced)
+{
+	struct instance *instance = table_find(&copy->instances, key);
 	struct catalog_node *node = table_find(&copy->nodes, instance->node);
-	instance->is_replaced = true;
-	node->n_replaced++;
+	raft_assert(instance->is_replaced != is_replaced && is_overdue(instance));
+	instance->is_replaced = is_replaced;
+	node->n_replaced = is_replaced ? node->n_replaced + 1 : node->n_replaced - 1;
+	copy->awaits_replacement |= !is_replaced;
 	notify(copy, instance, instance);
+}
+
+/* The replaced instances of a service return when clients have nowhere else to go. */
+static void reinstate_if_needed(struct catalog_copy *copy, struct instance_list service)
+{
+	for (size_t k = 0; k < service.count; k++)
+		if (is_alternative(service.items[k]))
+			return;
+	for (size_t k = 0; k < service.count; k++)
+		if (service.items[k]->is_replaced)
+			set_replaced(copy, service.items[k]->key, false);
 }
 
 /* A new primary replaces a dead one at once, and not only at the next aging, so that no answer names both. */
@@ -219,7 +239,7 @@ static void replace_overdue(struct catalog_copy *copy, const struct instance *re
 	struct instance_list service = copy_service(copy, replacement->name);
 	for (size_t k = 0; k < service.count; k++)
 		if (is_overdue(service.items[k]) && !service.items[k]->is_replaced)
-			mark_replaced(copy, table_find(&copy->instances, service.items[k]->key));
+			set_replaced(copy, service.items[k]->key, true);
 }
 
 static void set_confirmed(struct catalog_copy *copy, struct instance *instance, bool is_confirmed)
@@ -248,6 +268,8 @@ static void put(struct catalog_copy *copy, struct instance *instance)
 		notify(copy, before, instance);
 	else if (before->is_confirmed != instance->is_confirmed)
 		notify(copy, instance, instance);
+	if (before != NULL && is_alternative(before) && !is_alternative(instance))
+		reinstate_if_needed(copy, copy_service(copy, instance->name));
 	free(before);
 	replace_overdue(copy, instance);
 }
@@ -256,11 +278,16 @@ static void drop(struct catalog_copy *copy, const struct instance *instance)
 {
 	struct catalog_node *node = table_find(&copy->nodes, instance->node);
 	raft_assert(node != NULL && node->n_instances > 0);
+	struct instance_list service = copy_service(copy, instance->name);
+	const bool was_alternative = is_alternative(instance);
 	notify(copy, instance, NULL);
 	node->n_replaced -= instance->is_replaced;
 	table_delete(&copy->instances, instance->key);
+	service.count--;
 	node->n_instances--;
 	drop_node_if_unused(copy, node);
+	if (was_alternative)
+		reinstate_if_needed(copy, service);
 }
 
 void copy_put_local(struct catalog_copy *copy, struct instance *instance)
@@ -411,7 +438,7 @@ static void age_instance(struct catalog_copy *copy, struct instance *instance, s
 		drop(copy, instance);
 	} else if (is_overdue(instance) && !instance->is_replaced) {
 		if (replacements.count > 0)
-			mark_replaced(copy, instance);
+			set_replaced(copy, instance->key, true);
 		else
 			copy->awaits_replacement = true;
 	}
@@ -425,6 +452,7 @@ void copy_age(struct catalog_copy *copy, uint64_t contact_ms)
 	copy->awaits_replacement = false;
 	for (size_t end = copy->instances.count; end > 0;) {
 		struct instance_list service = copy_service(copy, copy_instances(copy).items[end - 1]->name);
+		const size_t n_others = copy->instances.count - service.count;
 		size_t count = 0;
 		for (size_t k = 0; k < service.count; k++)
 			if (can_replace(service.items[k]))
@@ -434,6 +462,8 @@ void copy_age(struct catalog_copy *copy, uint64_t contact_ms)
 			if (is_absent(instance))
 				age_instance(copy, instance, (struct instance_list){replacements, count}, contact_ms);
 		}
+		service.count = copy->instances.count - n_others;
+		reinstate_if_needed(copy, service);
 	}
 	free(replacements);
 }

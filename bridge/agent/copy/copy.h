@@ -19,9 +19,10 @@
  * 2. Its host has held one lease for COPY_REPUBLISH_MS without publishing it. The host has then withdrawn it while this agent was away.
  * 3. It has been unconfirmed for COPY_ABANDONED_MS.
  *
- * If rule 1 fails only because of the tags, the instance is *replaced*, and is hidden as if it had been dropped. The copy keeps it for one
- * purpose: to answer a query for its tags that would otherwise have no healthy result. So a primary whose agent has failed keeps its
- * name primary.pg, and a tag for a zone or a version does not keep a dead host in a proxy.
+ * If rule 1 fails only because of the tags, the instance is *replaced*, and is hidden as if it had been dropped. It still answers a query
+ * for its tags that would otherwise have no healthy result. So a primary whose agent has failed keeps its name primary.pg, and a tag for a
+ * zone or a version does not keep a dead host in a proxy. The instance returns to all views as soon as its service has no healthy instance
+ * left that is confirmed or within its grace.
  */
 #define COPY_SILENT_GRACE_MS 5000u
 #define COPY_REPUBLISH_MS (CATALOG_LEASE_MS + COPY_SILENT_GRACE_MS)
@@ -69,7 +70,7 @@ size_t copy_select_nodes(const struct catalog_copy *copy, const struct catalog_n
 
 /* The one observer learns of each instance that appears (`before` is NULL), changes its record, or goes (`after` is NULL). It runs in the
  * middle of a change, so it must read the copy only later, from an event of its own. `before` and `after` are the same if the
- * instance has only gained or lost its confirmation, or has been replaced. */
+ * instance has only gained or lost its confirmation, or has been replaced or reinstated. */
 typedef void (*copy_observer)(void *arg, const struct instance *before, const struct instance *after);
 void copy_set_observer(struct catalog_copy *copy, copy_observer observer, void *arg);
 

@@ -91,6 +91,33 @@ static void a_new_instance_replaces_an_overdue_one_at_once(void **state)
 	copy_free(copy);
 }
 
+static void a_replaced_instance_returns_while_it_is_the_last(void **state)
+{
+	struct catalog_copy *copy = copy_new(hosts[0], "::1");
+	struct modelled_instance silent = {.host = 1, .tags = 1}, other = {.host = 2, .tags = 2}, failed = other;
+	(void)state;
+	failed.status = CHECK_CRITICAL;
+	publish(copy, &silent, record_of(&silent));
+	publish(copy, &other, record_of(&other));
+	copy_expire_anchor(copy, hosts[1]);
+	put(copy, &silent, 0, "");
+	copy_age(copy, 5001);
+	for (unsigned k = 0; k < 2; k++) {
+		publish(copy, &other, k == 0 ? record_of(&failed) : RECORD_GONE);
+		assert_int_equal(count_healthy(copy, NULL), 1);
+		publish(copy, &other, record_of(&other));
+		assert_int_equal(count_healthy(copy, NULL), 1);
+	}
+	/* When the other host falls silent too, either may be the one whose service still runs. */
+	copy_expire_anchor(copy, hosts[2]);
+	put(copy, &other, 0, "");
+	copy_age(copy, 5000);
+	assert_int_equal(count_healthy(copy, NULL), 1);
+	copy_age(copy, 1);
+	assert_int_equal(count_healthy(copy, NULL), 2);
+	copy_free(copy);
+}
+
 static void a_host_that_holds_its_lease_without_an_instance_has_withdrawn_it(void **state)
 {
 	struct catalog_copy *copy = copy_new(hosts[0], "::1");
@@ -354,6 +381,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_vanished_instance_stays_only_where_it_is_the_last),
 		cmocka_unit_test(a_new_instance_replaces_an_overdue_one_at_once),
+		cmocka_unit_test(a_replaced_instance_returns_while_it_is_the_last),
 		cmocka_unit_test(a_host_that_holds_its_lease_without_an_instance_has_withdrawn_it),
 		cmocka_unit_test(a_record_with_a_zero_byte_is_rejected),
 		cmocka_unit_test(random_histories_follow_the_rules),

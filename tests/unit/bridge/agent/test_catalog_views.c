@@ -1,8 +1,4 @@
-/*
- * DNS, the views of the API and their indexes agree on which instances exist, after every step of random histories.
- *
- * A second copy gets the same history without any tags. It is the reference, because tags must not decide what a query without tags shows.
- */
+/* DNS, the views of the API and their indexes agree with a model on which instances exist, after every step of random histories. */
 #include "bridge/agent/api/views.h"
 #include "bridge/agent/dns/answer.h"
 
@@ -36,12 +32,12 @@ struct watcher {
 };
 
 struct history {
-	struct catalog_copy *copy, *untagged;
-	char records[HOSTS * SERVICES][2][256]; /* These are the latest records for both copies. They are empty if the store has none. */
+	struct catalog_copy *copy;
+	char records[HOSTS * SERVICES][256]; /* These are the latest records. They are empty if the store has none. */
 	uint64_t leases[HOSTS], last_lease;
 	struct watcher watchers[32];
-	unsigned n_watchers, notified, visible;
-	unsigned seed, random, n_hidden, n_fallbacks;
+	unsigned n_watchers, notified, visible, hidden;
+	unsigned seed, random, n_hidden, n_fallbacks, n_returned;
 };
 
 #define require(history, condition)                                                                                                        \
@@ -71,35 +67,38 @@ static const char *key_of(unsigned port)
 
 static void report_record(struct history *history, unsigned port)
 {
-	const char *tagged = history->records[port][0], *untagged = history->records[port][1];
-	uint64_t lease = tagged[0] != '\0' ? history->leases[port % HOSTS] : 0;
-	copy_apply_record(history->copy, key_of(port), lease, tagged, strlen(tagged));
-	copy_apply_record(history->untagged, key_of(port), lease, untagged, strlen(untagged));
+	const char *record = history->records[port];
+	copy_apply_record(history->copy, key_of(port), record[0] != '\0' ? history->leases[port % HOSTS] : 0, record, strlen(record));
 }
 
 static void report_anchor(struct history *history, unsigned host)
 {
 	copy_apply_anchor(history->copy, hosts[host], history->leases[host]);
-	copy_apply_anchor(history->untagged, hosts[host], history->leases[host]);
 }
 
 static void publish(struct history *history, unsigned port)
 {
 	unsigned host = port % HOSTS, tags = draw(history, 4);
 	const char *status = check_status_name((enum check_status)draw(history, 3));
-	for (unsigned k = 0; k < 2; k++) {
-		char *record = history->records[port][k];
-		(void)snprintf(record, sizeof history->records[port][k],
-			       "{\"name\":\"%s\",\"node\":\"%s\",\"id\":\"id-%u\",\"port\":%u,\"node_address\":\"::1\",\"tags\":[%s],"
-			       "\"checks\":[{\"status\":\"%s\"}]}",
-			       services[port / HOSTS], hosts[host], port, port, tag_lists[k == 0 ? tags : 0], status);
-		if (host == 0)
-			copy_put_local(k == 0 ? history->copy : history->untagged, instance_decode(record, strlen(record)));
-	}
+	char *record = history->records[port];
+	(void)snprintf(record, sizeof history->records[port],
+		       "{\"name\":\"%s\",\"node\":\"%s\",\"id\":\"id-%u\",\"port\":%u,\"node_address\":\"::1\",\"tags\":[%s],"
+		       "\"checks\":[{\"status\":\"%s\"}]}",
+		       services[port / HOSTS], hosts[host], port, port, tag_lists[tags], status);
+	if (host == 0)
+		copy_put_local(history->copy, instance_decode(record, strlen(record)));
 	if (history->leases[host] == 0)
 		history->leases[host] = ++history->last_lease;
 	report_anchor(history, host);
 	report_record(history, port);
+}
+
+static void withdraw(struct history *history, unsigned port)
+{
+	if (port % HOSTS == 0 && copy_instance(history->copy, key_of(port)) != NULL)
+		copy_remove_local(history->copy, key_of(port));
+	copy_apply_record(history->copy, key_of(port), history->leases[port % HOSTS], RECORD_GONE, strlen(RECORD_GONE));
+	history->records[port][0] = '\0';
 }
 
 static void expire_lease(struct history *history, unsigned host)
@@ -107,7 +106,7 @@ static void expire_lease(struct history *history, unsigned host)
 	history->leases[host] = 0;
 	report_anchor(history, host);
 	for (unsigned port = host; port < HOSTS * SERVICES; port += HOSTS) {
-		history->records[port][0][0] = history->records[port][1][0] = '\0';
+		history->records[port][0] = '\0';
 		report_record(history, port);
 	}
 }
@@ -117,7 +116,6 @@ static void pass_time(struct history *history)
 	static const uint64_t times_ms[] = {500, 2500, 5000, 5000, 15000, 300000};
 	uint64_t ms = times_ms[draw(history, sizeof times_ms / sizeof *times_ms)];
 	copy_age(history->copy, ms);
-	copy_age(history->untagged, ms);
 }
 
 /* Reads ------------------------------------------------------------------------------------------------ */
@@ -131,13 +129,22 @@ static unsigned set_of(const struct instance *const *instances, size_t count, en
 	return set;
 }
 
-static unsigned select_untagged(const struct history *history, enum check_status worst)
+/* A confirmed healthy instance hides the overdue ones of its service. They stay hidden only while a healthy one is not overdue. */
+static unsigned model_hidden(const struct history *history)
 {
-	const struct instance *selected[HOSTS];
-	unsigned set = 0;
-	for (unsigned k = 0; k < SERVICES; k++)
-		set |= set_of(selected, copy_select(copy_service(history->untagged, services[k]), NULL, 0, worst, selected), worst);
-	return set;
+	struct instance_list all = copy_instances(history->copy);
+	unsigned healthy = set_of(all.items, all.count, CHECK_WARNING), overdue = 0, confirmed = 0, hidden = 0;
+	for (size_t k = 0; k < all.count; k++) {
+		overdue |= (unsigned)(all.items[k]->absent_ms > all.items[k]->grace_ms) << all.items[k]->port;
+		confirmed |= (unsigned)all.items[k]->is_confirmed << all.items[k]->port;
+	}
+	for (unsigned k = 0; k < SERVICES; k++) {
+		if ((OF_SERVICE(k) & healthy & confirmed) != 0)
+			hidden |= OF_SERVICE(k) & overdue;
+		else if ((OF_SERVICE(k) & healthy & ~overdue) != 0)
+			hidden |= OF_SERVICE(k) & overdue & history->hidden;
+	}
+	return hidden;
 }
 
 static unsigned resolve(const struct history *history, const char *service, const char *tag)
@@ -221,12 +228,20 @@ static void check_watcher(struct history *history, struct watcher *watcher, unsi
 static void check_views(struct history *history)
 {
 	struct instance_list all = copy_instances(history->copy);
-	unsigned visible = select_untagged(history, CHECK_CRITICAL), retained = set_of(all.items, all.count, CHECK_CRITICAL);
-	require(history, (resolve(history, "web", NULL) | resolve(history, "db", NULL)) == select_untagged(history, CHECK_WARNING));
+	unsigned retained = set_of(all.items, all.count, CHECK_CRITICAL), healthy = set_of(all.items, all.count, CHECK_WARNING);
+	unsigned hidden = model_hidden(history), visible = retained & ~hidden;
+	for (unsigned k = 0; k < SERVICES; k++) {
+		unsigned resolved = resolve(history, services[k], NULL);
+		require(history, resolved != 0 || (healthy & OF_SERVICE(k)) == 0); /* The last healthy instance stays. */
+		require(history, resolved == (visible & healthy & OF_SERVICE(k)));
+	}
 	for (unsigned k = 0; k < history->n_watchers; k++)
 		check_watcher(history, &history->watchers[k], visible, retained);
 	history->n_hidden += retained != visible;
+	for (size_t k = 0; k < all.count; k++)
+		history->n_returned += !all.items[k]->is_confirmed && (history->hidden & visible & 1u << all.items[k]->port) != 0;
 	history->visible = visible;
+	history->hidden = hidden;
 	history->notified = 0;
 }
 
@@ -236,14 +251,12 @@ static void check_views(struct history *history)
 static void list_store(struct history *history)
 {
 	copy_begin_listing(history->copy);
-	copy_begin_listing(history->untagged);
 	check_views(history);
 	for (unsigned host = 0; host < HOSTS; host++)
 		report_anchor(history, host);
 	for (unsigned port = 0; port < HOSTS * SERVICES; port++)
 		report_record(history, port);
 	copy_end_listing(history->copy);
-	copy_end_listing(history->untagged);
 }
 
 static void watch(struct history *history, const struct api_view *view, const char *subject, const char *tag, unsigned covered)
@@ -275,31 +288,32 @@ static void watch_all_views(struct history *history)
 
 static void all_views_and_indexes_agree(void **state)
 {
-	unsigned n_hidden = 0, n_fallbacks = 0;
+	unsigned n_hidden = 0, n_fallbacks = 0, n_returned = 0;
 	(void)state;
 	for (unsigned seed = 1; seed <= SEEDS; seed++) {
-		struct history history = {
-			.copy = copy_new(hosts[0], "::1"), .untagged = copy_new(hosts[0], "::1"), .seed = seed, .random = seed};
+		struct history history = {.copy = copy_new(hosts[0], "::1"), .seed = seed, .random = seed};
 		copy_set_observer(history.copy, observe, &history);
 		watch_all_views(&history);
 		for (unsigned k = 0; k < STEPS; k++) {
-			unsigned choice = draw(&history, 10);
+			unsigned choice = draw(&history, 11);
 			if (choice < 4)
 				publish(&history, draw(&history, HOSTS * SERVICES));
 			else if (choice < 6)
 				expire_lease(&history, draw(&history, HOSTS));
 			else if (choice < 9)
 				pass_time(&history);
+			else if (choice < 10)
+				withdraw(&history, draw(&history, HOSTS * SERVICES));
 			else
 				list_store(&history);
 			check_views(&history);
 		}
 		n_hidden += history.n_hidden;
 		n_fallbacks += history.n_fallbacks;
+		n_returned += history.n_returned;
 		copy_free(history.copy);
-		copy_free(history.untagged);
 	}
-	assert_true(n_hidden > SEEDS && n_fallbacks > SEEDS);
+	assert_true(n_hidden > SEEDS && n_fallbacks > SEEDS && n_returned > SEEDS / 4);
 }
 
 int main(void)
