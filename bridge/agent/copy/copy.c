@@ -217,6 +217,7 @@ static void set_replaced(struct catalog_copy *copy, const char *key, bool is_rep
 	instance->is_replaced = is_replaced;
 	node->n_replaced = is_replaced ? node->n_replaced + 1 : node->n_replaced - 1;
 	copy->awaits_replacement |= !is_replaced;
+	copy->n_changes++; /* The saved copy leaves replaced instances out. */
 	notify(copy, instance, instance);
 }
 

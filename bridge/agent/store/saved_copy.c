@@ -34,12 +34,13 @@ bool saved_copy_read(FILE *file, struct catalog_copy *copy)
 	return is_intact;
 }
 
+/* The format cannot mark an instance as replaced, so the next start would show a saved one to all clients. */
 void saved_copy_write(FILE *file, const struct catalog_copy *copy)
 {
 	struct instance_list all = copy_instances(copy);
 	fputs(FIRST_LINE, file);
 	for (size_t k = 0; k < all.count; k++)
-		if (!all.items[k]->is_local)
+		if (!all.items[k]->is_local && !all.items[k]->is_replaced)
 			fprintf(file, "%s\n", all.items[k]->record);
 	fputs(LAST_LINE, file);
 }

@@ -1,4 +1,4 @@
-/* How often the agent rewrites its saved copy. The test passes the time, so an hour takes no waiting. */
+/* What the agent saves of its copy, and how often. The test passes the time, so an hour takes no waiting. */
 #include "bridge/agent/store/saved_copy.h"
 
 #include <setjmp.h>
@@ -64,8 +64,58 @@ static void a_flapping_check_among_10000_instances_writes_less_than_a_gigabyte_a
 	assert_true(24 * size * n_writes < 1000000000);
 }
 
+static void publish(struct catalog_copy *copy, const char *node, const char *status)
+{
+	char key[64], record[256];
+	(void)snprintf(key, sizeof key, "web/%s/web", node);
+	(void)snprintf(record, sizeof record,
+		       "{\"name\":\"web\",\"node\":\"%s\",\"id\":\"web\",\"node_address\":\"::1\",\"tags\":[\"%s\"],"
+		       "\"checks\":[{\"status\":\"%s\"}]}",
+		       node, node, status);
+	copy_apply_anchor(copy, node, 1);
+	copy_apply_record(copy, key, 1, record, strlen(record));
+}
+
+static size_t count_visible_after_restart(struct saved_copy *saved, const char *folder)
+{
+	struct catalog_copy *copy = copy_new("local", "::1");
+	struct saved_copy loaded;
+	const struct instance *visible[2];
+	saved_copy_flush(saved);
+	saved_copy_load(&loaded, folder, copy);
+	size_t count = copy_select(copy_service(copy, "web"), NULL, 0, CHECK_CRITICAL, visible);
+	copy_free(copy);
+	return count;
+}
+
+static void a_restart_does_not_bring_a_replaced_instance_back(void **state)
+{
+	char folder[] = "/tmp/saved-copy-XXXXXX";
+	struct catalog_copy *copy = copy_new("local", "::1");
+	struct saved_copy saved;
+	(void)state;
+	assert_non_null(mkdtemp(folder));
+	saved_copy_load(&saved, folder, copy);
+	publish(copy, "dead", "passing");
+	publish(copy, "alive", "passing");
+	copy_set_known(copy);
+	copy_expire_anchor(copy, "dead");
+	copy_apply_record(copy, "web/dead/web", 0, "", 0);
+	assert_int_equal(count_visible_after_restart(&saved, folder), 2);
+	copy_age(copy, COPY_SILENT_GRACE_MS + 1); /* No record changes, but the file must. */
+	assert_int_equal(count_visible_after_restart(&saved, folder), 1);
+	publish(copy, "alive", "critical");
+	assert_int_equal(count_visible_after_restart(&saved, folder), 2);
+	assert_int_equal(unlink(saved.path), 0);
+	assert_int_equal(rmdir(folder), 0);
+	copy_free(copy);
+}
+
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(a_flapping_check_among_10000_instances_writes_less_than_a_gigabyte_a_day)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_flapping_check_among_10000_instances_writes_less_than_a_gigabyte_a_day),
+		cmocka_unit_test(a_restart_does_not_bring_a_replaced_instance_back),
+	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
