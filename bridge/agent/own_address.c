@@ -75,7 +75,9 @@ static int serve_until_search_ends(struct own_address *own, struct error_message
 int own_address_find(struct own_address *own, struct error_message *problem)
 {
 	char saved[INET6_ADDRSTRLEN];
-	const bool has_saved = address_is_local(ip_address_parse(token_saved_address(own->options->state_folder, saved)));
+	const struct ip_address saved_ip = ip_address_parse(token_saved_address(own->options->state_folder, saved));
+	/* Every host has the loopback addresses, so having one does not show that it is still right. Other hosts must not get it. */
+	const bool has_saved = address_is_local(saved_ip) && !address_is_loopback(saved_ip);
 	/* This call fails if all members have host names. A change of the address then goes unnoticed. */
 	(void)address_detect_without_names(own->options->config, own->routed);
 	int r = start_search(own, problem);

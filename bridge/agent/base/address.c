@@ -34,7 +34,7 @@ static struct ip_address ip_of(const struct sockaddr *address)
 	return ip;
 }
 
-static bool is_loopback(struct ip_address ip)
+bool address_is_loopback(struct ip_address ip)
 {
 	return ip.size == 4 ? ip.bytes[0] == IN_LOOPBACKNET : memcmp(ip.bytes, &in6addr_loopback, sizeof ip.bytes) == 0;
 }
@@ -42,7 +42,7 @@ static bool is_loopback(struct ip_address ip)
 bool address_is_local(struct ip_address ip)
 {
 	struct ifaddrs *all;
-	bool is_local = is_loopback(ip);
+	bool is_local = address_is_loopback(ip);
 	if (is_local || ip.size == 0 || getifaddrs(&all) < 0)
 		return is_local;
 	for (const struct ifaddrs *interface = all; interface != NULL; interface = interface->ifa_next) {
@@ -107,7 +107,7 @@ static int search_route(struct route_search *search, const char *config_path, ch
 	for (unsigned k = 0; k < config.n_members && !is_found; k++) {
 		ip = source_towards(search, config.members[k].client);
 		has_all_routes &= ip.size > 0;
-		is_found = ip.size > 0 && !is_loopback(ip);
+		is_found = ip.size > 0 && !address_is_loopback(ip);
 	}
 	if (is_found || has_all_routes) {
 		(void)inet_ntop(ip.size == 4 ? AF_INET : AF_INET6, ip.bytes, ret_address, INET6_ADDRSTRLEN);

@@ -13,6 +13,7 @@ union ip_socket_address {
 };
 
 union ip_socket_address address_with_port(struct ip_address ip, uint16_t port);
+bool address_is_loopback(struct ip_address ip);
 bool address_is_local(struct ip_address ip);
 /* Finds the source address of the route to a member in raft.conf. The error is -ENETUNREACH if there is no such route. Resolving
  * the names of members can block for minutes, so the thread of the event loop must not call this function. */

@@ -125,6 +125,21 @@ def test_restart_while_a_lookup_hangs(host, resolver):
     assert agent.resolve("web") == ["10.8.0.1"]
 
 
+def test_a_saved_loopback_address_is_not_used(resolver):
+    """The cluster may have grown beyond this host since the address was saved, so the agent waits for the lookup."""
+    agent, resolver.member = resolver.agent, "127.0.1.1"
+    agent.define("web")
+    agent.start()
+    assert agent.resolve("web") == ["127.0.0.1"]
+    agent.process.stop()
+    resolver.member = None
+    agent.process.start(wait=False)
+    assert first_reply(agent, "web.service.consul").code == "SERVFAIL"
+    resolver.member = "10.9.0.9"
+    agent.process.wait_ready()
+    assert agent.resolve("web") == ["10.9.0.1"]
+
+
 def test_start_while_dns_is_down(cluster, host):
     """The agent starts with its saved address for as long as an interface has it, and otherwise names the failed lookup."""
     hosts_file, resolv_conf = pathlib.Path(cluster.dir, "hosts"), pathlib.Path(cluster.dir, "resolv.conf")
@@ -141,6 +156,18 @@ def test_start_while_dns_is_down(cluster, host):
     host.set_address("10.9.0.2")
     result = subprocess.run(agent.process.command, capture_output=True, text=True, timeout=60, check=False)
     assert result.returncode == 74 and "does not resolve" in result.stderr
+
+
+def test_one_host_starts_while_dns_is_down(cluster, host):
+    """A host whose only member has a loopback address in /etc/hosts needs no saved address."""
+    hosts_file, resolv_conf = pathlib.Path(cluster.dir, "hosts"), pathlib.Path(cluster.dir, "resolv.conf")
+    hosts_file.write_text("127.0.1.1 kv1.site.invalid\n")
+    resolv_conf.write_text("nameserver 127.0.0.1\n")  # Nothing listens there in this namespace.
+    host.shell(f"mount --bind {hosts_file} /etc/hosts; mount --bind {resolv_conf} /etc/resolv.conf")
+    agent = agent_with_member_at(cluster, host, "kv1.site.invalid")
+    agent.process.stop()
+    agent.start()
+    assert agent.resolve("host1.node.consul") == ["127.0.0.1"]
 
 
 def test_temporary_ipv6_address(cluster, host):
