@@ -84,16 +84,24 @@ struct local_app *app_socket_first(const struct app_socket *apps)
 
 /* Rights ----------------------------------------------------------------------------------------------- */
 
-/* Returns true if the application's prefix includes no keys of others. A read-only application with the same prefix only reads along. */
-static bool owns_its_keys(const struct kv_app_table *table, const struct kv_app *row)
+/* A read-only client with the same prefix only reads along, and has no keys of its own. */
+static bool includes_keys_of(const struct kv_app *row, const char *other_prefix, bool is_other_read_only)
 {
 	const size_t size = strlen(row->prefix);
-	for (const struct kv_app *other = table->rows; other < table->rows + table->n; other++) {
-		bool is_inside = other != row && strncmp(other->prefix, row->prefix, size) == 0;
-		if (is_inside && !(other->read_only && other->prefix[size] == '\0'))
+	return strncmp(other_prefix, row->prefix, size) == 0 && !(is_other_read_only && other_prefix[size] == '\0');
+}
+
+/* Returns true if the application's prefix includes no keys of another application, or of a section [socket NAME]. */
+static bool owns_its_keys(const struct app_socket *apps, const struct kv_app *row)
+{
+	const struct config *config = apps->clients->options.config;
+	for (const struct kv_app *other = apps->table.rows; other < apps->table.rows + apps->table.n; other++)
+		if (other != row && includes_keys_of(row, other->prefix, other->read_only))
 			return false;
-	}
-	return size > 0;
+	for (const struct config_socket *other = config->sockets; other < config->sockets + config->n_sockets; other++)
+		if (includes_keys_of(row, other->prefix, other->access == CONFIG_ACCESS_READ))
+			return false;
+	return row->prefix[0] != '\0';
 }
 
 static void update_rights(const struct app_socket *apps, struct local_app *app, const struct kv_app *row)
@@ -103,7 +111,7 @@ static void update_rights(const struct app_socket *apps, struct local_app *app, 
 	if (!app->is_defined)
 		return;
 	app->listener.space.may_write = !row->read_only;
-	app->listener.may_flush = apps->clients->options.config->redis_flush != 0 || (!row->read_only && owns_its_keys(&apps->table, row));
+	app->listener.may_flush = apps->clients->options.config->redis_flush != 0 || (!row->read_only && owns_its_keys(apps, row));
 	app->listener.connections_max = row->connections_max != 0 ? row->connections_max : UINT32_MAX;
 }
 

@@ -100,7 +100,7 @@ static void reject_flush(struct resp_call *call)
 	if (codec_state->is_application)
 		resp_fail(call,
 			  "NOPERM '%s' is disabled, because the prefix of this application includes keys that are not its own. Use an "
-			  "application with a separate prefix; see 'raftctl app list'",
+			  "application with a separate prefix; see 'raftctl app list' and the sections [socket NAME] of raft.conf",
 			  command);
 	else
 		resp_fail(call, "NOPERM '%s' is disabled; to allow it, set redis_flush = yes in section [%s%s] of /etc/raft/raft.conf",

@@ -192,6 +192,19 @@ def test_a_flush_spares_other_applications(env):
             cluster.wait("the permission", lambda: redis(shop, b"FLUSHDB") == b"+OK", interval=0.1)
 
 
+def test_a_flush_spares_the_keys_of_sockets(env):
+    """A section [socket NAME] counts like another application."""
+    sockets = {name: {"prefix": prefix, "access": access, "path": f"{{dir}}/{name}.sock"} for name, prefix, access in (
+        ("orders", "shop/orders/", "write"), ("old", "billing/", "write"), ("report", "cache/", "read"), ("all", "*", "write"))}
+    with AppCluster(env, n_members=1, sockets=sockets) as cluster, cluster.connect() as root:
+        for name in "shop", "billing", "cache":
+            app(cluster, "add", name)
+            words_ok(root.ask("put", f"{name}/orders/1".encode(), b"paid"))
+            reply = first_reply(cluster.connect_as(name), b"FLUSHDB\r\n")
+            assert reply.startswith(b"+OK") if name == "cache" else b"not its own" in reply, (name, reply)
+        assert state(cluster).keys() == {b"shop/orders/1", b"billing/orders/1"}
+
+
 def test_an_application_cannot_flush_the_scripts_of_others(env):
     """All clients of a bridge share one cache of scripts, so only a client that may write all keys empties it."""
     script = b"""'local n = redis.call("INCR", KEYS[1]) if n == 1 then redis.call("EXPIRE", KEYS[1], ARGV[1]) end return n'"""
