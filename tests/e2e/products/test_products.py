@@ -409,7 +409,9 @@ def test_move_from_consul(env):
     program = conda_program("consul")
     with Cluster(env, n_members=1) as cluster:
         names = re.search('"OPTIONS=(.*)"', manual.block("http", "Move from Consul", "OPTIONS"))[1].split()
+        edited = re.search(r"`systemctl edit ([^`]*)`", manual.section("http", "Move from Consul"))[1].split()
         for unit in ("raft-http", "raft-http@", "raft-agent"):
+            assert unit in edited, unit
             assert re.search(r"(?m)^ExecStart=.* \$OPTIONS$", (manual.ROOT / f"systemd/{unit}.service").read_text(encoding="utf-8")), unit
         agent, folder = Agent(cluster, start=False, options=names), pathlib.Path(cluster.dir, "consul.d")
         gateway = Gateway(cluster, agent=agent, options=names)
