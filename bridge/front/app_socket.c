@@ -104,6 +104,19 @@ static bool owns_its_keys(const struct app_socket *apps, const struct kv_app *ro
 	return row->prefix[0] != '\0';
 }
 
+static void update_flush_right(const struct app_socket *apps, struct socket_listener *listener, const struct kv_app *row)
+{
+	const uint32_t setting = apps->clients->options.config->redis_flush;
+	const bool is_owner = owns_its_keys(apps, row);
+	listener->may_flush = setting == CONFIG_FLUSH_OWN_KEYS ? is_owner && !row->read_only : setting == 1;
+	if (is_owner)
+		listener->flush_advice = "raft.conf forbids it. To let applications clear their own keys and locks, remove the line "
+					 "redis_flush = no from section [bridge], and restart raft-bridge";
+	else
+		listener->flush_advice = "the prefix of this application includes keys that are not its own. Use a separate prefix; see "
+					 "'raftctl app list' and the sections [socket NAME] of raft.conf";
+}
+
 static void update_rights(const struct app_socket *apps, struct local_app *app, const struct kv_app *row)
 {
 	app->is_defined = row != NULL && strcmp(row->prefix, app->row.prefix) == 0;
@@ -111,7 +124,7 @@ static void update_rights(const struct app_socket *apps, struct local_app *app, 
 	if (!app->is_defined)
 		return;
 	app->listener.space.may_write = !row->read_only;
-	app->listener.may_flush = apps->clients->options.config->redis_flush != 0 || (!row->read_only && owns_its_keys(apps, row));
+	update_flush_right(apps, &app->listener, row);
 	app->listener.connections_max = row->connections_max != 0 ? row->connections_max : UINT32_MAX;
 }
 
@@ -160,8 +173,10 @@ static void enforce_table(struct app_socket *apps, uint64_t now_ms)
 			disconnect_clients(apps, app, now_ms);
 	}
 	struct bridge_client *client;
-	TAILQ_FOREACH (client, &apps->clients->all, all)
+	TAILQ_FOREACH (client, &apps->clients->all, all) {
 		client->codec_state.may_flush = client->listener->may_flush;
+		client->codec_state.flush_advice = client->listener->flush_advice;
+	}
 }
 
 static void release_revoked(struct app_socket *apps)

@@ -143,7 +143,7 @@ bool client_new(struct bridge_clients *clients, struct socket_listener *listener
 						   .space = &listener->space,
 						   .guarded = listener->redis,
 						   .may_flush = listener->may_flush,
-						   .is_application = listener->by_group};
+						   .flush_advice = listener->flush_advice};
 	client->fd = fd;
 	TAILQ_INSERT_TAIL(&clients->all, client, all);
 	clients->n++;

@@ -41,9 +41,11 @@ struct socket_listener {
 	uint32_t connections_max; /* the limit for this socket; the bridge's overall limit applies as well */
 	const char *path;	  /* the socket file that sockets_close removes; NULL if this process made none */
 	struct socket_file file;
-	bool redis;	     /* this is the TCP socket, which serves only the Redis protocol */
-	bool by_group;	     /* the client's group selects its application (app_socket.h) */
-	bool may_flush;	     /* FLUSHALL and FLUSHDB are allowed */
+	bool redis;	/* this is the TCP socket, which serves only the Redis protocol */
+	bool by_group;	/* the client's group selects its application (app_socket.h) */
+	bool may_flush; /* FLUSHALL and FLUSHDB are allowed */
+	/* See struct codec_state. */
+	const char *flush_advice;
 	char rejection[200]; /* if not "", every client gets this error and is disconnected */
 	struct event event;
 	uint32_t n_connections;

@@ -189,7 +189,7 @@ static struct socket_listener *add_listener(struct sockets *sockets, const struc
 	raft_assert(sockets->n < SOCKETS_MAX);
 	struct socket_listener *listener = &sockets->listeners[sockets->n++];
 	*listener = (struct socket_listener){
-		.fd = fd, .space = key_space_all, .connections_max = UINT32_MAX, .path = path, .may_flush = config->redis_flush != 0};
+		.fd = fd, .space = key_space_all, .connections_max = UINT32_MAX, .path = path, .may_flush = config->redis_flush == 1};
 	socket_file_record(&listener->file, fd);
 	return listener;
 }

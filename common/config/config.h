@@ -58,6 +58,7 @@ struct config_member {
 
 enum config_access { CONFIG_ACCESS_READ, CONFIG_ACCESS_WRITE };
 #define CONFIG_AS_IN_BRIDGE UINT32_MAX /* the section of the socket does not have the key */
+#define CONFIG_FLUSH_OWN_KEYS 2u       /* [bridge] has no redis_flush, so only an application may flush, and only its own keys. */
 
 struct config_socket {
 	char name[CONFIG_NAME_MAX + 1];
@@ -107,7 +108,7 @@ struct config {
 	uint32_t redis_timeout_ms;
 	uint32_t connections_max;
 	struct config_listen bridge_metrics;
-	uint32_t redis_flush;		   /* FLUSHALL and FLUSHDB are allowed */
+	uint32_t redis_flush;		   /* 0, 1 or CONFIG_FLUSH_OWN_KEYS */
 	struct config_listen redis_listen; /* an address, never a path */
 	unsigned n_sockets; /* in the order of the file */
 	struct config_socket sockets[CONFIG_SOCKETS_MAX];

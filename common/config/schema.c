@@ -393,6 +393,7 @@ void schema_set_defaults(struct config *config)
 	set_defaults(SCHEMA_CLUSTER, config);
 	set_defaults(SCHEMA_RAFT, config);
 	set_defaults(SCHEMA_BRIDGE, config);
+	config->redis_flush = CONFIG_FLUSH_OWN_KEYS;
 }
 
 void schema_set_socket_defaults(struct config_socket *socket, const char *name)

@@ -97,11 +97,8 @@ static void reject_flush(struct resp_call *call)
 {
 	const struct codec_state *codec_state = call->client->codec_state;
 	const char *command = call->form == FORM_OK ? call->command->name : "flushdb", *name = codec_state->space->name;
-	if (codec_state->is_application)
-		resp_fail(call,
-			  "NOPERM '%s' is disabled, because the prefix of this application includes keys that are not its own. Use an "
-			  "application with a separate prefix; see 'raftctl app list' and the sections [socket NAME] of raft.conf",
-			  command);
+	if (codec_state->flush_advice != NULL)
+		resp_fail(call, "NOPERM '%s' is disabled, because %s", command, codec_state->flush_advice);
 	else
 		resp_fail(call, "NOPERM '%s' is disabled; to allow it, set redis_flush = yes in section [%s%s] of /etc/raft/raft.conf",
 			  command, name[0] != '\0' ? "socket " : "bridge", name);

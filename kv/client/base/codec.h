@@ -24,12 +24,13 @@ struct codec_state {
 	/* The engine adds the prefix of this key space to the keys of requests, and the codec strips it from replies. */
 	const struct key_space *space;
 	void *data;
-	uint32_t scanned;    /* how many bytes of the unfinished request the codec has already examined */
-	bool skipping;	     /* the codec discards input until the unfinished request ends */
-	bool busy;	     /* some requests of the connection are unanswered */
-	bool guarded;	     /* the client must authenticate first, if a password is set */
-	bool may_flush;	     /* the client may delete all keys of its key space with one command, such as FLUSHDB */
-	bool is_application; /* the key space is that of an application, and has no section in raft.conf */
+	uint32_t scanned; /* how many bytes of the unfinished request the codec has already examined */
+	bool skipping;	  /* the codec discards input until the unfinished request ends */
+	bool busy;	  /* some requests of the connection are unanswered */
+	bool guarded;	  /* the client must authenticate first, if a password is set */
+	bool may_flush;	  /* the client may delete all keys of its key space with one command, such as FLUSHDB */
+	/* If this is not NULL, it says why an application may not flush, and what to do. Others are told to set redis_flush. */
+	const char *flush_advice;
 };
 
 enum codec_verdict {

@@ -201,8 +201,24 @@ def test_a_flush_spares_the_keys_of_sockets(env):
             app(cluster, "add", name)
             words_ok(root.ask("put", f"{name}/orders/1".encode(), b"paid"))
             reply = first_reply(cluster.connect_as(name), b"FLUSHDB\r\n")
-            assert reply.startswith(b"+OK") if name == "cache" else b"not its own" in reply, (name, reply)
+            assert reply.startswith(b"+OK") if name == "cache" else reply.endswith(b"[socket NAME] of raft.conf\r"), (name, reply)
         assert state(cluster).keys() == {b"shop/orders/1", b"billing/orders/1"}
+
+
+def test_redis_flush_no_forbids_the_flush_of_an_application(env):
+    """The application keeps its lock. The flush works after the operator has followed the error's advice."""
+    with AppCluster(env, n_members=1, bridge={"redis_flush": "no"}) as cluster:
+        app(cluster, "add", "cache")
+        with cluster.connect_as("cache") as holder:
+            words_ok(holder.ask("hold", b"held", b"1"))
+            reply = first_reply(cluster.connect_as("cache"), b"FLUSHDB\r\n")
+            assert reply.startswith(b"-NOPERM ") and b"remove the line redis_flush = no from section [bridge], and restart raft-bridge" in reply
+            words_ok(holder.ask("release", b"held"))
+        config = pathlib.Path(cluster.config)
+        config.write_text(config.read_text(encoding="utf-8").replace("redis_flush = no\n", ""), encoding="utf-8")
+        cluster.bridge.stop()
+        cluster.bridge.start()
+        assert first_reply(cluster.connect_as("cache"), b"FLUSHDB\r\n").startswith(b"+OK")
 
 
 def test_an_application_cannot_flush_the_scripts_of_others(env):
