@@ -72,7 +72,8 @@ def test_a_restore_with_outdated_files(env):
     """restore names the members and keys that the first host's files lack. Following its advice brings all three members back."""
     with FreshHosts(env) as hosts:
         first = form_in_parallel(hosts)
-        first.expect("backup", "/run/backup")
+        hosts[2].expect("backup", "/run/backup")  # On the first host, this would update the keys.
+        shutil.copy(hosts[2].path("/run/backup"), first.path("/run"))
         for k in (1, 2, 3):
             hosts[k].kill("raft@*")
             shutil.move(hosts[k].path(f"/var/lib/raft/{k}"), hosts[k].path("/var/lib/raft/old"))
