@@ -1,6 +1,7 @@
 """A revoked credential receives nothing that is written after its revocation, even through a request that was already waiting."""
 
 import base64
+import select
 import struct
 
 import access_keys
@@ -29,9 +30,16 @@ def send_and_fall_silent(cluster, k, requests):
     return connection
 
 
-def expect_closed_without_secret(connection):
+def expect_closed_without_secret(cluster, connection):
+    """A member cannot close a connection whose only frame may stem from an earlier one with the same descriptor. A further frame settles that."""
+    ping = zmtp.client_frame(zmtp.load_xxh3(), cluster.name, [(9999, LEADER, b"")])
+    n_pings = 0
     with connection, pytest.raises(ConnectionError):
-        while True:
+        while n_pings < 30:
+            if not select.select([connection.socket], [], [], 1.0)[0]:
+                n_pings += 1
+                connection.send(ping)
+                continue
             has_secret = SECRET.encode() in connection.receive()
             assert not has_secret, "the revoked credential has received the new value"
 
@@ -48,7 +56,7 @@ def check_silent_watch(cluster):
     connection = send_and_fall_silent(cluster, cluster.wait_leader(), [(WATCH, watch)])
     revoke_bridge(cluster)
     cluster.expect("put", "db/password", SECRET)
-    expect_closed_without_secret(connection)
+    expect_closed_without_secret(cluster, connection)
 
 
 @pytest.mark.quick
@@ -78,7 +86,7 @@ def test_a_revocation_ends_queued_reads(env):
         revoke_bridge(cluster)
         cluster.expect("put", "db/password", SECRET)
         wait_for(lambda: has(SECRET), 30, "the follower to have the new value")
-        expect_closed_without_secret(connection)
+        expect_closed_without_secret(cluster, connection)
 
 
 def test_a_revoked_bridge_gets_its_changes_only_after_it_is_authorized_again(env):
