@@ -8,6 +8,7 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
+#include "common/base/assert.h"
 #include "common/base/role.h"
 #include "daemon/raftctl/join/join.h"
 #include "daemon/raftctl/progress.h"
@@ -219,6 +220,7 @@ static int examine(struct rejoin *rejoin, bool *ret_is_done)
 	int code = find_leader(rejoin);
 	if (code != CTL_OK)
 		return code;
+	raft_assert(rejoin->leader != NULL);
 	const struct census_entry *itself = &rejoin->census.entries[0];
 	*ret_is_done = itself->status.id == own->member->id && follows(itself, &rejoin->leader->status);
 	if (*ret_is_done)
