@@ -61,10 +61,22 @@ static void speed_up(struct sim *sim)
 		sim->members[k].disk_faults.slow_until_us = sim->now_us;
 }
 
+static bool has_committed(const struct sim *sim, uint64_t index)
+{
+	const struct raft_status *leader = ending_leader(sim);
+	return leader != NULL && leader->commit >= index && leader->durable_index >= index;
+}
+
+/* Later entries do not count. A leader whose clock drifts steps the cluster time so often that its log never rests on slow disks. */
 static void write_entries(struct sim *sim, unsigned n_timeouts)
 {
 	sim_client_burst(sim, sim_fault_leader(sim), 2, ENTRY_SIZE);
-	ending_await(sim, ending_is_committed, n_timeouts, "a write is not committed");
+	const uint64_t index = ending_leader(sim) != NULL ? ending_leader(sim)->last_index : UINT64_MAX;
+	for (unsigned k = 0; !ending_is_committed(sim) && !has_committed(sim, index); k++) {
+		if (k == n_timeouts)
+			sim_fail(sim, "liveness: a write is not committed");
+		sim_run_for(sim, ending_timeout_us(sim));
+	}
 }
 
 void sim_slowness(struct sim *sim)
