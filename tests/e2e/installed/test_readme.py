@@ -47,6 +47,8 @@ def provision_twice(hosts):
     hosts[1].systemctl("disable", "raft.target")
     changes = run_playbook(PLAYBOOK, groups)
     assert all(changes[host.name] > 0 for host in hosts), changes
+    # The hosts have joined side by side, so a member's copy of the keys may lack the client's. The next `invite` would add it.
+    on_each(groups["raft_members"], lambda host: host.raftctl("key", "save"))
     files = [run(host, checksums) for host in hosts]
     on_each(hosts[1:], lambda host: (host.cut_power(), host.boot(), host.plug()))
     wait_for(lambda: hosts[0].raftctl("health", check=False).count(": ready") == 2, 60, "two members that are ready", interval=0.2)
