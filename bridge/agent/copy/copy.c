@@ -14,7 +14,7 @@ struct catalog_copy {
 	struct sorted_table instances, nodes;
 	const struct catalog_node *local_node;
 	bool is_known;
-	bool awaits_replacement; /* There may be an overdue instance that nothing has replaced. */
+	bool awaits_replacement; /* While this is false, replace_overdue can skip its search. */
 	uint64_t n_changes;
 	copy_observer observer;
 	void *observer_arg;
@@ -232,7 +232,8 @@ static void reinstate_if_needed(struct catalog_copy *copy, struct instance_list 
 			set_replaced(copy, service.items[k]->key, false);
 }
 
-/* A new primary replaces a dead one at once, and not only at the next aging, so that no answer names both. */
+/* A healthy instance hides the overdue ones of its service without waiting for copy_age, so that no answer names both an old and a new
+ * primary. */
 static void replace_overdue(struct catalog_copy *copy, const struct instance *replacement)
 {
 	if (!copy->awaits_replacement || !can_replace(replacement))

@@ -185,7 +185,8 @@ static int write_files(const struct ctl *ctl, struct own_member *own, const stru
 	return code;
 }
 
-/* The log's index shows that the member has the new files, and not those of a disk that its unit has mounted over them. */
+/* Waits until the member leads and has committed an entry beyond `index`. Leading alone is not enough, because starting the unit may have
+ * mounted a disk with older data over the new files. */
 static int await_leadership(struct ctl *ctl, const struct own_member *own, uint64_t index)
 {
 	struct kv_member_status status;

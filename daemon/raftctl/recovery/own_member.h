@@ -9,9 +9,9 @@
 #include "daemon/raftctl/offline/replace_directory.h"
 #include "daemon/raftctl/recovery/census.h"
 
-/* The struct is too large for the stack. */
+/* Callers keep this struct in static storage, because it is too large for the stack. */
 struct own_member {
-	struct config file; /* raft.conf as the command has found it */
+	struct config file; /* This is raft.conf before the command changes it. */
 	const struct config_member *member;
 	struct kv_membership saved; /* the members that this host saw last; the count is 0 if it has saved none */
 	struct fixed_string directory;
@@ -27,7 +27,7 @@ struct own_member {
 int own_member_open(struct ctl *ctl, struct own_member *ret) __attribute__((warn_unused_result));
 void own_member_close(struct own_member *own);
 
-/* Empties the census, and adds the members of raft.conf and the saved ones. The member itself is the first entry, unless it is left out. */
+/* Fills *ret with the client endpoints from raft.conf and from the saved membership. With with_itself, entry 0 is this host's member. */
 void own_member_list_addresses(const struct own_member *own, bool with_itself, struct census *ret);
 
 /* Says how to stop the member, and returns CTL_FAILED. */

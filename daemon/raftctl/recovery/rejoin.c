@@ -24,11 +24,11 @@
 struct rejoin {
 	struct ctl *ctl;
 	struct own_member own;
-	struct census census; /* Its first entry is this host's member. */
+	struct census census; /* census.entries[0] is this host's member. */
 	const struct census_entry *leader;
 	const struct census_entry *second_leader;
-	struct kv_membership members; /* the leader's */
-	struct key_view keys;	      /* the leader's; the list is NULL if the cluster has none in its log */
+	struct kv_membership members; /* This is the membership that the leader has reported. */
+	struct key_view keys;	      /* These are the leader's credentials. keys.list is NULL if the cluster uses none. */
 };
 
 /* Finding the leader ----------------------------------------------------------------------------------- */

@@ -22,7 +22,7 @@ int listen_choose_own(const struct kv_member *member, const char **ret) __attrib
 /* Returns the value of `listen` that stands for all addresses of this host. */
 const char *listen_all_addresses(const char *endpoint);
 
-/* Returns the member's setting, or NULL if it has none. */
+/* Returns the member's `listen` address from raft.conf, or NULL if it has none. */
 const char *listen_of(const struct config_member *member);
 
 /* Returns the endpoint that a member binds with this value of `listen`, which may be NULL. */
