@@ -67,11 +67,22 @@ def copy(root):
     assert copied.returncode == 0, copied.stderr
 
 
+def write_keys(client):
+    for number in range(50):
+        words_ok(client.ask("put", b"k%d" % number, os.urandom(1000)))
+
+
 def live_through_a_full_disk(cluster, k, root, share):
     member = cluster.members[k]
+
+    def fill_and_write():
+        """Returns whether the member has noticed the full disk. btrfs frees space in the background, so one round may not be enough."""
+        fill(root)
+        write_keys(client)
+        return FULL in member.log_since_start()
+
     with cluster.connect() as client:
-        for number in range(50):
-            words_ok(client.ask("put", b"k%d" % number, os.urandom(1000)))
+        write_keys(client)
         wait_for(lambda: len(reserve(cluster, k)) == 4, 30, "the reserve")
         member.stop()
         if share:
@@ -83,11 +94,10 @@ def live_through_a_full_disk(cluster, k, root, share):
         member.start()
         wait_for(lambda: len(reserve(cluster, k)) == 4, 30, "another reserve")
         cluster.wait_agreement()
-        fill(root)
-        for number in range(50):
-            words_ok(client.ask("put", b"k%d" % number, os.urandom(1000)))
         if share:
-            wait_for(lambda: FULL in member.log_since_start(), 30, "the member to notice that the disk is full")
+            wait_for(fill_and_write, 90, "the member to notice that the disk is full")
+        else:
+            fill_and_write()
         for _ in range(3):
             member.stop()
             member.start()
