@@ -32,7 +32,7 @@ class Prerequisite:
     recipe: typing.Callable
     arguments: tuple = ()
     from_tree: bool = False  # It is made again whenever the product has changed. Other recipes always run, and keep their own cache.
-    in_ci: bool = True  # Otherwise only tests with the marker before_release need it.
+    in_ci: bool = True  # Otherwise only tests with the marker expensive need it.
     after: str = ""  # The recipe uses this prerequisite, which stands earlier in the table.
 
 

@@ -28,7 +28,7 @@ def main():
     parser.add_argument("--jobs", type=int, default=3 * len(os.sched_getaffinity(0)), help="default: three for each core")
     parser.add_argument("--quick", dest="marks", action="append_const", const="quick", default=[], help="only the tests of `make check`")
     parser.add_argument("--slow", dest="marks", action="append_const", const="not quick", help="only the other tests")
-    parser.add_argument("--ci", dest="marks", action="append_const", const="not before_release", help="only the tests that CI runs")
+    parser.add_argument("--ci", dest="marks", action="append_const", const="not expensive", help="only the tests that CI runs")
     parser.add_argument("--only", choices=("parallel", "alone"), help="only the tests that run side by side, or only those marked `alone`")
     parser.add_argument("--list", action="store_true", help="print each test with the claim that it checks")
     parser.add_argument("names", nargs="*", metavar="NAME", help="only the tests whose FILE.FUNCTION contains NAME")

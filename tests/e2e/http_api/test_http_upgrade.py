@@ -28,7 +28,7 @@ def check_rejects_everything(gateway, session):
         assert reply.status == 500, (path, reply)
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_http_upgrade_with_old_and_new_gateways(env):
     """Both releases share locks until the conversion, which keeps them. Afterwards a forgotten gateway or bridge only fails."""
     with Cluster(old_environment(env), n_members=3) as cluster:
@@ -65,7 +65,7 @@ def test_http_upgrade_with_old_and_new_gateways(env):
         assert reply.status == 404 or reply.json() == before[0]
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_an_old_gateway_shows_in_health_and_journal(env):
     """A forgotten gateway of 0.6 is reported on its host. New gateways also try the old keys first, and are not reported."""
     with Cluster(old_environment(env), n_members=1) as cluster:
@@ -87,7 +87,7 @@ def test_an_old_gateway_shows_in_health_and_journal(env):
         assert ask_all(other_socket, [b"health\n"]) == [[b"OK"]]
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_http_encoding_changes_under_a_gateway(env):
     """The conversion comes between two pages of a list, and between the read and the commit of a lock. A restore then undoes it."""
     with Cluster(old_environment(env), n_members=1) as cluster:

@@ -17,7 +17,7 @@ from namespaces.hosts import Host
 from booted.package_builds import needs, run, scratch
 from prerequisites import ROOT, prepared
 
-pytestmark = [pytest.mark.before_release, pytest.mark.xdist_group("image")]
+pytestmark = [pytest.mark.expensive, pytest.mark.xdist_group("image")]
 IMAGE = "localhost/raft-kv"
 
 # Lowers the ulimits, because podman's defaults are higher than some hosts allow.

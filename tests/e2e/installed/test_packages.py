@@ -111,7 +111,7 @@ def test_debian_packages():
     assert [line for line in found.stdout.splitlines() if not is_word_of_machine_code(line)] == [], found.stdout
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_debian_packages_are_reproducible():
     """A build in a path with spaces, by somebody with other habits, gives the same bytes."""
     first, second = digests(prepared("debs")), digests(prepared("debs-elsewhere"))
@@ -594,7 +594,7 @@ def check_rpm_scripts_of_the_agent(directory, package):
     check_taken_port_after_a_removal(scripts, post, "raft-agent.socket")
 
 
-@pytest.mark.parametrize("build", ["rpms", pytest.param("optimised-rpms", marks=pytest.mark.before_release)])
+@pytest.mark.parametrize("build", ["rpms", pytest.param("optimised-rpms", marks=pytest.mark.expensive)])
 def test_rpm_packages(env, build):
     """The rpms hold what is listed, install into a scratch root, depend on what they need, and rpmlint finds no error."""
     needs("rpm", "rpmlint")

@@ -323,7 +323,7 @@ def test_an_upgrade_corrects_a_link_that_is_being_replaced(host, tmp_path):
     assert resolves_both(host) and networkd_states(host) == ["unmanaged"] * 2
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_an_old_resolved_reaches_the_agent(host, tmp_path):
     """The systemd-resolved of Debian 11 sends queries through the link, as that of Ubuntu 22.04 does. The agent still listens only on loopback."""
     subprocess.run(["cp", "-a", f"{prepared('debian-11-systemd')}/.", host.path("/opt/old")], check=True)

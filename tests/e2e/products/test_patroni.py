@@ -226,7 +226,7 @@ def test_patroni(env):
         env.note(f"{len(accepted)} writes")
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_patroni_through_the_upgrade(env):
     """The primary keeps its lock through a rolling upgrade from 0.6, and for longer than its TTL after the conversion."""
     programs = postgres_programs()

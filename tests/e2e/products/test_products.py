@@ -186,7 +186,7 @@ def test_vault(env):
             assert second.call("LIST", "secret", token=token)["data"]["keys"] == ["after"]
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_vault_through_the_upgrade(env):
     """Vault's active node keeps its session through a rolling upgrade from 0.6 and the conversion. It can then hand over to the standby."""
     program = conda_program("vault")

@@ -197,7 +197,7 @@ class Mixed(Cluster):
             assert text in self.members[k].log_since_start(), self.members[k].log_since_start()
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_0_1_0_is_upgraded_under_load(env):
     """Five members and a bridge of 0.1.0, replaced one after another; one goes back before the last is done."""
     old = release("0.1.0")
@@ -259,7 +259,7 @@ def check_new_requests(cluster, served):
 
 def cases(releases):
     """Returns a test case for the version of each release."""
-    return [pytest.param(row.version, marks=[] if runs_in_ci(row.version) else [pytest.mark.before_release]) for row in releases]
+    return [pytest.param(row.version, marks=[] if runs_in_ci(row.version) else [pytest.mark.expensive]) for row in releases]
 
 
 @pytest.mark.parametrize("version", cases(RELEASED[1:]))
@@ -394,7 +394,7 @@ def test_raftctl_of_0_7_0_gets_no_wrong_history(env):
         assert cluster.tool(old, "--id", "1", "log").returncode == 0
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_messages_while_0_4_0_is_upgraded(env):
     """A subscription of a new bridge lasts through the upgrade of the members. An old bridge goes on with its notifications beside messages."""
     old = release("0.4.0")
@@ -425,7 +425,7 @@ def test_messages_while_0_4_0_is_upgraded(env):
             assert former.receive().endswith(b"set\r\n")
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_small_keys_of_0_4_0_fill_the_store(env):
     """Small keys count more than in 0.4. The first upgraded member reports a full store while the old leader still takes writes."""
     with Mixed(env, release("0.4.0"), env.bin, n_members=3, raft={"store_max": "1MiB"}) as cluster:
@@ -450,7 +450,7 @@ def test_small_keys_of_0_4_0_fill_the_store(env):
         assert b"[!]" not in cluster.raftctl("health").stdout
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_return_to_0_2_0_after_a_day(env):
     """feature_level_max = 2 holds the level while all run this version. Without that line 0.2.0 takes over again, with all data."""
     old = release("0.2.0")
@@ -512,7 +512,7 @@ def test_status_during_an_upgrade(env):
         wait_shown("upgrading-finished", status)
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_the_marker_of_the_newest_segment_survives_a_return_to_0_6_0(env):
     """0.6 ignores the marker. After it has added segments, or begun a new log, the outdated marker is updated and not taken for a loss."""
     with Mixed(env, release("0.6.0"), env.bin, n_members=1, raft={"segment_size": "4MiB", "feature_level_max": 6}) as cluster:
@@ -616,7 +616,7 @@ def test_settings_have_the_release_that_brought_them(env, version):
         assert {key for key in keys if f"] {key}: " not in said} == known, said
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_members_of_0_4_0_are_asked_whether_they_accept_a_key(env):
     """They show no list. Still health, like the restart of an upgrade, finds a member's key that they would refuse."""
     with Mixed(env, release("0.4.0"), env.bin, n_members=3) as cluster:
@@ -682,25 +682,25 @@ def exchange_largest_frames(env, version):
             cluster.wait_agreement()
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_the_largest_frames_pass_to_and_from_0_3_0(env):
     """The largest frames of each kind pass over encrypted connections between this tree and 0.3.0, in both directions."""
     exchange_largest_frames(env, "0.3.0")
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_the_largest_frames_pass_to_and_from_0_4_0(env):
     """The same with 0.4.0."""
     exchange_largest_frames(env, "0.4.0")
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_the_largest_frames_pass_to_and_from_0_5_0(env):
     """The same with 0.5.0."""
     exchange_largest_frames(env, "0.5.0")
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_authors_while_0_6_0_is_upgraded(env):
     """A new bridge writes through old and new leaders, and no author reaches an old member. At level 7 even an old raftctl leaves its credential."""
     with Mixed(env, release("0.6.0"), env.bin, n_members=2) as cluster:
@@ -723,7 +723,7 @@ def test_authors_while_0_6_0_is_upgraded(env):
         assert cluster.tool(cluster.new, "history", "key").stdout.count(b" mixed by unknown\n") == 3
 
 
-@pytest.mark.before_release
+@pytest.mark.expensive
 def test_tools_say_which_version_is_too_old(env):
     """With members and a bridge of 0.1, lock, watch and watch-cluster name the version, and health calls no member ready."""
     with Mixed(env, release("0.1.0"), env.bin, n_members=3) as cluster:

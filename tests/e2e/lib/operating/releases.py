@@ -22,7 +22,7 @@ def numbers(version):
 
 RELEASES = read_releases()
 RELEASED = [row for row in RELEASES if row.commit]
-# CI runs the programs of the releases from this one on. Tests with older ones have the marker before_release.
+# CI runs the programs of the releases from this one on. Tests with older ones have the marker expensive.
 OLDEST_IN_CI = "0.7.0"
 # The tests build this tree under this version too, which stands for a later release.
 LATER_VERSION = "99.0.0"
