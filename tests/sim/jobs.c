@@ -252,7 +252,7 @@ static void print_summary(const struct campaign *campaign, uint64_t real_ms)
 	double real = (double)(real_ms + 1) / 1e3;
 	if (campaign->options->table)
 		print_table(campaign);
-	else
+	if (campaign->options->counters)
 		print_sum(campaign);
 	printf("%" PRIu64 " passed, %" PRIu64 " failed: %" PRIu64 " seeds from %" PRIu64
 	       ", %.2f simulated hours in %.1f s, %.0f times real time\n",

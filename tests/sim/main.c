@@ -38,6 +38,7 @@ static int usage(void)
 	      "  --reach COUNT=N      the run fails when it gets there: finds, and shrinks, a run in which something\n"
 	      "                       happens; of several all must be reached. Counts are those of a verdict line\n"
 	      "  --quiet              many runs: only failures and the summary\n"
+	      "  --counters           many runs: also a line with the sums of all counters\n"
 	      "  --table              many runs: the summary as tables, how often each fault happened, in how many "
 	      "seeds\n"
 	      "  --no-shrink          many runs: leave the plans of failures as they are\n"
@@ -139,6 +140,9 @@ static bool parse_option(struct arguments *arguments, int option, const char *va
 	case 'q':
 		options->quiet = true;
 		return true;
+	case 'C':
+		options->counters = true;
+		return true;
 	case 'c':
 		options->table = true;
 		return true;
@@ -165,6 +169,7 @@ static bool parse(struct arguments *arguments, int argc, char **argv)
 					      {"patience", required_argument, NULL, 'p'},
 					      {"trace", no_argument, NULL, 'T'},
 					      {"quiet", no_argument, NULL, 'q'},
+					      {"counters", no_argument, NULL, 'C'},
 					      {"table", no_argument, NULL, 'c'},
 					      {NULL, 0, NULL, 0}};
 	const struct sim_options *options = &arguments->options;
