@@ -60,6 +60,15 @@ def test_a_background_step_runs_beside_the_next_and_counts(tmp_path):
     assert re.findall(r"^ +\d+:\d\d +\d+:\d\d  (\w+)", result.stdout, re.M) == ["one", "two", "three", "four", "in"]
 
 
+def test_side_by_side_shows_cpu_time_and_ends_a_hanging_command():
+    """tests/side-by-side prints the CPU time of each command. A command that hangs or does not exist fails."""
+    busy = f"{sys.executable} -c 'import time\nwhile time.process_time() < 0.3: pass'"
+    assert float(re.search(r"passed .* CPU +([\d.]+) s", run(ROOT / "tests/side-by-side", busy).stdout)[1]) >= 0.3
+    result = run(ROOT / "tests/side-by-side", "--timeout=1", "sleep 1000", "/no/program")
+    assert "FAILED sleep 1000 (still running after 1 s)" in result.stdout
+    assert (result.returncode, result.stdout.splitlines()[-1]) == (1, "0 passed, 2 failed, 0 skipped"), result
+
+
 def run_sample(folder, text, *options, **variables):
     """Runs run.py with the real configuration on a file of tests."""
     for name in ("run.py", "conftest.py", "pytest.ini"):
