@@ -43,6 +43,7 @@ def test_ci_rejects_an_unlisted_skip(tmp_path):
         result = run(tmp_path / "steps", "first=listed", "second=unlisted", MAKE=str(tmp_path / "make"), CI=ci)
         assert (result.returncode, result.stdout.splitlines()[-1]) == (status, total)
         assert "skipped listed: a reason" in result.stdout
+        assert ("All steps have passed." in result.stdout) == (status == 0)
 
 
 def test_a_background_step_runs_beside_the_next_and_counts(tmp_path):
@@ -57,7 +58,9 @@ def test_a_background_step_runs_beside_the_next_and_counts(tmp_path):
     result = run(ROOT / "tests/steps", "one=first", "&two=behind", "three=front", "wait", "four=last", MAKE=str(tmp_path / "make"))
     assert (result.returncode, result.stdout.splitlines()[-1]) == (1, "3 passed, 1 failed, 0 skipped"), result
     assert "== failed: two (make behind)\nFAILED behind" in result.stdout
-    assert re.findall(r"^ +\d+:\d\d +\d+:\d\d  (\w+)", result.stdout, re.M) == ["one", "two", "three", "four", "in"]
+    rows = re.findall(r"^(\w*) +(\d*) +\d+:\d\d +\d+:\d\d  (\w+)", result.stdout, re.M)
+    assert rows == [("ok", "1", "one"), ("FAILED", "1", "two"), ("ok", "1", "three"), ("ok", "1", "four"), ("", "", "in")], result.stdout
+    assert "To repeat the step 'two', run: make behind\n" in result.stdout
 
 
 def test_side_by_side_shows_cpu_time_and_ends_a_hanging_command():
