@@ -139,7 +139,7 @@ def check_flood(env, what, line, members_max, value=b"v", bridge_max=32 * MIB):
             words_value(other.ask("get", b"k"))
             words_ok(other.ask("put", b"other", b"v"))
             latency = time.monotonic() - began
-            n_read = min(min(sent), 2000)
+            n_read = min(*sent, 2000, 4 * bridge_max // len(value))  # A bridge that kept what it has sent would exceed its bound.
             floods[0].receive_lines(n_read)
         finally:
             for flood in floods:

@@ -95,11 +95,15 @@ def options_by_command(program):
     return {row["name"]: {option["name"]: bool(option["value"]) for option in rows[0]["options"] + row["options"]} for row in rows[1:]}
 
 
+def error_of(program, words):
+    return subprocess.run([program, *words], capture_output=True, text=True, timeout=60, check=False).stderr
+
+
 @pytest.mark.parametrize("version", [row.version for row in RELEASED if numbers(row.version) >= (0, 8)])
 def test_abbreviations_keep_their_meaning(env, version):
     """Each abbreviation that an earlier release has accepted still names the same option, although later options fit it too."""
-    programs = f"{release(version)}/raftctl", f"{env.bin}/raftctl"
-    old, new = map(options_by_command, programs)
+    old_program, new_program = f"{release(version)}/raftctl", f"{env.bin}/raftctl"
+    old, new = options_by_command(old_program), options_by_command(new_program)
     added = {name for command, options in new.items() for name in options if name not in old.get(command, {})}
     for command, options in old.items():
         for word in {name[:size] for name in options for size in range(1, len(name))} - set(options):
@@ -108,9 +112,10 @@ def test_abbreviations_keep_their_meaning(env, version):
                 continue
             # A flag gets a value and any other option gets none, so that the error names the option and the command never runs.
             words = [*command.split(), "--help", f"--{word}" if options[meant] else f"--{word}=x"]
-            before, after = (subprocess.run([program, *words], capture_output=True, text=True, timeout=60, check=False).stderr for program in programs)
-            if "takes no value" in before or "a value is missing" in before:
-                assert (f"missing after --{meant}\n" if options[meant] else f"--{meant} takes no value") in after, words
+            expected = f"missing after --{meant}\n" if options[meant] else f"--{meant} takes no value"
+            if expected not in error_of(new_program, words):
+                before = error_of(old_program, words)
+                assert "takes no value" not in before and "a value is missing" not in before, f"{version} has accepted {words}"
 
 
 def test_options_after_the_arguments(cluster, tmp_path):
