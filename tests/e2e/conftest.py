@@ -49,7 +49,7 @@ def pytest_addoption(parser):
     add("--records", type=int, default=variable("RAFT_E2E_RECORDS"), help="records of the package index to load, or 0 for all")
     add("--hostile", type=int, default=variable("RAFT_E2E_HOSTILE"), help="random strings for each port and socket")
     add("--keep", action="store_true", help="keep the directories of the clusters")
-    add("--name", action="append", default=[], help="select the tests whose FILE.FUNCTION contains this text")
+    add("--name", action="append", default=[], help="select the tests whose FILE.FUNCTION contains this text, or those in the folder NAME/")
 
 
 @pytest.fixture
@@ -123,9 +123,13 @@ def short_name(nodeid):
     return f"{pathlib.Path(path).stem.removeprefix('test_')}.{function.removeprefix('test_')}"
 
 
+def has_name(item, name):
+    return name == f"{item.path.parent.name}/" if name.endswith("/") else name in short_name(item.nodeid)
+
+
 def pytest_collection_modifyitems(config, items):
     names = config.option.name
-    items[:] = [item for item in items if not names or any(name in short_name(item.nodeid) for name in names)]
+    items[:] = [item for item in items if not names or any(has_name(item, name) for name in names)]
     # Groups and long tests start first, so that all workers finish at about the same time.
     items.sort(key=lambda item: (not item.get_closest_marker("xdist_group"), not item.get_closest_marker("long")))
     if config.option.full:

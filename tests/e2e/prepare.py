@@ -45,15 +45,15 @@ PREREQUISITES = {
     "promtool": Prerequisite(downloads.promtool),
     "ansible-collections": Prerequisite(downloads.ansible_collections),
     "npm-clients": Prerequisite(downloads.npm_clients),
-    "arm64": Prerequisite(builds.arm64, from_tree=True),
-    "rpms": Prerequisite(builds.rpms, ("--unoptimised",), from_tree=True),
-    f"{RELEASED[-1].version}-debs": Prerequisite(builds.release_debs, (RELEASED[-1].commit,)),
+    "arm64": Prerequisite(builds.arm64, from_tree=True, in_ci=False),
+    "rpms": Prerequisite(builds.rpms, ("--unoptimised",), from_tree=True, in_ci=False),
+    f"{RELEASED[-1].version}-debs": Prerequisite(builds.release_debs, (RELEASED[-1].commit,), in_ci=False),
     "base-system": Prerequisite(downloads.base_system, after="debs"),
-    "debian-13-system": Prerequisite(downloads.debian_13_system, after="debs"),
+    "debian-13-system": Prerequisite(downloads.debian_13_system, after="debs", in_ci=False),
     **{version: Prerequisite(builds.release_programs, (commit,), in_ci=runs_in_ci(version)) for version, commit in COMMITS.items()},
-    "thread-sanitizer": Prerequisite(builds.thread_sanitizer, from_tree=True),
-    "later-version": Prerequisite(builds.later_release, (LEVEL,), from_tree=True),
-    "later-level": Prerequisite(builds.later_release, (LEVEL + 1,), from_tree=True),
+    "thread-sanitizer": Prerequisite(builds.thread_sanitizer, from_tree=True, in_ci=False),
+    "later-version": Prerequisite(builds.later_release, (LEVEL,), from_tree=True, in_ci=False),
+    "later-level": Prerequisite(builds.later_release, (LEVEL + 1,), from_tree=True, in_ci=False),
     "debs-elsewhere": Prerequisite(builds.debs_elsewhere, from_tree=True, in_ci=False),
     "optimised-rpms": Prerequisite(builds.rpms, from_tree=True, in_ci=False),
     "debian-11-systemd": Prerequisite(downloads.debian_11_systemd, in_ci=False),
@@ -85,7 +85,7 @@ def prepare(name, futures):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--ci", action="store_true", help="leave out what only the tests before a release need")
+    parser.add_argument("--ci", action="store_true", help="leave out what only the expensive tests need")
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"only these of: {' '.join(PREREQUISITES)}")
     options = parser.parse_args()
     if unknown := set(options.names) - set(PREREQUISITES):

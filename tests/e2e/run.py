@@ -17,8 +17,8 @@ NO_TESTS = 5  # This is pytest's exit status for an empty selection.
 
 
 def files_with(marks):
-    """Returns the files that mention all required markers. Each worker imports every file that it gets, which takes seconds."""
-    required = [f"mark.{mark}".encode() for mark in marks if not mark.startswith("not ")]
+    """Returns the files that can have tests with these markers. Each worker imports every file that it gets, which takes seconds."""
+    required = [f"mark.{mark}".encode() for mark in marks if mark in ("quick", "alone")]
     return [file for file in sorted(pathlib.Path(__file__).parent.rglob("test_*.py")) if all(word in file.read_bytes() for word in required)]
 
 
@@ -29,9 +29,10 @@ def main():
     parser.add_argument("--quick", dest="marks", action="append_const", const="quick", default=[], help="only the tests of `make check`")
     parser.add_argument("--slow", dest="marks", action="append_const", const="not quick", help="only the other tests")
     parser.add_argument("--ci", dest="marks", action="append_const", const="not expensive", help="only the tests that CI runs")
+    parser.add_argument("--expensive", dest="marks", action="append_const", const="expensive", help="only the tests that CI leaves out")
     parser.add_argument("--only", choices=("parallel", "alone"), help="only the tests that run side by side, or only those marked `alone`")
     parser.add_argument("--list", action="store_true", help="print each test with the claim that it checks")
-    parser.add_argument("names", nargs="*", metavar="NAME", help="only the tests whose FILE.FUNCTION contains NAME")
+    parser.add_argument("names", nargs="*", metavar="NAME", help="only the tests whose FILE.FUNCTION contains NAME, or those in the folder NAME/")
     options, others = parser.parse_known_intermixed_args()
     python = sys.executable if all(map(importlib.util.find_spec, ("xdist", "pytest_timeout"))) else PYTHON
 

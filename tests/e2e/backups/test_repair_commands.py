@@ -330,6 +330,7 @@ def put_back(host, state):
         copy_files(state / name.replace("/", "-"), host.path(f"/{name}/raft"))
 
 
+@pytest.mark.expensive
 @pytest.mark.parametrize("on_a_mount_point", [False, True], ids=["directory", "mount_point"])
 @pytest.mark.parametrize("words, value", [(RESTORE, "old"), (RECOVER, "new"), (("rejoin",), "new")], ids=["restore", "recover", "rejoin"])
 def test_killed_at_each_step(env, words, value, on_a_mount_point):

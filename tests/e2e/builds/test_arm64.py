@@ -18,6 +18,7 @@ def arm64():
     return prepared("arm64") / "emulated"
 
 
+@pytest.mark.expensive
 @pytest.mark.long
 @pytest.mark.cluster(raft={"snapshot_log_size": "1MiB"}, bridge={"request_timeout_ms": 60000})
 def test_mixed_cluster(env, arm64, cluster, gateway):

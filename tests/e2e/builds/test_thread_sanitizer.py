@@ -13,7 +13,7 @@ from operating.membership_commands import add, done, fill, remove, verify
 from prerequisites import ROOT, prepared
 
 # Beside other tests, an instrumented raftctl can take longer to connect than its timeout allows.
-pytestmark = pytest.mark.alone
+pytestmark = [pytest.mark.expensive, pytest.mark.alone]
 
 
 class NamedCluster(Cluster):

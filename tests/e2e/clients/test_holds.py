@@ -437,6 +437,7 @@ def test_locks_while_leaders_die(env):
     lock_while_leaders_die(env, 20, 4)
 
 
+@pytest.mark.expensive
 @pytest.mark.long
 def test_a_thousand_locks_while_leaders_die(env):
     """No lock token is issued twice while 1,000 clients take locks and leaders are killed for a minute."""

@@ -416,6 +416,7 @@ def test_no_change_is_missed_while_leaders_die(env):
     watch_while_leaders_die(env, 60, 3)
 
 
+@pytest.mark.expensive
 @pytest.mark.long
 def test_a_thousand_connections_miss_no_change(env):
     """The same for 1,000 connections, and a leader is killed every two seconds for a minute."""

@@ -152,6 +152,7 @@ def break_and_disturb(hosts, client):
     assert_contained(broken, others, client)
 
 
+@pytest.mark.expensive
 def test_a_wrong_value_stops_at_the_first_host(env):
     """A wrong value takes down one host, also through a second one, killed syncs, a crash, a lost leader, reboots and a restore. Its
     correction then reaches all hosts."""

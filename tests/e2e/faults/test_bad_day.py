@@ -143,6 +143,7 @@ def have_a_bad_day(cluster, load, disk):
     return small
 
 
+@pytest.mark.expensive
 @pytest.mark.long
 def test_a_bad_day_fails_no_request(env):
     """Members added, removed, wiped, rotten, full, restarted, a backup taken: no failed request, one history, equal copies."""

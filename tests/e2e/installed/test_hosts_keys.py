@@ -8,7 +8,7 @@ from cluster import wait_for
 from booted.booted_hosts import carry_out, healthy, on_each, shows_journals
 from booted.installed_package import Load
 
-pytestmark = pytest.mark.xdist_group("hosts_keys")
+pytestmark = [pytest.mark.expensive, pytest.mark.xdist_group("hosts_keys")]
 
 
 def accepted_keys(host):

@@ -476,6 +476,7 @@ def repack(package, version, directory):
     run("dpkg-deb", "--root-owner-group", "-Znone", "--build", tree, directory / f"raft-kv_{version}.deb")
 
 
+@pytest.mark.expensive
 def test_debian_packages_live(env):
     """dpkg installs, upgrades, rolls back, refuses a downgrade to a lower level, removes and purges; the library's own test passes as installed."""
     folder = prepared("debs")
@@ -594,7 +595,8 @@ def check_rpm_scripts_of_the_agent(directory, package):
     check_taken_port_after_a_removal(scripts, post, "raft-agent.socket")
 
 
-@pytest.mark.parametrize("build", ["rpms", pytest.param("optimised-rpms", marks=pytest.mark.expensive)])
+@pytest.mark.expensive
+@pytest.mark.parametrize("build", ["rpms", "optimised-rpms"])
 def test_rpm_packages(env, build):
     """The rpms hold what is listed, install into a scratch root, depend on what they need, and rpmlint finds no error."""
     needs("rpm", "rpmlint")

@@ -174,6 +174,7 @@ class Site:
         return self.inserts.longest_pause(began)
 
 
+@pytest.mark.expensive
 @pytest.mark.long
 @pytest.mark.timeout(1500)
 def test_procedures_under_patroni(env):

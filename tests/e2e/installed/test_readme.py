@@ -83,6 +83,7 @@ def provision_a_new_first_host(hosts):
     fails("host1, host2 may belong to a cluster")
 
 
+@pytest.mark.expensive
 @pytest.mark.long
 @pytest.mark.timeout(600)
 def test_trial_and_installation(env):

@@ -707,6 +707,7 @@ def test_a_removed_member_leaves_no_failed_unit():
     machine.run("dpkg", "--purge", "raft-kv")
 
 
+@pytest.mark.expensive
 def test_the_package_on_debian_13():
     """The package that was built here installs on Debian 13, and its members run there under systemd."""
     check_host()

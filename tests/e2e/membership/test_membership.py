@@ -269,6 +269,7 @@ def test_members_are_added_and_removed_under_load(env):
         verify(cluster, pairs)
 
 
+@pytest.mark.expensive
 def test_members_are_replaced_the_living_and_the_dead(env):
     """member replace under load: a living leader leaves when the new one votes, a dead one first; repeated, it goes on."""
     with Cluster(env, n_members=3) as cluster:

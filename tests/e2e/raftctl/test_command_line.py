@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 from operating.exports import USAGE, ctl, put, start, state
+from operating.release_cases import costly_cases
 from operating.releases import RELEASED, numbers, release
 
 pytestmark = pytest.mark.cluster(n_members=1)
@@ -99,7 +100,7 @@ def error_of(program, words):
     return subprocess.run([program, *words], capture_output=True, text=True, timeout=60, check=False).stderr
 
 
-@pytest.mark.parametrize("version", [row.version for row in RELEASED if numbers(row.version) >= (0, 8)])
+@pytest.mark.parametrize("version", costly_cases(row for row in RELEASED if numbers(row.version) >= (0, 8)))
 def test_abbreviations_keep_their_meaning(env, version):
     """Each abbreviation that an earlier release has accepted still names the same option, although later options fit it too."""
     old_program, new_program = f"{release(version)}/raftctl", f"{env.bin}/raftctl"

@@ -114,6 +114,7 @@ def test_other_languages(env, folder):
     check_faults(env, commands)
 
 
+@pytest.mark.expensive
 def test_rate_limiters(env, folder):
     """Rate limiters and the lock library warlock enforce their limits. Under faults, no increment is lost or applied twice.
     The limiters are those of Flask, Express, Fastify and NestJS, and rate-limiter-flexible."""

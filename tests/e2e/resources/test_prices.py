@@ -206,6 +206,7 @@ class Member:
         return instructions, int(metrics.value("raftkv_loop_work_total")), int(metrics.value("raftkv_loop_turn_work_max"))
 
 
+@pytest.mark.expensive
 @pytest.mark.long
 @pytest.mark.timeout(600)
 def test_every_request_keeps_its_price_and_the_budget_of_a_turn(env):

@@ -6,6 +6,7 @@ import contextlib
 import socket
 import struct
 
+import pytest
 import zmtp
 from cluster import Cluster, Skip, process_field, wait_for, words_ok
 from namespaces.hosts import CLIENT_PORT, SO_RCVBUFFORCE, HostsCluster, address
@@ -70,6 +71,7 @@ def test_a_message_of_endless_parts_ends_its_connection(env):
         wait_for(lambda: f"from 127.0.0.1: {OVERFULL}" in cluster.members[1].log_since_start(), 10, "the journal to say it")
 
 
+@pytest.mark.expensive
 def test_frames_of_ended_connections_share_the_limit(env):
     """Clients send expensive frames faster than the member handles them, and disconnect. libzmq keeps such frames, 1.2 GB here."""
     with bounded_member(env) as cluster:

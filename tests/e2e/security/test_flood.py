@@ -96,6 +96,7 @@ class Guarded(HostsWithKeys):
         super().start()
 
 
+@pytest.mark.expensive
 @pytest.mark.alone
 def test_a_flood_behind_the_firewall_rules(env):
     """1,000 bad connections a second cause no election, no failed request, and only a few journal lines."""

@@ -19,7 +19,8 @@ from cluster import Cluster, wait_for, words_ok
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
-from operating.releases import LATER_VERSION, RELEASED, level_of, release, runs_in_ci
+from operating.release_cases import cheap_cases, costly_cases
+from operating.releases import LATER_VERSION, RELEASED, level_of, release
 from resp import Connection as RedisConnection
 from operating.config_keys import keys_of
 from namespaces.terminal import in_seconds
@@ -257,12 +258,7 @@ def check_new_requests(cluster, served):
         assert served or (reply[:2] == [b"ERR", b"unknown_command"] and b"not all members " in reply[2]), f"{reply}"
 
 
-def cases(releases):
-    """Returns a test case for the version of each release."""
-    return [pytest.param(row.version, marks=[] if runs_in_ci(row.version) else [pytest.mark.expensive]) for row in releases]
-
-
-@pytest.mark.parametrize("version", cases(RELEASED[1:]))
+@pytest.mark.parametrize("version", costly_cases(RELEASED[1:]))
 def test_a_release_is_upgraded_under_load(env, version):
     """No request fails and no copy differs while the members and the bridge are replaced one after another.
 
@@ -539,6 +535,7 @@ def test_the_marker_of_the_newest_segment_survives_a_return_to_0_6_0(env):
         assert run(cluster.new, 0) == (1, 1)
 
 
+@pytest.mark.expensive
 def test_later_version_without_new_formats_rolls_back_freely(env):
     """A later major version with the same feature level replaces all programs under load, and is then replaced again, without a pinned level."""
     new = release("later-version")
@@ -563,6 +560,7 @@ def test_later_version_without_new_formats_rolls_back_freely(env):
         env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
 
 
+@pytest.mark.expensive
 def test_later_release_is_an_upgrade_like_any_other(env):
     """This release to one that knows a level more: the level rises at the end, going back and joining are refused by name."""
     new = release("later-level")
@@ -601,7 +599,7 @@ def test_later_release_is_an_upgrade_like_any_other(env):
         env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
 
 
-@pytest.mark.parametrize("version", cases(RELEASED))
+@pytest.mark.parametrize("version", cheap_cases(RELEASED))
 def test_settings_have_the_release_that_brought_them(env, version):
     """raftd --check-release accepts exactly the settings that the raftd of that release lists."""
     old = dataclasses.replace(env, bin=release(version))
