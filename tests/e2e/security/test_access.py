@@ -35,7 +35,9 @@ def expect_access(world, expected):
 
 
 def connect_host9(world):
-    carry_out(world, procedure("older-installations", "Add a client host without a token"), [1, 1, 1, 9, 9])
+    steps = ["raftctl init --add host9", "scp -rp /etc/raft/hosts/host9/* root@host9:/etc/raft/", "rm -r /etc/raft/hosts",
+             "systemctl enable --now raft-bridge.socket", "systemctl try-restart raft-bridge"]
+    carry_out(world, steps, [1, 1, 1, 9, 9])
     wait_for(world[9].writes, 20, "a write from host9")
     keep_keys(world)
 

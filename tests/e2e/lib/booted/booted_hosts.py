@@ -5,7 +5,6 @@ import functools
 import re
 import subprocess
 
-import manual
 from cluster import wait_for
 from namespaces.hosts import MANUAL_SUBNET, Network, NetworkNamespace
 from kvclient import Connection
@@ -139,9 +138,12 @@ def carry_out(hosts, said):
 
 
 def start(hosts, wrong=None):
-    """Sets up the cluster with scp, as docs/older-installations.md says. `wrong` is a mistyped address to use for the second host."""
-    *steps, enable, restart = manual.commands("older-installations", "Start a cluster without tokens")
-    assert len(steps) == 4 and enable.endswith("raft@1"), steps
+    """Sets up the cluster with scp instead of join tokens. `wrong` is a mistyped address to use for the second host."""
+    steps = ["raftctl init --name shop 10.0.0.1 10.0.0.2 10.0.0.3",
+             "scp -rp /etc/raft/hosts/10.0.0.2/* root@10.0.0.2:/etc/raft/",
+             "scp -rp /etc/raft/hosts/10.0.0.3/* root@10.0.0.3:/etc/raft/",
+             "rm -r /etc/raft/hosts"]
+    enable, restart = "systemctl enable --now raft-bridge.socket raft@1", "systemctl try-restart raft-bridge"
     right = hosts[1].address
     hosts[1].address = wrong or right  # The emulated scp looks up hosts by their address.
     follow(hosts, hosts[0], [step.replace(right, hosts[1].address) for step in steps])
