@@ -5,6 +5,7 @@ must change that observation, an ignored name must not, and a rejected name must
 
 import functools
 import json
+import pathlib
 import re
 import urllib.parse
 
@@ -136,8 +137,10 @@ CONSISTENCY = ("consistent", "stale")
 
 
 def table():
-    """Yields the place, the name, the value and the treatment for each name of the table."""
-    for place, names, treatment in manual.rows(manual.section("raft-http", "Options and fields")):
+    """Yields the place, the name, the value and the treatment for each name in the tables of the manual and of the gateway's README."""
+    readme = (pathlib.Path(__file__).resolve().parents[3] / "bridge/http/README.md").read_text(encoding="utf-8")
+    accepted = readme.split("\n## Accepted options and fields\n")[1].split("\n## ")[0]
+    for place, names, treatment in [*manual.rows(accepted), *manual.rows(manual.section("raft-http", "Options and fields"))]:
         for term in re.findall(r"`([^`]+)`", names):
             name, _, value = term.partition("=")
             yield place, name, int(value) if value.isdigit() else value or VALUES.get(name, "x"), re.match(r"\w+", treatment)[0]
