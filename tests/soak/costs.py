@@ -10,8 +10,10 @@ MB = 1_000_000
 # Each follower that lags and each bridge that is behind may read an entry once more, which happens on a starved machine.
 READS_PER_WRITE_MAX = 4
 READ_ALLOWANCE = 32 * MB
-# Watches that resume may make each quiet host's bridge read the whole history, which is about two and a half times snapshot_log_size.
-RESUME_ALLOWANCE = len(QUIET_HOSTS) * 340 * MB
+# When a bridge restarts, four programs on its host resume their watches, each at its own time: the tenants' clients, the gateway, the agent
+# and sync. The bridge keeps no history, so each of them can cost two passes over the log. A bridge that read for each watch would make hundreds.
+RESUME_PASSES_MAX = len(QUIET_HOSTS) * 4 * 2
+POSITION_AGE_MAX_S = 5  # A quiet watch reports its position this often, so a pass can begin that long before the restart.
 # A quiet host receives heartbeats and the replies to the test's probes. While it catches up, it also gets an empty page for each part of
 # the log. The allowance is for the changes and for resumed clients.
 RECEIVED_PER_SECOND_MAX = 30_000
@@ -43,7 +45,8 @@ class Costs:
         self.read, self.written, self.received, self.seconds = self.read + read, self.written + written, self.received + received, self.seconds + seconds
         figures = (f"in {seconds:.0f} s with {(after.n_small_writes - before.n_small_writes) / seconds:.0f} small writes a second, the leader wrote "
                    f"{written / MB:.0f} MB and read {read / MB:.0f} MB, and quiet host {host} received {received / MB:.2f} MB")
-        assert read <= READS_PER_WRITE_MAX * written + (RESUME_ALLOWANCE if resumes else READ_ALLOWANCE), f"the leader reads its log too often: {figures}"
+        missed = written * (seconds + POSITION_AGE_MAX_S) / seconds if resumes else 0
+        assert read <= READS_PER_WRITE_MAX * written + READ_ALLOWANCE + RESUME_PASSES_MAX * missed, f"the leader reads its log too often: {figures}"
         received_max = RECEIVED_PER_SECOND_MAX * seconds + RECEIVED_PER_WRITE_MAX * written + RECEIVED_ALLOWANCE
         assert received <= received_max, f"a quiet host receives what nobody there asked for: {figures}"
         return figures
