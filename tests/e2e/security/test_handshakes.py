@@ -8,6 +8,7 @@ import select
 import struct
 
 import curve
+import pytest
 import zmtp
 from cluster import Cluster, Skip, process_field, wait_for, words_ok
 
@@ -78,7 +79,9 @@ def test_unfinished_handshakes_are_few(env):
 
 
 def check_large_handshakes(env, cluster, greeting):
-    """Opens many connections that each announce a 4 MB handshake command and send up to half of it."""
+    """Opens many connections that each announce a 4 MB handshake command and send up to half of it.
+
+    More bytes get through while the thread that closes these connections waits for a core, so these tests need a quiet machine."""
     member = cluster.members[1]
     rss = member.rss()
     piece = b"x" * (MIB // 16)
@@ -98,6 +101,7 @@ def check_large_handshakes(env, cluster, greeting):
     env.note(f"{growth / MIB:.0f} MiB at most")
 
 
+@pytest.mark.alone
 def test_large_unfinished_handshakes_cost_little(env):
     """The member's memory grows by less than 64 MiB when 2,500 connections per port send megabytes instead of a handshake."""
     need_descriptors(env)
@@ -105,6 +109,7 @@ def test_large_unfinished_handshakes_cost_little(env):
         check_large_handshakes(env, cluster, curve.GREETING)
 
 
+@pytest.mark.alone
 def test_large_unfinished_handshakes_without_keys_cost_little(env):
     """Oversized handshakes also cost little memory on ports without keys, where the member sends READY before the client does."""
     need_descriptors(env)
