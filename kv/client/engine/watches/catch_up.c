@@ -217,6 +217,19 @@ static void record_rejection(struct watch_shared_read *shared, uint64_t oldest)
 		shared->oldest = oldest;
 }
 
+/* The first member that is asked is the leader, for which the watches wait. Any further member gets one chance, because only a watch's own
+ * request has a timeout. A member that is not ready may be receiving a snapshot for minutes, so it counts as having no history. */
+static void handle_failure(struct watches *watches, struct watch_shared_read *shared, uint8_t why)
+{
+	if (shared->rejected == 0) {
+		pause_reads(watches);
+		return;
+	}
+	if (why == KV_ANSWER_NOT_READY && shared->compacted != 0)
+		shared->compacted |= 1u << shared->read.member;
+	record_rejection(shared, 0);
+}
+
 void watch_catch_up_handle_reply(struct watches *watches, struct watch_shared_read *shared, const struct kv_answer_body *answer)
 {
 	struct kv_watch_page page;
@@ -224,7 +237,7 @@ void watch_catch_up_handle_reply(struct watches *watches, struct watch_shared_re
 	if (answer->answer == KV_ANSWER_BAD_REQUEST || answer->answer == KV_ANSWER_REFUSED) {
 		record_rejection(shared, 0);
 	} else if (answer->answer != KV_ANSWER_OK || !kv_watch_page_decode(answer->data, answer->size, &page)) {
-		pause_reads(watches);
+		handle_failure(watches, shared, answer->answer);
 	} else if (kv_watch_page_is_lost(&page)) {
 		/* A page that lacks only a value ends just before that value's entry. */
 		shared->compacted |= (uint32_t)(page.begin > page.position.after + 1) << shared->read.member;
