@@ -114,7 +114,7 @@ def write(cluster, version):
     new = level >= 3
     holders = []
     if new:
-        wait_for(lambda: cluster.status()["feature_level"] >= level, 20, "the level to rise")
+        cluster.wait_feature_level(level)
     for name in (b"before", b"after"):
         with Connection(cluster.socket) as client:
             write_keys(client, name)

@@ -61,7 +61,7 @@ def test_snapshot_log_size_extends_the_history_of_watches(env):
         assert SHORTER_REACH not in ctl(cluster, "status").stdout and cluster.status()["oldest_watch_revision"] == 0
 
         set_log_size(cluster, "128MiB")
-        wait_for(lambda: cluster.status()["oldest_watch_revision"] > first, 30, "the history to shrink")
+        wait_for(lambda: (cluster.status()["oldest_watch_revision"] or 0) > first, 30, "the history to shrink")
         wait_for(lambda: cluster.member_status()[1]["keys"] == 1, 60, "the member to remove the expired keys")
         expect_reach(cluster)
         assert not imports(cluster, exported)

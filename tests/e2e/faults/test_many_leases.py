@@ -26,7 +26,7 @@ def raise_level(cluster):
     cluster.write_config()
     for k in cluster.ids:
         assert cluster.raftctl("reload", "--id", k).returncode == 0
-    wait_for(lambda: cluster.status()["feature_level"] >= 7, 30, "the feature level to rise")
+    cluster.wait_feature_level(7)
 
 
 @pytest.mark.alone

@@ -128,7 +128,7 @@ def test_a_conversion_without_sessions(env):
         member.stop()
         member.command = [word for word in member.command if "WATCHDOG_USEC" not in str(word)]  # The timer then sends no pings.
         member.start()
-        wait_for(lambda: cluster.status()["feature_level"] >= 7, 60, "feature level 7", interval=0.1)
+        cluster.wait_feature_level(7)
         waiting = http.send("GET", f"/v1/session/list?index={http.request('GET', '/v1/session/list').index}")
         wait_for(lambda: b"blocking_queries 1" in http.request("GET", "/metrics").body, 30, "the query to wait")
         n_pings = len(cluster.managers[1].find("WATCHDOG"))

@@ -441,6 +441,10 @@ class Cluster(Launcher):
         except ValueError as error:
             raise AssertionError(f"raftctl status --json: {result}") from error
 
+    def wait_feature_level(self, level):
+        """Waits until the cluster has at least this feature level. The status has no level while there is no leader."""
+        wait_for(lambda: (self.status()["feature_level"] or 0) >= level, 60, f"feature level {level}", interval=0.1)
+
     def member_status(self):
         return {member["id"]: member for member in self.status()["members"]}
 

@@ -68,7 +68,7 @@ def expect_locks(gateway, folder):
 
 def expect_http(cluster, has_side_keys):
     """Side keys stay until the operator converts them, and clients see no difference afterwards."""
-    wait_for(lambda: cluster.status()["feature_level"] >= 7, 20, "the feature level to rise")
+    cluster.wait_feature_level(7)
     gateways = [Gateway(cluster), Gateway(cluster, "app", f"{cluster.dir}/app.sock")]
     before = read_http(gateways)
     assert [len(entries) for entries in before] == [4] * 6

@@ -28,7 +28,7 @@ def upgrade_hosts(env, cluster, services, after_each):
         restart_upgraded(env, member, *services.get(k, ()))
         wait_for(lambda: cluster.raftctl("health").returncode == 0, 60, "a healthy cluster", interval=0.2)
         after_each()
-    wait_for(lambda: cluster.status()["feature_level"] >= 7, 60, "feature level 7", interval=0.1)
+    cluster.wait_feature_level(7)
 
 
 def convert(cluster):
