@@ -21,7 +21,7 @@ struct sim_options {
 	unsigned jobs;
 	bool quiet;
 	bool table;	       /* the summary is one */
-	bool counters;	       /* The summary has a line with the sums of all counters. */
+	bool counters;	       /* --counters adds the total of each counter to the summary. */
 	uint64_t shrink_ms;    /* of real time for each shrinking; 0: none */
 	const char *directory; /* for replay files */
 };

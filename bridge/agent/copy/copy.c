@@ -14,7 +14,7 @@ struct catalog_copy {
 	struct sorted_table instances, nodes;
 	const struct catalog_node *local_node;
 	bool is_known;
-	bool awaits_replacement; /* While this is false, replace_overdue can skip its search. */
+	bool awaits_replacement; /* Some overdue instance may have no replacement yet. Only then does replace_overdue search. */
 	uint64_t n_changes;
 	copy_observer observer;
 	void *observer_arg;

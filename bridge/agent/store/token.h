@@ -20,7 +20,7 @@ struct host_token {
 int token_load(const char *state_folder, const char *runtime_folder, const char *address, struct host_token *ret);
 /* Returns the address with which the token was last saved, or an empty text. */
 const char *token_saved_address(const char *state_folder, char ret_address[INET6_ADDRSTRLEN]);
-/* Saves this host's token and IP address for the next start. Logs a failure, and then returns false. */
+/* Saves this host's token and IP address for the next start. If that fails, it logs the error and returns false. */
 bool token_save_address(const char *state_folder, const struct host_token *token, const char *address);
 /* Removes the token from the runtime folder, as a reboot would. */
 void token_end_boot(const char *runtime_folder);

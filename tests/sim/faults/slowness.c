@@ -67,7 +67,8 @@ static bool has_committed(const struct sim *sim, uint64_t index)
 	return leader != NULL && leader->commit >= index && leader->durable_index >= index;
 }
 
-/* Later entries do not count. A leader whose clock drifts steps the cluster time so often that its log never rests on slow disks. */
+/* Writes two entries, and waits until they are committed. It does not wait for an idle log, because a leader whose clock drifts keeps
+ * appending entries that correct the cluster time. */
 static void write_entries(struct sim *sim, unsigned n_timeouts)
 {
 	sim_client_burst(sim, sim_fault_leader(sim), 2, ENTRY_SIZE);

@@ -217,8 +217,9 @@ static void record_rejection(struct watch_shared_read *shared, uint64_t oldest)
 		shared->oldest = oldest;
 }
 
-/* The first member that is asked is the leader, for which the watches wait. Any further member gets one chance, because only a watch's own
- * request has a timeout. A member that is not ready may be receiving a snapshot for minutes, so it counts as having no history. */
+/* Handles a reply without a page. The shared request is repeated until some member has rejected it. After that, a failure counts as a
+ * rejection, so that the watches move on to their own requests, which have a timeout. They skip a member that is not ready, because it may
+ * be receiving a snapshot for minutes. */
 static void handle_failure(struct watches *watches, struct watch_shared_read *shared, uint8_t why)
 {
 	if (shared->rejected == 0) {
