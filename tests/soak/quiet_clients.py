@@ -5,6 +5,7 @@ All times here are read from the clock of the client's witness, which runs only 
 import base64
 import json
 import re
+import time
 
 from changes import is_deleted
 from http_clients import EXCUSED_ERRORS
@@ -69,16 +70,29 @@ class Watch(QuietClient, LineStream):
         self.position = after  # This is the revision of the last AT, or None while a listing is needed.
         self.received_at_position = 0
         self.heard = 0
+        self.heard_in_real_time = None  # This is None once an outage has restarted the count of the silence.
 
     def is_waiting(self):
         return self.socket is not None and self.position is not None
 
+    def end_silence(self):
+        self.heard, self.heard_in_real_time = self.witness.now(), time.monotonic()
+
+    def forget_silence_before_outage(self):
+        """A program already distrusts its copy after a long outage, so the watch then gets the whole limit again, but only once."""
+        if self.heard_in_real_time is None:
+            return
+        time_without_quorum = time.monotonic() - self.heard_in_real_time - (self.witness.served - self.heard)
+        if time_without_quorum >= SILENCE_MAX_S:
+            self.heard, self.heard_in_real_time = self.witness.served, None
+
     def on_connect(self):
-        self.heard, self.received = self.witness.now(), self.received_at_position
+        self.end_silence()
+        self.received = self.received_at_position
         self.ask("watch", *(["-i", self.prefix] if self.position is None else [self.prefix, self.position]))
 
     def on_reply(self, reply):
-        self.heard = self.witness.now()
+        self.end_silence()
         if reply[0] == b"AT":
             assert int(reply[1]) >= (self.position or 0), f"{self.name} got AT {int(reply[1])} after AT {self.position}"
             self.position, self.received_at_position = int(reply[1]), self.received
@@ -100,6 +114,7 @@ class Watch(QuietClient, LineStream):
     def tick(self):
         super().tick()
         if self.socket is not None:
+            self.forget_silence_before_outage()
             silence = self.witness.served - self.heard
             self.longest_silence = max(self.longest_silence, silence)
             assert silence < SILENCE_MAX_S, f"{self.name} has sent no line for {silence:.0f} s in which its host had a quorum"
