@@ -369,7 +369,7 @@ int ctl_invite(struct ctl *ctl)
 		return CTL_USAGE;
 	if (ctl->config.keyed_ports.n_ranges == 0)
 		return ctl_fail(CTL_FAILED, "a token needs a cluster with credentials. See \"Add credentials to a running cluster\" in "
-					    "raft-kv-older-installations(7)");
+					    "raft-kv-security(7)");
 	ctl_discover(ctl, CTL_LIST_NEWEST);
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	int code = fetch_list(&invite);

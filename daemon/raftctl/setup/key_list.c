@@ -201,11 +201,10 @@ int key_list_open(struct ctl *ctl, struct key_list *ret)
 	if (key_path(ctl->options.config_path, "authorized_keys", ret->file_path) == NULL)
 		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
 	if (access(ret->file_path, F_OK) != 0)
-		return ctl_fail(
-			CTL_NEGATIVE,
-			"there is no %s: this cluster has no credentials. 'man raft-kv-older-installations', \"Add credentials to a "
-			"running cluster\", has the steps",
-			ret->file_path);
+		return ctl_fail(CTL_NEGATIVE,
+				"there is no %s: this cluster has no credentials. 'man raft-kv-security', \"Add credentials to a "
+				"running cluster\", has the steps",
+				ret->file_path);
 	int code = keyfiles_read_ring(ret->file_path, &ret->file);
 	if (code != CTL_OK)
 		return code;

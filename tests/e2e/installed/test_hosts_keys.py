@@ -76,7 +76,7 @@ def test_a_cluster_without_keys_gets_them_under_load(env):
     on_each(hosts, lambda host: host.systemctl("start", f"raft@{host.k}"))
     healthy()
     with Load(hosts[0], may_reconnect=True) as first, Load(hosts[1], may_reconnect=True) as second:
-        (init,) = manual.commands("older-installations", "Add credentials to a running cluster")
+        (init,) = manual.commands("security", "Add credentials to a running cluster")
         carry_out(hosts, hosts[0].raftctl(*init.removeprefix("raftctl ").split()))
         env.note(f"slowest request {max(first.slowest, second.slowest):.2f} s, {first.n_reconnects + second.n_reconnects} new connections")
     healthy()
