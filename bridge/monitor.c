@@ -228,7 +228,7 @@ static void render_numbers(const struct monitor *monitor, struct metrics_text *t
 			"Length of the leader's change history in log entries, or 0 without watches."),
 		 .number = engine.watches.reach_entries},
 		{FAMILY(GAUGE, "changes_reach_seconds",
-			"Length of the leader's change history at the rate of the last minute with writes, or 0 if unknown."),
+			"How far back the leader's change history reaches at the recent write rate, or 0 if unknown."),
 		 .number = engine.watches.reach_seconds},
 		{FAMILY(GAUGE, "pool_bytes", "Memory in use for requests and buffers."),
 		 .number = monitor->sources.pool->used_bytes},

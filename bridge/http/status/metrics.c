@@ -33,8 +33,7 @@ void http_metrics_serve(struct store_call *call)
 		{{"raftkv_http_watches", METRICS_GAUGE, "Watches that the blocking queries share."}, blocking.n_watches},
 		{{"raftkv_http_watches_limit", METRICS_GAUGE, "The limit of watches."}, blocking.watches_max},
 		{{"raftkv_http_memory_bytes", METRICS_GAUGE, "The memory of connections, requests and replies."}, memory_used()},
-		{{"raftkv_http_memory_limit_bytes", METRICS_GAUGE, "The limit of that memory. Large requests fail at two thirds."},
-		 budget_total()},
+		{{"raftkv_http_memory_limit_bytes", METRICS_GAUGE, "The limit of raftkv_http_memory_bytes."}, budget_total()},
 	};
 	char buffer[8192];
 	struct metrics_text text = metrics_text(buffer, sizeof buffer);
