@@ -1,4 +1,4 @@
-/* What a replica tells about itself: status, membership, entries of its log. It changes nothing. */
+/* What a replica tells about itself: status, membership, entries of its log. Only the discovery of a corrupt entry changes it. */
 #include "common/base/minmax.h"
 #include "daemon/replicator/config_index.h"
 #include "daemon/replicator/untagged.h"
@@ -262,11 +262,14 @@ int replicator_read_log(struct replicator *replica, uint64_t first_index, struct
 {
 	int r = replica_check_caller(replica); /* the entries that are being applied may lie in the same buffer */
 	*ret_n = 0;
+	first_index = max_u64(first_index, replica->status.base_index + 1);
 	if (r != 0 || first_index > replica->status.last_index || max_entries == 0)
 		return r;
-	if (first_index <= replica->status.base_index)
-		first_index = replica->status.base_index + 1;
 	r = storage_read(replica->storage, first_index, max_entries, bytes_max, ret_entries, ret_n);
+	bool is_corrupt = r == STORAGE_E_CORRUPT || r == -EIO;
+	bool can_be_replaced = first_index <= replica->applied && replica->machine.snapshot_take != NULL;
+	if (is_corrupt && can_be_replaced)
+		replica_on_unreadable(replica, first_index, r); /* Otherwise every retry of the caller would fail, too. */
 	for (uint32_t k = 0; r == 0 && k < *ret_n; k++)
 		if (ret_entries[k].type == RAFT_ENTRY_SUBMITTED)
 			ret_entries[k] = raft_entry_untagged(ret_entries[k]);

@@ -85,6 +85,27 @@ static void leader_heals_its_log_without_a_quorum_for_its_end(void **state)
 	cluster_free(cluster);
 }
 
+/* No follower needs the old entries, so only a reader such as a watch finds the corruption. It would otherwise retry forever. */
+static void a_failed_read_by_the_program_heals_the_log(void **state)
+{
+	unsigned leader = 0, lagging = 0;
+	struct replica_cluster *cluster = one_lags(&leader, &lagging);
+	struct replicator *replica = cluster_node(cluster, leader)->replica;
+	struct raft_entry entries[100];
+	uint32_t n = 0;
+	(void)state;
+	assert_int_equal(cluster_start(cluster, lagging), 0);
+	cluster_run_ms(cluster, 5000);
+	rot(cluster, leader, "segment-0000000000000001", 20000);
+	assert_int_equal(replicator_read_log(replica, 1, entries, 100, 1000000, &n), -EIO);
+	cluster_run_ms(cluster, 1000);
+	assert_true(cluster_journal_has(cluster, leader, "segment-0000000000000001 offset"));
+	assert_true(cluster_status(cluster, leader).first_index > 80);
+	assert_int_equal(replicator_read_log(replica, 1, entries, 100, 1000000, &n), 0);
+	assert_int_equal(cluster_node(cluster, leader)->result, 0);
+	cluster_free(cluster);
+}
+
 /* What is not applied yet cannot be had from anywhere here. */
 static void unapplied_damage_stops_the_member(void **state)
 {
@@ -611,6 +632,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(leader_heals_its_own_log),
+		cmocka_unit_test(a_failed_read_by_the_program_heals_the_log),
 		cmocka_unit_test(leader_heals_its_snapshot),
 		cmocka_unit_test(leader_heals_its_log_without_a_quorum_for_its_end),
 		cmocka_unit_test(leader_heals_the_header_of_its_snapshot),
