@@ -218,17 +218,13 @@ static void record_rejection(struct watch_shared_read *shared, uint64_t oldest)
 }
 
 /* Handles a reply without a page. The shared request is repeated until some member has rejected it. After that, a failure counts as a
- * rejection, so that the watches move on to their own requests, which have a timeout. They skip a member that is not ready, because it may
- * be receiving a snapshot for minutes. */
-static void handle_failure(struct watches *watches, struct watch_shared_read *shared, uint8_t why)
+ * rejection, so that the watches move on to their own requests, which have a timeout. */
+static void handle_failure(struct watches *watches, struct watch_shared_read *shared)
 {
-	if (shared->rejected == 0) {
+	if (shared->rejected == 0)
 		pause_reads(watches);
-		return;
-	}
-	if (why == KV_ANSWER_NOT_READY && shared->compacted != 0)
-		shared->compacted |= 1u << shared->read.member;
-	record_rejection(shared, 0);
+	else
+		record_rejection(shared, 0);
 }
 
 void watch_catch_up_handle_reply(struct watches *watches, struct watch_shared_read *shared, const struct kv_answer_body *answer)
@@ -238,7 +234,7 @@ void watch_catch_up_handle_reply(struct watches *watches, struct watch_shared_re
 	if (answer->answer == KV_ANSWER_BAD_REQUEST || answer->answer == KV_ANSWER_REFUSED) {
 		record_rejection(shared, 0);
 	} else if (answer->answer != KV_ANSWER_OK || !kv_watch_page_decode(answer->data, answer->size, &page)) {
-		handle_failure(watches, shared, answer->answer);
+		handle_failure(watches, shared);
 	} else if (kv_watch_page_is_lost(&page)) {
 		/* A page that lacks only a value ends just before that value's entry. */
 		shared->compacted |= (uint32_t)(page.begin > page.position.after + 1) << shared->read.member;
