@@ -460,10 +460,13 @@ def test_a_failed_backup_is_repeated_and_can_be_started_by_hand():
         path.unlink()
         path.parent.rmdir()
     machine.systemctl("daemon-reload")
+    # The last attempt may still be running, and can now succeed. A second backup in the same second would have the same name.
+    wait_for(lambda: machine.show("raft-backup.service", "ActiveState") in ("inactive", "failed"), 60, "the last attempt to end")
     machine.run("sh", "-c", "rm -f /var/lib/raft-backup/*")
     machine.systemctl("start", "raft-backup")
     assert machine.show("raft-backup.service", "Result") == "success"
     machine.systemctl("stop", "raft-backup-retry.timer")
+    machine.run("sh", "-c", "rm /var/lib/raft-backup/*")  # A later test may take its backup in the same second.
 
 
 @shows_journal
