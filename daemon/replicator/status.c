@@ -1,4 +1,4 @@
-/* What a replica tells about itself: status, membership, entries of its log. Only the discovery of a corrupt entry changes it. */
+/* Reports a replica's status, membership and log entries. These queries change nothing, unless a read finds a corrupt entry. */
 #include "common/base/minmax.h"
 #include "daemon/replicator/config_index.h"
 #include "daemon/replicator/untagged.h"
@@ -269,7 +269,7 @@ int replicator_read_log(struct replicator *replica, uint64_t first_index, struct
 	bool is_corrupt = r == STORAGE_E_CORRUPT || r == -EIO;
 	bool can_be_replaced = first_index <= replica->applied && replica->machine.snapshot_take != NULL;
 	if (is_corrupt && can_be_replaced)
-		replica_on_unreadable(replica, first_index, r); /* Otherwise every retry of the caller would fail, too. */
+		replica_on_unreadable(replica, first_index, r); /* This schedules a snapshot that replaces the entry. */
 	for (uint32_t k = 0; r == 0 && k < *ret_n; k++)
 		if (ret_entries[k].type == RAFT_ENTRY_SUBMITTED)
 			ret_entries[k] = raft_entry_untagged(ret_entries[k]);

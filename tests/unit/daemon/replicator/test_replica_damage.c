@@ -85,7 +85,7 @@ static void leader_heals_its_log_without_a_quorum_for_its_end(void **state)
 	cluster_free(cluster);
 }
 
-/* No follower needs the old entries, so only a reader such as a watch finds the corruption. It would otherwise retry forever. */
+/* All followers have the corrupt entry, so only replicator_read_log reads it. Without a repair, a watch would retry forever. */
 static void a_failed_read_by_the_program_heals_the_log(void **state)
 {
 	unsigned leader = 0, lagging = 0;
