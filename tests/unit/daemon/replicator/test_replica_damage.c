@@ -85,7 +85,7 @@ static void leader_heals_its_log_without_a_quorum_for_its_end(void **state)
 	cluster_free(cluster);
 }
 
-/* All followers have the corrupt entry, so only replicator_read_log reads it. Without a repair, a watch would retry forever. */
+/* The followers are up to date, so only replicator_read_log finds the leader's corrupt entry. Without a repair, a watch retries forever. */
 static void a_failed_read_by_the_program_heals_the_log(void **state)
 {
 	unsigned leader = 0, lagging = 0;
