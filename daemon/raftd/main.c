@@ -142,6 +142,8 @@ static uint64_t server_turn(struct server *server)
 		return NO_TIMER;
 	}
 	member_refresh(member);
+	if (member->status.leader != 0)
+		(void)member_has_data(member); /* This fixes its goal early, so that a busy member does not reject the first read. */
 	limit_check_store(&server->limit);
 	if (server->limit.lacks_memory) {
 		server_stop_now(server, EXIT_CODE_CONFIG); /* a restart would end in the same way */

@@ -31,7 +31,8 @@ struct member {
 	/* member_refresh updates this copy of the replicator's status in each event loop iteration, and for operators' requests. */
 	struct replicator_status status;
 	struct kv_store *store;		   /* the store is replaced by a new object when a snapshot is installed, so this pointer changes */
-	bool has_data;			   /* cached result of member_has_data */
+	bool has_joined;		   /* member_has_data has found this member in the membership */
+	uint64_t data_index;		   /* the commit index at that moment */
 	bool transfers_leadership;	   /* the process is stopping, and exits once it has transferred the leadership */
 	uint64_t work;			   /* work done in this event loop iteration that kv_store_effort does not count */
 	uint64_t effort_before;		   /* value of kv_store_effort when this event loop iteration began */
