@@ -31,9 +31,10 @@ static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *da
 	struct machine *machine = arg;
 	record_state_hash(machine, index);
 	kv_store_on_progress(machine->member->store, service_watchdog_ping); /* A snapshot may have replaced the store. */
+	uint64_t effort_before = kv_store_effort(machine->member->store);
 	struct kv_reply reply = kv_store_apply(machine->member->store, index, time_ms, data, size);
 	if (ticket != 0)
-		writes_applied(machine->writes, ticket, &reply);
+		writes_applied(machine->writes, ticket, &reply, kv_store_effort(machine->member->store) - effort_before);
 }
 
 static void ahead(void *arg, const struct replicator_command *commands, uint32_t n)

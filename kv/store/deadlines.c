@@ -129,25 +129,20 @@ void kv_deadlines_remove(struct kv_deadlines *deadlines, uint64_t deadline, cons
 		deadlines->shift = (struct kv_shift){.exists = false};
 }
 
-uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip)
+uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines)
 {
+	const struct kv_record *first = first_due(deadlines);
+
+	return first != NULL ? kv_shift_add(deadlines->shift, deadline_of(first)) : UINT64_MAX;
+}
+
+uint64_t kv_deadlines_count_due(const struct kv_deadlines *deadlines, uint64_t time)
+{
+	uint64_t big_endian = htobe64(kv_shift_remove(deadlines->shift, time) + 1);
 	struct kv_path path;
 
-	if (deadlines->count <= skip)
-		return UINT64_MAX;
-	kv_tree_seek(deadlines->tree.root, NULL, 0, &path);
-	/* Skip whole leaves at a time. */
-	while (skip > 0) {
-		unsigned *slot = &path.steps[path.height - 1].slot;
-		unsigned left = path.steps[path.height - 1].node->count - *slot;
-		unsigned passed = skip < left ? skip : left;
-
-		*slot += passed;
-		skip -= passed;
-		(void)kv_path_settle(&path);
-	}
-	raft_assert(kv_path_record(&path) != NULL);
-	return kv_shift_add(deadlines->shift, deadline_of(kv_path_record(&path)));
+	kv_tree_seek(deadlines->tree.root, (const uint8_t *)&big_endian, DEADLINE_SIZE, &path);
+	return kv_path_sum_before(&path).keys;
 }
 
 unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t from, uint64_t time, struct kv_due_key ret_keys[KV_DUE_KEYS_MAX])

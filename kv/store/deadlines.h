@@ -46,8 +46,10 @@ struct kv_due {
 	const struct kv_record *record;
 };
 bool kv_deadlines_build(struct kv_deadlines *deadlines, struct kv_due *due, size_t n) __attribute__((warn_unused_result));
-/* Returns the earliest deadline after skipping the first `skip` keys, or UINT64_MAX if no key remains. */
-uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip);
+/* Returns the earliest deadline, or UINT64_MAX if there is none. */
+uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines);
+/* Counts the keys whose deadline is at most `time`, without visiting them. */
+uint64_t kv_deadlines_count_due(const struct kv_deadlines *deadlines, uint64_t time);
 #define KV_DUE_KEYS_MAX KV_EXPECTED_MAX
 struct kv_due_key {
 	size_t size;

@@ -57,6 +57,7 @@ static bool remove_keys(struct kv_store *store, const struct kv_deadlines *index
 			kv_tree_seek_guessed(store->tree.root, &store->guesses, key->bytes, key->size, &path);
 			raft_assert(path.found);
 			removal->keys++;
+			removal->key_bytes += key->size;
 			removal->bytes += kv_record_value_size(kv_path_record(&path));
 			kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * key->size);
 			if (index == &store->leases.keys)
@@ -68,12 +69,16 @@ static bool remove_keys(struct kv_store *store, const struct kv_deadlines *index
 	return true;
 }
 
+/* Returns the first id under which the index of keys lists this lease. */
+static uint64_t first_id(uint64_t lease)
+{
+	return kv_lease_kind(lease) == KV_LEASE_OF_CLIENT ? KV_ANCHOR_ID(lease) : lease;
+}
+
 bool kv_store_release(struct kv_store *store, uint64_t lease, struct kv_removal *removal)
 {
-	uint64_t first = kv_lease_kind(lease) == KV_LEASE_OF_CLIENT ? KV_ANCHOR_ID(lease) : lease;
-
 	store->effort += 2;
-	return remove_keys(store, &store->leases.keys, first, lease, removal);
+	return remove_keys(store, &store->leases.keys, first_id(lease), lease, removal);
 }
 
 /* Removes the keys of ended leases, and then the leases themselves. Each lease counts as one key against the limit. */
@@ -100,6 +105,8 @@ void kv_store_expire(struct kv_store *store, uint64_t time_ms)
 	if (store->leases.count > 0)
 		expire_leases(store, &removal);
 	(void)remove_keys(store, &store->deadlines, 0, time_ms, &removal); /* The next entry removes the rest. */
+	store->last_expiry = (struct kv_expiry_outcome){.is_behind = !kv_removal_has_capacity(&removal),
+							.history_bytes = removal.key_bytes + (removal.keys * KV_HISTORY_EVENT_SIZE)};
 }
 
 uint64_t kv_store_lease_due(const struct kv_store *store)
@@ -107,7 +114,25 @@ uint64_t kv_store_lease_due(const struct kv_store *store)
 	return kv_leases_due(&store->leases);
 }
 
-uint64_t kv_store_next_deadline(const struct kv_store *store, unsigned skip)
+uint64_t kv_store_next_deadline(const struct kv_store *store)
 {
-	return kv_deadlines_next(&store->deadlines, skip);
+	return kv_deadlines_next(&store->deadlines);
+}
+
+struct kv_expiry_outcome kv_store_last_expiry(const struct kv_store *store)
+{
+	return store->last_expiry;
+}
+
+uint64_t kv_store_overdue_keys(const struct kv_store *store, uint64_t time_ms)
+{
+	const struct kv_leases *leases = &store->leases;
+	uint64_t n = kv_deadlines_count_due(&store->deadlines, time_ms);
+
+	for (uint32_t slot = kv_leases_next_ended(leases, 0); slot < leases->count; slot = kv_leases_next_ended(leases, slot + 1)) {
+		uint64_t id = leases->slots[slot].id;
+
+		n += kv_deadlines_count_due(&leases->keys, id) - kv_deadlines_count_due(&leases->keys, first_id(id) - 1);
+	}
+	return n;
 }

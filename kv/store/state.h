@@ -39,9 +39,10 @@ struct kv_store {
 	/* Total bytes of records that were overwritten or removed. A snapshot holds at most what was replaced since it was taken, and
 	 * the nodes. */
 	uint64_t replaced;
-	uint64_t expired, transactions; /* statistics since this process started; not replicated */
-	struct kv_changes changes;	/* change history for watchers; not replicated */
-	struct kv_guesses guesses;	/* the tree positions of the keys that were last prefetched; not replicated */
+	uint64_t expired, transactions;	      /* statistics since this process started; not replicated */
+	struct kv_expiry_outcome last_expiry; /* not replicated */
+	struct kv_changes changes;	      /* change history for watchers; not replicated */
+	struct kv_guesses guesses;	      /* the tree positions of the keys that were last prefetched; not replicated */
 	void (*on_progress)(void);
 };
 
@@ -115,6 +116,7 @@ void kv_store_write_reported(struct kv_store *store, struct kv_path *path, const
 /* What one entry has removed so far. KV_REMOVED_KEYS_MAX and KV_REMOVED_SIZE_MAX limit it. */
 struct kv_removal {
 	uint64_t keys, bytes;
+	uint64_t key_bytes; /* This has no limit of its own. */
 };
 
 static inline bool kv_removal_has_capacity(const struct kv_removal *removal)

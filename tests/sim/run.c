@@ -205,8 +205,8 @@ static uint64_t next_deadline(const struct sim *sim)
 		const struct kv_store *store = sim->members[k].store;
 		if (!sim->members[k].up || !sim_member_belongs(sim, k))
 			continue;
-		if (kv_store_next_deadline(store, 0) < next)
-			next = kv_store_next_deadline(store, 0);
+		if (kv_store_next_deadline(store) < next)
+			next = kv_store_next_deadline(store);
 		if (kv_store_lease_due(store) < next)
 			next = kv_store_lease_due(store);
 	}

@@ -30,7 +30,7 @@ _Static_assert(RESTORE_GAP >= RAFT_RECOVERY_GAP, "members with the data from bef
  * that members take a time before 2001 for a clock that was never set, and would not advance it to the real date after a restart. */
 static uint64_t choose_time_ms(const struct kv_backup_header *header, const struct kv_store *store)
 {
-	uint64_t first_ms = kv_store_next_deadline(store, 0);
+	uint64_t first_ms = kv_store_next_deadline(store);
 	if (header->time_ms != 0 || first_ms == UINT64_MAX)
 		return header->time_ms;
 	return first_ms > YEAR_2001_MS ? YEAR_2001_MS : 0;

@@ -110,6 +110,8 @@ static void render_identity(const struct view *view)
 	single(view, METRICS_GAUGE, "raftkv_last_backup_timestamp_seconds",
 	       "When raftctl last stored a backup from this member, in seconds since 1970; 0: not since the member started.",
 	       view->health->last_backup_s);
+	single(view, METRICS_GAUGE, "raftkv_overdue_keys", "Keys that wait for their deletion, because their TTL has run out or their lease has ended.",
+	       kv_store_overdue_keys(view->health->member->store, view->status->time_ms));
 }
 
 /* Other members --------------------------------------------------------------------------------------- */

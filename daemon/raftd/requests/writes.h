@@ -61,8 +61,8 @@ void writes_receive_conversion(struct writes *writes, struct client *client, con
 /* Handles KV_REQUEST_SET_APPS. */
 void writes_receive_apps(struct writes *writes, struct client *client, const struct kv_frame_item *item);
 
-/* For each proposed ticket, either writes_applied or writes_dropped is called exactly once. */
-void writes_applied(struct writes *writes, uint64_t ticket, const struct kv_reply *reply);
+/* For each proposed ticket, either writes_applied or writes_dropped is called exactly once. `effort` is the work of applying it. */
+void writes_applied(struct writes *writes, uint64_t ticket, const struct kv_reply *reply, uint64_t effort);
 void writes_dropped(struct writes *writes, uint64_t ticket, int why);
 
 /* Releases the memory reservations of applied writes, and proposes the leader's own commands. */

@@ -283,7 +283,7 @@ static void end_turn(struct sim *sim, unsigned number, int r)
 static uint64_t expiry_due(const struct sim_member *member)
 {
 	struct replicator_status status;
-	if (kv_store_next_deadline(member->store, 0) == UINT64_MAX && kv_store_lease_due(member->store) == UINT64_MAX)
+	if (kv_store_next_deadline(member->store) == UINT64_MAX && kv_store_lease_due(member->store) == UINT64_MAX)
 		return EXPIRY_NEVER;
 	replicator_get_status(member->replica, &status, sizeof status);
 	return expiry_due_ms(&member->expiry, &status, member->store);

@@ -55,6 +55,7 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 		sim_fail(sim, "member %u applies entry %llu although this iteration has used up its work budget", machine->member + 1,
 			 (unsigned long long)index);
 	uint64_t memory_before = kv_store_memory(member->store);
+	uint64_t effort_before = kv_store_effort(member->store);
 	struct kv_reply reply = kv_store_apply(member->store, index, time_ms, data, size);
 	check_growth(machine, memory_before, data, size);
 	struct raft_entry entry = {.term = raft_term_at(member->replica->core, index),
@@ -69,9 +70,10 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 	if (sim_submitters_applied(sim, machine->member, index, data, size, ticket))
 		return;
 	if (ticket == sim_ticket_expiry())
-		expiry_finished(&member->expiry, index % 8 == 0);
+		expiry_finished(&member->expiry);
 	if (ticket == 0 || ticket == sim_ticket_expiry())
 		return;
+	expiry_count_write(&member->expiry, member->store, kv_store_effort(member->store) - effort_before);
 	struct kv_value results = {.data = reply.results, .size = reply.results_size};
 	sim_progress_answered(sim, machine->member, ticket);
 	send_reply(sim, machine->member, &(struct sim_answer){.ticket = ticket, .status = reply.status, .revision = reply.revision},
@@ -101,7 +103,7 @@ static void machine_dropped(void *arg, uint64_t ticket, int why)
 	if (sim_submitters_dropped(machine->sim, machine->member, ticket, why))
 		return;
 	if (ticket == sim_ticket_expiry()) {
-		expiry_finished(&machine->sim->members[machine->member].expiry, true);
+		expiry_finished(&machine->sim->members[machine->member].expiry);
 		return;
 	}
 	sim_progress_answered(machine->sim, machine->member, ticket);

@@ -254,7 +254,7 @@ bool model_agrees(const struct model *model, const struct kv_store *store)
 			return false;
 	}
 	kv_store_stats(store, &stats);
-	return kv_store_next_deadline(store, 0) == next && model_counts_leases(model, &stats) && stats.leased == leased;
+	return kv_store_next_deadline(store) == next && model_counts_leases(model, &stats) && stats.leased == leased;
 }
 
 /* Sessions --------------------------------------------------------------------------------------------- */

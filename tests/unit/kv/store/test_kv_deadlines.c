@@ -37,7 +37,7 @@ static void operations_keep_a_deadline_and_put_removes_it(void **state)
 	(void)run(&bench, expire_step("k", KV_DEADLINE_AT, NOW + 9, 0));
 	put(&bench, "k", "4");
 	assert_int_equal(deadline_of(&bench, "k"), 0);
-	assert_true(kv_store_next_deadline(bench.store, 0) == UINT64_MAX);
+	assert_true(kv_store_next_deadline(bench.store) == UINT64_MAX);
 	(void)run(&bench, STEP(KV_STEP_PUT, "new", .deadline = KV_DEADLINE_KEEP, ARGUMENT("2")));
 	assert_int_equal(deadline_of(&bench, "new"), 0);
 	bench_free(&bench);
@@ -144,7 +144,7 @@ static void only_the_command_removes_keys_that_are_due(void **state)
 	put(&bench, "k", "1");
 	put(&bench, "stays", "1");
 	(void)run(&bench, expire_step("k", KV_DEADLINE_AT, NOW + 10, 0));
-	assert_true(kv_store_next_deadline(bench.store, 0) == NOW + 10);
+	assert_true(kv_store_next_deadline(bench.store) == NOW + 10);
 	bench.time_ms = NOW + 9;
 	expire(&bench);
 	assert_string_equal(get(&bench, "k"), "1");
@@ -157,7 +157,7 @@ static void only_the_command_removes_keys_that_are_due(void **state)
 	expire(&bench);
 	assert_string_equal(get(&bench, "k"), "");
 	assert_string_equal(get(&bench, "stays"), "1");
-	assert_true(kv_store_next_deadline(bench.store, 0) == UINT64_MAX);
+	assert_true(kv_store_next_deadline(bench.store) == UINT64_MAX);
 	bench_free(&bench);
 }
 
@@ -177,10 +177,10 @@ static void the_earliest_are_removed_first_and_at_most_a_thousand(void **state)
 	kv_store_stats(bench.store, &stats);
 	assert_int_equal(stats.keys, 1500);
 	assert_int_equal(stats.deadlines, 1500);
-	assert_true(kv_store_next_deadline(bench.store, 249) == NOW + 10);
-	assert_true(kv_store_next_deadline(bench.store, 250) == NOW + 20);
-	assert_true(kv_store_next_deadline(bench.store, 1499) == NOW + 20);
-	assert_true(kv_store_next_deadline(bench.store, 1500) == UINT64_MAX);
+	assert_true(kv_store_next_deadline(bench.store) == NOW + 10);
+	assert_int_equal(kv_store_overdue_keys(bench.store, NOW + 9), 0);
+	assert_int_equal(kv_store_overdue_keys(bench.store, NOW + 10), 250);
+	assert_int_equal(kv_store_overdue_keys(bench.store, NOW + 20), 1500);
 	assert_string_equal(get(&bench, "k1250"), "");
 	assert_string_equal(get(&bench, "k2249"), "");
 	assert_string_equal(get(&bench, "k2250"), "-");
@@ -433,7 +433,7 @@ static void moving_changes_every_deadline_once_and_nothing_else(void **state)
 	/* each shift of all deadlines costs 1, regardless of the number of keys */
 	assert_int_equal(kv_store_effort(bench.store), effort + 2);
 	assert_true(kv_store_hash(bench.store) != hash);
-	assert_int_equal(kv_store_next_deadline(bench.store, 0), NOW + 71);
+	assert_int_equal(kv_store_next_deadline(bench.store), NOW + 71);
 	assert_int_equal(kv_store_level(bench.store), 5);
 	for (unsigned i = 1; i <= 500; i++) {
 		(void)snprintf(key, sizeof(key), "%u", i);
