@@ -4,6 +4,7 @@
  *
  * A page serves every watch whose position lies within it. One request starts at the oldest position, and so collects all watches in one
  * pass over the log. A second one starts at the newest position, so that a watch which is nearly up to date need not wait for that pass.
+ * The busy watches (busy.c) have two such requests of their own, because their changes would fill the pages of the others.
  */
 #include "kv/client/engine/watches/internal.h"
 
@@ -33,7 +34,7 @@ static void pause_reads(struct watches *watches)
 
 void watch_catch_up_drop_requests(struct watches *watches)
 {
-	for (unsigned k = 0; k < WATCH_SHARED_ROLES; k++) {
+	for (unsigned k = 0; k < WATCH_SHARED_READS; k++) {
 		end_read(watches, &watches->shared[k]);
 		watches->shared[k].rejected = 0;
 	}
@@ -41,12 +42,15 @@ void watch_catch_up_drop_requests(struct watches *watches)
 
 /* Requests --------------------------------------------------------------------------------------------- */
 
-/* Finds the oldest and the newest position of the watches that are behind. Returns false if there is no such watch. */
-static bool find_positions(struct watches *watches, struct kv_watch_position ret_positions[WATCH_SHARED_ROLES])
+/* Finds the oldest and the newest position among the busy watches that are behind, or among the others. Returns false if there is no such
+ * watch. */
+static bool find_positions(struct watches *watches, bool is_busy, struct kv_watch_position ret_positions[WATCH_SHARED_ROLES])
 {
 	struct kv_watch_position oldest = {.after = UINT64_MAX}, newest = {.after = 0};
 	for (struct watch *next, *watch = TAILQ_FIRST(&watches->behind); watch != NULL; watch = next) {
 		next = TAILQ_NEXT(watch, in_list);
+		if (watch->is_busy != is_busy)
+			continue;
 		if (!watch_has_capacity(watch)) {
 			watch_unlist(watch); /* watch_resume puts the watch back when its subscriber has capacity again */
 			continue;
@@ -57,7 +61,7 @@ static bool find_positions(struct watches *watches, struct kv_watch_position ret
 	}
 	ret_positions[WATCH_SHARED_OLDEST] = oldest;
 	ret_positions[WATCH_SHARED_NEWEST] = newest;
-	return !TAILQ_EMPTY(&watches->behind);
+	return oldest.after != UINT64_MAX;
 }
 
 /* Lets the watches for which no member had the shared page ask by themselves. They need not ask a member whose whole history begins later.
@@ -85,7 +89,7 @@ static void choose_prefixes(const struct watches *watches, struct watch_shared_r
 	shared->cover.n = 0;
 	shared->has_details = shared->has_subscriptions = false;
 	TAILQ_FOREACH (watch, &watches->behind, in_list) {
-		if (!can_share(watch, shared->from))
+		if (watch->is_busy != shared->is_busy || !can_share(watch, shared->from))
 			continue;
 		watch_add_to_cover(watches, watch, &shared->cover);
 		shared->has_details |= watch->wants_details;
@@ -117,39 +121,43 @@ static bool ask(struct watches *watches, struct watch_shared_read *shared, struc
 	return true;
 }
 
-static bool is_asked_for(const struct watches *watches, struct kv_watch_position from)
+static bool is_asked_for(const struct watch_shared_read pair[WATCH_SHARED_ROLES], struct kv_watch_position from)
 {
 	for (unsigned k = 0; k < WATCH_SHARED_ROLES; k++)
-		if (watches->shared[k].read.id != 0 && is_same(watches->shared[k].from, from))
+		if (pair[k].read.id != 0 && is_same(pair[k].from, from))
 			return true;
 	return false;
 }
 
-void watch_catch_up_tick(struct watches *watches)
+static void ask_pair(struct watches *watches, struct watch_shared_read pair[WATCH_SHARED_ROLES])
 {
 	struct kv_watch_position positions[WATCH_SHARED_ROLES];
-	bool has_free_read = false;
-	for (unsigned k = 0; k < WATCH_SHARED_ROLES; k++) {
+	bool has_free_read = pair[WATCH_SHARED_OLDEST].read.id == 0 || pair[WATCH_SHARED_NEWEST].read.id == 0;
+	if (!has_free_read || !find_positions(watches, pair->is_busy, positions))
+		return;
+	for (unsigned k = 0; k < WATCH_SHARED_ROLES; k++)
+		if (pair[k].read.id == 0 && !is_asked_for(pair, positions[k]) && !ask(watches, &pair[k], positions[k]))
+			return;
+}
+
+void watch_catch_up_tick(struct watches *watches)
+{
+	for (unsigned k = 0; k < WATCH_SHARED_READS; k++) {
 		struct watch_shared_read *shared = &watches->shared[k];
 		if (shared->read.id != 0 && watch_read_is_lost(watches, &shared->read))
 			end_read(watches, shared);
-		has_free_read |= shared->read.id == 0;
 	}
 	if (!watches->behind_has_changed || watches->engine->now_ms < watches->catch_up_retry_ms)
 		return;
 	watches->behind_has_changed = false;
-	if (!has_free_read || !find_positions(watches, positions))
-		return;
-	for (unsigned k = 0; k < WATCH_SHARED_ROLES; k++)
-		if (watches->shared[k].read.id == 0 && !is_asked_for(watches, positions[k]) &&
-		    !ask(watches, &watches->shared[k], positions[k]))
-			return;
+	for (unsigned k = 0; k < WATCH_SHARED_READS; k += WATCH_SHARED_ROLES)
+		ask_pair(watches, &watches->shared[k]);
 }
 
 uint64_t watch_catch_up_due_ms(const struct watches *watches)
 {
 	uint64_t due = watches->behind_has_changed && !TAILQ_EMPTY(&watches->behind) ? watches->catch_up_retry_ms : UINT64_MAX;
-	for (unsigned k = 0; k < WATCH_SHARED_ROLES; k++)
+	for (unsigned k = 0; k < WATCH_SHARED_READS; k++)
 		if (watches->shared[k].read.id != 0)
 			due = min_u64(due, loss_due_ms(watches->engine, watches->shared[k].read.sent_ms));
 	return due;
@@ -172,7 +180,7 @@ static bool serves(const struct watches *watches, const struct watch_shared_read
 	bool has_gap = end.after - shared->from.after >= RAFT_RECOVERY_GAP;
 	bool is_within = has_gap ? is_same(shared->from, watch->position)
 				 : can_share(watch, shared->from) && !kv_watch_is_before(end, watch->position);
-	if (!is_within || (watch->wants_details && !shared->has_details))
+	if (!is_within || watch->is_busy != shared->is_busy || (watch->wants_details && !shared->has_details))
 		return false;
 	return watch == watches->message_watch ? shared->has_subscriptions : cover_has(&shared->cover, watch_prefix(watch));
 }
@@ -191,7 +199,8 @@ static void deliver(void *arg, struct watch *watch, const struct kv_event *event
 		watch_deliver_late(delivery->watches, watch, event);
 }
 
-static void handle_page(struct watches *watches, const struct watch_shared_read *shared, struct kv_watch_page page)
+/* `applied` is the last entry of the member that has sent the page. */
+static void handle_page(struct watches *watches, const struct watch_shared_read *shared, struct kv_watch_page page, uint64_t applied)
 {
 	struct page_delivery delivery = {.watches = watches, .page_size = page.events_size};
 	struct kv_event event;
@@ -204,10 +213,12 @@ static void handle_page(struct watches *watches, const struct watch_shared_read 
 	}
 	while (kv_watch_event_decode(&page, &event))
 		watch_visit_matches(watches, &event, deliver, &delivery);
-	while (!TAILQ_EMPTY(&delivery.served))
-		watch_finish_page(watches, TAILQ_FIRST(&delivery.served), page.position);
-	while (!TAILQ_EMPTY(&delivery.waiting))
-		watch_finish_page(watches, TAILQ_FIRST(&delivery.waiting), page.position);
+	struct watch *watch;
+	while ((watch = TAILQ_FIRST(&delivery.served)) != NULL || (watch = TAILQ_FIRST(&delivery.waiting)) != NULL) {
+		if (watch->is_busy && page.position.after >= applied)
+			watch_busy_end(watches, watch);
+		watch_finish_page(watches, watch, page.position);
+	}
 }
 
 static void record_rejection(struct watch_shared_read *shared, uint64_t oldest)
@@ -241,13 +252,13 @@ void watch_catch_up_handle_reply(struct watches *watches, struct watch_shared_re
 		record_rejection(shared, page.begin);
 	} else if (kv_watch_is_before(shared->from, page.position)) {
 		shared->rejected = 0;
-		handle_page(watches, shared, page);
+		handle_page(watches, shared, page, answer->number);
 	} else if (shared->rejected != 0) {
 		/* This member has not applied the next entry yet, and the members asked before it no longer have that entry. */
 		record_rejection(shared, 0);
 	} else {
 		/* The watches are up to date, or else this member lags behind the leader. */
-		handle_page(watches, shared, page);
+		handle_page(watches, shared, page, answer->number);
 		if (!TAILQ_EMPTY(&watches->behind))
 			pause_reads(watches);
 	}

@@ -18,11 +18,10 @@ void watch_narrow_cover(struct watches *watches)
 {
 	struct watch_stream *stream = &watches->stream;
 	const struct watch *watch;
-	if (!stream->may_narrow || watches->engine->now_ms < stream->cover_ms + WATCH_CONFIRM_MS)
-		return;
 	stream->cover.n = 0;
 	LIST_FOREACH (watch, &watches->all, in_all)
-		watch_add_to_cover(watches, watch, &stream->cover);
+		if (!watch->is_busy)
+			watch_add_to_cover(watches, watch, &stream->cover);
 	stream->cover_ms = watches->engine->now_ms;
 	stream->may_narrow = false;
 }

@@ -11,7 +11,7 @@ void watches_expect_subscription(struct watches *watches, struct kv_watch_prefix
 {
 	(void)cover_add(&watches->subscribed, prefix);
 	/* A confirmation goes first, so that the waiting request with the new prefix starts at the end of the log. */
-	if (watches->message_watch != NULL && cover_add(&watches->stream.cover, prefix))
+	if (watches->message_watch != NULL && !watches->message_watch->is_busy && cover_add(&watches->stream.cover, prefix))
 		watches->stream.confirmed_ms = 0;
 }
 
@@ -21,11 +21,12 @@ void watches_begin_subscription(struct watches *watches, struct kv_watch_prefix 
 	watches_expect_subscription(watches, prefix);
 	if (watches->message_watch == NULL || watches->message_watch->state == WATCH_STARTING)
 		return;
-	if (!cover_has(&stream->wait.cover, prefix))
+	bool needs_stream = !watches->message_watch->is_busy;
+	if (needs_stream && !cover_has(&stream->wait.cover, prefix))
 		stream->wait.id = 0;
-	if (stream->confirmation.id != 0 && !cover_has(&stream->confirmation.cover, prefix))
+	if (needs_stream && stream->confirmation.id != 0 && !cover_has(&stream->confirmation.cover, prefix))
 		stream->confirmation.id = stream->confirmed_ms = 0;
-	for (unsigned k = 0; k < WATCH_SHARED_ROLES; k++)
+	for (unsigned k = 0; k < WATCH_SHARED_READS; k++)
 		watches->shared[k].has_subscriptions &= cover_has(&watches->shared[k].cover, prefix);
 	if (watches->message_watch->slot > 0)
 		watch_resume(watches, watch_end_read(&watches->reads[watches->message_watch->slot - 1]));
