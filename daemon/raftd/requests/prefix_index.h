@@ -1,6 +1,6 @@
 /*
  * Finds the waiting watch requests that may want a change, at a cost that does not grow with the number of the others. Comparing each
- * change with all their prefixes would take much longer than applying it, so the search would fall behind a busy writer.
+ * change with all their prefixes would take much longer than applying it, and the search has no budget of its own.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_REQUESTS_PREFIX_INDEX_H
 #define RAFT_KV_DAEMON_RAFTD_REQUESTS_PREFIX_INDEX_H
@@ -25,7 +25,7 @@ struct prefix_nodes {
 /* The index is empty if it is filled with zeros. */
 struct prefix_index {
 	LIST_HEAD(prefix_bucket, prefix_node) buckets[PREFIX_INDEX_BUCKETS];
-	uint32_t n_of_size[KV_KEY_SIZE_MAX + 1];
+	uint32_t n, n_of_size[KV_KEY_SIZE_MAX + 1]; /* the number of all nodes, and of those for each size of prefix */
 };
 
 void prefix_index_add(struct prefix_index *index, struct prefix_nodes *nodes, const struct kv_watch *watch, void *owner);

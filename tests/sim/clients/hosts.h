@@ -27,6 +27,8 @@ void sim_hosts_answer(struct sim *sim, uint64_t ticket, const struct kv_answer_b
 void sim_hosts_changed(struct sim *sim, unsigned member, unsigned client, uint64_t id, const uint8_t *page, size_t size);
 /* Starts or ends the quiet tenants. While they run, a page of changes covers only about `page_entries` log entries. */
 void sim_hosts_set_tenants(struct sim *sim, bool run, unsigned page_entries);
+/* Fails the run unless the watch of the prefix tenant/NUMBER/ has reached this log entry on every host where it runs. */
+void sim_hosts_check_tenant(struct sim *sim, unsigned number, uint64_t index);
 /* Tells the tenants that there has been no quorum until now. */
 void sim_hosts_excuse_silence(struct sim *sim);
 void sim_hosts_restart_bridge(struct sim *sim, unsigned host, uint64_t down_us);

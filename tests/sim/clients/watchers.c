@@ -164,6 +164,7 @@ struct changes_source sim_changes_source(const struct sim_member *member)
 				       .first_index = status.first_index,
 				       .applied = status.applied,
 				       .page_size_max = SIM_PAGE_BYTES / 4,
+				       .may_extend = status.applied % 3 == 0,
 				       .work = &member->machine->read_work,
 				       .read_log = read_log,
 				       .arg = member->replica};
@@ -358,6 +359,8 @@ void sim_watchers_turn(struct sim *sim, unsigned number)
 	source.work_max = source.applied % 2;
 	for (bool more = true; more;) {
 		more = changes_wake(&member->waits, &source, sim->watchers->page, on_reply, &poll_context);
+		if (member->waits.searched != source.applied)
+			sim_fail(sim, "member %u has applied more entries than it has searched for watches", number + 1);
 		more = wait_again(sim, number) || (more && !sim_platter_excused(member->disk_files));
 	}
 	if (!sim_platter_excused(member->disk_files))

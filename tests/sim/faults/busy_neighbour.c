@@ -1,6 +1,7 @@
 /*
  * At the end of a run, a neighbour writes steadily while quiet tenants watch other keys (clients/host_tenants.c). It writes several pages
- * of changes a second, as a busy site does. Meanwhile a bridge restarts, so that its watches resume together, or the leader is killed.
+ * of changes a second, as a busy site does. Meanwhile a bridge restarts, so that its watches resume together, the leader is killed, or the
+ * neighbour goes to full speed (full_speed.c).
  */
 #include "tests/sim/faults/ending.h"
 
@@ -55,6 +56,10 @@ void sim_busy_neighbour(struct sim *sim)
 		sim_hosts_restart_bridge(sim, 0, BEFORE_FAULT_US / 2);
 	else if (kind == SIM_NEIGHBOUR_FAILOVER && has_spare && ending_leader(sim) != NULL)
 		kill_leader(sim);
+	else if (kind == SIM_NEIGHBOUR_WATCHED)
+		sim_outrun_a_watch(sim);
+	else if (kind == SIM_NEIGHBOUR_TTLS)
+		sim_outrun_the_expiry(sim);
 	write_for(sim, AFTER_FAULT_US);
 	sim_hosts_set_tenants(sim, false, 0);
 	await(sim, ending_is_settled, "a member does not catch up with a steady writer");
