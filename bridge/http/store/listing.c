@@ -10,11 +10,14 @@
 #include "bridge/http/store/transaction.h"
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
+#include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "kv/store/commands/range.h"
 
 #define ATTEMPTS_MAX 8u
-#define CATCH_UP_PAGES 16u /* A long listing catches up this often, so it needs only recent history. */
+/* A long listing catches up after this many pages or this time, because a fast writer leaves only a second or two of history. */
+#define CATCH_UP_PAGES 16u
+#define CATCH_UP_MS 500u
 /* A page that runs into a large subfolder is wasted from there on. So its length follows the number of names on the previous page. */
 #define FOLDER_PAGE_MIN 64u
 #define FOLDER_PAGE_GROWTH 8u
@@ -38,6 +41,7 @@ struct listing_attempt {
 	unsigned n_parts, n_pages;
 	uint64_t first_revision; /* This is the revision of the oldest page. */
 	uint64_t caught_up;	 /* The keys have all changes up to this revision. */
+	uint64_t caught_up_ms;	 /* The attempt or its last catch-up began at this time. */
 	unsigned n_doubtful;	 /* This many subfolders have lost the key that stood for them. */
 	bool has_changes, must_restart;
 	struct listing_part parts[];
@@ -213,6 +217,7 @@ static void request_changes(struct store_call *call)
 		call->n_pending++;
 	}
 	attempt->caught_up = call->revision;
+	attempt->caught_up_ms = clock_ms(CLOCK_MONOTONIC);
 	attempt->n_pages = 0;
 }
 
@@ -304,6 +309,11 @@ static void finish(struct store_call *call)
 	key_set_clear(&keys);
 }
 
+static bool is_catch_up_due(const struct listing_attempt *attempt)
+{
+	return attempt->n_pages >= CATCH_UP_PAGES || clock_ms(CLOCK_MONOTONIC) >= attempt->caught_up_ms + CATCH_UP_MS;
+}
+
 /* Takes the next step, when no request is outstanding. */
 static void advance(struct store_call *call)
 {
@@ -319,7 +329,7 @@ static void advance(struct store_call *call)
 	if (call->problem.status != 0 || attempt->must_restart) {
 		clear_keys(attempt);
 		(call->problem.status != 0 ? call->done : call->retry)(call);
-	} else if (is_behind && (is_complete || attempt->n_pages >= CATCH_UP_PAGES)) {
+	} else if (is_behind && (is_complete || is_catch_up_due(attempt))) {
 		request_changes(call);
 	} else if (is_complete) {
 		finish(call);
@@ -337,6 +347,7 @@ static void start_attempt(struct store_call *call)
 	struct listing_attempt *attempt = listing->attempt = arena_get(&call->scratch, sizeof *attempt + n_parts * sizeof *attempt->parts);
 	attempt->n_parts = n_parts;
 	attempt->first_revision = attempt->caught_up = UINT64_MAX;
+	attempt->caught_up_ms = clock_ms(CLOCK_MONOTONIC);
 	attempt->parts[PART_KEYS].prefix = listing->prefix;
 	attempt->parts[PART_KEYS].has_values = listing->content != LISTING_NAMES;
 	attempt->parts[PART_KEYS].has_details = has_entries && call->encoding->has_leases;
