@@ -11,8 +11,9 @@ from cluster import Launcher, end_with_parent
 from script import Failure
 
 # Each neighbour has its writes a second, and the size of their values. raft-bench sends etcd at most 16,000 bytes in a request.
-NEIGHBOURS = {"none": (0, 0), "2,000 small values/s": (2000, 256), "10 MB/s": (1000, 10_000)}
+NEIGHBOURS = {"none": (0, 0), "2,000 small values/s": (2000, 256), "10 MB/s": (1000, 10_000), "full speed": (math.inf, 256)}
 NEIGHBOUR_OPTIONS = ["--connections", "16", "--depth", "16", "--keys", "1000"]
+FULL_SPEED_OPTIONS = ["--connections", "50", "--depth", "16", "--keys", "1000"]  # This is the pipelined load of `make bench`.
 WARMUP_SECONDS = 0.5
 MARGIN_SECONDS = 1  # The neighbour writes for this much longer, because the watcher has a warm-up of its own.
 
@@ -34,11 +35,12 @@ def finish_bench(process: subprocess.Popen, who: str) -> tuple[dict, list[float]
     return row, [float(sample) / 1000 for sample in samples]
 
 
-def run_round(options: argparse.Namespace, name: str, target: list[str], neighbour_target: list[str], load: tuple[int, int]) -> dict:
+def run_round(options: argparse.Namespace, name: str, target: list[str], neighbour_target: list[str], load: tuple[float, int]) -> dict:
     rate, value_size = load
     neighbour = None
     if rate > 0:
-        neighbour = start_bench(options, *neighbour_target, *NEIGHBOUR_OPTIONS, "--rate", rate, "--value-size", value_size,
+        pace = FULL_SPEED_OPTIONS if rate == math.inf else [*NEIGHBOUR_OPTIONS, "--rate", rate]
+        neighbour = start_bench(options, *neighbour_target, *pace, "--value-size", value_size,
                                 "--warmup", WARMUP_SECONDS, "--duration", options.seconds + MARGIN_SECONDS)
     time.sleep(WARMUP_SECONDS)
     watcher = start_bench(options, *target, "--watch", "--samples", "--pause", options.pause, "--duration", options.seconds)

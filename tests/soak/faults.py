@@ -10,8 +10,10 @@ import typing
 
 from deployment import BRIDGES, CLIENT_HOST, MEMBERS, QUIET_HOSTS, SPARE_HOST, SPARE_MEMBER, Deployment
 from namespaces.hosts import LARGE_PACKETS, address
+from neighbour import CACHE_KEYS, CACHE_PREFIX, FULL_SPEED_LOADS, expect_fewer, fill_cache
 from protocols import Failed, LineClient
 from registers import FILLER
+from store_clients.full_speed import FullSpeed
 from workload import Workload
 
 REQUEST_TIMEOUT_MS = 5000  # The default of request_timeout_ms.
@@ -229,6 +231,29 @@ def calm(scene):
 def flood(scene):
     with without_a_fault(scene):
         yield "no fault"
+
+
+@fault((12, 25), imports=False, short=True, site=True)
+def full_speed(scene):
+    """The neighbour writes without pauses. A change must reach the quiet tenants before it stops."""
+    tenants = scene.workload.tenants
+    load = scene.rng.choice(sorted(FULL_SPEED_LOADS))
+    with tenants.measuring(scene.leader), FullSpeed(scene.deployment.socket(CLIENT_HOST), FULL_SPEED_LOADS[load]):
+        yield load
+        tenants.check_delivery()
+        tenants.check_expiry()
+
+
+@fault((0.1, 1), imports=False, site=True)
+def mass_expiry(scene):
+    """The names of the keys that expire together are several times as large as the change history."""
+    workload = scene.workload
+    with workload.tenants.measuring(scene.leader), workload.client(CLIENT_HOST) as client:
+        workload.retry("the neighbour's cache could not be filled", lambda: fill_cache(scene.deployment.socket(CLIENT_HOST)))
+        workload.retry("the neighbour's cache did not begin to expire", lambda: expect_fewer(client, CACHE_PREFIX, CACHE_KEYS))
+        yield f"{CACHE_KEYS} keys"
+        workload.tenants.check_delivery()
+        workload.retry("the neighbour's cache did not expire", lambda: expect_fewer(client, CACHE_PREFIX, 1))
 
 
 @fault((2, 4), imports=False, short=True, floods=True, site=True)

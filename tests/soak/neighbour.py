@@ -1,13 +1,35 @@
-"""A neighbour that overwrites its own keys at a steady rate. Nobody watches them."""
+"""A neighbour that overwrites its own keys at a steady rate, and its loads for the rounds at full speed. Nobody watches its keys."""
 
 import contextlib
 import threading
 import time
 
-from protocols import Disconnected, Failed
+from protocols import Disconnected, Failed, RedisClient
 from registers import FILLER
+from store_clients.full_speed import pipelined, puts, transactions
 
 BATCH_PAUSE_S = 0.03
+FULL_SPEED_LOADS = {
+    "small puts": pipelined(puts(key_size=80)),
+    "transactions": transactions(puts(key_size=150)),
+    "TTLs": transactions(puts(key_size=80, options=b"-t 1s", is_new=True)),
+}
+CACHE_PREFIX, CACHE_KEYS, CACHE_KEY_SIZE, CACHE_BATCH = b"cache/", 400_000, 200, 1000
+CACHE_LIFE_S = 10  # This is usually long enough to write all keys first.
+
+
+def fill_cache(path):
+    """Writes keys that all expire in the same second."""
+    end = int(time.time()) + CACHE_LIFE_S
+    with RedisClient(path) as client:
+        for first in range(0, CACHE_KEYS, CACHE_BATCH):
+            keys = ((b"%s%d/" % (CACHE_PREFIX, k)).ljust(CACHE_KEY_SIZE, b"k") for k in range(first, first + CACHE_BATCH))
+            client.ask("MSETEX", CACHE_BATCH, *(word for key in keys for word in (key, b"1")), "EXAT", end)
+
+
+def expect_fewer(client, prefix, n_keys):
+    if (count := int(client.ask("count", prefix)[2])) >= n_keys:
+        raise Failed(f"{count} keys are left")
 
 
 class Writer:

@@ -8,10 +8,10 @@ from compactions import Compactions
 from complaints import ConsistentQuery, LogReader
 from costs import Costs
 from deployment import BRIDGES, CLIENT_HOST, GATEWAYS, MEMBERS, QUIET_HOSTS, QUOTA_BYTES, QUOTA_TENANT, SUBSCRIBER_HOST, TENANTS, WATCHER_HOST
-from neighbour import BATCH_PAUSE_S, Neighbour
+from neighbour import BATCH_PAUSE_S, Neighbour, expect_fewer
 from observer import observe
 from protocols import Failed, LineClient, OverQuota
-from quiet_clients import SILENCE_MAX_S, BlockingQuery, LockWaiter, Subscriber, Watch
+from quiet_clients import DELAY_MAX_S, SILENCE_MAX_S, BlockingQuery, LockWaiter, Subscriber, Watch
 from registers import FILLER
 from rolling import Rolling
 from witnesses import BridgeWitness, GatewayWitness
@@ -145,6 +145,19 @@ class Tenants:
             return min(self.changes.acknowledged, client.reached()) >= number
 
         self.workload.retry(f"change {number} did not arrive", lambda: expect("lack it", has_change))
+
+    def check_expiry(self):
+        """A quiet tenant's key must expire within the time that a change may take."""
+        witness = self.bridges[WATCHER_HOST]
+
+        def expect_expiry():
+            assert witness.served < deadline, f"a key has outlived its TTL by {DELAY_MAX_S} s in which its host had a quorum"
+            expect_fewer(client, "brief", 1)
+
+        with LineClient(self.deployment.tenant_socket(WATCHER_HOST, QUOTA_TENANT)) as client:
+            self.workload.retry("a key with a TTL could not be written", lambda: client.ask("put -t 1ms brief 1"))
+            deadline = witness.now() + DELAY_MAX_S
+            self.workload.retry("a key did not expire", expect_expiry)
 
     def check_service(self):
         """Runs the checks that follow every fault, and starts the next rolling change if the last one is complete."""
