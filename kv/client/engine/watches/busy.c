@@ -1,17 +1,22 @@
 /*
  * Keeps a watch on a busy prefix from delaying the other watches and the locks of its host. The stream carries one page in each round trip,
  * so a fast writer can outrun it. The watches that fill its pages then become "busy": the stream no longer asks for their prefixes, and
- * they read from the members' logs (catch_up.c) until they have caught up.
+ * they read from the members' logs (catch_up.c). New watches stay outside too until the stream has caught up, or they could bring the busy
+ * prefix back at once.
+ *
+ * The busy watches soon get another try, so a watch that only had a burst does not stay behind with them. A failed try delays the other
+ * watches by LAG_PAGES round trips.
  */
 #include "kv/client/engine/watches/internal.h"
 
 #define LAG_PAGES 8u /* The stream lags if this many pages in a row have changes, and end before the leader's last entry. */
+#define BUSY_MS 500u
 
 /* A watch that is behind counts too, because the stream fetches its changes all the same. */
 static void count_event(void *arg, struct watch *watch, const struct kv_event *event)
 {
 	struct watch_lag *lag = arg;
-	if (watch->is_busy || watch->state == WATCH_STARTING)
+	if (watch->is_busy)
 		return;
 	if (watch->lag_serial != lag->serial)
 		watch->lag_bytes = 0;
@@ -22,17 +27,39 @@ static void count_event(void *arg, struct watch *watch, const struct kv_event *e
 
 static void remove_busiest(struct watches *watches)
 {
-	const struct watch_lag *lag = &watches->stream.lag;
+	struct watch_stream *stream = &watches->stream;
 	struct watch *watch;
 	LIST_FOREACH (watch, &watches->all, in_all) {
-		if (watch->lag_serial != lag->serial || watch->lag_bytes <= lag->bytes_max / 2)
-			continue;
-		watch->is_busy = true;
-		if (watch->state == WATCH_FOLLOWING) {
+		watch->is_busy |= watch->lag_serial == stream->lag.serial && watch->lag_bytes > stream->lag.bytes_max / 2;
+		/* A watch that was opened during the lag has seen too few pages to be judged. */
+		watch->is_outside |= watch->is_busy || watch->opened_ms >= stream->lag.begin_ms;
+		if (watch->is_outside && watch->state == WATCH_FOLLOWING) {
 			watch_leave_stream(watches, watch);
 			watch_resume(watches, watch);
 		}
 	}
+	stream->is_recovering = true;
+	if (stream->readmit_ms == 0)
+		stream->readmit_ms = watches->engine->now_ms + BUSY_MS;
+	watches->behind_has_changed = true;
+	watch_narrow_cover(watches);
+}
+
+/* The stream is up to date, so a new request with more prefixes has nothing to read again. */
+static void readmit(struct watches *watches)
+{
+	struct watch_stream *stream = &watches->stream;
+	struct watch *watch;
+	bool admits_busy = stream->readmit_ms != 0 && watches->engine->now_ms >= stream->readmit_ms;
+	if (!stream->is_recovering && !admits_busy)
+		return;
+	LIST_FOREACH (watch, &watches->all, in_all)
+		watch->is_outside = watch->is_busy = watch->is_busy && !admits_busy;
+	stream->is_recovering = false;
+	if (admits_busy)
+		stream->readmit_ms = 0;
+	raft_assert(stream->confirmation.id == 0);
+	stream->wait.id = 0;
 	watches->behind_has_changed = true;
 	watch_narrow_cover(watches);
 }
@@ -41,7 +68,11 @@ void watch_busy_check_page(struct watches *watches, struct kv_watch_page page, u
 {
 	struct watch_lag *lag = &watches->stream.lag;
 	struct kv_event event;
-	if (page.position.after < applied) {
+	if (page.position.after >= applied) {
+		readmit(watches);
+	} else {
+		if (lag->n_pages == 0)
+			lag->begin_ms = watches->engine->now_ms;
 		lag->n_pages += page.count > 0;
 		while (kv_watch_event_decode(&page, &event))
 			watch_visit_matches(watches, &event, count_event, lag);
@@ -50,15 +81,4 @@ void watch_busy_check_page(struct watches *watches, struct kv_watch_page page, u
 		remove_busiest(watches);
 	}
 	*lag = (struct watch_lag){.serial = lag->serial + 1};
-}
-
-/* The requests in flight lack the watch's prefix. So the watch keeps reading from the logs until the next confirmation has replaced them.
- */
-void watch_busy_end(struct watches *watches, struct watch *watch)
-{
-	struct watch_stream *stream = &watches->stream;
-	watch->is_busy = false;
-	watch->serial = stream->serial + 1;
-	watch_add_to_cover(watches, watch, &stream->cover);
-	stream->confirmed_ms = 0;
 }

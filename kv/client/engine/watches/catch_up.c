@@ -199,8 +199,7 @@ static void deliver(void *arg, struct watch *watch, const struct kv_event *event
 		watch_deliver_late(delivery->watches, watch, event);
 }
 
-/* `applied` is the last entry of the member that has sent the page. */
-static void handle_page(struct watches *watches, const struct watch_shared_read *shared, struct kv_watch_page page, uint64_t applied)
+static void handle_page(struct watches *watches, const struct watch_shared_read *shared, struct kv_watch_page page)
 {
 	struct page_delivery delivery = {.watches = watches, .page_size = page.events_size};
 	struct kv_event event;
@@ -213,12 +212,10 @@ static void handle_page(struct watches *watches, const struct watch_shared_read 
 	}
 	while (kv_watch_event_decode(&page, &event))
 		watch_visit_matches(watches, &event, deliver, &delivery);
-	struct watch *watch;
-	while ((watch = TAILQ_FIRST(&delivery.served)) != NULL || (watch = TAILQ_FIRST(&delivery.waiting)) != NULL) {
-		if (watch->is_busy && page.position.after >= applied)
-			watch_busy_end(watches, watch);
-		watch_finish_page(watches, watch, page.position);
-	}
+	while (!TAILQ_EMPTY(&delivery.served))
+		watch_finish_page(watches, TAILQ_FIRST(&delivery.served), page.position);
+	while (!TAILQ_EMPTY(&delivery.waiting))
+		watch_finish_page(watches, TAILQ_FIRST(&delivery.waiting), page.position);
 }
 
 static void record_rejection(struct watch_shared_read *shared, uint64_t oldest)
@@ -252,13 +249,13 @@ void watch_catch_up_handle_reply(struct watches *watches, struct watch_shared_re
 		record_rejection(shared, page.begin);
 	} else if (kv_watch_is_before(shared->from, page.position)) {
 		shared->rejected = 0;
-		handle_page(watches, shared, page, answer->number);
+		handle_page(watches, shared, page);
 	} else if (shared->rejected != 0) {
 		/* This member has not applied the next entry yet, and the members asked before it no longer have that entry. */
 		record_rejection(shared, 0);
 	} else {
 		/* The watches are up to date, or else this member lags behind the leader. */
-		handle_page(watches, shared, page, answer->number);
+		handle_page(watches, shared, page);
 		if (!TAILQ_EMPTY(&watches->behind))
 			pause_reads(watches);
 	}

@@ -20,7 +20,7 @@ void watch_narrow_cover(struct watches *watches)
 	const struct watch *watch;
 	stream->cover.n = 0;
 	LIST_FOREACH (watch, &watches->all, in_all)
-		if (!watch->is_busy)
+		if (!watch->is_outside)
 			watch_add_to_cover(watches, watch, &stream->cover);
 	stream->cover_ms = watches->engine->now_ms;
 	stream->may_narrow = false;

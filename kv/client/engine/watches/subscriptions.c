@@ -11,7 +11,7 @@ void watches_expect_subscription(struct watches *watches, struct kv_watch_prefix
 {
 	(void)cover_add(&watches->subscribed, prefix);
 	/* A confirmation goes first, so that the waiting request with the new prefix starts at the end of the log. */
-	if (watches->message_watch != NULL && !watches->message_watch->is_busy && cover_add(&watches->stream.cover, prefix))
+	if (watches->message_watch != NULL && !watches->message_watch->is_outside && cover_add(&watches->stream.cover, prefix))
 		watches->stream.confirmed_ms = 0;
 }
 
@@ -21,7 +21,7 @@ void watches_begin_subscription(struct watches *watches, struct kv_watch_prefix 
 	watches_expect_subscription(watches, prefix);
 	if (watches->message_watch == NULL || watches->message_watch->state == WATCH_STARTING)
 		return;
-	bool needs_stream = !watches->message_watch->is_busy;
+	bool needs_stream = !watches->message_watch->is_outside;
 	if (needs_stream && !cover_has(&stream->wait.cover, prefix))
 		stream->wait.id = 0;
 	if (needs_stream && stream->confirmation.id != 0 && !cover_has(&stream->confirmation.cover, prefix))
