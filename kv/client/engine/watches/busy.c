@@ -10,7 +10,7 @@
 #include "kv/client/engine/watches/internal.h"
 
 #define LAG_PAGES 8u /* The stream lags if this many pages in a row have changes, and end before the leader's last entry. */
-#define BUSY_MS 500u
+#define BUSY_MS 500u /* The busy watches get another try at most this often. */
 
 /* A watch that is behind counts too, because the stream fetches its changes all the same. */
 static void count_event(void *arg, struct watch *watch, const struct kv_event *event)
