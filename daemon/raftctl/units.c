@@ -58,11 +58,16 @@ static int write_or_remove(const char *path, struct fixed_string content)
 			  &(struct file_text){content.text, strlen(content.text)});
 }
 
+int units_replace_drop_in(const char *path, const char *text)
+{
+	int code = write_or_remove(path, string_format("%s", text));
+	return code == CTL_OK ? units_run("systemctl", (const char *[]){"daemon-reload", NULL}) : code;
+}
+
 int units_write_drop_in(const char *unit, const char *name, const char *text, bool *changed)
 {
 	if (strcmp(units_read_drop_in(unit, name).text, text) == 0)
 		return CTL_OK;
 	*changed = true;
-	int code = write_or_remove(drop_in_path(unit, name).text, string_format("%s", text));
-	return code == CTL_OK ? units_run("systemctl", (const char *[]){"daemon-reload", NULL}) : code;
+	return units_replace_drop_in(drop_in_path(unit, name).text, text);
 }

@@ -5,6 +5,7 @@
 #include "daemon/raftctl/files.h"
 
 #define UNITS_FOLDER "/etc/systemd/system/"
+#define UNITS_RUNTIME_FOLDER "/run/systemd/system/"
 
 /* Runs a program with a NULL-terminated list of arguments for at most a minute, and discards its output. */
 int units_run(const char *program, const char *const *arguments);
@@ -14,5 +15,7 @@ int units_ensure_group(const char *group, bool *changed) __attribute__((warn_unu
 struct fixed_string units_read_drop_in(const char *unit, const char *name);
 /* Gives the drop-in the text, or removes it if the text is "". If that changes it, sets *changed and makes systemd read it. */
 int units_write_drop_in(const char *unit, const char *name, const char *text, bool *changed);
+/* Does the same to the drop-in with this path, whatever it has contained. */
+int units_replace_drop_in(const char *path, const char *text);
 
 #endif

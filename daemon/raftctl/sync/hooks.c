@@ -73,7 +73,7 @@ static void prepare_process(const void *arg)
 /* In the process of sync ------------------------------------------------------------------------------- */
 
 /* The pipe ends with the job, at the latest at its deadline. */
-static void listen_to(const struct hook *hook)
+static void listen_to(const struct hook *hook, const struct job *job)
 {
 	struct fixed_string line;
 	(void)close(hook->pipe[1]);
@@ -82,7 +82,8 @@ static void listen_to(const struct hook *hook)
 		exit(ctl_out_of_memory());
 	while (fgets(line.text, sizeof line.text, file) != NULL) {
 		line.text[strcspn(line.text, "\n")] = '\0';
-		hook->listener->read_line(hook->listener->arg, line.text);
+		if (!hook->listener->read_line(hook->listener->arg, line.text))
+			job_signal_command(job, SIGTERM);
 	}
 	(void)fclose(file);
 }
@@ -106,7 +107,7 @@ static int run(const struct hook *hook, struct sync_problem *problem)
 	bool has_started = job_start(&job, &options);
 	(void)sigprocmask(SIG_SETMASK, &previous, NULL);
 	if (hook->listener != NULL)
-		listen_to(hook);
+		listen_to(hook, &job);
 	if (!has_started || !job_reap(&job, true, &status))
 		return sync_fail(problem, CTL_FAILED, "cannot run %s: %s", hook->name, strerror(errno));
 	if (status == 0)

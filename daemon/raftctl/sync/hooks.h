@@ -17,7 +17,7 @@ const char *sync_blind_check_advice(const struct sync_settings *settings);
 int sync_run_command(const struct sync_settings *settings, const struct sync_directory *directory, struct sync_problem *problem);
 
 struct sync_listener {
-	void (*read_line)(void *arg, const char *line);
+	bool (*read_line)(void *arg, const char *line); /* It returns false to end the program. */
 	void *arg;
 };
 

@@ -4,11 +4,12 @@ import shutil
 
 import pytest
 from booted.connected_services import eventually, wait_status
-from booted.overlapping import MARKS, overlapping
-from booted.scripted_services import CRASHES, RUNS, Service, pair
-from operating.releases import release
+from booted.overlapping import MARKS, NATIVE, overlapping
+from booted.scripted_services import CRASHES, FAILS_AT_STOP, RUNS, Service, pair
+from operating.releases import numbers, release
 
 pytestmark = MARKS
+SYSTEMS = [NATIVE]  # The older programs need this machine's libraries.
 
 
 def program_of(service):
@@ -19,7 +20,7 @@ def connect_with(version, service, *options):
     """The drop-in names the program that wrote it, so each service has a copy of its own, which can be upgraded alone."""
     service.host.path(program_of(service)).parent.mkdir(parents=True)
     shutil.copy(f"{release(version)}/raftctl", service.host.path(program_of(service)))
-    return service.connect(*options, program=program_of(service), trial=None)
+    return service.connect(*options, program=program_of(service), trial="5s" if numbers(version) >= (0, 10) else None)
 
 
 def upgrade(service):
@@ -29,8 +30,9 @@ def upgrade(service):
     assert service.host.path(f"/proc/{service.host.show(service.sync, 'MainPID')}/exe").readlink().parent.name == "bin"
 
 
-@pytest.mark.parametrize("version, kind", [("0.8.0", "plain"), ("0.8.0", "command"), ("0.9.0", "plain"), ("0.9.0", "rolling")])
-@overlapping("upgraded")
+@pytest.mark.parametrize("version, kind", [("0.8.0", "plain"), ("0.8.0", "command"), ("0.9.0", "plain"), ("0.9.0", "rolling"),
+                                           ("0.10.0", "rolling")])
+@overlapping("upgraded", SYSTEMS)
 def test_an_upgrade(host, name, version, kind):
     """The upgrade does not restart a connected service, and the next change reaches it."""
     options = {"plain": [], "command": ["--", "systemctl", "try-restart", name], "rolling": ["--rolling"]}[kind]
@@ -46,13 +48,15 @@ def test_an_upgrade(host, name, version, kind):
     assert service.starts() == ["good", "second", "third"]
 
 
-@overlapping("marked")
-def test_an_upgrade_beside_a_failed_service(host, name):
-    """0.9 marks a service that has exited after a change with an empty file. The service stays behind, and the correction starts it."""
-    service = connect_with("0.9.0", Service(host, name, f"test $MODE = bad || {RUNS}")).start()
+@pytest.mark.parametrize("version", ["0.9.0", "0.10.0"])
+@overlapping("marked", SYSTEMS)
+def test_an_upgrade_beside_a_failed_service(host, name, version):
+    """A service that has exited after a change has a marker, which is empty in 0.9. It stays behind, and the correction starts it."""
+    service = connect_with(version, Service(host, name, f"test $MODE = bad || {RUNS}")).start()
     service.change("bad")
     eventually((service.directory / "start-pending").exists, "the marker")
-    assert (service.directory / "start-pending").read_text() == ""
+    service.wait_behind("has failed")
+    assert ((service.directory / "start-pending").read_text() == "") == (version == "0.9.0")
     upgrade(service)
     wait_status(host, name, "has failed")
     assert service.starts() == ["good", "bad"]
@@ -60,12 +64,26 @@ def test_an_upgrade_beside_a_failed_service(host, name):
     service.wait_start("corrected")
 
 
+@pytest.mark.parametrize("version", ["0.9.0", "0.10.0"])
+@overlapping("resting", SYSTEMS)
+def test_an_upgrade_beside_a_stopped_service(host, name, version):
+    """A service that a stop has left failed before the upgrade stays down."""
+    service = connect_with(version, Service(host, name, FAILS_AT_STOP)).start()
+    eventually(service.file("ready").exists, "the service")
+    service.systemctl("stop")
+    upgrade(service)
+    service.change("later")
+    service.wait_up_to_date("is stopped")
+    assert service.show("ActiveState") == "failed" and service.starts() == ["good"]
+
+
+@pytest.mark.parametrize("version", ["0.9.0", "0.10.0"])
 @pytest.mark.parametrize("role", ["holder", "waiter"])
-@overlapping("mixed")
-def test_a_rolling_change_with_an_older_host(host, name, role):
-    """Sync of 0.9 and that of this tree respect each other's turn, and a correction reaches both."""
+@overlapping("mixed", SYSTEMS)
+def test_a_rolling_change_with_an_older_host(host, name, role, version):
+    """Sync of an earlier release and that of this tree respect each other's turn, and a correction reaches both."""
     old, new = pair(host, name, CRASHES)
-    connect_with("0.9.0", old, "--rolling").start()
+    connect_with(version, old, "--rolling").start()
     new.connect("--rolling").start()
     holder, waiter = (old, new) if role == "holder" else (new, old)
     host.systemctl("stop", waiter.sync)

@@ -234,6 +234,7 @@ var/lib/systemd/timers/stamp-raft-backup.timer var/lib/prometheus/node-exporter/
 """.split() + [f"etc/systemd/system/{name}" for name in """
 raft.target.wants/raft@2.service sockets.target.wants/raft-socket@a.socket raft-bridge.socket.wants/raft-socket@a.socket
 multi-user.target.wants/raft-bridge.service timers.target.wants/raft-backup.timer timers.target.wants/raft-sync-metrics.timer
+a.service.d/raft-wanted.conf
 a.service.d/raft-app.conf raft-sync@a.service.d/raft-sync.conf sockets.target.wants/raft-http@a.socket raft-http@a.socket.d/raft-app.conf
 """.split()]
 

@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.expensive, pytest.mark.long, pytest.mark.timeout(600),
 CORE, GATEWAY, AGENT = NAMES = ("raft-kv", "raft-kv-http", "raft-kv-agent")
 UNITS = ["raft@1.service", "raft-bridge.socket", "raft-bridge.service", "raft-app.socket", "raft-socket@mail.socket", "raft-sync@shop.service",
          "raft-backup.timer", "raft-sync-metrics.timer", "raft-http.socket", "raft-http@billing.socket", "raft-agent.socket", "raft-agent.service",
-         "raft-agent-resolver.service"]
+         "raft-agent-resolver.service", "raft-wanted@shop.service.target"]
 SETUP = """
 systemctl start raft-http.socket raft-agent systemd-resolved
 printf 'no-resolv\\nbind-interfaces\\nlisten-address=127.0.0.1\\n' >/etc/dnsmasq.d/site.conf
@@ -128,7 +128,7 @@ def test_a_purge_leaves_services_their_configuration():
     host.path("/run/systemd/system/raft-agent.service.d/wrong.conf").write_text("[Service]\nEnvironment=OPTIONS=--misspelt\n")
     host.shell("systemctl daemon-reload; ! systemctl restart raft-agent")
     said = host.shell(f"dpkg --purge {' '.join(NAMES)} 2>&1")
-    assert "raft" not in host.systemctl("--failed").stdout
+    assert "raft" not in host.systemctl("--failed").stdout and "raft-wanted" not in host.systemctl("list-units", "--all").stdout
     [clean_up] = manual.blocks(manual.section("installation", "Delete the files of connected services"))
     assert "shop.service keeps its last files and variables" in said, said
     assert all(line in said for line in clean_up.splitlines()), said

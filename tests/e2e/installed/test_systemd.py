@@ -137,7 +137,7 @@ def test_installing_starts_no_member(env):
     assert machine.show("raft-backup.timer", "UnitFileState") == "disabled"
     units = ["raft@1.service", "raft.target", "raft-bridge.socket", "raft-bridge.service", "raft-socket@a.socket"]
     units += ["raft-backup.service", "raft-backup.timer", "raft-backup-retry.timer", "raft-clock.service"]
-    units += ["raft-sync-metrics.service", "raft-sync-metrics.timer", "raft-sync-start.service"]
+    units += ["raft-sync-metrics.service", "raft-sync-metrics.timer", "raft-sync-start.service", "raft-wanted@raft-bridge.service.target"]
     verify = machine.run("systemd-analyze", "verify", "--man=no", *units, check=False)
     assert (verify.returncode, verify.stdout, verify.stderr) == (0, "", ""), f"{verify}"
     for unit in ("raft@1.service", "raft-bridge.service", "raft-backup.service"):

@@ -40,7 +40,7 @@ def test_names_are_completed_as_by_systemctl(cluster, run_folder):
     for name in names:
         result = sync_once(cluster, run_folder, "--restart", name)
         assert result.returncode == FAILED and f"this host has no unit {name}" in result.stderr, result
-    assert list(dict.fromkeys(asked)) == list(names.values())
+    assert list(dict.fromkeys(asked)) == [each for unit in names.values() for each in (unit, f"raft-wanted@{unit}.target")]
 
 
 def test_a_stopped_member_counts_only_with_a_job(cluster, run_folder):

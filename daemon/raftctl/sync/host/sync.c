@@ -6,6 +6,7 @@
 #include "daemon/raftctl/sync/host/names.h"
 #include "daemon/raftctl/sync/host/port.h"
 #include "daemon/raftctl/sync/host/reload.h"
+#include "daemon/raftctl/sync/host/target.h"
 #include "daemon/raftctl/sync/service/care.h"
 #include "daemon/raftctl/sync/service/loop.h"
 
@@ -137,6 +138,8 @@ int ctl_sync(struct ctl *ctl)
 	settings.directory = ctl->arguments[1];
 	adopt_connection(&settings, &names);
 	code = settings.is_rolling ? check_rolling(&settings) : CTL_OK;
+	if (code == CTL_OK)
+		code = sync_attach_target(&settings);
 	if (code != CTL_OK)
 		return code;
 	if (!ctl->options.once)

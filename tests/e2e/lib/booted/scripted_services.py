@@ -9,9 +9,28 @@ from booted.connected_services import add_service, eventually, listed, put
 
 RUNS = "exec sleep infinity"
 CRASHES = "test $MODE != bad && exec sleep infinity"
+FAILS_AT_STOP = "trap 'exit 143' TERM; touch $FILE.ready; sleep infinity & wait"
 FAILED = "has failed|the reload will be tried again"
 LIST_INTERVAL_S = 0.5
 CONNECTING = threading.Lock()  # Each `connect` reloads systemd, which answers nobody meanwhile.
+
+# These are the arguments of Service for each way in which MODE=bad can break a unit.
+DAEMON = "(test $MODE = bad || exec sleep infinity; sleep 1) &"
+NOTIFY = "Type=notify\nNotifyAccess=all"
+FAILURES = {
+    "start": (RUNS, "ExecStartPre=test ${MODE} != bad"),
+    "crash": (CRASHES,),
+    "exit": ("test $MODE = bad || exec sleep infinity",),
+    "signal": ("test $MODE = bad && kill $$; exec sleep infinity",),
+    "backoff": (CRASHES, "Restart=always", "RestartSec=1h"),
+    "loop": (f"{CRASHES}; sleep 2; exit 1", "Restart=always", "RestartSec=0"),
+    "limit": (CRASHES, "Restart=always", "RestartMode=direct", "[Unit]", "StartLimitIntervalSec=1h"),  # systemd 254 introduces the mode.
+    "unready": (f"test $MODE != bad || exit 1; systemd-notify --ready; {RUNS}", NOTIFY, "Restart=always", "RestartSec=2"),
+    "orderly": (f"systemd-notify --ready; {CRASHES}; sleep 1; systemd-notify STOPPING=1; exit 1", NOTIFY),
+    "condition": (RUNS, "ExecCondition=test ${MODE} != bad"),
+    "forking": (DAEMON, "Type=forking", "GuessMainPID=no"),
+    "script": (DAEMON, "Type=forking", "GuessMainPID=no", "RemainAfterExit=yes"),  # This is what systemd makes of an init script.
+}
 
 
 class SharedList:
@@ -38,11 +57,14 @@ class Service:
 
     def __init__(self, host, name, script, *lines, prefix=None):
         self.host, self.name, self.prefix, self.sync = host, name, prefix or f"{name}/", f"raft-sync@{name}"
-        self.directory = host.path(f"/var/lib/raft-sync/{name}")
         self.file("starts").touch()
         host.path(f"/usr/local/bin/{name}").write_text(f"FILE=/run/{name}\necho ${{MODE:-none}} >>$FILE.starts\n{script}\n")
         # With Type=exec, a script that fails at once would sometimes fail its start too, which sync repeats.
         add_service(host, name, "Type=simple", "DynamicUser=no", "ExecStart=", f"ExecStart=sh /usr/local/bin/{name}", *lines)
+
+    @property
+    def directory(self):
+        return self.host.path(f"/var/lib/raft-sync/{self.name}")
 
     def file(self, suffix):
         return self.host.path(f"/run/{self.name}.{suffix}")
@@ -120,6 +142,13 @@ class Service:
 def requires(name):
     """Returns the lines for a unit that needs this service."""
     return f"[Unit]\nRequires={name}.service\nAfter={name}.service\n[Service]"
+
+
+def start_slow_dependent(service):
+    """Returns a unit that delays each stop or restart of the service, until its own file `end` exists."""
+    name = f"{service.name}-slow"
+    stop = f"ExecStop=sh -c 'until test -e /run/{name}.end; do sleep 0.5; done'"
+    return Service(service.host, name, RUNS, requires(service.name), stop).start()
 
 
 def pair(host, name, script, *lines):

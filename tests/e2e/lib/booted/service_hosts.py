@@ -15,9 +15,9 @@ NOISE = re.compile(r"patroni\[\d+\]: (  |.*(no action|INSERT))")  # Patroni's tr
 class ServiceHosts:
     """A context manager for hosts on one switch. Host k is named hostK, and has the address 10.0.0.k."""
 
-    def __init__(self):
+    def __init__(self, base="services-system"):
         check_host()
-        self.base, self.network, self.all = prepared("services-system"), Network(MANUAL_SUBNET), []
+        self.base, self.network, self.all = prepared(base), Network(MANUAL_SUBNET), []
 
     def __enter__(self):
         return self

@@ -1,0 +1,86 @@
+/* See target.h. */
+#include "daemon/raftctl/sync/host/target.h"
+
+#include "daemon/raftctl/sync/host/port.h"
+#include "daemon/raftctl/sync/service/care.h"
+#include "daemon/raftctl/systemd/query.h"
+#include "daemon/raftctl/units.h"
+
+#include <unistd.h>
+
+#define DROP_IN "raft-wanted.conf"
+#define DROP_IN_TEXT                                                                                                                       \
+	"# raftctl wrote this file, so that systemd records for 'raftctl sync' whether this unit was stopped.\n"                           \
+	"[Unit]\nWants=" SYNC_TARGET_PREFIX "%n.target\n"
+
+/* Neither verb does anything to the service. */
+static int set_target(const char *target, bool should_run)
+{
+	return units_run("systemctl", (const char *[]){should_run ? "start" : "stop", target, NULL});
+}
+
+/* Earlier releases kept in their marker that a service should run. It was empty until 0.9, and only that of 0.10 has the field "due". */
+static bool has_old_debt(const char *directory)
+{
+	struct fixed_string marker;
+	if (!sync_directory_read_marker(directory, &marker))
+		return false;
+	const struct sync_debt debt = sync_debt_decode(marker.text);
+	const bool is_old = marker.text[0] == '\0' || strstr(marker.text, "\ndue ") != NULL;
+	return is_old && (debt.is_owed || debt.has_failed);
+}
+
+/* A stop can leave a unit failed, too. Before the target exists, its only trace is that the active state has ended before the process. */
+static bool has_failed_at_stop(const char *name)
+{
+	struct systemd_unit unit;
+	if (systemd_read_unit(name, systemd_default_deadline_us(), &unit) != CTL_OK)
+		return true;
+	const bool was_active = unit.inactive_exit_us < unit.active_exit_us;
+	const bool has_crashed = unit.active_enter_us < unit.exec_main_exit_us && unit.exec_main_exit_us <= unit.active_exit_us;
+	const bool was_killed = strcmp(unit.result, "watchdog") == 0 || strcmp(unit.result, "oom-kill") == 0;
+	return was_active && !has_crashed && !was_killed;
+}
+
+/* The drop-in comes last, so that the next process repeats an interrupted attempt. Only a connection has a command that ends it, so the
+ * drop-in of any other sync lasts until the next boot. */
+static void attach(const struct sync_settings *settings, const struct sync_unit *unit)
+{
+	const char *folder = settings->is_connected ? UNITS_FOLDER : UNITS_RUNTIME_FOLDER;
+	const bool looks_stopped = !sync_unit_is_wanted(unit) || (unit->is_failed && has_failed_at_stop(unit->id));
+	const bool should_run = !looks_stopped || has_old_debt(settings->directory);
+	if (set_target(sync_target_name(unit->id).text, should_run) != CTL_OK ||
+	    units_replace_drop_in(string_format("%s%s.d/" DROP_IN, folder, unit->id).text, DROP_IN_TEXT) != CTL_OK)
+		ctl_note("warning: systemd does not record the stops of %s, so a change starts that unit whenever it has failed", unit->id);
+}
+
+int sync_attach_target(const struct sync_settings *settings)
+{
+	struct sync_port port = {.settings = settings};
+	struct sync_unit unit;
+	struct sync_problem problem;
+	if (settings->unit == NULL || geteuid() != 0)
+		return CTL_OK;
+	int code = sync_read_unit(&port, settings->unit, &unit, &problem);
+	if (unit.wish == SYNC_WISH_UNRECORDED && unit.can_have_target) {
+		attach(settings, &unit);
+		code = sync_read_unit(&port, settings->unit, &unit, &problem);
+	}
+	/* The unit may have started just before it got the drop-in, and `systemctl stop 'raft*'` also stops the target alone. */
+	const bool runs = (unit.state == SYNC_UNIT_ACTIVE || unit.state == SYNC_UNIT_RESTARTING) && !unit.has_job;
+	if (runs && unit.wish == SYNC_WISH_STOP)
+		(void)set_target(sync_target_name(unit.id).text, true);
+	return code != CTL_OK && settings->is_connected ? ctl_fail(CTL_FAILED, "%s", problem.text) : CTL_OK;
+}
+
+int sync_detach_target(const char *service, bool *changed)
+{
+	struct systemd_unit target;
+	struct fixed_string ignored;
+	int code = units_write_drop_in(service, DROP_IN, "", changed);
+	if (code != CTL_OK ||
+	    systemd_read_unit_quietly(sync_target_name(service).text, systemd_default_deadline_us(), &target, &ignored) != CTL_OK)
+		return code;
+	const bool is_left_over = strcmp(target.active_state, "active") == 0 && target.wanted_by.text[0] == '\0';
+	return is_left_over ? set_target(target.id, false) : CTL_OK;
+}
