@@ -47,7 +47,7 @@ PREREQUISITES = {
     "npm-clients": Prerequisite(downloads.npm_clients),
     "arm64": Prerequisite(builds.arm64, from_tree=True, in_ci=False),
     "rpms": Prerequisite(builds.rpms, ("--unoptimised",), from_tree=True, in_ci=False),
-    f"{RELEASED[-1].version}-debs": Prerequisite(builds.release_debs, (RELEASED[-1].commit,), in_ci=False),
+    **{f"{row.version}-debs": Prerequisite(builds.release_debs, (row.commit,), in_ci=False) for row in RELEASED[-3:]},
     "base-system": Prerequisite(downloads.base_system, after="debs"),
     "debian-13-system": Prerequisite(downloads.debian_13_system, after="debs", in_ci=False),
     **{version: Prerequisite(builds.release_programs, (commit,), in_ci=runs_in_ci(version)) for version, commit in COMMITS.items()},
