@@ -15,7 +15,7 @@ int units_ensure_group(const char *group, bool *changed) __attribute__((warn_unu
 struct fixed_string units_read_drop_in(const char *unit, const char *name);
 /* Gives the drop-in the text, or removes it if the text is "". If that changes it, sets *changed and makes systemd read it. */
 int units_write_drop_in(const char *unit, const char *name, const char *text, bool *changed);
-/* Does the same to the drop-in with this path, whatever it has contained. */
+/* Writes the drop-in at this path, or removes it if the text is "", and always reloads systemd. */
 int units_replace_drop_in(const char *path, const char *text);
 
 #endif

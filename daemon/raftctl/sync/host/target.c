@@ -13,13 +13,14 @@
 	"# raftctl wrote this file, so that systemd records for 'raftctl sync' whether this unit was stopped.\n"                           \
 	"[Unit]\nWants=" SYNC_TARGET_PREFIX "%n.target\n"
 
-/* Neither verb does anything to the service. */
+/* Starting or stopping the target does not affect the service. */
 static int set_target(const char *target, bool should_run)
 {
 	return units_run("systemctl", (const char *[]){should_run ? "start" : "stop", target, NULL});
 }
 
-/* Earlier releases kept in their marker that a service should run. It was empty until 0.9, and only that of 0.10 has the field "due". */
+/* Returns true if a marker file of 0.10 or earlier says that the service should run. That file was empty until 0.9, and only 0.10 wrote
+ * the field "due". */
 static bool has_old_debt(const char *directory)
 {
 	struct fixed_string marker;
@@ -30,7 +31,8 @@ static bool has_old_debt(const char *directory)
 	return is_old && (debt.is_owed || debt.has_failed);
 }
 
-/* A stop can leave a unit failed, too. Before the target exists, its only trace is that the active state has ended before the process. */
+/* A process that exits with an error during `systemctl stop` also leaves its unit failed. Without the target, only the timestamps tell
+ * this from a crash: at a stop, the unit leaves the active state before the process exits. */
 static bool has_failed_at_stop(const char *name)
 {
 	struct systemd_unit unit;
@@ -42,8 +44,8 @@ static bool has_failed_at_stop(const char *name)
 	return was_active && !has_crashed && !was_killed;
 }
 
-/* The drop-in comes last, so that the next process repeats an interrupted attempt. Only a connection has a command that ends it, so the
- * drop-in of any other sync lasts until the next boot. */
+/* The drop-in is written last, so that the next sync repeats an interrupted attempt. A sync without a connection writes it to /run,
+ * because no `raftctl disconnect` will ever delete it. */
 static void attach(const struct sync_settings *settings, const struct sync_unit *unit)
 {
 	const char *folder = settings->is_connected ? UNITS_FOLDER : UNITS_RUNTIME_FOLDER;
