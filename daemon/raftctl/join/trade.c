@@ -12,7 +12,6 @@
 #include "daemon/raftctl/terminal.h"
 
 #include <errno.h>
-#include <netdb.h>
 #include <poll.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -64,22 +63,12 @@ int trade_make_credentials(const struct token *token, const struct key *private_
 
 /* Plain sockets --------------------------------------------------------------------------------------- */
 
-/* Connecting a UDP socket sends nothing, and makes the kernel choose the source address. */
 int trade_find_address(const struct token *token, char ret[KEY_COMMENT_MAX + 1])
 {
 	const char *why = "";
-	for (unsigned k = token->n_endpoints; k-- > 0;) {
-		struct sockaddr_storage address;
-		socklen_t size = sizeof address;
-		int fd = hosts_connect(token->endpoints[k], SOCK_DGRAM, PROBE_S, &why);
-		if (fd < 0)
-			continue;
-		bool found = getsockname(fd, (struct sockaddr *)&address, &size) == 0 &&
-			     getnameinfo((struct sockaddr *)&address, size, ret, KEY_COMMENT_MAX + 1, NULL, 0, NI_NUMERICHOST) == 0;
-		(void)close(fd);
-		if (found)
+	for (unsigned k = token->n_endpoints; k-- > 0;)
+		if (hosts_find_own_address(token->endpoints[k], ret, KEY_COMMENT_MAX + 1, &why))
 			return CTL_OK;
-	}
 	return ctl_fail(CTL_UNREACHABLE, "cannot reach the member at %s: %s. The token was not used", token->endpoints[0], why);
 }
 

@@ -43,6 +43,20 @@ int hosts_connect(const char *endpoint, int type, unsigned timeout_s, const char
 	return failed ? -1 : fd;
 }
 
+/* Connecting a UDP socket sends nothing, and makes the kernel choose the source address. */
+bool hosts_find_own_address(const char *endpoint, char *ret, unsigned ret_size, const char **ret_why)
+{
+	struct sockaddr_storage address;
+	socklen_t size = sizeof address;
+	int fd = hosts_connect(endpoint, SOCK_DGRAM, 0, ret_why);
+	if (fd < 0)
+		return false;
+	bool found = getsockname(fd, (struct sockaddr *)&address, &size) == 0 &&
+		     getnameinfo((struct sockaddr *)&address, size, ret, ret_size, NULL, 0, NI_NUMERICHOST) == 0;
+	(void)close(fd);
+	return found;
+}
+
 struct data_directory {
 	const char *path;
 	bool exists;

@@ -43,6 +43,8 @@ bool hosts_has_member(const struct config *config, const struct config_member *m
 
 /* Returns a socket of this type that is connected to the TCP endpoint, or -1 with the reason in *ret_why. */
 int hosts_connect(const char *endpoint, int type, unsigned timeout_s, const char **ret_why);
+/* Finds the IP address from which this host reaches the TCP endpoint. Returns false, with the reason in *ret_why, if there is none. */
+bool hosts_find_own_address(const char *endpoint, char *ret, unsigned ret_size, const char **ret_why);
 
 /* Returns root@HOST for an scp command, with brackets around an IPv6 address. */
 struct fixed_string hosts_target(const char *host);
