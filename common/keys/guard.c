@@ -12,8 +12,7 @@ struct key_guard {
 	unsigned roles;
 	pthread_mutex_t mutex; /* Only the thread that owns the guard writes `ring`, so that thread may read it without the mutex. */
 	struct keyring *ring;
-	/* when each key of `ring` was last used; ZeroMQ's thread and the owner's thread both write the times atomically */
-	uint64_t *used_s;
+	struct key_use *uses; /* Each key of `ring` has an element, whose fields both threads access atomically. */
 	bool any_refused;
 	struct key_refused refused;
 	struct limiter reports; /* the rejected keys that were logged recently, in base64 */
@@ -39,22 +38,31 @@ struct key_guard *key_guard_free(struct key_guard *guard)
 	if (guard == NULL)
 		return NULL;
 	(void)keyring_free(guard->ring);
-	free(guard->used_s);
+	free(guard->uses);
 	(void)pthread_mutex_destroy(&guard->mutex);
 	free(guard);
 	return NULL;
 }
 
-void key_guard_note_use(struct key_guard *guard, const struct key_line *line, uint64_t time_s)
+static struct key_use *use_of(const struct key_guard *guard, const struct key_line *line)
 {
-	__atomic_store_n(&guard->used_s[line - keyring_at(guard->ring, 0)], time_s, __ATOMIC_RELAXED);
+	return &guard->uses[line - keyring_at(guard->ring, 0)];
 }
 
-uint64_t key_guard_last_use_s(struct key_guard *guard, const struct key *key)
+void key_guard_note_use(struct key_guard *guard, const struct key_line *line, const char *address)
+{
+	__atomic_store_n(&use_of(guard, line)->time_s, (uint64_t)time(NULL), __ATOMIC_RELAXED);
+	__atomic_store_n(&use_of(guard, line)->source, key_source_of(address), __ATOMIC_RELAXED);
+}
+
+struct key_use key_guard_last_use(struct key_guard *guard, const struct key *key)
 {
 	const struct key_line *line = guard->ring != NULL ? keyring_find(guard->ring, key) : NULL;
 
-	return line != NULL ? __atomic_load_n(&guard->used_s[line - keyring_at(guard->ring, 0)], __ATOMIC_RELAXED) : 0;
+	if (line == NULL)
+		return (struct key_use){0};
+	return (struct key_use){.time_s = __atomic_load_n(&use_of(guard, line)->time_s, __ATOMIC_RELAXED),
+				.source = __atomic_load_n(&use_of(guard, line)->source, __ATOMIC_RELAXED)};
 }
 
 bool key_guard_set(struct key_guard *guard, struct keyring *ring)
@@ -62,16 +70,16 @@ bool key_guard_set(struct key_guard *guard, struct keyring *ring)
 	struct keyring *old = guard->ring;
 
 	raft_assert(ring != NULL && ring != old);
-	uint64_t *used_s = calloc(keyring_size(ring) + 1, sizeof(*used_s));
-	if (used_s == NULL) {
+	struct key_use *uses = calloc(keyring_size(ring) + 1, sizeof(*uses));
+	if (uses == NULL) {
 		(void)keyring_free(ring);
 		return false;
 	}
 	(void)pthread_mutex_lock(&guard->mutex);
 	for (size_t k = 0; k < keyring_size(ring); k++)
-		used_s[k] = key_guard_last_use_s(guard, &keyring_at(ring, k)->key);
-	free(guard->used_s);
-	guard->used_s = used_s;
+		uses[k] = key_guard_last_use(guard, &keyring_at(ring, k)->key);
+	free(guard->uses);
+	guard->uses = uses;
 	guard->ring = ring;
 	/* Forget which keys were logged as rejected, so that they are logged again if the new list also rejects them. */
 	guard->reports = (struct limiter){.policy = LIMITER_REJECTIONS};
@@ -115,7 +123,7 @@ bool key_guard_allows(void *arg, const struct key *key, const char *address)
 	const struct key_line *line = key_guard_find(guard, key);
 	bool allowed = line != NULL;
 	if (allowed)
-		key_guard_note_use(guard, line, (uint64_t)time(NULL));
+		key_guard_note_use(guard, line, address);
 	if (!allowed && !limiter_has(&guard->reports, key_format(key, text), 0, guard->polled_us)) {
 		guard->any_refused = true;
 		guard->refused.key = *key;

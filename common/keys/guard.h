@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_COMMON_KEYS_GUARD_H
 #define RAFT_KV_COMMON_KEYS_GUARD_H
 
-#include "common/keys/keys.h"
+#include "common/keys/view.h"
 
 #define KEY_ADDRESS_SIZE 48u
 
@@ -35,10 +35,10 @@ const struct key_line *key_guard_find(const struct key_guard *guard, const struc
  */
 bool key_guard_take_refused(struct key_guard *guard, uint64_t now_us, struct key_refused *ret);
 
-/* Records that a key was used at time_s. `line` must come from key_guard_find. */
-void key_guard_note_use(struct key_guard *guard, const struct key_line *line, uint64_t time_s);
-/* Returns when the key was last used, in seconds since 1970, or 0 if it has not been used since the guard was created. */
-uint64_t key_guard_last_use_s(struct key_guard *guard, const struct key *key);
+/* Records that a key is being used from this address. `line` must come from key_guard_find. */
+void key_guard_note_use(struct key_guard *guard, const struct key_line *line, const char *address);
+/* Returns the key's last use, or zeros if it has not been used since the guard was created. */
+struct key_use key_guard_last_use(struct key_guard *guard, const struct key *key);
 
 /* Returns true if the key may connect to the guarded endpoint. `arg` is the guard. Any thread may call this function. */
 bool key_guard_allows(void *arg, const struct key *key, const char *address);

@@ -1,5 +1,6 @@
 #include "common/keys/view.h"
 
+#include "common/base/hash.h"
 #include "common/keys/keys_internal.h"
 
 #include <stdlib.h>
@@ -9,9 +10,20 @@ enum { AT_CLUSTER_KEY = 32, AT_STARTED = 64, AT_FILE_TIME = 72, AT_FLAGS = 80, A
 #define FLAG_CAN_USE_LOG 1u
 #define FLAG_CURRENT 2u
 
+uint64_t key_source_of(const char *address)
+{
+	return hash_bytes(address, strlen(address));
+}
+
+struct key_use key_view_find_use(const struct key_view *view, const struct key *key)
+{
+	const struct key_line *line = keyring_find(view->list, key);
+	return line != NULL ? view->uses[line - keyring_at(view->list, 0)] : (struct key_use){0};
+}
+
 size_t key_view_size(const struct keyring *list)
 {
-	return HEADER_SIZE + keyring_encoded_size(list) + keyring_size(list) * sizeof(uint64_t);
+	return HEADER_SIZE + keyring_encoded_size(list) + 2 * keyring_size(list) * sizeof(uint64_t);
 }
 
 void key_view_encode(const struct key_view *view, uint8_t *buf)
@@ -25,8 +37,10 @@ void key_view_encode(const struct key_view *view, uint8_t *buf)
 	put_le64(buf + AT_FLAGS, (view->can_use_log ? FLAG_CAN_USE_LOG : 0) | (view->is_current ? FLAG_CURRENT : 0));
 	put_le64(buf + AT_LIST_SIZE, list_size);
 	keyring_encode(view->list, buf + HEADER_SIZE);
-	for (size_t k = 0; k < keyring_size(view->list); k++)
-		put_le64(buf + HEADER_SIZE + list_size + k * sizeof(uint64_t), view->used_s[k]);
+	for (size_t k = 0, n = keyring_size(view->list); k < n; k++) {
+		put_le64(buf + HEADER_SIZE + list_size + k * sizeof(uint64_t), view->uses[k].time_s);
+		put_le64(buf + HEADER_SIZE + list_size + (n + k) * sizeof(uint64_t), view->uses[k].source);
+	}
 }
 
 bool key_view_decode(const uint8_t *bytes, size_t len, struct key_view *ret)
@@ -42,14 +56,18 @@ bool key_view_decode(const uint8_t *bytes, size_t len, struct key_view *ret)
 	memcpy(view.cluster_key.bytes, bytes + AT_CLUSTER_KEY, KEY_SIZE);
 	if (keyring_decode(bytes + HEADER_SIZE, list_size, &view.list) != 0)
 		return false;
-	if (len >= key_view_size(view.list)) /* Later versions may append more fields. */
-		view.used_s = calloc(keyring_size(view.list), sizeof(*view.used_s));
-	if (view.used_s == NULL) {
+	const uint8_t *numbers = bytes + HEADER_SIZE + list_size;
+	size_t n = keyring_size(view.list), n_numbers = (len - HEADER_SIZE - list_size) / sizeof(uint64_t);
+	if (n_numbers >= n) /* Earlier versions send no sources, and later versions may append more fields. */
+		view.uses = calloc(n, sizeof(*view.uses));
+	if (view.uses == NULL) {
 		key_view_fini(&view);
 		return false;
 	}
-	for (size_t k = 0; k < keyring_size(view.list); k++)
-		view.used_s[k] = get_le64(bytes + HEADER_SIZE + list_size + k * sizeof(uint64_t));
+	for (size_t k = 0; k < n; k++) {
+		view.uses[k].time_s = get_le64(numbers + k * sizeof(uint64_t));
+		view.uses[k].source = n_numbers >= 2 * n ? get_le64(numbers + (n + k) * sizeof(uint64_t)) : 0;
+	}
 	*ret = view;
 	return true;
 }
@@ -57,6 +75,6 @@ bool key_view_decode(const uint8_t *bytes, size_t len, struct key_view *ret)
 void key_view_fini(struct key_view *view)
 {
 	(void)keyring_free(view->list);
-	free(view->used_s);
+	free(view->uses);
 	*view = (struct key_view){0};
 }

@@ -6,6 +6,15 @@
 
 #include "common/keys/keys.h"
 
+/* The last use of a key at one member. Both fields are 0 if the key was not used since that member started. */
+struct key_use {
+	uint64_t time_s; /* The time is in seconds since 1970. */
+	uint64_t source; /* This identifies the address from which the key was used. Members before 0.11 do not report it. */
+};
+
+/* Returns the source that stands for a numeric IP address. It is a hash, because sources are only compared. */
+uint64_t key_source_of(const char *address);
+
 struct key_view {
 	struct key member_key, cluster_key; /* the public keys that the member uses */
 	/* time at which the member started, in seconds since 1970; uses of keys before then are unknown */
@@ -15,8 +24,11 @@ struct key_view {
 	bool is_current;      /* The member has followed a leader since it started. */
 	/* The list of credentials that the member enforces. A list of version 0 comes from authorized_keys. */
 	struct keyring *list;
-	uint64_t *used_s; /* for each key in `list`, the time of its last use at this member; 0: not used since the member started */
+	struct key_use *uses; /* Each key in `list` has an element. */
 };
+
+/* Returns the key's last use at this member, or zeros if the member's list lacks the key. */
+struct key_use key_view_find_use(const struct key_view *view, const struct key *key);
 
 size_t key_view_size(const struct keyring *list);
 void key_view_encode(const struct key_view *view, uint8_t *buf); /* Writes key_view_size() bytes. */

@@ -37,8 +37,7 @@ static struct use find_use(const struct key_list *list, const struct key_line *l
 	struct use use = {.any_member_answered = list->members.n > 0};
 	for (unsigned k = 0; k < list->members.n; k++) {
 		const struct key_view *view = &list->members.views[k];
-		const struct key_line *there = keyring_find(view->list, &line->key);
-		uint64_t used_s = there != NULL ? view->used_s[there - keyring_at(view->list, 0)] : 0;
+		uint64_t used_s = key_view_find_use(view, &line->key).time_s;
 		if (key_equal(&view->member_key, &line->key) || key_equal(&view->cluster_key, &line->key))
 			used_s = (uint64_t)time(NULL);
 		use.last_used_s = max_u64(used_s, use.last_used_s);

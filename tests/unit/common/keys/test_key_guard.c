@@ -1,4 +1,4 @@
-/* Tests the rate limit on reports of refused connections, both per key and in total. */
+/* Tests the rate limit on reports of refused connections, both per key and in total, and the record of each key's last use. */
 #include "common/keys/guard.h"
 #include "common/service/limiter.h"
 
@@ -101,12 +101,40 @@ static void test_a_reported_key_hides_no_other(void **state)
 	assert_null(key_guard_free(guard));
 }
 
+static void test_the_last_use_outlasts_a_new_list_and_reaches_raftctl(void **state)
+{
+	const struct key_line line = {.role = KEY_CLIENT, .key = {{1}}};
+	struct keyring *ring = make_ring();
+	struct key_view decoded;
+	uint8_t bytes[400];
+	(void)state;
+	assert_int_equal(keyring_add(ring, &line), 0);
+	struct key_guard *guard = key_guard_new(keyring_copy(ring), 1u << KEY_CLIENT);
+	assert_true(key_guard_allows(guard, &line.key, "10.0.0.9"));
+	assert_true(key_guard_set(guard, ring));
+	struct key_use uses[] = {{0}, key_guard_last_use(guard, &line.key)};
+	assert_true(key_view_size(ring) <= sizeof bytes);
+	key_view_encode(&(struct key_view){.list = ring, .uses = uses}, bytes);
+
+	const size_t size_before_0_11 = key_view_size(ring) - keyring_size(ring) * sizeof(uint64_t);
+	for (size_t size = size_before_0_11; size <= key_view_size(ring); size++) {
+		assert_true(key_view_decode(bytes, size, &decoded));
+		const struct key_use use = key_view_find_use(&decoded, &line.key);
+		assert_true(use.time_s != 0 && use.time_s == uses[1].time_s);
+		assert_int_equal(use.source, size == key_view_size(ring) ? key_source_of("10.0.0.9") : 0);
+		key_view_fini(&decoded);
+	}
+	assert_false(key_view_decode(bytes, size_before_0_11 - 1, &decoded));
+	(void)key_guard_free(guard);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_key_is_reported_once_in_a_while),
 		cmocka_unit_test(test_few_of_many_keys_are_reported),
 		cmocka_unit_test(test_a_reported_key_hides_no_other),
+		cmocka_unit_test(test_the_last_use_outlasts_a_new_list_and_reaches_raftctl),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
