@@ -60,7 +60,8 @@ static int find_key(const char *path, struct key_span text, struct key *ret, cha
 		/* The error message does not quote the text, which may be part of a private key. */
 		if (why != NULL) {
 			explicit_bzero(&key, sizeof(key));
-			return fail(ret_why, -EINVAL, "%.1000s:%u: %s; raftctl key new writes such a file", path, number, why);
+			return fail(ret_why, -EINVAL, "%.1000s:%u: %s; see \"Replace a lost credential\" in raft-kv-security(7)", path,
+				    number, why);
 		}
 		found = true;
 	}

@@ -50,7 +50,7 @@ static int load_pair(const char *config_path, const char *name, struct key *ret_
 
 	if (r == -ENOENT) {
 		(void)snprintf(ret_why, KEY_WHY_SIZE,
-			       "there is no private key %s for %.900s; raft-kv-security(7), \"Credentials\", says how to get one%s", name,
+			       "there is no private key %s for %.900s; see \"Replace a lost credential\" in raft-kv-security(7)%s", name,
 			       config_path, getenv("CREDENTIALS_DIRECTORY") != NULL ? KEY_LOAD_CREDENTIAL_ADVICE : "");
 		return -ENOKEY;
 	}

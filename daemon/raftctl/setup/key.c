@@ -8,6 +8,7 @@
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/setup/keyfiles.h"
 #include "daemon/raftctl/setup/hosts.h"
+#include "daemon/raftctl/setup/revoked_host.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -150,7 +151,7 @@ static int resolve_names(const struct key_list *list, struct key_line *line)
 		const struct key_line *known = keyring_find(list->ring, &like);
 		if (known == NULL)
 			return ctl_fail(CTL_NEGATIVE,
-					"the list has no key %s, so its name is unknown. Write the name of the host in "
+					"the list has no key %s, so its name is unknown. Write the address of the host in "
 					"its place",
 					texts[k]);
 		if (texts[k] == line->comment)
@@ -369,6 +370,7 @@ static void note_open_invitations(const struct key_list *list)
 static int remove_chosen(struct key_list *list, const struct choice *choice, struct key_line *lines, struct key *keys)
 {
 	struct key_change change = {.removed = keys};
+	struct revoked_host host = {.name = choice->is_key ? NULL : choice->word};
 	char text[KEY_TEXT_SIZE];
 	bool of_cluster = false, of_host = false;
 	int code = key_list_check(list);
@@ -379,13 +381,16 @@ static int remove_chosen(struct key_list *list, const struct choice *choice, str
 		code = check_line(list, choice, line);
 		of_cluster = of_cluster || line->role == KEY_CLUSTER;
 		of_host = of_host || line->role != KEY_CLUSTER;
+		revoked_host_record(&host, list, line);
 		lines[change.n_removed] = *line;
 		keys[change.n_removed++] = line->key;
 	}
 	const char *where = list->in_log ? "the cluster" : list->file_path;
-	if (code == CTL_OK && change.n_removed == 0)
-		return ctl_fail(CTL_NEGATIVE, "%s has no key %s%s", where, choice->word == NULL ? "of member " : "",
-				list->ctl->arguments[list->ctl->n_arguments - 1]);
+	if (code == CTL_OK && change.n_removed == 0) {
+		ctl_note("%s has no key %s%s", where, choice->word == NULL ? "of member " : "",
+			 list->ctl->arguments[list->ctl->n_arguments - 1]);
+		return revoked_host_check(&host, list) == CTL_OK ? CTL_NEGATIVE : CTL_FAILED;
+	}
 	if (code == CTL_OK)
 		code = key_list_change(list, &change);
 	if (code != CTL_OK)
@@ -401,7 +406,7 @@ static int remove_chosen(struct key_list *list, const struct choice *choice, str
 		print_still_valid(list->ring, choice->host);
 	if (of_host && list->in_log)
 		note_open_invitations(list);
-	return CTL_OK;
+	return revoked_host_check(&host, list);
 }
 
 static int key_remove(struct key_list *list)

@@ -44,10 +44,21 @@ static int parse(const struct ctl *ctl, struct fresh *ret)
 	return key_parse_names(ctl, at, &ret->line);
 }
 
+/* Finds the address from which this host reaches the members, as `join` does. Leaves `ret` unchanged if only loopback leads to them. */
+static void find_own_address(const struct config *config, char ret[KEY_COMMENT_MAX + 1])
+{
+	char address[KEY_COMMENT_MAX + 1];
+	const char *why;
+	for (const struct config_member *member = config->members; member < config->members + config->n_members; member++)
+		if (config_port_of(member->client) != 0 && hosts_find_own_address(member->client, address, sizeof address, &why) &&
+		    !endpoint_host_is_loopback(address))
+			memcpy(ret, address, sizeof address);
+}
+
 /* Chooses a new key's name and host for the key list, so that 'raftctl key remove HOST' finds all keys of a host. Unless the operator
  * gave a name and a host, they are copied from an existing key: the key being replaced, or else this host's bridge key.
  * If this host cannot read the key list, the existing public key is written in place of the name and the host. 'raftctl key add' later
- * looks up both by that key. */
+ * looks up both by that key. Without such a key, the host is that of the key that raftctl uses, or else this host's address. */
 static int name_key(const struct key_list *list, struct fresh *fresh)
 {
 	struct key_line *line = &fresh->line;
@@ -57,16 +68,20 @@ static int name_key(const struct key_list *list, struct fresh *fresh)
 	bool found = fresh->has_old_key && line->role != KEY_CLUSTER && (!sees_list || keyring_find(list->ring, &like) != NULL);
 	int code = found ? CTL_OK : keyfiles_read_public(list->ctl->options.config_path, "bridge.key", &like, &found);
 	const struct key_line *known = found ? keyring_find(list->ring, &like) : NULL;
-	if (known != NULL)
-		(void)snprintf(host, sizeof host, "%s", key_host(known));
-	else if (found && !sees_list)
+	const struct key_line *used = list->has_key_option ? NULL : keyring_find(list->ring, &list->ctl->access.keys.own_public);
+	if (known != NULL || used != NULL)
+		(void)snprintf(host, sizeof host, "%s", key_host(known != NULL ? known : used));
+	else if (found && !sees_list && !list->members.refused)
 		(void)key_format(&like, host);
-	if (host[0] == '\0' && gethostname(host, KEY_COMMENT_MAX) != 0)
+	bool is_unknown_host = host[0] == '\0';
+	if (is_unknown_host && gethostname(host, KEY_COMMENT_MAX) != 0)
 		host[0] = '\0';
 	if (line->role == KEY_CLUSTER)
 		known = keyring_find(list->ring, &fresh->old);
 	if (line->comment[0] == '\0')
 		memcpy(line->comment, known != NULL && known->comment[0] != '\0' ? known->comment : host, sizeof line->comment);
+	if (is_unknown_host)
+		find_own_address(&list->ctl->config, host);
 	if (line->host[0] == '\0' && strcmp(host, line->comment) != 0)
 		memcpy(line->host, host, sizeof line->host);
 	return code;
@@ -151,11 +166,22 @@ static unsigned print_allow(const struct key_list *list, const struct fresh *fre
 	return 2;
 }
 
-static unsigned print_use(const struct fresh *fresh, unsigned step)
+/* A member that has sent no list is down, unless it is too old to send one. A member without its key cannot have started again. */
+static bool is_member_down(const struct key_list *list, const struct fresh *fresh)
+{
+	for (unsigned k = 0; k < list->members.n; k++)
+		if (list->members.ids[k] == fresh->line.member)
+			return false;
+	return list->in_log || !fresh->has_old_key;
+}
+
+static unsigned print_use(const struct key_list *list, const struct fresh *fresh, unsigned step)
 {
 	printf("%u. Use it on this host:\n", step);
 	print_install(fresh);
-	if (fresh->line.role == KEY_MEMBER)
+	if (fresh->line.role == KEY_MEMBER && is_member_down(list, fresh))
+		printf("     systemctl restart raft@%" PRIu64 "\n", fresh->line.member);
+	else if (fresh->line.role == KEY_MEMBER)
 		printf("     raftctl --id %" PRIu64 " restart --rolling\n", fresh->line.member);
 	else if (fresh->line.role == KEY_CLIENT)
 		printf("     systemctl restart raft-bridge\n");
@@ -218,9 +244,11 @@ static void print_steps(const struct key_list *list, const struct fresh *fresh)
 {
 	char text[KEY_TEXT_SIZE];
 	unsigned step = print_allow(list, fresh);
-	step = fresh->line.role == KEY_CLUSTER ? print_use_cluster(list, fresh, step) : print_use(fresh, step);
+	step = fresh->line.role == KEY_CLUSTER ? print_use_cluster(list, fresh, step) : print_use(list, fresh, step);
 	bool sees_list = list->in_log || list->is_member_host;
-	if (!fresh->has_old_key || (sees_list && keyring_find(list->ring, &fresh->old) == NULL))
+	bool is_revoked =
+		sees_list ? keyring_find(list->ring, &fresh->old) == NULL : list->members.refused && fresh->line.role == KEY_CLIENT;
+	if (!fresh->has_old_key || is_revoked)
 		return;
 	const char *where = fresh->is_listed ? "" : " on the host of a member";
 	if (fresh->line.role == KEY_CLUSTER)

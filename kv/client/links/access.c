@@ -45,7 +45,8 @@ static const char *find_name(const char *config_path, const struct keyring *ring
 			     struct client_credentials *access)
 {
 	const char *found = NULL;
-	for (unsigned k = 0; names[k] != NULL; k++) {
+	unsigned k = 0;
+	for (; names[k] != NULL; k++) {
 		struct key key;
 		int r = key_read_private(config_path, names[k], &key, access->why);
 		bool listed = r == 0 && is_listed(ring, &key);
@@ -58,8 +59,20 @@ static const char *find_name(const char *config_path, const struct keyring *ring
 			break;
 	}
 	if (found == NULL)
-		record_missing(access, config_path, names[0]);
+		record_missing(access, config_path, names[k - 1]);
 	return found;
+}
+
+/* Only the name of the file shows the role of a key that the cluster no longer lists. */
+static void describe_key(struct client_credentials *access, const char *config_path, const char *name)
+{
+	const char *file = basename(name);
+	if (strcmp(file, "bridge.key") == 0)
+		access->role = "client";
+	else if (strcmp(file, "operator.key") == 0)
+		access->role = "operator";
+	if (strcmp(name, "operator.key") == 0 && key_path(config_path, "private/operator.key", access->optional_file) == NULL)
+		access->optional_file[0] = '\0';
 }
 
 bool access_read(struct client_credentials *ret, const char *config_path, const struct config *config, const char *const names[])
@@ -67,7 +80,7 @@ bool access_read(struct client_credentials *ret, const char *config_path, const 
 	char path[KEY_PATH_SIZE];
 	struct keyring *ring = NULL;
 	raft_assert(ret != NULL && names[0] != NULL);
-	*ret = (struct client_credentials){.role = "client"};
+	*ret = (struct client_credentials){0};
 	if (config->keyed_ports.n_ranges == 0)
 		return true;
 	if (key_path(config_path, "authorized_keys", path) == NULL) {
@@ -78,26 +91,28 @@ bool access_read(struct client_credentials *ret, const char *config_path, const 
 		return false;
 	const char *name = find_name(config_path, ring, names, ret);
 	if (name != NULL && curve_load(config_path, ring, name, false, &ret->keys, ret->why) == 0)
-		ret->role = strcmp(name, "bridge.key") == 0 ? "client" : "operator";
+		describe_key(ret, config_path, name);
 	(void)keyring_free(ring);
 	return ret->keys.n_cluster_keys > 0;
 }
 
 const char *access_explain(const struct client_credentials *access, enum transport_refusal refusal, char ret[ACCESS_TEXT_SIZE])
 {
-	char text[KEY_TEXT_SIZE];
+	char text[KEY_TEXT_SIZE], other_key[KEY_PATH_SIZE + 100] = "";
 	switch (refusal) {
 	case TRANSPORT_REFUSAL_KEY:
 		/* systemd copies the key when the service starts, so the host may have a newer key by now. */
-		(void)snprintf(ret, ACCESS_TEXT_SIZE,
-			       "it does not accept this host's credential.%s If this host was removed or its access was revoked, stop "
-			       "raft-bridge.socket and raft-bridge here. Otherwise run on the host of a member: raftctl key add %s %s NAME",
-			       getenv("CREDENTIALS_DIRECTORY") != NULL
-				       ? " If the host has a new credential, run 'systemctl restart raft-bridge'."
-			       : strcmp(access->role, "operator") == 0
-				       ? " If only this credential was revoked, 'raftctl key save' makes raftctl use another one."
-				       : "",
-			       access->role, key_format(&access->keys.own_public, text));
+		if (getenv("CREDENTIALS_DIRECTORY") != NULL)
+			(void)snprintf(other_key, sizeof other_key,
+				       " If the host has a new credential, run 'systemctl restart raft-bridge'.");
+		else if (access->optional_file[0] != '\0')
+			(void)snprintf(other_key, sizeof other_key, " If only this credential was revoked, run 'rm \"%s\"'.",
+				       access->optional_file);
+		(void)snprintf(
+			ret, ACCESS_TEXT_SIZE,
+			"it does not accept this host's credential.%s If this host was removed or its access was revoked, stop "
+			"raft-bridge.socket and raft-bridge here. Otherwise run on the host of a member: raftctl key add %s %s ADDRESS",
+			other_key, access->role != NULL ? access->role : "ROLE", key_format(&access->keys.own_public, text));
 		break;
 	case TRANSPORT_REFUSAL_HANDSHAKE:
 		(void)snprintf(

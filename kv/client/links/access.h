@@ -13,20 +13,22 @@
 #include <stdbool.h>
 
 struct client_credentials {
-	const char *role;	    /* the role of the private key: "client" or "operator" */
-	struct transport_keys keys; /* the keys for the transport; keys.n_cluster_keys is 0 if a required key is missing */
-	char why[KEY_WHY_SIZE];	    /* an error message that names the missing key and says what to do; "" if no key is missing */
+	const char *role;		   /* the role of the private key: "client", "operator", or NULL for any other file */
+	char optional_file[KEY_PATH_SIZE]; /* This is the key's path if the next file would be used in its absence, and otherwise "". */
+	struct transport_keys keys;	   /* the keys for the transport; keys.n_cluster_keys is 0 if a required key is missing */
+	char why[KEY_WHY_SIZE];		   /* an error message that names the missing key and says what to do; "" if no key is missing */
 };
 
 /* Reads the keys if the configuration has ports that need them. Returns false if a needed key is missing.
  *
  * `names` is a NULL-terminated list of private key files. The first file whose key is in authorized_keys is used. On hosts without
- * members no key is listed there. Then the last existing file is used, because earlier files may be left from another cluster. */
+ * members no key is listed there. Then the last existing file is used, because earlier files may be left from another cluster. If no file
+ * exists, the error names the last one, which must be the one with the fewest rights. */
 bool access_read(struct client_credentials *ret, const char *config_path, const struct config *config, const char *const names[]);
 
 /* The size of the buffer for access_explain. That function writes why a member has rejected the connection and what to do, and returns the
  * buffer. */
-#define ACCESS_TEXT_SIZE 400u
+#define ACCESS_TEXT_SIZE (KEY_PATH_SIZE + 500u)
 const char *access_explain(const struct client_credentials *access, enum transport_refusal refusal, char ret[ACCESS_TEXT_SIZE]);
 
 #endif

@@ -202,8 +202,9 @@ def test_an_outdated_copy_is_found(env):
 
         operator = next(key["key"] for key in world[2].keys()["authorized"] if (key["role"], key["host"]) == ("operator", "host3"))
         world[2].run(f"raftctl key remove {operator}")
-        assert "'raftctl key save'" in world[3].attempt("raftctl reload --id 3").stderr, "the copy there still has the key"
-        world[3].run("raftctl key save && raftctl reload --id 3")
+        advice = re.search(r"'(rm .*?)'", world[3].attempt("raftctl reload --id 3").stderr)
+        assert advice, "the copy there still has the key"
+        world[3].run(f"{advice[1]} && raftctl reload --id 3")
 
 
 def test_all_keys_are_replaced_at_once(env):

@@ -48,7 +48,7 @@ def test_who_has_no_key_gets_nothing(env):
         for words in commands:
             result = ask(*words)
             assert result.returncode == FAILED and "world" not in result.stdout, result
-            assert "private/operator.key is missing" in result.stderr and "--key" in result.stderr, result
+            assert "private/bridge.key is missing" in result.stderr and "--key" in result.stderr, result
         other = f"{folder}/other"
         os.mkdir(other)
         shutil.copy(cluster.config, other)
@@ -155,7 +155,7 @@ def test_a_new_key_keeps_the_name_of_the_old_one(env):
         left = [line for role in ("client", "operator", "member 1", "member 2") for line in member_host.lines(role)]
         assert {line[1] for line in left} == {"10.0.0.2", os.uname().nodename}, left
         unknown = member_host.run(*shlex.split(printed[1]))
-        assert unknown.returncode == NEGATIVE and "Write the name of the host" in unknown.stderr, unknown
+        assert unknown.returncode == NEGATIVE and "Write the address of the host" in unknown.stderr, unknown
 
 
 def test_the_steps_for_a_key_that_waits_are_printed_again(env):

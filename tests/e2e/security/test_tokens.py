@@ -182,4 +182,4 @@ def test_invitations_need_level_6(env):
         answer, text = operator.ask(CHANGE_INVITATIONS, listed + line)
         assert answer == REFUSED and b"needs level 6" in text, text
         result = cluster.raftctl("key", "remove", "bridge")
-        assert (result.returncode, result.stderr) == (0, b""), result
+        assert result.returncode == 0 and b"invitation" not in result.stderr, result

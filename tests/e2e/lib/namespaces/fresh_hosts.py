@@ -39,8 +39,11 @@ mkdir -p $enabled /var/lib/raft-bridge
 [ "$1" = --quiet ] && shift
 case $1 in
 try-restart) stop bridge ;;
+restart) (stop "${2#raft-}") ;;
 stop) for file in /run/$2.pid; do (stop "$(basename "$file" .pid)"); done; exit 0 ;;
-disable) exec rm "$enabled/$2.service" ;;
+disable)
+	[ "$2" = --now ] && shift && (stop "$2")
+	exec rm "$enabled/$2.service" ;;
 add-wants) exit ;;
 esac
 for unit; do
@@ -49,7 +52,7 @@ for unit; do
 		[ "$1" = enable ] && touch "$enabled/$unit.service"
 		start "$unit" raftd --config /etc/raft/raft.conf --id "${unit#raft@}" ;;
 	raft-agent) start "$unit" raft-agent --node "$(cat /etc/hostname)" --state /var/lib/raft-agent --runtime /run/raft-agent ;;
-	raft-bridge.service) start bridge env STATE_DIRECTORY=/var/lib/raft-bridge raft-bridge --config /etc/raft/raft.conf ;;
+	raft-bridge | raft-bridge.service) start bridge env STATE_DIRECTORY=/var/lib/raft-bridge raft-bridge --config /etc/raft/raft.conf ;;
 	esac
 done
 """

@@ -348,7 +348,7 @@ static void test_what_is_no_private_key(void **state)
 	write_file(folder, "private/a", "# nothing\n", 10, 0600);
 	expect_no_private(folder, "a", -ENOENT, "");
 	write_file(folder, "private/a", "# x\nabc\n", 8, 0600);
-	expect_no_private(folder, "a", -EINVAL, "/private/a:2: a key has 44 characters; raftctl key new writes such a");
+	expect_no_private(folder, "a", -EINVAL, "/private/a:2: a key has 44 characters; see \"Replace a lost credential\"");
 	write_file(folder, "private/a", KEY_A "\n" KEY_B, 89, 0600);
 	expect_no_private(folder, "a", -EINVAL, ":2: the file has more than one key");
 	write_file(folder, "private/a", "client " KEY_A, 51, 0600);

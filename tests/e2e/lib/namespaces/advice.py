@@ -1,0 +1,33 @@
+"""Follows the steps that raftctl prints, on the hosts of fresh_hosts.py."""
+
+import re
+import shutil
+
+from cluster import wait_for
+from namespaces.terminal import terminal
+
+
+def printed_commands(said):
+    """Returns the commands in raftctl's instructions, which are indented by five spaces."""
+    return re.findall(r"^ {5}(\S.*)$", said, re.M)
+
+
+def follow_key_steps(hosts, host, said):
+    """Runs the steps that `raftctl key new` has printed on `host`. Host 1 is the host of a member."""
+    assert printed_commands(said), said
+    for command in printed_commands(said):
+        terminal(hosts[1] if command.startswith(("raftctl key add", "raftctl key remove")) else host, command)
+
+
+def copy_files(source, target):
+    """Does what the scp command that `raftctl init` prints would do."""
+    shutil.copytree(source.path(f"/etc/raft/hosts/{target.address}"), target.path("/etc/raft"), dirs_exist_ok=True)
+
+
+def read_through_bridge(host, key):
+    """Returns the value that a client on this host gets, or "" after an error."""
+    return host.raftctl("--socket", "/run/raft/kv.sock", "get", key).stdout
+
+
+def wait_reading(host, key, value):
+    wait_for(lambda: read_through_bridge(host, key) == value, 60, f"the clients of host{host.k} to read {value}")

@@ -1,0 +1,186 @@
+"""After `raftctl key remove HOST`, the host reads nothing more, however it came by its credentials.
+
+Each way is a sequence of functions that give host 9 its credentials. Host 1 has a member, and host 8 is a client host that must keep its access."""
+
+import re
+
+import manual
+import pytest
+from namespaces.advice import copy_files, follow_key_steps, read_through_bridge, wait_reading
+from namespaces.fresh_hosts import FreshHosts
+from namespaces.terminal import terminal
+from operating.releases import release
+
+FAILED = 4
+# The first command is enough, it warns of keys that may be the host's, or it fails because it has seen the host use another key.
+PLAIN_OK, WARNS, FAILS = "plain OK", "warns", "fails"
+
+
+def token(hosts, *name):
+    hosts[9].expect("join", "--force", hosts[1].invite("--client")["token"], *name)
+
+
+def token_with_a_name(hosts):
+    token(hosts, "web1")
+
+
+def copied_files(hosts):
+    hosts[1].expect("init", "--add", hosts[9].address)
+    copy_files(hosts[1], hosts[9])
+    terminal(hosts[9], "systemctl restart raft-bridge")
+
+
+def member(hosts):
+    hosts[9].expect("join", "--force", hosts[1].invite()["token"])
+
+
+def retired(hosts):
+    hosts[1].expect("member", "remove", 2)
+
+
+def rotation(hosts, raftctl="raftctl"):
+    follow_key_steps(hosts, hosts[9], terminal(hosts[9], f"{raftctl} key new bridge"))
+
+
+def operator(hosts):
+    follow_key_steps(hosts, hosts[9], hosts[9].expect("key", "new", "operator", "alice"))
+
+
+def lost_key(hosts, raftctl="raftctl"):
+    """The lost key stays on the host under another name, so that the test tries it, too."""
+    terminal(hosts[9], "mv /etc/raft/private/bridge.key /etc/raft/lost.key")
+    rotation(hosts, raftctl)
+
+
+def lost_key_with_0_10(hosts):
+    lost_key(hosts, f"{release('0.10.0')}/raftctl")
+
+
+def revoked(hosts):
+    hosts[1].expect("key", "remove", hosts[9].address)
+
+
+def added_again(hosts, name="10.0.0.9"):
+    advice = re.search(r"raftctl key add .*", hosts[9].raftctl("get", "password").stderr)[0]
+    terminal(hosts[1], advice.replace("ADDRESS", name))
+
+
+def added_without_a_name(hosts):
+    added_again(hosts, "")
+
+
+def new_address(hosts):
+    wait_reading(hosts[9], "password", "old")
+    hosts[9].address = "10.0.0.19"
+    hosts[9].set_address(hosts[9].address)
+    terminal(hosts[9], "systemctl restart raft-bridge")
+    wait_reading(hosts[9], "password", "old")
+
+
+def restore(hosts, before_it="true"):
+    terminal(hosts[1], manual.agreeing(["raftctl backup saved", "systemctl stop 'raft@*'", before_it, "raftctl restore saved"]))
+
+
+def restore_without_data(hosts):
+    restore(hosts, "rm -r /var/lib/raft/1/*")
+
+
+def switched_off(hosts):
+    """The member restarts while the host is off, and so forgets from where the host's keys have connected."""
+    wait_reading(hosts[9], "password", "old")
+    hosts[9].kill()
+    terminal(hosts[1], "systemctl restart raft@1")
+    wait_reading(hosts[1], "password", "old")
+
+
+WAYS = [
+    (PLAIN_OK, token),
+    (PLAIN_OK, copied_files),
+    (PLAIN_OK, token, copied_files),
+    (PLAIN_OK, token, rotation, operator),
+    (PLAIN_OK, token, lost_key),
+    (PLAIN_OK, token, lost_key, switched_off),
+    (PLAIN_OK, token, revoked, rotation),
+    (PLAIN_OK, token, revoked, added_again),
+    (PLAIN_OK, token, member, retired),
+    (PLAIN_OK, member, lost_key, retired),
+    (PLAIN_OK, token, lost_key, operator, restore),
+    (PLAIN_OK, token, lost_key, operator, restore_without_data),
+    (FAILS, token, new_address),
+    (FAILS, token, operator, new_address, lost_key),
+    (FAILS, token, new_address, lost_key),
+    (FAILS, member, retired, new_address),
+    (FAILS, token_with_a_name, lost_key),
+    (FAILS, token, revoked, added_without_a_name),
+    (FAILS, token, lost_key_with_0_10),
+    (WARNS, token, lost_key_with_0_10, switched_off),
+]
+
+
+def prepare(hosts, steps):
+    first = hosts.form(1)
+    terminal(hosts[9], "sed -i 's/^#request_timeout_ms.*/request_timeout_ms = 1000/' /etc/raft/raft.conf")  # A revoked bridge fails sooner.
+    first.expect("put", "password", "old")
+    hosts[8].expect("join", first.invite("--client")["token"])
+    for step in steps:
+        step(hosts)
+    if steps[-1] is not switched_off:
+        wait_reading(hosts[9], "password", "old")
+
+
+def revoke(hosts, name):
+    """Revokes a host, and runs the further commands that raftctl prints. Returns the outcome of the first command."""
+    result = hosts[1].raftctl("key", "remove", name)
+    assert result.returncode in (0, FAILED), result
+    for command in set(re.findall(r"raftctl key remove .*", result.stderr)):
+        terminal(hosts[1], command)
+    return FAILS if result.returncode == FAILED else WARNS if "warning" in result.stderr else PLAIN_OK
+
+
+def expect_locked_out(hosts):
+    host = hosts[9]
+    hosts[1].expect("put", "password", "new")
+    wait_reading(hosts[8], "password", "new")
+    files = [f"/{path.relative_to(host.root)}" for path in host.path("/etc/raft").rglob("*.key")]
+    assert "/etc/raft/private/bridge.key" in files
+    for file in files:
+        result = host.raftctl("--key", file, "--id", 1, "get", "-s", "password")
+        assert result.stdout == "" and re.search("does not accept|there is no key", result.stderr), result
+    assert read_through_bridge(host, "password") == ""
+
+
+@pytest.mark.parametrize("way", WAYS, ids=lambda way: "-".join(step.__name__ for step in way[1:]))
+def test_a_revoked_host_reads_nothing(env, way):
+    """No private key on the host works after the command, and after the commands that it prints."""
+    outcome, *steps = way
+    with FreshHosts(env) as hosts:
+        prepare(hosts, steps)
+        assert revoke(hosts, hosts[9].address) == outcome
+        expect_locked_out(hosts)
+
+
+@pytest.mark.parametrize("name, steps", [("web1", (token_with_a_name, lost_key)), ("10.0.0.9", (token, new_address, lost_key))], ids=["name", "old-address"])
+def test_another_name_of_the_host_gets_a_warning(env, name, steps):
+    """The host's new key is recorded under its present address, and raftctl finds it because both keys have connected from there."""
+    with FreshHosts(env) as hosts:
+        prepare(hosts, steps)
+        assert revoke(hosts, name) == WARNS
+        expect_locked_out(hosts)
+
+
+def test_the_name_of_an_unseen_host_is_no_plain_ok(env):
+    """If no member knows the host's address, raftctl asks for it."""
+    with FreshHosts(env) as hosts:
+        prepare(hosts, (token_with_a_name, lost_key, switched_off))
+        assert "Repeat the command with that address" in hosts[1].raftctl("key", "remove", "web1").stderr
+        assert revoke(hosts, hosts[9].address) == PLAIN_OK
+        expect_locked_out(hosts)
+
+
+def test_the_host_of_a_moved_member_is_not_revoked(env):
+    """The member's keys are recorded under its old address, and work for as long as the member is in the cluster."""
+    with FreshHosts(env) as hosts:
+        prepare(hosts, (member, switched_off))
+        hosts[1].expect("member", "move", 2, "tcp://10.0.0.19:7401", "tcp://10.0.0.19:7501")
+        result = hosts[1].raftctl("key", "remove", "10.0.0.19")
+        assert result.returncode == FAILED and "raftctl key remove 10.0.0.9" in result.stderr, result
