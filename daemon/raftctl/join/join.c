@@ -234,10 +234,9 @@ static int report_other_cluster(const struct previous_setup *previous, int code)
 		member = &previous->config.members[k];
 		if (!directory_has_files(member->data))
 			continue;
-		const struct fixed_string data = shell_quote(member->data);
 		if (hosts_is_usual(previous->config_path))
 			(void)fprintf(stderr, "     systemctl stop raft@%" PRIu64 "\n", member->id);
-		(void)fprintf(stderr, "     mv %s/* \"$(mktemp -d %s/../old-XXXXXX)\"\n", data.text, data.text);
+		previous_print_move_aside(stderr, member);
 	}
 	return code;
 }
@@ -349,6 +348,17 @@ static int compare_clocks(struct ctl *ctl)
 	return CTL_OK;
 }
 
+static void report_copies(const struct join *join)
+{
+	if (join->is_same_cluster) {
+		printf("Copies of the previous files, including private keys, are in %s.\n", join->previous.copies.text);
+		return;
+	}
+	previous_print_undo(&join->previous, config_find_member(&join->written, join->own.id));
+	printf("Before an undo, take this host out of cluster %s; see \"Revoke access\" in raft-kv-security(7).\n",
+	       join->token.cluster_name);
+}
+
 /* raft.conf is written last, so a host that has the new file also has its keys. */
 static int install_files(struct join *join, const struct key_pair *cluster, const struct keyring *list)
 {
@@ -368,10 +378,8 @@ static int install_files(struct join *join, const struct key_pair *cluster, cons
 		code = make_config(join, join->ctl->membership, true);
 	if (code == CTL_OK)
 		listen_report_own(join->listen, join->own.peer);
-	if (!join->is_same_cluster)
-		previous_print_undo(previous);
-	else if (previous->copies.text[0] != '\0')
-		printf("Copies of the previous files, including private keys, are in %s.\n", previous->copies.text);
+	if (previous->copies.text[0] != '\0')
+		report_copies(join);
 	return code;
 }
 

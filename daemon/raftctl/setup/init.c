@@ -222,7 +222,7 @@ static int start_new(struct ctl *ctl, struct host_files *files, struct previous_
 		listen_report_own(edit.listen, wanted->peer);
 		code = start_disable_previous(previous);
 	}
-	previous_print_undo(previous);
+	previous_print_undo(previous, config_find_member(&files->config, wanted->id));
 	return code == CTL_OK ? start_cluster(ctl, is_repeated ? own_id : wanted->id) : code;
 }
 
@@ -248,7 +248,7 @@ static int init_new(struct ctl *ctl, struct host_files *files)
 	int code = write_new(ctl, files, &previous, &edit);
 	if (code == CTL_OK)
 		print_next_steps(files, &layout, edit.listen);
-	previous_print_undo(&previous);
+	previous_print_undo(&previous, NULL);
 	return code;
 }
 

@@ -140,7 +140,7 @@ int ctl_init_keys(struct ctl *ctl, struct host_files *files)
 					    "time, while clients keep working");
 	previous_inspect(ctl->options.config_path, &previous);
 	int code = ctl->options.rolling ? add_keys_rolling(ctl, files, &previous) : add_keys(ctl, files, &previous);
-	previous_print_undo(&previous);
+	previous_print_undo(&previous, NULL);
 	return code;
 }
 

@@ -4,6 +4,7 @@
 #include "daemon/raftctl/http_token.h"
 #include "daemon/raftctl/setup/init.h"
 #include "daemon/raftctl/setup/keyfiles.h"
+#include "daemon/raftctl/setup/start.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -234,15 +235,30 @@ int previous_save(struct previous_setup *previous)
 	return code == CTL_OK && replaces_tokens ? http_token_replace_generated() : code;
 }
 
-void previous_print_undo(const struct previous_setup *previous)
+void previous_print_undo(const struct previous_setup *previous, const struct config_member *started)
 {
 	const char *copies = previous->copies.text;
 	if (copies[0] == '\0')
 		return;
 	const struct fixed_string folder = path_folder(previous->config_path);
 	const struct fixed_string quoted = shell_quote(folder.text[0] != '\0' ? folder.text : "./");
+	bool has_units = hosts_is_usual(previous->config_path);
 	printf("Copies of the previous files, including private keys, are in %s. To undo this command:\n", copies);
+	if (has_units && started != NULL) {
+		printf("     systemctl disable --now raft@%" PRIu64 "\n", started->id);
+		previous_print_move_aside(stdout, started);
+	}
 	if (!path_exists(string_format("%s/authorized_keys", copies)))
 		printf("     rm -f %sauthorized_keys %sprivate/*.key\n", quoted.text, quoted.text);
 	printf("     cp -rp %s/* %s\n", shell_quote(copies).text, quoted.text);
+	if (has_units)
+		start_print_undo(previous);
+	else
+		puts("Then restart the programs that have read the new files.");
+}
+
+void previous_print_move_aside(FILE *file, const struct config_member *member)
+{
+	const struct fixed_string data = shell_quote(member->data);
+	(void)fprintf(file, "     mv %s/* \"$(mktemp -d %s/../old-XXXXXX)\"\n", data.text, data.text);
 }

@@ -28,6 +28,7 @@ struct previous_setup {
 	const struct config_member *running;   /* A member that runs on this host, or NULL. */
 	const struct config_member *with_data; /* A member whose data directory on this host is not empty, or NULL. */
 	struct fixed_string copies;	       /* The directory that previous_save has filled, or "". */
+	bool is_disabled[RAFT_MEMBERS_MAX];    /* The command has disabled the unit of this member of `config`. */
 };
 
 /* Fails with the advice to use root if this user may not change the setup. Call it first, because a setup whose private keys cannot be
@@ -51,7 +52,11 @@ int previous_check(const struct previous_setup *previous, bool force) __attribut
  * gets new HTTP tokens, because all hosts from one machine image have the same ones. */
 int previous_save(struct previous_setup *previous) __attribute__((warn_unused_result));
 
-/* Prints the commands that bring the copied files back. Prints nothing if previous_save has made no copies. */
-void previous_print_undo(const struct previous_setup *previous);
+/* Prints the commands that return the host to its previous setup. `started` is the member that the command starts, or NULL. Prints nothing
+ * if previous_save has made no copies. */
+void previous_print_undo(const struct previous_setup *previous, const struct config_member *started);
+
+/* Prints the command that empties a member's data directory, and keeps its files beside it. */
+void previous_print_move_aside(FILE *file, const struct config_member *member);
 
 #endif

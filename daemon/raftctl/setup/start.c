@@ -65,7 +65,7 @@ int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster)
 	return run_systemctl((const char *[]){"try-restart", "raft-bridge.service", agent, NULL});
 }
 
-int start_disable_previous(const struct previous_setup *previous)
+int start_disable_previous(struct previous_setup *previous)
 {
 	int code = CTL_OK;
 	if (!hosts_is_usual(previous->config_path))
@@ -75,10 +75,22 @@ int start_disable_previous(const struct previous_setup *previous)
 		if (lstat(string_format(ENABLED_MEMBERS_FOLDER "%s.service", unit.text).text, &(struct stat){0}) != 0)
 			continue;
 		code = run_systemctl((const char *[]){"--quiet", "disable", unit.text, NULL});
+		previous->is_disabled[k] = code == CTL_OK;
 		if (code == CTL_OK)
 			printf("Disabled %s, which belongs to the previous files.\n", unit.text);
 	}
 	return code;
+}
+
+void start_print_undo(const struct previous_setup *previous)
+{
+	puts("     rm -f " CTL_BRIDGE_STATE_FOLDER "cluster " CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
+	printf("     systemctl try-restart raft-bridge%s\n", access(AGENT_SOCKET_PATH, F_OK) == 0 ? " raft-agent" : "");
+	for (unsigned k = 0; k < previous->config.n_members; k++)
+		if (previous->is_disabled[k])
+			printf("   If you have moved the member's data aside, first move them back. Then run:\n"
+			       "     systemctl enable --now raft@%" PRIu64 "\n",
+			       previous->config.members[k].id);
 }
 
 int start_member_unit(uint64_t id)

@@ -15,7 +15,9 @@ int start_check_endpoints(const char *peer, const char *client, const char *list
 /* Makes a running bridge load the new files. For another cluster, it also forgets the previous one. */
 int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster) __attribute__((warn_unused_result));
 /* Disables the units of the members that this host has in its previous raft.conf. They could not start with the new files. */
-int start_disable_previous(const struct previous_setup *previous) __attribute__((warn_unused_result));
+int start_disable_previous(struct previous_setup *previous) __attribute__((warn_unused_result));
+/* Prints the commands that undo start_renew_bridge and start_disable_previous, once the previous files are back. */
+void start_print_undo(const struct previous_setup *previous);
 /* Enables and starts the unit of one member, and no other unit. */
 int start_member_unit(uint64_t id) __attribute__((warn_unused_result));
 /* Stops the unit of a member that has left the cluster. */
