@@ -1,6 +1,7 @@
 /* Generates the credentials of hosts, and writes each host's files. See init.h. */
 #include "daemon/raftctl/setup/init.h"
 
+#include "common/config/scan.h"
 #include "daemon/raftctl/setup/keyfiles.h"
 
 #include <inttypes.h>
@@ -10,6 +11,7 @@
 #include <unistd.h>
 
 #define HOST_KEYS_MAX (RAFT_MEMBERS_MAX + 2)
+#define REDIS_PASSWORD_FILE "private/redis.password"
 
 /* A host with its own credentials. Hosts share only the cluster key, which is not in this struct. */
 struct host {
@@ -65,6 +67,25 @@ static int write_key(const struct host_files *files, const struct host *host, en
 	return keyfiles_write_private(host->folder.text, keyfiles_name(role, member).text, about.text, pair, files->replace);
 }
 
+/* The host of a member gets a copy of this host's raft.conf, whose Redis port would be open to all its users without the password. */
+static int copy_redis_password(const struct host_files *files, const struct host *host)
+{
+	const struct fixed_string source = path_beside(files->config_path, REDIS_PASSWORD_FILE);
+	const struct fixed_string target = string_format("%s" REDIS_PASSWORD_FILE, host->folder.text);
+	struct file_text password = {0};
+	if (host->host_entry.here || host->host_entry.n_members == 0 || !path_exists(source))
+		return CTL_OK;
+	int code = file_read(source.text, CONFIG_FILE_SIZE_MAX, &password);
+	if (code == CTL_OK)
+		code = file_write(&(struct new_file){.path = target.text, .mode = 0600, .replace = true}, &password);
+	if (code == CTL_OK)
+		ctl_note("%s has this host's Redis password. If that host has a password of its own, delete this file before you copy the "
+			 "folder",
+			 target.text);
+	free(password.bytes);
+	return code;
+}
+
 static int write_host(const struct host_files *files, const struct host *host, const struct key_pair *cluster,
 		      const struct file_text *authorized)
 {
@@ -80,6 +101,8 @@ static int write_host(const struct host_files *files, const struct host *host, c
 		code = write_key(files, host, KEY_OPERATOR, 0, NULL);
 	if (code == CTL_OK)
 		code = keyfiles_write_authorized(string_format("%sauthorized_keys", host->folder.text).text, authorized, files->replace);
+	if (code == CTL_OK)
+		code = copy_redis_password(files, host);
 	if (code == CTL_OK && !host->host_entry.here)
 		code = file_write(&(struct new_file){.path = conf.text, .mode = 0644, .replace = files->replace}, &files->conf);
 	return code;
