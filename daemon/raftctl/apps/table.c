@@ -6,6 +6,7 @@
 #include "daemon/raftctl/apps/grants.h"
 #include "kv/protocol/applications.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -279,6 +280,11 @@ static int report_row(const struct app_command *command, const struct kv_app *ap
 
 static void warn_of_overlaps(const struct kv_app_table *table, const struct kv_app *app)
 {
+	/* The warning does not depend on the present keys, because the prefix cannot change when such a key is written later. */
+	if (app->prefix[0] != '\0' && !ispunct((unsigned char)app->prefix[strlen(app->prefix) - 1]))
+		ctl_note("warning: the prefix %s does not end with a separator such as '/', so %s also has access to keys such as "
+			 "%s2/secret",
+			 app->prefix, app->name, app->prefix);
 	for (const struct kv_app *other = table->rows; other < table->rows + table->n; other++)
 		if (other != app && strncmp(app->prefix, other->prefix, strnlen(app->prefix, strlen(other->prefix))) == 0)
 			ctl_note("%s shares keys with %s, which has the prefix %s", app->name, other->name, prefix_of(other));

@@ -100,6 +100,10 @@ def test_app_commands_can_be_repeated_and_run_in_parallel(env):
         assert listed(cluster) == {"billing": expected}
 
         fails(cluster, 0, "shares keys with billing", "app", "add", "everything", "--prefix", "*")
+        for prefix, warns in (("pay", True), ("pay2", True), ("caf\u00e9", True), ("pay/", False), ("pay:", False), ("*", False)):
+            added = cluster.raftctl("app", "add", "pay", "--prefix", prefix)
+            assert added.returncode == 0 and (b"does not end with a separator" in added.stderr) == warns, added
+            app(cluster, "remove", "pay")
         with concurrent.futures.ThreadPoolExecutor(6) as pool:
             assert all(pool.map(lambda k: app(cluster, "add", f"app-{k}")["changed"], range(62)))
         assert len(listed(cluster)) == 64
