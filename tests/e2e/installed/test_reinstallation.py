@@ -46,7 +46,7 @@ def set_up(kind):
     (host,) = lifetime.enter_context(ServiceHosts()).add(1, debs=[])
     install(host, kind, *NAMES)
     # The host is now like one from an image that was booted once, and whose gateway runs.
-    host.shell("systemctl start raft-http; cp /etc/raft/private/http.token /root/image.token")
+    host.shell("cp /etc/raft/private/http.token /root/image.token; systemctl start raft-http")
     form_cluster([host])
     get = 'curl -s -o /dev/null -w "%{{http_code}}" -H "X-Consul-Token: $(cat {})" 127.0.0.1:8500/v1/kv/missing'
     assert [host.shell(get.format(path)) for path in ("/root/image.token", "/etc/raft/private/http.token")] == ["403", "404"]

@@ -384,6 +384,8 @@ def test_the_gateway_leaves_a_taken_port_alone():
             machine.systemctl(verb, "consul.service")
             wait_for(lambda: is_listening() == (verb == "start"), 30, "the other program")
             assert "raft-http.socket is disabled" in install(machine, package("raft-kv-http")).stderr and not opens_at_boot()
+            assert machine.run("stat", "-c", "%U %a %s", "/etc/raft/private/http.token").stdout == "root 600 49\n"
+            token = machine.path("/etc/raft/private/http.token").read_bytes()
             machine.systemctl("stop", "consul.service")
             install(machine, package("raft-kv-http"))
             assert not opens_at_boot() and not is_listening(), "an upgrade keeps the socket disabled"
@@ -391,6 +393,7 @@ def test_the_gateway_leaves_a_taken_port_alone():
             machine.run("sh", "-ec", manual.block("http", "Move from Consul", "disable --now"))
             install(machine, package("raft-kv-http"))
             assert opens_at_boot() and machine.show("raft-http.socket", "ActiveState") == "active"
+            assert machine.path("/etc/raft/private/http.token").read_bytes() == token
             machine.run("dpkg", "--purge", "raft-kv-http")
     finally:
         machine.systemctl("disable", "--now", "consul.service", check=False)
