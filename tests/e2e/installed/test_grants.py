@@ -2,12 +2,14 @@
 
 import json
 import re
+import subprocess
 
 import pytest
 import manual
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import lifetime, shared
 from cluster import wait_for
+from system_python import PYTHON
 
 pytestmark = pytest.mark.xdist_group("grants")
 UNITS = "/etc/systemd/system"
@@ -140,14 +142,30 @@ def test_a_container_through_a_restart_of_the_socket(host):
     """The recipe admits a process that cannot change its groups, also after raft-app.socket has restarted. systemd stands in for Docker."""
     [recipe] = manual.blocks(manual.section("applications", "Run an application in a container"))
     words = host.shell(f'docker() {{ echo "$@"; }}\n{recipe}')
-    pattern = r"run --user ([1-9]\d*):(\d+) --cap-drop ALL --security-opt no-new-privileges -v (\S+) --group-add (\d+) IMAGE\n"
-    user, group, mount, gid = re.fullmatch(pattern, words).groups()
+    pattern = r"run --user ([1-9]\d*):(\d+) --cap-drop ALL --security-opt no-new-privileges -v (\S+) IMAGE\n"
+    user, group, mount = re.fullmatch(pattern, words).groups()
+    images_group = host.shell("getent group raft-app-mail | cut -d: -f3").strip()
     host.run("systemd-run", "--unit=container", "-pType=exec", "-pTemporaryFileSystem=/run", f"-pBindPaths={mount}", "sleep", "infinity")
-    inside = f"nsenter -m -t {host.show('container', 'MainPID')} setpriv --reuid={user} --regid={group} --groups={gid} --bounding-set=-all --no-new-privs"
+    inside = f"nsenter -m -t {host.show('container', 'MainPID')} setpriv --reuid={user} --regid={group} --groups={images_group} --bounding-set=-all --no-new-privs"
     assert "not permitted" in host.shell(f"! {inside} setpriv --regid=0 --keep-groups true 2>&1")
     host.shell(f"{inside} test ! -e /run/raft/kv.sock; {inside} {PUT}")
     host.systemctl("restart", "raft-app.socket")
-    host.shell(f"{inside} {PUT}")
+    host.shell(f"{inside} raftctl --socket /run/raft/app/kv.sock put from container")
+    assert host.raftctl("get", "billing/from") == "container"
+
+
+def test_django_clears_only_its_cache(host):
+    """With the socket and the settings of "Clear a cache", django-redis keeps its session, its lock and its configuration."""
+    commands, settings = manual.blocks(manual.section("redis", "Clear a cache"))
+    host.shell(f"raftctl app add site; raftctl app grant site www-data; raftctl put site/config/PASSWORD kept\n{commands}")
+    uid, *gids = host.shell("id -u www-data; id -G www-data").split()
+    # The booted host has no Django, so the program runs outside, as that host's user and in the folder of its sockets.
+    as_user = ["setpriv", f"--reuid={uid}", f"--regid={gids[0]}", f"--groups={','.join(gids)}"]
+    program = (manual.ROOT / "tests/redis/clients/django_clear.py").read_text(encoding="utf-8")
+    command = [*as_user, PYTHON, "-I", "-c", program, settings.replace("/run/raft/", "/proc/self/cwd/")]
+    subprocess.run(command, cwd=host.path("/run/raft"), timeout=120, check=True)
+    assert host.raftctl("get", "site/config/PASSWORD") == "kept"
+    app(host, "revoke", "site", "www-data")
 
 
 def test_clients_stop_before_their_gateway(host):

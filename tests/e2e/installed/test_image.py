@@ -15,6 +15,7 @@ import manual
 from cluster import Skip, wait_for
 from namespaces.hosts import Host
 from booted.package_builds import needs, run, scratch
+from operating.applications import AppCluster, app
 from prerequisites import ROOT, prepared
 
 pytestmark = [pytest.mark.expensive, pytest.mark.xdist_group("image")]
@@ -110,6 +111,24 @@ def test_without_a_terminal(env):
             engine.podman("stop", "trial")
             assert engine.podman("inspect", "--format={{.State.ExitCode}}", "trial").stdout == "0\n"
             engine.podman("start", "trial")
+
+
+def test_a_container_is_its_own_application(env):
+    """With the command of docs/applications.md, the image's user is billing, although its group has the number of another application."""
+    recipe = manual.block("applications", "Run an application in a container", "docker run")
+    with contextlib.ExitStack() as stack:
+        engine, cluster = Engine(env, stack), stack.enter_context(AppCluster(env, n_members=1))
+        engine.podman("load", "--input", engine.archive)
+        images_group = engine.podman("run", "--rm", "--network=none", IMAGE, "id", "-g", "raft").stdout.strip()
+        pathlib.Path(cluster.dir, "group").write_text(f"raft-app-payroll:x:{images_group}:\n", encoding="ascii")
+        for name in ("billing", "payroll"):
+            app(cluster, "add", name)
+        stand_ins = f'groupadd() {{ :; }}; getent() {{ echo "$2:x:{cluster.gid("billing")}:"; }}; docker() {{ shift; echo "$@"; }}'
+        for user in ("1000", "raft"):
+            options = run("sh", "-ec", stand_ins + "\n" + re.sub(r"--user \d+(:\d+)?", f"--user {user}", recipe)).stdout
+            words = options.replace("IMAGE", IMAGE).replace("-v /run/raft/app", f"-v {cluster.dir}").split()
+            said = engine.podman("run", "--rm", "--network=none", *words, "sh", "-c", "echo whoami | nc -N -U /run/raft/app/apps.sock").stdout
+            assert said.split()[2:4] == ["billing", "billing/"], said
 
 
 @pytest.mark.timeout(600)
