@@ -340,6 +340,7 @@ static int add_invitation(struct invite *invite, uint64_t ttl_ms)
 	if (code == CTL_OK) {
 		print_token(invite, &pair.private_key, ttl_ms);
 		update_own_files(ctl);
+		replace_warn_of_other_keys(ctl, &invite->replaced);
 		listen_warn_if_missing(ctl->options.config_path);
 	}
 	explicit_bzero(&pair, sizeof pair);

@@ -49,5 +49,7 @@ int replace_remove_member(struct ctl *ctl, const struct keyring *list, struct re
 bool replace_revokes(const struct replaced_host *host, const struct keyring *list, const struct key_line *line);
 /* Reports which keys of `list`, the list before the change, were revoked. */
 void replace_report(const struct replaced_host *host, const struct keyring *list);
+/* Names the keys that the host may still have under another name or address. This is no error, because the token is valid anyway. */
+void replace_warn_of_other_keys(struct ctl *ctl, const struct replaced_host *host);
 
 #endif

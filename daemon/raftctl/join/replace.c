@@ -2,6 +2,7 @@
 #include "daemon/raftctl/join/join.h"
 
 #include "common/transport/endpoint.h"
+#include "daemon/raftctl/setup/revoked_host.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -80,4 +81,14 @@ void replace_report(const struct replaced_host *host, const struct keyring *list
 				 key_format(&line->key, text), key_host(line));
 	}
 	ctl_note("all members share the cluster key. If others can read the old disk, rotate it after the join: raftctl key new cluster");
+}
+
+void replace_warn_of_other_keys(struct ctl *ctl, const struct replaced_host *host)
+{
+	static struct key_list list;
+	if (host->address[0] == '\0')
+		return;
+	if (key_list_open(ctl, &list) == CTL_OK && list.in_log && !has_member_key(host, list.ring, host->address, true))
+		(void)revoked_host_check(&(struct revoked_host){.name = host->address, .has_bridge_key = true}, &list);
+	key_list_close(&list);
 }

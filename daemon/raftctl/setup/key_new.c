@@ -246,8 +246,8 @@ static void print_steps(const struct key_list *list, const struct fresh *fresh)
 	unsigned step = print_allow(list, fresh);
 	step = fresh->line.role == KEY_CLUSTER ? print_use_cluster(list, fresh, step) : print_use(list, fresh, step);
 	bool sees_list = list->in_log || list->is_member_host;
-	bool is_revoked =
-		sees_list ? keyring_find(list->ring, &fresh->old) == NULL : list->members.refused && fresh->line.role == KEY_CLIENT;
+	bool was_rejected = list->members.refused && key_equal(&list->ctl->access.keys.own_public, &fresh->old);
+	bool is_revoked = sees_list ? keyring_find(list->ring, &fresh->old) == NULL : was_rejected;
 	if (!fresh->has_old_key || is_revoked)
 		return;
 	const char *where = fresh->is_listed ? "" : " on the host of a member";
@@ -279,6 +279,10 @@ int key_new(struct key_list *list)
 		code = check_cluster_key(list, &fresh);
 	if (code == CTL_OK && fresh.line.role == KEY_MEMBER)
 		code = check_member_key(list, &fresh);
+	/* The host of a former member keeps its copy of the whole list. Without a valid key, it needs the steps for a client host. */
+	bool is_locked_out = list->members.refused || list->ctl->access.why[0] != '\0';
+	if (fresh.line.role == KEY_CLIENT && is_locked_out && keyring_stamp(list->file).version > 0)
+		list->is_member_host = false;
 	if (code == CTL_OK)
 		code = key_list_check(list);
 	if (code == CTL_OK)

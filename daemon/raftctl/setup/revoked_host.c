@@ -1,12 +1,15 @@
 /* See revoked_host.h. */
 #include "daemon/raftctl/setup/revoked_host.h"
 
+#include "common/base/minmax.h"
 #include "common/transport/endpoint.h"
 
 #include <arpa/inet.h>
+#include <stdlib.h>
 #include <string.h>
 
-enum evidence { NOT_SEEN, SEEN_ELSEWHERE, SEEN_BESIDE_REVOKED_KEY, SEEN_AT_HOST };
+/* If the keys of one recorded host point to different owners, the last of these counts. */
+enum owner { OWNER_UNKNOWN, OWNER_OTHER_HOST, OWNER_SAME_ADDRESS, OWNER_REVOKED_HOST };
 
 /* Returns the source for an IP address in any spelling, or 0 for a name. */
 static uint64_t source_of(const char *host)
@@ -27,6 +30,7 @@ static bool has_source(const struct revoked_host *host, uint64_t source)
 
 void revoked_host_record(struct revoked_host *host, const struct key_list *list, const struct key_line *line)
 {
+	host->n_keys++;
 	host->has_bridge_key |= line->role == KEY_CLIENT;
 	for (unsigned k = 0; k < list->members.n && host->n_sources < REVOKED_HOST_SOURCES_MAX; k++) {
 		uint64_t source = key_view_find_use(&list->members.views[k], &line->key).source;
@@ -35,72 +39,85 @@ void revoked_host_record(struct revoked_host *host, const struct key_list *list,
 	}
 }
 
-static bool is_host_of(const struct config_member *member, const char *name)
+/* Returns true if the members have seen the revoked keys where the operator expects the host. For a name, any address counts. */
+static bool is_confirmed(const struct revoked_host *host)
 {
-	char host[ENDPOINT_TEXT_SIZE];
-	endpoint_get_host(member->client, host);
-	return strcmp(host, name) == 0;
+	return source_of(host->name) != 0 ? has_source(host, source_of(host->name)) : host->n_sources > 0;
 }
 
-static enum evidence find_evidence(const struct revoked_host *host, const struct key_list *list, const struct key_line *line)
+/* Finds out what one key shows about the host under which it is recorded. */
+static enum owner find_owner(const struct revoked_host *host, const struct key_list *list, const struct key_line *line)
 {
-	/* A member uses its key on the peers' port, where no use is recorded, but its endpoint shows its host. */
 	const struct config_member *member = config_find_member(&list->ctl->config, line->member);
-	if (member != NULL)
-		return is_host_of(member, host->name) ? SEEN_AT_HOST : SEEN_ELSEWHERE;
-	enum evidence best = has_source(host, source_of(key_host(line))) ? SEEN_BESIDE_REVOKED_KEY : NOT_SEEN;
+	if (member != NULL) { /* A member uses its key on the peers' port, whose uses are not reported. */
+		char address[ENDPOINT_TEXT_SIZE];
+		endpoint_get_host(member->client, address);
+		return strcmp(address, host->name) == 0 ? OWNER_REVOKED_HOST : OWNER_OTHER_HOST;
+	}
+	bool is_seen = false, shares_address = has_source(host, source_of(key_host(line)));
 	for (unsigned k = 0; k < list->members.n; k++) {
 		uint64_t source = key_view_find_use(&list->members.views[k], &line->key).source;
-		if (source == 0)
-			continue;
-		if (source == source_of(host->name))
-			return SEEN_AT_HOST;
-		if (best != SEEN_BESIDE_REVOKED_KEY)
-			best = has_source(host, source) ? SEEN_BESIDE_REVOKED_KEY : SEEN_ELSEWHERE;
+		if (source != 0 && source == source_of(host->name))
+			return OWNER_REVOKED_HOST;
+		is_seen |= source != 0;
+		shares_address |= has_source(host, source);
 	}
-	return best;
+	if (shares_address)
+		return OWNER_SAME_ADDRESS;
+	/* A use elsewhere proves nothing while the revoked host's own source is unknown, because that host may be behind NAT. */
+	bool is_elsewhere = source_of(key_host(line)) != 0 || (is_seen && host->n_sources > 0);
+	/* Every host has a bridge's key. An operator's key without one may be left from an earlier address of the revoked host. */
+	return line->role == KEY_CLIENT && is_elsewhere ? OWNER_OTHER_HOST : OWNER_UNKNOWN;
 }
 
-/* An address identifies a host, and so does the name in a member's endpoint. Any other name may be a name of the revoked host. */
-static bool identifies_host(const struct config *config, const char *name)
+static int compare_hosts(const void *a, const void *b)
 {
-	for (unsigned k = 0; k < config->n_members; k++)
-		if (is_host_of(&config->members[k], name))
-			return true;
-	return source_of(name) != 0;
+	return strcmp(key_host(a), key_host(b));
 }
 
-/* Prints the heading and the keys with this evidence. Returns false, and prints nothing, if there is no such key. */
-static bool print_keys(const struct revoked_host *host, const struct key_list *list, enum evidence evidence, const char *heading)
+/* Prints the keys that the revoked host may have, and returns true if it has some for certain. `lines` is sorted by host, and the keys
+ * that are recorded under one host count as one group. */
+static bool print_keys(const struct revoked_host *host, const struct key_list *list, const struct key_line *lines, size_t n)
 {
-	bool has_printed = false;
-	for (size_t k = 0; k < keyring_size(list->ring); k++) {
-		const struct key_line *line = keyring_at(list->ring, k);
-		bool is_on_other_host = evidence == NOT_SEEN && identifies_host(&list->ctl->config, key_host(line));
-		if (line->role == KEY_CLUSTER || is_on_other_host || find_evidence(host, list, line) != evidence)
+	bool has_heading = false, has_access = false;
+	for (size_t first = 0, end = 0; first < n; first = end) {
+		enum owner owner = find_owner(host, list, &lines[first]);
+		for (end++; end < n && key_host(&lines[end])[0] != '\0' && compare_hosts(&lines[first], &lines[end]) == 0; end++)
+			owner = (enum owner)max_u64(owner, find_owner(host, list, &lines[end]));
+		if (owner == OWNER_OTHER_HOST)
 			continue;
-		if (!has_printed)
-			ctl_note("%s %s. If they are on that host, run the command beside them:", heading, host->name);
-		has_printed = true;
-		char key[KEY_TEXT_SIZE];
-		(void)key_format(&line->key, key);
-		ctl_print_text(stderr, "  %-8s  %s  raftctl key remove %s\n", key_role_name(line->role), key,
-			       shell_quote(key_host(line)[0] != '\0' ? key_host(line) : key).text);
+		if (!has_heading)
+			ctl_note("warning: these keys are still valid, and may be on %s. Revoke those that are:", host->name);
+		has_heading = true;
+		has_access |= owner == OWNER_REVOKED_HOST;
+		for (const struct key_line *line = &lines[first]; line < &lines[end]; line++) {
+			char key[KEY_TEXT_SIZE];
+			ctl_print_text(stderr, "     raftctl key remove %s  # %s key of %s%s\n", key_format(&line->key, key),
+				       key_role_name(line->role), key_host(line)[0] != '\0' ? key_host(line) : "an unnamed host",
+				       find_owner(host, list, line) == OWNER_REVOKED_HOST ? ", used from that address" : "");
+		}
 	}
-	return has_printed;
+	return has_access;
 }
 
 int revoked_host_check(const struct revoked_host *host, const struct key_list *list)
 {
-	bool is_address = host->name != NULL && source_of(host->name) != 0;
-	bool is_host_name = host->name != NULL && !is_address && host->has_bridge_key;
-	if (!is_address && !is_host_name)
+	if (host->name == NULL || (source_of(host->name) == 0 && !host->has_bridge_key))
 		return CTL_OK;
+	struct key_line *lines = calloc(keyring_size(list->ring), sizeof *lines);
+	size_t n = 0;
+	if (lines == NULL)
+		return ctl_out_of_memory();
+	for (size_t k = 0; k < keyring_size(list->ring); k++)
+		if (keyring_at(list->ring, k)->role != KEY_CLUSTER)
+			lines[n++] = *keyring_at(list->ring, k);
+	qsort(lines, n, sizeof *lines, compare_hosts);
 	(void)fflush(stdout); /* The warnings follow the result, also if both go to one file. */
-	if (is_host_name && host->n_sources == 0)
-		ctl_note("warning: cannot tell whether %s has further keys under its IP address. Repeat the command with that address",
+	if (host->n_keys > 0 && !is_confirmed(host))
+		ctl_note("warning: the members cannot confirm that %s has used the revoked keys. Check 'raftctl key show' for keys under "
+			 "another name or address of that host",
 			 host->name);
-	(void)print_keys(host, list, NOT_SEEN, "warning: cannot tell whether these valid keys belong to");
-	(void)print_keys(host, list, SEEN_BESIDE_REVOKED_KEY, "warning: these valid keys share an address with the revoked keys of");
-	return print_keys(host, list, SEEN_AT_HOST, "these keys are still valid, and have connected from") ? CTL_FAILED : CTL_OK;
+	bool has_access = print_keys(host, list, lines, n);
+	free(lines);
+	return has_access ? ctl_fail(CTL_FAILED, "%s still has access to the cluster", host->name) : CTL_OK;
 }

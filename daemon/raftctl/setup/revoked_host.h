@@ -13,7 +13,7 @@
 struct revoked_host {
 	const char *name;    /* The operator gave this name or address. It is NULL if the keys were chosen in another way. */
 	bool has_bridge_key; /* A client key was recorded, so `name` stands for a host, and not just for a person. */
-	unsigned n_sources;
+	unsigned n_keys, n_sources;
 	uint64_t sources[REVOKED_HOST_SOURCES_MAX]; /* The revoked keys have connected from these addresses. */
 };
 
@@ -21,6 +21,6 @@ struct revoked_host {
 void revoked_host_record(struct revoked_host *host, const struct key_list *list, const struct key_line *line);
 
 /* Prints the keys in the list that the host may still have. Fails if one of them has connected from the address that the operator gave. */
-int revoked_host_check(const struct revoked_host *host, const struct key_list *list) __attribute__((warn_unused_result));
+int revoked_host_check(const struct revoked_host *host, const struct key_list *list);
 
 #endif

@@ -6,7 +6,7 @@ import re
 
 import manual
 import pytest
-from namespaces.advice import copy_files, follow_key_steps, read_through_bridge, wait_reading
+from namespaces.advice import copy_files, follow_key_steps, printed_commands, read_through_bridge, wait_reading
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.terminal import terminal
 from operating.releases import release
@@ -70,7 +70,6 @@ def added_without_a_name(hosts):
 
 
 def new_address(hosts):
-    wait_reading(hosts[9], "password", "old")
     hosts[9].address = "10.0.0.19"
     hosts[9].set_address(hosts[9].address)
     terminal(hosts[9], "systemctl restart raft-bridge")
@@ -85,12 +84,26 @@ def restore_without_data(hosts):
     restore(hosts, "rm -r /var/lib/raft/1/*")
 
 
-def switched_off(hosts):
-    """The member restarts while the host is off, and so forgets from where the host's keys have connected."""
-    wait_reading(hosts[9], "password", "old")
-    hosts[9].kill()
+def revoked_bridge_key(hosts):
+    hosts[1].expect("key", "remove", re.search(r"^bridge.key +(\S+)", hosts[9].expect("key", "show"), re.M)[1])
+
+
+def token_behind_nat(hosts):
+    """The members see another address than the one that the list records, as they do behind NAT."""
+    hosts[9].address = "192.168.0.9"
+    token(hosts, hosts[9].address)
+
+
+def restart(hosts):
+    """The member forgets from where the keys were used."""
     terminal(hosts[1], "systemctl restart raft@1")
     wait_reading(hosts[1], "password", "old")
+
+
+def switched_off(hosts):
+    wait_reading(hosts[9], "password", "old")
+    hosts[9].kill()
+    restart(hosts)
 
 
 WAYS = [
@@ -99,7 +112,6 @@ WAYS = [
     (PLAIN_OK, token, copied_files),
     (PLAIN_OK, token, rotation, operator),
     (PLAIN_OK, token, lost_key),
-    (PLAIN_OK, token, lost_key, switched_off),
     (PLAIN_OK, token, revoked, rotation),
     (PLAIN_OK, token, revoked, added_again),
     (PLAIN_OK, token, member, retired),
@@ -113,6 +125,9 @@ WAYS = [
     (FAILS, token_with_a_name, lost_key),
     (FAILS, token, revoked, added_without_a_name),
     (FAILS, token, lost_key_with_0_10),
+    (WARNS, token, lost_key, switched_off),
+    (WARNS, token, operator, new_address, revoked_bridge_key, rotation),
+    (WARNS, token_behind_nat, lost_key_with_0_10, restart),
     (WARNS, token, lost_key_with_0_10, switched_off),
 ]
 
@@ -132,7 +147,7 @@ def revoke(hosts, name):
     """Revokes a host, and runs the further commands that raftctl prints. Returns the outcome of the first command."""
     result = hosts[1].raftctl("key", "remove", name)
     assert result.returncode in (0, FAILED), result
-    for command in set(re.findall(r"raftctl key remove .*", result.stderr)):
+    for command in printed_commands(result.stderr):
         terminal(hosts[1], command)
     return FAILS if result.returncode == FAILED else WARNS if "warning" in result.stderr else PLAIN_OK
 
@@ -168,12 +183,30 @@ def test_another_name_of_the_host_gets_a_warning(env, name, steps):
         expect_locked_out(hosts)
 
 
-def test_the_name_of_an_unseen_host_is_no_plain_ok(env):
-    """If no member knows the host's address, raftctl asks for it."""
+def test_an_unconfirmed_host_is_no_plain_ok(env):
+    """The keys that are recorded under a name or an address may not be those of the host that has it now."""
     with FreshHosts(env) as hosts:
-        prepare(hosts, (token_with_a_name, lost_key, switched_off))
-        assert "Repeat the command with that address" in hosts[1].raftctl("key", "remove", "web1").stderr
-        assert revoke(hosts, hosts[9].address) == PLAIN_OK
+        prepare(hosts, (token_with_a_name, lost_key, switched_off, new_address))
+        for name in ("web1", "10.0.0.9"):
+            assert "cannot confirm" in hosts[1].raftctl("key", "remove", name).stderr
+        expect_locked_out(hosts)
+
+
+def test_a_host_with_the_same_name_keeps_its_access(env):
+    """All hosts of this test have one host name, as hosts from one image may."""
+    with FreshHosts(env) as hosts:
+        prepare(hosts, (token, lost_key_with_0_10))
+        follow_key_steps(hosts, hosts[8], terminal(hosts[8], "rm /etc/raft/private/bridge.key; raftctl key new bridge"))
+        assert revoke(hosts, hosts[9].address) == FAILS
+        expect_locked_out(hosts)
+
+
+def test_a_replaced_host_reads_nothing(env):
+    """`invite --replace` names the remaining keys, too."""
+    with FreshHosts(env) as hosts:
+        prepare(hosts, (member, lost_key_with_0_10))
+        hosts[9].kill("raft@2")
+        terminal(hosts[1], "\n".join(printed_commands(terminal(hosts[1], "raftctl invite --replace 2"))))
         expect_locked_out(hosts)
 
 
@@ -183,4 +216,4 @@ def test_the_host_of_a_moved_member_is_not_revoked(env):
         prepare(hosts, (member, switched_off))
         hosts[1].expect("member", "move", 2, "tcp://10.0.0.19:7401", "tcp://10.0.0.19:7501")
         result = hosts[1].raftctl("key", "remove", "10.0.0.19")
-        assert result.returncode == FAILED and "raftctl key remove 10.0.0.9" in result.stderr, result
+        assert result.returncode == FAILED and "member key of 10.0.0.9" in result.stderr, result
