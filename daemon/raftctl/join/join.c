@@ -354,9 +354,9 @@ static void report_copies(const struct join *join)
 		printf("Copies of the previous files, including private keys, are in %s.\n", join->previous.copies.text);
 		return;
 	}
-	previous_print_undo(&join->previous, config_find_member(&join->written, join->own.id));
-	printf("Before an undo, take this host out of cluster %s; see \"Revoke access\" in raft-kv-security(7).\n",
+	printf("If %s is the wrong cluster, first take this host out of it; see \"Revoke access\" in raft-kv-security(7).\n",
 	       join->token.cluster_name);
+	previous_print_undo(&join->previous, config_find_member(&join->written, join->own.id));
 }
 
 /* raft.conf is written last, so a host that has the new file also has its keys. */

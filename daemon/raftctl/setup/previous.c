@@ -242,19 +242,20 @@ void previous_print_undo(const struct previous_setup *previous, const struct con
 		return;
 	const struct fixed_string folder = path_folder(previous->config_path);
 	const struct fixed_string quoted = shell_quote(folder.text[0] != '\0' ? folder.text : "./");
-	bool has_units = hosts_is_usual(previous->config_path);
 	printf("Copies of the previous files, including private keys, are in %s. To undo this command:\n", copies);
-	if (has_units && started != NULL) {
+	if (previous->changes_units && started != NULL) {
 		printf("     systemctl disable --now raft@%" PRIu64 "\n", started->id);
 		previous_print_move_aside(stdout, started);
 	}
 	if (!path_exists(string_format("%s/authorized_keys", copies)))
-		printf("     rm -f %sauthorized_keys %sprivate/*.key\n", quoted.text, quoted.text);
+		printf("     rm -f %sauthorized_keys\n", quoted.text);
+	printf("     find %sprivate/ -type f -name '*.key' -delete\n",
+	       quoted.text); /* Symbolic links stay, and cp restores their targets. */
 	printf("     cp -rp %s/* %s\n", shell_quote(copies).text, quoted.text);
-	if (has_units)
+	if (previous->changes_units)
 		start_print_undo(previous);
 	else
-		puts("Then restart the programs that have read the new files.");
+		puts("Then restart the members and the bridge, if you have started them with the new files.");
 }
 
 void previous_print_move_aside(FILE *file, const struct config_member *member)

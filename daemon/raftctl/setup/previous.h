@@ -28,6 +28,7 @@ struct previous_setup {
 	const struct config_member *running;   /* A member that runs on this host, or NULL. */
 	const struct config_member *with_data; /* A member whose data directory on this host is not empty, or NULL. */
 	struct fixed_string copies;	       /* The directory that previous_save has filled, or "". */
+	bool changes_units;		       /* The command restarts the bridge, and starts and disables members. */
 	bool is_disabled[RAFT_MEMBERS_MAX];    /* The command has disabled the unit of this member of `config`. */
 };
 

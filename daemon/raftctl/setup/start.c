@@ -56,7 +56,11 @@ int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster)
 	if (!hosts_is_usual(ctl->options.config_path))
 		return CTL_OK;
 	if (is_other_cluster) {
-		/* The bridge would otherwise wait ten seconds for its previous cluster, if that has the same name. */
+		/* The saved state would bind the bridge to its previous cluster, if that has the same name. The first restart takes away
+		 * the previous credential, so that the bridge cannot save that state again. */
+		int code = run_systemctl((const char *[]){"try-restart", "raft-bridge.service", NULL});
+		if (code != CTL_OK)
+			return code;
 		(void)unlink(CTL_BRIDGE_STATE_FOLDER "cluster");
 		(void)unlink(CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
 	}
@@ -68,7 +72,8 @@ int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster)
 int start_disable_previous(struct previous_setup *previous)
 {
 	int code = CTL_OK;
-	if (!hosts_is_usual(previous->config_path))
+	previous->changes_units = hosts_is_usual(previous->config_path);
+	if (!previous->changes_units)
 		return CTL_OK;
 	for (unsigned k = 0; code == CTL_OK && k < previous->config.n_members; k++) {
 		const struct fixed_string unit = string_format("raft@%" PRIu64, previous->config.members[k].id);
@@ -84,13 +89,16 @@ int start_disable_previous(struct previous_setup *previous)
 
 void start_print_undo(const struct previous_setup *previous)
 {
-	puts("     rm -f " CTL_BRIDGE_STATE_FOLDER "cluster " CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
+	puts(HOSTS_RESTART_BRIDGE "     rm -f " CTL_BRIDGE_STATE_FOLDER "cluster " CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
 	printf("     systemctl try-restart raft-bridge%s\n", access(AGENT_SOCKET_PATH, F_OK) == 0 ? " raft-agent" : "");
 	for (unsigned k = 0; k < previous->config.n_members; k++)
 		if (previous->is_disabled[k])
-			printf("   If you have moved the member's data aside, first move them back. Then run:\n"
+			printf("   If you had moved the data of this member aside before the command, move them back. Then run:\n"
 			       "     systemctl enable --now raft@%" PRIu64 "\n",
 			       previous->config.members[k].id);
+	printf("   If the previous raft.conf lists only former members, also run 'raftctl init --from-cluster tcp://HOST:%u && systemctl "
+	       "restart raft-bridge'.\n",
+	       port_of_clients(&previous->config));
 }
 
 int start_member_unit(uint64_t id)

@@ -62,6 +62,16 @@ def test_a_revoked_operator_on_a_former_members_host(env):
         assert hosts[2].expect("get", "where") == "production"
 
 
+def test_a_lost_bridge_key_on_a_former_members_host(env):
+    """The host still has a member's authorized_keys, but gets the steps for a client host."""
+    with FreshHosts(env) as hosts:
+        terminal(hosts.form(2), "raftctl put where production; raftctl member remove 2; raftctl key remove member 2")
+        hosts[2].kill("raft@2")
+        for lost in ("bridge", "*"):
+            follow_key_steps(hosts, hosts[2], terminal(hosts[2], f"rm /etc/raft/private/{lost}.key; raftctl key new bridge"))
+            wait_reading(hosts[2], "where", "production")
+
+
 def test_a_revoked_key_on_the_command_line(env):
     """Deleting a key that --key names would not help, and a bridge's key must not come back as an operator's."""
     with FreshHosts(env) as hosts:
@@ -119,13 +129,30 @@ def test_the_undo_of_join(env, was, becomes, name):
         first, staging, host = hosts.form(1), hosts[5], hosts[9]
         first.expect("put", "where", "production")
         host.expect("join", first.invite(*options[was])["token"])
-        units = host.enabled_members()
+        units, files = host.enabled_members(), terminal(host, "ls /etc/raft/private")
         terminal(staging, f"raftctl init --name {name} --start --ignore-peers {staging.address}; raftctl put where staging")
+        host.save_members_late(2 if was == "member" else 1)
         said = host.expect("join", "--force", staging.invite(*options[becomes])["token"])
         wait_reading(host, "where", "staging")
-        host.wait_saved_members(2 if becomes == "member" else 1)
+        host.save_members_late(2 if becomes == "member" else 1)
         terminal(host, "\n".join(printed_commands(said.partition("To undo this command")[2])))
         wait_reading(host, "where", "production")
         wait_healthy(host)
-        assert host.enabled_members() == units
+        assert host.enabled_members() == units and terminal(host, "ls /etc/raft/private") == files
         assert (host.read_unit("raft@2.service")["ActiveState"] == "active") == (was == "member")
+
+
+def test_an_undo_after_the_members_have_changed(env):
+    """The client host's raft.conf names only a former member. `init` leaves the bridge's list of members, and `join` says how to get a new one."""
+    with FreshHosts(env) as hosts:
+        first, host = with_client_host(hosts)
+        for k in (2, 3):
+            hosts[k].expect("join", first.invite()["token"])
+        host.wait_saved_members(3)
+        hosts[2].expect("member", "remove", 1)
+        first.kill()
+        hosts[5].expect("init", "--name", "staging", "--start", "--ignore-peers", hosts[5].address)
+        for words in (("init", "--name", "trial", host.address), ("join", hosts[5].invite("--client")["token"])):
+            undo = host.expect(*words, "--force").partition("To undo this command")[2]
+            terminal(host, "\n".join(printed_commands(undo) + re.findall(r"'(raftctl .*)'", undo.replace("HOST", hosts[2].address))))
+            wait_reading(host, "where", "production")
