@@ -176,6 +176,20 @@ static void write_json(const struct health_command *health, struct json *json)
 		json_bool(json, "keys_copy_outdated", true);
 }
 
+/* Makes the checks that concern no single member, and prints text if `json` is NULL. Returns true if all of them pass. */
+static bool report_cluster_and_host(struct ctl *ctl, const struct survey *survey, struct json *json)
+{
+	quotas_report(ctl, survey, json);
+	bool is_healthy = backups_report(ctl, json);
+	if (ctl->options.ready)
+		return is_healthy;
+	is_healthy &= service_report(ctl, survey, json);
+	is_healthy &= services_report_health(ctl, json);
+	sessions_report(ctl, survey, json);
+	sync_report_health(ctl, json);
+	return is_healthy;
+}
+
 int ctl_health(struct ctl *ctl)
 {
 	struct health_command health = {.checks = ctl->options.live ? KV_CHECKS_LIVE : KV_CHECKS_READY,
@@ -191,7 +205,6 @@ int ctl_health(struct ctl *ctl)
 	if (survey_take(ctl, &health.survey) != CTL_OK)
 		return CTL_FAILED;
 	bool whole_cluster = !ctl->options.live && ctl->options.id == 0, is_healthy;
-	bool checks_service = whole_cluster && !ctl->options.ready;
 	if (whole_cluster && ctl->config.keyed_ports.n_ranges > 0)
 		health.keys = key_lists_compare(ctl);
 	if (!ctl->options.live)
@@ -199,27 +212,11 @@ int ctl_health(struct ctl *ctl)
 	if (ctl->options.json) {
 		struct json json = ctl_json_begin();
 		write_json(&health, &json);
-		if (whole_cluster)
-			quotas_report(ctl, survey, &json);
-		is_healthy = !whole_cluster || backups_report(ctl, &json);
-		is_healthy &= !checks_service || service_report(ctl, survey, &json);
-		is_healthy &= !checks_service || services_report_health(ctl, &json);
-		if (checks_service) {
-			sessions_report(ctl, survey, &json);
-			sync_report_health(ctl, &json);
-		}
+		is_healthy = !whole_cluster || report_cluster_and_host(ctl, survey, &json);
 		ctl_json_end(&json);
 	} else {
 		print_text(&health);
-		if (whole_cluster)
-			quotas_report(ctl, survey, NULL);
-		is_healthy = !whole_cluster || backups_report(ctl, NULL);
-		is_healthy &= !checks_service || service_report(ctl, survey, NULL);
-		is_healthy &= !checks_service || services_report_health(ctl, NULL);
-		if (checks_service) {
-			sessions_report(ctl, survey, NULL);
-			sync_report_health(ctl, NULL);
-		}
+		is_healthy = !whole_cluster || report_cluster_and_host(ctl, survey, NULL);
 	}
 	for (unsigned k = 0; k < survey->n; k++)
 		is_healthy &= !survey_shows(survey, k) || evaluate(&health, k) == STATUS_PASSES;
