@@ -6,6 +6,7 @@
 
 #include "daemon/raftctl/commands/service_checks.h"
 #include "daemon/raftctl/commands/sessions.h"
+#include "daemon/raftctl/commands/unit_checks.h"
 #include "daemon/raftctl/services/services.h"
 #include "daemon/raftctl/sync/connect/list.h"
 #include "daemon/raftctl/setup/key_list.h"
@@ -185,6 +186,7 @@ static bool report_cluster_and_host(struct ctl *ctl, const struct survey *survey
 		return is_healthy;
 	is_healthy &= service_report(ctl, survey, json);
 	is_healthy &= services_report_health(ctl, json);
+	is_healthy &= units_report_health(ctl, json);
 	sessions_report(ctl, survey, json);
 	sync_report_health(ctl, json);
 	return is_healthy;

@@ -197,7 +197,7 @@ def test_alarms_page():
                                                    "agent on this host: [-]", "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
                                                    "[-]vote", "[-]next start", "cluster: [-]writes", "bridge on this host: [-]stuck",
                                                    "slow_cpu", "slow_disk", "slow_link", "quotas: [!]differ", "quotas: [!]full", "quotas: [!]leases",
-                                                   "upgrade: [!]unfinished"}, checks | alarms)
+                                                   "upgrade: [!]unfinished", "units on this host: [-]"}, checks | alarms)
 
 
 class Completion:

@@ -77,7 +77,7 @@ class Host(HostWithFiles):
     def __init__(self, hosts, k):
         super().__init__(hosts.dir / f"host{k}", [hosts.dir / "bin", hosts.env.bin])
         self.k, self.address = k, hosts.network.address(k)
-        FakeBus(self.path("/run"), self.read_unit)
+        self.bus = FakeBus(self.path("/run"), self.read_unit)
 
     def inside(self, *command):
         return super().inside(*ENVIRONMENT, *command)

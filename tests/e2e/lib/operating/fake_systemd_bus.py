@@ -47,6 +47,11 @@ def encode(data, signature, value):
             encode(data, field_signature, field)
 
 
+def as_variant(value):
+    """A property whose signature does not follow from its Python type is given as a variant already."""
+    return value if isinstance(value, tuple) else (PROPERTY_TYPES[type(value)], value)
+
+
 def encode_reply(serial, signature, value):
     body, header = bytearray(), bytearray()
     encode(body, signature, value)
@@ -118,5 +123,5 @@ class FakeBus:
         properties = self.read_unit(name)
         if properties is None:
             return b""
-        properties = {"Id": name, "Description": "raftctl skips this property", "LoadState": "loaded"} | properties
-        return encode_reply(serial, "a{sv}", [(key, (PROPERTY_TYPES[type(value)], value)) for key, value in properties.items()])
+        properties = {"Id": name, "Slice": "raftctl skips this property", "LoadState": "loaded"} | properties
+        return encode_reply(serial, "a{sv}", [(key, as_variant(value)) for key, value in properties.items()])

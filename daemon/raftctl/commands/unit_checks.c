@@ -1,0 +1,74 @@
+#include "daemon/raftctl/commands/unit_checks.h"
+
+#include "common/base/clock.h"
+#include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/setup/hosts.h"
+#include "daemon/raftctl/systemd/query.h"
+#include "daemon/raftctl/units.h"
+
+#include <stdlib.h>
+
+/* The description of every packaged unit begins like this. The name does not suffice, because an operator's unit may have a similar one. */
+#define OWN_DESCRIPTION "Raft replicated key-value store"
+#define LOOP_RESTARTS 3U
+#define STABLE_AFTER_US 60000000U /* This is longer than WatchdogSec=, so that a program that keeps hanging counts, too. */
+
+/* systemd counts the automatic restarts since the last planned start. A program that is running again is allowed a few of them. */
+static bool keeps_restarting(const struct systemd_unit *unit)
+{
+	const bool is_recent = clock_us(CLOCK_MONOTONIC) < unit->inactive_exit_us + STABLE_AFTER_US;
+	const uint32_t limit = strcmp(unit->active_state, "activating") == 0 ? 1 : LOOP_RESTARTS;
+	return begins(unit->sub_state, "auto-restart") || (is_recent && unit->n_restarts >= limit);
+}
+
+/* A static unit cannot be enabled, so it counts if another unit wants it. That leaves out the jobs of timers, which are tried again. */
+static bool is_enabled(const struct systemd_unit *unit)
+{
+	return begins(unit->unit_file_state, "enabled") ||
+	       (strcmp(unit->unit_file_state, "static") == 0 && unit->wanted_by.text[0] != '\0');
+}
+
+/* Returns true if the host is healthy despite this problem. */
+static bool report(struct json *json, const char *unit, bool is_warning, struct fixed_string problem)
+{
+	if (json == NULL) {
+		printf("units on this host: [%c]%s: %s\n", is_warning ? '!' : '-', unit, problem.text);
+		return is_warning;
+	}
+	json_begin_object(json, NULL);
+	json_string(json, "unit", unit);
+	json_string(json, "text", problem.text);
+	json_bool(json, "warning", is_warning);
+	json_end_object(json);
+	return is_warning;
+}
+
+static bool check_unit(const struct systemd_unit *unit, struct json *json)
+{
+	if (!begins(unit->description, OWN_DESCRIPTION) || strcmp(unit->active_state, "inactive") == 0)
+		return true;
+	if (strcmp(unit->active_state, "failed") == 0)
+		return report(json, unit->id, !is_enabled(unit), string_format("it has failed; see 'journalctl -u %s'", unit->id));
+	if (keeps_restarting(unit))
+		return report(json, unit->id, false, string_format("it has crashed or keeps restarting; see 'journalctl -u %s'", unit->id));
+	return true;
+}
+
+bool units_report_health(const struct ctl *ctl, struct json *json)
+{
+	/* The units use the default raft.conf, so they say nothing about the cluster of another file. */
+	if (!hosts_is_usual(ctl->options.config_path) || !path_exists(string_format(UNITS_RUNTIME_FOLDER)))
+		return true;
+	const uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + ctl_local_wait_ms(ctl) * 1000U;
+	struct systemd_unit_list list;
+	struct systemd_unit unit;
+	bool is_healthy = true, has_list = systemd_list_units("raft*", deadline_us, &list) == CTL_OK;
+	if (json != NULL)
+		json_begin_array(json, "unit_problems");
+	for (size_t k = 0; has_list && k < list.n && systemd_read_unit(list.units[k].id, deadline_us, &unit) == CTL_OK; k++)
+		is_healthy &= check_unit(&unit, json);
+	if (json != NULL)
+		json_end_array(json);
+	free(list.units);
+	return is_healthy;
+}

@@ -1,0 +1,11 @@
+/* This check of plain `raftctl health` asks systemd whether any of raft-kv's own units on this host has failed or keeps restarting. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_COMMANDS_UNIT_CHECKS_H
+#define RAFT_KV_DAEMON_RAFTCTL_COMMANDS_UNIT_CHECKS_H
+
+#include "common/json/json.h"
+#include "daemon/raftctl/raftctl.h"
+
+/* Prints text if `json` is NULL. Returns false if a unit fails the check. A query that systemd does not answer only prints an error. */
+bool units_report_health(const struct ctl *ctl, struct json *json);
+
+#endif
