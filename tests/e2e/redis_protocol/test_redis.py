@@ -228,6 +228,23 @@ def restart_with_password(cluster, **file):
     wait_for(lambda: "serving clients" in cluster.bridge.log_since_start(), 10, "the bridge to serve clients")
 
 
+def test_health_warns_of_a_port_without_a_password(env):
+    """The warning leaves the exit status at 0, and lasts until the running bridge requires the password."""
+    def is_warned():
+        text, structured = cluster.raftctl("health"), cluster.raftctl("health", "--json")
+        has_line = b"bridge on this host: [!]no password" in text.stdout
+        assert text.returncode == structured.returncode == 0 and has_line == (b"redis_without_password" in structured.stdout), (text, structured)
+        return has_line
+
+    with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{free_ports(1)[0]}"}) as cluster:
+        cluster.wait("a healthy cluster", lambda: cluster.raftctl("health").returncode == 0)
+        assert is_warned()
+        write_password(cluster)
+        assert is_warned()
+        restart_with_password(cluster)
+        assert not is_warned()
+
+
 def exchange(address, pieces):
     """Sends each chunk and waits for a reply to it, and then reads until the connection closes.
     Returns all replies, without the parts that differ between versions of Redis."""
