@@ -21,7 +21,7 @@ groups:
         # A member that is down counts as 0. So does a member whose disk hangs, because it keeps naming a leader that has died.
         expr: >-
           max by (job, cluster) (
-            (raftkv_has_leader unless on (job, instance) raftkv_alarm{alarm="disk_stalled"} == 1)
+            (raftkv_has_leader unless on (job, cluster, instance) raftkv_alarm{alarm="disk_stalled"} == 1)
             or 0 * up{job=~"raft-kv.*", job!~".*-(bridge|http|agent)"}
           ) == 0
           or on () absent(raftkv_has_leader)
@@ -35,7 +35,7 @@ groups:
         # The comparison of the indexes finds a leader that still has not committed the entries that it had a minute ago. That
         # happens when too many followers have a full or hanging disk.
         expr: >-
-          max by (job, cluster) (raftkv_is_leader == 1 and on (job, instance) (
+          max by (job, cluster) (raftkv_is_leader == 1 and on (job, cluster, instance) (
             raftkv_commit_index < raftkv_last_index < raftkv_last_index offset 1m
             or raftkv_alarm{alarm=~"store_full|disk_full|data_deleted"} == 1
           ))
@@ -89,6 +89,15 @@ groups:
           summary: "The cluster has had {{ $value }} unplanned elections in an hour"
           description: "A member keeps crashing, or the disks or the network are too slow for the election timeouts in raft.conf(5)."
 
+      - alert: RaftKeepsRestarting
+        # Each successful scrape resets the wait of the rules for targets that are down. An upgrade, its rollback and a reboot together
+        # stay below this rule's limit.
+        expr: changes(process_start_time_seconds{job=~"raft-kv.*"}[1h]) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has restarted at least {{ $value }} times in an hour"
+          description: "Its journal says why it stops. Also look for the kernel's OOM killer in journalctl -k."
+
       - alert: RaftSlowDisk
         expr: histogram_quantile(0.99, rate(raftkv_sync_duration_seconds_bucket[5m])) > 0.1
         for: 10m
@@ -96,6 +105,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the disk takes {{ $value | humanizeDuration }} for a write"
           description: "Every write waits for the disks of a quorum. Use faster disks, or move other load away."
+
+      - alert: RaftQuotaNearlyFull
+        expr: max by (job, cluster, socket) (raftkv_application_bytes / raftkv_application_limit_bytes) >= 0.9
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The application {{ $labels.socket }} uses {{ $value | humanizePercentage }} of its quota"
+          description: "At the limit, its writes are rejected. Delete some of its keys, or raise its quota."
 
       - alert: RaftManyLeases
         expr: >-
@@ -198,12 +215,14 @@ groups:
 
       - alert: RaftSyncUnknown
         # The metric vanishes with its host. The rule then uses the last report for a week, unless that host now reports with other
-        # labels, or another host reports for the cluster.
+        # labels, or another host reports for the cluster. The last two joins cover a label "cluster" that was added or renamed.
         expr: >-
           time() - (raftkv_sync_listed_timestamp_seconds or (
             max_over_time(raftkv_sync_listed_timestamp_seconds[7d])
-            unless on (instance) raftkv_sync_listed_timestamp_seconds
+            unless on (cluster, instance) raftkv_sync_listed_timestamp_seconds
             unless on (job, cluster) raftkv_sync_listed_timestamp_seconds
+            unless on (cluster, instance) max by (instance) (raftkv_sync_listed_timestamp_seconds)
+            and on (cluster) (up or vector(1))
           )) > 300
         for: 5m
         labels: {severity: warning}

@@ -18,10 +18,10 @@ ALL_MEMBERS_DOWN = [f"RaftMemberDown warning {member}" for member in MEMBERS]
 class Cluster:
     """The samples of a healthy cluster, whose leader is m1. It also has a bridge, a gateway, an agent, and a reporter of connected services."""
 
-    def __init__(self, name, job="raft-kv", has_label=True, node_job="node", members=MEMBERS):
+    def __init__(self, name, job="raft-kv", has_label=True, node_job="node", members=MEMBERS, network=None):
         self.name, self.members, self.samples = name, members, {}
         jobs = dict.fromkeys(members, job) | {"bridge": f"{job}-bridge", "gateway": f"{job}-http", "agent": f"{job}-agent", "node": node_job}
-        self.labels = {target: f'job="{job}",instance="{name}-{target}"' + f',cluster="{name}"' * has_label for target, job in jobs.items()}
+        self.labels = {target: f'job="{job}",instance="{network or name}-{target}"' + f',cluster="{name}"' * has_label for target, job in jobs.items()}
         for target in jobs:
             self.set(target, {"up": 1}, start=0)
         for member in members:
@@ -88,6 +88,18 @@ def crash_repeatedly(cluster):
     cluster.set("m1 m2 m3", {"raftkv_term": lambda minute: minute})
 
 
+def crash_with_pauses(cluster):
+    """The member is down for three minutes of four, which is never long enough for RaftMemberDown."""
+    cluster.set("m3", {"process_start_time_seconds": lambda minute: 240 * (minute // 4)}, start=0)
+    for minute in range(1, END, 4):
+        cluster.stop("m3", start=minute, minutes=3)
+
+
+def use_quota(cluster, percent):
+    cluster.set("m1 m2 m3", {'raftkv_application_bytes{socket="mail"}': percent, 'raftkv_application_limit_bytes{socket="mail"}': 100,
+                             'raftkv_application_bytes{socket="unlimited"}': 1000})
+
+
 def lose_reporter(cluster):
     cluster.set("node", {'raftkv_sync_behind{host="a",unit="web"}': 1}, start=0)
     cluster.stop("node", up=None)
@@ -110,7 +122,12 @@ FAULTS = {
     "three full disks": (fill_all_disks, ["RaftWritesFail critical", *(f"RaftAlarm warning {member}" for member in MEMBERS)]),
     "log conflict": (lambda cluster: cluster.set("m2", {"raftkv_log_conflict_index": 7}), ["RaftLogConflict critical m2"]),
     "many elections": (lambda cluster: cluster.set("m1 m2 m3", {"raftkv_term": lambda minute: minute // 3 + 1}), ["RaftManyElections warning"]),
-    "crashing leader": (crash_repeatedly, ["RaftManyElections warning"]),
+    "crashing leader": (crash_repeatedly, ["RaftManyElections warning", "RaftKeepsRestarting warning m1"]),
+    "crashing follower": (crash_with_pauses, ["RaftKeepsRestarting warning m3"]),
+    "crashing programs": (lambda cluster: cluster.set("bridge gateway agent node", {"process_start_time_seconds": lambda minute: 60 * minute}),
+                          [f"RaftKeepsRestarting warning {target}" for target in ("bridge", "gateway", "agent")]),
+    "nearly full quota": (lambda cluster: use_quota(cluster, 90), ["RaftQuotaNearlyFull warning"]),
+    "quota with space": (lambda cluster: use_quota(cluster, 89), []),
     "many leases": (lambda cluster: cluster.set("m1", {"raftkv_client_leases": 30000}), ["RaftManyLeases warning"]),
     "bridge down": (lambda cluster: cluster.stop("bridge"), ["RaftBridgeOrGatewayDown critical bridge"]),
     "bridge never started": (lambda cluster: cluster.stop("bridge", start=0), ["RaftBridgeOrGatewayDown critical bridge"]),
@@ -130,6 +147,7 @@ FAULTS = {
 SETUPS = {
     "one_job_without_labels": ({"has_label": False}, None),
     "shared_jobs": ({}, {}),
+    "same_addresses": ({}, {"network": "billing"}),
     "own_jobs": ({"job": "raft-kv-billing", "has_label": False, "node_job": "node-billing"}, {"has_label": False}),
 }
 
@@ -187,6 +205,8 @@ def test_planned_restarts_raise_nothing(evaluate):
             cluster.stop(member, start=minute, minutes=minutes)
             minute += minutes + 1
         assert minute <= END
+        for start in 0, 1, 2, 3, FAULT:  # The programs also restart for a rollback and a second upgrade.
+            cluster.set("bridge gateway agent", {"process_start_time_seconds": 60 * start}, start=start)
         cluster.stop("bridge gateway agent node", minutes=4)
         cases.append(case(f"{len(members)} members", [cluster], [], ever=True))
     evaluate(*cases)
@@ -207,8 +227,11 @@ def test_another_reporter_ends_the_alert(evaluate):
     lost.stop("node", up=None, start=10)
     successor.labels["node"] = successor.labels["node"].replace("shop-node", "shop-successor")
     successor.samples = {key: samples for key, samples in successor.samples.items() if key[0] == "node"}
-    unlabelled.stop(" ".join(unlabelled.labels), up=None)
-    evaluate(case("successor", [lost, successor], [], ever=True), case("new label", [Cluster("shop"), unlabelled], []))
+    renamed = Cluster("old", network="shop")
+    for cluster in unlabelled, renamed:
+        cluster.stop(" ".join(cluster.labels), up=None)
+    evaluate(case("successor", [lost, successor], [], ever=True), case("new label", [Cluster("shop"), unlabelled], []),
+             case("other label", [Cluster("shop"), renamed], []))
 
 
 def test_an_old_report_raises_only_its_own_alert(evaluate):
@@ -247,6 +270,16 @@ def test_slow_rules_keep_clusters_apart(evaluate):
     check = {"expr": f'count by (alertname, cluster) (ALERTS{{alertstate="firing",alertname=~"{"|".join(names)}"}})', "eval_time": "80m",
              "exp_samples": [{"labels": f'{{alertname="{name}",cluster="billing"}}', "value": 1} for name in names]}
     evaluate({"interval": "1m", "input_series": [{"series": name, "values": values} for name, values in series.items()], "promql_expr_test": [check]})
+
+
+def test_every_join_includes_the_cluster():
+    """No join or aggregation mixes clusters, except to find that all members' metrics are missing, or that a reporter has got its label."""
+    rules = re.sub(r"#.*", "", RULES.read_text(encoding="utf-8"))
+    for exception in "or on () absent(raftkv_has_leader)", "max by (instance) (raftkv_sync_listed_timestamp_seconds)":
+        rules = rules.replace(exception, "", 1)
+    clauses = re.findall(r"\b(on|by|ignoring|without) *\((.*?)\)", rules)
+    assert clauses and not [(word, labels) for word, labels in clauses if ("cluster" in labels.split(", ")) != (word in ("on", "by"))]
+    assert not re.findall(r"\b(?:sum|min|max|avg|count|group) *\(.*", rules)
 
 
 def test_the_manual_has_every_alert():
