@@ -105,17 +105,19 @@ def test_an_old_backup_raises_an_alert():
 
 
 def test_the_manuals_lines_configure_prometheus(tmp_path):
-    """Pasted one after another, the page's blocks are valid, and define every job that the dashboard uses."""
+    """The example configuration and the page's own rule are valid, and the example has every job that the dashboard or the rules name."""
     blocks = manual.blocks(manual.page("monitoring"))
-    config = "\n".join(block if "scrape_configs" in block else textwrap.indent(block, "  ") for block in blocks if "job_name" in block)
+    config = (EXAMPLES / "prometheus.yml").read_text(encoding="utf-8")
     shipped = (EXAMPLES / "prometheus-alerts.yml").read_text(encoding="utf-8")
     (own_rule,) = (textwrap.indent(block, " " * 6) for block in blocks if "alert:" in block)
     (tmp_path / "prometheus.yml").write_text(config)
     (tmp_path / "prometheus-alerts.yml").write_text(shipped + own_rule)
-    check = manual.block("monitoring", "Monitor with Prometheus", "promtool").replace("/etc/prometheus", str(tmp_path)).split()
+    check = manual.block("monitoring", "Monitor with Prometheus", "promtool").replace("/etc/prometheus", str(tmp_path)).splitlines()[0].split()
     said = subprocess.run([prepared("promtool") / check[0], *check[1:]], stdout=subprocess.PIPE, text=True, timeout=300, check=True).stdout
     expect_shown("monitoring-promtool", said.replace(str(tmp_path), "/etc/prometheus"))
-    assert set(re.findall(r'job="(.*?)"', str(read_queries()))) <= set(re.findall(r"job_name: (.*)", config))
+    suffixes = {suffix for choice in re.findall(r'job[=!]~"[^"]*\*-\(?([\w|]+)', shipped) for suffix in choice.split("|")}
+    named = {"raft-kv", *(f"raft-kv-{suffix}" for suffix in suffixes), *re.findall(r'job="(.*?)"', shipped + str(read_queries()))}
+    assert named == set(re.findall(r"job_name: (raft-kv.*)", config))
 
 
 def expect_alerts(name, at, instances):

@@ -56,13 +56,13 @@ def test_the_metrics_of_a_host(env):
         host.kill()
         config = host.path("/etc/raft/raft.conf")
         text = config.read_text(encoding="utf-8")
-        for section, heading in ("\n[bridge]\n", dashboard), ("\n[member 1]\n", prometheus):
+        for section, heading in ("\n[bridge]\n", dashboard), ("\n[raft]\n", prometheus):
             assert section in text
             text = text.replace(section, f"{section}{command(heading, 'metrics_listen')}\n")
         config.write_text(text, encoding="utf-8")
         host.run("systemctl", "start", "raft@1", "raft-bridge.service")
         expect_soon("monitoring-bridge-live", host, command(dashboard, "curl"))
-        expect_soon("monitoring-member-metric", host, command(prometheus, "curl"))
+        expect_soon("monitoring-member-metric", host, command(prometheus, "curl").splitlines()[-1])
         config.write_text(text.replace(command(dashboard, "metrics_listen"), command("Monitor the bridges", "metrics_listen")), encoding="utf-8")
         for verb in "try-restart", "start":  # The fake systemctl only stops the bridge for a restart.
             host.run("systemctl", verb, "raft-bridge.service")
@@ -77,5 +77,5 @@ def test_the_metrics_of_a_host(env):
 def test_the_metrics_of_a_gateway(cluster, gateway):
     """The gateway serves its metrics without a token."""
     need_programs("curl")
-    line = command("Monitor the HTTP gateway", "curl").replace(":8500", f":{gateway.port}")
+    line = command("Monitor the HTTP gateway", "curl").splitlines()[-1].replace(":7603", f":{gateway.port}")
     expect_shown("monitoring-gateway-metric", must(isolated(cluster.dir, "sh", "-ec", line)))

@@ -1,4 +1,4 @@
-"""Runs a real Prometheus with the manual's lines and the shipped rules against two clusters."""
+"""Runs a real Prometheus with the example configuration and the shipped rules against two clusters."""
 
 import contextlib
 import http.client
@@ -44,13 +44,13 @@ def with_targets(block, ports):
 
 
 def configuration(shop, billing):
-    """Returns the manual's lines with the clusters' addresses. Only the intervals are added, because their default is a minute."""
-    lines = ["global: {scrape_interval: 2s, evaluation_interval: 1s}"]
+    """Returns the example with the clusters' addresses, and with shorter intervals."""
+    head, *jobs = re.split(r"(?=  - job_name)", RULES.with_name("prometheus.yml").read_text(encoding="utf-8"))
+    lines = [head.replace("15s", "2s")]
     second_entry = textwrap.indent(manual.block("monitoring", "Monitor several clusters", "targets"), " " * 6)
-    for block in manual.blocks(manual.page("monitoring")):
-        if job := re.search(r"job_name: (.*)", block):
-            lines.append(with_targets(block if "scrape_configs" in block else textwrap.indent(block, "  "), shop.ports[job[1]]))
-            lines += [with_targets(second_entry, billing.ports[job[1]])] if job[1] in billing.ports else []
+    for job in jobs:
+        name = re.search(r"job_name: (.*)", job)[1]
+        lines += [with_targets(job, shop.ports.get(name, [])), with_targets(second_entry, billing.ports.get(name, []))]
     return "\n".join(lines) + "\n"
 
 

@@ -18,10 +18,11 @@ from third_party.conda_programs import install_conda_program
 
 # Whatever the package needs comes from its own Depends.
 BASE_PACKAGES = ["systemd-sysv", "dbus", "init-system-helpers", "netcat-openbsd"]
+LIBRARIES = ["libzmq5", "libevent-dev", "libiniparser-dev", "libxxhash0", "libjansson4"]
 # The second base system has the services that depend on the store, the libraries of all our packages, and rpm to install our rpms.
 SERVICE_PACKAGES = [
     *BASE_PACKAGES, "patroni", "postgresql", "python3-consul", "nginx", "haproxy", "dnsmasq", "systemd-resolved", "bind9-dnsutils", "curl", "iproute2",
-    "libzmq5", "libevent-dev", "libiniparser-dev", "libxxhash0", "libjansson4", "ldnsutils", "unbound", "network-manager", "rpm",
+    *LIBRARIES, "ldnsutils", "unbound", "network-manager", "rpm",
 ]
 SERVICE_HOOKS = [
     '''--essential-hook=d="$1/etc/postgresql-common/createcluster.d"; mkdir -p "$d"; echo create_main_cluster=false >"$d/none.conf"''',
@@ -73,6 +74,13 @@ def services_system(path):
     """Makes a system with SERVICE_PACKAGES, whose services are disabled."""
     check_host()
     bootstrap(path, host_codename(), SERVICE_PACKAGES, SERVICE_HOOKS)
+
+
+def monitoring_system(path):
+    """Makes a system with the programs that the guide to monitoring uses. Only Prometheus itself is disabled, because one host runs it."""
+    check_host()
+    packages = [*BASE_PACKAGES, *LIBRARIES, "ldnsutils", "curl", "iproute2", "nginx", "prometheus", "prometheus-node-exporter"]
+    bootstrap(path, host_codename(), packages, ['--customize-hook=chroot "$1" systemctl disable prometheus'])
 
 
 def conda_program(path):
