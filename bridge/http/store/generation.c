@@ -3,6 +3,7 @@
 #include "bridge/http/store/quorum.h"
 #include "common/base/assert.h"
 #include "common/base/clock.h"
+#include "common/service/service.h"
 #include "kv/client/base/memory.h"
 
 /* A confirmation lasts as long as a bridge may take to notice the removal of an application. */
@@ -10,6 +11,7 @@
 /* A call that needs no quorum waits this long for its check. If no quorum replies, such calls are not checked during the pause. */
 #define TIMEOUT_S 1
 #define PAUSE_MS 4000U
+#define OUTDATED_STATUS "it rejects its outdated token; see \"What a removal does\" in raft-kv-applications(7)"
 
 static const struct http_problem outdated_problem = {
 	403, "Permission denied: the token is from before the application was removed; get a new one with 'raftctl app http NAME'"};
@@ -46,6 +48,8 @@ static void record_result(const struct reply_line *line)
 {
 	tokens.is_outdated = shows_other_generation(line);
 	tokens.confirmed_until_ms = tokens.is_outdated ? 0 : clock_ms(CLOCK_BOOTTIME) + CONFIRMED_FOR_MS;
+	/* `raftctl health` shows any status of an application's gateway as a warning. */
+	service_notify_status("%s", tokens.is_outdated ? OUTDATED_STATUS : "");
 }
 
 /* Calls that use the store ----------------------------------------------------------------------------- */

@@ -51,6 +51,8 @@ static bool check_unit(const struct systemd_unit *unit, struct json *json)
 		return report(json, unit->id, !is_enabled(unit), string_format("it has failed; see 'journalctl -u %s'", unit->id));
 	if (keeps_restarting(unit))
 		return report(json, unit->id, false, string_format("it has crashed or keeps restarting; see 'journalctl -u %s'", unit->id));
+	if (begins(unit->id, "raft-http@") && unit->status_text.text[0] != '\0')
+		return report(json, unit->id, true, unit->status_text);
 	return true;
 }
 

@@ -2,6 +2,7 @@
 
 import re
 
+import manual
 import pytest
 from booted.booted_hosts import is_healthy
 from booted.installed_package import install, package
@@ -81,6 +82,19 @@ def test_a_program_that_is_up_between_its_crashes(host, name):
     host.systemctl("restart", unit)
     assert not unit_lines(host)
     wait_healthy(host)
+
+
+def test_a_gateway_that_rejects_its_token(host):
+    """`health` warns once a gateway has rejected a token from before a removal, and the section that it names ends the warning."""
+    def write():
+        return host.shell('curl -s -H "X-Consul-Token: $(cat /etc/raft/tokens/billing.token)" -X PUT http://127.0.0.1:8510/v1/kv/a')
+
+    host.shell("raftctl app remove billing; raftctl app add billing")
+    wait_for(lambda: "the token is from before" in write() and unit_lines(host), 60, "a warning", interval=0.2)
+    heading = re.search(r'\[!\]raft-http@billing.service: .*"(.*)"', host.raftctl("health"))[1]
+    host.shell(re.search(r"run `(raftctl .*?)`", manual.section("applications", heading))[1].replace("NAME", "billing"))
+    wait_for(lambda: write().strip() == "true", 60, "a write", interval=0.2)
+    assert not unit_lines(host)
 
 
 def test_a_socket_whose_port_is_taken(host):
