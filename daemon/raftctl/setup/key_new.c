@@ -166,7 +166,8 @@ static unsigned print_allow(const struct key_list *list, const struct fresh *fre
 	return 2;
 }
 
-/* A member that has sent no list is down, unless it is too old to send one. A member without its key cannot have started again. */
+/* A rolling restart rejects a member that is down. A member that has sent no list of keys counts as down. While the list is not in the log,
+ * the member may just be too old to send one, so its key file must be missing as well. */
 static bool is_member_down(const struct key_list *list, const struct fresh *fresh)
 {
 	for (unsigned k = 0; k < list->members.n; k++)

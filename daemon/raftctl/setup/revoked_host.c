@@ -8,10 +8,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* If the keys of one recorded host point to different owners, the last of these counts. */
+/* These are the possible owners of a remaining key. If the keys of one recorded host have different owners, the highest value applies to
+ * all of them. */
 enum owner { OWNER_UNKNOWN, OWNER_OTHER_HOST, OWNER_SAME_ADDRESS, OWNER_REVOKED_HOST };
 
-/* Returns the source for an IP address in any spelling, or 0 for a name. */
+/* Returns the hash by which the members report an IP address, whatever its spelling. Returns 0 for a name. */
 static uint64_t source_of(const char *host)
 {
 	struct in6_addr address;
@@ -45,7 +46,7 @@ static bool is_confirmed(const struct revoked_host *host)
 	return source_of(host->name) != 0 ? has_source(host, source_of(host->name)) : host->n_sources > 0;
 }
 
-/* Finds out what one key shows about the host under which it is recorded. */
+/* Infers the owner of a key from its recorded host, and from the addresses at which the members have last seen it. */
 static enum owner find_owner(const struct revoked_host *host, const struct key_list *list, const struct key_line *line)
 {
 	const struct config_member *member = config_find_member(&list->ctl->config, line->member);
@@ -64,9 +65,11 @@ static enum owner find_owner(const struct revoked_host *host, const struct key_l
 	}
 	if (shares_address)
 		return OWNER_SAME_ADDRESS;
-	/* A use elsewhere proves nothing while the revoked host's own source is unknown, because that host may be behind NAT. */
+	/* A use from another address counts only if the members have seen the revoked keys too, because NAT may give the revoked host that
+	 * other address. */
 	bool is_elsewhere = source_of(key_host(line)) != 0 || (is_seen && host->n_sources > 0);
-	/* Every host has a bridge's key. An operator's key without one may be left from an earlier address of the revoked host. */
+	/* Only a client key identifies another host, because every host has one. An operator key alone may be left from an earlier address
+	 * of the revoked host. */
 	return line->role == KEY_CLIENT && is_elsewhere ? OWNER_OTHER_HOST : OWNER_UNKNOWN;
 }
 

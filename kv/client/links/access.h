@@ -13,10 +13,12 @@
 #include <stdbool.h>
 
 struct client_credentials {
-	const char *role;		   /* the role of the private key: "client", "operator", or NULL for any other file */
-	char optional_file[KEY_PATH_SIZE]; /* This is the key's path if the next file would be used in its absence, and otherwise "". */
-	struct transport_keys keys;	   /* the keys for the transport; keys.n_cluster_keys is 0 if a required key is missing */
-	char why[KEY_WHY_SIZE];		   /* an error message that names the missing key and says what to do; "" if no key is missing */
+	const char *role; /* the role of the private key: "client", "operator", or NULL for any other file */
+	/* This is the path of operator.key if that key was chosen by default, so that deleting it selects another key. Otherwise it is "".
+	 */
+	char optional_file[KEY_PATH_SIZE];
+	struct transport_keys keys; /* the keys for the transport; keys.n_cluster_keys is 0 if a required key is missing */
+	char why[KEY_WHY_SIZE];	    /* an error message that names the missing key and says what to do; "" if no key is missing */
 };
 
 /* Reads the keys if the configuration has ports that need them. Returns false if a needed key is missing.
