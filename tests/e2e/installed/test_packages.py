@@ -557,13 +557,16 @@ def check_taken_port_after_a_removal(scripts, post, socket):
 def check_rpm_scripts_of_the_gateway(directory, package):
     scripts = Scripts(directory)
     post, preun, postun = (rpm_script(package, tag, directory / tag) for tag in ("POSTIN", "PREUN", "POSTUN"))
-    assert scripts.run(post, "1")[:3] == (0, ["systemctl --no-reload preset raft-http.socket"], DATA)
+    with_token = sorted([*DATA, "/etc/raft/private", "/etc/raft/private/http.token"])
+    assert scripts.run(post, "1")[:3] == (0, ["systemctl --no-reload preset raft-http.socket"], with_token)
+    (directory / "image").write_text(f"rm -r /run/systemd/system; sh {post} 1", encoding="utf-8")
+    assert scripts.run(directory / "image")[2] == DATA, "an image that is built without booting it gets no token"
     listen = "import os, socket, sys; port = socket.create_server(('', 8500)); sys.exit(os.system(sys.argv[1]) != 0)"
     wants = "/etc/systemd/system/multi-user.target.wants"
     for beside in (f'python3 -c "{listen}" "sh {post} 1"', f"mkdir {wants}; ln -s nowhere {wants}/consul.service; sh {post} 1"):
         (directory / "beside").write_text(beside, encoding="utf-8")
-        status, calls, _, said = scripts.run(directory / "beside")
-        assert (status, calls) == (0, []) and "raft-http.socket is disabled" in said, said
+        status, calls, left, said = scripts.run(directory / "beside")
+        assert (status, calls) == (0, []) and "/etc/raft/private/http.token" in left and "raft-http.socket is disabled" in said, said
     assert scripts.run(preun, "1")[:2] == (0, [])
     assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-http.service raft-http@*.service"]
     assert scripts.run(preun, "0")[:2] == (0, ["systemctl stop raft-http.socket raft-http.service raft-http@*.socket raft-http@*.service"])
