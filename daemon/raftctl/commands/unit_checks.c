@@ -16,6 +16,10 @@
 /* systemd counts the automatic restarts since the last planned start. A program that is running again is allowed a few of them. */
 static bool keeps_restarting(const struct systemd_unit *unit)
 {
+	/* At boot, a member or an agent repeats its start until the network is up. The first run that follows is healthy. */
+	const bool is_first_run = strcmp(unit->active_state, "active") == 0 && unit->active_exit_us == 0;
+	if (is_first_run)
+		return false;
 	const bool is_recent = clock_us(CLOCK_MONOTONIC) < unit->inactive_exit_us + STABLE_AFTER_US;
 	const uint32_t limit = strcmp(unit->active_state, "activating") == 0 ? 1 : LOOP_RESTARTS;
 	return begins(unit->sub_state, "auto-restart") || (is_recent && unit->n_restarts >= limit);

@@ -49,7 +49,8 @@ def test_every_packaged_unit_is_checked(host):
 def test_the_states_of_a_unit(host):
     """A crash loop fails `health` in each of its phases. A planned restart, a single crash, a past loop and a stop do not."""
     def started(state, n_restarts, age_s=0):
-        return {"ActiveState": state, "NRestarts": ("u", n_restarts), "InactiveExitTimestampMonotonic": max(0, int((time.monotonic() - age_s) * 1e6))}
+        time_us = max(0, int((time.monotonic() - age_s) * 1e6))
+        return {"ActiveState": state, "NRestarts": ("u", n_restarts), "InactiveExitTimestampMonotonic": time_us, "ActiveExitTimestampMonotonic": time_us}
 
     cases = {
         "waits for its restart": (started("activating", 0) | {"SubState": "auto-restart"}, "-"),
@@ -59,6 +60,8 @@ def test_the_states_of_a_unit(host):
         "starts as planned": (started("activating", 0), None),
         "has started as planned": (started("active", 0), None),
         "is back after one crash": (started("active", 1), None),
+        "has never got through its start": (started("activating", 9) | {"ActiveExitTimestampMonotonic": 0}, "-"),
+        "has waited for the network at boot": (started("active", 9) | {"ActiveExitTimestampMonotonic": 0}, None),
         "has left its loop": (started("active", 50, age_s=61), None),
         "was stopped in its loop": (started("inactive", 50), None),
         "has failed during that stop": (started("failed", 50) | {"UnitFileState": "indirect"}, "!"),
