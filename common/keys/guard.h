@@ -35,9 +35,9 @@ const struct key_line *key_guard_find(const struct key_guard *guard, const struc
  */
 bool key_guard_take_refused(struct key_guard *guard, uint64_t now_us, struct key_refused *ret);
 
-/* Records that a key is being used from this address. `line` must come from key_guard_find. */
+/* Records the time and the client's IP address as the last use of a credential. `line` must come from key_guard_find. */
 void key_guard_note_use(struct key_guard *guard, const struct key_line *line, const char *address);
-/* Returns the key's last use, or zeros if it has not been used since the guard was created. */
+/* Returns when and from where a credential was last used. Both fields are 0 if it was not used since key_guard_new. */
 struct key_use key_guard_last_use(struct key_guard *guard, const struct key *key);
 
 /* Returns true if the key may connect to the guarded endpoint. `arg` is the guard. Any thread may call this function. */

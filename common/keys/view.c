@@ -58,7 +58,7 @@ bool key_view_decode(const uint8_t *bytes, size_t len, struct key_view *ret)
 		return false;
 	const uint8_t *numbers = bytes + HEADER_SIZE + list_size;
 	size_t n = keyring_size(view.list), n_numbers = (len - HEADER_SIZE - list_size) / sizeof(uint64_t);
-	if (n_numbers >= n) /* Earlier versions send no sources, and later versions may append more fields. */
+	if (n_numbers >= n) /* Earlier versions send no address hashes, and later versions may append more fields. */
 		view.uses = calloc(n, sizeof(*view.uses));
 	if (view.uses == NULL) {
 		key_view_fini(&view);

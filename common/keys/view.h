@@ -9,10 +9,10 @@
 /* The last use of a key at one member. Both fields are 0 if the key was not used since that member started. */
 struct key_use {
 	uint64_t time_s; /* The time is in seconds since 1970. */
-	uint64_t source; /* This identifies the address from which the key was used. Members before 0.11 do not report it. */
+	uint64_t source; /* This is the hash of the client's IP address. Members before 0.11 do not report it. */
 };
 
-/* Returns the source that stands for a numeric IP address. It is a hash, because sources are only compared. */
+/* Hashes a numeric IP address for key_use.source. A hash suffices, because raftctl only compares addresses. */
 uint64_t key_source_of(const char *address);
 
 struct key_view {

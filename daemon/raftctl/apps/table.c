@@ -280,7 +280,7 @@ static int report_row(const struct app_command *command, const struct kv_app *ap
 
 static void warn_of_overlaps(const struct kv_app_table *table, const struct kv_app *app)
 {
-	/* The warning does not depend on the present keys, because the prefix cannot change when such a key is written later. */
+	/* raftctl warns even if the prefix covers no foreign key yet, because an application's prefix cannot be changed later. */
 	if (app->prefix[0] != '\0' && !ispunct((unsigned char)app->prefix[strlen(app->prefix) - 1]))
 		ctl_note("warning: the prefix %s does not end with a separator such as '/', so %s also has access to keys such as "
 			 "%s2/secret",

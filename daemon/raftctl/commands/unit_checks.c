@@ -13,7 +13,8 @@
 #define LOOP_RESTARTS 3U
 #define STABLE_AFTER_US 60000000U /* This is longer than WatchdogSec=, so that a program that keeps hanging counts, too. */
 
-/* systemd counts the automatic restarts since the last planned start. A program that is running again is allowed a few of them. */
+/* Returns true if the unit is down after a crash, or is in a crash loop. A running unit is in a loop if it started less than
+ * STABLE_AFTER_US ago, and systemd has restarted it LOOP_RESTARTS times since its last manual start. */
 static bool keeps_restarting(const struct systemd_unit *unit)
 {
 	/* At boot, a member or an agent repeats its start until the network is up. The first run that follows is healthy. */
@@ -25,14 +26,15 @@ static bool keeps_restarting(const struct systemd_unit *unit)
 	return begins(unit->sub_state, "auto-restart") || (is_recent && unit->n_restarts >= limit);
 }
 
-/* A static unit cannot be enabled, so it counts if another unit wants it. That leaves out the jobs of timers, which are tried again. */
+/* A static unit has no [Install] section, so it counts as enabled if another unit wants it. A service that only a timer starts does not
+ * count, because the timer will run it again. */
 static bool is_enabled(const struct systemd_unit *unit)
 {
 	return begins(unit->unit_file_state, "enabled") ||
 	       (strcmp(unit->unit_file_state, "static") == 0 && unit->wanted_by.text[0] != '\0');
 }
 
-/* Returns true if the host is healthy despite this problem. */
+/* Prints a unit's problem. Returns true if the problem is only a warning. */
 static bool report(struct json *json, const char *unit, bool is_warning, struct fixed_string problem)
 {
 	if (json == NULL) {
@@ -62,7 +64,7 @@ static bool check_unit(const struct systemd_unit *unit, struct json *json)
 
 bool units_report_health(const struct ctl *ctl, struct json *json)
 {
-	/* The units use the default raft.conf, so they say nothing about the cluster of another file. */
+	/* The units use the default raft.conf, so they are not checked if --config names another file. */
 	if (!hosts_is_usual(ctl->options.config_path) || !path_exists(string_format(UNITS_RUNTIME_FOLDER)))
 		return true;
 	const uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + ctl_local_wait_ms(ctl) * 1000U;

@@ -150,7 +150,8 @@ static void add_missing(struct refresh *refresh)
 	}
 }
 
-/* The packaged raft.conf can never change, and shows a default for redis_flush that is no longer true. Its copies get the true one. */
+/* The packaged raft.conf can never change, and shows a default for redis_flush that is no longer true. This function corrects that line in
+ * the files that raftctl writes. */
 static void copy_line(FILE *file, const char *line, size_t len)
 {
 	static const char outdated[] = "#redis_flush = no";

@@ -67,7 +67,8 @@ static int write_key(const struct host_files *files, const struct host *host, en
 	return keyfiles_write_private(host->folder.text, keyfiles_name(role, member).text, about.text, pair, files->replace);
 }
 
-/* The host of a member gets a copy of this host's raft.conf, whose Redis port would be open to all its users without the password. */
+/* Another member's host gets a copy of this host's raft.conf, including redis_listen. It needs the password file too, or any user of that
+ * host could use the Redis port. */
 static int copy_redis_password(const struct host_files *files, const struct host *host)
 {
 	const struct fixed_string source = path_beside(files->config_path, REDIS_PASSWORD_FILE);

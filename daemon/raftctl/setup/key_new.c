@@ -280,7 +280,7 @@ int key_new(struct key_list *list)
 		code = check_cluster_key(list, &fresh);
 	if (code == CTL_OK && fresh.line.role == KEY_MEMBER)
 		code = check_member_key(list, &fresh);
-	/* The host of a former member keeps its copy of the whole list. Without a valid key, it needs the steps for a client host. */
+	/* The host of a former member keeps a member's authorized_keys. Without a valid key, it needs the steps for a client host. */
 	bool is_locked_out = list->members.refused || list->ctl->access.why[0] != '\0';
 	if (fresh.line.role == KEY_CLIENT && is_locked_out && keyring_stamp(list->file).version > 0)
 		list->is_member_host = false;

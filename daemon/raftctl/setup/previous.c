@@ -249,8 +249,8 @@ void previous_print_undo(const struct previous_setup *previous, const struct con
 	}
 	if (!path_exists(string_format("%s/authorized_keys", copies)))
 		printf("     rm -f %sauthorized_keys\n", quoted.text);
-	printf("     find %sprivate/ -type f -name '*.key' -delete\n",
-	       quoted.text); /* Symbolic links stay, and cp restores their targets. */
+	/* The find command spares key files that are symbolic links, so that the cp command writes the old keys through those links. */
+	printf("     find %sprivate/ -type f -name '*.key' -delete\n", quoted.text);
 	printf("     cp -rp %s/* %s\n", shell_quote(copies).text, quoted.text);
 	if (previous->changes_units)
 		start_print_undo(previous);

@@ -50,7 +50,8 @@ static bool is_confirmed(const struct revoked_host *host)
 static enum owner find_owner(const struct revoked_host *host, const struct key_list *list, const struct key_line *line)
 {
 	const struct config_member *member = config_find_member(&list->ctl->config, line->member);
-	if (member != NULL) { /* A member uses its key on the peers' port, whose uses are not reported. */
+	/* Members report only the uses of keys on their client port, so a member's key is attributed by that member's endpoint. */
+	if (member != NULL) {
 		char address[ENDPOINT_TEXT_SIZE];
 		endpoint_get_host(member->client, address);
 		return strcmp(address, host->name) == 0 ? OWNER_REVOKED_HOST : OWNER_OTHER_HOST;

@@ -63,7 +63,8 @@ static const char *find_name(const char *config_path, const struct keyring *ring
 	return found;
 }
 
-/* Only the name of the file shows the role of a key that the cluster no longer lists. */
+/* Records what access_explain needs for its advice. The role is inferred from the file name, because a rejected credential is not in the
+ * cluster's list. */
 static void describe_key(struct client_credentials *access, const char *config_path, const char *name)
 {
 	const char *file = basename(name);
