@@ -4,73 +4,15 @@ No order may lose a write or found an empty cluster, and each refusal must say w
 
 import concurrent.futures
 import os
-import re
 import shutil
 import subprocess
 
 import pytest
 from cluster import wait_for
 from namespaces.fresh_hosts import FreshHosts
+from namespaces.repairs import (FAILED, NEGATIVE, RECOVER, REJOIN, RESTORE, UNREACHABLE, USAGE, agree, expect_complete, form, has_write, old_directory, refuses,
+                                start, stop)
 from steps import Steps
-
-NEGATIVE, USAGE, UNREACHABLE, FAILED = 1, 2, 3, 4
-RESTORE = ("restore", "--no-wait", "/run/backup")
-RECOVER = ("recover", "--no-wait")
-REJOIN = ("--timeout", 1000, "rejoin")
-
-
-def form(hosts, n=3):
-    """Forms a cluster whose key "k" is "old" in each host's /run/backup, and "new" in each member's directory."""
-    first = hosts.form(n)
-    first.expect("put", "k", "old")
-    first.expect("backup", "/run/backup")
-    first.expect("put", "k", "new")
-    for k in range(2, n + 1):
-        shutil.copy(first.path("/run/backup"), hosts[k].path("/run/backup"))
-    for k in range(1, n + 1):
-        wait_for(lambda k=k: first.raftctl("get", "-s", "--id", k, "k").stdout == "new", 30, f"the write to reach member {k}")
-        hosts[k].wait_saved_members(n)
-    return [hosts[k] for k in range(1, n + 1)]
-
-
-def stop(*hosts):
-    for host in hosts:
-        assert host.run("systemctl", "stop", "raft@*").returncode == 0
-
-
-def start(*hosts):
-    for host in hosts:
-        assert host.run("systemctl", "start", f"raft@{host.k}").returncode == 0
-
-
-def agree(host, *words):
-    return host.expect(*words, text="y\n")
-
-
-def data_folders(host):
-    return {path.name: path.stat().st_ino for path in host.path("/var/lib/raft").iterdir()}
-
-
-def refuses(host, code, advice, *words, answer="y\n"):
-    before = host.files(), data_folders(host)
-    result = host.raftctl(*words, text=answer)
-    assert result.returncode == code and advice in result.stderr, result
-    assert (host.files(), data_folders(host)) == before, result
-    return result
-
-
-def expect_complete(hosts, value):
-    wait_for(lambda: hosts[0].raftctl("health").returncode == 0, 30, "health to succeed", interval=0.2)
-    assert hosts[0].roles() == {host.k: "voter" for host in hosts}
-    assert [host.expect("get", "-s", "--id", host.k, "k") for host in hosts] == [value] * len(hosts)
-
-
-def has_write(host, directory):
-    return "put k new" in host.raftctl("--id", host.k, "log", "--values", "--data", directory).stdout
-
-
-def old_directory(output):
-    return re.search(r"The old files are in (\S+)\.$", output, re.M)[1]
 
 
 def test_the_wrong_order_changes_nothing(env):
