@@ -133,7 +133,10 @@ static int check_address(const struct kv_membership *membership, uint64_t id, co
 	for (uint32_t k = 0; k < membership->count; k++) {
 		const struct kv_member *other = &membership->members[k];
 		if (other->id != id && (strcmp(other->peer, address) == 0 || strcmp(other->client, address) == 0))
-			return ctl_fail(CTL_FAILED, "member %" PRIu64 " has the address %s", other->id, address);
+			return ctl_fail(CTL_FAILED,
+					"member %" PRIu64
+					" has the address %s. To exchange two addresses, first move one member to an unused address",
+					other->id, address);
 	}
 	return CTL_OK;
 }

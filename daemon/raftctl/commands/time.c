@@ -61,7 +61,8 @@ static void print_effect(const struct kv_member_status *leader, bool moves_deadl
 		       "Each key keeps its remaining TTL, and none is deleted now.\n",
 		       direction);
 	else
-		printf("Their absolute expiry times stay. Every key with a remaining TTL below %s is DELETED now.\n",
+		printf("Their absolute expiry times stay. Every key with a remaining TTL below %s is DELETED now.\n"
+		       "That includes locks that clients have just acquired. 'raftctl time was-wrong' spares them.\n",
 		       size_of(step_ms).text);
 }
 
@@ -71,8 +72,8 @@ static const char *find_obstacle(const struct kv_member_status *leader)
 	if (status_level(leader) < RAFT_LEVEL_MAJORITY_TIME)
 		return "the cluster time follows the clocks of a quorum only from feature level 5 on; see 'raftctl status'";
 	if (leader->majority_heard == 0)
-		return "the leader does not know the clocks of a quorum of the members. Start the others. If they are gone for good, "
-		       "remove them from raft.conf and restart the remaining members";
+		return "the leader does not know the clocks of a quorum of the members. After a restore, see \"What differs in the new "
+		       "cluster\" in raft-kv-recovery(7)";
 	return NULL;
 }
 
@@ -90,6 +91,8 @@ static bool print_advice(const struct kv_member_status *leader)
 	if (ahead_ms > 0)
 		printf("  raftctl time passed       if the hosts were suspended or off; keys keep their absolute expiry times\n");
 	printf("  raftctl time was-wrong    if the date was wrong; keys keep their remaining TTL\n");
+	if (ahead_ms > 0)
+		printf("'time passed' can end locks that clients hold now. 'time was-wrong' spares them, and works in both cases.\n");
 	return llabs(ahead_ms) <= KV_TIME_ALARM_MS;
 }
 

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import time
 
+import pytest
 from cluster import Cluster, wait_for, words_error, words_ok
 from scrape import Metrics
 from operating.membership_commands import done, refused
@@ -227,6 +228,24 @@ def test_time_has_passed(env):
         cluster.wait_alarms([], [], [])
         cluster.expect_date(8 * HOUR_S)
         done(cluster.raftctl("time"))
+
+
+@pytest.mark.parametrize("correction, spares_locks", [("was-wrong", True), ("passed", False)])
+def test_a_lock_that_is_acquired_after_a_suspend(env, correction, spares_locks):
+    """`raftctl time` and guarantees.md say truly which correction ends such a lock. A lease survives both."""
+    with Hosts(env, [0]) as cluster:
+        cluster.wait_voters([1])
+        cluster.put("older", "10h")
+        cluster.set_clocks(8 * HOUR_S)
+        cluster.wait_alarms(["cluster_time"])
+        cluster.put("lock", "1h")
+        done(cluster.raftctl("lease", "grant", "job", "1h"))
+        done(cluster.raftctl("put", "-l", "job", "leased", "yes"))
+        assert (f"'time {correction}' spares them".encode() in cluster.raftctl("time").stdout) == spares_locks
+        done(cluster.raftctl("time", correction, "--yes"))
+        cluster.expect_date(8 * HOUR_S)
+        wait_for(lambda: (cluster.left_s("lock") is not None) == spares_locks, 10, "the expiry")
+        assert cluster.raftctl("get", "leased").stdout == b"yes"
 
 
 def test_date_was_wrong(env):

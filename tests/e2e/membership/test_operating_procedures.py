@@ -1,6 +1,7 @@
 """Follows the manual's procedures for members and credentials on hosts that joined with tokens, and compares what the commands print."""
 
 import manual
+import pytest
 from cluster import wait_for
 from manual import block
 from namespaces.fresh_hosts import FreshHosts
@@ -40,7 +41,7 @@ def test_a_disk_is_replaced(env):
 
 def test_a_host_gets_a_new_address(env):
     """After the steps of "Change the address of a host", all members are ready."""
-    move, update = manual.commands("operations", "Change the address of a host")
+    move, update = manual.commands("operations", "Change the address of a host")[:2]
     with FreshHosts(env) as hosts:
         first = hosts.form(3)
         terminal(first, update)
@@ -51,6 +52,30 @@ def test_a_host_gets_a_new_address(env):
             terminal(hosts[k], update)
         terminal(hosts[3], "systemctl stop raft@3; systemctl start raft@3")
         wait_healthy(first)
+
+
+@pytest.mark.expensive
+@pytest.mark.parametrize("n", [3, 5])
+def test_two_hosts_exchange_their_addresses(env, n):
+    """Of three members, a moved one leads. Of five, the others are a quorum. The error names the detour, and the manual's moves work."""
+    moves = manual.commands("operations", "Change the addresses of several hosts at once")
+    with FreshHosts(env) as hosts:
+        first = hosts.form(n)
+        for step in ("raftctl init --from-cluster", "systemctl stop 'raft@*'"):
+            for host in hosts.all.values():
+                terminal(host, step)
+        hosts[2].set_address("10.0.0.3")
+        hosts[3].set_address("10.0.0.2")
+        for host in hosts.all.values():
+            host.shell("ip neighbour flush all")
+            terminal(host, f"sed -i 's/10.0.0.2:/10.0.0.3:/; t; s/10.0.0.3:/10.0.0.2:/' /etc/raft/raft.conf; systemctl start raft@{host.k}")
+        wait_for(lambda: "unused address" in terminal(first, moves[-1], status=None), 60, "a leader that rejects the direct move")
+        for move in moves:
+            terminal(first, move)
+        for host in hosts.all.values():
+            terminal(host, "systemctl restart raft-bridge")
+        wait_healthy(first)
+        assert "2      voter    tcp://10.0.0.3:7401" in first.expect("member", "list")
 
 
 def test_credentials_of_a_client_host(env):
