@@ -165,9 +165,18 @@ int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snaps
 	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot open the snapshot: %s", ctl_data_error(r));
 }
 
+/* A recovery counts as unfinished while the cluster has not grown back, and cannot elect a leader without this member. */
+static bool is_unfinished_recovery(const struct raft_config *config, uint64_t id)
+{
+	const struct raft_config_member *member = raft_config_find(config, id);
+	const bool is_small = config->n_members == 1 || (config->n_members == 2 && config->origin.voters_needed != 0);
+	return config->origin.recovered_incarnation != 0 && is_small && member != NULL && member->role == RAFT_MEMBER_VOTER;
+}
+
 static int read_config(struct ctl_data_summary *summary, const struct raft_config *config)
 {
 	summary->identity = config->identity;
+	summary->unfinished = is_unfinished_recovery(config, summary->id) ? config->origin : (struct raft_origin){0};
 	if (config->keys_size == 0)
 		return CTL_OK;
 	struct keyring *whole = NULL;
@@ -194,7 +203,7 @@ int ctl_data_summarise(const struct ctl *ctl, const char *directory, uint64_t id
 {
 	struct storage *storage = NULL;
 	struct storage_state state = {0};
-	*ret = (struct ctl_data_summary){0};
+	*ret = (struct ctl_data_summary){.id = id};
 	int code = ctl_data_open(ctl, directory, id, &storage, &state);
 	if (code != CTL_OK)
 		return code;

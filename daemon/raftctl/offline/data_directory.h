@@ -5,6 +5,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_OFFLINE_DATA_DIRECTORY_H
 
 #include "daemon/raftctl/files.h"
+#include "daemon/raft/config_codec.h"
 #include "daemon/raftctl/raftctl.h"
 #include "daemon/storage/storage.h"
 #include "kv/store/store.h"
@@ -33,16 +34,17 @@ int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, str
 int ctl_data_walk(struct storage *storage, uint64_t first, uint64_t last,
 		  int (*visit)(void *arg, uint64_t index, const struct raft_entry *entry), void *arg) __attribute__((warn_unused_result));
 
-struct raft_config;
 struct snapshot_reader;
 /* Opens the snapshot, and reads its time and configuration. Prints any error. The caller frees *ret_reader in both cases. */
 int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snapshot_reader **ret_reader, uint64_t *ret_time_ms,
 			   struct raft_config *ret_config) __attribute__((warn_unused_result));
 
 struct ctl_data_summary {
+	uint64_t id;				      /* The directory belongs to this member. */
 	uint64_t last_index, last_term, last_time_ms; /* These describe the last entry. The index is 0 if the member has no data. */
 	uint64_t identity;			      /* the cluster ID, or 0 */
 	struct keyring *keys;			      /* the newest list of credentials, or NULL if the log has none */
+	struct raft_origin unfinished;		      /* This is the cluster's origin if the data are from an unfinished recovery. */
 };
 
 /* Reads the log of a stopped member, but not its state. Prints any error. The caller frees ret->keys. */

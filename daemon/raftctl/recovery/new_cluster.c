@@ -33,12 +33,16 @@ static int report_running(const struct ctl *ctl, const struct census_entry *entr
 
 static int report_listener(const struct ctl *ctl, const struct census_entry *entry)
 {
-	const char *what = entry->rejects ? "A member that rejects the credentials of this host runs there"
-					  : "That may be a hung member, or a restore or recovery, which must run on one host only";
+	if (entry->rejects)
+		return ctl_fail(CTL_FAILED,
+				"the member at %s is running, and rejects the credentials of this host. " SEE_LOCKED_OUT
+				". If it belongs to an unrelated cluster, add --force",
+				entry->client);
 	return ctl_fail(CTL_FAILED,
-			"something listens at %s, which is the address of a member. %s. Stop it, and repeat 'raftctl %s'. If it does not "
+			"something listens at %s, which is the address of a member. That may be a hung member, or a restore or recovery, "
+			"which must run on one host only. Stop it, and repeat 'raftctl %s'. If it does not "
 			"belong to this cluster, add --force",
-			entry->client, what, ctl->command);
+			entry->client, ctl->command);
 }
 
 /* --force does not cover a member that is known to have data, because the option is also needed for harmless reasons. */
@@ -76,8 +80,8 @@ static int check_all(const struct ctl *ctl, const struct own_member *own)
 	if (itself->has_status && itself->status.leader != 0)
 		return ctl_fail(CTL_FAILED,
 				"cluster %s is running, and member %" PRIu64
-				" on this host belongs to it, so nothing was changed. To replace "
-				"that cluster, stop every member first%s",
+				" on this host belongs to it, so nothing was changed. If an interrupted restore or recovery has started "
+				"the member, that command is complete. To replace the cluster, stop every member first%s",
 				ctl->config.cluster_name, own->member->id, how_to_stop(ctl));
 	code = check_census(ctl, &census, 1);
 	return code == CTL_OK && (own->uses_directory || itself->has_status) ? own_member_report_running(ctl, own) : code;
@@ -109,8 +113,8 @@ static int use_saved_members(struct ctl *ctl, const struct own_member *own)
 	else if (own->saved.count > 0 && !ctl->options.force)
 		return ctl_fail(CTL_FAILED,
 				"member %" PRIu64 " is not among the members that this host saw last: it was removed, or the cluster was "
-				"recovered without it. Run the command on the host of member %" PRIu64 ", or add --force",
-				own->member->id, own->saved.members[0].id);
+				"recovered without it. To start the new cluster on this host anyway, add --force",
+				own->member->id);
 	return CTL_OK;
 }
 
@@ -210,7 +214,7 @@ static void warn_of_old_keys(const struct ctl *ctl, const struct own_member *own
 	const bool had_cluster = own->saved.count > 0 || own->file.n_members > 1;
 	if (cluster->keys == NULL && had_cluster && stat(path.text, &file) == 0)
 		ctl_note("the new cluster will accept the credentials in %s, which was written at %s. Revoke again those that you have "
-			 "revoked since then",
+			 "revoked since then. Client hosts that have joined since then will be locked out. " SEE_LOCKED_OUT,
 			 path.text, date_format((uint64_t)file.st_mtime * 1000).text);
 }
 

@@ -310,6 +310,13 @@ static int start_unit(struct ctl *ctl, const struct own_member *own)
 	return code == CTL_OK ? start_units(ctl, own->member->id) : code;
 }
 
+void own_member_talk_to(struct ctl *ctl, const struct own_member *own)
+{
+	if (!ctl->options.timeout_given)
+		ctl->options.timeout_ms = START_TIMEOUT_MS;
+	census_talk_to(ctl, own->member->id, own->member->client);
+}
+
 int own_member_start(struct ctl *ctl, struct own_member *own, bool *ret_is_started)
 {
 	const uint64_t id = own->member->id;
@@ -320,9 +327,7 @@ int own_member_start(struct ctl *ctl, struct own_member *own, bool *ret_is_start
 		       shell_quote(ctl->options.config_path).text, id);
 		return CTL_OK;
 	}
-	if (!ctl->options.timeout_given)
-		ctl->options.timeout_ms = START_TIMEOUT_MS;
-	census_talk_to(ctl, id, own->member->client);
+	own_member_talk_to(ctl, own);
 	int code = start_unit(ctl, own);
 	return code == CTL_OK && !ctl_read_access(ctl) ? ctl_fail(CTL_FAILED, "%s", ctl->access.why) : code;
 }

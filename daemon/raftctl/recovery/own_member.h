@@ -9,6 +9,8 @@
 #include "daemon/raftctl/offline/replace_directory.h"
 #include "daemon/raftctl/recovery/census.h"
 
+#define SEE_LOCKED_OUT "See \"Add a host that the cluster rejects\" in raft-kv-recovery(7)"
+
 /* Callers keep this struct in static storage, because it is too large for the stack. */
 struct own_member {
 	struct config file; /* This is raft.conf before the command changes it. */
@@ -50,6 +52,9 @@ int own_member_write_config(const struct ctl *ctl, const struct own_member *own,
 
 /* Puts the new files in place, and names the directory with the old ones. */
 int own_member_install(const struct own_member *own, const struct replacement *replacement) __attribute__((warn_unused_result));
+
+/* Sends all further requests to the member, with a timeout that is long enough for its start. */
+void own_member_talk_to(struct ctl *ctl, const struct own_member *own);
 
 /* Starts the member's unit, and from then on talks to the member. The units use only the default raft.conf, so for another file the
  * function prints the command instead, and clears *ret_is_started. */

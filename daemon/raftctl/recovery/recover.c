@@ -30,6 +30,7 @@
 
 struct recovered {
 	struct kv_store *store;
+	struct ctl_data_summary source;
 	struct ctl_new_data data;
 	uint64_t commit_index; /* The entries up to this index are known to be committed. */
 	/* True once a configuration has reset the cluster's clock. From then on, the cluster time is the time of the last log entry.
@@ -75,7 +76,6 @@ static int load_snapshot(struct storage *storage, uint64_t index, struct recover
 	int code = ctl_data_open_snapshot(storage, index, &reader, &time_ms, &config);
 	if (code == CTL_OK) {
 		update_time(recovered, time_ms, config.level);
-		recovered->data.recovered_identity = config.identity;
 		/* The snapshot must contain nothing newer than `index`, because the log entries after `index` are applied next. */
 		kv_store_load_between(loader, 0, index);
 		code = feed_snapshot(reader, loader, &recovered->store);
@@ -92,9 +92,6 @@ static int apply_entry(void *arg, uint64_t index, const struct raft_entry *tagge
 	recovered->data.index = index;
 	recovered->data.entry_term = tagged->term;
 	update_time(recovered, tagged->time_ms, tagged->type == RAFT_ENTRY_CONFIG ? raft_config_level(tagged->data, tagged->size) : 0);
-	struct raft_config config;
-	if (entry.type == RAFT_ENTRY_CONFIG && raft_config_decode(entry.data, entry.size, &config) == RAFT_CONFIG_OK)
-		recovered->data.recovered_identity = config.identity;
 	if (entry.type == RAFT_ENTRY_COMMAND) /* No client waits for the result. */
 		(void)kv_store_apply(recovered->store, index, entry.time_ms, entry.data, entry.size);
 	return CTL_OK;
@@ -138,13 +135,20 @@ static int read_directory(const struct ctl *ctl, const char *directory, struct r
 	storage_free(storage);
 	if (code == CTL_OK && recovered->data.index == 0)
 		code = ctl_fail(CTL_FAILED, "%s contains no member's data, so there is nothing to recover", directory);
-	return code;
+	return code == CTL_OK ? ctl_data_summarise(ctl, directory, recovered->data.id, &recovered->source) : code;
 }
 
 /* `used_index` is the highest index that the old cluster is known to have used. */
 static struct ctl_new_data describe_data(const struct ctl *ctl, const struct recovered *recovered, uint64_t used_index)
 {
 	struct ctl_new_data data = recovered->data;
+	/* A cluster can fence only one earlier cluster. A repeated recovery chooses the same one again, because its lost members can still
+	 * form a quorum, whereas those of the unfinished recovery cannot. */
+	const struct raft_origin *unfinished = &recovered->source.unfinished;
+	const bool is_repeated = unfinished->recovered_incarnation != 0;
+	data.recovered_identity = is_repeated ? unfinished->recovered_identity : recovered->source.identity;
+	if (is_repeated)
+		data.recovered_incarnation = unfinished->recovered_incarnation;
 	/* The log skips many indexes, so that the recovered cluster can recognise members that still have data from before the recovery. */
 	data.index = used_index + RAFT_RECOVERY_GAP;
 	/* A sole member would raise the level as soon as it runs, and the origin needs the newer level now. Data from before the cluster's
@@ -168,7 +172,7 @@ static void warn(const struct recovered *recovered, const char *directory)
 		      "  - Connected services lose the changes that had not reached this member, unless you mask their sync.\n"
 		      "  - Keys will expire by the clock of this host alone. Check its date before you start the member.\n"
 		      "  - The other members cannot keep their data. They stop serving when they reach this member at its\n"
-		      "    present address. Move their data directories aside. Then add them with 'raftctl member add'.\n",
+		      "    present address. Stop each of them, and run 'raftctl rejoin' on its host.\n",
 		      directory, recovered->data.id, recovered->data.index, recovered->commit_index);
 }
 
@@ -179,8 +183,7 @@ static int check_neighbours(const struct ctl *ctl, const struct ctl_new_data *da
 	const struct neighbour_advice advice = {
 		.far_index = data->index + RAFT_RECOVERY_GAP / 2,
 		.far_ahead = "The cluster was recovered or restored without this data directory, and is still running. To keep that "
-			     "cluster, move this directory aside, start the member with an empty one, and add it with 'raftctl member "
-			     "add'. If it is only a test, stop it",
+			     "cluster, run 'raftctl rejoin' here. If it is only a test, stop it",
 		.with_leader = "The cluster has a leader, so it must not be recovered. Start this member, and it will rejoin the others",
 		.text = "If it is one of the surviving members, stop it too, and recover the one with the newest "
 			"entry; see \"Recover from quorum loss\" in raft-kv-recovery(7). --force skips this check"};
@@ -224,6 +227,9 @@ static int resume(const struct ctl *ctl, const char *directory)
 	int code = replace_resume(directory, ASIDE_BEFORE_RECOVERY, &aside);
 	if (code != CTL_OK)
 		return code;
+	if (!replace_has_old_files(directory))
+		return ctl_fail(CTL_FAILED, "the interrupted command was a rejoin, so %s is now empty. The old files are in %s", directory,
+				aside.text);
 	ctl_data_warn_of_sync();
 	warn_of_unseen_holders();
 	printf("OK finished the interrupted recovery of %s\n", directory);
@@ -254,6 +260,7 @@ static int recover_directory(const struct ctl *ctl)
 	int code = ctl->options.yes ? ctl_data_hold(directory, &lock) : CTL_OK;
 	if (code == CTL_OK)
 		code = recover(ctl, directory, &recovered);
+	(void)keyring_free(recovered.source.keys);
 	kv_store_free(recovered.store);
 	free(directory);
 	if (lock >= 0)
@@ -267,7 +274,7 @@ static int report_no_data(const struct own_member *own)
 {
 	const struct fixed_string old = replace_find_newest_aside(own->directory.text);
 	const struct fixed_string earlier = string_format(
-		". An earlier command has kept old files, which you can recover: raftctl recover %s", shell_quote(old.text).text);
+		". An earlier command has kept old files in %s; see \"Return to the old data\" in raft-kv-recovery(7)", old.text);
 	return ctl_fail(CTL_FAILED,
 			"%s has no readable data, so there is nothing to recover. Run the command on a host whose member has its data, or "
 			"run 'raftctl restore FILE'%s",
@@ -295,8 +302,9 @@ static int prefers_old_keys(const struct ctl *ctl, const struct own_member *own,
 	return code;
 }
 
-static int create_cluster(struct ctl *ctl, struct own_member *own, const struct recovered *recovered, const struct ctl_data_summary *old)
+static int create_cluster(struct ctl *ctl, struct own_member *own, const struct recovered *recovered)
 {
+	const struct ctl_data_summary *old = &recovered->source;
 	const bool uses_old_directory = ctl->n_arguments > 0;
 	bool uses_old_keys = false;
 	int code = prefers_old_keys(ctl, own, old, &uses_old_keys);
@@ -319,15 +327,15 @@ static int recover_member(struct ctl *ctl, struct own_member *own)
 	const bool uses_old_directory = ctl->n_arguments > 0;
 	const char *source = uses_old_directory ? ctl->arguments[0] : own->directory.text;
 	struct recovered recovered = {.data.id = own->member->id};
-	struct ctl_data_summary old = {0};
 	if (!uses_old_directory && (own->is_unreadable || own->data.last_index == 0))
 		return report_no_data(own);
-	int code = uses_old_directory ? ctl_data_summarise(ctl, source, own->member->id, &old) : CTL_OK;
+	/* After a first recovery only raft.conf still lists the lost members, which the new cluster has to notify and to wait for. */
+	if (own->data.unfinished.recovered_incarnation != 0)
+		ctl->config = own->file;
+	int code = read_directory(ctl, source, &recovered);
 	if (code == CTL_OK)
-		code = read_directory(ctl, source, &recovered);
-	if (code == CTL_OK)
-		code = create_cluster(ctl, own, &recovered, &old);
-	(void)keyring_free(old.keys);
+		code = create_cluster(ctl, own, &recovered);
+	(void)keyring_free(recovered.source.keys);
 	kv_store_free(recovered.store);
 	return code;
 }

@@ -102,9 +102,19 @@ static bool has_quorum(const struct rejoin *rejoin)
 	return n_present > n_voters / 2;
 }
 
-static int report_no_leader(const struct rejoin *rejoin)
+static int check_credentials(const struct rejoin *rejoin)
 {
 	const struct census *census = &rejoin->census;
+	for (const struct census_entry *entry = census->entries; entry < census->entries + census->n; entry++)
+		if (entry->rejects)
+			return ctl_fail(CTL_UNREACHABLE,
+					"the member at %s rejects the credentials of this host, so nothing was changed. " SEE_LOCKED_OUT,
+					entry->client);
+	return CTL_OK;
+}
+
+static int report_no_leader(const struct rejoin *rejoin)
+{
 	const struct ctl *ctl = rejoin->ctl;
 	if (rejoin->second_leader != NULL)
 		return ctl_fail(CTL_FAILED,
@@ -113,13 +123,8 @@ static int report_no_leader(const struct rejoin *rejoin)
 				"was changed. Stop all members of the cluster that you want to discard, and run 'raftctl rejoin' for each",
 				ctl->config.cluster_name, rejoin->leader->status.id, rejoin->leader->client,
 				rejoin->second_leader->status.id, rejoin->second_leader->client);
-	for (const struct census_entry *entry = census->entries; entry < census->entries + census->n; entry++)
-		if (entry->rejects)
-			return ctl_fail(
-				CTL_UNREACHABLE,
-				"the member at %s rejects the credentials of this host, so nothing was changed. Run 'raftctl invite "
-				"--replace %" PRIu64 "' on a host of that cluster, and the printed command here, with --force",
-				entry->client, rejoin->own.member->id);
+	if (check_credentials(rejoin) != CTL_OK)
+		return CTL_UNREACHABLE;
 	return ctl_fail(
 		CTL_NEGATIVE,
 		"no leader with a quorum was found, so nothing was changed. If the cluster runs at addresses that this host does not "
@@ -189,10 +194,8 @@ static int check_key(struct rejoin *rejoin)
 	const struct keyring *list = rejoin->keys.list;
 	if (code != CTL_OK || (is_readable ? keyring_has(list, &key, KEY_MEMBER, own->id) : keyring_count(list, KEY_MEMBER, own->id) > 0))
 		return code;
-	return ctl_fail(CTL_FAILED,
-			"the cluster does not have the key of member %" PRIu64 ", so nothing was changed. Run 'raftctl invite --replace "
-			"%" PRIu64 "' on a host of that cluster, and the printed command here, with --force",
-			own->id, own->id);
+	return ctl_fail(CTL_FAILED, "the cluster does not have the key of member %" PRIu64 ", so nothing was changed. " SEE_LOCKED_OUT,
+			own->id);
 }
 
 static int check_log(const struct rejoin *rejoin)
@@ -203,8 +206,8 @@ static int check_log(const struct rejoin *rejoin)
 		return CTL_OK;
 	return ctl_fail(CTL_FAILED,
 			"%s ends with entry %" PRIu64 ", but the log of the leader, member %" PRIu64 ", only with entry %" PRIu64
-			". Nothing was changed, because this member may have the newer data. To keep them, stop the members of that "
-			"leader's cluster, start this member, and run 'raftctl rejoin' for the others. To give them up, add --force",
+			". Nothing was changed, because this member may have the newer data. To give them up, add --force. To keep them, "
+			"and lose the writes that only the leader's cluster has, stop all other members, and run 'raftctl recover' here",
 			own->directory.text, own->data.last_index, leader->id, leader->last);
 }
 
@@ -213,8 +216,8 @@ static bool is_running(const struct rejoin *rejoin)
 	return rejoin->own.uses_directory || rejoin->census.entries[0].has_status;
 }
 
-/* Sets *ret_is_done if the member already follows the leader. */
-static int examine(struct rejoin *rejoin, bool *ret_is_done)
+/* Sets *ret_is_following if the member already follows the leader. */
+static int examine(struct rejoin *rejoin, bool *ret_is_following)
 {
 	const struct own_member *own = &rejoin->own;
 	int code = find_leader(rejoin);
@@ -222,8 +225,8 @@ static int examine(struct rejoin *rejoin, bool *ret_is_done)
 		return code;
 	raft_assert(rejoin->leader != NULL);
 	const struct census_entry *itself = &rejoin->census.entries[0];
-	*ret_is_done = itself->status.id == own->member->id && follows(itself, &rejoin->leader->status);
-	if (*ret_is_done)
+	*ret_is_following = itself->status.id == own->member->id && follows(itself, &rejoin->leader->status);
+	if (*ret_is_following)
 		return CTL_OK;
 	code = is_running(rejoin) ? own_member_report_running(rejoin->ctl, own) : check_addresses(rejoin);
 	if (code == CTL_OK)
@@ -258,19 +261,21 @@ static int ask(struct rejoin *rejoin)
 {
 	const struct own_member *own = &rejoin->own;
 	const struct kv_member_status leader = rejoin->leader->status;
-	bool is_done = false;
+	bool is_following = false;
 	printf("leader    member %" PRIu64 " at %s, whose log ends with entry %" PRIu64 "\n", leader.id, rejoin->leader->client,
 	       leader.last);
 	own_member_print_data(own);
 	if (kv_membership_find(&rejoin->members, own->member->id) == NULL)
 		printf("The cluster does not have member %" PRIu64 ", which will be added as a voter.\n", own->member->id);
+	if (own->data.identity != 0 && own->data.identity != leader.identity)
+		ctl_note("these data are from another cluster than the leader's, and may have writes that the leader lacks");
 	name_unknown_keys(rejoin);
 	if (rejoin->ctl->options.yes)
 		return CTL_OK;
 	int code = own_member_confirm(rejoin->ctl, string_format("Give member %" PRIu64 " the leader's data?", own->member->id).text);
 	if (code == CTL_OK)
-		code = examine(rejoin, &is_done);
-	if (code == CTL_OK && (is_done || rejoin->leader->status.identity != leader.identity))
+		code = examine(rejoin, &is_following);
+	if (code == CTL_OK && (is_following || rejoin->leader->status.identity != leader.identity))
 		return ctl_fail(CTL_FAILED, "the cluster has changed since the question, so nothing was changed. Run the command again");
 	return code;
 }
@@ -326,52 +331,81 @@ static const struct kv_member *find_caught_up(struct ctl *ctl, const struct kv_m
 															       : NULL;
 }
 
-/* The wait has no limit while the member makes progress, because a large store can take long. */
-static int await_data(struct ctl *ctl, const struct config_member *own)
+/* Returns the first health check that keeps the member from storing entries or voting, or 0. A lag under load does not count, and neither
+ * does the suspension of a restored cluster, which the next `rejoin` may have to end. */
+static uint64_t find_failed_check(const struct kv_member_status *status)
 {
+	const uint64_t failed = kv_status_failed_checks(status) & ~(uint64_t)(KV_CHECK_APPLIED | KV_CHECK_FOUNDING);
+	return failed & -failed;
+}
+
+/* Waits until the member has all that was committed when the command found the leader. The wait has no limit while the copy makes progress,
+ * because a large store can take long. */
+static int await_data(const struct rejoin *rejoin, bool *ret_votes)
+{
+	struct ctl *ctl = rejoin->ctl;
+	const struct config_member *own = rejoin->own.member;
 	const struct kv_member *member = NULL;
-	uint64_t deadline_us = ctl_deadline_us(ctl), progress = 0;
+	uint64_t deadline_us = ctl_deadline_us(ctl), progress = 0, failed_check = 0;
+	bool is_ready = false;
 	do {
 		struct kv_member_status status;
 		const struct kv_answer_body *answer = census_ask(ctl, KV_REQUEST_STATUS);
 		if (answer == NULL || !kv_status_decode(answer->data, answer->size, &status))
 			continue;
-		if (status.applied + status.snapshot_received_bytes != progress)
+		if (member == NULL && status.applied + status.snapshot_received_bytes != progress)
 			deadline_us = ctl_deadline_us(ctl);
 		progress = status.applied + status.snapshot_received_bytes;
 		if (status.snapshot_receiving_bytes > 0)
 			progress_show("bytes of the snapshot", status.snapshot_received_bytes, status.snapshot_receiving_bytes);
-		member = find_caught_up(ctl, &status);
-	} while (member == NULL && ctl_pause(deadline_us));
+		member = status.applied >= rejoin->leader->status.commit ? find_caught_up(ctl, &status) : NULL;
+		failed_check = find_failed_check(&status);
+		is_ready = member != NULL && failed_check == 0;
+	} while (!is_ready && ctl_pause(deadline_us));
 	progress_clear();
-	if (member == NULL)
-		return ctl_fail(
-			CTL_TIMEOUT,
-			"member %" PRIu64
-			" was started, but makes no progress in copying the data. It keeps trying. Its disk may be full, where "
+	*ret_votes = is_ready && member->role == KV_MEMBER_VOTER;
+	if (is_ready)
+		return CTL_OK;
+	return ctl_fail(CTL_TIMEOUT,
+			"member %" PRIu64 " is not ready (%s), so do not stop another member. Its disk may be full, where "
 			"the old files take space too, or a firewall may keep the leader from %s. See: journalctl -e -u raft@%" PRIu64,
-			own->id, own->peer, own->id);
-	printf("OK member %" PRIu64 " has the data, and %s\n", own->id, member->role == KV_MEMBER_VOTER ? "votes" : "is a learner");
-	return CTL_OK;
+			own->id, failed_check != 0 ? kv_check_text(failed_check, true) : "it makes no progress in copying the data",
+			own->peer, own->id);
+}
+
+/* A member that follows the leader may still lack the data, because an earlier `rejoin` has ended before the copy did. */
+static int confirm_member(const struct rejoin *rejoin)
+{
+	bool votes = false;
+	/* Replaced hosts that have come back elect a leader of their own. Only the rejection reveals the cluster that has replaced them. */
+	int code = check_credentials(rejoin);
+	own_member_talk_to(rejoin->ctl, &rejoin->own);
+	if (code == CTL_OK)
+		code = await_data(rejoin, &votes);
+	if (code == CTL_OK)
+		printf("OK member %" PRIu64 " already belongs to the cluster that member %" PRIu64 " leads. Nothing was changed\n",
+		       rejoin->own.member->id, rejoin->leader->status.id);
+	return code;
 }
 
 static int rejoin_member(struct rejoin *rejoin)
 {
-	const struct config_member *own = rejoin->own.member;
-	bool is_done = false, is_started = false;
-	int code = examine(rejoin, &is_done);
-	if (code == CTL_OK && is_done) {
-		printf("OK member %" PRIu64 " already belongs to the cluster that member %" PRIu64 " leads. Nothing was changed\n", own->id,
-		       rejoin->leader->status.id);
-		return CTL_OK;
-	}
+	bool is_following = false, is_started = false, votes = false;
+	int code = examine(rejoin, &is_following);
+	if (code == CTL_OK && is_following)
+		return confirm_member(rejoin);
 	if (code == CTL_OK)
 		code = ask(rejoin);
 	if (code == CTL_OK)
 		code = prepare_member(rejoin);
 	if (code == CTL_OK)
 		code = own_member_start(rejoin->ctl, &rejoin->own, &is_started);
-	return code == CTL_OK && is_started ? await_data(rejoin->ctl, own) : code;
+	if (code != CTL_OK || !is_started)
+		return code;
+	code = await_data(rejoin, &votes);
+	if (code == CTL_OK)
+		printf("OK member %" PRIu64 " has the data, and %s\n", rejoin->own.member->id, votes ? "votes" : "is a learner");
+	return code;
 }
 
 int ctl_rejoin(struct ctl *ctl)

@@ -48,7 +48,7 @@ int restore_files_check_new_list(const struct ctl *ctl, const struct keyring *fr
 			code = ctl_fail(CTL_FAILED,
 					"this host does not know the key of member %" PRIu64
 					", which could not rejoin, so nothing was changed. Restore on a host that still has its data "
-					"directory, or that took the backup, or that joined last. To restore here, add --force, and then "
+					"directory, or on the host that joined last. To restore here, add --force, and then "
 					"replace that member with 'raftctl invite --replace %" PRIu64 "'",
 					config->members[k].id, config->members[k].id);
 	(void)keyring_free(file);
@@ -73,7 +73,7 @@ void restore_files_check_keys(const struct ctl *ctl)
 		if (line->role == KEY_MEMBER && config_find_member(config, line->member) == NULL)
 			ctl_note("warning: member %" PRIu64
 				 " has a key, but no section in raft.conf, so the restored cluster lacks it. If it "
-				 "exists, stop it, move its data aside, and add it later with 'raftctl member add'",
+				 "exists, stop it, and later run 'raftctl rejoin' on its host",
 				 line->member);
 	}
 	(void)keyring_free(ring);

@@ -22,9 +22,8 @@
 static void report(struct replicator *replica, uint64_t recovered_id)
 {
 	replica_log_about(replica, ABOUT_PEER(recovered_id), LOG_CRIT, "former-data",
-			  "the cluster was recovered without this member, which still has the old data and rejects writes and reads. To "
-			  "join the recovered cluster, stop this member, and run 'raftctl rejoin'. If the recovery was a mistake, stop the "
-			  "recovered member, delete the file \"" FENCE_FILE "\" in this data directory, and restart this member");
+			  "the cluster was recovered without this member, which still has the old data and rejects writes and reads. See "
+			  "\"If a lost host comes back\" in raft-kv-recovery(7)");
 }
 
 int replica_fence_start(struct replicator *replica, char *message)

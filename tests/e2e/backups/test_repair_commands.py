@@ -10,8 +10,8 @@ import subprocess
 import pytest
 from cluster import wait_for
 from namespaces.fresh_hosts import FreshHosts
-from namespaces.repairs import (FAILED, NEGATIVE, RECOVER, REJOIN, RESTORE, UNREACHABLE, USAGE, agree, expect_complete, form, has_write, old_directory, refuses,
-                                start, stop)
+from namespaces.repairs import (FAILED, LOCKED_OUT, NEGATIVE, RECOVER, REJOIN, RESTORE, UNREACHABLE, USAGE, add_again, agree, expect_complete, form, has_write,
+                                old_directory, refuses, start, stop, wait_fenced)
 from steps import Steps
 
 
@@ -99,6 +99,22 @@ def test_rejoin_spares_a_vote_that_the_leader_needs(env):
         refuses(second, NEGATIVE, "no leader with a quorum", "--timeout", 300, "rejoin")
 
 
+def test_a_member_stops_while_rejoin_asks(env):
+    """The cluster needs the asking host's data by the time of the answer, so they stay in place."""
+    with FreshHosts(env) as world:
+        hosts = first, second, third = form(world)
+        first.expect("transfer", 1)
+        stop(third)
+        with subprocess.Popen(third.inside("raftctl", "--timeout", "3000", "rejoin"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              encoding="utf-8") as asking:
+            assert any(line.startswith("data ") for line in asking.stdout)
+            stop(second)
+            assert "no leader with a quorum" in asking.communicate("y\n")[0] and asking.returncode == NEGATIVE
+        assert has_write(third, "/var/lib/raft/3")
+        start(third, second)
+        expect_complete(hosts, "new")
+
+
 @pytest.mark.parametrize("words, value", [(RESTORE, "old"), (RECOVER, "new")], ids=["restore", "recover"])
 def test_on_all_hosts_at_once(env, words, value):
     """At most one of the hosts creates a cluster, and the others then rejoin at once."""
@@ -140,8 +156,8 @@ def test_another_cluster_and_a_missing_key(env):
         refuses(second, FAILED, "nothing to recover", *RECOVER)
         agree(second, "restore", "--no-wait", "--force", "/run/staging")
         agree(first, "rejoin")
-        refuses(third, UNREACHABLE, "Run 'raftctl invite --replace 3'", *REJOIN)
-        third.expect("join", "--force", second.invite("--replace", 3)["token"])
+        refuses(third, UNREACHABLE, LOCKED_OUT, *REJOIN)
+        add_again(second, third, "--replace 3")
         assert third.expect("get", "k") == "staging" and len(third.roles()) == 3
 
 
@@ -212,7 +228,7 @@ def test_a_removed_member(env):
         third.ask("put", "through", "the bridge")
         wait_for(lambda: third.path("/var/lib/raft-bridge/members").read_bytes().count(b"10.0.0.3:7401") < 2, 30, "the bridge to save the removal")
         stop(*hosts)
-        refuses(third, FAILED, "Run the command on the host of member 1", *RECOVER)
+        refuses(third, FAILED, "member 3 is not among the members", *RECOVER)
 
 
 def test_several_members_on_one_host(env):
@@ -276,7 +292,7 @@ def put_back(host, state):
 @pytest.mark.parametrize("on_a_mount_point", [False, True], ids=["directory", "mount_point"])
 @pytest.mark.parametrize("words, value", [(RESTORE, "old"), (RECOVER, "new"), (("rejoin",), "new")], ids=["restore", "recover", "rejoin"])
 def test_killed_at_each_step(env, words, value, on_a_mount_point):
-    """Wherever the command is killed, its repetition succeeds, and an old directory has the last write."""
+    """Wherever the command is killed, its repetition succeeds, and an old directory has the last write. A recovery still fences."""
     with FreshHosts(env) as world:
         first, second = form(world, 2)
         host = second if words == ("rejoin",) else first
@@ -291,6 +307,11 @@ def test_killed_at_each_step(env, words, value, on_a_mount_point):
             put_back(host, state)
             host.expect(*command)
             wait_for(lambda: host.raftctl("get", "-s", "--id", host.k, "k").stdout == value, 30, f"the value after the state {state.name}")
+            if words == RECOVER:
+                start(second)
+                wait_fenced(second)
+                stop(second)
+                second.path("/var/lib/raft/2/fenced").unlink()
             old = host.run("sh", "-c", f"ls -d {data}{'/' if on_a_mount_point else '.'}old-*").stdout.split()
             assert any(has_write(host, directory) for directory in old), (state.name, old)
         env.note(f"{len(states)} states of the files")

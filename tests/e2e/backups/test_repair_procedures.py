@@ -113,7 +113,8 @@ def test_a_restore_is_undone(env):
 
         for host in hosts.all.values():
             run(host, stop)
-        run(first, manual.agreeing(manual.commands("recovery", "Return to the old data")))
+        recover, rejoin = manual.commands("recovery", "Return to the old data")
+        run(first, manual.agreeing([recover]))
         for k in (2, 3):
             run(hosts[k], manual.agreeing([rejoin]))
         assert int(first.expect("put", "later", "yes").split()[1]) > discarded

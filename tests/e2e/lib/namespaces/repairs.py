@@ -3,12 +3,15 @@
 import re
 import shutil
 
+import manual
 from cluster import wait_for
+from namespaces.terminal import terminal
 
 NEGATIVE, USAGE, UNREACHABLE, FAILED = 1, 2, 3, 4
 RESTORE = ("restore", "--no-wait", "/run/backup")
 RECOVER = ("recover", "--no-wait")
 REJOIN = ("--timeout", 1000, "rejoin")
+LOCKED_OUT = "Add a host that the cluster rejects"
 
 
 def form(hosts, n=3):
@@ -20,7 +23,7 @@ def form(hosts, n=3):
     for k in range(2, n + 1):
         shutil.copy(first.path("/run/backup"), hosts[k].path("/run/backup"))
     for k in range(1, n + 1):
-        wait_for(lambda k=k: first.raftctl("get", "-s", "--id", k, "k").stdout == "new", 30, f"the write to reach member {k}")
+        wait_value(hosts[k], "new")
         hosts[k].wait_saved_members(n)
     return [hosts[k] for k in range(1, n + 1)]
 
@@ -31,12 +34,40 @@ def stop(*hosts):
 
 
 def start(*hosts):
+    """Starts the members, and waits until each holds its directory, as systemd does."""
     for host in hosts:
         assert host.run("systemctl", "start", f"raft@{host.k}").returncode == 0
+    for host in hosts:
+        wait_for(lambda host=host: host.run("ss", "-Hltn", "sport", "7501").stdout, 30, f"member {host.k} to listen")
 
 
 def agree(host, *words):
     return host.expect(*words, text="y\n")
+
+
+def quoted(result, word):
+    """Returns the first command in the message that contains the word."""
+    return next(command for command in re.findall(r"'(raftctl [^']+)'", result.stderr) if word in command)
+
+
+def follow(host, command):
+    return terminal(host, manual.agreeing([command]))
+
+
+def wait_value(host, value):
+    wait_for(lambda: host.raftctl("get", "-s", "--id", host.k, "k").stdout == value, 30, f"member {host.k} to have the value {value}")
+
+
+def wait_fenced(*hosts):
+    for host in hosts:
+        wait_for(host.path(f"/var/lib/raft/{host.k}/fenced").exists, 30, f"member {host.k} to be fenced")
+
+
+def add_again(inviter, host, *options):
+    """Follows the manual's section to which the messages about rejected credentials refer."""
+    stop_member, invite, join = manual.commands("recovery", LOCKED_OUT)
+    terminal(host, stop_member)
+    terminal(host, join.replace("TOKEN", terminal(inviter, " ".join((invite, *options))).split()[-1]))
 
 
 def data_folders(host):

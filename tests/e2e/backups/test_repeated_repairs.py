@@ -1,0 +1,101 @@
+"""A repeated `rejoin` succeeds only once the member is ready, and a repeated `recover` keeps the fence."""
+
+import contextlib
+
+import pytest
+from cluster import wait_for
+from namespaces.fresh_hosts import FreshHosts
+from namespaces.repairs import FAILED, RECOVER, REJOIN, agree, form, refuses, start, stop, wait_fenced, wait_value
+from namespaces.terminal import terminal
+
+TIMEOUT = 5
+EXPENSIVE = pytest.mark.expensive
+
+
+@contextlib.contextmanager
+def stalled_copy(world):
+    """The first `rejoin` ends while the member's disk has no room for the data."""
+    third = world[3]
+    stop(third)
+    for k in range(24):
+        world[1].expect("put", f"large/{k}", "-", text="x" * 1000000)
+    third.shell("mount -n -t tmpfs -o size=20m disk /var/lib/raft/3")
+    assert third.raftctl("--timeout", 3000, "rejoin", "--yes").returncode == TIMEOUT
+    yield
+    third.shell("mount -n -o remount,size=1g /var/lib/raft/3")
+
+
+@contextlib.contextmanager
+def deleted_data(world):
+    """The member is a voter, and has applied every entry, but can store no further one."""
+    third = world[3]
+    terminal(third, "rm /var/lib/raft/3/segment-*")
+    wait_for(lambda: "data_deleted" in third.raftctl("health").stdout, 60, "the alarm", interval=0.2)
+    yield
+    stop(third)
+
+
+@pytest.mark.parametrize("obstacle", [pytest.param(stalled_copy, marks=EXPENSIVE), deleted_data])
+def test_rejoin_of_a_running_member_that_is_not_ready(env, obstacle):
+    """The member follows the leader. Once `rejoin` has succeeded, the cluster survives the stop of the next member."""
+    with FreshHosts(env) as world:
+        first, second, third = form(world)
+        first.expect("transfer", 1)
+        with obstacle(world):
+            refuses(third, TIMEOUT, "member 3 is not ready", *REJOIN)
+        agree(third, "rejoin")
+        stop(second)
+        first.expect("--timeout", 30000, "put", "k", "newer")
+
+
+def recover_directory(host):
+    terminal(host, "rm -rf /var/lib/raft/1.before-recovery; raftctl recover --no-wait --yes --data /var/lib/raft/1")
+    start(host)
+
+
+def recover_member(host):
+    assert "For each lost member" in agree(host, *RECOVER)
+
+
+def recover_old_directory(host):
+    assert "For each lost member" in agree(host, *RECOVER, "/var/lib/raft/1.old-1")
+
+
+@pytest.mark.parametrize("n, repeat", [(3, recover_member), *(pytest.param(*case, marks=EXPENSIVE) for case in
+                                                              [(3, recover_directory), (3, recover_old_directory), (5, recover_member)])])
+def test_a_repeated_recovery_still_fences(env, n, repeat):
+    """The procedure runs three times before the lost quorum returns. Of five members, a second survivor rejoins each time."""
+    with FreshHosts(env) as world:
+        hosts = form(world, n)
+        first, survivors, lost = hosts[0], hosts[1:n // 2], hosts[n // 2:]
+        for recover in (recover_member, repeat, repeat):
+            stop(*hosts)
+            recover(first)
+            for host in survivors:
+                agree(host, "rejoin")
+            # The bridge would learn the smaller membership after ten seconds. Without its files, it does so at once.
+            first.kill("bridge")
+            terminal(first, "rm /var/lib/raft-bridge/*; systemctl start raft-bridge")
+            wait_for(first.path("/var/lib/raft-bridge/members").exists, 30, "the bridge to save the members")
+            refuses(first, FAILED, "that command is complete", *RECOVER)
+        start(*lost)
+        wait_fenced(*lost)
+        first.expect("put", "k", "recovered")
+
+
+@EXPENSIVE
+@pytest.mark.parametrize("n", [2, 3])
+def test_a_later_recovery_fences_the_recovered_cluster(env, n):
+    """After the cluster has grown back, a further recovery is no repetition."""
+    with FreshHosts(env) as world:
+        first, *others = form(world, n)
+        stop(first, *others)
+        agree(first, *RECOVER)
+        for host in others:
+            agree(host, "rejoin")
+        first.expect("put", "k", "complete")
+        wait_value(first, "complete")
+        stop(first, *others)
+        agree(first, *RECOVER)
+        start(*others)
+        wait_fenced(*others)
