@@ -169,6 +169,7 @@ help:
 	@echo '  make run [NODES=5 DIR=…]      Installs missing packages, builds, and starts a local cluster with a bridge, a gateway and an agent.'
 	@echo '  make SAN=address,undefined    Builds with sanitizers (also SAN=thread), into $(BUILD)/san-….'
 	@echo '  make deb | rpm                Builds the packages, into $(BUILD)/deb and $(BUILD)/rpm.'
+	@echo '  make release SIGNING_KEY=KEY  Builds the source archive, all packages and an apt repository, into $(BUILD)/release.'
 	@echo '  make image                    Builds a container image, $(BUILD)/raft-kv-image.tar.'
 	@echo '  make man                      Generates the man pages from docs/, into $(BUILD)/man.'
 	@echo '  make install                  Installs raft-kv. It honours DESTDIR, PREFIX, SYSCONFDIR, LIBDIR and UNITDIR.'

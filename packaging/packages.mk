@@ -96,13 +96,18 @@ install-library: $(OUT)/$(SONAME) $(OUT)/libreplicator.pc
 # Packages are built from a copy of the working tree, including uncommitted changes. PACKAGE_VERSION=0.1.1 sets another version, to test an
 # upgrade.
 PACKAGE_VERSION ?= $(VERSION)
-.PHONY: deb rpm image
+.PHONY: deb rpm release image
 deb:
 	@packaging/install-deps deb
 	packaging/build-deb --out $(BUILD)/deb --version $(PACKAGE_VERSION)
 rpm:
 	@packaging/install-deps rpm
 	packaging/build-rpm --out $(BUILD)/rpm --version $(PACKAGE_VERSION)
+# SIGNING_KEY names a secret key of gpg. The shell expands it, because a key's name can contain any character.
+release:
+	@packaging/install-deps release
+	rm -rf $(BUILD)/release
+	packaging/build-release $(BUILD)/release "$$SIGNING_KEY"
 image:
 	@packaging/install-deps image
 	+@tests/steps 'compile=programs'

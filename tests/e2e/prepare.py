@@ -56,6 +56,7 @@ PREREQUISITES = {
     "later-level": Prerequisite(builds.later_release, (LEVEL + 1,), from_tree=True, in_ci=False),
     "debs-elsewhere": Prerequisite(builds.debs_elsewhere, from_tree=True, in_ci=False),
     "optimised-rpms": Prerequisite(builds.rpms, from_tree=True, in_ci=False),
+    "release": Prerequisite(builds.release, from_tree=True, in_ci=False),
     "monitoring-system": Prerequisite(downloads.monitoring_system, in_ci=False),
     "debian-11-systemd": Prerequisite(downloads.debian_11_systemd, in_ci=False),
     "image": Prerequisite(builds.image, from_tree=True, in_ci=False),

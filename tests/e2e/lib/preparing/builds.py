@@ -8,7 +8,7 @@ import shutil
 import subprocess
 import tempfile
 
-from booted.package_builds import needs, run
+from booted.package_builds import BUILD_TIMEOUT_S, needs, run
 from cluster import Skip
 from operating.releases import LATER_VERSION
 from prerequisites import BUILD, CACHE, ROOT
@@ -50,6 +50,14 @@ def debs_elsewhere(path):
 def rpms(path, *options):
     needs("rpmbuild")
     run(ROOT / "packaging/build-rpm", "--out", path / "my packages", *options)
+
+
+def release(path):
+    """Builds an unsigned release. The tests sign a copy with a key of their own."""
+    needs("mmdebstrap", "apt-ftparchive")
+    if platform.freedesktop_os_release()["ID"] != "debian":
+        raise Skip("this is not Debian")
+    run("make", "-s", "-C", ROOT, f"BUILD={path}", "SIGNING_KEY=", "release", timeout=3 * BUILD_TIMEOUT_S)
 
 
 def image(path):
