@@ -165,7 +165,8 @@ int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snaps
 	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot open the snapshot: %s", ctl_data_error(r));
 }
 
-/* A recovery counts as unfinished while the cluster has not grown back, and cannot elect a leader without this member. */
+/* A recovery counts as unfinished while the cluster has not grown back, and cannot elect a leader without this member. With
+ * three members, the other two could. A cluster of two has grown back if it waits for no further voters. */
 static bool is_unfinished_recovery(const struct raft_config *config, uint64_t id)
 {
 	const struct raft_config_member *member = raft_config_find(config, id);
@@ -176,7 +177,7 @@ static bool is_unfinished_recovery(const struct raft_config *config, uint64_t id
 static int read_config(struct ctl_data_summary *summary, const struct raft_config *config)
 {
 	summary->identity = config->identity;
-	summary->unfinished = is_unfinished_recovery(config, summary->id) ? config->origin : (struct raft_origin){0};
+	summary->unfinished_origin = is_unfinished_recovery(config, summary->id) ? config->origin : (struct raft_origin){0};
 	if (config->keys_size == 0)
 		return CTL_OK;
 	struct keyring *whole = NULL;
@@ -232,8 +233,7 @@ static void fill_config(const struct ctl *ctl, const struct ctl_new_data *data, 
 {
 	memset(ret, 0, sizeof *ret);
 	ret->level = data->level > RAFT_LEVEL_MIN ? data->level : RAFT_LEVEL_MIN;
-	ret->origin.recovered_incarnation = data->recovered_incarnation;
-	ret->origin.recovered_identity = data->recovered_identity;
+	ret->origin = data->origin;
 	for (unsigned k = 0; k < ctl->config.n_members; k++) {
 		const struct config_member *from = &ctl->config.members[k];
 		bool self = from->id == data->id;
@@ -246,7 +246,8 @@ static void fill_config(const struct ctl *ctl, const struct ctl_new_data *data, 
 		memcpy(to->peer_endpoint, from->peer, strlen(from->peer) + 1);
 		memcpy(to->client_endpoint, from->client, strlen(from->client) + 1);
 	}
-	raft_config_begin(ret, incarnation, ctl->config.n_members);
+	const unsigned n_former = data->origin.voters_needed > 0 ? 2 * data->origin.voters_needed - 1 : 0;
+	raft_config_begin(ret, incarnation, (unsigned)max_u64(ctl->config.n_members, n_former));
 	raft_assert(raft_config_problem(ret) == NULL);
 }
 

@@ -44,7 +44,8 @@ struct ctl_data_summary {
 	uint64_t last_index, last_term, last_time_ms; /* These describe the last entry. The index is 0 if the member has no data. */
 	uint64_t identity;			      /* the cluster ID, or 0 */
 	struct keyring *keys;			      /* the newest list of credentials, or NULL if the log has none */
-	struct raft_origin unfinished;		      /* This is the cluster's origin if the data are from an unfinished recovery. */
+	/* This is the cluster's origin if the data are from an unfinished recovery. Otherwise all its fields are 0. */
+	struct raft_origin unfinished_origin;
 };
 
 /* Reads the log of a stopped member, but not its state. Prints any error. The caller frees ret->keys. */
@@ -60,8 +61,8 @@ struct ctl_new_data {
 	unsigned level;	     /* the feature level of the new data directory; 0: the lowest level */
 	/* If this is true, the other members in raft.conf join with empty directories. Otherwise the member is alone. */
 	bool others_join;
-	uint64_t recovered_incarnation, recovered_identity; /* as in struct raft_origin; 0 for a restore */
-	bool warns;					    /* ctl_data_create prints the warnings about sync and lock holders. */
+	struct raft_origin origin; /* A restore leaves this empty. The members in raft.conf can raise its voters_needed. */
+	bool warns;		   /* ctl_data_create prints the warnings about sync and lock holders. */
 };
 
 /* Returns the feature level of a new cluster whose data need the level `needed`. That is this program's level, unless feature_level_max

@@ -80,8 +80,8 @@ static int check_all(const struct ctl *ctl, const struct own_member *own)
 	if (itself->has_status && itself->status.leader != 0)
 		return ctl_fail(CTL_FAILED,
 				"cluster %s is running, and member %" PRIu64
-				" on this host belongs to it, so nothing was changed. If an interrupted restore or recovery has started "
-				"the member, that command is complete. To replace the cluster, stop every member first%s",
+				" on this host belongs to it, so nothing was changed. After an interrupted restore or recovery, check "
+				"whether it already has the data that you want. To replace the cluster, stop every member first%s",
 				ctl->config.cluster_name, own->member->id, how_to_stop(ctl));
 	code = check_census(ctl, &census, 1);
 	return code == CTL_OK && (own->uses_directory || itself->has_status) ? own_member_report_running(ctl, own) : code;

@@ -31,6 +31,7 @@
 struct recovered {
 	struct kv_store *store;
 	struct ctl_data_summary source;
+	uint64_t incarnation; /* This identifies the source directory. */
 	struct ctl_new_data data;
 	uint64_t commit_index; /* The entries up to this index are known to be committed. */
 	/* True once a configuration has reset the cluster's clock. From then on, the cluster time is the time of the last log entry.
@@ -111,7 +112,7 @@ static int read_state(struct storage *storage, const struct storage_state *state
 	recovered->data.index = state->snapshot_index;
 	recovered->data.entry_term = state->snapshot_term;
 	recovered->data.level = state->level;
-	recovered->data.recovered_incarnation = state->incarnation;
+	recovered->incarnation = state->incarnation;
 	recovered->data.term = max_u64(state->term, state->snapshot_term);
 	recovered->commit_index = max_u64(state->commit, state->snapshot_index);
 	if (state->snapshot_index > 0)
@@ -138,17 +139,28 @@ static int read_directory(const struct ctl *ctl, const char *directory, struct r
 	return code == CTL_OK ? ctl_data_summarise(ctl, directory, recovered->data.id, &recovered->source) : code;
 }
 
+/* A cluster can fence only one earlier cluster. A repeated recovery chooses the same one again, because its lost members can still form a
+ * quorum, whereas the other members of the unfinished recovery cannot. */
+static struct raft_origin choose_origin(const struct recovered *recovered)
+{
+	struct raft_origin origin = recovered->source.unfinished_origin;
+	const bool is_repeated = origin.recovered_incarnation != 0;
+	if (!is_repeated)
+		origin.recovered_incarnation = recovered->incarnation;
+	/* A cluster does not suspend itself for the leader of its recovered_identity, because it fences that leader. The lost members
+	 * believe only the member that made the first recovery, whose incarnation has given the source its cluster ID. */
+	struct raft_config founded_here = {.level = RAFT_LEVEL_IDENTITY};
+	raft_config_identify(&founded_here, recovered->incarnation);
+	if (!is_repeated || founded_here.identity != recovered->source.identity)
+		origin.recovered_identity = recovered->source.identity;
+	return origin;
+}
+
 /* `used_index` is the highest index that the old cluster is known to have used. */
 static struct ctl_new_data describe_data(const struct ctl *ctl, const struct recovered *recovered, uint64_t used_index)
 {
 	struct ctl_new_data data = recovered->data;
-	/* A cluster can fence only one earlier cluster. A repeated recovery chooses the same one again, because its lost members can still
-	 * form a quorum, whereas those of the unfinished recovery cannot. */
-	const struct raft_origin *unfinished = &recovered->source.unfinished;
-	const bool is_repeated = unfinished->recovered_incarnation != 0;
-	data.recovered_identity = is_repeated ? unfinished->recovered_identity : recovered->source.identity;
-	if (is_repeated)
-		data.recovered_incarnation = unfinished->recovered_incarnation;
+	data.origin = choose_origin(recovered);
 	/* The log skips many indexes, so that the recovered cluster can recognise members that still have data from before the recovery. */
 	data.index = used_index + RAFT_RECOVERY_GAP;
 	/* A sole member would raise the level as soon as it runs, and the origin needs the newer level now. Data from before the cluster's
@@ -329,8 +341,8 @@ static int recover_member(struct ctl *ctl, struct own_member *own)
 	struct recovered recovered = {.data.id = own->member->id};
 	if (!uses_old_directory && (own->is_unreadable || own->data.last_index == 0))
 		return report_no_data(own);
-	/* After a first recovery only raft.conf still lists the lost members, which the new cluster has to notify and to wait for. */
-	if (own->data.unfinished.recovered_incarnation != 0)
+	/* The saved members of an unfinished recovery lack the lost members, which the new cluster has to notify. */
+	if (own->data.unfinished_origin.recovered_incarnation != 0 && own->file.n_members > ctl->config.n_members)
 		ctl->config = own->file;
 	int code = read_directory(ctl, source, &recovered);
 	if (code == CTL_OK)

@@ -102,11 +102,19 @@ static bool has_quorum(const struct rejoin *rejoin)
 	return n_present > n_voters / 2;
 }
 
-static int check_credentials(const struct rejoin *rejoin)
+static bool has_client_endpoint(const struct kv_membership *members, const char *client)
 {
-	const struct census *census = &rejoin->census;
+	for (uint32_t k = 0; k < members->count; k++)
+		if (strcmp(members->members[k].client, client) == 0)
+			return true;
+	return false;
+}
+
+/* Fails if one of these members rejects this host. If `members` is NULL, every address of the census counts. */
+static int check_credentials(const struct census *census, const struct kv_membership *members)
+{
 	for (const struct census_entry *entry = census->entries; entry < census->entries + census->n; entry++)
-		if (entry->rejects)
+		if (entry->rejects && (members == NULL || has_client_endpoint(members, entry->client)))
 			return ctl_fail(CTL_UNREACHABLE,
 					"the member at %s rejects the credentials of this host, so nothing was changed. " SEE_LOCKED_OUT,
 					entry->client);
@@ -123,7 +131,7 @@ static int report_no_leader(const struct rejoin *rejoin)
 				"was changed. Stop all members of the cluster that you want to discard, and run 'raftctl rejoin' for each",
 				ctl->config.cluster_name, rejoin->leader->status.id, rejoin->leader->client,
 				rejoin->second_leader->status.id, rejoin->second_leader->client);
-	if (check_credentials(rejoin) != CTL_OK)
+	if (check_credentials(&rejoin->census, NULL) != CTL_OK)
 		return CTL_UNREACHABLE;
 	return ctl_fail(
 		CTL_NEGATIVE,
@@ -221,6 +229,9 @@ static int examine(struct rejoin *rejoin, bool *ret_is_following)
 {
 	const struct own_member *own = &rejoin->own;
 	int code = find_leader(rejoin);
+	/* Replaced hosts that have come back elect a leader of their own. Only a rejection reveals the cluster that has replaced them. */
+	if (code == CTL_OK)
+		code = check_credentials(&rejoin->census, &rejoin->members);
 	if (code != CTL_OK)
 		return code;
 	raft_assert(rejoin->leader != NULL);
@@ -377,11 +388,8 @@ static int await_data(const struct rejoin *rejoin, bool *ret_votes)
 static int confirm_member(const struct rejoin *rejoin)
 {
 	bool votes = false;
-	/* Replaced hosts that have come back elect a leader of their own. Only the rejection reveals the cluster that has replaced them. */
-	int code = check_credentials(rejoin);
 	own_member_talk_to(rejoin->ctl, &rejoin->own);
-	if (code == CTL_OK)
-		code = await_data(rejoin, &votes);
+	int code = await_data(rejoin, &votes);
 	if (code == CTL_OK)
 		printf("OK member %" PRIu64 " already belongs to the cluster that member %" PRIu64 " leads. Nothing was changed\n",
 		       rejoin->own.member->id, rejoin->leader->status.id);

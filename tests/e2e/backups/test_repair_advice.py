@@ -39,10 +39,36 @@ def test_replaced_hosts_come_back(env):
         refuses(first, UNREACHABLE, LOCKED_OUT, *REJOIN)
         assert "Stop it" not in refuses(first, FAILED, LOCKED_OUT, *RECOVER).stderr
         for host, new_id in ((first, 6), (third, 7)):
-            add_again(second, host)
+            add_again(second, host, f"--id {new_id}")
             wait_reading(host, "k", "recovered")
             assert host.enabled_members() == [f"raft@{new_id}.service"]
         assert second.roles() == dict.fromkeys((2, 4, 5, 6, 7), "voter")
+
+
+def test_rejoin_does_not_join_the_replaced_cluster(env):
+    """Three of four replaced members have a leader again. Without the recovered member, nothing reveals that their cluster is the old one."""
+    with FreshHosts(env) as world:
+        first, *lost, last = form(world, 5)
+        stop(first, *lost, last)
+        agree(first, *RECOVER)
+        for host in (*lost, last):
+            first.invite("--replace", host.k)
+        start(*lost)
+        wait_writing(last, "k", "lost")
+        refuses(last, UNREACHABLE, LOCKED_OUT, "rejoin")
+        stop(first)
+        agree(last, "rejoin")
+
+
+def test_another_cluster_at_a_former_address(env):
+    """raft.conf still lists a removed member, whose host now rejects this cluster's credentials. That does not concern `rejoin`."""
+    with FreshHosts(env) as world:
+        first, second, third = form(world)
+        second.expect("member", "remove", 1)
+        first.kill()
+        first.install()
+        first.expect("init", "--name", "staging", "--start", "--ignore-peers", first.address)
+        assert "already belongs" in agree(third, "rejoin")
 
 
 def test_lost_hosts_come_back_before_their_replacement(env):
@@ -111,7 +137,7 @@ def test_the_only_good_copy(env, provoke):
         expect_complete(hosts, value)
 
 
-@pytest.mark.parametrize("stage", ["at_once", "bridge_moved", "fenced", "rejoined"])
+@pytest.mark.parametrize("stage", ["at_once", "bridge_moved", "fenced", "rejoined", "invited"])
 def test_the_wrong_member_was_recovered(env, stage):
     """"Return to the old data" works at each stage that the host with the newest write can have reached."""
     recover, rejoin = manual.commands("recovery", "Return to the old data")
@@ -131,12 +157,18 @@ def test_the_wrong_member_was_recovered(env, stage):
             wait_fenced(second)
         elif stage == "rejoined":
             agree(second, "rejoin")
-        stop(*hosts)
+        elif stage == "invited":
+            world[4].expect("join", first.invite("--replace", 3)["token"])
+        stop(*world.all.values())
         if stage == "bridge_moved":
             assert "member 1" not in refuses(second, FAILED, "add --force", *RECOVER).stderr
         follow(second, recover.replace("/var/lib/raft/1.old-1", "/var/lib/raft/2.old-1" if stage == "rejoined" else ""))
         for host in (first, third):
-            follow(host, rejoin)
+            follow(host, rejoin.replace("10.0.0.1", second.address))
+        if stage == "invited":
+            add_again(second, world[4], "--id 5")
+            assert second.roles()[5] == "voter"
+            second.expect("member", "remove", 5)
         expect_complete(hosts, "newest")
         for host in hosts:
             wait_reading(host, "k", "newest")

@@ -157,7 +157,7 @@ def test_another_cluster_and_a_missing_key(env):
         agree(second, "restore", "--no-wait", "--force", "/run/staging")
         agree(first, "rejoin")
         refuses(third, UNREACHABLE, LOCKED_OUT, *REJOIN)
-        add_again(second, third, "--replace 3")
+        add_again(second, third, "--id 6 --replace 3")
         assert third.expect("get", "k") == "staging" and len(third.roles()) == 3
 
 

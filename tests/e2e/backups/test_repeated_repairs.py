@@ -73,14 +73,29 @@ def test_a_repeated_recovery_still_fences(env, n, repeat):
             recover(first)
             for host in survivors:
                 agree(host, "rejoin")
+                first.invite("--client")  # This deletes the lost members from raft.conf.
             # The bridge would learn the smaller membership after ten seconds. Without its files, it does so at once.
             first.kill("bridge")
             terminal(first, "rm /var/lib/raft-bridge/*; systemctl start raft-bridge")
             wait_for(first.path("/var/lib/raft-bridge/members").exists, 30, "the bridge to save the members")
-            refuses(first, FAILED, "that command is complete", *RECOVER)
+            refuses(first, FAILED, "check whether it already has the data", *RECOVER)
         start(*lost)
-        wait_fenced(*lost)
+        wait_for(lambda: any(host.path(f"/var/lib/raft/{host.k}/fenced").exists() for host in lost), 30, "the lost members to lose their quorum")
         first.expect("put", "k", "recovered")
+
+
+@EXPENSIVE
+def test_a_recovery_that_is_repeated_on_another_survivor(env):
+    """That member cannot fence the lost ones, so its cluster must suspend itself when it hears from their leader."""
+    with FreshHosts(env) as world:
+        first, second, *lost = form(world, 5)
+        stop(first, second, *lost)
+        agree(first, *RECOVER)
+        agree(second, "rejoin")
+        stop(first, second)
+        agree(second, *RECOVER)
+        start(*lost)
+        wait_for(lambda: "rejects writes and reads while it hears" in second.log("raft@2"), 30, "the suspension")
 
 
 @EXPENSIVE

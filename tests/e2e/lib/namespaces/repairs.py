@@ -63,11 +63,11 @@ def wait_fenced(*hosts):
         wait_for(host.path(f"/var/lib/raft/{host.k}/fenced").exists, 30, f"member {host.k} to be fenced")
 
 
-def add_again(inviter, host, *options):
+def add_again(inviter, host, options="--id 6"):
     """Follows the manual's section to which the messages about rejected credentials refer."""
     stop_member, invite, join = manual.commands("recovery", LOCKED_OUT)
     terminal(host, stop_member)
-    terminal(host, join.replace("TOKEN", terminal(inviter, " ".join((invite, *options))).split()[-1]))
+    terminal(host, join.replace("TOKEN", terminal(inviter, invite.replace("--id 6", options)).split()[-1]))
 
 
 def data_folders(host):
