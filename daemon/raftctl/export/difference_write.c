@@ -213,13 +213,14 @@ static int write_batches(struct difference *difference, struct change_batch *bat
 		code = code == CTL_OK ? CTL_NEGATIVE : code;
 	size_t n_written = n_sent > batch->n_conflicts ? n_sent - batch->n_conflicts : 0;
 	difference->ctl->wrote = !batch->check_failed && (n_written > 0 || batch->in_doubt);
+	/* A repeated edit begins with the keys of the store, and not with the user's text. */
+	const char *advice = strcmp(difference->ctl->command, "edit") == 0 ? "" : ". Run the same command again to finish";
 	if (code != CTL_OK && !difference->ctl->wrote)
 		ctl_note("nothing was changed");
 	else if (code != CTL_OK && batch->in_doubt)
-		ctl_note("%zu of %zu changes were written, and perhaps %zu more. Run the same command again to finish", n_written, n_all,
-			 batch->n_changes);
+		ctl_note("%zu of %zu changes were written, and perhaps %zu more%s", n_written, n_all, batch->n_changes, advice);
 	else if (code != CTL_OK)
-		ctl_note("%zu of %zu changes were written. Run the same command again to finish", n_written, n_all);
+		ctl_note("%zu of %zu changes were written%s", n_written, n_all, advice);
 	return code;
 }
 

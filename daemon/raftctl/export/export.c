@@ -120,8 +120,8 @@ static int check_reach(const struct replay *replay, struct history_point point)
 	if (point.revision < replay->base.revision || point.time_ms < replay->base.time_ms)
 		return ctl_fail(CTL_NEGATIVE,
 				"--at %s: the history reaches back only to revision %" PRIu64
-				" (%s). For an older state, run 'raftctl export "
-				"--backup FILE PREFIX' with an older backup",
+				" (%s). Another member's history may reach further: add --id N on its host. Otherwise run "
+				"'raftctl export --backup FILE PREFIX' with an older backup",
 				at, replay->base.revision, date_format(replay->base.time_ms).text);
 	return CTL_OK;
 }

@@ -101,7 +101,7 @@ int replay_load_backup(struct replay *replay)
 		return CTL_OK;
 	return ctl_fail(CTL_FAILED,
 			"the log, which begins after revision %" PRIu64 ", does not continue %s: that backup is %s (revision %" PRIu64
-			"). Use a newer backup. 'raftctl export --backup FILE PREFIX' without --at prints the backup's own keys",
+			"). 'raftctl export --backup FILE PREFIX' without --at prints the backup's own keys",
 			replay->status.first - 1, path, is_foreign ? "of another cluster, or from before a restore" : "older",
 			header.applied);
 }

@@ -109,11 +109,11 @@ def test_errors_shorten_names_between_characters(cluster, tmp_path, name):
 
 
 def test_shortened_array(cluster):
-    """The elements that an array has lost are named, and only --delete removes them."""
+    """The elements that an array has lost are named, and the import removes them only with --delete."""
     load_settings(cluster, "json", '{"z": [1], "a": [{"x": 1, "y": 2}, 3], "m": {"0": 1}, "b": 1}')
     before, shorter = settings(cluster), '{"z": [], "a": [{"x": 1}]}'
     result = load_settings(cluster, "json", shorter)
-    assert named_keys(result) == ["s/a/0/y", "s/a/1", "s/z/0"] and b"--delete" in result.stderr and settings(cluster) == before
+    assert named_keys(result) == ["s/a/0/y", "s/a/1", "s/z/0"] and b"raftctl delete" in result.stderr and settings(cluster) == before
     assert named_keys(load_settings(cluster, "json", shorter, "--delete", "s/a/")) == ["s/z/0"]
     assert sorted(settings(cluster)) == ["a/0/x", "b", "m/0", "z/0"]
 

@@ -63,8 +63,7 @@ static const char *identify_binary(const struct key_file *file)
 	if (has_zero_byte && begins_with(file, "RKVB", 4)) /* A name in a .env file can begin with these letters, too. */
 		return "this is a backup. Get its keys with 'raftctl export --backup FILE PREFIX'";
 	if (begins_with(file, "\x1f\x8b", 2))
-		return "the file is compressed. Run 'zcat FILE | raftctl import -'. If it is a snapshot of Consul, use 'consul kv export' "
-		       "instead";
+		return "the file is compressed. Unpack it with gunzip. If it is a snapshot of Consul, use 'consul kv export' instead";
 	if (file->size >= 4 && (text[0] == 0) != (text[1] == 0) && (text[0] == 0) == (text[2] == 0) && (text[1] == 0) == (text[3] == 0))
 		return "the file is in UTF-16 without a byte-order mark. Save it as UTF-8";
 	if (has_zero_byte)

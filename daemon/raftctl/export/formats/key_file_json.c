@@ -281,7 +281,7 @@ static int read_entries(struct json_parser *parser, unsigned depth)
 	if (parser->may_be_plain)
 		ctl_note("decoding the values from base64, as 'consul kv import' does");
 	if (parser->n_leased > 0)
-		ctl_note("skipping keys with an etcd lease, whose TTL is not in the file: %zu. copy-from-etcd copies them",
+		ctl_note("skipping keys with an etcd lease, whose TTL is not in the file: %zu. 'copy-from-etcd --leases' copies them",
 			 parser->n_leased);
 	return CTL_OK;
 }

@@ -235,7 +235,7 @@ static int parse_line(struct text_parser *parser, uint8_t *text, size_t len, uin
 		return CTL_OK;
 	}
 	if (is_command(&command, "delete"))
-		return key_file_reject(file, &key, "a file only lists keys. To delete a key, remove its line and add --delete PREFIX");
+		return key_file_reject(file, &key, "a file only lists keys. Remove this line, and use 'raftctl delete KEY'");
 	if (!is_lock && !is_command(&command, "put"))
 		return key_file_reject(file, &key, "a line must be put [-t TTL] [-f FLAGS] KEY VALUE, or a comment that begins with #. %s",
 				       has_equals_sign
