@@ -9,7 +9,7 @@ static const struct {
 	[LINE_E_NO_QUORUM] = {"NOMAJORITY", "no leader with a quorum replied in time"},
 	[LINE_E_UNKNOWN] =
 		{"UNKNOWN",
-		 "no reply in time; the write may have been applied, or may still be applied. Read the key before you write it again"},
+		 "no reply in time; the write may have been applied, or may still be applied. See WHEN A HOST FAILS in raft-redis(7)"},
 	[LINE_E_BUSY] = {"OVERLOADED", NULL},
 	[LINE_E_DISK_FULL] = {"DISKFULL", "the leader's disk is full, or its data was deleted; nothing was written"},
 	[LINE_E_STORE_FULL] = {"OOM", "the store has reached its memory limit; nothing was written"},

@@ -380,7 +380,7 @@ static void reject_for_good(struct engine *engine, struct request *request, uint
 {
 	static const struct line_problem accepted_before = {
 		.error = LINE_E_UNKNOWN,
-		.text = "a member rejected the write, but an earlier leader may have accepted it. Read the key before you write it again"};
+		.text = "a member rejected the write, but an earlier leader may have accepted it, so it may still be applied"};
 	/* A write that times out later must not report this rejection, so the cause is "not the leader", which has no error of its own. */
 	if (record_rejection(engine, request, epoch, KV_ANSWER_NOT_LEADER))
 		back_off_writes(engine, session_of(engine, request));

@@ -342,7 +342,7 @@ static void parse_help(struct parser *parser)
 #include "kv/client/line/commands.def"
 #undef COMMAND
 		    "# put words with spaces \"in double quotes\"; the escapes are \\\" \\\\ \\n \\r \\t \\xHH\n"
-		    "# errors: ERR CODE TEXT. After ERR unknown, read the key before you write it again\n"
+		    "# errors: ERR CODE TEXT. After ERR unknown, the write may have been applied, or may still be applied\n"
 		    "OK\n");
 }
 
