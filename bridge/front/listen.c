@@ -82,7 +82,7 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 	}
 	if (length == 0) {
 		service_log_lasting(LOG_ERR, "redis-password", NULL,
-				    "the first line of %s is empty; write a password there, or delete the file", path);
+				    "the first line of %s is empty; write a password there, and restart the bridge", path);
 		return -EINVAL;
 	}
 	if (line[0] == '#' && (line[1] == ' ' || line[1] == '\t')) {
@@ -142,7 +142,7 @@ static int redis_listen_open(struct sockets *sockets)
 	if (size > 0 && sockets->redis_password[0] == '\0' && !is_loopback(&address)) {
 		service_log_lasting(LOG_ERR, "redis-password", NULL,
 				    "redis_listen = %s would let other hosts connect without a password; write one to private/%s next to "
-				    "%s, or use 127.0.0.1",
+				    "%s, and restart the bridge",
 				    listen_at->host, PASSWORD_FILE, sockets->config_path);
 		return -EPERM;
 	}
@@ -408,7 +408,9 @@ static void on_check_files(evutil_socket_t fd, short what, void *arg)
 			reopen(clients, listener);
 		else if (is_deleted)
 			service_log_lasting(LOG_ERR, "socket", NULL,
-					    "the socket file %s was deleted, so no client can connect; restart its socket unit", path);
+					    "the socket file %s was deleted, so no client can connect; stop its socket unit, and restart "
+					    "raft-bridge.socket",
+					    path);
 		else if (listener->file.seen == SOCKET_FILE_REPLACED && before != SOCKET_FILE_REPLACED)
 			service_log(LOG_WARNING, "socket", "another program has replaced the socket file %s; new clients go there", path);
 	}

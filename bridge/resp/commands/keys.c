@@ -100,7 +100,7 @@ static void reject_flush(struct resp_call *call)
 	if (codec_state->flush_advice != NULL)
 		resp_fail(call, "NOPERM '%s' is disabled, because %s", command, codec_state->flush_advice);
 	else
-		resp_fail(call, "NOPERM '%s' is disabled; to allow it, set redis_flush = yes in section [%s%s] of /etc/raft/raft.conf",
+		resp_fail(call, "NOPERM '%s' is disabled; set redis_flush = yes in section [%s%s] of raft.conf, and restart the bridge",
 			  command, name[0] != '\0' ? "socket " : "bridge", name);
 }
 

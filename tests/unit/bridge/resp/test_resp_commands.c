@@ -1025,7 +1025,7 @@ static void caches_compare_and_clear(void **state)
 	expect_script(*state, SCRIPT_CLEAR_KEY, "1 g:**", ":2\r\n");
 	((struct resp_world *)*state)->codec_state.may_flush = false;
 	expect_script(*state, SCRIPT_CLEAR_KEY, "1 *",
-		      "-NOPERM 'flushdb' is disabled; to allow it, set redis_flush = yes in section [bridge] of /etc/raft/raft.conf\r\n");
+		      "-NOPERM 'flushdb' is disabled; set redis_flush = yes in section [bridge] of raft.conf, and restart the bridge\r\n");
 	expect(*state, "KEYS *\r\n", "*1\r\n$1\r\nh\r\n");
 }
 
