@@ -88,8 +88,8 @@ static void server_stop_for(struct server *server, int why)
 	switch (why) {
 	case REPLICATOR_E_REMOVED:
 		service_log(LOG_WARNING, "removed",
-			    "stopped: this member was removed from the cluster. Disable its unit. To use the host again, move the data "
-			    "directory aside and add a member with a new id");
+			    "stopped: this member was removed from the cluster. Disable its unit. To use the host again, see "
+			    "\"Add a host with a token\" in raft-kv-installation(7)");
 		exit_code = EXIT_CODE_REMOVED;
 		break;
 	case REPLICATOR_E_DIVERGED:

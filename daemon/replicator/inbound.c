@@ -162,7 +162,7 @@ static void on_rejected_message(struct replicator *replica, const struct replica
 	else if (replica_is_due(replica, &replica->inbound.far_term_logged_us, FAR_TERM_LOG_US))
 		replica_log_lasting(replica, ABOUT_PEER(wire->from), LOG_ERR, "far-term",
 				    "ignored member %ju: its term %ju is implausibly far ahead of this member's (%ju). Stop the member "
-				    "that the others do not follow, move its data directory aside and start it again",
+				    "that the others do not follow, and run 'raftctl rejoin' on its host",
 				    wire->from, wire->term, replica_term(replica));
 }
 
@@ -332,7 +332,8 @@ static void on_connection_event(struct replicator *replica, const struct transpo
 			replica, about, LOG_WARNING, "refused-by-member", "member %ju rejects the connection: %s", id,
 			event->refusal == TRANSPORT_REFUSAL_KEY
 				? "it does not accept this member's key. Run 'raftctl member list' on its host. If this member is not in "
-				  "the list, it was removed: disable its unit. Otherwise authorize this member's key there"
+				  "the list, it was removed: disable its unit. Otherwise that member may have an outdated list of "
+				  "credentials"
 				: "only one of the two ports uses keys, or the two hosts have different cluster keys");
 		break;
 	case TRANSPORT_KEY_REMOVED:

@@ -261,7 +261,8 @@ static int open_disk(const struct config_member *member, struct disk **ret_disk,
 	else if (r == -ENOENT)
 		(void)snprintf(
 			message, REPLICATOR_MESSAGE_MAX,
-			"the data directory %s does not exist: create it, owned by the user that runs this member",
+			"the data directory %s does not exist: create it, owned by the user that runs this member. Under systemd, "
+			"also add it to ReadWritePaths=",
 			member->data);
 	else if (r < 0)
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot open the data directory %s: %s", member->data,

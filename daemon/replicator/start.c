@@ -123,8 +123,8 @@ static void log_healed(struct replicator *replica, const struct storage_state *s
 {
 	if (state->healed[0] != '\0')
 		replica_log(replica, LOG_CRIT, "damaged", "%s%s", state->healed,
-			    state->gave_up ? ". This member rejoins as a new member. Delete the quarantined files when you no longer need "
-					     "them"
+			    state->gave_up ? ". This member rejoins as a new member once the others have a quorum. Keep the "
+					     "quarantined files until then"
 					   : "");
 }
 

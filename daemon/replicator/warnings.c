@@ -272,11 +272,9 @@ static void report_own_difference(struct replicator *replica, const struct raft_
 		return;
 	replica_log(replica, LOG_WARNING, "configuration-differs",
 		    "this member listens at %s and %s, as its configuration file says, but the cluster expects it at %s "
-		    "and %s. To use the cluster's addresses, run 'raftctl init --from-cluster' and restart the "
-		    "member. Only if the file is right, and no other process runs as member %ju, run: raftctl member move %ju "
-		    "%s %s",
-		    listed->peer_endpoint, listed->client_endpoint, member->peer_endpoint, member->client_endpoint, member->id, member->id,
-		    listed->peer_endpoint, listed->client_endpoint);
+		    "and %s. If the file is wrong, correct it and restart the member. If the file is right, and no other process runs "
+		    "as member %ju, see \"Change the address of a host\" in raft-kv-operations(7)",
+		    listed->peer_endpoint, listed->client_endpoint, member->peer_endpoint, member->client_endpoint, member->id);
 }
 
 /* A member that is only in the file, or only in the log, is normal after a change of the membership. */

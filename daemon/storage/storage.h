@@ -42,7 +42,7 @@ const char *storage_result_name(int result);
 #define STORAGE_CLOSED_NAME "segment-ffffffffffffffff"
 
 /* For the operator of a member that cannot start. A member that repairs itself leaves this sentence out. */
-#define RECOVERY_ADVICE ". Nothing was changed. Do not empty this directory, it may be the only copy of its data. Restore a backup"
+#define RECOVERY_ADVICE ". Nothing was changed. Do not empty this directory, it may be the only copy of its data. See raft-kv-recovery(7)"
 
 struct storage_options {
 	uint64_t cluster_id; /* hash of the cluster's name */

@@ -12,9 +12,6 @@
 
 #define COMPARISON_US 5000000u /* how long the leader waits for replies */
 #define HASHES_KEPT 65536u
-#define REMEDY                                                                                                                             \
-	"This member stops. If the others have a leader, move this member's data directory aside and start it again, so that it copies "   \
-	"their data"
 
 struct replica_every_entry {
 	uint64_t first, end;		/* the hashes of entries first … end - 1 are kept */
@@ -88,7 +85,7 @@ static void on_verdict(struct replicator *replica, const struct wire_message *wi
 	const uint64_t *hash = find_hash(replica, wire->checkpoint.index);
 	if (hash == NULL || *hash == wire->checkpoint.hash)
 		return;
-	replica_log(replica, LOG_CRIT, "diverged", "the state after entry %ju has hash %016jx here, but %016jx %s. " REMEDY,
+	replica_log(replica, LOG_CRIT, "diverged", "the state after entry %ju has hash %016jx here, but %016jx %s. This member stops",
 		    wire->checkpoint.index, *hash, wire->checkpoint.hash,
 		    wire->checkpoint.majority ? "on a quorum of the voters" : "on the leader; no quorum agrees on a hash");
 	replica->failed = REPLICATOR_E_DIVERGED;
@@ -178,7 +175,7 @@ static bool evaluate_replies(struct replicator *replica, const struct raft_confi
 	send_verdicts(replica, config, majority ? most : own, majority);
 	if (majority && most == own)
 		return false;
-	replica_log(replica, LOG_CRIT, "diverged", "this leader's state after entry %ju has hash %016jx; %s%016jx. " REMEDY,
+	replica_log(replica, LOG_CRIT, "diverged", "this leader's state after entry %ju has hash %016jx; %s%016jx. This member stops",
 		    divergence->asked, own,
 		    majority ? "a quorum of the voters has " : "no quorum agrees on a hash; the most frequent one is ", most);
 	replica->failed = REPLICATOR_E_DIVERGED;

@@ -24,7 +24,7 @@
 __attribute__((format(printf, 5, 6))) int recovery_refuse(struct recovery *recovery, int result, const char *name,
 							  uint64_t offset, const char *format, ...)
 {
-	char what[256];
+	char what[320];
 	va_list args;
 	va_start(args, format);
 	(void)vsnprintf(what, sizeof(what), format, args);
