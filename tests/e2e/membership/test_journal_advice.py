@@ -227,3 +227,19 @@ def test_a_rejected_client_key(env):
         key = logged(first, rf"rejected a connection from {host.address} .* key (\S+)")
         terminal(first, explained("refused-key", r'run "(.*?)"').replace("KEY ADDRESS", f"{key} {host.address}"))
         wait_reading(host, "key", VALUE)
+
+
+def test_the_key_list_of_another_cluster(env):
+    """The host's clients read again after the file is copied from a member's host, and the bridge is restarted."""
+    with FreshHosts(env) as hosts:
+        first, host = hosts.form(1), hosts[9]
+        first.expect("put", "key", VALUE)
+        host.expect("join", first.invite("--client")["token"])
+        host.kill()
+        shutil.copy(hosts[5].path("/etc/raft/authorized_keys"), host.path("/etc/raft"))
+        terminal(host, "rm -f /var/lib/raft-bridge/members; systemctl start raft-bridge")
+        logged(first, "(it expects another cluster key)")
+        shutil.copy(first.path("/etc/raft/authorized_keys"), host.path("/etc/raft"))
+        verb = explained("refused-handshake", r"Copy the file from a member's host, and (\w+)")
+        terminal(host, f"systemctl {verb} raft-bridge")
+        wait_reading(host, "key", VALUE)
