@@ -1,6 +1,7 @@
 """`raftctl service resolver` and the manual's other recipes for resolvers, on one booted host whose set-up each test changes."""
 
 import json
+import re
 import subprocess
 import time
 
@@ -154,6 +155,20 @@ def test_a_search_domain_that_hides_services_is_named(host):
     write(host, f"/run/systemd/system/{UNIT}.d/override.conf", recipe("Connect the resolver")[2])
     host.shell("systemctl daemon-reload; raftctl service resolver")
     assert resolves_both(host) and host.shell("resolvectl query --legend=no web").split()[1] == ADDRESS
+
+
+@pytest.mark.expensive
+@pytest.mark.parametrize("is_connected", [True, False], ids=["connected", "not_connected"])
+def test_the_recipe_for_short_names(host, is_connected):
+    """Programs resolve a short name after the manual's steps, whether or not the resolver was connected before."""
+    use_resolved(host)
+    if is_connected:
+        host.raftctl("service", "resolver")
+    unit, steps = re.search(r"`systemctl edit (\S+)`(.*?)```", manual.section("discovery", "Connect the resolver"), re.S).groups()
+    write(host, f"/run/systemd/system/{unit}.service.d/override.conf", recipe("Connect the resolver")[2])
+    host.shell("\n".join(["systemctl daemon-reload", *re.findall(r"`(.+?)`", steps)]))
+    host.shell("cp /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf")  # On a usual host, resolv.conf is a link to that file.
+    assert getent(host, "web") == ADDRESS and resolves_both(host)
 
 
 def check_restart_keeps_the_link(host):
