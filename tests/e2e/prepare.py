@@ -41,7 +41,7 @@ LEVEL = RELEASES[-1].level
 PREREQUISITES = {
     "debs": Prerequisite(builds.debs, from_tree=True),
     "services-system": Prerequisite(downloads.services_system),
-    **{name: Prerequisite(downloads.conda_program) for name in CONDA_PACKAGES},
+    **{name: Prerequisite(downloads.conda_program, in_ci=name != "nomad") for name in CONDA_PACKAGES},
     "promtool": Prerequisite(downloads.promtool),
     "ansible-collections": Prerequisite(downloads.ansible_collections),
     "npm-clients": Prerequisite(downloads.npm_clients),
