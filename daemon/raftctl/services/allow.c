@@ -23,12 +23,18 @@ static void set_name(json_t *names, const char *name, bool is_allowed)
 		(void)json_array_append_new(names, json_string(name));
 }
 
+/* The agent ignores a line that begins with '#'. */
+static bool is_listable(const char *name)
+{
+	return definition_is_name(name) && name[0] != '#';
+}
+
 static int read_names(const char *path, json_t *names)
 {
 	struct file_text text = {0};
 	int code = services_read_file(path, &text);
 	for (char *rest = text.bytes, *name; code == CTL_OK && (name = strtok_r(rest, SPACES, &rest)) != NULL;) {
-		if (!definition_is_name(name) || name[0] == '#')
+		if (!is_listable(name))
 			code = ctl_fail(CTL_FAILED, "%s must contain only names of services, without comments or a byte order mark", path);
 		set_name(names, name, true);
 	}
@@ -50,7 +56,7 @@ static char *join(const json_t *names, const char *before_each, const char *afte
 static int change_names(struct ctl *ctl, const char *path, json_t *names)
 {
 	for (int k = 1; k < ctl->n_arguments; k++) {
-		if (services_check_name(ctl->arguments[k]) != CTL_OK)
+		if (!is_listable(ctl->arguments[k]) && services_check_name(ctl->arguments[k]) != CTL_OK)
 			return CTL_USAGE;
 		set_name(names, ctl->arguments[k], !ctl->options.off);
 	}
