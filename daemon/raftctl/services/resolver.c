@@ -101,8 +101,8 @@ static int take_link_from_networkd(struct ctl *ctl)
 		code = create_link(ctl);
 	if (code == CTL_OK && networkd_has_link(ctl))
 		return ctl_fail(CTL_FAILED,
-				"systemd-networkd manages the links " LINK " and " LINK_PEER ", because a file that sorts before "
-				"00-raft-dns.network matches them. 'networkctl status " LINK "' names it; exclude them there");
+				"systemd-networkd manages the links " LINK " and " LINK_PEER ", because a .network file that sorts "
+				"before 00-raft-dns.network matches them. Exclude them in that file");
 	return code;
 }
 
@@ -195,9 +195,11 @@ static int explain_failed_lookup(const struct ctl *ctl, const struct before *bef
 	const char *address = before->has_resolved ? "127.0.0.53" : "127.0.0.1";
 	if (probe_server_resolves_consul(address, DNS_PORT, ctl_deadline_us(ctl)))
 		return ctl_fail(CTL_NEGATIVE,
-				"programs on this host cannot resolve .consul, because they do not ask %s. Make %s the only name server in "
-				"/etc/resolv.conf, and check the line 'hosts' in /etc/nsswitch.conf",
-				resolver, address);
+				"programs on this host cannot resolve .consul, because they do not ask %s. Make %s, and check the line "
+				"'hosts' in /etc/nsswitch.conf",
+				resolver,
+				before->has_resolved ? "/etc/resolv.conf a link to /run/systemd/resolve/stub-resolv.conf"
+						     : "127.0.0.1 the only name server in /etc/resolv.conf");
 	const char *advice = before->has_resolved ? "DNSStubListener= is not off" : "it listens there, and reads " DNSMASQ_FOLDER;
 	return ctl_fail(CTL_NEGATIVE, "programs on this host cannot resolve .consul, because %s does not resolve it at %s. Check that %s",
 			resolver, address, advice);
@@ -211,7 +213,8 @@ static int check_domains(const struct before *before)
 		return CTL_OK;
 	const struct fixed_string remedy =
 		domain.link[0] == '\0'
-			? string_format("Domains= in /etc/systemd/resolved.conf or resolved.conf.d, and restart systemd-resolved")
+			? string_format("Domains= in /etc/systemd/resolved.conf or resolved.conf.d, or from the line 'search' in "
+					"/etc/resolv.conf, and restart systemd-resolved")
 			: string_format("the search domains of the link %s, which its network manager or DHCP sets", domain.link);
 	return ctl_fail(CTL_FAILED,
 			"systemd-resolved has the search domain %s, and so does not ask the agent for the names in it. Remove it from %s. "
@@ -245,7 +248,8 @@ static void undo(struct ctl *ctl, const struct before *before)
 		is_undone &= set_dnsmasq(ctl, before->dnsmasq_file.bytes) == CTL_OK;
 	const struct fixed_string lost = probe_lost_names(ctl, &before->names);
 	if (!is_undone)
-		ctl_note("the change could not be undone completely. Correct the error above, and run this command with --off");
+		ctl_note("the change could not be undone completely. Correct the error, run this command with --off, and restart "
+			 "the resolver");
 	else if (lost.text[0] != '\0')
 		ctl_note("the change is undone, but this host still cannot resolve %s%s", lost.text,
 			 dnsmasq_needs_change(before) ? ". dnsmasq was restarted, so check its files for edits that it had not read before"
