@@ -36,8 +36,7 @@ static int open_api(struct agent_sockets *sockets)
 static void report_overridden(const char *option, const char *value)
 {
 	service_log(LOG_WARNING, "agent-option",
-		    "%s %s has no effect, because systemd passes the sockets; change them with 'systemctl edit raft-agent.socket'", option,
-		    value);
+		    "%s %s has no effect, because systemd passes the sockets; see \"Options\" in raft-agent(8)", option, value);
 }
 
 static bool is_bound_to(int fd, const union ip_socket_address *address)

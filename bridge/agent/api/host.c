@@ -179,7 +179,7 @@ void host_deregister_check(struct api_call *call)
 	int r = registry_deregister_check(call->agent->registry, call->caller->name, call->subject, call->arrival.monotonic_ms, &problem);
 	if (r == -ENOENT &&
 	    (strcmp(call->subject, NODE_MAINTENANCE_ID) == 0 || word_begins(word_of(call->subject), word_of(SERVICE_MAINTENANCE_PREFIX))))
-		r = error_set(&problem, -EINVAL, "maintenance cannot be deregistered; end it with ?enable=false");
+		r = error_set(&problem, -EINVAL, "maintenance cannot be deregistered; see \"Register services\" in raft-http(8)");
 	reply_outcome(call, r == -ENOENT ? 0 : r, &problem);
 }
 

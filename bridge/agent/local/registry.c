@@ -481,7 +481,8 @@ int registry_set_drain(struct registry *registry, const char *caller, const char
 	const struct drain before = drains_get(registry->parts.drains, id);
 	if (before.is_from_raftctl && reason == NULL && !is_operator(caller))
 		return error_set(problem, -EPERM,
-				 "the operator has drained the instance '%s', and ends that with 'raftctl service drain --off'", id);
+				 "the operator has drained the instance '%s', and ends that with 'raftctl service drain INSTANCE --off'",
+				 id);
 	/* A service that drains itself before it stops must not replace raftctl's drain with one that ends with its registration. */
 	bool keeps_drain = before.is_from_raftctl && reason != NULL;
 	change_drain(registry, id, keeps_drain ? before : (struct drain){.reason = reason, .application = caller});

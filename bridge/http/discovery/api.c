@@ -37,8 +37,8 @@ static struct {
 	bool stopping;
 } relays = {.address.sun_family = AF_UNIX};
 
-static const struct http_problem no_agent = {501, "services need raft-agent on this host; install the package raft-kv-agent, and start it. "
-						  "A gateway with the option --socket also needs --agent"};
+static const struct http_problem no_agent = {501, "services need raft-agent on this host; install the package raft-kv-agent, or see "
+						  "'systemctl status raft-agent'. A gateway with --socket also needs --agent"};
 static const struct http_problem no_reply = {503, "raft-agent does not reply; see 'systemctl status raft-agent'"};
 
 static void send_request(struct relay *relay);

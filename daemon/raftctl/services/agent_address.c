@@ -38,9 +38,7 @@ struct fixed_string agent_address_warning(const struct ctl *ctl, const json_t *s
 	bool has_instances = json_integer_value(json_object_get(status, "local_instances")) > 0;
 	if (!has_instances || !endpoint_host_is_loopback(address) || !is_for_other_hosts(&ctl->config))
 		return (struct fixed_string){""};
-	return string_format(
-		"it publishes this host as %s, so other hosts resolve its services to themselves. Give it this host's IP address: "
-		"add Environment=\"OPTIONS=--address IP\" under [Service] with 'systemctl edit raft-agent', and run "
-		"'systemctl restart raft-agent'",
-		address);
+	return string_format("it publishes this host as %s, so other hosts resolve its services to themselves. Give it this "
+			     "host's IP address with --address; see \"Options\" in raft-agent(8)",
+			     address);
 }

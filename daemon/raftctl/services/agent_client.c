@@ -62,7 +62,7 @@ int agent_request(const struct ctl *ctl, const char *request, json_t **ret, stru
 	const struct fixed_string path = path_beside(connection_path(&ctl->options), "agent.sock");
 	struct bridge_connection connection = {.fd = -1};
 	if (!connection_open(&connection, &(struct ctl_options){.socket_path = path.text})) {
-		*why = string_format("%s. Install the package raft-kv-agent, and run 'systemctl enable --now raft-agent'",
+		*why = string_format("%s. Install the package raft-kv-agent, or if it is installed, see 'systemctl status raft-agent'",
 				     connection.error_text);
 		return CTL_UNREACHABLE;
 	}
