@@ -42,8 +42,8 @@ static struct fixed_string show_candidate(const struct hook *hook)
 {
 	if (!mount_candidate(hook->directory) && strstr(hook->settings->check, SYNC_VARIABLE) == NULL)
 		_exit(ctl_fail(CTL_FAILED,
-			       "the check would see the old files, because the new ones cannot be mounted for it: %s. Run sync as root, or "
-			       "use $" SYNC_VARIABLE " in the check",
+			       "the check would see the old files, because the new ones cannot be mounted for it: %s. "
+			       "Use $" SYNC_VARIABLE " in the check",
 			       strerror(errno)));
 	return sync_directory_candidate(hook->directory);
 }
