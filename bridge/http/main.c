@@ -181,8 +181,8 @@ static bool check_address(const union socket_address *address, unsigned k)
 			    name);
 	else if (!tokens_exist())
 		service_log(LOG_ERR, "start-failed",
-			    "every local user can connect to %s, so a token is required; pass --token-file FILE or the systemd credential "
-			    "'token'. If the unit has that, a drop-in may reset LoadCredential=, as in LXC and Incus; see "
+			    "every local user can connect to %s, so a token is required; pass the systemd credential 'token', or "
+			    "--token-file FILE outside systemd. A drop-in may have reset LoadCredential=, as in LXC and Incus; see "
 			    "\"Credentials in a container\" in raft-kv-troubleshooting(7)",
 			    name);
 	return is_loopback && tokens_exist();

@@ -35,7 +35,7 @@ static bool is_valid(struct line_word token)
 	return token.size >= TOKEN_SIZE_MIN && token.size <= TOKEN_SIZE_MAX;
 }
 
-static bool parse_lines(const char *path, struct line_word text)
+static bool parse_lines(const char *name, struct line_word text)
 {
 	bool is_one_token = is_valid(trim(text)); /* Older releases allowed a token that begins with '#'. */
 	for (unsigned number = 1; text.size > 0; number++) {
@@ -46,25 +46,27 @@ static bool parse_lines(const char *path, struct line_word text)
 		if (line.size == 0 || (line.data[0] == '#' && !is_one_token))
 			continue;
 		if (!is_valid(line)) {
-			service_log(LOG_ERR, "start-failed", "line %u of %s must be " TOKEN_ADVICE, number, path);
+			service_log(LOG_ERR, "start-failed", "line %u of %s must be " TOKEN_ADVICE, number, name);
 			return false;
 		}
 		if (n_tokens == TOKENS_MAX) {
-			service_log(LOG_ERR, "start-failed", "%s has more than %u tokens; remove unused ones", path, TOKENS_MAX);
+			service_log(LOG_ERR, "start-failed", "%s has more than %u tokens; remove unused ones", name, TOKENS_MAX);
 			return false;
 		}
 		tokens[n_tokens++] = line;
 	}
 	if (n_tokens == 0)
-		service_log(LOG_ERR, "start-failed", "%s must contain " TOKEN_ADVICE, path);
+		service_log(LOG_ERR, "start-failed", "%s must contain " TOKEN_ADVICE, name);
 	return n_tokens > 0;
 }
 
-static bool read_file(const char *path, bool may_be_missing)
+static bool read_file(const char *path, bool is_credential)
 {
 	static uint8_t bytes[FILE_SIZE_MAX + 1];
+	/* A credential is a read-only copy, so its path would not tell the operator which file to correct. */
+	const char *name = is_credential ? "the file in the unit's LoadCredential=" : path;
 	FILE *file = fopen(path, "re");
-	if (file == NULL && errno == ENOENT && may_be_missing)
+	if (file == NULL && errno == ENOENT && is_credential)
 		return true;
 	struct line_word text = {bytes, file != NULL ? fread(bytes, 1, sizeof bytes, file) : 0};
 	int error = file == NULL || ferror(file) ? errno : 0;
@@ -74,11 +76,11 @@ static bool read_file(const char *path, bool may_be_missing)
 	if (error != 0)
 		service_log(LOG_ERR, "start-failed", "cannot read the token from %s: %s", path, strerror(error));
 	else if (is_utf16)
-		service_log(LOG_ERR, "start-failed", "%s is UTF-16 or binary; save the tokens as ASCII or UTF-8", path);
+		service_log(LOG_ERR, "start-failed", "%s is UTF-16 or binary; save the tokens as ASCII or UTF-8", name);
 	else if (text.size > FILE_SIZE_MAX)
-		service_log(LOG_ERR, "start-failed", "%s is larger than %u KiB, which is the limit for tokens", path, FILE_SIZE_MAX / 1024);
+		service_log(LOG_ERR, "start-failed", "%s is larger than %u KiB, which is the limit for tokens", name, FILE_SIZE_MAX / 1024);
 	else
-		return parse_lines(path, word_after(text, word_begins(text, word_of("\xef\xbb\xbf")) ? 3 : 0));
+		return parse_lines(name, word_after(text, word_begins(text, word_of("\xef\xbb\xbf")) ? 3 : 0));
 	return false;
 }
 

@@ -39,7 +39,7 @@ def test_replacement(gateway):
         gateway.process.start()
         assert renewal.reply().status == 200
 
-    step = manual.blocks(manual.section("http", "Replace a token"))[0].splitlines()[0]
+    step = manual.block("http", "Replace a token", "urandom").splitlines()[0]
     subprocess.run(["sh", "-ec", step.replace("/etc/raft/private/http.token", str(file))], check=True)
     renew_during_a_restart()
     gateway.token = file.read_text().split()[0]
