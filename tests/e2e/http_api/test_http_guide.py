@@ -20,6 +20,5 @@ def test_the_curl_examples(cluster, gateway):
     leader = manual.block("http", "Install the gateway", "curl")
     wait_for(lambda: shell(leader).strip() != '""', 60, "the gateway to reach the leader")
     expect_shown("http-leader", shell(leader))
-    auth, put, get, get_json = manual.commands("http", "Put and get with curl")
+    auth, put, get = manual.commands("http", "Put and get with curl")
     expect_shown("http-put-and-get", shell(auth, put, get))
-    expect_shown("http-get-json", shell(auth, get_json))

@@ -78,7 +78,6 @@ def reject_a_change(hosts):
     wait_all_listed(hosts, "the check failed")
     said = hosts[0].terminal(show, status=BEHIND)
     expect_shown("tutorial-rejected", said)
-    expect_shown("connections-behind", said)
     wait_serving(hosts, "Hello")
     expect_shown("tutorial-check-error", wait_output(hosts[0], journal, lambda said: "test failed" in said, "the error of the check"))
     expect_shown("tutorial-corrected", hosts[0].terminal(correct))
@@ -100,7 +99,6 @@ def stop_a_change(hosts):
     lines.insert(0, lines.pop(hosts.index(failed)))
     said = "".join([heading, *lines])
     expect_shown("tutorial-stopped", said)
-    expect_shown("connections-stopped", said)
     expect_shown("tutorial-still-served", wait_serving(others, "Hello again"))
 
 

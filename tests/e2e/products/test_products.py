@@ -437,7 +437,6 @@ def test_move_from_consul(env):
         said = cluster.raftctl(*health.split()[1:]).stdout.decode()
         assert "rpc.json" in said and "'grpc'" in said and "acl.json" not in said and "consul.json" not in said, said
         assert "disk.json" in said and "'check'" in said, said
-        expect_shown("http-consul-rejected", said.replace(cluster.dir, "/etc/raft"))
         del services["rpc"], checks["service:rpc"], checks["disk"]
         assert gateway.request("GET", "/v1/agent/services").json() == {id: service | {"Datacenter": "prod"} for id, service in services.items()}
         assert gateway.request("GET", "/v1/agent/checks?dc=prod").json().keys() == checks.keys()
