@@ -83,7 +83,7 @@ def test_disk_rolled_back(env):
         assert "log_conflict" in status["alarms"] and status["conflict_index"] == status["commit"], status
 
         *_, kept_dump, leader_dump, _, log = (kept.run(line if line.startswith("systemctl") else f"cd /run; {line}")
-                                              for line in procedure("troubleshooting", "`[-]log`, `[!]log_conflict`"))
+                                              for line in procedure("troubleshooting", "`[-]log`, `[!]log_conflict`")[:-2])
         assert (kept_dump, leader_dump) == ("put key new\n", "put key old\nput later 1\n") and "new" in log, log
         restore, start = RESTORE
         for k in (1, 2, 3):
