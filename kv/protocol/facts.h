@@ -70,13 +70,13 @@ uint64_t kv_version_number(const char *text);
 	ALARM(SNAPSHOT_NO_ROOM, "snapshot_no_room",                                                                                        \
 	      "the disk has no space for a snapshot, so the log grows until the disk is full; free some space")                            \
 	ALARM(CLUSTER_TIME, "cluster_time", "the cluster's time differs from the hosts' clocks; 'raftctl time' says what to do")           \
-	ALARM(HOST_CLOCK, "host_clock", "the clock of this host is wrong: set it; 'raftctl time' shows by how much")                       \
+	ALARM(HOST_CLOCK, "host_clock", "its host's clock differs from those of a quorum; 'raftctl time' shows by how much")               \
 	ALARM(NEXT_START, "next_start", "this member could not restart with its current raft.conf and keys; its journal says why")         \
-	ALARM(DATA_DELETED, "data_deleted", "its files were deleted; before you stop it, save its data with 'raftctl --id N backup FILE'") \
-	ALARM(SLOW_DISK, "slow_disk", "a sync took longer than election_timeout_min_ms: use a faster disk, or raise request_timeout_ms")   \
-	ALARM(SLOW_CPU, "slow_cpu", "the member did not run for a while: reduce the host's load, or raise election_timeout_min_ms")        \
-	ALARM(SLOW_LINK, "slow_link",                                                                                                      \
-	      "the links to other members are slow: raise request_timeout_ms, or election_timeout_min_ms if elections fail")               \
+	ALARM(DATA_DELETED, "data_deleted", "its files were deleted; save its data before you stop it; see raft-kv-troubleshooting(7)")    \
+	ALARM(SLOW_DISK, "slow_disk",                                                                                                      \
+	      "a sync took longer than election_timeout_min_ms: use a faster disk, or see raft-kv-troubleshooting(7)")                     \
+	ALARM(SLOW_CPU, "slow_cpu", "the member did not run for a while: reduce the host's load, or raise both election timeouts")         \
+	ALARM(SLOW_LINK, "slow_link", "the links to other members are slow; raft-kv-troubleshooting(7) names the timeouts to raise")       \
 	ALARM(OTHER_CLUSTER, "other_cluster", "a member of another cluster with the same name is running; the journal says where")         \
 	ALARM(DISPLACED, "displaced", "this member's address in raft.conf differs from the one in its log; the journal says what to do")   \
 	ALARM(OTHER_CLUSTER_KEY, "other_cluster_key",                                                                                      \

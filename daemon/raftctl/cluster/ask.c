@@ -258,7 +258,7 @@ static int report_no_reply(struct ctl *ctl, const struct ctl_query *query, const
 				writes ? "The change may or may not have taken effect, so check before you repeat it"
 				       : "Try again, or run 'raftctl status'");
 	if (outcome->refusal == KV_ANSWER_DISK_FULL)
-		return ctl_fail(CTL_FAILED, "%s.%s Free some space there, then try again", refusal, unchanged);
+		return ctl_fail(CTL_FAILED, "%s, or its data was deleted.%s See 'raftctl health'", refusal, unchanged);
 	if (!to_leader)
 		return ctl_fail(CTL_TIMEOUT, "no reply in time%s%s", colon, refusal);
 	return ctl_fail(CTL_TIMEOUT, "no leader replied in time%s%s.%s Run 'raftctl status'", colon, refusal, unchanged);

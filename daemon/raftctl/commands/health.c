@@ -116,7 +116,7 @@ static void print_text(const struct health_command *health)
 		printf("member %" PRIu64 ": %s%s\n", member->id, verdicts[evaluate(health, k)], health->healthy_word);
 		print_checks(survey, k, health->checks);
 		if (health->joining[k])
-			printf("  [-]" JOINING_NAME ": the member is copying the data and is not a voter yet\n");
+			printf("  [-]" JOINING_NAME ": the member is not a voter yet, because it lacks the leader's data\n");
 		if ((member->status.alarms & (KV_ALARM_CLUSTER_TIME | KV_ALARM_HOST_CLOCK)) != 0)
 			printf("  the clock at %s differs from the cluster time by %s\n", member->client,
 			       ctl_signed_span((int64_t)member->status.clock_ahead_ms).text);
@@ -200,10 +200,8 @@ int ctl_health(struct ctl *ctl)
 	if (ctl->options.live && ctl->options.ready)
 		return ctl_fail(CTL_USAGE, "--live and --ready cannot be used together");
 	if (ctl_needs_bridge(ctl))
-		return ctl_fail(
-			CTL_FAILED,
-			"health needs a credential of this host, which this user cannot read. Run it as root. For monitoring "
-			"without root, use the exit status of 'raftctl status', or /readyz at metrics_listen; see raft-kv-monitoring(7)");
+		return ctl_fail(CTL_FAILED, "health needs a credential of this host, which this user cannot read. Run it as root. For "
+					    "monitoring without root, use /readyz at metrics_listen; see raft-kv-monitoring(7)");
 	if (survey_take(ctl, &health.survey) != CTL_OK)
 		return CTL_FAILED;
 	bool whole_cluster = !ctl->options.live && ctl->options.id == 0, is_healthy;

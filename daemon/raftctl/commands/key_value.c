@@ -562,7 +562,7 @@ static int run(struct key_value_client *client)
 		return ctl_fail(CTL_USAGE, "--id queries a member directly, but this user cannot read a credential of this host. Leave "
 					   "out --id to use the bridge, or run raftctl as root");
 	if (ctl->options.id != 0 && !ctl->options.stale)
-		return ctl_fail(CTL_USAGE, "this command goes to the leader. Leave out --id, or add -s for a stale read from that member");
+		return ctl_fail(CTL_USAGE, "this command goes to the leader. Leave out --id, which only a stale read (-s) accepts");
 	int code = check_ttls(client);
 	if (code == CTL_OK)
 		code = is(client, "delete") ? check_delete(ctl) : read_input(client);

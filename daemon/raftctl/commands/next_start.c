@@ -93,7 +93,8 @@ static bool check_key_file(const struct ctl *ctl, char why[KEY_WHY_SIZE])
 	const struct fixed_string path = path_beside(ctl->options.config_path, "authorized_keys");
 	struct keyring *ring = NULL;
 	if (lacks_key_file(ctl)) {
-		(void)snprintf(why, KEY_WHY_SIZE, "%.1000s is missing: copy it from the host of another member", path.text);
+		(void)snprintf(why, KEY_WHY_SIZE, "%.1000s is missing; see \"Replace a lost credential\" in raft-kv-security(7)",
+			       path.text);
 		return false;
 	}
 	bool is_valid = file.keyed_ports.n_ranges == 0 || keyring_read(path.text, &ring, keep_error, why) == 0;

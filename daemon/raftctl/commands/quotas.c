@@ -142,11 +142,11 @@ static void report_full(const struct sources *sources, struct json *json)
 			json_string(json, NULL, usage->name);
 		else if (percent >= FULL_PERCENT && replicated_quota(sources, usage->name) == quota->max)
 			printf("quotas: [!]full: %s uses %" PRIu64
-			       " %% of its quota; delete keys, or run 'raftctl app set %s --quota SIZE'\n",
+			       " %% of its quota; delete keys, or run 'raftctl app set %s --quota SIZE' on a member's host\n",
 			       usage->name, percent, usage->name);
 		else if (percent >= FULL_PERCENT)
 			printf("quotas: [!]full: %s uses %" PRIu64
-			       " %% of its quota; delete keys, or raise max in [socket %s] on all members\n",
+			       " %% of its quota; delete keys, or raise max in [socket %s] on all members and reload them\n",
 			       usage->name, percent, usage->name);
 	}
 }

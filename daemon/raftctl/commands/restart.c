@@ -334,8 +334,7 @@ static int check_next_starts(const struct restart *restart)
 		if (access(keys.text, X_OK) != 0 && errno == EACCES)
 			return ctl_fail(CTL_NEGATIVE, "nothing was restarted, because this user cannot read %s. Run the command as root",
 					keys.text);
-		return ctl_fail(CTL_NEGATIVE,
-				"nothing was restarted, because member %" PRIu64 " could not start again: %s. --force restarts it anyway",
+		return ctl_fail(CTL_NEGATIVE, "nothing was restarted, because member %" PRIu64 " could not start again: %s",
 				restart->remaining_ids[k], why);
 	}
 	return CTL_OK;

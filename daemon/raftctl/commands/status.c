@@ -388,9 +388,10 @@ int ctl_status(struct ctl *ctl)
 {
 	ctl->asks_bridge = ctl_needs_bridge(ctl);
 	if (ctl->asks_bridge)
-		return ctl->options.json ? ctl_fail(CTL_FAILED, "status --json needs a credential of this host. Run it as root, or "
-								"leave out --json to ask the bridge")
-					 : ctl_kv(ctl);
+		return ctl->options.json
+			       ? ctl_fail(CTL_FAILED, "status --json needs a credential of this host. Run it as root without --socket, or "
+						      "leave out --json to ask the bridge")
+			       : ctl_kv(ctl);
 	struct survey survey;
 	struct kv_applications applications;
 	if (survey_take(ctl, &survey) != CTL_OK)

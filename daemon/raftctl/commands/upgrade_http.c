@@ -37,8 +37,8 @@ int ctl_upgrade_http(struct ctl *ctl)
 	if (survey.leader == NULL)
 		return ctl_fail(CTL_NEGATIVE, "the cluster has no leader; see 'raftctl status'");
 	if (survey.leader->feature_level < KV_COMMAND_LEVEL_ATTRIBUTES)
-		return ctl_fail(CTL_FAILED, "the cluster is below feature level 7. Upgrade all members, and remove feature_level_max from "
-					    "raft.conf; see 'raftctl status'");
+		return ctl_fail(CTL_FAILED, "the cluster is below feature level 7. Upgrade all members, remove feature_level_max from "
+					    "their raft.conf, and reload them; see 'raftctl status'");
 	if (survey.leader->http_converted != 0) {
 		printf("OK HTTP sessions and locks already use leases; nothing was changed\n");
 		return CTL_OK;

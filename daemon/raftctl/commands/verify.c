@@ -56,8 +56,8 @@ static int report_difference(const struct verification *verification, const unsi
 	}
 	return ctl_fail(CTL_NEGATIVE, n < 3 ? "the copies differ, and two copies cannot show which one is wrong. Start the other "
 					      "members, if there are any, and run the command again"
-					    : "the copies differ. The one that differs from most others is wrong. Stop that member, "
-					      "and run 'raftctl rejoin' on its host");
+					    : "the copies differ. Before you discard any of them, read \"The copies differ\" in "
+					      "raft-kv-troubleshooting(7)");
 }
 
 /* Reports the members that did not reply. n is the number of members that replied. */

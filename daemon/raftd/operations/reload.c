@@ -129,8 +129,8 @@ static void report_ignored_members(const struct reload *reload, struct report *r
 	if (report->members[0] == '\0')
 		return;
 	service_log_fields(LOG_WARNING, "configuration-differs", &fields,
-			   "%s: the addresses of %s differ from those in the cluster's log and are ignored; use 'raftctl member move' "
-			   "to change them",
+			   "%s: the addresses of %s differ from those in the cluster's log and are ignored; see \"Change the address "
+			   "of a host\" in raft-kv-operations(7)",
 			   reload->member->config_path, report->members);
 	add_text(text, "\n", "not used, because only 'raftctl member move' changes addresses: ");
 	add_text(text, "", report->members);

@@ -228,7 +228,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} no longer reports which hosts have their configuration"
-          description: "See journalctl -u raft-sync-metrics on that host. If the host is gone, enable raft-sync-metrics.timer on another."
+          description: "See journalctl -u raft-sync-metrics on that host. If the host is gone, enable raft-sync-metrics.timer beside another node exporter."
 
       - alert: RaftBackupTooOld
         # A member forgets the time when it restarts, so the rule looks at earlier samples, too. The last line leaves out a cluster that was
@@ -240,7 +240,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No backup has been stored in the last two days"
-          description: "Enable raft-backup.timer on a host with a member. If it is enabled, see journalctl -u raft-backup."
+          description: "On a member's host, run systemctl enable --now raft-backup.timer and systemctl start raft-backup."
 
       - alert: RaftTargetsMislabelled
         # The other rules would miss an outage of two clusters with the same labels, or of a target whose job has the wrong name. Two

@@ -77,7 +77,7 @@ def test_syncs_of_three_seconds_on_all_members(env):
             assert member["election_timeout_us"] > 3000000 and "slow_disk" in member["alarms"], f"{member}"
             assert cluster.members[k].log_since_start().count("the disk is slow") == 1
         assert b"election timeouts in effect above election_timeout_min_ms = 1000: member 1 " in cluster.raftctl("status").stdout
-        assert b"request_timeout_ms" in cluster.raftctl("health").stdout
+        assert b"[!]slow_disk: " in cluster.raftctl("health").stdout
 
         cluster.members[leader].kill()
         words_ok(client.ask("put", b"k", b"after the failover"))
