@@ -73,7 +73,7 @@ static bool read_key(struct key_file_reading *reading, struct key_span word, str
 	if (word.len == 0)
 		why = "the key is missing; expected: ROLE KEY COMMENT";
 	else if (why == NULL && key_equal(ret, &zero))
-		why = "this is a placeholder, not a key; raftctl key new generates one";
+		why = "this is a placeholder, not a key";
 	if (why == NULL)
 		return true;
 	mistake(reading, why, word);

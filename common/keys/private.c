@@ -80,13 +80,14 @@ static int check_permissions(const char *path, int fd, char *ret_why)
 	if (fstat(fd, &file) < 0)
 		return fail(ret_why, -errno, "cannot read %.1000s: %s", path, strerror(errno));
 	if (file.st_uid != 0 && file.st_uid != geteuid())
-		return fail(ret_why, -EPERM, "%.600s belongs to user %u, who could change it: chown root %.600s", path,
-			    (unsigned)file.st_uid, path);
+		return fail(ret_why, -EPERM,
+			    "%.600s belongs to user %u, who could change it. It must belong to root or to the user of this program", path,
+			    (unsigned)file.st_uid);
 	if ((file.st_mode & (S_IRWXG | S_IRWXO)) != 0)
 		return fail(ret_why, -EPERM,
 			    "%.500s has mode %04o, so other users may have read the key. Run chmod 600 %.500s, and consider rotating the "
-			    "key. If the files come from a secret volume and cannot be changed, set "
-			    "CREDENTIALS_DIRECTORY to its folder",
+			    "key. If the files come from a secret volume and cannot be changed, set CREDENTIALS_DIRECTORY to its folder, "
+			    "which has no effect on --key",
 			    path, (unsigned)file.st_mode & 07777, path);
 	return 0;
 }

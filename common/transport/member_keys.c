@@ -78,8 +78,9 @@ static int check_not_lost(const char *config_path, const struct config *config, 
 		return 0;
 	explicit_bzero(&key, sizeof(key));
 	(void)snprintf(message, CONFIG_MESSAGE_SIZE,
-		       "this host has the cluster's private key, but there is no file authorized_keys beside %.1000s. Copy it from another "
-		       "member's host, or write keyed_ports = none into [cluster] to turn authentication off",
+		       "this host has the cluster's private key, but there is no file authorized_keys beside %.1000s. See \"Replace a lost "
+		       "credential\" in raft-kv-security(7). Only if the whole cluster has no credentials, write keyed_ports = none into "
+		       "[cluster]",
 		       config_path);
 	return -ENOKEY;
 }

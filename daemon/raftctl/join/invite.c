@@ -369,8 +369,7 @@ int ctl_invite(struct ctl *ctl)
 	    parse_ttl(ctl->options.ttl != NULL ? ctl->options.ttl : TTL_DEFAULT, &ttl_ms) != CTL_OK || ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
 	if (ctl->config.keyed_ports.n_ranges == 0)
-		return ctl_fail(CTL_FAILED, "a token needs a cluster with credentials. See \"Add credentials to a running cluster\" in "
-					    "raft-kv-security(7)");
+		return ctl_fail(CTL_FAILED, "a token needs credentials. See \"Ports without credentials\" in raft-kv-security(7)");
 	ctl_discover(ctl, CTL_LIST_NEWEST);
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	int code = fetch_list(&invite);

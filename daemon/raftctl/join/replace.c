@@ -55,10 +55,7 @@ int replace_remove_member(struct ctl *ctl, const struct keyring *list, struct re
 		return code;
 	if (!is_gone)
 		return ctl_fail(CTL_FAILED,
-				"member %" PRIu64
-				" is running, so nothing was changed. Add the new host with 'raftctl invite', and then run "
-				"'raftctl member remove %" PRIu64 "'. Or stop the member first",
-				id, id);
+				"member %" PRIu64 " is running, so nothing was changed. --replace is only for a member that is down", id);
 	const struct key_line *own = keyring_find(list, &ctl->access.keys.own_public);
 	if (own != NULL && replace_revokes(ret, list, own))
 		return ctl_fail(CTL_FAILED, "this would revoke the key that raftctl uses. Run the command on the host of another member");

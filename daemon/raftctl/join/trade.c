@@ -22,7 +22,7 @@
 #define REPEAT_US 100000U
 #define PROBE_S 1
 
-#define NEW_TOKEN "Get a new token with 'raftctl invite' on the host of a member"
+#define NEW_TOKEN "Get a new token with 'raftctl invite%s' on the host of a member"
 
 struct trade_link {
 	bool is_up;
@@ -77,17 +77,19 @@ int trade_find_address(const struct token *token, char ret[KEY_COMMENT_MAX + 1])
 static int explain_refusal(const struct token *token, const char *endpoint, enum transport_refusal refusal)
 {
 	uint64_t now_s = (uint64_t)time(NULL);
+	const char *option = token->member == 0 ? " --client" : "";
 	if (now_s >= token->expires_s)
-		return ctl_fail(CTL_FAILED, "the token expired %s ago. " NEW_TOKEN, ctl_span((now_s - token->expires_s) * 1000U).text);
+		return ctl_fail(CTL_FAILED, "the token expired %s ago. " NEW_TOKEN, ctl_span((now_s - token->expires_s) * 1000U).text,
+				option);
 	if (refusal == TRANSPORT_REFUSAL_HANDSHAKE)
 		return ctl_fail(CTL_FAILED,
 				"the member at %s does not have the token's cluster key: the token is for another cluster, or the key "
 				"was rotated. " NEW_TOKEN,
-				endpoint);
+				endpoint, option);
 	return ctl_fail(
 		CTL_FAILED,
 		"cluster %s does not know the token: it was revoked, was used more than a day ago, or is from before a restore. " NEW_TOKEN,
-		token->cluster_name);
+		token->cluster_name, option);
 }
 
 static int explain_failure(const struct trade *trade, const struct token *token)

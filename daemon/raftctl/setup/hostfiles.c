@@ -191,10 +191,10 @@ static int read_cluster_key(const struct key_list *list, struct key_pair *ret)
 	bool found = false;
 	int code = keyfiles_read_pair(list->ctl->options.config_path, "cluster.key", ret, &found);
 	if (code == CTL_OK && !found)
-		return ctl_fail(CTL_FAILED, "this host has no private/cluster.key. Run the command on the host of a member");
+		return ctl_fail(CTL_FAILED, "this host has no unencrypted private/cluster.key. Run the command on a host that has it");
 	if (code == CTL_OK && !keyring_has(list->ring, &ret->public_key, KEY_CLUSTER, 0))
 		return ctl_fail(CTL_FAILED, "private/cluster.key of this host belongs to another cluster: its public key is not among the "
-					    "authorized keys. Run the command on the host of a member");
+					    "authorized keys. Run the command on a host that has the right key");
 	return code;
 }
 

@@ -313,7 +313,7 @@ static void print_updated(const struct ctl *ctl, bool is_changed)
 	else if (ctl->n_arguments == 0)
 		printf("%s is up to date. Running members and bridges learn the members from the cluster, and need no reload\n", path);
 	else if (hosts_is_usual(path))
-		printf("%s is up to date. To let running programs read it: systemctl reload 'raft@*' raft-bridge\n", path);
+		printf("%s is up to date. To let running programs read it: systemctl try-reload-or-restart 'raft@*' raft-bridge\n", path);
 	else
 		printf("%s is up to date. Running programs read it again after SIGHUP\n", path);
 }
@@ -326,10 +326,7 @@ static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
 	if (ctl->options.name != NULL || ctl->n_arguments > 1)
 		return ctl_fail(CTL_USAGE, "--from-cluster takes at most one argument, the client endpoint of a member");
 	if (config_read(target, &ctl->config, ctl_print_error, NULL) != 0)
-		return ctl_fail(CTL_USAGE,
-				"--from-cluster changes the members in %s and keeps the rest. Copy the file from "
-				"another host first",
-				target);
+		return ctl_fail(CTL_USAGE, "--from-cluster changes only the members in %s, so that file must be valid", target);
 	int code = ask_cluster(ctl, &membership);
 	if (code != CTL_OK)
 		return code;

@@ -289,10 +289,7 @@ static int parse_hosts(const struct ctl *ctl, struct kv_member *member, struct h
 		if (code != CTL_OK)
 			return code;
 		if (hosts_is_here(member->client))
-			return ctl_fail(
-				CTL_USAGE,
-				"%s is this host, which already has its files. For another member on it, run 'raftctl key new member N'",
-				ctl->arguments[k]);
+			return ctl_fail(CTL_USAGE, "%s is this host, which already has its files", ctl->arguments[k]);
 		*host_entry = (struct host_entry){.n_members = member->id != 0 ? 1 : 0, .member_ids = {member->id}};
 		(void)snprintf(host_entry->host, sizeof host_entry->host, "%.200s", ctl->arguments[k]);
 	}
@@ -326,11 +323,7 @@ int ctl_init_add(struct ctl *ctl, struct host_files *files)
 		return ctl_fail(CTL_USAGE, "--add takes the addresses of hosts, and with --id of one host");
 	int code = ctl_read_config(ctl);
 	if (code == CTL_OK && !path_exists(path_beside(ctl->options.config_path, "authorized_keys")))
-		return ctl_fail(CTL_FAILED,
-				"this cluster has no credentials. Copy %s to the new host and delete authorized_keys "
-				"and private/ there, or first give the cluster credentials: raftctl init --keys "
-				"--rolling",
-				ctl->options.config_path);
+		return ctl_fail(CTL_FAILED, "this host has no authorized_keys. See \"Ports without credentials\" in raft-kv-security(7)");
 	if (code == CTL_OK)
 		code = key_list_open(ctl, &list);
 	if (code == CTL_OK && is_local(&ctl->config))

@@ -196,6 +196,8 @@ static int key_add(struct key_list *list)
 	if (code != CTL_OK)
 		return code;
 	printf("%s %s %s\n", where, known ? "has" : "now has", key_format(&line.key, text));
+	if (!list->in_log && !list->is_member_host && line.role != KEY_CLUSTER)
+		return ctl_fail(CTL_OK, "warning: the members do not read this file. Run the command on the host of a member");
 	(void)key_print_spread(list, 1);
 	return CTL_OK;
 }
@@ -446,8 +448,8 @@ static int key_save(struct key_list *list)
 	bool changed = false;
 	if (list->members.n == 0)
 		return ctl_fail(CTL_UNREACHABLE,
-				"no member sends its list to this host. If the members are stopped, add --data DIR. If they "
-				"reject this host, copy %s from a host where this command works",
+				"no member sends its list to this host. On the host of a stopped member, add --data DIR. If this host has "
+				"missed a rotation of the cluster key, run the command on another member's host, and copy %s from there",
 				list->file_path);
 	if (!list->in_log)
 		return ctl_fail(CTL_NEGATIVE, "the cluster's log has no list of keys: each member uses its own file");

@@ -201,10 +201,7 @@ int key_list_open(struct ctl *ctl, struct key_list *ret)
 	if (key_path(ctl->options.config_path, "authorized_keys", ret->file_path) == NULL)
 		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
 	if (access(ret->file_path, F_OK) != 0)
-		return ctl_fail(CTL_NEGATIVE,
-				"there is no %s: this cluster has no credentials. 'man raft-kv-security', \"Add credentials to a "
-				"running cluster\", has the steps",
-				ret->file_path);
+		return ctl_fail(CTL_NEGATIVE, "there is no %s. See \"Ports without credentials\" in raft-kv-security(7)", ret->file_path);
 	int code = keyfiles_read_ring(ret->file_path, &ret->file);
 	if (code != CTL_OK)
 		return code;
@@ -252,10 +249,7 @@ int key_list_check(const struct key_list *list)
 	if (list->in_log || !list->is_member_host || list->ctl->options.force)
 		return CTL_OK;
 	if (list->members.refused)
-		return ctl_fail(CTL_UNREACHABLE,
-				"the members reject the keys of this host, so %s may be outdated. Run the command on the "
-				"host of a member, or add --force",
-				list->file_path);
+		return ctl_fail(CTL_UNREACHABLE, "the members reject the keys of this host, so it cannot change their list of keys");
 	if (list->ctl->membership.count == 0 && (version_of(list->file) > 0 || has_list_in_data(list->ctl)))
 		return ctl_fail(CTL_UNREACHABLE,
 				"no member responds. The list of keys is in the cluster's log, so the cluster must run for "

@@ -150,8 +150,11 @@ static void print_quoted(const char *text)
 static unsigned print_allow(const struct key_list *list, const struct fresh *fresh)
 {
 	char text[KEY_TEXT_SIZE], id[24] = "";
+	/* An only voter that has lost its key cannot be reloaded, and reads authorized_keys at its next start. */
+	bool is_read_at_start = fresh->line.role == KEY_MEMBER && list->members.n == 0 &&
+				(list->ctl->config.n_members == 1 || keyring_stamp(list->file).version > 0);
 	if (fresh->is_listed)
-		return key_print_spread(list, 1);
+		return is_read_at_start ? 1 : key_print_spread(list, 1);
 	if (fresh->line.role == KEY_MEMBER)
 		(void)snprintf(id, sizeof id, " %" PRIu64, fresh->line.member);
 	printf("1. On a host of a member, allow it%s:\n     raftctl key add %s%s %s ",
@@ -178,7 +181,8 @@ static bool is_member_down(const struct key_list *list, const struct fresh *fres
 
 static unsigned print_use(const struct key_list *list, const struct fresh *fresh, unsigned step)
 {
-	printf("%u. Use it on this host:\n", step);
+	bool is_new_member = fresh->line.role == KEY_MEMBER && config_find_member(&list->ctl->config, fresh->line.member) == NULL;
+	printf("%u. Use it on this host%s:\n", step, is_new_member ? ", after you have added the member's section to raft.conf" : "");
 	print_install(fresh);
 	if (fresh->line.role == KEY_MEMBER && is_member_down(list, fresh))
 		printf("     systemctl restart raft@%" PRIu64 "\n", fresh->line.member);
@@ -223,7 +227,7 @@ static int check_cluster_key(const struct key_list *list, struct fresh *fresh)
 		return CTL_FAILED;
 	if (fresh->has_old_key && list->is_member_host && keyring_has(list->ring, &fresh->old, KEY_CLUSTER, 0))
 		return CTL_OK;
-	return ctl_fail(CTL_FAILED, "this host does not have the key of the cluster. Run the command on the host of a member");
+	return ctl_fail(CTL_FAILED, "this host does not have the key of the cluster. Run the command on a host that has it");
 }
 
 /* Refuses to create a second key for a member that runs on another host. The member could not use that key, but the key would give this
@@ -252,6 +256,8 @@ static void print_steps(const struct key_list *list, const struct fresh *fresh)
 	if (!fresh->has_old_key || is_revoked)
 		return;
 	const char *where = fresh->is_listed ? "" : " on the host of a member";
+	if (!sees_list && list->members.refused)
+		where = " on the host of a member, unless it is revoked already";
 	if (fresh->line.role == KEY_CLUSTER)
 		where = list->in_log ? ", and follow the step that is printed" : ", here and on each host without a member";
 	printf("%u. Remove the old key%s:\n     raftctl key remove %s\n", step, where, key_format(&fresh->old, text));

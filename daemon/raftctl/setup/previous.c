@@ -112,7 +112,7 @@ bool previous_has_credentials(const struct previous_setup *previous)
 
 int previous_check(const struct previous_setup *previous, bool force)
 {
-	static const char advice[] = "Add --force to replace the configuration and its credentials; dated copies are kept";
+	static const char advice[] = "--force to replace the configuration and its credentials; dated copies are kept";
 	const char *path = previous->config_path;
 	const struct config_member *member = previous->running != NULL ? previous->running : previous->with_data;
 	if (force || previous->kind != PREVIOUS_CLUSTER)
@@ -126,9 +126,12 @@ int previous_check(const struct previous_setup *previous, bool force)
 				"     mv /var/lib/raft/[1-5] \"$(mktemp -d /var/lib/raft/old-XXXXXX)\"",
 				member->data);
 	if (member != NULL)
-		return ctl_fail(CTL_FAILED, "%s exists and was not changed: member %" PRIu64 " of cluster %s %s on this host. %s", path,
-				member->id, previous->config.cluster_name, previous->running != NULL ? "is running" : "has data", advice);
-	return ctl_fail(CTL_FAILED, "%s exists and was not changed. %s",
+		return ctl_fail(
+			CTL_FAILED,
+			"%s exists and was not changed: member %" PRIu64
+			" of cluster %s %s on this host. If that member is no longer needed, stop it, move its data aside, and add %s",
+			path, member->id, previous->config.cluster_name, previous->running != NULL ? "is running" : "has data", advice);
+	return ctl_fail(CTL_FAILED, "%s exists and was not changed. Add %s",
 			access(path, F_OK) == 0 ? path : path_beside(path, "authorized_keys").text, advice);
 }
 
@@ -255,7 +258,9 @@ void previous_print_undo(const struct previous_setup *previous, const struct con
 	if (previous->changes_units)
 		start_print_undo(previous);
 	else
-		puts("Then restart the members and the bridge, if you have started them with the new files.");
+		puts("Then restart the members and the bridge, if you have started them with the new files.\n"
+		     "Such members then use the restored authorized_keys, so check 'raftctl key show' for missing and revoked keys.\n"
+		     "These steps do not restore the files that you have replaced on other hosts.");
 }
 
 void previous_print_move_aside(FILE *file, const struct config_member *member)

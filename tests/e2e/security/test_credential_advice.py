@@ -111,7 +111,7 @@ def test_the_only_voter_without_its_key(env, copy):
         hosts[8].expect("join", first.invite("--client")["token"])
         terminal(first, "cp outdated /etc/raft/authorized_keys" if copy == "outdated" else "raftctl key save")
         lose_key_of_member(first, 1, "member-1.key")
-        *start, authorize = manual.commands("security", LOST)
+        *start, authorize = manual.block("security", LOST, "--force").splitlines()
         terminal(first, "\n".join(start))
         wait_reading(hosts[8], "where", "production")
         terminal(first, authorize.replace("KEY", re.search(r"^member-1.key +(\S+)", first.expect("key", "show"), re.M)[1]))

@@ -78,7 +78,7 @@ def test_further_hosts_get_their_files(env):
         there = Folder(env, web)
         for words in (["init", "--add", "web2"], ["key", "new", "cluster"]):
             refused = there.run(*words)
-            assert refused.returncode == FAILED and "Run the command on the host of a member" in refused.stderr, refused
+            assert refused.returncode == FAILED and "Run the command on " in refused.stderr, refused
         shutil.copy(here.path / "private/member-1.key", web / "private")
         shown = [line for line in there.expect("key", "show").splitlines() if "can be deleted" in line]
         assert len(shown) == 1 and shown[0].startswith("member-1.key "), shown
@@ -226,7 +226,7 @@ def test_a_damaged_or_open_key_is_refused_by_name(env):
         assert result.returncode == USAGE and "authorized_keys:1:" in result.stderr, result
         here.authorized.unlink()
         result = here.run("key", "show")
-        assert result.returncode == NEGATIVE and "this cluster has no credentials" in result.stderr, result
+        assert result.returncode == NEGATIVE and "Ports without credentials" in result.stderr, result
 
 
 def test_a_running_cluster_gets_second_ports(env):

@@ -220,8 +220,7 @@ static void test_each_mistake_has_its_line_and_its_reason(void **state)
 			":7: 'short=': a key has 44 characters\n"
 			":8: 'AQEBAQEBAQEBAQEBAQEB*QEBAQEBAQEBAQEBAQEBAQE=': a key holds only letters, digits, '+' and "
 			"'/', and ends in '='\n"
-			":9: 'AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=': this is a placeholder, not a key; raftctl "
-			"key new generates one\n");
+			":9: 'AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=': this is a placeholder, not a key\n");
 	expect_mistakes(*state, CLUSTER "client " KEY_A "\noperator " KEY_A "\n",
 			":3: line 2 has the same key; each key may appear only once\n");
 	expect_mistakes(*state, CLUSTER "cluster " KEY_A "\ncluster " KEY_B "\n",
