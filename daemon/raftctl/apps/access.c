@@ -313,8 +313,7 @@ int app_revoke(struct app_command *command)
 	if (code == CTL_OK && !command->changed && getgrnam(app_group(command->name).text) == NULL)
 		code = app_check_exists(command);
 	if (command->changed && path_exists(app_token_path(command->name)))
-		ctl_note("a copy of the gateway's token stays valid. To replace it, run 'raftctl app http %s off', and turn it on again",
-			 command->name);
+		ctl_note("a copy of the gateway's token stays valid. See \"Replace a token\" in raft-kv-http(7)");
 	if (code != CTL_OK)
 		return code;
 	return app_report(command, "%s has no grant for %s%s", who, command->name,

@@ -145,8 +145,10 @@ static int turn_on(struct app_command *command, const char *unit, uint16_t port)
 		code = units_run("systemctl", (const char *[]){"enable", "--quiet", "--now", unit, NULL});
 	if (code != CTL_OK)
 		return code;
+	const struct fixed_string drop_in = app_read_drop_in(unit); /* It keeps the port of an earlier command. */
+	const char *tcp = strstr(drop_in.text, "127.0.0.1:");
 	const struct fixed_string address =
-		port != 0 ? string_format("http://127.0.0.1:%u", port) : string_format("unix://%s", socket_path.text);
+		tcp != NULL ? string_format("http://%.*s", (int)strcspn(tcp, "\n"), tcp) : string_format("unix://%s", socket_path.text);
 	return app_report(command, "%s has a gateway at %s, and its token is in %s", command->name, address.text,
 			  app_token_path(command->name).text);
 }

@@ -28,7 +28,9 @@ int app_read_generation(const struct app_command *command, struct fixed_string *
 	line_client_fini(&client);
 	/* The value goes into the environment of a unit, and any client of the main socket can have written it. */
 	if (ret->text[strspn(ret->text, "0123456789ABCDEF")] != '\0')
-		return ctl_fail(CTL_FAILED, "the key " KV_HTTP_APPS_FOLDER "%s was overwritten. Remove the application, and add it again",
+		return ctl_fail(CTL_FAILED,
+				"the key " KV_HTTP_APPS_FOLDER
+				"%s was overwritten. Remove the application, and add it again with the same options",
 				command->name);
 	return code;
 }

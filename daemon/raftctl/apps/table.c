@@ -44,7 +44,7 @@ static int open_table(struct ctl *ctl, struct kv_app_table *ret_table)
 
 static int report_missing(const char *name)
 {
-	return ctl_fail(CTL_NEGATIVE, "the cluster has no application %s. See 'raftctl app list', or run 'raftctl app add %s'", name, name);
+	return ctl_fail(CTL_NEGATIVE, "the cluster has no application %s. See 'raftctl app list'", name);
 }
 
 int app_check_exists(const struct app_command *command)
