@@ -122,7 +122,7 @@ def test_apply_lists_what_it_cannot_do(pair):
     succeed(lost, r"useradd --system --no-log-init --groups raft-app-billing dave; sed -i '/^\[raft\]/a store_max=1GiB' /etc/raft/raft.conf")
     carry_over(lost, new)
     said = host_setup(new, 1, "apply", "/run/setup")
-    assert all(text in said for text in ("Create the user dave", f"address 10.0.0.1 in {database}", "[raft] store_max = 1GiB")), said
+    assert all(text in said for text in ("Create the user dave", f"address 10.0.0.1 in {database}", "section [raft] of", ": store_max = 1GiB")), said
     assert said.count("Replace") == 1 and new.log("systemctl") == "", said
 
     write(new, {database: '{"address": "10.0.0.2"}'})

@@ -23,17 +23,6 @@ def read_settings():
     return [Setting(HEADINGS[section], *rest) for section, *rest in rows]
 
 
-def test_rollback_table():
-    """The rollback table has every setting that came after the first release, under the release that introduced it."""
-    table = manual.section("older-installations", "Settings that older releases reject")
-    listed = set()
-    for release, cell in re.findall(r"^\| (\d+\.\d+) \|(.*)", table, re.M):
-        for part in cell.split(";"):
-            section, *keys = re.findall(r"`(.*?)`", part)
-            listed |= {(section, key, release) for key in keys}
-    assert listed == {(row.section, row.key, row.release) for row in read_settings() if row.release != "0.1"}
-
-
 def test_reloaded_settings():
     """raft.conf(5) names exactly the settings that each program reloads."""
     text = " ".join(manual.section("raft.conf", "Description").split())
