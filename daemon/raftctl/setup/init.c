@@ -6,6 +6,7 @@
 
 #include "common/base/assert.h"
 #include "daemon/raftctl/setup/listen.h"
+#include "kv/client/links/membership.h"
 #include "daemon/raftctl/setup/previous.h"
 #include "daemon/raftctl/setup/start.h"
 
@@ -280,6 +281,8 @@ static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 				"no member of cluster %s responds at the addresses in %s. Give the client endpoint of a running member: "
 				"raftctl init --from-cluster tcp://HOST:%u",
 				ctl->config.cluster_name, ctl->options.config_path, port_of_clients(&ctl->config));
+	if (ctl->n_arguments == 1) /* The given endpoint has stood in for member 1, but may belong to another member. */
+		membership_to_config(&ctl->membership, &ctl->config);
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	int code = ctl_ask_membership(ctl, ret);
 	if (code == CTL_OK && kv_membership_lacks_endpoints(ret))
