@@ -127,9 +127,8 @@ static void ask_for_members(struct ctl *ctl, bool first_will_do)
 		struct kv_membership reported;
 		if (!membership_from_answer(&link->answer, &reported))
 			continue;
+		answered[link - links->links] = true;
 		is_displaced[link - links->links] = kv_membership_lacks_endpoints(&reported);
-		/* An endpoint from the command line has no peer endpoint, and a made-up id whose real member must keep its address. */
-		answered[link - links->links] = link->member->peer[0] != '\0' || is_displaced[link - links->links];
 		bool adds_endpoints = reported.index == ctl->membership.index && kv_membership_lacks_endpoints(&ctl->membership);
 		if (ctl->membership.count == 0 || reported.index > ctl->membership.index || adds_endpoints)
 			ctl->membership = reported;
