@@ -403,6 +403,32 @@ def test_a_gateway_checks_its_token_without_a_quorum(env):
             assert gateway.read("a?stale").status == gateway.request("PUT", "/v1/txn?stale", [{"KV": {"Verb": "get", "Key": "a"}}]).status == status
 
 
+def test_a_stale_reply_does_not_confirm_a_token(env):
+    """A member that has missed the removal admits a stale read with the dead token. The write that follows at once is still rejected."""
+    # With credentials, a restarted member would serve no read before it has heard from a leader.
+    with AppCluster(env, n_members=3, keys=False, bridge={"request_timeout_ms": 30000}) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+        cluster.wait_voters(cluster.ids)
+        app(cluster, "add", "billing")
+        words_ok(cluster.ask_as("billing", "put", b"a", b"outdated"))
+        cluster.wait_agreement()
+        # The second write records on the member's disk that the first one is committed.
+        words_ok(cluster.ask_as("billing", "put", b"b", b"1"))
+        cluster.wait_agreement()
+        cluster.members[3].stop()
+        for verb in ("remove", "add"):
+            app(cluster, verb, "billing")
+        words_ok(cluster.ask_as("billing", "put", b"a", b"current"))
+        for k in (1, 2):
+            cluster.members[k].kill()
+        cluster.members[3].start()
+        gateway = Gateway(cluster, "dead", socket=cluster.app_socket, wrapper=["env", "RAFT_TOKEN_GENERATION=", *cluster.in_group("billing")])
+        assert gateway.request("GET", "/v1/kv/a?stale&raw").body == b"outdated"
+        write = pool.submit(gateway.request, "PUT", "/v1/kv/a", b"overwritten")
+        cluster.members[1].start()
+        assert write.result().status == 403
+        assert words_value(cluster.ask_as("billing", "get", b"a"))[1] == b"current"
+
+
 def test_the_check_of_a_token_needs_no_further_connection(env):
     """Two connections are enough for reads, writes and the agent's paths. A gateway that gets no connection admits no unchecked token."""
     with AppCluster(env, n_members=1) as cluster:
