@@ -382,7 +382,7 @@ const struct ctl_command ctl_commands[] = {
 		     {OPTION_access, NULL},
 		     {OPTION_connections, NULL},
 		     {OPTION_json, "Prints as JSON whether anything was changed."}},
-	 .example = "app add billing --quota 64M",
+	 .example = "app add billing --quota 64MiB",
 	 .flags = COMMAND_READS_CONFIG,
 	 .run = ctl_app_add},
 	{.name = "app set",

@@ -243,8 +243,8 @@ static void check_new_address(const struct ctl *ctl, const struct kv_change *cha
 	}
 	uint64_t responder = who_responds(ctl, change->id, change->client);
 	if (responder == 0 && moves)
-		ctl_note("member %" PRIu64 " does not respond at %s. On its host, run 'raftctl init --from-cluster', "
-			 "then restart the member",
+		ctl_note("member %" PRIu64
+			 " does not respond at %s. If it is to stay there, run 'raftctl init --from-cluster' on its host, then restart it",
 			 change->id, change->client);
 	else if (responder == 0)
 		ctl_note("no member responds at %s. Start member %" PRIu64

@@ -6,9 +6,9 @@
 
 #include "common/base/assert.h"
 #include "daemon/raftctl/setup/listen.h"
-#include "kv/client/links/membership.h"
 #include "daemon/raftctl/setup/previous.h"
 #include "daemon/raftctl/setup/start.h"
+#include "kv/client/links/membership.h"
 
 #include <stdio.h>
 #include <stdlib.h>

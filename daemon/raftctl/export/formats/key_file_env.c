@@ -136,7 +136,7 @@ static bool is_at_last_backslash(const struct env_parser *parser)
 }
 
 /* The parser is at a backslash that ends a line. Returns true if it continues the line, and false if it belongs to a value such as
- * C:\data\. docs/export.md states the rule. */
+ * C:\data\. ../README.md states the rule. */
 static bool is_plainly_continued(const struct env_parser *parser)
 {
 	const char *next_line = parser->at + strlen("\\\n");
