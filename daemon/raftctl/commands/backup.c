@@ -544,7 +544,8 @@ int ctl_backup(struct ctl *ctl)
 	if (service_lacks_credential(ctl))
 		return ctl_fail(CTL_FAILED,
 				"a backup needs an operator's credential, and this host has no valid one. If it is a client host, "
-				"run 'systemctl disable --now raft-backup.timer', and enable the timer on a host with a member");
+				"run 'systemctl disable --now raft-backup.timer' and 'systemctl reset-failed raft-backup', and enable the "
+				"timer on a host with a member");
 	if (ctl->options.keep == 0 && stat(target, &status) == 0 && S_ISDIR(status.st_mode))
 		return ctl_fail(CTL_FAILED,
 				"%s is a directory. Name a new file in it, or add --keep N to write a dated file there and keep the "

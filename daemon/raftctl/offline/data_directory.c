@@ -246,6 +246,7 @@ static void fill_config(const struct ctl *ctl, const struct ctl_new_data *data, 
 		memcpy(to->peer_endpoint, from->peer, strlen(from->peer) + 1);
 		memcpy(to->client_endpoint, from->client, strlen(from->client) + 1);
 	}
+	/* A repeated recovery waits for as many voters as the first one did, even if raft.conf no longer lists the lost members. */
 	const unsigned n_former = data->origin.voters_needed > 0 ? 2 * data->origin.voters_needed - 1 : 0;
 	raft_config_begin(ret, incarnation, (unsigned)max_u64(ctl->config.n_members, n_former));
 	raft_assert(raft_config_problem(ret) == NULL);
