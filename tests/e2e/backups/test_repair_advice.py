@@ -241,6 +241,22 @@ def test_a_restore_into_a_directory(env, lists_all):
         expect_complete(hosts, "old")
 
 
+def test_a_restored_cluster_whose_other_hosts_are_gone(env):
+    """The operator ends an outdated lease as `restore` says, and gives up the lost members as the section that `time` names says."""
+    with FreshHosts(env) as world:
+        hosts = first, _, _ = form(world)
+        terminal(first, "raftctl lease grant owner never; raftctl lease lock owner lock old; raftctl backup --force /run/backup")
+        stop(*hosts)
+        follow(first, quoted(first.raftctl(*RESTORE, text="y\n"), "lease").replace("NAME", "owner"))
+        assert first.expect("count", "lock") == "0\n"
+        assert "What differs in the new cluster" in first.raftctl("time").stdout
+        remove = manual.commands("operations", "Remove a member")[0]
+        for k in "23":
+            follow(first, remove.replace("3", k))
+        first.expect("--timeout", 30000, "put", "-t", "1h", "k", "expiring")
+        expect_complete([first], "expiring")
+
+
 def test_recover_after_an_interrupted_rejoin(env):
     """The rejoin was emptying a mount point. Finishing that is no recovery, and the errors lead to the old files."""
     with FreshHosts(env) as world:

@@ -191,7 +191,9 @@ def test_a_revoked_key_does_not_return_unnoticed(env):
         outdated = second.path("/etc/raft/authorized_keys").read_bytes()
 
         assert "Revoke again those that you have revoked since" in second.raftctl(*RESTORE, text="y\n").stderr
-        assert revoked in refuses(first, NEGATIVE, "Revoke them again", "rejoin", answer="n\n").stderr
+        assert revoked in refuses(first, NEGATIVE, "Revoke them again with 'raftctl key remove KEY'", "rejoin", answer="n\n").stderr
+        second.expect("key", "remove", revoked)
+        assert revoked not in {key["key"] for key in second.keys()}
 
         stop(second)
         shutil.rmtree(second.path("/var/lib/raft/2"))
