@@ -122,7 +122,7 @@ static int change_list(struct invite *invite, bool adds)
 		if ((found != NULL) == adds)
 			return CTL_OK;
 	} while (ctl_pause(ctl->deadline_us));
-	return ctl_fail(CTL_TIMEOUT, "the change was not committed in time. Run the command again");
+	return ctl_fail(CTL_TIMEOUT, "the change was not committed in time, and may still be");
 }
 
 /* Listing and revoking -------------------------------------------------------------------------------- */

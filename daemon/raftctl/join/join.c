@@ -213,7 +213,7 @@ static int check_previous_members(struct join *join)
 		if (code == CTL_OK && kv_membership_find(&join->ctl->membership, id) != NULL)
 			return ctl_fail(CTL_FAILED,
 					"this host has member %" PRIu64
-					" of the cluster, so nothing was changed. Start that member, or get a "
+					" of the cluster, so nothing was changed. To replace that member, stop it, and get a "
 					"token with 'raftctl invite --replace %" PRIu64 "' on another host",
 					id, id);
 		if (code != CTL_OK && code != CTL_NEGATIVE)

@@ -272,10 +272,7 @@ static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 	if (ctl->membership.count == 0 && links_report_refusal(&ctl->links))
 		return CTL_UNREACHABLE;
 	if (ctl->membership.count == 0 && ctl->n_arguments == 1)
-		return ctl_fail(CTL_UNREACHABLE,
-				"%s does not respond. If a member of another cluster runs there, this host needs the "
-				"files of that cluster: on the host of the member, run 'raftctl init --add HOST'",
-				ctl->arguments[0]);
+		return ctl_fail(CTL_UNREACHABLE, "%s does not respond, or belongs to another cluster", ctl->arguments[0]);
 	if (ctl->membership.count == 0)
 		return ctl_fail(CTL_UNREACHABLE,
 				"no member of cluster %s responds at the addresses in %s. Give the client endpoint of a running member: "

@@ -391,7 +391,7 @@ static int apply_change(const struct keyring *before, const struct key_change *c
 	if (r == 0)
 		return CTL_OK;
 	return ctl_fail(CTL_FAILED, r == -E2BIG	   ? "the cluster has two keys already. First remove the one that is not used"
-				    : r == -EEXIST ? "the list has this key with another role. Remove it first"
+				    : r == -EEXIST ? "the list has this key with another role"
 						   : "out of memory");
 }
 
@@ -483,8 +483,7 @@ static int change_log(struct key_list *list, const struct key_change *change, co
 		if (code != CTL_OK)
 			return code;
 		if (!done && !ctl_pause(ctl->deadline_us))
-			return ctl_fail(CTL_TIMEOUT, "the change was not committed in time, and may still be. Run the "
-						     "command again");
+			return ctl_fail(CTL_TIMEOUT, "the change was not committed in time, and may still be");
 	}
 	await_members(list, version);
 	if (!list->in_log)
