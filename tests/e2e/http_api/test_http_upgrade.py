@@ -115,6 +115,10 @@ def test_http_encoding_changes_under_a_gateway(env):
         wait_for(lambda: direct.request("GET", "/v1/status/leader").json(), 60, "the restored cluster")
         assert direct.put("k/0", "plain") and "Session" not in direct.get("k/0") and direct.get("late") is None
         assert direct.get("k/1")["LockIndex"] == 1 and direct.renew(session).status == 404
+        session = direct.session()
+        assert direct.put(f"again?acquire={session}")
+        convert(cluster)
+        assert direct.get("again")["Session"] == session
 
 
 def test_a_conversion_without_sessions(env):

@@ -27,6 +27,7 @@ def test_an_installation_without_credentials(host):
     """The advised command also replaces the keys that the failed attempt has left."""
     host.shell("mkdir -p /etc/raft/private/bridge.key")
     command = re.search(r'"(raftctl init .*)"', install(host, package()).stderr)[1]
+    assert f'run "{command}"' in (manual.ROOT / "packaging/rpm/raft-kv.spec").read_text(encoding="utf-8"), "the rpm advises another command"
     host.shell(f"rmdir /etc/raft/private/bridge.key; {command}; systemctl start raft@{{1..5}}")
     wait_for(lambda: '"in_log":true' in host.raftctl("key", "show", "--json"), 60, "the cluster to use its credentials")
 

@@ -6,7 +6,7 @@ import shutil
 import manual
 import pytest
 from cluster import wait_for
-from namespaces.advice import copy_files, follow_key_steps, printed_commands, wait_reading
+from namespaces.advice import advice, copy_files, follow_key_steps, join, printed_commands, public_key, wait_reading, wait_ready
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.terminal import terminal
 
@@ -24,19 +24,6 @@ def hosts(env):
         yield fresh
 
 
-def join(hosts, k, *options):
-    hosts[k].expect("join", hosts[1].invite(*options)["token"])
-    return hosts[k]
-
-
-def advice(host, script, pattern):
-    """Runs the script, and returns the part of its output that matches the pattern."""
-    said = terminal(host, script, status=None)
-    found = re.search(pattern, said)
-    assert found, said
-    return found[0]
-
-
 def follow(host, script):
     """Runs the script, and then the commands that it prints."""
     terminal(host, "\n".join(printed_commands(terminal(host, script))))
@@ -45,14 +32,6 @@ def follow(host, script):
 def copy(source, target, *paths):
     for path in paths:
         shutil.copy(source.path(path), target.path(path))
-
-
-def public_key(host, name):
-    return re.search(r"The public key is (\S+)", host.path(f"/etc/raft/private/{name}").read_text(encoding="ascii"))[1]
-
-
-def wait_ready(host, k):
-    wait_for(lambda: host.raftctl("health", "--id", k).returncode == 0, 60, f"member {k} to be ready", interval=0.2)
 
 
 @pytest.mark.parametrize("options, roles", [(["--client"], {"client"}), ([], {"client", "member", "operator"})], ids=["client", "member"])

@@ -347,3 +347,23 @@ def test_make_with_blanks_in_paths():
     assert shlex.split(last)[-2:] == ["--dir", "my data"], last
     last = dry_make("CURDIR=/my trees/raft-kv", "build/obj/kv/store/ring.o")[-1]
     assert "-ffile-prefix-map=/my trees/raft-kv=." in shlex.split(last), last
+
+
+@pytest.mark.expensive
+def test_the_advice_for_a_moved_directory(env):
+    """The data survive the removal of the file that the message names."""
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-") as old, tempfile.TemporaryDirectory(prefix="raft-e2e-") as new, contextlib.ExitStack() as stack:
+
+        def start(directory):
+            local = LocalRun(env, directory, 1)
+            stack.callback(local.end)
+            return local
+
+        first = start(old)
+        words_ok(first.ask("put", "k", "v"))
+        first.end()
+        os.rename(f"{old}/run", f"{new}/run")
+        rejected = start(new)
+        rejected.process.wait(20)
+        os.remove(re.search(r"(\S+) was written for another directory", rejected.output())[1])
+        assert words_value(start(new).ask("get", "k"))[1] == b"v"

@@ -31,3 +31,24 @@ def read_through_bridge(host, key):
 
 def wait_reading(host, key, value):
     wait_for(lambda: read_through_bridge(host, key) == value, 60, f"the clients of host{host.k} to read {value}")
+
+
+def join(hosts, k, *options):
+    hosts[k].expect("join", hosts[1].invite(*options)["token"])
+    return hosts[k]
+
+
+def advice(host, script, pattern):
+    """Runs the script, and returns the part of its output that matches the pattern."""
+    said = terminal(host, script, status=None)
+    found = re.search(pattern, said)
+    assert found, said
+    return found[0]
+
+
+def public_key(host, name):
+    return re.search(r"The public key is (\S+)", host.path(f"/etc/raft/private/{name}").read_text(encoding="ascii"))[1]
+
+
+def wait_ready(host, k):
+    wait_for(lambda: host.raftctl("health", "--id", k).returncode == 0, 60, f"member {k} to be ready", interval=0.2)
