@@ -274,8 +274,7 @@ static int check_line(const struct key_list *list, const struct choice *choice, 
 	    is_last(list->ring, choice, line))
 		return ctl_fail(CTL_FAILED,
 				"this is the only key of member %" PRIu64
-				", which %s lists: it would be cut off. If it has left the cluster, run "
-				"'raftctl init --from-cluster' first; or add --force",
+				", which %s lists: it would be cut off. If it has left the cluster, add --force",
 				line->member, ctl->options.config_path);
 	return CTL_OK;
 }

@@ -111,8 +111,11 @@ def test_a_list_that_is_not_in_the_log(hosts):
     shutil.copy(first.path(AUTHORIZED), second.path(AUTHORIZED))
     terminal(second, add)
     remove = "raftctl key remove member 3"
-    update = advice(second, remove, "raftctl init --from-cluster")
-    terminal(second, f"raftctl member remove 3; {update}; {remove}")
+    second.expect("member", "remove", 3)
+    for k in (1, 2, 3):
+        hosts[k].kill()  # A running member would tell raftctl that member 3 has left.
+    terminal(second, "raftctl init --from-cluster", status=3)
+    terminal(second, f"{remove} {advice(second, remove, '(?<=has left the cluster, add )--force')}")
     assert [roles_of(second, key) for key in (*keys, public_key(hosts[3], "member-3.key"))] == [["client"], ["client"], []]
 
 
