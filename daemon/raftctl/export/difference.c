@@ -112,7 +112,7 @@ static int prepare_flags(struct difference *difference)
 			continue;
 		if (difference->source.level < (side_keys_fit(change->wanted.key) ? KV_COMMAND_LEVEL_MESSAGE : KV_COMMAND_LEVEL_ATTRIBUTES))
 			return key_file_reject(difference->file, &change->wanted,
-					       "the cluster's feature level is too low for the flags of this key. Upgrade all members");
+					       "the cluster's feature level is too low for the flags of this key. See 'raftctl status'");
 		writes_flags = true;
 	}
 	if (!writes_flags)

@@ -6,11 +6,13 @@
 struct confirmation {
 	uint64_t revision;
 	bool replied;
+	bool is_unsupported;
 };
 
 static void receive_revision(void *arg, const struct answer *answer)
 {
-	*(struct confirmation *)arg = (struct confirmation){answer->number, answer->kind == ANSWER_PAGE};
+	const bool is_unsupported = answer->kind == ANSWER_PROBLEM && answer->problem->error == LINE_E_UNKNOWN_COMMAND;
+	*(struct confirmation *)arg = (struct confirmation){answer->number, answer->kind == ANSWER_PAGE, is_unsupported};
 }
 
 int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revision)
@@ -23,6 +25,8 @@ int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revis
 	/* A member may believe that it leads after it was replaced. Only a read is confirmed by a quorum. */
 	if (code == CTL_OK)
 		code = ctl_submit(ctl, &count, receive_revision, &confirmation);
+	if (code == CTL_OK && confirmation.is_unsupported)
+		code = ctl_fail(CTL_TIMEOUT, "the cluster's feature level is too low for this command. See 'raftctl status'");
 	if (code == CTL_OK && !confirmation.replied)
 		code = ctl_fail(CTL_TIMEOUT,
 				"no leader replied in time. Run 'raftctl status'. With --id N, export and history read the copy of one "
