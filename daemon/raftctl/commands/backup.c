@@ -564,6 +564,10 @@ int ctl_backup(struct ctl *ctl)
 	if (strlen(target) > CONFIG_PATH_MAX)
 		return ctl_fail(CTL_USAGE, "the directory name is too long");
 	backups_name(target, ctl->config.cluster_name, path);
+	if (access(path, F_OK) == 0) { /* Another backup was made in this second. */
+		(void)sleep(1);
+		backups_name(target, ctl->config.cluster_name, path);
+	}
 	code = backup_file(ctl, path, &header);
 	return code == CTL_OK ? backups_prune(target, path, ctl->config.cluster_name, header.identity, ctl->options.keep) : code;
 }

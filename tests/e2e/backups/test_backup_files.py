@@ -125,3 +125,14 @@ def test_encrypted_backup(env):
         cluster.members[1].stop()
         assert shell(encrypt).returncode != 0
         assert shell(check.replace("check", "dump")).stdout == b"put shop/password secret\n"
+
+
+@pytest.mark.expensive
+@pytest.mark.cluster(n_members=1)
+def test_dated_backups_in_the_same_second(cluster, tmp_path):
+    """Each of several backups in a row gets its own file, although the names count only whole seconds."""
+    done(cluster.raftctl("put", "a", "1"))
+    for _ in range(4):
+        result = cluster.raftctl("backup", "--keep", 7, tmp_path)
+        assert result.returncode == 0, result
+    assert len(list(tmp_path.glob("*.backup"))) == 4
