@@ -132,6 +132,18 @@ def test_corruption_in_a_cluster_of_two(env):
         host.expect("verify")
 
 
+def test_connected_voters_without_data(env):
+    """The procedure that the remaining member names brings back the quorum and the data."""
+    with FreshHosts(env) as hosts:
+        first, host = form(hosts, 3)
+        first.expect("member", "remove", 3)
+        hosts[3].kill()
+        terminal(first, "systemctl stop raft@1")
+        terminal(host, "systemctl stop raft@2; rm /var/lib/raft/2/*; systemctl start raft@2")
+        terminal(first, "systemctl start raft@1")
+        recover(logged(first, r'enough voters are connected.* see "(.*?)"'), first, host)
+
+
 def test_corruption_of_the_only_voter(env):
     """A learner has the writes that a restore would lose, so the member leaves the choice of the procedure to the manual."""
     with FreshHosts(env) as hosts:

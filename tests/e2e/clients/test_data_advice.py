@@ -1,0 +1,152 @@
+"""Follows the advice for requests that hit a limit or fail halfway, and checks which keys and leases the store has afterwards."""
+
+import concurrent.futures
+import json
+import os
+import re
+import subprocess
+
+import manual
+import pytest
+from cluster import wait_for
+from gateway import Gateway
+from injection.slow_disk import SlowDisks
+from kvclient import ask_all
+from operating.exports import FAILED, NEGATIVE, b64, ctl, load, put, snapshot, start, state
+from resp import Connection
+from system_python import PYTHON
+from third_party.redis_server import RedisServer
+
+pytestmark = pytest.mark.expensive
+LEASES_MAX = 32768
+
+
+def write_many(cluster, request, count):
+    assert b"ERR" not in {reply[0] for reply in ask_all(cluster.socket, [request % k + b"\n" for k in range(count)])}
+
+
+def raise_level(cluster):
+    del cluster.settings["raft"]["feature_level_max"]
+    cluster.write_config()
+    ctl(cluster, "reload", "--id", 1)
+    cluster.wait_feature_level(7)
+
+
+@pytest.mark.parametrize("protocol, advice", [("raftctl", b"Run the command again"), ("line", b"send the request again"), ("http", b"unknown")])
+def test_a_delete_that_fails_halfway(env, protocol, advice):
+    """The repeated request deletes the rest of the prefix, and no other key."""
+    with SlowDisks(env) as cluster, start(cluster) as observer, cluster.connect() as client, concurrent.futures.ThreadPoolExecutor() as pool:
+        gateway = Gateway(cluster)
+        delete = {"raftctl": lambda: ctl(cluster, "delete", "-p", "p/", code=None).stderr,
+                  "line": lambda: b" ".join(client.ask("delete", "-p", "p/")),
+                  "http": lambda: repr(gateway.request("DELETE", "/v1/kv/p/?recurse")).encode()}[protocol]
+        put(cluster, "q", "1")
+        write_many(cluster, b"put p/%d 1", 50000)
+        cluster.set_sync_ms(100)
+        reply = pool.submit(delete)
+        wait_for(lambda: int(observer.ask("count", "p/")[2]) < 48000, 30, "the first batches")
+        for member in cluster.members.values():
+            member.kill()
+        assert advice in reply.result()
+        cluster.set_sync_ms(0)
+        for member in cluster.members.values():
+            member.start()
+        wait_for(lambda: observer.ask("put", "q", "1")[0] == b"OK", 30, "a leader")
+        assert state(cluster, "p/")
+        delete()
+        assert state(cluster) == {b"q": b"1"}
+
+
+@pytest.mark.cluster(n_members=1, raft={"feature_level_max": 8})
+def test_prefixes_that_are_too_large_for_a_transaction(cluster):
+    """The advised request deletes the keys that the transaction has left. At higher feature levels, the whole transaction would be rejected."""
+    with start(cluster) as client:
+        write_many(cluster, b"put o/%d 1", 750)
+        write_many(cluster, b"put p/%d 1", 750)
+        said = b" ".join(client.ask("txn", "put", "q", "1", "clear", "o/", "clear", "p/"))
+        client.ask(*re.search(rb"'(.*)' for the rest", said)[1].split(), "p/")
+    assert state(cluster) == {b"q": b"1"}
+
+
+@pytest.mark.cluster(n_members=1)
+def test_too_many_leases(cluster, client):
+    """The manual's command ends a listed lease, which makes room for another."""
+    cluster.wait_feature_level(7)
+    write_many(cluster, b"lease grant l/%d 1h", LEASES_MAX)
+    assert client.ask("lease", "grant", "new", "1h")[0] == b"ERR"
+    name = re.search(r"l/\d+", ctl(cluster, "lease", "list").stdout.decode())[0]
+    ctl(cluster, *re.search(r"`raftctl (lease \w+) NAME`", manual.section("locks-and-watches", "Find and break a lock"))[1].split(), name)
+    assert client.ask("lease", "grant", "new", "1h")[0] != b"ERR"
+
+
+@pytest.mark.cluster(n_members=1, raft={"feature_level_max": 6})
+def test_too_many_leases_for_the_conversion(cluster, gateway):
+    """The conversion keeps the session after a lease has been ended."""
+    cluster.wait_feature_level(6)
+    session = gateway.session(TTL="1h")
+    raise_level(cluster)
+    write_many(cluster, b"lease grant l/%d 1h", LEASES_MAX)
+    assert b"End some of them" in ctl(cluster, "upgrade-http", "--yes", code=FAILED).stderr
+    ctl(cluster, "lease", "revoke", "l/0")
+    ctl(cluster, "upgrade-http", "--yes")
+    ctl(cluster, "lease", "show", f".raft-http/session/{session}")
+
+
+@pytest.mark.cluster(n_members=1, raft={"feature_level_max": 6}, sockets={f"s{n}": {"prefix": "k/" * n, "path": f"{{dir}}/s{n}.sock"} for n in (1, 2, 3)})
+def test_a_value_that_is_too_large_for_its_flags(cluster, gateway):
+    """The import succeeds after the conversion, which needs a higher feature level first. Until then, the flags take a key for each socket."""
+    cluster.wait_feature_level(6)
+    key, value = "k/" * 490, b"x" * (1 << 20)
+    text = json.dumps([{"key": key, "flags": 7, "value": b64(value)}]).encode()
+    command = re.search(r"'raftctl (.*)'", load(cluster, text, "--format", "consul", code=FAILED).stderr.decode())[1]
+    assert b"remove feature_level_max" in ctl(cluster, command, "--yes", code=FAILED).stderr
+    raise_level(cluster)
+    ctl(cluster, command, "--yes")
+    load(cluster, text, "--format", "consul")
+    assert state(cluster) == {key.encode(): value} and gateway.get(key)["Flags"] == 7
+
+
+@pytest.mark.cluster(n_members=1)
+def test_an_export_that_is_older_than_the_history(cluster):
+    """Both a new export and an edit add the key."""
+    start(cluster).close()
+    put(cluster, "p/a", "1")
+    old = ctl(cluster, "export", "p/").stdout
+    revision = put(cluster, "filler", "")
+    wait_for(lambda: snapshot(cluster) and cluster.member_status()[1]["first"] > revision, 30, "the compaction")
+    said = load(cluster, old + b"put p/b 2\n", "--if-unchanged", code=NEGATIVE).stderr.decode()
+    command = re.search(r"no longer shows.*Export again, or use 'raftctl (\w+)'", said)[1]
+    load(cluster, ctl(cluster, "export", "p/").stdout + b"put p/b 2\n", "--if-unchanged")
+    ctl(cluster, command, "--yes", "p/", env=dict(os.environ, VISUAL="sed -i '1a put p/c 3'"))
+    assert state(cluster, "p/") == {b"p/a": b"1", b"p/b": b"2", b"p/c": b"3"}
+
+
+@pytest.mark.cluster(n_members=1)
+def test_a_declined_delete_beyond_the_prefix(cluster, tmp_path):
+    """With the same prefix in both options, the import keeps the keys outside it."""
+    start(cluster).close()
+    load(cluster, b"put p-dev/a 1\nput p/old 1\n")
+    (tmp_path / "a").write_text("2")
+    words = ("import", tmp_path, "--prefix", "p/", "--delete")
+    master, slave = os.openpty()
+    with open(master, "rb") as screen, open(slave, "rb") as terminal:
+        os.write(master, b"n\n")
+        subprocess.run(["setsid", "--ctty", "--wait", *cluster.raftctl_command(*words, "p")], stdin=terminal, stderr=terminal, timeout=60, check=False)
+        os.write(slave, b"END\n")
+        assert b"give --delete the same prefix" in b"".join(iter(screen.readline, b"END\r\n"))
+    ctl(cluster, *words, "p/")
+    assert state(cluster) == {b"p-dev/a": b"1", b"p/a": b"2"}
+
+
+@pytest.mark.cluster(n_members=1, sockets={"cache": {"prefix": "cache/", "path": "{dir}/cache.sock"}})
+def test_a_second_redis_database(cluster):
+    """The manual's option copies the database below the socket's prefix, and leaves a key of the same name alone."""
+    start(cluster).close()
+    put(cluster, "key", "0")
+    option = re.search(r"`(--\w+) /run/raft/shop-cache.sock`", (manual.ROOT / "docs/redis.md").read_text(encoding="utf-8"))[1]
+    with RedisServer("--databases", "2") as redis, Connection(redis.socket) as old:
+        old.ask("SELECT", "1")
+        old.ask("SET", "key", "1")
+        subprocess.run([PYTHON, manual.ROOT / "packaging/examples/copy-from-redis/copy-from-redis", option, f"{cluster.dir}/cache.sock",
+                        f"unix://{redis.socket}?db=1"], timeout=60, check=True)
+    assert state(cluster) == {b"key": b"0", b"cache/key": b"1"}
