@@ -259,7 +259,8 @@ void previous_print_undo(const struct previous_setup *previous, const struct con
 		start_print_undo(previous);
 	else
 		puts("Then restart the members and the bridge, if you have started them with the new files.\n"
-		     "Such members then use the restored authorized_keys, so check 'raftctl key show' for missing and revoked keys.\n"
+		     "Do not undo new credentials once a member has used them with its old data: it may then reject the previous\n"
+		     "keys, or accept revoked ones.\n"
 		     "These steps do not restore the files that you have replaced on other hosts.");
 }
 

@@ -124,15 +124,13 @@ def test_a_revocation_after_a_recovery(hosts):
 
 
 def test_the_undo_of_new_credentials(hosts):
-    """The restored authorized_keys is older than the client host, which `key show` reveals, and whose own advice then helps."""
+    """The undo works as long as no member has used the new credentials, and the client host then keeps its access."""
     first = hosts[1]
     replace = advice(first, "raftctl init --force --name shop 10.0.0.1", "raftctl init --keys.*")
-    undo = terminal(first, f"systemctl stop raft@1; {replace}; systemctl start raft@1").partition("To undo")[2]
+    undo = terminal(first, f"systemctl stop raft@1; {replace}").partition("To undo")[2]
+    assert "Do not undo new credentials once a member has used them" in undo
+    terminal(first, "\n".join([*printed_commands(undo), "systemctl start raft@1"]))
     wait_ready(first, 1)
-    terminal(first, "\n".join([*printed_commands(undo), "systemctl restart raft@1"]))
-    wait_ready(first, 1)
-    assert "10.0.0.9" not in terminal(first, re.search(r"'(raftctl .*?)'", undo)[1])
-    terminal(first, advice(hosts[9], "raftctl get where", "raftctl key add .*").replace("ADDRESS", "10.0.0.9"))
     wait_reading(hosts[9], "where", "shop")
 
 
