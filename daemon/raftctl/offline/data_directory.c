@@ -5,7 +5,6 @@
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
-#include "daemon/raft/snapshot_meta.h"
 #include "daemon/raftctl/offline/end_leases.h"
 #include "daemon/storage/snapshots/snapshots.h"
 #include "kv/client/links/saved_members.h"

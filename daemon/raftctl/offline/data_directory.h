@@ -5,7 +5,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_OFFLINE_DATA_DIRECTORY_H
 
 #include "daemon/raftctl/files.h"
-#include "daemon/raft/config_codec.h"
+#include "daemon/raft/snapshot_meta.h"
 #include "daemon/raftctl/raftctl.h"
 #include "daemon/storage/storage.h"
 #include "kv/store/store.h"
