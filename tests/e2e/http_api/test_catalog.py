@@ -256,7 +256,7 @@ def test_rejections(gateway):
         ("PUT", "agent/service/maintenance/?enable=true", None, 400, "ID"),
         ("PUT", "agent/service/maintenance/none?enable=true", None, 404, "none"),
         ("PUT", "agent/check/pass/none", None, 500, "none"),
-        ("PUT", "agent/check/deregister/_node_maintenance", None, 400, "enable=false"),
+        ("PUT", "agent/check/deregister/_node_maintenance", None, 400, "Register services"),
         ("PUT", "agent/check/update/none", {"Status": "fine"}, 400, "status"),
         ("PUT", "agent/check/register", {"Name": "c", "Args": ["true"], "Interval": "1s"}, 400, "Args"),
         ("PUT", "agent/service/register", {"Name": "web", "Connect": {"Native": True}}, 400, "connect"),

@@ -95,7 +95,7 @@ def expect_only_metrics(monitor, host):
 
 
 def move_third_host(hosts, monitor):
-    move, update = manual.commands("operations", "Change the address of a host")
+    move, update = manual.commands("operations", "Change the address of a host")[:2]
     moved = hosts[2]
     monitor.shell(f"sed -i s/{moved.address}:/{MOVED}:/ {CONFIG}; systemctl restart prometheus")
     moved.power_off()

@@ -86,8 +86,9 @@ def booted():
     (host,) = world.add(1, debs=[package(), package("raft-kv-agent")])
     # dnsmasq would otherwise call the resolvconf of systemd-resolved.
     host.shell(f"""rm -f /etc/resolv.conf /sbin/resolvconf; touch /etc/resolv.conf; ip address add {SITE_SERVER}/32 dev lo
-                   systemd-run --unit site-dns --property Type=forking dnsmasq --conf-file=/dev/null --pid-file= --no-resolv --no-hosts \
+                   systemd-run --unit site-dns dnsmasq --keep-in-foreground --conf-file=/dev/null --pid-file= --no-resolv --no-hosts \
                        --bind-interfaces --listen-address={SITE_SERVER} --local=/#/ --address=/site.example/node.consul/{OUTSIDE}""")
+    wait_for(lambda: OUTSIDE in host.run("dig", "+short", f"@{SITE_SERVER}", "site.example", check=False).stdout, 30, "the site's name server")
     form_cluster([host])
     host.raftctl("service", "add", "web")
     return world

@@ -170,7 +170,7 @@ def test_a_cluster_that_was_bootstrapped_again(cluster):
     cluster.wait_voters(cluster.ids)
     for member in cluster.members.values():
         member.stop()
-    (command,) = manual.commands("recovery", explained("founded", r'see "(.*?)"'))
+    command, _rejoin = manual.commands("recovery", explained("founded", r'see "(.*?)"'))
     ctl(cluster, *re.sub(r"/var/\S+", earlier, command).split()[1:], "--id", 1, "--yes", "--no-wait")
     cluster.members[1].start()
     cluster.wait_leader()

@@ -1,6 +1,7 @@
 """The operator's tool on a live cluster and on what a stopped member left."""
 
 import os
+import pathlib
 import re
 import socket
 import subprocess
@@ -123,7 +124,10 @@ def test_timeout_reaches_a_member_on_a_slow_link(env):
         link.start()
         moved = cluster.raftctl("member", "move", 1, peer, link.endpoint())
         assert moved.returncode == 0 and b"member 1 does not respond at " in moved.stderr, moved
-        assert b"unreachable" in cluster.raftctl("status").stdout
+        # raftctl keeps the fast address from raft.conf if the list of members arrives before the leader's reply, so this file lacks it.
+        slow = pathlib.Path(cluster.dir, "slow.conf")
+        slow.write_text(pathlib.Path(cluster.config).read_text(encoding="ascii").replace(client, link.endpoint()), encoding="ascii")
+        assert b"unreachable" in cluster.raftctl("status", config=slow).stdout
         for command in (["status"], ["verify"], ["get", "k"], ["member", "move", 1, peer, client]):
             result = cluster.raftctl("--timeout", 20000, *command)
             assert result.returncode == (NOT_FOUND if command[0] == "get" else 0), f"{command}: {result}"
