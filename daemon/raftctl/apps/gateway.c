@@ -145,7 +145,8 @@ static int turn_on(struct app_command *command, const char *unit, uint16_t port)
 		code = units_run("systemctl", (const char *[]){"enable", "--quiet", "--now", unit, NULL});
 	if (code != CTL_OK)
 		return code;
-	const struct fixed_string drop_in = app_read_drop_in(unit); /* It keeps the port of an earlier command. */
+	/* The address is read from the socket's drop-in, because `app http` without a port keeps the port that was set earlier. */
+	const struct fixed_string drop_in = app_read_drop_in(unit);
 	const char *tcp = strstr(drop_in.text, "127.0.0.1:");
 	const struct fixed_string address =
 		tcp != NULL ? string_format("http://%.*s", (int)strcspn(tcp, "\n"), tcp) : string_format("unix://%s", socket_path.text);

@@ -213,7 +213,7 @@ static int write_batches(struct difference *difference, struct change_batch *bat
 		code = code == CTL_OK ? CTL_NEGATIVE : code;
 	size_t n_written = n_sent > batch->n_conflicts ? n_sent - batch->n_conflicts : 0;
 	difference->ctl->wrote = !batch->check_failed && (n_written > 0 || batch->in_doubt);
-	/* A repeated edit begins with the keys of the store, and not with the user's text. */
+	/* Repeating `raftctl edit` would not write the remaining changes, because it opens a new file without the user's edits. */
 	const char *advice = strcmp(difference->ctl->command, "edit") == 0 ? "" : ". Run the same command again to finish";
 	if (code != CTL_OK && !difference->ctl->wrote)
 		ctl_note("nothing was changed");

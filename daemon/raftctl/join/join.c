@@ -341,7 +341,8 @@ static int compare_clocks(struct ctl *ctl)
 	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_STATUS});
 	if (code != CTL_OK || !kv_status_decode(ctl->answer.data, ctl->answer.size, &status) || status.time_known == 0)
 		return code;
-	uint64_t leader_ms = status.time_ms + status.clock_ahead_ms; /* The cluster time itself lags after a restore. */
+	/* This host is compared with the leader's wall clock, because a restored cluster's time begins at the time of its backup. */
+	uint64_t leader_ms = status.time_ms + status.clock_ahead_ms;
 	if (leader_ms + KV_TIME_TOLERANCE_MS < before_ms || leader_ms > clock_ms(CLOCK_REALTIME) + KV_TIME_TOLERANCE_MS)
 		ctl_note("warning: the clock of this host differs from the leader's clock by %s. Keys expire by the clocks of a quorum, so "
 			 "set up NTP on all hosts",

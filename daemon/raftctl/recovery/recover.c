@@ -31,7 +31,7 @@
 struct recovered {
 	struct kv_store *store;
 	struct ctl_data_summary source;
-	uint64_t incarnation; /* This identifies the source directory. */
+	uint64_t incarnation; /* This is the random ID of the data directory that is being recovered. */
 	struct ctl_new_data data;
 	uint64_t commit_index; /* The entries up to this index are known to be committed. */
 	/* True once a configuration has reset the cluster's clock. From then on, the cluster time is the time of the last log entry.
@@ -341,7 +341,8 @@ static int recover_member(struct ctl *ctl, struct own_member *own)
 	struct recovered recovered = {.data.id = own->member->id};
 	if (!uses_old_directory && (own->is_unreadable || own->data.last_index == 0))
 		return report_no_data(own);
-	/* The saved members of an unfinished recovery lack the lost members, which the new cluster has to notify. */
+	/* A repeated recovery keeps the members of raft.conf. The membership from the first recovery no longer lists the lost members, and
+	 * the new cluster needs their addresses to fence them. */
 	if (own->data.unfinished_origin.recovered_incarnation != 0 && own->file.n_members > ctl->config.n_members)
 		ctl->config = own->file;
 	int code = read_directory(ctl, source, &recovered);

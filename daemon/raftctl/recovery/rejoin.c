@@ -110,7 +110,7 @@ static bool has_client_endpoint(const struct kv_membership *members, const char 
 	return false;
 }
 
-/* Fails if one of these members rejects this host. If `members` is NULL, every address of the census counts. */
+/* Fails if a member in `members` has rejected this host's credentials. If `members` is NULL, a rejection from any address fails. */
 static int check_credentials(const struct census *census, const struct kv_membership *members)
 {
 	for (const struct census_entry *entry = census->entries; entry < census->entries + census->n; entry++)
@@ -229,7 +229,8 @@ static int examine(struct rejoin *rejoin, bool *ret_is_following)
 {
 	const struct own_member *own = &rejoin->own;
 	int code = find_leader(rejoin);
-	/* Replaced hosts that have come back elect a leader of their own. Only a rejection reveals the cluster that has replaced them. */
+	/* The leader may belong to the old cluster, whose hosts were replaced after a recovery and have booted again. The only sign of that
+	 * is that the recovered member rejects this host's revoked credentials. */
 	if (code == CTL_OK)
 		code = check_credentials(&rejoin->census, &rejoin->members);
 	if (code != CTL_OK)

@@ -150,7 +150,7 @@ static void print_quoted(const char *text)
 static unsigned print_allow(const struct key_list *list, const struct fresh *fresh)
 {
 	char text[KEY_TEXT_SIZE], id[24] = "";
-	/* An only voter that has lost its key cannot be reloaded, and reads authorized_keys at its next start. */
+	/* No reload is advised if the cluster's only voter is down for lack of its key. It reads authorized_keys when it starts. */
 	bool is_read_at_start = fresh->line.role == KEY_MEMBER && list->members.n == 0 &&
 				(list->ctl->config.n_members == 1 || keyring_stamp(list->file).version > 0);
 	if (fresh->is_listed)
