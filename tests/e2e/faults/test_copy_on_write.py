@@ -77,7 +77,12 @@ def live_through_a_full_disk(cluster, k, root, share):
 
     def fill_and_write():
         """Returns whether the member has noticed the full disk. btrfs frees space in the background, so one round may not be enough."""
-        fill(root)
+        # The test must not take the space that the member frees by deleting a reserve file, because the member may then stop.
+        member.pause()
+        reserve_is_intact = len(reserve(cluster, k)) == 4
+        if reserve_is_intact:
+            fill(root)
+        member.resume()
         write_keys(client)
         return FULL in member.log_since_start()
 
