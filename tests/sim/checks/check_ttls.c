@@ -15,9 +15,11 @@
 
 #include <inttypes.h>
 
-/* A step of the time inherits three roundings to whole milliseconds: that of a clock reading, that of the reading's age, and that of the
- * age of the quorum's time. MARGIN_MS covers them. */
-#define STAMP_ROUNDING_MS 3
+/* raftd accepts a write while it measures a lag of up to 2 ms. Three running times can each hide one more millisecond, because they are
+ * rounded down at different moments: a member's clock reading, the quorum's time, and the cluster time. */
+#define STAMP_ROUNDING_MS (2 + 3)
+/* The true time, with which a write's timestamp is compared, is rounded down as well. */
+#define TTL_ROUNDING_MS (STAMP_ROUNDING_MS + 1)
 #define ROUNDING_MS 2 /* times are whole milliseconds, and each member rounds them down */
 #define MARGIN_MS 4
 #define SLEW_DIVISOR 1000
@@ -57,7 +59,7 @@ bool sim_quorum_was_right(const struct sim *sim)
 /* The margin is added only now, because the write that sets a TTL can meet a lag that was unknown when its request was sent. */
 bool sim_ttl_may_have_ended(const struct sim *sim, uint64_t ends_us)
 {
-	return !sim_quorum_was_right(sim) || sim->now_us + ((sim->checks->excused_lag_ms + MARGIN_MS) * 1000) >= ends_us;
+	return !sim_quorum_was_right(sim) || sim->now_us + ((sim->checks->excused_lag_ms + TTL_ROUNDING_MS) * 1000) >= ends_us;
 }
 
 /* Entries --------------------------------------------------------------------------------------------- */
