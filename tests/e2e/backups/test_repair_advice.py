@@ -253,7 +253,7 @@ def test_a_restored_cluster_whose_other_hosts_are_gone(env):
         remove = manual.commands("operations", "Remove a member")[0]
         for k in "23":
             follow(first, remove.replace("3", k))
-        first.expect("--timeout", 30000, "put", "-t", "1h", "k", "expiring")
+        wait_for(lambda: first.raftctl("put", "-t", "1h", "k", "expiring").returncode == 0, 30, "the leader to count the clocks again")
         expect_complete([first], "expiring")
 
 
