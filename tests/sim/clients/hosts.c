@@ -342,12 +342,20 @@ static bool run_iteration(struct host *host)
 	return again || clients_pending(host->clients);
 }
 
+/* A paused bridge cannot time out its requests, so the checks of those timeouts count from the end of the pause. */
+static void end_pause(struct host *host)
+{
+	for (unsigned k = 0; k < HOST_SOCKETS; k++)
+		host->sockets[k].waiting_since_us = host->sim->now_us;
+	host->put_ms = host_now_ms(host);
+	host->paused_us = 0;
+}
+
 static void run(struct host *host)
 {
 	uint64_t now_us = host->sim->now_us, now_ms = host_now_ms(host);
-	for (unsigned k = 0; host->paused_us != 0 && k < HOST_SOCKETS; k++)
-		host->sockets[k].waiting_since_us = now_us;
-	host->paused_us = 0;
+	if (host->paused_us != 0)
+		end_pause(host);
 	for (unsigned n = 0; run_iteration(host); n++)
 		if (n == ITERATIONS_MAX)
 			sim_fail(host->sim, "liveness: the loop of host %u never sleeps", host->number);
