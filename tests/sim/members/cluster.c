@@ -363,8 +363,7 @@ static bool take_turn(struct sim *sim, unsigned number)
 	uint64_t read_us = member->stopped_us != 0 ? member->stopped_us : now_us;
 	unsigned life = member->life;
 	member->effort = kv_store_effort(member->store);
-	uint64_t wall_ms = member->stopped_us != 0 ? member->stopped_wall_ms : sim_clock_wall_ms(sim, number);
-	int r = replica_process(member->replica, read_us, wall_ms);
+	int r = replica_process(member->replica, read_us, sim_clock_seen_wall_ms(sim, number));
 	raft_settle_promise(member->replica->core, now_us);
 	charge_turn(sim, member);
 	member->goes_on = r == 0;
