@@ -318,6 +318,20 @@ static uint64_t run_trial(struct sim *sim, uint64_t now_us, size_t *fault)
 	return now_us;
 }
 
+/* Runs the tests that give a healthy cluster a single fault. They are skipped while a member has an injected wrong state that no
+ * checkpoint has revealed yet, because that member would stop in the middle of a test. */
+static void run_endings(struct sim *sim)
+{
+	for (unsigned k = 0; k < sim_members(sim); k++)
+		if (sim->members[k].up && sim->members[k].wrong_state)
+			return;
+	sim_busy_neighbour(sim);
+	sim_failovers(sim);
+	sim_black_hole(sim);
+	sim_slowness(sim);
+	sim_sick_disks(sim);
+}
+
 static struct sim_random generator(const struct sim_plan *plan, const char *name)
 {
 	return (struct sim_random){XXH3_64bits_withSeed(name, strlen(name), ~plan->seed)};
@@ -382,11 +396,7 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	sim_keys_check_calm(sim);
 	sim_watchers_check_calm(sim);
 	sim_submitters_check_calm(sim);
-	sim_busy_neighbour(sim);
-	sim_failovers(sim);
-	sim_black_hole(sim);
-	sim_slowness(sim);
-	sim_sick_disks(sim);
+	run_endings(sim);
 	sim_history_check(sim);
 	sim_epilogue(sim);
 	if (sim->counts.operations <= operations)
