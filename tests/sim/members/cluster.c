@@ -434,7 +434,9 @@ static void refuse_start(struct sim *sim, unsigned number, int why, const char *
 		excuse_start(sim, number, why, message);
 	sim_platter_crash(member->disk_files, SIM_KILL);
 	release(member);
-	if (why == REPLICATOR_E_DAMAGED) {
+	/* A member cannot distinguish a disk without a readable page from a disconnected one, so it rightly repairs nothing. */
+	bool has_dead_disk = why == -EIO && sim->calm && sim_platter_reads_no_page(member->disk_files);
+	if (why == REPLICATOR_E_DAMAGED || has_dead_disk) {
 		member->lost = true;
 		sim->counts.lost_members++;
 		return;

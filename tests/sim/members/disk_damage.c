@@ -197,6 +197,20 @@ bool sim_platter_rot(struct disk *base, struct sim_random *random)
 	return true;
 }
 
+bool sim_platter_reads_no_page(const struct disk *base)
+{
+	const struct platter *platter = &((const struct sim_disk *)base)->platter;
+	for (size_t k = 0; k < platter->n_files; k++) {
+		const struct platter_file *file = platter->files[k];
+		if (file->name[0] == '\0' || sim_disk_is_aside(file->name))
+			continue;
+		for (uint64_t offset = 0; offset + PLATTER_PAGE <= file->size; offset += PLATTER_PAGE)
+			if (platter_can_read(file, offset, PLATTER_PAGE))
+				return false;
+	}
+	return true;
+}
+
 static bool break_place(struct sim_disk *disk, struct platter_file *file, uint64_t offset, uint64_t size)
 {
 	if (strcmp(file->name, disk->tail_name) == 0 && has_damage(file, false))
