@@ -18,7 +18,7 @@
 /* raftd accepts a write while it measures a lag of up to 2 ms. Three running times can each hide one more millisecond, because they are
  * rounded down at different moments: a member's clock reading, the quorum's time, and the cluster time. */
 #define STAMP_ROUNDING_MS (2 + 3)
-/* The true time, with which a write's timestamp is compared, is rounded down as well. */
+/* A TTL can end 1 ms earlier than the lag of its timestamp suggests, because that lag is measured in whole milliseconds. */
 #define TTL_ROUNDING_MS (STAMP_ROUNDING_MS + 1)
 #define ROUNDING_MS 2 /* times are whole milliseconds, and each member rounds them down */
 #define MARGIN_MS 4

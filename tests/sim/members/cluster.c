@@ -434,7 +434,7 @@ static void refuse_start(struct sim *sim, unsigned number, int why, const char *
 		excuse_start(sim, number, why, message);
 	sim_platter_crash(member->disk_files, SIM_KILL);
 	release(member);
-	/* A member cannot distinguish a disk without a readable page from a disconnected one, so it rightly repairs nothing. */
+	/* If no page is readable, the member assumes a disconnected disk and keeps refusing to start, so it counts as lost. */
 	bool has_dead_disk = why == -EIO && sim->calm && sim_platter_reads_no_page(member->disk_files);
 	if (why == REPLICATOR_E_DAMAGED || has_dead_disk) {
 		member->lost = true;
