@@ -25,6 +25,7 @@
 #define DEADLINES_US 1000000u
 #define DEADLINES_MORE 900u /* each request to extend a deadline adds some seconds */
 #define CALM_MORE 3u
+#define APPLIED_POLL_US 10000u
 #define EVENTS_AT_ONCE_MAX 200000u
 #define TRIAL_PARTS 16u /* of a step */
 /* Comparing states: a leader waits five seconds for answers, by a clock that drifts by a hundredth at most in the calm. */
@@ -286,6 +287,15 @@ static void run_wrong(struct sim *sim, size_t *fault)
 	run_diverged(sim, fault);
 }
 
+/* A leader whose clock drifts keeps correcting the cluster's time, so an entry can be on its way at any moment. This waits a limited
+ * time for a moment at which all members have applied the whole log. */
+static void run_until_applied(struct sim *sim, size_t *fault)
+{
+	uint64_t end_us = sim->now_us + quiet_span_us(&sim->plan);
+	while (sim_members_behind(sim) > 0 && sim->now_us < end_us)
+		run_until(sim, sim->now_us + APPLIED_POLL_US, fault);
+}
+
 /* A step of the trial, and then what it asks for. */
 static uint64_t run_step(struct sim *sim, uint64_t now_us, uint64_t step_us, size_t *fault)
 {
@@ -389,6 +399,7 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	run_behind(sim, &fault);
 	run_diverged(sim, &fault);
 	run_wrong(sim, &fault);
+	run_until_applied(sim, &fault);
 	sim_clients_check_calm(sim);
 	sim_hosts_check_calm(sim);
 	sim_check_calm(sim);
