@@ -152,6 +152,14 @@ static bool follow_log(struct sim *sim, unsigned number, const struct raft_statu
 	return true;
 }
 
+void sim_check_log_now(struct sim *sim, unsigned number)
+{
+	struct raft_status status;
+	raft_get_status(sim->members[number].replica->core, &status);
+	if (!follow_log(sim, number, &status))
+		sim_fail(sim, "member %u sends entries, but its log has not taken what it appended", number + 1);
+}
+
 /* Leadership --------------------------------------------------------------------------------------------------- */
 
 void sim_check_leads(struct sim *sim, unsigned number, uint64_t term)
