@@ -38,6 +38,8 @@ def copy_of_the_release(env, monkeypatch):
             yield folder
         finally:
             run("gpgconf", "--kill", "gpg-agent")
+            # The agent removes its sockets after that command has returned, which would disturb the removal of the directory.
+            wait_for(lambda: not any(top.glob("gpg/S.gpg-agent*")), 60, "gpg-agent to remove its sockets")
 
 
 def index(folder, *key):
