@@ -7,6 +7,21 @@
 #include <inttypes.h>
 
 #define AGAIN_US 11000000u /* it tries every ten seconds */
+#define ACKNOWLEDGED_US 5000000u
+
+/* A leader keeps a follower's old endpoint while that follower acknowledges appends there, because the quorum may depend on it. */
+static bool keeps_working_endpoint(const struct sim *sim, unsigned number, uint64_t id)
+{
+	const struct replicator *replica = sim->members[number].replica;
+	struct raft_status status;
+	raft_get_status(replica->core, &status);
+	if (status.role != RAFT_LEADER || !sim_network_connects(sim, number, (unsigned)id - 1))
+		return false;
+	for (unsigned k = 0; k < status.n_peers; k++)
+		if (status.peers[k].id == id)
+			return replica->now_us < status.peers[k].last_ack_us + ACKNOWLEDGED_US;
+	return false;
+}
 
 /* This turn was a whole one, began with that configuration, and with the time at which it ends. */
 void sim_places_turn(struct sim *sim, unsigned number)
@@ -31,7 +46,8 @@ void sim_places_turn(struct sim *sim, unsigned number)
 	for (unsigned k = 0; k < config->n_members; k++)
 		if (config->members[k].id != number + 1 && config->members[k].id != status.leader &&
 		    !sim_network_knows(sim, number, (unsigned)config->members[k].id - 1,
-				       config->members[k].peer_endpoint))
+				       config->members[k].peer_endpoint) &&
+		    !keeps_working_endpoint(sim, number, config->members[k].id))
 			sim_fail(sim,
 				 "member %u is not connected to member %" PRIu64
 				 ", which its configuration of entry %" PRIu64 " names",
