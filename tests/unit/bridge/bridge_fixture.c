@@ -1,5 +1,6 @@
 /* See bridge_fixture.h. */
 #include "tests/unit/bridge/bridge_fixture.h"
+#include "common/base/bytes.h"
 #include "kv/store/commands/growth.h"
 
 #include <errno.h>
@@ -251,9 +252,19 @@ static void take_item(struct fixture *fixture, unsigned k, const struct kv_frame
 		body.status = (uint8_t)(fixture->is_old ? 0 : KV_LEADER_ORDERS_READS);
 		body.answer = member->leads ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER;
 		body.number = leader_id(fixture);
+		if (fixture->cluster_id != 0) {
+			memset(data, 0, KV_LEADER_DATA_SIZE_MIN);
+			put_le64(data, member->lacks_cluster_id ? 0 : fixture->cluster_id);
+			body.data = data;
+			body.size = KV_LEADER_DATA_SIZE_MIN;
+		}
 		break;
 	case KV_REQUEST_MEMBERS:
 		member->n_memberships++;
+		if (member->refuses_members) {
+			body.answer = KV_ANSWER_BUSY;
+			break;
+		}
 		if (fixture->membership.count == 0) { /* the file has to do */
 			body.answer = KV_ANSWER_BAD_REQUEST;
 			break;

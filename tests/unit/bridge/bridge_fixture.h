@@ -36,6 +36,8 @@ struct fake_member {
 	uint8_t refuse_reads;  /* enum kv_answer instead of a value; 0: none */
 	bool refuses_first;    /* the first get of each frame, as busy */
 	bool refused_first;    /* in this frame */
+	bool lacks_cluster_id; /* The member reports 0 as its cluster's ID. */
+	bool refuses_members;  /* The member replies "busy" to queries for the membership. */
 	uint64_t n_writes;     /* taken in */
 	uint64_t n_reads;
 	uint64_t n_ordered; /* gets with KV_GET_ORDERED */
@@ -56,6 +58,7 @@ struct fixture {
 	uint64_t index;
 	uint64_t time_ms; /* of the entries, and of the store for reads */
 	uint64_t cluster;
+	uint64_t cluster_id; /* If this is 0, the members report no ID, like those before release 0.6. */
 	struct kv_frame frame;
 	struct kv_membership membership; /* what every member says it is; count 0: they do not know the question */
 	uint64_t founding;		 /* part of the members' incarnations */

@@ -201,6 +201,38 @@ static void a_corrupt_members_file_is_ignored(void **state)
 	close(fd);
 }
 
+/* Lets the members work until one of their counters has grown by two, so that the bridge has also got the first of these replies. */
+static void await_two_more(struct fixture *f, const uint64_t *counter)
+{
+	int64_t deadline = fixture_now_ms() + WAIT_MS;
+	for (uint64_t target = *counter + 2; *counter < target; fixture_pump(f, 20))
+		assert_true(fixture_now_ms() < deadline);
+}
+
+/* The cluster gets its ID while the bridge waits for a new leader's membership, and a follower's late reply reports that ID first. */
+static void writes_continue_if_a_follower_reports_the_new_cluster_id_first(void **state)
+{
+	struct fixture *f = *state;
+	struct fake_member *leader = &f->members[0], *follower = &f->members[1];
+	f->cluster_id = 7;
+	leader->lacks_cluster_id = leader->refuses_members = f->members[2].lacks_cluster_id = true;
+	fixture_set_membership(f, 5, 3);
+	fixture_depose_all(f);
+	await_two_more(f, &follower->n_probes);
+	follower->silent = true;
+	await_two_more(f, &leader->n_probes);
+	fixture_elect(f, 0);
+	await_two_more(f, &leader->n_probes);
+	follower->silent = false;
+	await_two_more(f, &leader->n_memberships);
+	leader->lacks_cluster_id = leader->refuses_members = false;
+
+	int fd = fixture_connect(f);
+	fixture_say(f, fd, "put a 1\n");
+	fixture_expect(f, fd, "OK 2");
+	close(fd);
+}
+
 int main(void)
 {
 #define PATIENT_TEST(name) cmocka_unit_test_setup_teardown(name, start_patient, fixture_stop)
@@ -212,6 +244,7 @@ int main(void)
 		PATIENT_TEST(members_that_join_are_known_before_the_one_that_can_name_them_is_gone),
 		PATIENT_TEST(a_member_that_could_not_be_connected_to_is_tried_again),
 		PATIENT_TEST(the_membership_of_a_cluster_that_was_bootstrapped_again_is_followed),
+		PATIENT_TEST(writes_continue_if_a_follower_reports_the_new_cluster_id_first),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
