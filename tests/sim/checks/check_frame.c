@@ -91,7 +91,8 @@ static void check_append(struct sim *sim, unsigned from, unsigned to, const stru
 {
 	struct sim_checks *checks = sim->checks;
 	uint64_t prev = message->append.prev_index;
-	/* A leader may have appended the previous entry in this turn without sending it, because the follower's level was unknown. */
+	/* The checks may not have seen the entry at prev_index yet. The leader may have appended it in this event loop iteration, and
+	 * withheld it until the follower reported a sufficient feature level. */
 	if (prev > 0 && sim_entry_find(checks, prev, message->append.prev_term) == 0)
 		sim_check_log_now(sim, from);
 	uint32_t before = prev > 0 ? sim_entry_find(checks, prev, message->append.prev_term) : 0;

@@ -36,7 +36,7 @@ struct fake_member {
 	uint8_t refuse_reads;  /* enum kv_answer instead of a value; 0: none */
 	bool refuses_first;    /* the first get of each frame, as busy */
 	bool refused_first;    /* in this frame */
-	bool lacks_cluster_id; /* The member reports 0 as its cluster's ID. */
+	bool lacks_cluster_id; /* The member has not learned the cluster ID yet, and reports it as 0. */
 	bool refuses_members;  /* The member replies "busy" to queries for the membership. */
 	uint64_t n_writes;     /* taken in */
 	uint64_t n_reads;
@@ -58,7 +58,7 @@ struct fixture {
 	uint64_t index;
 	uint64_t time_ms; /* of the entries, and of the store for reads */
 	uint64_t cluster;
-	uint64_t cluster_id; /* If this is 0, the members report no ID, like those before release 0.6. */
+	uint64_t cluster_id; /* With 0, the fake members omit the cluster ID from their replies, as releases before 0.6 do. */
 	struct kv_frame frame;
 	struct kv_membership membership; /* what every member says it is; count 0: they do not know the question */
 	uint64_t founding;		 /* part of the members' incarnations */

@@ -201,7 +201,7 @@ static void a_corrupt_members_file_is_ignored(void **state)
 	close(fd);
 }
 
-/* Lets the members work until one of their counters has grown by two, so that the bridge has also got the first of these replies. */
+/* Runs the fake members until `counter` shows two more queries. The second query gives the bridge time to handle the first reply. */
 static void await_two_more(struct fixture *f, const uint64_t *counter)
 {
 	int64_t deadline = fixture_now_ms() + WAIT_MS;
