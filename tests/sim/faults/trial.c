@@ -15,6 +15,8 @@
 #define BURST_COMMANDS 16u
 #define BURST_SIZE 4096u
 #define DRIP_COMMANDS 6u
+#define TRANSFER_PAUSE_US 5000000u /* the pause of a leader with a full disk after it has offered leadership to all voters */
+
 #define TIMEOUTS_OF_STEP 8u /* a step lasts so many election timeouts, the longest */
 
 struct sim_trial {
@@ -271,12 +273,26 @@ static bool is_full(const struct sim *sim, unsigned member)
 	return stats.full && sim->members[member].full_term == status.hard_state.term;
 }
 
+static bool has_full_leader(const struct sim *sim)
+{
+	unsigned leader = sim_fault_leader(sim);
+	return sim->trial->kind == SIM_TRIAL_FULL && leader < sim_members(sim) && is_full(sim, leader);
+}
+
+/* While all followers are far behind, every leadership transfer times out. The leader then pauses, possibly for longer than a step lasts,
+ * so it gets the time for one pause and one more offer to each voter. The first two steps do not check the leader's disk. */
+uint64_t sim_trial_transfer_wait_us(const struct sim *sim, unsigned step)
+{
+	if (step < 2 || !has_full_leader(sim))
+		return 0;
+	return TRANSFER_PAUSE_US + sim_members(sim) * election_max_us(sim);
+}
+
 /* Proposals that are larger than what is left in its last segment are refused for ever. */
 static void expect_leader_with_room(const struct sim *sim)
 {
-	unsigned leader = sim_fault_leader(sim);
-	if (sim->trial->kind == SIM_TRIAL_FULL && leader < sim_members(sim) && is_full(sim, leader))
-		sim_fail(sim, "liveness: the disk of leader %u is full, and others have room", leader + 1);
+	if (has_full_leader(sim))
+		sim_fail(sim, "liveness: the disk of leader %u is full, and others have room", sim_fault_leader(sim) + 1);
 }
 
 static void expect_peace(const struct sim *sim, unsigned elections_max)
