@@ -93,18 +93,19 @@ static void check_ahead(struct sim *sim, const char *where, const struct sim_tim
 {
 	struct sim_checks *checks = sim->checks;
 	int64_t ahead_ms = (int64_t)(timed->entry->time_ms - sim_clock_true_ms(sim));
+	int64_t unexplained_ms = ahead_ms - (int64_t)checks->overshoot_ms;
 	bool is_shared = timed->level >= RAFT_LEVEL_CLOCK || timed->starts_clock;
 	bool is_excused = false;
 
-	if (ahead_ms <= checks->believed_ahead_ms + ROUNDING_MS || !sim_quorum_was_right(sim) ||
+	if (unexplained_ms <= checks->believed_ahead_ms + ROUNDING_MS || !sim_quorum_was_right(sim) ||
 	    (!is_shared && count_wrong_clocks(sim) > 0))
 		return;
 	for (unsigned k = 0; k < sim_members(sim); k++)
-		is_excused |= may_believe_own_clock(sim, k, timed, ahead_ms);
+		is_excused |= may_believe_own_clock(sim, k, timed, unexplained_ms);
 	if (!is_excused)
 		sim_fail(sim, "%s: a quorum's clocks are right, but entry %" PRIu64 " is %" PRId64 " ms ahead of them", where,
 			 timed->previous->index + 1, ahead_ms);
-	checks->believed_ahead_ms = ahead_ms;
+	checks->believed_ahead_ms = unexplained_ms;
 }
 
 /* Records whether the member has started the time anew as leader. Its status counts such starts together with the steps. */
@@ -131,6 +132,16 @@ static int64_t stamp_age_us(const struct sim *sim, unsigned leader)
 	const struct replicator *replica = leader != 0 ? sim->members[leader - 1].replica : NULL;
 	uint64_t now_us = replica != NULL ? sim_clock_us(sim, leader - 1) : 0;
 	return replica != NULL && now_us > replica->now_us ? (int64_t)(now_us - replica->now_us) : 0;
+}
+
+/* If a leader is paused after it has measured a lag, its time slews meanwhile, and its step is too large by that amount. The step shortens
+ * no TTL, because it moves the expiry times along. check_aging() verifies that. */
+void sim_check_step_measured(struct sim *sim, unsigned number, int64_t step_ms)
+{
+	uint64_t paused_ms = (uint64_t)stamp_age_us(sim, number + 1) / 1000;
+	uint64_t slewed_ms = (paused_ms + SLEW_DIVISOR - 1) / SLEW_DIVISOR;
+	if (step_ms > 0)
+		sim->checks->overshoot_ms = max_u64(sim->checks->overshoot_ms, min_u64(slewed_ms, (uint64_t)step_ms));
 }
 
 static struct sim_aging check_aging(struct sim *sim, const char *where, const struct sim_timed_entry *timed, int64_t moved_ms)

@@ -315,6 +315,7 @@ static bool step_time(struct sim *sim, unsigned number)
 	int64_t step_ms = expiry_step_ms(&member->expiry, &status, member->store);
 	if (step_ms == 0)
 		return false;
+	sim_check_step_measured(sim, number, step_ms);
 	int r = propose_removal(sim, number, replicator_time_ms(member->replica));
 	if (r != 0 || member->dying)
 		sim_member_go_on(sim, number, r);
