@@ -8,6 +8,17 @@
 
 #define AGAIN_US 11000000u /* it tries every ten seconds */
 #define ACKNOWLEDGED_US 5000000u
+#define REVIEW_TIMEOUTS 4u
+
+/* True if the member could not open a connection, and its next attempt is not due yet. Each new configuration moves that attempt to four
+ * election timeouts later, because the same timer disconnects removed members. */
+static bool awaits_retry(const struct sim *sim, unsigned number)
+{
+	const struct sim_member *member = &sim->members[number];
+	uint64_t now_us = sim_clock_us(sim, number);
+	uint64_t review_us = member->configured_us + REVIEW_TIMEOUTS * member->replica->options.raft.election_timeout_max_us;
+	return member->unconnected_us != 0 && (now_us < member->unconnected_us + AGAIN_US || now_us < review_us);
+}
 
 /* A leader keeps a follower's old endpoint while that follower acknowledges appends there, because the quorum may depend on it. */
 static bool keeps_working_endpoint(const struct sim *sim, unsigned number, uint64_t id)
@@ -31,7 +42,7 @@ void sim_places_turn(struct sim *sim, unsigned number)
 	struct raft_status status;
 	uint64_t index = 0;
 	if (!member->goes_on || member->dying || member->stopped_us != 0 || sim->checks->members[number].retired ||
-	    (member->unconnected_us != 0 && sim_clock_us(sim, number) < member->unconnected_us + AGAIN_US))
+	    awaits_retry(sim, number))
 		return;
 	raft_get_own_status(core, &status);
 	const struct raft_config *config = raft_config_at(core, status.last_index, &index);

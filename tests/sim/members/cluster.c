@@ -411,6 +411,7 @@ static void release(struct sim_member *member)
 	member->dying = false;
 	member->follows_anew = false;
 	member->unconnected_us = 0;
+	member->configured_us = 0;
 	member->wrong_state = false;
 	member->spoilt = false;
 	member->doom.armed = false;

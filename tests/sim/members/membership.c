@@ -41,6 +41,7 @@ void sim_membership_update(struct sim *sim, unsigned number)
 	if (config != NULL && (index != view->index || raft_term_at(core, index) != view->term)) {
 		view_fill(view, core, config, index);
 		sim->members[number].follows_anew = true;
+		sim->members[number].configured_us = sim_clock_us(sim, number);
 	}
 	config = raft_config_at(core, status.commit, &index);
 	if (config == NULL || index <= sim->committed.index)
