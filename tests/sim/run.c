@@ -384,6 +384,8 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	fault = plan->n_faults;
 	calm_us += sim_members_apply_us(sim); /* before that nobody could be answered */
 	run_until(sim, calm_us, &fault);
+	if (sim->suspended_until_us > sim->now_us)
+		run_until(sim, sim->suspended_until_us, &fault);
 	sim_await_usual_timeouts(sim);
 	calm_us = run_trial(sim, sim->now_us, &fault);
 	run_until(sim, calm_us + calm_span_us(plan) / 2, &fault);

@@ -18,6 +18,10 @@
 #define GARBLED_MAX 64u
 #define STRANGERS 40u /* more than a member keeps in mind */
 
+/* An append that contradicts committed entries looks like one from another cluster's leader. A cluster whose voters are no quorum of its
+ * configured members then rejects all requests for this long. */
+#define SUSPENSION_US 15000000u
+
 /* Whom it goes to, and what is known of it. */
 struct forger {
 	struct sim *sim;
@@ -370,6 +374,8 @@ int sim_forge(struct sim *sim, unsigned from, unsigned to, uint64_t seed)
 	if (taken && looked && !forger.may_be_ignored && member->up && member->life == life &&
 	    bad_frames(sim, to) == before)
 		sim_fail(sim, "member %u does not refuse %s", to + 1, what);
+	if (message.type == WIRE_APPEND && member->up && replica_is_suspended(member->replica))
+		sim->suspended_until_us = sim->now_us + SUSPENSION_US;
 	return 1;
 }
 
