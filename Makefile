@@ -155,6 +155,8 @@ $(foreach f,$(UI_FILES),$(eval $(call embed,ui_$(subst .,_,$(notdir $(f))),$(f),
 
 -include $(shell find $(OUT)/obj -name '*.d' 2>/dev/null)
 .SECONDARY:
+# No built-in suffix rule is needed. Trying them on every source and dependency file would take most of make's startup time.
+.SUFFIXES:
 
 # Targets for developers -------------------------------------------------------------------------------
 
