@@ -129,3 +129,10 @@ def test_skip():
     raise cluster.Skip("no tool")
 """, "--jobs", "2")
     assert result.returncode == 1 and "SKIPPED sample.skip: no tool\n0 passed, 1 failed, 1 skipped\n" in result.stdout, result
+
+
+def test_a_step_ends_when_its_output_is_closed(tmp_path):
+    """`make check | head` ends, although make has more to print."""
+    write_scripts(tmp_path, {"make": "exec seq 1000000"})
+    result = run("sh", "-c", '"$0" one=first | head -n 3', ROOT / "tests/steps", MAKE=str(tmp_path / "make"))
+    assert result.stdout.splitlines()[-1] == "1"
