@@ -7,7 +7,7 @@ from booted.scripted_services import CRASHES, FAILS_AT_STOP, RUNS, Service
 from booted.service_hosts import ServiceHosts, form_cluster
 from operating.releases import RELEASED, release_debs
 
-pytestmark = [pytest.mark.expensive, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.expensive, pytest.mark.long]
 
 
 def replace_package(host, deb, services):

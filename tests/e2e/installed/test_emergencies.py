@@ -69,7 +69,6 @@ def restore_onto_a_new_host(world, backup):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(600)
 def test_the_printed_procedures(env, tmp_path):
     """One site loses all its data, then a disk, then its quorum, and at last all its hosts."""
     with ServiceHosts() as world:

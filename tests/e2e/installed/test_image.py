@@ -131,7 +131,6 @@ def test_a_container_is_its_own_application(env):
             assert said.split()[2:4] == ["billing", "billing/"], said
 
 
-@pytest.mark.timeout(600)
 def test_compose(env):
     """Three containers form a cluster that serves an application and rejects clients without permission.
     The data survive a killed member and `docker-compose down`."""

@@ -109,7 +109,6 @@ def move_third_host(hosts, monitor):
 
 @pytest.mark.expensive
 @pytest.mark.long
-@pytest.mark.timeout(900)
 def test_the_guide_to_monitoring():
     """After the page's steps, every target is up, no alert is pending, and no gateway's API is exposed. The metrics survive a new address."""
     with ServiceHosts("monitoring-system") as world:

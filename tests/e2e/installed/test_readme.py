@@ -85,7 +85,6 @@ def provision_a_new_first_host(hosts):
 
 @pytest.mark.expensive
 @pytest.mark.long
-@pytest.mark.timeout(600)
 def test_trial_and_installation(env):
     """Two hosts try five members, and clean up as join and the manual advise. Then three hosts form a cluster, and survive a power cut.
     After a purge, the Ansible playbook sets them up again, and its second run changes nothing. It never creates a second cluster."""

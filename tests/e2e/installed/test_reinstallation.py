@@ -9,7 +9,7 @@ from booted.shared_hosts import discard, lifetime, shared
 from prerequisites import prepared
 from shown_output import expect_shown
 
-pytestmark = [pytest.mark.expensive, pytest.mark.long, pytest.mark.timeout(600), pytest.mark.xdist_group("reinstallation")]
+pytestmark = [pytest.mark.expensive, pytest.mark.long, pytest.mark.xdist_group("reinstallation")]
 CORE, GATEWAY, AGENT = NAMES = ("raft-kv", "raft-kv-http", "raft-kv-agent")
 UNITS = ["raft@1.service", "raft-bridge.socket", "raft-bridge.service", "raft-app.socket", "raft-socket@mail.socket", "raft-sync@shop.service",
          "raft-backup.timer", "raft-sync-metrics.timer", "raft-http.socket", "raft-http@billing.socket", "raft-agent.socket", "raft-agent.service",

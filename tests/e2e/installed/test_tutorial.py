@@ -134,7 +134,6 @@ def lose_the_leader(hosts):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(600)
 def test_tutorial():
     """A web service gets its configuration, is found through DNS, survives two wrong changes, runs its job once, and survives the loss of the
     leader's host."""

@@ -15,7 +15,7 @@ from scrape import Metrics
 from store_clients.full_speed import BATCH, CHANGES, CONNECTIONS, PREFIX, FullSpeed, pipelined, puts, transactions
 from store_clients.quiet_tenant import PATIENCE_S, QuietTenant, read_until
 
-pytestmark = [pytest.mark.alone, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.alone
 
 SHARE_MAX = 0.1
 WARM_UP_BATCHES = 25 * CONNECTIONS

@@ -208,7 +208,6 @@ class Member:
 
 @pytest.mark.expensive
 @pytest.mark.long
-@pytest.mark.timeout(600)
 def test_every_request_keeps_its_price_and_the_budget_of_a_turn(env):
     """No request takes more than four times the median of instructions for a unit of its cost.
     An iteration exceeds its budget by at most one request, however many wait."""

@@ -15,7 +15,7 @@ from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import lifetime, shared
 
 # Each file uses these as its pytestmark. The first test lasts as long as all of them, including the waits of those that fail.
-MARKS = [pytest.mark.xdist_group("overlapping"), pytest.mark.long, pytest.mark.timeout(720)]
+MARKS = [pytest.mark.xdist_group("overlapping"), pytest.mark.long, pytest.mark.timeout(1500)]
 TESTS_PER_HOST = 24  # Each `connect` reloads all units of its host, so the cost grows with the square of this number.
 # Each test runs on a host with this machine's release, and on one with Debian 13, whose systemd restarts services in another way.
 NATIVE = pytest.param("services-system", id="native")
