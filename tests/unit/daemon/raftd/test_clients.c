@@ -133,9 +133,12 @@ static void replies_that_fill_frames_do_not_reach_a_revoked_key(void **state)
 			client_answer_write(clients_find(&port->clients, connection), id, &reply, false);
 	assert_int_equal(port->sent[VALID], 1);
 	(void)clients_tend(&port->clients);
-	for (uint64_t connection = REVOKED; connection < CONNECTIONS; connection++) {
-		assert_int_equal(port->sent[connection], connection == REVOKED ? 0 : 2);
-		assert_int_equal(port->closed[connection], connection == REVOKED);
+	assert_int_equal(port->sent[REVOKED], 0);
+	assert_int_equal(port->closed[REVOKED], 1);
+	for (uint64_t connection = VALID; connection < CONNECTIONS; connection++) {
+		/* The replies take two frames. If the test is paused between them, the member also sends an empty frame. */
+		assert_in_range(port->sent[connection], 2, 3);
+		assert_int_equal(port->closed[connection], 0);
 	}
 }
 
