@@ -15,7 +15,7 @@
 #define BURST_COMMANDS 16u
 #define BURST_SIZE 4096u
 #define DRIP_COMMANDS 6u
-#define TRANSFER_PAUSE_US 5000000u /* After its transfers to all voters have failed, a leader waits this long to retry. */
+#define TRANSFER_PAUSE_US 5000000u /* A leader that could not transfer leadership to any voter waits this long to retry. */
 
 #define TIMEOUTS_OF_STEP 8u /* a step lasts so many election timeouts, the longest */
 

@@ -136,7 +136,7 @@ static void replies_that_fill_frames_do_not_reach_a_revoked_key(void **state)
 	assert_int_equal(port->sent[REVOKED], 0);
 	assert_int_equal(port->closed[REVOKED], 1);
 	for (uint64_t connection = VALID; connection < CONNECTIONS; connection++) {
-		/* The replies take two frames. If the test is paused between them, the member also sends an empty frame. */
+		/* The replies fill two frames. On a slow machine, client_send_successor adds an empty frame after 100 ms. */
 		assert_in_range(port->sent[connection], 2, 3);
 		assert_int_equal(port->closed[connection], 0);
 	}
