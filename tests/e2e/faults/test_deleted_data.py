@@ -1,7 +1,6 @@
 """Tests members whose data directory or log file is deleted while they run."""
 
 import pathlib
-import shutil
 
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
 from load import Load, Worker
@@ -28,7 +27,7 @@ def test_all_directories_deleted(env):
             words_ok(connection.ask("put", "kept", "1"))
             cluster.wait_agreement()
             for k in cluster.ids:
-                shutil.rmtree(cluster.data(k))
+                cluster.delete_data_while_running(k)
             for k in cluster.ids:
                 wait_noticed(cluster, k)
             assert connection.ask("put", "lost", "2")[0] == b"ERR"
@@ -43,7 +42,7 @@ def test_idle_single_member_notices(env):
     """A single member notices the deletion without any request, still serves reads, and does not blame free space."""
     with Cluster(env, n_members=1, bridge={"request_timeout_ms": 500}) as cluster, cluster.connect() as connection:
         words_ok(connection.ask("put", "kept", "1"))
-        shutil.rmtree(cluster.data(1))
+        cluster.delete_data_while_running(1)
         wait_noticed(cluster, 1)
         assert "its data was deleted" in words_error(connection.ask("put", "lost", "2"), "disk_full")
         assert words_value(connection.ask("get", "kept"))[1] == b"1"

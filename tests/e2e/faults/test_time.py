@@ -2,7 +2,6 @@
 
 import os
 import pathlib
-import shutil
 import subprocess
 import time
 
@@ -198,7 +197,7 @@ def test_a_step_that_cannot_be_written_does_not_hide_the_cause(env):
     """Writes wait for a step of the time. If the disk rejects that step, the writes get the disk's error."""
     with Hosts(env, (0,)) as cluster, cluster.connect() as client:
         cluster.put("k", "1h")
-        shutil.rmtree(cluster.data(1))
+        cluster.delete_data_while_running(1)
         wait_for(lambda: "data_deleted" in cluster.member_status()[1]["alarms"], 30, "the alarm", 0.1)
         cluster.set_clocks(30)
         wait_for(lambda: cluster.member_status()[1]["majority_ahead_ms"] > 1000, 30, "the lag", 0.1)

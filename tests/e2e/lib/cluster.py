@@ -373,6 +373,15 @@ class Cluster(Launcher):
         """It does not belong to the cluster any more: nothing waits for it."""
         self.ids.remove(k)
 
+    def delete_data_while_running(self, k):
+        """Deletes the data directory of a running member. This can take several passes, because the member keeps creating files in it."""
+
+        def deleted():
+            shutil.rmtree(self.data(k), ignore_errors=True)
+            return not os.path.exists(self.data(k))
+
+        wait_for(deleted, 20, f"the data directory of member {k} to be deleted", interval=0)
+
     def wipe(self, k):
         """The member's disk is lost. It must not run."""
         assert not self.members[k].running()

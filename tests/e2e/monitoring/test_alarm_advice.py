@@ -63,7 +63,7 @@ def test_deleted_data(hosts, has_quorum):
         hosts[3].kill()
         terminal(first, "systemctl restart raft@1")
         wait_output(first, "raftctl --id 1 health", "[-]leader")
-    terminal(first, "rm -r /var/lib/raft/1/*")
+    terminal(first, "rm -rf /var/lib/raft/1/*")
     wait_output(first, "raftctl --id 1 health", "[!]data_deleted")
     terminal(first, steps("`[!]data_deleted`"))
     assert terminal(first, "raftctl dump FILE") == "put key old\n"
