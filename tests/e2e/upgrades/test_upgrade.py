@@ -141,7 +141,7 @@ class Mixed(Cluster):
     def level(self):
         """What the newer raftctl says of the cluster."""
         self.bin = self.new
-        return self.status()["feature_level"]
+        return wait_for(lambda: self.status()["feature_level"], 20, "the leader to report its feature level")
 
     def wait_level(self, level):
         wait_for(lambda: self.level() == level, 20, f"feature level {level}", interval=0.05)
@@ -149,7 +149,16 @@ class Mixed(Cluster):
     def newest_level(self):
         """The feature level of the newest program that runs."""
         self.bin = self.new
-        return max(member["feature_level_known"] for member in self.status()["members"] if member["reachable"])
+        return max(member["feature_level_known"] for member in self.wait_status_of_running())
+
+    def wait_status_of_running(self):
+        """Returns the status of all running members. On a busy machine, a member can miss the half second that raftctl waits for it."""
+
+        def complete_status():
+            running = [member for k, member in self.member_status().items() if self.members[k].running()]
+            return all(member["reachable"] for member in running) and running
+
+        return wait_for(complete_status, 20, "all running members to report their status")
 
     def compare_copies(self):
         """All members, whatever their program is, have the same hash after the same entry."""
@@ -552,7 +561,7 @@ def test_later_version_without_new_formats_rolls_back_freely(env):
                 cluster.replace_bridge(load, programs)
                 # Member 3 gets a directory that only this version has written.
                 cluster.snapshot_reaches(3, 1, load)
-                assert {member["version"] for member in cluster.member_status().values()} == {version}
+                assert {member["version"] for member in cluster.wait_status_of_running()} == {version}
                 assert cluster.level() == cluster.newest_level() == level
                 cluster.compare_copies()
         cluster.wait_agreement()
