@@ -176,6 +176,8 @@ void links_wait(struct links *links, uint64_t until_us)
 	struct pollfd fd = {.fd = member_connections_fd(links->wires), .events = POLLIN};
 	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC);
 	uint64_t until_ms = min_u64(engine_due_ms(links->engine, now_ms), until_us / 1000u + 1);
+	/* engine_due_ms omits a backoff that has ended since the last tick, although the request still has to be resent. */
+	until_ms = min_u64(until_ms, links->next_tick_ms);
 	if (until_ms > now_ms && !member_connections_pending(links->wires))
 		/* A failure of poll only ends the sleep early. */
 		(void)poll(&fd, 1, (int)min_u64(until_ms - now_ms, INT32_MAX));
@@ -183,6 +185,7 @@ void links_wait(struct links *links, uint64_t until_us)
 	for (unsigned n = 0; n < MEMBER_CONNECTIONS_EVENTS_MAX && member_connections_receive(links->wires, links->engine, now_ms); n++)
 		;
 	engine_tick(links->engine, now_ms);
+	links->next_tick_ms = engine_due_ms(links->engine, now_ms);
 }
 
 bool links_run(struct links *links, const struct request_call *request, void (*take)(void *arg, const struct answer *answer), void *arg)
