@@ -176,7 +176,8 @@ void links_wait(struct links *links, uint64_t until_us)
 	struct pollfd fd = {.fd = member_connections_fd(links->wires), .events = POLLIN};
 	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC);
 	uint64_t until_ms = min_u64(engine_due_ms(links->engine, now_ms), until_us / 1000u + 1);
-	/* engine_due_ms omits a backoff that has ended since the last tick, although the request still has to be resent. */
+	/* A retry may have become due since the previous call. engine_due_ms reports only future retries, so the wake-up time that the
+	 * previous call saved must also limit the sleep. */
 	until_ms = min_u64(until_ms, links->next_tick_ms);
 	if (until_ms > now_ms && !member_connections_pending(links->wires))
 		/* A failure of poll only ends the sleep early. */

@@ -38,7 +38,7 @@ struct links {
 	struct link links[RAFT_MEMBERS_MAX];
 	struct link stream_reply;
 	uint64_t last_asked_id;
-	uint64_t next_tick_ms; /* This is the engine's earliest timer as of its last tick. */
+	uint64_t next_tick_ms; /* links_wait must wake up by this time, so that the client engine can handle retries and timeouts. */
 	/* The next three fields say when links_next_answer stops waiting. The caller may change them after links_ask_all. */
 	uint64_t connect_end_us, answer_end_us;
 	bool leader_will_do;				      /* The leader's reply ends the wait. */
