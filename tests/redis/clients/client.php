@@ -1,6 +1,9 @@
 <?php
 // Tests phpredis with strings, expiry, transactions and scans.
 [, $path, $name] = $argv;
+// If the connection closes just after a request was sent, phpredis reconnects and waits for the reply without sending the request again.
+// That wait must end well before the test's timeout, which equals PHP's default of 60 seconds.
+ini_set('default_socket_timeout', '20');
 $redis = new Redis();
 $redis->connect($path);
 
@@ -30,8 +33,11 @@ same(count(array_unique($found)), 50);
 same($redis->del($found), 50);
 
 $last = 0;
-while (!$redis->exists('stop')) {
+while (true) {
 	try {
+		if ($redis->exists('stop')) {
+			break;
+		}
 		$last++;
 		same($redis->incr("count/$name"), $last);
 		echo "$last\n";

@@ -76,8 +76,10 @@ def subscriptions():
 for work in (strings, transactions, scans, locks, subscriptions):
     work()
 last = 0
-while not server.exists("stop"):
+while True:
     try:
+        if server.exists("stop"):
+            break
         last += 1
         same(server.incr(f"count/{name}"), last)
         print(last, flush=True)

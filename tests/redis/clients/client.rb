@@ -23,8 +23,9 @@ same REDIS.scan_each(match: "#{NAME}/scan/*").to_a.uniq.sort, keys.sort
 same REDIS.del(keys), 50
 
 last = 0
-until REDIS.exists?("stop")
+loop do
   begin
+    break if REDIS.exists?("stop")
     last += 1
     same REDIS.incr("count/#{NAME}"), last
     puts last

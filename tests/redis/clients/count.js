@@ -26,9 +26,10 @@ export async function count(client, name) {
 // Like count(), for a library that keeps its own counter. hit() increments it and returns the total. `pattern` matches its key.
 export async function countHits(client, name, pattern, hit) {
 	let last = 0;
-	while (!(await client.exists("stop"))) {
+	for (;;) {
 		await pause(20); // Saves processor time, because many of these programs run at once.
 		try {
+			if (await client.exists("stop")) break;
 			same(await hit(), last + 1);
 			console.log(String(++last));
 		} catch (error) {
