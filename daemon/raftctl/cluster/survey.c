@@ -46,22 +46,28 @@ int survey_others(const struct client_credentials *access, const struct config *
 
 /* Reads the leader's status first, to see whether the leader knows KV_REQUEST_REPLICATION. An older leader is not sent that request,
  * because it would complain in its journal. */
-void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_replication *ret)
+void survey_ask_replication(struct links *links, uint64_t leader, struct ctl_replication *ret)
 {
-	struct links links;
 	struct kv_member_status status;
 	*ret = (struct ctl_replication){0};
-	if (leader == 0 || config_find_member(&ctl->known, leader) == NULL || ctl_open(ctl, &ctl->known, leader, &links) != CTL_OK)
-		return;
-	const struct kv_answer_body *answer = links_ask_one(&links, leader, KV_REQUEST_STATUS, links.connect_us);
+	const struct kv_answer_body *answer = links_ask_one(links, leader, KV_REQUEST_STATUS, links->connect_us);
 	if (answer != NULL && kv_status_decode(answer->data, answer->size, &status) && status.id == leader) {
 		ret->leader = status;
 		ret->leader_is_old = !kv_status_has(&status, KV_FACT_missing_followers);
 		ret->asked_us = clock_us(CLOCK_MONOTONIC);
-		answer = ret->leader_is_old ? NULL : links_ask_one(&links, leader, KV_REQUEST_REPLICATION, links.connect_us);
+		answer = ret->leader_is_old ? NULL : links_ask_one(links, leader, KV_REQUEST_REPLICATION, links->connect_us);
 		if (answer != NULL)
 			(void)kv_replication_decode(answer->data, answer->size, &ret->table);
 	}
+}
+
+void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_replication *ret)
+{
+	struct links links;
+	*ret = (struct ctl_replication){0};
+	if (leader == 0 || config_find_member(&ctl->known, leader) == NULL || ctl_open(ctl, &ctl->known, leader, &links) != CTL_OK)
+		return;
+	survey_ask_replication(&links, leader, ret);
 	links_close(&links);
 }
 
