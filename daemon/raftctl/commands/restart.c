@@ -29,8 +29,10 @@
 #define MEMBER_TIMEOUT_US 120000000u
 /* Before the first restart, raftctl waits at most ten seconds for a healthy cluster. That is enough for an election to finish. */
 #define FIRST_WAIT_US 10000000u
-/* Each status poll waits half a second for the replies. */
-#define REPLY_US 500000u
+/* Each status poll waits half a second for members that are not connected. A slower handshake continues during the next polls. */
+#define CONNECT_US 500000u
+/* A poll discards late replies, so its timeout must exceed the longest supported round trip, which is 600 ms. */
+#define REPLY_US 1000000u
 
 struct restart {
 	struct ctl *ctl;
@@ -106,7 +108,7 @@ static struct rolling_member describe(const struct ctl *ctl, const struct status
 static void ask_leader(struct restart *restart, uint64_t leader)
 {
 	struct ctl_replication replication;
-	ctl_ask_replication(restart->ctl, leader, &replication);
+	survey_ask_replication(&restart->ctl->links, leader, &replication);
 	for (unsigned k = 0; k < restart->view.n && !replication.leader_is_old; k++) {
 		struct rolling_member *member = &restart->view.members[k];
 		const struct kv_follower *heard = ctl_heard_since(&replication, member->id, restart->wait_began_us);
@@ -118,7 +120,7 @@ static void ask_leader(struct restart *restart, uint64_t leader)
 static void refresh_view(struct restart *restart)
 {
 	struct survey survey;
-	survey_ask(&restart->ctl->links, restart->ctl->links.n, REPLY_US, REPLY_US, &survey);
+	survey_ask(&restart->ctl->links, restart->ctl->links.n, CONNECT_US, REPLY_US, &survey);
 	restart->view.n = survey.n;
 	for (unsigned k = 0; k < survey.n; k++) {
 		restart->view.members[k] = describe(restart->ctl, &survey.members[k]);

@@ -16,7 +16,7 @@ import tempfile
 
 import manual
 from cluster import wait_for
-from namespaces.hosts import MANUAL_SUBNET, HostWithFiles, Network, need_programs
+from namespaces.hosts import MANUAL_SUBNET, DelayedNetwork, HostWithFiles, Network, need_programs
 from kvclient import Connection
 from operating.fake_systemd_bus import ENVIRONMENT, FakeBus
 
@@ -41,7 +41,9 @@ case $1 in
 try-restart)
 	stop bridge
 	[ -e /run/last-members ] && cp /run/last-members /var/lib/raft-bridge/members && rm /run/last-members ;;
-restart) (stop "${2#raft-}") ;;
+restart)
+	set -- restart "${2%.service}"
+	(stop "${2#raft-}") ;;
 stop) for file in /run/$2.pid; do (stop "$(basename "$file" .pid)"); done; exit 0 ;;
 disable)
 	[ "$2" = --now ] && shift && (stop "$2")
@@ -77,7 +79,7 @@ class Host(HostWithFiles):
     def __init__(self, hosts, k):
         super().__init__(hosts.dir / f"host{k}", [hosts.dir / "bin", hosts.env.bin])
         self.k, self.address = k, hosts.network.address(k)
-        self.bus = FakeBus(self.path("/run"), self.read_unit)
+        self.bus = FakeBus(self.path("/run"), self.read_unit, self.list_members)
 
     def inside(self, *command):
         return super().inside(*ENVIRONMENT, *command)
@@ -88,6 +90,10 @@ class Host(HostWithFiles):
         is_enabled = self.path(f"/etc/systemd/system/raft.target.wants/{unit}").exists()
         return {"ActiveState": "active" if is_active else "inactive", "UnitFileState": "enabled" if is_enabled else "disabled",
                 "DropInPaths": [f"/etc/systemd/system/{unit}.d/raft-sync.conf"] if unit == "nginx.service" else []}
+
+    def list_members(self):
+        units = [f"{path.stem}.service" for path in self.path("/run").glob("raft@*.pid")]
+        return [(unit, self.read_unit(unit)["ActiveState"], 0) for unit in units]
 
     def install(self):
         """Leaves the files that the package leaves. The data directories of the first members stand in for StateDirectory=."""
@@ -168,9 +174,9 @@ class Host(HostWithFiles):
 class FreshHosts:
     """A context manager for hosts on one switch. Indexing with a new number creates that host."""
 
-    def __init__(self, env):
+    def __init__(self, env, round_trip_ms=None):
         need_programs("flock", "setsid")
-        self.network = Network(MANUAL_SUBNET)
+        self.network = Network(MANUAL_SUBNET) if round_trip_ms is None else DelayedNetwork(env.bin, round_trip_ms, MANUAL_SUBNET)
         self.env = env
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="raft-e2e-", dir="/tmp"))
         (self.dir / "bin").mkdir()

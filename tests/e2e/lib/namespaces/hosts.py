@@ -261,11 +261,11 @@ class Network:
 class DelayedNetwork(Network):
     """A network in which raft-delay takes the place of the switch. It carries only IPv4, and routes by the last byte of the address."""
 
-    def __init__(self, tools, round_trip_ms):
+    def __init__(self, tools, round_trip_ms, subnet=SUBNET):
         need_hosts()
         if not os.access("/dev/net/tun", os.R_OK | os.W_OK):
             raise Skip("links with a delay need /dev/net/tun")
-        super().__init__()
+        super().__init__(subnet)
         self.program, self.round_trip_ms = built(tools, "raft-delay"), round_trip_ms
         self.devices, self.carrier = [], None
 
