@@ -17,9 +17,9 @@ struct ctl_replication {
 	struct kv_member_status leader; /* The status of the member that was asked. Its id is 0 if that member did not reply. */
 };
 
-/* Asks the member with the id `leader` for its table of followers, over the caller's open connections. */
+/* Asks the leader for the replication progress of each follower, using an existing connection. */
 void survey_ask_replication(struct links *links, uint64_t leader, struct ctl_replication *ret);
-/* Opens a new connection to the member `leader`, and asks for its table of followers. If `leader` is 0, *ret stays empty. */
+/* Connects to the leader, and asks for the replication progress of each follower. If `leader` is 0, *ret stays empty. */
 void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_replication *ret);
 
 /* Returns the member's row if the leader has heard from the member after since_us (CLOCK_MONOTONIC). Otherwise returns NULL. */

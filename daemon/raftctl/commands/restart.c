@@ -29,9 +29,9 @@
 #define MEMBER_TIMEOUT_US 120000000u
 /* Before the first restart, raftctl waits at most ten seconds for a healthy cluster. That is enough for an election to finish. */
 #define FIRST_WAIT_US 10000000u
-/* Each status poll waits half a second for members that are not connected. A slower handshake continues during the next polls. */
+/* A round of status requests skips any member that is not connected after this time. raftctl keeps connecting for the next round. */
 #define CONNECT_US 500000u
-/* A poll discards late replies, so its timeout must exceed the longest supported round trip, which is 600 ms. */
+/* The timeout of a status request must exceed the longest supported round-trip time (600 ms), or distant members appear to be down. */
 #define REPLY_US 1000000u
 
 struct restart {
