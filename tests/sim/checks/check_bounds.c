@@ -62,6 +62,27 @@ static void check_windows(struct sim *sim, unsigned number, const struct raft_op
 	}
 }
 
+/* check_windows trusts the leader's own count, which a probe or a compaction resets. This check counts the entries in the frames instead.
+ * It leaves out probes, which are repeated for as long as a follower stores nothing. */
+void sim_check_streamed(struct sim *sim, unsigned from, unsigned to, const struct wire_message *append)
+{
+	const struct raft_options options = sim_raft_options(sim, from);
+	struct sim_streamed *streamed = &sim->checks->members[from].streamed[to];
+	struct raft_status status;
+	raft_get_status(sim->members[from].replica->core, &status);
+	for (const struct raft_progress *peer = status.peers; peer < status.peers + status.n_peers; peer++) {
+		if (peer->id != append->to)
+			continue;
+		if (streamed->term != append->term || streamed->match != peer->match)
+			*streamed = (struct sim_streamed){.term = append->term, .match = peer->match};
+		for (uint32_t k = 0; k < append->append.n_entries && !peer->probing; k++)
+			streamed->bytes += append->append.entries[k].size;
+	}
+	if (streamed->bytes > window_limit(&options))
+		sim_fail(sim, "member %u streams more than two windows to member %u, whose matchIndex stays at %" PRIu64, from + 1, to + 1,
+			 streamed->match);
+}
+
 /* Entries of its own term that a leader took, and that are not committed or not on its own disk. */
 static void check_waiting(struct sim *sim, unsigned number, const struct raft_options *options,
 			  const struct raft_status *status)
