@@ -17,6 +17,7 @@
 
 #define VERIFIED_FASTER 4u    /* blocks that are only verified, not loaded, are read 4 times faster */
 #define REJECTED_DOUBLINGS 6u /* the pause before retrying a rejected snapshot doubles up to 6 times */
+#define FULL_PAUSE_US 60000000u
 
 /* The state machine's load ---------------------------------------------------------------------------- */
 
@@ -117,8 +118,13 @@ static void request_chunks(struct replicator *replica)
 	}
 }
 
-static void receiving_end(struct replicator *replica)
+/* Gives up the transfer. `result` is the storage's reason, or 0 if it has none. */
+static void receiving_end(struct replicator *replica, int result)
 {
+	if (result == STORAGE_E_FULL) {
+		replica->installing.receive_after_us = replica->now_us + REPLICA_RETRY_US;
+		replica->installing.full_until_us = replica->now_us + FULL_PAUSE_US;
+	}
 	replica->installing.receiving = (struct replica_receiving){0};
 	drop_load(replica);
 }
@@ -153,7 +159,7 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 	if (r == STORAGE_E_VERSION)
 		replica_fail_level(replica, 0);
 	replica_stop_on_error(replica, r);
-	receiving_end(replica); /* the leader's next offer restarts the transfer */
+	receiving_end(replica, r); /* the leader's next offer restarts the transfer */
 }
 
 /* Loading --------------------------------------------------------------------------------------------- */
@@ -410,6 +416,15 @@ static bool is_rejected(const struct replicator *replica, const struct replica_r
 	       replica->now_us < rejected->after_us;
 }
 
+/* True if a snapshot has recently filled the disk, and this one would do so again. The pause has an end, because a file system that
+ * compresses its files can store more than the free space that it reports. */
+static bool is_too_large(const struct replicator *replica, const struct replica_receiving *offered)
+{
+	struct disk *disk = replica->disk;
+	return replica->now_us < replica->installing.full_until_us && disk->ops->free_bytes != NULL &&
+	       disk->ops->free_bytes(disk) < offered->total;
+}
+
 void replica_on_snapshot_offer(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -440,7 +455,7 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 		install(replica, offered);
 		return;
 	}
-	if (replica->now_us < replica->installing.receive_after_us)
+	if (replica->now_us < replica->installing.receive_after_us || is_too_large(replica, &offered))
 		return;
 	replica_drop_unloaded(replica);
 	int r = storage_receive_begin(replica->storage, wire->snapshot_offer.index, wire->snapshot_offer.term, &wanted);
@@ -470,14 +485,12 @@ void replica_tick_installing(struct replicator *replica)
 	if (progress.phase == STORAGE_SNAPSHOT_IDLE && progress.result == 0) {
 		install(replica, *receiving);
 	} else if (progress.phase == STORAGE_SNAPSHOT_IDLE) {
-		if (progress.result == STORAGE_E_FULL)
-			replica->installing.receive_after_us = replica->now_us + REPLICA_RETRY_US;
-		receiving_end(replica); /* the disk was full or the file was invalid; the leader will offer again */
+		receiving_end(replica, progress.result); /* the disk was full or the file was invalid; the leader will offer again */
 	} else if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.waits) {
 		expect_chunk(replica); /* the transfer continues when the disk has caught up */
 	} else if (progress.offset >= receiving->total) {
 		storage_receive_abort(replica->storage); /* this sender's file is shorter than what an earlier one has sent */
-		receiving_end(replica);
+		receiving_end(replica, 0);
 	} else {
 		if (receiving->is_lost) {
 			receiving->requested = progress.offset;
@@ -496,7 +509,7 @@ void replica_abort_obsolete_transfer(struct replicator *replica)
 	if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.index > replica->applied)
 		return;
 	storage_receive_abort(replica->storage);
-	receiving_end(replica);
+	receiving_end(replica, 0);
 }
 
 /* Deletes a received snapshot that was never loaded, because its state may be invalid. The snapshot is kept while it contains entries

@@ -344,6 +344,81 @@ static void full_follower_gets_large_batches(void **state)
 	cluster_free(cluster);
 }
 
+static uint64_t received_bytes(struct replica_cluster *cluster, unsigned id)
+{
+	return cluster_node(cluster, id)->replica->measured.received_bytes;
+}
+
+/* The follower drops large batches, rejects the small ones behind them, and acknowledges the heartbeats that overtake both. */
+static void full_follower_gets_one_probe_in_each_election_timeout(void **state)
+{
+	enum { SPAN_MS = 3000, TIMEOUT_MS = 150, PROBE_BYTES = 64 * 1024 };
+	struct replica_cluster *cluster = cluster_new(3);
+	(void)state;
+	cluster->options.raft.bulk_bytes = 4096;
+	cluster_start_all(cluster);
+	unsigned leader = cluster_elect(cluster), follower = leader % 3 + 1;
+	fill(cluster, follower);
+	for (unsigned k = 0; k < 20; k++, cluster_run_ms(cluster, 50))
+		assert_int_equal(cluster_propose(cluster, leader, 1, 40000), 0);
+	uint64_t before = received_bytes(cluster, follower), stored = cluster_status(cluster, follower).last_index;
+	for (unsigned k = 0; k < SPAN_MS / 10; k++, cluster_run_ms(cluster, 10))
+		assert_int_equal(cluster_propose(cluster, leader, 1, 10), 0);
+	assert_int_equal(cluster_status(cluster, follower).last_index, stored);
+	assert_in_range(received_bytes(cluster, follower) - before, PROBE_BYTES, SPAN_MS / TIMEOUT_MS * PROBE_BYTES);
+	make_room(cluster, follower);
+	cluster_run_ms(cluster, 1000);
+	assert_int_equal(cluster_status(cluster, follower).applied, cluster_status(cluster, leader).last_index);
+	cluster_free(cluster);
+}
+
+#define LARGE_SNAPSHOT (4u << 20)
+
+/* Returns a follower that has found its disk too small for the leader's snapshot. */
+static struct node *offer_too_large_snapshot(struct replica_cluster *cluster)
+{
+	unsigned leader = cluster_leader(cluster);
+	struct node *node = cluster_node(cluster, leader % 3 + 1);
+	cluster->filling = LARGE_SNAPSHOT;
+	cluster_kill(cluster, node->id);
+	for (unsigned k = 0; k < 3; k++) {
+		cluster_write(cluster, leader, 5, 10);
+		assert_int_equal(replicator_snapshot(cluster_node(cluster, leader)->replica), 0);
+		cluster_run_ms(cluster, 1000);
+	}
+	memory_disk_set_capacity(node->disk, LARGE_SNAPSHOT);
+	assert_int_equal(cluster_start(cluster, node->id), 0);
+	cluster_run_ms(cluster, 1000);
+	assert_true(received_bytes(cluster, node->id) > LARGE_SNAPSHOT / 2);
+	return node;
+}
+
+static void snapshot_that_does_not_fit_is_requested_again_when_it_fits(void **state)
+{
+	struct replica_cluster *cluster = founded(3);
+	struct node *node = offer_too_large_snapshot(cluster);
+	uint64_t before = received_bytes(cluster, node->id);
+	(void)state;
+	cluster_run_ms(cluster, 20000);
+	assert_in_range(received_bytes(cluster, node->id) - before, 1, LARGE_SNAPSHOT / 16);
+	make_room(cluster, node->id);
+	cluster_run_ms(cluster, 500);
+	assert_true(cluster_journal_has(cluster, node->id, "snapshot-installed"));
+	cluster_free(cluster);
+}
+
+/* A file system that compresses its files can store more than the free space that it reports. */
+static void snapshot_that_does_not_fit_is_still_tried_once_a_minute(void **state)
+{
+	struct replica_cluster *cluster = founded(3);
+	struct node *node = offer_too_large_snapshot(cluster);
+	uint64_t before = received_bytes(cluster, node->id);
+	(void)state;
+	cluster_run_ms(cluster, 61000);
+	assert_in_range(received_bytes(cluster, node->id) - before, LARGE_SNAPSHOT / 2, LARGE_SNAPSHOT * 3 / 2);
+	cluster_free(cluster);
+}
+
 /* A member that joins cannot be promoted while the leader has no room; nothing stops. */
 static void no_promotion_without_room(void **state)
 {
@@ -587,6 +662,9 @@ int main(void)
 		cmocka_unit_test(full_follower_is_not_ready),
 		cmocka_unit_test(full_leader_finds_the_one_with_room),
 		cmocka_unit_test(full_follower_gets_large_batches),
+		cmocka_unit_test(full_follower_gets_one_probe_in_each_election_timeout),
+		cmocka_unit_test(snapshot_that_does_not_fit_is_requested_again_when_it_fits),
+		cmocka_unit_test(snapshot_that_does_not_fit_is_still_tried_once_a_minute),
 		cmocka_unit_test(no_promotion_without_room),
 		cmocka_unit_test(single_member_waits_for_room),
 		cmocka_unit_test(leader_without_another_file_hands_over),
