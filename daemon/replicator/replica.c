@@ -43,6 +43,7 @@ static void (*const turn[])(struct replicator *replica) = {
 	flush, /* what the steps queued goes to the disk before the time-consuming part */
 	replica_drop_proposals,
 	replica_apply_unless_restoring,
+	replica_track_backlog,
 	replica_release_reads,
 	replica_complete_submitted,
 	replica_send_hashes,
