@@ -13,6 +13,7 @@
 
 struct matches {
 	uint64_t after; /* The list is complete for the searched entries after this index. */
+	uint64_t until; /* The search that is behind has filled the list up to this index. UINT64_MAX: the current search fills it. */
 	uint64_t n;	/* the number of entries that were ever added; `indexes` is a ring of the last ones */
 	uint64_t indexes[MATCHES_MAX];
 };
@@ -29,6 +30,7 @@ static inline void matches_add(struct matches *matches, uint64_t index)
 /* Returns the index up to which the entries after `after` are known not to match. The search has reached the entry `searched`. */
 static inline uint64_t matches_skip(const struct matches *matches, uint64_t after, uint64_t searched)
 {
+	searched = min_u64(searched, matches->until);
 	if (after < matches->after || after >= searched)
 		return after;
 	uint64_t low = matches->n - min_u64(matches->n, MATCHES_MAX), high = matches->n;
