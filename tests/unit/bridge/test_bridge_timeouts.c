@@ -24,6 +24,11 @@ static int start_patient(void **state)
 	return fixture_start(state, "request_timeout_ms = 3000\n");
 }
 
+static int start_with_short_redis_timeout(void **state)
+{
+	return fixture_start(state, "redis_timeout_ms = 300\n");
+}
+
 static void say_pairs(struct fixture *f, int fd, unsigned n)
 {
 	for (unsigned k = 0; k < n; k++)
@@ -208,6 +213,29 @@ static void a_client_that_keeps_sending_is_not_answered_later(void **state)
 	close(other);
 }
 
+static void expect_overloaded(struct fixture *f, const char *error)
+{
+	int fd = fixture_connect(f);
+	fixture_say(f, fd, "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n");
+	fixture_await_write(f, 0);
+	fixture_expect_start(f, fd, error);
+	close(fd);
+}
+
+static void a_redis_error_names_the_redis_timeout(void **state)
+{
+	struct fixture *f = *state;
+	f->members[0].busy_every = 1;
+	expect_overloaded(f, "-OVERLOADED the leader stayed overloaded for all of redis_timeout_ms;");
+}
+
+static void a_redis_error_names_the_request_timeout_if_that_is_shorter(void **state)
+{
+	struct fixture *f = *state;
+	f->members[0].busy_every = 1;
+	expect_overloaded(f, "-OVERLOADED the leader stayed overloaded for all of request_timeout_ms;");
+}
+
 int main(void)
 {
 #define TEST(name, start) cmocka_unit_test_setup_teardown(name, start, fixture_stop)
@@ -218,6 +246,8 @@ int main(void)
 		TEST(a_write_that_a_slow_leader_has_no_capacity_for_is_not_in_doubt, start),
 		TEST(a_request_that_waited_for_a_leader_gets_a_full_timeout_when_others_succeed, start_patient),
 		TEST(a_client_that_keeps_sending_is_not_answered_later, start_patient),
+		TEST(a_redis_error_names_the_redis_timeout, start_with_short_redis_timeout),
+		TEST(a_redis_error_names_the_request_timeout_if_that_is_shorter, start),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
