@@ -4,15 +4,19 @@ A backlog is counted in the writer's batches or in log entries, never in seconds
 far, whereas the share of a bounded one keeps falling. So each consumer must get below SHARE_MAX while the writer continues.
 """
 
+import concurrent.futures
 import contextlib
 import functools
+import itertools
 import threading
 
 import manual
 import pytest
 from cluster import Cluster, wait_for
+from namespaces.hosts import HostsCluster
 from scrape import Metrics
 from store_clients.full_speed import BATCH, CHANGES, CONNECTIONS, PREFIX, FullSpeed, pipelined, puts, transactions
+from store_clients.protocol_clients import PATIENT, Line
 from store_clients.quiet_tenant import PATIENCE_S, QuietTenant, read_until
 
 pytestmark = pytest.mark.alone
@@ -189,6 +193,74 @@ def test_many_hosts_follow_a_prefix_with_rare_changes(env):
         site.wait_batches(5 * WARM_UP_BATCHES)
         wait_for(lambda: is_prompt(follow, site), PATIENCE_S, "a small backlog of all hosts")
         site.check_undisturbed()
+
+
+# A host that keeps opening watches. Each of them needs a confirmation from the leader.
+
+
+def take_lock(client, name):
+    assert client.hold(name, "mine")
+    client.call("release", name)
+
+
+def open_watch(path, name):
+    with Line(path, timeout=PATIENCE_S) as watch:
+        assert watch.call("watch", name)[0] == b"AT"
+
+
+@contextlib.contextmanager
+def repeating(actions):
+    """Repeats each action in a thread of its own, and gives it a new key each time."""
+    ends, numbers = threading.Event(), itertools.count()
+
+    def repeat(action):
+        while not ends.wait(0.02):
+            action(f"brief/{next(numbers)}/")
+
+    with concurrent.futures.ThreadPoolExecutor(len(actions)) as pool:
+        futures = [pool.submit(repeat, action) for action in actions]
+        try:
+            yield
+        finally:
+            ends.set()
+        for future in futures:
+            future.result()
+
+
+@pytest.mark.expensive
+def test_a_host_that_keeps_opening_watches_keeps_up(env):
+    """The tenant's host also takes short locks, opens watches and sends blocking queries, each for a new key."""
+    with open_site(env) as site:
+        site.start_neighbour(LOADS["large_transactions"])
+        actions = [functools.partial(take_lock, site.tenant.connect()), functools.partial(open_watch, site.cluster.socket),
+                   lambda name: site.tenant.gateway.read(f"{name}?index=1&wait=10ms")]
+        with repeating(4 * actions[1:] + actions[:1]):
+            site.wait_batches(WARM_UP_BATCHES)
+            check_consumers(site)
+
+
+@pytest.mark.expensive
+@pytest.mark.parametrize("kind", ["locks", "watches"])
+def test_a_distant_host_that_keeps_opening_watches_keeps_up(env, kind):
+    """The writer is beside the leader, and writes several pages in each round trip of that host. The quiet watch opens under this load."""
+    with HostsCluster(env, n_members=1, round_trip_ms=300, bridge=PATIENT) as cluster, contextlib.ExitStack() as stack:
+        far = cluster.add_bridge("far", host=2)[1]
+        writer, watch, *lockers = (stack.enter_context(Line(path, timeout=PATIENCE_S)) for path in [cluster.socket] + 13 * [far])
+        neighbour = stack.enter_context(FullSpeed(cluster.socket, LOADS["large_transactions"]))
+        actions = [functools.partial(take_lock, client) if kind == "locks" else functools.partial(open_watch, far) for client in lockers]
+
+        def keeps_up():
+            before = neighbour.n_batches()
+            revision = int(writer.call("put", "quiet", 1)[1])
+            assert read_until(watch, revision) == [revision]
+            return neighbour.n_batches() - before <= SHARE_MAX * before
+
+        with repeating(actions):
+            wait_for(lambda: neighbour.n_batches() >= WARM_UP_BATCHES, PATIENCE_S, "the neighbour's writes")
+            assert watch.call("watch", "quiet")[0] == b"AT"
+            for _ in range(12):  # The bridge would take a watch for a busy one after eight late pages.
+                wait_for(keeps_up, PATIENCE_S, "a small backlog of the watch")
+        assert not neighbour.errors
 
 
 # Consumers that may fall behind. Each function starts one on the quiet tenant's host, or among the members.
