@@ -18,7 +18,7 @@ import typing
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "lib"))
 
 from cluster import Skip  # noqa: E402
-from operating.releases import RELEASED, RELEASES, runs_in_ci  # noqa: E402
+from operating.releases import PACKAGED, RELEASED, RELEASES, runs_in_ci  # noqa: E402
 from preparing import builds, downloads  # noqa: E402
 from prerequisites import CACHE, PREPARED, is_current, product_hash, stamp  # noqa: E402
 from third_party.conda_programs import PACKAGES as CONDA_PACKAGES  # noqa: E402
@@ -47,7 +47,7 @@ PREREQUISITES = {
     "npm-clients": Prerequisite(downloads.npm_clients),
     "arm64": Prerequisite(builds.arm64, from_tree=True, in_ci=False),
     "rpms": Prerequisite(builds.rpms, ("--unoptimised",), from_tree=True, in_ci=False),
-    **{f"{row.version}-debs": Prerequisite(builds.release_debs, (row.commit,), in_ci=False) for row in RELEASED[-3:]},
+    **{f"{row.version}-debs": Prerequisite(builds.release_debs, (row.commit,), in_ci=False) for row in PACKAGED},
     "base-system": Prerequisite(downloads.base_system, after="debs"),
     "debian-13-system": Prerequisite(downloads.debian_13_system, after="debs", in_ci=False),
     **{version: Prerequisite(builds.release_programs, (commit,), in_ci=runs_in_ci(version)) for version, commit in COMMITS.items()},

@@ -5,7 +5,7 @@ from booted.connected_services import eventually, wait_status
 from booted.installed_package import install, package
 from booted.scripted_services import CRASHES, FAILS_AT_STOP, RUNS, Service
 from booted.service_hosts import ServiceHosts, form_cluster
-from operating.releases import RELEASED, release_debs
+from operating.releases import PACKAGED, numbers, release_debs
 
 pytestmark = [pytest.mark.expensive, pytest.mark.long]
 
@@ -33,7 +33,7 @@ def check_change(running, stopped, mode):
     assert (running.starts()[:-1], stopped.starts()) == starts
 
 
-@pytest.mark.parametrize("old", RELEASED[-3:], ids=lambda row: row.version)
+@pytest.mark.parametrize("old", PACKAGED, ids=lambda row: row.version)
 def test_connections_through_an_upgrade_and_a_rollback(old):
     """No step restarts a service, a stopped service stays stopped, and a failed one gets its correction."""
     old_deb = next(deb for deb in release_debs(old.version) if deb.name.startswith("raft-kv_"))
@@ -49,7 +49,7 @@ def test_connections_through_an_upgrade_and_a_rollback(old):
             failed.change("bad")
             failed.wait_state("failed")
             replace_package(host, deb, services)
-            assert ("raft-wanted" in running.show("DropInPaths")) == (step == "upgraded")
+            assert ("raft-wanted" in running.show("DropInPaths")) == (step == "upgraded" or numbers(old.version) >= (0, 11))
             check_change(running, stopped, step)
             failed.change(step)
             failed.wait_start(step)

@@ -22,6 +22,8 @@ def numbers(version):
 
 RELEASES = read_releases()
 RELEASED = [row for row in RELEASES if row.commit]
+# The tests of upgrades and rollbacks install the packages of these releases.
+PACKAGED = [row for row in RELEASED if numbers(row.version) >= (0, 8)]
 # CI runs the programs of the releases from this one on. Tests with older ones have the marker expensive.
 OLDEST_IN_CI = "0.7.0"
 # The tests build this tree under this version too, which stands for a later release.
