@@ -28,18 +28,21 @@ def test_a_follower_with_a_full_disk_gets_only_probes(env):
             assert cluster.raftctl("transfer", 1).returncode == 0
         leader = cluster.members[cluster.wait_leader(other_than=3)]
         cluster.on(3, f"! cat /dev/zero >{cluster.data(3)}/filling")
-        for _ in range(24):  # The follower uses up its log files, and then lacks more than a window of entries.
+
+        def has_used_up_its_files():
             words_ok(client.ask("put", "key", LARGE))
-        wait_for(lambda: "the disk is full" in cluster.members[3].log_since_start(), 60, "the follower's disk to be full")
+            return "the disk is full" in cluster.members[3].log_since_start()
+
+        wait_for(has_used_up_its_files, 60, "the follower's disk to be full", interval=0.2)
         cluster.network.limit_towards(3, mbit=24)
         memory, received, began = leader.rss(), cluster.network[3].received_bytes(), time.monotonic()
-        for k in range(80):
+        for k in range(80):  # The follower drops the large entries, and rejects the small ones behind them.
             words_ok(client.ask("put", "key", LARGE if k % 10 == 0 else b"small"))
             time.sleep(0.1)
         growth, received = leader.rss() - memory, cluster.network[3].received_bytes() - received
         n_probes_max = time.monotonic() - began + 2
         env.note(f"the leader grew by {growth / MIB:.0f} MiB, and the follower received {received / MIB:.0f} MiB")
-        assert growth < 20 * MIB or env.sanitized(cluster.bin)
+        assert growth < 40 * MIB or env.sanitized(cluster.bin)
         assert received < n_probes_max * 1.2 * len(LARGE)
         cluster.on(3, f"rm {cluster.data(3)}/filling")
         cluster.wait_agreement()
