@@ -10,6 +10,7 @@
 #define CHECK_US 1000000u
 #define LOG_US 10000000u
 #define HELLO_VALID_US 5000000u /* how long a leader believes, without confirmation, that a member is too old */
+#define ANY_SENDER UINT64_MAX	/* All members repeat a claim of a newer level, so none of them may restart its count. */
 
 /* The journal ----------------------------------------------------------------------------------------- */
 
@@ -89,7 +90,7 @@ bool replica_may_accept(struct replicator *replica, const struct replica_frame *
 	if (level <= replica->options.level_max)
 		return true;
 	if (is_believed(replica, append)) {
-		if (replica_is_repeated(replica, &replica->membership.newer, from))
+		if (replica_is_repeated(replica, &replica->membership.newer, ANY_SENDER))
 			replica_fail_level(replica, level);
 	} else if (replica_is_due(replica, &replica->membership.too_new_logged_us, LOG_US)) {
 		/* The sender may be a leader that the configuration does not name yet. Nothing else would show why this member lags. */
@@ -107,7 +108,7 @@ bool replica_record_level(struct replicator *replica, const struct replica_frame
 	const struct wire_message *wire = &hello->wire;
 
 	if (wire->hello.version_min > replica->options.level_max && is_believed(replica, hello)) {
-		if (replica_is_repeated(replica, &replica->membership.newer, wire->from))
+		if (replica_is_repeated(replica, &replica->membership.newer, ANY_SENDER))
 			replica_fail_level(replica, wire->hello.version_min);
 		return false;
 	}

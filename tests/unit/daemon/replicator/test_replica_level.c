@@ -269,6 +269,22 @@ static void one_claim_of_a_newer_level_stops_nobody(void **state)
 }
 
 /* Nothing but a snapshot tells a wiped member, and a start behind a snapshot. */
+static void members_that_take_turns_in_claiming_a_newer_level_are_believed(void **state)
+{
+	struct replica_cluster *cluster = start_at(3, 2);
+	(void)state;
+	for (unsigned k = 0; k < 8; k++, cluster_run_ms(cluster, 100)) {
+		unsigned from = 1 + k % 2;
+		cluster_arrives(cluster, (struct wire_message){.type = WIRE_HELLO,
+							       .from = from,
+							       .from_incarnation = cluster_status(cluster, from).incarnation,
+							       .to = 3,
+							       .hello = {.version_min = 3, .version_max = 3}});
+	}
+	assert_int_equal(cluster_node(cluster, 3)->result, REPLICATOR_E_LEVEL);
+	cluster_free(cluster);
+}
+
 static void snapshots_carry_the_level(void **state)
 {
 	(void)state;
@@ -522,6 +538,7 @@ int main(void)
 		cmocka_unit_test(new_member_tells_whoever_leads_what_it_knows),
 		cmocka_unit_test(entries_of_a_newer_level_from_a_stranger_are_named),
 		cmocka_unit_test(one_claim_of_a_newer_level_stops_nobody),
+		cmocka_unit_test(members_that_take_turns_in_claiming_a_newer_level_are_believed),
 		cmocka_unit_test(snapshots_carry_the_level),
 		cmocka_unit_test(snapshot_that_hides_its_level_is_refused_at_the_start),
 		cmocka_unit_test(one_member_holds_the_level_back),
