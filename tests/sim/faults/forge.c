@@ -368,7 +368,7 @@ int sim_forge(struct sim *sim, unsigned from, unsigned to, uint64_t seed)
 	sim_note(sim, "%u gets a frame that nobody sends: %s", to + 1, what);
 	uint64_t before = bad_frames(sim, to);
 	unsigned life = member->life;
-	bool looked = looks(sim, to);
+	bool looked = looks(sim, to) && (message.type != WIRE_TIMEOUT_NOW || member->replica->applied == forger.status.commit);
 	bool taken = sim_network_deliver(sim, from, from + 1, to, frame, size);
 	free(frame);
 	if (taken && looked && !forger.may_be_ignored && member->up && member->life == life &&
