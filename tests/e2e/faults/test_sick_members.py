@@ -55,24 +55,34 @@ def write_long_log(cluster):
     return max(map(words_ok, ask_all(cluster.socket, 4 * transactions, connections=1, depth=2)))
 
 
+def restart(cluster, k):
+    cluster.wait_agreement()
+    cluster.members[k].stop()
+    cluster.members[k].start()
+    wait_for(lambda: "follows member" in cluster.members[k].log_since_start(), 60, "the member to hear its leader")
+
+
 @pytest.mark.expensive
 def test_a_member_that_replays_its_log_leaves_the_leadership_to_another(env):
-    """The leader is stopped or killed just after a follower's restart. Afterwards all members restart, and still elect a leader."""
+    """The leader is stopped or killed just after a follower's restart. A transfer to such a follower waits for it.
+
+    Afterwards all members restart, and still elect a leader."""
     with Cluster(env, n_members=3, raft={**METRICS, "snapshot_log_size": "1GiB"}, bridge=PATIENT) as cluster, cluster.connect(60) as client:
         last = write_long_log(cluster)
         for end in ("stop", "kill"):
             leader = cluster.wait_leader()
             restarted, other = cluster.followers(leader)  # A leader first asks the follower with the lowest id.
-            cluster.wait_agreement()
-            cluster.members[restarted].stop()
-            cluster.members[restarted].start()
-            wait_for(lambda k=restarted: "follows member" in cluster.members[k].log_since_start(), 60, "the member to hear its leader")
+            restart(cluster, restarted)
             getattr(cluster.members[leader], end)()
             successor = cluster.wait_leader(other_than=leader)
             applied = metric(cluster, restarted, "raftkv_applied_index")
             env.note(f"{end}: {applied:.0f} of {last} entries were applied")
             assert successor == other or applied >= last
             cluster.members[leader].start()
+        target = cluster.followers(cluster.wait_leader())[0]
+        restart(cluster, target)
+        assert cluster.raftctl("--timeout", 60_000, "transfer", target, timeout=120).stdout.startswith(b"leader %d," % target)
+        assert metric(cluster, target, "raftkv_applied_index") >= last
         revision = words_ok(client.ask("put", "newest", "1"))
         for member in cluster.members.values():
             member.kill()
