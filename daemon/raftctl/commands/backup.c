@@ -13,6 +13,7 @@
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
+#include "common/files/atomic_file.h"
 #include "common/json/json.h"
 #include "kv/protocol/backup.h"
 #include "kv/store/snapshots/snapshot_stream.h"
@@ -169,7 +170,7 @@ static int publish_backup(const struct ctl *ctl, const char *temporary, const ch
 {
 	int r = !ctl->options.force ? rename_new(temporary, path) : rename(temporary, path) < 0 ? -errno : 0;
 	if (r == 0)
-		r = ctl_sync_parent(path);
+		r = atomic_file_sync_parent(path);
 	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot create %s: %s", path, strerror(-r));
 }
 

@@ -2,6 +2,7 @@
 #include "daemon/raftctl/offline/replace_directory.h"
 
 #include "common/base/minmax.h"
+#include "common/files/atomic_file.h"
 #include "daemon/raftctl/offline/data_directory.h"
 
 #include <dirent.h>
@@ -154,7 +155,7 @@ static int replace_by_name(const struct replacement *replacement)
 		(void)rename(replacement->aside.text, directory);
 		return r;
 	}
-	return ctl_sync_parent(directory);
+	return atomic_file_sync_parent(directory);
 }
 
 /* Moving files within a mount point ------------------------------------------------------------------- */
