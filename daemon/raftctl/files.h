@@ -1,4 +1,5 @@
-/* Builds paths, and reads and writes small files. A written file appears completely or not at all. All functions print their errors. */
+/* Builds paths, and reads and writes small files. A written file appears completely or not at all, and a change survives a power cut once
+ * its function has returned. All functions print their errors. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_FILES_H
 #define RAFT_KV_DAEMON_RAFTCTL_FILES_H
 
@@ -38,6 +39,12 @@ struct new_file {
 /* Writes the text to a temporary file, validates that file, and then gives it its final name. If the path is a symbolic link, the
  * link stays and its target is written. A mount point cannot be replaced, and is rejected before the callback runs. */
 int file_write(const struct new_file *file, const struct file_text *text) __attribute__((warn_unused_result));
+
+/* Waits until the disk has the file or directory, and its name or the removal of that name. */
+int file_make_durable(const char *path) __attribute__((warn_unused_result));
+
+/* Deletes a file or an empty directory, if it exists. */
+int file_remove(const char *path);
 
 /* Deletes the temporary file that a killed file_write has left, which would make the next one fail. */
 void file_remove_unfinished(const char *path);

@@ -2,10 +2,12 @@
 #include "daemon/raftctl/systemctl.h"
 
 #include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/units.h"
 #include "common/base/assert.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <signal.h>
 #include <spawn.h>
 #include <string.h>
@@ -44,6 +46,22 @@ static const char *action_of(const char *program, const char *const *arguments)
 	return arguments[0];
 }
 
+/* Neither systemd nor the tools for groups sync the directories in which they create links and rename files. */
+static int make_changes_durable(const char *program, const char *action)
+{
+	if (strcmp(program, "systemctl") != 0)
+		return file_make_durable("/etc/group");
+	if (strcmp(action, "enable") != 0 && strcmp(action, "disable") != 0 && strcmp(action, "add-wants") != 0)
+		return CTL_OK;
+	glob_t folders = {0};
+	int code = CTL_OK;
+	(void)glob(UNITS_FOLDER "{.,*.wants}", GLOB_BRACE, NULL, &folders);
+	for (size_t k = 0; code == CTL_OK && k < folders.gl_pathc; k++)
+		code = file_make_durable(folders.gl_pathv[k]);
+	globfree(&folders);
+	return code;
+}
+
 int ctl_run_program(const char *program, const char *const *arguments, uint64_t deadline_us)
 {
 	pid_t pid = 0, ended = 0;
@@ -61,7 +79,8 @@ int ctl_run_program(const char *program, const char *const *arguments, uint64_t 
 		return CTL_TIMEOUT;
 	}
 	const bool has_succeeded = WIFEXITED(status) && WEXITSTATUS(status) == 0;
-	return has_succeeded ? CTL_OK : ctl_fail(CTL_FAILED, "%s %s has failed", program, action_of(program, arguments));
+	const char *action = action_of(program, arguments);
+	return has_succeeded ? make_changes_durable(program, action) : ctl_fail(CTL_FAILED, "%s %s has failed", program, action);
 }
 
 int ctl_systemctl(const char *const *arguments, uint64_t deadline_us)

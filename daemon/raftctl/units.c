@@ -5,7 +5,6 @@
 #include "daemon/raftctl/fail.h"
 #include "daemon/raftctl/systemctl.h"
 
-#include <errno.h>
 #include <grp.h>
 #include <string.h>
 #include <unistd.h>
@@ -46,10 +45,8 @@ static int write_or_remove(const char *path, struct fixed_string content)
 {
 	const struct fixed_string folder = path_folder(path);
 	if (content.text[0] == '\0') {
-		if (unlink(path) < 0)
-			return ctl_fail(CTL_FAILED, "cannot delete %s: %s", path, strerror(errno));
-		(void)rmdir(folder.text); /* The folder stays if it has other drop-ins. */
-		return CTL_OK;
+		const int code = file_remove(path);
+		return code == CTL_OK && rmdir(folder.text) == 0 ? file_make_durable(folder.text) : code; /* It may have other drop-ins. */
 	}
 	if (!path_exists(folder) && file_make_directory(folder.text, 0755) != CTL_OK)
 		return CTL_FAILED;

@@ -161,9 +161,9 @@ static int turn_off(struct app_command *command, const char *unit)
 	int code = units_run("systemctl", (const char *[]){"disable", "--quiet", "--now", unit, NULL});
 	if (code == CTL_OK)
 		code = app_write_drop_in(command, unit, "");
-	if (code == CTL_OK && unlink(token.text) < 0 && errno != ENOENT)
-		code = ctl_fail(CTL_FAILED, "cannot delete %s: %s", token.text, strerror(errno));
-	(void)unlink(generation_path(command->name).text); /* A file that stays does no harm, because it is no secret. */
+	if (code == CTL_OK)
+		code = file_remove(token.text);
+	(void)file_remove(generation_path(command->name).text); /* A file that stays does no harm, because it is no secret. */
 	return code == CTL_OK ? app_report(command, "%s has no gateway and no token on this host", command->name) : code;
 }
 

@@ -384,14 +384,14 @@ static int oldest_first(const void *first, const void *second)
 	return (a->time_ms > b->time_ms) - (a->time_ms < b->time_ms);
 }
 
-static int delete_oldest(struct old_backups *old, int fd, const char *directory, uint64_t n_kept)
+static int delete_oldest(struct old_backups *old, const char *directory, uint64_t n_kept)
 {
 	if (old->n > 0)
 		qsort(old->items, old->n, sizeof *old->items, oldest_first);
 	for (size_t k = 0; old->n - k > n_kept; k++) {
 		const char *name = old->items[k].name;
-		if (unlinkat(fd, name, 0) < 0 && errno != ENOENT)
-			return ctl_fail(CTL_FAILED, "cannot delete the old backup %s/%s: %s", directory, name, strerror(errno));
+		if (file_remove(string_format("%s/%s", directory, name).text) != CTL_OK)
+			return CTL_FAILED;
 		printf("deleted %s/%s\n", directory, name);
 	}
 	return CTL_OK;
@@ -416,7 +416,7 @@ static int backups_prune(const char *directory, const char *new_path, const char
 			code = ctl_out_of_memory();
 	}
 	if (code == CTL_OK)
-		code = delete_oldest(&old, dirfd(dir), directory, keep - 1);
+		code = delete_oldest(&old, directory, keep - 1);
 	if (code == CTL_OK && old.n_without_identity > 0)
 		ctl_note("kept %zu backups in %s that were made below feature level 5, because they may belong to another cluster with "
 			 "this name. Delete them when you no longer need them",

@@ -4,8 +4,6 @@
 #include "common/transport/curve.h"
 #include "daemon/raftctl/fail.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -25,17 +23,6 @@ static int write_key(const struct host_keys *keys, const struct fixed_string *fo
 	file_remove_unfinished(path_in(folder, name).text);
 	return keyfiles_write_private(folder->text, name, string_format("a host of cluster %s", keys->token->cluster_name).text, pair,
 				      true);
-}
-
-/* Makes the names of new files durable. */
-static int sync_directory(const struct fixed_string *folder, const char *name)
-{
-	const struct fixed_string path = string_format("%s%s", folder->text, name);
-	int fd = open(path.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int code = fd >= 0 && fsync(fd) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot sync %s: %s", path.text, strerror(errno));
-	if (fd >= 0)
-		(void)close(fd);
-	return code;
 }
 
 int host_keys_open(const char *config_path, const struct token *token, struct host_keys *ret)
@@ -64,7 +51,7 @@ int host_keys_save(const struct host_keys *keys)
 	int code = file_make_directory(keys->saved_in.text, 0700);
 	for (unsigned k = 0; code == CTL_OK && k < keys->n; k++)
 		code = write_key(keys, &keys->saved_in, name_of(keys, k).text, &keys->pairs[k]);
-	return code == CTL_OK ? sync_directory(&keys->saved_in, "private") : code;
+	return code;
 }
 
 void host_keys_discard(const struct host_keys *keys)
@@ -72,7 +59,7 @@ void host_keys_discard(const struct host_keys *keys)
 	for (unsigned k = 0; k < keys->n; k++)
 		(void)unlink(path_in(&keys->saved_in, name_of(keys, k).text).text);
 	(void)rmdir(path_in(&keys->saved_in, "").text);
-	(void)rmdir(keys->saved_in.text);
+	(void)file_remove(keys->saved_in.text);
 }
 
 bool host_keys_are_in_place(const struct host_keys *keys)
@@ -101,8 +88,6 @@ int host_keys_install(const struct host_keys *keys, const struct key_pair *clust
 		code = write_key(keys, folder, name_of(keys, k).text, &keys->pairs[k]);
 	if (code == CTL_OK && has_member)
 		code = write_key(keys, folder, "cluster.key", cluster);
-	if (code == CTL_OK)
-		code = sync_directory(folder, "private");
 	keyfiles_format(list, has_member, &text);
 	file_remove_unfinished(authorized.text);
 	if (code == CTL_OK)

@@ -292,7 +292,7 @@ int own_member_install(const struct own_member *own, const struct replacement *r
 	} else if (code == CTL_OK) {
 		/* An empty directory would only mislead. If it stays, it does no other harm. */
 		(void)unlink(string_format("%s/lock", replacement->aside.text).text);
-		(void)rmdir(replacement->aside.text);
+		(void)file_remove(replacement->aside.text);
 	}
 	return code;
 }

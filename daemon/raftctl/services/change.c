@@ -53,7 +53,7 @@ static int set_file(struct ctl *ctl, const struct new_file *file, const char *te
 		return code;
 	ctl->changed = true;
 	if (text[0] == '\0')
-		return unlink(path) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot delete %s: %s", path, strerror(errno));
+		return file_remove(path);
 	if (!path_exists(path_folder(path)) && file_make_directory(path_folder(path).text, 0755) != CTL_OK)
 		return CTL_FAILED;
 	file_remove_unfinished(path);

@@ -99,7 +99,7 @@ int keyfiles_put_cluster_key_aside(const char *folder)
 	ctl_note("this host has no member of the new cluster. The key of the former cluster is now %s. Delete it "
 		 "if you do not need that cluster",
 		 old.text);
-	return CTL_OK;
+	return file_make_durable(old.text);
 }
 
 /* authorized_keys ---------------------------------------------------------------------------------------- */

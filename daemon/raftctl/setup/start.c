@@ -61,8 +61,8 @@ int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster)
 		int code = run_systemctl((const char *[]){"try-restart", "raft-bridge.service", NULL});
 		if (code != CTL_OK)
 			return code;
-		(void)unlink(CTL_BRIDGE_STATE_FOLDER "cluster");
-		(void)unlink(CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
+		(void)file_remove(CTL_BRIDGE_STATE_FOLDER "cluster");
+		(void)file_remove(CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
 	}
 	/* The agent derives this host's address from raft.conf. systemctl would reject the unit where it is not installed. */
 	const char *agent = access(AGENT_SOCKET_PATH, F_OK) == 0 ? "raft-agent.service" : NULL;

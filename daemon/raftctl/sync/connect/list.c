@@ -121,7 +121,7 @@ static int write_metrics(const struct sync_roster *roster, const char *path)
 		      clock_ms(CLOCK_REALTIME) / 1000U);
 	file_text_close(file);
 	/* Unlike file_write, this follows no link that the exporter's user has put into its folder. */
-	int r = atomic_file_replace(path, &(struct atomic_file){.bytes = text.bytes, .size = text.len, .mode = 0644});
+	int r = atomic_file_replace(path, &(struct atomic_file){.bytes = text.bytes, .size = text.len, .mode = 0644, .durable = true});
 	free(text.bytes);
 	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot write %s: %s", path, strerror(-r));
 }
