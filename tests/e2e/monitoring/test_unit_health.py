@@ -75,9 +75,37 @@ def test_the_states_of_a_unit(host):
         assert marks(host).get(GATEWAY) == mark, title
 
 
-def test_a_silent_systemd_is_named(host):
-    """If systemd does not reply, `health` says so once. An unknown result does not change the exit status."""
-    set_units(host, dict.fromkeys(DESCRIPTIONS, FAILED))
-    host.bus.read_unit = lambda _name: None
+@pytest.mark.parametrize("query", ["list_units", "read_unit"])
+def test_a_silent_systemd_fails(host, query):
+    """If systemd does not reply, `health` says so once, and fails, because a gate that could not look has not passed."""
+    set_units(host, {GATEWAY: {"ActiveState": "active"}, "raft-bridge.service": {"ActiveState": "active"}})
+    setattr(host.bus, query, lambda *_name: None)
     result = host.raftctl("health")
-    assert result.returncode == 0 and result.stderr.count("systemd does not respond") == 1, result
+    assert result.returncode == 1 and result.stderr.count("systemd does not respond") == 1, result
+    assert "[-]raft*: systemd has not reported all units" in result.stdout, result
+    assert [each["warning"] for each in json.loads(host.raftctl("health", "--json").stdout)["unit_problems"]] == [False]
+
+
+def test_a_sandbox_without_a_bus_passes(host):
+    """Where raftctl cannot ask systemd at all, `health` says so, and judges the rest."""
+    host.path("/run/systemd/private").unlink()
+    result = host.raftctl("health")
+    assert result.returncode == 0 and "cannot connect to D-Bus" in result.stderr, result
+
+
+def test_twenty_gateways_cost_twenty_queries(host):
+    """A busy host answers slowly, so `health` asks only about units whose state in the list leaves a doubt."""
+    running = [f"raft-http@app{k}.service" for k in range(20)]
+    states = dict.fromkeys(running + [f"raft-http@app{k}.socket" for k in range(20)], "active") | {"raft-backup.service": "inactive"}
+    asked = []
+    host.bus.list_units = lambda: [(name, state, 0) for name, state in states.items()]
+    host.bus.read_unit = lambda name: asked.append(name) or {"Description": DESCRIPTIONS[GATEWAY], "ActiveState": states[name]}
+    host.expect("health", "--timeout", "60000")
+    assert sorted(asked) == sorted(running)
+
+
+def test_a_stopped_bridge_is_a_warning(host):
+    """No client of this host can connect, but the operator has stopped the socket. A host that has disabled it needs no bridge."""
+    for state, mark in ("enabled", "!"), ("disabled", None), ("masked", None):
+        set_units(host, {"raft-bridge.socket": {"ActiveState": "inactive", "UnitFileState": state}})
+        assert marks(host).get("raft-bridge.socket") == mark, state

@@ -91,7 +91,7 @@ def with_run_folder(folder, *command):
 class FakeBus:
     """Listens in a folder that stands for /run, until that is removed.
 
-    read_unit(name) returns the properties of a unit, or None for no reply. list_units() returns (name, active state, job id) for each."""
+    read_unit(name) returns the properties of a unit, and list_units() returns (name, active state, job id) for each. None means no reply."""
 
     def __init__(self, run_folder, read_unit, list_units=list):
         self.run_folder, self.read_unit, self.list_units = pathlib.Path(run_folder), read_unit, list_units
@@ -116,7 +116,9 @@ class FakeBus:
 
     def answer(self, serial, path, method):
         if method == "ListUnitsByPatterns":
-            rows = [(name, "", "loaded", state, "", "", "/", job, "", "/") for name, state, job in self.list_units()]
+            if (units := self.list_units()) is None:
+                return b""
+            rows = [(name, "", "loaded", state, "", "", "/", job, "", "/") for name, state, job in units]
             return encode_reply(serial, "a(ssssssouso)", rows)
         assert method == "GetAll", method
         name = re.sub("_(..)", lambda match: chr(int(match[1], 16)), path.removeprefix("/org/freedesktop/systemd1/unit/"))
