@@ -110,6 +110,16 @@ def test_a_revoked_host_is_sent_to_a_member(hosts):
         wait_reading(hosts[k], "where", "shop")
 
 
+def test_force_does_not_fake_a_revocation(hosts):
+    """The members would ignore a change of the file, so --force helps neither in a stopped cluster nor on a revoked host."""
+    first, former = hosts[1], join(hosts, 2)
+    terminal(first, "raftctl member remove 2; raftctl key remove 10.0.0.2")
+    former.kill("raft@2")
+    former.fails(3, "the members reject the keys of this host", "key", "remove", "--force", "10.0.0.9")
+    terminal(first, "systemctl stop raft@1")
+    first.fails(3, "the cluster must run", "key", "remove", "--force", "10.0.0.9")
+
+
 def test_a_revocation_after_a_recovery(hosts):
     """The recovered cluster locks out a client host, and the host of a lost member."""
     for k in (2, 3):
