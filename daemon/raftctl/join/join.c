@@ -467,6 +467,20 @@ static int report_other_address(enum ctl_exit code, const struct config_member *
 			own->id, host);
 }
 
+/* The replaced hosts of a recovered cluster can form their old quorum, which has the token's name and cluster key, and accepts this host.
+ * So the members in the token are asked first. Only a rejection counts, because an old token may name no running member. */
+static int connect_unless_rejected(struct join *join)
+{
+	struct ctl *ctl = join->ctl;
+	struct links *links = &ctl->links;
+	trade_make_config(&join->token, &ctl->config);
+	if (ctl_read_access(ctl) && ctl_connect(ctl, 0) == CTL_OK)
+		links_ask_all(links, KV_REQUEST_MEMBERS, links->connect_us, 2 * links->connect_us);
+	const bool is_rejected = links_next_answer(links) == NULL && links_count_refused(links) > 0;
+	links_close(links);
+	return is_rejected ? CTL_NEGATIVE : connect_with_files(ctl);
+}
+
 /* Returns CTL_NEGATIVE unless this host has joined already. If it did so with another token, *id becomes the member that it runs. A copy of
  * a member's host has that member's key but not its address, and so has not joined. */
 static int connect_if_joined(struct join *join, uint64_t *id)
@@ -474,12 +488,12 @@ static int connect_if_joined(struct join *join, uint64_t *id)
 	const struct config *config = &join->previous.config;
 	bool force = join->ctl->options.force;
 	if (is_installed(join))
-		return connect_with_files(join->ctl);
+		return connect_unless_rejected(join);
 	for (unsigned k = 0; k < config->n_members && !join->keys.were_saved; k++) {
 		const struct config_member *member = &config->members[k];
 		if (!is_previous_member(join, member->id) || !hosts_has_member(config, member))
 			continue;
-		int code = connect_with_files(join->ctl);
+		int code = connect_unless_rejected(join);
 		if (code != CTL_OK)
 			return force || code == CTL_NEGATIVE ? CTL_NEGATIVE : report_unknown_membership(member->id);
 		if (kv_membership_find(&join->ctl->membership, member->id) == NULL)

@@ -13,6 +13,9 @@
 
 /* Reaching the cluster with a token (trade.c) --------------------------------------------------------- */
 
+/* Makes a configuration with the token's endpoints, under made-up ids. */
+void trade_make_config(const struct token *token, struct config *ret);
+
 /* Makes credentials that prove `private_key` to the token's cluster. */
 int trade_make_credentials(const struct token *token, const struct key *private_key, struct client_credentials *ret)
 	__attribute__((warn_unused_result));

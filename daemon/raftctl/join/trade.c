@@ -41,7 +41,7 @@ struct trade {
 	int code;
 };
 
-static void make_config(const struct token *token, struct config *ret)
+void trade_make_config(const struct token *token, struct config *ret)
 {
 	memset(ret, 0, sizeof *ret);
 	memcpy(ret->cluster_name, token->cluster_name, sizeof ret->cluster_name);
@@ -247,7 +247,7 @@ int trade_run(struct ctl *ctl, const struct token *token, const struct key_trade
 		return ctl_out_of_memory();
 	memcpy(body, encoded, size);
 	kv_frame_finish(&trade.request, KV_FRAME_REQUESTS, kv_cluster_id(token->cluster_name));
-	make_config(token, &ctl->config);
+	trade_make_config(token, &ctl->config);
 	int code = open_transport(&trade, token);
 	if (code == CTL_OK) {
 		exchange(&trade, ctl_deadline_us(ctl));

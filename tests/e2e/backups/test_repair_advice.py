@@ -45,6 +45,22 @@ def test_replaced_hosts_come_back(env):
         assert second.roles() == dict.fromkeys((2, 4, 5, 6, 7), "voter")
 
 
+def test_join_does_not_succeed_in_the_replaced_cluster(env):
+    """The replaced hosts have their old quorum, which has the token's name and cluster key. `join` succeeds only in the token's cluster."""
+    with FreshHosts(env) as world:
+        first, second, third = form(world)
+        stop(first, second, third)
+        agree(second, *RECOVER)
+        for lost, k in ((1, 4), (3, 5)):
+            world[k].expect("join", second.invite("--replace", lost)["token"])
+        second.expect("put", "k", "recovered")
+        start(first, third)
+        wait_writing(third, "k", "lost")
+        assert "does not use the token" not in first.expect("join", "--force", second.invite("--id", 6)["token"])
+        wait_reading(first, "k", "recovered")
+        assert second.roles() == dict.fromkeys((2, 4, 5, 6), "voter")
+
+
 def test_rejoin_does_not_join_the_replaced_cluster(env):
     """Three of four replaced members have a leader again. Without the recovered member, nothing reveals that their cluster is the old one."""
     with FreshHosts(env) as world:
