@@ -7,9 +7,11 @@
 
 #include <grp.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define PROGRAM_US 60000000U
+#define OWED_FORMAT "/run/raftctl-owes-%s.%s"
 
 int units_run(const char *program, const char *const *arguments)
 {
@@ -23,6 +25,17 @@ int units_ensure_group(const char *group, bool *changed)
 		return CTL_OK;
 	*changed = true;
 	return units_run("/usr/sbin/groupadd", (const char *[]){"--system", "--force", group, NULL});
+}
+
+void units_set_owed(const char *action, const char *unit, bool is_owed)
+{
+	const struct fixed_string note = string_format(OWED_FORMAT, action, unit);
+	(void)(is_owed ? mkdir(note.text, 0700) : rmdir(note.text)); /* Only an interrupted command would miss the note. */
+}
+
+bool units_is_owed(const char *action, const char *unit)
+{
+	return path_exists(string_format(OWED_FORMAT, action, unit));
 }
 
 static struct fixed_string drop_in_path(const char *unit, const char *name)
@@ -63,8 +76,11 @@ int units_replace_drop_in(const char *path, const char *text)
 
 int units_write_drop_in(const char *unit, const char *name, const char *text, bool *changed)
 {
-	if (strcmp(units_read_drop_in(unit, name).text, text) == 0)
+	if (strcmp(units_read_drop_in(unit, name).text, text) == 0 && !units_is_owed("reload", unit))
 		return CTL_OK;
 	*changed = true;
-	return units_replace_drop_in(drop_in_path(unit, name).text, text);
+	units_set_owed("reload", unit, true);
+	const int code = units_replace_drop_in(drop_in_path(unit, name).text, text);
+	units_set_owed("reload", unit, code != CTL_OK);
+	return code;
 }

@@ -11,6 +11,10 @@
 int units_run(const char *program, const char *const *arguments);
 /* Creates a system group if it is missing, and then sets *changed. */
 int units_ensure_group(const char *group, bool *changed) __attribute__((warn_unused_result));
+/* A file takes effect only after an action, such as a reload or a restart. A command notes that debt in /run before it writes the file,
+ * so that its repetition pays the debt after an interruption. A boot settles all debts. */
+void units_set_owed(const char *action, const char *unit, bool is_owed);
+bool units_is_owed(const char *action, const char *unit);
 /* Returns the text of the unit's drop-in with this file name, or "". */
 struct fixed_string units_read_drop_in(const char *unit, const char *name);
 /* Gives the drop-in the text, or removes it if the text is "". If that changes it, sets *changed and makes systemd read it. */

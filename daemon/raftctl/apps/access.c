@@ -262,9 +262,10 @@ static int revoke_service(struct app_command *command)
 	struct app_unit unit;
 	struct fixed_string name;
 	int code = app_unit_read(command->argument, &unit);
-	/* Release 0.7 kept the drop-in under the name that was typed, which can be an alias. */
+	/* Release 0.7 kept the drop-in under the name that was typed, which can be an alias. Without a drop-in, an interrupted
+	 * revoke may still owe the reload. */
 	for (const char *names = unit.names.text; code == CTL_OK && app_next_word(&names, &name);)
-		if (strcmp(application_in_drop_in(name.text).text, command->name) == 0)
+		if (strcmp(application_in_drop_in(name.text).text, command->name) == 0 || app_read_drop_in(name.text).text[0] == '\0')
 			code = app_write_drop_in(command, name.text, "");
 	if (code == CTL_OK && !command->changed) /* A grant can outlast its unit. */
 		code = check_exists(&unit);

@@ -67,13 +67,14 @@ static bool file_has_text(struct fixed_string path, const char *text)
 /* Replaces a token from before the last removal of the application. The generation is written last, so that it never admits that token. */
 static int renew_token(struct app_command *command)
 {
-	const struct fixed_string path = generation_path(command->name);
+	const struct fixed_string path = generation_path(command->name), gateway = string_format("raft-http@%s.service", command->name);
 	struct fixed_string generation;
 	int code = app_read_generation(command, &generation);
 	struct fixed_string text = string_format("RAFT_TOKEN_GENERATION=%s\n", generation.text);
-	if (code != CTL_OK || generation.text[0] == '\0' || file_has_text(path, text.text))
+	if (code != CTL_OK || generation.text[0] == '\0' || (file_has_text(path, text.text) && !units_is_owed("restart", gateway.text)))
 		return code;
 	bool had_token = path_exists(app_token_path(command->name));
+	units_set_owed("restart", gateway.text, had_token);
 	code = app_ensure_group(command);
 	if (code == CTL_OK)
 		code = write_token(command);
@@ -84,7 +85,9 @@ static int renew_token(struct app_command *command)
 	if (code != CTL_OK || !had_token)
 		return code;
 	ctl_note("the token was from before the removal of %s, and has been replaced. Give the new token to the clients", command->name);
-	return units_run("systemctl", (const char *[]){"try-restart", string_format("raft-http@%s.service", command->name).text, NULL});
+	code = units_run("systemctl", (const char *[]){"try-restart", gateway.text, NULL});
+	units_set_owed("restart", gateway.text, code != CTL_OK);
+	return code;
 }
 
 int app_token(struct app_command *command)

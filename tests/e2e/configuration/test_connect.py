@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import http.client
+import itertools
 import json
 import random
 import ssl
@@ -13,6 +14,7 @@ import manual
 import pytest
 from booted.connected_services import TIMEOUT_S, add_service, eventually, listed, put, variables, wait_listed, wait_status, wait_variable
 from booted.installed_package import install, package
+from booted.interruptions import interrupt
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import lifetime, shared
 from prerequisites import prepared
@@ -258,6 +260,36 @@ def test_a_repetition_restarts_only_for_a_change(host):
     before = state()
     host.shell("raftctl connect again again/ --mode 644")
     assert state()[0] != before[0]
+
+
+def test_a_repetition_finishes_an_interrupted_command(host):
+    """Wherever `connect` or `disconnect` has ended, the same command then gives the service and its sync what it promises."""
+    add_service(host, "cut")
+    put(host, "cut/", {"MODE": "on"})
+    host.systemctl("start", "cut")
+    connect = "raftctl connect cut cut/ --format env"
+    for call in itertools.count(1):
+        was_interrupted = False
+        for command, has_check in (connect, False), (f"{connect} --check true", True), ("raftctl disconnect cut", False):
+            was_interrupted |= interrupt(host, command, call)
+            host.shell(command)
+            assert variables(host, "cut").get("MODE") == "on", (command, call)
+            assert ("--check" in host.show("raft-sync@cut", "ExecStart")) == has_check, (command, call)
+        assert host.show("cut", "DropInPaths") == "" and "cut.service" not in host.raftctl("connect", "--list", check=False), call
+        assert "nothing was changed" in host.raftctl("disconnect", "cut")
+        host.shell("systemctl reset-failed; systemctl restart cut")
+        if not was_interrupted:
+            break
+
+
+def test_the_list_fails_without_its_output(host):
+    """A script must not take a lost list for an empty one."""
+    host.shell("raftctl put listed/a 1")
+    add_service(host, "listed")
+    host.raftctl("connect", "listed", "listed/")
+    eventually(lambda: host.run("raftctl", "connect", "--list", "listed/", check=False).returncode == 0, "the list to show the service")
+    assert "cannot write the output" in host.terminal("raftctl connect --list --json listed/ >/dev/full", status=4)
+    host.raftctl("disconnect", "listed")
 
 
 def test_a_repetition_keeps_a_pending_reload(host):

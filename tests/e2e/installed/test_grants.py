@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 import manual
+from booted.interruptions import interrupt
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import lifetime, shared
 from cluster import wait_for
@@ -103,6 +104,17 @@ def test_aliases(host):
 def test_misspelt_names(host, verb, name, who, status, message):
     """A name that exists nowhere is an error."""
     assert message in app(host, verb, name, who, status=status)
+
+
+def test_a_repetition_finishes_an_interrupted_command(host):
+    """systemd keeps the old settings of a running service until a reload, which the interrupted command has left out."""
+    host.path(f"{UNITS}/running.service").write_text("[Service]\nUser=nobody\nExecStart=sleep infinity\n", encoding="ascii")
+    host.systemctl("start", "running")
+    for verb, groups in ("grant", "raft-app-billing"), ("revoke", ""):
+        assert interrupt(host, f"raftctl app {verb} billing running.service", 1)
+        app(host, verb, "billing", "running.service")
+        assert host.show("running", "SupplementaryGroups") == groups
+    host.systemctl("stop", "running")
 
 
 def test_a_grant_that_would_not_work(host):

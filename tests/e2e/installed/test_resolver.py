@@ -1,13 +1,16 @@
 """`raftctl service resolver` and the manual's other recipes for resolvers, on one booted host whose set-up each test changes."""
 
 import json
+import os
 import re
+import signal
 import subprocess
 import time
 
 import manual
 import pytest
 from booted.installed_package import install, package
+from booted.interruptions import interrupt
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import discard, lifetime, shared
 from cluster import Skip, wait_for
@@ -203,6 +206,28 @@ def test_edits_that_dnsmasq_has_not_read_are_named(host):
     assert resolves_other_names(host)
     write(host, DNSMASQ_FILE, DNSMASQ_TEXT)
     check_fails_without_traces(host, 1, "still cannot resolve names outside .consul", "edits that it had not read")
+
+
+def test_a_repetition_restarts_dnsmasq(host):
+    """The interrupted command has changed the file, but dnsmasq has not read it yet."""
+    use_dnsmasq(host)
+    for command, address in ("raftctl service resolver", ADDRESS), ("raftctl service resolver --off", ""):
+        assert interrupt(host, command, 1)
+        host.shell(command)
+        assert getent(host, WEB) == address
+
+
+def test_off_fails_if_systemd_is_silent(host):
+    """A unit whose state is unknown does not count as stopped."""
+    use_dnsmasq(host)
+    host.raftctl("service", "resolver")
+    os.kill(host.pid, signal.SIGSTOP)
+    try:
+        assert "systemd does not respond" in host.terminal("raftctl service resolver --off --timeout 500", status=5)
+    finally:
+        os.kill(host.pid, signal.SIGCONT)
+    host.raftctl("service", "resolver", "--off")
+    assert getent(host, WEB) == ""
 
 
 def test_an_agent_on_another_port_is_named(host):
