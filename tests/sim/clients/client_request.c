@@ -10,6 +10,7 @@
 
 #include "common/base/assert.h"
 #include "tests/sim/model/history.h"
+#include "tests/sim/model/status_name.h"
 #include "kv/store/commands/command.h"
 #include "kv/store/limits.h"
 #include "tests/sim/clients/transactions.h"
@@ -461,7 +462,7 @@ static enum lin_outcome write_outcome(struct sim *sim, unsigned number, const st
 	if (answer->status == KV_CAS_MISMATCH && request->kind == REQUEST_CAS)
 		return LIN_MISMATCH;
 	sim_fail(sim, "client %u: request %" PRIu64 " of session %" PRIu64 " is answered with %s", number,
-		 request->sequence, request->session, kv_status_name(answer->status));
+		 request->sequence, request->session, status_name(answer->status));
 }
 
 static void take_write(struct sim *sim, unsigned number, const struct request *request, const struct sim_answer *answer)
@@ -576,7 +577,7 @@ static void take_answer(struct sim *sim, unsigned number, struct request *reques
 	}
 	sim_note(sim, "client %u: %s %" PRIu64 " is answered: %s, revision %" PRIu64, number,
 		 request_reads(request) ? "get" : kv_operation_name((uint8_t)client_operation(request)),
-		 request->number, kv_status_name(answer->status), answer->revision);
+		 request->number, status_name(answer->status), answer->revision);
 	drop_request(client, request);
 	note_served(client);
 	sim->counts.operations++;

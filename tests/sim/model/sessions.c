@@ -6,6 +6,7 @@
 #include "tests/sim/checks/check.h"
 #include "tests/sim/clients/hosts.h"
 #include "tests/sim/faults/rogue.h"
+#include "tests/sim/model/status_name.h"
 
 #include "common/base/assert.h"
 
@@ -27,8 +28,8 @@ static void check_reply(struct sim *sim, unsigned number, uint64_t index, const 
 	sim_fail(sim,
 		 "member %u answers entry %" PRIu64 " (session %" PRIu64 ", request %" PRIu64 ") with %s %" PRIu64
 		 ", it should be %s %" PRIu64,
-		 number + 1, index, effect->session, effect->sequence, kv_status_name(reply->status), reply->revision,
-		 kv_status_name(effect->reply.status), effect->reply.revision);
+		 number + 1, index, effect->session, effect->sequence, status_name(reply->status), reply->revision,
+		 status_name(effect->reply.status), effect->reply.revision);
 }
 
 static void check_key(struct sim *sim, unsigned number, uint64_t index, const struct model_effect *effect,
@@ -124,7 +125,7 @@ void sim_sessions_transacted(struct sim *sim, uint64_t session, uint64_t sequenc
 		sim_fail(sim,
 			 "transaction %" PRIu64 " of session %" PRIu64
 			 " is answered with %s and results that entry %" PRIu64 " did not have",
-			 sequence, session, kv_status_name(answer->status), index);
+			 sequence, session, status_name(answer->status), index);
 	sim->counts.transactions++;
 	sim_check_survives(sim, index);
 }
