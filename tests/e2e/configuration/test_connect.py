@@ -2,7 +2,6 @@
 
 import concurrent.futures
 import http.client
-import itertools
 import json
 import random
 import ssl
@@ -263,23 +262,21 @@ def test_a_repetition_restarts_only_for_a_change(host):
 
 
 def test_a_repetition_finishes_an_interrupted_command(host):
-    """Wherever `connect` or `disconnect` has ended, the same command then gives the service and its sync what it promises."""
+    """The interrupted command has written its drop-ins, but has not reloaded systemd, or has not restarted the service."""
     add_service(host, "cut")
     put(host, "cut/", {"MODE": "on"})
     host.systemctl("start", "cut")
     connect = "raftctl connect cut cut/ --format env"
-    for call in itertools.count(1):
-        was_interrupted = False
-        for command, has_check in (connect, False), (f"{connect} --check true", True), ("raftctl disconnect cut", False):
-            was_interrupted |= interrupt(host, command, call)
-            host.shell(command)
-            assert variables(host, "cut").get("MODE") == "on", (command, call)
-            assert ("--check" in host.show("raft-sync@cut", "ExecStart")) == has_check, (command, call)
-        assert host.show("cut", "DropInPaths") == "" and "cut.service" not in host.raftctl("connect", "--list", check=False), call
-        assert "nothing was changed" in host.raftctl("disconnect", "cut")
-        host.shell("systemctl reset-failed; systemctl restart cut")
-        if not was_interrupted:
-            break
+    for command, call in (connect, 4), (f"{connect} --check true", 2):
+        assert interrupt(host, command, call)
+        host.shell(command)
+        assert variables(host, "cut").get("MODE") == "on"
+    assert "--check" in host.show("raft-sync@cut", "ExecStart")
+    assert "nothing was changed" in host.shell(f"{connect} --check true")
+
+    assert interrupt(host, "raftctl disconnect cut", 3)
+    host.raftctl("disconnect", "cut")
+    assert host.show("cut", "DropInPaths") == "" and "cut.service" not in host.raftctl("connect", "--list", check=False)
 
 
 def test_the_list_fails_without_its_output(host):

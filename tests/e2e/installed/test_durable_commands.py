@@ -77,7 +77,9 @@ def test_changed_folders_are_synced(tmp_path):
     unsynced = {}
     with ServiceHosts() as site:
         first, second = site.add(1, 2, debs=[package(), package("raft-kv-http"), package("raft-kv-agent")])
-        add_service(first, "shop")
+        add_service(first, "shop", "[Unit]", "Wants=raft-wanted@%n.target")  # Otherwise sync adds this, where strace does not see it.
+        for host in (first, second):
+            host.shell(f"mkdir -p /var/lib/raft/{host.k}")  # Otherwise systemd creates it whenever the member starts.
         for command in COMMANDS:
             for beginning, script in PREPARATIONS.items():
                 if command.startswith(beginning):

@@ -1,10 +1,13 @@
 """Interrupts a command on a booted host at a chosen step, as the hangup of its terminal would."""
 
+import signal
+
 FOLDER = "/run/interrupting"
 SYSTEMCTL = f"""#!/bin/sh
 echo "$*" >>{FOLDER}/calls
 [ "$(wc -l <{FOLDER}/calls)" -lt "$LAST_CALL" ] && exec /usr/bin/systemctl "$@"
-kill -s HUP $PPID
+kill -s HUP "$COMMAND_PID"
+exit 1
 """
 
 
@@ -13,6 +16,6 @@ def interrupt(host, command, call):
     host.shell(f"rm -rf {FOLDER}; mkdir {FOLDER}; touch {FOLDER}/calls")
     host.path(f"{FOLDER}/systemctl").write_text(SYSTEMCTL, encoding="ascii")
     host.path(f"{FOLDER}/systemctl").chmod(0o755)
-    result = host.run("sh", "-c", f"PATH={FOLDER}:$PATH LAST_CALL={call} {command}; exit $?", check=False)
-    assert result.returncode in (0, 129), result
+    result = host.run("sh", "-c", f"export PATH={FOLDER}:$PATH LAST_CALL={call} COMMAND_PID=$$; exec {command}", check=False)
+    assert result.returncode in (0, -signal.SIGHUP), result
     return result.returncode != 0
