@@ -71,6 +71,7 @@ PREPARATIONS = {
 
 
 @pytest.mark.long
+@pytest.mark.expensive
 def test_changed_folders_are_synced(tmp_path):
     """The commands that write, rename or remove files sync each folder that they have changed."""
     need_programs("strace")
