@@ -184,3 +184,17 @@ def test_what_only_the_lost_host_had(pair):
     assert "enable --now raft-backup.timer" not in new.log("systemctl")
     succeed(new, "mkdir /var/lib/raft-backup; mount -n --bind /var/lib/raft-backup /var/lib/raft-backup")
     assert "enabled raft-backup.timer" in host_setup(new, 0, "apply", "/run/setup")
+
+
+@pytest.mark.parametrize("fault", ["cat /dev/zero >/run/disk/other || true", "rm /etc/raft/raft.conf; mkdir /etc/raft/raft.conf",
+                                   "ln -s /bin/false /run/bin/sha256sum"], ids=["full_disk", "unreadable_settings", "no_checksum"])
+def test_a_failed_save_keeps_the_earlier_file(pair, fault):
+    """save fails if it cannot write the whole setup. The earlier file is unchanged, and no temporary file stays."""
+    host, _ = pair
+    succeed(host, "mkdir /run/disk /run/bin; mount -n -t tmpfs -o size=1m disk /run/disk")
+    host_setup(host, 0, "save", "/run/disk/setup")
+    earlier = succeed(host, "cat /run/disk/setup")
+    succeed(host, fault)
+    result = host.run("sh", "-c", 'PATH=/run/bin:$PATH exec "$0" save /run/disk/setup', SCRIPT)
+    assert result.returncode == 1 and "Copy that file" not in result.stdout, result
+    assert succeed(host, "cat /run/disk/setup*") == earlier
