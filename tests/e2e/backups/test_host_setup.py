@@ -1,10 +1,14 @@
 """Tests what raft-host-setup writes, keeps and rejects, on hosts without systemd. installed/test_procedures.py runs it on booted hosts."""
 
+import contextlib
 import hashlib
+import pathlib
 import shutil
 
 import pytest
 import manual
+from cluster import Skip
+from injection.volatile_disk import shut_down
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.hosts import need_programs
 
@@ -16,6 +20,7 @@ printf '%s\\n' "$*" >>/run/systemctl.log
 case $* in
 *is-active* | *is-enabled*) exit 1 ;;
 show*missing*) echo not-found ;;
+*enable*.timer) install -d /etc/systemd/system/timers.target.wants; ln -sf /nowhere "/etc/systemd/system/timers.target.wants/$4" ;;
 esac
 """
 FILES = {
@@ -198,3 +203,49 @@ def test_a_failed_save_keeps_the_earlier_file(pair, fault):
     result = host.run("sh", "-c", 'PATH=/run/bin:$PATH exec "$0" save /run/disk/setup', SCRIPT)
     assert result.returncode == 1 and "Copy that file" not in result.stdout, result
     assert succeed(host, "cat /run/disk/setup*") == earlier
+
+
+@contextlib.contextmanager
+def power_cut_afterwards(host, folder):
+    """Moves the folder to an ext4 of its own, which commits its journal only on demand. At the end it loses what was not synced."""
+    need_programs("mkfs.ext4")
+    succeed(host, f"mkdir -p {folder} /run/disk; truncate -s 16M /run/image; mkfs.ext4 -q -d {folder} /run/image")
+    if host.run("mount", "-n", "-o", "loop,commit=3600", "/run/image", "/run/disk").returncode != 0:
+        raise Skip("ext4 cannot be mounted here")
+    succeed(host, f"mount -n --move /run/disk {folder}")
+    yield
+    disk = pathlib.Path(f"/proc/{host.pid}/root{folder}")
+    assert disk.stat().st_dev != host.root.stat().st_dev
+    shut_down(disk)
+    # The kernel detaches a loop device in the background, so the boot uses a copy of the image.
+    succeed(host, f"umount -n {folder}; cp /run/image /run/booted; mount -n -o loop /run/booted {folder}")
+
+
+@pytest.mark.expensive
+def test_a_saved_setup_survives_a_power_cut(pair):
+    """Once save has succeeded, the new file has taken the place of the earlier one for good."""
+    host, _ = pair
+    succeed(host, "mkdir /run/saved")
+    host_setup(host, 0, "save", "/run/saved/setup")
+    write(host, {"/etc/raft/services/later.json": "{}"})
+    with power_cut_afterwards(host, "/run/saved"):
+        host_setup(host, 0, "save", "/run/saved/setup")
+        saved = succeed(host, "cat /run/saved/setup")
+    assert "later.json" in saved and succeed(host, "cat /run/saved/setup*") == saved
+
+
+@pytest.mark.expensive
+@pytest.mark.parametrize("folder, check", [("/etc", "grep 'raft-app-billing:.*:carol' /etc/group"),
+                                           ("/etc/raft/services", "grep web '/etc/raft/services/web site.json'"),
+                                           (UNITS, f"readlink {UNITS}/timers.target.wants/raft-sync-metrics.timer")],
+                         ids=["groups", "files", "units"])
+def test_an_applied_setup_survives_a_power_cut(pair, folder, check):
+    """The groups, files and enabled units last. Only one of them is on the disk that loses power, because any sync commits a whole journal."""
+    lost, new = pair
+    succeed(lost, f"mkdir {UNITS}/timers.target.wants; ln -s x {UNITS}/timers.target.wants/raft-sync-metrics.timer")
+    carry_over(lost, new)
+    if folder == "/etc":
+        succeed(new, "mkdir -p /etc/systemd /run/other; mv /etc/raft /etc/systemd /run/other; ln -s /run/other/* /etc")
+    with power_cut_afterwards(new, folder):
+        host_setup(new, 0, "apply", "/run/setup")
+    succeed(new, check)

@@ -19,6 +19,15 @@ def run(*command):
     assert result.returncode == 0, f"{command}: {result.stderr}"
 
 
+def shut_down(mount_point):
+    """Stops the file system at once, which loses whatever it has not written to its device."""
+    root = os.open(mount_point, os.O_RDONLY)
+    try:
+        fcntl.ioctl(root, SHUTDOWN, struct.pack("I", WITHOUT_FLUSH))
+    finally:
+        os.close(root)
+
+
 class FileSystem:
     def __init__(self, kind, image, root, megabytes):
         if os.geteuid() != 0 or shutil.which(f"mkfs.{kind}") is None:
@@ -37,11 +46,7 @@ class FileSystem:
         run("mount", "-o", "loop", self.image, self.root)
 
     def shut_down(self):
-        root = os.open(self.root, os.O_RDONLY)
-        try:
-            fcntl.ioctl(root, SHUTDOWN, struct.pack("I", WITHOUT_FLUSH))
-        finally:
-            os.close(root)
+        shut_down(self.root)
 
     def try_unmount(self):
         return subprocess.run(["umount", self.root], capture_output=True, check=False).returncode == 0
