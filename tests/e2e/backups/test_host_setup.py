@@ -205,6 +205,27 @@ def test_a_failed_save_keeps_the_earlier_file(pair, fault):
     assert succeed(host, "cat /run/disk/setup*") == earlier
 
 
+@pytest.mark.parametrize("question", ["*LoadState*job@*", "*[aA]ctive*raft-agent.service", "*[aA]ctive*raft-http.service", "*Timestamp*"],
+                         ids=["installed", "agent_runs", "unit_runs", "start_time"])
+def test_apply_fails_if_systemd_does_not_reply(pair, question):
+    """An unanswered question does not mean that a unit exists, or that it needs no reload or restart. A repeated run does the work."""
+    lost, new = pair
+    write(lost, {f"{UNITS}/raft-http.service.d/port.conf": ""})
+    carry_over(lost, new)
+    (new.root.parent / "bin/systemctl").write_text(f"""#!/bin/sh
+        printf '%s\\n' "$*" >>/run/systemctl.log
+        case $* in {question}) [ -e /run/replies ] || {{ echo 'Connection timed out' >&2; exit 1; }} ;; esac
+        case $* in
+        *ActiveState*) echo active ;;
+        *Timestamp*) echo 'Wed 2020-01-01 00:00:00.000000 UTC' ;;
+        esac
+    """, encoding="ascii")
+    assert "systemd has not reported" in host_setup(new, 1, "apply", "/run/setup")
+    write(new, {"/run/replies": "", "/run/systemctl.log": ""})
+    assert "restarted raft-http.service" in host_setup(new, 0, "apply", "/run/setup")
+    assert "reload raft-agent.service" in new.log("systemctl")
+
+
 @contextlib.contextmanager
 def power_cut_afterwards(host, folder):
     """Moves the folder to an ext4 of its own, which commits its journal only on demand. At the end it loses what was not synced."""
