@@ -1,0 +1,35 @@
+"""Makes single steps of the scripts for packages, images and checks fail. A script must not report success with its work missing."""
+
+import os
+import shutil
+
+import pytest
+from booted.package_builds import needs, run
+from prerequisites import ROOT
+
+
+def run_with(folder, programs, *command):
+    """Runs the command with these shell scripts in place of the programs of the same names."""
+    (folder / "bin").mkdir(exist_ok=True)
+    for name, text in programs.items():
+        (folder / "bin" / name).write_text(f"#!/bin/sh\n{text}\n", encoding="utf-8")
+        (folder / "bin" / name).chmod(0o755)
+    return run(*command, env=os.environ | {"PATH": f"{folder}/bin:{os.environ['PATH']}"}, check=False)
+
+
+# This cp leaves an empty package, as on a full disk.
+CP = f"""case $* in *.deb* | *.rpm*) touch "$OUT/cut.deb" "$OUT/cut.rpm"; echo 'No space left' >&2; exit 1 ;; esac
+exec {shutil.which("cp")} "$@" """
+
+
+@pytest.mark.parametrize("script, builders", [
+    ("build-deb", {"dh": "", "dpkg-buildpackage": "echo package >../raft-kv_1_all.deb"}),
+    ("build-rpm", {"rpmbuild": 'cd "${3#_topdir }"; mkdir RPMS SRPMS; echo package >RPMS/raft-kv.rpm'})], ids=["deb", "rpm"])
+def test_a_package_that_cannot_be_copied(tmp_path, script, builders):
+    """The build fails if a finished package does not reach the output folder."""
+    needs("dpkg-parsechangelog")
+    command = ["env", f"OUT={tmp_path}/out", ROOT / "packaging" / script, "--out", tmp_path / "out"]
+    result = run_with(tmp_path, builders, *command)
+    assert result.returncode == 0 and f"{tmp_path}/out/raft-kv" in result.stdout, result
+    result = run_with(tmp_path, {"cp": CP}, *command)
+    assert result.returncode != 0 and "No space left" in result.stderr, result
