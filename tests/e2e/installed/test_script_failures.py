@@ -1,6 +1,7 @@
 """Makes single steps of the scripts for packages, images and checks fail. A script must not report success with its work missing."""
 
 import os
+import re
 import shutil
 
 import pytest
@@ -33,3 +34,16 @@ def test_a_package_that_cannot_be_copied(tmp_path, script, builders):
     assert result.returncode == 0 and f"{tmp_path}/out/raft-kv" in result.stdout, result
     result = run_with(tmp_path, {"cp": CP}, *command)
     assert result.returncode != 0 and "No space left" in result.stderr, result
+
+
+@pytest.mark.parametrize("program", ["ln", "sha256sum"])
+def test_an_image_without_its_blobs(env, tmp_path, program):
+    """build-image writes no archive if it cannot add a blob."""
+    needs("dpkg-query", "readelf", "gcc")
+    tools = {"mmdebstrap": 'for word; do case $word in */layer.tar) echo layer >"$word" ;; esac; done',
+             "apt-get": '. /etc/os-release; echo "$ID deb file:/nowhere $VERSION_CODENAME main"'}
+    command = [ROOT / "packaging/image/build-image", env.bin]
+    result = run_with(tmp_path, tools, *command, tmp_path / "good.tar")
+    assert result.returncode == 0 and len(re.findall(r"sha256/\w{64}", run("tar", "-tf", tmp_path / "good.tar").stdout)) == 3, result
+    result = run_with(tmp_path, {program: "exit 1"}, *command, tmp_path / "bad.tar")
+    assert result.returncode != 0 and not (tmp_path / "bad.tar").exists(), result
