@@ -6,6 +6,7 @@ import shutil
 
 import pytest
 from booted.package_builds import needs, run
+from namespaces.fresh_hosts import FreshHosts
 from prerequisites import ROOT
 
 
@@ -56,3 +57,24 @@ def test_check_symbols_fails_if_it_cannot_look(tmp_path, program):
     assert run_with(tmp_path, dict.fromkeys(("readelf", "size", "nm"), ""), *command).stdout == "symbols: ok\n"
     result = run_with(tmp_path, {program: "exit 2"}, *command)
     assert result.returncode != 0 and "ok" not in result.stdout, result
+
+
+def test_make_keys_finishes_an_interrupted_run(env):
+    """After a run that has filled only some volumes, the next one gives all of them matching keys. Later runs change nothing."""
+    with FreshHosts(env) as hosts:
+        host, names = hosts[1], ("one", "two", "bridge")
+        host.shell("id raft || useradd --system --no-log-init raft; mkdir /run/keys; cd /run/keys; mkdir one two bridge\n"
+                   "mount -n -t tmpfs -o size=4k disk two")
+
+        def make_keys():
+            return host.run(ROOT / "packaging/image/raft-make-keys", "/run/keys", "one", "two")
+
+        def authorized_keys():
+            return {host.path(f"/run/keys/{name}/authorized_keys").read_bytes() for name in names}
+
+        assert "No space left" in make_keys().stderr
+        host.shell("umount -n /run/keys/two")
+        assert make_keys().returncode == 0
+        keys = authorized_keys()
+        assert len(keys) == 1
+        assert "nothing was changed" in make_keys().stdout and authorized_keys() == keys
