@@ -533,6 +533,10 @@ def check_rpm_scripts(directory, package):
     assert keys in scripts.run(name["PREIN"], "1")[2] and keys not in scripts.run(name["PREIN"], "2")[2]
     status, calls, left, said = scripts.run(name["POSTIN"], "1", mark=keys)
     assert status == 0 and left == DATA and "raftctl init --force --keys" in calls, f"{calls} {left} {said}"
+    saved = "cd /etc/raft; touch raft.conf raft.conf.rpmsave; mount --bind raft.conf raft.conf"  # A mount point cannot be replaced.
+    (directory / "saved").write_text(f"{saved}; sh {name['POSTIN']} 1", encoding="utf-8")
+    status, calls, left, said = scripts.run(directory / "saved", mark=keys)
+    assert status != 0 and calls == [] and "raft.conf again" not in said, f"no member may start with the package's raft.conf: {calls} {said}"
     assert scripts.run(name["POSTIN"], "2")[1] == ["systemctl daemon-reload"]
     assert scripts.run(name["PREUN"], "1")[:3] == (0, [], DATA)
     status, calls, left, said = scripts.run(name["POSTUN"], "1")
