@@ -5,6 +5,7 @@ import contextlib
 import pytest
 from cluster import wait_for
 from namespaces.fresh_hosts import FreshHosts
+from namespaces.hosts import PEER_PORT
 from namespaces.repairs import FAILED, RECOVER, REJOIN, agree, form, refuses, start, stop, wait_fenced, wait_value
 from namespaces.terminal import terminal
 
@@ -46,6 +47,30 @@ def test_rejoin_of_a_running_member_that_is_not_ready(env, obstacle):
         agree(third, "rejoin")
         stop(second)
         first.expect("--timeout", 30000, "put", "k", "newer")
+
+
+def test_rejoin_waits_for_the_leaders_commit_index(env):
+    """The member is a healthy voter that follows the leader, and lacks only the last write. `rejoin` succeeds once it has that write."""
+    with FreshHosts(env) as world:
+        first, second, third = form(world)
+        # With these timeouts the leader stays, and member 3 goes on following it while it hears nothing. No restart causes an election.
+        for host, leader in ((second, 1), (first, 2), (third, 2)):
+            wait_for(lambda leader=leader: first.raftctl("transfer", leader).returncode == 0, 120, f"member {leader} to lead")
+            stop(host)
+            host.shell(r"sed -i '/^\[raft\]/a election_timeout_min_ms = 300000\nelection_timeout_max_ms = 600000' /etc/raft/raft.conf")
+            start(host)
+        wait_for(lambda: third.raftctl("rejoin").returncode == 0, 120, "member 3 to follow the leader")
+
+        def has_given_up():
+            """On a busy machine, the short timeout can also end the search for the leader."""
+            result = third.raftctl(*REJOIN)
+            assert result.returncode != 0, result
+            return result.returncode == TIMEOUT and "it makes no progress in copying the data" in result.stderr
+
+        with world.network.dropping([(1, 3), (2, 3)], f"tcp dport {PEER_PORT}"):
+            first.expect("--timeout", 60000, "put", "k", "newer")
+            wait_for(has_given_up, 120, "rejoin to give up waiting for the write")
+        assert "Nothing was changed" in third.expect("--timeout", 60000, "rejoin")
 
 
 def recover_directory(host):
