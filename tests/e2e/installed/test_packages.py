@@ -323,6 +323,8 @@ def test_debian_downgrade(env):
             assert scripts.run(prerm, "upgrade", old)[0] == 1
             scripts.answers["raftctl"] = elsewhere + none
             assert scripts.run(prerm, "upgrade", old)[0] == 0
+            scripts.answers["raftctl"] = "mv /var/lib/raft /var/lib/disk; ln -s disk /var/lib/raft\n" + none
+            assert scripts.run(prerm, "upgrade", old)[0] == 1, "a symbolic link has hidden the data"
         # The last line of each file is new in that release: the one before it is refused, also where no member has data.
         scripts.answers["raftd"] = f'exec {os.path.abspath(env.bin)}/raftd "$@"'
         for before, first, text in (
