@@ -66,12 +66,22 @@ const struct kv_watch *sim_watchers_get(const struct sim *sim, unsigned number)
 
 /* Checking replies -------------------------------------------------------------------------------------- */
 
+bool sim_watch_selects(const struct kv_watch *watch, const uint8_t *key, size_t size)
+{
+	for (unsigned k = 0; k < watch->n_prefixes; k++) {
+		const struct kv_watch_prefix *prefix = &watch->prefixes[k];
+		const bool is_of_keys = prefix->kind == KV_PREFIX_KEYS || prefix->kind == KV_PREFIX_NAMES;
+		if (is_of_keys && prefix->size <= size && (prefix->size == 0 || memcmp(prefix->bytes, key, prefix->size) == 0))
+			return true;
+	}
+	return false;
+}
+
 static bool wants(const struct kv_watch *watch, const struct model_change *change)
 {
 	if (change->kind == KV_EVENT_MESSAGE)
 		return (watch->flags & KV_WATCH_MESSAGES) != 0;
-	const struct kv_event event = {.key = change->key, .key_size = change->key_size};
-	return kv_watch_wants(watch, &event);
+	return sim_watch_selects(watch, change->key, change->key_size);
 }
 
 /* Returns the index in `changes` of the first change after the position. */

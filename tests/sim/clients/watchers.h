@@ -21,6 +21,8 @@ void sim_watchers_check_calm(struct sim *sim);
 
 /* Returns the request of the n-th watcher that has a position, or NULL if there are not that many. */
 const struct kv_watch *sim_watchers_get(const struct sim *sim, unsigned number);
+/* Returns true if the watch must get the changes of this key. */
+bool sim_watch_selects(const struct kv_watch *watch, const uint8_t *key, size_t size);
 /* Checks how a cluster restored from this backup replies to the run's watchers. */
 void sim_watchers_restored(struct sim *sim, uint64_t applied, const uint8_t *bytes, size_t size);
 

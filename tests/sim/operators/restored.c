@@ -86,7 +86,7 @@ static void check_events(const struct restored *restored, const struct kv_watch 
 	struct kv_event event;
 	for (unsigned k = 0; k < ENTRIES; k++) {
 		const struct kv_event *wanted = &restored->events[k];
-		if (wanted->kind == 0 || !kv_watch_wants(watch, wanted))
+		if (wanted->kind == 0 || !sim_watch_selects(watch, wanted->key, wanted->key_size))
 			continue;
 		if (!kv_watch_event_decode(&page, &event) || event.index != wanted->index || event.kind != wanted->kind ||
 		    event.key_size != wanted->key_size || memcmp(event.key, wanted->key, event.key_size) != 0)
