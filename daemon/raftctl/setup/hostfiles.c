@@ -64,6 +64,9 @@ static int write_key(const struct host_files *files, const struct host *host, en
 	const struct fixed_string about = role == KEY_MEMBER
 						  ? string_format("member %" PRIu64 " of cluster %s", member, files->cluster_name)
 						  : string_format("%s of cluster %s", owners[role], files->cluster_name);
+	const struct fixed_string path = string_format("%sprivate/%s", host->folder.text, keyfiles_name(role, member).text);
+	if (!files->replace && path_exists(path))
+		return ctl_fail(CTL_FAILED, "%s exists and was not changed. If an interrupted init has left it, add --force", path.text);
 	return keyfiles_write_private(host->folder.text, keyfiles_name(role, member).text, about.text, pair, files->replace);
 }
 

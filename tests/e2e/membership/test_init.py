@@ -92,6 +92,30 @@ def test_init_with_force_can_be_undone(env):
         assert cluster.raftctl("put", "a", "1").returncode == 0
 
 
+def test_init_with_force_saves_unfinished_files(env):
+    """The copies include each NAME.new that an interrupted command has left, in whatever order the directory lists the names."""
+    with folder(env) as here:
+        here.expect("init", 1)
+        for k in range(16):
+            for name in (f"{k}.key", f"{k}.key.new")[::1 if k % 2 else -1]:
+                (here.path / "private" / name).write_text(name, encoding="ascii")
+        before = contents(here.path / "private")
+        here.expect("init", "--force", *SHOP)
+        (copies,) = here.path.glob("replaced-*")
+        assert contents(copies / "private") == before
+
+
+def test_an_interrupted_init_advises_force(env):
+    """The first run has written keys, but no raft.conf."""
+    with folder(env) as here:
+        here.expect("init", 3)
+        for name in ("raft.conf", "authorized_keys"):
+            (here.path / name).unlink()
+        result = here.run("init", 3)
+        assert result.returncode == FAILED and "add --force" in result.stderr, result
+        here.expect("init", "--force", 3)
+
+
 def test_init_keeps_sockets_comments_and_links(env):
     """A new cluster keeps the rest of raft.conf, but not the previous cluster's ports. Undoing it also removes the new credentials."""
     with folder(env) as outer:
