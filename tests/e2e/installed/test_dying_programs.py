@@ -97,6 +97,18 @@ def test_a_gateway_that_rejects_its_token(host):
     assert not unit_lines(host)
 
 
+def test_health_passes_with_twenty_gateways(host):
+    """Root, an ordinary user with a credential, and a sandbox without a bus all get the status 0."""
+    names = [f"app{k}" for k in range(20)]
+    gateways = " ".join(f"raft-http@{name}" for name in names)
+    host.shell("\n".join(f"raftctl app add {name}; raftctl app http {name}" for name in names) + f"\nsystemctl start {gateways}")
+    host.shell("install -o nobody -m 600 /etc/raft/private/bridge.key /run/monitor.key")
+    sandbox = "systemd-run --wait --pipe --quiet --property 'InaccessiblePaths=/run/systemd/private -/run/dbus'"
+    for command in "raftctl", "runuser -u nobody -- raftctl --key /run/monitor.key", f"{sandbox} raftctl":
+        assert "units on this host" not in host.terminal(f"{command} health --timeout 60000")
+    host.shell(" ; ".join(f"raftctl app http {name} off" for name in names))
+
+
 def test_a_socket_whose_port_is_taken(host):
     """An enabled socket that cannot listen fails `health`, whereas an idle socket is healthy."""
     host.systemctl("stop", "raft-http.socket", "raft-http.service")
