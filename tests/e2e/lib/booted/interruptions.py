@@ -1,4 +1,4 @@
-"""Interrupts a command on a booted host at a chosen step, as the hangup of its terminal would."""
+"""Kills a command on a booted host at a chosen call of systemctl."""
 
 import signal
 
@@ -6,7 +6,7 @@ FOLDER = "/run/interrupting"
 SYSTEMCTL = f"""#!/bin/sh
 echo "$*" >>{FOLDER}/calls
 [ "$(wc -l <{FOLDER}/calls)" -lt "$LAST_CALL" ] && exec /usr/bin/systemctl "$@"
-kill -s HUP "$COMMAND_PID"
+kill -s KILL "$COMMAND_PID"
 exit 1
 """
 
@@ -17,5 +17,5 @@ def interrupt(host, command, call):
     host.path(f"{FOLDER}/systemctl").write_text(SYSTEMCTL, encoding="ascii")
     host.path(f"{FOLDER}/systemctl").chmod(0o755)
     result = host.run("sh", "-c", f"export PATH={FOLDER}:$PATH LAST_CALL={call} COMMAND_PID=$$; exec {command}", check=False)
-    assert result.returncode in (0, -signal.SIGHUP), result
+    assert result.returncode in (0, -signal.SIGKILL), result
     return result.returncode != 0
