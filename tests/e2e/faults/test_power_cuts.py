@@ -13,7 +13,7 @@ from cluster import Cluster, words_ok
 from injection.volatile_disk import VolatileDisk
 from kvclient import Pipeline, ask_all, join, run_pipelines, split_reply
 
-pytestmark = [pytest.mark.expensive, pytest.mark.parametrize("kind", ["ext4", "xfs"])]
+pytestmark = [pytest.mark.expensive, pytest.mark.alone, pytest.mark.parametrize("kind", ["ext4", "xfs"])]
 
 NO_SYNC = pathlib.Path(__file__).resolve().parents[1] / "lib/injection/no_sync.c"
 ROUNDS = 12

@@ -1,8 +1,11 @@
 """A real file system on a disk with a volatile write cache, whose power a test can cut. It needs root and loop devices.
 
 The disk is an image file on a second file system. A write to the disk, even with O_DIRECT, stays in the page cache of that file until the
-disk is told to flush. Shutting down the outer file system therefore loses what a real disk's cache would lose."""
+disk is told to flush. Shutting down the outer file system therefore loses what a real disk's cache would lose.
 
+A test that uses it needs the marker `alone`. A mount namespace of another test would keep the dead file system mounted."""
+
+import errno
 import fcntl
 import os
 import shutil
@@ -21,7 +24,12 @@ def run(*command):
 
 def shut_down(mount_point):
     """Stops the file system at once, which loses whatever it has not written to its device."""
-    root = os.open(mount_point, os.O_RDONLY)
+    try:
+        root = os.open(mount_point, os.O_RDONLY)
+    except OSError as error:
+        if error.errno == errno.EIO:
+            return  # xfs has stopped by itself, because its disk has failed.
+        raise
     try:
         fcntl.ioctl(root, SHUTDOWN, struct.pack("I", WITHOUT_FLUSH))
     finally:
