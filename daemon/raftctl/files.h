@@ -40,7 +40,7 @@ struct new_file {
  * link stays and its target is written. A mount point cannot be replaced, and is rejected before the callback runs. */
 int file_write(const struct new_file *file, const struct file_text *text) __attribute__((warn_unused_result));
 
-/* Waits until the disk has the file or directory, and its name or the removal of that name. */
+/* Calls fsync on the path, if it exists, and on its parent directory, so that a creation, rename or deletion is durable. */
 int file_make_durable(const char *path) __attribute__((warn_unused_result));
 
 /* Deletes a file or an empty directory, if it exists. */

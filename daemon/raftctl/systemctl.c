@@ -46,7 +46,7 @@ static const char *action_of(const char *program, const char *const *arguments)
 	return arguments[0];
 }
 
-/* Neither systemd nor the tools for groups sync the directories in which they create links and rename files. */
+/* `systemctl enable`, groupadd and gpasswd do not fsync the directories in which they create links or rename files. */
 static int make_changes_durable(const char *program, const char *action)
 {
 	if (strcmp(program, "systemctl") != 0)

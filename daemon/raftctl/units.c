@@ -29,8 +29,8 @@ int units_ensure_group(const char *group, bool *changed)
 
 void units_set_owed(const char *action, const char *unit, bool is_owed)
 {
-	const struct fixed_string note = string_format(OWED_FORMAT, action, unit);
-	(void)(is_owed ? mkdir(note.text, 0700) : rmdir(note.text)); /* Only an interrupted command would miss the note. */
+	const struct fixed_string marker = string_format(OWED_FORMAT, action, unit);
+	(void)(is_owed ? mkdir(marker.text, 0700) : rmdir(marker.text)); /* An error matters only if the command is interrupted too. */
 }
 
 bool units_is_owed(const char *action, const char *unit)
@@ -58,8 +58,8 @@ static int write_or_remove(const char *path, struct fixed_string content)
 {
 	const struct fixed_string folder = path_folder(path);
 	if (content.text[0] == '\0') {
-		const int code = file_remove(path);
-		return code == CTL_OK && rmdir(folder.text) == 0 ? file_make_durable(folder.text) : code; /* It may have other drop-ins. */
+		const int code = file_remove(path); /* The rmdir below fails harmlessly if the folder has other drop-ins. */
+		return code == CTL_OK && rmdir(folder.text) == 0 ? file_make_durable(folder.text) : code;
 	}
 	if (!path_exists(folder) && file_make_directory(folder.text, 0755) != CTL_OK)
 		return CTL_FAILED;

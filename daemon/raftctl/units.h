@@ -11,8 +11,8 @@
 int units_run(const char *program, const char *const *arguments);
 /* Creates a system group if it is missing, and then sets *changed. */
 int units_ensure_group(const char *group, bool *changed) __attribute__((warn_unused_result));
-/* A file takes effect only after an action, such as a reload or a restart. A command notes that debt in /run before it writes the file,
- * so that its repetition pays the debt after an interruption. A boot settles all debts. */
+/* Sets or clears a marker in /run which says that the unit still needs a "reload" or a "restart". A command sets it before it writes a
+ * file, so that a rerun after an interruption performs the missing action. A reboot clears the markers, and makes them unnecessary. */
 void units_set_owed(const char *action, const char *unit, bool is_owed);
 bool units_is_owed(const char *action, const char *unit);
 /* Returns the text of the unit's drop-in with this file name, or "". */

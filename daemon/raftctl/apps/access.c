@@ -263,7 +263,7 @@ static int revoke_service(struct app_command *command)
 	struct fixed_string name;
 	int code = app_unit_read(command->argument, &unit);
 	/* Release 0.7 kept the drop-in under the name that was typed, which can be an alias. Without a drop-in, an interrupted
-	 * revoke may still owe the reload. */
+	 * revoke may still need its daemon-reload. */
 	for (const char *names = unit.names.text; code == CTL_OK && app_next_word(&names, &name);)
 		if (strcmp(application_in_drop_in(name.text).text, command->name) == 0 || app_read_drop_in(name.text).text[0] == '\0')
 			code = app_write_drop_in(command, name.text, "");

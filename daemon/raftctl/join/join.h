@@ -13,7 +13,7 @@
 
 /* Reaching the cluster with a token (trade.c) --------------------------------------------------------- */
 
-/* Makes a configuration with the token's endpoints, under made-up ids. */
+/* Lists the token's endpoints as members, so that raftctl can connect to them. A token lacks their ids, so they are numbered from 1. */
 void trade_make_config(const struct token *token, struct config *ret);
 
 /* Makes credentials that prove `private_key` to the token's cluster. */

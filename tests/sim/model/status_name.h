@@ -1,4 +1,4 @@
-/* Names the store's statuses in the simulator's messages. */
+/* Converts a result code of the store, such as KV_NOT_FOUND, to text for the simulator's failure messages. */
 #ifndef RAFT_KV_TESTS_SIM_MODEL_STATUS_NAME_H
 #define RAFT_KV_TESTS_SIM_MODEL_STATUS_NAME_H
 

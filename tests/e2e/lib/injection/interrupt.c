@@ -17,14 +17,14 @@
 
 #define NEXT(function) ((__typeof__(&(function)))dlsym(RTLD_NEXT, #function))
 #define OFFSET_FIRST_TYPE (KV_FRAME_HEADER_SIZE + sizeof(uint64_t))
-#define SEND_US 100000 /* A thread of libzmq sends the request meanwhile. */
+#define SEND_US 100000 /* libzmq sends asynchronously, so the kill waits this long for the request to leave. */
 
 static bool is_program(const char *name)
 {
 	return strcmp(program_invocation_short_name, name) == 0;
 }
 
-/* Counts a step, and returns whether it is the fatal one. */
+/* Increments the shared step counter, and returns true if the command must be killed at this step. */
 static bool is_fatal_step(void)
 {
 	const char *counter = getenv("INTERRUPT_COUNTER"), *fatal_step = getenv("INTERRUPT_AT");
@@ -43,7 +43,7 @@ static void kill_command(void)
 	(void)kill(0, SIGKILL);
 }
 
-/* Other programs count as one step each, because the test is not about their own repetition. */
+/* A program such as systemctl counts as one step, because the test does not check how such a program survives a kill. */
 static void count_change_of_raftctl(void)
 {
 	if (is_program("raftctl") && is_fatal_step())
@@ -104,7 +104,7 @@ int unlink(const char *name)
 	return unlinkat(AT_FDCWD, name, 0);
 }
 
-/* Only the first request of a frame decides. */
+/* A frame can contain several requests, but this function inspects only the type of the first. */
 static bool changes_the_cluster(zmq_msg_t *frame)
 {
 	if (zmq_msg_size(frame) < KV_FRAME_HEADER_SIZE + KV_ITEM_HEADER_SIZE)
