@@ -31,29 +31,15 @@ static bool has_old_debt(const char *directory)
 	return is_old && (debt.is_owed || debt.has_failed);
 }
 
-/* A process that exits with an error during `systemctl stop` also leaves its unit failed. Without the target, only the timestamps tell
- * this from a crash: at a stop, the unit leaves the active state before the process exits. */
-static bool has_failed_at_stop(const char *name)
-{
-	struct systemd_unit unit;
-	if (systemd_read_unit(name, systemd_default_deadline_us(), &unit) != CTL_OK)
-		return true;
-	const bool was_active = unit.inactive_exit_us < unit.active_exit_us;
-	const bool has_crashed = unit.active_enter_us < unit.exec_main_exit_us && unit.exec_main_exit_us <= unit.active_exit_us;
-	const bool was_killed = strcmp(unit.result, "watchdog") == 0 || strcmp(unit.result, "oom-kill") == 0;
-	return was_active && !has_crashed && !was_killed;
-}
-
 /* The drop-in is written last, so that the next sync repeats an interrupted attempt. A sync without a connection writes it to /run,
  * because no `raftctl disconnect` will ever delete it. */
 static void attach(const struct sync_settings *settings, const struct sync_unit *unit)
 {
 	const char *folder = settings->is_connected ? UNITS_FOLDER : UNITS_RUNTIME_FOLDER;
-	const bool looks_stopped = !sync_unit_is_wanted(unit) || (unit->is_failed && has_failed_at_stop(unit->id));
-	const bool should_run = !looks_stopped || has_old_debt(settings->directory);
+	const bool should_run = sync_unit_is_wanted(unit) || has_old_debt(settings->directory);
 	if (set_target(sync_target_name(unit->id).text, should_run) != CTL_OK ||
 	    units_replace_drop_in(string_format("%s%s.d/" DROP_IN, folder, unit->id).text, DROP_IN_TEXT) != CTL_OK)
-		ctl_note("warning: systemd does not record the stops of %s, so a change starts that unit whenever it has failed", unit->id);
+		ctl_note("warning: systemd does not record the stops of %s, so a change may undo a stop of that unit", unit->id);
 }
 
 int sync_attach_target(const struct sync_settings *settings)
@@ -64,7 +50,7 @@ int sync_attach_target(const struct sync_settings *settings)
 	if (settings->unit == NULL || geteuid() != 0)
 		return CTL_OK;
 	int code = sync_read_unit(&port, settings->unit, &unit, &problem);
-	if (unit.wish == SYNC_WISH_UNRECORDED && unit.can_have_target) {
+	if (unit.wish == SYNC_WISH_UNRECORDED && unit.can_have_target && !unit.is_transient) {
 		attach(settings, &unit);
 		code = sync_read_unit(&port, settings->unit, &unit, &problem);
 	}

@@ -57,6 +57,39 @@ static void test_each_kind_of_unit_gets_its_verdict(void **state)
 			fail_msg("the verdicts are %d and %d in case %zu", judge(cases[k].unit, false), judge(cases[k].unit, true), k);
 }
 
+/* The unit became active at time 2, and left that state at time 4. */
+#define HAS_RUN FAILED, .inactive_exit_us = 1, .active_enter_us = 2, .active_exit_us = 4
+
+static void test_without_a_target_the_timestamps_tell_a_stop_from_a_failure(void **state)
+{
+	(void)state;
+	const struct {
+		const struct systemd_unit *unit;
+		bool is_wanted;
+	} cases[] = {
+		{UNIT(INACTIVE), false},
+		{UNIT(HAS_RUN, .result = "exit-code", .exec_main_exit_us = 5), false},
+		{UNIT(HAS_RUN, .result = "exit-code", .exec_main_exit_us = 5, .type = "notify"), false},
+		{UNIT(HAS_RUN, .result = "timeout", .exec_main_exit_us = 5), false},
+		/* ExecStop= has failed in a unit that has no main process. */
+		{UNIT(HAS_RUN, .result = "exit-code", .exec_main_exit_us = 2, .type = "oneshot", .remain_after_exit = true), false},
+		{UNIT(HAS_RUN, .result = "exit-code", .type = "forking", .remain_after_exit = true), false},
+		{UNIT(HAS_RUN, .result = "exit-code", .type = "forking"), true},
+		{UNIT(HAS_RUN, .result = "exit-code", .exec_main_exit_us = 3), true},
+		/* systemd ends the active state first in these cases, as it does at a stop. */
+		{UNIT(HAS_RUN, .result = "watchdog", .exec_main_exit_us = 5), true},
+		{UNIT(HAS_RUN, .result = "oom-kill", .exec_main_exit_us = 5), true},
+		{UNIT(HAS_RUN, .result = "start-limit-hit", .exec_main_exit_us = 5), true},
+		/* The start after a stop has failed. */
+		{UNIT(FAILED, .result = "exit-code", .active_exit_us = 4, .inactive_exit_us = 6, .exec_main_exit_us = 7), true},
+	};
+	for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
+		const struct sync_unit unit = sync_unit_interpret(cases[k].unit, UNIT(.load_state = "loaded", INACTIVE));
+		if (sync_unit_is_wanted(&unit) != cases[k].is_wanted)
+			fail_msg("case %zu is judged wrongly", k);
+	}
+}
+
 static void test_a_full_marker_is_read_back(void **state)
 {
 	(void)state;
@@ -96,6 +129,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_each_kind_of_unit_gets_its_verdict),
+		cmocka_unit_test(test_without_a_target_the_timestamps_tell_a_stop_from_a_failure),
 		cmocka_unit_test(test_a_full_marker_is_read_back),
 		cmocka_unit_test(test_the_empty_marker_of_an_earlier_release_is_a_debt),
 		cmocka_unit_test(test_restarts_are_paced_after_a_burst),
