@@ -294,7 +294,8 @@ static void print_remains(const struct keyring *rest, const struct key_line *lin
 	for (size_t k = 0; k < n; k++) {
 		const struct key_line *line = &lines[k];
 		if (k == 0 || strcmp(key_host(line), key_host(line - 1)) != 0)
-			printf("What remains to be deleted on %s:\n", key_host(line)[0] != '\0' ? key_host(line) : "its host");
+			ctl_print_text(stdout, "What remains to be deleted on %s:\n",
+				       *key_host(line) != '\0' ? key_host(line) : "its host");
 		printf("  " CTL_CONFIG_FOLDER "private/%s\n", keyfiles_name(line->role, line->member).text);
 		if (line->role != KEY_MEMBER)
 			continue;

@@ -80,7 +80,8 @@ static int compare_hosts(const void *a, const void *b)
 }
 
 /* Prints the keys that the revoked host may have, and returns true if it has some for certain. `lines` is sorted by host, and the keys
- * that are recorded under one host count as one group. */
+ * that are recorded under one host count as one group. Operators run printed commands, and the inference may be wrong, so only a key that
+ * the members have seen at the given address gets one. */
 static bool print_keys(const struct revoked_host *host, const struct key_list *list, const struct key_line *lines, size_t n)
 {
 	bool has_heading = false, has_access = false;
@@ -91,14 +92,18 @@ static bool print_keys(const struct revoked_host *host, const struct key_list *l
 		if (owner == OWNER_OTHER_HOST)
 			continue;
 		if (!has_heading)
-			ctl_note("warning: these keys are still valid, and may be on %s. Revoke those that are:", host->name);
+			ctl_note("warning: these keys are still valid, and may be on %s. Before you revoke one, check that no other host "
+				 "has it:",
+				 host->name);
 		has_heading = true;
 		has_access |= owner == OWNER_REVOKED_HOST;
 		for (const struct key_line *line = &lines[first]; line < &lines[end]; line++) {
 			char key[KEY_TEXT_SIZE];
-			ctl_print_text(stderr, "     raftctl key remove %s  # %s key of %s%s\n", key_format(&line->key, key),
-				       key_role_name(line->role), key_host(line)[0] != '\0' ? key_host(line) : "an unnamed host",
-				       find_owner(host, list, line) == OWNER_REVOKED_HOST ? ", used from that address" : "");
+			const bool is_seen = line->role != KEY_MEMBER && find_owner(host, list, line) == OWNER_REVOKED_HOST;
+			ctl_print_text(stderr, "  %s%s  # %s key of %s%s\n", is_seen ? "   raftctl key remove " : "",
+				       key_format(&line->key, key), key_role_name(line->role),
+				       key_host(line)[0] != '\0' ? key_host(line) : "an unnamed host",
+				       is_seen ? string_format(", last used from %s", host->name).text : "");
 		}
 	}
 	return has_access;

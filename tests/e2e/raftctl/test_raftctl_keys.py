@@ -135,7 +135,7 @@ def test_no_command_prints_a_control_character(env):
         assert client.ask("put", b".raft-http/sync/hosts/host/1/web.service", f'prefix "{text}" hash 1 status "{text}"'.encode())[0] == b"OK"
         for words in (["lock", "--wait", 0, text, "--", "true"], ["app", "add", "odd", "--prefix", text], ["app", "list"], ["scan", ""], ["locks"],
                       ["history", text], ["scan", "--json", ""], ["key", "add", "client", base64.b64encode(b"k" * 32).decode(), text], ["key", "show"],
-                      ["connect", "--list"], ["import", text], [text]):
+                      ["key", "remove", text], ["connect", "--list"], ["import", text], [text]):
             result = cluster.raftctl(*words)
             said = (result.stdout + result.stderr).decode()
             assert ("é" in said or words[:2] == ["key", "add"]) and "\u009b" not in said and "\u202e" not in said, result

@@ -8,6 +8,7 @@ import manual
 import pytest
 from namespaces.advice import copy_files, follow_key_steps, printed_commands, read_through_bridge, wait_reading
 from namespaces.fresh_hosts import FreshHosts
+from namespaces.hosts import need_programs
 from namespaces.terminal import terminal
 from operating.releases import release
 
@@ -143,12 +144,25 @@ def prepare(hosts, steps):
         wait_reading(hosts[9], "password", "old")
 
 
+def own_keys(host):
+    """Returns the public keys with which `raftctl key show` ends."""
+    return re.findall(r"^\S+\.key +(\S+)", host.expect("key", "show"), re.M)
+
+
+def follow_warning(hosts, said):
+    """Runs every printed command. Of the keys without a command, it revokes those that the other hosts do not show as their own."""
+    for command in printed_commands(said):
+        terminal(hosts[1], command)
+    for key in re.findall(r"^  (\S+)  # ", said, re.M):
+        if key not in own_keys(hosts[1]) + own_keys(hosts[8]):
+            hosts[1].expect("key", "remove", key)
+
+
 def revoke(hosts, name):
-    """Revokes a host, and runs the further commands that raftctl prints. Returns the outcome of the first command."""
+    """Revokes a host, and follows the warning. Returns the outcome of the first command."""
     result = hosts[1].raftctl("key", "remove", name)
     assert result.returncode in (0, FAILED), result
-    for command in printed_commands(result.stderr):
-        terminal(hosts[1], command)
+    follow_warning(hosts, result.stderr)
     return FAILS if result.returncode == FAILED else WARNS if "warning" in result.stderr else PLAIN_OK
 
 
@@ -166,7 +180,7 @@ def expect_locked_out(hosts):
 
 @pytest.mark.parametrize("way", WAYS, ids=lambda way: "-".join(step.__name__ for step in way[1:]))
 def test_a_revoked_host_reads_nothing(env, way):
-    """No private key on the host works after the command, and after the commands that it prints."""
+    """No private key on the host works after the command, and after the steps that its warning asks for."""
     outcome, *steps = way
     with FreshHosts(env) as hosts:
         prepare(hosts, steps)
@@ -206,7 +220,7 @@ def test_a_replaced_host_reads_nothing(env):
     with FreshHosts(env) as hosts:
         prepare(hosts, (member, lost_key_with_0_10))
         hosts[9].kill("raft@2")
-        terminal(hosts[1], "\n".join(printed_commands(terminal(hosts[1], "raftctl invite --replace 2"))))
+        follow_warning(hosts, terminal(hosts[1], "raftctl invite --replace 2"))
         expect_locked_out(hosts)
 
 
@@ -217,3 +231,41 @@ def test_the_host_of_a_moved_member_is_not_revoked(env):
         hosts[1].expect("member", "move", 2, "tcp://10.0.0.19:7401", "tcp://10.0.0.19:7501")
         result = hosts[1].raftctl("key", "remove", "10.0.0.19")
         assert result.returncode == FAILED and "member key of 10.0.0.9" in result.stderr, result
+        assert printed_commands(result.stderr) == []
+
+
+def test_the_next_holder_of_an_address_keeps_its_access(env):
+    """Host 8 joins at the address that host 9 has left. The keys of both are recorded under that address, but only one gets a command."""
+    with FreshHosts(env) as hosts:
+        prepare(hosts, (token, new_address))
+        hosts[1].expect("key", "remove", hosts[8].address)
+        hosts[8].address = "10.0.0.9"
+        hosts[8].set_address(hosts[8].address)
+        hosts[8].expect("join", "--force", hosts[1].invite("--client")["token"])
+        result = hosts[1].raftctl("key", "remove", "10.0.0.19")
+        (command,) = printed_commands(result.stderr)
+        assert command.endswith("client key of 10.0.0.9, last used from 10.0.0.19")
+        terminal(hosts[1], command)
+        expect_locked_out(hosts)
+
+
+def test_a_host_that_has_joined_by_name_gets_no_command(env):
+    """`invite --replace` cannot tell where a key with a name belongs, so it lists the key without a command."""
+    with FreshHosts(env) as hosts:
+        prepare(hosts, (member,))
+        hosts[7].expect("join", hosts[1].invite("--client")["token"], "web1")
+        hosts[9].kill("raft@2")
+        said = terminal(hosts[1], "raftctl invite --replace 2")
+        assert "client key of web1" in said and printed_commands(said) == [], said
+
+
+def test_hosts_behind_nat_keep_their_access(env):
+    """The member sees all other hosts at one address, so it lists the keys of host 8, but prints no command for them."""
+    need_programs("nft")
+    with FreshHosts(env) as hosts:
+        terminal(hosts[1], "nft 'table ip nat { chain input { type nat hook input priority 100; iifname != lo snat to 10.0.0.200; }; }'")
+        prepare(hosts, (token,))
+        wait_reading(hosts[8], "password", "old")
+        said = hosts[1].raftctl("key", "remove", hosts[9].address).stderr
+        assert "client key of 10.0.0.8" in said and printed_commands(said) == [], said
+        expect_locked_out(hosts)
