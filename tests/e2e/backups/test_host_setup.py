@@ -136,6 +136,16 @@ def test_apply_lists_what_it_cannot_do(pair):
     assert "added dave to raft-app-billing" in said and "Install the unit missing.service" in said and database not in said, said
 
 
+@pytest.mark.parametrize("line", ["redis_listen = tcp://127.0.0.1:6380", "Redis_Listen=open-to-network tcp://0.0.0.0:6380"])
+def test_the_redis_port_is_never_advised_without_its_password(pair, line):
+    """The saved setup has no password, so the task for the port asks for a new one before the setting."""
+    lost, new = pair
+    succeed(lost, rf"sed -i '/^\[bridge\]/a {line}' /etc/raft/raft.conf")
+    carry_over(lost, new)
+    (task,) = [task for task in host_setup(new, 0, "apply", "/run/setup").splitlines() if ":6380" in task]
+    assert task.index("password") < task.index('"Connect over TCP"') < task.index("Add this"), task
+
+
 def test_wrong_files_are_rejected(pair):
     """apply changes nothing for a foreign or truncated file, or one with other paths or groups. save replaces only this host's own file."""
     lost, new = pair
