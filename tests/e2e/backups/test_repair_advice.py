@@ -7,8 +7,8 @@ import pytest
 from cluster import wait_for
 from namespaces.advice import wait_reading
 from namespaces.fresh_hosts import FreshHosts
-from namespaces.repairs import (FAILED, LOCKED_OUT, RECOVER, REJOIN, RESTORE, UNREACHABLE, add_again, agree, expect_complete, follow, form, quoted,
-                                refuses, start, stop, wait_fenced, wait_value)
+from namespaces.repairs import (FAILED, LOCKED_OUT, RECOVER, REJOIN, RESTORE, UNREACHABLE, USAGE, add_again, agree, expect_complete, follow, form,
+                                quoted, refuses, start, stop, wait_fenced, wait_value)
 from namespaces.terminal import terminal
 
 pytestmark = pytest.mark.expensive
@@ -100,6 +100,24 @@ def test_lost_hosts_come_back_before_their_replacement(env):
         follow(first, quoted(recovered, "rejoin"))
         follow(second, quoted(refuses(second, FAILED, "To keep that cluster", *RECOVER, "--yes", "--data", "/var/lib/raft/2"), "rejoin"))
         expect_complete(hosts, "new")
+
+
+def test_a_recovery_at_a_new_address(env):
+    """With the manual's change of raft.conf, the survivor recovers, a second survivor rejoins, and a client host finds the cluster."""
+    with FreshHosts(env) as world:
+        *lost, moved, other = form(world, 4)
+        client = world[9]
+        client.expect("join", moved.invite("--client")["token"])
+        stop(*lost, moved, other)
+        moved.set_address("10.0.0.13")
+        refuses(moved, USAGE, "this host has no member", *RECOVER)
+        for host in (moved, other, client):
+            terminal(host, "sed -i s/10.0.0.3:/10.0.0.13:/ /etc/raft/raft.conf; systemctl restart raft-bridge")
+        agree(moved, *RECOVER)
+        agree(other, "rejoin")
+        moved.expect("put", "k", "recovered")
+        for host in (moved, other, client):
+            wait_reading(host, "k", "recovered")
 
 
 def test_a_client_host_that_joined_after_the_backup(env):
