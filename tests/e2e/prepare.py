@@ -59,6 +59,7 @@ PREREQUISITES = {
     "release": Prerequisite(builds.release, from_tree=True, in_ci=False),
     "monitoring-system": Prerequisite(downloads.monitoring_system, in_ci=False),
     "debian-11-systemd": Prerequisite(downloads.debian_11_systemd, in_ci=False),
+    "redis-libraries": Prerequisite(downloads.redis_libraries, in_ci=False),
     "image": Prerequisite(builds.image, from_tree=True, in_ci=False),
 }
 

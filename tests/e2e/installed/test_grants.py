@@ -167,9 +167,10 @@ def test_a_container_through_a_restart_of_the_socket(host):
 
 
 def test_django_clears_only_its_cache(host):
-    """With the socket and the settings of "Clear a cache", django-redis keeps its session, its lock and its configuration."""
-    commands, settings = manual.blocks(manual.section("redis", "Clear a cache"))
-    host.shell(f"raftctl app add site; raftctl app grant site www-data; raftctl put site/config/PASSWORD kept\n{commands}")
+    """With the socket and the settings of "Clear a cache", django-redis keeps its session, its lock and its configuration. The cache has
+    a quota."""
+    quota, commands, settings = manual.blocks(manual.section("redis", "Clear a cache"))
+    host.shell(f"raftctl app add site; raftctl app grant site www-data; raftctl put site/config/PASSWORD kept\n{quota}\n{commands}")
     uid, *gids = host.shell("id -u www-data; id -G www-data").split()
     # The booted host has no Django, so the program runs outside, as that host's user and in the folder of its sockets.
     as_user = ["setpriv", f"--reuid={uid}", f"--regid={gids[0]}", f"--groups={','.join(gids)}"]
@@ -177,6 +178,9 @@ def test_django_clears_only_its_cache(host):
     command = [*as_user, PYTHON, "-I", "-c", program, settings.replace("/run/raft/", "/proc/self/cwd/")]
     subprocess.run(command, cwd=host.path("/run/raft"), timeout=120, check=True)
     assert host.raftctl("get", "site/config/PASSWORD") == "kept"
+    host.raftctl("app", "set", "shop-cache", "--quota", "64KiB")
+    large_entry = "head -c 100000 /dev/zero | raftctl --socket /run/raft/shop-cache.sock put page -"
+    assert "quota" in host.shell(f"! {large_entry} 2>&1")
     app(host, "revoke", "site", "www-data")
 
 

@@ -204,7 +204,10 @@ def test_check_for_a_move():
         lock = 'if redis.call("get",KEYS[1]) == ARGV[1] then\n    return redis.call("del",KEYS[1])\nelse\n    return 0\nend'
         old.ask("EVAL", lock, "1", "a", "2")
         status, output, _ = check()
-        assert status == 0, f"the script of Laravel's locks: {output}"
+        assert status == 0 and "KEYS" not in output, f"the script of Laravel's locks: {output}"
+        old.ask("KEYS", "*")
+        status, output, _ = check()
+        assert status == 0 and "warning: KEYS was called 1 times" in output, output
         for words, line in (
             (("SELECT", "2"), "select: raft-kv has only database 0, and programs use 2;"),
             (("FLUSHDB",), "flushdb: rejected without redis_flush = yes"),

@@ -83,6 +83,14 @@ def monitoring_system(path):
     bootstrap(path, host_codename(), packages, ['--customize-hook=chroot "$1" systemctl disable prometheus'])
 
 
+def redis_libraries(path):
+    """Makes a Debian 13 with the Redis libraries for Python and Ruby."""
+    check_host()
+    if platform.freedesktop_os_release()["ID"] != "debian":
+        raise Skip("this is not Debian")
+    bootstrap(path, "trixie", ["python3-django-redis", "python3-flask-caching", "ruby", "ruby-redis", "ruby-activesupport"])
+
+
 def conda_program(path):
     link(path, pathlib.Path(install_conda_program(path.name)).parents[1])
 
