@@ -80,8 +80,7 @@ static struct http_problem decode_operation(struct arena *arena, json_t *object,
 	}
 	return bad_request(
 		"Verb must be get, get-or-empty, get-tree, set, cas, lock, unlock, delete, delete-cas, delete-tree, check-index, "
-		"check-session or "
-		"check-not-exists");
+		"check-session or check-not-exists");
 }
 
 struct http_problem decode_transaction(struct arena *arena, struct line_word body, struct http_plan *plan)

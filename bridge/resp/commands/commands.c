@@ -14,18 +14,14 @@ static const struct {
 	const char *names;
 	const char *text;
 } unsupported[] = {
-	{" blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem "
-	 "lset ltrim rpop "
+	{" blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset ltrim rpop "
 	 "rpoplpush rpush rpushx ",
 	 "raft-kv has no lists; use a key for each element, or a value with all of them"},
-	{" sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember smove spop "
-	 "srandmember srem sscan "
+	{" sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember smove spop srandmember srem sscan "
 	 "sunion sunionstore ",
 	 "raft-kv has no sets; use a key for each member, and SCAN with MATCH"},
-	{" bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount "
-	 "zmpop zmscore "
-	 "zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem zremrangebylex "
-	 "zremrangebyrank "
+	{" bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop zmscore "
+	 "zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank "
 	 "zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore ",
 	 "raft-kv has no sorted sets; encode the order in the key names, and use RAFT.SCAN"},
 	{" hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset hsetnx hstrlen "
@@ -34,9 +30,8 @@ static const struct {
 	{" xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim ",
 	 "raft-kv has no streams; use keys and RAFT.WATCH"},
 	{" bitcount bitfield bitfield_ro bitop bitpos getbit setbit ", "raft-kv has no bitmaps; use GETRANGE and SETRANGE"},
-	{" geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch "
-	 "geosearchstore "
-	 "pfadd pfcount pfdebug pfmerge pfselftest ",
+	{" geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore pfadd "
+	 "pfcount pfdebug pfmerge pfselftest ",
 	 "raft-kv stores strings only"},
 	{" acl ", "'raftctl app' controls the access to keys; see raft-kv-applications(7)"},
 	{" bgrewriteaof bgsave lastsave save ", "every acknowledged write is on disk already; 'raftctl backup' makes a copy"},

@@ -36,7 +36,6 @@ void resp_guard_database(struct resp_call *call, size_t first_step)
 	if (flushes || (writes && databases->has_used_several))
 		resp_fail(call,
 			  "UNSUPPORTED this would %s database 0, because SELECT %lld was rejected; nothing was written. Send SELECT 0, or "
-			  "see "
-			  "MOVING FROM REDIS in raft-redis(7)",
+			  "see MOVING FROM REDIS in raft-redis(7)",
 			  flushes ? "empty" : "write to", (long long)databases->selected);
 }

@@ -171,8 +171,7 @@ const struct ctl_command ctl_commands[] = {
 	 .summary = "Executes a transaction atomically.",
 	 .details = "Its conditions come first: 'if KEY REVISION' and 'equal KEY VALUE'. Its operations follow: 'get KEY', 'put [-t TTL] "
 		    "KEY VALUE', 'delete KEY' and 'expire KEY TTL'. One VALUE can be '-', as with put. raft-kv-line-protocol(7) has "
-		    "further conditions "
-		    "and operations for leases and prefixes.",
+		    "further conditions and operations for leases and prefixes.",
 	 .options = {{OPTION_json, NULL}},
 	 .example = "txn if db/host 0 put db/host db1 put db/port 5432",
 	 .flags = COMMAND_TAKES_KEY | COMMAND_MAY_ASK_BRIDGE,
@@ -669,7 +668,7 @@ const struct ctl_command ctl_commands[] = {
 	 .arguments_max = 5,
 	 .summary = "Generates a private key on this host.",
 	 .details = "ROLE is cluster, member N, bridge or operator.",
-	 .options = {{OPTION_force, "Skips the checks of authorized_keys, which are made below feature level 5."}},
+	 .options = {{OPTION_force, "Skips the checks of authorized_keys, such as whether it is outdated."}},
 	 .ignored = {OPTION_json},
 	 .completions = {"bridge cluster member operator", ":member-of-role"},
 	 .example = "key new operator",
@@ -690,7 +689,7 @@ const struct ctl_command ctl_commands[] = {
 	 .arguments_max = 6,
 	 .summary = "Authorizes a public key.",
 	 .details = "ROLE is cluster, member N, client or operator. HOST is where the private key is.",
-	 .options = {{OPTION_force, "Skips the checks of authorized_keys, which are made below feature level 5."}},
+	 .options = {{OPTION_force, "Skips the checks of authorized_keys, such as whether it is outdated."}},
 	 .ignored = {OPTION_json},
 	 .completions = {"client cluster member operator", ":member-of-role"},
 	 .example = "key add client \"$PUBLIC_KEY\" 10.0.0.9",
@@ -703,7 +702,7 @@ const struct ctl_command ctl_commands[] = {
 	 .arguments_min = 1,
 	 .arguments_max = 2,
 	 .summary = "Revokes a public key, or all keys of a name, host or member.",
-	 .options = {{OPTION_force, "Skips the checks of authorized_keys, which are made below feature level 5."}},
+	 .options = {{OPTION_force, "Skips the checks of authorized_keys, such as whether it is outdated."}},
 	 .ignored = {OPTION_json},
 	 .completions = {":credentials", ":member-of-role"},
 	 .example = "key remove 10.0.0.9",

@@ -261,8 +261,7 @@ static void name_unknown_keys(const struct rejoin *rejoin)
 			continue;
 		if (!has_heading)
 			ctl_note("the leader accepts these keys, which this member's cluster did not. If they are not new, they were "
-				 "revoked "
-				 "and have come back. Revoke them again with 'raftctl key remove KEY':");
+				 "revoked and have come back. Revoke them again with 'raftctl key remove KEY':");
 		has_heading = true;
 		keyfiles_print_line(stderr, line);
 	}

@@ -79,10 +79,9 @@ static struct ctl_new_data describe_data(const struct ctl *ctl, const struct loa
 /* restore --data DIR FILE ----------------------------------------------------------------------------- */
 
 static const struct neighbour_advice advice = {
-	.text = "If the backup is to replace this cluster, first stop all members and move their data directories aside; see \"Restore "
-		"a backup\" in raft-kv-recovery(7). If you need only some keys from the backup, run 'raftctl dump FILE'. A second cluster "
-		"needs "
-		"its own configuration file (--config) with another cluster name. --force skips this check"};
+	.text = "If the backup is to replace this cluster, first stop all members and move their data directories aside; see \"Restore a "
+		"backup\" in raft-kv-recovery(7). If you need only some keys from the backup, run 'raftctl dump FILE'. A second cluster "
+		"needs its own configuration file (--config) with another cluster name. --force skips this check"};
 
 static int fill_directory(const struct ctl *ctl, struct loaded_backup *backup)
 {

@@ -26,8 +26,7 @@ void restore_files_update_keys(struct ctl *ctl)
 	enum key_lists keys = key_lists_update_copy(ctl);
 	if (keys == KEY_LISTS_COPY_OUTDATED || keys == KEY_LISTS_COPY_INCOMPLETE)
 		ctl_note("warning: the backup is complete, but a restore may also need the credentials in this host's authorized_keys, "
-			 "which "
-			 "are out of date. Run 'raftctl init --from-cluster' here, as root");
+			 "which are out of date. Run 'raftctl init --from-cluster' here, as root");
 }
 
 static bool lacks_key(const struct config *config, const struct config_member *member, const struct keyring *list)

@@ -154,8 +154,7 @@ static const char *why_skipped(const struct kv_step *step, const struct kv_resul
 		return " not executed; all other operations were. It depends on an operation that exceeded the size limits\n";
 	if (result->more && step->operation == KV_STEP_CLEAR)
 		return " not completed; all other operations were. A transaction removes at most 1000 keys and 16 MiB by prefix or by "
-		       "lease; "
-		       "use 'delete -p' for the rest\n";
+		       "lease; use 'delete -p' for the rest\n";
 	return NULL;
 }
 
