@@ -11,11 +11,12 @@ import manual
 import pytest
 from booted.booted_hosts import is_healthy
 from booted.installed_package import SOCKET
-from booted.package_builds import needs, run, scratch
+from booted.package_builds import needs, run
 from cluster import wait_for
 from machine import Machine, check_host
-from operating.releases import RELEASES
+from operating.releases import RELEASES, release_debs
 from prerequisites import ROOT, prepared
+from third_party.signing import generate_key, keyring
 
 pytestmark = pytest.mark.expensive
 
@@ -27,19 +28,12 @@ PROGRAMS = {"raft-kv", "raft-kv-http", "raft-kv-agent", "libreplicator0"}
 def copy_of_the_release(env, monkeypatch):
     """Yields a copy that is signed with the key "site". gpg also has the key "stranger"."""
     needs("gpg", "apt-ftparchive")
-    with scratch(env) as top:
+    with keyring(env, monkeypatch) as top:
         folder = shutil.copytree(prepared("release") / "release", top / "www/raft-kv")
-        (top / "gpg").mkdir(0o700)
-        monkeypatch.setenv("GNUPGHOME", str(top / "gpg"))
-        try:
-            for name in ("site", "stranger"):
-                run("gpg", "--batch", "--passphrase", "", "--quick-generate-key", name, "ed25519", "sign", "never")
-            index(folder, "site")
-            yield folder
-        finally:
-            run("gpgconf", "--kill", "gpg-agent")
-            # The agent removes its sockets after that command has returned, which would disturb the removal of the directory.
-            wait_for(lambda: not any(top.glob("gpg/S.gpg-agent*")), 60, "gpg-agent to remove its sockets")
+        for name in ("site", "stranger"):
+            generate_key(name, "ed25519")
+        index(folder, "site")
+        yield folder
 
 
 def index(folder, *key):
@@ -110,3 +104,27 @@ def test_a_host_installs_from_the_folder(folder, system):
         host.terminal("\n".join([update, install, manual.commands("installation", "Start a cluster on one host")[0]]))
         wait_for(lambda: is_healthy(host, 5), 60, "five members to be ready", interval=0.3)
         assert host.shell(f"printf 'put k served\\nget k\\n' | nc -NU {SOCKET}").split()[-1] == "served"
+
+
+def test_a_rollback_and_a_renewed_key(folder):
+    """With the manual's commands, the served folder keeps an older version, and a host accepts the folder again after its key has expired."""
+    section = "Keep older versions, and renew the key"
+    with host_with_web_server("base-system", folder.parent) as host:
+        def on_the_server(word, key):
+            commands = manual.block("installation", section, word).replace("/var/www/html/raft-kv", str(folder)).replace("FINGERPRINT", key)
+            run("sh", "-ec", commands.replace("KEY", key), cwd=ROOT)
+
+        *add_source, update, install = manual.block("installation", "Serve the packages to your hosts", "signed-by").replace("SERVER", "127.0.0.1").splitlines()
+        for deb in release_debs("0.11.0"):
+            shutil.copy(deb, folder / "bookworm")
+        key = generate_key("expiring", "ed25519", "--faked-system-time=20200101T000000", expiry="2021-01-01")
+        run("gpg", "--armor", "--output", host.path("/root/raft-kv.asc"), "--export", key)
+        host.shell("\n".join(["cd /root", *add_source]))
+        on_the_server("--quick-set-expire", key)
+        assert "EXPKEYSIG" in host.terminal(update, status=100)
+        shutil.copy(folder / "raft-kv.asc", host.path("/root"))
+        host.terminal("\n".join(["cd /root", add_source[0], update, install]))
+        assert VERSION in host.shell("raftd --version")
+        rollback = manual.block("upgrading", "Roll back (downgrade)", "raft-kv=")
+        host.terminal(rollback.partition(" raft-kv-http")[0].replace("VERSION", "0.11.0").replace("apt install", "apt install --yes"))
+        assert "0.11.0" in host.shell("raftd --version")
