@@ -48,6 +48,7 @@ PREREQUISITES = {
     "arm64": Prerequisite(builds.arm64, from_tree=True, in_ci=False),
     "rpms": Prerequisite(builds.rpms, ("--unoptimised",), from_tree=True, in_ci=False),
     **{f"{row.version}-debs": Prerequisite(builds.release_debs, (row.commit,), in_ci=False) for row in PACKAGED},
+    "0.11.0-rpms": Prerequisite(builds.release_rpms, (COMMITS["0.11.0"],), in_ci=False),
     "base-system": Prerequisite(downloads.base_system, after="debs"),
     "debian-13-system": Prerequisite(downloads.debian_13_system, after="debs", in_ci=False),
     **{version: Prerequisite(builds.release_programs, (commit,), in_ci=runs_in_ci(version)) for version, commit in COMMITS.items()},

@@ -150,19 +150,6 @@ static void add_missing(struct refresh *refresh)
 	}
 }
 
-/* The packaged raft.conf can never change, and shows a default for redis_flush that is no longer true. This function corrects that line in
- * the files that raftctl writes. */
-static void copy_line(FILE *file, const char *line, size_t len)
-{
-	static const char outdated[] = "#redis_flush = no";
-	if (len >= strlen(outdated) && memcmp(line, outdated, strlen(outdated)) == 0) {
-		fputs("# By default, only an application may use them, for its own keys. With no, nobody may.\n#     ", file);
-		line++;
-		len--;
-	}
-	(void)fwrite(line, 1, len, file);
-}
-
 static void write_line(struct refresh *refresh, unsigned number, const char *line, size_t len)
 {
 	const struct scan_item *item = item_of(refresh, number);
@@ -177,7 +164,7 @@ static void write_line(struct refresh *refresh, unsigned number, const char *lin
 		fprintf(refresh->changes, "[%s] %s: removed\n", item->section, item->key);
 	} else if (!(member != NULL ? change_endpoint(refresh, line, len, item, member) : change_name(refresh, line, len, item))) {
 		refresh->previous_line_dropped = false;
-		copy_line(refresh->file, line, len);
+		(void)fwrite(line, 1, len, refresh->file);
 	}
 	bool is_member_heading = member != NULL && item != NULL && item->key == NULL;
 	if (is_member_heading && refresh->edit->new_name != NULL)

@@ -140,7 +140,7 @@ def test_raft_conf_page(env):
         part = re.split(r"\n(?:#     )?\[", sample.split(f"\n[{section}]\n")[1])[0]
         defaults = dict(re.findall(r"^#([a-z_]+) = (.*)$", part, re.M))
         examples = set(re.findall(r"^#     ([a-z_]+) = ", part, re.M))  # the default of store_max depends on the host
-        assert defaults and defaults.keys() | examples <= items.keys()  # The sample is frozen, so it lacks later settings.
+        assert defaults and defaults.keys() | examples <= items.keys()
         for key, value in defaults.items():
             assert re.search(rf"(?<![\w.]){re.escape(value)}(?![\w])", items[key]), f"{key}: {value} is not in {items[key]}"
 

@@ -113,15 +113,25 @@ def release_programs(path, commit):
     link(path, folder)
 
 
-def release_debs(path, commit):
-    needs("dpkg-buildpackage", "dh")
-    folder = cached_build("debs", commit)
+def release_packages(path, kind, commit, build):
+    """Calls build(scripts, folder) with that commit's folder packaging/, unless the cache has the packages."""
+    folder = cached_build(kind, commit)
     if not folder.exists():
         with tempfile.TemporaryDirectory(prefix="part-", dir=CACHE) as name:
             work = pathlib.Path(name)
             run("git", "-C", ROOT, "archive", "--prefix=source/", f"--output={work}/source.tar", commit)
             run("tar", "-x", "-C", work, "-f", work / "source.tar")
-            environ = os.environ | {"LTO": "", "DEB_BUILD_OPTIONS": f"nocheck noopt noautodbgsym parallel={JOBS}"}
-            run(work / "source/packaging/build-deb", "--out", work / "debs", "--work", work / "work", env=environ)
-            (work / "debs").rename(folder)
+            build(work / "source/packaging", work / kind)
+            (work / kind).rename(folder)
     link(path, folder)
+
+
+def release_debs(path, commit):
+    needs("dpkg-buildpackage", "dh")
+    environ = os.environ | {"LTO": "", "DEB_BUILD_OPTIONS": f"nocheck noopt noautodbgsym parallel={JOBS}"}
+    release_packages(path, "debs", commit, lambda scripts, out: run(scripts / "build-deb", "--out", out, "--work", out.with_name("work"), env=environ))
+
+
+def release_rpms(path, commit):
+    needs("rpmbuild")
+    release_packages(path, "rpms", commit, lambda scripts, out: run(scripts / "build-rpm", "--out", out / "packages", "--unoptimised"))

@@ -160,7 +160,6 @@ static void test_shipped_sample_is_valid_and_shows_the_defaults(void **state)
 	commented.read_lease_ms = commented.election_timeout_min_ms;
 	/* The sample must not set redis_flush, because an explicit "no" also keeps applications from clearing their own keys. */
 	assert_int_equal(commented.redis_flush, CONFIG_FLUSH_OWN_KEYS);
-	commented.redis_flush = 0;
 	assert_memory_equal(&commented, &fixture->config, sizeof(commented));
 }
 

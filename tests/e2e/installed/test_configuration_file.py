@@ -1,0 +1,69 @@
+"""The packaged raft.conf differs from release to release, and still no package manager asks about the host's file, or changes it."""
+
+import pytest
+from booted.connected_services import eventually
+from booted.installed_package import package, upload
+from booted.service_hosts import ServiceHosts, form_cluster
+from operating.releases import release_debs
+from prerequisites import prepared
+
+pytestmark = [pytest.mark.expensive, pytest.mark.long]
+# Without a terminal and without a --force option, a question of dpkg fails the installation.
+APT = "DEBIAN_FRONTEND=noninteractive apt-get --yes --allow-downgrades --reinstall install"
+
+
+def old_package(version):
+    return next(deb for deb in release_debs(version) if deb.name.startswith("raft-kv_"))
+
+
+def replace_package(host, command, path):
+    """Installs the package unattended, and checks that the host keeps its file and its cluster."""
+    before = host.read_config()
+    upload(host, path)
+    said = host.shell(f"{command} /root/{path.name} </dev/null 2>&1")
+    assert host.read_config() == before and "Configuration file" not in said, said
+    eventually(host.writes, "a write")
+
+
+def expect_purged(host):
+    host.run("dpkg", "--purge", "raft-kv")
+    assert not host.path("/etc/raft").exists(), list(host.path("/etc/raft").iterdir())
+
+
+@pytest.mark.parametrize("version", ["0.9.0", "0.11.0"])
+def test_an_upgraded_host_keeps_its_file(version):
+    """raft.conf was a conffile. It stays through the upgrade, a reinstallation, a rollback and a second upgrade, and a purge deletes it."""
+    with ServiceHosts() as hosts:
+        (host,) = hosts.add(1, debs=[old_package(version)])
+        form_cluster([host])
+        for deb in (package(), package(), old_package(version), package()):
+            replace_package(host, APT, deb)
+        expect_purged(host)
+
+
+def test_a_new_host_gets_the_packaged_file():
+    """The installation copies the sample, which a removal keeps. A rollback needs the manual's option there, and a purge deletes the file."""
+    with ServiceHosts() as hosts:
+        (host,) = hosts.add(1, debs=[package()])
+        assert host.read_config() == host.path("/usr/share/raft-kv/raft.conf").read_text()
+        form_cluster([host])
+        host.run("dpkg", "--remove", "raft-kv")
+        replace_package(host, APT, package())
+        before = host.read_config()
+        upload(host, old_package("0.11.0"))
+        host.shell(f"{APT} -o Dpkg::Options::=--force-confold /root/{old_package('0.11.0').name} </dev/null")
+        assert host.read_config() == before
+        replace_package(host, APT, package())
+        expect_purged(host)
+
+
+def test_the_rpm_keeps_the_file():
+    """The upgrade from the rpm of 0.11, and the rollback, leave the host's file in place."""
+    old, new = (next(prepared(name).glob("*/raft-kv-[0-9]*.x86_64.rpm")) for name in ("0.11.0-rpms", "rpms"))
+    with ServiceHosts() as hosts:
+        (host,) = hosts.add(1, debs=[])
+        upload(host, old)
+        host.run("rpm", "--install", "--nodeps", f"/root/{old.name}")
+        form_cluster([host])
+        for rpm in (new, old):
+            replace_package(host, "rpm --upgrade --oldpackage --nodeps", rpm)
