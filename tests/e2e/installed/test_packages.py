@@ -63,10 +63,14 @@ def test_versions_agree():
 def test_the_manual_has_the_table_of_releases():
     """Versions rise and feature levels never fall. The manual gives the same levels, and the changelog the same commits."""
     assert all(numbers(a.version) < numbers(b.version) and a.level <= b.level and a.commit for a, b in zip(RELEASES, RELEASES[1:]))
-    rows = re.findall(r"^\|(.*)\|$", manual.section("upgrading", "Releases and feature levels"), re.M)
-    versions, _, levels = ([cell.strip() for cell in row.split("|")[1:]] for row in rows)
-    assert [(f"{version}.0", int(level)) for version, level in zip(versions, levels)] == [(row.version, row.level) for row in RELEASES]
-    headings = dict(re.findall(r"^## (\S+) \((\w+)", (ROOT / "CHANGELOG.md").read_text(encoding="utf-8"), re.M))
+    listed = []
+    for page, heading in (("older-installations", "The feature level of each release"), ("upgrading", "Releases and feature levels")):
+        rows = re.findall(r"^\|(.*)\|$", manual.section(page, heading), re.M)
+        versions, _, levels = ([cell.strip() for cell in row.split("|")[1:]] for row in rows)
+        listed += [(f"{version}.0", int(level)) for version, level in zip(versions, levels)]
+    assert listed == [(row.version, row.level) for row in RELEASES]
+    changelogs = "".join(path.read_text(encoding="utf-8") for path in ROOT.glob("CHANGELOG*.md"))
+    headings = dict(re.findall(r"^## (\S+) \((\w+)", changelogs, re.M))
     assert [headings[row.version] for row in RELEASES] == [row.commit or "unreleased" for row in RELEASES]
 
 
@@ -77,15 +81,16 @@ def digests(directory):
 DEBIAN_PACKAGES = ("raft-kv", "raft-kv-http", "raft-kv-agent", "libreplicator0", "libreplicator-dev")
 
 
-CONFFILES = ["/etc/needrestart/conf.d/raft-kv.conf", "/etc/raft/raft.conf"]
+CONFFILES = ["/etc/needrestart/conf.d/raft-kv.conf"]
 
 
 @pytest.mark.quick
-def test_the_packaged_configuration_is_frozen():
-    """init and join rewrite raft.conf on every host, so any change of the packaged file would stop each upgrade at a question of dpkg."""
-    digest = hashlib.sha256((ROOT / "packaging/raft.conf").read_bytes()).hexdigest()
-    as_in_0_9 = "b80e5bdb730028b2e6655c72a518cc1597a6c66243ac2cc4b41877eb8a21a37d"
-    assert digest == as_in_0_9, "leave packaging/raft.conf unchanged, and describe the setting in docs/raft.conf.md"
+def test_the_packaged_configuration_keeps_its_settings():
+    """init and join recognise an untouched raft.conf by its settings, also that of an earlier release, so only its comments may change."""
+    lines = (ROOT / "packaging/raft.conf").read_text(encoding="utf-8").splitlines()
+    members = [line for k in range(1, 6)
+               for line in (f"[member {k}]", f"peer = tcp://127.0.0.1:740{k}", f"client = tcp://127.0.0.1:750{k}", f"data = /var/lib/raft/{k}")]
+    assert [line for line in lines if line and not line.startswith("#")] == ["[cluster]", "name = example", *members, "[raft]", "[bridge]"]
 
 
 def is_word_of_machine_code(finding):
@@ -128,9 +133,10 @@ mkdir -p /run/systemd/system /var/lib/raft/1 /var/lib/raft/2 /etc/raft /etc/syst
 echo data >/var/lib/raft/1/log
 ln -s nowhere /etc/systemd/system/raft.target.wants/raft@1.service
 [ -z "$MARK" ] || : >"$MARK"
+[ -z "$HAS_CONFIG" ] || : >/etc/raft/raft.conf
 status=0
 sh "$SCRIPT" "$@" || status=$?
-find /var/lib /run /etc -mindepth 1 ! -path '/run/systemd*' ! -path /run/mount | sort >"$CALLS.left" || true
+find /var/lib /run /etc -mindepth 1 ! -path '/run/systemd*' ! -path /run/mount ! -name raft.conf | sort >"$CALLS.left" || true
 exit "$status"
 """
 
@@ -151,6 +157,7 @@ class Scripts:
         (directory / "fakes").mkdir()
         self.policy = 104  # of a host that has a policy-rc.d: do it
         self.answers = {name: "exit 0" for name in FAKES}
+        self.has_config = False
 
     def run(self, script, *arguments, mark="", stdin=subprocess.DEVNULL):
         """(exit status, calls, files that are left, what was said)"""
@@ -160,6 +167,7 @@ class Scripts:
             fake.chmod(0o755)
         self.calls.write_text("", encoding="ascii")
         environ = {"PATH": f"{self.directory}/fakes:/usr/sbin:/usr/bin:/sbin:/bin", "SCRIPT": str(script), "MARK": mark}
+        environ["HAS_CONFIG"] = "yes" if self.has_config else ""
         policy = self.directory / "fakes" / "policy"
         policy.write_text(f"#!/bin/sh\nexit {self.policy}\n", encoding="ascii")
         policy.chmod(0o755)
@@ -193,6 +201,7 @@ def test_debian_scripts(env):
         keys = "/run/raft-kv.keys"
         assert status == 0 and calls == [] and sorted([mark, keys, *DATA]) == left, f"{calls} {left}"
         assert scripts.run(script["preinst"], "install", "0.2.0")[2] == sorted([mark, *DATA]), "its cluster may have no keys"
+        scripts.has_config = True
         status, calls, left, _ = scripts.run(script["postinst"], "configure", "", mark=keys)
         assert status == 0 and left == DATA and "raftctl init --force --keys" in calls, f"{calls} {left}"
         status, calls, left, _ = scripts.run(script["postinst"], "configure", "", mark=mark)
@@ -228,7 +237,7 @@ def test_debian_scripts(env):
 
 # The packages and raftctl leave these files on a host, and a purge deletes them.
 PURGED = """
-etc/raft/authorized_keys etc/raft/private/http.token etc/raft/hosts/a etc/raft/replaced-1/a etc/raft/tokens/a.token etc/raft/services/a.json
+etc/raft/raft.conf etc/raft/authorized_keys etc/raft/private/http.token etc/raft/hosts/a etc/raft/replaced-1/a etc/raft/tokens/a.token etc/raft/services/a.json
 etc/dnsmasq.d/raft-agent.conf run/raft/a run/raft-agent/a var/lib/raft/1/log var/lib/raft-bridge/a var/lib/private/raft-bridge/a var/lib/raft-agent/a
 var/lib/systemd/timers/stamp-raft-backup.timer var/lib/prometheus/node-exporter/raft-sync.prom
 """.split() + [f"etc/systemd/system/{name}" for name in """
@@ -256,9 +265,10 @@ def test_debian_scripts_in_another_root(env):
         state = "find /etc /run /var/lib -printf '%p %T@\\n' | sort"
         (directory / "life").write_text(
             f"set -e\n{fill('')}touch /run/raft-kv.keys /run/raft-kv.install /etc/systemd/system/a.service.d/raft-sync.conf\n"
-            f"ln -s /dev/null /etc/systemd/system/raft-sync@.service\n{state} >{directory}/before\nmkdir {root}\nexport DPKG_ROOT={root}\n"
+            f"ln -s /dev/null /etc/systemd/system/raft-sync@.service\n{state} >{directory}/before\nexport DPKG_ROOT={root}\n"
+            f"install -D /dev/null {root}/usr/share/raft-kv/raft.conf\n"
             + steps(("preinst", "install"), ("postinst", "configure"), ("prerm", "upgrade 0.8.0"))
-            + f"[ -z \"$(find {root} -type f)\" ]\n{fill(root)}"
+            + f"rm {root}/usr/share/raft-kv/raft.conf {root}/etc/raft/raft.conf\n[ -z \"$(find {root} -type f)\" ]\n{fill(root)}"
             + steps(("prerm", "remove"), ("postrm", "remove"), ("postrm", "purge"))
             + f"{state} | diff {directory}/before -\n", encoding="utf-8")
         status, calls, _, said = scripts.run(directory / "life")

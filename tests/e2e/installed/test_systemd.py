@@ -212,7 +212,7 @@ def test_an_application_has_a_socket_of_its_own(env):
     config = machine.path("/etc/raft/raft.conf")
     before = config.read_text(encoding="utf-8")
     config.write_text(f"{before}\n[socket billing]\nprefix = billing/\n", encoding="utf-8")
-    steps = [line for line in manual.commands("older-installations", "A socket for one application") if line.startswith("systemctl ")]
+    steps = [line for line in manual.commands("raft.conf", "Section [socket NAME]") if line.startswith("systemctl ")]
     assert len(steps) == 2, steps
     for step in steps:
         machine.systemctl(*step.split()[1:])

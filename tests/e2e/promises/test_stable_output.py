@@ -14,6 +14,7 @@ LINES = r'put a/1 "x y"\nput a/2 z\n'
 CASES = {
     "get": ("raftctl get a/1", "x y"),
     "count": ("raftctl count a/", "2\n"),
+    "delete -p": ("raftctl delete -p a/", "2\n"),
     "scan": ("raftctl scan a/; raftctl scan -k a/2; raftctl scan --revisions a/2", PAIRS + r"a/2\n\d+ a/2 z\n"),
     "range": ("raftctl range a/ a/3", PAIRS),
     "put": ("raftctl put a/1 new", OK),
