@@ -320,7 +320,10 @@ static void print_still_valid(const struct keyring *rest, const char *host)
 		if ((line->role != KEY_OPERATOR && line->role != KEY_CLIENT) || strcmp(key_host(line), host) != 0)
 			continue;
 		if (is_first)
-			printf("These keys of %s stay valid. Revoke those that were on a lost disk with 'raftctl key remove KEY':\n", host);
+			ctl_print_text(stdout,
+				       "These keys of %s stay valid. Revoke those that were on a lost disk with 'raftctl key remove "
+				       "KEY':\n",
+				       host);
 		is_first = false;
 		printf("  ");
 		keyfiles_print_line(stdout, line);
