@@ -36,8 +36,8 @@ class Repository:
         path.write_text(text, encoding="ascii")
         return path
 
-    def lint(self, status):
-        result = run(self.top / "tests/lint", "-I.", env=os.environ | {"RAFT_E2E_CACHE": str(self.cache)}, check=False)
+    def lint(self, *options, status):
+        result = run(self.top / "tests/lint", *options, "-I.", env=os.environ | {"RAFT_E2E_CACHE": str(self.cache)}, check=False)
         assert result.returncode == status, result
         return result.stdout
 
@@ -49,11 +49,13 @@ def tools():
 
 @pytest.mark.parametrize("changed", ["kv/file.c", "kv/used.h", ".clang-tidy"])
 def test_the_analyzer_checks_what_has_changed(tmp_path, changed):
-    """The analyzer checks a file once it, a header that it includes, or the list of checks differs from the last release."""
+    """The analyzer checks a file once it, a header that it includes, or the list of checks differs from the last release. In CI, a
+    changed header does not count."""
     repository = Repository(tmp_path, NULL_DEREFERENCE)
     repository.write("kv/other.h", "\n")
     repository.lint(status=0)
     repository.write(changed, (repository.top / changed).read_text(encoding="ascii") + "\n")
+    repository.lint("--ci", status=int(changed != "kv/used.h"))
     assert "NullDereference" in repository.lint(status=1)
 
 
