@@ -52,14 +52,14 @@ class RaftAgent:
         agent = Agent(self.launcher, node, socket=self.bridge)
         agent.write("all", {"services": [instance(k) | {"Name": service_of(k), "Check": {"TTL": "1h", "Status": "passing"}} for k in numbers]})
         self.publishers.append(agent)
-        wait_for(lambda: self.reader.metric("instances") == numbers.stop, 120, "the instances to arrive", interval=0.1)
+        wait_for(lambda: self.reader.metric("instances") == numbers.stop, "the instances to arrive", timeout=120, interval=0.1)
 
     def failure_ms(self):
         """Returns the median time from a failed check on one agent until another agent's answer lacks the instance."""
         def report(verb, n_left):
             began = time.monotonic()
             self.publishers[0].request("PUT", f"/v1/agent/check/{verb}/service:{instance(0)['ID']}")
-            wait_for(lambda: len(self.reader.resolve(service_of(0))) == n_left, 30, "the change to arrive", interval=0.0005)
+            wait_for(lambda: len(self.reader.resolve(service_of(0))) == n_left, "the change to arrive", interval=0.0005)
             return (time.monotonic() - began) * 1000
 
         times = []

@@ -143,7 +143,7 @@ def write(cluster, version):
                 write_leases(client, name)
         if name == b"before":
             assert cluster.raftctl("snapshot", "--id", 1).returncode == 0
-            wait_for(lambda: "snapshot" in " ".join(p.name for p in pathlib.Path(cluster.data(1)).iterdir()), 20, "a snapshot")
+            wait_for(lambda: "snapshot" in " ".join(p.name for p in pathlib.Path(cluster.data(1)).iterdir()), "a snapshot")
     # The bridge is killed before it can acknowledge the last results, so that they stay cached in the members' saved data.
     cluster.bridge.kill()
 

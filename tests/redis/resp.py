@@ -88,7 +88,7 @@ def parse_at(data, position):
 class Connection:
     """A connection that returns each reply as raw bytes. After the server has closed it, receive() keeps returning CLOSED."""
 
-    def __init__(self, address, timeout=5.0):
+    def __init__(self, address, timeout=90.0):
         self.timeout = timeout
         self.buffer = b""
         self.closed = False

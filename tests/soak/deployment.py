@@ -72,7 +72,7 @@ class Deployment(Launcher):
             self.data(host).mkdir(parents=True)
             self.members[host] = self.new_member(f"member-{host}", host, self.config(host), host)
             self.members[host].start()
-        wait_for(lambda: self.raftctl(1, "health").returncode == 0, 60, "the cluster to form", interval=0.2)
+        wait_for(lambda: self.raftctl(1, "health").returncode == 0, "the cluster to form", interval=0.2)
         for host in (CLIENT_HOST, *QUIET_HOSTS):
             self.must(1, "init", "--add", address(host))
             self.install(host)
@@ -129,13 +129,13 @@ class Deployment(Launcher):
 
     def metrics(self, member):
         try:
-            return scrape.Metrics(self.metrics_socket(member, member))
+            return scrape.Metrics(self.metrics_socket(member, member), timeout=10)  # The member may be paused.
         except (OSError, IndexError) as error:  # A member that is killed meanwhile leaves an empty reply.
             raise Failed(f"member {member} serves no metrics: {error}") from error
 
     def wait_leader(self):
         """Returns the leader and its term."""
-        status = wait_for(lambda: (found := self.status()).get("leader") and found, 60, "a leader", interval=0.2)
+        status = wait_for(lambda: (found := self.status()).get("leader") and found, "a leader", interval=0.2)
         return status["leader"], status["term"]
 
     def check_running(self):

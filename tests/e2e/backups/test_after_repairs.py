@@ -10,7 +10,7 @@ from operating.membership_commands import done, refused
 
 def wait_ttl_works(cluster):
     with cluster.connect() as connection:
-        wait_for(lambda: connection.ask("put", "-t", "60", "session", "x")[0] == b"OK", 30, "a write with a TTL", 0.1)
+        wait_for(lambda: connection.ask("put", "-t", "60", "session", "x")[0] == b"OK", "a write with a TTL", interval=0.1)
 
 
 def test_ttl_after_a_recovery(cluster):
@@ -79,9 +79,9 @@ def test_most_members_move_at_once(cluster):
     cluster.write_config()
     for k in (2, 3):
         cluster.members[k].start()
-    wait_for(lambda: any("became leader" in cluster.members[k].log_since_start() for k in (2, 3)), 60, "a leader")
+    wait_for(lambda: any("became leader" in cluster.members[k].log_since_start() for k in (2, 3)), "a leader")
     cluster.members[1].start()
-    wait_for(lambda: "follows member" in cluster.members[1].log_since_start(), 60, "member 1 to follow")
+    wait_for(lambda: "follows member" in cluster.members[1].log_since_start(), "member 1 to follow")
     # The leader moves last, so that it is still displaced while it moves the other member.
     for k in sorted((2, 3), key=lambda k: "became leader" in cluster.members[k].log_since_start()):
         done(cluster.raftctl("member", "move", k, *cluster.endpoints[k]))

@@ -19,6 +19,7 @@ import pytest
 import zmtp
 import manual
 from cluster import Cluster, Skip, wait_for, words_ok
+from deadline import DEADLINE_S
 from namespaces.hosts import unshare
 from load import Counting
 from steps import Steps
@@ -42,7 +43,7 @@ class Pairs(threading.Thread):
 
     def __enter__(self):
         self.start()
-        wait_for(lambda: self.number > 10 or self.failure, 20, "pairs to be written")
+        wait_for(lambda: self.number > 10 or self.failure, "pairs to be written")
         return self
 
     def __exit__(self, *_):
@@ -178,7 +179,7 @@ def test_single_keys_are_read_from_a_backup(env):
 
         def dump(*words):
             command = [f"{env.bin}/raftctl", "--config", "/nonexistent", "dump", *words]
-            return subprocess.run(command, capture_output=True, timeout=20, check=False)
+            return subprocess.run(command, capture_output=True, timeout=DEADLINE_S, check=False)
 
         assert dump("--revisions", file).stdout.splitlines() == everything
         selected = dump(file, "shop/")
@@ -208,7 +209,7 @@ def test_the_manual_brings_a_deleted_key_back(env):
         for command in manual.commands("recovery", "Bring keys back from a backup"):
             command = command.replace("FILE", "backup").replace("/root/", "").replace("raftctl ", f"raftctl --config {cluster.config} ")
             script = f'PATH="{os.path.abspath(env.bin)}:$PATH"; cd {cluster.dir}; {command}'
-            result = subprocess.run(["sh", "-c", script], capture_output=True, timeout=20, check=False)
+            result = subprocess.run(["sh", "-c", script], capture_output=True, timeout=DEADLINE_S, check=False)
             assert result.returncode == 0, result
         assert [client.ask("get", key)[-1] for key in ("shop/price", "shop/newer", "other")] == [b"12 EUR", b"NOT_FOUND", b"yes"]
 
@@ -261,7 +262,7 @@ def test_members_with_old_data_neither_join_nor_take_over_a_restored_cluster(env
             words_ok(client.ask("put", b"after", b"1"))
             assert watcher.texts(1) == ["PUT after 1"]
             cluster.members[1].start()
-            wait_for(lambda: b"[-]founding" in cluster.raftctl("health", "--id", 1).stdout, 30, "the restored member to restrain itself")
+            wait_for(lambda: b"[-]founding" in cluster.raftctl("health", "--id", 1).stdout, "the restored member to restrain itself")
             assert client.ask("get", b"after")[0] == b"VALUE"
             for k in (2, 3):
                 cluster.members[k].stop()
@@ -290,7 +291,7 @@ def test_a_backup_that_was_restored_on_two_members(env):
                 restored.members[1].stop()
             for k in restored.ids:
                 restored.members[k].start(wait=False)
-            wait_for(lambda: b"[-]founding" in restored.raftctl("health").stdout, 60, "a member to notice the other founding")
+            wait_for(lambda: b"[-]founding" in restored.raftctl("health").stdout, "a member to notice the other founding")
 
 
 def dated_backup(cluster, directory, date):
@@ -418,14 +419,14 @@ def health_with_timer(cluster, *ages_h, enabled_h=1000, json_wanted=False, drop_
     namespace = unshare("--mount")
     command = cluster.raftctl_command("health", *(["--json"] if json_wanted else []))
     environ = os.environ | {"AGES": " ".join(map(str, ages_h)), "ENABLED": str(enabled_h), "DROP_IN": drop_in}
-    return subprocess.run([*namespace, "sh", "-c", script, "sh", *command], capture_output=True, check=False, env=environ, timeout=20)
+    return subprocess.run([*namespace, "sh", "-c", script, "sh", *command], capture_output=True, check=False, env=environ, timeout=DEADLINE_S)
 
 
 def test_health_says_when_backups_are_too_old(env):
     """Only where the timer is enabled, and not before it had two days, or two hours if it is hourly."""
     with Cluster(env, n_members=1, endpoints="tcp") as cluster:
         cluster.wait_leader()
-        wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "a healthy cluster")
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, "a healthy cluster")
         if not os.path.isdir("/etc/systemd") or health_with_timer(cluster, enabled_h="never").returncode != 0:
             raise Skip("nothing may be mounted here")
         quiet = health_with_timer(cluster, 200, enabled_h="never")
@@ -465,7 +466,7 @@ def refuse_renameat2():
 
 def raftctl_on_nfs(cluster, *arguments):
     command = cluster.raftctl_command(*arguments)
-    return subprocess.run(command, preexec_fn=refuse_renameat2, capture_output=True, timeout=20, check=False)
+    return subprocess.run(command, preexec_fn=refuse_renameat2, capture_output=True, timeout=DEADLINE_S, check=False)
 
 
 def test_backup_where_nothing_is_renamed_without_replacing(env):
@@ -549,7 +550,7 @@ def test_restore_takes_the_directory_of_a_member_that_waited_for_a_cluster(env):
             shutil.rmtree(cluster.data(k))
             os.mkdir(cluster.data(k))
         cluster.members[1].start()
-        wait_for(lambda: os.path.exists(f"{cluster.data(1)}/promise"), 20, "member 1 to begin")
+        wait_for(lambda: os.path.exists(f"{cluster.data(1)}/promise"), "member 1 to begin")
         cluster.members[1].stop()
         done(cluster.raftctl("restore", "--no-wait", "--id", 1, "--data", cluster.data(1), f"{cluster.dir}/backup"))
         for k in cluster.ids:
@@ -580,7 +581,7 @@ def test_check_finds_a_flipped_bit(env):
     with Cluster(env, n_members=1) as cluster:
         fill(cluster, 2000)
         done(cluster.raftctl("snapshot", "--id", 1))
-        wait_for(lambda: snapshots(cluster, 1), 20, "a snapshot")
+        wait_for(lambda: snapshots(cluster, 1), "a snapshot")
         refused(cluster.raftctl("check", "--data", cluster.data(1)), "in use by a running member")
         cluster.members[1].stop()
         good = cluster.raftctl("check", "--data", cluster.data(1))
@@ -611,8 +612,8 @@ def test_verify_compares_all_members_under_load(env):
         missing = cluster.raftctl("verify")
         assert missing.returncode == 3 and b"member 3 does not reply" in missing.stderr, missing
         cluster.members[3].start()
-        wait_for(lambda: cluster.raftctl("snapshot", "--id", 3).returncode == 0, 20, "member 3 to hear the leader", 0.05)
-        wait_for(lambda: snapshots(cluster, 3), 20, "a snapshot")
+        wait_for(lambda: cluster.raftctl("snapshot", "--id", 3).returncode == 0, "member 3 to hear the leader", interval=0.05)
+        wait_for(lambda: snapshots(cluster, 3), "a snapshot")
         cluster.members[3].kill()
         cluster.members[3].start()  # begins in the middle of the entries
         with Counting(cluster.socket):
@@ -652,7 +653,7 @@ def test_recover_makes_a_cluster_of_one(env):
                 cluster.wipe(k)
                 cluster.members[k].start()
                 done(cluster.raftctl("member", "add", k, *cluster.endpoints[k]))
-                wait_for(lambda k=k: k in (cluster.voters() or {}), 30, f"member {k} to vote", interval=0.05)
+                wait_for(lambda k=k: k in (cluster.voters() or {}), f"member {k} to vote", interval=0.05)
         verify(cluster, pairs)
         cluster.wait_agreement()
 
@@ -675,12 +676,12 @@ def test_lost_members_that_come_back_after_a_recovery(env):
             started = time.monotonic()
             for k in (2, 3):
                 says = "the cluster was recovered without this member"
-                wait_for(lambda k=k: says in cluster.members[k].log_since_start(), 30, f"member {k} to know what it is")
-                wait_for(lambda k=k: b"[-]founding" in cluster.raftctl("health", "--id", k).stdout, 10, "health to say so")
+                wait_for(lambda k=k: says in cluster.members[k].log_since_start(), f"member {k} to know what it is")
+                wait_for(lambda k=k: b"[-]founding" in cluster.raftctl("health", "--id", k).stdout, "health to say so")
             load.wait_progress()
         pairs |= fill(cluster, 100, prefix=b"beside them")
         verify(cluster, pairs)
-        wait_for(lambda: time.monotonic() - started > HINT_S, 20, "the time of the hint on a missing leader")
+        wait_for(lambda: time.monotonic() - started > HINT_S, "the time of the hint on a missing leader")
         for k in (2, 3):
             assert "no leader for" not in cluster.members[k].log_since_start(), "it would lead to a second recovery"
             cluster.members[k].stop()
@@ -689,7 +690,7 @@ def test_lost_members_that_come_back_after_a_recovery(env):
             cluster.wipe(k)
             cluster.members[k].start()
             done(cluster.raftctl("member", "add", k, *cluster.endpoints[k]))
-            wait_for(lambda k=k: k in (cluster.voters() or {}), 30, f"member {k} to vote", interval=0.05)
+            wait_for(lambda k=k: k in (cluster.voters() or {}), f"member {k} to vote", interval=0.05)
         verify(cluster, pairs)
         cluster.wait_agreement()
 
@@ -712,12 +713,12 @@ def test_recover_from_a_term_that_no_elections_led_to(env):
                 connection.send(frame)
                 return follows in cluster.members[2].log_since_start()
 
-            wait_for(followed, 10, "the term to be taken over", interval=0.1)
+            wait_for(followed, "the term to be taken over", interval=0.1)
         for k in cluster.ids:
             cluster.members[k].stop()
         done(cluster.raftctl("recover", "--no-wait", "--data", cluster.data(2), "--yes"))
         cluster.members[2].start()
-        wait_for(lambda: "became leader of term 100009" in cluster.members[2].log_since_start(), 10, "member 2 to lead")
+        wait_for(lambda: "became leader of term 100009" in cluster.members[2].log_since_start(), "member 2 to lead")
         cluster.forget_member(1)
 
 
@@ -742,7 +743,7 @@ def test_no_member_starts_while_its_directory_is_recovered(env):
         with Steps(cluster.raftctl_command("recover", "--no-wait", "--data", data, "--yes")) as recover:
             recover.until(lambda: os.path.exists(data + ".recovered"))
             member.start(wait=False)
-            wait_for(lambda: "is in use by another process" in member.log_since_start(), 20, "the member to wait")
+            wait_for(lambda: "is in use by another process" in member.log_since_start(), "the member to wait")
             done(recover.finish())
         member.wait_ready()
         assert cluster.wait_voters([1])[1] != old
@@ -811,7 +812,7 @@ def test_recover_on_a_mount_point(env):
         before = set(os.listdir(data)) - {"lock", "lost+found"}
         command = cluster.raftctl_command("recover", "--no-wait", "--data", data, "--yes")
         for place in (f"{data}/before-recovery", None):
-            result = subprocess.run(on_a_disk_of_its_own(data, command), capture_output=True, timeout=20, check=False)
+            result = subprocess.run(on_a_disk_of_its_own(data, command), capture_output=True, timeout=DEADLINE_S, check=False)
             if place:
                 assert f"old files are in {place}".encode() in result.stdout, result
                 assert set(os.listdir(place)) == before
@@ -860,7 +861,7 @@ def test_recover_on_a_mount_point_can_be_killed_anywhere(env):
                 if found is None:
                     result = subprocess.run(
                         [cluster.program("raftd"), "--config", write_copy_config(cluster, copy), "--id", "1"],
-                        capture_output=True, timeout=20, check=False,
+                        capture_output=True, timeout=DEADLINE_S, check=False,
                     )  # fmt: skip
                     assert result.returncode == 65 and b"raftctl recover" in result.stderr, result
                     done(cluster.raftctl("--id", 1, "recover", "--no-wait", "--data", copy, "--yes"))

@@ -14,6 +14,7 @@ import time
 import manual
 import pytest
 from cluster import Cluster, words_ok
+from deadline import DEADLINE_S
 from operating.membership_commands import CTL_FAILED, CTL_NEGATIVE, done
 from shown_output import expect_shown
 
@@ -32,7 +33,7 @@ def make_backup(cluster):
 
 
 def piped(cluster, data, *words):
-    return subprocess.run(cluster.raftctl_command(*words), input=data, capture_output=True, timeout=20, check=False)
+    return subprocess.run(cluster.raftctl_command(*words), input=data, capture_output=True, timeout=DEADLINE_S, check=False)
 
 
 def test_check_describes_a_backup(env):
@@ -96,7 +97,7 @@ def test_restore_drill_beside_the_cluster(env, cluster):
     with subprocess.Popen(["sh", "-ec", script], env={**os.environ, "PATH": f"{cluster.bin}:{os.environ['PATH']}"}, text=True,
                           stdout=subprocess.PIPE, start_new_session=True) as shell:
         try:
-            assert shell.wait(60) == 0
+            assert shell.wait(DEADLINE_S) == 0
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGKILL)
@@ -116,7 +117,7 @@ def test_encrypted_backup(env):
     with Cluster(env, n_members=1) as cluster:
         def shell(script):
             raftctl = f'raftctl() {{ {shlex.join(map(str, cluster.raftctl_command()))} "$@"; }}'
-            return subprocess.run(["bash", "-ec", f"{raftctl}\n{script}"], cwd=cluster.dir, capture_output=True, timeout=60, check=False)
+            return subprocess.run(["bash", "-ec", f"{raftctl}\n{script}"], cwd=cluster.dir, capture_output=True, timeout=DEADLINE_S, check=False)
 
         done(cluster.raftctl("put", "shop/password", "secret"))
         result = shell("\n".join([make_keys, encrypt, check]))

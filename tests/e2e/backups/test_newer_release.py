@@ -103,7 +103,7 @@ def test_a_snapshot_of_a_newer_release(cluster, xxh3):
         cluster.raftctl("snapshot", "--id", 1)
         return cluster.member_status()[1]["first"] > 1
 
-    wait_for(compacted, 30, "the log to be compacted")
+    wait_for(compacted, "the log to be compacted")
     for snapshot in pathlib.Path(cluster.data(1)).glob("snapshot-" + "?" * 16):
         data = bytearray(snapshot.read_bytes())
         data[8] = FUTURE

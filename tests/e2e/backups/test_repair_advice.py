@@ -15,7 +15,7 @@ pytestmark = pytest.mark.expensive
 
 
 def wait_writing(host, key, value):
-    wait_for(lambda: host.raftctl("put", key, value).returncode == 0, 60, "a leader")
+    wait_for(lambda: host.raftctl("put", key, value).returncode == 0, "a leader")
 
 
 def test_replaced_hosts_come_back(env):
@@ -287,7 +287,7 @@ def test_a_restored_cluster_whose_other_hosts_are_gone(env):
         remove = manual.commands("operations", "Remove a member")[0]
         for k in "23":
             follow(first, remove.replace("3", k))
-        wait_for(lambda: first.raftctl("put", "-t", "1h", "k", "expiring").returncode == 0, 30, "the leader to count the clocks again")
+        wait_for(lambda: first.raftctl("put", "-t", "1h", "k", "expiring").returncode == 0, "the leader to count the clocks again")
         expect_complete([first], "expiring")
 
 

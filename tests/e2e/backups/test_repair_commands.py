@@ -23,7 +23,7 @@ def test_the_wrong_order_changes_nothing(env):
             refuses(first, FAILED, "stop every member first: systemctl stop 'raft@*'", *words, "--force")
         assert "Nothing was changed" in agree(first, "rejoin")
         stop(first)
-        wait_for(lambda: second.raftctl("put", "other", "1").returncode == 0, 30, "a leader")
+        wait_for(lambda: second.raftctl("put", "other", "1").returncode == 0, "a leader")
         for words in (RESTORE, RECOVER):
             refuses(first, FAILED, "run 'raftctl rejoin' instead", *words, "--force")
         stop(second)
@@ -75,7 +75,7 @@ def test_old_members_return_after_a_restore(env):
         stop(*hosts)
         agree(first, *RESTORE)
         start(second, third, fourth)
-        wait_for(lambda: "two clusters" in fifth.raftctl(*REJOIN, text="n\n").stderr, 30, "the old members to elect a leader")
+        wait_for(lambda: "two clusters" in fifth.raftctl(*REJOIN, text="n\n").stderr, "the old members to elect a leader")
         refuses(fifth, FAILED, "Stop all members of the cluster that you want to discard", *REJOIN)
         stop(first)
         refuses(first, FAILED, "To give them up, add --force", "rejoin")
@@ -94,7 +94,7 @@ def test_rejoin_spares_a_vote_that_the_leader_needs(env):
                               encoding="utf-8")
         stop(first, third)
         start(first)
-        wait_for(lambda: first.raftctl("transfer", 1).returncode == 0, 60, "member 1 to lead")
+        wait_for(lambda: first.raftctl("transfer", 1).returncode == 0, "member 1 to lead")
         stop(second)
         refuses(second, NEGATIVE, "no leader with a quorum", "--timeout", 300, "rejoin")
 
@@ -228,7 +228,7 @@ def test_a_removed_member(env):
         first.expect("key", "remove", next(key["key"] for key in first.keys() if key["role"] == "member" and key["host"] == third.address))
         refuses(third, FAILED, "does not have the key of member 3", "rejoin")
         third.ask("put", "through", "the bridge")
-        wait_for(lambda: third.path("/var/lib/raft-bridge/members").read_bytes().count(b"10.0.0.3:7401") < 2, 30, "the bridge to save the removal")
+        wait_for(lambda: third.path("/var/lib/raft-bridge/members").read_bytes().count(b"10.0.0.3:7401") < 2, "the bridge to save the removal")
         stop(*hosts)
         refuses(third, FAILED, "member 3 is not among the members", *RECOVER)
 
@@ -239,9 +239,9 @@ def test_several_members_on_one_host(env):
         host = world[1]
         host.expect("init", "--name", "shop", 3)
         assert host.run("systemctl", "start", "raft@1", "raft@2", "raft@3").returncode == 0
-        wait_for(lambda: host.raftctl("health").returncode == 0, 30, "the cluster to bootstrap")
+        wait_for(lambda: host.raftctl("health").returncode == 0, "the cluster to bootstrap")
         host.expect("put", "k", "new")
-        wait_for(lambda: host.raftctl("get", "-s", "--id", 2, "k").stdout == "new", 30, "the write to reach member 2")
+        wait_for(lambda: host.raftctl("get", "-s", "--id", 2, "k").stdout == "new", "the write to reach member 2")
         stop(host)
         refuses(host, USAGE, "the members 1, 2, 3. Choose one with --id", *RECOVER)
         host.expect(*RECOVER, "--yes", "--id", 2)
@@ -308,7 +308,7 @@ def test_killed_at_each_step(env, words, value, on_a_mount_point):
             stop(host)
             put_back(host, state)
             host.expect(*command)
-            wait_for(lambda: host.raftctl("get", "-s", "--id", host.k, "k").stdout == value, 30, f"the value after the state {state.name}")
+            wait_for(lambda: host.raftctl("get", "-s", "--id", host.k, "k").stdout == value, f"the value after the state {state.name}")
             if words == RECOVER:
                 start(second)
                 wait_fenced(second)

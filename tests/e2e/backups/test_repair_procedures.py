@@ -29,9 +29,9 @@ def expect_repaired(hosts, voters):
     """All hosts read the old data and write with a TTL, and the cluster tolerates a failure again."""
     assert hosts[1].roles() == dict.fromkeys(voters, "voter")
     for host in hosts.all.values():
-        wait_for(lambda host=host: host.ask("get", "kept")[2:] == [b"yes"], 60, f"a read on host {host.k}")
+        wait_for(lambda host=host: host.ask("get", "kept")[2:] == [b"yes"], f"a read on host {host.k}")
         assert host.ask("put", "-t", "60", "session", "new")[0] == b"OK"
-    wait_for(lambda: "1 failure is tolerated" in hosts[1].raftctl("status").stdout, 30, "three healthy voters", interval=0.2)
+    wait_for(lambda: "1 failure is tolerated" in hosts[1].raftctl("status").stdout, "three healthy voters", interval=0.2)
 
 
 def test_a_reinstalled_host(env):
@@ -52,18 +52,18 @@ def test_a_lost_quorum(env):
     with FreshHosts(env) as hosts:
         hosts.form(3).expect("put", "kept", "yes")
         survivor = hosts[2]
-        wait_for(lambda: survivor.raftctl("get", "-s", "--id", 2, "kept").stdout == "yes", 30, "the write to reach member 2")
+        wait_for(lambda: survivor.raftctl("get", "-s", "--id", 2, "kept").stdout == "yes", "the write to reach member 2")
         lost = credentials_of(survivor, hosts[1], hosts[3])
         for k in (1, 3):
             reinstall(hosts[k])
-        wait_for(lambda: "Recover from quorum loss" in survivor.raftctl("status").stdout, 30, "the advice of status")
+        wait_for(lambda: "Recover from quorum loss" in survivor.raftctl("status").stdout, "the advice of status")
         run(survivor, stop)
         expect_shown("recovery-recover", terminal_without_the_wait(survivor, recover))
         for k in (1, 3):
             run(hosts[k], join.replace("TOKEN", run(survivor, invite.replace("1", str(k))).split()[-1]))
         assert len(lost) == 6 and not lost & credentials_of(survivor, hosts[1], hosts[3])
         expect_repaired(hosts, (2, 4, 5))
-        wait_for(lambda: survivor.run("sh", "-c", health).returncode == 0, 30, "health to succeed")
+        wait_for(lambda: survivor.run("sh", "-c", health).returncode == 0, "health to succeed")
 
 
 def test_lost_data(env):
@@ -81,7 +81,7 @@ def test_lost_data(env):
         expect_shown("recovery-restore", terminal_without_the_wait(first, restore.replace("FILE", "/run/backup")))
         for k in (2, 3):
             expect_shown("recovery-rejoin", terminal(hosts[k], rejoin, typed="y\n"))
-        wait_for(lambda: first.run("sh", "-c", health).returncode == 0, 30, "health to succeed")
+        wait_for(lambda: first.run("sh", "-c", health).returncode == 0, "health to succeed")
         expect_repaired(hosts, (1, 2, 3))
 
         files = first.path("/var/lib/raft-sync/nginx/current")
@@ -101,7 +101,7 @@ def test_a_restore_is_undone(env):
         first.expect("put", "kept", "no")
         first.expect("backup", "/run/backup")
         first.expect("put", "kept", "yes")
-        wait_for(lambda: first.raftctl("get", "-s", "--id", 1, "kept").stdout == "yes", 30, "the write to reach member 1")
+        wait_for(lambda: first.raftctl("get", "-s", "--id", 1, "kept").stdout == "yes", "the write to reach member 1")
         for host in hosts.all.values():
             run(host, stop)
         reinstall(hosts[3])

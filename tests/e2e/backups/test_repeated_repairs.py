@@ -4,6 +4,7 @@ import contextlib
 
 import pytest
 from cluster import wait_for
+from deadline import DEADLINE_S
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.hosts import PEER_PORT
 from namespaces.repairs import FAILED, RECOVER, REJOIN, agree, form, refuses, start, stop, wait_fenced, wait_value
@@ -31,7 +32,7 @@ def deleted_data(world):
     """The member is a voter, and has applied every entry, but can store no further one."""
     third = world[3]
     terminal(third, "rm /var/lib/raft/3/segment-*")
-    wait_for(lambda: "data_deleted" in third.raftctl("health").stdout, 60, "the alarm", interval=0.2)
+    wait_for(lambda: "data_deleted" in third.raftctl("health").stdout, "the alarm", interval=0.2)
     yield
     stop(third)
 
@@ -55,11 +56,11 @@ def test_rejoin_waits_for_the_leaders_commit_index(env):
         first, second, third = form(world)
         # With these timeouts the leader stays, and member 3 goes on following it while it hears nothing. No restart causes an election.
         for host, leader in ((second, 1), (first, 2), (third, 2)):
-            wait_for(lambda leader=leader: first.raftctl("transfer", leader).returncode == 0, 120, f"member {leader} to lead")
+            wait_for(lambda leader=leader: first.raftctl("transfer", leader).returncode == 0, f"member {leader} to lead", timeout=2 * DEADLINE_S)
             stop(host)
             host.shell(r"sed -i '/^\[raft\]/a election_timeout_min_ms = 300000\nelection_timeout_max_ms = 600000' /etc/raft/raft.conf")
             start(host)
-        wait_for(lambda: third.raftctl("rejoin").returncode == 0, 120, "member 3 to follow the leader")
+        wait_for(lambda: third.raftctl("rejoin").returncode == 0, "member 3 to follow the leader", timeout=2 * DEADLINE_S)
 
         def has_given_up():
             """On a busy machine, the short timeout can also end the search for the leader."""
@@ -69,7 +70,7 @@ def test_rejoin_waits_for_the_leaders_commit_index(env):
 
         with world.network.dropping([(1, 3), (2, 3)], f"tcp dport {PEER_PORT}"):
             first.expect("--timeout", 60000, "put", "k", "newer")
-            wait_for(has_given_up, 120, "rejoin to give up waiting for the write")
+            wait_for(has_given_up, "rejoin to give up waiting for the write", timeout=2 * DEADLINE_S)
         assert "Nothing was changed" in third.expect("--timeout", 60000, "rejoin")
 
 
@@ -102,10 +103,10 @@ def test_a_repeated_recovery_still_fences(env, n, repeat):
             # The bridge would learn the smaller membership after ten seconds. Without its files, it does so at once.
             first.kill("bridge")
             terminal(first, "rm /var/lib/raft-bridge/*; systemctl start raft-bridge")
-            wait_for(first.path("/var/lib/raft-bridge/members").exists, 30, "the bridge to save the members")
+            wait_for(first.path("/var/lib/raft-bridge/members").exists, "the bridge to save the members")
             refuses(first, FAILED, "check whether it already has the data", *RECOVER)
         start(*lost)
-        wait_for(lambda: any(host.path(f"/var/lib/raft/{host.k}/fenced").exists() for host in lost), 30, "the lost members to lose their quorum")
+        wait_for(lambda: any(host.path(f"/var/lib/raft/{host.k}/fenced").exists() for host in lost), "the lost members to lose their quorum")
         first.expect("put", "k", "recovered")
 
 
@@ -120,7 +121,7 @@ def test_a_recovery_that_is_repeated_on_another_survivor(env):
         stop(first, second)
         agree(second, *RECOVER)
         start(*lost)
-        wait_for(lambda: "rejects writes and reads while it hears" in second.log("raft@2"), 30, "the suspension")
+        wait_for(lambda: "rejects writes and reads while it hears" in second.log("raft@2"), "the suspension")
 
 
 @EXPENSIVE

@@ -40,10 +40,10 @@ def test_mixed_cluster(env, arm64, cluster, gateway):
         for k, member in cluster.members.items():
             member.command[0] = f"{arm64 if k in emulated else env.bin}/raftd"
             member.start()
-        cluster.wait_leader(60)
+        cluster.wait_leader()
 
     def write_and_compare(leader):
-        cluster.wait("the new leader", lambda: cluster.raftctl("transfer", leader).returncode == 0, 60)
+        cluster.wait("the new leader", lambda: cluster.raftctl("transfer", leader).returncode == 0)
         for socket, http in zip((cluster.socket, path), gateways):
             new = {generator.randbytes(20): generator.randbytes(generator.choice([0, 7, 241, 1025, 9000])) for _ in range(200)}
             for reply in ask_all(socket, [join("put", key, value) for key, value in new.items()]):
@@ -60,7 +60,7 @@ def test_mixed_cluster(env, arm64, cluster, gateway):
     cluster.members[2].kill()
     cluster.wipe(2)
     cluster.members[2].start()
-    cluster.wait("the empty member to vote", lambda: cluster.raftctl("transfer", 2).returncode == 0, 90, interval=0.5)
+    cluster.wait("the empty member to vote", lambda: cluster.raftctl("transfer", 2).returncode == 0, interval=0.5)
     crash_and_start(1, 2)
     write_and_compare(leader=1)
     verify(cluster, pairs, path)

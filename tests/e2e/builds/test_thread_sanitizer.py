@@ -42,7 +42,7 @@ def test_no_data_race(instrumented):
                 pairs = fill(cluster, 40, size=100000)
             add(cluster, 4)
             assert list(pathlib.Path(cluster.data(4)).glob("snap*")), "the new member has no snapshot"
-            leader = cluster.wait_leader(60)
+            leader = cluster.wait_leader()
             cluster.members[leader].kill()
             load.wait_progress()
             cluster.members[leader].start()
@@ -78,7 +78,7 @@ def test_no_data_race_in_the_agent(instrumented):
                     list(pool.map(drain_and_query, range(3)))
                 return saved_copy.exists() and name.encode() in saved_copy.read_bytes()
 
-            wait_for(is_saved, 90, "the agent to save its copy", interval=0.5)
+            wait_for(is_saved, "the agent to save its copy", interval=0.5)
         assert saved_drains.exists()
         agent.process.stop()
         agent.start()

@@ -12,6 +12,7 @@ import zmtp
 from operating.applications import UID, AppCluster, app, listed
 from operating.exports import state
 from cluster import Cluster, words_error, words_ok, words_value
+from deadline import DEADLINE_S
 from gateway import Gateway
 from namespaces.hosts import HostsCluster
 from kvclient import Connection
@@ -298,7 +299,7 @@ def test_applications_in_an_outage(env):
         cluster.restart_bridge()
         words_error(cluster.ask_as("billing", "get", "-s", b"k"), "no_quorum")
         leader.start()
-        cluster.wait("a read", lambda: cluster.ask_as("billing", "get", b"k")[0] == b"VALUE", timeout=60)
+        cluster.wait("a read", lambda: cluster.ask_as("billing", "get", b"k")[0] == b"VALUE", timeout=DEADLINE_S)
 
 
 def test_only_a_leader_with_a_quorum_sends_the_applications(env):
@@ -338,7 +339,7 @@ def test_a_distant_bridge_pauses_between_queries_for_applications(env):
             time.sleep(2)
             return count_reads() == before > 2
 
-        cluster.wait("a pause between queries", is_quiet, timeout=30)
+        cluster.wait("a pause between queries", is_quiet, timeout=DEADLINE_S)
 
 
 def test_an_application_and_a_section_both_limit_a_prefix(env):

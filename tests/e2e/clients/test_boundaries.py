@@ -47,7 +47,7 @@ def test_frames_of_members(env):
     for size in (MEMBER_FRAME_MAX - 1, MEMBER_FRAME_MAX):
         with Cluster(env, n_members=1) as cluster, cluster.dial(1, as_member=2) as connection:
             connection.send(bytes(size))
-            wait_for(lambda: f"{size} bytes" in cluster.members[1].log_since_start(), 20, "the member to log the invalid frame")
+            wait_for(lambda: f"{size} bytes" in cluster.members[1].log_since_start(), "the member to log the invalid frame")
             assert is_closed_by(connection, bytes(MEMBER_FRAME_MAX + 1))
             with cluster.connect() as client:
                 words_ok(client.ask("put", b"k", b"v"))
@@ -166,7 +166,7 @@ def test_the_list_of_access_keys(env):
 
     with cluster:
         cluster.wait_voters(cluster.ids)
-        wait_for(lambda: shown()["in_log"], 20, "the list to move into the log", interval=0.1)
+        wait_for(lambda: shown()["in_log"], "the list to move into the log", interval=0.1)
         refused(add(random_key(), free + 1), f"would have {KEY_LIST_MAX + 1} bytes, and the limit is {KEY_LIST_MAX}")
         done(add(key := random_key(), free - 1))
         done(cluster.raftctl("key", "remove", key))
@@ -176,5 +176,5 @@ def test_the_list_of_access_keys(env):
         cluster.wipe(empty)
         path.write_text(founding, encoding="ascii")
         cluster.members[empty].start()
-        wait_for(lambda: "version 4 of the list" in cluster.members[empty].log_since_start(), 20, "the empty member to get the list")
+        wait_for(lambda: "version 4 of the list" in cluster.members[empty].log_since_start(), "the empty member to get the list")
         assert key in {line["key"] for line in shown()["authorized"]}

@@ -9,6 +9,7 @@ import subprocess
 import manual
 import pytest
 from cluster import wait_for
+from deadline import DEADLINE_S
 from gateway import Gateway
 from injection.slow_disk import SlowDisks
 from kvclient import ask_all
@@ -44,14 +45,14 @@ def test_a_delete_that_fails_halfway(env, protocol, advice):
         write_many(cluster, b"put p/%d 1", 50000)
         cluster.set_sync_ms(100)
         reply = pool.submit(delete)
-        wait_for(lambda: int(observer.ask("count", "p/")[2]) < 48000, 30, "the first batches")
+        wait_for(lambda: int(observer.ask("count", "p/")[2]) < 48000, "the first batches")
         for member in cluster.members.values():
             member.kill()
         assert advice in reply.result()
         cluster.set_sync_ms(0)
         for member in cluster.members.values():
             member.start()
-        wait_for(lambda: observer.ask("put", "q", "1")[0] == b"OK", 30, "a leader")
+        wait_for(lambda: observer.ask("put", "q", "1")[0] == b"OK", "a leader")
         assert state(cluster, "p/")
         delete()
         assert state(cluster) == {b"q": b"1"}
@@ -113,7 +114,7 @@ def test_an_export_that_is_older_than_the_history(cluster):
     put(cluster, "p/a", "1")
     old = ctl(cluster, "export", "p/").stdout
     revision = put(cluster, "filler", "")
-    wait_for(lambda: snapshot(cluster) and cluster.member_status()[1]["first"] > revision, 30, "the compaction")
+    wait_for(lambda: snapshot(cluster) and cluster.member_status()[1]["first"] > revision, "the compaction")
     said = load(cluster, old + b"put p/b 2\n", "--if-unchanged", code=NEGATIVE).stderr.decode()
     command = re.search(r"no longer shows.*Export again, or use 'raftctl (\w+)'", said)[1]
     load(cluster, ctl(cluster, "export", "p/").stdout + b"put p/b 2\n", "--if-unchanged")
@@ -131,7 +132,7 @@ def test_a_declined_delete_beyond_the_prefix(cluster, tmp_path):
     master, slave = os.openpty()
     with open(master, "rb") as screen, open(slave, "rb") as terminal:
         os.write(master, b"n\n")
-        subprocess.run(["setsid", "--ctty", "--wait", *cluster.raftctl_command(*words, "p")], stdin=terminal, stderr=terminal, timeout=60, check=False)
+        subprocess.run(["setsid", "--ctty", "--wait", *cluster.raftctl_command(*words, "p")], stdin=terminal, stderr=terminal, timeout=DEADLINE_S, check=False)
         os.write(slave, b"END\n")
         assert b"give --delete the same prefix" in b"".join(iter(screen.readline, b"END\r\n"))
     ctl(cluster, *words, "p/")
@@ -148,5 +149,5 @@ def test_a_second_redis_database(cluster):
         old.ask("SELECT", "1")
         old.ask("SET", "key", "1")
         subprocess.run([PYTHON, manual.ROOT / "packaging/examples/copy-from-redis/copy-from-redis", option, f"{cluster.dir}/cache.sock",
-                        f"unix://{redis.socket}?db=1"], timeout=60, check=True)
+                        f"unix://{redis.socket}?db=1"], timeout=DEADLINE_S, check=True)
     assert state(cluster) == {b"key": b"0", b"cache/key": b"1"}

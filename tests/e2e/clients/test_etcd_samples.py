@@ -9,6 +9,7 @@ import sys
 
 import manual
 from cluster import Cluster, Process, Skip, free_ports, wait_for, words_ok
+from deadline import DEADLINE_S
 from shown_output import expect_shown
 from store_clients.example_shell import run_example
 
@@ -28,7 +29,7 @@ class Etcd:
         self.process = Process("etcd", command, os.path.join(directory, "etcd.log"), lambda _: self.run("endpoint", "health").returncode == 0)
 
     def run(self, *arguments, data=None):
-        return subprocess.run(["etcdctl", *arguments], env=self.environment, input=data, capture_output=True, timeout=30, check=False)
+        return subprocess.run(["etcdctl", *arguments], env=self.environment, input=data, capture_output=True, timeout=DEADLINE_S, check=False)
 
     def ask(self, *arguments, data=None):
         result = self.run(*arguments, data=data)
@@ -61,7 +62,7 @@ def test_copy_from_etcd(env):
 
         def copy(*prefixes):
             command = [sys.executable, EXAMPLES / "copy-from-etcd/copy-from-etcd", "--socket", cluster.socket, *prefixes]
-            return subprocess.run(command, env=etcd.environment, capture_output=True, text=True, timeout=60, check=False)
+            return subprocess.run(command, env=etcd.environment, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
 
         result = copy("config/", "services/")
         assert result.returncode == 0 and result.stdout.startswith("2 keys of revision "), result
@@ -118,7 +119,7 @@ def test_follow_configuration(cluster):
             with open(path, encoding="utf-8") as file:
                 return json.load(file) == expected
 
-        wait_for(reached, 20, f"{path} to be {expected}")
+        wait_for(reached, f"{path} to be {expected}")
 
     text = 'two\nlines, a "word" and é'
     with cluster.connect() as client:
@@ -141,7 +142,7 @@ def test_follow_configuration(cluster):
             assert cluster.raftctl("put", "config/new", "3").returncode == 0
             cluster.bridge.start()
             wait_file({"text": text, "new": "3"})
-            wait_for(lambda: pathlib.Path(log).read_text(encoding="utf-8") == "reload\n" * 4, 20, "the command to run after each change")
+            wait_for(lambda: pathlib.Path(log).read_text(encoding="utf-8") == "reload\n" * 4, "the command to run after each change")
             with cluster.connect() as other:
                 for k in range(100):  # Raises the revision, so that the recreated cluster will have lower revisions than this one.
                     words_ok(other.ask("put", b"config/new", b"%d" % k))
@@ -154,7 +155,7 @@ def test_follow_configuration(cluster):
             for member in cluster.members.values():
                 member.start()
             cluster.bridge.start()
-            wait_for(lambda: "the prefix is empty" in follower.log_since_start(), 30, "the empty cluster to be noticed")
+            wait_for(lambda: "the prefix is empty" in follower.log_since_start(), "the empty cluster to be noticed")
             wait_file({"text": text, "new": "99"})
             assert cluster.raftctl("put", "config/new", "4").returncode == 0
             wait_file({"new": "4"})

@@ -74,7 +74,7 @@ def test_the_examples_of_the_manual(env):
     assert requests - shown == WITHOUT_EXAMPLE, f"no example: {sorted(requests - shown)}"
     revisions = Revisions()
     with Cluster(env, n_members=3) as cluster, Connection(cluster.socket) as client:
-        wait_for(lambda: client.ask("release", b"nothing") == [b"NOT_FOUND"], 30, "the level to rise")
+        wait_for(lambda: client.ask("release", b"nothing") == [b"NOT_FOUND"], "the level to rise")
         n = 0
         for dialogue in dialogues:
             for request, answer in dialogue:
@@ -102,7 +102,7 @@ def test_the_watcher_of_the_manual(env):
             def told():  # Removes duplicates, because the watcher may print a change twice.
                 return list(dict.fromkeys(pathlib.Path(output.name).read_text(encoding="ascii").splitlines()))
 
-            wait_for(lambda: told() == expected, 30, f"{keys} to be told")
+            wait_for(lambda: told() == expected, f"{keys} to be told")
 
         put("a")
         command = [PYTHON, "-u", "-c", program.replace("/run/raft/kv.sock", cluster.socket)]

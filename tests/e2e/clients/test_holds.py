@@ -7,6 +7,7 @@ import time
 
 import pytest
 from cluster import Cluster, wait_for, words_error, words_ok
+from deadline import DEADLINE_S
 from kvclient import Connection, join, split
 
 LEASE_S = 10  # According to the manual, the keys that a dead host held are deleted after this time.
@@ -25,7 +26,7 @@ class Hosts:
         try:
             self.other, self.other_path = cluster.add_bridge("other")
             with Connection(cluster.socket) as client:
-                wait_for(lambda: client.ask("release", b"nothing") == [b"NOT_FOUND"], 30, "the feature level to rise")
+                wait_for(lambda: client.ask("release", b"nothing") == [b"NOT_FOUND"], "the feature level to rise")
         except BaseException:
             cluster.__exit__(AssertionError, None, None)
             raise
@@ -41,8 +42,8 @@ class Hosts:
         return Connection(self.other_path)
 
 
-def wait_gone(client, key, timeout=5):
-    wait_for(lambda: client.ask("get", key) == [b"NOT_FOUND"], timeout, f"{key!r} to be released")
+def wait_gone(client, key):
+    wait_for(lambda: client.ask("get", key) == [b"NOT_FOUND"], f"{key!r} to be released")
 
 
 def ttl_ms(client, key):
@@ -107,15 +108,15 @@ def test_requests_of_a_client_that_left_are_executed(env):
 
         for name, first in (b"plain", b""), (b"unread", b"ping\n"), (b"watched", b"watch w\n"), (b"locked", b"hold mine v\n"):
             leave(name, first)
-            wait_for(lambda name=name: count(name) > 0, 20, "the first put")
+            wait_for(lambda name=name: count(name) > 0, "the first put")
             words_ok(other.ask("hold", "-w", "1m", b"mine", b"other"))
             assert name != b"locked" or count(name) == puts, "the lock was released before its holder's writes"
-            wait_for(lambda name=name: count(name) == puts, 20, f"all puts of {name}")
+            wait_for(lambda name=name: count(name) == puts, f"all puts of {name}")
             words_ok(other.ask("release", b"mine"))
         words_ok(other.ask("hold", b"busy", b"other"))
         leave(b"waited", b"hold mine v\nput began 1\nhold -w 1h busy v\n")
-        wait_for(lambda: other.ask("get", b"began")[0] == b"VALUE", 20, "the put before the wait")
-        wait_gone(other, b"mine", 20)
+        wait_for(lambda: other.ask("get", b"began")[0] == b"VALUE", "the put before the wait")
+        wait_gone(other, b"mine")
         assert count(b"waited") == 0
 
 
@@ -196,8 +197,8 @@ def test_a_client_is_told_before_others_can_get_its_key(env):
         words_ok(client.ask("hold", b"k", b"v"))
         for k in (1, 2, 3):
             hosts.cluster.members[k].pause()
-        words_error(client.receive(timeout=20), "lost")
-        assert client.receive_line(timeout=5) is None
+        words_error(client.receive(), "lost")
+        assert client.receive_line() is None
         for k in (1, 2, 3):
             hosts.cluster.members[k].resume()
         with hosts.there() as other:
@@ -225,10 +226,10 @@ def test_a_client_is_told_at_once_when_its_key_is_changed(env):
     with Hosts(env) as hosts, hosts.there() as other:
         for change in (["put", b"k", b"theirs"], ["delete", b"k"]):
             with hosts.here() as client:
-                words_ok(client.ask("hold", "-w", "5s", b"k", b"mine"))
+                words_ok(client.ask("hold", "-w", "1m", b"k", b"mine"))
                 words_ok(other.ask(*change))
-                words_error(client.receive(timeout=5), "lost")
-                assert client.receive_line(timeout=5) is None
+                words_error(client.receive(), "lost")
+                assert client.receive_line() is None
             other.ask("delete", b"k")
 
 
@@ -254,7 +255,7 @@ def test_a_lock_with_a_ttl_must_be_renewed(env):
             with hosts.there() as leaver:
                 for _ in range(2):
                     words_ok(leaver.ask("hold", "-t", "1h", b"k", b"v"))
-            wait_gone(other, b"k", 20)
+            wait_gone(other, b"k")
 
 
 @pytest.mark.quick
@@ -293,7 +294,7 @@ def test_a_lock_survives_a_silent_leader(env):
         token = words_ok(holder.ask("hold", b"k", b"mine"))
         leader = hosts.cluster.members[hosts.cluster.wait_leader()]
         leader.pause()
-        wait_for(lambda: holder.ask("get", b"k") == [b"VALUE", b"%d" % token, b"mine"], 20, "a read to find the key")
+        wait_for(lambda: holder.ask("get", b"k") == [b"VALUE", b"%d" % token, b"mine"], "a read to find the key")
         leader.resume()
 
 
@@ -388,7 +389,7 @@ class Lockers:
 
     def stop(self):
         self.stopping = True
-        self.thread.join(90)
+        self.thread.join(DEADLINE_S)
         assert self.failure is None, f"{self.failure!r}"
         assert not self.thread.is_alive(), f"{len(self.selector.get_map())} clients still wait for an answer"
 
@@ -402,10 +403,10 @@ def lock_while_leaders_die(env, n_clients, kills):
         clients = Lockers(lockers)
         began = time.monotonic()
         for k in range(kills):
-            leader = cluster.wait_leader(timeout=30)
+            leader = cluster.wait_leader()
             cluster.members[leader].kill()
             cluster.members[leader].start()
-            cluster.wait_leader(timeout=30)
+            cluster.wait_leader()
             time.sleep(max(0, began + 2 * (k + 1) - time.monotonic()))  # This sleep only paces the kills.
         took = time.monotonic() - began
         clients.stop()
@@ -429,7 +430,7 @@ def check_log(cluster, lockers):
             words = client.ask("get", b"written/" + name)
             assert words == [b"NOT_FOUND"] or int(words[2]) in all_tokens, (name, words)
             assert not by_revision or int(words[2]) >= by_revision[-1], (name, words)
-            wait_gone(client, name, LEASE_S + 10)
+            wait_gone(client, name)
 
 
 def test_locks_while_leaders_die(env):

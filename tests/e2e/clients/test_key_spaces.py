@@ -25,7 +25,7 @@ def expect_error(reply, code, *words):
 
 
 def wait_level(client):
-    wait_for(lambda: client.ask("release", b"nothing") == [b"NOT_FOUND"], 30, "the level to rise")
+    wait_for(lambda: client.ask("release", b"nothing") == [b"NOT_FOUND"], "the level to rise")
 
 
 def check_own_keys(application, everything):
@@ -105,7 +105,7 @@ def test_one_application_cannot_take_all_connections(env):
                 client.send(b"ping\n")
                 return client.receive() == [b"PONG"]
 
-        wait_for(served, 10, "a place to be free")
+        wait_for(served, "a place to be free")
         for client in clients:
             client.close()
 

@@ -9,6 +9,7 @@ import time
 import pytest
 import manual
 from cluster import Cluster, wait_for, words_ok
+from deadline import DEADLINE_S
 from gateway import SIDE_KEYS, Gateway
 from kvclient import Connection, ask_all
 from operating.membership_commands import done
@@ -36,12 +37,12 @@ def expect(client, request, *patterns):
 def with_leases(env, n_members=1, **options):
     """Yields a cluster whose feature level allows leases, and a connection to it."""
     with Cluster(env, n_members=n_members, **options) as cluster, cluster.connect() as client:
-        wait_for(lambda: client.ask("lease renew none") == [b"NOT_FOUND"], 30, "the feature level to rise")
+        wait_for(lambda: client.ask("lease renew none") == [b"NOT_FOUND"], "the feature level to rise")
         yield cluster, client
 
 
 def wait_gone(client, key):
-    wait_for(lambda: client.ask("get", key) == [b"NOT_FOUND"], 60, f"{key} to be deleted", interval=0.05)
+    wait_for(lambda: client.ask("get", key) == [b"NOT_FOUND"], f"{key} to be deleted", interval=0.05)
 
 
 def fill(cluster, request, count):
@@ -60,7 +61,7 @@ def test_the_revokes_of_a_transaction_share_their_limit(env):
         words_ok(client.receive())
         kept = [words[2] for words in lines if words[1] != b"0"]
         assert len(kept) == 200 and all(key.startswith(b"kb/") for key in kept), (len(kept), lines[:2])
-        wait_for(lambda: client.ask("count", "k")[2] == b"0", 60, "the other keys to be deleted")
+        wait_for(lambda: client.ask("count", "k")[2] == b"0", "the other keys to be deleted")
 
 
 @pytest.mark.quick
@@ -216,12 +217,12 @@ def test_a_lease_survives_an_outage(env):
                 time.sleep(ttl_s + 1)
                 for member in cluster.members.values():
                     member.start()
-                wait_for(lambda: other.ask("put", "probe", "1")[0] == b"OK", 60, "the cluster to work")
+                wait_for(lambda: other.ask("put", "probe", "1")[0] == b"OK", "the cluster to work")
                 expect(other, "lease renew l", f"TTL {token} {ttl_s}000")
                 expect(other, "get k", f"VALUE {token} v")
                 wait_gone(other, "k")
                 expect(other, "lease revoke kept", "OK #")
-                assert b"there is no lease kept" in keeper.communicate(timeout=60)[1] and keeper.returncode == 1
+                assert b"there is no lease kept" in keeper.communicate(timeout=DEADLINE_S)[1] and keeper.returncode == 1
             finally:
                 keeper.kill()
 
@@ -231,7 +232,7 @@ def test_keep_alive_follows_one_lease(env):
     with with_leases(env) as (cluster, client):
         def wait_renewal():
             seen = []
-            wait_for(lambda: seen.extend(expect(client, "lease ttl l", r"TTL \d+ #")) or seen[-1] > min(seen) + 100, 60, "a renewal", interval=0.1)
+            wait_for(lambda: seen.extend(expect(client, "lease ttl l", r"TTL \d+ #")) or seen[-1] > min(seen) + 100, "a renewal", interval=0.1)
 
         expect(client, "lease grant l 9", "OK #")
         with subprocess.Popen(cluster.raftctl_command("lease", "keep-alive", "l"), stderr=subprocess.PIPE) as keeper:
@@ -241,7 +242,7 @@ def test_keep_alive_follows_one_lease(env):
                 wait_renewal()
                 wait_renewal()
                 expect(client, "txn lease revoke l lease grant l 1h", "OK #")
-                assert b"a new one has its name" in keeper.communicate(timeout=60)[1]
+                assert b"a new one has its name" in keeper.communicate(timeout=DEADLINE_S)[1]
             finally:
                 keeper.kill()
         assert b'"\\x1b"' in cluster.raftctl("lease", "show", "\x1b").stderr
@@ -273,7 +274,7 @@ def start_anew(cluster, command):
     cluster.members[1].stop()
     if command == "restore":
         cluster.wipe(1)
-    result = cluster.raftctl(command, "--data", cluster.data(1), "--no-wait", backup if command == "restore" else "--yes", timeout=50)
+    result = cluster.raftctl(command, "--data", cluster.data(1), "--no-wait", backup if command == "restore" else "--yes")
     done(result)
     cluster.members[1].start()
     cluster.restart_bridge()
@@ -290,7 +291,7 @@ def test_a_new_cluster_inherits_only_endless_leases(env, command):
         messages = start_anew(cluster, command)
         assert """'raftctl lease revoke NAME':\n  "e\\x1b"\n""" in messages and "ending 1 lease" in messages
         with cluster.connect() as restored:
-            wait_for(lambda: restored.ask("lease", "renew", b"e\x1b")[0] == b"TTL", 30, "a renewal")
+            wait_for(lambda: restored.ask("lease", "renew", b"e\x1b")[0] == b"TTL", "a renewal")
             expect(restored, "lease renew l", "NOT_FOUND")
             expect(restored, 'scan -x ""', "KEY .* mode anchor left never", "KEY # kept 1 lease .*", "KEY # z 4 flags 2 lock_index 3", "OK #")
             expect(restored, f"txn if z {token} put fenced 1", "MISMATCH # z")
@@ -306,7 +307,7 @@ def test_a_new_cluster_inherits_no_unconverted_sessions(cluster, client, gateway
     expect(client, "put overwritten 2", "OK #")
     messages = start_anew(cluster, command)
     assert "ending 2 leases or sessions" in messages
-    wait_for(lambda: gateway.renew(releasing).status == 404, 30, "the session to be unknown")
+    wait_for(lambda: gateway.renew(releasing).status == 404, "the session to be unknown")
     with cluster.connect() as restored:
         expect(restored, "get deleted", "NOT_FOUND")
         assert restored.ask("get overwritten")[2] == b"2"
@@ -405,7 +406,7 @@ def test_raftctl_shows_leases_and_breaks_locks(env):
 def test_leases_below_their_feature_level(env):
     """At level 6 the new writes fail with the cause and write nothing, and raftctl locks says which locks it cannot list."""
     with Cluster(env, n_members=1, raft={"feature_level_max": 6}) as cluster, cluster.connect() as client:
-        wait_for(lambda: client.ask("hold held me")[0] == b"OK", 30, "the feature level to rise")
+        wait_for(lambda: client.ask("hold held me")[0] == b"OK", "the feature level to rise")
         for request in "lease grant k 5", "put -f 1 k v", "txn put k v clear x":
             expect(client, request, "ERR unknown_command .*feature_level_max.*")
         expect(client, "get k", "NOT_FOUND")

@@ -205,8 +205,8 @@ def test_ipc_endpoint_without_free_descriptors(env):
         resource.prlimit(member.pid, resource.RLIMIT_NOFILE, (limit, limit))
         with contextlib.ExitStack() as stack:
             open_clients(stack, cluster, 2 * limit)
-            wait_for(lambda: count_descriptors(member) <= limit * 3 // 4 + 8, 10, "the member to close the last connections")
-        wait_for(lambda: cluster.raftctl("put", "k", "v").returncode == 0, 20, "the member to answer")
+            wait_for(lambda: count_descriptors(member) <= limit * 3 // 4 + 8, "the member to close the last connections")
+        wait_for(lambda: cluster.raftctl("put", "k", "v").returncode == 0, "the member to answer")
 
 
 def test_connections_of_clients_leave_room_for_members(env):
@@ -217,14 +217,14 @@ def test_connections_of_clients_leave_room_for_members(env):
     with Cluster(env, n_members=3) as cluster, contextlib.ExitStack() as stack:
         full, other, absent = cluster.members.values()
         open_clients(stack, cluster, limit + 100)
-        wait_for(lambda: count_descriptors(full) <= limit + 8, 10, "the member to close the last connections")
-        wait_for(lambda: "rejected connections" in full.log_since_start(), 10, "the journal to say it")
+        wait_for(lambda: count_descriptors(full) <= limit + 8, "the member to close the last connections")
+        wait_for(lambda: "rejected connections" in full.log_since_start(), "the journal to say it")
         with cluster.connect() as client:
             words_ok(client.ask("put", b"k", b"v"))
             other.stop()
             absent.stop()
             other.start()  # the two that run are a majority only if the full one accepts its connections
-            wait_for(lambda: client.ask("put", b"k", b"w")[0] == b"OK", 20, "the other member to come back")
+            wait_for(lambda: client.ask("put", b"k", b"w")[0] == b"OK", "the other member to come back")
         assert full.log_since_start().count("rejected connections") == 1
         stack.close()
-        wait_for(lambda: cluster.raftctl("health", "--live", "--id", 1).returncode == 0, 20, "the member to answer again")
+        wait_for(lambda: cluster.raftctl("health", "--live", "--id", 1).returncode == 0, "the member to answer again")

@@ -9,6 +9,7 @@ import sys
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
+from deadline import DEADLINE_S
 from namespaces.hosts import unshare
 from scrape import Metrics
 
@@ -38,7 +39,7 @@ class Locks:
         cluster.bridge.command = ["env", f"STATE_DIRECTORY={cluster.dir}", *cluster.bridge.command]
         cluster.__enter__()
         self.client = cluster.connect()
-        wait_for(lambda: self.client.ask("release", b"nothing") == [b"NOT_FOUND"], 30, "the feature level to rise")
+        wait_for(lambda: self.client.ask("release", b"nothing") == [b"NOT_FOUND"], "the feature level to rise")
         return self
 
     def __exit__(self, *error):
@@ -66,7 +67,7 @@ class Locks:
         pids = pathlib.Path(self.cluster.dir, f"{key}.pids")
         pids.touch()
         holder = self.start(*options, key, "--", "sh", "-c", STUBBORN_JOB, pids)
-        wait_for(lambda: len(pids.read_text().split()) == 2, 20, "the job to run")
+        wait_for(lambda: len(pids.read_text().split()) == 2, "the job to run")
         return holder, self.start(key, "--", "sh", "-c", LOOK_FOR_JOB, pids, config=there), pids
 
     def start(self, *arguments, config=None):
@@ -77,7 +78,7 @@ class Locks:
 
     def run(self, *arguments):
         process = self.start(*arguments)
-        out, error = process.communicate(timeout=60)
+        out, error = process.communicate(timeout=DEADLINE_S)
         return process.returncode, out, error
 
     def restart_bridge(self):
@@ -87,10 +88,10 @@ class Locks:
         self.client = self.cluster.connect()
 
     def wait_held(self, key, value):
-        wait_for(lambda: self.client.ask("get", key)[2:] == [value], 20, f"{key!r} to be {value!r}")
+        wait_for(lambda: self.client.ask("get", key)[2:] == [value], f"{key!r} to be {value!r}")
 
     def wait_gone(self, key):
-        wait_for(lambda: self.client.ask("get", key) == [b"NOT_FOUND"], 20, f"{key!r} to be released")
+        wait_for(lambda: self.client.ask("get", key) == [b"NOT_FOUND"], f"{key!r} to be released")
 
 
 @pytest.mark.quick
@@ -114,7 +115,7 @@ def test_a_command_runs_while_its_host_holds_the_key(env):
         assert result.returncode == 2, f"a lock in the cluster of another configuration: {result}"
         waiting = locks.start("job", "--", "echo", "ran")
         words_ok(locks.client.ask("release", b"job"))
-        assert waiting.communicate(timeout=30) == ("ran\n", "") and waiting.returncode == 0
+        assert waiting.communicate(timeout=DEADLINE_S) == ("ran\n", "") and waiting.returncode == 0
 
 
 def test_quit_from_a_terminal_ends_the_whole_job(env):
@@ -125,10 +126,10 @@ def test_quit_from_a_terminal_ends_the_whole_job(env):
         command = locks.cluster.raftctl_command("lock", "job", "--", "sh", "-c", STUBBORN_JOB, pids)
         holder = subprocess.Popen(["prlimit", "--core=0", "env", "--default-signal=QUIT", *command], start_new_session=True)
         locks.running.append(holder)
-        wait_for(lambda: len(pids.read_text().split()) == 2, 20, "the job to run")
+        wait_for(lambda: len(pids.read_text().split()) == 2, "the job to run")
         waiting = locks.start("job", "--", "sh", "-c", LOOK_FOR_JOB, pids, config=locks.other_host())
         os.killpg(holder.pid, signal.SIGQUIT)
-        assert waiting.communicate(timeout=60)[0] == "alone\n"
+        assert waiting.communicate(timeout=DEADLINE_S)[0] == "alone\n"
 
 
 def test_without_a_command_the_key_is_held_until_a_signal(env):
@@ -139,12 +140,12 @@ def test_without_a_command_the_key_is_held_until_a_signal(env):
         locks.wait_held(b"services/web", b"10.0.0.1:80")
         before = locks.client.ask("get", b"services/web")
         locks.restart_bridge()
-        wait_for(lambda: int(locks.client.ask("get", b"services/web")[1]) > int(before[1]), 20, "the key to be held again")
+        wait_for(lambda: int(locks.client.ask("get", b"services/web")[1]) > int(before[1]), "the key to be held again")
         _, token, value = locks.client.ask("get", b"services/web")
         assert value == b"10.0.0.1:80" and process.poll() is None
         assert process.stdout.readline() == f"OK {token.decode()}\n"
         process.send_signal(signal.SIGTERM)
-        assert process.wait(20) == 0
+        assert process.wait(DEADLINE_S) == 0
         locks.wait_gone(b"services/web")
 
 
@@ -154,9 +155,9 @@ def test_a_command_does_not_outlive_its_token(env):
         ready = pathlib.Path(locks.cluster.dir, "ready")
         write = " ".join(locks.cluster.raftctl_command("txn", "if", "$RAFT_LOCK_KEY", "$RAFT_LOCK_TOKEN", "put", "state", "saved"))
         process = locks.start("job", "--", "sh", "-c", f"exec >/dev/null 2>&1; trap '{write} && exit 0' TERM; : >{ready}; while :; do sleep 0.1; done")
-        wait_for(ready.exists, 20, "the command to run")
+        wait_for(ready.exists, "the command to run")
         locks.restart_bridge()
-        _, error = process.communicate(timeout=20)
+        _, error = process.communicate(timeout=DEADLINE_S)
         assert process.returncode == 4 and "token of job" in error, (process.returncode, error)
         assert locks.client.ask("get", b"state")[2:] == [b"saved"]
         words_ok(locks.client.ask("hold", b"job", b"another"))
@@ -168,13 +169,13 @@ def test_nobody_gets_the_key_while_a_command_ends(env):
         ready, may_end = (pathlib.Path(locks.cluster.dir, name) for name in ("ready", "may-end"))
         wait = f"trap 'until [ -e {may_end} ]; do sleep 0.1; done; exit 3' TERM"
         process = locks.start("--timeout", "60000", "job", "--value", "me", "--", "sh", "-c", f"exec >/dev/null 2>&1; {wait}; : >{ready}; while :; do sleep 0.1; done")
-        wait_for(ready.exists, 20, "the command to run")
+        wait_for(ready.exists, "the command to run")
         before = int(locks.client.ask("get", b"job")[1])
         locks.restart_bridge()
-        wait_for(lambda: int(locks.client.ask("get", b"job")[1]) > before, 20, "the key to be held again")
+        wait_for(lambda: int(locks.client.ask("get", b"job")[1]) > before, "the key to be held again")
         assert locks.client.ask("hold", b"job", b"another")[::2] == [b"HELD", b"me"]
         may_end.touch()
-        assert process.wait(20) == 3
+        assert process.wait(DEADLINE_S) == 3
         locks.wait_gone(b"job")
 
 
@@ -184,12 +185,12 @@ def test_a_command_goes_on_while_the_bridge_restarts(env):
         ready, may_end = (pathlib.Path(locks.cluster.dir, name) for name in ("ready", "may-end"))
         wait = f": >{ready}; until [ -e {may_end} ]; do sleep 0.1; done; exit 3"
         process = locks.start("--keep-running", "job", "--value", "me", "--", "sh", "-c", f"exec >/dev/null 2>&1; {wait}")
-        wait_for(ready.exists, 20, "the command to run")
+        wait_for(ready.exists, "the command to run")
         before = int(locks.client.ask("get", b"job")[1])
         locks.restart_bridge()
-        wait_for(lambda: int(locks.client.ask("get", b"job")[1]) > before, 20, "the key to be held again")
+        wait_for(lambda: int(locks.client.ask("get", b"job")[1]) > before, "the key to be held again")
         may_end.touch()
-        assert process.communicate(timeout=20) == ("", "") and process.returncode == 3
+        assert process.communicate(timeout=DEADLINE_S) == ("", "") and process.returncode == 3
         locks.wait_gone(b"job")
 
 
@@ -213,12 +214,12 @@ def test_a_terminal_interrupts_the_command_once(env):
             shell = ["setsid", "--ctty", "--wait", *command]
             process = subprocess.Popen(shell, stdin=end, stdout=output, stderr=subprocess.PIPE, text=True)
         locks.running.append(process)
-        wait_for(lambda: path.read_text() == "ready ", 20, "the command to run")
+        wait_for(lambda: path.read_text() == "ready ", "the command to run")
         os.write(terminal, b"\x03")
-        wait_for(lambda: "interrupted" in path.read_text(), 20, "the command to be interrupted")
+        wait_for(lambda: "interrupted" in path.read_text(), "the command to be interrupted")
         holder = int(locks.client.ask("get", b"job")[2].split(b":")[1])
         os.kill(holder, signal.SIGTERM)
-        assert process.wait(20) == 0
+        assert process.wait(DEADLINE_S) == 0
         assert path.read_text() == "ready interrupted "
         os.close(terminal)
         os.close(end)
@@ -240,11 +241,11 @@ def start_in_container(locks, *arguments):
     process = subprocess.Popen([*container, *locks.cluster.raftctl_command("lock", *arguments)], stdout=subprocess.PIPE, text=True)
     locks.running.append(process)
     children = pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children")
-    return process, int(wait_for(lambda: children.read_text(encoding="ascii"), 20, "raftctl to start"))
+    return process, int(wait_for(lambda: children.read_text(encoding="ascii"), "raftctl to start"))
 
 
 def wait_for_waiters(locks, number):
-    wait_for(lambda: Metrics(locks.metrics).value("raftkv_bridge_holds", state="waiting") == number, 20, f"{number} clients to wait for a key")
+    wait_for(lambda: Metrics(locks.metrics).value("raftkv_bridge_holds", state="waiting") == number, f"{number} clients to wait for a key")
 
 
 def expect_forwarding(locks, process, pid):
@@ -255,7 +256,7 @@ def expect_forwarding(locks, process, pid):
         assert process.stdout.readline() == f"{number.name}\n"
     assert locks.client.ask("get", b"job") == held
     os.kill(pid, signal.SIGTERM)
-    assert process.wait(20) == 128 + signal.SIGTERM
+    assert process.wait(DEADLINE_S) == 128 + signal.SIGTERM
 
 
 def test_signals_reach_the_command(env):
@@ -275,11 +276,11 @@ def test_as_process_one_of_containers(env):
         values = [start_in_container(locks, "job", "--", "printenv", "RAFT_LOCK_VALUE")[0].stdout.read() for _ in range(2)]
         assert values[0].split(":")[:2] == values[1].split(":")[:2] and values[0] != values[1], values
         holder = start_in_container(locks, "job", "--", sys.executable, "-c", PRINTS_SIGNALS)
-        wait_for(lambda: locks.client.ask("get", b"job")[0] == b"VALUE", 20, "the key to be held")
+        wait_for(lambda: locks.client.ask("get", b"job")[0] == b"VALUE", "the key to be held")
         waiter, pid = start_in_container(locks, "job", "--", "true")
         wait_for_waiters(locks, 1)
         os.kill(pid, signal.SIGTERM)
-        assert waiter.wait(20) == 128 + signal.SIGTERM
+        assert waiter.wait(DEADLINE_S) == 128 + signal.SIGTERM
         expect_forwarding(locks, *holder)
 
 
@@ -288,10 +289,10 @@ def test_a_command_does_not_outlive_raftctl(env):
     with Locks(env) as locks:
         ready, ended = (pathlib.Path(locks.cluster.dir, name) for name in ("ready", "ended"))
         process = locks.start("job", "--", "sh", "-c", f"exec >&- 2>&-; trap ': >{ended}; exit' TERM; : >{ready}; while :; do sleep 0.1; done")
-        wait_for(ready.exists, 20, "the command to run")
+        wait_for(ready.exists, "the command to run")
         process.kill()
         locks.wait_gone(b"job")
-        wait_for(ended.exists, 20, "the command to end")
+        wait_for(ended.exists, "the command to end")
 
 
 # A fork() wrapper for LD_PRELOAD that blocks the child until its parent has died.
@@ -316,9 +317,9 @@ def test_no_command_begins_after_raftctl_was_killed(env):
         command = ["env", f"LD_PRELOAD={library}", *locks.cluster.raftctl_command("lock", "job", "--", "touch", str(begun))]
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
             children = pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children")
-            wait_for(lambda: children.read_text(encoding="ascii"), 20, "the process for the command")
+            wait_for(lambda: children.read_text(encoding="ascii"), "the process for the command")
             process.kill()
-            process.communicate(timeout=20)  # This returns only when the forked child has also closed its output.
+            process.communicate(timeout=DEADLINE_S)  # This returns only when the forked child has also closed its output.
         assert not begun.exists()
 
 
@@ -327,13 +328,13 @@ def test_a_command_is_ended_when_no_bridge_gives_the_key_back(env):
     with Locks(env) as locks:
         ready = pathlib.Path(locks.cluster.dir, "ready")
         process = locks.start("--timeout", "1000", "job", "--value", "me", "--", "sh", "-c", f": >{ready}; exec sleep 600 >&- 2>&-")
-        wait_for(ready.exists, 20, "the command to run")
+        wait_for(ready.exists, "the command to run")
         locks.client.close()
         for k in locks.cluster.ids[1:]:
             locks.cluster.members[k].pause()
         locks.cluster.bridge.kill()
         locks.cluster.bridge.start()
-        _, error = process.communicate(timeout=20)
+        _, error = process.communicate(timeout=DEADLINE_S)
         assert process.returncode == 128 + 15 and "token of job" in error, (process.returncode, error)
         for k in locks.cluster.ids[1:]:
             locks.cluster.members[k].resume()
@@ -345,9 +346,9 @@ def test_a_command_is_ended_when_its_lock_is_lost(env):
         for trap, status in (("trap 'exit 3' TERM", 3), ("trap '' TERM", 128 + 9)):
             ready = pathlib.Path(locks.cluster.dir, f"ready-{status}")
             process = locks.start("--timeout", "1000", "job", "--value", "me", "--", "sh", "-c", f"{trap}; : >{ready}; while :; do sleep 0.1; done")
-            wait_for(ready.exists, 20, "the command to run")
+            wait_for(ready.exists, "the command to run")
             words_ok(locks.client.ask("delete", b"job"))
-            _, error = process.communicate(timeout=30)
+            _, error = process.communicate(timeout=DEADLINE_S)
             assert process.returncode == status and "lost job" in error, (process.returncode, error)
 
 
@@ -361,16 +362,16 @@ def test_a_command_has_ended_before_another_host_gets_the_key(env):
             key = f"job-{len(here)}"
             pid = pathlib.Path(cluster.dir, f"{key}.pid")
             here.append(locks.start(key, "--", "sh", "-c", f"exec >/dev/null 2>&1; trap '{trap}' TERM; echo $$ >{pid}; while [ -e {pid} ]; do sleep 0.1; done"))
-            number = wait_for(lambda file=pid: file.exists() and file.read_text(), 20, "the command to run").strip()
+            number = wait_for(lambda file=pid: file.exists() and file.read_text(), "the command to run").strip()
             looks = f"if [ -e /proc/{number} ]; then echo both; else echo one; fi"
             command = cluster.raftctl_command("lock", key, "--", "sh", "-c", looks, config=config)
             there.append(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
         locks.running += there
         cluster.bridge.pause()
         for process in there:
-            assert process.communicate(timeout=60) == ("one\n", ""), "the commands of two hosts ran at the same time"
+            assert process.communicate(timeout=DEADLINE_S) == ("one\n", ""), "the commands of two hosts ran at the same time"
         for process, status in zip(here, (3, 128 + 9)):
-            _, error = process.communicate(timeout=60)
+            _, error = process.communicate(timeout=DEADLINE_S)
             assert process.returncode == status and "does not reply" in error, (process.returncode, error)
 
 
@@ -380,17 +381,17 @@ def test_no_command_begins_with_an_old_answer(env):
         begun = pathlib.Path(locks.cluster.dir, "begun")
         words_ok(locks.client.ask("hold", b"job", b"another"))
         process = locks.start("job", "--value", "me", "--", "touch", begun)
-        wait_for(lambda: Metrics(locks.metrics).value("raftkv_bridge_holds", state="waiting") == 1, 20, "raftctl to wait for the key")
+        wait_for(lambda: Metrics(locks.metrics).value("raftkv_bridge_holds", state="waiting") == 1, "raftctl to wait for the key")
         process.send_signal(signal.SIGSTOP)
         words_ok(locks.client.ask("release", b"job"))
         locks.wait_held(b"job", b"me")
         words_ok(locks.client.ask("put", b"job", b"taken away"))
         process.send_signal(signal.SIGCONT)
-        assert process.wait(20) == 4 and not begun.exists()
+        assert process.wait(DEADLINE_S) == 4 and not begun.exists()
 
 
 def expect_alone(successor):
-    assert successor.communicate(timeout=60)[0] == "alone\n", "the jobs of two hosts ran at the same time"
+    assert successor.communicate(timeout=DEADLINE_S)[0] == "alone\n", "the jobs of two hosts ran at the same time"
 
 
 def test_the_whole_job_ends_before_the_key_is_released(env):
@@ -401,16 +402,16 @@ def test_the_whole_job_ends_before_the_key_is_released(env):
         holder, successor, pids = locks.start_stubborn("ends", there, "--timeout", "500")
         pathlib.Path(f"{pids}.end").touch()
         expect_alone(successor)
-        assert holder.wait(20) == 0
+        assert holder.wait(DEADLINE_S) == 0
         holder, successor, _ = locks.start_stubborn("keeper", there)
         os.kill(int(pathlib.Path(f"/proc/{holder.pid}/task/{holder.pid}/children").read_text(encoding="ascii")), signal.SIGKILL)
         expect_alone(successor)
-        assert holder.wait(20) == 128 + 9
+        assert holder.wait(DEADLINE_S) == 128 + 9
         holder, successor, _ = locks.start_stubborn("killed", there, "--timeout", "1000", "--keep-running")
         token = locks.client.ask("get", b"killed")[1]
         locks.restart_bridge()
-        wait_for(lambda: locks.client.ask("get", b"killed")[1] != token, 20, "the key to be held again")
-        wait_for(lambda: int(locks.client.ask("put", b"later", b"")[1]) > int(token) + 50, 20, "raftctl to have the answer, too")
+        wait_for(lambda: locks.client.ask("get", b"killed")[1] != token, "the key to be held again")
+        wait_for(lambda: int(locks.client.ask("put", b"later", b"")[1]) > int(token) + 50, "raftctl to have the answer, too")
         holder.kill()
         expect_alone(successor)
 
@@ -424,7 +425,7 @@ def test_the_whole_job_ends_before_its_lease(env):
             getattr(locks.cluster.bridge, harm)()
             for holder, successor, _ in jobs:
                 expect_alone(successor)
-                assert holder.wait(20) == 128 + 15
+                assert holder.wait(DEADLINE_S) == 128 + 15
 
 
 class Night:
@@ -452,12 +453,12 @@ class Night:
         """Calls harm() while the job runs on the first host, and returns the job's output. The third host starts after the job has
         finished."""
         hosts = [self.start(name, 0)]
-        wait_for((self.dir / name).exists, 20, "the job to begin")
+        wait_for((self.dir / name).exists, "the job to begin")
         hosts.append(self.start(name, 1))
         harm()
         (self.dir / f"{name}.may-end").touch()
-        assert [host.wait(60) for host in hosts] == [0, 0]
-        assert self.start(name, 2).wait(60) == 0
+        assert [host.wait(DEADLINE_S) for host in hosts] == [0, 0]
+        assert self.start(name, 2).wait(DEADLINE_S) == 0
         return (self.dir / name).read_text().split()
 
 
@@ -476,7 +477,7 @@ def test_a_job_once_a_night(env):
             holder = int(locks.client.ask("get", b"locks/outage")[2].split(b":")[1])
             for k in cluster.ids[1:]:
                 cluster.members[k].pause()
-            wait_for(lambda: not os.path.exists(f"/proc/{holder}"), 30, "the job to be ended")
+            wait_for(lambda: not os.path.exists(f"/proc/{holder}"), "the job to be ended")
             for k in cluster.ids[1:]:
                 cluster.members[k].resume()
 

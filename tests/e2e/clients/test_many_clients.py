@@ -6,6 +6,7 @@ import socket
 import time
 
 from cluster import Cluster, Skip, process_field, wait_for, words_error, words_ok, words_value
+from deadline import DEADLINE_S
 from kvclient import ProtocolError, split, split_reply
 
 MIB = 1024 * 1024
@@ -17,7 +18,7 @@ def open_idle(path, count):
     for _ in range(count):
         client = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         client.connect(path)  # blocking: with a timeout a full backlog would be an error
-        client.settimeout(30)
+        client.settimeout(DEADLINE_S)
         sockets.append(client)
     return sockets
 
@@ -64,11 +65,11 @@ def test_connections_over_the_limit_are_refused_and_room_is_found_again(env):
         def finds_room():
             try:
                 with cluster.connect() as client:
-                    return client.ask("put", b"k", b"v", timeout=5)[0] == b"OK"
+                    return client.ask("put", b"k", b"v")[0] == b"OK"
             except (ProtocolError, ConnectionError):
                 return False
 
-        wait_for(finds_room, 10, "room for a connection after all others left")
+        wait_for(finds_room, "room for a connection after all others left")
 
 
 def count_elections(cluster):
@@ -102,7 +103,7 @@ class Flood:
 
     def receive_lines(self, count):
         """Reads that many replies now."""
-        self.socket.settimeout(30)
+        self.socket.settimeout(DEADLINE_S)
         buffer = bytearray()
         lines = 0
         while lines < count:
@@ -189,7 +190,7 @@ def exchange(connection, requests, n_replies):
     view = memoryview(requests)
     taken = n_lines = 0
     replies = []
-    deadline = time.monotonic() + 120
+    deadline = time.monotonic() + 2 * DEADLINE_S
     with selectors.DefaultSelector() as selector:
         selector.register(connection, selectors.EVENT_READ | selectors.EVENT_WRITE)
         while n_lines < n_replies:

@@ -54,7 +54,7 @@ def make_program(rng, length, prefix):
     return program
 
 
-def run_programs(cluster, programs, depth, timeout=60, until=None):
+def run_programs(cluster, programs, depth, until=None):
     """Returns (pipelines, replies so far by program)."""
     pipelines = [Pipeline(cluster.socket, depth) for _ in programs]
     replies = [[] for _ in programs]
@@ -66,7 +66,7 @@ def run_programs(cluster, programs, depth, timeout=60, until=None):
         assert tag == len(mine)
         mine.append(split_reply(line))
 
-    run_pipelines(pipelines, take, timeout, until and (lambda: until(replies)))
+    run_pipelines(pipelines, take, until and (lambda: until(replies)))
     return pipelines, replies, take
 
 
@@ -106,7 +106,7 @@ def test_order_holds_while_leaders_are_killed(env):
                 cluster.members[leader].kill()
                 cluster.members[leader].start(wait=False)
                 share = total * k // (kills + 1)
-                run_pipelines(pipelines, take, 60, until=lambda limit=share: sum(map(len, replies)) >= limit)
+                run_pipelines(pipelines, take, until=lambda limit=share: sum(map(len, replies)) >= limit)
                 cluster.members[leader].wait_ready()
         finally:
             for pipeline in pipelines:

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 from cluster import Cluster, Skip, words_error, words_ok, words_value
+from deadline import DEADLINE_S
 from kvclient import split
 
 
@@ -19,7 +20,7 @@ def test_nc_session(env):
     requests += b"delete hello\nget hello\n"
     with Cluster(env, n_members=3) as cluster:
         command = ["nc", "-N", "-U", cluster.socket]
-        output = subprocess.run(command, input=requests, capture_output=True, timeout=20, check=False).stdout
+        output = subprocess.run(command, input=requests, capture_output=True, timeout=DEADLINE_S, check=False).stdout
         replies = [split(line) for line in output.splitlines()]
         assert len(replies) == 6, f"{output!r}"
         first, second = words_ok(replies[0]), words_ok(replies[2])

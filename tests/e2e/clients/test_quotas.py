@@ -66,7 +66,7 @@ def redis(path, *commands):
 def test_the_quota_error_says_that_deletions_need_a_separate_write(env):
     """The deletions of a transaction make no space for its writes. The error says so, and its advice works."""
     with Cluster(env, n_members=1, sockets=SOCKETS) as cluster, Connection(f"{cluster.dir}/shop.sock") as shop:
-        wait_for(lambda: shop.ask("lease renew none") == [b"NOT_FOUND"], 30, "the feature level to rise")
+        wait_for(lambda: shop.ask("lease renew none") == [b"NOT_FOUND"], "the feature level to rise")
         words_ok(shop.ask("put", "q/old", b"v" * (QUOTA * 3 // 4)))
         value = b"v" * (QUOTA // 2)
         text = words_error(shop.ask("txn", "clear", "q/", "put", "q/new", value), "quota")
@@ -91,8 +91,8 @@ def test_counters_go_on_in_a_full_quota(env):
         path = f"{cluster.dir}/shop.sock"
         words_ok(shop.ask("put", b"n", b"0"))
         fill(shop, b"a")
-        wait_for(lambda: redis(path, b"INCR n") == [b":1"], 20, "the level to rise")
-        wait_for(lambda: redis(path, b"APPEND a0 x")[0].startswith(b"-QUOTA "), 60, "the last byte to be taken", interval=0)
+        wait_for(lambda: redis(path, b"INCR n") == [b":1"], "the level to rise")
+        wait_for(lambda: redis(path, b"APPEND a0 x")[0].startswith(b"-QUOTA "), "the last byte to be taken", interval=0)
         assert redis(path, *[b"INCR n"] * 1000) == [b":%d" % k for k in range(2, 1002)]
 
 
@@ -100,7 +100,7 @@ def test_counters_stay_within_their_margin(env):
     """Neither one transaction nor a pipeline of increments takes an application more than 5 % above its quota."""
     with Cluster(env, n_members=1, sockets=SOCKETS) as cluster, Connection(f"{cluster.dir}/shop.sock") as shop:
         path = f"{cluster.dir}/shop.sock"
-        wait_for(lambda: redis(path, b"INCR n") == [b":1"], 20, "the level to rise")
+        wait_for(lambda: redis(path, b"INCR n") == [b":1"], "the level to rise")
         assert set(redis(path, *[b"SET %d 1" % k for k in range(1000)])) == {b"+OK"}
         fill(shop, b"a")
         increments = [b"INCRBY %d 1000000000000000000" % k for k in range(1000)]
@@ -148,7 +148,7 @@ def test_writes_at_the_edge_of_a_quota_make_way(env):
     """A pipeline that is slowed down by a nearly full quota does not make another application's write wait until it ends.
     The quota has capacity for only one of the pipeline's SETRANGE commands at a time, and slow syncs make each of them wait."""
     with SlowDisks(env, sockets=SOCKETS, bridge={"request_timeout_ms": 60000, "redis_timeout_ms": 60000}) as cluster:
-        wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], 20, "the level to rise")
+        wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], "the level to rise")
         cluster.set_sync_ms(60)
         assert length_behind(cluster, f"{cluster.dir}/shop.sock", [b"SETRANGE log %d x" % (150000 + k) for k in range(40)]) < 150010
 
@@ -157,11 +157,11 @@ def test_writes_that_rewrite_large_values_make_way(env):
     """Another client's write does not wait for a whole pipeline of SETRANGE commands on a 1 MB value.
     Such a pipeline is executed even if its client disconnects."""
     with Cluster(env, n_members=1, bridge={"request_timeout_ms": 60000, "redis_timeout_ms": 60000}) as cluster:
-        wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], 20, "the level to rise")
+        wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], "the level to rise")
         assert length_behind(cluster, cluster.socket, [b"SETRANGE shop/log %d x" % (1000000 + k) for k in range(400)]) < 1000200
         with Connection(cluster.socket) as leaver:
             leaver.send(b"".join(b"SETRANGE shop/log %d x\r\n" % (1000400 + k) for k in range(200)))
-        wait_for(lambda: redis(cluster.socket, b"STRLEN shop/log") == [b":1000600"], 20, "the writes of a client that has left")
+        wait_for(lambda: redis(cluster.socket, b"STRLEN shop/log") == [b":1000600"], "the writes of a client that has left")
 
 
 def test_operators_see_what_each_application_uses(env):
@@ -181,9 +181,9 @@ def test_operators_see_what_each_application_uses(env):
             found = {name: (row["keys"] > 0, row["connections"]) for name, row in rows.items()}
             return found == {"shop": (True, 1), "mail": (True, 2), "jobs": (True, 1)} and rows["mail"]["requests_per_second"] > 0
 
-        wait_for(lambda: seen(cluster.status()), 20, "raftctl status to show all applications")
+        wait_for(lambda: seen(cluster.status()), "raftctl status to show all applications")
         for page in ("1", "2", "bridge"):
-            wait_for(lambda page=page: seen(json.loads(exchange(f"{cluster.dir}/{page}.metrics", "/state.json")[2])), 20, f"the page of {page}")
+            wait_for(lambda page=page: seen(json.loads(exchange(f"{cluster.dir}/{page}.metrics", "/state.json")[2])), f"the page of {page}")
         line = next(line for line in cluster.raftctl("status").stdout.decode().splitlines() if line.startswith("shop "))
         assert line.split()[4:7] == ["256.0", "KiB", "1"], line
         member = Metrics(f"{cluster.dir}/{cluster.wait_leader()}.metrics")
@@ -192,7 +192,7 @@ def test_operators_see_what_each_application_uses(env):
         assert Metrics(f"{cluster.dir}/bridge.metrics").value("raftkv_bridge_socket_requests_total", socket="shop") == 1000
         for client in clients:
             client.close()
-        wait_for(lambda: not any(row["connections"] for row in cluster.status()["applications"]), 20, "the connections to be gone")
+        wait_for(lambda: not any(row["connections"] for row in cluster.status()["applications"]), "the connections to be gone")
 
 
 @pytest.mark.quick

@@ -25,7 +25,7 @@ def lines(client, *words):
 def test_requests_of_several_keys(env):
     """scan, range, count, txn, put -t, expire, ttl and delete -p work through the bridge and a cluster of three members."""
     with Cluster(env, n_members=3) as cluster, Connection(cluster.socket) as client:
-        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", 20, "the level to rise")
+        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", "the level to rise")
         assert lines(client, "txn", "put", b"a/1", b"x", "put", b"a/2", b"y z", "get", b"a/1") == ["KEY a/1 x", "OK"]
         assert lines(client, "scan", b"a/", 1) == ["KEY a/1 x", "MORE a/1"]
         assert lines(client, "scan", "-a", b"a/1", b"a/") == ["KEY a/2 y z", "OK"]
@@ -33,7 +33,7 @@ def test_requests_of_several_keys(env):
         assert lines(client, "range", b"a/2", b"") == ["KEY a/2 y z", "OK"]
         assert lines(client, "txn", "if", b"a/1", 0, "put", b"a/1", b"z") == ["MISMATCH a/1"]
         assert lines(client, "put", "-t", "200ms", b"a/3", b"soon gone") == ["OK"]
-        wait_for(lambda: lines(client, "count", b"a/") == ["COUNT 2"], 20, "a/3 to expire")
+        wait_for(lambda: lines(client, "count", b"a/") == ["COUNT 2"], "a/3 to expire")
         assert client.ask("expire", b"a/1", "10m")[0] == b"OK"
         assert 500_000 < int(client.ask("ttl", b"a/1")[2]) <= 600_000
         assert cluster.raftctl("scan", "a/").stdout == b'a/1 x\na/2 "y z"\n'
@@ -59,7 +59,7 @@ def test_requests_are_refused_while_the_level_is_held(env):
         for k in cluster.ids:
             assert client.ask("count", b"")[0] == b"ERR"
             assert b"reloaded [raft] feature_level_max" in cluster.raftctl("reload", "--id", k).stdout
-        wait_for(lambda: client.ask("count", b"")[0] == b"COUNT", 20, "the level to rise")
+        wait_for(lambda: client.ask("count", b"")[0] == b"COUNT", "the level to rise")
 
 
 def turns(cluster, k):
@@ -75,7 +75,7 @@ def test_many_keys_due_in_one_second(env):
     keys, step, ahead_s = 1_000_000 if env.full else 200_000, 200, 40 if env.full else 15
     window = 16 * step
     with Cluster(env, n_members=3, raft={"metrics_listen": "{dir}/%i.metrics"}) as cluster, Connection(cluster.socket) as client:
-        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", 20, "the level to rise")
+        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", "the level to rise")
         due = time.time() + ahead_s
         for first in range(0, keys + window, step):
             if first < keys:
@@ -84,7 +84,7 @@ def test_many_keys_due_in_one_second(env):
             if first >= window:
                 assert client.receive()[0] == b"OK"
         loaded = time.time()
-        wait_for(lambda: time.time() >= due or int(client.ask("count", b"due/")[2]) < keys, ahead_s + 5, "the deadlines", interval=0.1)
+        wait_for(lambda: time.time() >= due or int(client.ask("count", b"due/")[2]) < keys, "the deadlines", interval=0.1)
         before = {k: turns(cluster, k) for k in cluster.ids}
         longest = 0.0
 
@@ -95,7 +95,7 @@ def test_many_keys_due_in_one_second(env):
             longest = max(longest, time.monotonic() - began)
             return all(member["deadline_keys"] == 0 for member in cluster.status()["members"])
 
-        wait_for(gone, 60, "all keys to be removed")
+        wait_for(gone, "all keys to be removed")
         took = time.time() - due - 1
         slowest = max(bound for k in cluster.ids for bound, n in turns(cluster, k).items() if n > before[k][bound])
         env.note(f"{keys} keys, written {due - loaded:.0f} s before; the last was gone {took:.1f} s after its deadline")
@@ -146,7 +146,7 @@ def test_transactions_and_ranges_are_linearizable_while_members_die(env):
     history = History()
     with Cluster(env, bridge={"request_timeout_ms": 1000}) as cluster:
         with Connection(cluster.socket) as client:
-            wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", 20, "the level to rise")
+            wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", "the level to rise")
         with Load(Client, CLIENTS, cluster.socket, history) as load:
             load.wait_progress(500)
             for fault in (kill_leader, pause_leader, restart_follower, lose_majority, kill_all):

@@ -13,7 +13,7 @@ def test_deleted_socket_files_are_created_again(env):
         modes = {path: os.stat(path).st_mode for path in (cluster.socket, f"{cluster.dir}/shop.sock")}
         for path in modes:
             os.unlink(path)
-        wait_for(lambda: all(map(os.path.exists, modes)), 20, "the socket files")
+        wait_for(lambda: all(map(os.path.exists, modes)), "the socket files")
         assert modes == {path: os.stat(path).st_mode for path in modes}
 
         def put():
@@ -23,7 +23,7 @@ def test_deleted_socket_files_are_created_again(env):
             except ConnectionRefusedError:  # The file exists a moment before the bridge listens.
                 return False
 
-        wait_for(put, 20, "a write through the new socket")
+        wait_for(put, "a write through the new socket")
         with cluster.connect() as client:
             assert client.ask("get", b"shop/k")[2:] == [b"v"]
         cluster.bridge.stop()

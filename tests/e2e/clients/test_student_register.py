@@ -10,6 +10,7 @@ import sys
 import threading
 
 from cluster import Cluster
+from deadline import DEADLINE_S
 from kvclient import split
 
 PROGRAM = pathlib.Path(__file__).resolve().parents[3] / "packaging/examples/student-register/student-register"
@@ -122,10 +123,10 @@ def test_many_clerks_while_members_die(env):
         cluster.wait_agreement()
         logs, dumps = [], []
         for k in cluster.ids:
-            result = cluster.raftctl("log", "--id", k, "--values", timeout=60)
+            result = cluster.raftctl("log", "--id", k, "--values")
             assert result.returncode == 0, result
             logs.append(result.stdout)
-            result = cluster.raftctl("dump", "--id", k, "--revisions", timeout=60)
+            result = cluster.raftctl("dump", "--id", k, "--revisions")
             assert result.returncode == 0, result
             dumps.append(result.stdout)
         assert len(set(logs)) == 1 and len(set(dumps)) == 1, "members tell different stories"
@@ -139,7 +140,7 @@ def test_the_program_as_a_clerk_types_it(env):
 
         def clerk(*words):
             command = [sys.executable, str(PROGRAM), "--socket", cluster.socket, *words]
-            return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+            return subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
 
         assert clerk("register", "4711").returncode == 0
         assert "registered already" in clerk("register", "4711").stderr

@@ -18,7 +18,7 @@ SPACES = {"billing": {"prefix": "billing/", "path": "{dir}/billing.sock"}}
 
 
 def wait_level(client):
-    wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", 30, "the level to rise")
+    wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", "the level to rise")
 
 
 @pytest.mark.quick
@@ -385,7 +385,7 @@ def watch_while_leaders_die(env, connections, kills):
     with Cluster(env, n_members=3, bridge={"connections_max": connections + 100}) as cluster:
         cluster.wait_leader()
         with Listeners(cluster.socket, prefixes, connections) as listeners:
-            wait_for(lambda: listeners.reached(1), 60, "all watches to begin")
+            wait_for(lambda: listeners.reached(1), "all watches to begin")
             with Load(Writer, 3, cluster.socket, None) as load:
                 began = time.monotonic()
                 for k in range(kills):
@@ -397,8 +397,8 @@ def watch_while_leaders_die(env, connections, kills):
                 took = time.monotonic() - began
             done = {change: value for worker in load.workers for change, value in worker.done.items()}
             last = max(revision for revision, _ in done)
-            wait_for(lambda: listeners.reached(last), 60, "all watches to reach the last write")
-        log = cluster.raftctl("log", "--id", cluster.wait_leader(), "--values", timeout=60)
+            wait_for(lambda: listeners.reached(last), "all watches to reach the last write")
+        log = cluster.raftctl("log", "--id", cluster.wait_leader(), "--values")
         assert log.returncode == 0, log.stderr
         changes = changes_of_log(log.stdout, last)
         assert done.items() <= changes.items(), f"not in the log: {sorted(done.items() - changes.items(), key=str)[:3]}"

@@ -11,11 +11,12 @@ import time
 
 import manual
 import pytest
-from booted.connected_services import TIMEOUT_S, add_service, eventually, listed, put, variables, wait_listed, wait_status, wait_variable
+from booted.connected_services import add_service, eventually, listed, put, variables, wait_listed, wait_status, wait_variable
 from booted.installed_package import install, package
 from booted.interruptions import interrupt
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import lifetime, shared
+from deadline import DEADLINE_S
 from prerequisites import prepared
 from shown_output import expect_shown
 
@@ -462,7 +463,7 @@ def request_until(ended, host, certificates, first_seen):
     n_requests = 0
     with host.namespace.entered():
         while not ended.wait(0.005):
-            connection = http.client.HTTPSConnection("127.0.0.1", timeout=TIMEOUT_S, context=context)
+            connection = http.client.HTTPSConnection("127.0.0.1", timeout=DEADLINE_S, context=context)
             connection.request("GET", "/")
             certificate = connection.sock.getpeercert(binary_form=True)
             version = int(connection.getresponse().read())

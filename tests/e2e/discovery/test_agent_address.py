@@ -11,6 +11,7 @@ import threading
 import pytest
 from agent import CATALOG, Agent
 from cluster import wait_for
+from deadline import DEADLINE_S
 from namespaces.hosts import Host
 from store_clients import dns_client
 
@@ -88,7 +89,7 @@ def first_reply(agent, name):
             return agent.query(name)
         return None
 
-    return wait_for(ask, 60, "the agent to open its port")
+    return wait_for(ask, "the agent to open its port")
 
 
 def test_first_start_behind_a_resolver_that_asks_the_agent(cluster, resolver):
@@ -154,7 +155,7 @@ def test_start_while_dns_is_down(cluster, host):
     assert agent.resolve("host1.node.consul") == ["10.9.0.1"]
     agent.process.stop()
     host.set_address("10.9.0.2")
-    result = subprocess.run(agent.process.command, capture_output=True, text=True, timeout=60, check=False)
+    result = subprocess.run(agent.process.command, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
     assert result.returncode == 74 and "does not resolve" in result.stderr
 
 
@@ -179,7 +180,7 @@ def test_temporary_ipv6_address(cluster, host):
             probe.connect(("2001:db8::9", 1))
             return probe.getsockname()[0]
 
-    wait_for(lambda: default_source() != "2001:db8::1", 30, "a temporary address", interval=0.1)
+    wait_for(lambda: default_source() != "2001:db8::1", "a temporary address", interval=0.1)
     assert agent_with_member_at(cluster, host, "[2001:db8::9]").resolve("host1.node.consul", "AAAA") == ["2001:db8::1"]
 
 

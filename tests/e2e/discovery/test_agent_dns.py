@@ -9,6 +9,7 @@ import subprocess
 import pytest
 from agent import Agent
 from cluster import Skip, wait_for
+from deadline import DEADLINE_S
 from manual import blocks, section
 from namespaces.hosts import Host
 from store_clients import dns_client
@@ -85,7 +86,7 @@ def test_reply_comes_from_the_address_that_was_asked(cluster, wildcard, servers)
         for server in servers:
             family, source = (socket.AF_INET6, "::1") if ":" in server else (socket.AF_INET, "127.0.0.1")
             with host.entered(), socket.socket(family, socket.SOCK_DGRAM) as client:
-                client.settimeout(30)
+                client.settimeout(DEADLINE_S)
                 client.bind((source, 0))
                 client.sendto(dns_client.encode("host1.node.consul"), (server, agent.port))
                 assert client.recvfrom(512)[1][0] == server
@@ -148,9 +149,9 @@ def test_haproxy(cluster, agent):
     addresses = define_many(agent, 200)
     resolvers, backend = blocks(section("discovery", "Balance with HAProxy"))[0].split("backend web\n")
     haproxy, servers = start_haproxy(cluster, agent, resolvers, backend)
-    wait_for(lambda: servers() == addresses, 60, "HAProxy to have 200 servers", interval=0.2)
+    wait_for(lambda: servers() == addresses, "HAProxy to have 200 servers", interval=0.2)
     addresses = define_many(agent, 55)
-    wait_for(lambda: servers() == addresses, 60, "HAProxy to have 55 servers", interval=0.2)
+    wait_for(lambda: servers() == addresses, "HAProxy to have 55 servers", interval=0.2)
     haproxy.kill()
 
 
@@ -159,7 +160,7 @@ def test_haproxy_with_its_defaults(cluster, agent):
     addresses = define_many(agent, 60)
     haproxy, servers = start_haproxy(cluster, agent, "resolvers agent\n    nameserver local 127.0.0.1:8600",
                                      "server-template web 70 web.service.consul:80 resolvers agent resolve-prefer ipv4 init-addr none")
-    wait_for(lambda: len(set(servers() or []) & set(addresses)) >= 20, 60, "HAProxy to have servers", interval=0.2)
+    wait_for(lambda: len(set(servers() or []) & set(addresses)) >= 20, "HAProxy to have servers", interval=0.2)
     haproxy.kill()
 
 
@@ -189,7 +190,7 @@ def test_slow_clients(agent):
     with contextlib.ExitStack() as stack:
 
         def send(data):
-            connection = stack.enter_context(socket.create_connection(("127.0.0.1", agent.port), 30))
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", agent.port), DEADLINE_S))
             connection.sendall(data)
             return connection
 

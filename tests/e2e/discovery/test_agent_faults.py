@@ -89,7 +89,7 @@ def bridge_restart(cluster, _hosts):
 
 def pause_of_all_bridges(cluster, _hosts):
     cluster.bridge.pause()
-    wait_for(lambda: cluster.member_status()[1]["keys"] == 0, 60, "the leases to expire", interval=1)
+    wait_for(lambda: cluster.member_status()[1]["keys"] == 0, "the leases to expire", interval=1)
     time.sleep(GRACE_S + 1)
     cluster.bridge.resume()
 
@@ -125,8 +125,8 @@ def test_trouble(cluster, hosts, trouble):
         with always(hosts, "primary.pg", [ONE]):
             trouble(cluster, hosts)
         switch_to(hosts, TWO)
-        wait_for(lambda: len(stored(cluster)) == 6 and not any(host.metric("unconfirmed_instances") for host in hosts), 60, "the repair", 0.2)
-        wait_for(lambda: all(scrape.get(host.metrics_socket, "/readyz")[0] == 200 for host in hosts), 60, "the agents to be ready", 0.2)
+        wait_for(lambda: len(stored(cluster)) == 6 and not any(host.metric("unconfirmed_instances") for host in hosts), "the repair", interval=0.2)
+        wait_for(lambda: all(scrape.get(host.metrics_socket, "/readyz")[0] == 200 for host in hosts), "the agents to be ready", interval=0.2)
 
 
 def test_restore(cluster, hosts):
@@ -140,7 +140,7 @@ def test_restore(cluster, hosts):
         raftctl(cluster, "restore", "--no-wait", "--data", cluster.data(1), f"{cluster.dir}/backup")
         cluster.members[1].start()
         cluster.restart_bridge()
-        wait_for(lambda: hosts[1].metric("unconfirmed_instances") and len(stored(cluster)) == 3, 60, "host2 to publish again", 0.1)
+        wait_for(lambda: hosts[1].metric("unconfirmed_instances") and len(stored(cluster)) == 3, "host2 to publish again", interval=0.1)
         time.sleep(GRACE_S + 3)
         hosts[0].process.resume()
     switch_to(hosts, ONE)
@@ -159,7 +159,7 @@ def test_restart_of_the_agent(cluster, hosts, end):
         hosts[0].process.start()
         assert hosts[0].resolve("checked") == [ONE]
         hosts[1].wait_resolves("primary.pg", [])
-        wait_for(lambda: stored(cluster) == expected, 30, "the other records to be as before")
+        wait_for(lambda: stored(cluster) == expected, "the other records to be as before")
     switch_to(hosts, TWO)
 
 
@@ -167,7 +167,7 @@ def test_boot_without_a_quorum(cluster, hosts):
     """A host answers from its saved copy, and without an intact one denies no service. Its switchover does not wait for its old lease."""
     token = stored(cluster)[CATALOG + b"node/host1"][1]
     saved = hosts[0].dir / "state/catalog"
-    wait_for(lambda: saved.exists() and saved.read_text().count("host2") == 2, 60, "the copy to be saved", 0.1)
+    wait_for(lambda: saved.exists() and saved.read_text().count("host2") == 2, "the copy to be saved", interval=0.1)
     cluster.members[1].kill()
     hosts[0].process.kill()
     hosts[0].boot()
@@ -193,7 +193,7 @@ def test_boot_after_withdrawals(cluster, hosts):
     dead.process.signal(signal.SIGUSR1)
     dead.process.wait_exit(0)
     live.write("reports", None)
-    wait_for(lambda: len(stored(cluster)) == 3, 60, "the withdrawals", 0.1)
+    wait_for(lambda: len(stored(cluster)) == 3, "the withdrawals", interval=0.1)
     away.boot()
     for marker in "first", "second":  # The listing may contain the first marker, but it has ended when the second one arrives.
         live.define(marker)
@@ -210,7 +210,7 @@ def test_flush_with_a_slow_host(cluster, hosts):
         flushdb(cluster, hosts)
         time.sleep(GRACE_S + 3)
         hosts[0].process.resume()
-        wait_for(lambda: len(stored(cluster)) == 6, 60, "the repair", 0.1)
+        wait_for(lambda: len(stored(cluster)) == 6, "the repair", interval=0.1)
 
 
 def fill_store(client):
@@ -239,9 +239,9 @@ def test_full_store(cluster, client, hosts):
         assert hosts[0].request("PUT", "/v1/agent/service/maintenance/pg?enable=true&reason=" + "x" * 200).status == 200
         hosts[1].wait_resolves("pg", [TWO])
         hosts[0].write("new", None)
-        wait_for(lambda: hosts[0].metric("published"), 30, "the agent to give up the removed service", 0.1)
+        wait_for(lambda: hosts[0].metric("published"), "the agent to give up the removed service", interval=0.1)
         hosts[0].define("new")
-        wait_for(lambda: not hosts[0].metric("published"), 30, "the store to reject it again", 0.1)
+        wait_for(lambda: not hosts[0].metric("published"), "the store to reject it again", interval=0.1)
         words_ok(client.ask("delete", b"filler"))
         hosts[1].wait_resolves("new", [ONE])
 
@@ -250,7 +250,7 @@ def test_full_store(cluster, client, hosts):
 def test_host_that_returns_to_a_full_store(cluster, client, hosts):
     """A host whose lease has expired stays out of DNS and says so, until the store has space again."""
     hosts[0].process.pause()
-    wait_for(lambda: len(stored(cluster)) == 3, 60, "the lease to expire", 0.5)
+    wait_for(lambda: len(stored(cluster)) == 3, "the lease to expire", interval=0.5)
     fill_store(client)
     hosts[0].process.resume()
     hosts[0].wait_log("services are not published")
@@ -267,7 +267,7 @@ def test_outgrown_record(cluster, client, hosts):
     tags = [f"{k:060}" for k in range(20)] + ["a=b", "demoted"]
     with always(hosts, "pg", [ONE, TWO]):
         hosts[0].define("pg", tags=tags, meta={"a": "x" * 500}, check={"ttl": "1h", "status": "passing", "notes": "x" * 500})
-        hosts[1].wait_resolves("primary.pg", [], 30)
+        hosts[1].wait_resolves("primary.pg", [])
     assert hosts[1].request("GET", "/v1/catalog/service/pg").json()[0]["ServiceTags"] == ["demoted"]
     for path, addresses in (("check/fail/service:pg", []), ("check/pass/service:pg", [ONE]),
                             ("maintenance?enable=true", []), ("maintenance?enable=false", [ONE])):
@@ -279,7 +279,7 @@ def test_outgrown_record(cluster, client, hosts):
     assert not hosts[0].metric("published") and stored(cluster)[CATALOG + b"service/pg/host1/pg"] == before
     words_ok(client.ask("delete", b"filler"))
     hosts[1].wait_resolves(f"{tags[0]}.pg", [ONE])
-    wait_for(lambda: len(hosts[1].resolve("web", "SRV")) == 2, 30, "the new address")
+    wait_for(lambda: len(hosts[1].resolve("web", "SRV")) == 2, "the new address")
 
 
 def test_leaving(env, cluster, hosts):
@@ -292,7 +292,7 @@ def test_leaving(env, cluster, hosts):
     assert not any(b"host1" in key for key in stored(cluster))
     hosts[1].write("web", None)
     hosts[1].write("pg", None)
-    wait_for(lambda: not stored(cluster), 30, "the catalog to be empty")
+    wait_for(lambda: not stored(cluster), "the catalog to be empty")
 
 
 def test_silent_host(env, hosts):
@@ -359,10 +359,10 @@ def test_clone_with_the_same_token(cluster, hosts):
     clone.wait_log("the host at 127.0.0.1 also publishes as 'host1'")
     assert b"the host at 127.0.0.3" in cluster.raftctl("health").stdout
     began, before = time.monotonic(), revision()
-    wait_for(lambda: revision() != before, 60, "the next repair", 0.1)
+    wait_for(lambda: revision() != before, "the next repair", interval=0.1)
     assert int(revision()) - int(before) < 20 + 10 * (time.monotonic() - began)
     clone.process.kill()
-    wait_for(lambda: hosts[0].metric("published"), 60, "the complaint to end", 0.5)
+    wait_for(lambda: hosts[0].metric("published"), "the complaint to end", interval=0.5)
     hosts[1].wait_resolves("web", [ONE, TWO])
 
 

@@ -15,6 +15,7 @@ import pytest
 import scrape
 from agent import CATALOG, Agent
 from cluster import built, free_ports, wait_for
+from deadline import DEADLINE_S
 from injection.slow_disk import SlowDisk
 from manual import blocks, section
 from namespaces.hosts import Host
@@ -48,7 +49,7 @@ def test_http_check(agent, client, web):
     """The status of the reply decides. The check follows no redirect, and publishes neither the body nor its own secrets."""
     agent.define("web", check={"http": f"http://:{web.server_port}/up?private", "interval": "1s", "header": {"X-Probe": ["private"]}})
     for web.status, addresses in (200, HERE), (503, []), (429, HERE), (302, []):
-        wait_for(lambda: f"status {web.status}" in published(client, "web"), 30, f"the status {web.status}", interval=0.05)
+        wait_for(lambda: f"status {web.status}" in published(client, "web"), f"the status {web.status}", interval=0.05)
         assert agent.resolve("web") == addresses and "private" not in published(client, "web")
     assert set(web.requests) == {("/up?private", "private")}
 
@@ -65,7 +66,7 @@ def test_tcp_check_beside_hanging_checks(agent, client):
         with socket.create_server(("127.0.0.1", port)):
             agent.wait_resolves("web", HERE)
         agent.wait_resolves("web", [])
-        wait_for(lambda: "timed out" in published(client, "late"), 30, "the timeout")
+        wait_for(lambda: "timed out" in published(client, "late"), "the timeout")
         assert published(client, "hangs") == "" and agent.resolve("hangs") == []
 
 
@@ -133,12 +134,12 @@ def test_daemon(cluster):
     """The agent finds its address, feeds the watchdog, and lets no second agent use its files."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.bind(f"{cluster.dir}/notify")
-        systemd.settimeout(30)
+        systemd.settimeout(DEADLINE_S)
         agent = Agent(cluster, address=None, wrapper=[f"NOTIFY_SOCKET={cluster.dir}/notify", "WATCHDOG_USEC=2000000"])
         awaited = {"READY=1", "WATCHDOG=1", "STATUS=serving as host1 at 127.0.0.1; instances on this host: 0, on all hosts: 0"}
         while awaited:
             awaited -= set(systemd.recv(4096).decode().splitlines())
-    second = subprocess.run(agent.process.command, capture_output=True, text=True, timeout=30, check=False)
+    second = subprocess.run(agent.process.command, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
     assert second.returncode == 74 and "cannot run a second agent" in second.stderr
 
 
@@ -155,7 +156,7 @@ def test_the_address_of_the_metrics(cluster, words):
             return "raftkv_agent_published 1" in scrape.get(address, "/metrics")[1]
         return False
 
-    wait_for(serves_metrics, 60, "the metrics", interval=0.1)
+    wait_for(serves_metrics, "the metrics", interval=0.1)
     assert agent.process.log_since_start().count("cannot serve metrics") == 1
 
 
@@ -165,7 +166,7 @@ def test_the_address_of_the_metrics(cluster, words):
 def test_a_wrong_option(env, tmp_path, words):
     """The agent exits with the status after which systemd does not restart it, and its message is short enough for `systemctl status`."""
     command = [f"{env.bin}/raft-agent", "--state", tmp_path / "missing/state", *words.split()]
-    result = subprocess.run(command, capture_output=True, text=True, timeout=30, check=False)
+    result = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
     assert result.returncode == 64 and 1 <= result.stderr.count("\n") <= 2, result
 
 
@@ -186,7 +187,7 @@ def test_addresses_of_the_host(cluster):
             # Even a connection attempt that gets no reply leaves an entry in the ARP table.
             assert "10.9.0.2" not in pathlib.Path(f"/proc/{host.pid}/net/arp").read_text(encoding="ascii")
             host.set_address("10.9.0.2")
-            agent.process.wait_exit(75, 60)
+            agent.process.wait_exit(75)
             agent.start()
             agent.wait_resolves("floating", ["10.9.0.2"])
 
@@ -222,7 +223,7 @@ def test_drain_on_a_slow_disk(env, cluster):
     with concurrent.futures.ThreadPoolExecutor() as pool:
         drain = pool.submit(agent.request, "PUT", "/v1/agent/maintenance?enable=true")
         try:
-            wait_for((agent.dir / "state/maintenance.json.new").exists, 30, "the write to begin")
+            wait_for((agent.dir / "state/maintenance.json.new").exists, "the write to begin")
             assert agent.resolve("web") == []
         finally:
             agent.process.kill()
@@ -261,6 +262,6 @@ def test_abandoned_service(agent):
     check = {"ttl": "1h", "deregister_critical_service_after": "1m"}
     began = time.monotonic()
     agent.write("both", {"services": [{"name": "alive", "check": check | {"status": "passing"}}, {"name": "dead", "check": check}]})
-    wait_for(lambda: "removed the instance 'dead'" in agent.process.log_since_start(), 100, "the removal", interval=0.5)
+    wait_for(lambda: "removed the instance 'dead'" in agent.process.log_since_start(), "the removal", timeout=2 * DEADLINE_S, interval=0.5)
     assert time.monotonic() - began >= 59.999, "the service was removed too early"  # The agent counts whole milliseconds.
     assert agent.resolve("alive") == HERE and agent.metric("instances") == 1

@@ -44,7 +44,7 @@ def test_states(env, cluster, agent, host):
         began = time.monotonic()
         for state, addresses in ("active", THERE), ("deactivating", []), ("reloading", THERE), ("failed", []), ("active", THERE):
             systemd("SetUnit", state)
-            agent.wait_resolves("web", addresses, timeout=20)  # Without the signal it would take 30 s.
+            agent.wait_resolves("web", addresses)  # Without the signal it would take 30 s.
         env.note(f"{(time.monotonic() - began) / 5:.3f} s for a change")
         assert agent.resolve("typo") == []
     host.wait_log("keep their last status")

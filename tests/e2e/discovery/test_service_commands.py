@@ -210,22 +210,22 @@ def test_allowed_names_accumulate(agent, service):
 def test_health_reports_the_agent(cluster, agent, service):
     """It names a bad file, an old copy, unpublished services, and an agent that hangs or is gone."""
     service.text("add", "web")
-    wait_for(lambda: cluster.raftctl("health").returncode == 0, 60, "a healthy host")
+    wait_for(lambda: cluster.raftctl("health").returncode == 0, "a healthy host")
     agent.write("bad", b"{")
-    assert "bad.json" in wait_for(lambda: problems(cluster).get("definition"), 60, "the file to be reported")
+    assert "bad.json" in wait_for(lambda: problems(cluster).get("definition"), "the file to be reported")
     result = cluster.raftctl("health")
     assert result.returncode == NEGATIVE and b"agent on this host: [-]definition: " in result.stdout
     agent.write("bad", None)
     cluster.bridge.stop()
     service.text("add", "late")
-    wait_for(lambda: set(problems(cluster)) == {"old copy", "not published"}, 60, "the outage to be reported", interval=0.5)
+    wait_for(lambda: set(problems(cluster)) == {"old copy", "not published"}, "the outage to be reported", interval=0.5)
     assert "[-]old copy" in service.text("list", "late")
     cluster.bridge.start()
-    wait_for(lambda: not problems(cluster), 60, "the agent to recover", interval=0.2)
+    wait_for(lambda: not problems(cluster), "the agent to recover", interval=0.2)
     cluster.bridge.pause()  # Unlike a stopped bridge, one that hangs makes no request fail.
-    wait_for(lambda: set(problems(cluster, "--timeout", 1000)) == {"old copy", "not published"}, 60, "the silence to be reported", interval=1)
+    wait_for(lambda: set(problems(cluster, "--timeout", 1000)) == {"old copy", "not published"}, "the silence to be reported", interval=1)
     cluster.bridge.resume()
-    wait_for(lambda: not problems(cluster), 60, "the agent to recover again", interval=0.2)
+    wait_for(lambda: not problems(cluster), "the agent to recover again", interval=0.2)
     agent.process.signal(signal.SIGSTOP)
     assert set(problems(cluster, "--timeout", 1000)) == {"stuck"}
     agent.process.signal(signal.SIGCONT)
@@ -264,6 +264,6 @@ def test_instances_are_no_locks_and_no_data(cluster, gateway, service):
     cluster.raftctl("put", "visible", "1")
     before = views()
     service.text("add", "web")
-    wait_for(lambda: cluster.raftctl("count", CATALOG.decode()).stdout == b"2\n", 60, "the instance to be published")
+    wait_for(lambda: cluster.raftctl("count", CATALOG.decode()).stdout == b"2\n", "the instance to be published")
     assert views() == before
     assert [each["key"] for each in json.loads(cluster.raftctl("export", "--json", "").stdout)["keys"]] == ["visible"]

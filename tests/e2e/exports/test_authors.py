@@ -17,9 +17,9 @@ def test_history_names_the_application_and_the_user(env):
     me = os.geteuid()
     with Cluster(env, n_members=1, sockets={"billing": {"prefix": "billing/", "path": "{dir}/billing.sock"}}) as cluster:
         path = f"{cluster.dir}/billing.sock"
-        with cluster.connect() as main, cluster.connect_to(path) as billing, resp.Connection(path, timeout=30) as redis:
+        with cluster.connect() as main, cluster.connect_to(path) as billing, resp.Connection(path) as redis:
             words_ok(main.ask("put", "-t", "1ms", b"billing/key", b"short"))
-            wait_for(lambda: b" expire " in cluster.raftctl("history", "billing/key").stdout, 30, "the expiry", interval=0.1)
+            wait_for(lambda: b" expire " in cluster.raftctl("history", "billing/key").stdout, "the expiry", interval=0.1)
             words_ok(billing.ask("hold", b"key", b"held"))
             words_ok(billing.ask("release", b"key"))
             assert redis.ask("SET", "key", "redis").content == b"OK"

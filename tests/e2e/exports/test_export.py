@@ -100,7 +100,7 @@ def test_history_and_undo(env):
         assert client.ask("cas", b"cfg/a", b"1", b"never written")[0] == b"MISMATCH"
         ctl(cluster, "expire", "cfg/a", "1h")
         put(cluster, "-t", "1ms", "cfg/ab", "brief")
-        wait_for(lambda: b"cfg/ab" not in state(cluster), 10, "the key to expire")
+        wait_for(lambda: b"cfg/ab" not in state(cluster), "the key to expire")
         good = put(cluster, "cfg/b", "two words")
         before = ctl(cluster, "export", "cfg/").stdout.splitlines()[1:-1]
         assert ctl(cluster, "delete", "-p", "--dry-run", "cfg/").stdout == b"cfg/a\ncfg/b\n" and len(state(cluster)) == 2
@@ -132,7 +132,7 @@ def test_history_after_compaction(env):
         def snapshot():
             revision = put(cluster, "filler", "x")
             ctl(cluster, "snapshot", "--id", 1)
-            wait_for(lambda: cluster.member_status()[1]["snapshot_index"] >= revision, 20, "the snapshot")
+            wait_for(lambda: cluster.member_status()[1]["snapshot_index"] >= revision, "the snapshot")
         put(cluster, "cfg/a", "oldest")
         assert b"reaches back to the creation" in ctl(cluster, "status").stdout
         old_backup, backup = f"{cluster.dir}/old.backup", f"{cluster.dir}/new.backup"
@@ -142,7 +142,7 @@ def test_history_after_compaction(env):
         ctl(cluster, "backup", backup)
         changed = put(cluster, "cfg/a", "new")
         snapshot()
-        wait_for(lambda: cluster.member_status()[1]["first"] > 1, 20, "the compaction")
+        wait_for(lambda: cluster.member_status()[1]["first"] > 1, "the compaction")
         oldest = cluster.member_status()[1]["first"] - 1
 
         elsewhere = pathlib.Path(cluster.dir, "elsewhere.conf")

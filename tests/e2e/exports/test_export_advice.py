@@ -7,6 +7,7 @@ import shlex
 import subprocess
 
 import pytest
+from deadline import DEADLINE_S
 from operating.exports import FAILED, NEGATIVE, ctl, load, put, start, state
 
 pytestmark = pytest.mark.expensive
@@ -37,7 +38,7 @@ ADVICE = [
 def shell(cluster, script):
     prelude = f'unset VISUAL; raftctl() {{ {shlex.join(cluster.raftctl_command())} "$@"; }}\n'
     return subprocess.run(["bash", "-ec", prelude + script], cwd=cluster.dir, env=dict(os.environ, TMPDIR=cluster.dir), input="", capture_output=True,
-                          encoding="utf-8", timeout=60, check=False)
+                          encoding="utf-8", timeout=DEADLINE_S, check=False)
 
 
 @pytest.mark.cluster(n_members=1)

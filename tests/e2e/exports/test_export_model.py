@@ -183,7 +183,7 @@ def raise_level(cluster):
     cluster.write_config()
     cluster.members[1].stop()
     cluster.members[1].start()
-    wait_for(lambda: cluster.raftctl("put", "--flags", 1, "probe", "x").returncode == 0, 30, "feature level 7", interval=0.1)
+    wait_for(lambda: cluster.raftctl("put", "--flags", 1, "probe", "x").returncode == 0, "feature level 7", interval=0.1)
     ctl(cluster, "delete", "probe")
 
 

@@ -34,14 +34,14 @@ def expect_reach(cluster, prefix="q/"):
         return is_printed and resumes(cluster, reach, prefix) and not resumes(cluster, reach - 1, prefix) and reach
 
     # Any new log entry can shorten a history that has reached its memory limit.
-    return wait_for(exact_reach, 30, "status to name the reach of watches", interval=0.2)
+    return wait_for(exact_reach, "status to name the reach of watches", interval=0.2)
 
 
 def expire_keys(client, n_mib):
     """Lets keys expire whose names have this size in all. Their expiry is not in the log, so the members keep the names in memory."""
     for batch in range(n_mib * 8):
         words_ok(client.ask("txn", *(word for k in range(128) for word in ("put", "-t", "1ms", f"n/{batch}/{k}/".ljust(1024, "x"), "1"))))
-    wait_for(lambda: client.ask("count", "n/")[-1] == b"0", 60, "the keys to expire")
+    wait_for(lambda: client.ask("count", "n/")[-1] == b"0", "the keys to expire")
 
 
 def set_log_size(cluster, size):
@@ -61,8 +61,8 @@ def test_snapshot_log_size_extends_the_history_of_watches(env):
         assert SHORTER_REACH not in ctl(cluster, "status").stdout and cluster.status()["oldest_watch_revision"] == 0
 
         set_log_size(cluster, "128MiB")
-        wait_for(lambda: (cluster.status()["oldest_watch_revision"] or 0) > first, 30, "the history to shrink")
-        wait_for(lambda: cluster.member_status()[1]["keys"] == 1, 60, "the member to remove the expired keys")
+        wait_for(lambda: (cluster.status()["oldest_watch_revision"] or 0) > first, "the history to shrink")
+        wait_for(lambda: cluster.member_status()[1]["keys"] == 1, "the member to remove the expired keys")
         expect_reach(cluster)
         assert not imports(cluster, exported)
         expect_shown("history-reach-of-watches", ctl(cluster, "status").stdout.decode())
@@ -89,7 +89,7 @@ def test_the_history_of_watches_after_restarts(env):
             cluster.wait_caught_up(k)
 
         def lead(k):
-            wait_for(lambda: cluster.raftctl("transfer", k) and cluster.leader() == k, 30, f"member {k} to lead")
+            wait_for(lambda: cluster.raftctl("transfer", k) and cluster.leader() == k, f"member {k} to lead")
 
         cluster.wait_voters(cluster.ids)
         first = put(cluster, "q/setting", "1")

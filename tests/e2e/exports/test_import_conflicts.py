@@ -81,7 +81,7 @@ def test_import_names_later_changes(env):
             put(cluster, "unrelated", "3")
             cluster.raftctl("snapshot", "--id", 1)
             return cluster.member_status()[1]["first"] > deleted
-        wait_for(is_compacted, 30, "the compaction", interval=0.2)
+        wait_for(is_compacted, "the compaction", interval=0.2)
         assert b"history no longer shows" in load(cluster, text, "--if-unchanged", code=NEGATIVE).stderr
         assert b"history no longer shows" in load(cluster, text.replace(b"blue", b"green"), "--dry-run").stderr
         assert not load(cluster, text).stderr and b"c/deleted" in state(cluster)

@@ -8,6 +8,7 @@ import subprocess
 import manual
 import pytest
 from cluster import Skip
+from deadline import DEADLINE_S
 from operating.exports import FAILED, NEGATIVE, USAGE, ctl, load, named_keys, put, start, state
 
 pytestmark = pytest.mark.cluster(n_members=1)
@@ -146,7 +147,7 @@ def test_delete_beyond_the_prefix_in_a_terminal(cluster, tmp_path, options, answ
     master, slave = os.openpty()
     with open(master, "wb", buffering=0) as keyboard, open(slave, "rb") as terminal:
         keyboard.write(answer)
-        assert subprocess.run(command, stdin=terminal, stderr=terminal, timeout=60, check=False).returncode == code
+        assert subprocess.run(command, stdin=terminal, stderr=terminal, timeout=DEADLINE_S, check=False).returncode == code
         os.write(slave, b"END")
         screen = b""
         while not screen.endswith(b"END"):
@@ -195,7 +196,7 @@ def import_with_limit(env, cluster, path, limit, code):
     if env.sanitized(cluster.bin):
         raise Skip("sanitizers need all address space")
     command = ["prlimit", limit, *cluster.raftctl_command("import", "--prefix", "s/", path)]
-    result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    result = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
     assert result.returncode == code and not state(cluster), result
     return result.stderr
 
@@ -204,7 +205,7 @@ def data_mib_to_start(cluster):
     """Returns the lowest `ulimit -d` under which an import gets as far as its file. That depends on the build and on the size of stacks."""
     def starts(mib):
         command = ["prlimit", "--core=0", f"--data={mib << 20}", *cluster.raftctl_command("import", "-")]
-        return subprocess.run(command, input=b"", capture_output=True, timeout=60, check=False).returncode == USAGE
+        return subprocess.run(command, input=b"", capture_output=True, timeout=DEADLINE_S, check=False).returncode == USAGE
 
     return bisect.bisect_left(range(1024), True, key=starts)
 

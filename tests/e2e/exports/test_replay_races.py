@@ -10,6 +10,7 @@ import subprocess
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
+from deadline import DEADLINE_S
 from operating.exports import FAILED, NEGATIVE, ctl, put, snapshot, start
 
 
@@ -17,7 +18,7 @@ def compact(cluster):
     """Makes member 1 drop all of its present log."""
     older = snapshot(cluster)
     snapshot(cluster)
-    wait_for(lambda: cluster.member_status()[1]["first"] > older, 30, "the log to be compacted")
+    wait_for(lambda: cluster.member_status()[1]["first"] > older, "the log to be compacted")
 
 
 class SlowReplay:
@@ -53,14 +54,14 @@ class SlowReplay:
         with subprocess.Popen(self.cluster.raftctl_command(*words, config=self.config), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
             try:
                 for left in reversed(range(n_compactions)):
-                    wait_for(lambda: process.poll() is not None or fcntl.fcntl(self.lease, fcntl.F_GETLEASE) != fcntl.F_WRLCK, 30, "raftctl")
+                    wait_for(lambda: process.poll() is not None or fcntl.fcntl(self.lease, fcntl.F_GETLEASE) != fcntl.F_WRLCK, "raftctl")
                     if process.poll() is not None:
                         break
                     compact(self.cluster)
                     if truncates:
                         os.ftruncate(self.lease, 0)
                     self.copy_snapshots(holds=left > 0)
-                output = process.communicate(timeout=60)
+                output = process.communicate(timeout=DEADLINE_S)
             finally:
                 process.kill()
                 self.copy_snapshots(holds=False)
@@ -94,7 +95,7 @@ def test_history_prints_no_change_twice(env):
             try:
                 assert process.stdout.read(1)  # raftctl now waits for the pipe.
                 compact(cluster)
-                _, errors = process.communicate(timeout=60)
+                _, errors = process.communicate(timeout=DEADLINE_S)
             finally:
                 process.kill()
         assert process.returncode == FAILED and b"in the meantime" in errors, errors

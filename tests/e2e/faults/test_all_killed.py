@@ -33,14 +33,14 @@ def test_all_five_killed_at_once_keep_every_acknowledged_write(env):
                 keys = [b"key-%06d" % next(counter) for _ in range(2000)]
                 pipeline.give([(key, join("put", key, key * 8)) for key in keys])
             enough = len(answered) + 2000
-            run_pipelines(pipelines, take, 60, until=lambda limit=enough: len(answered) >= limit)
+            run_pipelines(pipelines, take, until=lambda limit=enough: len(answered) >= limit)
             for member in cluster.members.values():
                 member.kill(wait=False)
             for member in cluster.members.values():
                 member.reap()
             for member in cluster.members.values():
                 member.start(wait=False)
-            run_pipelines(pipelines, take, 60)
+            run_pipelines(pipelines, take)
             for pipeline in pipelines:
                 pipeline.close()
         assert not other, f"{len(other)} requests were not answered OK, such as {next(iter(other.items()))!r:.300}"
@@ -68,7 +68,7 @@ def test_nothing_is_lost_when_the_bridge_dies_as_well(env):
         for k, pipeline in enumerate(pipelines):
             keys = [b"key-%d-%05d" % (k, number) for number in range(5000)]
             pipeline.give([(key, join("put", key, key)) for key in keys])
-        run_pipelines(pipelines, take, 60, until=lambda: len(answered) >= 2000)
+        run_pipelines(pipelines, take, until=lambda: len(answered) >= 2000)
         for process in cluster.processes:
             process.kill(wait=False)
         for process in cluster.processes:

@@ -137,7 +137,7 @@ def have_a_bad_day(cluster, load, disk):
     rot_one(cluster, load, next(k for k in reversed(cluster.followers(cluster.wait_leader())) if k != 6))
     if small:
         fill_one(cluster, load, 6, disk)
-    done(cluster.raftctl("backup", os.path.join(cluster.dir, "backup"), timeout=60))
+    done(cluster.raftctl("backup", os.path.join(cluster.dir, "backup")))
     restart_each(cluster, load)
     load.wait_progress(500)
     return small

@@ -88,7 +88,7 @@ def live_through_a_full_disk(cluster, k, root, share):
 
     with cluster.connect() as client:
         write_keys(client)
-        wait_for(lambda: len(reserve(cluster, k)) == 4, 30, "the reserve")
+        wait_for(lambda: len(reserve(cluster, k)) == 4, "the reserve")
         member.stop()
         if share:
             copy(root)
@@ -97,10 +97,10 @@ def live_through_a_full_disk(cluster, k, root, share):
                 os.unlink(file)
         assert reserve(cluster, k) == []
         member.start()
-        wait_for(lambda: len(reserve(cluster, k)) == 4, 30, "another reserve")
+        wait_for(lambda: len(reserve(cluster, k)) == 4, "another reserve")
         cluster.wait_agreement()
         if share:
-            wait_for(fill_and_write, 90, "the member to notice that the disk is full")
+            wait_for(fill_and_write, "the member to notice that the disk is full")
         else:
             fill_and_write()
         for _ in range(3):
@@ -109,7 +109,7 @@ def live_through_a_full_disk(cluster, k, root, share):
             words_ok(client.ask("put", b"k", b"v"))
         assert "cannot start yet" not in member.log_since_start()
         os.unlink(f"{root}/filling")
-        wait_for(lambda: len(reserve(cluster, k)) == 4, 60, "the reserve to be there again")
+        wait_for(lambda: len(reserve(cluster, k)) == 4, "the reserve to be there again")
         words_ok(client.ask("put", b"k", b"w"))
         cluster.wait_agreement()
 

@@ -16,7 +16,7 @@ class Writer(Worker):
 
 
 def wait_noticed(cluster, k):
-    wait_for(lambda: ADVICE.format(k) in cluster.members[k].log_since_start(), 20, f"member {k} to notice the deletion")
+    wait_for(lambda: ADVICE.format(k) in cluster.members[k].log_since_start(), f"member {k} to notice the deletion")
 
 
 def test_all_directories_deleted(env):
@@ -64,7 +64,7 @@ def test_log_file_of_the_leader_deleted_under_load(env):
             load.wait_progress()
         cluster.members[leader].stop()
         cluster.members[leader].start()
-        wait_for(lambda: (cluster.voters() or before).get(leader, before[leader]) != before[leader], 60, "the member to rejoin as new")
+        wait_for(lambda: (cluster.voters() or before).get(leader, before[leader]) != before[leader], "the member to rejoin as new")
         cluster.wait_agreement()
 
 
@@ -89,7 +89,7 @@ def test_files_without_data_deleted(env):
         data = pathlib.Path(cluster.data(1))
 
         def delete(pattern):
-            for path in wait_for(lambda: list(data.glob(pattern)), 20, pattern):
+            for path in wait_for(lambda: list(data.glob(pattern)), pattern):
                 path.unlink()
 
         for pattern in ("newest-*", "spare-?"):
@@ -97,5 +97,5 @@ def test_files_without_data_deleted(env):
             for _ in range(5):
                 words_ok(connection.ask("put", "key", "x" * 1000000))
         delete("newest-*")
-        (marker,) = wait_for(lambda: list(data.glob("newest-*")), 20, "an idle member to create the marker")
+        (marker,) = wait_for(lambda: list(data.glob("newest-*")), "an idle member to create the marker")
         assert marker.name[-16:] == max(data.glob("segment-*")).name[-16:]

@@ -50,4 +50,4 @@ def test_the_advised_timeout(hosts):
     """With the manual's timeout, raftctl on a follower's host writes, takes a backup, and finds the cluster healthy."""
     hosts[3].expect(*advised_timeout(), "put", "k", "newer")
     hosts[3].expect(*advised_timeout(), "backup", "/run/distant-backup")
-    wait_for(lambda: hosts[3].raftctl(*advised_timeout(), "health").returncode == 0, 60, "health to succeed")
+    wait_for(lambda: hosts[3].raftctl(*advised_timeout(), "health").returncode == 0, "health to succeed")

@@ -92,7 +92,7 @@ def kill_leader(cluster, workers):
                 raise worker.failure
         return time.monotonic() >= due and sum(len(worker.added) for worker in workers) > done
 
-    wait_for(may_go_on, 20, "increments after a kill")
+    wait_for(may_go_on, "increments after a kill")
     cluster.members[leader].wait_ready()
 
 
@@ -119,7 +119,7 @@ def test_bridge_killed_under_load_neither_loses_nor_doubles(env):
             workers = [Incrementer(cluster, b"counter", history) for _ in range(4)]
             for worker in workers:
                 worker.start()
-            wait_for(lambda team=workers: sum(len(worker.added) for worker in team) > 50, 20, "increments")
+            wait_for(lambda team=workers: sum(len(worker.added) for worker in team) > 50, "increments")
             cluster.bridge.kill()
             for worker in workers:
                 worker.join()

@@ -10,12 +10,12 @@ from namespaces.manual_hosts import MOVE_ASIDE, RESTORE, World, carry_out, proce
 
 def put(cluster, value):
     with cluster.connect() as client:
-        wait_for(lambda: client.ask("put", "key", value)[0] == b"OK", 60, "a write")
+        wait_for(lambda: client.ask("put", "key", value)[0] == b"OK", "a write")
 
 
 def get(cluster):
     with cluster.connect() as client:
-        wait_for(lambda: client.ask("get", "key")[0] != b"ERR", 60, "a read")
+        wait_for(lambda: client.ask("get", "key")[0] != b"ERR", "a read")
         return words_value(client.ask("get", "key"))[1]
 
 
@@ -42,16 +42,16 @@ def test_newest_segment_deleted_while_stopped(env):
         assert f"{newest.name} offset 0: is missing" in cluster.members[2].log_since_start()
         cluster.members[1].start()
         assert get(cluster) == b"new"
-        wait_for(lambda: (cluster.voters() or before).get(2, before[2]) != before[2], 60, "the member to rejoin as new")
+        wait_for(lambda: (cluster.voters() or before).get(2, before[2]) != before[2], "the member to rejoin as new")
 
 
 def run_until_done(host, line):
-    wait_for(lambda: host.attempt(line).returncode == 0, 60, line, interval=0.1)
+    wait_for(lambda: host.attempt(line).returncode == 0, line, interval=0.1)
 
 
 def fork_history(world):
     """Members 1 and 2 acknowledge a write. Then the disk of member 2 is rolled back, and it serves together with member 3."""
-    wait_for(lambda: world[1].keys()["in_log"], 60, "the credentials to reach the log", interval=0.1)
+    wait_for(lambda: world[1].keys()["in_log"], "the credentials to reach the log", interval=0.1)
     run_until_done(world[1], "raftctl put key old")
     for k in (2, 3):
         run_until_done(world[k], f"raftctl --id {k} get -s key")
@@ -73,10 +73,10 @@ def test_disk_rolled_back(env):
         fork_history(world)
         kept = world[1]
         kept.member.start()
-        wait_for(lambda: "Keep this member's copy" in kept.member.log_since_start(), 60, "the alarm")
+        wait_for(lambda: "Keep this member's copy" in kept.member.log_since_start(), "the alarm")
         with world.network.partitioned([1]):
             kept.run("systemctl restart raft@1")
-            wait_for(lambda: "Keep this member's copy" in kept.member.log_since_start(), 20, "the alarm without a leader")
+            wait_for(lambda: "Keep this member's copy" in kept.member.log_since_start(), "the alarm without a leader")
         health = kept.attempt("raftctl health")
         assert health.returncode == 1 and health.stdout.count("[-]log:") == 1 and "too far behind" not in health.stdout, health
         status = json.loads(kept.attempt("raftctl status --json").stdout)["members"][0]

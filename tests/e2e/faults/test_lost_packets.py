@@ -10,7 +10,7 @@ def test_a_leader_that_loses_large_packets_steps_down(env):
         cluster.wait_voters([1, 2, 3])
         leader = cluster.wait_leader()
         with cluster.network.losing_large_packets([leader], cluster.followers(leader)):
-            wait_for(lambda: client.ask("put", "large", "x" * 100000)[0] == b"OK", 60, "a large write to succeed")
+            wait_for(lambda: client.ask("put", "large", "x" * 100000)[0] == b"OK", "a large write to succeed")
             assert cluster.wait_leader() != leader
             assert "drops large packets (MTU)" in cluster.members[leader].log_since_start()
         cluster.wait_agreement()
@@ -23,7 +23,7 @@ def test_a_leader_that_receives_no_large_packets_hands_over(env):
         cluster.wait_voters([1, 2, 3])
         leader = cluster.wait_leader()
         with cluster.network.dropping([(k, leader) for k in (*cluster.followers(leader), 4)], LARGE_PACKETS):
-            wait_for(lambda: client.ask("put", "large", "x" * 100000)[0] == b"OK", 60, "a large write to succeed")
+            wait_for(lambda: client.ask("put", "large", "x" * 100000)[0] == b"OK", "a large write to succeed")
             assert cluster.wait_leader() != leader
         cluster.wait_agreement()
 
@@ -31,6 +31,6 @@ def test_a_leader_that_receives_no_large_packets_hands_over(env):
         n_found = cluster.bridge.log_since_start().count("is the leader")
         with cluster.network.dropping([(4, k) for k in (1, 2, 3)], LARGE_PACKETS):
             assert client.ask("put", "large", "x" * 100000)[0] == b"ERR"
-            wait_for(lambda: cluster.bridge.log_since_start().count("is the leader") > n_found, 60, "the bridge to reconnect")
-            wait_for(lambda: client.ask("put", "small", "x")[0] == b"OK", 60, "a small write to succeed")
+            wait_for(lambda: cluster.bridge.log_since_start().count("is the leader") > n_found, "the bridge to reconnect")
+            wait_for(lambda: client.ask("put", "small", "x")[0] == b"OK", "a small write to succeed")
             assert "a bridge can exchange" not in cluster.members[leader].log_since_start()

@@ -43,7 +43,7 @@ def test_converting_and_ending_30000_leases_causes_no_election(env):
         began = cpu_seconds(pid)
         assert cluster.raftctl("upgrade-http", "--yes").returncode == 0
         converted = cpu_seconds(pid)
-        wait_for(lambda: client.ask("count", ".raft-http/")[2] == b"0", 60, "all leases and lock-delays to end", interval=0.2)
+        wait_for(lambda: client.ask("count", ".raft-http/")[2] == b"0", "all leases and lock-delays to end", interval=0.2)
         env.note(f"CPU time of the leader: conversion {converted - began:.3f} s, end of the leases {cpu_seconds(pid) - converted:.3f} s")
         for member in cluster.wait_agreement():
             assert [member[name] for name in ("term", "keys", "leased_keys", "expired_keys")] == [term, LEASES, 0, 2 * LEASES], member

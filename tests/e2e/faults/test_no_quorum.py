@@ -37,7 +37,7 @@ def test_lost_majority_is_said_exactly(env):
         assert words_value(client.receive()) == (first, b"1"), "a stale read failed with the write before it"
 
         cluster.members[victims[0]].start()
-        second = wait_for(lambda: retry_put(client, b"b", b"4"), 30, "writes to resume")
+        second = wait_for(lambda: retry_put(client, b"b", b"4"), "writes to resume")
 
         # The bridge repeats what may have been appended until its fate is known, before anything later.
         revision, value = words_value(client.ask("get", b"appended"))
@@ -58,7 +58,7 @@ def test_no_timer_delays_the_return_of_a_quorum(env):
         cluster.members[followers[0]].kill()
         first = words_ok(client.ask("put", b"a", b"1"))
         cluster.members[followers[1]].kill()
-        wait_for(lambda: cluster.member_status()[leader].get("role", "leader") != "leader", 30, "the leader to step down")
+        wait_for(lambda: cluster.member_status()[leader].get("role", "leader") != "leader", "the leader to step down")
         assert words_value(client.ask("get", "-s", b"a")) == (first, b"1")
         cluster.members[leader].kill()
         cluster.settings["raft"] = {"election_timeout_min_ms": 300000, "election_timeout_max_ms": 600000}
@@ -90,7 +90,7 @@ def test_unknown_write_is_applied_once_after_the_members_come_back(env):
         words_error(client.ask("get", b"x"), "no_quorum")
         for k in followers:
             cluster.members[k].resume()
-        last = wait_for(lambda: retry_put(client, b"y", b"later"), 10, "writes to resume")
+        last = wait_for(lambda: retry_put(client, b"y", b"later"), "writes to resume")
         revision, value = words_value(client.ask("get", b"x"))
         assert value == b"unknown" and revision < last
         cluster.wait_agreement()
@@ -106,12 +106,12 @@ def test_all_members_dead_and_back(env):
             words_error(client.ask(*words), "no_quorum")
         assert client.ask("ping") == [b"PONG"]
         log = cluster.bridge.log_since_start
-        wait_for(lambda: "no leader for 3 s: " in log(), 10, "the bridge to say that there is no leader")
+        wait_for(lambda: "no leader for 3 s: " in log(), "the bridge to say that there is no leader")
         for _, endpoint in cluster.endpoints.values():
             assert f"at {endpoint} cannot be reached" in log()
         for member in cluster.members.values():
             member.start()
-        wait_for(lambda: retry_put(client, b"b", b"3"), 15, "writes to resume")
-        wait_for(lambda: " without a leader" in log(), 5, "the bridge to say that there is a leader again")
+        wait_for(lambda: retry_put(client, b"b", b"3"), "writes to resume")
+        wait_for(lambda: " without a leader" in log(), "the bridge to say that there is a leader again")
         assert log().count("no leader for") == 1
         assert words_value(client.ask("get", b"a"))[1] == b"1", "a put that was answered no_quorum was applied"

@@ -5,6 +5,7 @@ import threading
 
 import pytest
 from cluster import Cluster, wait_for, words_ok, words_value
+from deadline import DEADLINE_S
 from load import Counting
 
 # A transfer that waited for this election timeout would fail the requests of the load.
@@ -101,7 +102,7 @@ def test_bridge_that_stops_answers_all_it_was_sent(env):
         def __init__(self, path):
             super().__init__(daemon=True)
             self.socket = socket.socket(socket.AF_UNIX)
-            self.socket.settimeout(30)
+            self.socket.settimeout(DEADLINE_S)
             self.socket.connect(path)
             self.sent, self.answers = 0, []
             self.reader = threading.Thread(target=self.read, daemon=True)
@@ -126,12 +127,12 @@ def test_bridge_that_stops_answers_all_it_was_sent(env):
             words_ok(idle.ask("put", b"idle", b""))
             for sender in senders:
                 sender.start()
-            wait_for(lambda: all(len(sender.answers) > 1000 for sender in senders), 30, "some load")
+            wait_for(lambda: all(len(sender.answers) > 1000 for sender in senders), "some load")
             cluster.bridge.stop()
             assert idle.receive_line() is None, "an idle connection ends without a word"
         for sender in senders:
-            sender.join(30)
-            sender.reader.join(30)
+            sender.join(DEADLINE_S)
+            sender.reader.join(DEADLINE_S)
             assert len(sender.answers) == sender.sent, f"{len(sender.answers)} answers to {sender.sent} requests"
             assert all(answer.startswith(b"OK ") for answer in sender.answers)
             sender.socket.close()
@@ -150,7 +151,7 @@ def test_redis_client_with_requests_in_flight_counts_once(env):
         def __init__(self, path, name, depth):
             super().__init__(daemon=True, name=name)
             self.socket = socket.socket(socket.AF_UNIX)
-            self.socket.settimeout(30)
+            self.socket.settimeout(DEADLINE_S)
             self.socket.connect(path)
             self.depth, self.sent, self.answered = depth, 0, 0
 
@@ -172,10 +173,10 @@ def test_redis_client_with_requests_in_flight_counts_once(env):
         counters = [Counter(cluster.socket, f"depth-{depth}", depth) for depth in (1, 10, 100, 1000)]
         for counter in counters:
             counter.start()
-        wait_for(lambda: all(counter.answered > 100 for counter in counters), 30, "some load")
+        wait_for(lambda: all(counter.answered > 100 for counter in counters), "some load")
         cluster.bridge.stop()
         for counter in counters:
-            counter.join(30)
+            counter.join(DEADLINE_S)
             counter.socket.close()
         cluster.bridge.start()
         with cluster.connect() as client:

@@ -59,20 +59,20 @@ def restore_drill(env, moved):
         drill = start_second_member(cluster, config, 1)
         for k in (2, 3):
             log = cluster.members[k].log_since_start
-            wait_for(lambda log=log: "belongs to another cluster" in log(), 30, f"member {k} to name the drill")
+            wait_for(lambda log=log: "belongs to another cluster" in log(), f"member {k} to name the drill")
             assert "member 1 at " in log() and "data directory" not in log(), log()
             health = cluster.raftctl("health", "--id", k)
             assert b"[!]other_cluster" in health.stdout and b"[-]founding" not in health.stdout, f"{health}"
             expect_shown("recovery-other-cluster", health.stdout.decode())
         if not moved:
-            wait_for(lambda: "rejects writes and reads" in drill.log_since_start(), 30, "the drill to restrain itself")
+            wait_for(lambda: "rejects writes and reads" in drill.log_since_start(), "the drill to restrain itself")
         for k in (2, 3):  # The bridge has to find its leader again while the drill, with its higher term, is running.
             cluster.members[k].stop()
             cluster.members[k].start()
-            assert wait_for(lambda: value_of(cluster, b"paid"), 30, "a leader") == b"yes"
+            assert wait_for(lambda: value_of(cluster, b"paid"), "a leader") == b"yes"
         words_ok(client.ask("put", b"later", b"yes"))
         drill.stop()
-        wait_for(lambda: all(b"paid" in cluster.raftctl("dump", "--id", k).stdout for k in (2, 3)), 30, "the data of the restarted members")
+        wait_for(lambda: all(b"paid" in cluster.raftctl("dump", "--id", k).stdout for k in (2, 3)), "the data of the restarted members")
 
 
 def test_restore_drill_on_a_spare_host(env):
@@ -93,7 +93,7 @@ def test_cloned_hosts_form_a_cluster_of_their_own(env):
         with cluster.connect() as client:
             words_ok(client.ask("put", b"customer", b"original"))
         cluster.wait_agreement()
-        wait_for(lambda: os.path.exists(f"{cluster.dir}/state/members"), 20, "the bridge to remember the members")
+        wait_for(lambda: os.path.exists(f"{cluster.dir}/state/members"), "the bridge to remember the members")
         for k in cluster.ids:
             cluster.members[k].stop()
             shutil.copytree(cluster.data(k), f"{cluster.dir}/second/{k}")
@@ -109,11 +109,11 @@ def test_cloned_hosts_form_a_cluster_of_their_own(env):
         assert value_of(cluster, b"customer", path) is None
         for k in (2, 3):
             start_second_member(cluster, config, k)
-        assert wait_for(lambda: value_of(cluster, b"customer", path), 30, "the clones to elect a leader") == b"original"
+        assert wait_for(lambda: value_of(cluster, b"customer", path), "the clones to elect a leader") == b"original"
         with cluster.connect_to(path) as client:
             words_ok(client.ask("put", b"customer", b"clone"))
         assert value_of(cluster, b"customer") == b"original"
-        wait_for(lambda: cluster.raftctl("health", config=config).returncode == 0, 30, "the clones to be healthy")
+        wait_for(lambda: cluster.raftctl("health", config=config).returncode == 0, "the clones to be healthy")
         listed = cluster.raftctl("member", "list", config=config).stdout.decode()
         assert "tcp://" in listed and not any(f"{peer} " in listed for peer, _client in cluster.endpoints.values()), listed
 
@@ -124,7 +124,7 @@ def test_fence_and_bridge_outlast_restarts_until_they_are_undone(env):
         cluster.wait_voters(cluster.ids)
         use_state_directory(cluster.bridge, f"{cluster.dir}/state")
         done(cluster.raftctl("put", "k", "old"))
-        assert wait_for(lambda: value_of(cluster, b"k"), 30, "a leader") == b"old"
+        assert wait_for(lambda: value_of(cluster, b"k"), "a leader") == b"old"
         cluster.wait_agreement()
         for k in cluster.ids:
             cluster.members[k].stop()
@@ -132,11 +132,11 @@ def test_fence_and_bridge_outlast_restarts_until_they_are_undone(env):
         cluster.members[3].start()
         cluster.wait_voters([3])
         done(cluster.raftctl("put", "k", "new"))
-        assert wait_for(lambda: value_of(cluster, b"k"), 60, "the bridge to move") == b"new"
+        assert wait_for(lambda: value_of(cluster, b"k"), "the bridge to move") == b"new"
         fences = [pathlib.Path(cluster.data(k), "fenced") for k in (1, 2)]
         for k in (1, 2):
             cluster.members[k].start()
-        wait_for(lambda: all(fence.exists() for fence in fences), 30, "the old members to be fenced")
+        wait_for(lambda: all(fence.exists() for fence in fences), "the old members to be fenced")
 
         cluster.members[3].stop()
         for k in (1, 2):
@@ -149,11 +149,11 @@ def test_fence_and_bridge_outlast_restarts_until_they_are_undone(env):
             cluster.members[k].start()
         cluster.bridge.stop()
         cluster.bridge.start()
-        wait_for(lambda: "This bridge has left that cluster" in cluster.bridge.log_since_start(), 30, "the bridge to meet the old leader")
+        wait_for(lambda: "This bridge has left that cluster" in cluster.bridge.log_since_start(), "the bridge to meet the old leader")
         assert value_of(cluster, b"k") is None
 
         assert manual.commands("recovery", "Recover from split brain")[-2:] == ["rm -f /var/lib/raft-bridge/cluster", "systemctl restart raft-bridge"]
         os.unlink(f"{cluster.dir}/state/cluster")
         cluster.bridge.stop()
         cluster.bridge.start()
-        assert wait_for(lambda: value_of(cluster, b"k"), 30, "the bridge to return") == b"old"
+        assert wait_for(lambda: value_of(cluster, b"k"), "the bridge to return") == b"old"

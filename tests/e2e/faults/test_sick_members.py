@@ -33,7 +33,7 @@ def test_a_follower_with_a_full_disk_gets_only_probes(env):
             words_ok(client.ask("put", "key", LARGE))
             return "the disk is full" in cluster.members[3].log_since_start()
 
-        wait_for(has_used_up_its_files, 60, "the follower's disk to be full", interval=0.2)
+        wait_for(has_used_up_its_files, "the follower's disk to be full", interval=0.2)
         cluster.network.limit_towards(3, mbit=24)
         memory, received, began = leader.rss(), cluster.network[3].received_bytes(), time.monotonic()
         for k in range(80):  # The follower drops the large entries, and rejects the small ones behind them.
@@ -59,7 +59,7 @@ def restart(cluster, k):
     cluster.wait_agreement()
     cluster.members[k].stop()
     cluster.members[k].start()
-    wait_for(lambda: "follows member" in cluster.members[k].log_since_start(), 60, "the member to hear its leader")
+    wait_for(lambda: "follows member" in cluster.members[k].log_since_start(), "the member to hear its leader")
 
 
 @pytest.mark.expensive
@@ -67,7 +67,7 @@ def test_a_member_that_replays_its_log_leaves_the_leadership_to_another(env):
     """The leader is stopped or killed just after a follower's restart. A transfer to such a follower waits for it.
 
     Afterwards all members restart, and still elect a leader."""
-    with Cluster(env, n_members=3, raft={**METRICS, "snapshot_log_size": "1GiB"}, bridge=PATIENT) as cluster, cluster.connect(60) as client:
+    with Cluster(env, n_members=3, raft={**METRICS, "snapshot_log_size": "1GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
         last = write_long_log(cluster)
         for end in ("stop", "kill"):
             leader = cluster.wait_leader()

@@ -22,9 +22,9 @@ class RemoteBridge(HostsCluster):
 
 def test_a_value_crosses_a_link_of_2_mbit_once(env):
     """A put, its watch page and a get each take four seconds, and cost little more than their size. A lock survives all three."""
-    with RemoteBridge(env, bridge={"request_timeout_ms": 60000}) as cluster, cluster.connect(90) as client, cluster.connect() as holder:
-        wait_for(lambda: holder.ask("hold", b"lock", b"me")[0] == b"OK", 30, "the lock")
-        with Watcher(cluster.socket, "watch", b"config/", timeout=90) as watcher:
+    with RemoteBridge(env, bridge={"request_timeout_ms": 60000}) as cluster, cluster.connect() as client, cluster.connect() as holder:
+        wait_for(lambda: holder.ask("hold", b"lock", b"me")[0] == b"OK", "the lock")
+        with Watcher(cluster.socket, "watch", b"config/") as watcher:
             watcher.wait_at()
             cluster.network.limit([1, 2], mbit=2)
             before = {k: cluster.network[k].sent_bytes() for k in (1, 2)}
@@ -40,7 +40,7 @@ def test_a_value_crosses_a_link_of_2_mbit_once(env):
 def test_small_requests_pass_large_reads_at_10_mbit(env):
     """While 20 connections read a value of 1 MB, another connection's requests succeed, and its lock stays."""
     with RemoteBridge(env) as cluster, cluster.connect() as client, contextlib.ExitStack() as stack:
-        wait_for(lambda: client.ask("hold", b"lock", b"me")[0] == b"OK", 30, "the lock")
+        wait_for(lambda: client.ask("hold", b"lock", b"me")[0] == b"OK", "the lock")
         words_ok(client.ask("put", b"large", LARGE))
         for _ in range(1000):  # the bridge learns to expect small values
             client.ask("get", b"small")
@@ -69,11 +69,11 @@ def test_small_requests_pass_large_reads_at_10_mbit(env):
 def test_a_stuck_bridge_says_so(env):
     """If the link drops large packets, the bridge's log, metrics and health name the problem, although the member is ready."""
     with RemoteBridge(env, bridge={"request_timeout_ms": 500, "metrics_listen": "{dir}/bridge.metrics"}) as cluster, cluster.connect() as client:
-        wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", 30, "the first write")
+        wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", "the first write")
         assert client.ask("health") == [b"OK"]
         with cluster.network.losing_large_packets([2]):
             words_error(client.ask("put", b"k", b"v" * 5000), "unknown")
-            wait_for(lambda: client.ask("put", b"k", b"v" * 5000)[0] == b"ERR" and client.ask("health")[0] == b"STUCK", 60, "the bridge to notice")
+            wait_for(lambda: client.ask("put", b"k", b"v" * 5000)[0] == b"ERR" and client.ask("health")[0] == b"STUCK", "the bridge to notice")
             health = cluster.raftctl("health")
             assert health.returncode == NEGATIVE and b"[-]stuck: writes have failed" in health.stdout and b"MTU" in health.stdout, f"{health}"
             assert "bridge_stuck" in json.loads(cluster.raftctl("health", "--json").stdout)
@@ -82,6 +82,6 @@ def test_a_stuck_bridge_says_so(env):
             assert metrics.value("raftkv_bridge_stuck", cause="slow") + metrics.value("raftkv_bridge_stuck", cause="connection") == 1
             assert cluster.bridge.log_since_start().count("writes have failed") == 1
 
-        wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", 60, "a write to succeed")
+        wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", "a write to succeed")
         assert cluster.raftctl("health").returncode == 0
-        wait_for(lambda: "no longer stuck" in cluster.bridge.log_since_start(), 10, "the log line")
+        wait_for(lambda: "no longer stuck" in cluster.bridge.log_since_start(), "the log line")

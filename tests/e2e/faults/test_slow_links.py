@@ -35,9 +35,9 @@ class DistantCluster(HostsCluster):
         self.network.limit([MEMBER_HOST, BRIDGE_HOST], mbit=2, queue_ms=10000)
         super().start()
 
-    def dial(self, k, timeout=30.0, as_member=None):
+    def dial(self, k, as_member=None):
         with self.network[BRIDGE_HOST].entered():
-            return super().dial(k, timeout, as_member)
+            return super().dial(k, as_member)
 
     def capture(self):
         return Capture(self.network[BRIDGE_HOST])
@@ -54,7 +54,7 @@ def segments(capture, from_member):
 
 def wait_write(cluster):
     with cluster.connect() as client:
-        wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", 40, "a write through the bridge")
+        wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", "a write through the bridge")
 
 
 def request(cluster, kind, body=b""):
@@ -84,7 +84,7 @@ def test_the_next_address_of_a_name_cuts_off_no_handshake(env):
 def test_a_bridge_connects_through_a_full_queue(env):
     """Other traffic keeps a second's worth of packets in the link's queue. The timeouts for connecting and for the handshake allow for it."""
     with DistantCluster(env, round_trip_ms=1600) as cluster:
-        wait_for(lambda: "member 1 is the leader" in cluster.bridge.log_since_start(), 40, "the bridge to hear the leader", interval=0.1)
+        wait_for(lambda: "member 1 is the leader" in cluster.bridge.log_since_start(), "the bridge to hear the leader", interval=0.1)
 
 
 def test_an_idle_connection_survives_two_lost_probes(env):
@@ -99,7 +99,7 @@ def test_an_idle_connection_survives_two_lost_probes(env):
                 assert not any(probe.flags & RST for probe in probes), probes
                 return len(probes)
 
-            wait_for(lambda: count_probes() >= 3, 30, "three probes", interval=0.1)
+            wait_for(lambda: count_probes() >= 3, "three probes", interval=0.1)
         connection.send(request(cluster, REQUEST_LEADER))
         assert connection.receive().startswith(b"RKVC")
 
@@ -120,7 +120,7 @@ def test_a_large_reply_survives_a_stalled_reader(env):
             assert size < 3 * len(value), "the replies fit into the receive window"
             return size > 0 and time.monotonic() > first_seen.setdefault(size, time.monotonic()) + 7.5
 
-        wait_for(is_stalled, 60, "the receive window to stay closed", interval=0.1)
+        wait_for(is_stalled, "the receive window to stay closed", interval=0.1)
         n_values = 0
         while n_values < 3:
             n_values += connection.receive().count(value)

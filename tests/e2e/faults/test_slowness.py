@@ -4,6 +4,7 @@ import socket
 import time
 
 from cluster import wait_for, words_ok
+from deadline import DEADLINE_S
 from namespaces.hosts import HostsCluster
 from injection.slow_disk import SlowDisks
 
@@ -17,7 +18,7 @@ def leadership(cluster):
 
 def settle(cluster):
     """Waits until all members vote and have applied everything. Returns the leader."""
-    cluster.wait_voters(cluster.ids, 90)
+    cluster.wait_voters(cluster.ids)
     cluster.wait_agreement()
     return cluster.wait_leader()
 
@@ -36,7 +37,7 @@ def test_short_pauses_cause_no_election(cluster, client):
     cluster.members[leader].pause()
     time.sleep(1.5)
     cluster.members[leader].resume()
-    wait_for(lambda: b"[!]slow_cpu: " in cluster.raftctl("health").stdout, 10, "the alarm")
+    wait_for(lambda: b"[!]slow_cpu: " in cluster.raftctl("health").stdout, "the alarm")
     assert cluster.members[leader].log_since_start().count("this member did not run for") == 1
 
 
@@ -54,7 +55,7 @@ def test_redis_clients_can_wait_for_slow_disks(env):
     """With redis_timeout_ms raised, a SET succeeds although a sync takes longer than the default timeout of Redis clients."""
     with SlowDisks(env, bridge={**PATIENT, "redis_timeout_ms": 30000}) as cluster, socket.socket(socket.AF_UNIX) as client:
         settle(cluster)
-        client.settimeout(60)
+        client.settimeout(DEADLINE_S)
         client.connect(cluster.socket)
         for sync_ms in (0, 1700):
             cluster.set_sync_ms(sync_ms)
@@ -65,7 +66,7 @@ def test_redis_clients_can_wait_for_slow_disks(env):
 
 def test_syncs_of_three_seconds_on_all_members(env):
     """With slow disks, the leader stays, writes succeed, and a killed leader is replaced. Status, health and one log line name the cause."""
-    with SlowDisks(env, bridge=PATIENT) as cluster, cluster.connect(90) as client:
+    with SlowDisks(env, bridge=PATIENT) as cluster, cluster.connect() as client:
         leader = settle(cluster)
         words_ok(client.ask("put", b"k", b"fast"))
         before = leadership(cluster)
@@ -86,7 +87,7 @@ def test_syncs_of_three_seconds_on_all_members(env):
 
 def test_a_large_value_on_links_of_2_mbit(env):
     """A value of 1 MB causes no election, and crosses each link once. The leader's log names the links as the cause of the delay."""
-    with HostsCluster(env, round_trip_ms=1, bridge=PATIENT) as cluster, cluster.connect(90) as client:
+    with HostsCluster(env, round_trip_ms=1, bridge=PATIENT) as cluster, cluster.connect() as client:
         assert settle(cluster) == 1, "the bridge is to be on the leader's host"
         words_ok(client.ask("put", b"small", b"1"))
         before, received = leadership(cluster), cluster.network[2].received_bytes()
@@ -112,9 +113,9 @@ def leave_a_follower_behind(cluster, client):
             words_ok(client.ask("put", b"key%d" % n, b"x" * (LARGE // 10)))
         return cluster.member_status()[leader]["first"] > last + 20
 
-    wait_for(is_compacted, 60, "the leader to compact its log")
+    wait_for(is_compacted, "the leader to compact its log")
     assert cluster.raftctl("snapshot", "--id", leader).returncode == 0
-    wait_for(lambda: (status := cluster.member_status()[leader])["snapshot_index"] == status["applied"], 30, "the last snapshot")
+    wait_for(lambda: (status := cluster.member_status()[leader])["snapshot_index"] == status["applied"], "the last snapshot")
     return leader, late
 
 
@@ -122,10 +123,10 @@ def check_catching_up(env, cluster, client, leader, late):
     """Starts the late member, and checks that it receives the snapshot once and that the leader keeps its term."""
     term, received = cluster.member_status()[leader]["term"], cluster.network[late].received_bytes()
     cluster.members[late].start()
-    wait_for(lambda: "installed the snapshot" in cluster.members[late].log_since_start(), 90, "the snapshot", 0.1)
+    wait_for(lambda: "installed the snapshot" in cluster.members[late].log_since_start(), "the snapshot", interval=0.1)
     # Repeated chunks would arrive after the installation, but before this entry, which uses the same connection.
     words_ok(client.ask("put", b"small", b"1"))
-    cluster.wait_agreement(90)
+    cluster.wait_agreement()
     received = cluster.network[late].received_bytes() - received
     status = cluster.member_status()[leader]
     share = received / status["snapshot_bytes"]
@@ -156,7 +157,7 @@ def test_a_snapshot_on_a_link_of_1_mbit(env):
 
 def test_a_round_trip_of_600_ms(env):
     """Members that are 600 ms apart bootstrap a cluster, commit writes, and replace a killed leader."""
-    with HostsCluster(env, round_trip_ms=600, bridge=PATIENT) as cluster, cluster.connect(90) as client:
+    with HostsCluster(env, round_trip_ms=600, bridge=PATIENT) as cluster, cluster.connect() as client:
         cluster.raftctl_command = lambda *arguments, config=None: HostsCluster.raftctl_command(cluster, "--timeout", 10000, *arguments)
         leader = settle(cluster)
         before = leadership(cluster)

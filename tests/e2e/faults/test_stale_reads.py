@@ -86,7 +86,7 @@ def pause_leaders(env, read_mode):
                 while writer.last < written:
                     writer.write()
                 seen = sum(reader.reads for reader in readers)
-                wait_for(lambda n=seen: sum(reader.reads for reader in readers) > n + 50, 10, "more reads")
+                wait_for(lambda n=seen: sum(reader.reads for reader in readers) > n + 50, "more reads")
         finally:
             for reader in readers:
                 reader.stopping.set()
@@ -145,7 +145,7 @@ def test_member_that_lost_its_data_answers_nothing(env):
             reply = client.ask("get", b"-s", b"a")
             assert reply[:2] == [b"ERR", b"no_quorum"], f"{reply!r}"
             cluster.members[2].start()
-            wait_for(lambda: words_value(client.ask("get", b"-s", b"a"))[1] == b"1", 10, "member 2 to be asked")
+            wait_for(lambda: words_value(client.ask("get", b"-s", b"a"))[1] == b"1", "member 2 to be asked")
         alone = cluster.raftctl("--timeout", 500, "get", "-s", "--id", 1, "a")
         assert alone.returncode == TIMEOUT and b"not received the data" in alone.stderr, f"{alone}"
         assert cluster.raftctl("get", "-s", "a").stdout == b"1"

@@ -60,7 +60,7 @@ class Hosts(Cluster):
             heard = all(members[k].get("majority_heard") for k in self.ids)
             return heard and [members[k]["alarms"] for k in self.ids] == list(wanted)
 
-        wait_for(raised, 30, f"the alarms {wanted}", 0.1)
+        wait_for(raised, f"the alarms {wanted}", interval=0.1)
 
     def left_s(self, key):
         """Returns the key's remaining TTL in seconds, or None if the key is gone."""
@@ -123,7 +123,7 @@ def test_a_hang_and_a_later_restart_shorten_no_lock(cluster, client):
     for member in followers:
         member.resume()
     cluster.wait_leader(other_than=leader)
-    wait_for(lambda: client.ask("put", "k", "v")[0] == b"OK", 30, "a write after the hang")
+    wait_for(lambda: client.ask("put", "k", "v")[0] == b"OK", "a write after the hang")
 
     sent = time.monotonic()
     words_ok(client.ask("hold", "-t", f"{ttl_s}s", "lock", "holder"))
@@ -132,7 +132,7 @@ def test_a_hang_and_a_later_restart_shorten_no_lock(cluster, client):
     for member in cluster.members.values():
         member.start(wait=False)
     with cluster.connect() as rival:
-        wait_for(lambda: rival.ask("get", "lock")[0] == b"NOT_FOUND", 60, "the lock to expire")
+        wait_for(lambda: rival.ask("get", "lock")[0] == b"NOT_FOUND", "the lock to expire")
     assert time.monotonic() - sent >= ttl_s
 
 
@@ -144,7 +144,7 @@ def set_and_wait(cluster, offset):
         return before - 0.1 < time_s < time.time() + 5  # a step back can end a round trip ahead
 
     cluster.set_clocks(offset, offset, offset)
-    wait_for(has_followed, 30, f"the cluster time to be {offset} s ahead", 0.05)
+    wait_for(has_followed, f"the cluster time to be {offset} s ahead", interval=0.05)
     cluster.put("stepped", "1h")  # this write commits after the step
 
 
@@ -198,9 +198,9 @@ def test_a_step_that_cannot_be_written_does_not_hide_the_cause(env):
     with Hosts(env, (0,)) as cluster, cluster.connect() as client:
         cluster.put("k", "1h")
         cluster.delete_data_while_running(1)
-        wait_for(lambda: "data_deleted" in cluster.member_status()[1]["alarms"], 30, "the alarm", 0.1)
+        wait_for(lambda: "data_deleted" in cluster.member_status()[1]["alarms"], "the alarm", interval=0.1)
         cluster.set_clocks(30)
-        wait_for(lambda: cluster.member_status()[1]["majority_ahead_ms"] > 1000, 30, "the lag", 0.1)
+        wait_for(lambda: cluster.member_status()[1]["majority_ahead_ms"] > 1000, "the lag", interval=0.1)
         words_error(client.ask("put", "k", "v"), "disk_full")
 
 
@@ -222,7 +222,7 @@ def test_time_has_passed(env):
         corrected = cluster.raftctl("time", "passed", "--yes")
         done(corrected)
         expect_shown("operations-time-passed", corrected.stdout.decode())
-        wait_for(lambda: cluster.left_s("short") is None, 10, "the key to go")
+        wait_for(lambda: cluster.left_s("short") is None, "the key to go")
         assert abs(cluster.left_s("long") - 2 * HOUR_S) < 60
         cluster.wait_alarms([], [], [])
         cluster.expect_date(8 * HOUR_S)
@@ -243,7 +243,7 @@ def test_a_lock_that_is_acquired_after_a_suspend(env, correction, spares_locks):
         assert (f"'time {correction}' spares them".encode() in cluster.raftctl("time").stdout) == spares_locks
         done(cluster.raftctl("time", correction, "--yes"))
         cluster.expect_date(8 * HOUR_S)
-        wait_for(lambda: (cluster.left_s("lock") is not None) == spares_locks, 10, "the expiry")
+        wait_for(lambda: (cluster.left_s("lock") is not None) == spares_locks, "the expiry")
         assert cluster.raftctl("get", "leased").stdout == b"yes"
 
 
@@ -275,7 +275,7 @@ def test_without_deadlines_the_time_steps_forward_by_itself(env):
     with Hosts(env, [60 - int(time.time())] * 3) as cluster:
         cluster.wait_voters([1, 2, 3])
         cluster.set_clocks(0, 0, 0)
-        wait_for(lambda: cluster.member_status()[1]["time_ms"] > (time.time() - 60) * 1000, 30, "the right time", 0.1)
+        wait_for(lambda: cluster.member_status()[1]["time_ms"] > (time.time() - 60) * 1000, "the right time", interval=0.1)
         cluster.expect_date(0)
 
 
@@ -283,7 +283,7 @@ def restore_without_time(cluster):
     """Restores member 1 alone from a backup that has the key "week". The backup is below feature level 5, so it has no cluster time."""
     cluster.wait_voters([1, 2, 3])
     with cluster.connect() as connection:
-        wait_for(lambda: connection.ask("put", "-t", "7d", "week", "1")[0] == b"OK", 30, "the feature level to rise")
+        wait_for(lambda: connection.ask("put", "-t", "7d", "week", "1")[0] == b"OK", "the feature level to rise")
     done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
     assert pathlib.Path(cluster.dir, "backup").read_bytes()[48:56] == bytes(8)
     cluster.stop_all()
@@ -302,14 +302,14 @@ def test_time_to_live_needs_a_majority_of_clocks(env):
     with Hosts(env, raft={"feature_level_max": 4}) as cluster:
         restore_without_time(cluster)
         with cluster.connect() as connection:
-            wait_for(lambda: connection.ask("put", "plain", "1")[0] == b"OK", 30, "a write")
+            wait_for(lambda: connection.ask("put", "plain", "1")[0] == b"OK", "a write")
             for request in (("put", "-t", "1h", "early", "1"), ("expire", "plain", "1h")):
                 words = connection.ask(*request)
                 assert words[:2] == [b"ERR", b"busy"] and b"clocks" in b" ".join(words), words
             cluster.put("date", f"@{int((time.time() + HOUR_S) * 1000)}")
             words_ok(connection.ask("hold", "held", "1"))
             cluster.members[2].start()
-            wait_for(lambda: connection.ask("put", "-t", "1h", "hour", "1")[0] == b"OK", 30, "a time to live", 0.1)
+            wait_for(lambda: connection.ask("put", "-t", "1h", "hour", "1")[0] == b"OK", "a time to live", interval=0.1)
             for key, left_s in (("hour", HOUR_S), ("date", HOUR_S), ("week", 7 * DAY_S)):
                 assert abs(cluster.left_s(key) - left_s) < 120, key
             assert cluster.left_s("early") is None
@@ -321,11 +321,11 @@ def test_restored_cluster_that_stays_small_finds_the_time(env):
         restore_without_time(cluster)
         with cluster.connect() as connection:
             for value in "123":
-                wait_for(lambda v=value: connection.ask("put", "plain", v)[0] == b"OK", 30, "a write")
+                wait_for(lambda v=value: connection.ask("put", "plain", v)[0] == b"OK", "a write")
         cluster.members[1].stop()
         cluster.write_config(ids=[1])
         cluster.members[1].start()
-        wait_for(lambda: abs((cluster.left_s("week") or 0) - 7 * DAY_S) < 120, 20, "the time to step", 0.1)
+        wait_for(lambda: abs((cluster.left_s("week") or 0) - 7 * DAY_S) < 120, "the time to step", interval=0.1)
 
 
 def test_restored_member_waits_for_the_clocks_of_others(env):
@@ -346,5 +346,5 @@ def test_restored_member_waits_for_the_clocks_of_others(env):
         assert cluster.left_s("hour") is not None
         cluster.members[2].start()
         cluster.members[3].start()
-        wait_for(lambda: cluster.left_s("hour") is None, 30, "the key to go", 0.1)
+        wait_for(lambda: cluster.left_s("hour") is None, "the key to go", interval=0.1)
         assert abs(cluster.left_s("week") - 6 * DAY_S) < 120

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
+from deadline import DEADLINE_S
 from kvclient import join
 import resp
 from store_clients.watcher import Watcher
@@ -18,7 +19,7 @@ def running_raftctl(cluster, name, *arguments):
     path = pathlib.Path(cluster.dir, name)
     with path.open("wb") as output, subprocess.Popen(cluster.raftctl_command(*arguments), stdout=output, stderr=output) as process:
         try:
-            yield process, lambda text: wait_for(lambda: text in path.read_text(encoding="utf-8"), 40, f"{name} to print '{text}'")
+            yield process, lambda text: wait_for(lambda: text in path.read_text(encoding="utf-8"), f"{name} to print '{text}'")
         finally:
             process.kill()
 
@@ -27,7 +28,7 @@ def check_that_all_waiters_wake(cluster, lose_writes):
     """Starts every kind of waiting request, and checks that each ends after lose_writes() has replaced the stopped member's data."""
     with contextlib.ExitStack() as stack:
         holder, waiter = (stack.enter_context(cluster.connect()) for _ in range(2))
-        subscriber, redis_watch, redis_waiter = (stack.enter_context(resp.Connection(cluster.socket, timeout=40)) for _ in range(3))
+        subscriber, redis_watch, redis_waiter = (stack.enter_context(resp.Connection(cluster.socket)) for _ in range(3))
         holder.send(b"put filler 1\n" * 500)
         for _ in range(500):
             words_ok(holder.receive())
@@ -47,11 +48,11 @@ def check_that_all_waiters_wake(cluster, lose_writes):
         lose_writes()
         cluster.members[1].start()
 
-        wait_for(lambda: watcher.line()[:2] == [b"ERR", b"compacted"], 40, "the watch to end")
-        wait_for(lambda: redis_watch.receive().startswith(b"-COMPACTED"), 40, "RAFT.WATCH to end")
+        wait_for(lambda: watcher.line()[:2] == [b"ERR", b"compacted"], "the watch to end")
+        wait_for(lambda: redis_watch.receive().startswith(b"-COMPACTED"), "RAFT.WATCH to end")
         assert subscriber.receive() == resp.CLOSED
         prints("ERR compacted")
-        assert command.wait(20) == 4
+        assert command.wait(DEADLINE_S) == 4
         assert holder.receive()[:2] == [b"ERR", b"lost"]
         words_ok(waiter.receive())
         assert redis_waiter.receive().startswith(b"*2\r\n:1\r\n")
@@ -109,6 +110,6 @@ def test_waiting_commands_report_an_outage(env):
             watch_prints("DELETE ")
             lock_prints("OK ")
         cluster.bridge.pause()
-        result = cluster.raftctl("--timeout", 200, "lock", "--wait", "1s", "other", "--", "true", timeout=40)
+        result = cluster.raftctl("--timeout", 200, "lock", "--wait", "1s", "other", "--", "true")
         cluster.bridge.resume()
         assert result.returncode == 3 and b"has not replied in time" in result.stderr, result

@@ -12,6 +12,7 @@ import socket
 import pytest
 from agent import Agent
 from cluster import wait_for
+from deadline import DEADLINE_S
 from gateway import Gateway, Pending, connect_unix
 from injection.held_socket import pass_socket
 from operating.applications import UID, AppCluster, app
@@ -69,7 +70,7 @@ def test_reads(cluster, agent, gateway):
         return [(row["address"], row["status"], row["drained"], row["reason"]) for row in get(gateway, "raft/services").json()]
 
     rows = [("127.0.0.1", "passing", False, ""), ("127.0.0.2", "warning", False, "very slow"), ("127.0.0.3", "critical", False, "no disk")]
-    wait_for(lambda: summary() == rows, 30, "the other host's instances")
+    wait_for(lambda: summary() == rows, "the other host's instances")
     assert agent.resolve("web") == ["127.0.0.1", "127.0.0.2"]
     selections = {"web": "123", "WEB?tag=A&stale&dc=dc1": "12", "web?tag=a&tag=b": "2", "web?passing": "1", "web?passing=True": "1",
                   "web?passing=false&tag=&filter=": "123", "we": ""}
@@ -84,7 +85,7 @@ def test_reads(cluster, agent, gateway):
     assert get(gateway, "agent/self").json()["Config"] == {"NodeName": "host1", "Datacenter": "dc1", "Version": "1.8.0"}
 
     put(other, "maintenance?enable=true&reason=new+kernel")
-    wait_for(lambda: [row[1:] for row in summary()[1:]] == [("critical", True, "new kernel")] * 2, 30, "the maintenance")
+    wait_for(lambda: [row[1:] for row in summary()[1:]] == [("critical", True, "new kernel")] * 2, "the maintenance")
     assert [check["CheckID"] for check in get(gateway, "health/state/critical").json()] == ["_node_maintenance", "service:web/3"]
 
 
@@ -93,7 +94,7 @@ def test_tagged_addresses(cluster, gateway):
     other = Agent(cluster, "host2", "127.0.0.2")
     register(other, "web", tagged_addresses={"lan": {"address": "127.0.0.3", "port": 80}, "wan": {"Address": "shop.example"}})
     tagged = {"lan": {"Address": "127.0.0.3", "Port": 80}, "wan": {"Address": "shop.example", "Port": 0}}
-    entry, = wait_for(lambda: get(gateway, "health/service/web").json(), 30, "the other host's instance")
+    entry, = wait_for(lambda: get(gateway, "health/service/web").json(), "the other host's instance")
     assert entry["Service"]["TaggedAddresses"] == get(gateway, "catalog/service/web").json()[0]["ServiceTaggedAddresses"] == tagged
     other.process.kill()
     other.start()
@@ -169,11 +170,11 @@ def test_hangups_and_limits(cluster, limited):
         queries.append(gateway.send("GET", f"/v1/{blocking}"))
         return get(gateway, brief).status == 429
 
-    wait_for(is_full, 30, "the limit")
+    wait_for(is_full, "the limit")
     put(gateway, "check/pass/service:web")
     for query in queries[2:]:
         query.connection.close()
-    wait_for(lambda: get(gateway, brief).status == 200, 30, "the agent to notice the hang-ups")
+    wait_for(lambda: get(gateway, brief).status == 200, "the agent to notice the hang-ups")
     queries[0].connection.sock.shutdown(socket.SHUT_WR)
     assert ids(queries[0].reply()) == ["web"]
     gateway.process.stop()
@@ -191,7 +192,7 @@ def test_restarts(cluster):
         put(gateway, f"check/pass/service:{name}?note=ready")
     put(gateway, "service/maintenance/drained?enable=true&reason=repair")
     path = "health/service/web?passing"
-    wait_for(lambda: get(gateway, path).status == 200, 30, "the copy")
+    wait_for(lambda: get(gateway, path).status == 200, "the copy")
     before, checks = get(gateway, path), get(gateway, "agent/checks").json()
     assert sorted(check["Output"] for check in checks.values()) == ["ready", "ready", "repair"]
     query = park(gateway, path)
@@ -210,7 +211,7 @@ def test_outages(cluster, agent, gateway):
     cluster.members[1].kill()
     register(gateway, "web")
     path = "health/service/web"
-    wait_for(lambda: get(gateway, path).headers["X-Consul-KnownLeader"] == "false", 60, "the copy to count as old", interval=0.3)
+    wait_for(lambda: get(gateway, path).headers["X-Consul-KnownLeader"] == "false", "the copy to count as old", interval=0.3)
     reply = get(gateway, path)
     assert ids(reply) == ["web"] and int(reply.headers["X-Consul-LastContact"]) > 0
     assert get(gateway, f"{path}?consistent").status == 500
@@ -282,7 +283,7 @@ def test_journal_names_rejections(agent, gateway):
         for name, field in (("orders", "GRPC"), ("orders", "Args"), ("billing", "GRPC")):
             register(gateway, name, 400, Check={field: "x"})
     put(gateway, "check/register", {"Name": "last"}, 400)
-    wait_for(lambda: "the check 'last'" in agent.process.log_since_start() and "exactly one" in gateway.process.log_since_start(), 30, "the last lines")
+    wait_for(lambda: "the check 'last'" in agent.process.log_since_start() and "exactly one" in gateway.process.log_since_start(), "the last lines")
     lines = re.findall(r"rejected the registration of the service '(\w+)': the field '(\w+)'", agent.process.log_since_start())
     assert lines == [("orders", "GRPC"), ("orders", "Args"), ("billing", "GRPC")]
     assert [gateway.process.log_since_start().count(text) for text in ("unknown-", "option filter", "option peer")] == [1, 1, 1]
@@ -296,7 +297,7 @@ def test_reads_without_a_token(gateway):
         for headers in ({}, {"X-Consul-Token": ""}):
             assert gateway.request("GET", f"/v1/{path}", headers=headers).json() == {}
         assert list(get(gateway, path).json()) == ["web"]
-        wait_for(lambda: f"a client without a token has read /v1/{path}" in gateway.process.log_since_start(), 30, "the line in the journal")
+        wait_for(lambda: f"a client without a token has read /v1/{path}" in gateway.process.log_since_start(), "the line in the journal")
     denied = [("GET", "", {"X-Consul-Token": "wrong"}), ("GET", "?token=wrong", {"X-Consul-Token": ""}), ("GET", "?index=1", {}), ("PUT", "", {}), ("GET", "/", {}),
               ("GET", "", {"Host": "shop.example"}), ("GET", "", {"Origin": "http://shop.example"}), ("GET", "", {"Sec-Fetch-Site": "same-origin"})]
     for path in ("status/leader", "catalog/services", "agent/services"):
@@ -335,7 +336,7 @@ def test_a_removed_application_loses_its_names(env):
             assert cluster.raftctl("service", "allow", name, name).returncode == 0
             register(gateway, name)
         app(cluster, "remove", "shop")
-        agent.wait_resolves("shop", [], 30)
+        agent.wait_resolves("shop", [])
         assert "no application 'shop'" in register(shop, "shop", 403) and get(shop, "catalog/services").status == 403
         app(cluster, "add", "shop")
         register(shop, "shop")
@@ -343,7 +344,7 @@ def test_a_removed_application_loses_its_names(env):
         agent.process.stop()
         app(cluster, "remove", "shop")
         agent.start()
-        agent.wait_resolves("shop", [], 30)
+        agent.wait_resolves("shop", [])
         cluster.members[1].stop()
         register(shop, "shop", 403)
         register(blog, "blog", Port=1)
@@ -392,7 +393,7 @@ def test_applications(env):
 
         os.seteuid(UID)
         try:
-            idle = [stack.enter_context(contextlib.closing(connect_unix(agent.socket, 20))) for _ in range(40)]
+            idle = [stack.enter_context(contextlib.closing(connect_unix(agent.socket, DEADLINE_S))) for _ in range(40)]
         finally:
             os.seteuid(0)
         assert idle[-1].sock.recv(1) == b"" and is_waiting(Pending(idle[0]))
@@ -405,4 +406,4 @@ def test_applications(env):
             register(blog, "web", ID="blog")
             (agent.services / "blog.allow").write_bytes(b"# web\n")
             reread()
-            wait_for(lambda: ids(get(shop, "health/service/web")) == ["main"], 30, "the revoked instance to go", 0.1)
+            wait_for(lambda: ids(get(shop, "health/service/web")) == ["main"], "the revoked instance to go", interval=0.1)

@@ -13,6 +13,7 @@ import subprocess
 import pytest
 import manual
 from cluster import Cluster, Process, Skip, free_ports, wait_for, words_ok
+from deadline import DEADLINE_S
 from gateway import ENCODINGS, SIDE_KEYS, Gateway, operation
 
 TOKEN = "0123456789abcdef"
@@ -20,12 +21,12 @@ LAZY_LINKS = 3  # The gateway opens its links for blocking reads, quorum probes 
 
 
 def run(env, *arguments, **options):
-    return subprocess.run([f"{env.bin}/raft-http", *arguments], capture_output=True, text=True, timeout=30, check=False, **options)
+    return subprocess.run([f"{env.bin}/raft-http", *arguments], capture_output=True, text=True, timeout=DEADLINE_S, check=False, **options)
 
 
 def exchange(port, request):
     """Sends bytes on a new connection, and returns the beginning of the reply."""
-    with socket.create_connection(("127.0.0.1", port), timeout=30) as connection:
+    with socket.create_connection(("127.0.0.1", port), timeout=DEADLINE_S) as connection:
         connection.sendall(request)
         return connection.recv(4096)
 
@@ -149,15 +150,15 @@ def test_http_connection_limits(env):
         indexes = [http.read(str(k)).index for k in range(11)]
         at_rest = descriptors(http.process)
         waiting = [http.send("GET", f"/v1/kv/{k}?index={indexes[k]}") for k in range(10)]  # A locked key needs two watches.
-        wait_for(lambda: gauge(http, "watches") == 20, 30, "the watches")
+        wait_for(lambda: gauge(http, "watches") == 20, "the watches")
         reply = http.read(f"10?index={indexes[10]}")
         assert reply.status == 429 and b"blocking queries" in reply.body, reply
-        idle = [socket.create_connection(("127.0.0.1", http.port), timeout=30) for _ in range(32)]
+        idle = [socket.create_connection(("127.0.0.1", http.port), timeout=DEADLINE_S) for _ in range(32)]
         assert idle[-1].recv(4096).startswith(b"HTTP/1.1 429") and not select.select(idle[:28] + waiting, [], [], 0)[0]
         for connection in idle + [pending.connection for pending in waiting]:
             connection.close()
-        wait_for(lambda: descriptors(http.process) <= at_rest + LAZY_LINKS, 30, "connections and watches to end")
-        wait_for(lambda: gauge(http, "watches") == 0 and gauge(http, "connections") == 1, 30, "the gateway to forget them")
+        wait_for(lambda: descriptors(http.process) <= at_rest + LAZY_LINKS, "connections and watches to end")
+        wait_for(lambda: gauge(http, "watches") == 0 and gauge(http, "connections") == 1, "the gateway to forget them")
         assert http.read(f"10?index={indexes[10]}&wait=1ms").status == 200
 
 
@@ -170,10 +171,10 @@ def test_http_many_queries_and_memory(env):
         http = Gateway(cluster, path=f"{cluster.dir}/http.sock")
         index, at_rest = http.read("none").index, descriptors(http.process)
         waiting = [http.send("GET", f"/v1/kv/key{k % 6000:05}?index={index}") for k in range(12000)]
-        wait_for(lambda: descriptors(http.process) >= at_rest + 17999, 120, "the watches", interval=0.2)
+        wait_for(lambda: descriptors(http.process) >= at_rest + 17999, "the watches", timeout=2 * DEADLINE_S, interval=0.2)
         env.note(f"{http.process.rss() >> 20} MiB")
         assert env.sanitized(env.bin) or http.process.rss() <= 200 << 20
-        wait_for(lambda: http.read(f"key00000?index={index}&wait=1ms").status == 429, 30, "the limit")
+        wait_for(lambda: http.read(f"key00000?index={index}&wait=1ms").status == 429, "the limit")
         assert http.put("key01777") and waiting[1777].reply().status == waiting[7777].reply().status == 200
         for pending in waiting:
             pending.connection.close()
@@ -197,7 +198,7 @@ def test_http_many_queries_and_memory(env):
         fill("PUT", "/v1/txn", [operation("get", "medium")] * 128)
         for pending in unread:
             pending.connection.close()
-        wait_for(lambda: http.read("big/1?recurse").status == 200, 30, "the memory to be freed")
+        wait_for(lambda: http.read("big/1?recurse").status == 200, "the memory to be freed")
         assert http.delete("big/?recurse") and http.read("big/?keys").status == 404
 
 
@@ -207,7 +208,7 @@ def test_http_stop_finishes_replies(env):
         http = Gateway(cluster, path=f"{cluster.dir}/http.sock")
         assert all(http.put(str(k), b"x" * 500000) for k in range(4))
         slow_client, gone = http.send("GET", "/v1/kv/?recurse"), http.send("GET", "/v1/kv/?recurse")
-        assert select.select([slow_client], [], [], 30)[0] and select.select([gone], [], [], 30)[0]
+        assert select.select([slow_client], [], [], DEADLINE_S)[0] and select.select([gone], [], [], DEADLINE_S)[0]
         gone.connection.close()
         http.process.signal(signal.SIGTERM)
         with contextlib.suppress(subprocess.TimeoutExpired):

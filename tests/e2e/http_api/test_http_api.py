@@ -35,8 +35,8 @@ def check_renewal_of_lease(gateway, client, session):
         return int(client.ask("lease", "ttl", f"{RESERVED}session/{session}".encode())[2])
 
     assert left_ms() > 15 * 60000, "a session lasts twice its TTL"
-    wait_for(lambda: left_ms() < 20 * 60000 - 500, 30, "the lease to age", interval=0.1)
-    wait_for(lambda: gateway.renew(session).status == 200 and left_ms() > 20 * 60000 - 500, 30, "a renewal to restart the lease")
+    wait_for(lambda: left_ms() < 20 * 60000 - 500, "the lease to age", interval=0.1)
+    wait_for(lambda: gateway.renew(session).status == 200 and left_ms() > 20 * 60000 - 500, "a renewal to restart the lease")
 
 
 @pytest.mark.quick
@@ -213,10 +213,10 @@ def test_http_session_expiry(env, raft):
         assert replies[1].json() == [released] and "Session" not in released and (value_of(released), released["Flags"]) == (b"kept", 5)
         assert replies[2].status == 404 and client.ask("get", b"d/a") == [b"NOT_FOUND"] and replies[3].json() == []
         assert http.put(f"r/a?acquire={next_holder}") is False
-        wait_for(lambda: http.put(f"d/a?acquire={next_holder}"), 30, "the lock-delay to end", interval=0.1)
+        wait_for(lambda: http.put(f"d/a?acquire={next_holder}"), "the lock-delay to end", interval=0.1)
 
         expire(unwatched)
-        wait_for(lambda: client.ask("get", f"{RESERVED}lock/u".encode()) == [b"NOT_FOUND"], 30, "the lock to expire")
+        wait_for(lambda: client.ask("get", f"{RESERVED}lock/u".encode()) == [b"NOT_FOUND"], "the lock to expire")
         reply = reader.read(f"u?index={index}")
         assert "Session" not in reply.json()[0] and reply.index > index, "a read-only gateway sees the release too"
         assert reader.request("PUT", "/v1/kv/u").status == 403

@@ -81,7 +81,7 @@ def test_http_uploads_without_the_token(env):
         address = ("127.0.0.1", http.port)
 
         def begin(data):
-            connection = stack.enter_context(dial(address, 60))
+            connection = stack.enter_context(dial(address))
             connection.sendall(data)
             return connection
 
@@ -91,7 +91,7 @@ def test_http_uploads_without_the_token(env):
         assert Metrics(address).value("raftkv_http_memory_bytes") < 4 << 20
         stalled = [begin(b"PUT /v1/kv/a HTTP/1.1\r\nCookie: " + b"x" * 4000) for _ in range(300)]
         assert statuses(stalled[0].recv(4096)) == [429]
-        wait_for(lambda: Metrics(address).value("raftkv_http_connections") < 250, 30, "the oldest connections to be closed")
+        wait_for(lambda: Metrics(address).value("raftkv_http_connections") < 250, "the oldest connections to be closed")
         valid.sendall(b"x")
         assert statuses(valid.recv(4096)) == [200] and http.session() and http.get("a") is None
 
@@ -107,10 +107,10 @@ def test_http_limits_follow_the_memory(env):
         reply = http.read("big/?recurse")
         assert reply.status == 413 and reply.body.startswith(b"the list is too large: the limit is 8 MiB") and len(http.read("big/1?recurse").json()) == 9
         for _ in range(16):
-            connection = stack.enter_context(dial(("127.0.0.1", http.port), 60))
+            connection = stack.enter_context(dial(("127.0.0.1", http.port)))
             with contextlib.suppress(ConnectionError):
                 connection.sendall(head("PUT", "/v1/kv/a", http.token, CHUNKED) + b"1000\r\n%s\r\n" % (b"x" * 4096) * 1000)
-        wait_for(lambda: "memory limit" in http.process.log_since_start(), 30, "an upload to be rejected")
+        wait_for(lambda: "memory limit" in http.process.log_since_start(), "an upload to be rejected")
         assert http.put("small")
         stack.close()
-        wait_for(lambda: http.read("big/1?recurse").status == 200, 30, "the memory to be freed")
+        wait_for(lambda: http.read("big/1?recurse").status == 200, "the memory to be freed")

@@ -20,11 +20,11 @@ def test_http_lock_has_one_holder(env, raft):
 
         def repeat(http, method, path, body=None):
             """Each of these requests is idempotent while the client holds the lock."""
-            return wait_for(lambda: (reply := http.request(method, path, body)).status == 200 and reply, 60, path)
+            return wait_for(lambda: (reply := http.request(method, path, body)).status == 200 and reply, path)
 
         def work(http, session, rounds):
             for _ in range(rounds):
-                wait_for(lambda: repeat(http, "PUT", f"/v1/kv/lock?acquire={session}").json(), 90, "the lock")
+                wait_for(lambda: repeat(http, "PUT", f"/v1/kv/lock?acquire={session}").json(), "the lock")
                 holders.append(session)
                 count = int(repeat(http, "GET", "/v1/kv/counter?raw").body)
                 repeat(http, "PUT", "/v1/kv/counter", str(count + 1))
@@ -36,7 +36,7 @@ def test_http_lock_has_one_holder(env, raft):
         clients = [(http, http.session(LockDelay="0s")) for http in gateways * 3]
         with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
             workers = [pool.submit(work, http, session, 8) for http, session in clients]
-            wait_for(lambda: int(words_value(client.ask("get", b"counter"))[1]) >= 10, 60, "some increments")
+            wait_for(lambda: int(words_value(client.ask("get", b"counter"))[1]) >= 10, "some increments")
             cluster.members[cluster.wait_leader()].kill()
             for worker in workers:
                 worker.result()
@@ -99,7 +99,7 @@ def test_http_blocking_queries_survive_faults(cluster, client):
     leader = cluster.wait_leader()
     cluster.members[leader].kill()
     cluster.wait_leader(other_than=leader)
-    wait_for(lambda: client.ask("delete", b"election/a")[0] != b"ERR", 30, "the deletion")
+    wait_for(lambda: client.ask("delete", b"election/a")[0] != b"ERR", "the deletion")
     expect_deletion("election", waiting)
 
     for name, end in (("crash", bridge.kill), ("restart", bridge.stop)):
@@ -187,7 +187,7 @@ def test_http_unknown_outcomes(env):
     with Cluster(env, n_members=3, bridge={"request_timeout_ms": 1500}) as cluster:
         interceptor = Interceptor(cluster)
         http, direct = Gateway(cluster, socket=interceptor.path), Gateway(cluster, "direct")
-        session = wait_for(lambda: (reply := direct.request("PUT", "/v1/session/create", {"TTL": "10m"})).status == 200 and reply.json()["ID"], 30, "a session")
+        session = wait_for(lambda: (reply := direct.request("PUT", "/v1/session/create", {"TTL": "10m"})).status == 200 and reply.json()["ID"], "a session")
         for k, interceptor.reply in enumerate((b"", b"ERR unknown it timed out", b"ERR new_code of a later release", b"nonsense")):
             for method, path, body in (("PUT", f"kv/{k}/a?cas=0", None), ("PUT", f"kv/{k}/b?acquire={session}", None),
                                        ("PUT", "txn", [operation("set", f"{k}/c")]), ("DELETE", f"kv/{k}/a?recurse", None)):
@@ -208,4 +208,4 @@ def test_http_unknown_outcomes(env):
         expect_not_executed(b"no_quorum")
         assert direct.request("GET", "/v1/status/leader").json() == ""
         cluster.members[1].start()
-        wait_for(lambda: direct.read("never").status == 404, 30, "the quorum")
+        wait_for(lambda: direct.read("never").status == 404, "the quorum")

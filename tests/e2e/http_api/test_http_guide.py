@@ -18,7 +18,7 @@ def test_the_curl_examples(cluster, gateway):
         return must(isolated(cluster.dir, "sh", "-ec", script))
 
     leader = manual.block("http", "Install the gateway", "curl")
-    wait_for(lambda: shell(leader).strip() != '""', 60, "the gateway to reach the leader")
+    wait_for(lambda: shell(leader).strip() != '""', "the gateway to reach the leader")
     expect_shown("http-leader", shell(leader))
     auth, put, get = manual.commands("http", "Put and get with curl")
     expect_shown("http-put-and-get", shell(auth, put, get))

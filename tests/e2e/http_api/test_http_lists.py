@@ -150,8 +150,8 @@ def test_http_list_during_the_conversion(env):
         del cluster.settings["raft"]["feature_level_max"]
         cluster.write_config()
         cluster.members[1].start()
-        wait_for(lambda: http.read("none").status == 404, 30, "the member")
+        wait_for(lambda: http.read("none").status == 404, "the member")
         pages = itertools.count()
-        relay.before_page = lambda: next(pages) == 7 and wait_for(lambda: cluster.raftctl("upgrade-http", "--yes").returncode == 0, 30, "the conversion")
+        relay.before_page = lambda: next(pages) == 7 and wait_for(lambda: cluster.raftctl("upgrade-http", "--yes").returncode == 0, "the conversion")
         assert [entry.get("Session") for entry in http.read("p/?recurse").json()] == [session] * 8
         assert next(pages) > 7

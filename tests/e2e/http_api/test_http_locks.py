@@ -83,7 +83,7 @@ def test_http_session_without_a_ttl(cluster, client, gateway):
     health = cluster.raftctl("health")
     assert health.returncode == 0 and session.encode() in health.stdout and idle.encode() not in health.stdout, health
     assert cluster.raftctl("lease", "revoke", anchor).returncode == 0
-    wait_for(lambda: b"holder" not in client.ask("inspect", b"k/999"), 30, "the release without any read through HTTP")
+    wait_for(lambda: b"holder" not in client.ask("inspect", b"k/999"), "the release without any read through HTTP")
     assert holders() == [None] * 1200 and value_of(gateway.get("k/0")) == b"kept"
     assert gateway.put(f"k/0?acquire={idle}") is False and gateway.renew(session).status == 404
     assert session.encode() not in cluster.raftctl("health").stdout
@@ -110,7 +110,7 @@ def test_http_sessions_survive_an_outage(env):
         http = Gateway(cluster)
         rival, ended, holder = http.session(), http.session(LockDelay=f"{seconds}s"), brief_session(client, seconds * 1000)
         assert http.put(f"delayed?acquire={ended}") and http.put(f"held?acquire={holder}", "held") and http.destroy(ended)
-        wait_for(lambda: b"held" in cluster.raftctl("get", "--stale", "--id", 3, "held").stdout, 30, "member 3 to have the lock")
+        wait_for(lambda: b"held" in cluster.raftctl("get", "--stale", "--id", 3, "held").stdout, "member 3 to have the lock")
         for k in (1, 2):
             cluster.members[k].kill()
         time.sleep(seconds + 1)
@@ -118,9 +118,9 @@ def test_http_sessions_survive_an_outage(env):
         assert len(reply.json()["Results"]) == 2 and reply.headers["X-Consul-KnownLeader"] == "false"
         for k in (1, 2):
             cluster.members[k].start()
-        assert wait_for(lambda: (reply := http.renew(holder)).status != 500 and reply, 60, "the quorum").status == 200
+        assert wait_for(lambda: (reply := http.renew(holder)).status != 500 and reply, "the quorum").status == 200
         assert [http.put(f"{key}?acquire={rival}") for key in ("delayed", "held")] == [False, False]
-        wait_for(lambda: all(http.put(f"{key}?acquire={rival}") for key in ("delayed", "held")), 90, "both to run out", interval=0.3)
+        wait_for(lambda: all(http.put(f"{key}?acquire={rival}") for key in ("delayed", "held")), "both to run out", interval=0.3)
 
 
 def test_http_locks_in_a_full_quota(env):

@@ -43,7 +43,7 @@ def test_http_holder_is_told_of_an_outage(cluster):
     bridges["gone"][0].start()
     bridges["hung"][0].resume()
     for name, http in gateways.items():
-        wait_for(lambda: "a quorum replies again" in http.process.log_since_start(), 30, "the end of the outage")
+        wait_for(lambda: "a quorum replies again" in http.process.log_since_start(), "the end of the outage")
         assert http.get(name) and http.process.log_since_start().count("no quorum has replied") == 1
     assert healthy.put("other") and undisturbed.reply().status == 200
 
@@ -71,13 +71,13 @@ def test_http_put_to_a_silent_cluster_is_not_executed(env):
     """A plain put is not left in doubt if no quorum has replied for a second, although the bridge still knows a leader."""
     with Cluster(env, n_members=1, bridge={"request_timeout_ms": 1500}) as cluster:
         http = Gateway(cluster)
-        wait_for(lambda: http.request("PUT", "/v1/kv/key", "old").status == 200, 30, "the first put")
+        wait_for(lambda: http.request("PUT", "/v1/kv/key", "old").status == 200, "the first put")
         time.sleep(1.1)  # Any request that showed the silence would end it.
         cluster.members[1].pause()
         reply = http.request("PUT", "/v1/kv/key", "new")
         cluster.members[1].resume()
         assert (reply.status, reply.headers["X-Raft-Outcome"]) == (500, "not-executed"), reply
-        wait_for(lambda: http.read("key?raw").body == b"old", 30, "the old value")
+        wait_for(lambda: http.read("key?raw").body == b"old", "the old value")
 
 
 @pytest.mark.parametrize(**ENCODINGS)
@@ -92,7 +92,7 @@ def test_http_without_a_quorum(env, raft):
         requests = [("GET", f"/v1/{path}stale") for path in paths]
         requests.append(("PUT", "/v1/txn?stale", [operation("get", "app/lock"), operation("get", "app/sub/1")]))
         before = [http.request(*request) for request in requests]
-        wait_for(lambda: http.read("app/lock?stale").headers["X-Consul-KnownLeader"] == "true", 30, "a confirmed read")
+        wait_for(lambda: http.read("app/lock?stale").headers["X-Consul-KnownLeader"] == "true", "a confirmed read")
         strict, lenient = park(http, "kv/app/lock?", "kv/app/lock?stale&")
         follower = cluster.members[cluster.followers(cluster.wait_leader())[0]]
         follower.kill()
@@ -119,7 +119,7 @@ def test_http_without_a_quorum(env, raft):
         patient, = park(http, "kv/app/new?stale&")
         assert not select.select([patient], [], [], 0.5)[0]
         follower.start()
-        wait_for(lambda: http.request("PUT", "/v1/kv/app/new").status == 200, 30, "the quorum")
+        wait_for(lambda: http.request("PUT", "/v1/kv/app/new").status == 200, "the quorum")
         assert patient.reply().status == 200
 
 
@@ -141,7 +141,7 @@ def test_http_queries_after_lost_history(cluster, gateway):
         words_ok(client.ask("put", b"unrelated", b"1"))
     reply = running.reply()
     assert reply.body == b"good" or reply.status == 500, "a slow restore is an outage"
-    wait_for(lambda: gateway.read("config").status == 200, 30, "the gateway")
+    wait_for(lambda: gateway.read("config").status == 200, "the gateway")
 
     same = gateway.send("GET", f"/v1/kv/{queries[2]}")
     assert gateway.read(queries[0]).body == b"good" and gateway.read(queries[1]).json() == ["shrunk/a"]

@@ -81,9 +81,9 @@ def test_an_old_gateway_shows_in_health_and_journal(env):
             return json.loads(cluster.raftctl("health", "--json").stdout).get("gateway_too_old")
 
         with Connection(other_socket) as switching:
-            wait_for(is_reported, 60, "health to report the gateway", interval=0.5)
+            wait_for(is_reported, "health to report the gateway", interval=0.5)
             assert is_reported() and b"gateway on this host: [!]too old" in cluster.raftctl("health").stdout
-        wait_for(lambda: cluster.bridge.log_since_start().count("upgrade raft-kv-http") == 1, 30, "one line in the journal")
+        wait_for(lambda: cluster.bridge.log_since_start().count("upgrade raft-kv-http") == 1, "one line in the journal")
         assert ask_all(other_socket, [b"health\n"]) == [[b"OK"]]
 
 
@@ -112,7 +112,7 @@ def test_http_encoding_changes_under_a_gateway(env):
         assert cluster.raftctl("--id", 1, "restore", "--no-wait", "--data", cluster.data(1), f"{cluster.dir}/backup").returncode == 0
         cluster.members[1].start()
         cluster.restart_bridge()
-        wait_for(lambda: direct.request("GET", "/v1/status/leader").json(), 60, "the restored cluster")
+        wait_for(lambda: direct.request("GET", "/v1/status/leader").json(), "the restored cluster")
         assert direct.put("k/0", "plain") and "Session" not in direct.get("k/0") and direct.get("late") is None
         assert direct.get("k/1")["LockIndex"] == 1 and direct.renew(session).status == 404
         session = direct.session()
@@ -134,9 +134,9 @@ def test_a_conversion_without_sessions(env):
         member.start()
         cluster.wait_feature_level(7)
         waiting = http.send("GET", f"/v1/session/list?index={http.request('GET', '/v1/session/list').index}")
-        wait_for(lambda: b"blocking_queries 1" in http.request("GET", "/metrics").body, 30, "the query to wait")
+        wait_for(lambda: b"blocking_queries 1" in http.request("GET", "/metrics").body, "the query to wait")
         n_pings = len(cluster.managers[1].find("WATCHDOG"))
         convert(cluster)
         session = http.session()
         assert [entry["ID"] for entry in waiting.reply().json()] == [session] and http.get("39")["Flags"] == 7
-        wait_for(lambda: len(cluster.managers[1].find("WATCHDOG")) > n_pings + 1, 30, "the pings")
+        wait_for(lambda: len(cluster.managers[1].find("WATCHDOG")) > n_pings + 1, "the pings")

@@ -73,7 +73,7 @@ def test_browsing(client, gateway, page):
     page.expect("#facts", "binary, 256 bytes")
     page.press("Download")
     saved = page.downloads / "logo"
-    wait_for(lambda: saved.exists() and saved.read_bytes() == bytes(range(256)), 60, "the download")
+    wait_for(lambda: saved.exists() and saved.read_bytes() == bytes(range(256)), "the download")
     page.press("../")
     page.press("\\xff")
     page.expect("#value", ["odd"])
@@ -177,7 +177,7 @@ def test_outages(cluster, page):
     page.expect("#value", ["old"])
     first = cluster.wait_leader()
     cluster.members[first].kill()
-    wait_for(lambda: http.request("PUT", "/v1/kv/mode", "new").status == 200, 60, "a write after the election")
+    wait_for(lambda: http.request("PUT", "/v1/kv/mode", "new").status == 200, "a write after the election")
     page.expect("#state, #value", ["Live", "new"])
     cluster.members[cluster.wait_leader(other_than=first)].kill()
     page.expect("#problem", "no quorum, or it replies slowly")
@@ -185,7 +185,7 @@ def test_outages(cluster, page):
     page.check_layout("outage")
     cluster.members[first].start()
     page.expect("#state, #value", ["Live", "new"])
-    wait_for(lambda: http.request("PUT", "/v1/kv/other").status == 200, 60, "a write after the outage")
+    wait_for(lambda: http.request("PUT", "/v1/kv/other").status == 200, "a write after the outage")
 
     page.press("Edit")
     http.process.kill()

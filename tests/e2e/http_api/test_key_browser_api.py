@@ -103,7 +103,7 @@ def test_other_protocols(cluster, client, gateway):
     cluster.settings["raft"].clear()
     cluster.write_config()
     cluster.members[1].start()
-    wait_for(lambda: client.ask("put", "-f", 9, b"conf", b"v")[0] == b"OK", 60, "feature level 7", interval=0.1)
+    wait_for(lambda: client.ask("put", "-f", 9, b"conf", b"v")[0] == b"OK", "feature level 7", interval=0.1)
     for request in ("lease grant a/lease 1h", "put -l a/lease a/leased v", "hold -t 60 a/held v"):
         words_ok(client.ask(request))
     for is_converted in (False, True):

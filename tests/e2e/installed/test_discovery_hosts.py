@@ -43,7 +43,7 @@ def resolves_other_names(host):
 
 
 def wait_resolves(hosts, addresses, name=WEB):
-    wait_for(lambda: all(resolve(host, name) == addresses for host in hosts), 90, f"{name} to be {addresses}", interval=0.005)
+    wait_for(lambda: all(resolve(host, name) == addresses for host in hosts), f"{name} to be {addresses}", interval=0.005)
 
 
 def instances(host, name):
@@ -87,7 +87,7 @@ def hosts():
     world = booted()
     three = sorted(world.all, key=lambda host: host.k)[:3]
     on_each([host for host in three if not host.is_running()], lambda host: host.power_on())
-    wait_for(lambda: all(map(is_healthy, three)), 90, "three healthy hosts", interval=0.3)
+    wait_for(lambda: all(map(is_healthy, three)), "three healthy hosts", interval=0.3)
     wait_resolves(three, BOTH)
     yield three
     world.print_journals()
@@ -100,7 +100,7 @@ def list_web(host, *reasons):
         return len(found) == len(reasons) and all(each["confirmed"] and each["reason"].endswith(reason) and bool(each["reason"]) == bool(reason)
                                                   for each, reason in zip(found, reasons))
 
-    wait_for(is_settled, 90, f"the instances to have the reasons {reasons}", interval=0.2)
+    wait_for(is_settled, f"the instances to have the reasons {reasons}", interval=0.2)
     return host.shell(recipe("See which instances are healthy")[0])
 
 
@@ -138,7 +138,7 @@ def test_the_agent_is_at_home_under_systemd(hosts):
     assert verify.stdout + verify.stderr == ""
     host.run("systemd-analyze", "security", "--threshold=20", "raft-agent.service", "raft-agent-resolver.service")
     ping = host.show("raft-agent", "WatchdogTimestampMonotonic")
-    wait_for(lambda: host.show("raft-agent", "WatchdogTimestampMonotonic") != ping, 60, "a ping", interval=0.3)
+    wait_for(lambda: host.show("raft-agent", "WatchdogTimestampMonotonic") != ping, "a ping", interval=0.3)
     assert host.journal("-u", "raft-agent", "RAFT_EVENT=started")
     drop_in, check = manual.blocks(manual.section("monitoring", "Monitor the agents"))[:2]
     edit_agent(host, drop_in)
@@ -146,7 +146,7 @@ def test_the_agent_is_at_home_under_systemd(hosts):
     said = host.shell(check)
     expect_shown("monitoring-agent-metric", said)
     assert said.split()[-1] == "1"
-    wait_for(lambda: "raftkv_agent_instances 2\n" in hosts[0].shell(f"curl -s {host.address}:7602/metrics"), 60, "the metrics", interval=0.2)
+    wait_for(lambda: "raftkv_agent_instances 2\n" in hosts[0].shell(f"curl -s {host.address}:7602/metrics"), "the metrics", interval=0.2)
 
 
 def test_a_restart_without_root(hosts):
@@ -164,19 +164,19 @@ def test_a_wrong_option_is_named_once(hosts, k):
     with host.namespace.entered(), socket.socket(type=socket.SOCK_DGRAM) as client:
         client.sendto(dns_client.encode(WEB, "A", None), ("127.0.0.1", 8600))
     assert "Job for raft-agent.service failed" in host.systemctl("start", "raft-agent", check=False).stderr
-    wait_for(lambda: host.show("raft-agent.socket", "ActiveState") == "inactive", 60, "the sockets to close", interval=0.1)
+    wait_for(lambda: host.show("raft-agent.socket", "ActiveState") == "inactive", "the sockets to close", interval=0.1)
     with pytest.raises(ConnectionRefusedError):
         resolve(host)
     assert resolves_other_names(host) and "agent on this host: [-]failed" in host.raftctl("health", check=False)
     assert "systemctl restart raft-agent" in host.run("raftctl", "service", "list", check=False).stderr
     assert host.show("raft-agent", "ActiveState") == "failed"
-    wait_for(lambda: host.journal_text().count("unrecognized option '--misspelt'") == 1, 60, "one line about the option", interval=0.2)
+    wait_for(lambda: host.journal_text().count("unrecognized option '--misspelt'") == 1, "one line about the option", interval=0.2)
 
     edit_agent(host, "")
     host.systemctl("restart", "raft-agent")
-    wait_for(lambda: getent(host) == BOTH, 60, "the resolver to use the agent again", interval=0.2)
+    wait_for(lambda: getent(host) == BOTH, "the resolver to use the agent again", interval=0.2)
     host.systemctl("kill", "--kill-who=main", "--signal=KILL", "raft-agent")
-    wait_for(lambda: host.show("raft-agent", "NRestarts") == "1", 60, "a restart", interval=0.2)
+    wait_for(lambda: host.show("raft-agent", "NRestarts") == "1", "a restart", interval=0.2)
     wait_resolves([host], BOTH)
 
 
@@ -194,9 +194,9 @@ def test_programs_resolve_services_and_other_names(hosts, k, resolver):
     host.systemctl("stop", "raft-agent.socket", "raft-agent")
     assert host.run("timeout", 2, "getent", "hosts", WEB, check=False).stdout == "" and resolves_other_names(host)
     host.systemctl("start", "raft-agent")
-    wait_for(lambda: getent(host) == BOTH, 60, "the resolver to use the agent again", interval=0.2)
+    wait_for(lambda: getent(host) == BOTH, "the resolver to use the agent again", interval=0.2)
     host.systemctl("restart", resolver)
-    wait_for(lambda: getent(host) == BOTH, 60, "the restarted resolver to use the agent", interval=0.2)
+    wait_for(lambda: getent(host) == BOTH, "the restarted resolver to use the agent", interval=0.2)
     for options, addresses in (["--off"], []), ([], BOTH):
         host.systemctl("reset-failed")  # So many restarts would reach the start limit.
         assert [json.loads(host.raftctl("service", "resolver", "--json", *options))["changed"] for _ in range(2)] == [True, False]
@@ -207,7 +207,7 @@ def test_a_host_name_in_consul_resolves(hosts):
     """dnsmasq does not follow a CNAME, so programs behind it depend on the address that the agent adds."""
     name = "alias.service.consul"
     hosts[0].raftctl("service", "add", "alias", "--address", f"{hosts[0].name}.node.consul")
-    wait_for(lambda: all(getent(host, name) == [ONE] for host in hosts[1:]), 60, "both resolvers to find the address", interval=0.2)
+    wait_for(lambda: all(getent(host, name) == [ONE] for host in hosts[1:]), "both resolvers to find the address", interval=0.2)
     hosts[0].raftctl("service", "remove", "alias")
     wait_resolves(hosts, [], name)
 
@@ -231,7 +231,7 @@ def test_a_unit_that_stops_or_crashes_leaves_dns(env, hosts):
         os.close(process)
         wait_resolves(hosts, [], name)
         delays.append((time.monotonic() - began) * 1000)
-        wait_for(lambda: "nginx.service is failed" in instances(hosts[2], "slow")[0]["reason"], 60, "the reason", interval=0.1)
+        wait_for(lambda: "nginx.service is failed" in instances(hosts[2], "slow")[0]["reason"], "the reason", interval=0.1)
     env.note(f"a crashed unit left DNS on all hosts in {statistics.median(delays):.0f} ms (median of 9; at most {max(delays):.0f} ms)")
     host.shell("systemctl start nginx; raftctl service remove slow")
 
@@ -280,14 +280,14 @@ def test_a_host_boots_without_a_quorum(hosts):
     host.power_on()
     assert resolve(host) == getent(host) == BOTH and resolves_other_names(host)
     assert "ordering cycle" not in host.journal_text()
-    wait_for(lambda: "[-]old copy" in host.raftctl("health", check=False), 60, "health to report the copy", interval=0.5)
+    wait_for(lambda: "[-]old copy" in host.raftctl("health", check=False), "health to report the copy", interval=0.5)
     on_each(hosts[:2], lambda other: other.systemctl("start", "raft.target"))
 
     def has_recovered():
         assert [resolve(each) for each in hosts] == [BOTH] * 3
         return all(map(is_healthy, hosts))
 
-    wait_for(has_recovered, 90, "the quorum", interval=0.1)
+    wait_for(has_recovered, "the quorum", interval=0.1)
 
 
 def test_an_application_registers_only_allowed_names(hosts):
@@ -342,7 +342,7 @@ def test_psql_follows_patroni(env, hosts):
         database.wait_primary()
         began, address = time.monotonic(), database.host.address
         insert = f"PGCONNECT_TIMEOUT=3 {psql} -qAtc 'INSERT INTO writes VALUES (1) RETURNING inet_server_addr()' || true"
-        wait_for(lambda: client.shell(insert).strip() == address, 90, f"psql to reach {database.name}", interval=0.2)
+        wait_for(lambda: client.shell(insert).strip() == address, f"psql to reach {database.name}", interval=0.2)
         delay = time.monotonic() - began
         for service in "pg", "shop":
             wait_resolves([client], [address], f"primary.{service}.service.consul")

@@ -9,6 +9,7 @@ from booted.installed_package import install, package
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import lifetime, shared
 from cluster import wait_for
+from deadline import DEADLINE_S
 
 pytestmark = [pytest.mark.expensive, pytest.mark.xdist_group("dying_programs")]
 
@@ -27,7 +28,7 @@ def host():
 
 
 def wait_healthy(host):
-    wait_for(lambda: is_healthy(host, 1), 120, "health to pass", interval=0.2)
+    wait_for(lambda: is_healthy(host, 1), "health to pass", timeout=2 * DEADLINE_S, interval=0.2)
 
 
 def unit_lines(host):
@@ -44,7 +45,7 @@ def crash(host, unit):
     """Kills the unit's program, and waits until it runs again."""
     before = host.show(unit, "NRestarts")
     host.systemctl("kill", "--kill-who=main", "--signal=KILL", unit)
-    wait_for(lambda: host.show(unit, "NRestarts") != before and host.show(unit, "ActiveState") == "active", 60, "the restart", interval=0.1)
+    wait_for(lambda: host.show(unit, "NRestarts") != before and host.show(unit, "ActiveState") == "active", "the restart", interval=0.1)
 
 
 def occupy_the_gateways_port(host):
@@ -59,8 +60,8 @@ def test_a_gateway_that_cannot_start(host, name):
     drop_in.write_text("[Socket]\nListenStream=0.0.0.0:8520\n", encoding="ascii")
     reopen = f"systemctl daemon-reload; systemctl stop {name}.service; systemctl restart {name}.socket"
     host.shell(f"{reopen}; systemctl start --no-block {name}.service")
-    wait_for(lambda: int(host.show(name, "NRestarts")) > 0, 60, "a restart", interval=0.1)
-    wait_for(lambda: "loopback" in follow_advice(host, f"{name}.service"), 60, "the reason in the journal", interval=0.2)
+    wait_for(lambda: int(host.show(name, "NRestarts")) > 0, "a restart", interval=0.1)
+    wait_for(lambda: "loopback" in follow_advice(host, f"{name}.service"), "the reason in the journal", interval=0.2)
     host.systemctl("stop", f"{name}.socket", f"{name}.service")
     host.raftctl("health")
     drop_in.unlink()
@@ -90,10 +91,10 @@ def test_a_gateway_that_rejects_its_token(host):
         return host.shell('curl -s -H "X-Consul-Token: $(cat /etc/raft/tokens/billing.token)" -X PUT http://127.0.0.1:8510/v1/kv/a')
 
     host.shell("raftctl app remove billing; raftctl app add billing")
-    wait_for(lambda: "the token is from before" in write() and unit_lines(host), 60, "a warning", interval=0.2)
+    wait_for(lambda: "the token is from before" in write() and unit_lines(host), "a warning", interval=0.2)
     heading = re.search(r'\[!\]raft-http@billing.service: .*"(.*)"', host.raftctl("health"))[1]
     host.shell(re.search(r"run `(raftctl .*?)`", manual.section("applications", heading))[1].replace("NAME", "billing"))
-    wait_for(lambda: write().strip() == "true", 60, "a write", interval=0.2)
+    wait_for(lambda: write().strip() == "true", "a write", interval=0.2)
     assert not unit_lines(host)
 
 
@@ -114,7 +115,7 @@ def test_a_socket_whose_port_is_taken(host):
     host.systemctl("stop", "raft-http.socket", "raft-http.service")
     occupy_the_gateways_port(host)
     host.systemctl("start", "raft-http.socket", check=False)
-    wait_for(lambda: "Address already in use" in follow_advice(host, "raft-http.socket"), 60, "the reason in the journal", interval=0.2)
+    wait_for(lambda: "Address already in use" in follow_advice(host, "raft-http.socket"), "the reason in the journal", interval=0.2)
     host.shell("systemctl stop other.socket; systemctl restart raft-http.socket")
     assert not unit_lines(host)
 

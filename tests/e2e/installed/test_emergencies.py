@@ -18,9 +18,9 @@ def follow(host, *lines):
 
 def expect_repaired(hosts, value):
     """Every host is healthy, and its clients read the value."""
-    wait_for(lambda: all(is_healthy(host, len(hosts)) for host in hosts), 60, "all members to be ready", interval=0.3)
+    wait_for(lambda: all(is_healthy(host, len(hosts)) for host in hosts), "all members to be ready", interval=0.3)
     for host in hosts:
-        wait_for(lambda host=host: host.raftctl("--socket", SOCKET, "get", "k", check=False) == value, 60, f"a read on {host.name}", interval=0.3)
+        wait_for(lambda host=host: host.raftctl("--socket", SOCKET, "get", "k", check=False) == value, f"a read on {host.name}", interval=0.3)
 
 
 def restore_after_losing_all_data(hosts):
@@ -28,7 +28,7 @@ def restore_after_losing_all_data(hosts):
     stop, restore, rejoin, _health = manual.commands("recovery", "Restore a backup")
     hosts[0].systemctl("start", "raft-backup")
     hosts[0].raftctl("put", "k", "lost")
-    wait_for(lambda: b"10.0.0.3" in hosts[0].path("/var/lib/raft-bridge/members").read_bytes(), 30, "the bridge to save the members")
+    wait_for(lambda: b"10.0.0.3" in hosts[0].path("/var/lib/raft-bridge/members").read_bytes(), "the bridge to save the members")
     on_each(hosts, lambda host: follow(host, stop, "rm -r /var/lib/raft"))
     follow(hosts[0], restore.replace("FILE", BACKUP))
     on_each(hosts[1:], lambda host: follow(host, rejoin))
@@ -46,7 +46,7 @@ def recover_on_that_disk(world, hosts):
     stop, recover, rejoin, invite, join, _health = manual.commands("recovery", "Recover from quorum loss")
     first, second, third = hosts
     first.raftctl("put", "k", "acknowledged")
-    wait_for(lambda: third.raftctl("get", "-s", "--id", "3", "k") == "acknowledged", 30, "the write to reach member 3")
+    wait_for(lambda: third.raftctl("get", "-s", "--id", "3", "k") == "acknowledged", "the write to reach member 3")
     world.destroy(first)
     on_each([second, third], lambda host: follow(host, stop))
     assert "The old files are in /var/lib/raft/3/old-1." in follow(third, recover)

@@ -198,6 +198,6 @@ def test_clients_stop_before_their_gateway(host):
     host.systemctl("start", "granted", "ordered")
     host.power_off()
     host.power_on()
-    wait_for(host.writes, 60, "the cluster")
+    wait_for(host.writes, "the cluster")
     assert host.raftctl("get", "billing/granted") == host.raftctl("get", "ordered") == "stopped"
     assert "a copy of the gateway's token stays valid" in app(host, "revoke", "billing", "granted.service")

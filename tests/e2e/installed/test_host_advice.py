@@ -28,7 +28,7 @@ def advice(host, command, pattern):
 
 def wait_status(host, token_file, status):
     curl = f"curl -sm 20 -o /dev/null -w '%{{http_code}}' -H \"X-Consul-Token: $(cat {token_file})\" 127.0.0.1:8510/v1/kv/k || true"
-    wait_for(lambda: host.shell(curl) == str(status), 60, f"status {status} for {token_file}", interval=0.2)
+    wait_for(lambda: host.shell(curl) == str(status), f"status {status} for {token_file}", interval=0.2)
 
 
 def test_an_encrypted_cluster_key_is_rotated(hosts):
@@ -45,7 +45,7 @@ def test_an_encrypted_cluster_key_is_rotated(hosts):
     old = advice(host, "cat /etc/raft/authorized_keys", r"(?m)^cluster +\S+").split()[1]
     host.shell("\n".join(printed_commands(host.shell(f"cd /etc/raft/private\n{decrypt}\n{rotate}"))))
     host.shell("rm /etc/raft/private/cluster.key; systemctl restart raft@1")
-    wait_for(host.writes, 60, "a write")
+    wait_for(host.writes, "a write")
     assert old not in host.raftctl("key", "show")
 
 
@@ -79,13 +79,13 @@ def test_a_host_takes_the_place_of_another(hosts):
     for host in (old, new):
         host.shell(r"printf '[Service]\nExecStart=sleep infinity\n' >/etc/systemd/system/shop.service; systemctl start shop")
     old.shell("raftctl app add billing; raftctl put billing/k v; raftctl app http billing 8510; raftctl connect shop billing/ --format env --restart")
-    wait_for(lambda: old.name in old.shell("raftctl connect --list || true"), 60, "the status of the service")
+    wait_for(lambda: old.name in old.shell("raftctl connect --list || true"), "the status of the service")
     old.shell("raft-host-setup save /root/setup")
     new.path("/root/setup").write_bytes(old.path("/root/setup").read_bytes())
     new.shell(old.raftctl("invite"))
     new.shell("raftctl member promote 2; raft-host-setup apply /root/setup >/root/said 2>&1")
     wait_status(new, advice(new, "cat /root/said", r"(?<=the new token in )\S+token"), 200)
-    wait_for(lambda: is_healthy(old, 2), 60, "two voters", interval=0.2)
+    wait_for(lambda: is_healthy(old, 2), "two voters", interval=0.2)
     old.shell("dpkg --remove raft-kv-http")
     remove = advice(old, "echo n | DEBIAN_FRONTEND= script -qc 'dpkg --remove raft-kv' /dev/null", "raftctl member remove")
     assert "quorum" not in old.shell(f"{remove} 1; dpkg --remove raft-kv 2>&1")

@@ -24,7 +24,7 @@ def test_first_start_with_a_wrong_address():
     start(hosts, wrong="10.0.0.22")
     assert "cannot listen on tcp://10.0.0.22:7401: this host does not have the address" in hosts[1].status_line()
     for host in (hosts[0], hosts[2]):
-        wait_for(lambda host=host: "waiting for member 2 at tcp://10.0.0.22:7401" in host.status_line(), 10, "the status line")
+        wait_for(lambda host=host: "waiting for member 2 at tcp://10.0.0.22:7401" in host.status_line(), "the status line")
     for host in hosts:
         host.write_config(host.read_config().replace("10.0.0.22", "10.0.0.2"))
     healthy()
@@ -59,7 +59,7 @@ def test_new_addresses_for_all_hosts():
     on_each(hosts, lambda host: host.systemctl("start", f"raft@{host.k}"))
     healthy()
     for host in hosts:
-        wait_for(host.writes, 30, f"a write on {host.name}")
+        wait_for(host.writes, f"a write on {host.name}")
 
 
 @shows_journals
@@ -72,7 +72,7 @@ def test_the_client_port_of_the_leader_is_blocked():
     # The kernel's routing rule for local addresses has priority 0, so this rule with priority 1 does not block local traffic.
     leader.namespace.shell("ip rule add pref 1 ipproto tcp sport 7501 blackhole")
     for host in others:
-        wait_for(host.writes, 60, f"a write on {host.name}")
+        wait_for(host.writes, f"a write on {host.name}")
     assert leader_of(others)
     assert "Open the client port in this host's firewall" in leader.journal_text("-u", f"raft@{leader.k}", "--lines=20")
     leader.namespace.shell("ip rule del pref 1")
@@ -116,7 +116,7 @@ def test_a_majority_is_lost():
     assert "no damage found" in left.raftctl("--id", "1", "check", "--data", "/var/lib/raft/1")
     left.raftctl("--id", "1", "recover", "--no-wait", "--data", "/var/lib/raft/1", "--yes")
     left.systemctl("start", "raft@1")
-    wait_for(left.writes, 30, "a write")
+    wait_for(left.writes, "a write")
     on_each(lost, Host.boot)  # The hosts boot without a network connection.
     for host in lost:
         host.systemctl("stop", "raft@*")
@@ -129,4 +129,4 @@ def test_a_majority_is_lost():
         host.raftctl("init", "--from-cluster")
     healthy()
     with lost[0].connect() as client:
-        wait_for(lambda: client.ask("get", b"k")[2] == b"v", 60, "the bridge to move to the recovered cluster")
+        wait_for(lambda: client.ask("get", b"k")[2] == b"v", "the bridge to move to the recovered cluster")

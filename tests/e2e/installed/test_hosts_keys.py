@@ -84,4 +84,4 @@ def test_a_cluster_without_keys_gets_them_under_load(env):
         assert "7401" not in host.read_config() and "7411" in host.read_config(), host.read_config()
         ports = listening_ports(host)
         assert ports >= {7410 + host.k, 7510 + host.k} and not ports & {7400 + host.k, 7500 + host.k}, ports
-    wait_for(hosts[0].writes, 20, "a write")
+    wait_for(hosts[0].writes, "a write")

@@ -10,7 +10,6 @@ EXAMPLES = "/usr/share/doc/raft-kv/examples"
 JOB = "#!/bin/sh\nexec sleep infinity\n"
 STUBBORN_JOB = "#!/bin/sh\ntrap '' TERM\nwhile [ -e /usr/local/bin/scheduler ]; do sleep 1; done\n"
 WEB = "[Service]\nExecStart=/bin/sleep infinity\n"
-TAKEN_OVER_S = 30  # Timeout for a takeover. It must exceed the ten seconds for which a dead host keeps its locks.
 
 
 def install_unit(host, name):
@@ -39,7 +38,7 @@ def wait_job(hosts, other_than=None):
         assert len(running) <= 1, f"the job runs on {[host.name for host in running]}"
         return running[0] if running and running[0] is not other_than else None
 
-    return wait_for(found, TAKEN_OVER_S, "a host to run the job", interval=0.2)
+    return wait_for(found, "a host to run the job", interval=0.2)
 
 
 @shows_journals
@@ -55,7 +54,7 @@ def test_a_job_runs_on_one_host_at_a_time():
     first = wait_job(hosts)
     token = get(first, "locks/scheduler")[0]
     first.systemctl("kill", "--kill-whom=main", "--signal=KILL", "scheduler")
-    wait_for(lambda: (get(first, "locks/scheduler") or (0,))[0] > token, TAKEN_OVER_S, "a new token")
+    wait_for(lambda: (get(first, "locks/scheduler") or (0,))[0] > token, "a new token")
     second = wait_job(hosts)
     second.systemctl("disable", "--now", "scheduler")
     third = wait_job(hosts, other_than=second)
@@ -82,10 +81,10 @@ def test_a_service_is_registered_while_it_runs():
 
     def register():
         host.systemctl("start", "web")
-        wait_for(lambda: (get(other, key) or (0, b""))[1] == value, TAKEN_OVER_S, "the registration")
+        wait_for(lambda: (get(other, key) or (0, b""))[1] == value, "the registration")
 
     def wait_gone(after):
-        wait_for(lambda: get(other, key) is None, TAKEN_OVER_S, f"the registration to end after {after}")
+        wait_for(lambda: get(other, key) is None, f"the registration to end after {after}")
 
     register()
     host.systemctl("kill", "--kill-whom=main", "--signal=KILL", "web")

@@ -13,6 +13,7 @@ import subprocess
 import pytest
 import manual
 from cluster import Skip, wait_for
+from deadline import DEADLINE_S
 from namespaces.hosts import Host
 from booted.package_builds import needs, run, scratch
 from operating.applications import AppCluster, app
@@ -88,7 +89,7 @@ def test_the_two_commands_of_the_manual(env):
             keyboard.write(typed.encode())
             screen = ""
             while not (found := re.search(pattern, screen, re.S)):
-                assert select.select([keyboard], [], [], 60)[0], f"no {pattern!r} in:\n{screen}"
+                assert select.select([keyboard], [], [], DEADLINE_S)[0], f"no {pattern!r} in:\n{screen}"
                 screen += keyboard.read(1 << 16).decode(errors="replace")
             return found
 
@@ -96,7 +97,7 @@ def test_the_two_commands_of_the_manual(env):
         expect("raftctl put greeting hello\n", r"OK \d+.*\$ ")
         expect(f"kill -9 {leader}; echo get greeting | nc -N -U /run/raft/kv.sock; raftctl status\n", r"VALUE \d+ hello.*2 of 3 members.*\$ ")
         keyboard.write(b"exit\n")
-        assert podman.wait(30) == 0
+        assert podman.wait(DEADLINE_S) == 0
 
 
 def test_without_a_terminal(env):
@@ -107,7 +108,7 @@ def test_without_a_terminal(env):
         assert engine.podman("run", "--rm", "--network=none", IMAGE, "sh", "-c", "id -un; ls -A /etc/raft").stdout == "raft\n"
         engine.podman("run", "--detach", "--network=none", "--name=trial", IMAGE)
         for words in (["put", "greeting", "hello"], ["get", "greeting"]):
-            wait_for(lambda: engine.podman("exec", "trial", "raftctl", *words, check=False).returncode == 0, 30, f"raftctl {words[0]}")
+            wait_for(lambda: engine.podman("exec", "trial", "raftctl", *words, check=False).returncode == 0, f"raftctl {words[0]}")
             engine.podman("stop", "trial")
             assert engine.podman("inspect", "--format={{.State.ExitCode}}", "trial").stdout == "0\n"
             engine.podman("start", "trial")
@@ -139,7 +140,7 @@ def test_compose(env):
         engine.podman("load", "--input", engine.archive)
         api = engine.directory / "api.sock"
         engine.start(stack, "system", "service", "--time=0", f"unix://{api}")
-        wait_for(pathlib.Path(api).exists, 30, "podman's socket")
+        wait_for(pathlib.Path(api).exists, "podman's socket")
 
         def ask(line, *options):
             # The request is an argument, because podman drops the remaining output of a container that exits without reading its input.
@@ -149,7 +150,7 @@ def test_compose(env):
         def up():
             engine.compose("up", "-d")
             members = engine.podman("ps", "--quiet", "--filter=name=member", "--sort=names").stdout.split()
-            wait_for(lambda: engine.podman("exec", members[0], "raftctl", "health", check=False).stdout.count(": ready") == 3, 60, "three members")
+            wait_for(lambda: engine.podman("exec", members[0], "raftctl", "health", check=False).stdout.count(": ready") == 3, "three members")
             return members
 
         members = up()
@@ -162,7 +163,7 @@ def test_compose(env):
         def status():
             return json.loads(engine.podman("exec", members[0], "raftctl", "status", "--json").stdout)
 
-        wait_for(lambda: status()["failures_tolerated"] == 1, 60, "three healthy voters")
+        wait_for(lambda: status()["failures_tolerated"] == 1, "three healthy voters")
         leader = status()["leader"]
         engine.podman("kill", members[leader - 1])
         assert ask("put greeting again", "--group-add=7401").stdout.startswith("OK ")

@@ -11,6 +11,7 @@ import tempfile
 import pytest
 import manual
 from cluster import Process, Skip, free_ports, wait_for
+from deadline import DEADLINE_S
 from operating.releases import RELEASED
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -70,7 +71,7 @@ class Counter(Process):
         seen = len(self.lines())
         self.process.stdin.write(text.encode() + b"\n")
         self.process.stdin.flush()
-        wait_for(lambda: len(self.lines()) > seen, 10, f"an answer of {self.name} to {text!r}")
+        wait_for(lambda: len(self.lines()) > seen, f"an answer of {self.name} to {text!r}")
         return self.lines()[seen]
 
 
@@ -86,7 +87,7 @@ def ask_leader(counters, text):
                     return reply
         return None
 
-    return wait_for(answer, 20, f"somebody to answer {text!r}", interval=0.05)
+    return wait_for(answer, f"somebody to answer {text!r}", interval=0.05)
 
 
 def write_config(directory):
@@ -110,7 +111,7 @@ def run_counters(directory, program, raftctl=None):
         for counter in counters:
             counter.start()
         # The founder is the only voter at first. If it were killed then, the others could elect no leader.
-        wait_for(lambda: all(counter.knows_three_voters() for counter in counters), 20, "three voters")
+        wait_for(lambda: all(counter.knows_three_voters() for counter in counters), "three voters")
         assert ask_leader(counters, "40").endswith(" 40")
         assert ask_leader(counters, "2").endswith(" 42")
         leader = next(counter for counter in counters if counter.ask("") == "total 42")
@@ -127,7 +128,7 @@ def run_counters(directory, program, raftctl=None):
         for counter in counters:
             if counter.running():
                 counter.process.stdin.close()
-                assert counter.process.wait(15) == 0, f"{counter.name} at the end of its input"
+                assert counter.process.wait(DEADLINE_S) == 0, f"{counter.name} at the end of its input"
 
 
 def test_example_runs_against_the_installed_library(env):
@@ -193,7 +194,7 @@ def test_programs_of_every_release_run(env):
             (place / "1").mkdir(parents=True)
             lines = ["[cluster]", "name = old", "[member 1]", f"peer = ipc://{place}/p", f"client = ipc://{place}/c"]
             (place / "raft.conf").write_text("\n".join([*lines, "[raft]", f"data_root = {place}", "read_mode = lease", ""]), encoding="ascii")
-            result = subprocess.run([program, place / "raft.conf"], capture_output=True, text=True, timeout=30, check=False)
+            result = subprocess.run([program, place / "raft.conf"], capture_output=True, text=True, timeout=DEADLINE_S, check=False)
             wanted = {"log 5 blank: starting with an empty log", "status: id 1 role 3 blank 0 peers 2: 2 3 guard intact", "restored 1"}
             wanted |= {"since 0.2: voters 1 leased_reads 18 last peer 3"} if number > 1 else set()
             assert result.returncode == 0 and wanted <= set(result.stdout.splitlines()), (version, result)
@@ -223,7 +224,7 @@ def test_first_program_of_the_manual(env):
         program = compile_example(directory, "cc", "-Wno-unused-parameter")
         os.mkdir(f"{directory}/data")
         for n in (1, 2):
-            assert subprocess.run([program], cwd=directory, capture_output=True, text=True, timeout=30, check=True).stdout == f"start {n}\n"
+            assert subprocess.run([program], cwd=directory, capture_output=True, text=True, timeout=DEADLINE_S, check=True).stdout == f"start {n}\n"
 
 
 def test_banks_in_c_and_python(env):

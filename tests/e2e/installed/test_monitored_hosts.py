@@ -8,6 +8,7 @@ import pytest
 from booted.installed_package import package
 from booted.service_hosts import ServiceHosts, form_cluster
 from cluster import wait_for
+from deadline import DEADLINE_S
 from shown_output import expect_shown, wait_shown
 
 CONFIG = "/etc/prometheus/prometheus.yml"
@@ -69,11 +70,11 @@ def ask(monitor, path):
 
 def expect_all_well(monitor):
     """Waits until all targets are up, and the rules have seen their samples without raising an alert."""
-    wait_for(lambda: monitor.run("curl", "-fs", "http://127.0.0.1:9090/-/ready", check=False).returncode == 0, 120, "Prometheus", interval=0.5)
+    wait_for(lambda: monitor.run("curl", "-fs", "http://127.0.0.1:9090/-/ready", check=False).returncode == 0, "Prometheus", timeout=2 * DEADLINE_S, interval=0.5)
     targets = re.findall(r"'(.*?)'", re.sub("#.*", "", monitor.path(CONFIG).read_text(encoding="utf-8")))
     wait_for(lambda: {each["labels"]["instance"] for each in ask(monitor, "targets")["activeTargets"] if each["health"] == "up"} == set(targets),
-             120, "all targets to be up", interval=1)
-    wait_for(lambda: len(ask(monitor, "query?query=raftkv_sync_behind")["result"]) == 2, 180, "both reports of the connected service", interval=1)
+             "all targets to be up", timeout=2 * DEADLINE_S, interval=1)
+    wait_for(lambda: len(ask(monitor, "query?query=raftkv_sync_behind")["result"]) == 2, "both reports of the connected service", timeout=2 * DEADLINE_S, interval=1)
     evaluations = set()
 
     def is_quiet():
@@ -83,7 +84,7 @@ def expect_all_well(monitor):
         print("raised:", raised)
         return len(evaluations) > 2 and not raised  # The second evaluation may have begun before the last target was scraped.
 
-    wait_for(is_quiet, 120, "an evaluation without alerts", interval=3)
+    wait_for(is_quiet, "an evaluation without alerts", timeout=2 * DEADLINE_S, interval=3)
 
 
 def expect_only_metrics(monitor, host):

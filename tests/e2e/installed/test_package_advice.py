@@ -29,7 +29,7 @@ def test_an_installation_without_credentials(host):
     command = re.search(r'"(raftctl init .*)"', install(host, package()).stderr)[1]
     assert f'run "{command}"' in (manual.ROOT / "packaging/rpm/raft-kv.spec").read_text(encoding="utf-8"), "the rpm advises another command"
     host.shell(f"rmdir /etc/raft/private/bridge.key; {command}; systemctl start raft@{{1..5}}")
-    wait_for(lambda: '"in_log":true' in host.raftctl("key", "show", "--json"), 60, "the cluster to use its credentials")
+    wait_for(lambda: '"in_log":true' in host.raftctl("key", "show", "--json"), "the cluster to use its credentials")
 
 
 def test_the_token_after_a_revoked_grant(host):
@@ -52,9 +52,9 @@ def test_a_rollback_with_a_backup(host):
     downgrade, upgrade = (f"{APT} install " + " ".join(f"/root/{deb.name}" for deb in debs) for debs in (old, new))
     upload(host, *old, *new)
     host.shell(f"{downgrade}; raftctl init --name shop --start 10.0.0.1; raftctl put k v; raftctl backup /root/backup; {upgrade}; raftctl put k later")
-    wait_for(lambda: "feature level 8" not in host.raftctl("status"), 60, "the feature level to rise")
+    wait_for(lambda: "feature level 8" not in host.raftctl("status"), "the feature level to rise")
     heading = re.search(r'"(.*)" in raft-kv-upgrading', host.terminal(downgrade, status=100))[1]
     host.shell("\n".join([upgrade, manual.block("upgrading", heading, "apt").replace("apt", APT), downgrade]))
     host.shell("install -d -o raft -g raft /var/lib/raft/1; raftctl --id 1 restore --no-wait --data /var/lib/raft/1 /root/backup")
     host.systemctl("enable", "--now", "raft@1")
-    wait_for(lambda: read_over_http(host, 8500, "/etc/raft/private/http.token") == "v", 60, "the gateway to serve the restored key")
+    wait_for(lambda: read_over_http(host, 8500, "/etc/raft/private/http.token") == "v", "the gateway to serve the restored key")

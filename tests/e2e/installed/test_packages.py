@@ -14,6 +14,7 @@ import subprocess
 import manual
 import pytest
 from cluster import Skip
+from deadline import DEADLINE_S
 from booted.package_builds import BUILD_TIMEOUT_S, needs, run, scratch
 from operating.releases import LATER_VERSION, RELEASES, level_of, numbers
 from prerequisites import ROOT, prepared
@@ -173,7 +174,7 @@ class Scripts:
         policy.chmod(0o755)
         environ |= {"FAKES": str(policy.parent), "CALLS": str(self.calls), "DPKG_MAINTSCRIPT_PACKAGE": "raft-kv", "DPKG_MAINTSCRIPT_NAME": "x"}
         command = ["unshare", "-m", "-n", "--propagation", "private", "sh", "-c", PRELUDE, "sh", *arguments]
-        result = subprocess.run(command, env=environ, stdin=stdin, capture_output=True, text=True, timeout=60, check=False)
+        result = subprocess.run(command, env=environ, stdin=stdin, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
         calls = self.calls.read_text(encoding="ascii").splitlines()
         left = pathlib.Path(f"{self.calls}.left").read_text(encoding="ascii").split()
         return result.returncode, calls, left, result.stdout + result.stderr

@@ -9,9 +9,10 @@ import json
 import pytest
 import manual
 from booted.booted_hosts import carry_out, is_healthy, on_each
-from booted.booted_patroni import TIMEOUT_S, Inserts, start_databases
+from booted.booted_patroni import Inserts, start_databases
 from booted.booted_shop import Shop
 from cluster import wait_for
+from deadline import DEADLINE_S
 from manual import block
 from namespaces.hosts import need_programs
 from booted.installed_package import package, upload
@@ -38,7 +39,7 @@ class Site:
         self.inserts = Inserts([self.primary, self.replica])
 
     def wait_healthy(self):
-        wait_for(lambda: all(map(is_healthy, self.hosts)), TIMEOUT_S, "three members that are ready", interval=0.5)
+        wait_for(lambda: all(map(is_healthy, self.hosts)), "three members that are ready", timeout=2 * DEADLINE_S, interval=0.5)
 
     def lock_holder(self):
         return self.primary.host.raftctl("get", "service/shop/leader", check=False)
@@ -53,8 +54,8 @@ class Site:
                 seen.add(json.loads(status or "{}").get("dcs_last_seen"))
                 return len(seen - {None}) > 2
 
-            wait_for(has_cycled, TIMEOUT_S, f"Patroni on {database.name} to read the store", interval=0.5)
-        holder = wait_for(self.lock_holder, TIMEOUT_S, "a holder of the leader lock", interval=0.5)
+            wait_for(has_cycled, f"Patroni on {database.name} to read the store", timeout=2 * DEADLINE_S, interval=0.5)
+        holder = wait_for(self.lock_holder, "a holder of the leader lock", timeout=2 * DEADLINE_S, interval=0.5)
         assert holder == self.primary.name, "the replica has the leader lock"
 
     def swap_roles(self):
@@ -71,7 +72,7 @@ class Site:
         firewall = self.primary.host.namespace
         firewall.shell("nft 'table ip lag { chain input { type filter hook input priority 0; iifname eth0 tcp dport 5432 reject with tcp reset; }; }'")
         self.primary.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
-        wait_for(lambda: len(self.inserts.missing_on(self.replica)) > 10, TIMEOUT_S, "the replica to lag", interval=0.3)
+        wait_for(lambda: len(self.inserts.missing_on(self.replica)) > 10, "the replica to lag", timeout=2 * DEADLINE_S, interval=0.3)
         yield
         self.wait_for_patroni()
         firewall.shell("nft delete table ip lag")
@@ -94,7 +95,7 @@ class Site:
             members = json.loads(self.hosts[0].raftctl("status", "--json", check=False))["members"]
             return all(it.get("version") not in (None, OLD_RELEASE) and it["feature_level"] == it["feature_level_known"] for it in members)
 
-        wait_for(is_upgraded, 60, "all members to run the new release at its feature level", interval=0.5)
+        wait_for(is_upgraded, "all members to run the new release at its feature level", interval=0.5)
 
     def rolling_restart(self):
         for host in self.hosts:

@@ -22,9 +22,9 @@ def try_five_members(host):
     start, watch = manual.commands("README", "Try the package on one host")
     run(host, start)
     host.run("systemd-run", "--unit=watch", "--property=StandardOutput=file:/run/watched", "bash", "-c", watch)
-    wait_for(lambda: "became leader" in host.run("cat", "/run/watched", check=False).stdout, 60, "journalctl to show the election", interval=0.2)
+    wait_for(lambda: "became leader" in host.run("cat", "/run/watched", check=False).stdout, "journalctl to show the election", interval=0.2)
     host.systemctl("stop", "watch")
-    wait_for(host.writes, 60, "a write")
+    wait_for(host.writes, "a write")
     wait_shown("installation-one-host", lambda: host.raftctl("status", check=False))
 
 
@@ -51,12 +51,12 @@ def provision_twice(hosts):
     on_each(groups["raft_members"], lambda host: host.raftctl("key", "save"))
     files = [run(host, checksums) for host in hosts]
     on_each(hosts[1:], lambda host: (host.cut_power(), host.boot(), host.plug()))
-    wait_for(lambda: hosts[0].raftctl("health", check=False).count(": ready") == 2, 60, "two members that are ready", interval=0.2)
+    wait_for(lambda: hosts[0].raftctl("health", check=False).count(": ready") == 2, "two members that are ready", interval=0.2)
     assert run_playbook(PLAYBOOK, groups) == {host.name: 0 for host in hosts}
     assert [run(host, checksums) for host in hosts] == files
     assert "expires" not in hosts[0].raftctl("invite", "--list")
     for host in hosts:
-        wait_for(host.writes, 60, f"a write on {host.name}")
+        wait_for(host.writes, f"a write on {host.name}")
 
 
 def provision_a_new_first_host(hosts):
@@ -75,7 +75,7 @@ def provision_a_new_first_host(hosts):
     assert "expires" not in first.raftctl("invite", "--list")
     run(new, "rm -r /var/lib/raft/1")
     run_playbook(*arguments)
-    wait_for(lambda: is_healthy(new), 60, "three members that are ready", interval=0.2)
+    wait_for(lambda: is_healthy(new), "three members that are ready", interval=0.2)
 
     reinstall(new)
     first.systemctl("stop", "raft@*")
@@ -104,16 +104,16 @@ def test_trial_and_installation(env):
         run(third, "\n".join(manual.commands("installation", "Start a cluster on one host")[1:]))
         run(second, printed)
         assert "tolerates the loss of 1" in run(third, run(first, invite))
-        wait_for(lambda: all(map(is_healthy, hosts)), 60, "three members that are ready", interval=0.2)
+        wait_for(lambda: all(map(is_healthy, hosts)), "three members that are ready", interval=0.2)
         for host in hosts:
-            wait_for(host.writes, 60, f"a write on {host.name}")
+            wait_for(host.writes, f"a write on {host.name}")
         let_a_user_connect(first)
 
         for host in hosts:
             host.cut_power()
         on_each([second, third], lambda host: (host.boot(), host.plug()))
         for host in (second, third):
-            wait_for(host.writes, 60, f"a write on {host.name} after the power cut")
+            wait_for(host.writes, f"a write on {host.name} after the power cut")
 
         first.boot()
         first.plug()

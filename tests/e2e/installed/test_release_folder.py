@@ -51,7 +51,7 @@ def host_with_web_server(system, root):
         host.shell("rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*")
         command = ["nsenter", f"--target={host.pid}", "--net", sys.executable, "-m", "http.server", "--bind", "127.0.0.1", "--directory", root, "80"]
         stack.callback(stack.enter_context(subprocess.Popen(command)).kill)
-        wait_for(lambda: host.run("nc", "-z", "127.0.0.1", 80, check=False).returncode == 0, 60, "the web server")
+        wait_for(lambda: host.run("nc", "-z", "127.0.0.1", 80, check=False).returncode == 0, "the web server")
         yield host
 
 
@@ -102,7 +102,7 @@ def test_a_host_installs_from_the_folder(folder, system):
             path.write_bytes(content)
         index(folder, "site")
         host.terminal("\n".join([update, install, manual.commands("installation", "Start a cluster on one host")[0]]))
-        wait_for(lambda: is_healthy(host, 5), 60, "five members to be ready", interval=0.3)
+        wait_for(lambda: is_healthy(host, 5), "five members to be ready", interval=0.3)
         assert host.shell(f"printf 'put k served\\nget k\\n' | nc -NU {SOCKET}").split()[-1] == "served"
 
 

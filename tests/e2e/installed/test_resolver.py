@@ -91,7 +91,7 @@ def booted():
     host.shell(f"""rm -f /etc/resolv.conf /sbin/resolvconf; touch /etc/resolv.conf; ip address add {SITE_SERVER}/32 dev lo
                    systemd-run --unit site-dns dnsmasq --keep-in-foreground --conf-file=/dev/null --pid-file= --no-resolv --no-hosts \
                        --bind-interfaces --listen-address={SITE_SERVER} --local=/#/ --address=/site.example/node.consul/{OUTSIDE}""")
-    wait_for(lambda: OUTSIDE in host.run("dig", "+short", f"@{SITE_SERVER}", "site.example", check=False).stdout, 30, "the site's name server")
+    wait_for(lambda: OUTSIDE in host.run("dig", "+short", f"@{SITE_SERVER}", "site.example", check=False).stdout, "the site's name server")
     form_cluster([host])
     host.raftctl("service", "add", "web")
     return world
@@ -267,7 +267,7 @@ def networkd_states(host):
 
 def wait_for_repair(host):
     """Waits until the repair that follows a start of networkd has ended, and also the job that it may have queued for the link."""
-    wait_for(lambda: host.shell(f"systemctl list-jobs --no-legend {REPAIR_UNIT} {UNIT}") == "", 60, "the repair to end", interval=0.1)
+    wait_for(lambda: host.shell(f"systemctl list-jobs --no-legend {REPAIR_UNIT} {UNIT}") == "", "the repair to end", interval=0.1)
 
 
 def check_beside_networkd(host):
@@ -276,7 +276,7 @@ def check_beside_networkd(host):
     host.shell("resolvectl revert raft-dns")  # With udev, which these hosts lack, the restart itself can do this to an old systemd-resolved.
     restart(host, "systemd-networkd")
     host.run("/usr/lib/systemd/systemd-networkd-wait-online", "--timeout", 30)
-    wait_for(lambda: resolves_both(host), 30, "names to resolve after the restart of networkd", interval=0.2)
+    wait_for(lambda: resolves_both(host), "names to resolve after the restart of networkd", interval=0.2)
 
 
 def test_networkd_leaves_the_link_alone(host):
@@ -298,7 +298,7 @@ def test_a_late_repair_keeps_a_link_that_works(host):
     use_resolved(host)
     host.shell(f"chmod +x {folder}/systemctl; systemctl daemon-reload; raftctl service resolver; resolvectl revert raft-dns")
     start_networkd(host)
-    wait_for(lambda: "held" in host.shell(f"journalctl --output=cat --unit {REPAIR_UNIT}").split(), 60, "the repair to decide", interval=0.1)
+    wait_for(lambda: "held" in host.shell(f"journalctl --output=cat --unit {REPAIR_UNIT}").split(), "the repair to decide", interval=0.1)
     host.raftctl("service", "resolver")
     link = host.show(UNIT, "InvocationID")
     write(host, f"{folder}/go", "")
@@ -317,7 +317,7 @@ def test_network_manager_leaves_the_link_alone(host):
     host.raftctl("service", "resolver")
     # NetworkManager examines links in the order of their creation, so it has decided about ours when it has taken this one.
     host.shell("ip link add later type veth peer name later-peer")
-    wait_for(lambda: state("later") and "unmanaged" not in state("later"), 30, "NetworkManager to take another link", interval=0.1)
+    wait_for(lambda: state("later") and "unmanaged" not in state("later"), "NetworkManager to take another link", interval=0.1)
     host.shell("ip link delete later")
     assert all("unmanaged" in state(link) for link in ("raft-dns", "raft-dns-peer", "eth0")) and resolves_both(host)
 
@@ -341,7 +341,7 @@ def test_an_upgrade_corrects_a_connected_host(host, tmp_path, has_networkd):
     link = host.show(UNIT, "InvocationID")
     if has_networkd:
         start_networkd(host)
-        wait_for(lambda: networkd_states(host) == ["configuring"] * 2, 30, "networkd to take the link", interval=0.1)
+        wait_for(lambda: networkd_states(host) == ["configuring"] * 2, "networkd to take the link", interval=0.1)
     assert "raftctl" not in install(host, package("raft-kv-agent")).stderr
     assert resolves_both(host) and "network-online.target" not in host.show(UNIT, "Before")
     if has_networkd:
@@ -358,7 +358,7 @@ def test_an_upgrade_corrects_a_link_that_is_being_replaced(host, tmp_path):
     start_networkd(host)
     write(host, drop_in, "[Service]\nExecStartPre=\nExecStartPre=sleep infinity\n")
     host.shell(f"systemctl daemon-reload; systemctl stop {UNIT}; systemctl start --no-block {UNIT}")
-    wait_for(lambda: host.show(UNIT, "SubState") == "start-pre", 30, "the start to begin", interval=0.1)
+    wait_for(lambda: host.show(UNIT, "SubState") == "start-pre", "the start to begin", interval=0.1)
     host.path(drop_in).unlink()  # Only this start is held, because the upgrade reloads the units.
     assert "raftctl" not in install(host, package("raft-kv-agent")).stderr
     assert resolves_both(host) and networkd_states(host) == ["unmanaged"] * 2
@@ -384,7 +384,7 @@ def test_an_old_resolved_reaches_the_agent(host, tmp_path):
     many = [{"name": "many", "id": f"many{k}", "address": f"10.1.0.{k}", "port": 80} for k in range(1, 101)]
     write(host, "/etc/raft/services/many.json", json.dumps({"services": many}))
     host.systemctl("reload", "raft-agent")
-    wait_for(lambda: host.shell("dig +short +tcp many.service.consul SRV || true").count("\n") == len(many), 30, "all records", interval=0.2)
+    wait_for(lambda: host.shell("dig +short +tcp many.service.consul SRV || true").count("\n") == len(many), "all records", interval=0.2)
     host.shell("rm /etc/raft/services/many.json; systemctl reload raft-agent")
     start_networkd(host)
     host.shell("raftctl service resolver --off; raftctl service resolver")

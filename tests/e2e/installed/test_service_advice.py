@@ -30,7 +30,7 @@ def host():
 
 
 def eventually(condition, what):
-    return wait_for(condition, 60, what, interval=0.3)
+    return wait_for(condition, what, interval=0.3)
 
 
 def request(host, file, path, body="", method="PUT", token=None):

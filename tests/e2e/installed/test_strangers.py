@@ -98,7 +98,7 @@ def test_a_host_without_a_key_gets_nowhere():
     stranger.systemctl("start", "raft@2")
     for host in (hosts[0], hosts[2]):
         text = f"rejected a connection from {stranger.address} to the peer port"
-        wait_for(lambda host=host, text=text: text in host.journal_text("-u", f"raft@{host.k}"), 30, "the members to refuse it")
+        wait_for(lambda host=host, text=text: text in host.journal_text("-u", f"raft@{host.k}"), "the members to refuse it")
     assert "leader" not in stranger.status_line().split(), stranger.status_line()
     stranger.systemctl("stop", "raft@2")
     assert leadership(hosts) == before
@@ -143,7 +143,7 @@ def test_a_members_key_speaks_for_that_member():
     frame = zmtp.peer_frame(xxh3, "shop", 3, 1, FAR_TERM, VOTE_REQUEST, struct.pack("<QQQ", FAR_TERM, FAR_TERM, 0))
     with dial_from(fourth(), endpoint(hosts[0], "peer"), client) as connection:
         connection.send(frame)
-        wait_for(lambda: hosts[0].journal("-u", "raft@1", "RAFT_EVENT=wrong-sender"), 30, "member 1 to notice it")
+        wait_for(lambda: hosts[0].journal("-u", "raft@1", "RAFT_EVENT=wrong-sender"), "member 1 to notice it")
     assert leadership(hosts) == before
 
 

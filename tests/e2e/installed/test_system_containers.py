@@ -15,7 +15,7 @@ def test_a_reset_of_load_credential_is_named():
         assert "journalctl" in host.shell(f"systemctl daemon-reload; ! {init} 2>&1")
         host.systemctl("start", "raft-bridge", "raft-http", check=False)
         for program in "raftd@1", "raft-bridge", "raft-http":
-            wait_for(lambda: '"Credentials in a container"' in host.journal_text("-t", program), 60, f"the advice of {program}", interval=0.2)
+            wait_for(lambda: '"Credentials in a container"' in host.journal_text("-t", program), f"the advice of {program}", interval=0.2)
             assert "LoadCredential=" in host.journal_text("-t", program)
         host.shell(manual.blocks(manual.section("troubleshooting", "Credentials in a container"))[0])
         host.shell(f"systemctl restart raft-bridge raft-http; {init}")

@@ -15,6 +15,7 @@ import time
 import pytest
 import manual
 from cluster import wait_for
+from deadline import DEADLINE_S
 from machine import Machine, check_host, repack, seconds_since
 from prerequisites import ROOT, prepared
 from booted.installed_package import Load, SOCKET, connect, install, package
@@ -27,7 +28,6 @@ UNITS = [f"raft@{k}.service" for k in IDS]
 ALL = "raft@*.service"
 EXPOSURE_MAX = 14  # tenths
 QUIET_S = 3.0
-CATCH_UP_S = 60
 
 
 @shared
@@ -91,8 +91,8 @@ def agree(machine):
     return found if same and len({member["term"] for member in found.values()}) == 1 else None
 
 
-def wait_healthy(machine, timeout=CATCH_UP_S):
-    return wait_for(lambda: agree(machine), timeout, "five members that agree", interval=0.1)
+def wait_healthy(machine):
+    return wait_for(lambda: agree(machine), "five members that agree", interval=0.1)
 
 
 def leader_of(machine, other_than=None):
@@ -159,11 +159,11 @@ def test_five_members_elect_a_leader(env):
     found = wait_healthy(machine)
     env.note(f"{seconds_since(began):.1f} s to a healthy cluster")
     leader = next(k for k, member in found.items() if member["role"] == "leader")
-    wait_for(lambda: status_line(machine, leader).endswith("5 of 5 voters respond"), 10, "the leader's status line")
+    wait_for(lambda: status_line(machine, leader).endswith("5 of 5 voters respond"), "the leader's status line")
     assert status_line(machine, leader).startswith(f"leader of 5, term {found[leader]['term']}, commit ")
     for k in IDS:
         if k != leader:
-            wait_for(lambda k=k: status_line(machine, k).endswith(f", leader {leader}"), 10, f"the status line of {k}")
+            wait_for(lambda k=k: status_line(machine, k).endswith(f", leader {leader}"), f"the status line of {k}")
             assert status_line(machine, k).startswith("follower of 5, term ")
     assert f"Status: \"{status_line(machine, leader)[:20]}" in machine.systemctl("status", f"raft@{leader}").stdout
 
@@ -242,7 +242,7 @@ def test_the_http_gateway():
     def curl(*words):
         """Runs this host's curl in the machine's network, because the base system has none."""
         command = ["nsenter", "-t", str(machine.pid), "--net", *words]
-        return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False).stdout
+        return subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE_S, check=False).stdout
 
     def put_and_get(page, heading):
         script = manual.blocks(manual.section(page, heading))[0].replace("/etc/raft/private/http.token", str(token))
@@ -263,7 +263,7 @@ def test_the_http_gateway():
         for restart in (lambda: install(machine, package("raft-kv-http")), lambda: machine.systemctl("kill", "--signal=KILL", "raft-http.service")):
             pid = machine.show("raft-http.service", "MainPID")
             restart()
-            wait_for(lambda: machine.show("raft-http.service", "MainPID") != pid, 10, "the gateway to exit")
+            wait_for(lambda: machine.show("raft-http.service", "MainPID") != pid, "the gateway to exit")
             assert put_and_get("README", "HTTP") == "truehello world" and token.read_text(encoding="ascii") == secret
 
         reader = """[Service]\nType=oneshot\nUser=nobody\nExecStart=/bin/sh -c 'cat "$$CONSUL_HTTP_TOKEN_FILE" >/tmp/token'\n"""
@@ -301,7 +301,7 @@ def test_an_application_is_set_up_as_the_manual_says():
 
     def curl(token_file, port="8510"):
         script = get.replace(token, str(machine.path(token_file))).replace("8510", port)
-        return subprocess.run(["nsenter", "-t", str(machine.pid), "--net", "sh", "-ec", script], capture_output=True, text=True, timeout=60, check=False).stdout
+        return subprocess.run(["nsenter", "-t", str(machine.pid), "--net", "sh", "-ec", script], capture_output=True, text=True, timeout=DEADLINE_S, check=False).stdout
 
     # The bridge of an older release runs without the applications' socket, and an upgrade restarts it.
     machine.run("sh", "-ec", "systemctl start raft-bridge; systemctl stop --job-mode=ignore-dependencies raft-app.socket; systemctl try-restart raft-bridge; useradd carol")
@@ -340,7 +340,7 @@ def test_an_application_is_set_up_as_the_manual_says():
         install(machine, package("raft-kv-http"))
         assert machine.show("raft-http@billing.service", "MainPID") != pid
         machine.run("sh", "-ec", "systemctl stop raft-bridge.socket raft-app.socket; systemctl start raft-bridge.socket")
-        wait_for(lambda: machine.show("raft-app.socket", "ActiveState") == "active", 30, "the applications' socket")
+        wait_for(lambda: machine.show("raft-app.socket", "ActiveState") == "active", "the applications' socket")
         assert curl(token, "8502") == "hello"
         assert app("http", "billing", "off") is True and not machine.path(token).exists()
         # An upgrade leaves the applications' socket closed if it has not restarted the bridge.
@@ -350,7 +350,7 @@ def test_an_application_is_set_up_as_the_manual_says():
         assert app("grant", "billing", "carol") is True and run_as("carol", put).returncode == 0
         app("http", "billing", "8502")
         machine.run("sh", "-ec", f"cp {token} /root/old.token; {remove}; {add}")
-        wait_for(lambda: "before the application was removed" in curl(token, "8502"), 30, "the end of the token", interval=0.2)
+        wait_for(lambda: "before the application was removed" in curl(token, "8502"), "the end of the token", interval=0.2)
         assert [app("http", "billing") for _ in range(2)] == [True, False] and run_as("carol", f"cat {token}").returncode == 0
         assert curl(token, "8502") == "hello" and "the token is wrong" in curl("/root/old.token", "8502")
         assert app("http", "billing", "off") is True
@@ -382,7 +382,7 @@ def test_the_gateway_leaves_a_taken_port_alone():
         for verb in ("start", "enable"):
             machine.systemctl("daemon-reload")
             machine.systemctl(verb, "consul.service")
-            wait_for(lambda: is_listening() == (verb == "start"), 30, "the other program")
+            wait_for(lambda: is_listening() == (verb == "start"), "the other program")
             assert "raft-http.socket is disabled" in install(machine, package("raft-kv-http")).stderr and not opens_at_boot()
             assert machine.run("stat", "-c", "%U %a %s", "/etc/raft/private/http.token").stdout == "root 600 49\n"
             token = machine.path("/etc/raft/private/http.token").read_bytes()
@@ -458,13 +458,13 @@ def test_a_failed_backup_is_repeated_and_can_be_started_by_hand():
     machine.systemctl("daemon-reload")
     assert machine.run("systemctl", "start", "raft-backup", check=False).returncode != 0
     attempts = set()
-    wait_for(lambda: attempts.add(machine.show("raft-backup.service", "InvocationID")) or len(attempts - {""}) >= 3, 30, "two more attempts")
+    wait_for(lambda: attempts.add(machine.show("raft-backup.service", "InvocationID")) or len(attempts - {""}) >= 3, "two more attempts")
     for path in drop_ins:
         path.unlink()
         path.parent.rmdir()
     machine.systemctl("daemon-reload")
     # The last attempt may still be running, and can now succeed. A second backup in the same second would have the same name.
-    wait_for(lambda: machine.show("raft-backup.service", "ActiveState") in ("inactive", "failed"), 60, "the last attempt to end")
+    wait_for(lambda: machine.show("raft-backup.service", "ActiveState") in ("inactive", "failed"), "the last attempt to end")
     machine.run("sh", "-c", "rm -f /var/lib/raft-backup/*")
     machine.systemctl("start", "raft-backup")
     assert machine.show("raft-backup.service", "Result") == "success"
@@ -487,9 +487,9 @@ def test_members_wait_for_the_clock_but_not_for_ever():
     machine.systemctl("start", "--no-block", "raft@1")
     group = "/sys/fs/cgroup/system.slice/raft-clock.service/cgroup.procs"
     names = f"for pid in $(cat {group}); do cat /proc/$pid/comm; done"
-    wait_for(lambda: "sleep" in machine.run("sh", "-c", names, check=False).stdout, 30, "raft-clock to wait", interval=0.1)
+    wait_for(lambda: "sleep" in machine.run("sh", "-c", names, check=False).stdout, "raft-clock to wait", interval=0.1)
     assert machine.show("raft@1", "ActiveState") == "inactive"
-    wait_for(lambda: machine.show("raft@1", "ActiveState") == "active", 90, "the member to start", interval=1)
+    wait_for(lambda: machine.show("raft@1", "ActiveState") == "active", "the member to start", interval=1)
     assert machine.show("time-sync.target", "ActiveState") == "inactive"
     machine.systemctl("stop", "no-time-server")
     machine.systemctl("reset-failed", "no-time-server", check=False)
@@ -509,7 +509,7 @@ def test_a_killed_leader_is_replaced_and_comes_back(env):
     with connect(machine) as client:
         assert client.ask("put", b"k", b"after the kill")[0] == b"OK"
     env.note(f"a write after {seconds_since(began):.2f} s")
-    wait_for(lambda: pid_of(machine, old) not in (0, pid), 30, "systemd to start the old leader again", interval=0.1)
+    wait_for(lambda: pid_of(machine, old) not in (0, pid), "systemd to start the old leader again", interval=0.1)
     found = wait_healthy(machine)
     new = next(k for k, member in found.items() if member["role"] == "leader")
     elections = story(machine)[before:]
@@ -530,7 +530,7 @@ def test_a_hanging_member_is_restarted_by_the_watchdog(env):
     machine.systemctl("kill", "--signal=STOP", "--kill-who=main", f"raft@{victim}")
     with connect(machine) as client:
         assert client.ask("put", b"k", b"while one hangs")[0] == b"OK"
-    wait_for(lambda: pid_of(machine, victim) not in (0, pid), limit + 20, "the watchdog to restart it", interval=0.2)
+    wait_for(lambda: pid_of(machine, victim) not in (0, pid), "the watchdog to restart it", timeout=limit + 20, interval=0.2)
     env.note(f"restarted after {seconds_since(began):.0f} s, WatchdogSec={limit}s")
     text = machine.journal_text("-u", f"raft@{victim}")
     assert "Watchdog timeout" in text, text[-2000:]
@@ -546,9 +546,7 @@ def test_restarts_one_by_one_fail_no_request(env):
         for k in IDS:
             machine.systemctl("restart", f"raft@{k}")
             target = max(member["commit"] for member in members(machine).values())
-            wait_for(
-                lambda k=k, target=target: members(machine).get(k, {}).get("applied", 0) >= target, 30, f"{k} to catch up"
-            )
+            wait_for(lambda k=k, target=target: members(machine).get(k, {}).get("applied", 0) >= target, f"{k} to catch up")
     env.note(f"{load.n_requests} requests, the slowest {load.slowest:.2f} s")
     assert all(pid_of(machine, k) != pids[k] for k in IDS)
     wait_healthy(machine)
@@ -560,16 +558,12 @@ def test_without_a_majority_nothing_is_promised(env):
     machine = healthy()
     down, up = UNITS[:3], IDS[3:]
     machine.systemctl("stop", *down)
-    with connect(machine, timeout=60) as client:
-        reply = wait_for(
-            lambda: (lambda words: words if words[:2] == [b"ERR", b"no_quorum"] else None)(client.ask("get", b"k")),
-            60,
-            "ERR no_quorum",
-        )
+    with connect(machine) as client:
+        reply = wait_for(lambda: (lambda words: words if words[:2] == [b"ERR", b"no_quorum"] else None)(client.ask("get", b"k")), "ERR no_quorum")
         env.note(reply[2].decode(errors="replace")[:60])
         for k in up:
-            wait_for(lambda k=k: "no leader" in status_line(machine, k), 30, f"member {k} to say that nobody leads")
-        wait_for(lambda: machine.journal("RAFT_EVENT=no-leader"), 30, "a line in the journal")
+            wait_for(lambda k=k: "no leader" in status_line(machine, k), f"member {k} to say that nobody leads")
+        wait_for(lambda: machine.journal("RAFT_EVENT=no-leader"), "a line in the journal")
         assert "The cluster has no leader" in machine.journal_text("--catalog", "RAFT_EVENT=no-leader")
         machine.systemctl("start", *down)
         wait_healthy(machine)
@@ -588,7 +582,7 @@ def test_the_socket_outlives_the_bridge(env):
     env.note(f"a write {seconds_since(began):.2f} s after the first connection")
     pid = int(machine.show("raft-bridge.service", "MainPID"))
     machine.systemctl("kill", "--signal=KILL", "--kill-who=main", "raft-bridge.service")
-    wait_for(lambda: int(machine.show("raft-bridge.service", "MainPID")) != pid, 10, "the bridge to die")
+    wait_for(lambda: int(machine.show("raft-bridge.service", "MainPID")) != pid, "the bridge to die")
     with connect(machine) as client:
         assert client.ask("get", b"k")[2] == b"woken"
 
@@ -603,7 +597,7 @@ def test_the_socket_outlives_an_error_in_the_configuration():
     config.write_text(f"{before}\nthis is no setting\n", encoding="utf-8")
     try:
         with connect(machine) as client:
-            wait_for(lambda: int(machine.show("raft-bridge.service", "NRestarts")) > 5, 60, "more starts than systemd allows by default")
+            wait_for(lambda: int(machine.show("raft-bridge.service", "NRestarts")) > 5, "more starts than systemd allows by default")
             config.write_text(before, encoding="utf-8")
             assert client.ask("ping") == [b"PONG"]
     finally:
@@ -652,7 +646,7 @@ def test_the_target_is_the_handle_of_all(env):
     machine = healthy()
     machine.systemctl("enable", *UNITS)
     machine.systemctl("stop", "raft.target")
-    wait_for(lambda: {machine.show(unit, "ActiveState") for unit in UNITS} == {"inactive"}, 30, "all to have stopped")
+    wait_for(lambda: {machine.show(unit, "ActiveState") for unit in UNITS} == {"inactive"}, "all to have stopped")
     machine.systemctl("start", "raft.target")
     assert {machine.show(unit, "ActiveState") for unit in UNITS} == {"active"}
     wait_healthy(machine)
@@ -707,7 +701,7 @@ def test_a_removed_member_leaves_no_failed_unit():
     machine = healthy()
     machine.run("raftctl", "member", "remove", "5")
     for _ in range(2):
-        wait_for(lambda: machine.show("raft@5", "ActiveState") in ("inactive", "failed"), 60, "the member to stop")
+        wait_for(lambda: machine.show("raft@5", "ActiveState") in ("inactive", "failed"), "the member to stop")
         assert machine.show("raft@5", "ActiveState") == "inactive" and machine.show("raft@5", "NRestarts") == "0"
         machine.systemctl("start", "raft@5")
     machine.run("dpkg", "--purge", "raft-kv")

@@ -8,6 +8,7 @@ import signal
 
 import scrape
 from cluster import free_ports, member_ready, wait_for
+from deadline import DEADLINE_S
 from gateway import Pending, connect_unix
 from store_clients import dns_client
 
@@ -38,7 +39,7 @@ class Agent:
 
     def start(self):
         self.process.start()
-        wait_for(lambda: self.query("none.node.consul").code == "NXDOMAIN", 60, f"{self.node} to have a copy of the catalog")
+        wait_for(lambda: self.query("none.node.consul").code == "NXDOMAIN", f"{self.node} to have a copy of the catalog")
 
     def write(self, file, definition):
         """Writes FILE.json, or removes it if the definition is None. The agent reads it soon."""
@@ -69,11 +70,11 @@ class Agent:
         assert reply.code in ("NOERROR", "NXDOMAIN"), reply
         return sorted(record.value for record in reply.answers)
 
-    def wait_resolves(self, name, addresses, timeout=60):
-        wait_for(lambda: self.resolve(name) == sorted(addresses), timeout, f"{self.node} to resolve {name} to {addresses}")
+    def wait_resolves(self, name, addresses):
+        wait_for(lambda: self.resolve(name) == sorted(addresses), f"{self.node} to resolve {name} to {addresses}")
 
     def request(self, method, path, body=None):
-        connection = connect_unix(self.socket, 90)
+        connection = connect_unix(self.socket, DEADLINE_S)
         connection.request(method, path, None if body is None else json.dumps(body))
         return Pending(connection).reply()
 
@@ -82,4 +83,4 @@ class Agent:
         return next(float(line.split()[1]) for line in lines if line.startswith(f"raftkv_agent_{name} "))
 
     def wait_log(self, text):
-        wait_for(lambda: text in self.process.log_since_start(), 60, f"{self.node} to log {text!r}", interval=0.05)
+        wait_for(lambda: text in self.process.log_since_start(), f"{self.node} to log {text!r}", interval=0.05)

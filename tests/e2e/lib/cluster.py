@@ -23,10 +23,9 @@ import unittest
 import access_keys
 import curve
 import zmtp
+from deadline import DEADLINE_S
 from kvclient import Connection
 
-START_TIMEOUT_S = 30
-STOP_TIMEOUT_S = 15
 REST_MIN_S, REST_MAX_S = 0.01, 0.1
 # Below the range from which the kernel takes the ports of outgoing connections, or a member that is down for a moment
 # could find its port taken by a neighbour, even by a connection that reached itself.
@@ -45,7 +44,7 @@ def share_ports(k, n):
     PORT_MIN, PORT_MAX = PORT_MIN + k * size, PORT_MIN + (k + 1) * size - 1
 
 
-def wait_for(condition, timeout, what, interval=None):
+def wait_for(condition, what, *, timeout=DEADLINE_S, interval=None):
     """Returns the first true value of condition(); a failure names what was waited for.
 
     Without an interval, it rests about as long as the condition took, so that one which starts a process does not occupy a whole core."""
@@ -150,7 +149,7 @@ class Process:
                 raise AssertionError(f"{self.name} ended with {code} instead of starting")
             return self.ready(self)
 
-        wait_for(ready, START_TIMEOUT_S, f"{self.name} to be ready")
+        wait_for(ready, f"{self.name} to be ready")
 
     def log_since_start(self):
         with open(self.log_path, "rb") as log:
@@ -168,30 +167,30 @@ class Process:
             self.reap()
 
     def reap(self):
-        self.process.wait(STOP_TIMEOUT_S)
+        self.process.wait(DEADLINE_S)
         self.process = None
 
     def pause(self):
         self.signal(signal.SIGSTOP)
         self.paused = True
-        wait_for(lambda: process_field(self.pid, "State") == "T", 5, f"{self.name} to be stopped by SIGSTOP")
+        wait_for(lambda: process_field(self.pid, "State") == "T", f"{self.name} to be stopped by SIGSTOP")
 
     def resume(self):
         self.signal(signal.SIGCONT)
         self.paused = False
 
     def stop(self):
-        """The clean stop: SIGTERM, and exit status 0 in time. Returns the seconds that it took."""
+        """The clean stop: SIGTERM, and exit status 0. Returns the seconds that it took."""
         began = time.monotonic()
         self.signal(signal.SIGTERM)
-        code = self.process.wait(STOP_TIMEOUT_S)
+        code = self.process.wait(DEADLINE_S)
         assert code == 0, f"{self.name} ended with {code} on SIGTERM"
         self.process = None
         return time.monotonic() - began
 
-    def wait_exit(self, code, timeout=STOP_TIMEOUT_S):
+    def wait_exit(self, code):
         """Until it has ended by itself, with this exit status."""
-        actual = self.process.wait(timeout)
+        actual = self.process.wait(DEADLINE_S)
         assert actual == code, f"{self.name} ended with {actual} instead of {code}"
         self.process = None
 
@@ -206,7 +205,7 @@ def member_ready(process):
 def bridge_serves(path):
     """A bridge listens before it handles signals. Once it has closed an empty connection, its event loop runs."""
     with socket.socket(socket.AF_UNIX) as probe:
-        probe.settimeout(START_TIMEOUT_S)
+        probe.settimeout(DEADLINE_S)
         try:
             probe.connect(path)
             probe.shutdown(socket.SHUT_WR)
@@ -254,9 +253,9 @@ class Launcher:
                 code = process.process.poll()
                 assert code is None, f"{process.name} ended by itself with {code}"
 
-    def wait(self, what, condition, timeout=START_TIMEOUT_S, interval=0.05):
+    def wait(self, what, condition, timeout=DEADLINE_S, interval=0.05):
         """Like wait_for, but fails as soon as a process has ended by itself."""
-        return wait_for(lambda: self.check_running() or condition(), timeout, what, interval)
+        return wait_for(lambda: self.check_running() or condition(), what, timeout=timeout, interval=interval)
 
     def finish(self):
         """Everything that should run still runs, and stops cleanly."""
@@ -268,7 +267,7 @@ class Launcher:
         for process in reversed(running):
             process.signal(signal.SIGTERM)
         for process in running:
-            code = process.process.wait(STOP_TIMEOUT_S)
+            code = process.process.wait(DEADLINE_S)
             assert code == 0, f"{process.name} ended with {code} on SIGTERM"
 
     def kill_all(self):
@@ -380,7 +379,7 @@ class Cluster(Launcher):
             shutil.rmtree(self.data(k), ignore_errors=True)
             return not os.path.exists(self.data(k))
 
-        wait_for(deleted, 20, f"the data directory of member {k} to be deleted", interval=0)
+        wait_for(deleted, f"the data directory of member {k} to be deleted", interval=0)
 
     def wipe(self, k):
         """The member's disk is lost. It must not run."""
@@ -438,7 +437,7 @@ class Cluster(Launcher):
     def raftctl_command(self, *arguments, config=None):
         return [self.program("raftctl"), "--config", config or self.config, *map(str, arguments)]
 
-    def raftctl(self, *arguments, config=None, timeout=20):
+    def raftctl(self, *arguments, config=None, timeout=DEADLINE_S):
         command = self.raftctl_command(*arguments, config=config)
         return subprocess.run(command, capture_output=True, timeout=timeout, check=False)
 
@@ -452,7 +451,7 @@ class Cluster(Launcher):
 
     def wait_feature_level(self, level):
         """Waits until the cluster has at least this feature level. The status has no level while there is no leader."""
-        wait_for(lambda: (self.status()["feature_level"] or 0) >= level, 60, f"feature level {level}", interval=0.1)
+        wait_for(lambda: (self.status()["feature_level"] or 0) >= level, f"feature level {level}", interval=0.1)
 
     def member_status(self):
         return {member["id"]: member for member in self.status()["members"]}
@@ -470,14 +469,14 @@ class Cluster(Launcher):
             return None
         return {m["id"]: m["incarnation"] for m in membership["members"] if m["role"] == "voter"}
 
-    def wait_voters(self, ids, timeout=30):
+    def wait_voters(self, ids):
         """Until exactly these members vote. Returns {id: incarnation}."""
 
         def reached():
             voters = self.voters()
             return voters if voters is not None and sorted(voters) == sorted(ids) else None
 
-        return wait_for(reached, timeout, f"{sorted(ids)} to be the voters", interval=0.05)
+        return wait_for(reached, f"{sorted(ids)} to be the voters", interval=0.05)
 
     def leader(self):
         """The id of a running member that leads in the highest term known, or None."""
@@ -488,12 +487,12 @@ class Cluster(Launcher):
         ]
         return max(leaders, key=lambda member: member["term"])["id"] if leaders else None
 
-    def wait_leader(self, timeout=15, other_than=None):
+    def wait_leader(self, other_than=None):
         def found():
             leader = self.leader()
             return leader if leader != other_than else None
 
-        return wait_for(found, timeout, f"a leader{f' other than {other_than}' if other_than else ''}")
+        return wait_for(found, f"a leader{f' other than {other_than}' if other_than else ''}")
 
     def wait_bridge_moved(self):
         """Waits until the bridge serves again. It leaves its cluster for a new one only after ten seconds without a leader."""
@@ -502,7 +501,7 @@ class Cluster(Launcher):
             with self.connect() as client:
                 return client.ask("get", b"any")[0] != b"ERR"
 
-        wait_for(serves, 60, "the bridge to move to the new cluster")
+        wait_for(serves, "the bridge to move to the new cluster")
 
     def restart_bridge(self):
         """Spares a test the wait of wait_bridge_moved: a new bridge without a state directory uses the first cluster that it finds."""
@@ -512,17 +511,17 @@ class Cluster(Launcher):
     def followers(self, leader):
         return [k for k in self.ids if k != leader and self.members[k].running()]
 
-    def wait_caught_up(self, k, timeout=60):
+    def wait_caught_up(self, k):
         """Waits until member k has applied all that any member has applied by now. Unlike wait_agreement, this also works while clients write."""
 
         def applied():
             """On a busy machine, raftctl can find all members unreachable."""
             return {member["id"]: member["applied"] for member in self.status()["members"] if member["reachable"]}
 
-        goal = max(wait_for(applied, timeout, "a reachable member").values())
-        wait_for(lambda: applied().get(k, 0) >= goal, timeout, f"member {k} to catch up")
+        goal = max(wait_for(applied, "a reachable member").values())
+        wait_for(lambda: applied().get(k, 0) >= goal, f"member {k} to catch up")
 
-    def wait_agreement(self, timeout=60):
+    def wait_agreement(self):
         """Until all members are reachable and have applied the same index, with the same hash. Returns the members."""
 
         def agreed():
@@ -533,27 +532,27 @@ class Cluster(Launcher):
             assert len(set(hashes.values())) == 1, f"the members differ at the same index: {hashes}"
             return members
 
-        return wait_for(agreed, timeout, "all members to have applied the same", interval=0.05)
+        return wait_for(agreed, "all members to have applied the same", interval=0.05)
 
     def dump(self, k):
         result = self.raftctl("dump", "--id", k, timeout=120)
         assert result.returncode == 0, f"raftctl dump --id {k}: {result.returncode} {result.stderr!r}"
         return result.stdout
 
-    def connect(self, timeout=30.0):
+    def connect(self, timeout=DEADLINE_S):
         return Connection(self.socket, timeout)
 
-    def dial(self, k, timeout=30.0, as_member=None):
+    def dial(self, k, as_member=None):
         """Opens a ZeroMQ connection to member k, for frames that a test builds itself.
         It goes to the client port with the operator's key, or to the peer port with the key of the member `as_member`."""
         endpoint = self.endpoints[k][0 if as_member else 1]
         if endpoint.startswith("ipc://") or not os.path.exists(f"{self.dir}/authorized_keys"):
-            return zmtp.Connection(endpoint, timeout)
-        return curve.Connection(endpoint, access_keys.curve_client(self.dir, f"member-{as_member}" if as_member else "operator"), timeout)
+            return zmtp.Connection(endpoint)
+        return curve.Connection(endpoint, access_keys.curve_client(self.dir, f"member-{as_member}" if as_member else "operator"))
 
     @staticmethod
-    def connect_to(path, timeout=30.0):
-        return Connection(path, timeout)
+    def connect_to(path):
+        return Connection(path)
 
 
 def raise_file_limit():

@@ -10,6 +10,7 @@ import os
 import struct
 
 import zmtp
+from deadline import DEADLINE_S
 
 GREETING = b"\xff" + b"\0" * 8 + b"\x7f" + b"\x03\x00" + b"CURVE".ljust(20, b"\0") + b"\0" + b"\0" * 31
 WELCOME_SIZE = 2 + 168
@@ -92,7 +93,7 @@ class Client:
 class Connection(zmtp.Connection):
     """A connection with a completed handshake. The constructor raises ConnectionError if the server rejects the key."""
 
-    def __init__(self, endpoint, client, timeout=5.0):
+    def __init__(self, endpoint, client, timeout=DEADLINE_S):
         self.client = client
         self.nonce = 3
         super().__init__(endpoint, timeout)

@@ -9,6 +9,7 @@ import socket
 import uuid
 
 from cluster import Process, free_ports, words_ok
+from deadline import DEADLINE_S
 
 RESERVED = ".raft-http/"
 SIDE_KEYS = {"feature_level_max": 6}  # With these settings, a new cluster keeps the encoding of 0.6.
@@ -91,7 +92,7 @@ class Gateway:
         cluster.processes.append(self.process)
         self.process.start()
 
-    def send(self, method, path, body=None, headers=None, timeout=90):
+    def send(self, method, path, body=None, headers=None, timeout=DEADLINE_S):
         """A body that is neither bytes nor a string is sent as JSON. `headers` replace the header with the token."""
         connection = connect_unix(self.path, timeout) if self.path else http.client.HTTPConnection("127.0.0.1", self.port, timeout=timeout)
         if not isinstance(body, (bytes, str, type(None))):
@@ -99,7 +100,7 @@ class Gateway:
         connection.request(method, path, body, {"X-Consul-Token": self.token} if headers is None else headers)
         return Pending(connection)
 
-    def request(self, method, path, body=None, headers=None, timeout=90):
+    def request(self, method, path, body=None, headers=None, timeout=DEADLINE_S):
         return self.send(method, path, body, headers, timeout).reply()
 
     def put(self, key, value=b""):

@@ -9,6 +9,8 @@ import selectors
 import socket
 import time
 
+from deadline import DEADLINE_S
+
 _ESCAPES = {b"\\": b"\\", b'"': b'"', b"n": b"\n", b"r": b"\r", b"t": b"\t", b"0": b"\0"}
 _NEEDS_QUOTES = re.compile(rb'[\x00-\x20"\\\x7f]')
 _CONTROL = re.compile(rb"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]")
@@ -84,7 +86,7 @@ def join(*words):
 class Connection:
     """One connection that asks and waits. Every wait has a deadline. Only what goes through ask() is recorded."""
 
-    def __init__(self, path, timeout=30.0, history=None):
+    def __init__(self, path, timeout=DEADLINE_S, history=None):
         self.timeout = timeout
         self.recorder = history.connection() if history else None
         self.buffer = bytearray()
@@ -233,7 +235,7 @@ class Pipeline:
             on_reply(tag, line)
 
 
-def run_pipelines(pipelines, on_reply, timeout, until=None):
+def run_pipelines(pipelines, on_reply, timeout=DEADLINE_S, until=None):
     """Drives the pipelines until all are idle, or until() says so. on_reply(pipeline, tag, line)."""
     deadline = time.monotonic() + timeout
     with selectors.DefaultSelector() as selector:

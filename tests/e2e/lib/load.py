@@ -7,8 +7,6 @@ from cluster import wait_for, words_ok, words_value
 from history import History
 from kvclient import Connection
 
-PROGRESS_S = 30
-
 
 class Worker(threading.Thread):
     """One client. A subclass says in `round(client)` what it asks, and counts in `requests` what was answered."""
@@ -72,7 +70,7 @@ class Load:
             self.check()
             return self.requests() >= target
 
-        wait_for(progressed, PROGRESS_S, f"{count} more requests to be answered")
+        wait_for(progressed, f"{count} more requests to be answered")
 
 
 class Counter(Worker):

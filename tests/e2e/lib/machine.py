@@ -16,9 +16,8 @@ import tempfile
 import time
 
 from cluster import Skip, wait_for
+from deadline import DEADLINE_S
 
-BOOT_TIMEOUT_S = 90
-STOP_TIMEOUT_S = 60
 PROGRAMS = ["mmdebstrap", "systemd-nspawn", "nsenter", "apt-get", "dpkg-deb"]
 
 
@@ -100,7 +99,7 @@ class Machine:
                 "degraded",
             )
 
-        wait_for(started, BOOT_TIMEOUT_S, "the machine to boot", interval=0.2)
+        wait_for(started, "the machine to boot", interval=0.2)
 
     def remove_cgroups(self):
         for top in self.cgroups:
@@ -157,7 +156,7 @@ class Machine:
     def cut_power(self):
         """Ends all processes at once. Its disk stays, and it can boot again."""
         os.kill(self.pid, signal.SIGKILL)
-        self.nspawn.wait(STOP_TIMEOUT_S)
+        self.nspawn.wait(DEADLINE_S)
 
     def power_off(self):
         """Shuts down cleanly. The disk stays, and the machine can boot again."""
@@ -165,7 +164,7 @@ class Machine:
             if self.pid:
                 os.kill(self.pid, signal.SIGRTMIN + 4)  # poweroff, systemd(1)
             try:
-                self.nspawn.wait(STOP_TIMEOUT_S)
+                self.nspawn.wait(DEADLINE_S)
             except subprocess.TimeoutExpired:
                 self.nspawn.kill()
                 self.nspawn.wait()

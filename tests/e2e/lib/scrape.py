@@ -4,11 +4,13 @@ connection, Prometheus' text taken apart."""
 import re
 import socket
 
+from deadline import DEADLINE_S
+
 SAMPLE = re.compile(r'([a-zA-Z_][a-zA-Z0-9_]*)(?:\{(.*)\})? (\S+)')
 LABEL = re.compile(r'([a-zA-Z_][a-zA-Z0-9_]*)="((?:[^"\\]|\\.)*)"')
 
 
-def dial(where, timeout=10):
+def dial(where, timeout=DEADLINE_S):
     """A connected socket. where: a path, or (host, port)."""
     family = socket.AF_UNIX if isinstance(where, str) else socket.AF_INET
     connection = socket.socket(family, socket.SOCK_STREAM)
@@ -17,7 +19,7 @@ def dial(where, timeout=10):
     return connection
 
 
-def exchange(where, path, timeout=10):
+def exchange(where, path, timeout=DEADLINE_S):
     """(status, {header in lower case: value}, body)."""
     with dial(where, timeout) as connection:
         connection.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode())
@@ -33,7 +35,7 @@ def exchange(where, path, timeout=10):
     return int(first.split()[1]), headers, body.decode()
 
 
-def get(where, path, timeout=10):
+def get(where, path, timeout=DEADLINE_S):
     """(status, body)."""
     status, _, body = exchange(where, path, timeout)
     return status, body
@@ -42,8 +44,8 @@ def get(where, path, timeout=10):
 class Metrics:
     """One scrape."""
 
-    def __init__(self, where):
-        status, self.text = get(where, "/metrics")
+    def __init__(self, where, timeout=DEADLINE_S):
+        status, self.text = get(where, "/metrics", timeout)
         assert status == 200, f"/metrics: {status} {self.text}"
         self.types = {}
         self.helps = {}

@@ -82,5 +82,5 @@ def wait_shown(name, get_output):
         return is_shown(name, outputs[-1])
 
     with contextlib.suppress(TimeoutError):
-        wait_for(has_settled, 10 if os.environ.get("RAFT_E2E_OUTPUTS") else SETTLE_S, name, interval=0.2)
+        wait_for(has_settled, name, timeout=10 if os.environ.get("RAFT_E2E_OUTPUTS") else SETTLE_S, interval=0.2)
     expect_shown(name, outputs[-1])

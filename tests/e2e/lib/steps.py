@@ -6,6 +6,7 @@ import signal
 import subprocess
 
 from cluster import Skip
+from deadline import DEADLINE_S
 
 TRACEME, SYSCALL, DETACH = 0, 24, 17
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -58,5 +59,5 @@ class Steps:
         if self.held:
             ptrace(DETACH, self.process.pid)
             self.held = False
-        out, err = self.process.communicate(timeout=20)
+        out, err = self.process.communicate(timeout=DEADLINE_S)
         return subprocess.CompletedProcess(self.process.args, self.process.returncode, out, err)

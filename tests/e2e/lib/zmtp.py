@@ -10,6 +10,8 @@ import socket
 import struct
 import time
 
+from deadline import DEADLINE_S
+
 GREETING = b"\xff" + b"\0" * 8 + b"\x7f" + b"\x03\x00" + b"NULL".ljust(20, b"\0") + b"\0" + b"\0" * 31
 _PROPERTIES = (b"Socket-Type", b"DEALER"), (b"Identity", b"")
 KIND_REQUESTS = 1
@@ -24,7 +26,7 @@ def _ready():
     return bytes([4, len(body)]) + body
 
 
-def connect(endpoint, timeout=5.0):
+def connect(endpoint, timeout=DEADLINE_S):
     """A connection to an endpoint, for TCP waiting for a local port when all are used up."""
     if endpoint.startswith("ipc://"):
         connection = socket.socket(socket.AF_UNIX)
@@ -68,7 +70,7 @@ def message(payload, flags=0):
 class Connection:
     """A connection with a completed handshake, to a port without keys. curve.Connection has the same methods."""
 
-    def __init__(self, endpoint, timeout=5.0):
+    def __init__(self, endpoint, timeout=DEADLINE_S):
         self.socket = connect(endpoint, timeout)
         try:
             self.shake_hands()

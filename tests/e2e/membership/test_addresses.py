@@ -90,12 +90,8 @@ def test_all_hosts_get_new_addresses(env):
         for k in (2, 3):
             cluster.members[k].start()
         with cluster.connect() as client:
-            wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", 30, "a write")
-        wait_for(
-            lambda: all(f"10.9.0.{m['id'] + 10}:" in m["peer"] for m in cluster.membership()["members"]),
-            10,
-            "the log to have the new addresses",
-        )
+            wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", "a write")
+        wait_for(lambda: all(f"10.9.0.{m['id'] + 10}:" in m["peer"] for m in cluster.membership()["members"]), "the log to have the new addresses")
 
 
 def test_members_that_swap_addresses(env):
@@ -114,9 +110,9 @@ def test_members_that_swap_addresses(env):
             cluster.members[k].start()
         for k in (2, 3):
             log = cluster.members[k].log_since_start
-            wait_for(lambda log=log: "ignored a frame from member 1" in log(), 30, f"member 1 to reach member {k} by mistake")
+            wait_for(lambda log=log: "ignored a frame from member 1" in log(), f"member 1 to reach member {k} by mistake")
         cluster.write_names(1, swapped)
-        wait_for(lambda: cluster.raftctl("health").returncode == 0, 60, "member 1 to look the names up again", interval=0.2)
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, "member 1 to look the names up again", interval=0.2)
 
 
 def test_an_address_is_corrected_before_the_cluster_is_founded(env):
@@ -129,7 +125,7 @@ def test_an_address_is_corrected_before_the_cluster_is_founded(env):
         for k in (1, 3):
             cluster.members[k].start()
         cluster.members[2].start(wait=False)
-        wait_for(lambda: "cannot listen on" in cluster.members[2].log_since_start(), 10, "the wrong address to be named")
+        wait_for(lambda: "cannot listen on" in cluster.members[2].log_since_start(), "the wrong address to be named")
         cluster.endpoints[2] = right
         cluster.write_config()
         cluster.members[2].wait_ready()
@@ -171,4 +167,4 @@ def test_dns_server_that_is_gone(env):
                 missing = "cannot connect to member 3 at tcp://kv3:7401: its host name cannot be resolved"
                 return all(missing in cluster.members[k].log_since_start() for k in (1, 2))
 
-            wait_for(write, 60, "the name to be missed", interval=0.05)
+            wait_for(write, "the name to be missed", interval=0.05)

@@ -47,5 +47,5 @@ def test_members_behind_nat(env):
         cluster.write_config()
         member = next(member for member in cluster.members.values() if not member.running())
         member.start(wait=False)
-        wait_for(lambda: "behind NAT, set listen" in member.log_since_start(), 20, "the advice")
+        wait_for(lambda: "behind NAT, set listen" in member.log_since_start(), "the advice")
         member.kill()

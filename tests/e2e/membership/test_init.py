@@ -8,6 +8,7 @@ import subprocess
 
 import pytest
 from cluster import Cluster
+from deadline import DEADLINE_S
 from operating.key_folder import Folder, folder
 from operating.keyed_cluster import WithKeys
 from namespaces.offline import offline
@@ -32,14 +33,14 @@ def install_package(here):
 def undo(output):
     commands = re.findall(r"^ {5}(.*)$", output.partition("To undo this command:")[2], re.M)
     assert commands, output
-    subprocess.run(["sh", "-ec", "\n".join(commands)], check=True, timeout=20)
+    subprocess.run(["sh", "-ec", "\n".join(commands)], check=True, timeout=DEADLINE_S)
 
 
 def run_with_mount(env, source, target, config, *words):
     """Runs raftctl in a mount namespace of its own, in which `source` is mounted at `target`."""
     script = f'mount --bind {shlex.quote(str(source))} {shlex.quote(str(target))} && exec "$@"'
     command = ["unshare", "--mount", "sh", "-c", script, "sh", f"{env.bin}/raftctl", "--config", config, *words]
-    return subprocess.run(offline(command), capture_output=True, text=True, timeout=30, check=False)
+    return subprocess.run(offline(command), capture_output=True, text=True, timeout=DEADLINE_S, check=False)
 
 
 @pytest.mark.quick

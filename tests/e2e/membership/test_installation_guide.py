@@ -76,7 +76,7 @@ def test_the_steps_for_hosts_behind_nat(env):
         assert listen_lines(fourth) in ([("4", "::")], [("4", "0.0.0.0")])
 
         hosts[9].expect("join", first.invite("--client")["token"])
-        wait_for(lambda: hosts[9].ask("put", "key", "value")[0] == b"OK", 60, "a write on the client host")
+        wait_for(lambda: hosts[9].ask("put", "key", "value")[0] == b"OK", "a write on the client host")
 
         assert not first.changes(*init.split()[1:])
         first.kill()
@@ -96,6 +96,6 @@ def test_generated_files_for_hosts_behind_nat(env):
         terminal(first, f"""cp -rp /etc/raft/hosts/{PUBLIC_SUBNET}.1/* /etc/raft/
                             sed -i '/^\\[member 1\\]/a listen = 10.0.0.1' /etc/raft/raft.conf
                             systemctl enable --now raft-bridge.socket raft@1""")
-        wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, 60, "the list of credentials to be in the log", interval=0.2)
+        wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, "the list of credentials to be in the log", interval=0.2)
         first.expect("init", "--add", "--id", 2, f"{PUBLIC_SUBNET}.2")
         assert first.path(f"/etc/raft/hosts/{PUBLIC_SUBNET}.2/private/member-2.key").exists()

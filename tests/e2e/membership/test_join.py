@@ -56,7 +56,7 @@ def test_three_hosts_and_a_client_host(env):
 
         first.kill("raft@1")
         for k in (1, 2, 3, 9):
-            wait_for(lambda k=k: hosts[k].ask("get", "early")[2:] == [b"bird"], 30, f"a read on host {k}")
+            wait_for(lambda k=k: hosts[k].ask("get", "early")[2:] == [b"bird"], f"a read on host {k}")
 
 
 def test_setup_without_root(env):
@@ -86,7 +86,7 @@ def test_an_emptied_first_host_creates_no_cluster(env):
         first.kill()
         empty(first.path("/var/lib/raft/1"))
         first.fails(4, "No second cluster was created", "init", "--name", "shop", "--start", first.address)
-        wait_for(lambda: "waits for a leader" in first.log("raft@1"), 30, "the member's advice")
+        wait_for(lambda: "waits for a leader" in first.log("raft@1"), "the member's advice")
         assert first.log("raft@1").count("became leader") == 1
         first.kill("bridge")
         empty(first.path("/var/lib/raft-bridge"))
@@ -95,7 +95,7 @@ def test_an_emptied_first_host_creates_no_cluster(env):
         first.expect("init", "--from-cluster", "tcp://10.0.0.2:7501")
         first.kill("raft@1")
         first.run("systemctl", "start", "raft@1")
-        wait_for(lambda: first.raftctl("health").returncode == 0, 30, "member 1 to rejoin", interval=0.2)
+        wait_for(lambda: first.raftctl("health").returncode == 0, "member 1 to rejoin", interval=0.2)
         assert first.expect("get", "-s", "--id", 1, "kept") == "yes"
 
 
@@ -123,7 +123,7 @@ def test_the_leader_joined_after_the_token_was_made(env):
         first = hosts[1]
         first.expect("init", "--name", "shop", first.address)
         first.run("systemctl", "start", "raft@1")
-        wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, 30, "the cluster", interval=0.2)
+        wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, "the cluster", interval=0.2)
         token = first.invite("--id", 7)["token"]
         assert "\nbootstrap = no\n" in first.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
         for k in (2, 3):
@@ -140,7 +140,7 @@ def test_a_silent_learner_gets_no_vote(env):
         token = first.invite()["token"]
         pid = int(second.path("/run/raft@2.pid").read_text(encoding="ascii"))
         os.kill(pid, signal.SIGSTOP)
-        wait_for(lambda: "member 2 is down" in third.raftctl("--timeout", 1500, "join", token).stderr, 60, "join to give up")
+        wait_for(lambda: "member 2 is down" in third.raftctl("--timeout", 1500, "join", token).stderr, "join to give up")
         assert first.roles() == {1: "voter", 2: "learner", 3: "learner"} and first.ask("put", "k", "v")[0] == b"OK"
         os.kill(pid, signal.SIGCONT)
         third.fails(2, "has joined with the address 10.0.0.3", "join", token, "10.0.0.33")
@@ -180,7 +180,7 @@ def test_a_reinstalled_first_host_creates_no_cluster(env):
         first.fails(4, "probably reinstalled", *provision, "--force", first.address)
 
         first.expect(*provision, "--ignore-peers", first.address)
-        wait_for(lambda: "[!]other_cluster_key" in first.raftctl("health").stdout, 30, "the alarm", interval=0.3)
+        wait_for(lambda: "[!]other_cluster_key" in first.raftctl("health").stdout, "the alarm", interval=0.3)
         assert "other_cluster_key" not in hosts[2].raftctl("--id", 2, "health").stdout
 
         first.kill()

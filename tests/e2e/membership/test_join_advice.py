@@ -55,7 +55,7 @@ def test_a_leader_that_has_moved(hosts):
         terminal(host, r"raftctl init --from-cluster; sed -i -E 's/(10.0.0.[12]):7401/\1:7402/' " + CONFIG)
     stop(first, second, third)
     start(first, second)
-    wait_for(lambda: first.raftctl("get", "k").returncode == 0, 60, "a leader")
+    wait_for(lambda: first.raftctl("get", "k").returncode == 0, "a leader")
     (move,) = {advice(first, f"raftctl {command}", "raftctl member move") for command in ("invite", "init --from-cluster")}
     for k in (1, 2):
         terminal(first, f"{move} {k} tcp://10.0.0.{k}:7402 tcp://10.0.0.{k}:7501")
@@ -112,4 +112,4 @@ def test_a_replacement_after_a_restore(hosts):
     advice(first, "raftctl expire k 1h", "needs the clocks of a quorum")
     first.expect("member", "remove", 3)
     terminal(hosts[4], command)
-    wait_for(lambda: first.raftctl("expire", "k", "1h").returncode == 0, 60, "a write with a TTL")
+    wait_for(lambda: first.raftctl("expire", "k", "1h").returncode == 0, "a write with a TTL")

@@ -10,6 +10,7 @@ import manual
 import pytest
 import zmtp
 from cluster import Skip, wait_for
+from deadline import DEADLINE_S
 from namespaces.advice import wait_reading
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.terminal import terminal
@@ -22,7 +23,7 @@ SEARCHED_BYTES = 64 << 20  # A sanitizer maps terabytes, so only the beginning o
 
 def logged(host, pattern):
     """Waits until the host's member logs the pattern, and returns the pattern's first group."""
-    return wait_for(lambda: re.search(pattern, host.log(f"raft@{host.k}")), 60, pattern)[1]
+    return wait_for(lambda: re.search(pattern, host.log(f"raft@{host.k}")), pattern)[1]
 
 
 def explained(event, pattern):
@@ -32,7 +33,7 @@ def explained(event, pattern):
 
 
 def wait_copy(host, k):
-    wait_for(lambda: host.raftctl("--id", k, "get", "-s", "key").stdout == VALUE, 60, f"member {k} to have the key")
+    wait_for(lambda: host.raftctl("--id", k, "get", "-s", "key").stdout == VALUE, f"member {k} to have the key")
 
 
 def form(hosts, n):
@@ -43,7 +44,7 @@ def form(hosts, n):
 
 
 def expect_voting(host, k):
-    wait_for(lambda: host.raftctl("health").returncode == 0 and host.roles().get(k) == "voter", 60, f"member {k} to vote", interval=0.2)
+    wait_for(lambda: host.raftctl("health").returncode == 0 and host.roles().get(k) == "voter", f"member {k} to vote", interval=0.2)
     wait_copy(host, k)
 
 
@@ -80,7 +81,7 @@ def test_a_diverged_member(env):
         _, host = form(hosts, 3)
         corrupt_memory(host)
         hosts[3].expect("txn", "equal", "key", VALUE, "put", "seen", "yes")
-        wait_for(lambda: hosts[3].ask("put", "filler", "x") and "stopped:" in host.log("raft@2"), 120, "the consistency check", interval=0)
+        wait_for(lambda: hosts[3].ask("put", "filler", "x") and "stopped:" in host.log("raft@2"), "the consistency check", timeout=2 * DEADLINE_S, interval=0)
         host.kill("raft@2")
         assert "aside" not in host.log("raft@2")
         terminal(host, logged(host, r"differs from that of the others.*'(raftctl .*)'"), typed="y\n")
@@ -182,7 +183,7 @@ def test_a_member_that_was_never_added(cluster):
     for k, event, pattern in ((4, "not-a-member", r'run "raftctl (.*?)"'), (5, "member-missing", r'and run "raftctl (.*?)"')):
         member = cluster.new_member(k)
         member.start()
-        wait_for(lambda: "'raftctl member add'" in member.log_since_start(), 60, "the member to ask for its addition")
+        wait_for(lambda: "'raftctl member add'" in member.log_since_start(), "the member to ask for its addition")
         member.stop()
         command = explained(event, pattern).replace("ID PEER CLIENT", " ".join([str(k), *cluster.endpoints[k]]))
         ctl(cluster, *command.replace("rejoin", f"rejoin --id {k}").split(), data=b"y\n")
@@ -202,10 +203,10 @@ def test_an_implausible_term(cluster):
     wrong.start()
     heartbeat = zmtp.peer_frame(xxh3, cluster.name, 1, 3, 1 << 60, 3, struct.pack("<QQQQII", 0, 0, 0, 1, 0, 0))
     with cluster.dial(3, as_member=1) as connection:
-        wait_for(lambda: connection.send(heartbeat) or f"in term {1 << 60}" in wrong.log_since_start(), 30, "the wrong term", interval=0.1)
+        wait_for(lambda: connection.send(heartbeat) or f"in term {1 << 60}" in wrong.log_since_start(), "the wrong term", interval=0.1)
     for member in others:
         member.start()
-    line = wait_for(lambda: re.search("implausibly.*", "".join(member.log_since_start() for member in others)), 60, "the warning")[0]
+    line = wait_for(lambda: re.search("implausibly.*", "".join(member.log_since_start() for member in others)), "the warning")[0]
     wrong.stop()
     ctl(cluster, re.search(r"'raftctl (\w+)'", line)[1], "--id", 3, "--yes")
     wrong.start()

@@ -49,7 +49,7 @@ def test_rejoin_under_a_leader_that_has_moved(env):
         for host in (first, second):
             terminal(host, r"sed -i -E 's/(10.0.0.[12]):7401/\1:7402/' /etc/raft/raft.conf")
         start(first, second)
-        wait_for(lambda: first.raftctl("get", "k").returncode == 0, 60, "a leader")
+        wait_for(lambda: first.raftctl("get", "k").returncode == 0, "a leader")
         move = quoted(refuses(third, FAILED, "the leader's address differs", "rejoin"), "move")
         for k in (1, 2):
             follow(first, f"{move} {k} {endpoints(k, 2)[0]} {endpoints(k)[1]}")

@@ -9,6 +9,7 @@ import time
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
+from deadline import DEADLINE_S
 from kvclient import ask_all, join
 from load import Counting
 from operating.membership_commands import CTL_NEGATIVE, EXIT_REMOVED, Unstarted, add, done, fill, refused, remove, verify
@@ -111,7 +112,7 @@ def test_one_of_two_clusters_is_kept_without_a_backup(env):
         for k in cluster.ids:
             cluster.members[k].start()
         for k in cluster.ids:
-            wait_for(lambda k=k: b"[-]founding" in cluster.raftctl("health", "--id", k).stdout, 30, f"member {k} to yield")
+            wait_for(lambda k=k: b"[-]founding" in cluster.raftctl("health", "--id", k).stdout, f"member {k} to yield")
         for k in cluster.ids:
             cluster.members[k].stop()
         done(cluster.raftctl("recover", "--no-wait", "--data", cluster.data(2), "--yes"))
@@ -120,7 +121,7 @@ def test_one_of_two_clusters_is_kept_without_a_backup(env):
         cluster.wipe(1)
         cluster.members[1].start()
         # The recovered member may be committing a change of its own.
-        wait_for(lambda: cluster.raftctl("member", "add", 1, *cluster.endpoints[1]).returncode == 0, 20, "member 1 to be added")
+        wait_for(lambda: cluster.raftctl("member", "add", 1, *cluster.endpoints[1]).returncode == 0, "member 1 to be added")
         cluster.wait_voters([1, 2])
         cluster.restart_bridge()
         verify(cluster, pairs)
@@ -139,7 +140,7 @@ def test_an_old_member_runs_beside_a_recovered_cluster(env):
         cluster.members[2].start()
         cluster.wait_voters([2])
         cluster.members[1].start()
-        wait_for(lambda: b"[-]founding" in cluster.raftctl("health", "--id", 1).stdout, 30, "member 1 to yield")
+        wait_for(lambda: b"[-]founding" in cluster.raftctl("health", "--id", 1).stdout, "member 1 to yield")
         for _ in range(5):
             health = cluster.raftctl("health")
             assert health.returncode == 1 and b"member 2: ready" in health.stdout and b"member 1: not ready" in health.stdout, health
@@ -170,12 +171,7 @@ def test_a_wiped_member_rejoins_by_itself(env):
             cluster.wipe(victim)
             cluster.members[victim].start()
             began = time.monotonic()
-            wait_for(
-                lambda: (cluster.voters() or {}).get(victim, before[victim]) != before[victim],
-                30,
-                "the wiped member to vote again",
-                interval=0.05,
-            )
+            wait_for(lambda: (cluster.voters() or {}).get(victim, before[victim]) != before[victim], "the wiped member to vote again", interval=0.05)
             took = time.monotonic() - began
             load.wait_progress()
         after = cluster.wait_voters([1, 2, 3])
@@ -199,7 +195,6 @@ def test_members_wiped_one_after_another(env):
                 cluster.members[victim].start()
                 wait_for(
                     lambda k=victim, old=incarnation: (cluster.voters() or {}).get(k, old) != old,
-                    30,
                     f"member {victim} to vote again",
                     interval=0.05,
                 )
@@ -223,7 +218,6 @@ def test_a_disk_that_was_not_mounted_comes_back(env):
             cluster.members[victim].start()
             wait_for(
                 lambda: (cluster.voters() or {}).get(victim, before[victim]) != before[victim],
-                30,
                 "the member to vote from an empty directory",
                 interval=0.05,
             )
@@ -232,12 +226,7 @@ def test_a_disk_that_was_not_mounted_comes_back(env):
             os.rename(cluster.data(victim) + ".unmounted", cluster.data(victim))
             time.sleep(pause)  # a person mounts it; nothing is waited for
             cluster.members[victim].start()
-            wait_for(
-                lambda: (cluster.voters() or {}).get(victim) == before[victim],
-                30,
-                "the member to vote from its first directory",
-                interval=0.05,
-            )
+            wait_for(lambda: (cluster.voters() or {}).get(victim) == before[victim], "the member to vote from its first directory", interval=0.05)
             pairs.update(fill(cluster, 100, prefix=b"after-%d" % pause))
         cluster.wait_agreement()
         verify(cluster, pairs)
@@ -277,7 +266,7 @@ def test_members_are_replaced_the_living_and_the_dead(env):
         with Counting(cluster.socket) as load:
             leader = cluster.wait_leader()
             cluster.new_member(4).start()
-            result = cluster.raftctl("--timeout", 30000, "member", "replace", leader, 4, *cluster.endpoints[4], timeout=40)
+            result = cluster.raftctl("--timeout", 30000, "member", "replace", leader, 4, *cluster.endpoints[4])
             assert result.returncode == 0 and b"removed first" not in result.stdout, result
             cluster.members[leader].wait_exit(69)
             cluster.forget_member(leader)
@@ -288,10 +277,10 @@ def test_members_are_replaced_the_living_and_the_dead(env):
             cluster.members[dead].kill()
             cluster.forget_member(dead)
             member = cluster.new_member(5)
-            result = cluster.raftctl("--timeout", 3000, "member", "replace", dead, 5, *cluster.endpoints[5], timeout=40)
+            result = cluster.raftctl("--timeout", 3000, "member", "replace", dead, 5, *cluster.endpoints[5])
             assert result.returncode == 5 and b"Is it running?" in result.stderr and b"removed first" in result.stdout, result
             member.start()
-            result = cluster.raftctl("--timeout", 30000, "member", "replace", dead, 5, *cluster.endpoints[5], timeout=40)
+            result = cluster.raftctl("--timeout", 30000, "member", "replace", dead, 5, *cluster.endpoints[5])
             assert result.returncode == 0, result
             cluster.wait_voters(cluster.ids)
             load.wait_progress()
@@ -371,9 +360,8 @@ def test_a_member_without_a_vote_is_not_ready(env):
         assert health.returncode == CTL_NEGATIVE and b"[-]vote" in health.stdout, health
         assert b'"vote"' in cluster.raftctl("health", "--json").stdout
         assert b"[-]vote" not in cluster.raftctl("health", "--live").stdout
-        wait_for(lambda: cluster.raftctl("member", "move", 2, *cluster.endpoints[2]).returncode == 0, 30,
-                 "the move, which is refused while an earlier change is not committed")
-        wait_for(lambda: cluster.raftctl("health").returncode == 0, 30, "both members to be ready")
+        wait_for(lambda: cluster.raftctl("member", "move", 2, *cluster.endpoints[2]).returncode == 0, "the move, which is refused while an earlier change is not committed")
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, "both members to be ready")
         assert set(cluster.voters()) == {1, 2}
 
 
@@ -386,11 +374,11 @@ def test_two_changes_at_once(env):
             cluster.members[k].pause()
         command = cluster.raftctl_command("--timeout", 20000, "member", "add", 9, *cluster.make_endpoints([9])[9])
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as first:
-            wait_for(lambda: not (cluster.membership() or {}).get("committed", True), 5, "the first change")
+            wait_for(lambda: not (cluster.membership() or {}).get("committed", True), "the first change")
             refused(cluster.raftctl("member", "remove", 2), "the previous membership change is not committed yet")
             for k in (2, 3):
                 cluster.members[k].resume()
-            output = first.communicate(timeout=20)
+            output = first.communicate(timeout=DEADLINE_S)
             assert first.returncode == 0 and output[0].startswith(b"OK "), output
             assert b"no member responds at tcp://" in output[1] and b"Start member 9" in output[1], output
         done(cluster.raftctl("member", "remove", 9))
@@ -406,7 +394,7 @@ def test_replace_takes_corrected_addresses(env):
         result = cluster.raftctl("member", "replace", old, other, *wrong)
         assert result.returncode == 4 and b"already a voter" in result.stderr, result
         done(cluster.raftctl("member", "add", 4, *wrong))
-        result = cluster.raftctl("--timeout", 30000, "member", "replace", old, 4, *cluster.endpoints[4], timeout=40)
+        result = cluster.raftctl("--timeout", 30000, "member", "replace", old, 4, *cluster.endpoints[4])
         assert result.returncode == 0 and b"moved to the new addresses" in result.stdout, result
         cluster.members[old].wait_exit(69)
         cluster.forget_member(old)
@@ -458,7 +446,7 @@ def test_snapshots_bound_the_directory_and_reach_a_wiped_member(env):
             before = {k: newest_snapshot(cluster, k) for k in cluster.ids}
             pairs = fill(cluster, 2000, size=1000)
             for k in cluster.ids:
-                wait_for(lambda k=k, old=before[k]: newest_snapshot(cluster, k) > old, 20, f"a snapshot of member {k}")
+                wait_for(lambda k=k, old=before[k]: newest_snapshot(cluster, k) > old, f"a snapshot of member {k}")
             sizes.append(max(directory_bytes(cluster.data(k)) for k in cluster.ids))
         # Two snapshots of 2 MiB, the log since the older of them, spare segments.
         assert sizes[-1] <= 24 << 20, f"the directories grow: {sizes}"
@@ -468,7 +456,7 @@ def test_snapshots_bound_the_directory_and_reach_a_wiped_member(env):
         cluster.members[victim].kill()
         cluster.wipe(victim)
         cluster.members[victim].start()
-        wait_for(lambda: (cluster.voters() or {}).get(victim, old) != old, 30, "the wiped member to vote again")
+        wait_for(lambda: (cluster.voters() or {}).get(victim, old) != old, "the wiped member to vote again")
         assert "installed the snapshot" in cluster.members[victim].log_since_start()
         cluster.wait_agreement()
         for k in cluster.ids:
@@ -497,6 +485,6 @@ def test_leader_behind_a_closed_client_port(env):
         cluster.wait_voters([1, 2, 3])
         cluster.raftctl("--timeout", 1000, "transfer", 3)  # it cannot see that this succeeds
         put = [join("put", b"a", b"1")]
-        wait_for(lambda: ask_all(cluster.socket, put)[0][0] == b"OK", 30, "a write to be taken", interval=0.1)
+        wait_for(lambda: ask_all(cluster.socket, put)[0][0] == b"OK", "a write to be taken", interval=0.1)
         assert "are connected here): transferring leadership" in cluster.members[3].log_since_start()
         assert cluster.leader() != 3

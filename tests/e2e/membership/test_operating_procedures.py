@@ -10,7 +10,7 @@ from shown_output import expect_shown, wait_shown
 
 
 def wait_healthy(host):
-    wait_for(lambda: host.raftctl("health").returncode == 0, 60, "all members to be ready", interval=0.2)
+    wait_for(lambda: host.raftctl("health").returncode == 0, "all members to be ready", interval=0.2)
 
 
 def test_a_member_is_removed(env):
@@ -69,7 +69,7 @@ def test_two_hosts_exchange_their_addresses(env, n):
         for host in hosts.all.values():
             host.shell("ip neighbour flush all")
             terminal(host, f"sed -i 's/10.0.0.2:/10.0.0.3:/; t; s/10.0.0.3:/10.0.0.2:/' /etc/raft/raft.conf; systemctl start raft@{host.k}")
-        wait_for(lambda: "unused address" in terminal(first, moves[-1], status=None), 60, "a leader that rejects the direct move")
+        wait_for(lambda: "unused address" in terminal(first, moves[-1], status=None), "a leader that rejects the direct move")
         for move in moves:
             terminal(first, move)
         for host in hosts.all.values():

@@ -88,13 +88,13 @@ def test_own_names_without_tokens(env):
         for host in (first, second):
             assert not host.changes("init", "--name", "shop", "kv1", "kv2")
             host.run("systemctl", "start", f"raft@{host.k}")
-        wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, 60, "the cluster", interval=0.2)
+        wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, "the cluster", interval=0.2)
 
         assert "listen = ::" in first.expect("init", "--add", "--id", 3, "kv3")
         copy_files(first, "kv3", third)
         third.run("systemctl", "start", "raft@3")
         first.expect("--timeout", 60000, "member", "add", 3, "tcp://kv3:7401", "tcp://kv3:7501")
-        wait_for(lambda: first.roles().get(3) == "voter", 60, "member 3 to vote", interval=0.2)
+        wait_for(lambda: first.roles().get(3) == "voter", "member 3 to vote", interval=0.2)
 
 
 def test_which_names_open_a_member(env):
@@ -140,7 +140,7 @@ def test_a_member_that_listens_only_on_loopback(env):
 
         edit_config(first, "[member 1]\n", "[member 1]\nlisten = ::\n")
         restart(first, "raft@1")
-        wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, 60, "the member", interval=0.2)
+        wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, "the member", interval=0.2)
         second.expect("join", token)
 
         # Without credentials, `listen` would open the store to everybody.
@@ -154,12 +154,12 @@ def start_agent(host):
     host.path("/etc/hostname").write_text(f"kv{host.k}", encoding="ascii")
     host.path("/etc/raft/services").mkdir(exist_ok=True)
     restart(host, "raft-agent")
-    wait_for(lambda: host.raftctl("service", "list").returncode == 0, 60, "the agent", interval=0.1)
+    wait_for(lambda: host.raftctl("service", "list").returncode == 0, "the agent", interval=0.1)
 
 
 def health_warnings(host):
     """Returns the checks of the agent that warn. The host must become healthy despite them."""
-    wait_for(lambda: host.raftctl("health").returncode == 0, 60, "a healthy host", interval=0.2)
+    wait_for(lambda: host.raftctl("health").returncode == 0, "a healthy host", interval=0.2)
     return [warning["check"] for warning in json.loads(host.expect("health", "--json")).get("agent_warnings", [])]
 
 
@@ -178,12 +178,12 @@ def test_the_first_hosts_agent_has_a_loopback_address(env):
 
         second.expect("join", first.invite()["token"], "kv2")
         start_agent(second)
-        wait_for(lambda: published_addresses(second) == ["127.0.0.1"], 60, "the instance to be published", interval=0.1)
+        wait_for(lambda: published_addresses(second) == ["127.0.0.1"], "the instance to be published", interval=0.1)
         assert health_warnings(first) == ["address"] and AGENT_WARNING in first.expect("health")
         edit_config(first, "listen = ::\n", "")
         assert health_warnings(first) == ["address"], "health also knows the members that raft.conf lacks"
 
         first.expect("init", "--from-cluster")
         start_agent(first)
-        wait_for(lambda: published_addresses(second) == [first.address], 60, "the host's address to be published", interval=0.1)
+        wait_for(lambda: published_addresses(second) == [first.address], "the host's address to be published", interval=0.1)
         assert health_warnings(first) == []

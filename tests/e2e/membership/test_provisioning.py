@@ -27,7 +27,7 @@ def form_in_parallel(hosts):
     first.expect("put", "kept", "yes")
     for host in (first, hosts[9]):
         saved = host.path("/var/lib/raft-bridge/members")
-        wait_for(lambda saved=saved: saved.exists() and all(b"10.0.0.%d:" % k in saved.read_bytes() for k in (2, 3)), 30, "the saved members")
+        wait_for(lambda saved=saved: saved.exists() and all(b"10.0.0.%d:" % k in saved.read_bytes() for k in (2, 3)), "the saved members")
     return first
 
 
@@ -36,7 +36,7 @@ def health(host):
         result = host.raftctl("health")
         return result.returncode == 0 and result.stdout
 
-    return wait_for(passed, 60, f"health on host {host.k}", interval=0.2)
+    return wait_for(passed, f"health on host {host.k}", interval=0.2)
 
 
 def test_no_further_step_after_parallel_joins(env):
@@ -48,7 +48,7 @@ def test_no_further_step_after_parallel_joins(env):
         first.kill()
         first.path("/var/lib/raft-bridge/members").unlink()  # The backup service can read only the member's file.
         for host in (first, hosts[9]):
-            wait_for(lambda host=host: host.raftctl("get", "kept").stdout == "yes", 30, f"a read on host {host.k}")
+            wait_for(lambda host=host: host.raftctl("get", "kept").stdout == "yes", f"a read on host {host.k}")
 
         text = first.path(CONFIG).read_text(encoding="utf-8")
         first.path(CONFIG).write_text(text.replace("10.0.0.1", "10.0.0.11"), encoding="utf-8")
@@ -64,7 +64,7 @@ def test_no_further_step_after_parallel_joins(env):
             hosts[k].kill()
         hosts[2].expect("--id", 2, "recover", "--no-wait", "--data", "/var/lib/raft/2", "--yes", "--force")
         hosts[2].run("systemctl", "start", "raft@2")
-        wait_for(lambda: hosts[2].raftctl("get", "kept").returncode == 0, 30, "the recovered cluster")
+        wait_for(lambda: hosts[2].raftctl("get", "kept").returncode == 0, "the recovered cluster")
         hosts[9].fails(3, "cannot connect", "--timeout", 1000, "delete", "kept")
 
 
@@ -120,10 +120,10 @@ def test_joining_again_and_after_a_replacement(env):
         token = first.invite("--replace", 2)["token"]
         second.shell("ip rule add pref 1 ipproto 6 sport 7401 blackhole")  # The old member must not learn of its removal.
         second.run("systemctl", "start", "raft@2")
-        wait_for(lambda: second.raftctl("--id", 2, "health", "--live").returncode == 0, 30, "the old member")
+        wait_for(lambda: second.raftctl("--id", 2, "health", "--live").returncode == 0, "the old member")
         with concurrent.futures.ThreadPoolExecutor() as pool:
             join = pool.submit(second.changes, "join", token)
-            wait_for(lambda: join.done() or "stop raft@2" in second.log("systemctl"), 60, "join to stop the old member")
+            wait_for(lambda: join.done() or "stop raft@2" in second.log("systemctl"), "join to stop the old member")
             second.shell("ip rule del pref 1")
             assert join.result() and second.enabled_members() == ["raft@4.service"]
 
@@ -150,19 +150,19 @@ def test_saving_the_members_blocks_nothing(env):
     """A member serves while the write of its file `members` hangs, and repeats a write that has failed."""
     with Cluster(env, n_members=1) as cluster:
         member, saved = cluster.members[1], pathlib.Path(cluster.data(1), "members")
-        wait_for(saved.exists, 30, "the file")
+        wait_for(saved.exists, "the file")
         member.stop()
         fresh = saved.with_suffix(".new")
         saved.unlink()
         saved.mkdir()  # The rename fails.
         os.mkfifo(fresh)  # The write waits for a reader.
         member.start()
-        wait_for(lambda: cluster.raftctl("put", "key", "value").returncode == 0, 20, "a write")
+        wait_for(lambda: cluster.raftctl("put", "key", "value").returncode == 0, "a write")
         fresh.read_bytes()
-        wait_for(lambda: f"cannot write {saved}" in member.log_since_start(), 30, "the warning")
+        wait_for(lambda: f"cannot write {saved}" in member.log_since_start(), "the warning")
         assert not fresh.is_fifo()
         saved.rmdir()
-        wait_for(saved.is_file, 30, "the next attempt")
+        wait_for(saved.is_file, "the next attempt")
         assert cluster.endpoints[1][1].encode() in saved.read_bytes()
 
 
@@ -191,7 +191,7 @@ def test_several_uses_need_level_7(env):
         text = first.path(CONFIG).read_text(encoding="utf-8")
         first.path(CONFIG).write_text(text.replace("\n[raft]\n", "\n[raft]\nfeature_level_max = 6\n"), encoding="utf-8")
         first.run("systemctl", "start", "raft@1")
-        wait_for(lambda: first.raftctl("invite", "--client", "--uses", 1).returncode == 0, 30, "an invitation", interval=0.2)
+        wait_for(lambda: first.raftctl("invite", "--client", "--uses", 1).returncode == 0, "an invitation", interval=0.2)
         first.fails(4, "needs feature level 7", "invite", "--client", "--uses", 2)
 
 

@@ -82,10 +82,10 @@ def test_a_restart_that_fills_the_store_stops_the_rest(env):
         cluster.write_config()
         result = systemd.raftctl("restart", "--rolling")
         assert result.returncode == NEGATIVE and "alarm store_full" in result.stderr and len(systemd.restarted()) == 1, f"{result}"
-        wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "a healthy cluster, whose leader still takes writes")
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, "a healthy cluster, whose leader still takes writes")
 
         assert systemd.raftctl("restart", "--rolling", "--force").returncode == 0
-        wait_for(lambda: cluster.raftctl("health", "--ready").returncode == 0, 20, "all members to be ready")
+        wait_for(lambda: cluster.raftctl("health", "--ready").returncode == 0, "all members to be ready")
         health = cluster.raftctl("health")
         assert health.returncode == NEGATIVE and b"cluster: [-]writes: " in health.stdout, f"{health}"
         assert json.loads(cluster.raftctl("health", "--json").stdout)["writes_rejected"] == "store_full"
@@ -95,7 +95,7 @@ def test_a_restart_that_fills_the_store_stops_the_rest(env):
         cluster.write_config()
         result = systemd.raftctl("restart", "--rolling")
         assert result.returncode == 0, f"a store that was full before must not stop its own repair: {result}"
-        wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "a healthy cluster")
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, "a healthy cluster")
 
 
 def test_not_while_a_majority_would_be_lost(env):
@@ -145,7 +145,7 @@ def test_stops_at_the_first_that_does_not_come_back(env):
         assert len(systemd.restarted()) == 3 and not any("bridge" in words for words in systemd.asked)
         for member in cluster.members.values():
             member.resume()
-        wait_for(lambda: cluster.leader() is not None, 15, "a leader")
+        wait_for(lambda: cluster.leader() is not None, "a leader")
 
 
 def test_a_unit_that_starts_at_the_second_attempt(env):

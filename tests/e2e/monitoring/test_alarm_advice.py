@@ -19,7 +19,7 @@ def steps(alarm):
 
 
 def wait_output(host, script, text):
-    wait_for(lambda: text in terminal(host, script, status=None), 60, f"{script} to print {text}", interval=0.2)
+    wait_for(lambda: text in terminal(host, script, status=None), f"{script} to print {text}", interval=0.2)
 
 
 def wait_without_alarms(host):
@@ -27,7 +27,7 @@ def wait_without_alarms(host):
         health = host.raftctl("health")
         return health.returncode == 0 and "[!]" not in health.stdout
 
-    wait_for(is_clear, 90, "a healthy cluster without alarms", interval=0.5)
+    wait_for(is_clear, "a healthy cluster without alarms", interval=0.5)
 
 
 @pytest.fixture(name="hosts")

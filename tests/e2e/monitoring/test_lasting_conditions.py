@@ -18,7 +18,7 @@ def test_another_cluster_name_is_logged_once(cluster):
     config.write_text(text.replace(f"name = {cluster.name}", "name = other").replace("[raft]", "[raft]\nlog_level = debug"), encoding="ascii")
     stranger.command = [str(config) if word == cluster.config else word for word in stranger.command]
     stranger.start()
-    wait_for(lambda: stranger.log_since_start().count("connected to member") >= 16, 60, "many reconnections")
+    wait_for(lambda: stranger.log_since_start().count("connected to member") >= 16, "many reconnections")
     for process in (*cluster.members.values(), cluster.bridge):
         lines = collections.Counter(re.findall(r"^\S+ \S+ (.*(?:closed|ignored|dropped).*)", process.log_since_start(), re.M))
         assert max(lines.values(), default=0) <= 1, lines

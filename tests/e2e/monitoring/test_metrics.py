@@ -52,7 +52,7 @@ def test_the_gateway_counts_and_logs_failed_requests(env):
         http = Gateway(cluster)
         address = ("127.0.0.1", http.port)
         pending = http.send("GET", f"/v1/kv/a?index={http.read('a').index}")
-        wait_for(lambda: Metrics(address).value("raftkv_http_blocking_queries") == 1, 30, "the query to wait")
+        wait_for(lambda: Metrics(address).value("raftkv_http_blocking_queries") == 1, "the query to wait")
         assert http.put("a") and pending.reply().status == 200
         for _ in range(20):
             assert http.request("GET", f"/v1/kv/a?token={http.token}x", headers={}).status == 403
@@ -60,7 +60,7 @@ def test_the_gateway_counts_and_logs_failed_requests(env):
         metrics = Metrics(address)
         assert [metrics.value("raftkv_http_requests_total", code=code) for code in (400, 403, 404, 500)] == [20, 20, 1, 0]
         assert metrics.value("raftkv_http_blocking_queries") == metrics.value("raftkv_http_outage") == 0
-        wait_for(lambda: "not valid HTTP" in http.process.log_since_start(), 30, "the journal")
+        wait_for(lambda: "not valid HTTP" in http.process.log_since_start(), "the journal")
         log = http.process.log_since_start()
         assert log.count("the token is wrong") == log.count("not valid HTTP") == 1 and http.token not in log
         check_names(metrics)
@@ -163,7 +163,7 @@ def test_figures_follow_what_happens(env):
                 and now.value("raftkv_peer_silence_seconds", peer=victim) > 0
             )
 
-        wait_for(noticed, 15, f"the leader to show that member {victim} is gone")
+        wait_for(noticed, f"the leader to show that member {victim} is gone")
         cluster.members[victim].start()
 
 
@@ -173,12 +173,7 @@ def test_refused_frames_and_suppressed_lines_are_counted(env):
         cluster.wait_leader()
         with cluster.dial(1) as connection:
             connection.socket.sendall(b"".join(connection.encode(b"nonsense") for _ in range(50)))
-            wait_for(
-                lambda: Metrics(where(cluster, 1)).value("raftkv_client_refused_frames_total") == 50,
-                10,
-                "all frames to be refused",
-                interval=0.11,
-            )
+            wait_for(lambda: Metrics(where(cluster, 1)).value("raftkv_client_refused_frames_total") == 50, "all frames to be refused", interval=0.11)
         metrics = Metrics(where(cluster, 1))
         lines = cluster.members[1].log_since_start().count("ignored a request of")
         assert 0 < lines < 50
@@ -210,20 +205,20 @@ def test_the_bridge_tells_what_its_clients_do(env):
             crowd = [dial(place) for _ in range(20)]
             for number in range(50):
                 words_ok(client.ask("put", b"k", b"%d" % number))
-            assert get(place, "/healthz", timeout=30)[0] == 200
+            assert get(place, "/healthz")[0] == 200
             for connection in crowd:
                 connection.close()
             assert get(place, "/readyz") == (200, "[+]loop: running\n[+]clients: served\n[+]leader: known\nok\n")
             assert cluster.raftctl("transfer", "3").returncode == 0  # it lives on, without a majority
             for k in (1, 2):
                 cluster.members[k].kill()
-            wait_for(lambda: Metrics(place).value("raftkv_bridge_leader") == 0, 15, "the bridge to notice it without requests")
+            wait_for(lambda: Metrics(place).value("raftkv_bridge_leader") == 0, "the bridge to notice it without requests")
             status, body = get(place, "/readyz")  # the first for a while: it counts for now
             assert status == 503 and "[-]leader: none can be reached" in body, body
             assert get(place, "/healthz")[0] == 200
             for k in (1, 2):
                 cluster.members[k].start()
-            wait_for(lambda: get(place, "/readyz")[0] == 200, 15, "the bridge to be ready again")
+            wait_for(lambda: get(place, "/readyz")[0] == 200, "the bridge to be ready again")
 
 
 @pytest.mark.quick
@@ -231,11 +226,11 @@ def test_health_says_which_check_fails(env):
     """With the quorum gone members are live and not ready; raftctl health says the same by its exit code."""
     with Cluster(env, n_members=3, raft=SOCKETS) as cluster:
         cluster.wait_leader()
-        wait_for(lambda: get(where(cluster, 1), "/readyz")[0] == 200, 10, "member 1 to be ready")
-        wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "all members to be ready")
+        wait_for(lambda: get(where(cluster, 1), "/readyz")[0] == 200, "member 1 to be ready")
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, "all members to be ready")
         for k in (2, 3):
             cluster.members[k].kill()
-        wait_for(lambda: get(where(cluster, 1), "/readyz")[0] == 503, 15, "member 1 to know no leader")
+        wait_for(lambda: get(where(cluster, 1), "/readyz")[0] == 503, "member 1 to know no leader")
         body = get(where(cluster, 1), "/readyz")[1]
         assert "[-]leader: none is known\n" in body and "[+]disk: responsive\n" in body and body.endswith("failed\n")
         status, body = get(where(cluster, 1), "/healthz")
@@ -249,7 +244,7 @@ def test_health_says_which_check_fails(env):
         assert b"member 1 is not ready: leader" in cluster.raftctl("status").stdout
         for k in (2, 3):
             cluster.members[k].start()
-        wait_for(lambda: cluster.raftctl("health", "--json").returncode == 0, 15, "all members to be ready again")
+        wait_for(lambda: cluster.raftctl("health", "--json").returncode == 0, "all members to be ready again")
 
 
 def on_a_small_disk(env, work):
@@ -272,7 +267,7 @@ def test_the_log_alone_fills_no_disk_for_good(env):
 
     def write(_cluster, client):
         for _ in range(200):
-            wait_for(lambda: client.ask("put", b"k", b"v" * 500_000)[0] == b"OK", 15, "room for a write")
+            wait_for(lambda: client.ask("put", b"k", b"v" * 500_000)[0] == b"OK", "room for a write")
 
     on_a_small_disk(env, write)
 
@@ -288,7 +283,7 @@ def fill_the_disk(cluster, client):
     subprocess.run(["dd", "if=/dev/zero", f"of={cluster.data(1)}/ballast", "bs=64k"], capture_output=True, check=False)
     refused = next(words for words in (client.ask("put", b"k", value) for _ in range(100)) if words[0] == b"ERR")
     assert refused[1] == b"disk_full", f"{refused}"
-    wait_for(lambda: cluster.member_status()[1]["alarms"] == ["disk_full", "snapshot_no_room"], 15, "both alarms")
+    wait_for(lambda: cluster.member_status()[1]["alarms"] == ["disk_full", "snapshot_no_room"], "both alarms")
     assert b"member 1: ALARM disk_full" in cluster.raftctl("status").stdout
     health = cluster.raftctl("health")
     assert health.returncode != 0 and b"[-]disk space: none" in health.stdout, health.stdout
@@ -296,9 +291,9 @@ def fill_the_disk(cluster, client):
     assert metrics.value("raftkv_disk_full") == 1
     assert metrics.value("raftkv_proposals_total", outcome="disk_full") > 0
     subprocess.run(["mount", "-o", "remount,size=128m", cluster.data(1)], check=True)
-    wait_for(lambda: cluster.member_status()[1]["alarms"] == [], 15, "the alarm to end")
+    wait_for(lambda: cluster.member_status()[1]["alarms"] == [], "the alarm to end")
     words_ok(client.ask("put", b"k", value))
-    wait_for(lambda: Metrics(where(cluster, 1)).value("raftkv_disk_full") == 0, 15, "the cached metrics to be replaced")
+    wait_for(lambda: Metrics(where(cluster, 1)).value("raftkv_disk_full") == 0, "the cached metrics to be replaced")
 
 
 def test_a_crowd_of_bad_clients_disturbs_nobody(env):
@@ -320,14 +315,14 @@ def test_a_crowd_of_bad_clients_disturbs_nobody(env):
         for number in range(300):
             words_ok(client.ask("put", b"k", b"%d" % number))
         for k in cluster.ids:
-            assert get(where(cluster, k), "/healthz", timeout=30)[0] == 200
+            assert get(where(cluster, k), "/healthz")[0] == 200
             for _ in range(100):
-                assert get(where(cluster, k), "/metrics", timeout=30)[0] == 200
+                assert get(where(cluster, k), "/metrics")[0] == 200
         for connection in crowd:
             connection.close()
         assert cluster.status()["term"] == term, "the leader changed"
         name = "raftkv_metrics_longest_render_seconds"  # in the next rendering
-        slowest = wait_for(lambda: Metrics(where(cluster, 1)).value(name), 5, "a second rendering")
+        slowest = wait_for(lambda: Metrics(where(cluster, 1)).value(name), "a second rendering")
         env.note(f"longest rendering {slowest * 1e6:.0f} us")
 
 
@@ -351,10 +346,10 @@ def test_an_address_for_each_member_and_nothing_by_default(env):
         cluster.write_config()
         cluster.members[1].start(wait=False)
         taken = f"cannot serve metrics at 127.0.0.1, port {port + 1}"
-        wait_for(lambda: taken in cluster.members[1].log_since_start(), 10, "the port to be named")
+        wait_for(lambda: taken in cluster.members[1].log_since_start(), "the port to be named")
         cluster.wait_leader()  # one of two cannot lead
         cluster.members[2].stop()
-        wait_for(lambda: "metrics are served" in cluster.members[1].log_since_start(), 10, "the port to be used")
+        wait_for(lambda: "metrics are served" in cluster.members[1].log_since_start(), "the port to be used")
         assert Metrics(("127.0.0.1", port + 1)).value("raftkv_member_info", member=1, cluster="e2e") == 1
         cluster.members[1].stop()
         cluster.settings["raft"]["metrics_listen"] = f"tcp://0.0.0.0:{port}"
@@ -381,10 +376,10 @@ def test_metrics_cost_nothing_while_nobody_asks(env):
         cluster.bridge.stop()
         Metrics(where(cluster, 1))
         rendered = time.monotonic()
-        wait_for(lambda: time.monotonic() - rendered > 0.5, 5, "the answer to be forgotten")
+        wait_for(lambda: time.monotonic() - rendered > 0.5, "the answer to be forgotten")
         first = wakeups(cluster.members[1].pid)
         begin = time.monotonic()
-        wait_for(lambda: time.monotonic() - begin > 2, 5, "two seconds to pass")
+        wait_for(lambda: time.monotonic() - begin > 2, "two seconds to pass")
         count = wakeups(cluster.members[1].pid) - first
         env.note(f"{count} wakeups in 2 s")
         assert count < 20, f"{count} wakeups in two seconds without work"

@@ -5,6 +5,7 @@ import re
 import manual
 import pytest
 from cluster import wait_for
+from deadline import DEADLINE_S
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.hosts import need_programs
 from shown_output import expect_shown, wait_shown
@@ -43,7 +44,7 @@ def test_status(env):
         first.expect("put", "greeting", "hello world")
         expect_soon("monitoring-status", first, status)
         hosts[3].kill()
-        wait_for(lambda: (result := first.raftctl("status")).returncode == 0 and "no further failure is tolerated" in result.stdout, 120, "the status")
+        wait_for(lambda: (result := first.raftctl("status")).returncode == 0 and "no further failure is tolerated" in result.stdout, "the status", timeout=2 * DEADLINE_S)
         assert first.raftctl("health").returncode == 1
 
 

@@ -16,6 +16,7 @@ import threading
 
 import pytest
 from cluster import Cluster, Skip, free_ports, wait_for, words_ok
+from deadline import DEADLINE_S
 from scrape import Metrics, exchange, get
 
 PLACES = {"raft": {"metrics_listen": "{dir}/%i.metrics"}, "bridge": {"metrics_listen": "{dir}/bridge.metrics"}}
@@ -67,7 +68,7 @@ def test_a_bridge_shows_all_members_and_what_happened(env):
             client.ask("get", b"k%d" % number)
         cluster.wait_agreement()
         where = bridge_place(cluster)
-        state = wait_for(lambda: (s := state_of(where)) and s["problems"] == [] and s, 15, "a state without problems")
+        state = wait_for(lambda: (s := state_of(where)) and s["problems"] == [] and s, "a state without problems")
         assert state["seen_by"] is None and state["cluster"] == "e2e" and state["failures_tolerated"] == 1
         assert state["led_by"]["member"] == state["leader"] == leader
         assert 0 <= state["time"] - state["led_by"]["since"] < 600
@@ -85,7 +86,7 @@ def test_a_bridge_shows_all_members_and_what_happened(env):
             now = state_of(where)
             return now["led_by"] and now["led_by"]["member"] == other and now["term"] > state["term"] and now
 
-        now = wait_for(told, 15, "the new leader to be shown")
+        now = wait_for(told, "the new leader to be shown")
         assert [problem["member"] for problem in now["problems"]] == [leader], f"{now['problems']}"
         assert f"raftd --id {leader}" in now["problems"][0]["advice"] and now["failures_tolerated"] == 0
         [election] = [event for event in events(now, "leader") if event["term"] == now["term"]]
@@ -95,11 +96,11 @@ def test_a_bridge_shows_all_members_and_what_happened(env):
         assert times == sorted(times, reverse=True)
         cluster.bridge.stop()
         cluster.bridge.start()
-        wait_for(lambda: os.path.exists(where), 10, "the bridge to serve the page")
-        later = wait_for(lambda: (s := state_of(where)) and events(s, "leader") and s, 15, "a new bridge to know the story")
+        wait_for(lambda: os.path.exists(where), "the bridge to serve the page")
+        later = wait_for(lambda: (s := state_of(where)) and events(s, "leader") and s, "a new bridge to know the story")
         assert f"Member {other} leads in term {now['term']}" in [event["title"] for event in later["events"]]
         cluster.members[leader].start()
-        wait_for(lambda: state_of(where)["problems"] == [], 15, "the problem to be over")
+        wait_for(lambda: state_of(where)["problems"] == [], "the problem to be over")
 
 
 def test_a_member_shows_what_it_knows(env):
@@ -111,7 +112,7 @@ def test_a_member_shows_what_it_knows(env):
         for viewer in (leader, follower):
             state = wait_for(
                 lambda k=viewer: (s := state_of(f"{cluster.dir}/{k}.metrics")) and all(m["reachable"] for m in s["members"]) and s,
-                15, "all members to be connected",
+                "all members to be connected",
             )
             assert state["seen_by"] == viewer and state["led_by"]["member"] == leader and state["failures_tolerated"] == 1
             for member in state["members"]:
@@ -137,7 +138,7 @@ def test_text_of_users_stays_text(env):
             file.write("[raft\n")
         cluster.members[1].signal(signal.SIGHUP)
         where = f"{cluster.dir}/1.metrics"
-        state = wait_for(lambda: (s := state_of(where)) and events(s, "reload-failed") and s, 10, "the mistake to be shown")
+        state = wait_for(lambda: (s := state_of(where)) and events(s, "reload-failed") and s, "the mistake to be shown")
         assert path in events(state, "reload-failed")[0]["text"]
         assert state["events"][0]["level"] == 3 and "Correct the file" in state["events"][0]["advice"]
         assert get(where, "/")[0] == 200
@@ -153,7 +154,7 @@ def test_repeated_events_are_folded(env):
     program = f"""globalThis.document = {{hidden: true, addEventListener() {{}}}};\n{script}
         const groups = foldEvents({json.dumps(titles)}.map((title, number) => ({{title, number}})));
         console.log(JSON.stringify(groups.map((group) => group.map((event) => event.number))));"""
-    result = subprocess.run(["node"], input=program, capture_output=True, text=True, timeout=60, check=True)
+    result = subprocess.run(["node"], input=program, capture_output=True, text=True, timeout=DEADLINE_S, check=True)
     assert json.loads(result.stdout) == [[0, 2, 4], [1], [3]]
 
 
@@ -186,8 +187,8 @@ class Terminal:
 
     def __exit__(self, *_):
         self.process.terminate()
-        self.process.wait(10)
-        self.reader.join(10)
+        self.process.wait(DEADLINE_S)
+        self.reader.join(DEADLINE_S)
         os.close(self.master)
 
 
@@ -198,11 +199,11 @@ def test_the_story_fits_a_terminal(env):
         leader = cluster.wait_leader()
         cluster.wait_agreement()
         with Terminal(cluster, 60) as terminal:
-            wait_for(lambda: f"leader {leader}  term" in terminal.output.decode(errors="replace"), 20, "a heartbeat")
+            wait_for(lambda: f"leader {leader}  term" in terminal.output.decode(errors="replace"), "a heartbeat")
             cluster.members[leader].kill()
             other = cluster.wait_leader(other_than=leader)
-            wait_for(lambda: any(f"Member {other} leads" in line for line in terminal.versions()), 20, "the election")
-            wait_for(lambda: f"leader {other}  term" in terminal.output.decode(errors="replace"), 20, "its heartbeat")
+            wait_for(lambda: any(f"Member {other} leads" in line for line in terminal.versions()), "the election")
+            wait_for(lambda: f"leader {other}  term" in terminal.output.decode(errors="replace"), "its heartbeat")
         longest = max(terminal.versions(), key=len)
         assert len(longest) <= 60, longest
         text = cluster.raftctl("watch-cluster", "--count", "30").stdout.decode()
@@ -218,7 +219,7 @@ def test_the_page_is_not_served_under_the_name_of_another_site(env):
         own = ("localhost", "LOCALHOST:8000", f"127.0.0.1:{port}", "[::1]:7600")
         for host in (*own, "example.org", "localhost.example.org", "127.0.0.1.example.org:80", "x" * 100):
             for path in ("/", "/state.json", "/metrics"):
-                connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
+                connection = http.client.HTTPConnection("127.0.0.1", port, timeout=DEADLINE_S)
                 connection.request("GET", path, headers={"Host": host})
                 assert connection.getresponse().status == (200 if host in own or path == "/metrics" else 421), (host, path)
                 connection.close()

@@ -12,12 +12,12 @@ import textwrap
 import manual
 from agent import Agent
 from cluster import Cluster, free_ports
+from deadline import DEADLINE_S
 from gateway import Gateway
 from prerequisites import prepared
 from third_party.other_products import isolated
 
 RULES = manual.ROOT / "packaging/examples/prometheus/prometheus-alerts.yml"
-WAIT_S = 120
 
 
 class MonitoredCluster(Cluster):
@@ -66,7 +66,7 @@ class Prometheus:
         cluster.launch("prometheus", command, lambda process: "Server is ready" in process.log_since_start())
 
     def get(self, path):
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=WAIT_S)) as connection:
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=DEADLINE_S)) as connection:
             connection.request("GET", f"/api/v1/{path}")
             return json.load(connection.getresponse())["data"]
 
@@ -78,7 +78,7 @@ class Prometheus:
     def wait(self, what, observe, expected):
         seen = []
         try:
-            self.cluster.wait(what, lambda: seen.append(observe()) or seen[-1] == expected, WAIT_S, interval=0.5)
+            self.cluster.wait(what, lambda: seen.append(observe()) or seen[-1] == expected, timeout=2 * DEADLINE_S, interval=0.5)
         except TimeoutError as error:
             raise AssertionError(f"{error}, but saw {seen[-1]} instead of {expected}") from None
 

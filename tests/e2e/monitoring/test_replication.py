@@ -8,6 +8,7 @@ import shutil
 import subprocess
 
 from cluster import wait_for, words_ok
+from deadline import DEADLINE_S
 from scrape import Metrics, get
 from operating.keyed_cluster import FILES, WithKeys, public_key
 from operating.fake_systemctl import Systemd
@@ -57,20 +58,20 @@ def test_a_member_whose_answers_are_lost(env):
             health = cluster.raftctl("health", *words)
             assert health.returncode == NEGATIVE and health.stdout.count(b"[-]replication") == 1, health
         assert cluster.raftctl("health", "--live").returncode == cluster.raftctl("health", "--id", other).returncode == 0
-        wait_for(lambda: get(f"{cluster.dir}/{lost}.metrics", "/readyz")[0] == 503, 10, "/readyz to fail")
+        wait_for(lambda: get(f"{cluster.dir}/{lost}.metrics", "/readyz")[0] == 503, "/readyz to fail")
         metrics = Metrics(f"{cluster.dir}/{leader}.metrics")
         assert [metrics.value("raftkv_peer_silent", peer=k) for k in (lost, other)] == [1, 0]
         assert metrics.value("raftkv_missing_followers") == 1
         page = json.loads(get(f"{cluster.dir}/{leader}.metrics", "/state.json")[1])
         assert [problem["member"] for problem in page["problems"]] == [lost], page["problems"]
         log = cluster.members[leader].log_since_start
-        wait_for(lambda: f"member {lost} has not replied to the leader" in log(), 15, "the warning")
+        wait_for(lambda: f"member {lost} has not replied to the leader" in log(), "the warning")
 
         for k in (leader, other):
             cluster.expect("reload", "--id", k)
-        wait_for(lambda: f"member {lost} replies and is up to date again" in log(), 30, "the end of the warning")
-        wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "a healthy cluster")
-        wait_for(lambda: get(f"{cluster.dir}/{lost}.metrics", "/readyz")[0] == 200, 10, "/readyz to pass")
+        wait_for(lambda: f"member {lost} replies and is up to date again" in log(), "the end of the warning")
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, "a healthy cluster")
+        wait_for(lambda: get(f"{cluster.dir}/{lost}.metrics", "/readyz")[0] == 200, "/readyz to pass")
 
 
 def test_a_member_that_pauses_is_replaced_last(cluster):
@@ -87,9 +88,9 @@ def test_a_member_that_pauses_is_replaced_last(cluster):
             seen = cluster.member_status()[old]["replication"]
             return seen is not None and seen["silence_seconds"] > 4
 
-        wait_for(is_silent, 20, "some seconds of silence")
+        wait_for(is_silent, "some seconds of silence")
         cluster.members[old].resume()
-        said = replace.communicate(timeout=30)
+        said = replace.communicate(timeout=DEADLINE_S)
     assert replace.returncode == TIMEOUT and b"has no vote yet" in said[1], said
     cluster.wait_voters([1, 2, 3])
 
@@ -109,12 +110,12 @@ def test_a_removed_member_without_a_key_learns_it(env):
         for k in cluster.ids:
             cluster.expect("reload", "--id", k)
         removed.start(wait=False)
-        removed.wait_exit(REMOVED, timeout=30)
+        removed.wait_exit(REMOVED)
         cluster.write_config()
         for k in cluster.ids:
             cluster.restart(k)
         removed.start()
-        wait_for(lambda: "not in the list, it was removed" in removed.log_since_start(), 15, "the refusal to be explained")
+        wait_for(lambda: "not in the list, it was removed" in removed.log_since_start(), "the refusal to be explained")
 
 
 def test_a_lost_authorized_keys_is_named(env):
@@ -143,7 +144,7 @@ def test_no_member_is_stopped_that_could_not_start_again(env):
         cluster.wait_voters(cluster.ids)
         systemd = Systemd(cluster)
         for path, reason in ((f"{cluster.dir}/private/member-2.key", "member-2.key"), (f"{cluster.dir}/private/cluster.key", "cluster.key")):
-            wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "a healthy cluster")
+            wait_for(lambda: cluster.raftctl("health").returncode == 0, "a healthy cluster")
             assert cluster.member_status()[2]["alarms"] == []
             os.rename(path, f"{path}.away")
             result = systemd.raftctl("restart", "--rolling")

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 from cluster import Cluster, wait_for
+from deadline import DEADLINE_S
 
 NEGATIVE, UNREACHABLE = 1, 3
 
@@ -21,7 +22,7 @@ def test_the_first_status_of_a_new_bridge_is_complete(env):
             file.write(f"[cluster]\nname = e2e\n[member 1]\npeer = {peer}\nclient = {endpoint}\n")
         listener.bind(path)
         listener.listen()
-        client.settimeout(30)
+        client.settimeout(DEADLINE_S)
         client.connect(path)
         client.sendall(b"status\n")
         client.shutdown(socket.SHUT_WR)
@@ -37,7 +38,7 @@ def test_the_first_status_of_a_new_bridge_is_complete(env):
 
 
 def wait_for_status(cluster, text):
-    return wait_for(lambda: text in (result := cluster.raftctl("status")).stdout.decode() and result, 30, f"status to say {text!r}")
+    return wait_for(lambda: text in (result := cluster.raftctl("status")).stdout.decode() and result, f"status to say {text!r}")
 
 
 def test_status_says_how_many_failures_are_tolerated(cluster):
@@ -77,7 +78,7 @@ def test_a_silent_member_is_awaited_only_once(cluster, command):
     """Each step of the command would otherwise take the timeout anew. This member wakes up after the first step, which is too late."""
     # raftctl reads the saved members between its first and second step, so a named pipe there shows when that is.
     saved = pathlib.Path(cluster.data(1), "members")
-    wait_for(saved.exists, 30, "the member to save the members")
+    wait_for(saved.exists, "the member to save the members")
     cluster.members[1].pause()
     saved.unlink()
     os.mkfifo(saved)
@@ -85,5 +86,5 @@ def test_a_silent_member_is_awaited_only_once(cluster, command):
         with saved.open("wb"):
             saved.unlink()
             cluster.members[1].resume()
-        output = raftctl.communicate(timeout=30)[0]
+        output = raftctl.communicate(timeout=DEADLINE_S)[0]
     assert raftctl.returncode == UNREACHABLE and "unreachable" in output, output

@@ -20,7 +20,7 @@ def start_agent(host):
     host.path("/etc/hostname").write_text(f"host{host.k}", encoding="ascii")
     host.path("/etc/raft/services").mkdir(exist_ok=True)
     host.run("systemctl", "start", "raft-agent")
-    wait_for(lambda: host.raftctl("service", "list").returncode == 0, 60, "the agent", interval=0.1)
+    wait_for(lambda: host.raftctl("service", "list").returncode == 0, "the agent", interval=0.1)
 
 
 @contextlib.contextmanager
@@ -62,7 +62,7 @@ def test_the_three_symptoms(env):
         entries = output_of_section(first, "An acknowledged write is missing")
         expect_shown("troubleshooting-log", entries)
         session = entries.splitlines()[-1].split()[3].partition(":")[0]
-        wait_for(lambda: f"registered session {session}" in second.log("bridge"), 60, "the second host's bridge to name the session")
+        wait_for(lambda: f"registered session {session}" in second.log("bridge"), "the second host's bridge to name the session")
 
         start_agent(first)
         first.expect("service", "add", "web", 8080)
@@ -70,7 +70,7 @@ def test_the_three_symptoms(env):
 
         first.expect("put", "web/site.conf", "old")
         with connected_nginx(first), connected_nginx(second):
-            wait_for(second.path("/var/lib/raft-sync/nginx/current").is_symlink, 60, "the first files")
+            wait_for(second.path("/var/lib/raft-sync/nginx/current").is_symlink, "the first files")
             second.path("/run/broken").touch()
             first.expect("put", "web/site.conf", "new")
             wait_shown("troubleshooting-connections", lambda: output_of_section(first, "A service lacks a change"))

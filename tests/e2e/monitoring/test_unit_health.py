@@ -19,7 +19,7 @@ FAILED = {"ActiveState": "failed", "UnitFileState": "enabled"}
 def host(env):
     with FreshHosts(env) as hosts:
         first = hosts.form(1)
-        wait_for(lambda: first.raftctl("health").returncode == 0, 60, "a healthy host")
+        wait_for(lambda: first.raftctl("health").returncode == 0, "a healthy host")
         yield first
 
 

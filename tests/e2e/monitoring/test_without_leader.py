@@ -23,11 +23,11 @@ def test_checks_that_need_a_leader_are_unknown_without_one(cluster):
     cluster.wait_voters(cluster.ids)
     leader = cluster.wait_leader()
     survivor, other = cluster.followers(leader)
-    wait_for(lambda: len(claims(output(cluster, "health", "--id", survivor))) == 4, 30, "all checks to pass")
+    wait_for(lambda: len(claims(output(cluster, "health", "--id", survivor))) == 4, "all checks to pass")
     for k in (other, leader):
         cluster.members[k].kill()
     for options in [], ["--id", survivor]:
-        text = wait_for(lambda: "[-]leader" in (said := output(cluster, "health", *options)) and said, 30, "the member to know no leader")
+        text = wait_for(lambda: "[-]leader" in (said := output(cluster, "health", *options)) and said, "the member to know no leader")
         assert not claims(text) and "[?]replication: unknown without a leader" in text, text
     (member,) = json.loads(output(cluster, "health", "--id", survivor, "--json"))["members"]
     assert member["unknown"] == ["applied", "replication", "log"], member
@@ -59,7 +59,7 @@ def test_a_member_whose_disk_hangs_names_a_former_leader(env, leader_replies):
         stalled, other = cluster.followers(leader)
         cluster.set_sync_ms(600000, [stalled])
         cluster.raftctl("put", "key", "value")
-        wait_for(lambda: "disk_stalled" in cluster.member_status()[stalled].get("alarms", []), 30, "the disk to stall")
+        wait_for(lambda: "disk_stalled" in cluster.member_status()[stalled].get("alarms", []), "the disk to stall")
         cluster.members[other].kill()
         cluster.members[leader].kill()
         if leader_replies:

@@ -67,7 +67,7 @@ def test_spring_cloud_consul(gateway):
 
     with application(actuator_health) as port:
         must(gateway, "PUT", "agent/service/register", spring_service(port), headers)
-        wait_for(lambda: passing(gateway, "shop"), 30, "the instance to pass")
+        wait_for(lambda: passing(gateway, "shop"), "the instance to pass")
         entry, = must(gateway, "GET", "health/service/shop?passing=false", headers=headers).json()
         assert (entry["Service"]["Address"], entry["Service"]["Port"]) == ("host1", port)
         must(gateway, "PUT", f"agent/service/deregister/shop-{port}", headers=headers)
@@ -76,7 +76,7 @@ def test_spring_cloud_consul(gateway):
         # The manual advises prefer-ip-address if the reverse lookup gives another name than the host's.
         assert gateway.request("PUT", "/v1/agent/service/register", spring_service(port, "ip-10-0-0-1.invalid"), headers).status == 400
         must(gateway, "PUT", "agent/service/register", spring_service(port, "127.0.0.1"), headers)
-        wait_for(lambda: passing(gateway, "shop"), 30, "the instance to pass by its address")
+        wait_for(lambda: passing(gateway, "shop"), "the instance to pass by its address")
 
     context = "/v1/kv/" + urllib.parse.quote("config/shop/", safe="") + "?recurse"
     missing = gateway.request("GET", context, headers=headers)
@@ -117,7 +117,7 @@ def test_go_zero_and_grpc_consul_resolver(gateway):
 
     query = f"health/service/{name}?near=_agent&passing=1&wait=14000ms"
     start_server("100ms")
-    wait_for(lambda: must(gateway, "GET", query).json() == [], 30, "the TTL to expire")
+    wait_for(lambda: must(gateway, "GET", query).json() == [], "the TTL to expire")
     watch = gateway.send("GET", f"/v1/{query}&index={must(gateway, 'GET', query).index}")
     start_server("10m")
     assert [entry["Service"]["Port"] for entry in watch.reply().json()] == [9000]
@@ -135,7 +135,7 @@ def test_kratos(cluster, gateway):
         must(gateway, "PUT", "agent/service/register", {"ID": "host1", "Name": "orders", "Tags": ["version="], "Address": "127.0.0.1", "Port": port,
                                                         "TaggedAddresses": endpoints, "Check": None, "Checks": [probe, probe, heartbeat]})
         must(gateway, "PUT", "agent/check/update/service:host1", {"Status": "passing", "Output": "pass"})
-        entry, = wait_for(lambda: client.request("GET", "/v1/health/service/orders?passing=1&wait=55000ms").json(), 30, "the instance to pass")
+        entry, = wait_for(lambda: client.request("GET", "/v1/health/service/orders?passing=1&wait=55000ms").json(), "the instance to pass")
         assert entry["Service"]["TaggedAddresses"] == endpoints
 
 

@@ -13,6 +13,7 @@ import urllib.parse
 
 from agent import Agent
 from cluster import Cluster
+from deadline import DEADLINE_S
 from third_party.conda_programs import conda_program
 from gateway import Gateway
 from third_party.other_products import fetch, real_consul
@@ -215,7 +216,7 @@ def compare_services(seed, port, gateway):
         change, body = service_change(rng)
         assert gateway.request("PUT", f"/v1/agent/{change}", body).status == fetch(port, "PUT", f"/v1/agent/{change}", body)[0], (seed, change, body)
         for path in rng.sample(SERVICE_READS, 4):
-            found, deadline = comparable_services(gateway.request("GET", f"/v1/{path}").json()), time.monotonic() + 20
+            found, deadline = comparable_services(gateway.request("GET", f"/v1/{path}").json()), time.monotonic() + DEADLINE_S
             while (expected := comparable_services(json.loads(fetch(port, "GET", f"/v1/{path}")[1]))) != found:
                 assert time.monotonic() < deadline, f"seed {seed}, {path} after {change} {body}:\nConsul:    {expected}\nraft-http: {found}"
                 time.sleep(0.1)  # Consul's catalog can lag behind its agent.

@@ -9,6 +9,7 @@ import pytest
 from booted.installed_package import package
 from booted.service_hosts import ServiceHosts, form_cluster
 from cluster import wait_for
+from deadline import DEADLINE_S
 from third_party.conda_programs import conda_program
 from third_party.other_products import isolated
 
@@ -65,7 +66,7 @@ def start_nomad(host):
     host.path("/etc/nomad.hcl").write_text(f'{SETTINGS}{block} {{ {setting} = "{token}" }}\n', encoding="ascii")
     host.run("systemd-run", "--unit=nomad", "--uid=daemon", "--property=StateDirectory=nomad",
              *isolated("/var/lib/nomad", "nomad", "agent", "-config=/etc/nomad.hcl", **variables))
-    wait_for(lambda: "node registration complete" in host.shell("journalctl -u nomad"), 120, "Nomad to start", interval=0.5)
+    wait_for(lambda: "node registration complete" in host.shell("journalctl -u nomad"), "Nomad to start", timeout=2 * DEADLINE_S, interval=0.5)
 
 
 @pytest.mark.expensive
@@ -83,10 +84,10 @@ def test_a_job_with_a_template():
 
         def deliver(value):
             host.raftctl("put", "greeting", value)
-            wait_for(lambda: host.run("cat", "/var/lib/nomad/seen", check=False).stdout == value, 90, f"the task to read {value}", interval=0.5)
+            wait_for(lambda: host.run("cat", "/var/lib/nomad/seen", check=False).stdout == value, f"the task to read {value}", interval=0.5)
 
         nomad("job", "run", "-detach", "-", input=JOB)
         deliver("hello")
-        wait_for(lambda: json.loads(nomad("deployment", "list", "-json"))[0]["Status"] == "successful", 90, "the deployment", interval=1)
+        wait_for(lambda: json.loads(nomad("deployment", "list", "-json"))[0]["Status"] == "successful", "the deployment", interval=1)
         assert host.shell("dig @127.0.0.1 -p 8600 +short web.service.consul").split() == [host.address]
         deliver("goodbye")

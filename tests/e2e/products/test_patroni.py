@@ -22,7 +22,6 @@ from operating.http_upgrade import convert, old_environment, upgrade_hosts
 from shown_output import expect_shown
 from third_party.other_products import isolated, must, run, running
 
-TIMEOUT_S = 90
 REST_PORT = 8008
 AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]
 # Patroni requires loop_wait + 2 * retry_timeout <= ttl, and a TTL of 20 s is the shortest that it allows.
@@ -103,7 +102,7 @@ class DatabaseHost:
         pid_file = self.dir / "data/postmaster.pid"
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
             os.kill(int(pid_file.read_text().split()[0]), signal.SIGQUIT)
-            wait_for(lambda: not pid_file.exists(), 30, f"PostgreSQL on {self.name} to stop")
+            wait_for(lambda: not pid_file.exists(), f"PostgreSQL on {self.name} to stop")
 
     def sql(self, statement):
         """Returns the output, or None if the server is down or rejects the statement."""
@@ -116,12 +115,12 @@ class DatabaseHost:
     def wait_leader_cycles(self, count):
         """Waits until Patroni has renewed its leader lock this many more times."""
         goal = self.count_in_log(LEADER_CYCLE) + count
-        wait_for(lambda: self.count_in_log(LEADER_CYCLE) >= goal, TIMEOUT_S, f"{self.name} to keep its lock", interval=0.2)
+        wait_for(lambda: self.count_in_log(LEADER_CYCLE) >= goal, f"{self.name} to keep its lock", interval=0.2)
 
     def wait_replica_of(self, primary):
-        mark = wait_for(lambda: primary.sql("INSERT INTO writes DEFAULT VALUES RETURNING id"), TIMEOUT_S, f"{primary.name} to be primary", interval=0.3)
+        mark = wait_for(lambda: primary.sql("INSERT INTO writes DEFAULT VALUES RETURNING id"), f"{primary.name} to be primary", interval=0.3)
         query = f"SELECT pg_is_in_recovery() FROM writes WHERE id = {mark} AND EXISTS (SELECT FROM pg_stat_wal_receiver)"
-        wait_for(lambda: self.sql(query) == "t", TIMEOUT_S, f"{self.name} to replicate from {primary.name}", interval=0.3)
+        wait_for(lambda: self.sql(query) == "t", f"{self.name} to replicate from {primary.name}", interval=0.3)
 
     @contextlib.contextmanager
     def cut_off_from_the_store(self):
@@ -209,11 +208,11 @@ def test_patroni(env):
                 assert "Successfully switched over" in said, said
                 first.wait_replica_of(second)
                 wait_names(second, first)
-            wait_for(lambda: accepted[-1] == second.name, TIMEOUT_S, "a write after the switchover", interval=0.2)
+            wait_for(lambda: accepted[-1] == second.name, "a write after the switchover", interval=0.2)
             cluster.wait_agreement()
 
             with second.cut_off_from_the_store():
-                wait_for(lambda: accepted[-1] == first.name, TIMEOUT_S, "the failover", interval=0.2)
+                wait_for(lambda: accepted[-1] == first.name, "the failover", interval=0.2)
                 first.wait_leader_cycles(2)
                 first.agent.wait_resolves("primary.shop", [first.agent.address])
             second.wait_replica_of(first)

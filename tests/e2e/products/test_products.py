@@ -17,6 +17,7 @@ import pytest
 import manual
 from agent import Agent
 from cluster import Cluster, Skip, free_ports, wait_for, words_ok, words_value
+from deadline import DEADLINE_S
 from third_party.conda_programs import conda_program
 from gateway import Gateway, value_of
 from injection.held_socket import held_bridge, hold_port
@@ -97,12 +98,12 @@ def test_opentofu(env):
         for name in ("go", "applying"):
             (folder / name).unlink()
         with running(cluster, "tofu", tofu("apply", "-auto-approve")) as first:
-            wait_for(lambda: (folder / "applying").exists() or not first.running(), 60, "the first run to apply its plan")
+            wait_for(lambda: (folder / "applying").exists() or not first.running(), "the first run to apply its plan")
             kill_leader(cluster)
             second = run(tofu("plan"))
             assert second.returncode == 1 and "Error acquiring the state lock" in second.stderr, second.stderr
             (folder / "go").touch()
-            first.wait_exit(0, timeout=60)
+            first.wait_exit(0)
         state = must(tofu("state", "pull"))
         assert len(state) > 1 << 20 and json.loads(state)["resources"][0]["instances"][0]["attributes"]["output"]["value"] == large
         assert "No changes" in must(tofu("plan", "-detailed-exitcode"))
@@ -138,11 +139,11 @@ class Vault:
     def wait_name(self, tag, *nodes):
         """The nodes share an address, so only their ports tell them apart."""
         ports = [node.port for node in nodes]
-        wait_for(lambda: [value[-2] for value in self.agent.resolve(f"{tag}.vault", "SRV")] == ports, 60, f"{tag}.vault to be {ports}", interval=0.2)
+        wait_for(lambda: [value[-2] for value in self.agent.resolve(f"{tag}.vault", "SRV")] == ports, f"{tag}.vault to be {ports}", interval=0.2)
 
     def wait_state(self, state):
         status = {"uninitialized": 501, "sealed": 503, "standby": 429, "active": 200}[state]
-        wait_for(lambda: fetch(self.port, "GET", "/v1/sys/health", tls=self.tls)[0] == status, 120, f"Vault to be {state}", interval=0.2)
+        wait_for(lambda: fetch(self.port, "GET", "/v1/sys/health", tls=self.tls)[0] == status, f"Vault to be {state}", timeout=2 * DEADLINE_S, interval=0.2)
 
 
 def initialise_vault(first, second):
@@ -266,13 +267,13 @@ def check_traefik_loses_no_request(cluster, gateway, agents, port):
 
     def wait_served_by(*serving):
         start, wanted = len(replies), {(200, agent.address.encode()) for agent in serving}
-        wait_for(lambda: len(replies) > start + 20 and set(replies[-20:]) == wanted, 60, f"replies from {wanted}", interval=0.1)
+        wait_for(lambda: len(replies) > start + 20 and set(replies[-20:]) == wanted, f"replies from {wanted}", interval=0.1)
 
     with backend(near.address, backend_port), contextlib.ExitStack() as far_backend:
         far_backend.enter_context(backend(far.address, backend_port))
         for agent in agents:
             raftctl(agent, recipe("Traefik", gateway, 1).replace("8080", str(backend_port)))
-        wait_for(lambda: ask()[0] == 200, 60, "the route from the tags", interval=0.1)
+        wait_for(lambda: ask()[0] == 200, "the route from the tags", interval=0.1)
         status = must(isolated(cluster.dir, "sh", "-ec", recipe("Traefik", gateway, 2).replace(":80/", f":{port}/")))
         assert status == "200\n"
         expect_shown("http-traefik-status", status)
@@ -316,7 +317,7 @@ def test_traefik(env):
             words_ok(client.ask("put", f"traefik/http/routers/{name}/rule", f"Path(`/{name}`)"))
 
         def wait_status(name, status):
-            wait_for(lambda: fetch(port, "GET", f"/{name}")[0] == status, 60, f"status {status} for the route {name}", interval=0.1)
+            wait_for(lambda: fetch(port, "GET", f"/{name}")[0] == status, f"status {status} for the route {name}", interval=0.1)
 
         add_route("first")
         with running(cluster, "traefik", isolated(cluster.dir, program, f"--configFile={config}")):
@@ -375,12 +376,12 @@ def test_consul_command(env):
             with contextlib.ExitStack() as stack:
                 commands = [consul("lock", "-verbose", f"-n={limit}", f"locks/{limit}", job, gateway=gateways[k % 2]) for k in range(3)]
                 jobs = [stack.enter_context(running(cluster, f"lock-{limit}-{k}", command)) for k, command in enumerate(commands)]
-                wait_for(lambda: all("Attempting lock acquisition" in each.log_since_start() for each in jobs), 60, "all jobs to compete")
-                wait_for(lambda: len(events.read_text().split()) >= limit, 60, "the first jobs to run")
+                wait_for(lambda: all("Attempting lock acquisition" in each.log_since_start() for each in jobs), "all jobs to compete")
+                wait_for(lambda: len(events.read_text().split()) >= limit, "the first jobs to run")
                 kill_leader(cluster)
                 pathlib.Path(f"{events}.go").touch()
                 for each in jobs:
-                    each.wait_exit(0, timeout=60)
+                    each.wait_exit(0)
             steps = [int(word) for word in events.read_text().split()]
             assert len(steps) == 6 and max(sum(steps[:k]) for k in range(6)) == limit, steps
 
@@ -461,7 +462,7 @@ def test_tls_proxy(env):
             return run(isolated(folder, *command, "-H", f"X-Consul-Token: {token}", *words, f"https://kv.example:{port}/v1/kv/{path}"), **options).stdout
 
         with running(cluster, "nginx", isolated(folder, nginx, "-e", "stderr", "-c", config)):
-            wait_for(lambda: curl("a") == " 404", 30, "nginx to serve", interval=0.1)
+            wait_for(lambda: curl("a") == " 404", "nginx to serve", interval=0.1)
             check = recipe("A TLS proxy for remote clients", gateway, 1).replace(":8501", f":{port}")
             check += f" --cacert {folder}/raft-http.crt --resolve kv.example:{port}:127.0.0.1"
             expect_shown("http-proxy-leader", must(isolated(folder, "sh", "-ec", check)))

@@ -13,11 +13,12 @@ import threading
 import manual
 import pytest
 from cluster import Cluster, wait_for
+from deadline import DEADLINE_S
 from namespaces.hosts import HostsCluster
 from scrape import Metrics
 from store_clients.full_speed import BATCH, CHANGES, CONNECTIONS, PREFIX, FullSpeed, pipelined, puts, transactions
 from store_clients.protocol_clients import PATIENT, Line
-from store_clients.quiet_tenant import PATIENCE_S, QuietTenant, read_until
+from store_clients.quiet_tenant import QuietTenant, read_until
 
 pytestmark = pytest.mark.alone
 
@@ -64,7 +65,7 @@ class Site:
 
     def wait_batches(self, count):
         end = self.neighbour.n_batches() + count
-        wait_for(lambda: self.neighbour.errors or self.neighbour.n_batches() >= end, 120, "the neighbour's writes", interval=0.005)
+        wait_for(lambda: self.neighbour.errors or self.neighbour.n_batches() >= end, "the neighbour's writes", timeout=2 * DEADLINE_S, interval=0.005)
         assert not self.neighbour.errors
 
     def check_undisturbed(self):
@@ -161,7 +162,7 @@ KEEP_UP = {
 def check_consumers(site, excused=None):
     for name, keeps_up in KEEP_UP.items():
         if name != excused:
-            wait_for(functools.partial(keeps_up, site), 2 * PATIENCE_S, f"a small backlog of {name}", interval=0.1)
+            wait_for(functools.partial(keeps_up, site), f"a small backlog of {name}", timeout=2 * DEADLINE_S, interval=0.1)
     site.check_undisturbed()
 
 
@@ -191,7 +192,7 @@ def test_many_hosts_follow_a_prefix_with_rare_changes(env):
         watches = [site.tenant.open_watch(b"rare", path) for path in site.idle_hosts]
         site.start_neighbour(LOADS["small_puts"] + b"put rare 1\n")
         site.wait_batches(5 * WARM_UP_BATCHES)
-        wait_for(lambda: is_prompt(follow, site), PATIENCE_S, "a small backlog of all hosts")
+        wait_for(lambda: is_prompt(follow, site), "a small backlog of all hosts")
         site.check_undisturbed()
 
 
@@ -204,7 +205,7 @@ def take_lock(client, name):
 
 
 def open_watch(path, name):
-    with Line(path, timeout=PATIENCE_S) as watch:
+    with Line(path) as watch:
         assert watch.call("watch", name)[0] == b"AT"
 
 
@@ -245,7 +246,7 @@ def test_a_distant_host_that_keeps_opening_watches_keeps_up(env, kind):
     """The writer is beside the leader, and writes several pages in each round trip of that host. The quiet watch opens under this load."""
     with HostsCluster(env, n_members=1, round_trip_ms=300, bridge=PATIENT) as cluster, contextlib.ExitStack() as stack:
         far = cluster.add_bridge("far", host=2)[1]
-        writer, watch, *lockers = (stack.enter_context(Line(path, timeout=PATIENCE_S)) for path in [cluster.socket] + 13 * [far])
+        writer, watch, *lockers = (stack.enter_context(Line(path)) for path in [cluster.socket] + 13 * [far])
         neighbour = stack.enter_context(FullSpeed(cluster.socket, LOADS["large_transactions"]))
         actions = [functools.partial(take_lock, client) if kind == "locks" else functools.partial(open_watch, far) for client in lockers]
 
@@ -256,10 +257,10 @@ def test_a_distant_host_that_keeps_opening_watches_keeps_up(env, kind):
             return neighbour.n_batches() - before <= SHARE_MAX * before
 
         with repeating(actions):
-            wait_for(lambda: neighbour.n_batches() >= WARM_UP_BATCHES, PATIENCE_S, "the neighbour's writes")
+            wait_for(lambda: neighbour.n_batches() >= WARM_UP_BATCHES, "the neighbour's writes")
             assert watch.call("watch", "quiet")[0] == b"AT"
             for _ in range(12):  # The bridge would take a watch for a busy one after eight late pages.
-                wait_for(keeps_up, PATIENCE_S, "a small backlog of the watch")
+                wait_for(keeps_up, "a small backlog of the watch")
         assert not neighbour.errors
 
 
@@ -287,7 +288,7 @@ def restart_member(site, needs_snapshot):
     site.cluster.members[site.spare].kill()
     last = site.metrics().value("raftkv_last_index")
     site.wait_batches(AWAY_BATCHES)
-    wait_for(lambda: not needs_snapshot or site.metrics().value("raftkv_first_index") > last + 1, 120, "the compaction of the log")
+    wait_for(lambda: not needs_snapshot or site.metrics().value("raftkv_first_index") > last + 1, "the compaction of the log", timeout=2 * DEADLINE_S)
     site.cluster.members[site.spare].start()
 
 
@@ -345,7 +346,7 @@ def test_a_mass_deletion_ends_nothing_of_a_quiet_tenant(env, end_keys, n_keys, k
     with open_site(env) as site:
         start_reader(site, b"watch %s\n" % PREFIX)
         end_keys(site, n_keys, key_size)
-        wait_for(lambda: site.metrics().value("raftkv_overdue_keys") > CHANGES, PATIENCE_S, "overdue keys", interval=0.05)
+        wait_for(lambda: site.metrics().value("raftkv_overdue_keys") > CHANGES, "overdue keys", interval=0.05)
         # The store deletes keys in order, so the tenant's own deletions come after the neighbour's.
         deletions = QuietTenant.expire_key, QuietTenant.revoke_lease
         while site.metrics().value("raftkv_overdue_keys") > 0:

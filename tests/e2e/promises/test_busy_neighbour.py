@@ -6,6 +6,7 @@ import time
 
 import pytest
 from cluster import Cluster, wait_for
+from deadline import DEADLINE_S
 from gateway import Gateway
 from kvclient import ask_all
 from scrape import Metrics
@@ -62,7 +63,7 @@ def write_large(path, megabytes):
 
 
 def open_watch(stack, path, request):
-    client = stack.enter_context(Line(path, timeout=60))
+    client = stack.enter_context(Line(path))
     client.send(request + b"\n")
     return client
 
@@ -88,7 +89,7 @@ def test_idle_watches_get_progress_and_the_log_is_read_once(env):
         for watch in watches:
             next_progress(watch)
         with Neighbour(paths[-1]) as neighbour, Line(cluster.socket) as client:
-            wait_for(lambda: neighbour.written > 5e6, 120, "the neighbour's writes")
+            wait_for(lambda: neighbour.written > 5e6, "the neighbour's writes", timeout=2 * DEADLINE_S)
             reached = client.revision("n/0")
             for watch in watches:
                 while next_progress(watch) < reached:
@@ -105,7 +106,7 @@ def test_resumed_watches_share_one_pass_over_the_log(env):
             written = write_large(cluster.socket, 40)
             client.call("txn", *(word for k in range(500) for word in ("put", f"q/{k}/a", "new")))
         cluster.restart_bridge()
-        watches = [stack.enter_context(Line(cluster.socket, timeout=60)) for _ in positions]
+        watches = [stack.enter_context(Line(cluster.socket)) for _ in positions]
         # The paused bridge gets all requests at once. A watch that came after the pass had begun would need another one.
         cluster.bridge.pause()
         for k, watch in enumerate(watches):
@@ -126,9 +127,9 @@ def test_watches_and_waiters_continue_under_a_new_leader(env):
         holder.put("locks/a", "first")
         waiter = open_watch(stack, cluster.socket, b"hold -w 100s locks/a second")
         with Neighbour(other) as neighbour:
-            wait_for(lambda: neighbour.written > 5e6, 120, "the neighbour's writes")
+            wait_for(lambda: neighbour.written > 5e6, "the neighbour's writes", timeout=2 * DEADLINE_S)
             cluster.members[cluster.wait_leader()].kill()
-            wait_for(lambda: neighbour.written > 15e6, 120, "the neighbour's writes under the new leader")
+            wait_for(lambda: neighbour.written > 15e6, "the neighbour's writes under the new leader", timeout=2 * DEADLINE_S)
             reached = holder.revision("n/0")
             while next_progress(watch) < reached:
                 pass
@@ -180,7 +181,7 @@ def test_a_host_stops_fetching_for_a_subscription_that_has_ended(env):
         with Redis(cluster.socket) as leaving:
             leaving.call("SUBSCRIBE", "busy")
             assert fetches_busy()
-        wait_for(lambda: not fetches_busy(), 60, "the bridge to drop the channel")
+        wait_for(lambda: not fetches_busy(), "the bridge to drop the channel")
 
 
 def test_a_query_with_an_old_index_does_not_search_the_log(env):

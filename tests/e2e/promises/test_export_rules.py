@@ -113,7 +113,7 @@ def test_what_the_history_knows(env):
             redis.put("tcp", "v")
             assert holder.hold("held", "v")
         client.ask("txn lease grant anchor 100ms put -l anchor leased v")
-        wait_for(lambda: cluster.member_status()[1]["keys"] == 1, 30, "the lock and the lease to end", interval=0.1)
+        wait_for(lambda: cluster.member_status()[1]["keys"] == 1, "the lock and the lease to end", interval=0.1)
         (written,), (_, deleted), (_, expired) = (history(cluster, key) for key in ("tcp", "held", "leased"))
         assert written["author"]["uid"] is None and (deleted["event"], deleted["author"]["uid"]) == ("delete", None)
         assert (expired["event"], expired["author"]) == ("expire", None)

@@ -50,10 +50,10 @@ def test_only_stale_reads_work_without_a_quorum(env):
     """A leader that has just lost its quorum serves no kind of read or write, except stale reads. Service resumes by itself."""
     with Cluster(env, n_members=2) as cluster, contextlib.ExitStack() as stack:
         http, line = Gateway(cluster), stack.enter_context(Line(cluster.socket))
-        wait_for(lambda: http.request("PUT", "/v1/kv/k", "1").status == 200, 30, "the first write")
+        wait_for(lambda: http.request("PUT", "/v1/kv/k", "1").status == 200, "the first write")
         connections = {request: stack.enter_context(cluster.connect()) for request in LINE_REQUESTS + REDIS_REQUESTS}
         follower = cluster.members[cluster.followers(cluster.wait_leader())[0]]
-        wait_for(lambda: line.ask("get k")[-1] == b"1", 30, "a read")  # A recent success must not make the outage look like overload.
+        wait_for(lambda: line.ask("get k")[-1] == b"1", "a read")  # A recent success must not make the outage look like overload.
         follower.pause()
         time.sleep(0.2)  # The bridge receives the replies that the follower has still confirmed.
         for request, connection in connections.items():
@@ -64,10 +64,10 @@ def test_only_stale_reads_work_without_a_quorum(env):
             assert connection.receive_line().startswith((b"ERR no_quorum", b"ERR unknown ", b"-NOMAJORITY", b"-UNKNOWN")), request
         redis = stack.enter_context(Redis(cluster.socket))
         redis.call("READONLY")
-        wait_for(lambda: line.ask("get -s k")[-1] == redis.ask("GET", "k").content == http.read("k?stale&raw").body == b"1", 30, "stale reads")
+        wait_for(lambda: line.ask("get -s k")[-1] == redis.ask("GET", "k").content == http.read("k?stale&raw").body == b"1", "stale reads")
         redis.call("READWRITE")
         follower.resume()
-        wait_for(lambda: line.ask("get k")[-1] == redis.ask("GET", "k").content == http.read("k?raw").body == b"1", 30, "the quorum")
+        wait_for(lambda: line.ask("get k")[-1] == redis.ask("GET", "k").content == http.read("k?raw").body == b"1", "the quorum")
 
 
 def test_a_restarted_member_needs_a_leader_for_stale_reads(env):
@@ -75,13 +75,13 @@ def test_a_restarted_member_needs_a_leader_for_stale_reads(env):
     with Cluster(env, n_members=2, bridge={"request_timeout_ms": 2000}) as cluster, all_protocols(cluster) as clients:
         line, redis, http = clients["line"], clients["redis"], clients["http"].gateway
         for key in ("k", "later"):  # The later write records that the first one is committed.
-            wait_for(lambda key=key: line.ask("put", key, "1")[0] == b"OK", 30, "a write")
+            wait_for(lambda key=key: line.ask("put", key, "1")[0] == b"OK", "a write")
         cluster.wait_agreement()
         for member in cluster.members.values():
             member.kill()
         cluster.members[1].start()
         own_key = ["--key", f"{cluster.dir}/private/member-1.key"]
-        wait_for(lambda: cluster.raftctl(*own_key, "--id", 1, "get", "-s", "k").stdout == b"1", 30, "a read with the member's key")
+        wait_for(lambda: cluster.raftctl(*own_key, "--id", 1, "get", "-s", "k").stdout == b"1", "a read with the member's key")
         pending = http.send("GET", "/v1/kv/k?stale")
         line.send(b"get -s k\n")
         redis.call("READONLY")
@@ -140,7 +140,7 @@ def test_the_limit_of_locks(env):
         assert redis.hold("more", "v")
         holders[0].call("release 0/1")
         holders[1].send(b"hold -w 10m more v\n")
-        wait_for(lambda: Metrics(f"{cluster.dir}/metrics").value("raftkv_bridge_holds", state="waiting") == 1, 30, "the waiter", 0.1)
+        wait_for(lambda: Metrics(f"{cluster.dir}/metrics").value("raftkv_bridge_holds", state="waiting") == 1, "the waiter", interval=0.1)
         with pytest.raises(Rejected, match="busy"):
             holders[0].hold("another", "v")
 
@@ -152,7 +152,7 @@ def test_the_limit_of_locks_in_bytes(env):
         assert holder.hold("k", b"v" * (2**20 - len("k") - len("last")))
         for waiter in waiters:
             waiter.send(b"hold -w 10m k %s\n" % (b"v" * 2**20))
-        wait_for(lambda: Metrics(f"{cluster.dir}/metrics").value("raftkv_bridge_holds", state="waiting") == 63, 60, "the waiters", 0.1)
+        wait_for(lambda: Metrics(f"{cluster.dir}/metrics").value("raftkv_bridge_holds", state="waiting") == 63, "the waiters", interval=0.1)
         redis = stack.enter_context(Redis(cluster.socket))
         for client in holder, redis:
             with pytest.raises(Rejected, match="busy|OVERLOADED"):

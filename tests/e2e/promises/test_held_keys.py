@@ -68,7 +68,7 @@ def test_a_changed_key_ends_all_locks_of_its_connection(env, protocol):
                     else:
                         writer.delete("lock")
                     holder.expect_lost()
-                    wait_for(lambda: line.get("other") is None, 30, "the other lock to be freed")
+                    wait_for(lambda: line.get("other") is None, "the other lock to be freed")
                 assert not writer.put_fenced("lock", token, ["data"])
                 assert line.get("lock") == value and line.call("txn unleased lock delete lock")[0] == b"OK"
 
@@ -98,9 +98,9 @@ def test_both_protocols_wait_in_one_queue(env):
         assert holder.hold("lock", "first")
         for k, waiter in enumerate(waiters):
             waiter.send(requests[k] % k)
-            wait_for(lambda: Metrics(f"{cluster.dir}/metrics").value("raftkv_bridge_holds", state="waiting") == k + 1, 30, "a waiter", interval=0.1)
+            wait_for(lambda: Metrics(f"{cluster.dir}/metrics").value("raftkv_bridge_holds", state="waiting") == k + 1, "a waiter", interval=0.1)
         holder.call("release lock")
         for k, waiter in enumerate(waiters):
-            wait_for(lambda: holder.get(f"served/{k}"), 30, f"waiter {k} to get the lock")
+            wait_for(lambda: holder.get(f"served/{k}"), f"waiter {k} to get the lock")
             assert int(holder.call("count served/")[2]) == k + 1
             waiter.close()

@@ -8,6 +8,7 @@ import time
 
 import pytest
 from cluster import wait_for, words_ok
+from deadline import DEADLINE_S
 from gateway import Gateway
 from injection.slow_disk import SlowDisks
 from kvclient import Connection, ask_all
@@ -33,7 +34,7 @@ def wait_renewal(client, name):
         seen.append(left_ms(client, name))
         return seen[-1] > min(seen) + 500
 
-    wait_for(has_risen, 60, "a renewal", interval=0.1)
+    wait_for(has_risen, "a renewal", interval=0.1)
 
 
 @contextlib.contextmanager
@@ -64,7 +65,7 @@ def test_hundreds_of_sessions_are_renewed_on_slow_disks(env):
 
 def test_hanging_disks_hardly_age_a_lease(env):
     """The leader appends writes for longer than the TTL, and cannot commit them. The lease is alive afterwards, and then expires."""
-    with SlowDisks(env, bridge={"request_timeout_ms": 60000}) as cluster, cluster.connect(90) as client:
+    with SlowDisks(env, bridge={"request_timeout_ms": 60000}) as cluster, cluster.connect() as client:
         cluster.wait_voters(cluster.ids)
         wait_level_8(cluster)
         followers = cluster.followers(cluster.wait_leader())
@@ -79,7 +80,7 @@ def test_hanging_disks_hardly_age_a_lease(env):
         left = left_ms(client, "l")
         assert left > 1, "the lease is overdue"
         env.note(f"12 s cost {8000 - left} ms")
-        wait_for(lambda: client.ask("get", "l") == [b"NOT_FOUND"], 60, "the lease to expire", interval=0.2)
+        wait_for(lambda: client.ask("get", "l") == [b"NOT_FOUND"], "the lease to expire", interval=0.2)
 
 
 @pytest.mark.cluster(n_members=1)
@@ -120,14 +121,14 @@ def test_keep_alive_needs_one_connection(cluster, client):
 def test_keep_alive_outlasts_temporary_errors(env, tmp_path, code):
     """A stand-in for the bridge fails a renewal. keep-alive tries again on the same connection, until the lease is gone."""
     with socket.create_server(f"{tmp_path}/s", family=socket.AF_UNIX) as listener:
-        listener.settimeout(60)
+        listener.settimeout(DEADLINE_S)
         with subprocess.Popen([f"{env.bin}/raftctl", "--socket", f"{tmp_path}/s", "lease", "keep-alive", "l"]) as keeper:
             try:
                 with listener.accept()[0] as connection, connection.makefile() as requests:
                     for reply in 'KEY 5 l "" lease 8 mode anchor left 1 ttl 9000', f'ERR {code} "try again"', "NOT_FOUND":
                         assert requests.readline()
                         connection.sendall(reply.encode() + b"\n")
-                    assert keeper.wait(60) == 1
+                    assert keeper.wait(DEADLINE_S) == 1
             finally:
                 keeper.kill()
 

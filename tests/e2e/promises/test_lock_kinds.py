@@ -53,7 +53,7 @@ def test_what_outlives_a_connection_and_a_bridge(env):
             assert all(holder.acquire(kind, kind) for kind in KINDS)
             holder.close()
             reader.hold("keeps-the-lease-of-the-bridge", "alive")
-            wait_for(lambda: not any(map(reader.get, HELD_KEYS)), 30, "the held keys to be deleted")
+            wait_for(lambda: not any(map(reader.get, HELD_KEYS)), "the held keys to be deleted")
         processes = [cluster.members[1], cluster.bridge, holder.http.process]
         for process in reversed(processes):
             process.stop()
@@ -77,7 +77,7 @@ def test_released_locks(env):
             assert {former.line.get(key) for key in kinds} == {b"next"}
             assert not any(successor.acquire(kind, "plain") for kind in kinds) and successor.acquire("lease", "rewritten")
             successor.line.call("lease revoke next")
-        wait_for(lambda: not any(map(former.line.get, kinds)), 30, "the locks to be deleted")
+        wait_for(lambda: not any(map(former.line.get, kinds)), "the locks to be deleted")
 
 
 def test_plain_writes_break_locks(env):

@@ -65,7 +65,7 @@ def test_monitoring_shows_no_keys_or_values(env):
                 redis.call(*words)
         assert http.request("PUT", "/v1/kv/secret-key?acquire=secret-session").status >= 400
         assert Metrics(bridge).value("raftkv_bridge_redis_rejected_total", command="hset") == 1
-        wait_for(lambda: "store-full" in get(bridge, "/state.json")[1], 30, "the member's events to reach the dashboard", interval=0.1)
+        wait_for(lambda: "store-full" in get(bridge, "/state.json")[1], "the member's events to reach the dashboard", interval=0.1)
 
         pages = [get(where, path)[1] for where in (member, bridge) for path in ("/metrics", "/state.json", "/healthz?verbose", "/readyz?verbose")]
         pages.append(http.request("GET", "/metrics", headers={}).body.decode())

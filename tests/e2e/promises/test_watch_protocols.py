@@ -50,7 +50,7 @@ def test_a_watch_has_no_gap(env, watch):
             redis.delete("w/old")
             redis.put("outside", "x")
             redis.call("SET", "w/brief", "2", "PX", 50)
-            wait_for(lambda: cluster.member_status()[1]["keys"] == 2, 30, "the expiry", interval=0.1)
+            wait_for(lambda: cluster.member_status()[1]["keys"] == 2, "the expiry", interval=0.1)
             line.put("w/last", "3")
             last, expected = line.revision("w/last"), ["put w/http 1", "delete w/old", "put w/brief 2", "expire w/brief", "put w/last 3"]
             assert read_until(events, last)[0] == expected

@@ -6,6 +6,7 @@ import shlex
 import subprocess
 
 import pytest
+from deadline import DEADLINE_S
 from operating.exports import USAGE, ctl, put, start, state
 from operating.release_cases import costly_cases
 from operating.releases import RELEASED, numbers, release
@@ -17,7 +18,7 @@ pytestmark = pytest.mark.cluster(n_members=1)
 def offline(env, tmp_path):
     """Runs raftctl with a configuration file that does not exist."""
     def run(*words):
-        return subprocess.run([f"{env.bin}/raftctl", "--config", tmp_path / "raft.conf", *words], capture_output=True, text=True, timeout=60, check=False)
+        return subprocess.run([f"{env.bin}/raftctl", "--config", tmp_path / "raft.conf", *words], capture_output=True, text=True, timeout=DEADLINE_S, check=False)
     return run
 
 
@@ -92,12 +93,12 @@ def test_typing_errors(offline, line, message):
 
 def options_by_command(program):
     """Returns for each command {name: whether it takes a value}, which includes the options of all commands."""
-    rows = json.loads(subprocess.check_output([program, "help", "commands", "--json"], timeout=60))["commands"]
+    rows = json.loads(subprocess.check_output([program, "help", "commands", "--json"], timeout=DEADLINE_S))["commands"]
     return {row["name"]: {option["name"]: bool(option["value"]) for option in rows[0]["options"] + row["options"]} for row in rows[1:]}
 
 
 def error_of(program, words):
-    return subprocess.run([program, *words], capture_output=True, text=True, timeout=60, check=False).stderr
+    return subprocess.run([program, *words], capture_output=True, text=True, timeout=DEADLINE_S, check=False).stderr
 
 
 @pytest.mark.parametrize("version", costly_cases(row for row in RELEASED if numbers(row.version) >= (0, 8)))

@@ -22,7 +22,7 @@ def compact_log(cluster):
         cluster.raftctl("snapshot", "--id", 1)
         return cluster.status()["history"]["oldest_time_ms"]
 
-    wait_for(has_time, 30, "the log to be compacted")
+    wait_for(has_time, "the log to be compacted")
 
 
 @pytest.mark.cluster(n_members=1)

@@ -11,6 +11,7 @@ import time
 
 import pytest
 from cluster import Cluster, wait_for, words_ok, words_value
+from deadline import DEADLINE_S
 from kvclient import ask_all, join, quote, split
 from namespaces.offline import offline
 from steps import Steps
@@ -44,7 +45,7 @@ def test_status_says_who_leads_and_who_is_missing(env):
         status = cluster.status()
         assert status["leader"] == leader
         assert {member["id"]: member["reachable"] for member in status["members"]}[victim] is False
-        wait_for(lambda: cluster.raftctl("status").stdout.endswith(b"\n2 of 3 copies were compared, and agree\n"), 10, "two equal copies")
+        wait_for(lambda: cluster.raftctl("status").stdout.endswith(b"\n2 of 3 copies were compared, and agree\n"), "two equal copies")
         cluster.members[victim].start()
 
 
@@ -73,7 +74,7 @@ class Incomplete(Cluster):
 def test_status_before_there_is_a_cluster(env):
     """Members without data have no copies that could agree."""
     with Incomplete(env, n_members=3) as cluster:
-        result = wait_for(lambda: b"2 of 3 members reachable" in (said := cluster.raftctl("status")).stdout and said, 20, "two members to answer")
+        result = wait_for(lambda: b"2 of 3 members reachable" in (said := cluster.raftctl("status")).stdout and said, "two members to answer")
         assert result.returncode == 1 and b"no leader" in result.stdout and b"is not ready" in result.stdout and b"copies" not in result.stdout, result
 
 
@@ -82,7 +83,7 @@ def test_status_ends_the_line_of_a_warning(env):
     with Cluster(env, n_members=3) as cluster:
         for k in (2, 3):
             cluster.members[k].kill()
-        wait_for(lambda: b"is not ready" in cluster.raftctl("status").stdout, 15, "member 1 to miss its leader")
+        wait_for(lambda: b"is not ready" in cluster.raftctl("status").stdout, "member 1 to miss its leader")
         table = cluster.raftctl("status").stdout
         assert table.endswith(b"\n"), table
 
@@ -203,7 +204,7 @@ def test_transfer_moves_the_leadership(env):
             words_ok(client.ask("put", b"k", b"%d" % target))
             result = cluster.raftctl("transfer", target)
             assert result.returncode == 0, f"{result}"
-            wait_for(lambda wanted=target: cluster.leader() == wanted, 5, f"member {target} to lead")
+            wait_for(lambda wanted=target: cluster.leader() == wanted, f"member {target} to lead")
             words_ok(client.ask("put", b"k", b"%d" % target))
         assert cluster.raftctl("transfer", "77").returncode not in (0, -6, -11)
 
@@ -220,9 +221,9 @@ def test_transfer_that_comes_to_nothing_is_no_success(env):
         attempts = cluster.members[old].log_since_start().count(given_up)
         command = cluster.raftctl_command("--timeout", "15000", "transfer", target)
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as waiting:
-            wait_for(lambda: cluster.members[old].log_since_start().count(given_up) > attempts, 10, "it to be given up")
+            wait_for(lambda: cluster.members[old].log_since_start().count(given_up) > attempts, "it to be given up")
             assert cluster.raftctl("transfer", other).returncode == 0
-            err = waiting.communicate(timeout=20)[1]
+            err = waiting.communicate(timeout=DEADLINE_S)[1]
         assert waiting.returncode == FAILED and b"member %d became the leader, not member %d" % (other, target) in err, f"{waiting} {err}"
         cluster.members[target].resume()
 
@@ -293,11 +294,11 @@ def test_init_writes_a_configuration(env):
 
         def init(*arguments):
             command = [f"{env.bin}/raftctl", "--config", path, "init", *arguments]
-            return subprocess.run(offline(command), capture_output=True, text=True, timeout=20, check=False)
+            return subprocess.run(offline(command), capture_output=True, text=True, timeout=DEADLINE_S, check=False)
 
         def lines():
             check = [f"{env.bin}/raftd", "--check-config", "--config", path]
-            result = subprocess.run(check, capture_output=True, text=True, timeout=20, check=False)
+            result = subprocess.run(check, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
             assert result.returncode == 0, f"{result}"
             with open(path, encoding="utf-8") as file:
                 return file.read().splitlines()
@@ -402,5 +403,5 @@ def test_init_writes_what_members_can_read(env):
     """Members run as a user of their own: a root with a umask of 077 writes a file for them all the same."""
     with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
         path = f"{directory}/raft.conf"
-        subprocess.run([f"{env.bin}/raftctl", "--config", path, "init", "3"], check=True, capture_output=True, timeout=20, umask=0o077)
+        subprocess.run([f"{env.bin}/raftctl", "--config", path, "init", "3"], check=True, capture_output=True, timeout=DEADLINE_S, umask=0o077)
         assert os.stat(path).st_mode & 0o777 == 0o644, oct(os.stat(path).st_mode)

@@ -9,6 +9,7 @@ import tty
 
 import pytest
 from cluster import Cluster, wait_for
+from deadline import DEADLINE_S
 
 NOT_FOUND, USAGE, FAILED = 1, 2, 4
 
@@ -30,7 +31,7 @@ class Tool:
 
 def started(cluster):
     with cluster.connect() as client:
-        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", 30, "the level to rise")
+        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", "the level to rise")
     return Tool(cluster)
 
 
@@ -50,7 +51,7 @@ def test_deadlines(cluster):
     ctl("expire", "nobody", "30", code=NOT_FOUND)
     ctl("ttl", "nobody", code=NOT_FOUND)
     ctl("put", "-t", "1ms", "k", "v")
-    wait_for(lambda: cluster.raftctl("get", "k").returncode == NOT_FOUND, 20, "the key to be gone")
+    wait_for(lambda: cluster.raftctl("get", "k").returncode == NOT_FOUND, "the key to be gone")
     leader = cluster.member_status()[cluster.wait_leader()]
     assert leader["expired_keys"] == 1 and leader["transactions"] == 5, leader
 
@@ -131,7 +132,7 @@ def test_no_command_prints_a_control_character(env):
     """Keys, prefixes, sync's records and credentials can have C1 controls and direction overrides. JSON still has the exact text."""
     text = "é\u009b2J\u202e"
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
-        wait_for(lambda: client.ask("hold", text.encode(), text.encode())[0] == b"OK", 30, "the lock")
+        wait_for(lambda: client.ask("hold", text.encode(), text.encode())[0] == b"OK", "the lock")
         assert client.ask("put", b".raft-http/sync/hosts/host/1/web.service", f'prefix "{text}" hash 1 status "{text}"'.encode())[0] == b"OK"
         for words in (["lock", "--wait", 0, text, "--", "true"], ["app", "add", "odd", "--prefix", text], ["app", "list"], ["scan", ""], ["locks"],
                       ["history", text], ["scan", "--json", ""], ["key", "add", "client", base64.b64encode(b"k" * 32).decode(), text], ["key", "show"],
@@ -152,7 +153,7 @@ def test_get_does_not_control_the_terminal(env):
         tty.setraw(end)
         for value, expected in shown.items():
             assert client.ask("put", b"k", value)[0] == b"OK" and cluster.raftctl("get", "k").stdout == value
-            subprocess.run(cluster.raftctl_command("get", "k"), stdout=end, timeout=20, check=True)
+            subprocess.run(cluster.raftctl_command("get", "k"), stdout=end, timeout=DEADLINE_S, check=True)
             assert os.read(terminal, 1000) == expected + b"\n", value
         os.close(terminal)
         os.close(end)

@@ -9,6 +9,7 @@ import threading
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
+from deadline import DEADLINE_S
 from injection.held_socket import held_bridge
 from operating.unprivileged_user import User
 
@@ -16,7 +17,7 @@ NOT_FOUND, USAGE, UNREACHABLE, FAILED, TIMEOUT = 1, 2, 3, 4, 5
 
 
 def operator(cluster, *words, data=b""):
-    return subprocess.run(cluster.raftctl_command(*words), input=data, capture_output=True, timeout=60, check=False)
+    return subprocess.run(cluster.raftctl_command(*words), input=data, capture_output=True, timeout=DEADLINE_S, check=False)
 
 
 READS = [
@@ -40,7 +41,7 @@ def fill(cluster):
     """Writes binary keys and values, and more data than fits a single page of a scan."""
     values = {b"text": "two\nlines, é".encode(), b"binary": bytes(range(256)), b"empty": b"", b"-s": b"an option?", b"\xff": b"odd"}
     with cluster.connect() as client:
-        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", 30, "the level to rise")
+        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", "the level to rise")
         for key, value in {**values, **{b"many/%d" % k: b"v" * 4000 for k in range(200)}}.items():
             words_ok(client.ask("put", key, value))
 
@@ -178,7 +179,7 @@ def test_scripts_do_not_see_a_restart_of_the_bridge(env):
         try:
             for _ in range(5):
                 wanted = len(results) + 5
-                wait_for(lambda n=wanted: len(results) >= n, 30, "some writes")
+                wait_for(lambda n=wanted: len(results) >= n, "some writes")
                 bridge.stop()
                 bridge.start()
         finally:
@@ -195,7 +196,7 @@ def test_a_request_that_a_stopping_bridge_has_not_read(env):
         path = f"{cluster.dir}/stopping.sock"
         listener.bind(path)
         listener.listen()
-        listener.settimeout(30)
+        listener.settimeout(DEADLINE_S)
         user = User(cluster)
         user.use_socket(path)
         for reads in (False, True):
@@ -206,7 +207,7 @@ def test_a_request_that_a_stopping_bridge_has_not_read(env):
                     with listener.accept()[0] as second:
                         assert second.recv(100) == b"put k v\n"
                         second.sendall(b"OK 7\n")
-                shown, error = command.communicate(timeout=30)
+                shown, error = command.communicate(timeout=DEADLINE_S)
             if reads:
                 assert command.returncode == TIMEOUT and b"may or may not have taken effect" in error, error
             else:
@@ -219,13 +220,13 @@ def test_a_request_that_a_stopping_bridge_has_not_read(env):
 def test_only_a_bridge_without_watches_is_called_too_old(env, tmp_path, command, code, is_old):
     """A stand-in for the bridge rejects the request with a text that says nothing. Its reply to a bare `watch` shows whether it is old."""
     with socket.create_server(f"{tmp_path}/s", family=socket.AF_UNIX) as listener:
-        listener.settimeout(60)
+        listener.settimeout(DEADLINE_S)
         with subprocess.Popen([f"{env.bin}/raftctl", "--socket", f"{tmp_path}/s", command, "k"], stderr=subprocess.PIPE) as process:
             with listener.accept()[0] as connection, connection.makefile() as requests:
                 for reply in f"ERR {code} first", f"ERR {'unknown_command' if is_old else 'bad_request'} second":
                     assert requests.readline()
                     connection.sendall(reply.encode() + b"\n")
-            error = process.communicate(timeout=60)[1].decode()
+            error = process.communicate(timeout=DEADLINE_S)[1].decode()
     assert ("is too old" if is_old else f"ERR {code} first") in error, error
     assert process.returncode == (USAGE if (command, code, is_old) == ("watch", "bad_request", False) else FAILED)
 
@@ -248,7 +249,7 @@ def test_timeouts_are_worded_for_raftctl(env):
         assert operator(cluster, "put", "k", "v").returncode == 0
         for member in 2, 3:
             cluster.members[member].kill()
-        wait_for(lambda: operator(cluster, "status").returncode == NOT_FOUND, 30, "the loss of the leader")
+        wait_for(lambda: operator(cluster, "status").returncode == NOT_FOUND, "the loss of the leader")
         for words, text in (["get", "k"], b"no leader replied in time. Run"), (["put", "k", "w"], b"in time. Nothing was changed."):
             result = operator(cluster, "--timeout", 1000, *words)
             assert result.returncode == TIMEOUT and text in result.stderr, result
@@ -272,6 +273,6 @@ def test_a_list_that_is_cut_short_does_not_look_complete(env):
             cluster.members[1].resume()
             assert process.returncode == TIMEOUT and len(output) > 400_000, f"{command}: {process.returncode}, {len(output)} bytes"
             assert output.endswith(b"}\n" if "--json" in command else b'\n"incomplete: raftctl failed here'), output[-80:]
-            wait_for(lambda: user.run("count", "").returncode == 0, 10, "the member to answer again")
+            wait_for(lambda: user.run("count", "").returncode == 0, "the member to answer again")
         cluster.members[1].stop()
         assert operator(cluster, "scan", "--json", "").stdout == user.run("scan", "--json", "").stdout == b"[\n"

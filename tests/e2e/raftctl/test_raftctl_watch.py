@@ -28,19 +28,19 @@ def test_raftctl_watch(cluster):
         words_ok(client.ask("put", b"config/a", b"two words"))
         with open(path, "wb") as output, subprocess.Popen(cluster.raftctl_command("watch", "config/"), stdout=output, stderr=subprocess.PIPE) as watch:
             try:
-                wait_for(lambda: lines() == ["AT"], 20, "the watch to begin")
+                wait_for(lambda: lines() == ["AT"], "the watch to begin")
                 words_ok(client.ask("put", b"config/b", b"1"))
                 words_ok(client.ask("put", b"other", b"1"))
-                wait_for(lambda: lines()[1:] == [["PUT", "config/b 1"], "AT"], 20, "the first change")
+                wait_for(lambda: lines()[1:] == [["PUT", "config/b 1"], "AT"], "the first change")
                 cluster.members[cluster.wait_leader()].kill()
                 cluster.bridge.kill()
                 put("config/c", "")
                 cluster.bridge.start()
-                wait_for(lambda: lines()[3:] == [["PUT", 'config/c ""'], "AT"], 20, "the change while the bridge was down")
+                wait_for(lambda: lines()[3:] == [["PUT", 'config/c ""'], "AT"], "the change while the bridge was down")
                 cluster.bridge.stop()  # Unlike a killed bridge, a stopped bridge ends each watch with a final line.
                 put("config/c", "1")
                 cluster.bridge.start()
-                wait_for(lambda: lines()[5:] == [["PUT", "config/c 1"], "AT"], 20, "the change while the bridge restarted")
+                wait_for(lambda: lines()[5:] == [["PUT", "config/c 1"], "AT"], "the change while the bridge restarted")
             finally:
                 watch.terminate()
                 assert watch.stderr.read().count(b"\n") <= 2, "it says more than once for a restart that it waits for the bridge"
@@ -83,7 +83,7 @@ def test_raftctl_watch_as_json(cluster, client):
         assert result.returncode == 0, result
         return [json.loads(line) for line in result.stdout.splitlines()]
 
-    wait_for(lambda: client.ask("release", b"nothing") == [b"NOT_FOUND"], 30, "the level to rise")
+    wait_for(lambda: client.ask("release", b"nothing") == [b"NOT_FOUND"], "the level to rise")
     before = words_ok(client.ask("put", b"other", b"0"))
     for key, value in ((b"k/a", b"two\nlines \xc3\xa9"), (b"k/b", bytes(range(256))), (b"k/\xff", b"")):
         words_ok(client.ask("put", key, value))
@@ -96,7 +96,7 @@ def test_raftctl_watch_as_json(cluster, client):
     words_ok(client.ask("put", b"k/c", b""))
     words_ok(client.ask("delete", b"k/a"))
     words_ok(client.ask("txn", "put", "-t", "1ms", b"k/c", b"1", "delete", b"k/b"))
-    wait_for(lambda: client.ask("get", b"k/c") == [b"NOT_FOUND"], 30, "the key to expire")
+    wait_for(lambda: client.ask("get", b"k/c") == [b"NOT_FOUND"], "the key to expire")
     changes = watch("--count", 5, "k/", position["revision"])
     assert [(change["event"], change.get("key"), change.get("value")) for change in changes] == [
         ("put", "k/c", ""), ("delete", "k/a", None), ("put", "k/c", "1"), ("delete", "k/b", None), ("expire", "k/c", None), ("at", None, None),

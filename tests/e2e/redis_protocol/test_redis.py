@@ -139,7 +139,7 @@ def test_locks_end_with_tcp_connections(env):
                     assert client.ask("RAFT.HOLD", "mine", "me").content[0].content == b"1"
                     if waits[0] == b"RAFT.HOLD" or not behind:  # Nothing is pipelined after RAFT.WATCH, because any request ends a watch.
                         client.send(encode(waits) + behind)
-                    wait_for(lambda: re.search(r"timer:\(keepalive,(\d|1[0-4])(\.\d+)?sec", timers(port)), 5, "a probe to be due within 15 s")
+                    wait_for(lambda: re.search(r"timer:\(keepalive,(\d|1[0-4])(\.\d+)?sec", timers(port)), "a probe to be due within 15 s")
                     assert other.ask("RAFT.HOLD", "mine", "other").content[0].content == b"0"
                 assert other.ask("RAFT.HOLD", "mine", "other", "WAIT", "3600000").content[0].content == b"1"
                 assert other.ask("RAFT.RELEASE", "mine").content[0].content == b"1"
@@ -157,7 +157,7 @@ def test_a_key_that_was_given_back_leaves_no_time_limit(env):
             former.send(encode([b"GET", b"page"]) * 12)
             holder.ask("RAFT.HOLD", "second", "me")
             holder.send(encode([b"GET", b"page"]) * 12)
-            wait_for(lambda: other.ask("EXISTS", "second").content == b"0", 90, "the holder to be cut off")
+            wait_for(lambda: other.ask("EXISTS", "second").content == b"0", "the holder to be cut off")
             assert [len(parse(former.receive()).content) for _ in range(12)] == [900000] * 12
 
 
@@ -209,7 +209,7 @@ def test_a_taken_tcp_port(env):
             assert client.ask("SET", "a", "1").content == b"OK"
             assert f"port {port}: Address already in use" in cluster.bridge.log_since_start()
             other.close()
-            wait_for(lambda: "listening for Redis clients" in cluster.bridge.log_since_start(), 10, "the bridge to take the port")
+            wait_for(lambda: "listening for Redis clients" in cluster.bridge.log_since_start(), "the bridge to take the port")
             with Connection(("127.0.0.1", port)) as remote:
                 assert remote.ask("GET", "a").content == b"1"
 
@@ -225,7 +225,7 @@ def restart_with_password(cluster, **file):
     cluster.bridge.stop()
     write_password(cluster, **file)
     cluster.bridge.start()
-    wait_for(lambda: "serving clients" in cluster.bridge.log_since_start(), 10, "the bridge to serve clients")
+    wait_for(lambda: "serving clients" in cluster.bridge.log_since_start(), "the bridge to serve clients")
 
 
 def test_health_warns_of_a_port_without_a_password(env):
@@ -248,7 +248,7 @@ def test_health_warns_of_a_port_without_a_password(env):
 def exchange(address, pieces):
     """Sends each chunk and waits for a reply to it, and then reads until the connection closes.
     Returns all replies, without the parts that differ between versions of Redis."""
-    with Connection(address, timeout=10) as client:
+    with Connection(address) as client:
         replies = []
         for piece in pieces:
             client.send(piece)
@@ -274,7 +274,7 @@ def test_a_password_guards_the_tcp_port(env):
         restart_with_password(cluster, mode=0o644)
         assert "chmod 600" in cluster.bridge.log_since_start() and not listens(port)
         write_password(cluster)
-        wait_for(lambda: listens(port), 10, "the TCP port")
+        wait_for(lambda: listens(port), "the TCP port")
         for pieces in [[encode([word.encode() for word in words]) for words in requests], *([raw] for raw in malformed)]:
             # Only the bridge gets the requests as a pipeline, because Redis 8 drops its reply to a wrong password in a pipeline.
             replies = [exchange(redis.socket, pieces), exchange(("127.0.0.1", port), [b"".join(pieces)])]
@@ -294,7 +294,7 @@ def test_a_password_file_never_means_no_password(env):
         assert "looks like a comment" in cluster.bridge.log_since_start() and not listens(port)
         for text, password in (("#", "#"), ("#secret\n", "#secret"), ("\ufeffsecret\r\n", "secret")):
             restart_with_password(cluster, text=text)
-            wait_for(lambda: listens(port), 10, "the TCP port")
+            wait_for(lambda: listens(port), "the TCP port")
             with Connection(("127.0.0.1", port)) as client:
                 assert client.ask("GET", "a").content.startswith(b"NOAUTH")
                 assert client.ask("AUTH", password).content == b"OK"
@@ -304,7 +304,7 @@ def test_other_hosts_always_need_a_password(env):
     """Without a password, an address that other hosts can reach stays closed, even with open-to-network."""
     port = free_ports(1)[0]
     with Cluster(env, n_members=1, bridge={"redis_listen": f"open-to-network tcp://0.0.0.0:{port}"}) as cluster:
-        wait_for(lambda: "would let other hosts connect without a password" in cluster.bridge.log_since_start(), 10, "the error")
+        wait_for(lambda: "would let other hosts connect without a password" in cluster.bridge.log_since_start(), "the error")
         assert not listens(port)
 
 
@@ -321,7 +321,7 @@ def test_a_password_from_systemd(env):
             if answer is None:
                 assert f"{cluster.dir}/private/redis.password is empty" in cluster.bridge.log_since_start() and not listens(port)
                 continue
-            wait_for(lambda: listens(port), 10, "the TCP port")
+            wait_for(lambda: listens(port), "the TCP port")
             with Connection(("127.0.0.1", port)) as client:
                 assert client.ask("PING").content.startswith(answer)
 
@@ -335,7 +335,7 @@ def test_clients_that_do_not_read_share_a_limit(env):
         contextlib.ExitStack() as stack,
     ):
         slow, modest = ([stack.enter_context(Connection(cluster.socket)) for _ in range(n)] for n in (90, 10))
-        reader, publisher = (stack.enter_context(Connection(cluster.socket, timeout=60)) for _ in range(2))
+        reader, publisher = (stack.enter_context(Connection(cluster.socket)) for _ in range(2))
         for client in slow:
             client.ask("SUBSCRIBE", "large")
         for client in modest:
@@ -387,5 +387,5 @@ def test_client_list_shows_addresses_and_idle_time(env):
         with Connection(("127.0.0.1", port)) as quiet, Connection(("127.0.0.1", port)) as asker:
             number, own = quiet.ask("CLIENT", "ID").number(), quiet.socket.getsockname()[1]
             assert f" addr=127.0.0.1:{own} laddr=127.0.0.1:{port} ".encode() in asker.ask("CLIENT", "LIST", "ID", 99, number, 50).content
-            wait_for(lambda: b" idle=0 " not in asker.ask("CLIENT", "LIST", "ID", number).content, 10, "the idle time to grow", interval=0.1)
+            wait_for(lambda: b" idle=0 " not in asker.ask("CLIENT", "LIST", "ID", number).content, "the idle time to grow", interval=0.1)
             assert b" idle=0 " in quiet.ask("CLIENT", "INFO").content

@@ -52,7 +52,7 @@ def wait_counts(clients):
     """Waits until each program has printed COUNTS more lines."""
     goals = {client: len(client.lines()) + COUNTS for client in clients}
     for client, goal in goals.items():
-        wait_for(lambda: len(client.lines()) >= goal, TIMEOUT_S, f"{client.name} to count", interval=0.05)
+        wait_for(lambda: len(client.lines()) >= goal, f"{client.name} to count", interval=0.05)
 
 
 def check_faults(env, commands):

@@ -6,6 +6,7 @@ import selectors
 
 import pytest
 from cluster import Cluster, wait_for
+from deadline import DEADLINE_S
 from resp import CLOSED, Connection, encode, parse
 
 
@@ -23,7 +24,7 @@ def test_messages_reach_all_hosts_in_order_with_the_writes(env):
     """Subscribers on two bridges get each message exactly once and in order with the writes, even while the leader dies."""
     with Cluster(env, n_members=3) as cluster, contextlib.ExitStack() as stack:
         paths = [cluster.socket, cluster.add_bridge("other")[1]]
-        writer, *listeners = (stack.enter_context(Connection(path, timeout=20)) for path in [cluster.socket, *paths])
+        writer, *listeners = (stack.enter_context(Connection(path)) for path in [cluster.socket, *paths])
         for listener in listeners:
             assert listener.ask("SUBSCRIBE", "news").is_list() and listener.ask("SUBSCRIBE", "__changes__:key").is_list()
         for burst in range(4):
@@ -69,7 +70,7 @@ def test_commands_after_a_subscription_are_answered(env):
 def test_the_holder_of_a_lock_subscribes(env):
     """A connection that holds a lock can subscribe, and gets its messages."""
     with Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as holder, Connection(cluster.socket) as publisher:
-        wait_for(lambda: holder.ask("RAFT.HOLD", "lock", "mine").kind != b"-", 30, "the lock")
+        wait_for(lambda: holder.ask("RAFT.HOLD", "lock", "mine").kind != b"-", "the lock")
         assert holder.ask("SUBSCRIBE", "news").is_list()
         publisher.ask("PUBLISH", "news", "hello")
         assert words(holder) == [b"message", b"news", b"hello"]
@@ -84,8 +85,8 @@ def test_a_transaction_publishes_without_its_client(env):
         with Connection(cluster.socket) as client:
             client.send(pipeline("MULTI", "SET key 1", "PUBLISH news written", "EXEC"))
             # Wait for a reply, because closing a socket with unread data resets the connection.
-            assert select.select([client.socket], [], [], 10)[0]
-        wait_for(lambda: other.ask("CLIENT", "LIST").content.count(b"\n") == 2, 10, "the bridge to drop the connection")
+            assert select.select([client.socket], [], [], DEADLINE_S)[0]
+        wait_for(lambda: other.ask("CLIENT", "LIST").content.count(b"\n") == 2, "the bridge to drop the connection")
         cluster.members[1].resume()
         assert words(listener) == [b"message", b"news", b"written"] and other.ask("GET", "key").content == b"1"
 
@@ -111,7 +112,7 @@ def test_publish_needs_no_transactions(env):
 
 def test_subscribers_notice_that_messages_are_missing(env):
     """After the cluster is recreated, the bridge disconnects its subscribers, and a new subscription works."""
-    with Cluster(env, n_members=1) as cluster, Connection(cluster.socket, timeout=20) as listener, Connection(cluster.socket) as writer:
+    with Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as writer:
         listener.ask("SUBSCRIBE", "news")
         writer.ask("PUBLISH", "news", "old")
         assert words(listener)[2] == b"old"
@@ -119,7 +120,7 @@ def test_subscribers_notice_that_messages_are_missing(env):
         cluster.wipe(1)
         cluster.members[1].start()
         assert listener.receive() == CLOSED
-        wait_for(lambda: writer.ask("SET", "a", "1").content == b"OK", 20, "a write")
+        wait_for(lambda: writer.ask("SET", "a", "1").content == b"OK", "a write")
         with Connection(cluster.socket) as again:
             again.ask("SUBSCRIBE", "news")
             writer.ask("PUBLISH", "news", "new")

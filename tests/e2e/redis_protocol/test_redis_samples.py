@@ -10,6 +10,7 @@ import urllib.request
 
 import manual
 from cluster import Cluster, free_ports, wait_for
+from deadline import DEADLINE_S
 from injection.held_socket import held_bridge
 from third_party.redis_server import RedisServer
 from resp import Connection
@@ -37,7 +38,7 @@ class Instance:
         data = urllib.parse.urlencode(form).encode() if form is not None else None
         request = urllib.request.Request(self.address + path, data, {"Cookie": cookie})
         try:
-            with urllib.request.urlopen(request, timeout=30) as reply:
+            with urllib.request.urlopen(request, timeout=DEADLINE_S) as reply:
                 return reply.status, reply.read().decode(), (reply.headers["Set-Cookie"] or "").split(";")[0]
         except urllib.error.HTTPError as error:
             with error:
@@ -82,7 +83,7 @@ def test_web_sessions(env):
 
 
 def run_copy(*words, prefix=()):
-    return subprocess.run([*prefix, PYTHON, EXAMPLES / "copy-from-redis/copy-from-redis", *words], capture_output=True, text=True, timeout=60, check=False)
+    return subprocess.run([*prefix, PYTHON, EXAMPLES / "copy-from-redis/copy-from-redis", *words], capture_output=True, text=True, timeout=DEADLINE_S, check=False)
 
 
 def copy(redis, cluster, *options):
@@ -162,7 +163,7 @@ def test_copy_from_a_redis_cluster(env):
             assert "some slots have no master" in copy(first, cluster).stderr
             two.ask("CLUSTER", "ADDSLOTSRANGE", 8192, 16383)
             one.ask("CLUSTER", "MEET", "127.0.0.1", ports[1], ports[3])
-            wait_for(lambda: all(b"cluster_state:ok" in node.ask("CLUSTER", "INFO").content for node in (one, two)), 30, "the Redis Cluster")
+            wait_for(lambda: all(b"cluster_state:ok" in node.ask("CLUSTER", "INFO").content for node in (one, two)), "the Redis Cluster")
             for k in range(40):
                 assert b"OK" in [node.ask("SET", f"app:{k}", k, "EX", 1000).content for node in (one, two)]
             new.ask("MSET", "app:{a}gone", 1, "app:{b}gone", 1)
@@ -300,7 +301,7 @@ def test_the_exact_count_of_the_manual(env):
 
         def wait_counts():
             goals = [counter.n_counted + COUNTS for counter in counters]
-            wait_for(lambda: all(counter.n_counted >= goal for counter, goal in zip(counters, goals)), 60, "all to count")
+            wait_for(lambda: all(counter.n_counted >= goal for counter, goal in zip(counters, goals)), "all to count")
 
         try:
             wait_counts()
@@ -312,7 +313,7 @@ def test_the_exact_count_of_the_manual(env):
             for counter in counters:
                 counter.stopping.set()
             for counter in counters:
-                counter.join(60)
+                counter.join(DEADLINE_S)
         with Connection(path) as connection:
             assert connection.ask("GET", "n").number() == sum(counter.n_counted for counter in counters)
         env.note(", ".join(f"{name} {sum(getattr(counter, f'n_{name}') for counter in counters)}" for name in ("counted", "repeated", "found")))

@@ -5,18 +5,18 @@ import subprocess
 
 import manual
 from cluster import Cluster, free_ports, wait_for
+from deadline import DEADLINE_S
 from shown_output import expect_shown
 from store_clients.example_shell import run_example, wait_for_leases
 from store_clients.protocol_clients import PATIENT
 
-TIMEOUT_S = 60
 AS_IN_A_TERMINAL = {"redis-cli": "redis-cli --no-raw"}
 
 
 def cli(path, *arguments, text=None, status=0, errors=""):
     """Runs redis-cli, checks its exit status and error output, and returns its standard output."""
     command = ["redis-cli", "-s", path, *map(str, arguments)]
-    result = subprocess.run(command, input=text or "", capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    result = subprocess.run(command, input=text or "", capture_output=True, text=True, timeout=DEADLINE_S, check=False)
     assert result.returncode == status and result.stderr == errors, f"{command}: {result}"
     return result.stdout
 
@@ -51,7 +51,7 @@ def check_many_keys(path):
 def check_benchmark(path, *options):
     """Checks that redis-benchmark completes all tests. It would stop at the first error reply."""
     command = ["redis-benchmark", "-s", path, "-t", "ping,set,get,incr,mset", "-n", "5000", "-r", "1000", "--csv", *options]
-    result = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    result = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
     tests = [line.split('"')[1] for line in result.stdout.splitlines()[1:]]
     assert result.returncode == 0 and tests == ["PING_INLINE", "PING_MBULK", "SET", "GET", "INCR", "MSET (10 keys)"], result
 
@@ -63,9 +63,9 @@ def test_redis_cli(cluster):
     command = ["redis-cli", "-s", cluster.socket, "-r", "1000", "incr", "count"]
     with open(f"{cluster.dir}/count", "w+", encoding="ascii") as output:
         with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT) as counting:
-            wait_for(lambda: cli(cluster.socket, "get", "count").strip().isdigit(), TIMEOUT_S, "the first count")
+            wait_for(lambda: cli(cluster.socket, "get", "count").strip().isdigit(), "the first count")
             cluster.members[cluster.wait_leader()].kill()
-            assert counting.wait(TIMEOUT_S) == 0
+            assert counting.wait(DEADLINE_S) == 0
         output.seek(0)
         assert output.read().split() == [str(number) for number in range(1, 1001)]
 
@@ -78,7 +78,7 @@ def type_guarded_write(path):
         reply = typed.stdout.readline()
         assert reply == "1) (integer) 1\n", reply
         reply += typed.stdout.readline()
-        output = reply + typed.communicate(transaction.replace("902", reply.split()[-1]) + "\n", timeout=TIMEOUT_S)[0]
+        output = reply + typed.communicate(transaction.replace("902", reply.split()[-1]) + "\n", timeout=DEADLINE_S)[0]
     return re.sub(r"^\([\d.]+s\)\n", "", output, flags=re.M)  # redis-cli adds the duration of a command that was slow.
 
 

@@ -11,8 +11,8 @@ from scrape import Metrics
 
 
 def connect(path):
-    connection = Connection(path, timeout=60)
-    wait_for(lambda: connection.ask("MSETNX", "level", "5").kind == b":", 30, "the level to rise")
+    connection = Connection(path)
+    wait_for(lambda: connection.ask("MSETNX", "level", "5").kind == b":", "the level to rise")
     return connection
 
 
@@ -91,7 +91,7 @@ def test_after_a_rejected_select(env):
             switching.ask(*words)
         assert [reply.kind for reply in switching.ask("EXEC").content] == [b":", b"-", b"-", b"+"]
         assert switching.ask("FLUSHDB").content == b"OK"
-        wait_for(lambda: "rejected flushall" in str(cluster.bridge.log_since_start()), 10, "the log")
+        wait_for(lambda: "rejected flushall" in str(cluster.bridge.log_since_start()), "the log")
         assert str(cluster.bridge.log_since_start()).count("rejected select") == 1
 
 
@@ -108,7 +108,7 @@ def test_rejections_are_logged_once_and_counted(env):
             inline.send(b"SET password first-line\r\nsecret\r\n")
             assert inline.receive_line().startswith(b"+OK") and inline.receive_line().startswith(b"-ERR unknown command")
         client.ask("HSET", "last", "field", 1)
-        log = wait_for(lambda: "rejected hset" in (text := pathlib.Path(cluster.bridge.log_path).read_text()) and text, 10, "the log")
+        log = wait_for(lambda: "rejected hset" in (text := pathlib.Path(cluster.bridge.log_path).read_text()) and text, "the log")
         for line in ("rejected zadd from a Redis client: raft-kv has no sorted sets", "rejected script:", "rejected unknown", "rejected client|tracking",
                      "rejected nosuch", "Socket.IO or Hocuspocus"):
             assert log.count(line) == 1, (line, log)
@@ -156,8 +156,8 @@ def test_a_client_too_many(env):
                 redis_client.send(encode([b"GET", b"k"]))
                 return redis_client.receive() == b"-ERR max number of clients reached\r\n"
 
-        with wait_for(accepted, 10, "a connection"), wait_for(accepted, 10, "a connection"):
-            wait_for(told_in_resp, 10, "the error of Redis")
+        with wait_for(accepted, "a connection"), wait_for(accepted, "a connection"):
+            wait_for(told_in_resp, "the error of Redis")
             for request in (b"get k\n", b""):
                 with cluster.connect() as line_client:
                     line_client.send(request)

@@ -7,6 +7,7 @@ import struct
 import zmtp
 import pytest
 from cluster import Cluster, Skip, wait_for, words_ok
+from deadline import DEADLINE_S
 from kvclient import ask_all, join
 from scrape import Metrics
 
@@ -28,7 +29,7 @@ def redis(client, commands):
 
 def wait_level(cluster):
     with cluster.connect() as client:
-        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", 20, "the level to rise")
+        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", "the level to rise")
 
 
 def metric(cluster, k, name, **labels):
@@ -60,12 +61,12 @@ def starts_only_with_the_memory_that_it_names(cluster, too_little_mib, n_keys):
     command = member.command
     member.command = ["prlimit", f"--as={too_little_mib * MIB}", *command]
     member.start(wait=False)
-    member.wait_exit(78, timeout=60)
+    member.wait_exit(78)
     needed = re.search(r"it needs up to (\d+) MiB", member.log_since_start())
     assert needed and n_keys < int(needed[1]) < 2000, member.log_since_start()
     member.command = ["prlimit", f"--as={int(needed[1]) * MIB}", *command]
     member.start()
-    wait_for(lambda: cluster.raftctl("count", "k").stdout == b"%d\n" % n_keys, 60, "all keys")
+    wait_for(lambda: cluster.raftctl("count", "k").stdout == b"%d\n" % n_keys, "all keys")
 
 
 def test_member_without_memory_for_its_log_says_how_much_it_needs(env):
@@ -90,7 +91,7 @@ def test_member_without_memory_for_its_snapshot_says_how_much_it_needs(env):
         wait_level(cluster)
         assert set(redis(client, [("SETRANGE", f"k{k}", 1_000_000, "x") for k in range(200)])) == {b":1000001"}
         assert cluster.raftctl("snapshot", "--id", 1).returncode == 0
-        wait_for(lambda: cluster.member_status()[1]["snapshot_index"] > 200, 60, "the snapshot")
+        wait_for(lambda: cluster.member_status()[1]["snapshot_index"] > 200, "the snapshot")
         cluster.members[1].stop()
         starts_only_with_the_memory_that_it_names(cluster, 150, 200)
 
@@ -145,10 +146,10 @@ def test_client_that_reads_no_answers_cannot_fill_a_member(env):
         with cluster.dial(1) as connection:
             for _ in range(200):
                 connection.send(frame)
-            wait_for(lambda: metric(cluster, 1, "raftkv_reads_total", outcome="busy") > 0, 30, "reads to be refused")
+            wait_for(lambda: metric(cluster, 1, "raftkv_reads_total", outcome="busy") > 0, "reads to be refused")
             assert 16 * MIB < metric(cluster, 1, "raftkv_queue_bytes", queue="clients") <= 80 * MIB
             assert client.ask("get", b"k" * 1000)[0] == b"VALUE"
-        wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") < 10_000, 100, "the account to be empty")
+        wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") < 10_000, "the account to be empty", timeout=2 * DEADLINE_S)
 
 
 def test_replies_on_their_way_do_not_stop_the_writes_of_a_client(env):
@@ -164,10 +165,10 @@ def test_replies_on_their_way_do_not_stop_the_writes_of_a_client(env):
 
         with cluster.dial(1) as connection:
             connection.send(zmtp.client_frame(xxh3, cluster.name, gets))
-            wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") > 33 * MIB, 30, "replies to queue up")
+            wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") > 33 * MIB, "replies to queue up")
             applied, busy = proposals("applied"), proposals("busy")
             connection.send(zmtp.client_frame(xxh3, cluster.name, [register]))
-            wait_for(lambda: proposals("applied") + proposals("busy") > applied + busy, 30, "the write to be answered")
+            wait_for(lambda: proposals("applied") + proposals("busy") > applied + busy, "the write to be answered")
             assert proposals("busy") == busy
 
 
@@ -183,14 +184,14 @@ def test_replies_that_nobody_reads_share_one_limit(env):
         for _ in range(20):
             connection = stack.enter_context(cluster.dial(1))
             connection.send(frame)
-        wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") > 100 * MIB, 30, "the account to fill")
+        wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") > 100 * MIB, "the account to fill")
         for _ in range(300):
             assert client.ask("get", b"small")[0] == b"VALUE"
         assert metric(cluster, 1, "raftkv_queue_bytes", queue="clients") <= 161 * MIB
         assert cluster.members[1].rss() - before < 224 * MIB or env.sanitized(cluster.bin)
         stack.close()
         assert client.ask("get", b"large")[0] == b"VALUE"
-        wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") < 10_000, 100, "the account to be empty")
+        wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") < 10_000, "the account to be empty", timeout=2 * DEADLINE_S)
 
 
 def test_values_of_changing_sizes_leave_no_holes(env):
@@ -215,7 +216,7 @@ def test_values_of_changing_sizes_leave_no_holes(env):
             ask_all(cluster.socket, [join("delete", key) for k, key in enumerate(keys) if k % 10], connections=1)
         env.note(f"{most / limit:.2f} times store_max")
         assert most < 1.5 * limit or env.sanitized(cluster.bin)
-        wait_for(lambda: cluster.members[1].rss() < 1.5 * 64 * MIB or env.sanitized(cluster.bin), 20, "free memory to be given back")
+        wait_for(lambda: cluster.members[1].rss() < 1.5 * 64 * MIB or env.sanitized(cluster.bin), "free memory to be given back")
 
 
 def test_a_snapshot_adds_only_what_it_holds(env):
@@ -247,4 +248,4 @@ def test_a_snapshot_adds_only_what_it_holds(env):
         env.note(f"{taken / limit:.2f} times store_max, of which the dump holds {held / limit:.2f}")
         assert 1.5 * limit < taken < 1.5 * limit + held or env.sanitized(cluster.bin)
         ask_dump(applied, b"z")  # the last page
-        wait_for(lambda: cluster.members[1].rss() < 1.5 * limit or env.sanitized(cluster.bin), 30, "the memory to be given back")
+        wait_for(lambda: cluster.members[1].rss() < 1.5 * limit or env.sanitized(cluster.bin), "the memory to be given back")

@@ -15,6 +15,7 @@ import curve
 import zmtp
 from store_clients.client_hosts import ClientHosts
 from cluster import Cluster, Skip, wait_for, words_ok
+from deadline import DEADLINE_S
 from scrape import Metrics
 from store_clients.watcher import Watcher
 
@@ -80,7 +81,7 @@ def test_what_a_bridge_uses(env):
             return min(counts) >= 6 and counts
 
         began, before = time.monotonic(), count_requests()
-        counts = wait_for(count_six_of_each, 60, "six writes and six reads", interval=0.1)
+        counts = wait_for(count_six_of_each, "six writes and six reads", interval=0.1)
         assert max(counts) <= time.monotonic() - began + 3, counts
         metrics = Metrics(f"{cluster.dir}/metrics")
         assert (metrics.value("raftkv_sessions"), metrics.value("raftkv_leases")) == (2, 1)
@@ -93,7 +94,7 @@ def test_a_bridge_of_a_fleet_reconnects_sparingly(env):
         cluster.members[1].kill()
         began = time.monotonic()
         with socket.create_server(("127.0.0.1", int(cluster.endpoints[1][1].rpartition(":")[2]))) as port:
-            port.settimeout(30)
+            port.settimeout(DEADLINE_S)
             for attempts in range(1, 31):
                 port.accept()[0].close()
                 assert attempts <= 6 + 20 * (time.monotonic() - began)
@@ -130,7 +131,7 @@ def test_some_handshakes_of_a_distant_fleet_always_finish(env):
             def shake_hands(self):
                 for _ in range(2100):
                     stack.enter_context(zmtp.connect(endpoint))
-                wait_for(lambda: "are waiting for their handshake" in cluster.members[1].log_since_start(), 30, "an eviction")
+                wait_for(lambda: "are waiting for their handshake" in cluster.members[1].log_since_start(), "an eviction")
                 super().shake_hands()
 
         with Overtaken(endpoint, access_keys.curve_client(cluster.dir, "operator"), 30) as connection:
@@ -149,7 +150,7 @@ def test_all_connections_of_a_fleet_can_wait_at_once(env):
             for connection in connections:
                 connection.send(get)
             wait_for(lambda: Metrics(f"{cluster.dir}/{leader}.metrics").value("raftkv_queue_items", queue="clients") >= len(connections),
-                     20, "all reads to wait", interval=0.1)
+                     "all reads to wait", interval=0.1)
             follower.resume()
             for connection in connections:
                 assert b"RKVC" in connection.receive()
@@ -160,7 +161,7 @@ def test_leadership_moves_to_the_member_that_a_fleet_reaches(cluster):
     """200 clients keep asking a follower for the leader, as bridges do if a firewall hides the leader. That follower takes over."""
     follower = cluster.followers(cluster.wait_leader())[0]
     with connections_to(cluster, follower, 200) as connections:
-        wait_for(lambda: ask_for_leader(cluster, connections) or cluster.leader() == follower, 45, "the transfer", interval=0.3)
+        wait_for(lambda: ask_for_leader(cluster, connections) or cluster.leader() == follower, "the transfer", interval=0.3)
 
 
 @pytest.mark.cluster(n_members=2)
@@ -177,7 +178,7 @@ def test_a_member_follows_one_blocked_bridge_in_30_seconds(cluster):
 
     began = time.monotonic()
     for leader, successor in (first, second), (second, first):
-        wait_for(lambda pair=(leader, successor): report_blocked(*pair), 30, "the transfer to begin", interval=0.1)
+        wait_for(lambda pair=(leader, successor): report_blocked(*pair), "the transfer to begin", interval=0.1)
         assert cluster.wait_leader(other_than=leader) == successor
-    wait_for(lambda: cluster.raftctl("put", "k", "v").returncode == 0, 30, "the leader to serve")
+    wait_for(lambda: cluster.raftctl("put", "k", "v").returncode == 0, "the leader to serve")
     assert not report_blocked(first, second) or time.monotonic() - began >= 30

@@ -15,7 +15,7 @@ def measure(cluster):
     elections = sum(member["elections"] for member in cluster.status()["members"])
     before = [cpu_seconds(process.pid) for process in cluster.processes]
     began = time.monotonic()
-    wait_for(lambda: time.monotonic() - began >= MEASURE_S, MEASURE_S + 5, "the measured time", interval=0.2)
+    wait_for(lambda: time.monotonic() - began >= MEASURE_S, "the measured time", interval=0.2)
     took = time.monotonic() - began
     used = sum(cpu_seconds(process.pid) - start for process, start in zip(cluster.processes, before))
     return used / took, sum(member["elections"] for member in cluster.status()["members"]) > elections

@@ -201,7 +201,7 @@ class Member:
             metrics = Metrics(f"{self.cluster.dir}/1.metrics")
             return counts.exists() and metrics
 
-        metrics = wait_for(fresh_metrics, 60, "metrics that are not cached")
+        metrics = wait_for(fresh_metrics, "metrics that are not cached")
         instructions = int(re.search(r"^totals: (\d+)", counts.read_text(), re.M)[1])
         return instructions, int(metrics.value("raftkv_loop_work_total")), int(metrics.value("raftkv_loop_turn_work_max"))
 

@@ -68,7 +68,7 @@ def test_a_message_of_endless_parts_ends_its_connection(env):
             for _ in range(1000):
                 connection.send(b"x" * MIB, flags=1)
             raise AssertionError("the member took 1,000 MiB")
-        wait_for(lambda: f"from 127.0.0.1: {OVERFULL}" in cluster.members[1].log_since_start(), 10, "the journal to say it")
+        wait_for(lambda: f"from 127.0.0.1: {OVERFULL}" in cluster.members[1].log_since_start(), "the journal to say it")
 
 
 @pytest.mark.expensive
@@ -115,7 +115,7 @@ def test_clients_that_do_not_read_lose_their_connections(env):
             for _ in range(20):  # In these iterations the member lets the client use all the memory that it may have.
                 assert metric(cluster, "raftkv_queue_bytes", queue="clients") <= 192 * MIB
         assert client.ask("get", b"large")[0] == b"VALUE"
-        wait_for(lambda: "does not read its replies" in cluster.members[1].log_since_start(), 10, "the journal to say it")
+        wait_for(lambda: "does not read its replies" in cluster.members[1].log_since_start(), "the journal to say it")
         used, limit = (metric(cluster, name, queue="all_clients") for name in ("raftkv_queue_bytes", "raftkv_queue_limit_bytes"))
         assert metric(cluster, "raftkv_queue_bytes", queue="clients") < used <= limit <= 1024 * MIB
 
@@ -145,11 +145,11 @@ def test_clients_on_slow_links_keep_their_connections(env):
         def has_closed():
             return "does not read its replies" in member.log_since_start()
 
-        wait_for(lambda: has_closed() or far.received_bytes() > 60 * MIB, 60, "what the link carries in three seconds", interval=0.1)
+        wait_for(lambda: has_closed() or far.received_bytes() > 60 * MIB, "what the link carries in three seconds", interval=0.1)
         assert not has_closed()
         for reader in readers:
             reader.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-        wait_for(has_closed, 60, "the member to close connections whose buffers are full")
+        wait_for(has_closed, "the member to close connections whose buffers are full")
 
 
 def test_encrypted_copies_of_replies_count(env):
@@ -168,7 +168,7 @@ def test_encrypted_copies_of_replies_count(env):
         assert growth < 210 * MIB or env.sanitized(cluster.bin), f"{growth // MIB} MiB"
         stack.close()
         assert client.ask("get", b"large")[0] == b"VALUE"
-        wait_for(lambda: metric(cluster, "raftkv_queue_bytes", queue="clients") < 10_000, 20, "the memory to be released")
+        wait_for(lambda: metric(cluster, "raftkv_queue_bytes", queue="clients") < 10_000, "the memory to be released")
         assert "dropped a reply" not in cluster.bridge.log_since_start()
 
 

@@ -38,7 +38,7 @@ def connect_host9(world):
     steps = ["raftctl init --add host9", "scp -rp /etc/raft/hosts/host9/* root@host9:/etc/raft/", "rm -r /etc/raft/hosts",
              "systemctl enable --now raft-bridge.socket", "systemctl try-restart raft-bridge"]
     carry_out(world, steps, [1, 1, 1, 9, 9])
-    wait_for(world[9].writes, 20, "a write from host9")
+    wait_for(world[9].writes, "a write from host9")
     keep_keys(world)
 
 
@@ -84,8 +84,8 @@ def test_a_member_joins_and_another_leaves(env):
         assert "is not on this host" in world[1].attempt("raftctl key new member 2").stderr
         world[2].member.stop()
         carry_out(world, procedure("older-installations", "Add a member without a token"), [1, 1, 1, 4, 4, 1, [1, 3, 4], None])
-        wait_for(lambda: world[4].attempt("raftctl health --id 4").returncode == 0, 30, "member 4 to vote")
-        wait_for(lambda: world[1].attempt("raftctl transfer 4").returncode == 0, 30, "member 4 to lead")
+        wait_for(lambda: world[4].attempt("raftctl health --id 4").returncode == 0, "member 4 to vote")
+        wait_for(lambda: world[1].attempt("raftctl transfer 4").returncode == 0, "member 4 to lead")
         world[2].member.start()
         world.wait_healthy()
         assert "version 2 of the list" in world[2].member.log_since_start()
@@ -97,7 +97,7 @@ def test_a_member_joins_and_another_leaves(env):
         assert world[3].attempt("raftctl transfer").returncode != 0
         world[3].run(f"rm {' '.join(remains)}")
         world[3].follow(world[3].run("raftctl key new bridge"))
-        wait_for(world[3].writes, 20, "a write from host3")
+        wait_for(world[3].writes, "a write from host3")
         joined = {("host4", name) for name in ("bridge", "operator", "member-4")}
         expect_access(world, FOUNDERS - {("host3", "member-3"), ("host3", "operator")} | joined)
 
@@ -133,7 +133,7 @@ def test_each_key_is_replaced(env):
         expect_access(world, FOUNDERS | {("host9", "bridge")})
         for host in world.hosts.values():
             assert old_cluster not in host.path("/etc/raft/authorized_keys").read_text(encoding="ascii")
-            wait_for(host.writes, 20, f"a write from {host.name}")
+            wait_for(host.writes, f"a write from {host.name}")
 
 
 def test_files_that_differ_wait_for_the_operator(env):
@@ -154,7 +154,7 @@ def test_files_that_differ_wait_for_the_operator(env):
         world.configure("")
         for k in (1, 2, 3):
             world[k].run(f"raftctl reload --id {k}")
-        wait_for(lambda: any("cannot move into the log" in world[k].member.log_since_start() for k in (1, 2, 3)), 20, "the leader to compare")
+        wait_for(lambda: any("cannot move into the log" in world[k].member.log_since_start() for k in (1, 2, 3)), "the leader to compare")
         shown, _ = carry_out(world, procedure("older-installations", "Move the list of credentials into the log"), [1, 1])
         assert re.search(r"Member 2 accepts other keys.*\n  only there  client +\S+  host9\n", shown) and "Member 3" not in shown, shown
         assert world[3].keys()["in_log"] and "[!]differ" not in world[1].run("raftctl health")
@@ -174,12 +174,12 @@ def test_new_clusters_keep_the_list(env):
         assert world[2].attempt("raftctl key remove host9").returncode == UNREACHABLE, "a change of the file would count for nothing"
 
         carry_out(world, [line.replace("FILE", "/run/backup") for line in MOVE_ASIDE + RESTORE], [1] * 6)
-        wait_for(world[9].writes, 30, "a write to the restored cluster")
+        wait_for(world[9].writes, "a write to the restored cluster")
         expect_access(world, expected)
         world[1].member.stop()
 
         carry_out(world, RECOVER, [2, 2])
-        wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
+        wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, "a write to the recovered cluster")
         world[1].run("raftctl init --from-cluster")
         expect_access(world, expected)
 
@@ -194,7 +194,7 @@ def test_an_outdated_copy_is_found(env):
         for k in (1, 2, 3):
             world[k].run("systemctl stop 'raft@*'")
         carry_out(world, RECOVER, [2, 2])
-        wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
+        wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, "a write to the recovered cluster")
         start_empty = ["mv /var/lib/raft/3 /var/lib/raft/3.old", "mkdir /var/lib/raft/3", "raftctl key save", "systemctl start raft@3"]
         carry_out(world, [*start_empty, "raftctl member add 3 tcp://host3:7401 tcp://host3:7501"], [3, 3, 3, 3, 2])
         world.wait_healthy(3)

@@ -29,7 +29,7 @@ def find_secrets(env, kind):
             cluster.wipe(3)
             cluster.members[3].start()
             cluster.wait_agreement()
-            wait_for(lambda: len(b"".join(capture.packets())) > 50 * len(VALUE) * 200, 10, "the capture to have the writes")
+            wait_for(lambda: len(b"".join(capture.packets())) > 50 * len(VALUE) * 200, "the capture to have the writes")
             captured = b"".join(capture.packets())
     secrets = {"key": KEY, "value": VALUE, "name": NAME.encode()}
     xxh3 = load_xxh3()

@@ -4,6 +4,7 @@ import socket
 
 import pytest
 from cluster import wait_for
+from deadline import DEADLINE_S
 from namespaces.advice import copy_files
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.terminal import terminal
@@ -26,7 +27,7 @@ COMMANDS = {
 def ask_port(host, request):
     """Returns the reply of the host's Redis port, or None if the port is closed."""
     try:
-        with host.entered(), socket.create_connection(("127.0.0.1", 6380), timeout=30) as connection:
+        with host.entered(), socket.create_connection(("127.0.0.1", 6380), timeout=DEADLINE_S) as connection:
             connection.sendall(request)
             return connection.recv(100)
     except ConnectionRefusedError:
@@ -45,7 +46,7 @@ def test_a_new_host_has_no_open_redis_port(env, name):
         else:
             copy_files(first, new)
             terminal(new, "systemctl start raft-bridge")
-        wait_for(lambda: "serving clients" in new.log("bridge"), 30, "the bridge")
+        wait_for(lambda: "serving clients" in new.log("bridge"), "the bridge")
         if has_port:
             assert ask_port(new, b"GET a\r\n").startswith(b"-NOAUTH") and ask_port(new, b"AUTH sesame\r\n") == b"+OK\r\n"
         else:

@@ -21,12 +21,12 @@ def with_client_host(hosts):
 
 
 def wait_healthy(host):
-    wait_for(lambda: host.raftctl("health").returncode == 0, 60, "all members to be ready", interval=0.2)
+    wait_for(lambda: host.raftctl("health").returncode == 0, "all members to be ready", interval=0.2)
 
 
 def lose_key_of_member(host, k, name):
     terminal(host, f"rm /etc/raft/private/{name}; systemctl restart raft@{k}")
-    wait_for(lambda: LOST in host.log(f"raft@{k}"), 30, "the member to name the manual's section")
+    wait_for(lambda: LOST in host.log(f"raft@{k}"), "the member to name the manual's section")
     host.kill(f"raft@{k}")  # The member is exiting by itself, and this waits for its end.
 
 
@@ -37,7 +37,7 @@ def test_a_lost_bridge_key(env, command):
         first, host = with_client_host(hosts)
         terminal(host, "rm /etc/raft/private/bridge.key; systemctl restart raft-bridge")
         advice = re.search(r"raftctl key new \w+", terminal(host, f"raftctl {command}", status=None))[0]
-        wait_for(lambda: advice in host.log("bridge"), 30, "the bridge to give the same advice")
+        wait_for(lambda: advice in host.log("bridge"), "the bridge to give the same advice")
         follow_key_steps(hosts, host, terminal(host, advice))
         wait_reading(host, "where", "production")
         assert {key["role"] for key in first.keys() if key["host"] == host.address} == {"client"}

@@ -139,5 +139,5 @@ def test_the_firewall_rules_admit_reconnects(env):
             listed = subprocess.check_output(cluster.inside(2, ["nft", "list", "ruleset"]), text=True)
             return sum(map(int, re.findall(rf"counter packets (\d+) bytes \d+ {verdict}", listed)))
 
-        wait_for(lambda: count("accept") > 300, 60, "three times the permitted burst", interval=0.5)
+        wait_for(lambda: count("accept") > 300, "three times the permitted burst", interval=0.5)
         assert count("drop") == 0

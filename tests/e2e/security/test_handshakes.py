@@ -64,9 +64,9 @@ def test_unfinished_handshakes_are_few(env):
             for connection in connections:
                 send_what_fits(connection, zmtp.GREETING[:20])
             # Until then, a new connection waits in the kernel's queue behind these.
-            wait_for(lambda: count_closed(connections) >= COUNT - limit, 30, "the member to accept all connections")
-        wait_for(lambda: "are waiting for their handshake" in member.log_since_start(), 10, "the journal to say it")
-        wait_for(lambda: count_descriptors(member.pid) - before <= sum(STRANGERS_MAX) + 8, 10, "the member to close old connections")
+            wait_for(lambda: count_closed(connections) >= COUNT - limit, "the member to accept all connections")
+        wait_for(lambda: "are waiting for their handshake" in member.log_since_start(), "the journal to say it")
+        wait_for(lambda: count_descriptors(member.pid) - before <= sum(STRANGERS_MAX) + 8, "the member to close old connections")
         growth = process_field(member.pid, "VmHWM") - rss
         assert growth < 64 * MIB, f"{growth} bytes"
         assert_serves(cluster)
@@ -74,7 +74,7 @@ def test_unfinished_handshakes_are_few(env):
         absent.stop()
         other.start()  # A quorum forms only if member 1 accepts the restarted member's connections.
         with cluster.connect() as client:
-            wait_for(lambda: client.ask("put", b"k", b"w")[0] == b"OK", 20, "the other member to come back")
+            wait_for(lambda: client.ask("put", b"k", b"w")[0] == b"OK", "the other member to come back")
         env.note(f"{growth / MIB:.0f} MiB at most")
 
 
@@ -94,7 +94,7 @@ def check_large_handshakes(env, cluster, greeting):
             for _ in range(COMMAND_SIZE // 2 // len(piece)):
                 connections = [connection for connection in connections if send_what_fits(connection, piece)]
             # Retry, because raftctl's connection waits in the accept queue after the flood, and times out after half a second.
-            wait_for(lambda: cluster.raftctl("status").returncode == 0, 20, "a new client to get in")
+            wait_for(lambda: cluster.raftctl("status").returncode == 0, "a new client to get in")
             assert_serves(cluster)
     growth = process_field(member.pid, "VmHWM") - rss
     assert growth < 64 * MIB, f"{growth} bytes"

@@ -64,7 +64,7 @@ class Guard:
         self.rss = {process.name: process.rss() for process in cluster.processes}
 
     def check_service(self, number):
-        with self.cluster.connect(timeout=20) as client:
+        with self.cluster.connect() as client:
             revision = words_ok(client.ask("put", b"guard", b"%d" % number))
             assert words_value(client.ask("get", b"guard")) == (revision, b"%d" % number)
 
@@ -100,7 +100,7 @@ def throw_lines(path, rng, count):
         lines = [random_line(rng) for _ in range(min(CONNECTIONS_TO_STRINGS, count - start))]
         end = rng.choice([b"\n", b"\r\n", b"\n"])
         data = end.join(lines) + rng.choice([b"", b"\n", end])
-        with Connection(path, timeout=30) as client:
+        with Connection(path) as client:
             try:
                 client.send(data)
                 if rng.randrange(4):
@@ -113,7 +113,7 @@ def throw_lines(path, rng, count):
 
 def tcp_throw(endpoint, pieces, shake):
     """Sends the pieces to a port, which must be open; after that the other side may hang up when it likes."""
-    with zmtp.connect(endpoint) as connection:
+    with zmtp.connect(endpoint, timeout=5) as connection:  # A member that does not hang up is no failure here.
         try:
             if shake:
                 zmtp.shake_hands(connection)

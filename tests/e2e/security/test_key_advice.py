@@ -6,6 +6,7 @@ import shutil
 import manual
 import pytest
 from cluster import wait_for
+from deadline import DEADLINE_S
 from namespaces.advice import advice, copy_files, join, public_key, wait_reading, wait_ready
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.terminal import terminal
@@ -50,7 +51,7 @@ def test_a_full_list(hosts):
     """A key can still be removed, which makes space for another."""
     first = hosts.form(1)
     add = f"raftctl key add client $(head -c 32 /dev/urandom | base64) {'n' * 100} on {'h' * 100}"
-    wait_for(lambda: "Remove keys" in terminal(first, add, status=None), 240, "the list to be full", interval=0)
+    wait_for(lambda: "Remove keys" in terminal(first, add, status=None), "the list to be full", timeout=3 * DEADLINE_S, interval=0)
     first.expect("key", "remove", next(line["key"] for line in first.keys() if line["host"].startswith("hh")))
     terminal(first, add)
 
@@ -102,7 +103,7 @@ def test_a_list_that_is_not_in_the_log(hosts):
         copy_files(first, hosts[k])
     for k in (1, 2, 3):
         terminal(hosts[k], rf"sed -i '/^\[raft\]/a feature_level_max = 4' {CONFIG}; touch -d yesterday {AUTHORIZED}; systemctl start raft@{k}")
-    wait_for(lambda: first.raftctl("health").returncode == 0, 60, "three members", interval=0.2)
+    wait_for(lambda: first.raftctl("health").returncode == 0, "three members", interval=0.2)
     keys = [public_key(hosts[9], name) for name in ("bridge.key", "operator.key")]
     terminal(first, f"raftctl key add client {keys[0]} one; raftctl reload --id 1")
     add = f"raftctl key add client {keys[1]} two"
@@ -143,7 +144,7 @@ def test_credentials_and_backups_of_release_0_4(hosts):
     wait_ready(first, 1)
     terminal(first, "raftctl put k v; mkdir backups; raftctl backup --keep 1 backups; systemctl restart raft@1")
     (backup,) = first.path("/run/backups").iterdir()
-    wait_for(lambda: '"in_log":true' in first.raftctl("key", "show", "--json").stdout, 60, "the list to enter the log")
+    wait_for(lambda: '"in_log":true' in first.raftctl("key", "show", "--json").stdout, "the list to enter the log")
     read = f"raftctl --key {PRIVATE}/member-1.key get k"
     first.expect("key", "remove", client.address)
     terminal(client, read)

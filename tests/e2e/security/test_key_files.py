@@ -7,6 +7,7 @@ import shlex
 import shutil
 import subprocess
 
+from deadline import DEADLINE_S
 from operating.key_folder import Folder, folder
 
 NEGATIVE = 1
@@ -72,7 +73,7 @@ def test_further_hosts_get_their_files(env):
         assert KEY.findall((web / "authorized_keys").read_text(encoding="ascii")) == KEY.findall(before)[:1]
         assert [line[1] for line in here.lines("client")][-1] == "web1"
         check = [f"{env.bin}/raft-bridge", "--check-config", "--config", web / "raft.conf"]
-        assert subprocess.run(check, check=False, timeout=20).returncode == 0
+        assert subprocess.run(check, check=False, timeout=DEADLINE_S).returncode == 0
         again = here.run("init", "--add", "web1")
         assert again.returncode == FAILED and "Delete the folder" in again.stderr and len(here.lines("client")) == 4, again
         there = Folder(env, web)

@@ -114,12 +114,12 @@ def test_a_bridge_without_a_key_says_what_to_do(env):
         assert f"{path} is missing" in cluster.bridge.log_since_start()
         os.rename(f"{path}.away", path)
         cluster.reload_bridge()
-        wait_for(lambda: cluster.connect().ask("put", "a", "b")[0] == b"OK", 20, "the bridge to use its key")
+        wait_for(lambda: cluster.connect().ask("put", "a", "b")[0] == b"OK", "the bridge to use its key")
         cluster.follow(cluster.expect("key", "remove", key))
-        wait_for(lambda: cluster.connect().ask("get", "a")[0] == b"ERR", 20, "the members to refuse the removed key")
-        wait_for(lambda: f"raftctl key add client {key}" in cluster.bridge.log_since_start(), 10, "the reason in the journal")
+        wait_for(lambda: cluster.connect().ask("get", "a")[0] == b"ERR", "the members to refuse the removed key")
+        wait_for(lambda: f"raftctl key add client {key}" in cluster.bridge.log_since_start(), "the reason in the journal")
         cluster.follow(cluster.expect("key", "add", "client", key))
-        wait_for(lambda: cluster.connect().ask("get", "a")[0] == b"VALUE", 20, "the bridge to be let in again")
+        wait_for(lambda: cluster.connect().ask("get", "a")[0] == b"VALUE", "the bridge to be let in again")
 
 
 def test_a_bridge_that_started_before_its_key_came_asks_for_a_restart(env):
@@ -132,7 +132,7 @@ def test_a_bridge_that_started_before_its_key_came_asks_for_a_restart(env):
             file.write("#")  # For a missing key file, SetCredential= in raft-bridge.service supplies this placeholder.
         cluster.bridge.command = ["env", f"CREDENTIALS_DIRECTORY={credentials}", *cluster.bridge.command]
         cluster.bridge.start()
-        wait_for(lambda: "serving clients" in cluster.bridge.log_since_start(), 10, "the bridge to take signals")
+        wait_for(lambda: "serving clients" in cluster.bridge.log_since_start(), "the bridge to take signals")
         assert "If the file exists now, restart the program" in cluster.bridge.log_since_start()
 
 
@@ -240,13 +240,13 @@ def test_a_new_cluster_below_level_5_serves_with_a_copied_list(env):
             cluster.wipe(k)
         for k in (1, 2):
             cluster.members[k].start(wait=False)
-        wait_for(lambda: cluster.raftctl("bootstrap", "--id", 1).returncode == 0, 20, "the founding")
-        wait_for(lambda: cluster.raftctl("--timeout", 1000, "put", "a", "b").returncode == 0, 20, "a write")
+        wait_for(lambda: cluster.raftctl("bootstrap", "--id", 1).returncode == 0, "the founding")
+        wait_for(lambda: cluster.raftctl("--timeout", 1000, "put", "a", "b").returncode == 0, "a write")
         assert cluster.status()["feature_level"] < 5
         assert "authorized_keys was read again" in cluster.expect("reload", "--id", 1)
         assert not json.loads(cluster.expect("key", "show", "--json"))["in_log"]
         cluster.members[3].start()
-        wait_for(lambda: json.loads(cluster.expect("key", "show", "--json"))["in_log"], 20, "the list to move into the log")
+        wait_for(lambda: json.loads(cluster.expect("key", "show", "--json"))["in_log"], "the list to move into the log")
 
 
 class WithManyKeys(WithKeys):
@@ -265,7 +265,7 @@ def test_a_long_list(env):
     A list of 2,000 keys moves into the log, is carried by snapshots, and cannot grow past the limit."""
     with WithManyKeys(env, n_members=3) as cluster:
         path = pathlib.Path(cluster.dir, "authorized_keys")
-        wait_for(lambda: "cannot move into the log" in cluster.members[1].log_since_start(), 20, "the leader to say why")
+        wait_for(lambda: "cannot move into the log" in cluster.members[1].log_since_start(), "the leader to say why")
         cluster.wait_voters([1, 2, 3])
         founding = re.sub(r".* unused.example\n", "", path.read_text(encoding="ascii"))
         path.write_text(founding, encoding="ascii")
@@ -277,14 +277,14 @@ def test_a_long_list(env):
         assert added and b"the limit is 131072" in result.stderr, result
         for k in cluster.ids:
             cluster.expect("snapshot", "--id", k)
-        wait_for(lambda: all(member["snapshot_index"] > 0 for member in cluster.member_status().values()), 20, "the snapshots")
+        wait_for(lambda: all(member["snapshot_index"] > 0 for member in cluster.member_status().values()), "the snapshots")
         path.write_text(founding, encoding="ascii")
         for k in cluster.ids:
             cluster.members[k].stop()
         cluster.wipe(3)
         for k in cluster.ids:
             cluster.members[k].start()
-        wait_for(lambda: f"version {len(added) + 1} of the list" in cluster.members[3].log_since_start(), 20, "the empty member to get the list")
+        wait_for(lambda: f"version {len(added) + 1} of the list" in cluster.members[3].log_since_start(), "the empty member to get the list")
         assert set(added) < {key["key"] for key in json.loads(cluster.expect("key", "show", "--json"))["authorized"]}
 
 
@@ -351,9 +351,9 @@ def test_a_bridge_follows_the_key_of_the_cluster(env):
         cluster.processes.append(bridge)
         bridge.start()
         said = cluster.expect("key", "new", "cluster")
-        wait_for(lambda: "it has 2" in bridge.log_since_start(), 20, "the bridge to learn the new key")
+        wait_for(lambda: "it has 2" in bridge.log_since_start(), "the bridge to learn the new key")
         cluster.follow(said)
-        wait_for(lambda: "it has 1" in bridge.log_since_start(), 20, "the bridge to drop the old key")
+        wait_for(lambda: "it has 1" in bridge.log_since_start(), "the bridge to drop the old key")
         bridge.stop()
         bridge.start()
         words_ok(cluster.connect_to(socket).ask("put", "a", "b"))
@@ -410,7 +410,7 @@ def test_a_host_for_programs_needs_no_step_when_ports_close(env):
         for k in cluster.ids:
             cluster.restart(k)
         for _ in range(2):
-            wait_for(lambda: cluster.connect_to(socket).ask("get", "a") == [b"VALUE", b"%d" % revision, b"b"], 30, "an answer")
+            wait_for(lambda: cluster.connect_to(socket).ask("get", "a") == [b"VALUE", b"%d" % revision, b"b"], "an answer")
             bridge.stop()
             bridge.start()
         assert cluster.raftctl("status", config=config).returncode == 0
@@ -446,7 +446,7 @@ def test_a_host_for_programs_follows_the_membership(env):
             cluster.expect("member", "remove", old)
             cluster.members[old].wait_exit(69)
             cluster.forget_member(old)
-        wait_for(lambda: b"kv6" in pathlib.Path(state, "members").read_bytes(), 20, "the bridge to know the members")
+        wait_for(lambda: b"kv6" in pathlib.Path(state, "members").read_bytes(), "the bridge to know the members")
         bridge.stop()
         bridge.start()
-        wait_for(lambda: cluster.connect_to(socket).ask("get", "a") == [b"VALUE", b"%d" % revision, b"b"], 30, "the bridge to find the members")
+        wait_for(lambda: cluster.connect_to(socket).ask("get", "a") == [b"VALUE", b"%d" % revision, b"b"], "the bridge to find the members")

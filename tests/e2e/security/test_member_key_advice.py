@@ -32,7 +32,7 @@ def test_a_member_that_runs_with_the_key_of_another(env):
         own_key = key.read_bytes()
         shutil.copy(owner.path("/etc/raft/private/member-2.key"), key)
         terminal(other, "systemctl restart raft@3")
-        peer = wait_for(lambda: re.search(r"came with the key of member (\d)", first.log("raft@1")), 60, "the event wrong-sender")[1]
+        peer = wait_for(lambda: re.search(r"came with the key of member (\d)", first.log("raft@1")), "the event wrong-sender")[1]
         key.write_bytes(own_key)
         terminal(other, "systemctl restart raft@3")
         expect_complete(hosts, "new")
@@ -53,7 +53,7 @@ def test_a_full_list_of_keys(env, tmp_path):
     with open(f"{cluster.dir}/authorized_keys", "a", encoding="ascii") as file:
         file.writelines(f"client {random_key()} n{k:059}\n" for k in range(1169))
     with cluster:
-        wait_for(lambda: json.loads(ctl(cluster, "key", "show", "--json").stdout)["in_log"], 30, "the list to move into the log")
+        wait_for(lambda: json.loads(ctl(cluster, "key", "show", "--json").stdout)["in_log"], "the list to move into the log")
         for k in range(1169, 1180):
             add = ("key", "add", "client", write_private_key(tmp_path / "key"), f"n{k:059}")
             if (result := ctl(cluster, *add, code=None)).returncode != 0:
@@ -70,9 +70,9 @@ def test_a_new_key_among_old_members(env):
         cluster.bin = env.bin
         with open(f"{cluster.dir}/authorized_keys", "a", encoding="ascii") as file:
             file.write(f"member 1 {write_private_key(pathlib.Path(cluster.dir, 'private/member-1.key'))}\n")
-        wait_for(lambda: b"Copy authorized_keys to its host, and reload it" in cluster.raftctl("health").stdout, 30, "the advice")
+        wait_for(lambda: b"Copy authorized_keys to its host, and reload it" in cluster.raftctl("health").stdout, "the advice")
         for k in (2, 3):
             cluster.members[k].signal(signal.SIGHUP)
         cluster.members[1].stop()
         cluster.members[1].start()
-        wait_for(lambda: cluster.raftctl("health").returncode == 0, 60, "a healthy cluster", interval=0.2)
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, "a healthy cluster", interval=0.2)

@@ -81,11 +81,11 @@ def test_a_revocation_ends_queued_reads(env):
             return value.encode() in cluster.raftctl("--id", follower, "get", "-s", "db/password").stdout
 
         cluster.expect("put", "db/password", "old" * 30000)
-        wait_for(lambda: has("old"), 30, "the follower to have the old value")
+        wait_for(lambda: has("old"), "the follower to have the old value")
         connection = send_and_fall_silent(cluster, follower, [(GET, struct.pack("<B7x", GET_STALE) + b"db/password")] * 2000)
         revoke_bridge(cluster)
         cluster.expect("put", "db/password", SECRET)
-        wait_for(lambda: has(SECRET), 30, "the follower to have the new value")
+        wait_for(lambda: has(SECRET), "the follower to have the new value")
         expect_closed_without_secret(cluster, connection)
 
 
@@ -102,7 +102,7 @@ def test_a_revoked_bridge_gets_its_changes_only_after_it_is_authorized_again(env
         cluster.expect("put", "db/password", SECRET)
         cluster.expect("put", "db/user", "new")
         cluster.bridge.resume()
-        wait_for(lambda: f"raftctl key add client {key}" in cluster.bridge.log_since_start(), 30, "the bridge to be rejected")
+        wait_for(lambda: f"raftctl key add client {key}" in cluster.bridge.log_since_start(), "the bridge to be rejected")
         with pytest.raises(TimeoutError):
             while True:
                 words = watcher.line(timeout=0.1)

@@ -91,7 +91,7 @@ def test_a_learner_that_missed_a_rotation(hosts):
     terminal(first, "cd /etc/raft/private; mv member-1.key.new member-1.key; systemctl restart raft@1")
     wait_ready(first, 1)
     terminal(host, "systemctl start raft@2")
-    wait_for(lambda: "member 2: not ready" in host.raftctl("health").stdout, 60, "the learner to start")
+    wait_for(lambda: "member 2: not ready" in host.raftctl("health").stdout, "the learner to start")
     terminal(host, f"{save}; kill -HUP $(cat /run/raft@2.pid)")
     wait_ready(host, 2)
 

@@ -38,7 +38,7 @@ def test_bad_tokens(env):
         for ttl in ("0", "31d", "soon", "@1900000000000"):
             first.fails(2, "from 1s to 30d", "invite", "--ttl", ttl)
 
-        wait_for(lambda: expired["id"] not in first.expect("invite", "--list"), 10, "the token to expire", interval=0.2)
+        wait_for(lambda: expired["id"] not in first.expect("invite", "--list"), "the token to expire", interval=0.2)
         new.fails(4, "the token expired", "join", expired["token"])
         first.expect("invite", "--revoke", revoked["id"].upper())
         first.fails(1, "there is no invitation", "invite", "--revoke", revoked["id"])
@@ -67,7 +67,7 @@ def test_a_revocation_names_the_open_invitations(env):
         hosts[2].expect("join", used["token"])
         hosts[3].expect("join", shared["token"])
         expired = first.invite("--client", "--ttl", "1s")
-        wait_for(lambda: expired["id"] not in first.expect("invite", "--list"), 10, "the token to expire", interval=0.2)
+        wait_for(lambda: expired["id"] not in first.expect("invite", "--list"), "the token to expire", interval=0.2)
         removal = first.raftctl("key", "remove", "10.0.0.3")
         assert removal.returncode == 0 and "invit" not in removal.stdout, removal
         commands = re.findall(r"raftctl (invite --revoke \w+)$", removal.stderr, re.M)
@@ -106,7 +106,7 @@ def test_restore_and_recovery_revive_no_token(env):
                 data.mkdir()
             first.expect("--id", 1, repair[0], "--no-wait", "--data", "/var/lib/raft/1", repair[1])
             first.run("systemctl", "start", "raft@1")
-            wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, 30, "the cluster", interval=0.2)
+            wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, "the cluster", interval=0.2)
             hosts[3].fails(4, "from before a restore", "join", token)
             assert b"later" in authorized.read_bytes() and b"invitation" not in authorized.read_bytes()
 
@@ -119,7 +119,7 @@ class Caller:
         if self.xxh3 is None:
             raise Skip("there is no libxxhash here")
         server = curve.public_of(access_keys.read_private_key(cluster.dir, "cluster"))
-        self.connection = curve.Connection(cluster.endpoints[1][1], curve.Client(server, private_key), 30.0)
+        self.connection = curve.Connection(cluster.endpoints[1][1], curve.Client(server, private_key))
 
     def ask(self, kind, body=b""):
         """Returns the answer and its data, once the member is ready."""
@@ -130,7 +130,7 @@ class Caller:
             reply = frame[48 : 48 + struct.unpack_from("<I", frame, 44)[0]]
             return reply[0] != NOT_READY and (reply[0], reply[24:])
 
-        return wait_for(attempt, 30, f"an answer to request {kind}", interval=0.02)
+        return wait_for(attempt, f"an answer to request {kind}", interval=0.02)
 
 
 def add_invitation(operator, role, member=0):
@@ -138,7 +138,7 @@ def add_invitation(operator, role, member=0):
     public, private = curve.new_pair()
     line = bytes([role, 0, 0]) + public + struct.pack("<QQ", member, int(time.time()) + 3600)
     assert operator.ask(CHANGE_INVITATIONS, operator.ask(INVITATIONS)[1] + line)[0] == OK
-    wait_for(lambda: public in operator.ask(INVITATIONS)[1], 30, "the invitation to be committed")
+    wait_for(lambda: public in operator.ask(INVITATIONS)[1], "the invitation to be committed")
     return private
 
 
@@ -176,7 +176,7 @@ def test_invitations_need_level_6(env):
         result = cluster.raftctl("invite")
         assert result.returncode == 4 and b"need feature level 6" in result.stderr, result
         operator = Caller(cluster, access_keys.read_private_key(cluster.dir, "operator"))
-        view = wait_for(lambda: (view := operator.ask(KEYS)[1])[104:112] != bytes(8) and view, 30, "the list to enter the log")
+        view = wait_for(lambda: (view := operator.ask(KEYS)[1])[104:112] != bytes(8) and view, "the list to enter the log")
         listed = view[96 : 96 + struct.unpack_from("<Q", view, 88)[0]]
         line = bytes([CLIENT_INVITATION, 0, 0]) + curve.new_pair()[0] + struct.pack("<QQ", 0, 2**40)
         answer, text = operator.ask(CHANGE_INVITATIONS, listed + line)

@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 from cluster import Cluster
+from deadline import DEADLINE_S
 
 EX_USAGE = 64
 EX_CONFIG = 78
@@ -53,7 +54,7 @@ class Fixture:
 
 def run(cluster, program, *arguments):
     command = [cluster.program(program), *arguments]
-    return subprocess.run(command, capture_output=True, timeout=20, check=False, text=True, errors="replace")
+    return subprocess.run(command, capture_output=True, timeout=DEADLINE_S, check=False, text=True, errors="replace")
 
 
 def arguments_for(program, config):

@@ -6,6 +6,7 @@ import pathlib
 import subprocess
 
 from cluster import Cluster, wait_for
+from deadline import DEADLINE_S
 from operating.keyed_cluster import WithKeys
 from operating.unprivileged_user import User
 
@@ -47,7 +48,7 @@ def test_status_for_a_user_and_events_in_a_pipe(env):
             finally:
                 watch.terminate()
         assert lines and not any(b" beat " in line for line in lines), lines
-        wait_for(lambda: user.run("status").returncode == NEGATIVE, 10, "the status to lack a leader")
+        wait_for(lambda: user.run("status").returncode == NEGATIVE, "the status to lack a leader")
 
 
 def test_a_start_in_odd_surroundings_says_what_to_do(env):
@@ -62,7 +63,7 @@ def test_a_start_in_odd_surroundings_says_what_to_do(env):
         cluster.members[1].stop()
 
         def refusal(*before):
-            result = subprocess.run([*before, *cluster.members[1].command], capture_output=True, text=True, timeout=20, check=False)
+            result = subprocess.run([*before, *cluster.members[1].command], capture_output=True, text=True, timeout=DEADLINE_S, check=False)
             assert result.returncode == CONFIG, result
             return result.stderr
 

@@ -18,6 +18,7 @@ import curve
 import manual
 import zmtp
 from cluster import Skip, free_ports, wait_for, words_ok, words_value
+from deadline import DEADLINE_S
 from kvclient import Connection, Pipeline, ask_all, join, run_pipelines, split_reply
 from shown_output import expect_shown, shown, wait_shown
 
@@ -58,13 +59,13 @@ class LocalRun:
             except (FileNotFoundError, ConnectionRefusedError):
                 return None
 
-        with wait_for(connected, 20, "the socket of the local bridge") as client:
+        with wait_for(connected, "the socket of the local bridge") as client:
             return client.ask(*words)
 
     def stop(self, number):
         children = self.children()
         self.process.send_signal(number)
-        code = self.process.wait(20)
+        code = self.process.wait(DEADLINE_S)
         assert code == 0, f"run-local ended with {code}: {self.output()}"
         left = [pid for pid in children if os.path.exists(f"/proc/{pid}")]
         assert not left, f"processes {left} are left"
@@ -72,7 +73,7 @@ class LocalRun:
     def end(self):
         if self.process.poll() is None:
             self.process.terminate()
-            self.process.wait(20)
+            self.process.wait(DEADLINE_S)
 
 
 def test_run_local_serves_stops_and_keeps_its_data(env):
@@ -87,9 +88,9 @@ def test_run_local_serves_stops_and_keeps_its_data(env):
                     assert words_value(local.ask("get", b"hello"))[1] == b"world"
                 words_ok(local.ask("put", b"hello", b"world"))
                 # It is printed when run-local has seen the bridge answer, which may be after our answer.
-                wait_for(lambda: local.output().count("nc -U") > number, 20, "run-local to say how to talk")
+                wait_for(lambda: local.output().count("nc -U") > number, "run-local to say how to talk")
                 assert len(local.children()) == 6, f"{local.children()}"
-                wait_for(lambda: local.output().count("raft-agent is ready") > number, 20, "the agent")
+                wait_for(lambda: local.output().count("raft-agent is ready") > number, "the agent")
                 add, resolve = re.findall(r"(?:add a service|resolve it): +(.*)", local.output())[-2:]
                 if not number:
                     subprocess.check_output(shlex.split(add))
@@ -111,9 +112,9 @@ def test_run_local_encrypts_and_survives_a_killed_leader(env):
         config = pathlib.Path(directory, "run", "raft.conf")
 
         def leader_pid():
-            said = subprocess.run([f"{env.bin}/raftctl", "--config", config, "status", "--json"], capture_output=True, timeout=60, check=False)
+            said = subprocess.run([f"{env.bin}/raftctl", "--config", config, "status", "--json"], capture_output=True, timeout=DEADLINE_S, check=False)
             members = json.loads(said.stdout)["members"]
-            listed = subprocess.run([*said.args[:3], "member", "list", "--json"], capture_output=True, timeout=60, check=False)
+            listed = subprocess.run([*said.args[:3], "member", "list", "--json"], capture_output=True, timeout=DEADLINE_S, check=False)
             if listed.returncode != 0 or [member["role"] for member in json.loads(listed.stdout)["members"]] != 5 * ["voter"]:
                 return None
             return next((member["pid"] for member in members if member.get("role") == "leader"), None)
@@ -128,7 +129,7 @@ def test_run_local_encrypts_and_survives_a_killed_leader(env):
                     connection.sendall(curve.GREETING)
                     assert b"CURVE" in greeting.read(len(curve.GREETING)), endpoint
 
-            victim = wait_for(leader_pid, 30, "five voters and a leader", interval=0.05)
+            victim = wait_for(leader_pid, "five voters and a leader", interval=0.05)
             assert victim in local.children()
             replies = []
 
@@ -146,7 +147,7 @@ def test_run_local_encrypts_and_survives_a_killed_leader(env):
             assert len(set(replies)) == len(pairs)
             found = ask_all(local.socket, [join("get", key) for key, _ in pairs])
             assert [words_value(words)[1] for words in found] == [value for _, value in pairs]
-            wait_for(lambda: f"(pid {victim}) was killed by SIGKILL" in local.output(), 10, "run-local to report the kill")
+            wait_for(lambda: f"(pid {victim}) was killed by SIGKILL" in local.output(), "run-local to report the kill")
             local.stop(signal.SIGTERM)
         finally:
             local.end()
@@ -174,22 +175,22 @@ def test_getting_started(env, monkeypatch):
         [status_command] = manual.commands("getting-started", "Watch a failover")
 
         def status():
-            return subprocess.run(status_command.split(), capture_output=True, text=True, timeout=60, check=False).stdout
+            return subprocess.run(status_command.split(), capture_output=True, text=True, timeout=DEADLINE_S, check=False).stdout
 
         local = LocalRun(dataclasses.replace(env, bin="build"), "build", 5)
         try:
-            wait_for(lambda: "stop it all" in local.output(), 60, "run-local to print its suggestions")
+            wait_for(lambda: "stop it all" in local.output(), "run-local to print its suggestions")
             suggestions = re.search(r"^ *talk to it.*stop it all[^\n]*", local.output(), re.M | re.S)[0]
             expect_shown("getting-started-suggestions", suggestions)
             wait_shown("readme-session", lambda: type_session("readme-session"))
             wait_shown("getting-started-session", lambda: type_session("getting-started-session"))
             wait_shown("getting-started-status", status)
 
-            leader = wait_for(lambda: re.match(r"cluster \w+: leader (\d)", status()), 60, "a leader")[1]
+            leader = wait_for(lambda: re.match(r"cluster \w+: leader (\d)", status()), "a leader")[1]
             os.kill(int(re.search(rf"[( ]{leader}: (\d+)", suggestions)[1]), signal.SIGKILL)
             wait_shown("getting-started-failover", status)
             program = manual.block("getting-started", "Connect a program", "import socket").replace("/run/raft/kv.sock", "build/run/kv.sock")
-            wait_shown("getting-started-program", lambda: subprocess.check_output([sys.executable, "-c", program], text=True, timeout=60))
+            wait_shown("getting-started-program", lambda: subprocess.check_output([sys.executable, "-c", program], text=True, timeout=DEADLINE_S))
             local.stop(signal.SIGTERM)
         finally:
             local.end()
@@ -204,7 +205,7 @@ def test_run_local_prints_its_suggestions_last(env, tmp_path):
     with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
         local = LocalRun(dataclasses.replace(env, bin=str(tmp_path)), directory, 3)
         try:
-            wait_for(lambda: "stop it all" in local.output(), 60, "run-local to print its suggestions")
+            wait_for(lambda: "stop it all" in local.output(), "run-local to print its suggestions")
             before, _, after = local.output().partition("talk to it")
             assert "raft-http is ready" in before and "raft-agent is ready" in before and before.count("became a voter") == 2, before
             assert after.strip().splitlines()[-1].lstrip().startswith("stop it all"), after
@@ -225,7 +226,7 @@ def test_run_local_waits_for_its_raftctl_when_it_stops(env):
         (programs / "raftctl").chmod(0o755)
         local = LocalRun(dataclasses.replace(env, bin=str(programs)), directory, 1)
         try:
-            assert local.process.wait(60) == 0 and ended.exists(), local.output()
+            assert local.process.wait(DEADLINE_S) == 0 and ended.exists(), local.output()
         finally:
             local.end()
 
@@ -238,7 +239,7 @@ def test_run_local_starts_the_members_of_its_configuration(env):
         endpoints = [f"tcp://127.0.0.1:{port}" for port in free_ports(2)]
 
         def raftctl(*words):
-            subprocess.run([f"{env.bin}/raftctl", "--config", config, *words], check=True, capture_output=True, timeout=60)
+            subprocess.run([f"{env.bin}/raftctl", "--config", config, *words], check=True, capture_output=True, timeout=DEADLINE_S)
 
         local = LocalRun(env, directory, 1)
         try:
@@ -254,7 +255,7 @@ def test_run_local_starts_the_members_of_its_configuration(env):
                 raftctl("init", "--from-cluster")
             finally:
                 added.terminate()
-                added.wait(20)
+                added.wait(DEADLINE_S)
             local.stop(signal.SIGTERM)
         finally:
             local.end()
@@ -272,7 +273,7 @@ def test_run_local_names_no_page_of_another_program(env):
         for number in range(2):
             local = LocalRun(env, directory, 1)
             try:
-                wait_for(lambda: local.output().count("in a browser") > number, 20, "run-local to say where the page is")
+                wait_for(lambda: local.output().count("in a browser") > number, "run-local to say where the page is")
                 local.stop(signal.SIGTERM)
             finally:
                 local.end()
@@ -294,7 +295,7 @@ def test_run_local_in_a_folder_with_blanks_and_marks(env):
             local = LocalRun(env, directory, 1)
             try:
                 words_ok(local.ask("put", b"hello", b"world"))
-                wait_for(lambda: local.output().count("nc -U") > number, 20, "run-local to say how to talk")
+                wait_for(lambda: local.output().count("nc -U") > number, "run-local to say how to talk")
                 local.stop(signal.SIGTERM)
             finally:
                 local.end()
@@ -310,14 +311,14 @@ def test_run_local_prints_curl_commands_that_work(env):
             os.mkdir(os.path.join(parent, name))
             local = LocalRun(env, os.path.join(parent, name), 1)
             running.callback(local.end)
-            wait_for(lambda: "stop it all" in local.output(), 20, "run-local to print its help")
-            wait_for(lambda: "raft-http is ready" in local.output(), 20, "the gateway")
+            wait_for(lambda: "stop it all" in local.output(), "run-local to print its help")
+            wait_for(lambda: "raft-http is ready" in local.output(), "the gateway")
             assert local.ask("get", b"hello") == [b"NOT_FOUND"]
             commands = re.findall(r"over HTTP: +(curl .*)", local.output())
-            replies = [subprocess.run(command, shell=True, cwd="/", capture_output=True, timeout=60, check=True).stdout.strip() for command in commands]
+            replies = [subprocess.run(command, shell=True, cwd="/", capture_output=True, timeout=DEADLINE_S, check=True).stdout.strip() for command in commands]
             assert replies == [b"true", b"world"], f"{replies} {local.output()}"
             page, token = re.search(r"browse the keys: +(\S+)#token=(\S+)", local.output()).groups()
-            assert b"names" in subprocess.check_output(["curl", "-fsSH", f"X-Consul-Token: {token}", f"{page}api/folder"], timeout=60)
+            assert b"names" in subprocess.check_output(["curl", "-fsSH", f"X-Consul-Token: {token}", f"{page}api/folder"], timeout=DEADLINE_S)
             assert words_value(local.ask("get", b"hello"))[1] == b"world"
 
 
@@ -327,7 +328,7 @@ def test_run_local_stopped_while_it_starts_leaves_nobody(env):
         for _ in range(3):
             local = LocalRun(env, directory, 1)
             try:
-                wait_for(local.children, 20, "the first process", interval=0.0001)
+                wait_for(local.children, "the first process", interval=0.0001)
                 local.stop(signal.SIGINT)
             finally:
                 local.end()
@@ -337,7 +338,7 @@ def dry_make(*words):
     """What make would do, as in a shell that calls it for the first time."""
     environ = {name: text for name, text in os.environ.items() if name not in ("MAKEFLAGS", "MAKELEVEL", "BUILD", "SAN", "CFLAGS")}
     command = ["make", "-C", str(ROOT), "--no-print-directory", "--dry-run", "--always-make", "V=1", *words]
-    result = subprocess.run(command, env=environ, check=True, capture_output=True, text=True, timeout=60)
+    result = subprocess.run(command, env=environ, check=True, capture_output=True, text=True, timeout=DEADLINE_S)
     return result.stdout.strip().splitlines()
 
 
@@ -364,6 +365,6 @@ def test_the_advice_for_a_moved_directory(env):
         first.end()
         os.rename(f"{old}/run", f"{new}/run")
         rejected = start(new)
-        rejected.process.wait(20)
+        rejected.process.wait(DEADLINE_S)
         os.remove(re.search(r"(\S+) was written for another directory", rejected.output())[1])
         assert words_value(start(new).ask("get", "k"))[1] == b"v"

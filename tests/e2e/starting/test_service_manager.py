@@ -29,26 +29,21 @@ def test_the_status_line_follows_the_member(env):
         for manager in managers.values():
             assert manager.find("READY") == ["1"]
         revision = [words_ok(client.ask("put", b"k", b"%d" % n)) for n in range(50)][-1]
-        wait_for(lambda: managers[leader].status().endswith("3 of 3 voters respond"), 10, "all to answer the leader")
-        status = wait_for(
-            lambda: managers[leader].status() if cluster.member_status()[leader]["commit"] >= revision else None, 10, "it"
-        )
+        wait_for(lambda: managers[leader].status().endswith("3 of 3 voters respond"), "all to answer the leader")
+        status = wait_for(lambda: managers[leader].status() if cluster.member_status()[leader]["commit"] >= revision else None, "it")
         assert status.startswith("leader of 3, term "), status
         wait_for(
             lambda: f", commit {cluster.member_status()[leader]['commit']}," in managers[leader].status(),
-            10,
             "the status line to show the commit index",
         )
         other, victim = cluster.followers(leader)
-        wait_for(lambda: managers[other].status().endswith(f", leader {leader}"), 10, "a follower to name its leader")
+        wait_for(lambda: managers[other].status().endswith(f", leader {leader}"), "a follower to name its leader")
         cluster.members[victim].kill()
-        wait_for(lambda: managers[leader].status().endswith("2 of 3 voters respond"), 10, "one to be missed")
+        wait_for(lambda: managers[leader].status().endswith("2 of 3 voters respond"), "one to be missed")
         cluster.members[other].kill()
-        wait_for(
-            lambda: "no leader: 1 of 3 voters connected, 2 needed" in managers[leader].status(), 10, "the loss of the quorum to show"
-        )
+        wait_for(lambda: "no leader: 1 of 3 voters connected, 2 needed" in managers[leader].status(), "the loss of the quorum to show")
         text = "no leader for 5 s: 1 of 3 voters are connected, including this one, but a quorum needs 2"
-        wait_for(lambda: text in cluster.members[leader].log_since_start(), 20, "a line on what is missing")
+        wait_for(lambda: text in cluster.members[leader].log_since_start(), "a line on what is missing")
         for k in (victim, other):
             cluster.members[k].start()
         leader = cluster.wait_leader()
@@ -63,7 +58,7 @@ def test_the_status_line_costs_nothing_while_nothing_happens(env):
     with ManagedCluster(env, n_members=3) as cluster, cluster.connect() as client:
         leader = cluster.wait_leader()
         manager = cluster.managers[leader]
-        wait_for(lambda: manager.status().endswith("3 of 3 voters respond"), 10, "all to answer")
+        wait_for(lambda: manager.status().endswith("3 of 3 voters respond"), "all to answer")
         began = time.monotonic()
         first = len(manager.seen)
         while time.monotonic() - began < 3 * WATCHDOG_S:
@@ -71,9 +66,9 @@ def test_the_status_line_costs_nothing_while_nothing_happens(env):
         times = [at for at, message in manager.seen[first:] if "STATUS" in message]
         assert len(times) <= 3 * WATCHDOG_S + 1, f"{len(times)} status lines in {3 * WATCHDOG_S} s"
         commit = cluster.member_status()[leader]["commit"]
-        wait_for(lambda: f"commit {commit}," in manager.status(), 10, "the last change to show")
+        wait_for(lambda: f"commit {commit}," in manager.status(), "the last change to show")
         first = len(manager.seen)
-        wait_for(lambda: len(manager.find("WATCHDOG", first)) >= 4, 20, "some pings")
+        wait_for(lambda: len(manager.find("WATCHDOG", first)) >= 4, "some pings")
         if cluster.member_status()[leader]["commit"] == commit and cluster.leader() == leader:
             assert {key for _, message in manager.seen[first:] for key in message} == {"WATCHDOG"}
 
@@ -103,7 +98,7 @@ def test_reload_says_what_took_effect(env):
         with cluster.connect() as client:
             for n in range(80):
                 words_ok(client.ask("put", b"k%d" % n, b"v" * 2000))
-        wait_for(lambda: "the snapshot of entry" in member.log_since_start(), 20, "a snapshot by the new limit")
+        wait_for(lambda: "the snapshot of entry" in member.log_since_start(), "a snapshot by the new limit")
 
         with open(cluster.config, "a", encoding="ascii") as file:
             file.write("nonsense = 1\n")
@@ -112,7 +107,7 @@ def test_reload_says_what_took_effect(env):
         result = cluster.raftctl("reload", "--id", leader, config=good)
         assert result.returncode == 4 and b"nonsense" in result.stderr, f"{result}"
         os.kill(member.pid, signal.SIGHUP)
-        wait_for(lambda: member.log_since_start().count("keeps its current configuration") == 2, 10, "SIGHUP to be seen")
+        wait_for(lambda: member.log_since_start().count("keeps its current configuration") == 2, "SIGHUP to be seen")
         cluster.write_config()
         assert cluster.raftctl("put", "k", "v").returncode == 0
 
@@ -124,7 +119,7 @@ def test_bridge_with_few_descriptors_has_nothing_to_reload(env):
     with cluster:
         assert "connections_max is 1000, but LimitNOFILE= allows only" in cluster.bridge.log_since_start()
         cluster.bridge.signal(signal.SIGHUP)
-        wait_for(lambda: "raft.conf: " in cluster.bridge.log_since_start(), 10, "SIGHUP to be seen")
+        wait_for(lambda: "raft.conf: " in cluster.bridge.log_since_start(), "SIGHUP to be seen")
         assert "nothing has changed" in cluster.bridge.log_since_start()
 
 
@@ -164,11 +159,11 @@ def hang_follower(cluster, client, watchdog_s):
     member.command[command:command] = environment
     first = len(manager.seen)
     member.start()
-    wait_for(lambda: manager.find("WATCHDOG", first), 2 * watchdog_s + 10, "the first ping")
+    wait_for(lambda: manager.find("WATCHDOG", first), "the first ping")
     with open(path, "w", encoding="ascii"):
         pass
     words_ok(client.ask("put", b"k", b"v"))
-    wait_for(lambda: "watchdog pings are suspended" in member.log_since_start(), 30, "the watchdog to be left alone")
+    wait_for(lambda: "watchdog pings are suspended" in member.log_since_start(), "the watchdog to be left alone")
     return victim, path
 
 
@@ -179,11 +174,11 @@ def test_a_hanging_disk_is_not_alive(env):
         member, manager = cluster.members[victim], cluster.managers[victim]
         pings = len(manager.find("WATCHDOG"))
         began = time.monotonic()
-        wait_for(lambda: time.monotonic() - began > 2 * WATCHDOG_S, 10, "two times the watchdog's time")
+        wait_for(lambda: time.monotonic() - began > 2 * WATCHDOG_S, "two times the watchdog's time")
         assert len(manager.find("WATCHDOG")) == pings
         assert member.log_since_start().count("watchdog pings are suspended") == 1
         os.unlink(path)
-        wait_for(lambda: len(manager.find("WATCHDOG")) > pings, 10, "a ping after the disk answered")
+        wait_for(lambda: len(manager.find("WATCHDOG")) > pings, "a ping after the disk answered")
 
 
 def test_a_disk_that_answers_late_is_alive_at_once(env):
@@ -195,7 +190,7 @@ def test_a_disk_that_answers_late_is_alive_at_once(env):
         manager = cluster.managers[victim]
         pings = len(manager.find("WATCHDOG"))
         os.unlink(path)
-        wait_for(lambda: len(manager.find("WATCHDOG")) > pings, watchdog_s / 4, "a ping as soon as the disk answers")
+        wait_for(lambda: len(manager.find("WATCHDOG")) > pings, "a ping as soon as the disk answers", timeout=watchdog_s / 4)
 
 
 def flood(connection, frame):
@@ -225,11 +220,11 @@ def check_alive_under(env, readers):
         manager = cluster.managers[1]
         items = [(k, GET, b"\1" + b"\0" * 7 + b"none") for k in range(2000)]
         frame = zmtp.client_frame(xxh3, cluster.name, items)
-        with cluster.dial(1, timeout=60) as connection:
+        with cluster.dial(1) as connection:
             for target, arguments in [(flood, (connection, frame)), *((reader, (connection,)) for reader in readers)]:
                 threading.Thread(target=target, args=arguments, daemon=True).start()
             first = len(manager.seen)
-            wait_for(lambda: len(manager.find("WATCHDOG", first)) >= 8, 8 * WATCHDOG_S, "pings under load")
+            wait_for(lambda: len(manager.find("WATCHDOG", first)) >= 8, "pings under load", timeout=8 * WATCHDOG_S)
             assert get(f"{cluster.dir}/1.metrics", "/healthz")[0] == 200
             cluster.members[1].stop()
 
@@ -270,11 +265,11 @@ def test_a_turn_takes_no_more_than_heartbeats_can_wait_for(env):
         n_frames = 16
         frame = zmtp.client_frame(xxh3, cluster.name, [get_stale(k, b"none") for k in range(50000)])
         before = counters()
-        with cluster.dial(1, timeout=60) as connection:
+        with cluster.dial(1) as connection:
             threading.Thread(target=swallow, args=(connection,), daemon=True).start()
             for _ in range(n_frames):
                 connection.send(frame)
-            wait_for(lambda: counters()[2] - before[2] == n_frames * 50000, 60, "all answers")
+            wait_for(lambda: counters()[2] - before[2] == n_frames * 50000, "all answers")
         frames, turns, reads = (now - then for now, then in zip(counters(), before))
         assert frames >= n_frames
         assert turns >= frames, f"{frames} frames in {turns} turns"
@@ -309,7 +304,7 @@ def test_reads_go_on_when_a_client_reads_again(env):
                     ask(next(numbers), b"none")
                 return Metrics(f"{cluster.dir}/1.metrics").value("raftkv_queue_items", queue="reads") > 0
 
-            wait_for(full, 30, "the client's queue to be full")
+            wait_for(full, "the client's queue to be full")
             last = next(numbers)
             ask(last, b"none")
             # A long turn, in which the queue runs empty: no signal of ZeroMQ's is left at its end.
@@ -339,9 +334,9 @@ def test_copied_machine_is_named(env):
         cluster.processes.append(copy)
         copy.start()
         named = f"two processes run as member {victim}, at 127.0.0.1 and 127.0.0.1"
-        wait_for(lambda: any(named in member.log_since_start() for member in cluster.members.values()), 30, "the copy to be named")
+        wait_for(lambda: any(named in member.log_since_start() for member in cluster.members.values()), "the copy to be named")
         said = f"; two processes run as member {victim}, see the journal"
-        wait_for(lambda: cluster.managers[leader].status().endswith(said), 10, "the status line to say it")
+        wait_for(lambda: cluster.managers[leader].status().endswith(said), "the status line to say it")
         assert b"[!]duplicate_member" in cluster.raftctl("health", "--id", leader).stdout
         told = next(member for member in cluster.status()["members"] if member["id"] == leader)
         assert told["duplicate_member"] == victim and "duplicate_member" in told["alarms"], told

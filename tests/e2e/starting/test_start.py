@@ -36,23 +36,23 @@ def test_what_may_pass_is_waited_for(env):
         cluster.write_config()
         member.start(wait=False)
         missing = f"cannot listen on {NOT_OURS}: this host does not have the address"
-        wait_for(lambda: missing in manager.status(), 10, "the status line to name the address")
-        wait_for(lambda: manager.find("EXTEND_TIMEOUT_USEC"), 10, "more time to be asked for")
+        wait_for(lambda: missing in manager.status(), "the status line to name the address")
+        wait_for(lambda: manager.find("EXTEND_TIMEOUT_USEC"), "more time to be asked for")
         member.stop()
 
         member.start(wait=False)
-        wait_for(lambda: missing in member.log_since_start(), 10, "the journal to name the address")
+        wait_for(lambda: missing in member.log_since_start(), "the journal to name the address")
         with open(cluster.config, "w", encoding="ascii") as file:
             file.write("[cluster]\nname = half written")
-        wait_for(lambda: "raft.conf:2" in manager.status(), 10, "the mistake in the file to be named")
+        wait_for(lambda: "raft.conf:2" in manager.status(), "the mistake in the file to be named")
         with listen_at(client):
             cluster.endpoints[1] = [peer, client]
             cluster.write_config()
             missing = f"cannot listen on {client}: another process listens there"
-            wait_for(lambda: missing in manager.status(), 10, "the status line to name the port")
-            wait_for(lambda: manager.find("READY"), 20, "the service manager to be released")
+            wait_for(lambda: missing in manager.status(), "the status line to name the port")
+            wait_for(lambda: manager.find("READY"), "the service manager to be released")
             first = len(manager.seen)
-            wait_for(lambda: manager.find("WATCHDOG", first), 10, "the watchdog to be fed")
+            wait_for(lambda: manager.find("WATCHDOG", first), "the watchdog to be fed")
             assert " is ready" not in member.log_since_start()
         member.wait_ready()
         cluster.wait_leader()
@@ -69,7 +69,7 @@ def test_the_data_directory_is_waited_for(env):
         os.rmdir(cluster.data(1))
         by_hand.start(wait=False)
         missing = f"the data directory {cluster.data(1)} does not exist"
-        wait_for(lambda: missing in by_hand.log_since_start(), 10, "the directory to be named")
+        wait_for(lambda: missing in by_hand.log_since_start(), "the directory to be named")
         assert not os.path.exists(cluster.data(1))
         os.mkdir(cluster.data(1))
         by_hand.wait_ready()
@@ -79,7 +79,7 @@ def test_the_data_directory_is_waited_for(env):
         unit = Process("unit", command, f"{cluster.dir}/unit.log", member_ready)
         cluster.processes.append(unit)
         unit.start(wait=False)
-        wait_for(lambda: "is in use by another process" in unit.log_since_start(), 10, "the directory to be named")
+        wait_for(lambda: "is in use by another process" in unit.log_since_start(), "the directory to be named")
         by_hand.stop()
         unit.wait_ready()
 
@@ -102,7 +102,7 @@ def test_a_directory_of_another_user_is_named(env):
         for path in files:
             os.chown(path, 0, 0)
         member.start(wait=False)
-        wait_for(lambda: f"chown -R nobody: {data}" in member.log_since_start(), 10, "the command to be named")
+        wait_for(lambda: f"chown -R nobody: {data}" in member.log_since_start(), "the command to be named")
         assert "belongs to user root, but this member runs as user nobody" in member.log_since_start()
         for path in files:
             os.chown(path, user.pw_uid, user.pw_gid)
@@ -119,7 +119,7 @@ def test_a_bridge_serves_without_its_metrics(env):
             log = cluster.bridge.log_since_start
             assert "trying again" in log(), log()
             taken.close()
-            wait_for(lambda: "serving metrics" in log(), 10, "the metrics")
+            wait_for(lambda: "serving metrics" in log(), "the metrics")
             assert get(("127.0.0.1", port), "/metrics")[0] == 200
 
 
@@ -133,7 +133,7 @@ def test_room_on_the_disk_is_waited_for(env):
         try:
             member.start(wait=False)
             missing = "the disk has no space for a file of"
-            wait_for(lambda: missing in cluster.managers[1].status(), 10, "the status line to say what is missing")
+            wait_for(lambda: missing in cluster.managers[1].status(), "the status line to say what is missing")
             subprocess.run(["mount", "-o", "remount,size=128m", data], check=True)
             member.wait_ready()
             cluster.wait_leader()

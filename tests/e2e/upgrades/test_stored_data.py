@@ -87,7 +87,7 @@ def expect_state(cluster, folder, is_restored=False):
     """Checks that keys, values and TTLs match the saved dump.
     If no key has expired, also compares the state hash, which covers sessions."""
     cluster.begin()
-    wait_for(lambda: b"/soon " not in cluster.dump(1), 20, "keys to be removed whose deadline passed long ago", interval=0.25)
+    wait_for(lambda: b"/soon " not in cluster.dump(1), "keys to be removed whose deadline passed long ago", interval=0.25)
     written = (folder / "dump").read_bytes()
     assert lasting(cluster.dump(1)) == lasting(after_restore(written) if is_restored else written)
     state = json.loads((folder / "state.json").read_text(encoding="ascii"))
@@ -102,7 +102,7 @@ def expect_state(cluster, folder, is_restored=False):
     if folder.name.endswith("-http") and not is_restored:
         expect_http(cluster, has_side_keys)
     elif has_side_keys:
-        wait_for(lambda: cluster.raftctl("upgrade-http", "--yes").returncode == 0, 20, "the conversion", interval=0.25)
+        wait_for(lambda: cluster.raftctl("upgrade-http", "--yes").returncode == 0, "the conversion", interval=0.25)
         entry = Gateway(cluster).get("before/http/release")
         assert (entry["Flags"], entry["LockIndex"], entry.get("Session")) == (7, 1, None)
 

@@ -16,6 +16,7 @@ import time
 import pytest
 from injection import full_frames
 from cluster import Cluster, wait_for, words_ok
+from deadline import DEADLINE_S
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
@@ -71,7 +72,7 @@ class Client(Worker):
             except (FileNotFoundError, ConnectionRefusedError):
                 return None
 
-        return wait_for(connected, 20, "the bridge to accept connections")
+        return wait_for(connected, "the bridge to accept connections")
 
     def burst(self, client, lines):
         tokens = [client.recorder.call(line) for line in lines]
@@ -126,7 +127,7 @@ class Mixed(Cluster):
 
     def tool(self, directory, *arguments):
         command = [os.path.join(directory, "raftctl"), "--config", self.config, *map(str, arguments)]
-        return subprocess.run(command, capture_output=True, timeout=20, check=False)
+        return subprocess.run(command, capture_output=True, timeout=DEADLINE_S, check=False)
 
     def use(self, process, directory):
         process.command[0] = os.path.join(directory, os.path.basename(process.command[0]))
@@ -141,10 +142,10 @@ class Mixed(Cluster):
     def level(self):
         """What the newer raftctl says of the cluster."""
         self.bin = self.new
-        return wait_for(lambda: self.status()["feature_level"], 20, "the leader to report its feature level")
+        return wait_for(lambda: self.status()["feature_level"], "the leader to report its feature level")
 
     def wait_level(self, level):
-        wait_for(lambda: self.level() == level, 20, f"feature level {level}", interval=0.05)
+        wait_for(lambda: self.level() == level, f"feature level {level}", interval=0.05)
 
     def newest_level(self):
         """The feature level of the newest program that runs."""
@@ -158,7 +159,7 @@ class Mixed(Cluster):
             running = [member for k, member in self.member_status().items() if self.members[k].running()]
             return all(member["reachable"] for member in running) and running
 
-        return wait_for(complete_status, 20, "all running members to report their status")
+        return wait_for(complete_status, "all running members to report their status")
 
     def compare_copies(self):
         """All members, whatever their program is, have the same hash after the same entry."""
@@ -172,27 +173,27 @@ class Mixed(Cluster):
         self.bridge.stop()
         self.use(self.bridge, directory)
         self.bridge.start()
-        wait_for(lambda: all(len(client.lost) > before[client] for client in load.workers), 20, "all clients to have moved")
+        wait_for(lambda: all(len(client.lost) > before[client] for client in load.workers), "all clients to have moved")
         load.wait_progress(200)
         return load.lost_connections()
 
     def lead(self, k):
         result = self.raftctl("transfer", k)
         assert result.returncode == 0 or self.leader() == k, f"{result}"
-        wait_for(lambda: self.leader() == k, 20, f"member {k} to lead")
+        wait_for(lambda: self.leader() == k, f"member {k} to lead")
 
     def snapshot_reaches(self, k, leader, load):
         """The member loses its disk while that other one leads: it is sent a snapshot, and votes again."""
         self.lead(leader)
         old = self.wait_voters(self.ids)[k]
-        wait_for(lambda: self.member_status()[leader]["first"] > 2, 30, "the leader's log to be compacted")
+        wait_for(lambda: self.member_status()[leader]["first"] > 2, "the leader's log to be compacted")
         self.members[k].stop()
         self.wipe(k)
         load.wait_progress(200)
         if self.leader() != leader:
             self.lead(leader)
         self.members[k].start()
-        wait_for(lambda: (self.voters() or {}).get(k, old) != old, 30, f"member {k} to vote again", interval=0.05)
+        wait_for(lambda: (self.voters() or {}).get(k, old) != old, f"member {k} to vote again", interval=0.05)
         self.wait_voters(self.ids)
         log = self.members[k].log_since_start()
         assert "installed the snapshot" in log or "installs the snapshot" in log  # the second up to 0.2
@@ -414,7 +415,7 @@ def test_messages_while_0_4_0_is_upgraded(env):
             bridge.start()
             paths.append(path)
         with contextlib.ExitStack() as stack:
-            writer, here, there, former = (stack.enter_context(RedisConnection(path, 20)) for path in (paths[0], *paths, cluster.socket))
+            writer, here, there, former = (stack.enter_context(RedisConnection(path)) for path in (paths[0], *paths, cluster.socket))
             for listener in (here, there, former):
                 listener.ask("PSUBSCRIBE", "*[xs]")  # news, and __keyspace@0__:x
             for k in cluster.ids:
@@ -424,7 +425,7 @@ def test_messages_while_0_4_0_is_upgraded(env):
                 cluster.replace(k, env.bin)
                 cluster.wait_leader()
             cluster.wait_level(cluster.newest_level())
-            wait_for(lambda: writer.ask("PUBLISH", "news", "all") and select.select([there.socket], [], [], 0.1)[0], 20, "a message on the other host")
+            wait_for(lambda: writer.ask("PUBLISH", "news", "all") and select.select([there.socket], [], [], 0.1)[0], "a message on the other host")
             assert there.receive().endswith(b"all\r\n")
             writer.ask("SET", "x", "last")
             assert former.receive().endswith(b"set\r\n")
@@ -440,7 +441,7 @@ def test_small_keys_of_0_4_0_fill_the_store(env):
         assert b"[!]" not in cluster.raftctl("health").stdout
 
         cluster.replace(1, env.bin)
-        wait_for(lambda: "raise store_max" in cluster.members[1].log_since_start(), 20, "the warning in the journal")
+        wait_for(lambda: "raise store_max" in cluster.members[1].log_since_start(), "the warning in the journal")
         for directory in (cluster.old, cluster.new):
             health = cluster.tool(directory, "health").stdout
             assert b"[!]store_full" in health.partition(b"member 2")[0] and health.count(b"[!]") == 1, f"{health}"
@@ -619,7 +620,7 @@ def test_settings_have_the_release_that_brought_them(env, version):
         with tempfile.NamedTemporaryFile("w", encoding="ascii") as file:
             print(text, file=file, flush=True)
             command = [f"{env.bin}/raftd", "--config", file.name, "--check-release", version]
-            said = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False).stdout
+            said = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE_S, check=False).stdout
         assert {key for key in keys if f"] {key}: " not in said} == known, said
 
 
@@ -678,13 +679,13 @@ def exchange_largest_frames(env, version):
                 write_largest_entries(1)
                 goal = cluster.member_status()[leader]["applied"]
                 assert cluster.raftctl("snapshot", "--id", leader).returncode == 0
-                wait_for(lambda: cluster.member_status()[leader]["snapshot_index"] >= goal, 30, "the snapshot", interval=0.05)
-            wait_for(lambda: cluster.member_status()[leader]["first"] > 2, 30, "the leader's log to be compacted", interval=0.05)
+                wait_for(lambda: cluster.member_status()[leader]["snapshot_index"] >= goal, "the snapshot", interval=0.05)
+            wait_for(lambda: cluster.member_status()[leader]["first"] > 2, "the leader's log to be compacted", interval=0.05)
             incarnation = cluster.wait_voters(cluster.ids)[follower]
             cluster.members[follower].stop()
             cluster.wipe(follower)
             cluster.members[follower].start()
-            wait_for(lambda: (cluster.voters() or {}).get(follower, incarnation) != incarnation, 30, "the empty member to vote", interval=0.05)
+            wait_for(lambda: (cluster.voters() or {}).get(follower, incarnation) != incarnation, "the empty member to vote", interval=0.05)
             assert "installed the snapshot" in cluster.members[follower].log_since_start()
             cluster.wait_agreement()
 
@@ -741,4 +742,4 @@ def test_tools_say_which_version_is_too_old(env):
         assert health.returncode == 1 and str(health.stdout).count("unknown whether ready") == 3, health
         cluster.members[2].kill()
         cluster.members[3].kill()
-        wait_for(lambda: "member 1: not ready" in str(cluster.tool(env.bin, "health", "--id", 1).stdout), 10, "member 1 to lack a leader")
+        wait_for(lambda: "member 1: not ready" in str(cluster.tool(env.bin, "health", "--id", 1).stdout), "member 1 to lack a leader")

@@ -61,7 +61,7 @@ class Host(Machine):
         return self.run("raftctl", *words, check=check).stdout
 
     def connect(self):
-        return Connection(str(self.path(SOCKET)), 60.0)
+        return Connection(str(self.path(SOCKET)))
 
     def writes(self):
         with self.connect() as client:
@@ -160,7 +160,7 @@ def healthy():
     hosts = booted()
     if "name = shop" not in hosts[0].read_config():
         start(hosts)
-    wait_for(lambda: all(map(is_healthy, hosts)), 60, "three members that are ready", interval=0.2)
+    wait_for(lambda: all(map(is_healthy, hosts)), "three members that are ready", interval=0.2)
     return hosts
 
 

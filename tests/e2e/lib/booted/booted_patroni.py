@@ -10,8 +10,8 @@ import time
 import pytest
 import manual
 from cluster import wait_for
+from deadline import DEADLINE_S
 
-TIMEOUT_S = 180
 CONFIG = "/etc/patroni/config.yml"
 HOME = "/var/lib/postgresql"  # The socket is here too, so that its path outside the host survives a reboot.
 # The short loop only makes the tests quicker. The other two times are Patroni's defaults.
@@ -68,20 +68,20 @@ class Database:
         return self.host.run("patronictl", "-c", CONFIG, *words, check=check).stdout
 
     def wait_primary(self):
-        wait_for(lambda: self.sql("SELECT pg_is_in_recovery()") == [False], TIMEOUT_S, f"{self.name} to be primary", interval=0.3)
+        wait_for(lambda: self.sql("SELECT pg_is_in_recovery()") == [False], f"{self.name} to be primary", timeout=2 * DEADLINE_S, interval=0.3)
 
     def wait_replica_of(self, primary):
         """Waits until this server has caught up, and Patroni has published that it runs."""
         primary.wait_primary()
         [position] = primary.sql("SELECT pg_current_wal_flush_lsn()")
         query = f"SELECT pg_last_wal_replay_lsn() >= '{position}' FROM pg_stat_wal_receiver WHERE status = 'streaming'"
-        wait_for(lambda: self.sql(query) == [True], TIMEOUT_S, f"{self.name} to replicate from {primary.name}", interval=0.3)
+        wait_for(lambda: self.sql(query) == [True], f"{self.name} to replicate from {primary.name}", timeout=2 * DEADLINE_S, interval=0.3)
 
         def is_published():
             member = json.loads(self.host.raftctl("get", f"service/shop/members/{self.name}", check=False) or "{}")
             return (member.get("role"), member.get("state")) == ("replica", "running")
 
-        wait_for(is_published, TIMEOUT_S, f"{self.name} to publish its state", interval=0.3)
+        wait_for(is_published, f"{self.name} to publish its state", timeout=2 * DEADLINE_S, interval=0.3)
 
     def switch_over_to(self, replica):
         said = self.patronictl("switchover", "--candidate", replica.name, "--force")
@@ -93,7 +93,7 @@ def start_databases(hosts, **consul):
     """Returns a database for each host. The first is the primary, and has the table `writes`."""
     primary, *replicas = databases = [Database(host, **consul) for host in hosts]
     primary.start()
-    wait_for(lambda: primary.sql("CREATE TABLE writes (id bigint)") is not None, TIMEOUT_S, "the first primary", interval=0.3)
+    wait_for(lambda: primary.sql("CREATE TABLE writes (id bigint)") is not None, "the first primary", timeout=2 * DEADLINE_S, interval=0.3)
     for replica in replicas:
         replica.start()
     for replica in replicas:
@@ -140,7 +140,7 @@ class Inserts:
     def wait_more(self):
         """Waits for two more inserts, and returns the position of the last one in `acknowledged`."""
         position = len(self.acknowledged) + 1
-        wait_for(lambda: len(self.acknowledged) > position, TIMEOUT_S, "an insert", interval=0.1)
+        wait_for(lambda: len(self.acknowledged) > position, "an insert", timeout=2 * DEADLINE_S, interval=0.1)
         return position
 
     def primaries(self, since=0):

@@ -5,11 +5,10 @@ import re
 
 from cluster import wait_for, words_ok
 
-TIMEOUT_S = 90
 
 
 def eventually(condition, what):
-    return wait_for(condition, TIMEOUT_S, what, interval=0.2)
+    return wait_for(condition, what, interval=0.2)
 
 
 def add_service(host, name, *lines):

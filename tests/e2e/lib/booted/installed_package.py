@@ -7,6 +7,7 @@ import threading
 import time
 
 from cluster import wait_for
+from deadline import DEADLINE_S
 from kvclient import Connection, ProtocolError
 from prerequisites import prepared
 
@@ -30,8 +31,8 @@ def install(machine, *paths):
     return machine.run("dpkg", "--install", *(f"/root/{path.name}" for path in paths), timeout=200)
 
 
-def connect(machine, timeout=30.0):
-    return Connection(str(machine.path(SOCKET)), timeout)
+def connect(machine):
+    return Connection(str(machine.path(SOCKET)))
 
 
 class Load:
@@ -52,16 +53,16 @@ class Load:
         self.threads = [threading.Thread(target=self.client, args=(k,)) for k in range(self.n_clients)]
         for thread in self.threads:
             thread.start()
-        wait_for(lambda: self.n_requests > 10 * self.n_clients or self.failures, 30, "the load to begin")
+        wait_for(lambda: self.n_requests > 10 * self.n_clients or self.failures, "the load to begin")
         return self
 
     def __exit__(self, kind, _error, _trace):
         if kind is None:
             after = self.n_requests + 10 * self.n_clients
-            wait_for(lambda: self.n_requests > after or self.failures, 30, "requests after what was done under load")
+            wait_for(lambda: self.n_requests > after or self.failures, "requests after what was done under load")
         self.ended.set()
         for thread in self.threads:
-            thread.join(60)
+            thread.join(DEADLINE_S)
         if kind is None:
             assert not self.failures, f"{len(self.failures)} of {self.n_requests} requests failed: {self.failures[:5]}"
 

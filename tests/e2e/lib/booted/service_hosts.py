@@ -64,4 +64,4 @@ def form_cluster(hosts):
     first.raftctl("init", "--name", "shop", "--start", "--ignore-peers", first.address)
     for host in hosts[1:]:
         host.shell(first.raftctl("invite"))
-    wait_for(lambda: is_healthy(first, len(hosts)), 60, "all members to be ready", interval=0.2)
+    wait_for(lambda: is_healthy(first, len(hosts)), "all members to be ready", interval=0.2)

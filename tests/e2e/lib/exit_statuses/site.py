@@ -11,6 +11,7 @@ from booted.booted_hosts import Host
 from booted.installed_package import install, package
 from booted.package_builds import needs
 from booted.service_hosts import ServiceHosts
+from deadline import DEADLINE_S
 from exit_statuses.states import NORMAL, PATIENT_TIMEOUT_MS
 from prerequisites import ROOT
 
@@ -18,7 +19,6 @@ FUNCTIONS = pathlib.Path(__file__).with_name("functions.sh")
 INTERRUPTER = pathlib.Path(__file__).resolve().parents[1] / "injection/interrupt.c"
 WORK = "/run/exit-statuses"  # The test's own files are here, where no state fills the disk.
 ROOT_DISK_MIB, DATA_DISK_MIB = 128, 320
-PATIENCE_S = 60
 FIRST_PORT = 20000
 
 
@@ -100,7 +100,7 @@ class Run:
             "PORT": FIRST_PORT + number,
             "HAD_QUORUM": "true" if state.has_quorum else "false",
             "TIMEOUT_MS": PATIENT_TIMEOUT_MS,
-            "PATIENCE_S": PATIENCE_S,
+            "PATIENCE_S": DEADLINE_S,
         }
         self.status = None
 

@@ -28,7 +28,7 @@ def members_stopped(site, n_spared):
         stopped[host] = units[n_spared:]
         if stopped[host]:
             host.systemctl("stop", *stopped[host])
-            wait_for(lambda host=host: not host.has_ready_member(units[:n_spared]), 60, "the loss of the quorum", interval=0.2)
+            wait_for(lambda host=host: not host.has_ready_member(units[:n_spared]), "the loss of the quorum", interval=0.2)
     yield
     for host, units in stopped.items():
         if units:

@@ -35,14 +35,14 @@ def values_for(frame_size, overhead):
 
 def wait_taken(client):
     """Waits until the bridge has read all that the client has sent."""
-    wait_for(lambda: struct.unpack("i", fcntl.ioctl(client.socket, termios.TIOCOUTQ, bytes(4))) == (0,), 30, "the bridge to read")
+    wait_for(lambda: struct.unpack("i", fcntl.ioctl(client.socket, termios.TIOCOUTQ, bytes(4))) == (0,), "the bridge to read")
 
 
 def write_during_a_failover(cluster, frame_size):
     """Kills the leader while four writes wait in the bridge, which may then send them all in one frame of this size."""
     values = values_for(frame_size, COMMAND_HEADER + len(KEYS[0]))
     with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(cluster.connect(timeout=60)) for _ in KEYS]
+        clients = [stack.enter_context(cluster.connect()) for _ in KEYS]
         words_ok(clients[0].ask("put", b"session", b"is open"))
         leader = cluster.members[cluster.wait_leader()]
         for member in cluster.members.values():
@@ -63,7 +63,7 @@ def write_during_a_failover(cluster, frame_size):
 def read_at_once(cluster, frame_size):
     """Asks for four values together, whose replies would make one frame of this size."""
     values = values_for(frame_size, REPLY_HEADER)
-    with cluster.connect(timeout=60) as client:
+    with cluster.connect() as client:
         for key, value in zip(KEYS, values):
             words_ok(client.ask("put", key, value))
         client.send(b"".join(join("get", key) for key in KEYS))

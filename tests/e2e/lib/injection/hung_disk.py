@@ -8,6 +8,7 @@ import subprocess
 import threading
 
 from cluster import Skip
+from deadline import DEADLINE_S
 
 FUSE_INIT = 26
 FUSE_VERSION = (7, 22)
@@ -45,7 +46,7 @@ def served_device():
         os.close(device)
 
 
-def run_with_hung_disk(directory, command, prepare=":", timeout=30):
+def run_with_hung_disk(directory, command, prepare=":", timeout=DEADLINE_S):
     """Runs the command in a mount namespace of its own, in which the directory hangs. The shell commands of `prepare` run there first."""
     with served_device() as device:
         mount = f'mount -i -t fuse -o fd={device},rootmode=40000,user_id=0,group_id=0 hung "$0"'

@@ -82,6 +82,6 @@ class VolatileDisk:
         """No process may have files open on the disk."""
         self.files.shut_down()
         for layer in (self.files, self.cache):
-            wait_for(layer.try_unmount, 60, f"{layer.root} to be unmounted")  # The kernel detaches a loop device in the background.
+            wait_for(layer.try_unmount, f"{layer.root} to be unmounted")  # The kernel detaches a loop device in the background.
         self.cache.mount()
         self.files.mount()

@@ -30,7 +30,7 @@ def read_through_bridge(host, key):
 
 
 def wait_reading(host, key, value):
-    wait_for(lambda: read_through_bridge(host, key) == value, 60, f"the clients of host{host.k} to read {value}")
+    wait_for(lambda: read_through_bridge(host, key) == value, f"the clients of host{host.k} to read {value}")
 
 
 def join(hosts, k, *options):
@@ -51,4 +51,4 @@ def public_key(host, name):
 
 
 def wait_ready(host, k):
-    wait_for(lambda: host.raftctl("health", "--id", k).returncode == 0, 60, f"member {k} to be ready", interval=0.2)
+    wait_for(lambda: host.raftctl("health", "--id", k).returncode == 0, f"member {k} to be ready", interval=0.2)

@@ -148,7 +148,7 @@ class Host(HostWithFiles):
     def wait_saved_members(self, n):
         """Waits until the bridge has saved n members, which it learns in the background. The file has the members of raft.conf too."""
         path = self.path("/var/lib/raft-bridge/members")
-        wait_for(lambda: path.exists() and len(set(re.findall(rb"tcp://[\d.]+:7401", path.read_bytes()))) == n, 30, "the bridge to save the members")
+        wait_for(lambda: path.exists() and len(set(re.findall(rb"tcp://[\d.]+:7401", path.read_bytes()))) == n, "the bridge to save the members")
 
     def save_members_late(self, n):
         """Waits for n saved members. At its next try-restart, the bridge seems to save them again just before it ends."""
@@ -161,14 +161,14 @@ class Host(HostWithFiles):
 
     def ask(self, *words):
         """Sends a request through this host's bridge."""
-        wait_for(lambda: "serving clients" in self.log("bridge"), 30, "the bridge")
-        with Connection(str(self.path("/run/raft/kv.sock")), 30.0) as client:
+        wait_for(lambda: "serving clients" in self.log("bridge"), "the bridge")
+        with Connection(str(self.path("/run/raft/kv.sock"))) as client:
             return client.ask(*words)
 
     def kill(self, pattern="*"):
         """Kills the programs of this host, or the one of a unit."""
         for path in self.path("/run").glob(f"{pattern}.pid"):
-            wait_for(lambda path=path: kill_holder(path), 30, f"the holder of {path.name} to end")
+            wait_for(lambda path=path: kill_holder(path), f"the holder of {path.name} to end")
 
 
 class FreshHosts:

@@ -12,6 +12,7 @@ import tempfile
 
 import manual
 from cluster import Launcher, wait_for
+from deadline import DEADLINE_S
 from namespaces.hosts import MANUAL_SUBNET, HostWithFiles, Network
 from kvclient import Connection
 
@@ -40,7 +41,7 @@ class Host(HostWithFiles):
         self.bridge = world.supervise(world.bridge_process(f"bridge {k}", "/etc/raft/raft.conf", self.socket, self.inside()))
 
     def attempt(self, line):
-        return subprocess.run(self.inside("sh", "-ec", line), capture_output=True, text=True, timeout=60, check=False)
+        return subprocess.run(self.inside("sh", "-ec", line), capture_output=True, text=True, timeout=DEADLINE_S, check=False)
 
     def run(self, line):
         """Runs a command line from the manual or from raftctl's instructions, and returns its output."""
@@ -53,7 +54,7 @@ class Host(HostWithFiles):
             self.systemctl(*shlex.split(line)[1:])
         elif re.fullmatch(r"raftctl (--id \d )?restart --rolling", line):
             self.systemctl("restart", f"raft@{self.k}")
-            wait_for(lambda: self.attempt(f"raftctl health --id {self.k}").returncode == 0, 30, f"member {self.k} to be ready")
+            wait_for(lambda: self.attempt(f"raftctl health --id {self.k}").returncode == 0, f"member {self.k} to be ready")
         else:
             result = self.attempt(line)
             assert result.returncode == 0, f"{self.name}: {line}: {result}"
@@ -74,7 +75,7 @@ class Host(HostWithFiles):
     def reload(process):
         before = process.log_since_start().count("raft.conf: ")
         process.signal(signal.SIGHUP)
-        wait_for(lambda: process.log_since_start().count("raft.conf: ") > before, 10, f"{process.name} to reload")
+        wait_for(lambda: process.log_since_start().count("raft.conf: ") > before, f"{process.name} to reload")
 
     def follow(self, said):
         """Runs the numbered steps in a command's output, each on the hosts named in its heading.
@@ -96,7 +97,7 @@ class Host(HostWithFiles):
 
     def writes(self):
         """Returns True if a write through this host's bridge succeeds."""
-        with Connection(self.socket, 30.0) as client:
+        with Connection(self.socket) as client:
             return client.ask("put", self.name, "here")[0] == b"OK"
 
 
@@ -134,7 +135,7 @@ class World(Launcher):
         return self
 
     def wait_healthy(self, on=1):
-        wait_for(lambda: self[on].attempt("raftctl health").returncode == 0, 30, "all members to be ready", interval=0.1)
+        wait_for(lambda: self[on].attempt("raftctl health").returncode == 0, "all members to be ready", interval=0.1)
 
     def __exit__(self, kind, _error, _trace):
         self.kill_all()

@@ -38,7 +38,7 @@ def start(*hosts):
     for host in hosts:
         assert host.run("systemctl", "start", f"raft@{host.k}").returncode == 0
     for host in hosts:
-        wait_for(lambda host=host: host.run("ss", "-Hltn", "sport", "7501").stdout, 30, f"member {host.k} to listen")
+        wait_for(lambda host=host: host.run("ss", "-Hltn", "sport", "7501").stdout, f"member {host.k} to listen")
 
 
 def agree(host, *words):
@@ -55,12 +55,12 @@ def follow(host, command):
 
 
 def wait_value(host, value):
-    wait_for(lambda: host.raftctl("get", "-s", "--id", host.k, "k").stdout == value, 30, f"member {host.k} to have the value {value}")
+    wait_for(lambda: host.raftctl("get", "-s", "--id", host.k, "k").stdout == value, f"member {host.k} to have the value {value}")
 
 
 def wait_fenced(*hosts):
     for host in hosts:
-        wait_for(host.path(f"/var/lib/raft/{host.k}/fenced").exists, 30, f"member {host.k} to be fenced")
+        wait_for(host.path(f"/var/lib/raft/{host.k}/fenced").exists, f"member {host.k} to be fenced")
 
 
 def add_again(inviter, host, options="--id 6"):
@@ -83,7 +83,7 @@ def refuses(host, code, advice, *words, answer="y\n"):
 
 
 def expect_complete(hosts, value):
-    wait_for(lambda: hosts[0].raftctl("health").returncode == 0, 30, "health to succeed", interval=0.2)
+    wait_for(lambda: hosts[0].raftctl("health").returncode == 0, "health to succeed", interval=0.2)
     assert hosts[0].roles() == {host.k: "voter" for host in hosts}
     assert [host.expect("get", "-s", "--id", host.k, "k") for host in hosts] == [value] * len(hosts)
 

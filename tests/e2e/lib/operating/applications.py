@@ -6,6 +6,7 @@ import pathlib
 import subprocess
 
 from cluster import Cluster, Skip
+from deadline import DEADLINE_S
 from kvclient import Connection
 
 UID = 54321
@@ -70,4 +71,4 @@ class AppCluster(Cluster):
 
     def raftctl_as(self, name, *words):
         command = [*self.in_group(name), self.program("raftctl"), "--config", f"{self.dir}/missing.conf", "--socket", self.app_socket, *words]
-        return subprocess.run(command, capture_output=True, timeout=60, check=False)
+        return subprocess.run(command, capture_output=True, timeout=DEADLINE_S, check=False)

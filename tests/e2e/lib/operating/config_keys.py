@@ -4,10 +4,12 @@ import re
 import subprocess
 import tempfile
 
+from deadline import DEADLINE_S
+
 
 def ask(*command, **options):
     command = [str(word) for word in command]
-    return subprocess.run(command, capture_output=True, text=True, timeout=20, check=False, **options)
+    return subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE_S, check=False, **options)
 
 
 def keys_of(env, section):

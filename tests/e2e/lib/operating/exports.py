@@ -5,12 +5,13 @@ import json
 import subprocess
 
 from cluster import wait_for, words_ok
+from deadline import DEADLINE_S
 
 NEGATIVE, USAGE, FAILED = 1, 2, 4
 
 
 def ctl(cluster, *words, data=b"", code=0, config=None, **options):
-    result = subprocess.run(cluster.raftctl_command(*words, config=config), input=data, capture_output=True, timeout=60, check=False, **options)
+    result = subprocess.run(cluster.raftctl_command(*words, config=config), input=data, capture_output=True, timeout=DEADLINE_S, check=False, **options)
     assert code in (None, result.returncode), result
     return result
 
@@ -22,7 +23,7 @@ def put(cluster, *words):
 def start(cluster):
     """Waits until the feature level allows transactions, and returns a connection."""
     client = cluster.connect()
-    wait_for(lambda: client.ask("hold", b"probe", b"x")[0] == b"OK", 30, "the level to rise")
+    wait_for(lambda: client.ask("hold", b"probe", b"x")[0] == b"OK", "the level to rise")
     words_ok(client.ask("release", b"probe"))
     return client
 
@@ -32,7 +33,7 @@ def snapshot(cluster, k=1):
     revision = put(cluster, "filler", "x")
     cluster.wait_agreement()
     ctl(cluster, "snapshot", "--id", k)
-    wait_for(lambda: cluster.member_status()[k]["snapshot_index"] >= revision, 30, "the snapshot")
+    wait_for(lambda: cluster.member_status()[k]["snapshot_index"] >= revision, "the snapshot")
     return revision
 
 
@@ -69,7 +70,7 @@ def compact_history(host):
     def force_snapshot():
         revision = int(host.expect("put", "filler", "").split()[1])
         host.expect("snapshot", "--id", "1")
-        wait_for(lambda: json.loads(host.expect("status", "--json"))["members"][0]["snapshot_index"] >= revision, 30, "the snapshot")
+        wait_for(lambda: json.loads(host.expect("status", "--json"))["members"][0]["snapshot_index"] >= revision, "the snapshot")
         return revision
 
     def oldest_revision():
@@ -78,4 +79,4 @@ def compact_history(host):
 
     older = force_snapshot()
     force_snapshot()
-    wait_for(lambda: oldest_revision() >= older, 30, "the log to be compacted")
+    wait_for(lambda: oldest_revision() >= older, "the log to be compacted")

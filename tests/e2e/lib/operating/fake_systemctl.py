@@ -6,6 +6,7 @@ import subprocess
 import threading
 import time
 
+from deadline import DEADLINE_S
 from operating.fake_systemd_bus import FakeBus
 
 
@@ -73,10 +74,10 @@ class Systemd:
                 with open(self.dir / "answer", "w", encoding="ascii") as pipe:
                     pipe.write(f"{code}\n")
 
-    def raftctl(self, *arguments, timeout=90):
+    def raftctl(self, *arguments):
         environ = os.environ | {"PATH": f"{self.dir}:{os.environ['PATH']}"}
         command = self.bus.inside(*self.cluster.raftctl_command(*arguments))
-        return subprocess.run(command, env=environ, capture_output=True, text=True, timeout=timeout, check=False)
+        return subprocess.run(command, env=environ, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
 
     def restarted(self):
         return [int(words[13:].removesuffix(".service")) for words in self.asked if words.startswith("restart raft@")]

@@ -26,7 +26,7 @@ def upgrade_hosts(env, cluster, services, after_each):
     cluster.bin = env.bin
     for k, member in cluster.members.items():
         restart_upgraded(env, member, *services.get(k, ()))
-        wait_for(lambda: cluster.raftctl("health").returncode == 0, 60, "a healthy cluster", interval=0.2)
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, "a healthy cluster", interval=0.2)
         after_each()
     cluster.wait_feature_level(7)
 
@@ -45,4 +45,4 @@ def wait_renewal(cluster, session):
         seen.append(json.loads(cluster.raftctl("lease", "show", "--json", f"{RESERVED}session/{session}").stdout)["left_ms"])
         return seen[-1] > min(seen)
 
-    wait_for(has_grown, 60, "a renewal", interval=0.5)
+    wait_for(has_grown, "a renewal", interval=0.5)

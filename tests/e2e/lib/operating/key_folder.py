@@ -6,6 +6,7 @@ import re
 import subprocess
 import tempfile
 
+from deadline import DEADLINE_S
 from namespaces.offline import offline
 
 
@@ -19,7 +20,7 @@ class Folder:
 
     def run(self, *words, umask=-1):
         command = [f"{self.env.bin}/raftctl", "--config", f"{self.path}/raft.conf", "--timeout", "200", *words]
-        return subprocess.run(offline(command), capture_output=True, text=True, timeout=30, check=False, umask=umask)
+        return subprocess.run(offline(command), capture_output=True, text=True, timeout=DEADLINE_S, check=False, umask=umask)
 
     def expect(self, *words, **options):
         result = self.run(*words, **options)

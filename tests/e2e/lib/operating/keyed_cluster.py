@@ -7,6 +7,7 @@ import signal
 import subprocess
 
 from cluster import Cluster, wait_for
+from deadline import DEADLINE_S
 from namespaces.hosts import HostsCluster
 
 FILES = {"feature_level_max": 4}  # At this feature level, each member uses its own authorized_keys instead of a list in the log.
@@ -34,12 +35,12 @@ class WithKeys(Cluster):
         self.members[k].start()
         self.wait_leader()
         target = max(member.get("commit", 0) for member in self.member_status().values())
-        wait_for(lambda: self.member_status()[k].get("applied", 0) >= target, 60, f"member {k} to catch up", interval=0.05)
+        wait_for(lambda: self.member_status()[k].get("applied", 0) >= target, f"member {k} to catch up", interval=0.05)
 
     def reload_bridge(self):
         count = self.bridge.log_since_start().count("raft.conf: ")
         self.bridge.signal(signal.SIGHUP)
-        wait_for(lambda: self.bridge.log_since_start().count("raft.conf: ") > count, 10, "the bridge to reload")
+        wait_for(lambda: self.bridge.log_since_start().count("raft.conf: ") > count, "the bridge to reload")
 
     def inside(self, _k, command):
         return command
@@ -49,7 +50,7 @@ class WithKeys(Cluster):
         if "--config" not in line:
             line = line.replace("raftctl ", f"raftctl --config {self.config} ")
         command = ["env", f"PATH={os.path.abspath(self.bin)}:{os.environ['PATH']}", "sh", "-ec", line]
-        result = subprocess.run(self.inside(k, command), capture_output=True, timeout=60, check=False)
+        result = subprocess.run(self.inside(k, command), capture_output=True, timeout=DEADLINE_S, check=False)
         assert result.returncode == 0, f"{line}: {result}"
         return result.stdout.decode()
 
@@ -105,4 +106,4 @@ class HostsWithKeys(WithKeys, HostsCluster):
             self.write_names(host, self.names())
         member.start()
         self.expect("member", "add", k, *self.endpoints[k])
-        wait_for(lambda: k in (self.voters() or {}), 30, f"member {k} to vote", interval=0.05)
+        wait_for(lambda: k in (self.voters() or {}), f"member {k} to vote", interval=0.05)

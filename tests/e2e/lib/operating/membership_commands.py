@@ -30,7 +30,7 @@ def add(cluster, k):
     """Starts a new member and adds it. Returns when it votes."""
     cluster.new_member(k).start()
     done(cluster.raftctl("member", "add", k, *cluster.endpoints[k]))
-    wait_for(lambda: k in (cluster.voters() or {}), 30, f"member {k} to vote", interval=0.05)
+    wait_for(lambda: k in (cluster.voters() or {}), f"member {k} to vote", interval=0.05)
 
 
 def remove(cluster, k):

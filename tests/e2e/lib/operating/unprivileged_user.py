@@ -4,6 +4,8 @@ import os
 import shutil
 import subprocess
 
+from deadline import DEADLINE_S
+
 NOBODY = 65534
 
 
@@ -36,4 +38,4 @@ class User:
         return [*switch, f"{self.dir}/raftctl", "--config", f"{self.dir}/raft.conf", *map(str, words)]
 
     def run(self, *words, data=b""):
-        return subprocess.run(self.command(*words), input=data, capture_output=True, timeout=60, check=False)
+        return subprocess.run(self.command(*words), input=data, capture_output=True, timeout=DEADLINE_S, check=False)

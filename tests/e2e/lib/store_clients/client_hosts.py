@@ -5,6 +5,7 @@ import time
 
 import access_keys
 from cluster import words_ok
+from deadline import DEADLINE_S
 from kvclient import Connection, join
 from store_clients.watcher import Watcher
 
@@ -62,7 +63,7 @@ class ClientHosts:
             change, = host.watcher.changes(1)
             assert change[:2] == [b"PUT", b"%d" % revision], f"{host.name} saw {change} instead of revision {revision}"
 
-    def write_everywhere(self, timeout=60):
+    def write_everywhere(self, timeout=DEADLINE_S):
         """Writes through all bridges at once, and repeats each write until it is acknowledged. Returns the number of failed attempts."""
         waiting, n_failed, deadline = self.hosts, 0, time.monotonic() + timeout
         while waiting:

@@ -4,6 +4,8 @@ import collections
 import socket
 import struct
 
+from deadline import DEADLINE_S
+
 TYPES = {"A": 1, "CNAME": 5, "SOA": 6, "TXT": 16, "AAAA": 28, "SRV": 33, "OPT": 41, "AXFR": 252, "ANY": 255}
 CODES = ["NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED"]
 Record = collections.namedtuple("Record", "name type value")  # The value of SRV is (weight, port, target).
@@ -64,7 +66,7 @@ def read_framed(stream):
 
 def ask(port, message, tcp=False):
     with socket.socket(socket.AF_INET, socket.SOCK_STREAM if tcp else socket.SOCK_DGRAM) as connection:
-        connection.settimeout(30)
+        connection.settimeout(DEADLINE_S)
         connection.connect(("127.0.0.1", port))
         connection.sendall(framed(message) if tcp else message)
         if not tcp:

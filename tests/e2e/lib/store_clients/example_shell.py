@@ -5,6 +5,8 @@ import pathlib
 import shlex
 import subprocess
 
+from deadline import DEADLINE_S
+
 SOCKET = "/run/raft/kv.sock"
 
 
@@ -26,6 +28,6 @@ def run_example(cluster, script, replacements=None, status=0):
     wrapper.chmod(0o755)
     result = subprocess.run(["sh", "-ec", script.replace(SOCKET, cluster.socket)], cwd=cluster.dir,
                             env=os.environ | {"PATH": f"{wrapper.parent}:{os.environ['PATH']}"}, stdin=subprocess.DEVNULL,
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60, check=False)
+                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=DEADLINE_S, check=False)
     assert result.returncode == status, result
     return result.stdout

@@ -48,9 +48,6 @@ class Line(Connection):
 
 
 class Redis(resp.Connection):
-    def __init__(self, address):
-        super().__init__(address, timeout=30)
-
     def call(self, *words):
         reply = self.ask(*words)
         assert not self.closed, reply

@@ -5,11 +5,11 @@ import pathlib
 
 from agent import Agent
 from cluster import wait_for
+from deadline import DEADLINE_S
 from gateway import Gateway
 from kvclient import ask_all
 from store_clients.protocol_clients import Line, Redis, resp
 
-PATIENCE_S = 60
 LISTED_KEYS = 4500  # These keys need several pages.
 
 
@@ -23,7 +23,7 @@ def read_until(watch, revision):
 
 
 def wait(condition, what):
-    wait_for(condition, PATIENCE_S, what, interval=0.01)
+    wait_for(condition, what, interval=0.01)
 
 
 class QuietTenant:
@@ -45,7 +45,7 @@ class QuietTenant:
         self.start_sync("quiet/synced/", "synced")
 
     def connect(self, path=None):
-        return self.stack.enter_context(Line(path or self.cluster.socket, timeout=PATIENCE_S))
+        return self.stack.enter_context(Line(path or self.cluster.socket))
 
     def open_watch(self, prefix, path=None):
         watch = self.connect(path)
@@ -83,7 +83,7 @@ class QuietTenant:
 
     def pass_lock(self):
         assert self.writer.hold("quiet/lock", "first")
-        self.client.send(b"hold -w %ds quiet/lock second\n" % PATIENCE_S)
+        self.client.send(b"hold -w %ds quiet/lock second\n" % DEADLINE_S)
         self.holder.put("quiet/mark", "1")  # The waiter's first attempt fails meanwhile, so only its watch can wake it.
         self.writer.call("release", "quiet/lock")
         assert self.client.receive()[0] == b"OK"
@@ -128,9 +128,9 @@ class QuietTenant:
         assert len(self.gateway.read("quiet/listed/?recurse").json()) == LISTED_KEYS
 
     def export(self):
-        result = self.cluster.raftctl("export", "quiet/listed/", timeout=PATIENCE_S)
+        result = self.cluster.raftctl("export", "quiet/listed/")
         assert result.returncode == 0, result.stderr
 
     def back_up(self):
-        result = self.cluster.raftctl("backup", "--force", f"{self.cluster.dir}/backup", timeout=PATIENCE_S)
+        result = self.cluster.raftctl("backup", "--force", f"{self.cluster.dir}/backup")
         assert result.returncode == 0, result.stderr

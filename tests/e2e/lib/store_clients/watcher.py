@@ -1,12 +1,13 @@
 """A client of the line protocol that watches keys."""
 
+from deadline import DEADLINE_S
 from kvclient import Connection, join
 
 
 class Watcher:
     """A connection that watches keys, and the lines that it has received."""
 
-    def __init__(self, path, *words, timeout=30.0):
+    def __init__(self, path, *words, timeout=DEADLINE_S):
         self.connection = Connection(path, timeout=timeout)
         self.ask(*words)
         self.at = 0
