@@ -11,9 +11,10 @@ import pytest
 import zmtp
 from operating.applications import UID, AppCluster, app, listed
 from operating.exports import state
-from cluster import Cluster, words_error, words_ok, words_value
+from cluster import Cluster, wait_for, words_error, words_ok, words_value
 from deadline import DEADLINE_S
 from gateway import Gateway
+from injection.interceptor import Recorder
 from namespaces.hosts import HostsCluster
 from kvclient import Connection
 from scrape import Metrics, exchange
@@ -443,15 +444,17 @@ def test_the_check_of_a_token_needs_no_further_connection(env):
 
 def test_only_one_request_to_the_agent_waits_for_a_lost_quorum(env):
     """After a check of the token has timed out, the next requests are served without one."""
+    pause_s = 4  # The gateway begins no check for this long after a timeout. A slower test therefore sees more checks.
     with AppCluster(env, n_members=2) as cluster:
         app(cluster, "add", "billing")
         words_ok(cluster.ask_as("billing", "put", b"a", b"1"))
-        gateway = Gateway(cluster, "gateway", socket=cluster.app_socket, wrapper=["env", "RAFT_TOKEN_GENERATION=", *cluster.in_group("billing")])
+        recorder = Recorder(f"{cluster.dir}/recorder.sock", [cluster.connect_as("billing") for _ in range(8)])
+        gateway = Gateway(cluster, "gateway", socket=recorder.path, wrapper=["env", "RAFT_TOKEN_GENERATION="])
         cluster.members[cluster.followers(cluster.wait_leader())[0]].stop()
-        assert gateway.request("GET", "/v1/agent/self").status == 200
-        started = time.monotonic()
-        assert {gateway.request("GET", "/v1/agent/self").status for _ in range(4)} == {200}
-        assert time.monotonic() - started < 3
+        began = time.monotonic()
+        assert {gateway.request("GET", "/v1/agent/self").status for _ in range(5)} == {200}
+        n_checks = wait_for(lambda: recorder.requests.count(b"generation\n"), "the first check")
+        assert n_checks <= 1 + (time.monotonic() - began) / pause_s
 
 
 def test_a_full_store_does_not_prevent_a_removal(env):

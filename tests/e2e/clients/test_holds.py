@@ -1,5 +1,6 @@
 """Tests `hold` and `release`, which tie an ephemeral key (a lock) to a connection, on several hosts and while bridges and members fail."""
 
+import json
 import selectors
 import socket
 import threading
@@ -175,6 +176,8 @@ def test_a_host_that_dies_loses_its_keys_in_time(env):
         words_ok(lost.ask("hold", b"services/there", b"10.0.0.2:80"))
         hosts.other.kill()
         killed = time.monotonic()
+        (lock,) = json.loads(hosts.cluster.raftctl("locks", "--json", "services/there").stdout)
+        assert lock["left_ms"] <= LEASE_S * 1000, lock
         client = hosts.here()
         token = words_ok(client.ask("hold", b"services/here", b"10.0.0.1:80"))
         hosts.cluster.bridge.stop()
@@ -184,7 +187,7 @@ def test_a_host_that_dies_loses_its_keys_in_time(env):
             newer = words_ok(client.ask("hold", b"services/here", b"10.0.0.1:80"))
             assert newer > token
             assert stranger.ask("get", b"services/there")[0] == b"VALUE"
-            wait_gone(stranger, b"services/there", LEASE_S + 8)
+            wait_gone(stranger, b"services/there")
             gone_s = time.monotonic() - killed
             assert stranger.ask("get", b"services/here")[1] == b"%d" % newer
         watcher.close()

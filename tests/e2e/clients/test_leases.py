@@ -335,7 +335,8 @@ def test_a_restore_names_the_leases_that_outlast_its_wait(env):
         done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
         cluster.members[1].stop()
         restore = ["restore", "--data", cluster.data(1), f"{cluster.dir}/backup"]
-        assert b"is not empty" in cluster.raftctl(*restore).stderr, "errors come before the wait"
+        error = cluster.raftctl(*restore).stderr
+        assert b"is not empty" in error and b"waiting" not in error, "errors come before the wait"
         cluster.wipe(1)
         messages = interrupt_wait(cluster, *restore)
         assert [line.split() for line in messages.splitlines() if line.startswith("  ")] == [["1m10s", "long"]], messages

@@ -13,6 +13,7 @@ NGINX = f"{PATH}/unit/nginx_2eservice"
 
 class Manager(dbus.service.Object):
     state, system_state, has_subscriber = "inactive", "running", False
+    n_queries = n_polls = 0
 
     @dbus.service.method(f"{SYSTEMD}.Manager")
     def Subscribe(self):
@@ -21,6 +22,7 @@ class Manager(dbus.service.Object):
     @dbus.service.method(f"{SYSTEMD}.Manager", "as", "a(ssssssouso)")
     def ListUnitsByNames(self, names):
         if names[0] in ("nginx.service", "www.service"):
+            self.n_queries += 1
             return [("nginx.service", "", "loaded", self.state, "", "", NGINX, 0, "", "/")]
         return [(names[0], "", "not-found", "inactive", "", "", f"{PATH}/unit/other", 0, "", "/")]
 
@@ -30,10 +32,19 @@ class Manager(dbus.service.Object):
 
     @dbus.service.method(f"{SYSTEMD}.Manager", "", "a(usssoo)")
     def ListJobs(self):
+        self.n_polls += 1
         states = {"raft-agent.service": "running", "raft-bridge.service": "waiting"}
         if self.state == "deactivating":
             states["nginx.service"] = "running"
         return [(1, unit, "stop", state, "/", "/") for unit, state in states.items()]
+
+    @dbus.service.method("test.Mock", "", "u")
+    def CountQueries(self):
+        return self.n_queries
+
+    @dbus.service.method("test.Mock", "", "u")
+    def CountPolls(self):
+        return self.n_polls
 
     @dbus.service.method("test.Mock", "s")
     def SetSystem(self, state):

@@ -29,7 +29,7 @@ def mock_systemd(cluster, host):
     bus = cluster.launch("bus", ["dbus-daemon", "--session", "--print-address", f"--address={host.bus}"], lambda bus: "guid=" in bus.log_since_start())
     mock = cluster.launch("systemd", [PYTHON, pathlib.Path(__file__).with_name("mock_systemd.py"), host.bus], member_ready)
     send = ["dbus-send", f"--bus={host.bus}", "--print-reply", "--dest=org.freedesktop.systemd1", "/org/freedesktop/systemd1"]
-    yield lambda method, state: subprocess.check_output([*send, f"test.Mock.{method}", f"string:{state}"])
+    yield lambda method, *states: subprocess.check_output([*send, f"test.Mock.{method}", *(f"string:{state}" for state in states)])
     mock.kill()
     bus.stop()
 
@@ -41,10 +41,12 @@ def test_states(env, cluster, agent, host):
         host.define("typo", check={"unit": "ngnix"})
         host.wait_log("unit www.service is inactive")
         host.wait_log("unit ngnix.service is not-found")
-        began = time.monotonic()
+        began, n_queries = time.monotonic(), int(systemd("CountQueries").split()[-1])
         for state, addresses in ("active", THERE), ("deactivating", []), ("reloading", THERE), ("failed", []), ("active", THERE):
             systemd("SetUnit", state)
-            agent.wait_resolves("web", addresses)  # Without the signal it would take 30 s.
+            agent.wait_resolves("web", addresses)
+        # The agent also asks for the state every 30 s. Without the signals, each change would need one of these queries.
+        assert int(systemd("CountQueries").split()[-1]) - n_queries < 5
         env.note(f"{(time.monotonic() - began) / 5:.3f} s for a change")
         assert agent.resolve("typo") == []
     host.wait_log("keep their last status")
@@ -105,6 +107,9 @@ def test_shutdown(cluster, agent, host):
         host.wait_log("still answering, because nginx.service has not stopped")
         host.wait_resolves("db", ["127.0.0.1"])
         systemd("SetUnit", "inactive")
+        n_polls = int(systemd("CountPolls").split()[-1])
         host.process.wait_exit(0)
+        # The agent would also exit after 90 s, but only after many more polls.
+        assert int(systemd("CountPolls").split()[-1]) - n_polls < 10
     host.start()
     assert host.resolve("web") == []

@@ -9,7 +9,7 @@ from deadline import DEADLINE_S
 from load import Counting
 
 # A transfer that waited for this election timeout would fail the requests of the load.
-NO_TIMEOUT = {"election_timeout_min_ms": 60000, "election_timeout_max_ms": 120000}
+NO_TIMEOUT = {"election_timeout_min_ms": 300000, "election_timeout_max_ms": 600000}
 
 
 def test_stop_of_the_leader_hands_over(env):

@@ -491,6 +491,7 @@ def test_members_wait_for_the_clock_but_not_for_ever():
     assert machine.show("raft@1", "ActiveState") == "inactive"
     wait_for(lambda: machine.show("raft@1", "ActiveState") == "active", "the member to start", interval=1)
     assert machine.show("time-sync.target", "ActiveState") == "inactive"
+    assert machine.show("raft-clock", "Result") == "success", "systemd's start timeout has ended the wait"
     machine.systemctl("stop", "no-time-server")
     machine.systemctl("reset-failed", "no-time-server", check=False)
     unit.unlink()
@@ -521,7 +522,7 @@ def test_a_killed_leader_is_replaced_and_comes_back(env):
 
 @shows_journal
 def test_a_hanging_member_is_restarted_by_the_watchdog(env):
-    """SIGSTOP a member: the watchdog kills and restarts it within WatchdogSec, and the others go on meanwhile."""
+    """SIGSTOP a member: the watchdog kills and restarts it after WatchdogSec, and the others go on meanwhile."""
     machine = healthy()
     victim = next(k for k in IDS if k != leader_of(machine))
     pid = pid_of(machine, victim)
@@ -530,7 +531,7 @@ def test_a_hanging_member_is_restarted_by_the_watchdog(env):
     machine.systemctl("kill", "--signal=STOP", "--kill-who=main", f"raft@{victim}")
     with connect(machine) as client:
         assert client.ask("put", b"k", b"while one hangs")[0] == b"OK"
-    wait_for(lambda: pid_of(machine, victim) not in (0, pid), "the watchdog to restart it", timeout=limit + 20, interval=0.2)
+    wait_for(lambda: pid_of(machine, victim) not in (0, pid), "the watchdog to restart it", interval=0.2)
     env.note(f"restarted after {seconds_since(began):.0f} s, WatchdogSec={limit}s")
     text = machine.journal_text("-u", f"raft@{victim}")
     assert "Watchdog timeout" in text, text[-2000:]

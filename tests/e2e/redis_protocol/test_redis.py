@@ -139,7 +139,8 @@ def test_locks_end_with_tcp_connections(env):
                     assert client.ask("RAFT.HOLD", "mine", "me").content[0].content == b"1"
                     if waits[0] == b"RAFT.HOLD" or not behind:  # Nothing is pipelined after RAFT.WATCH, because any request ends a watch.
                         client.send(encode(waits) + behind)
-                    wait_for(lambda: re.search(r"timer:\(keepalive,(\d|1[0-4])(\.\d+)?sec", timers(port)), "a probe to be due within 15 s")
+                    due = wait_for(lambda: re.findall(r"timer:\(keepalive,([^,]*)", timers(port)), "a keepalive timer")
+                    assert all(re.fullmatch(r"(\d|1[0-5])(\.\d+)?sec|[\d.]*ms|", each) for each in due), f"a probe is not due within 15 s: {due}"
                     assert other.ask("RAFT.HOLD", "mine", "other").content[0].content == b"0"
                 assert other.ask("RAFT.HOLD", "mine", "other", "WAIT", "3600000").content[0].content == b"1"
                 assert other.ask("RAFT.RELEASE", "mine").content[0].content == b"1"

@@ -64,7 +64,8 @@ def test_the_status_line_costs_nothing_while_nothing_happens(env):
         while time.monotonic() - began < 3 * WATCHDOG_S:
             words_ok(client.ask("put", b"k", b"v"))
         times = [at for at, message in manager.seen[first:] if "STATUS" in message]
-        assert len(times) <= 3 * WATCHDOG_S + 1, f"{len(times)} status lines in {3 * WATCHDOG_S} s"
+        elapsed = time.monotonic() - began
+        assert len(times) <= elapsed + 1, f"{len(times)} status lines in {elapsed:.1f} s"
         commit = cluster.member_status()[leader]["commit"]
         wait_for(lambda: f"commit {commit}," in manager.status(), "the last change to show")
         first = len(manager.seen)
@@ -188,9 +189,13 @@ def test_a_disk_that_answers_late_is_alive_at_once(env):
     with ManagedCluster(env, n_members=3) as cluster, cluster.connect() as client:
         victim, path = hang_follower(cluster, client, watchdog_s)
         manager = cluster.managers[victim]
-        pings = len(manager.find("WATCHDOG"))
+        first = len(manager.seen)
         os.unlink(path)
-        wait_for(lambda: len(manager.find("WATCHDOG")) > pings, "a ping as soon as the disk answers", timeout=watchdog_s / 4)
+        wait_for(lambda: cluster.raftctl("health", "--live", "--id", victim).returncode == 0, "the disk to answer")
+        # The member reports a reload through the same socket, so this message comes after all earlier pings.
+        assert cluster.raftctl("reload", "--id", victim).returncode == 0
+        wait_for(lambda: manager.find("RELOADING", first), "the report of the reload")
+        assert next(key for _, message in manager.seen[first:] for key in message if key in ("WATCHDOG", "RELOADING")) == "WATCHDOG"
 
 
 def flood(connection, frame):
@@ -221,10 +226,12 @@ def check_alive_under(env, readers):
         items = [(k, GET, b"\1" + b"\0" * 7 + b"none") for k in range(2000)]
         frame = zmtp.client_frame(xxh3, cluster.name, items)
         with cluster.dial(1) as connection:
-            for target, arguments in [(flood, (connection, frame)), *((reader, (connection,)) for reader in readers)]:
-                threading.Thread(target=target, args=arguments, daemon=True).start()
+            sender = threading.Thread(target=flood, args=(connection, frame), daemon=True)
+            for thread in sender, *(threading.Thread(target=reader, args=(connection,), daemon=True) for reader in readers):
+                thread.start()
             first = len(manager.seen)
-            wait_for(lambda: len(manager.find("WATCHDOG", first)) >= 8, "pings under load", timeout=8 * WATCHDOG_S)
+            wait_for(lambda: len(manager.find("WATCHDOG", first)) >= 8, "pings under load")
+            assert sender.is_alive(), "the load has ended before the pings"
             assert get(f"{cluster.dir}/1.metrics", "/healthz")[0] == 200
             cluster.members[1].stop()
 

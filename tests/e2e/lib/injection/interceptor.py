@@ -1,5 +1,6 @@
-"""A proxy between a gateway and its bridge."""
+"""Proxies between a gateway and its bridge."""
 
+import contextlib
 import socket
 import threading
 
@@ -38,3 +39,32 @@ class Interceptor:
                 if lines == [b""]:
                     return
                 gateway.sendall(b"".join(line.rstrip(b"\n") + b"\n" for line in lines))
+
+
+class Recorder:
+    """Records a gateway's requests as they arrive, even while earlier ones have no reply.
+
+    Each connection of the gateway uses one of the given connections to the bridge."""
+
+    def __init__(self, path, connections):
+        self.path, self.requests = path, []
+        self.listener = socket.create_server(path, family=socket.AF_UNIX)
+        threading.Thread(target=self.accept, args=(connections,), daemon=True).start()
+
+    def accept(self, connections):
+        for connection in connections:
+            gateway = self.listener.accept()[0]
+            for target in self.pass_requests, self.pass_replies:
+                threading.Thread(target=target, args=(gateway, connection.socket), daemon=True).start()
+
+    def pass_requests(self, gateway, bridge):
+        with contextlib.suppress(OSError), gateway.makefile("rb") as requests:
+            for request in requests:
+                self.requests.append(request)
+                bridge.sendall(request)
+
+    @staticmethod
+    def pass_replies(gateway, bridge):
+        with contextlib.suppress(OSError):
+            while data := bridge.recv(65536):
+                gateway.sendall(data)
