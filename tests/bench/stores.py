@@ -49,7 +49,7 @@ class RaftKv(Cluster):
         self.options, self.network, self.wrapper = options, network, wrapper
         keys = options.access_keys if keys is None else keys
         super().__init__(types.SimpleNamespace(bin=programs or options.bin), options.members, {"log_level": "warning", **(settings or {})},
-                         name=self.name, keys=keys, directory=directory)
+                         name=self.name, keys=keys, directory=directory, patient=False)
         if keys and b"--key" not in self.raftctl("--help").stdout:
             raise Failure(f"{self.program('raftctl')} knows no credentials; revisions before 0.3 need --no-keys")
         for k, member in self.members.items():

@@ -153,7 +153,8 @@ def main():
     folder = HERE / version
     folder.mkdir(exist_ok=True)
     env = types.SimpleNamespace(bin=programs, san_bin=None, keep=False, logs=[], note=print)
-    with Cluster(env, n_members=1, raft=SMALL, name="stored", keys=False, sockets=SOCKETS if version.endswith("-http") else None) as cluster:
+    with Cluster(env, n_members=1, raft=SMALL, name="stored", keys=False, sockets=SOCKETS if version.endswith("-http") else None,
+                 patient=False) as cluster:
         cluster.wait_voters([1])
         write(cluster, version)
         (folder / "backup").unlink(missing_ok=True)

@@ -4,13 +4,11 @@ import random
 import subprocess
 
 import pytest
-from cluster import words_ok
+from cluster import GENEROUS_TIMEOUT_MS, words_ok
 from gateway import Gateway
 from kvclient import ask_all, join
 from operating.membership_commands import done, verify
 from prerequisites import prepared
-
-PATIENT = ("--timeout", 60000)
 
 
 @pytest.fixture
@@ -20,7 +18,7 @@ def arm64():
 
 @pytest.mark.expensive
 @pytest.mark.long
-@pytest.mark.cluster(raft={"snapshot_log_size": "1MiB"}, bridge={"request_timeout_ms": 60000})
+@pytest.mark.cluster(raft={"snapshot_log_size": "1MiB"})
 def test_mixed_cluster(env, arm64, cluster, gateway):
     """Both architectures lead, fill an empty member, and open the other's data directory and backup. All copies agree throughout."""
     generator, pairs = random.Random(1), {}
@@ -31,7 +29,7 @@ def test_mixed_cluster(env, arm64, cluster, gateway):
     gateways = [gateway, Gateway(cluster, "arm64-http", path, program=f"{arm64}/raft-http")]
 
     def raftctl(programs, *words):
-        command = [f"{programs}/raftctl", *cluster.raftctl_command(*PATIENT, *words)[1:]]
+        command = [f"{programs}/raftctl", *cluster.raftctl_command("--timeout", GENEROUS_TIMEOUT_MS, *words)[1:]]
         return done(subprocess.run(command, capture_output=True, check=False))
 
     def crash_and_start(*emulated):

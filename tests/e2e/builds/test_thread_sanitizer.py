@@ -35,7 +35,7 @@ def instrumented(env, monkeypatch, tmp_path):
 def test_no_data_race(instrumented):
     """No threads race under load, through snapshots, a membership change, a new credential, a backup and reconnects."""
     settings = {"snapshot_log_size": "1MiB", "segment_size": "4MiB"}
-    with NamedCluster(instrumented, n_members=3, raft=settings, bridge={"request_timeout_ms": 60000}) as cluster:
+    with NamedCluster(instrumented, n_members=3, raft=settings) as cluster:
         gateway = Gateway(cluster)
         with Counting(cluster.socket) as load:
             for _ in range(4):

@@ -45,7 +45,7 @@ def first_reply(client, request):
 @pytest.mark.quick
 def test_an_application_outlives_its_leader_and_its_cluster(env):
     """The quota holds after a failover, after a restore, and under a leader that got the table in a snapshot."""
-    with Cluster(env, n_members=3, bridge={"request_timeout_ms": 25000}) as cluster:
+    with Cluster(env, n_members=3) as cluster:
         assert app(cluster, "add", "billing", "--quota", "64KiB") == {"name": "billing", "changed": True}
         expect_quota(cluster)
         leader = cluster.wait_leader()
@@ -271,7 +271,7 @@ def test_an_application_that_loses_rights_is_disconnected(env):
 
 def test_only_the_main_socket_lists_the_applications(env):
     """`apps` shows each change at once, keeps its place in a pipeline, and fails without a quorum."""
-    with AppCluster(env, n_members=1) as cluster, cluster.connect() as client:
+    with AppCluster(env, n_members=1, patient=False) as cluster, cluster.connect() as client:
         def replies(requests, count):
             client.send(requests)
             return [client.receive() for _ in range(count)]
@@ -393,7 +393,7 @@ def test_a_removal_ends_the_tokens_of_gateways(env):
 
 def test_a_gateway_checks_its_token_without_a_quorum(env):
     """A gateway that starts during an outage still serves stale reads, but not for a dead token."""
-    with AppCluster(env, n_members=2) as cluster:
+    with AppCluster(env, n_members=2, patient=False) as cluster:
         for verb in ("add", "remove", "add"):
             app(cluster, verb, "billing")
         generation = words_value(cluster.ask_as("billing", "generation"))[1].decode()
@@ -408,7 +408,7 @@ def test_a_gateway_checks_its_token_without_a_quorum(env):
 def test_a_stale_reply_does_not_confirm_a_token(env):
     """A member that has missed the removal admits a stale read with the dead token. The write that follows at once is still rejected."""
     # With credentials, a restarted member would serve no read before it has heard from a leader.
-    with AppCluster(env, n_members=3, keys=False, bridge={"request_timeout_ms": 30000}) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+    with AppCluster(env, n_members=3, keys=False) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
         cluster.wait_voters(cluster.ids)
         app(cluster, "add", "billing")
         words_ok(cluster.ask_as("billing", "put", b"a", b"outdated"))
@@ -445,7 +445,7 @@ def test_the_check_of_a_token_needs_no_further_connection(env):
 def test_only_one_request_to_the_agent_waits_for_a_lost_quorum(env):
     """After a check of the token has timed out, the next requests are served without one."""
     pause_s = 4  # The gateway begins no check for this long after a timeout. A slower test therefore sees more checks.
-    with AppCluster(env, n_members=2) as cluster:
+    with AppCluster(env, n_members=2, patient=False) as cluster:
         app(cluster, "add", "billing")
         words_ok(cluster.ask_as("billing", "put", b"a", b"1"))
         recorder = Recorder(f"{cluster.dir}/recorder.sock", [cluster.connect_as("billing") for _ in range(8)])

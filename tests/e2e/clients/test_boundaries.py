@@ -7,7 +7,6 @@ import pathlib
 
 from injection import full_frames
 import zmtp
-import pytest
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
 from injection.full_frames import FRAME_HEADER, FRAME_MAX, ITEM_HEADER, KEYS, STEPS_SIZE_MAX, VALUE_MAX, text
 from operating.membership_commands import Unstarted, done, refused
@@ -17,7 +16,6 @@ MEMBER_FRAME_MAX = 8 << 20  # from common/transport/transport.h
 CHUNK_MAX = 256 << 10  # from daemon/replicator/wire.h
 KEY_LIST_MAX, KEY_LIST_HEADER, KEY_HEADER = 128 << 10, 16, 51  # from common/keys/README.md
 REQUEST_LEADER = 7  # from kv/protocol/request.h
-PATIENT = {"request_timeout_ms": 30000}
 
 
 def is_closed_by(connection, payload):
@@ -55,7 +53,7 @@ def test_frames_of_members(env):
 
 def test_full_frames_during_a_failover(env):
     """Writes that wait for a new leader and add up to a full frame succeed, as do reads whose replies add up to one."""
-    with Cluster(env, n_members=3, bridge=PATIENT) as cluster:
+    with Cluster(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         for size in full_frames.CRITICAL_SIZES:
             full_frames.write_during_a_failover(cluster, size)
@@ -63,7 +61,6 @@ def test_full_frames_during_a_failover(env):
         cluster.wait_agreement()
 
 
-@pytest.mark.cluster(bridge=PATIENT)
 def test_keys_and_values(cluster, client):
     """The longest key with the largest value is replicated. One byte more of either is rejected."""
     for less in (1, 0):
@@ -76,7 +73,6 @@ def test_keys_and_values(cluster, client):
     cluster.wait_agreement()
 
 
-@pytest.mark.cluster(bridge=PATIENT)
 def test_transactions(cluster, client):
     """Transactions are replicated up to their limits for operations, bytes and returned bytes. Beyond those, the error names the limit."""
 

@@ -36,7 +36,7 @@ def raise_level(cluster):
 @pytest.mark.parametrize("protocol, advice", [("raftctl", b"Run the command again"), ("line", b"send the request again"), ("http", b"unknown")])
 def test_a_delete_that_fails_halfway(env, protocol, advice):
     """The repeated request deletes the rest of the prefix, and no other key."""
-    with SlowDisks(env) as cluster, start(cluster) as observer, cluster.connect() as client, concurrent.futures.ThreadPoolExecutor() as pool:
+    with SlowDisks(env, patient=False) as cluster, start(cluster) as observer, cluster.connect() as client, concurrent.futures.ThreadPoolExecutor() as pool:
         gateway = Gateway(cluster)
         delete = {"raftctl": lambda: ctl(cluster, "delete", "-p", "p/", code=None).stderr,
                   "line": lambda: b" ".join(client.ask("delete", "-p", "p/")),

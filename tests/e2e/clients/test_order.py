@@ -94,7 +94,7 @@ def test_order_holds_while_leaders_are_killed(env):
     """The same while leaders die: the replies are still exactly those of the program's order."""
     rng = random.Random(43)
     programs = [make_program(rng, 1000, b"%d " % k) for k in range(4)]
-    with Cluster(env, bridge={"request_timeout_ms": 20000}) as cluster:
+    with Cluster(env) as cluster:
         total = sum(map(len, programs))
         kills = 4
         pipelines, replies, take = run_programs(

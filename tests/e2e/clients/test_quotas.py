@@ -147,7 +147,7 @@ def length_behind(cluster, path, pipeline):
 def test_writes_at_the_edge_of_a_quota_make_way(env):
     """A pipeline that is slowed down by a nearly full quota does not make another application's write wait until it ends.
     The quota has capacity for only one of the pipeline's SETRANGE commands at a time, and slow syncs make each of them wait."""
-    with SlowDisks(env, sockets=SOCKETS, bridge={"request_timeout_ms": 60000, "redis_timeout_ms": 60000}) as cluster:
+    with SlowDisks(env, sockets=SOCKETS) as cluster:
         wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], "the level to rise")
         cluster.set_sync_ms(60)
         assert length_behind(cluster, f"{cluster.dir}/shop.sock", [b"SETRANGE log %d x" % (150000 + k) for k in range(40)]) < 150010
@@ -156,7 +156,7 @@ def test_writes_at_the_edge_of_a_quota_make_way(env):
 def test_writes_that_rewrite_large_values_make_way(env):
     """Another client's write does not wait for a whole pipeline of SETRANGE commands on a 1 MB value.
     Such a pipeline is executed even if its client disconnects."""
-    with Cluster(env, n_members=1, bridge={"request_timeout_ms": 60000, "redis_timeout_ms": 60000}) as cluster:
+    with Cluster(env, n_members=1) as cluster:
         wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], "the level to rise")
         assert length_behind(cluster, cluster.socket, [b"SETRANGE shop/log %d x" % (1000000 + k) for k in range(400)]) < 1000200
         with Connection(cluster.socket) as leaver:

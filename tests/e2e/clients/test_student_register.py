@@ -117,7 +117,7 @@ def test_many_clerks_while_members_die(env):
     """Seven members, clerks at random bridges, members killed: all agree, and all logs tell one story that explains the store."""
     module = load_register()
     rng = random.Random(7)
-    with Cluster(env, n_members=MEMBERS, bridge={"request_timeout_ms": 20000}) as cluster:
+    with Cluster(env, n_members=MEMBERS) as cluster:
         sockets = [cluster.socket, *(cluster.add_bridge(f"bridge-{k}")[1] for k in range(2, MEMBERS + 1))]
         done, refused = run_clerks(cluster, module, sockets, rng)
         cluster.wait_agreement()

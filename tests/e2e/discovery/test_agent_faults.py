@@ -14,7 +14,7 @@ import scrape
 from agent import CATALOG, Agent
 from cluster import free_ports, wait_for, words_ok
 
-pytestmark = pytest.mark.cluster(n_members=1, bridge={"redis_flush": "yes"})
+pytestmark = pytest.mark.cluster(n_members=1, bridge={"redis_flush": "yes"}, patient=False)
 ONE, TWO = "127.0.0.1", "127.0.0.2"
 LEASE_S, GRACE_S = 15, 5
 

@@ -25,7 +25,7 @@ def test_all_five_killed_at_once_keep_every_acknowledged_write(env):
         else:
             other[key] = words
 
-    with Cluster(env, bridge={"request_timeout_ms": 30000}) as cluster:
+    with Cluster(env) as cluster:
         counter = itertools.count()
         for _ in range(rounds):
             pipelines = [Pipeline(cluster.socket, DEPTH, history) for _ in range(CONNECTIONS)]

@@ -23,7 +23,7 @@ def write_in_bulk(cluster):
 @pytest.mark.parametrize("slow_host, ttl", [(1, "10s"), (4, "15s")], ids=["leader", "bridge"])
 def test_leases_behind_a_bulk_write(env, slow_host, ttl):
     """The holder shares its bridge with the bulk write. The slow link is the leader's, or only the bridge's, for which the manual asks for 15 s."""
-    with HostsCluster(env, bridge_host=slow_host, bridge={"request_timeout_ms": 60000}) as cluster, cluster.connect(120) as client:
+    with HostsCluster(env, bridge_host=slow_host) as cluster, cluster.connect(120) as client:
         cluster.wait_voters(cluster.ids)
         assert cluster.wait_leader() == 1
         words_ok(client.ask("lease", "grant", "alive", ttl))

@@ -53,7 +53,7 @@ def test_cas_counter_adds_up_while_leaders_are_killed(env):
     """Many connections increment counters by cas while leaders die: the sums are exactly the numbers of OKs."""
     keys = [b"counter-%d" % k for k in range(CLIENTS // 2)]
     history = History()
-    with Cluster(env, bridge={"request_timeout_ms": 10000}) as cluster:
+    with Cluster(env) as cluster:
         with Connection(cluster.socket, history=history) as client:
             for key in keys:
                 words_ok(client.ask("cas", key, 0, b"0"))

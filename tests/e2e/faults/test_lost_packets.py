@@ -6,7 +6,7 @@ from namespaces.hosts import LARGE_PACKETS, HostsCluster
 
 def test_a_leader_that_loses_large_packets_steps_down(env):
     """The leader's heartbeats arrive, but its entries do not. It says so and steps down, writes resume, and it catches up afterwards."""
-    with HostsCluster(env, n_members=3, bridge_host=4) as cluster, cluster.connect() as client:
+    with HostsCluster(env, n_members=3, bridge_host=4, patient=False) as cluster, cluster.connect() as client:
         cluster.wait_voters([1, 2, 3])
         leader = cluster.wait_leader()
         with cluster.network.losing_large_packets([leader], cluster.followers(leader)):
@@ -19,7 +19,7 @@ def test_a_leader_that_loses_large_packets_steps_down(env):
 def test_a_leader_that_receives_no_large_packets_hands_over(env):
     """The leader can replicate, but the large writes of a bridge reach only the other members. One of them takes over.
     The leader stays if the fault is on the bridge's own host."""
-    with HostsCluster(env, n_members=3, bridge_host=4) as cluster, cluster.connect() as client:
+    with HostsCluster(env, n_members=3, bridge_host=4, patient=False) as cluster, cluster.connect() as client:
         cluster.wait_voters([1, 2, 3])
         leader = cluster.wait_leader()
         with cluster.network.dropping([(k, leader) for k in (*cluster.followers(leader), 4)], LARGE_PACKETS):

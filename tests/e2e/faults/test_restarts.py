@@ -34,7 +34,7 @@ def test_stop_of_the_leader_hands_over(env):
 
 def test_kill_of_the_leader_is_a_pause(env):
     """SIGKILL of the leader under load: a pause within the request timeout, so no failed request."""
-    with Cluster(env) as cluster, Counting(cluster.socket) as load:
+    with Cluster(env, patient=False) as cluster, Counting(cluster.socket) as load:
         longest = 0.0
         for _ in range(3):
             leader = cluster.wait_leader()
@@ -65,7 +65,7 @@ def test_rolling_restart_fails_no_request(env):
 
 def test_members_killed_one_after_another_for_a_while(env):
     """Members die with SIGKILL in turn, one at a time, as fast as they come back: no failed request."""
-    with Cluster(env, bridge={"request_timeout_ms": 15000}) as cluster:
+    with Cluster(env) as cluster:
         with Counting(cluster.socket) as load:
             for k in cluster.ids * (8 if env.full else 2):
                 cluster.members[k].kill()

@@ -46,7 +46,7 @@ def value_of(cluster, key, path=None):
 
 def restore_drill(env, moved):
     """Restores a backup as a second member 1. The first cluster must keep the write that the backup lacks, and keep serving."""
-    with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3, patient=False) as cluster, cluster.connect() as client:
         cluster.wait_voters(cluster.ids)
         words_ok(client.ask("put", b"before", b"yes"))
         done(cluster.raftctl("backup", f"{cluster.dir}/backup"))

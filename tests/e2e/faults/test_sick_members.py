@@ -8,7 +8,6 @@ from cluster import Cluster, wait_for, words_ok
 from kvclient import ask_all
 from namespaces.hosts import HostsCluster
 from scrape import Metrics
-from store_clients.protocol_clients import PATIENT
 
 MIB = 1 << 20
 METRICS = {"metrics_listen": "{dir}/%i.metrics"}
@@ -21,7 +20,7 @@ def metric(cluster, k, name):
 
 def test_a_follower_with_a_full_disk_gets_only_probes(env):
     """Its link is slow, so copies of the entries that it drops would pile up in the leader's memory, and delay it when it has space again."""
-    cluster = HostsCluster(env, raft={**METRICS, "segment_size": "4MiB"}, bridge=PATIENT)
+    cluster = HostsCluster(env, raft={**METRICS, "segment_size": "4MiB"})
     cluster.on(3, f"mount -t tmpfs -o size=100m none {cluster.data(3)}")
     with cluster, cluster.connect() as client:
         if cluster.wait_leader() == 3:
@@ -67,7 +66,7 @@ def test_a_member_that_replays_its_log_leaves_the_leadership_to_another(env):
     """The leader is stopped or killed just after a follower's restart. A transfer to such a follower waits for it.
 
     Afterwards all members restart, and still elect a leader."""
-    with Cluster(env, n_members=3, raft={**METRICS, "snapshot_log_size": "1GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3, raft={**METRICS, "snapshot_log_size": "1GiB"}) as cluster, cluster.connect() as client:
         last = write_long_log(cluster)
         for end in ("stop", "kill"):
             leader = cluster.wait_leader()

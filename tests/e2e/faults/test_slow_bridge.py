@@ -22,7 +22,7 @@ class RemoteBridge(HostsCluster):
 
 def test_a_value_crosses_a_link_of_2_mbit_once(env):
     """A put, its watch page and a get each take four seconds, and cost little more than their size. A lock survives all three."""
-    with RemoteBridge(env, bridge={"request_timeout_ms": 60000}) as cluster, cluster.connect() as client, cluster.connect() as holder:
+    with RemoteBridge(env) as cluster, cluster.connect() as client, cluster.connect() as holder:
         wait_for(lambda: holder.ask("hold", b"lock", b"me")[0] == b"OK", "the lock")
         with Watcher(cluster.socket, "watch", b"config/") as watcher:
             watcher.wait_at()

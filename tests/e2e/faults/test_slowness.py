@@ -8,7 +8,6 @@ from deadline import DEADLINE_S
 from namespaces.hosts import HostsCluster
 from injection.slow_disk import SlowDisks
 
-PATIENT = {"request_timeout_ms": 60000}
 LARGE = 1000000
 
 
@@ -43,7 +42,7 @@ def test_short_pauses_cause_no_election(cluster, client):
 
 def test_a_leader_with_the_only_slow_disk_hands_over(env):
     """If the followers' disks are fast, a leader whose sync takes longer than the election timeout is replaced."""
-    with SlowDisks(env, bridge=PATIENT) as cluster, cluster.connect() as client:
+    with SlowDisks(env) as cluster, cluster.connect() as client:
         leader = settle(cluster)
         cluster.set_sync_ms(4000, [leader])
         words_ok(client.ask("put", b"k", b"v"))
@@ -53,7 +52,7 @@ def test_a_leader_with_the_only_slow_disk_hands_over(env):
 
 def test_redis_clients_can_wait_for_slow_disks(env):
     """With redis_timeout_ms raised, a SET succeeds although a sync takes longer than the default timeout of Redis clients."""
-    with SlowDisks(env, bridge={**PATIENT, "redis_timeout_ms": 30000}) as cluster, socket.socket(socket.AF_UNIX) as client:
+    with SlowDisks(env, bridge={"request_timeout_ms": 60000, "redis_timeout_ms": 30000}) as cluster, socket.socket(socket.AF_UNIX) as client:
         settle(cluster)
         client.settimeout(DEADLINE_S)
         client.connect(cluster.socket)
@@ -66,7 +65,7 @@ def test_redis_clients_can_wait_for_slow_disks(env):
 
 def test_syncs_of_three_seconds_on_all_members(env):
     """With slow disks, the leader stays, writes succeed, and a killed leader is replaced. Status, health and one log line name the cause."""
-    with SlowDisks(env, bridge=PATIENT) as cluster, cluster.connect() as client:
+    with SlowDisks(env) as cluster, cluster.connect() as client:
         leader = settle(cluster)
         words_ok(client.ask("put", b"k", b"fast"))
         before = leadership(cluster)
@@ -87,7 +86,7 @@ def test_syncs_of_three_seconds_on_all_members(env):
 
 def test_a_large_value_on_links_of_2_mbit(env):
     """A value of 1 MB causes no election, and crosses each link once. The leader's log names the links as the cause of the delay."""
-    with HostsCluster(env, round_trip_ms=1, bridge=PATIENT) as cluster, cluster.connect() as client:
+    with HostsCluster(env, round_trip_ms=1) as cluster, cluster.connect() as client:
         assert settle(cluster) == 1, "the bridge is to be on the leader's host"
         words_ok(client.ask("put", b"small", b"1"))
         before, received = leadership(cluster), cluster.network[2].received_bytes()
@@ -157,7 +156,7 @@ def test_a_snapshot_on_a_link_of_1_mbit(env):
 
 def test_a_round_trip_of_600_ms(env):
     """Members that are 600 ms apart bootstrap a cluster, commit writes, and replace a killed leader."""
-    with HostsCluster(env, round_trip_ms=600, bridge=PATIENT) as cluster, cluster.connect() as client:
+    with HostsCluster(env, round_trip_ms=600) as cluster, cluster.connect() as client:
         cluster.raftctl_command = lambda *arguments, config=None: HostsCluster.raftctl_command(cluster, "--timeout", 10000, *arguments)
         leader = settle(cluster)
         before = leadership(cluster)

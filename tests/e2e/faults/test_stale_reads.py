@@ -65,7 +65,7 @@ def test_paused_leader_with_a_lease_never_serves_a_stale_read(env):
 
 def pause_leaders(env, read_mode):
     history = History()
-    with Cluster(env, raft={"read_mode": read_mode}, bridge={"request_timeout_ms": 10000}) as cluster:
+    with Cluster(env, raft={"read_mode": read_mode}) as cluster:
         writer = Writer(cluster, history)
         writer.write()
         readers = [Reader(cluster, lambda: writer.last, history) for _ in range(4)]

@@ -96,7 +96,7 @@ def test_a_restore_wakes_all_waiting_clients(env):
 
 def test_waiting_commands_report_an_outage(env):
     """`raftctl watch` and `lock` say that the quorum is lost, and continue afterwards. `lock --wait` ends although the bridge hangs."""
-    with Cluster(env, n_members=1) as cluster:
+    with Cluster(env, n_members=1, patient=False) as cluster:
         assert cluster.raftctl("put", "job", "taken").returncode == 0
         with running_raftctl(cluster, "lock", "lock", "job") as (_, lock_prints), \
              running_raftctl(cluster, "watch", "watch", "job") as (_, watch_prints):

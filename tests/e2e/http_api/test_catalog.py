@@ -206,6 +206,7 @@ def test_restarts(cluster):
     assert ids(get(gateway, path)) == ["up"] and get(gateway, "agent/checks").json() == checks
 
 
+@pytest.mark.cluster(n_members=1, patient=False)
 def test_outages(cluster, agent, gateway):
     """Without a quorum, reads and registrations go on. Without a copy or an agent, the reply is an error, and never an empty list."""
     cluster.members[1].kill()
@@ -329,7 +330,7 @@ def agent_for_applications(cluster, *names):
 
 def test_a_removed_application_loses_its_names(env):
     """Its instances leave and its requests fail, also if the agent was down. A new application need not wait, and an outage removes nothing."""
-    with AppCluster(env, n_members=1) as cluster:
+    with AppCluster(env, n_members=1, patient=False) as cluster:
         agent = agent_for_applications(cluster, "shop", "blog")
         shop, blog = (gateway_in_groups(cluster, agent, name, cluster.gid(name)) for name in ("shop", "blog"))
         for name, gateway in (("shop", shop), ("blog", blog)):

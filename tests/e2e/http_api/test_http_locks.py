@@ -106,7 +106,7 @@ def test_http_lock_delay_follows_only_the_end_of_a_holder(client, gateway):
 def test_http_sessions_survive_an_outage(env):
     """An outage that is longer than a session and a lock-delay ends neither. Both run out afterwards. Stale reads show the holder."""
     seconds = 12
-    with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3, patient=False) as cluster, cluster.connect() as client:
         http = Gateway(cluster)
         rival, ended, holder = http.session(), http.session(LockDelay=f"{seconds}s"), brief_session(client, seconds * 1000)
         assert http.put(f"delayed?acquire={ended}") and http.put(f"held?acquire={holder}", "held") and http.destroy(ended)

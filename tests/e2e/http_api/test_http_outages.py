@@ -17,6 +17,7 @@ def park(http, *paths):
     return waiting
 
 
+@pytest.mark.cluster(patient=False)
 def test_http_holder_is_told_of_an_outage(cluster):
     """An election fails no blocking query. With a bridge that is gone or hangs, all waiting requests fail before the lock is lost."""
     bridges = {name: cluster.add_bridge(name) for name in ("gone", "hung")}
@@ -83,7 +84,7 @@ def test_http_put_to_a_silent_cluster_is_not_executed(env):
 @pytest.mark.parametrize(**ENCODINGS)
 def test_http_without_a_quorum(env, raft):
     """Blocking queries fail without a quorum. Stale reads succeed, say that they are stale, and can wait for the next change."""
-    with Cluster(env, n_members=2, raft=raft) as cluster:
+    with Cluster(env, n_members=2, raft=raft, patient=False) as cluster:
         cluster.wait_voters(cluster.ids)
         http = Gateway(cluster)
         session = http.session()
@@ -123,7 +124,7 @@ def test_http_without_a_quorum(env, raft):
         assert patient.reply().status == 200
 
 
-@pytest.mark.cluster(n_members=1)
+@pytest.mark.cluster(n_members=1, patient=False)
 def test_http_queries_after_lost_history(cluster, gateway):
     """After a restore, blocking queries return what it has changed. An unchanged prefix keeps its index, and its queries keep waiting."""
     assert gateway.put("config", "good") and gateway.put("same/a") and gateway.put("shrunk/a")

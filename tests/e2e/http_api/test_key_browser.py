@@ -168,6 +168,7 @@ def test_line_ends_and_differences(env, page):
         })""") == []
 
 
+@pytest.mark.cluster(patient=False)
 def test_outages(cluster, page):
     """The page follows a key across a killed leader, says when the quorum or the gateway is gone, and keeps the typed text."""
     cluster.wait_voters(cluster.ids)
@@ -347,7 +348,7 @@ def test_proxy_with_a_login(gateway, page):
         proxy.shutdown()
 
 
-@pytest.mark.cluster(n_members=1)
+@pytest.mark.cluster(n_members=1, patient=False)
 def test_services_and_hosts(cluster, agent, page):
     """Both views follow the catalog, put failing instances first with their reason, show markup as text, and say when they are outdated."""
     other = Agent(cluster, "host2", "127.0.0.2")

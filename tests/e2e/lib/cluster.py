@@ -26,6 +26,9 @@ import zmtp
 from deadline import DEADLINE_S
 from kvclient import Connection
 
+# A busy machine must not make a request time out. This timeout ends before the deadline of a test, so that a failure shows the product's error.
+GENEROUS_TIMEOUT_MS = 60000
+BRIDGE_TIMEOUTS = ("request_timeout_ms", "redis_timeout_ms")
 REST_MIN_S, REST_MAX_S = 0.01, 0.1
 # Below the range from which the kernel takes the ports of outgoing connections, or a member that is down for a moment
 # could find its port taken by a neighbour, even by a connection that reached itself.
@@ -292,10 +295,11 @@ class Launcher:
 class Cluster(Launcher):
     """Members 1 … n and a bridge. Use as a context manager.
 
-    By default it has the shipped configuration: access keys, TCP, and default settings."""
+    By default it has the shipped configuration: access keys, TCP, and default settings, except for the generous timeouts of its bridges.
+    A bridge has the product's timeouts if `patient` is false. If `bridge` sets one of them, the other one has the product's default."""
 
     def __init__(self, env, n_members=5, raft=None, bridge=None, name="e2e", endpoints="tcp", sanitized=False, sockets=None, keys=True,
-                 directory=None):
+                 directory=None, patient=True):
         super().__init__(env.san_bin if sanitized else env.bin, directory or tempfile.mkdtemp(prefix="raft-e2e-"))
         self.env = env
         self.name = name
@@ -303,6 +307,8 @@ class Cluster(Launcher):
         self.config = os.path.join(self.dir, "raft.conf")
         self.socket = os.path.join(self.dir, "kv.sock")
         self.settings = {"raft": dict(raft or {}), "bridge": dict(bridge or {})}
+        if patient and self.settings["bridge"].keys().isdisjoint(BRIDGE_TIMEOUTS):
+            self.settings["bridge"] |= dict.fromkeys(BRIDGE_TIMEOUTS, GENEROUS_TIMEOUT_MS)
         self.sockets = {name: dict(settings) for name, settings in (sockets or {}).items()}
         self.kind = endpoints
         self.endpoints = self.make_endpoints(self.ids)

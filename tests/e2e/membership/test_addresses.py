@@ -72,7 +72,7 @@ class Numeric(Unstarted):
 
 def test_all_hosts_get_new_addresses(env):
     """All hosts get new addresses while the members are down. With the new raft.conf, the members and a running bridge reconnect."""
-    with Numeric(env) as cluster:
+    with Numeric(env, patient=False) as cluster:
         for member in cluster.members.values():
             member.start()
         cluster.wait_voters([1, 2, 3])
@@ -140,7 +140,7 @@ def test_an_address_is_corrected_before_the_cluster_is_founded(env):
 def test_dns_server_that_is_gone(env):
     """The host with the DNS server and one member fails.
     The two remaining members keep accepting writes, and log that the third member's name cannot be resolved."""
-    with Unstarted(env) as cluster:
+    with Unstarted(env, patient=False) as cluster:
         with open(f"{cluster.dir}/resolv.conf", "w", encoding="ascii") as file:
             file.write("nameserver 10.9.0.3\noptions timeout:1 attempts:1\n")
         with open(f"{cluster.dir}/nsswitch.conf", "w", encoding="ascii") as file:

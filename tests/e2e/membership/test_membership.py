@@ -472,7 +472,7 @@ def test_snapshots_bound_the_directory_and_reach_a_wiped_member(env):
 
 def test_leader_behind_a_closed_client_port(env):
     """The host of member 3 lets the members in and no clients: its client endpoint is not where the cluster says."""
-    with Unstarted(env, 3) as cluster:
+    with Unstarted(env, 3, patient=False) as cluster:
         cluster.members[1].start()
         cluster.members[2].start()
         said = cluster.endpoints[3]

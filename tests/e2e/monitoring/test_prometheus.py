@@ -86,7 +86,7 @@ class Prometheus:
 def test_outages_of_two_clusters_raise_alerts(env):
     """One cluster loses its quorum, while the other has a full store and a dead gateway. Each gets its own critical alerts, which end with the repair."""
     prepared("promtool")
-    with MonitoredCluster(env, "shop", 1, raft={"store_max": "1MiB"}) as shop, MonitoredCluster(env, "billing", 2) as billing:
+    with MonitoredCluster(env, "shop", 1, raft={"store_max": "1MiB"}) as shop, MonitoredCluster(env, "billing", 2, patient=False) as billing:
         shop.ports["raft-kv-agent"] = free_ports(1)
         Agent(shop, options=["--metrics", f"tcp://127.0.0.1:{shop.ports['raft-kv-agent'][0]}"])
         prometheus = Prometheus(shop, configuration(shop, billing))

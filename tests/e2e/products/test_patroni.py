@@ -196,7 +196,7 @@ def check_elections_demote_nobody(cluster, primary):
 def test_patroni(env):
     """Patroni starts, switches over and fails over, and DNS follows. There are never two primaries, and a raft-kv election demotes nobody."""
     programs = postgres_programs()
-    with HostsCluster(env) as cluster, contextlib.ExitStack() as stack:
+    with HostsCluster(env, patient=False) as cluster, contextlib.ExitStack() as stack:
         first, second = hosts = start_databases(cluster, stack, programs, registers=True)
 
         with writing_everywhere(hosts) as accepted:
@@ -230,7 +230,7 @@ def test_patroni(env):
 def test_patroni_through_the_upgrade(env):
     """The primary keeps its lock through a rolling upgrade from 0.6, and for longer than its TTL after the conversion."""
     programs = postgres_programs()
-    with HostsCluster(old_environment(env)) as cluster, contextlib.ExitStack() as stack:
+    with HostsCluster(old_environment(env), patient=False) as cluster, contextlib.ExitStack() as stack:
         first, second = hosts = start_databases(cluster, stack, programs)
         lock = cluster.raftctl("get", "--json", "service/shop/leader").stdout
         upgrade_hosts(env, cluster, {host.k: [host.bridge, host.gateway] for host in hosts}, lambda: first.wait_leader_cycles(1))

@@ -17,7 +17,7 @@ from deadline import DEADLINE_S
 from namespaces.hosts import HostsCluster
 from scrape import Metrics
 from store_clients.full_speed import BATCH, CHANGES, CONNECTIONS, PREFIX, FullSpeed, pipelined, puts, transactions
-from store_clients.protocol_clients import PATIENT, Line
+from store_clients.protocol_clients import Line
 from store_clients.quiet_tenant import QuietTenant, read_until
 
 pytestmark = pytest.mark.alone
@@ -244,7 +244,7 @@ def test_a_host_that_keeps_opening_watches_keeps_up(env):
 @pytest.mark.parametrize("kind", ["locks", "watches"])
 def test_a_distant_host_that_keeps_opening_watches_keeps_up(env, kind):
     """The writer is beside the leader, and writes several pages in each round trip of that host. The quiet watch opens under this load."""
-    with HostsCluster(env, n_members=1, round_trip_ms=300, bridge=PATIENT) as cluster, contextlib.ExitStack() as stack:
+    with HostsCluster(env, n_members=1, round_trip_ms=300) as cluster, contextlib.ExitStack() as stack:
         far = cluster.add_bridge("far", host=2)[1]
         writer, watch, *lockers = (stack.enter_context(Line(path)) for path in [cluster.socket] + 13 * [far])
         neighbour = stack.enter_context(FullSpeed(cluster.socket, LOADS["large_transactions"]))

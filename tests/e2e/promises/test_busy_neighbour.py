@@ -10,7 +10,7 @@ from deadline import DEADLINE_S
 from gateway import Gateway
 from kvclient import ask_all
 from scrape import Metrics
-from store_clients.protocol_clients import PATIENT, Line, Redis, resp
+from store_clients.protocol_clients import Line, Redis, resp
 
 LARGE = b"x" * 50000
 METRICS = {"metrics_listen": "{dir}/%i.metrics"}
@@ -19,7 +19,7 @@ APPLICATION = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}}
 
 @contextlib.contextmanager
 def site(env, n_members=1, **options):
-    with Cluster(env, n_members=n_members, raft=METRICS, bridge={**PATIENT, "metrics_listen": "{dir}/bridge.metrics"}, **options) as cluster:
+    with Cluster(env, n_members=n_members, raft=METRICS, bridge={"metrics_listen": "{dir}/bridge.metrics"}, **options) as cluster:
         del cluster.settings["bridge"]["metrics_listen"]  # Further bridges have no metrics.
         yield cluster
 

@@ -9,7 +9,7 @@ from operating.applications import app
 from cluster import Cluster, free_ports, wait_for
 from operating.exports import FAILED, USAGE, ctl, load, named_keys, put, start, state
 from gateway import Gateway
-from store_clients.protocol_clients import PATIENT, Line, Redis
+from store_clients.protocol_clients import Line, Redis
 from operating.unprivileged_user import User
 
 
@@ -60,7 +60,7 @@ def test_what_an_import_keeps(env):
 
 def test_an_import_leaves_a_free_lock_free(env):
     """A session's key that is brought back, reverted or edited is a released lock. As a plain key it would block `hold` for ever."""
-    with Cluster(env, n_members=1, bridge=PATIENT) as cluster, start(cluster) as client:
+    with Cluster(env, n_members=1) as cluster, start(cluster) as client:
         http = Gateway(cluster)
         session = http.session()
         assert http.put(f"lock?acquire={session}", "first") and ctl(cluster, "backup", f"{cluster.dir}/backup")
@@ -108,7 +108,7 @@ def test_exports_need_a_credential(env):
 def test_what_the_history_knows(env):
     """TCP clients and disconnects have no uid, a lease's end is an expiry, times are local, and a restore begins a new history."""
     (port,) = free_ports(1)
-    with Cluster(env, n_members=1, bridge=PATIENT | {"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster, start(cluster) as client:
+    with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster, start(cluster) as client:
         with Redis(("127.0.0.1", port)) as redis, Line(cluster.socket) as holder:
             redis.put("tcp", "v")
             assert holder.hold("held", "v")

@@ -8,7 +8,7 @@ import pytest
 from cluster import Cluster, wait_for
 from gateway import Gateway, operation
 from kvclient import ask_all
-from store_clients.protocol_clients import PATIENT, Http, Line, Redis, Rejected
+from store_clients.protocol_clients import Http, Line, Redis, Rejected
 from scrape import Metrics
 
 
@@ -21,7 +21,7 @@ def all_protocols(cluster):
 @pytest.mark.quick
 def test_transactions_are_atomic_and_durable(env):
     """A transaction writes nothing, or everything at one revision. Acknowledged writes survive a crash of all members and the leader's loss."""
-    with Cluster(env, n_members=3, bridge=PATIENT) as cluster, all_protocols(cluster) as clients:
+    with Cluster(env, n_members=3) as cluster, all_protocols(cluster) as clients:
         line = clients["line"]
         line.put("guard", "1")
         token, leader = line.revision("guard"), cluster.wait_leader()
@@ -48,7 +48,7 @@ HTTP_REQUESTS = [("GET", "/v1/kv/k"), ("GET", "/v1/kv/?recurse"), ("GET", "/v1/k
 
 def test_only_stale_reads_work_without_a_quorum(env):
     """A leader that has just lost its quorum serves no kind of read or write, except stale reads. Service resumes by itself."""
-    with Cluster(env, n_members=2) as cluster, contextlib.ExitStack() as stack:
+    with Cluster(env, n_members=2, patient=False) as cluster, contextlib.ExitStack() as stack:
         http, line = Gateway(cluster), stack.enter_context(Line(cluster.socket))
         wait_for(lambda: http.request("PUT", "/v1/kv/k", "1").status == 200, "the first write")
         connections = {request: stack.enter_context(cluster.connect()) for request in LINE_REQUESTS + REDIS_REQUESTS}
@@ -93,7 +93,7 @@ def test_a_restarted_member_needs_a_leader_for_stale_reads(env):
 def test_a_full_store_evicts_nothing(env):
     """A full store rejects writes, keeps even the keys with a TTL, and accepts deletes."""
     value = b"v" * 100000
-    with Cluster(env, n_members=1, raft={"store_max": "1MiB"}, bridge=PATIENT) as cluster, all_protocols(cluster) as clients:
+    with Cluster(env, n_members=1, raft={"store_max": "1MiB"}) as cluster, all_protocols(cluster) as clients:
         clients["redis"].call("SET", "cached", value, "EX", 3600)
         for name, client in clients.items():
             written = []
@@ -109,7 +109,7 @@ def test_a_full_store_evicts_nothing(env):
 
 def test_the_largest_keys_and_values(env):
     """Each protocol stores any bytes up to its limits, and rejects one byte more, or an empty key."""
-    with Cluster(env, n_members=1, bridge=PATIENT) as cluster, all_protocols(cluster) as clients:
+    with Cluster(env, n_members=1) as cluster, all_protocols(cluster) as clients:
         for name, client in clients.items():
             key = (name.encode() + bytes(range(256))).ljust(1024, b"k")
             value = bytes(range(256)).ljust(2**19 if name == "http" else 2**20, b"v")
@@ -124,7 +124,7 @@ def test_the_largest_keys_and_values(env):
 
 def test_the_limit_of_locks(env):
     """A bridge serves as many locks as the manual says, and rejects the next one until a lock is released. A waiter counts as a lock."""
-    with Cluster(env, n_members=1, bridge=PATIENT | {"metrics_listen": "{dir}/metrics"}) as cluster, contextlib.ExitStack() as stack:
+    with Cluster(env, n_members=1, bridge={"metrics_listen": "{dir}/metrics"}) as cluster, contextlib.ExitStack() as stack:
         watches, locks = (int(Metrics(f"{cluster.dir}/metrics").value(f"raftkv_bridge_{name}_limit")) for name in ("watches", "holds"))
         assert f"{watches:,} watches and {locks:,} locks" in manual.section("guarantees", "Limits")
         holders = [stack.enter_context(Line(cluster.socket)) for _ in range(512)]
@@ -147,7 +147,7 @@ def test_the_limit_of_locks(env):
 
 def test_the_limit_of_locks_in_bytes(env):
     """The keys and values of a bridge's locks share 64 MiB, and the locks that clients wait for count too."""
-    with Cluster(env, n_members=1, bridge=PATIENT | {"metrics_listen": "{dir}/metrics"}) as cluster, contextlib.ExitStack() as stack:
+    with Cluster(env, n_members=1, bridge={"metrics_listen": "{dir}/metrics"}) as cluster, contextlib.ExitStack() as stack:
         holder, *waiters = (stack.enter_context(Line(cluster.socket)) for _ in range(64))
         assert holder.hold("k", b"v" * (2**20 - len("k") - len("last")))
         for waiter in waiters:
@@ -162,6 +162,6 @@ def test_the_limit_of_locks_in_bytes(env):
 
 def test_the_overhead_of_a_key(env):
     """A key counts about 80 bytes more than its name and value."""
-    with Cluster(env, n_members=1, bridge=PATIENT) as cluster:
+    with Cluster(env, n_members=1) as cluster:
         ask_all(cluster.socket, [b"put %016d %0256d\n" % (k, k) for k in range(2000)])
         assert 60 <= cluster.member_status()[1]["store_bytes"] / 2000 - 16 - 256 <= 100

@@ -6,7 +6,7 @@ import time
 import pytest
 from cluster import Cluster, built, wait_for
 from gateway import Gateway
-from store_clients.protocol_clients import PATIENT, Http, Line, Redis
+from store_clients.protocol_clients import Http, Line, Redis
 from scrape import Metrics
 from injection.slow_disk import SlowDisk
 
@@ -15,7 +15,7 @@ PROTOCOLS = pytest.mark.parametrize("protocol", [Line, Redis])
 
 def cluster_with_slow_disk(env):
     library = built(env.bin, "libslow-disk.so")
-    cluster = Cluster(env, n_members=1, bridge=PATIENT)
+    cluster = Cluster(env, n_members=1)
     disk = SlowDisk(library, f"{cluster.dir}/delay")
     cluster.members[1].command[:0] = disk.wrapper
     return cluster, disk
@@ -57,7 +57,7 @@ def test_locks_survive_slow_commits(env):
 @PROTOCOLS
 def test_a_changed_key_ends_all_locks_of_its_connection(env, protocol):
     """A put or a delete through any protocol tells the holder, fences its token, and frees its other locks. The new value is no lock."""
-    with Cluster(env, n_members=1, bridge=PATIENT) as cluster, Line(cluster.socket) as line, Redis(cluster.socket) as redis:
+    with Cluster(env, n_members=1) as cluster, Line(cluster.socket) as line, Redis(cluster.socket) as redis:
         for writer in line, redis, Http(Gateway(cluster)):
             for value in None, b"theirs":
                 with protocol(cluster.socket) as holder:
@@ -76,7 +76,7 @@ def test_a_changed_key_ends_all_locks_of_its_connection(env, protocol):
 @PROTOCOLS
 def test_tokens_of_renewed_and_reclaimed_locks(env, protocol):
     """Only a renewal keeps the token. After a restart of the bridge, only the first client of that host with the same value gets the lock back."""
-    cluster = Cluster(env, n_members=1, bridge=PATIENT)
+    cluster = Cluster(env, n_members=1)
     cluster.bridge.command[:0] = ["env", f"STATE_DIRECTORY={cluster.dir}"]
     with cluster, protocol(cluster.socket) as holder, Redis(cluster.add_bridge("other")[1]) as elsewhere:
         first = holder.hold("lock", "mine", ttl_s=600)
@@ -93,7 +93,7 @@ def test_tokens_of_renewed_and_reclaimed_locks(env, protocol):
 def test_both_protocols_wait_in_one_queue(env):
     """Clients of a host get a key in the order of their requests, and their later requests wait with them."""
     requests = [b"RAFT.HOLD lock v WAIT 600000\r\nSET served/%d v\r\n", b"hold -w 10m lock v\nput served/%d v\n"] * 2
-    with Cluster(env, n_members=1, bridge=PATIENT | {"metrics_listen": "{dir}/metrics"}) as cluster, contextlib.ExitStack() as stack:
+    with Cluster(env, n_members=1, bridge={"metrics_listen": "{dir}/metrics"}) as cluster, contextlib.ExitStack() as stack:
         holder, *waiters = (stack.enter_context(Line(cluster.socket)) for _ in range(1 + len(requests)))
         assert holder.hold("lock", "first")
         for k, waiter in enumerate(waiters):

@@ -48,7 +48,7 @@ def keeping_alive(cluster, name, *options):
 
 def test_hundreds_of_sessions_are_renewed_on_slow_disks(env):
     """With syncs of 2 s, renewals that arrive one by one share their commits, so no session expires."""
-    with SlowDisks(env, bridge={"request_timeout_ms": 60000}) as cluster:
+    with SlowDisks(env) as cluster:
         cluster.wait_voters(cluster.ids)
         gateway = Gateway(cluster)
         sessions = [gateway.session(TTL="15s") for _ in range(400)]
@@ -65,7 +65,7 @@ def test_hundreds_of_sessions_are_renewed_on_slow_disks(env):
 
 def test_hanging_disks_hardly_age_a_lease(env):
     """The leader appends writes for longer than the TTL, and cannot commit them. The lease is alive afterwards, and then expires."""
-    with SlowDisks(env, bridge={"request_timeout_ms": 60000}) as cluster, cluster.connect() as client:
+    with SlowDisks(env) as cluster, cluster.connect() as client:
         cluster.wait_voters(cluster.ids)
         wait_level_8(cluster)
         followers = cluster.followers(cluster.wait_leader())

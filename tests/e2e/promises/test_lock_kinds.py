@@ -6,7 +6,7 @@ import time
 
 from cluster import Cluster, wait_for
 from gateway import Gateway
-from store_clients.protocol_clients import PATIENT, Http, Line, Redis
+from store_clients.protocol_clients import Http, Line, Redis
 
 HELD_KEYS = ["hold", "RAFT.HOLD"]
 KINDS = [*HELD_KEYS, "lease", "session", "SET-NX"]
@@ -35,7 +35,7 @@ class Contender(contextlib.ExitStack):
 
 def test_locks_exclude_each_other_through_an_election(env):
     """Every lock survives an election, and excludes every kind on another bridge and socket. Only a session overwrites a Redis lock."""
-    with Cluster(env, n_members=3, bridge=PATIENT, sockets={"app": {"prefix": "app/", "path": "{dir}/app.sock"}}) as cluster:
+    with Cluster(env, n_members=3, sockets={"app": {"prefix": "app/", "path": "{dir}/app.sock"}}) as cluster:
         cluster.sockets = {}
         with Contender(cluster, "holder", f"{cluster.dir}/app.sock") as holder, Contender(cluster, "rival", cluster.add_bridge("other")[1]) as rival:
             pairs = {f"{first}/{second}": (first, second) for first, second in itertools.product(KINDS, KINDS)}
@@ -48,7 +48,7 @@ def test_locks_exclude_each_other_through_an_election(env):
 
 def test_what_outlives_a_connection_and_a_bridge(env):
     """Only held keys end with their connection. The other locks also outlast a restart of everything, during which a Redis TTL keeps running."""
-    with Cluster(env, n_members=1, bridge=PATIENT) as cluster:
+    with Cluster(env, n_members=1) as cluster:
         with Contender(cluster, "holder", cluster.socket) as holder, Line(cluster.socket) as reader:
             assert all(holder.acquire(kind, kind) for kind in KINDS)
             holder.close()
@@ -68,7 +68,7 @@ def test_what_outlives_a_connection_and_a_bridge(env):
 def test_released_locks(env):
     """Held keys and leases take a session's released lock despite its lock-delay, and delete it at their end. They take no other key."""
     kinds = [*HELD_KEYS, "lease"]
-    with Cluster(env, n_members=1, bridge=PATIENT) as cluster, Contender(cluster, "former", cluster.socket) as former:
+    with Cluster(env, n_members=1) as cluster, Contender(cluster, "former", cluster.socket) as former:
         assert all(former.acquire("session", key) for key in [*kinds, "session", "SET-NX", "rewritten"])
         assert former.http.put("rewritten", "data") and former.http.put("plain", "data")
         assert former.http.destroy(former.session)
@@ -82,7 +82,7 @@ def test_released_locks(env):
 
 def test_plain_writes_break_locks(env):
     """A put or a delete breaks the lock of a lease or session, except for a put through HTTP. The old token is rejected in any case."""
-    with Cluster(env, n_members=1, bridge=PATIENT) as cluster, Contender(cluster, "holder", cluster.socket) as holder:
+    with Cluster(env, n_members=1) as cluster, Contender(cluster, "holder", cluster.socket) as holder:
         writers = {"line": holder.line, "redis": holder.redis, "http": Http(holder.http)}
         for kind, (name, writer) in itertools.product(["lease", "session"], writers.items()):
             key = f"{kind}/{name}"

@@ -9,7 +9,7 @@ import pytest
 from cluster import Cluster, wait_for
 from gateway import Gateway
 from scrape import Metrics, get
-from store_clients.protocol_clients import PATIENT, Line, Redis, Rejected
+from store_clients.protocol_clients import Line, Redis, Rejected
 from store_clients.watcher import Watcher
 
 SANDBOX = {"CapabilityBoundingSet": [""], "NoNewPrivileges": ["yes"], "ProtectSystem": ["strict"], "ProtectHome": ["yes"], "PrivateDevices": ["yes"]}
@@ -50,7 +50,7 @@ def test_daemons_are_confined():
 def test_monitoring_shows_no_keys_or_values(env):
     """What members, bridges and gateways serve without authentication names no key, value, lock, lease or channel, even after errors."""
     raft = {"metrics_listen": "{dir}/member.metrics", "store_max": "1MiB"}
-    with Cluster(env, n_members=1, raft=raft, bridge=PATIENT | {"metrics_listen": "{dir}/bridge.metrics"}) as cluster, contextlib.ExitStack() as stack:
+    with Cluster(env, n_members=1, raft=raft, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster, contextlib.ExitStack() as stack:
         http, member, bridge = Gateway(cluster), f"{cluster.dir}/member.metrics", f"{cluster.dir}/bridge.metrics"
         line, holder, redis = (stack.enter_context(kind(cluster.socket)) for kind in (Line, Line, Redis))
         stack.enter_context(Watcher(cluster.socket, "watch", "secret")).wait_at()

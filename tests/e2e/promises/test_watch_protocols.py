@@ -5,7 +5,7 @@ import contextlib
 import pytest
 from cluster import Cluster, wait_for
 from gateway import Gateway
-from store_clients.protocol_clients import PATIENT, Line, Redis, resp
+from store_clients.protocol_clients import Line, Redis, resp
 from scrape import Metrics
 
 
@@ -37,7 +37,7 @@ def read_until(events, revision):
 @pytest.mark.parametrize("watch", [line_watch, redis_watch])
 def test_a_watch_has_no_gap(env, watch):
     """A watch lists the keys, reports the writes of all protocols across an outage, resumes on another host, and reports progress when idle."""
-    with Cluster(env, n_members=1, bridge=PATIENT) as cluster, Line(cluster.socket) as line, Redis(cluster.socket) as redis:
+    with Cluster(env, n_members=1) as cluster, Line(cluster.socket) as line, Redis(cluster.socket) as redis:
         cluster.settings["bridge"]["metrics_listen"] = "{dir}/metrics"
         _, other = cluster.add_bridge("other")
         line.put("w/old", "0")
@@ -62,7 +62,7 @@ def test_a_watch_has_no_gap(env, watch):
 
 def test_a_watch_without_progress_ends_with_zero(env):
     """The next request and a stop of the bridge end a watch with `OK 0` if it has had no `AT`, and otherwise with the last one."""
-    with Cluster(env, n_members=1, bridge=PATIENT) as cluster, Line(cluster.socket) as early, Line(cluster.socket) as late:
+    with Cluster(env, n_members=1) as cluster, Line(cluster.socket) as early, Line(cluster.socket) as late:
         late.put("w/k", "v")
         revision = late.revision("w/k")
         early.send(b"watch w/\n")

@@ -57,7 +57,7 @@ def wait_counts(clients):
 
 def check_faults(env, commands):
     """Runs all client programs concurrently, while the leader is killed and the bridge is restarted."""
-    with Cluster(env, n_members=3) as cluster:
+    with Cluster(env, n_members=3, patient=False) as cluster:
         bridge, path = held_bridge(cluster)
         clients = [Client(cluster, path, name, command) for name, command in commands.items()]
         try:

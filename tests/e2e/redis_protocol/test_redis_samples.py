@@ -16,7 +16,6 @@ from third_party.redis_server import RedisServer
 from resp import Connection
 from shown_output import expect_shown
 from store_clients.example_shell import run_example
-from store_clients.protocol_clients import PATIENT
 from system_python import PYTHON
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[3] / "packaging/examples"
@@ -54,7 +53,7 @@ def test_web_sessions(env):
     """Two web servers on two bridges share sessions and rate limits.
     Every request succeeds while each member dies in turn, and after a bridge restart."""
     # If the leader dies just after a follower has restarted, the election can take longer than the default timeout of Redis requests.
-    with Cluster(env, n_members=3, bridge=PATIENT) as cluster, open(f"{cluster.dir}/web.log", "wb") as log:
+    with Cluster(env, n_members=3) as cluster, open(f"{cluster.dir}/web.log", "wb") as log:
         instances = [Instance(path, log) for path in (cluster.socket, cluster.add_bridge("second")[1])]
         try:
             assert instances[0].ask()[:2] == (401, "log in first\n")

@@ -14,7 +14,6 @@ from scrape import Metrics
 MIB = 1 << 20
 SHARE = 1000  # work budget of each activity in one event loop iteration; must equal WORK_BUDGET in daemon/raftd/member.h
 METRICS = {"metrics_listen": "{dir}/%i.metrics"}
-PATIENT = {"request_timeout_ms": 30000, "redis_timeout_ms": 30000}
 
 
 def redis(client, commands):
@@ -38,7 +37,7 @@ def metric(cluster, k, name, **labels):
 
 def test_small_writes_of_large_values_stay_within_the_limit(env):
     """Pipelines of SETRANGE, COPY and RENAME fill the store up to store_max and no further. Writes that fit are accepted."""
-    with Cluster(env, n_members=3, raft={"store_max": "16MiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3, raft={"store_max": "16MiB"}) as cluster, cluster.connect() as client:
         wait_level(cluster)
 
         def taken(commands):
@@ -74,7 +73,7 @@ def test_member_without_memory_for_its_log_says_how_much_it_needs(env):
     It logs how much memory it needs, and it starts when it is given that amount."""
     if env.sanitized(env.bin):
         raise Skip("sanitizers need all address space")
-    with Cluster(env, n_members=1, raft={"store_max": "1GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=1, raft={"store_max": "1GiB"}) as cluster, cluster.connect() as client:
         wait_level(cluster)
         assert set(redis(client, [("SETRANGE", f"k{k}", 1_000_000, "x") for k in range(400)])) == {b":1000001"}
         cluster.members[1].stop()
@@ -87,7 +86,7 @@ def test_member_without_memory_for_its_snapshot_says_how_much_it_needs(env):
     """A member that runs out of memory while loading its snapshot exits instead of retrying, and logs how much memory it needs."""
     if env.sanitized(env.bin):
         raise Skip("sanitizers need all address space")
-    with Cluster(env, n_members=1, raft={"store_max": "1GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=1, raft={"store_max": "1GiB"}) as cluster, cluster.connect() as client:
         wait_level(cluster)
         assert set(redis(client, [("SETRANGE", f"k{k}", 1_000_000, "x") for k in range(200)])) == {b":1000001"}
         assert cluster.raftctl("snapshot", "--id", 1).returncode == 0
@@ -96,7 +95,7 @@ def test_member_without_memory_for_its_snapshot_says_how_much_it_needs(env):
         starts_only_with_the_memory_that_it_names(cluster, 150, 200)
 
 
-@pytest.mark.cluster(n_members=1, raft=METRICS, bridge=PATIENT)
+@pytest.mark.cluster(n_members=1, raft=METRICS)
 def test_turns_keep_their_shares_of_work(env, cluster, client):
     """Under expensive pipelines and several watchers, the work per event loop iteration stays within its budget."""
     wait_level(cluster)
@@ -127,7 +126,7 @@ def test_turns_keep_their_shares_of_work(env, cluster, client):
 
 def test_rewrites_of_large_values_are_taken_some_at_a_time(env):
     """The leader throttles small requests that each copy a large value, so that they do not delay other hosts. All of them take effect."""
-    with Cluster(env, n_members=1, raft={**METRICS, "store_max": "64GiB"}, bridge=PATIENT) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=1, raft={**METRICS, "store_max": "64GiB"}) as cluster, cluster.connect() as client:
         wait_level(cluster)
         assert redis(client, [("SETRANGE", "large", 999_999, "x")]) == [b":1000000"]
         busy = metric(cluster, 1, "raftkv_proposals_total", outcome="busy")
@@ -198,7 +197,7 @@ def test_values_of_changing_sizes_leave_no_holes(env):
     """The process stays below 1.5 times store_max despite heap fragmentation.
     Each round deletes nine of ten values, and refills the store with values five times as large."""
     limit = 100 * MIB
-    with Cluster(env, n_members=1, raft={"store_max": limit, "snapshot_log_size": "10GiB"}, bridge=PATIENT) as cluster:
+    with Cluster(env, n_members=1, raft={"store_max": limit, "snapshot_log_size": "10GiB"}) as cluster:
         first, most = 0, 0
         for size in (1000, 5000, 25000, 125000):
             room = limit - cluster.member_status()[1]["store_bytes"]
@@ -223,7 +222,7 @@ def test_a_snapshot_adds_only_what_it_holds(env):
     """While a dump holds the old values, the process may take that much more than 1.5 times store_max. Afterwards it gives the memory back."""
     limit = 100 * MIB
     xxh3 = zmtp.load_xxh3()
-    with Cluster(env, n_members=1, raft={"store_max": limit}, bridge=PATIENT) as cluster:
+    with Cluster(env, n_members=1, raft={"store_max": limit}) as cluster:
 
         def fill(name, size):
             room = limit - cluster.member_status()[1]["store_bytes"]

@@ -66,7 +66,7 @@ def test_a_full_list_of_keys(env, tmp_path):
 
 def test_a_new_key_among_old_members(env):
     """The member can restart with its new key once the others have reloaded authorized_keys, which they share here."""
-    with Cluster(dataclasses.replace(env, bin=release("0.4.0")), n_members=3) as cluster:
+    with Cluster(dataclasses.replace(env, bin=release("0.4.0")), n_members=3, patient=False) as cluster:
         cluster.bin = env.bin
         with open(f"{cluster.dir}/authorized_keys", "a", encoding="ascii") as file:
             file.write(f"member 1 {write_private_key(pathlib.Path(cluster.dir, 'private/member-1.key'))}\n")

@@ -15,7 +15,7 @@ import time
 
 import pytest
 from injection import full_frames
-from cluster import Cluster, wait_for, words_ok
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_ok
 from deadline import DEADLINE_S
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
@@ -122,7 +122,8 @@ class Mixed(Cluster):
     """A cluster whose programs come from two directories: older ones first, newer ones as they are replaced."""
 
     def __init__(self, env, old, new, **arguments):
-        super().__init__(dataclasses.replace(env, bin=old), keys=os.path.basename(old) not in WITHOUT_KEYS, **arguments)
+        bridge = {"request_timeout_ms": GENEROUS_TIMEOUT_MS}  # Releases before 0.6 reject redis_timeout_ms.
+        super().__init__(dataclasses.replace(env, bin=old), keys=os.path.basename(old) not in WITHOUT_KEYS, bridge=bridge, **arguments)
         self.old, self.new = old, new
 
     def tool(self, directory, *arguments):
@@ -649,9 +650,8 @@ def test_members_of_0_4_0_are_asked_whether_they_accept_a_key(env):
 def exchange_largest_frames(env, version):
     """Sends full frames of requests and replies, the largest entries, and full snapshot chunks, to and from that release."""
     old = release(version)
-    patient = {"request_timeout_ms": 30000}
     for member, bridge in ((old, env.bin), (env.bin, old)):
-        cluster = Mixed(env, member, bridge, n_members=1, bridge=patient)
+        cluster = Mixed(env, member, bridge, n_members=1)
         cluster.use(cluster.bridge, bridge)
         with cluster:
             for size in full_frames.CRITICAL_SIZES:
@@ -664,7 +664,7 @@ def exchange_largest_frames(env, version):
             for _ in range(count):
                 words_ok(client.ask(*full_frames.transaction_of(full_frames.STEPS_SIZE_MAX)))
 
-    cluster = Mixed(env, old, env.bin, n_members=3, raft={"segment_size": "4MiB"}, bridge=patient)
+    cluster = Mixed(env, old, env.bin, n_members=3, raft={"segment_size": "4MiB"})
     cluster.use(cluster.members[1], env.bin)
     with cluster:
         cluster.wait_voters(cluster.ids)

@@ -11,8 +11,9 @@ from booted.booted_hosts import Host
 from booted.installed_package import install, package
 from booted.package_builds import needs
 from booted.service_hosts import ServiceHosts
+from cluster import GENEROUS_TIMEOUT_MS
 from deadline import DEADLINE_S
-from exit_statuses.states import NORMAL, PATIENT_TIMEOUT_MS
+from exit_statuses.states import NORMAL
 from prerequisites import ROOT
 
 FUNCTIONS = pathlib.Path(__file__).with_name("functions.sh")
@@ -99,7 +100,7 @@ class Run:
             "OUT": self.output,
             "PORT": FIRST_PORT + number,
             "HAD_QUORUM": "true" if state.has_quorum else "false",
-            "TIMEOUT_MS": PATIENT_TIMEOUT_MS,
+            "TIMEOUT_MS": GENEROUS_TIMEOUT_MS,
             "PATIENCE_S": DEADLINE_S,
         }
         self.status = None

@@ -8,9 +8,8 @@ import signal
 import threading
 import typing
 
-from cluster import wait_for
+from cluster import GENEROUS_TIMEOUT_MS, wait_for
 
-PATIENT_TIMEOUT_MS = 60000
 # raftctl waits five seconds for a query to systemd, and a minute for systemctl.
 PAUSE_PAST_QUERIES_S, PAUSE_PAST_ACTIONS_S = 8, 70
 
@@ -96,7 +95,7 @@ class State:
         return self.name
 
 
-NORMAL = State("normal", timeout_ms=PATIENT_TIMEOUT_MS, limit_s=300)
+NORMAL = State("normal", timeout_ms=GENEROUS_TIMEOUT_MS, limit_s=300)
 ADVERSE_STATES = [
     State("no-quorum", without_quorum, is_concurrent=True, has_quorum=False, timeout_ms=2000, limit_s=20),
     State("no-members", without_members, is_concurrent=True, has_quorum=False, timeout_ms=2000, limit_s=20,

@@ -6,8 +6,6 @@ import resp
 from gateway import operation, value_of
 from kvclient import Connection
 
-PATIENT = {"request_timeout_ms": 30000, "redis_timeout_ms": 30000}  # These settings of a bridge keep a busy machine from failing a request.
-
 
 class Rejected(Exception):
     """The reply was an error, whose text is the argument."""
