@@ -66,7 +66,7 @@ def test_no_data_race_in_the_agent(instrumented):
 
         def drain_and_query(_):
             for words in (["--reason", "a test"], ["--off"]):
-                done(cluster.raftctl("--timeout", 60000, "service", "drain", "web", *words))
+                done(cluster.raftctl("service", "drain", "web", *words))
                 agent.resolve("web")
 
         for name in ("first", "second"):

@@ -169,7 +169,7 @@ def test_full_store_takes_deletes_and_says_so(env):
         assert all(words[1] == b"store_full" for words in replies[:-1]), f"{replies}"
         words_ok(replies[-1])
         words_ok(client.ask("put", b"more", b"v"))
-        nearly = cluster.member_status()[cluster.leader()]["alarms"]
+        nearly = cluster.member_status()[cluster.wait_leader()]["alarms"]
         assert nearly == ["store_nearly_full"], f"{nearly}"
 
         fill(client)
@@ -178,7 +178,7 @@ def test_full_store_takes_deletes_and_says_so(env):
         for k in cluster.ids:
             assert cluster.raftctl("reload", "--id", k).returncode == 0
         words_ok(client.ask("put", b"more", b"v" * 100_000))
-        assert cluster.member_status()[cluster.leader()]["alarms"] == []
+        assert cluster.member_status()[cluster.wait_leader()]["alarms"] == []
 
 
 def open_clients(stack, cluster, count):

@@ -73,7 +73,7 @@ def test_connections_over_the_limit_are_refused_and_room_is_found_again(env):
 
 
 def count_elections(cluster):
-    return sum(member.get("elections", 0) for member in cluster.status()["members"])
+    return sum(member["elections"] for member in cluster.status()["members"])
 
 
 class Flood:

@@ -21,7 +21,7 @@ class Commands:
         self.cluster = cluster
 
     def text(self, *words, status=0):
-        result = self.cluster.raftctl("--timeout", 15000, "service", *words)
+        result = self.cluster.raftctl("service", *words)
         assert result.returncode == status, result
         return (result.stdout + result.stderr).decode(errors="replace")
 

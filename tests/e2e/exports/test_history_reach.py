@@ -88,21 +88,18 @@ def test_the_history_of_watches_after_restarts(env):
             cluster.members[k].start()
             cluster.wait_caught_up(k)
 
-        def lead(k):
-            wait_for(lambda: cluster.raftctl("transfer", k) and cluster.leader() == k, f"member {k} to lead")
-
         cluster.wait_voters(cluster.ids)
         first = put(cluster, "q/setting", "1")
         exported = ctl(cluster, "export", "q/").stdout
         restart(1)
-        lead(1)
+        cluster.make_leader(1)
         assert resumes(cluster, first) and imports(cluster, exported)
         assert b"would revert" in load(cluster, exported + b"put q/new 1\n", "--if-unchanged", code=NEGATIVE).stderr
         assert cluster.status()["oldest_watch_revision"] == 0
 
         restart(2)
         restart(3)
-        lead(3)
+        cluster.make_leader(3)
         reach = cluster.member_status()[1]["snapshot_index"]
         assert cluster.status()["oldest_watch_revision"] == reach
         assert resumes(cluster, reach) and not resumes(cluster, first)

@@ -25,7 +25,7 @@ def test_leases_behind_a_bulk_write(env, slow_host, ttl):
     """The holder shares its bridge with the bulk write. The slow link is the leader's, or only the bridge's, for which the manual asks for 15 s."""
     with HostsCluster(env, bridge_host=slow_host) as cluster, cluster.connect(120) as client:
         cluster.wait_voters(cluster.ids)
-        assert cluster.wait_leader() == 1
+        cluster.make_leader(1)
         words_ok(client.ask("lease", "grant", "alive", ttl))
         command = cluster.raftctl_command("--timeout", 60000, "--socket", cluster.socket, "lease", "keep-alive", "alive")
         keep_alive = cluster.launch("keep-alive", command)

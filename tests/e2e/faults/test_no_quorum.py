@@ -58,7 +58,7 @@ def test_no_timer_delays_the_return_of_a_quorum(env):
         cluster.members[followers[0]].kill()
         first = words_ok(client.ask("put", b"a", b"1"))
         cluster.members[followers[1]].kill()
-        wait_for(lambda: cluster.member_status()[leader].get("role", "leader") != "leader", "the leader to step down")
+        wait_for(lambda: cluster.member_status()[leader]["role"] != "leader", "the leader to step down")
         assert words_value(client.ask("get", "-s", b"a")) == (first, b"1")
         cluster.members[leader].kill()
         cluster.settings["raft"] = {"election_timeout_min_ms": 300000, "election_timeout_max_ms": 600000}

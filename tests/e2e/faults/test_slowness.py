@@ -87,7 +87,8 @@ def test_syncs_of_three_seconds_on_all_members(env):
 def test_a_large_value_on_links_of_2_mbit(env):
     """A value of 1 MB causes no election, and crosses each link once. The leader's log names the links as the cause of the delay."""
     with HostsCluster(env, round_trip_ms=1) as cluster, cluster.connect() as client:
-        assert settle(cluster) == 1, "the bridge is to be on the leader's host"
+        cluster.make_leader(1)  # The bridge is on this member's host.
+        settle(cluster)
         words_ok(client.ask("put", b"small", b"1"))
         before, received = leadership(cluster), cluster.network[2].received_bytes()
         cluster.network.limit(cluster.ids, mbit=2)
@@ -157,7 +158,6 @@ def test_a_snapshot_on_a_link_of_1_mbit(env):
 def test_a_round_trip_of_600_ms(env):
     """Members that are 600 ms apart bootstrap a cluster, commit writes, and replace a killed leader."""
     with HostsCluster(env, round_trip_ms=600) as cluster, cluster.connect() as client:
-        cluster.raftctl_command = lambda *arguments, config=None: HostsCluster.raftctl_command(cluster, "--timeout", 10000, *arguments)
         leader = settle(cluster)
         before = leadership(cluster)
         words_ok(client.ask("put", b"k", b"1"))

@@ -8,7 +8,7 @@ import struct
 import pytest
 import curve
 import zmtp
-from cluster import Skip, wait_for, words_ok
+from cluster import GENEROUS_TIMEOUT_MS, Skip, wait_for, words_ok
 from prerequisites import prepared
 from booted.booted_hosts import Host, booted, follow, healthy, printed_steps, shows_journals
 from booted.installed_package import install, package
@@ -50,7 +50,7 @@ def with_secret():
 
 
 def leadership(hosts):
-    status = json.loads(hosts[0].raftctl("status", "--json"))
+    status = json.loads(hosts[0].raftctl("--timeout", GENEROUS_TIMEOUT_MS, "status", "--json"))
     return status["leader"], status["term"]
 
 

@@ -95,9 +95,12 @@ def wait_healthy(machine):
     return wait_for(lambda: agree(machine), "five members that agree", interval=0.1)
 
 
-def leader_of(machine, other_than=None):
-    leaders = [k for k, member in members(machine).items() if member["role"] == "leader"]
-    return leaders[0] if len(leaders) == 1 and leaders[0] != other_than else None
+def leader_of(machine):
+    def find():
+        leaders = [k for k, member in members(machine).items() if member["role"] == "leader"]
+        return leaders[0] if len(leaders) == 1 else None
+
+    return wait_for(find, "one leader", interval=0.1)
 
 
 def pid_of(machine, k):
@@ -503,7 +506,8 @@ def test_members_wait_for_the_clock_but_not_for_ever():
 def test_a_killed_leader_is_replaced_and_comes_back(env):
     """systemctl kill -s KILL of the leader: another one leads; systemd starts the old one again; it catches up."""
     machine = healthy()
-    old, pid = leader_of(machine), pid_of(machine, leader_of(machine))
+    old = leader_of(machine)
+    pid = pid_of(machine, old)
     before = len(story(machine))
     began = time.monotonic()
     machine.systemctl("kill", "--signal=KILL", "--kill-who=main", f"raft@{old}")
@@ -524,7 +528,7 @@ def test_a_killed_leader_is_replaced_and_comes_back(env):
 def test_a_hanging_member_is_restarted_by_the_watchdog(env):
     """SIGSTOP a member: the watchdog kills and restarts it after WatchdogSec, and the others go on meanwhile."""
     machine = healthy()
-    victim = next(k for k in IDS if k != leader_of(machine))
+    victim = min(set(IDS) - {leader_of(machine)})
     pid = pid_of(machine, victim)
     limit = int(machine.show(f"raft@{victim}.service", "WatchdogUSec").removesuffix("s"))
     began = time.monotonic()

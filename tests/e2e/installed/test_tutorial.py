@@ -123,7 +123,7 @@ def run_a_job(hosts):
 def lose_the_leader(hosts):
     change, request, wait = steps("Lose a host")
     assert request == steps("Find it through DNS")[-1]
-    lost = hosts[json.loads(hosts[0].raftctl("status", "--json"))["leader"] - 1]
+    lost = hosts[eventually(lambda: json.loads(hosts[0].raftctl("status", "--json", check=False))["leader"], "a leader") - 1]
     others = [host for host in hosts if host is not lost]
     lost.cut_power()
     others[0].terminal(change)

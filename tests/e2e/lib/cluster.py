@@ -29,6 +29,8 @@ from kvclient import Connection
 # A busy machine must not make a request time out. This timeout ends before the deadline of a test, so that a failure shows the product's error.
 GENEROUS_TIMEOUT_MS = 60000
 BRIDGE_TIMEOUTS = ("request_timeout_ms", "redis_timeout_ms")
+# The harness adds no --timeout to a raftctl command with one of these words. These commands give the option another meaning.
+OWN_TIMEOUT = {"--timeout", "connect", "lock", "restart"}
 REST_MIN_S, REST_MAX_S = 0.01, 0.1
 # Below the range from which the kernel takes the ports of outgoing connections, or a member that is down for a moment
 # could find its port taken by a neighbour, even by a connection that reached itself.
@@ -295,14 +297,16 @@ class Launcher:
 class Cluster(Launcher):
     """Members 1 … n and a bridge. Use as a context manager.
 
-    By default it has the shipped configuration: access keys, TCP, and default settings, except for the generous timeouts of its bridges.
-    A bridge has the product's timeouts if `patient` is false. If `bridge` sets one of them, the other one has the product's default."""
+    By default it has the shipped configuration: access keys, TCP, and default settings, except for generous timeouts.
+    If `patient` is false, the bridges and raftctl have the product's timeouts. If `bridge` sets one of its two timeouts, the other one
+    has the product's default."""
 
     def __init__(self, env, n_members=5, raft=None, bridge=None, name="e2e", endpoints="tcp", sanitized=False, sockets=None, keys=True,
                  directory=None, patient=True):
         super().__init__(env.san_bin if sanitized else env.bin, directory or tempfile.mkdtemp(prefix="raft-e2e-"))
         self.env = env
         self.name = name
+        self.patient = patient
         self.ids = list(range(1, n_members + 1))
         self.config = os.path.join(self.dir, "raft.conf")
         self.socket = os.path.join(self.dir, "kv.sock")
@@ -423,7 +427,7 @@ class Cluster(Launcher):
         self.wait_leader()
         # A new cluster tolerates no failure until it has promoted its members to voters, so the test waits for that. The raftctl of
         # older releases has no "voters" in its status, and their tests do not wait here.
-        if "voters" in self.status():
+        if "voters" in self.status(patient=False):
             self.wait_voters(self.ids)
 
     def abandon(self):
@@ -443,17 +447,33 @@ class Cluster(Launcher):
     def raftctl_command(self, *arguments, config=None):
         return [self.program("raftctl"), "--config", config or self.config, *map(str, arguments)]
 
-    def raftctl(self, *arguments, config=None, timeout=DEADLINE_S):
-        command = self.raftctl_command(*arguments, config=config)
+    def with_timeout(self, arguments):
+        """Adds a generous --timeout to the arguments of raftctl, unless raftctl would spend it waiting for a stopped or paused process."""
+        all_reply = all(member.running() for member in self.members.values()) and not any(process.paused for process in self.processes)
+        if self.patient and all_reply and OWN_TIMEOUT.isdisjoint(arguments):
+            return ("--timeout", GENEROUS_TIMEOUT_MS, *arguments)
+        return arguments
+
+    def raftctl(self, *arguments, config=None, timeout=DEADLINE_S, patient=True):
+        """Runs raftctl. It has the product's timeouts if `patient` is false, or if `config` may name other members."""
+        command = self.raftctl_command(*(self.with_timeout(arguments) if patient and config is None else arguments), config=config)
         return subprocess.run(command, capture_output=True, timeout=timeout, check=False)
 
-    def status(self):
-        """What raftctl says of the cluster: the decoded JSON."""
-        result = self.raftctl("status", "--json")
-        try:
-            return json.loads(result.stdout)
-        except ValueError as error:
-            raise AssertionError(f"raftctl status --json: {result}") from error
+    def status(self, patient=True):
+        """Returns the decoded JSON of `raftctl status`, once every running member that is not paused has replied.
+
+        A test in which such a member is cut off passes patient=False, and gets the first status."""
+
+        def ask():
+            result = self.raftctl("status", "--json", patient=patient)
+            try:
+                status = json.loads(result.stdout)
+            except ValueError as error:
+                raise AssertionError(f"raftctl status --json: {result}") from error
+            silent = (self.members.get(member["id"]) for member in status["members"] if not member["reachable"])
+            return None if patient and any(member and member.running() and not member.paused for member in silent) else status
+
+        return wait_for(ask, "all running members to report their status")
 
     def wait_feature_level(self, level):
         """Waits until the cluster has at least this feature level. The status has no level while there is no leader."""
@@ -484,21 +504,34 @@ class Cluster(Launcher):
 
         return wait_for(reached, f"{sorted(ids)} to be the voters", interval=0.05)
 
-    def leader(self):
-        """The id of a running member that leads in the highest term known, or None."""
+    def leader(self, patient=True):
+        """The id of a running member that leads in the highest term known, or None. A test that needs an id uses wait_leader."""
         leaders = [
             member
-            for member in self.status()["members"]
+            for member in self.status(patient)["members"]
             if member.get("reachable") and member.get("role") == "leader" and self.members[member["id"]].running()
         ]
         return max(leaders, key=lambda member: member["term"])["id"] if leaders else None
 
     def wait_leader(self, other_than=None):
+        """Returns the id of the leader. This also works while some members are cut off."""
+
         def found():
-            leader = self.leader()
+            leader = self.leader(patient=False)
             return leader if leader != other_than else None
 
         return wait_for(found, f"a leader{f' other than {other_than}' if other_than else ''}")
+
+    def make_leader(self, k):
+        """Transfers the leadership to member k, unless it has it already."""
+
+        def leads():
+            if self.wait_leader() == k:
+                return True
+            self.raftctl("transfer", k)
+            return False
+
+        wait_for(leads, f"member {k} to lead")
 
     def wait_bridge_moved(self):
         """Waits until the bridge serves again. It leaves its cluster for a new one only after ten seconds without a leader."""
@@ -519,13 +552,8 @@ class Cluster(Launcher):
 
     def wait_caught_up(self, k):
         """Waits until member k has applied all that any member has applied by now. Unlike wait_agreement, this also works while clients write."""
-
-        def applied():
-            """On a busy machine, raftctl can find all members unreachable."""
-            return {member["id"]: member["applied"] for member in self.status()["members"] if member["reachable"]}
-
-        goal = max(wait_for(applied, "a reachable member").values())
-        wait_for(lambda: applied().get(k, 0) >= goal, f"member {k} to catch up")
+        goal = max(member.get("applied", 0) for member in self.status()["members"])
+        wait_for(lambda: self.member_status()[k]["applied"] >= goal, f"member {k} to catch up")
 
     def wait_agreement(self):
         """Until all members are reachable and have applied the same index, with the same hash. Returns the members."""

@@ -39,7 +39,7 @@ def test_members_behind_nat(env):
 
     with Listening(env) as cluster:
         cluster.wait_voters([1, 2, 3])
-        assert {member["peer"] for member in cluster.membership()["members"]} == {f"tcp://10.9.0.10{k}:7401" for k in cluster.ids}
+        assert {member["peer"] for member in wait_for(cluster.membership, "the members")["members"]} == {f"tcp://10.9.0.10{k}:7401" for k in cluster.ids}
         cluster.members[cluster.wait_leader()].kill()
         with cluster.connect() as connection:
             words_ok(connection.ask("put", "key", "value"))

@@ -302,7 +302,7 @@ def test_a_cluster_that_grew_from_one_hands_over(env):
         cluster.members[1].start()
         add(cluster, 2)
         add(cluster, 3)
-        assert cluster.wait_leader() == 1
+        cluster.make_leader(1)
         _, path = cluster.add_bridge("all")
         with Counting(path) as load:
             cluster.members[1].stop()
@@ -362,7 +362,7 @@ def test_a_member_without_a_vote_is_not_ready(env):
         assert b"[-]vote" not in cluster.raftctl("health", "--live").stdout
         wait_for(lambda: cluster.raftctl("member", "move", 2, *cluster.endpoints[2]).returncode == 0, "the move, which is refused while an earlier change is not committed")
         wait_for(lambda: cluster.raftctl("health").returncode == 0, "both members to be ready")
-        assert set(cluster.voters()) == {1, 2}
+        cluster.wait_voters([1, 2])
 
 
 def test_two_changes_at_once(env):
@@ -487,4 +487,4 @@ def test_leader_behind_a_closed_client_port(env):
         put = [join("put", b"a", b"1")]
         wait_for(lambda: ask_all(cluster.socket, put)[0][0] == b"OK", "a write to be taken", interval=0.1)
         assert "are connected here): transferring leadership" in cluster.members[3].log_since_start()
-        assert cluster.leader() != 3
+        assert cluster.leader(patient=False) != 3

@@ -145,7 +145,7 @@ def test_stops_at_the_first_that_does_not_come_back(env):
         assert len(systemd.restarted()) == 3 and not any("bridge" in words for words in systemd.asked)
         for member in cluster.members.values():
             member.resume()
-        wait_for(lambda: cluster.leader() is not None, "a leader")
+        cluster.wait_leader()
 
 
 def test_a_unit_that_starts_at_the_second_attempt(env):

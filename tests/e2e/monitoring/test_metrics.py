@@ -196,7 +196,7 @@ def test_the_bridge_tells_what_its_clients_do(env):
             assert metrics.value("raftkv_bridge_connections") == 2
             assert metrics.value("raftkv_bridge_requests_total", kind="write") == 20
             assert metrics.value("raftkv_bridge_requests_total", kind="read") >= 20
-            assert metrics.value("raftkv_bridge_leader") == cluster.leader()
+            assert metrics.value("raftkv_bridge_leader") == cluster.wait_leader()
             assert all(metrics.value("raftkv_bridge_member_connected", member=k) == 1 for k in cluster.ids)
             for unit in ("items", "bytes"):
                 depths = metrics.family(f"raftkv_bridge_queue_{unit}")

@@ -62,7 +62,7 @@ def test_status_says_how_many_failures_are_tolerated(cluster):
 
 def test_status_tells_an_unreachable_leader_from_none(env):
     """If only this host cannot reach the leader, status neither says "no leader" nor suggests a recovery."""
-    with Cluster(env, n_members=3, endpoints="ipc") as cluster:
+    with Cluster(env, n_members=3, endpoints="ipc", patient=False) as cluster:
         cluster.wait_voters(cluster.ids)
         leader = cluster.wait_leader()
         path = cluster.endpoints[leader][1].removeprefix("ipc://")

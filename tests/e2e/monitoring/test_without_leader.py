@@ -59,7 +59,7 @@ def test_a_member_whose_disk_hangs_names_a_former_leader(env, leader_replies):
         stalled, other = cluster.followers(leader)
         cluster.set_sync_ms(600000, [stalled])
         cluster.raftctl("put", "key", "value")
-        wait_for(lambda: "disk_stalled" in cluster.member_status()[stalled].get("alarms", []), "the disk to stall")
+        wait_for(lambda: "disk_stalled" in cluster.member_status()[stalled]["alarms"], "the disk to stall")
         cluster.members[other].kill()
         cluster.members[leader].kill()
         if leader_replies:

@@ -17,7 +17,7 @@ NOT_FOUND, USAGE, UNREACHABLE, FAILED, TIMEOUT = 1, 2, 3, 4, 5
 
 
 def operator(cluster, *words, data=b""):
-    return subprocess.run(cluster.raftctl_command(*words), input=data, capture_output=True, timeout=DEADLINE_S, check=False)
+    return subprocess.run(cluster.raftctl_command(*cluster.with_timeout(words)), input=data, capture_output=True, timeout=DEADLINE_S, check=False)
 
 
 READS = [

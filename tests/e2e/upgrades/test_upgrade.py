@@ -127,7 +127,7 @@ class Mixed(Cluster):
         self.old, self.new = old, new
 
     def tool(self, directory, *arguments):
-        command = [os.path.join(directory, "raftctl"), "--config", self.config, *map(str, arguments)]
+        command = [os.path.join(directory, "raftctl"), "--config", self.config, *map(str, self.with_timeout(arguments))]
         return subprocess.run(command, capture_output=True, timeout=DEADLINE_S, check=False)
 
     def use(self, process, directory):
@@ -151,16 +151,7 @@ class Mixed(Cluster):
     def newest_level(self):
         """The feature level of the newest program that runs."""
         self.bin = self.new
-        return max(member["feature_level_known"] for member in self.wait_status_of_running())
-
-    def wait_status_of_running(self):
-        """Returns the status of all running members. On a busy machine, a member can miss the half second that raftctl waits for it."""
-
-        def complete_status():
-            running = [member for k, member in self.member_status().items() if self.members[k].running()]
-            return all(member["reachable"] for member in running) and running
-
-        return wait_for(complete_status, "all running members to report their status")
+        return max(member["feature_level_known"] for member in self.status()["members"] if member["reachable"])
 
     def compare_copies(self):
         """All members, whatever their program is, have the same hash after the same entry."""
@@ -563,7 +554,7 @@ def test_later_version_without_new_formats_rolls_back_freely(env):
                 cluster.replace_bridge(load, programs)
                 # Member 3 gets a directory that only this version has written.
                 cluster.snapshot_reaches(3, 1, load)
-                assert {member["version"] for member in cluster.wait_status_of_running()} == {version}
+                assert {member["version"] for member in cluster.status()["members"]} == {version}
                 assert cluster.level() == cluster.newest_level() == level
                 cluster.compare_copies()
         cluster.wait_agreement()

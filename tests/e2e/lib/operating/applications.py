@@ -5,7 +5,7 @@ import os
 import pathlib
 import subprocess
 
-from cluster import Cluster, Skip
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, Skip
 from deadline import DEADLINE_S
 from kvclient import Connection
 
@@ -14,7 +14,7 @@ UID = 54321
 
 def app(cluster, *words):
     """Runs a subcommand that must succeed, and returns its JSON."""
-    result = cluster.raftctl("app", *words, "--json", "--timeout", 15000)
+    result = cluster.raftctl("app", *words, "--json", "--timeout", GENEROUS_TIMEOUT_MS)
     assert result.returncode == 0, result
     return json.loads(result.stdout)
 

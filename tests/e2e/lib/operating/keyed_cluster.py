@@ -35,7 +35,7 @@ class WithKeys(Cluster):
         self.members[k].start()
         self.wait_leader()
         target = max(member.get("commit", 0) for member in self.member_status().values())
-        wait_for(lambda: self.member_status()[k].get("applied", 0) >= target, f"member {k} to catch up", interval=0.05)
+        wait_for(lambda: self.member_status()[k]["applied"] >= target, f"member {k} to catch up", interval=0.05)
 
     def reload_bridge(self):
         count = self.bridge.log_since_start().count("raft.conf: ")
