@@ -8,13 +8,11 @@ from cluster import Cluster, wait_for, words_ok, words_value
 from deadline import DEADLINE_S
 from load import Counting
 
-# A transfer that waited for this election timeout would fail the requests of the load.
-NO_TIMEOUT = {"election_timeout_min_ms": 300000, "election_timeout_max_ms": 600000}
-
 
 def test_stop_of_the_leader_hands_over(env):
     """SIGTERM of the leader under load: exit status 0, a leadership transfer, no failed request."""
-    with Cluster(env, raft=NO_TIMEOUT) as cluster:
+    # A transfer that waited for the election timeout of a steady cluster would fail the requests of the load.
+    with Cluster(env, steady=True) as cluster:
         longest = stop = 0.0
         with Counting(cluster.socket) as load:
             for _ in range(3):
@@ -28,8 +26,6 @@ def test_stop_of_the_leader_hands_over(env):
                 cluster.members[leader].start()
                 load.wait_progress()
         env.note(f"longest request {longest * 1000:.0f} ms, the stop took {stop * 1000:.0f} ms at most")
-        for member in cluster.members.values():
-            member.kill()  # A leader that stops with its followers would wait an election timeout for a successor.
 
 
 def test_kill_of_the_leader_is_a_pause(env):

@@ -13,8 +13,11 @@ PIECE = 512 * 1024
 
 
 def leader_of(hosts):
-    found = [host for host in hosts if host.status_line().startswith("leader")]
-    return found[0] if len(found) == 1 else None
+    def find():
+        found = [host for host in hosts if host.status_line().startswith("leader")]
+        return found[0] if len(found) == 1 else None
+
+    return wait_for(find, "one leader", interval=0.1)
 
 
 @shows_journals

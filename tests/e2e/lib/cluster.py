@@ -31,6 +31,7 @@ GENEROUS_TIMEOUT_MS = 60000
 BRIDGE_TIMEOUTS = ("request_timeout_ms", "redis_timeout_ms")
 # The harness adds no --timeout to a raftctl command with one of these words. These commands give the option another meaning.
 OWN_TIMEOUT = {"--timeout", "connect", "lock", "restart"}
+STEADY_ELECTION_TIMEOUTS = {"election_timeout_min_ms": 300000, "election_timeout_max_ms": 600000}
 REST_MIN_S, REST_MAX_S = 0.01, 0.1
 # Below the range from which the kernel takes the ports of outgoing connections, or a member that is down for a moment
 # could find its port taken by a neighbour, even by a connection that reached itself.
@@ -299,18 +300,18 @@ class Cluster(Launcher):
 
     By default it has the shipped configuration: access keys, TCP, and default settings, except for generous timeouts.
     If `patient` is false, the bridges and raftctl have the product's timeouts. If `bridge` sets one of its two timeouts, the other one
-    has the product's default."""
+    has the product's default. With `steady`, no election timeout ends during the test, so a busy machine cannot change the leader."""
 
     def __init__(self, env, n_members=5, raft=None, bridge=None, name="e2e", endpoints="tcp", sanitized=False, sockets=None, keys=True,
-                 directory=None, patient=True):
+                 directory=None, patient=True, steady=False):
         super().__init__(env.san_bin if sanitized else env.bin, directory or tempfile.mkdtemp(prefix="raft-e2e-"))
         self.env = env
         self.name = name
-        self.patient = patient
+        self.patient, self.steady = patient, steady
         self.ids = list(range(1, n_members + 1))
         self.config = os.path.join(self.dir, "raft.conf")
         self.socket = os.path.join(self.dir, "kv.sock")
-        self.settings = {"raft": dict(raft or {}), "bridge": dict(bridge or {})}
+        self.settings = {"raft": (STEADY_ELECTION_TIMEOUTS if steady else {}) | (raft or {}), "bridge": dict(bridge or {})}
         if patient and self.settings["bridge"].keys().isdisjoint(BRIDGE_TIMEOUTS):
             self.settings["bridge"] |= dict.fromkeys(BRIDGE_TIMEOUTS, GENEROUS_TIMEOUT_MS)
         self.sockets = {name: dict(settings) for name, settings in (sockets or {}).items()}
@@ -429,6 +430,12 @@ class Cluster(Launcher):
         # older releases has no "voters" in its status, and their tests do not wait here.
         if "voters" in self.status(patient=False):
             self.wait_voters(self.ids)
+
+    def finish(self):
+        if self.steady and (leader := self.leader()):
+            self.check_running()
+            self.members[leader].kill()  # A leader that stops with its followers would wait two election timeouts for a successor.
+        super().finish()
 
     def abandon(self):
         """Ends whatever is left, and keeps the tails of the logs for the report."""

@@ -367,8 +367,7 @@ def test_a_member_without_a_vote_is_not_ready(env):
 
 def test_two_changes_at_once(env):
     """While one change is not committed another is refused; it is committed when the members answer again."""
-    settings = {"election_timeout_min_ms": 4000, "election_timeout_max_ms": 5000}  # the leader stays when it is alone
-    with Cluster(env, n_members=3, raft=settings) as cluster:
+    with Cluster(env, n_members=3, steady=True) as cluster:  # The leader stays when it is alone.
         cluster.wait_voters([1, 2, 3])
         for k in (2, 3):
             cluster.members[k].pause()

@@ -128,7 +128,7 @@ def test_alerts_for_prometheus(env):
 @pytest.mark.quick
 def test_figures_follow_what_happens(env):
     """Writes, reads, elections, a dead peer: each shows where it should, and every queue shows its bound."""
-    with Cluster(env, n_members=3, raft=SOCKETS) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3, raft=SOCKETS, steady=True) as cluster, cluster.connect() as client:
         leader = cluster.wait_leader()
         for number in range(50):
             words_ok(client.ask("put", b"k%d" % number, b"v"))

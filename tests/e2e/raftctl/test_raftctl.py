@@ -26,7 +26,7 @@ TIMEOUT = 5
 @pytest.mark.quick
 def test_status_says_who_leads_and_who_is_missing(env):
     """status --json has what scripts need, for running and for missing members; the table names the leader."""
-    with Cluster(env, n_members=3) as cluster:
+    with Cluster(env, n_members=3, steady=True) as cluster:
         leader = cluster.wait_leader()
         cluster.wait_agreement()
         status = cluster.status()

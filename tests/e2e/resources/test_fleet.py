@@ -140,8 +140,8 @@ def test_some_handshakes_of_a_distant_fleet_always_finish(env):
 
 def test_all_connections_of_a_fleet_can_wait_at_once(env):
     """The 1,200 connections of 600 bridges each have a read waiting for the quorum, and each gets its reply."""
-    raft = {"metrics_listen": "{dir}/%i.metrics", "election_timeout_min_ms": 20000, "election_timeout_max_ms": 40000}
-    with Cluster(env, n_members=2, raft=raft) as cluster:
+    raft = {"metrics_listen": "{dir}/%i.metrics"}
+    with Cluster(env, n_members=2, raft=raft, steady=True) as cluster:
         leader = cluster.wait_leader()
         follower = cluster.members[cluster.followers(leader)[0]]
         get = request(cluster, REQUEST_GET, bytes(8) + b"key")
@@ -154,7 +154,6 @@ def test_all_connections_of_a_fleet_can_wait_at_once(env):
             follower.resume()
             for connection in connections:
                 assert b"RKVC" in connection.receive()
-        cluster.members[leader].kill()  # A clean stop would try to transfer leadership for two of these long timeouts.
 
 
 def test_leadership_moves_to_the_member_that_a_fleet_reaches(cluster):

@@ -27,9 +27,7 @@ NOBODY = 65534
 @pytest.mark.quick
 def test_who_has_no_key_gets_nothing(env):
     """Another user of the host can neither read nor change anything, even with copies of the public files and self-made keys."""
-    # Long timeouts keep a busy machine from causing an election.
-    patient = {"election_timeout_min_ms": 2000, "election_timeout_max_ms": 4000}
-    with WithKeys(env, n_members=3, raft=patient) as cluster, tempfile.TemporaryDirectory() as folder:
+    with WithKeys(env, n_members=3, steady=True) as cluster, tempfile.TemporaryDirectory() as folder:
         if os.geteuid() != 0:
             raise Skip("another user needs root")
         words_ok(cluster.connect().ask("put", "hello", "world"))

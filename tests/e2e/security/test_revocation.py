@@ -15,8 +15,6 @@ from store_clients.watcher import Watcher
 GET, LEADER, WATCH = 2, 7, 17  # The request types are from kv/protocol/request.h.
 GET_STALE, WATCH_WAIT = 1, 2
 SECRET = "written-after-the-revocation"
-# An election would end the waiting requests, so a busy machine must not cause one.
-PATIENT = {"election_timeout_min_ms": 2000, "election_timeout_max_ms": 4000}
 
 
 def send_and_fall_silent(cluster, k, requests):
@@ -74,7 +72,7 @@ def test_a_revocation_by_reload_ends_a_waiting_watch(env):
 
 def test_a_revocation_ends_queued_reads(env):
     """A client that does not read its replies keeps reads waiting on a follower. They are not served after the revocation."""
-    with WithKeys(env, n_members=3, raft=PATIENT) as cluster:
+    with WithKeys(env, n_members=3, steady=True) as cluster:
         follower = next(k for k in cluster.ids if k != cluster.wait_leader())
 
         def has(value):
@@ -91,7 +89,7 @@ def test_a_revocation_ends_queued_reads(env):
 
 def test_a_revoked_bridge_gets_its_changes_only_after_it_is_authorized_again(env):
     """The bridge is paused during its revocation. Its watch reports nothing until the key is added again, and then has no gap."""
-    with WithKeys(env, n_members=3, raft=PATIENT) as cluster, Watcher(cluster.socket, "watch", "db/") as watcher:
+    with WithKeys(env, n_members=3, steady=True) as cluster, Watcher(cluster.socket, "watch", "db/") as watcher:
         key = public_key(cluster, "bridge.key")
         watcher.wait_at()
         words_ok(cluster.connect().ask("put", "db/password", "old"))
