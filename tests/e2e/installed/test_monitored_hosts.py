@@ -70,11 +70,13 @@ def ask(monitor, path):
 
 def expect_all_well(monitor):
     """Waits until all targets are up, and the rules have seen their samples without raising an alert."""
-    wait_for(lambda: monitor.run("curl", "-fs", "http://127.0.0.1:9090/-/ready", check=False).returncode == 0, "Prometheus", timeout=2 * DEADLINE_S, interval=0.5)
+    wait_for(lambda: monitor.run("curl", "-fs", "http://127.0.0.1:9090/-/ready", check=False).returncode == 0,
+             "Prometheus", timeout=2 * DEADLINE_S, interval=0.5)
     targets = re.findall(r"'(.*?)'", re.sub("#.*", "", monitor.path(CONFIG).read_text(encoding="utf-8")))
     wait_for(lambda: {each["labels"]["instance"] for each in ask(monitor, "targets")["activeTargets"] if each["health"] == "up"} == set(targets),
              "all targets to be up", timeout=2 * DEADLINE_S, interval=1)
-    wait_for(lambda: len(ask(monitor, "query?query=raftkv_sync_behind")["result"]) == 2, "both reports of the connected service", timeout=2 * DEADLINE_S, interval=1)
+    wait_for(lambda: len(ask(monitor, "query?query=raftkv_sync_behind")["result"]) == 2,
+             "both reports of the connected service", timeout=2 * DEADLINE_S, interval=1)
     evaluations = set()
 
     def is_quiet():

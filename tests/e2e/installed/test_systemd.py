@@ -304,7 +304,8 @@ def test_an_application_is_set_up_as_the_manual_says():
 
     def curl(token_file, port="8510"):
         script = get.replace(token, str(machine.path(token_file))).replace("8510", port)
-        return subprocess.run(["nsenter", "-t", str(machine.pid), "--net", "sh", "-ec", script], capture_output=True, text=True, timeout=DEADLINE_S, check=False).stdout
+        return subprocess.run(["nsenter", "-t", str(machine.pid), "--net", "sh", "-ec", script],
+                              capture_output=True, text=True, timeout=DEADLINE_S, check=False).stdout
 
     # The bridge of an older release runs without the applications' socket, and an upgrade restarts it.
     machine.run("sh", "-ec", "systemctl start raft-bridge; systemctl stop --job-mode=ignore-dependencies raft-app.socket; systemctl try-restart raft-bridge; useradd carol")

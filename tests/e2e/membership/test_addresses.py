@@ -91,7 +91,8 @@ def test_all_hosts_get_new_addresses(env):
             cluster.members[k].start()
         with cluster.connect() as client:
             wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", "a write")
-        wait_for(lambda: all(f"10.9.0.{m['id'] + 10}:" in m["peer"] for m in wait_for(cluster.membership, "the members")["members"]), "the log to have the new addresses")
+        wait_for(lambda: all(f"10.9.0.{m['id'] + 10}:" in m["peer"] for m in wait_for(cluster.membership, "the members")["members"]),
+                 "the log to have the new addresses")
 
 
 def test_members_that_swap_addresses(env):

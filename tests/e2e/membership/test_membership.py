@@ -360,7 +360,8 @@ def test_a_member_without_a_vote_is_not_ready(env):
         assert health.returncode == CTL_NEGATIVE and b"[-]vote" in health.stdout, health
         assert b'"vote"' in cluster.raftctl("health", "--json").stdout
         assert b"[-]vote" not in cluster.raftctl("health", "--live").stdout
-        wait_for(lambda: cluster.raftctl("member", "move", 2, *cluster.endpoints[2]).returncode == 0, "the move, which is refused while an earlier change is not committed")
+        wait_for(lambda: cluster.raftctl("member", "move", 2, *cluster.endpoints[2]).returncode == 0,
+                 "the move, which is refused while an earlier change is not committed")
         wait_for(lambda: cluster.raftctl("health").returncode == 0, "both members to be ready")
         cluster.wait_voters([1, 2])
 

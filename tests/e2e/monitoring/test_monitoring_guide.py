@@ -44,7 +44,8 @@ def test_status(env):
         first.expect("put", "greeting", "hello world")
         expect_soon("monitoring-status", first, status)
         hosts[3].kill()
-        wait_for(lambda: (result := first.raftctl("status")).returncode == 0 and "no further failure is tolerated" in result.stdout, "the status", timeout=2 * DEADLINE_S)
+        wait_for(lambda: (result := first.raftctl("status")).returncode == 0 and "no further failure is tolerated" in result.stdout,
+                 "the status", timeout=2 * DEADLINE_S)
         assert first.raftctl("health").returncode == 1
 
 

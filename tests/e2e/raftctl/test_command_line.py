@@ -18,7 +18,8 @@ pytestmark = pytest.mark.cluster(n_members=1)
 def offline(env, tmp_path):
     """Runs raftctl with a configuration file that does not exist."""
     def run(*words):
-        return subprocess.run([f"{env.bin}/raftctl", "--config", tmp_path / "raft.conf", *words], capture_output=True, text=True, timeout=DEADLINE_S, check=False)
+        return subprocess.run([f"{env.bin}/raftctl", "--config", tmp_path / "raft.conf", *words],
+                              capture_output=True, text=True, timeout=DEADLINE_S, check=False)
     return run
 
 

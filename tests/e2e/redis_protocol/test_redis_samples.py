@@ -82,7 +82,8 @@ def test_web_sessions(env):
 
 
 def run_copy(*words, prefix=()):
-    return subprocess.run([*prefix, PYTHON, EXAMPLES / "copy-from-redis/copy-from-redis", *words], capture_output=True, text=True, timeout=DEADLINE_S, check=False)
+    return subprocess.run([*prefix, PYTHON, EXAMPLES / "copy-from-redis/copy-from-redis", *words],
+                          capture_output=True, text=True, timeout=DEADLINE_S, check=False)
 
 
 def copy(redis, cluster, *options):
