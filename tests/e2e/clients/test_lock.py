@@ -28,8 +28,8 @@ LOOK_FOR_JOB = 'for pid in $(cat "$0"); do [ ! -e /proc/$pid ] || echo "$pid run
 class Locks:
     """A cluster whose bridge keeps its lease across restarts, with helpers to run `raftctl lock`."""
 
-    def __init__(self, env, metrics=False):
-        self.cluster = Cluster(env, n_members=3, bridge={"metrics_listen": "{dir}/bridge.metrics"} if metrics else None)
+    def __init__(self, env, metrics=False, **options):
+        self.cluster = Cluster(env, n_members=3, bridge={"metrics_listen": "{dir}/bridge.metrics"} if metrics else None, **options)
         self.metrics = f"{self.cluster.dir}/bridge.metrics"
         self.running = []
         self.scripts = []  # Each script has its own process group, so that the cleanup also kills the raftctl that it started.
@@ -325,7 +325,7 @@ def test_no_command_begins_after_raftctl_was_killed(env):
 
 def test_a_command_is_ended_when_no_bridge_gives_the_key_back(env):
     """The command is terminated if the bridge restarts and reaches no quorum, because another host may soon get the lock."""
-    with Locks(env) as locks:
+    with Locks(env, patient=False) as locks:
         ready = pathlib.Path(locks.cluster.dir, "ready")
         process = locks.start("--timeout", "1000", "job", "--value", "me", "--", "sh", "-c", f": >{ready}; exec sleep 600 >&- 2>&-")
         wait_for(ready.exists, "the command to run")

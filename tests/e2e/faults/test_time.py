@@ -195,7 +195,7 @@ def test_exports_bear_steps_of_the_time(env):
 
 def test_a_step_that_cannot_be_written_does_not_hide_the_cause(env):
     """Writes wait for a step of the time. If the disk rejects that step, the writes get the disk's error."""
-    with Hosts(env, (0,)) as cluster, cluster.connect() as client:
+    with Hosts(env, (0,), patient=False) as cluster, cluster.connect() as client:
         cluster.put("k", "1h")
         cluster.delete_data_while_running(1)
         wait_for(lambda: "data_deleted" in cluster.member_status()[1]["alarms"], "the alarm", interval=0.1)

@@ -249,7 +249,7 @@ def test_health_says_which_check_fails(env):
 
 def on_a_small_disk(env, work):
     """The only member has 24 MiB: six segments, and not a byte more."""
-    cluster = Cluster(env, n_members=1, raft=SOCKETS | {"segment_size": "4MiB", "snapshot_log_size": "1GiB"})
+    cluster = Cluster(env, n_members=1, raft=SOCKETS | {"segment_size": "4MiB", "snapshot_log_size": "1GiB"}, patient=False)
     mount = ["mount", "-t", "tmpfs", "-o", "size=24m", "raft-e2e", cluster.data(1)]
     if os.geteuid() != 0 or subprocess.run(mount, capture_output=True, check=False).returncode != 0:
         cluster.remove()
