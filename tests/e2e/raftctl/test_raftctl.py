@@ -123,7 +123,7 @@ def test_timeout_reaches_a_member_on_a_slow_link(env):
         peer, client = cluster.endpoints[1]
         link = SlowLink(int(client.rsplit(":", 1)[1]), 0.25)
         link.start()
-        moved = cluster.raftctl("member", "move", 1, peer, link.endpoint())
+        moved = cluster.raftctl("member", "move", 1, peer, link.endpoint(), patient=False)
         assert moved.returncode == 0 and b"member 1 does not respond at " in moved.stderr, moved
         # raftctl keeps the fast address from raft.conf if the list of members arrives before the leader's reply, so this file lacks it.
         slow = pathlib.Path(cluster.dir, "slow.conf")
