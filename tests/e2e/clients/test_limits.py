@@ -209,6 +209,7 @@ def test_ipc_endpoint_without_free_descriptors(env):
         wait_for(lambda: cluster.raftctl("put", "k", "v").returncode == 0, "the member to answer")
 
 
+@pytest.mark.expensive
 def test_connections_of_clients_leave_room_for_members(env):
     """Thousands of connections to one member: the last ones are refused and the journal says so once, and the cluster goes on."""
     limit = 4096

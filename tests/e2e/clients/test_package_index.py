@@ -3,6 +3,7 @@
 import subprocess
 import time
 
+import pytest
 from cluster import Cluster, Skip, wait_for, words_ok, words_value
 from kvclient import Pipeline, ask_all, join, run_pipelines, split, split_reply
 
@@ -139,6 +140,7 @@ def test_index_survives_a_kill_of_the_leader_every_two_seconds(env):
         env.note(f"{len(records)} records, {env.kills} kills, longest pause {load.longest_pause * 1000:.0f} ms")
 
 
+@pytest.mark.expensive
 def test_index_loads_without_failures_at_full_speed(env):
     """The same input with nobody killed: what a person who just loads it sees."""
     records = read_records(env.records)

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import threading
 
+import pytest
 from cluster import Cluster
 from deadline import DEADLINE_S
 from kvclient import split
@@ -113,6 +114,7 @@ def run_clerks(cluster, module, sockets, rng):
     return done, refused
 
 
+@pytest.mark.expensive
 def test_many_clerks_while_members_die(env):
     """Seven members, clerks at random bridges, members killed: all agree, and all logs tell one story that explains the store."""
     module = load_register()

@@ -7,6 +7,7 @@ from booted.connected_services import eventually, wait_status
 from booted.overlapping import MARKS, NATIVE, overlapping
 from booted.scripted_services import CRASHES, FAILS_AT_STOP, RUNS, Service, pair
 from operating.releases import numbers, release
+from variants import variants
 
 pytestmark = MARKS
 SYSTEMS = [NATIVE]  # The older programs need this machine's libraries.
@@ -30,8 +31,8 @@ def upgrade(service):
     assert service.host.path(f"/proc/{service.host.show(service.sync, 'MainPID')}/exe").readlink().parent.name == "bin"
 
 
-@pytest.mark.parametrize("version, kind", [("0.8.0", "plain"), ("0.8.0", "command"), ("0.9.0", "plain"), ("0.9.0", "rolling"),
-                                           ("0.10.0", "rolling")])
+@pytest.mark.parametrize("version, kind", [*(pytest.param("0.8.0", kind, marks=pytest.mark.expensive) for kind in ("plain", "command")),
+                                           ("0.9.0", "plain"), ("0.9.0", "rolling"), ("0.10.0", "rolling")])
 @overlapping("upgraded", SYSTEMS)
 def test_an_upgrade(host, name, version, kind):
     """The upgrade does not restart a connected service, and the next change reaches it."""
@@ -48,7 +49,7 @@ def test_an_upgrade(host, name, version, kind):
     assert service.starts() == ["good", "second", "third"]
 
 
-@pytest.mark.parametrize("version", ["0.9.0", "0.10.0"])
+@pytest.mark.parametrize("version", variants(["0.9.0", "0.10.0"], in_ci=["0.10.0"]))
 @overlapping("marked", SYSTEMS)
 def test_an_upgrade_beside_a_failed_service(host, name, version):
     """A service that has exited after a change has a marker, which is empty in 0.9. It stays behind, and the correction starts it."""
@@ -64,7 +65,7 @@ def test_an_upgrade_beside_a_failed_service(host, name, version):
     service.wait_start("corrected")
 
 
-@pytest.mark.parametrize("version", ["0.9.0", "0.10.0"])
+@pytest.mark.parametrize("version", variants(["0.9.0", "0.10.0"], in_ci=["0.10.0"]))
 @overlapping("resting", SYSTEMS)
 def test_an_upgrade_beside_a_stopped_service(host, name, version):
     """A service that a stop has left failed before the upgrade stays down."""
@@ -77,7 +78,7 @@ def test_an_upgrade_beside_a_stopped_service(host, name, version):
     assert service.show("ActiveState") == "failed" and service.starts() == ["good"]
 
 
-@pytest.mark.parametrize("version", ["0.9.0", "0.10.0"])
+@pytest.mark.parametrize("version", variants(["0.9.0", "0.10.0"], in_ci=["0.10.0"]))
 @pytest.mark.parametrize("role", ["holder", "waiter"])
 @overlapping("mixed", SYSTEMS)
 def test_a_rolling_change_with_an_older_host(host, name, role, version):

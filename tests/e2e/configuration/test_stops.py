@@ -5,6 +5,7 @@ from booted.connected_services import eventually
 from booted.overlapping import MARKS, SYSTEMS, add_hosts, overlapping
 from booted.scripted_services import CONNECTING, CRASHES, FAILED, FAILS_AT_STOP, FAILURES, NOTIFY, RUNS, Service, requires, start_slow_dependent
 from booted.service_hosts import ServiceHosts
+from variants import variants
 
 pytestmark = MARKS
 
@@ -53,7 +54,7 @@ def test_a_stop_that_cancels_the_restart(host, name):
     assert service.starts() == ["good"] and dependent.starts() == ["none"]
 
 
-@pytest.mark.parametrize("kind", ["start", "crash", "exit", "backoff", "script"])
+@pytest.mark.parametrize("kind", variants(["start", "crash", "exit", "backoff", "script"], in_ci=["start", "backoff"]))
 @overlapping("kept")
 def test_a_failed_unit_that_was_stopped(host, name, kind):
     """After `systemctl stop`, neither a retry nor a change starts the unit, however it has failed."""

@@ -33,6 +33,7 @@ def read_back(path):
         yield f"{time} {process} {event}\n"
 
 
+@pytest.mark.expensive
 @pytest.mark.long
 def test_histories_for_jepsen_and_porcupine(env):
     """Every exported history is linearizable, in both file formats.

@@ -294,6 +294,7 @@ def test_undo_of_a_deletion(cluster, page, ending, deleted):
     assert int(cluster.raftctl("count", "shop/").stdout) == 100
 
 
+@pytest.mark.expensive
 @pytest.mark.cluster(n_members=1)
 def test_undo_through_an_older_bridge(env, cluster, gateway, page):
     """A bridge of 0.7 cannot tell its prefix, so the page prints no command that might revert other keys."""
@@ -456,6 +457,7 @@ def test_a_service_with_a_thousand_instances(cluster, agent, page):
     page.expect("#rows .id, #pages *", ["web-1000", "web-100"])
 
 
+@pytest.mark.expensive
 @pytest.mark.cluster(n_members=1)
 def test_a_thousand_services(cluster, agent, page):
     """Many services come in pages, with the failing ones first. A page beyond the end of the list shows the last one."""

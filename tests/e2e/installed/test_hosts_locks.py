@@ -119,6 +119,7 @@ def test_a_job_has_ended_when_its_host_is_cut_off():
     healthy()
 
 
+@pytest.mark.expensive
 @shows_journals
 def test_a_job_runs_once_a_day():
     """All hosts start nightly-report.service, installed as raftctl(1) says, but only one host runs the job."""

@@ -7,6 +7,7 @@ import subprocess
 import manual
 import pytest
 from prerequisites import prepared
+from variants import variants
 
 RULES = manual.ROOT / "packaging/examples/prometheus/prometheus-alerts.yml"
 MEMBERS = ("m1", "m2", "m3")
@@ -178,7 +179,7 @@ def evaluate(tmp_path):
     return run
 
 
-@pytest.mark.parametrize("setup", SETUPS)
+@pytest.mark.parametrize("setup", variants(SETUPS, in_ci=["shared_jobs"]))
 def test_each_fault_raises_its_alerts(evaluate, setup):
     """A fault raises a critical alert exactly if clients lose the store, also beside a healthy cluster."""
     faulty, healthy = SETUPS[setup]

@@ -19,6 +19,7 @@ from scrape import Metrics
 from store_clients.full_speed import BATCH, CHANGES, CONNECTIONS, PREFIX, FullSpeed, pipelined, puts, transactions
 from store_clients.protocol_clients import Line
 from store_clients.quiet_tenant import QuietTenant, read_until
+from variants import variants
 
 pytestmark = pytest.mark.alone
 
@@ -166,11 +167,7 @@ def check_consumers(site, excused=None):
     site.check_undisturbed()
 
 
-def cases(names, in_ci):
-    return [pytest.param(name, marks=() if name == in_ci else pytest.mark.expensive) for name in names]
-
-
-@pytest.mark.parametrize("load", cases(LOADS, in_ci="ttls"))
+@pytest.mark.parametrize("load", variants(LOADS, in_ci=["ttls"]))
 def test_no_backlog_grows(env, load):
     """Every consumer keeps up, no write fails, and no iteration is long."""
     with open_site(env, n_idle_hosts=32 if load == "long_keys" else 2) as site:
@@ -304,7 +301,7 @@ MAY_FALL_BEHIND = {
 }
 
 
-@pytest.mark.parametrize("consumer", cases(MAY_FALL_BEHIND, in_ci="watch"))
+@pytest.mark.parametrize("consumer", variants(MAY_FALL_BEHIND, in_ci=["watch"]))
 def test_a_consumer_that_may_fall_behind_takes_no_other_with_it(env, consumer):
     """The manual names it. Only the Redis subscribers of one host share their fate."""
     words, start = MAY_FALL_BEHIND[consumer]

@@ -11,6 +11,7 @@ import subprocess
 import manual
 import pytest
 from cluster import Cluster, wait_for
+from deadline import DEADLINE_S
 from injection.held_socket import held_bridge
 from prerequisites import prepared
 from third_party.newer_libraries import PROGRAMS, with_newer_libraries
@@ -18,7 +19,6 @@ from third_party.newer_libraries import PROGRAMS, with_newer_libraries
 RETRIES = manual.ROOT / "tests/redis/clients/retries"
 # These are the names in the manual's table. ioredis-5 is an earlier version of ioredis, which npm installs under that name.
 LIBRARIES = ["ioredis-5", "ioredis", *(pytest.param(name, marks=pytest.mark.expensive) for name in ("redis-py", "redis-rb", "Rails"))]
-PATIENCE_S = 120
 
 
 def advised_rows():
@@ -52,13 +52,13 @@ class Counter:
 
     def receive(self):
         """Returns whether the command has succeeded."""
-        assert select.select([self.process.stdout], [], [], PATIENCE_S)[0], f"the command for {self.key} hangs"
+        assert select.select([self.process.stdout], [], [], DEADLINE_S)[0], f"the command for {self.key} hangs"
         reply = self.replies[self.key] = self.process.stdout.readline().decode().strip()
         assert reply == "1" or reply.startswith("error"), f"the first increment of {self.key} has returned {reply!r}"
         return reply == "1"
 
     def wait_working(self):
-        wait_for(lambda: self.send() or self.receive(), PATIENCE_S, "a command to succeed")
+        wait_for(lambda: self.send() or self.receive(), "a command to succeed")
 
 
 @contextlib.contextmanager
@@ -80,7 +80,7 @@ def crash_after_the_write(cluster, bridge, counter):
     with paused(*(cluster.members[k] for k in cluster.followers(leader))):
         counter.send()
         # The command may also end first, if the leader has lost its leadership.
-        wait_for(lambda: is_in_log(cluster, leader, counter.key) or select.select([counter.process.stdout], [], [], 0)[0], PATIENCE_S, "the write")
+        wait_for(lambda: is_in_log(cluster, leader, counter.key) or select.select([counter.process.stdout], [], [], 0)[0], "the write")
         bridge.kill()
         bridge.start()
     counter.receive()
@@ -90,7 +90,7 @@ def crash_after_the_write(cluster, bridge, counter):
 def test_no_command_hangs_or_counts_twice(env, library):
     """With the settings of its row, a library ends every command through a restart and a crash of the bridge, and through a hung leader."""
     (row,) = [row for row in advised_rows() if is_row_of(library, row)]
-    with Cluster(env, n_members=3) as cluster:
+    with Cluster(env, n_members=3, patient=False) as cluster:
         bridge, path = held_bridge(cluster)
         command = [*command_of(cluster, library), path, *re.findall(r"`([^`]+)`", row[1])]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:

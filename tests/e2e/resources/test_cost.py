@@ -193,6 +193,7 @@ def test_replies_that_nobody_reads_share_one_limit(env):
         wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") < 10_000, "the account to be empty", timeout=2 * DEADLINE_S)
 
 
+@pytest.mark.expensive
 def test_values_of_changing_sizes_leave_no_holes(env):
     """The process stays below 1.5 times store_max despite heap fragmentation.
     Each round deletes nine of ten values, and refills the store with values five times as large."""

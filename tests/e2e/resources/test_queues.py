@@ -84,6 +84,7 @@ def test_frames_of_ended_connections_share_the_limit(env):
                     pass
 
 
+@pytest.mark.expensive
 def test_delivered_frames_do_not_count(env):
     """One of a thousand clients sends more than the limit, frame by frame, and then the store grows. None is closed."""
     if env.files < 1300:

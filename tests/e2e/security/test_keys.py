@@ -194,6 +194,7 @@ def test_the_keys_of_bridge_and_operator_are_replaced_under_load(env):
         rotate(cluster, "bridge", "bridge")
 
 
+@pytest.mark.expensive
 def test_all_keys_are_replaced_below_level_5(env):
     """The steps for replacing keys also work below feature level 5, where each member uses its own authorized_keys."""
     with WithKeys(env, n_members=3, raft=FILES) as cluster:

@@ -11,6 +11,7 @@ from namespaces.fresh_hosts import FreshHosts
 from namespaces.hosts import need_programs
 from namespaces.terminal import terminal
 from operating.releases import release
+from variants import variants
 
 FAILED = 4
 # The first command is enough, it warns of keys that may be the host's, or it fails because it has seen the host use another key.
@@ -107,6 +108,7 @@ def switched_off(hosts):
     restart(hosts)
 
 
+# CI runs every third way.
 WAYS = [
     (PLAIN_OK, token),
     (PLAIN_OK, copied_files),
@@ -178,7 +180,7 @@ def expect_locked_out(hosts):
     assert read_through_bridge(host, "password") == ""
 
 
-@pytest.mark.parametrize("way", WAYS, ids=lambda way: "-".join(step.__name__ for step in way[1:]))
+@pytest.mark.parametrize("way", variants(WAYS, in_ci=WAYS[::3]), ids=lambda way: "-".join(step.__name__ for step in way[1:]))
 def test_a_revoked_host_reads_nothing(env, way):
     """No private key on the host works after the command, and after the steps that its warning asks for."""
     outcome, *steps = way

@@ -307,6 +307,7 @@ def test_a_release_is_upgraded_under_load(env, version):
         env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
 
 
+@pytest.mark.expensive
 def test_lease_rules_while_0_7_0_is_upgraded(env):
     """Old and new members apply the old rules alike, whoever leads. At level 8 the new rules also apply to the writes of an old bridge."""
     sockets = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}}
@@ -329,6 +330,7 @@ def test_lease_rules_while_0_7_0_is_upgraded(env):
         assert survives_update("upgraded")
 
 
+@pytest.mark.expensive
 def test_transactions_while_0_8_0_is_upgraded(env):
     """Below level 9 all members apply the rules of 0.8, whichever bridge and leader a write passes. Then a new bridge's transactions are all
     or nothing, without a restart, and an unchanged put keeps a lock's TTL through either bridge."""
@@ -377,6 +379,7 @@ def test_transactions_while_0_8_0_is_upgraded(env):
         assert history.returncode == 4 and b"raftctl" in history.stderr, history
 
 
+@pytest.mark.expensive
 def test_raftctl_of_0_7_0_gets_no_wrong_history(env):
     """It would skip the transactions of level 8 without a word. So members refuse them, although it can still read plain writes."""
     with Mixed(env, env.bin, env.bin, n_members=1) as cluster, cluster.connect() as client:
@@ -484,6 +487,7 @@ def test_return_to_0_2_0_after_a_day(env):
         env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
 
 
+@pytest.mark.expensive
 def test_status_during_an_upgrade(env):
     """The manual shows the status after the first member, with a pinned level, and at the end."""
     with Mixed(env, release("0.8.0"), env.bin, n_members=3) as cluster:

@@ -25,7 +25,7 @@ RELEASED = [row for row in RELEASES if row.commit]
 # The tests of upgrades and rollbacks install the packages of these releases.
 PACKAGED = [row for row in RELEASED if numbers(row.version) >= (0, 8)]
 # CI runs the programs of the releases from this one on. Tests with older ones have the marker expensive.
-OLDEST_IN_CI = "0.7.0"
+OLDEST_IN_CI = "0.9.0"
 # The tests build this tree under this version too, which stands for a later release.
 LATER_VERSION = "99.0.0"
 
