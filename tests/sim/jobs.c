@@ -5,6 +5,7 @@
 #include "tests/sim/shrink.h"
 
 #include "common/base/assert.h"
+#include "common/base/minmax.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,6 +14,8 @@
 
 #define KINDS_MAX 8u	     /* of failures that are shrunk */
 #define FAILED_SEEDS_MAX 50u /* that the summary names */
+#define MISSES_OF_KIND_MAX 3u
+#define MISS_KINDS_MAX 64u /* This is more than there are calls of sim_miss(). */
 
 struct job {
 	struct sim_child child; /* pid 0: free */
@@ -32,6 +35,12 @@ struct campaign {
 	struct sim_shrink failures[KINDS_MAX];
 	unsigned n_kinds;
 	uint64_t failed_seeds[FAILED_SEEDS_MAX];
+	uint64_t n_missed;
+	struct miss_kind {
+		struct sim_miss first;
+		uint64_t n;
+	} miss_kinds[MISS_KINDS_MAX];
+	unsigned n_miss_kinds;
 };
 
 void sim_options_plan(const struct sim_options *options, uint64_t seed, struct sim_plan *ret_plan)
@@ -44,6 +53,7 @@ void sim_options_plan(const struct sim_options *options, uint64_t seed, struct s
 		ret_plan->members = options->members;
 	ret_plan->reaching = options->goals.reaching;
 	ret_plan->reach = options->goals.reach;
+	ret_plan->counts_misses = options->seeds_per_miss != 0;
 }
 
 /* Those that are not 0, or all. */
@@ -77,13 +87,14 @@ static void print_goals(const struct sim_plan *plan)
 			printf(" --reach %s=%" PRIu64, sim_count_name(k), *sim_count(&copy, k));
 }
 
-static void print_failed(const struct sim_options *options, const struct sim_plan *plan,
-			 const struct sim_verdict *verdict)
+/* Without this option, the command that repeats a broken promise would stop at an earlier missed expectation. */
+static const char *miss_option(const struct sim_plan *plan)
 {
-	printf("seed %" PRIu64 ": FAILED at %" PRIu64 " us: %s\n", plan->seed, verdict->result.now_us,
-	       verdict->failure);
-	if (verdict->output != NULL && verdict->result.failure[0] == '\0')
-		printf("%s\n", verdict->output);
+	return plan->counts_misses ? " --count-misses" : "";
+}
+
+static void print_command(const struct sim_options *options, const struct sim_plan *plan, const char *more)
+{
 	printf("    again: %s --seed %" PRIu64 " --seconds %" PRIu64, options->program, plan->seed,
 	       options->span_us / 1000000);
 	if (options->members != 0)
@@ -91,7 +102,51 @@ static void print_failed(const struct sim_options *options, const struct sim_pla
 	if (options->scene != NULL)
 		printf(" --scene '%s'", options->scene);
 	print_goals(plan);
-	printf(" --trace\n");
+	printf("%s --trace\n", more);
+}
+
+static void print_failed(const struct sim_options *options, const struct sim_plan *plan,
+			 const struct sim_verdict *verdict)
+{
+	printf("seed %" PRIu64 ": FAILED at %" PRIu64 " us: %s\n", plan->seed, verdict->result.now_us,
+	       verdict->failure);
+	if (verdict->output != NULL && verdict->result.failure[0] == '\0')
+		printf("%s\n", verdict->output);
+	print_command(options, plan, miss_option(plan));
+}
+
+static void count_miss(struct campaign *campaign, const struct sim_plan *plan, const struct sim_miss *miss)
+{
+	unsigned k = 0;
+	while (k < campaign->n_miss_kinds && strcmp(campaign->miss_kinds[k].first.kind, miss->kind) != 0)
+		k++;
+	raft_assert(k < MISS_KINDS_MAX);
+	if (k == campaign->n_miss_kinds)
+		campaign->miss_kinds[campaign->n_miss_kinds++].first = *miss;
+	campaign->miss_kinds[k].n++;
+	campaign->n_missed++;
+	printf("seed %" PRIu64 ": MISSED at %" PRIu64 " us: %s\n", plan->seed, miss->time_us, miss->message);
+	print_command(campaign->options, plan, "");
+}
+
+/* Returns false if the missed expectations exceed their budget. One miss is always allowed, because in a short campaign it says
+ * nothing about their rate. */
+static bool check_misses(const struct campaign *campaign)
+{
+	if (campaign->n_missed == 0)
+		return true;
+	uint64_t allowed = max_u64(1, campaign->n_started / campaign->options->seeds_per_miss);
+	bool is_within = campaign->n_missed <= allowed;
+	printf("%smissed expectations: %" PRIu64 ", and the limit for %" PRIu64 " seeds is %" PRIu64 "\n",
+	       is_within ? "" : "FAILED: too many ", campaign->n_missed, campaign->n_started, allowed);
+	for (const struct miss_kind *kind = campaign->miss_kinds; kind < campaign->miss_kinds + campaign->n_miss_kinds; kind++) {
+		if (kind->n <= MISSES_OF_KIND_MAX)
+			continue;
+		printf("FAILED: too many missed expectations of one kind: %" PRIu64 ", and the limit is %u. The first was: %s\n", kind->n,
+		       MISSES_OF_KIND_MAX, kind->first.message);
+		is_within = false;
+	}
+	return is_within;
 }
 
 /* Takes the plan. */
@@ -120,6 +175,8 @@ static void judge(struct campaign *campaign, struct job *job, struct sim_verdict
 		*sim_count(&campaign->counts, k) += n;
 		*sim_count(&campaign->seeds, k) += n > 0;
 	}
+	if (verdict->result.miss.kind[0] != '\0')
+		count_miss(campaign, &job->plan, &verdict->result.miss);
 	if (verdict->passed) {
 		campaign->n_passed++;
 		if (!campaign->options->quiet)
@@ -188,15 +245,15 @@ static void write_replay(const struct sim_options *options, const struct sim_shr
 	(void)snprintf(path, sizeof path, "%s/raft-sim-%" PRIu64 ".replay", options->directory, failure->plan.seed);
 	FILE *file = fopen(path, "we");
 	if (file != NULL) {
-		(void)fprintf(file, "# %s --replay %s --trace\n# fails at %" PRIu64 " us: %s\n", options->program, path,
-			      failure->failed_us, failure->kind);
+		(void)fprintf(file, "# %s --replay %s%s --trace\n# fails at %" PRIu64 " us: %s\n", options->program, path,
+			      miss_option(&failure->plan), failure->failed_us, failure->kind);
 		sim_plan_write(&failure->plan, file);
 	}
 	if (file == NULL || fclose(file) != 0) {
 		printf("    %s cannot be written\n", path);
 		return;
 	}
-	printf("    again: %s --replay %s --trace\n", options->program, path);
+	printf("    again: %s --replay %s%s --trace\n", options->program, path, miss_option(&failure->plan));
 }
 
 static void shrink_failure(const struct sim_options *options, struct sim_shrink *failure)
@@ -266,7 +323,7 @@ static void print_summary(const struct campaign *campaign, uint64_t real_ms)
 	printf("%s\n", campaign->n_failed > FAILED_SEEDS_MAX ? " and more" : "");
 }
 
-uint64_t sim_jobs_run(const struct sim_options *options)
+bool sim_jobs_run(const struct sim_options *options)
 {
 	struct campaign *campaign = calloc(1, sizeof *campaign);
 	raft_assert(campaign != NULL && options->jobs <= SIM_JOBS_MAX);
@@ -283,9 +340,10 @@ uint64_t sim_jobs_run(const struct sim_options *options)
 	for (unsigned k = 0; k < campaign->n_kinds; k++)
 		shrink_failure(options, &campaign->failures[k]);
 	print_summary(campaign, real_ms);
+	bool is_within_budget = check_misses(campaign);
 	uint64_t failed = campaign->n_failed;
 	if (campaign->ended_early && options->run_ms == 0)
 		failed += options->last_seed - options->first_seed + 1 - campaign->n_started;
 	free(campaign);
-	return failed;
+	return failed == 0 && is_within_budget;
 }

@@ -8,6 +8,7 @@
 #include "tests/sim/sim.h"
 
 #define SIM_JOBS_MAX 256u
+#define SIM_SEEDS_PER_MISS 1000u
 
 struct sim_options {
 	const char *program; /* as the user called it: for the commands that are printed */
@@ -18,6 +19,7 @@ struct sim_options {
 	uint64_t members;      /* 0: the seed decides */
 	const char *scene;     /* see sim_plan_draw_scene; NULL: the seed decides everything */
 	struct sim_plan goals; /* only what it is to reach */
+	uint64_t seeds_per_miss; /* One in so many seeds may miss an expectation. With 0, a miss fails its run. */
 	unsigned jobs;
 	bool quiet;
 	bool table;	       /* the summary is one */
@@ -29,9 +31,9 @@ struct sim_options {
 /* The plan of a seed under these options. */
 void sim_options_plan(const struct sim_options *options, uint64_t seed, struct sim_plan *ret_plan);
 
-/* Returns the number of runs that failed, or that were asked for and did not happen: SIGINT and SIGTERM end it early, with a
- * summary. */
-uint64_t sim_jobs_run(const struct sim_options *options);
+/* Returns true if no run has failed, the missed expectations are within their budget, and all runs that were asked for have happened.
+ * SIGINT and SIGTERM end it early, with a summary. */
+bool sim_jobs_run(const struct sim_options *options);
 
 void sim_print_passed(const struct sim_plan *plan, const struct sim_result *result);
 

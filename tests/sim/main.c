@@ -37,6 +37,8 @@ static int usage(void)
 	      "  --scene WORDS        only these kinds of faults, and these parameters: 'kill pause members=3' (plan.h)\n"
 	      "  --reach COUNT=N      the run fails when it gets there: finds, and shrinks, a run in which something\n"
 	      "                       happens; of several all must be reached. Counts are those of a verdict line\n"
+	      "  --count-misses[=N]   a run goes on after a missed expectation; many runs fail on more than one in N seeds\n"
+	      "                       (default 1000), or on the fourth of one kind. --minutes implies this option\n"
 	      "  --quiet              many runs: only failures and the summary\n"
 	      "  --counters           many runs: also a line with the sums of all counters\n"
 	      "  --table              many runs: the summary as tables, how often each fault happened, in how many "
@@ -125,6 +127,9 @@ static bool parse_option(struct arguments *arguments, int option, const char *va
 		return is_scene(value);
 	case 'g':
 		return sim_plan_reach(&options->goals, value);
+	case 'M':
+		options->seeds_per_miss = SIM_SEEDS_PER_MISS;
+		return value == NULL || parse_number(value, 1, UINT32_MAX, 1, &options->seeds_per_miss);
 	case 'r':
 		arguments->replay = value;
 		return true;
@@ -163,6 +168,7 @@ static bool parse(struct arguments *arguments, int argc, char **argv)
 					      {"no-shrink", no_argument, NULL, 'X'},
 					      {"scene", required_argument, NULL, 'e'},
 					      {"reach", required_argument, NULL, 'g'},
+					      {"count-misses", optional_argument, NULL, 'M'},
 					      {"replay", required_argument, NULL, 'r'},
 					      {"out", required_argument, NULL, 'o'},
 					      {"history", required_argument, NULL, 'H'},
@@ -207,7 +213,7 @@ static int run_one(struct sim_plan *plan, bool trace)
 	return EXIT_SUCCESS;
 }
 
-static int run_replay(const char *path, bool trace)
+static int run_replay(const char *path, bool counts_misses, bool trace)
 {
 	struct sim_plan plan;
 	char message[SIM_PLAN_MESSAGE_MAX];
@@ -215,6 +221,7 @@ static int run_replay(const char *path, bool trace)
 		fprintf(stderr, "raft-sim: %s\n", message);
 		return EXIT_USAGE;
 	}
+	plan.counts_misses = counts_misses;
 	return run_one(&plan, trace);
 }
 
@@ -239,15 +246,17 @@ int main(int argc, char **argv)
 	if (!parse(&arguments, argc, argv))
 		return usage();
 	if (arguments.replay != NULL)
-		return run_replay(arguments.replay, arguments.trace);
+		return run_replay(arguments.replay, options->seeds_per_miss != 0, arguments.trace);
 	if (options->run_ms > 0) {
 		if (!arguments.seed && getrandom(&options->first_seed, 4, 0) != 4)
 			return EXIT_FAILURE;
+		if (options->seeds_per_miss == 0)
+			options->seeds_per_miss = SIM_SEEDS_PER_MISS;
 		printf("seeds from %" PRIu64 "\n", options->first_seed);
 	} else if (!arguments.seeds) {
 		struct sim_plan plan;
 		sim_options_plan(options, options->first_seed, &plan);
 		return run_one(&plan, arguments.trace);
 	}
-	return sim_jobs_run(options) > 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+	return sim_jobs_run(options) ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -101,3 +101,19 @@ void sim_fail(const struct sim *sim, const char *format, ...)
 	(void)fflush(stdout);
 	abort();
 }
+
+void sim_miss(const struct sim *sim, const char *format, ...)
+{
+	struct sim_miss *miss = &sim->result->miss;
+	if (miss->kind[0] != '\0')
+		return;
+	va_list arguments;
+	va_start(arguments, format);
+	(void)vsnprintf(miss->message, sizeof miss->message, format, arguments);
+	va_end(arguments);
+	if (!sim->plan.counts_misses)
+		sim_fail(sim, "%s (a missed expectation)", miss->message);
+	miss->time_us = sim->now_us;
+	(void)snprintf(miss->kind, sizeof miss->kind, "%s", format);
+	printf("seed %" PRIu64 ": MISSED at %" PRIu64 " us: %s\n", sim->plan.seed, miss->time_us, miss->message);
+}
