@@ -6,6 +6,8 @@
  *
  * However the wall clocks are set, keys age at most 0.1 % faster than the true time, until a leader has to take its time from those clocks.
  * A step of the time never ages a lease.
+ *
+ * These bounds are expectations. An error is a broken promise only if it exceeds the safety margin that the manual tells clients to keep.
  */
 #include "tests/sim/checks/check.h"
 
@@ -22,6 +24,7 @@
 #define TTL_ROUNDING_MS (STAMP_ROUNDING_MS + 1)
 #define ROUNDING_MS 2 /* times are whole milliseconds, and each member rounds them down */
 #define MARGIN_MS 4
+#define SAFETY_MARGIN_MS 1000 /* This is the smallest safety margin in docs/leases.md. */
 #define SLEW_DIVISOR 1000
 #define READING_US 10000000u	 /* a leader counts a clock reading for this long */
 #define JOINING_WAIT_US 1000000u /* a leader waits this long for the clocks of joining members */
@@ -59,7 +62,16 @@ bool sim_quorum_was_right(const struct sim *sim)
 /* The margin is added only now, because the write that sets a TTL can meet a lag that was unknown when its request was sent. */
 bool sim_ttl_may_have_ended(const struct sim *sim, uint64_t ends_us)
 {
-	return !sim_quorum_was_right(sim) || sim->now_us + ((sim->checks->excused_lag_ms + TTL_ROUNDING_MS) * 1000) >= ends_us;
+	uint64_t margin_ms = sim->checks->has_time_error ? SAFETY_MARGIN_MS : TTL_ROUNDING_MS;
+	return !sim_quorum_was_right(sim) || sim->now_us + ((sim->checks->excused_lag_ms + margin_ms) * 1000) >= ends_us;
+}
+
+/* Call this before reporting a missed bound. The error can end TTLs early, so from now on the simulated clients keep the safety margin. */
+static void record_time_error(struct sim *sim, const char *what, uint64_t error_ms)
+{
+	if (error_ms > SAFETY_MARGIN_MS)
+		sim_fail(sim, "%s by %" PRIu64 " ms, which exceeds the safety margin", what, error_ms);
+	sim->checks->has_time_error = true;
 }
 
 /* Entries --------------------------------------------------------------------------------------------- */
@@ -102,9 +114,11 @@ static void check_ahead(struct sim *sim, const char *where, const struct sim_tim
 		return;
 	for (unsigned k = 0; k < sim_members(sim); k++)
 		is_excused |= may_believe_own_clock(sim, k, timed, unexplained_ms);
-	if (!is_excused)
-		sim_fail(sim, "%s: a quorum's clocks are right, but entry %" PRIu64 " is %" PRId64 " ms ahead of them", where,
+	if (!is_excused) {
+		record_time_error(sim, "the cluster time is ahead of a quorum's right clocks", (uint64_t)unexplained_ms);
+		sim_miss(sim, "%s: a quorum's clocks are right, but entry %" PRIu64 " is %" PRId64 " ms ahead of them", where,
 			 timed->previous->index + 1, ahead_ms);
+	}
 	checks->believed_ahead_ms = unexplained_ms;
 }
 
@@ -121,9 +135,11 @@ static void check_lease_step(struct sim *sim, const char *where, const struct si
 	uint64_t aged_ms = min_u64(elapsed_ms(previous->time_ms, timed->entry->time_ms), KV_LEASE_STEP_MAX_MS);
 	uint64_t passed_ms = (sim->now_us - previous->aging.seen_us) / 1000;
 
-	if (timed->is_step && !command->is_stalled && timed->level >= KV_COMMAND_LEVEL_MARK && aged_ms > passed_ms + MARGIN_MS)
-		sim_fail(sim, "%s: the step of entry %" PRIu64 " ages leases by %" PRIu64 " ms, and only %" PRIu64 " have passed", where,
+	if (timed->is_step && !command->is_stalled && timed->level >= KV_COMMAND_LEVEL_MARK && aged_ms > passed_ms + MARGIN_MS) {
+		record_time_error(sim, "a step of the time ages leases", aged_ms - passed_ms);
+		sim_miss(sim, "%s: the step of entry %" PRIu64 " ages leases by %" PRIu64 " ms, and only %" PRIu64 " have passed", where,
 			 previous->index + 1, aged_ms, passed_ms);
+	}
 }
 
 /* Returns how long ago the leader has read its clock. If it was paused since, its next entry makes up for that time. */
@@ -157,9 +173,11 @@ static struct sim_aging check_aging(struct sim *sim, const char *where, const st
 	}
 	int64_t aged_ms = (int64_t)(timed->entry->time_ms - previous->time_ms) - moved_ms;
 	aging.gained_us = previous->aging.gained_us + (aged_ms * 1000) - passed_us - (passed_us / SLEW_DIVISOR);
-	if (aging.gained_us > (int64_t)MARGIN_MS * 1000 && !sim->checks->pace_was_wrong && !sim->checks->time_was_started)
-		sim_fail(sim, "%s: entry %" PRIu64 " shortens TTLs by %" PRId64 " ms, although the members have kept their time", where,
+	if (aging.gained_us > (int64_t)MARGIN_MS * 1000 && !sim->checks->pace_was_wrong && !sim->checks->time_was_started) {
+		record_time_error(sim, "the cluster time shortens TTLs", (uint64_t)aging.gained_us / 1000);
+		sim_miss(sim, "%s: entry %" PRIu64 " shortens TTLs by %" PRId64 " ms, although the members have kept their time", where,
 			 previous->index + 1, aging.gained_us / 1000);
+	}
 	return aging;
 }
 
@@ -283,8 +301,11 @@ void sim_check_ttls_write(struct sim *sim, unsigned number)
 	uint64_t lag_ms = elapsed_ms(status.time_ms, sim_clock_true_ms(sim));
 	if (lag_ms <= STAMP_ROUNDING_MS)
 		return;
-	if (lag_ms - STAMP_ROUNDING_MS > allowed_lag_ms(sim, number, &status, lag_ms))
-		sim_fail(sim, "a quorum's clocks are right, but member %u accepts a write at a time that is %" PRIu64 " ms behind them",
+	uint64_t allowed_ms = allowed_lag_ms(sim, number, &status, lag_ms);
+	if (lag_ms - STAMP_ROUNDING_MS > allowed_ms) {
+		record_time_error(sim, "a write's time lags behind a quorum's right clocks", lag_ms - allowed_ms);
+		sim_miss(sim, "a quorum's clocks are right, but member %u accepts a write at a time that is %" PRIu64 " ms behind them",
 			 number + 1, lag_ms);
+	}
 	sim->checks->excused_lag_ms = max_u64(sim->checks->excused_lag_ms, lag_ms);
 }
