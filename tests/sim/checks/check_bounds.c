@@ -175,7 +175,7 @@ void sim_check_asks(struct sim *sim, unsigned from, const struct wire_message *m
 		watch->asked.times = 0;
 	}
 	if (++watch->asked.times > ASKS_MAX)
-		sim_fail(sim,
+		sim_miss(sim,
 			 "member %u asks again and again for the piece at %" PRIu64
 			 " of the snapshot of entry %" PRIu64,
 			 from + 1, offset, index);

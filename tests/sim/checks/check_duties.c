@@ -95,7 +95,7 @@ static void check_deposed(struct sim *sim, unsigned number, const struct raft_st
 	struct member_duties *duties = &sim->duties->members[number];
 	for (unsigned k = 0; is_whole(sim, number) && k < sim_members(sim); k++)
 		if ((duties->deposed >> k & 1) != 0)
-			sim_fail(sim,
+			sim_miss(sim,
 				 "member %u is in term %" PRIu64 " and was told by member %u that it leads an earlier "
 				 "one, and does not answer",
 				 number + 1, status->hard_state.term, k + 1);
@@ -143,7 +143,7 @@ static void check_doubts(struct sim *sim, unsigned number, const struct raft_sta
 		const struct raft_progress *peer = find_peer(status, k + 1);
 		bool leads = status->role == RAFT_LEADER && status->hard_state.term == doubt->term;
 		if (is_whole(sim, number) && leads && peer != NULL && peer->losses == doubt->losses)
-			sim_fail(sim,
+			sim_miss(sim,
 				 "member %u was told twice that member %u does not hold entry %" PRIu64
 				 ", and takes it for stored there",
 				 number + 1, k + 1, doubt->match);
@@ -178,7 +178,7 @@ static void check_spoke(struct sim *sim, unsigned number, const struct raft_stat
 		if (term != duties->led_term || !belongs || !sim_network_connects(sim, number, k))
 			duties->spoke_us[k] = now_us;
 		if (is_whole(sim, number) && now_us - duties->spoke_us[k] > WORD_US)
-			sim_fail(sim, "member %u leads, and has said nothing to member %u for %" PRIu64 " us",
+			sim_miss(sim, "member %u leads, and has said nothing to member %u for %" PRIu64 " us",
 				 number + 1, k + 1, now_us - duties->spoke_us[k]);
 	}
 	duties->led_term = term;

@@ -45,7 +45,7 @@ void sim_offers_refused(struct sim *sim, unsigned number, uint64_t index)
 		watch->offered.times = 0;
 	watch->offered.refused = index;
 	if (++watch->offered.times >= REFUSALS_MAX)
-		sim_fail(sim, "member %u has refused its snapshot of entry %" PRIu64 " %u times, and asks for no other",
+		sim_miss(sim, "member %u has refused its snapshot of entry %" PRIu64 " %u times, and asks for no other",
 			 number + 1, index, watch->offered.times);
 }
 
@@ -59,7 +59,7 @@ void sim_offers_said(struct sim *sim, unsigned number, const struct wire_message
 	    sim->now_us < watch->offered.since_us + PATIENCE_US)
 		return;
 	if (++watch->offered.offers > OFFERS_MAX)
-		sim_fail(sim,
+		sim_miss(sim,
 			 "member %u goes on offering its snapshot of entry %" PRIu64 ", which its disk refuses to read",
 			 number + 1, watch->offered.unread);
 }

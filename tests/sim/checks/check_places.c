@@ -59,7 +59,7 @@ void sim_places_turn(struct sim *sim, unsigned number)
 		    !sim_network_knows(sim, number, (unsigned)config->members[k].id - 1,
 				       config->members[k].peer_endpoint) &&
 		    !keeps_working_endpoint(sim, number, config->members[k].id))
-			sim_fail(sim,
+			sim_miss(sim,
 				 "member %u is not connected to member %" PRIu64
 				 ", which its configuration of entry %" PRIu64 " names",
 				 number + 1, config->members[k].id, index);

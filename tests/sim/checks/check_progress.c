@@ -260,7 +260,7 @@ static void check_disk(struct sim *sim, unsigned number, const struct raft_statu
 	storage_get_stats(storage, &stats);
 	if (sim->members[number].goes_on && status->role == RAFT_LEADER && status->n_peers > 0 &&
 	    disk->ops->oldest_job_age_us(disk) > limit_us)
-		sim_fail(sim, "member %u leads, and its disk has not answered for %" PRIu64 " us", number + 1,
+		sim_miss(sim, "member %u leads, and its disk has not answered for %" PRIu64 " us", number + 1,
 			 disk->ops->oldest_job_age_us(disk));
 	if (durable_seq != progress->durable_seq || stats.flushes == 0) {
 		progress->durable_seq = durable_seq;
@@ -270,7 +270,7 @@ static void check_disk(struct sim *sim, unsigned number, const struct raft_statu
 	if (stats.queued_bytes > progress->queued)
 		progress->queued = stats.queued_bytes;
 	if (stats.flushes - progress->flushes > FLUSHES_MAX + queued_records(sim, progress->queued))
-		sim_fail(sim, "member %u writes to its disk, and nothing that waits becomes durable", number + 1);
+		sim_miss(sim, "member %u writes to its disk, and nothing that waits becomes durable", number + 1);
 }
 
 /* A leader says of another member that it has lost what it had acknowledged: only of those that did. It remembers what it found out

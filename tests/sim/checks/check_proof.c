@@ -31,6 +31,6 @@ void sim_check_proved(struct sim *sim, unsigned number)
 	    (shadow->newest_entries == 0 && !shadow->newest_resets) || sim->now_us < shadow->newest_us + PATIENCE_US ||
 	    shadow->offset + FORMAT_RECORD_MIN > segment_size || !may_write(sim, number))
 		return; /* where no record fits it would take a segment: the next one has to do */
-	sim_fail(sim, "member %u: nothing proves the newest record of its log, at %llu, and it is idle", number + 1,
+	sim_miss(sim, "member %u: nothing proves the newest record of its log, at %llu, and it is idle", number + 1,
 		 (unsigned long long)shadow->newest);
 }

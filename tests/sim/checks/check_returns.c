@@ -195,7 +195,7 @@ static void check_greeted(const struct sim *sim, unsigned number, const struct o
 	uint64_t now_us = sim_clock_us(sim, number);
 	for (unsigned k = 0; k < sim_members(sim); k++)
 		if ((owed->answers >> k & 1) != 0 && (owed->hello_us[k] == 0 || now_us - owed->hello_us[k] > WORD_US))
-			sim_fail(sim,
+			sim_miss(sim,
 				 "member %u leads and has an answer of member %u from a directory that it does not "
 				 "know, and "
 				 "does not greet it",

@@ -36,7 +36,7 @@ static void check_first_copy(const struct host *host, const struct host_link *li
 			continue;
 		for (struct kv_frame_reader reader = read_frame(frame->bytes, frame->size); next_write(&reader, &earlier);)
 			if (earlier.session == command->session && earlier.sequence == command->sequence)
-				sim_fail(host->sim, "host %u sends write %" PRIu64 " again while its first copy is in flight", host->number,
+				sim_miss(host->sim, "host %u sends write %" PRIu64 " again while its first copy is in flight", host->number,
 					 command->sequence);
 	}
 }
@@ -48,7 +48,7 @@ static void check_age(struct host *host, const struct kv_command *put)
 		host->put_ms = host_now_ms(host);
 	host->put_hash = hash;
 	if (host_now_ms(host) > host->put_ms + ((uint64_t)TIMEOUTS_MAX * host->timeout_ms))
-		sim_fail(host->sim, "host %u still sends the value of write %" PRIu64 ", long after its client was answered", host->number,
+		sim_miss(host->sim, "host %u still sends the value of write %" PRIu64 ", long after its client was answered", host->number,
 			 put->sequence);
 }
 

@@ -332,7 +332,8 @@ static void step_full(struct sim *sim, unsigned step)
 	} else if (step == 1) {
 		remember(sim);
 	} else if (step == 2) {
-		expect_leader_with_room(sim);
+		if (has_full_leader(sim)) /* The next step checks that the transfer happens at all. */
+			sim_miss(sim, "leader %u has a full disk, and is late in transferring leadership", sim_fault_leader(sim) + 1);
 		sim->silent = false;
 		sim_clients_calm(sim);
 		remember_writes(sim);

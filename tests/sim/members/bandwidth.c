@@ -11,7 +11,7 @@ static void check_not_in_flight(struct sim *sim, const struct wire_message *mess
 	next.life = sim->members[message->to - 1].life;
 	if (sim->now_us < last->arrives_us && next.life == last->life && next.stream == last->stream && next.first < last->end &&
 	    last->first < next.end)
-		sim_fail(sim, "member %" PRIu64 " sends %s to member %" PRIu64 " again while the first copy is in flight", message->from,
+		sim_miss(sim, "member %" PRIu64 " sends %s to member %" PRIu64 " again while the first copy is in flight", message->from,
 			 message->type == WIRE_APPEND ? "entries" : "a snapshot chunk", message->to);
 	*last = next;
 }

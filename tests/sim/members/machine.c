@@ -52,7 +52,7 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 	struct sim *sim = machine->sim;
 	struct sim_member *member = &sim->members[machine->member];
 	if (kv_store_effort(member->store) - member->effort > APPLY_BUDGET)
-		sim_fail(sim, "member %u applies entry %llu although this iteration has used up its work budget", machine->member + 1,
+		sim_miss(sim, "member %u applies entry %llu although this iteration has used up its work budget", machine->member + 1,
 			 (unsigned long long)index);
 	uint64_t memory_before = kv_store_memory(member->store);
 	uint64_t effort_before = kv_store_effort(member->store);
