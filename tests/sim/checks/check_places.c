@@ -4,34 +4,25 @@
  */
 #include "tests/sim/checks/check.h"
 
+#include "common/base/minmax.h"
+
 #include <inttypes.h>
 
 #define AGAIN_US 11000000u /* it tries every ten seconds */
-#define ACKNOWLEDGED_US 5000000u
-#define REVIEW_TIMEOUTS 4u
 
-/* True if the member could not open a connection, and its next attempt is not due yet. Each new configuration moves that attempt to four
- * election timeouts later, because the same timer disconnects removed members. */
+/* True if the member could not open a connection, and has not had enough time since then, or since its last membership change. */
 static bool awaits_retry(const struct sim *sim, unsigned number)
 {
 	const struct sim_member *member = &sim->members[number];
-	uint64_t now_us = sim_clock_us(sim, number);
-	uint64_t review_us = member->configured_us + REVIEW_TIMEOUTS * member->replica->options.raft.election_timeout_max_us;
-	return member->unconnected_us != 0 && (now_us < member->unconnected_us + AGAIN_US || now_us < review_us);
+	uint64_t since_us = max_u64(member->unconnected_us, member->configured_us);
+	return member->unconnected_us != 0 && sim_clock_us(sim, number) < since_us + AGAIN_US;
 }
 
-/* A leader keeps a follower's old endpoint while that follower acknowledges appends there, because the quorum may depend on it. */
-static bool keeps_working_endpoint(const struct sim *sim, unsigned number, uint64_t id)
+/* A leader may keep a follower's old endpoint, because the quorum can depend on it. test_replica_places checks when it does. */
+static bool has_connection(const struct sim *sim, unsigned number, enum raft_role role, const struct raft_config_member *other)
 {
-	const struct replicator *replica = sim->members[number].replica;
-	struct raft_status status;
-	raft_get_status(replica->core, &status);
-	if (status.role != RAFT_LEADER || !sim_network_connects(sim, number, (unsigned)id - 1))
-		return false;
-	for (unsigned k = 0; k < status.n_peers; k++)
-		if (status.peers[k].id == id)
-			return replica->now_us < status.peers[k].last_ack_us + ACKNOWLEDGED_US;
-	return false;
+	unsigned peer = (unsigned)other->id - 1;
+	return role == RAFT_LEADER ? sim_network_connects(sim, number, peer) : sim_network_knows(sim, number, peer, other->peer_endpoint);
 }
 
 /* This turn was a whole one, began with that configuration, and with the time at which it ends. */
@@ -56,9 +47,7 @@ void sim_places_turn(struct sim *sim, unsigned number)
 	member->follows_anew = false;
 	for (unsigned k = 0; k < config->n_members; k++)
 		if (config->members[k].id != number + 1 && config->members[k].id != status.leader &&
-		    !sim_network_knows(sim, number, (unsigned)config->members[k].id - 1,
-				       config->members[k].peer_endpoint) &&
-		    !keeps_working_endpoint(sim, number, config->members[k].id))
+		    !has_connection(sim, number, status.role, &config->members[k]))
 			sim_miss(sim,
 				 "member %u is not connected to member %" PRIu64
 				 ", which its configuration of entry %" PRIu64 " names",
