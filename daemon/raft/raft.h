@@ -412,9 +412,4 @@ bool raft_is_far_term(const struct raft *core, uint64_t term, bool leader);
 /* The term of an entry the core knows (base_index .. last_index); 0 otherwise. */
 uint64_t raft_term_at(const struct raft *core, uint64_t index);
 
-/* Executable invariants (LogCabin's RaftConsensusInvariants): aborts through raft_assert when one is broken.
- * check_delta compares with a status taken before a step: term, commit and match never go back … */
-void raft_check_invariants(const struct raft *core);
-void raft_check_delta(const struct raft_status *before, const struct raft_status *after);
-
 #endif

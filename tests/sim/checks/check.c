@@ -6,6 +6,7 @@
 
 #include "common/base/assert.h"
 #include "daemon/replicator/wire.h"
+#include "tests/unit/daemon/raft/raft_invariants.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -15,6 +15,7 @@
 #define RAFT_KV_TESTS_RAFT_CLUSTER_H
 
 #include "daemon/raft/raft.h"
+#include "tests/unit/daemon/raft/raft_invariants.h"
 
 #define RC_NODES_MAX 8u
 #define RC_MS 1000u
