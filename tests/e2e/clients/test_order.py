@@ -66,7 +66,7 @@ def run_programs(cluster, programs, depth, until=None):
         assert tag == len(mine)
         mine.append(split_reply(line))
 
-    run_pipelines(pipelines, take, until and (lambda: until(replies)))
+    run_pipelines(pipelines, take, until=until and (lambda: until(replies)))
     return pipelines, replies, take
 
 
