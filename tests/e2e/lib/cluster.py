@@ -432,9 +432,15 @@ class Cluster(Launcher):
             self.wait_voters(self.ids)
 
     def finish(self):
-        if self.steady and (leader := self.leader()):
+        """The leader of a steady cluster is killed last. If it stopped with its followers, it would wait minutes for a successor."""
+        if self.steady:
             self.check_running()
-            self.members[leader].kill()  # A leader that stops with its followers would wait two election timeouts for a successor.
+            leader = self.members[self.wait_leader()]
+            for process in reversed(self.processes):
+                if process is not leader and process.running():
+                    process.resume()
+                    process.stop()
+            leader.kill()
         super().finish()
 
     def abandon(self):
