@@ -78,7 +78,7 @@ def test_the_holder_of_a_lock_subscribes(env):
 
 def test_a_transaction_publishes_without_its_client(env):
     """A PUBLISH inside a transaction is delivered even if the client disconnects before the cluster executes the EXEC."""
-    with Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as other:
+    with Cluster(env, n_members=1, patient=False) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as other:
         listener.ask("SUBSCRIBE", "news")
         other.ask("SET", "key", "0")
         cluster.members[1].pause()
