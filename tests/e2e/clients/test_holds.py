@@ -279,7 +279,7 @@ def test_a_redis_lock_with_a_ttl(env):
 
 def test_a_stopping_bridge_leaves_its_keys_to_their_lease(env):
     """A bridge that lingers for a client that reads nothing does not end its lease. Its successor gives the key back to the holder."""
-    with Hosts(env) as hosts, hosts.here() as holder, hosts.here() as deaf, hosts.there() as other:
+    with Hosts(env, patient=False) as hosts, hosts.here() as holder, hosts.here() as deaf, hosts.there() as other:
         token = words_ok(holder.ask("hold", b"k", b"mine"))
         words_ok(deaf.ask("put", b"big", b"x" * 900000))
         deaf.send(b"get big\n")

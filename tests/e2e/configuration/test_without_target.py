@@ -6,13 +6,12 @@ from booted.overlapping import MARKS, overlapping
 from booted.scripted_services import CONNECTING, FAILS_AT_STOP, NOTIFY, Service
 
 pytestmark = MARKS
-RESTRICTIONS = {"sandbox": "ProtectSystem=strict", "user": "DynamicUser=yes\nSupplementaryGroups=raft-client"}
+RESTRICTIONS = {"sandbox": "ProtectSystem=strict", "user": "User=nobody\nSupplementaryGroups=raft-client"}
 
 
 def start_own_sync(service, restriction):
     """Runs sync in a unit of the site's own. Returns a function that changes the keys, and waits for sync's status."""
     host, name = service.host, f"{service.name}-sync"
-    # The user may not restart units, so its sync reads the store through the bridge and only shows its verdict.
     host.path(f"/etc/systemd/system/{name}.service").write_text(
         f"[Service]\nType=notify\n{restriction}\nStateDirectory={name}\n"
         f"ExecStart=raftctl --socket /run/raft/kv.sock sync --restart {service.name} {service.prefix} /var/lib/{name}/files\n")
@@ -76,7 +75,9 @@ def test_a_service_that_was_killed_before_the_target(host, name, result):
 @overlapping("transient")
 def test_a_transient_unit(host, name):
     """Sync attaches no target to a unit of systemd-run, so the name is free again when the unit has ended."""
-    run = ["systemd-run", f"--unit={name}", "sh", "-c", f"until test -e /run/{name}.end; do sleep 0.5; done"]
+    # The script is a file, because systemd 252 garbles a semicolon in the command of a transient unit when it reloads.
+    host.path(f"/run/{name}.sh").write_text(f"until test -e /run/{name}.end; do sleep 0.5; done\n")
+    run = ["systemd-run", f"--unit={name}", "sh", f"/run/{name}.sh"]
     put(host, f"{name}/", {"MODE": "first"})
     host.run(*run)
     with CONNECTING:

@@ -199,7 +199,7 @@ def test_boot_after_withdrawals(cluster, hosts):
         live.define(marker)
         away.wait_resolves(marker, [ONE])
     assert away.resolve("web") == [ONE]
-    away.wait_resolves("reports", [], 120)
+    away.wait_resolves("reports", [])
     assert away.resolve("replica.pg") == [TWO], "the last instance of a host without a lease stays for ten minutes"
 
 
