@@ -251,6 +251,23 @@ def test_the_next_holder_of_an_address_keeps_its_access(env):
         expect_locked_out(hosts)
 
 
+def test_the_previous_holder_of_an_address_keeps_its_access(env):
+    """Host 9 joins at the address that host 8 has left. "Revoke by public key" locks out only host 9."""
+    with FreshHosts(env) as hosts:
+        prepare(hosts, (token,))
+        revoked(hosts)
+        hosts[9].address, hosts[8].address = hosts[8].address, "10.0.0.18"
+        for host in (hosts[8], hosts[9]):
+            host.set_address(host.address)
+        terminal(hosts[8], "systemctl restart raft-bridge")
+        token(hosts)
+        recorded = {key["key"] for key in hosts[1].keys() if key["host"] == hosts[9].address}
+        (other,) = recorded - set(own_keys(hosts[8]))
+        assert len(recorded) == 2
+        terminal(hosts[1], manual.block("security", "Revoke by public key", "KEY").replace("KEY", other))
+        expect_locked_out(hosts)
+
+
 def test_a_host_that_has_joined_by_name_gets_no_command(env):
     """`invite --replace` cannot tell where a key with a name belongs, so it lists the key without a command."""
     with FreshHosts(env) as hosts:
