@@ -70,7 +70,7 @@ def test_the_manual_has_the_table_of_releases():
         versions, _, levels = ([cell.strip() for cell in row.split("|")[1:]] for row in rows)
         listed += [(f"{version}.0", int(level)) for version, level in zip(versions, levels)]
     assert listed == [(row.version, row.level) for row in RELEASES]
-    changelogs = "".join(path.read_text(encoding="utf-8") for path in ROOT.glob("CHANGELOG*.md"))
+    changelogs = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "CHANGELOG.md", ROOT / "docs/changelog/0.x.md"))
     headings = dict(re.findall(r"^## (\S+) \((\w+)", changelogs, re.M))
     assert [headings[row.version] for row in RELEASES] == [row.commit or "unreleased" for row in RELEASES]
 
