@@ -1,4 +1,4 @@
-/* These functions report the state of the core to the program that uses it. They change nothing. */
+/* These read-only functions report a member's Raft state: its role, term, log indexes, membership and followers' progress. */
 #include "daemon/raft/internal.h"
 
 static void get_progress(const struct raft *core, const struct raft_peer *peer, struct raft_progress *progress)

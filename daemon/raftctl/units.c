@@ -30,7 +30,8 @@ int units_ensure_group(const char *group, bool *changed)
 void units_set_owed(const char *action, const char *unit, bool is_owed)
 {
 	const struct fixed_string marker = string_format(OWED_FORMAT, action, unit);
-	(void)(is_owed ? mkdir(marker.text, 0700) : rmdir(marker.text)); /* An error matters only if the command is interrupted too. */
+	/* Errors are ignored, because the marker is needed only if raftctl is killed before it has reloaded or restarted the unit. */
+	(void)(is_owed ? mkdir(marker.text, 0700) : rmdir(marker.text));
 }
 
 bool units_is_owed(const char *action, const char *unit)

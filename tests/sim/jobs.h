@@ -19,7 +19,8 @@ struct sim_options {
 	uint64_t members;      /* 0: the seed decides */
 	const char *scene;     /* see sim_plan_draw_scene; NULL: the seed decides everything */
 	struct sim_plan goals; /* only what it is to reach */
-	uint64_t seeds_per_miss; /* One in so many seeds may miss an expectation. With 0, a miss fails its run. */
+	/* With N, one in N seeds may call sim_miss. With 0, that call fails the run like sim_fail. */
+	uint64_t seeds_per_miss;
 	unsigned jobs;
 	bool quiet;
 	bool table;	       /* the summary is one */

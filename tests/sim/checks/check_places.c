@@ -10,7 +10,8 @@
 
 #define AGAIN_US 11000000u /* it tries every ten seconds */
 
-/* True if the member could not open a connection, and has not had enough time since then, or since its last membership change. */
+/* Returns true if the member has failed to connect to a peer, and its retry is not overdue. A membership change restarts the
+ * retry timer. */
 static bool awaits_retry(const struct sim *sim, unsigned number)
 {
 	const struct sim_member *member = &sim->members[number];
@@ -18,7 +19,8 @@ static bool awaits_retry(const struct sim *sim, unsigned number)
 	return member->unconnected_us != 0 && sim_clock_us(sim, number) < since_us + AGAIN_US;
 }
 
-/* A leader may keep a follower's old endpoint, because the quorum can depend on it. test_replica_places checks when it does. */
+/* After a follower's address has changed, a leader may stay connected to the old address, because it can need that follower for a
+ * quorum. Any connection therefore counts on a leader. The unit test test_replica_places checks the exact rule. */
 static bool has_connection(const struct sim *sim, unsigned number, enum raft_role role, const struct raft_config_member *other)
 {
 	unsigned peer = (unsigned)other->id - 1;

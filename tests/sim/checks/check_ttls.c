@@ -66,7 +66,8 @@ bool sim_ttl_may_have_ended(const struct sim *sim, uint64_t ends_us)
 	return !sim_quorum_was_right(sim) || sim->now_us + ((sim->checks->excused_lag_ms + margin_ms) * 1000) >= ends_us;
 }
 
-/* Call this before reporting a missed bound. The error can end TTLs early, so from now on the simulated clients keep the safety margin. */
+/* Records an error of the cluster time, and fails the run if it exceeds the manual's safety margin. A smaller error can still end
+ * TTLs early, so the simulated clients allow for that margin from now on. */
 static void record_time_error(struct sim *sim, const char *what, uint64_t error_ms)
 {
 	if (error_ms > SAFETY_MARGIN_MS)

@@ -332,7 +332,8 @@ static void step_full(struct sim *sim, unsigned step)
 	} else if (step == 1) {
 		remember(sim);
 	} else if (step == 2) {
-		if (has_full_leader(sim)) /* The next step checks that the transfer happens at all. */
+		/* A late leadership transfer only misses an expectation. If there is still none in step 3, the run fails. */
+		if (has_full_leader(sim))
 			sim_miss(sim, "leader %u has a full disk, and is late in transferring leadership", sim_fault_leader(sim) + 1);
 		sim->silent = false;
 		sim_clients_calm(sim);

@@ -8,7 +8,8 @@
 #include "daemon/raft/raft.h"
 
 void raft_check_invariants(const struct raft *core);
-/* Compares the statuses before and after a step. For example, the term, the commit index and the match indexes never go back. */
+/* Asserts that the core has made a legal state transition in handling one event. For example, the term, the commit index and the
+ * match indexes must not decrease. */
 void raft_check_delta(const struct raft_status *before, const struct raft_status *after);
 
 #endif
