@@ -1,12 +1,12 @@
 """Follows the advice with which `raftctl key` and `init` reject a change of credentials, or comment on one."""
 
+import json
 import pathlib
 import shutil
 
 import manual
 import pytest
 from cluster import wait_for
-from deadline import DEADLINE_S
 from namespaces.advice import advice, copy_files, join, public_key, wait_reading, wait_ready
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.terminal import terminal
@@ -46,12 +46,17 @@ def test_rejected_changes_of_the_list(hosts):
     wait_reading(client, "k", "v")
 
 
-@pytest.mark.long
 def test_a_full_list(hosts):
     """A key can still be removed, which makes space for another."""
-    first = hosts.form(1)
-    add = f"raftctl key add client $(head -c 32 /dev/urandom | base64) {'n' * 100} on {'h' * 100}"
-    wait_for(lambda: "Remove keys" in terminal(first, add, status=None), "the list to be full", timeout=3 * DEADLINE_S, interval=0)
+    first = hosts[1]
+    first.expect("init", "--name", "shop", first.address)
+    entry = f"client $(head -c 32 /dev/urandom | base64) {'n' * 100}"
+    # About 865 such keys fit. The cluster starts with most of them, because a command for each would take minutes on a busy machine.
+    terminal(first, f"for k in $(seq 855); do echo {entry}; done >>{AUTHORIZED}; systemctl start raft@1")
+    wait_ready(first, 1)
+    wait_for(lambda: json.loads(first.expect("key", "show", "--json"))["in_log"], "the list to move into the log")
+    add = f"raftctl key add {entry} on {'h' * 100}"
+    assert any("Remove keys" in terminal(first, add, status=None) for _ in range(20))
     first.expect("key", "remove", next(line["key"] for line in first.keys() if line["host"].startswith("hh")))
     terminal(first, add)
 
