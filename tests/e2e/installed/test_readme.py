@@ -66,7 +66,8 @@ def provision_a_new_first_host(hosts):
 
     def fails(reason):
         result = attempt_playbook(*arguments)
-        assert result.returncode != 0 and reason in result.stdout and "shop" not in new.read_config(), result.stdout[-3000:]
+        assert result.returncode != 0 and reason in result.stdout, result.stdout[-3000:]
+        assert re.findall(r"^name *= *(\S+)", new.read_config(), re.M) == ["example"]
         assert TOKEN_PREFIX not in result.stdout + result.stderr
 
     reinstall(new)
