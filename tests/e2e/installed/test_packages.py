@@ -513,7 +513,8 @@ def test_debian_packages_live(env):
             raise Skip("this kernel lets nobody mount an overlay here")
         life = f"V={version}\n{LIFE}"
         arguments = [directory / "copy", debs, ROOT / "packaging/debian/tests", life]
-        result = subprocess.run([*private, COPY, "sh", *arguments], capture_output=True, text=True, timeout=120, check=False)
+        # The script does all the work of this test, so only the test's own timeout limits it.
+        result = subprocess.run([*private, COPY, "sh", *arguments], capture_output=True, text=True, check=False)
         assert result.returncode == 0, f"{result.stdout}\n{result.stderr}"
 
 
