@@ -37,7 +37,10 @@ def wait_copy(host, k):
 
 
 def form(hosts, n):
-    hosts.form(n).expect("put", "key", VALUE)
+    first = hosts.form(n)
+    if n > 2:  # The second member stays a learner until a third one has joined.
+        wait_for(lambda: list(first.roles().values()) == ["voter"] * n, f"{n} voters", interval=0.2)
+    first.expect("put", "key", VALUE)
     for k in range(1, n + 1):
         wait_copy(hosts[k], k)
     return hosts[1], hosts[2]
@@ -125,7 +128,10 @@ def test_the_host_of_a_removed_member(env):
 def test_corruption_in_a_cluster_of_two(env):
     """The member cannot repair itself, because the other one is no quorum. The procedure that the catalogue names loses no write."""
     with FreshHosts(env) as hosts:
-        first, host = form(hosts, 2)
+        first, host = form(hosts, 3)
+        first.expect("member", "remove", 3)
+        hosts[3].kill()
+        assert first.roles() == {1: "voter", 2: "voter"}
         corrupt_log(host)
         logged(host, "(Keep the quarantined files)")
         assert host.raftctl("--timeout", 1000, "verify").returncode != 0
