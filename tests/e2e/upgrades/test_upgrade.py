@@ -130,6 +130,17 @@ class Mixed(Cluster):
         command = [os.path.join(directory, "raftctl"), "--config", self.config, *map(str, self.with_timeout(arguments))]
         return subprocess.run(command, capture_output=True, timeout=DEADLINE_S, check=False)
 
+    def expect_tool(self, directory, *arguments):
+        """Runs a command that only reads, and must succeed. Whatever its --timeout, an old raftctl calls a member unreachable if the
+        connection takes long, so its command is repeated for that one reason."""
+        def conclusive_result():
+            result = self.tool(directory, *arguments)
+            has_given_up = directory == self.old and result.returncode != 0 and b"unreachable" in result.stdout + result.stderr
+            return None if has_given_up else result
+
+        result = wait_for(conclusive_result, f"{directory}/raftctl {arguments} to reach every member")
+        assert result.returncode == 0, f"{directory} {arguments}: {result}"
+
     def use(self, process, directory):
         process.command[0] = os.path.join(directory, os.path.basename(process.command[0]))
 
@@ -220,8 +231,7 @@ def test_0_1_0_is_upgraded_under_load(env):
             cluster.snapshot_reaches(2, 5, load)  # and the other way round
             for directory in (old, env.bin):
                 for words in (("status",), ("member", "list"), ("dump", "--id", 1), ("dump", "--id", 5), ("verify",)):
-                    result = cluster.tool(directory, *words)
-                    assert result.returncode == 0, f"{directory} {words}: {result}"
+                    cluster.expect_tool(directory, *words)
             for k in (3, 4):
                 cluster.replace(k, env.bin)
                 load.wait_progress(200)
@@ -277,8 +287,7 @@ def test_a_release_is_upgraded_under_load(env, version):
             cluster.snapshot_reaches(1, 2, load)  # and the other way round
             for directory in (old, env.bin):
                 for words in (("status",), ("health",), ("member", "list"), ("dump", "--id", 1), ("dump", "--id", 3), ("verify",)):
-                    result = cluster.tool(directory, *words)
-                    assert result.returncode == 0, f"{directory} {words}: {result}"
+                    cluster.expect_tool(directory, *words)
             cluster.replace(2, env.bin)
             cluster.compare_copies()
             cluster.replace(1, old)
