@@ -15,7 +15,7 @@
 #define KINDS_MAX 8u	     /* of failures that are shrunk */
 #define FAILED_SEEDS_MAX 50u /* that the summary names */
 #define MISSES_OF_KIND_MAX 3u
-#define MISS_KINDS_MAX 64u /* Each call site of sim_miss is one kind, so this must exceed their number. */
+#define MISS_KINDS_MAX 64u /* This must exceed the number of checks that call sim_miss. */
 
 struct job {
 	struct sim_child child; /* pid 0: free */
@@ -87,7 +87,7 @@ static void print_goals(const struct sim_plan *plan)
 			printf(" --reach %s=%" PRIu64, sim_count_name(k), *sim_count(&copy, k));
 }
 
-/* A printed command that reproduces a failure needs --count-misses, or the run could end at an earlier call of sim_miss. */
+/* A run that tolerated failed timing checks must be repeated with --count-misses, or it could stop before its failure. */
 static const char *miss_option(const struct sim_plan *plan)
 {
 	return plan->counts_misses ? " --count-misses" : "";

@@ -127,7 +127,7 @@ def test_a_rollback_and_a_renewed_key(folder):
         host.terminal("\n".join(["cd /root", add_source[0], update, install]))
         assert VERSION in host.shell("raftd --version")
         rollback = manual.block("upgrading", "Roll back (downgrade)", "raft-kv=")
-        # This host has begun with a release after 0.x, so dpkg would ask about raft.conf without the option that the manual gives for scripts.
+        # This host was first installed with 1.0 or later, so a downgrade to 0.x prompts about raft.conf unless apt gets the manual's option.
         keep_file = re.search(r"`(-o Dpkg\S+)`", manual.section("older-installations", "Roll back to 0.x"))[1]
         host.terminal(rollback.partition(" raft-kv-http")[0].replace("VERSION", "0.11.0").replace("apt install", f"apt install --yes {keep_file}"))
         assert "0.11.0" in host.shell("raftd --version")
