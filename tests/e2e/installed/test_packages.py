@@ -10,6 +10,7 @@ import pathlib
 import re
 import shutil
 import subprocess
+import time
 
 import manual
 import pytest
@@ -60,6 +61,14 @@ def test_versions_agree():
     assert level_of(version) == int(level)
 
 
+def date_of_the_packages():
+    """Returns the day of the newest entry in Debian's changelog and in the spec, which must agree, as YYYY-MM-DD."""
+    debian = re.search(r"^ -- .*>  (\w+, \d+ \w+ \d+)", (ROOT / "packaging/debian/changelog").read_text(encoding="utf-8"), re.M)[1]
+    rpm = re.search(r"^%changelog\n\* (\w+ \w+ \d+ \d+)", (ROOT / "packaging/rpm/raft-kv.spec").read_text(encoding="utf-8"), re.M)[1]
+    assert time.strptime(debian, "%a, %d %b %Y") == time.strptime(rpm, "%a %b %d %Y")
+    return time.strftime("%Y-%m-%d", time.strptime(debian, "%a, %d %b %Y"))
+
+
 @pytest.mark.quick
 def test_the_manual_has_the_table_of_releases():
     """Versions rise and feature levels never fall. The manual gives the same levels, and the changelog the same commits."""
@@ -71,8 +80,10 @@ def test_the_manual_has_the_table_of_releases():
         listed += [(f"{version}.0", int(level)) for version, level in zip(versions, levels)]
     assert listed == [(row.version, row.level) for row in RELEASES]
     changelogs = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "CHANGELOG.md", ROOT / "docs/changelog/0.x.md"))
-    headings = dict(re.findall(r"^## (\S+) \((\w+)", changelogs, re.M))
-    assert [headings[row.version] for row in RELEASES] == [row.commit or "unreleased" for row in RELEASES]
+    headings = dict(re.findall(r"^## (\S+) \(([\w-]+)", changelogs, re.M))
+    for row in RELEASES:
+        # A commit cannot name itself, so the tree that is released has only the date.
+        assert headings[row.version] in ([row.commit] if row.commit else ["unreleased", date_of_the_packages()])
 
 
 def digests(directory):
