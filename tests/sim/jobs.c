@@ -15,7 +15,7 @@
 #define KINDS_MAX 8u	     /* of failures that are shrunk */
 #define FAILED_SEEDS_MAX 50u /* that the summary names */
 #define MISSES_OF_KIND_MAX 3u
-#define MISS_KINDS_MAX 64u /* This must exceed the number of checks that call sim_miss. */
+#define MISS_KINDS_MAX 64u
 
 struct job {
 	struct sim_child child; /* pid 0: free */
@@ -87,8 +87,7 @@ static void print_goals(const struct sim_plan *plan)
 			printf(" --reach %s=%" PRIu64, sim_count_name(k), *sim_count(&copy, k));
 }
 
-/* A run that tolerated failed timing checks must be repeated with --count-misses, or it could stop before its failure. */
-static const char *miss_option(const struct sim_plan *plan)
+static const char *count_misses_option(const struct sim_plan *plan)
 {
 	return plan->counts_misses ? " --count-misses" : "";
 }
@@ -112,7 +111,7 @@ static void print_failed(const struct sim_options *options, const struct sim_pla
 	       verdict->failure);
 	if (verdict->output != NULL && verdict->result.failure[0] == '\0')
 		printf("%s\n", verdict->output);
-	print_command(options, plan, miss_option(plan));
+	print_command(options, plan, count_misses_option(plan));
 }
 
 static void count_miss(struct campaign *campaign, const struct sim_plan *plan, const struct sim_miss *miss)
@@ -120,7 +119,7 @@ static void count_miss(struct campaign *campaign, const struct sim_plan *plan, c
 	unsigned k = 0;
 	while (k < campaign->n_miss_kinds && strcmp(campaign->miss_kinds[k].first.kind, miss->kind) != 0)
 		k++;
-	raft_assert(k < MISS_KINDS_MAX);
+	raft_assert(k < MISS_KINDS_MAX); /* If new checks have filled the table, raise this limit. */
 	if (k == campaign->n_miss_kinds)
 		campaign->miss_kinds[campaign->n_miss_kinds++].first = *miss;
 	campaign->miss_kinds[k].n++;
@@ -246,14 +245,14 @@ static void write_replay(const struct sim_options *options, const struct sim_shr
 	FILE *file = fopen(path, "we");
 	if (file != NULL) {
 		(void)fprintf(file, "# %s --replay %s%s --trace\n# fails at %" PRIu64 " us: %s\n", options->program, path,
-			      miss_option(&failure->plan), failure->failed_us, failure->kind);
+			      count_misses_option(&failure->plan), failure->failed_us, failure->kind);
 		sim_plan_write(&failure->plan, file);
 	}
 	if (file == NULL || fclose(file) != 0) {
 		printf("    %s cannot be written\n", path);
 		return;
 	}
-	printf("    again: %s --replay %s%s --trace\n", options->program, path, miss_option(&failure->plan));
+	printf("    again: %s --replay %s%s --trace\n", options->program, path, count_misses_option(&failure->plan));
 }
 
 static void shrink_failure(const struct sim_options *options, struct sim_shrink *failure)

@@ -19,7 +19,7 @@ struct sim_options {
 	uint64_t members;      /* 0: the seed decides */
 	const char *scene;     /* see sim_plan_draw_scene; NULL: the seed decides everything */
 	struct sim_plan goals; /* only what it is to reach */
-	/* One in this many seeds may fail a check of timing or internal behaviour (sim_miss). 0 tolerates none. */
+	/* The tolerance for failed checks that are not safety checks: 1000 allows one such failure in 1000 seeds, and 0 allows none. */
 	uint64_t seeds_per_miss;
 	unsigned jobs;
 	bool quiet;

@@ -61,8 +61,8 @@ def test_versions_agree():
     assert level_of(version) == int(level)
 
 
-def date_of_the_packages():
-    """Returns the day of the newest entry in Debian's changelog and in the spec, which must agree, as YYYY-MM-DD."""
+def package_release_date():
+    """Returns the date of the newest Debian changelog entry as YYYY-MM-DD, and checks that the rpm spec has the same date."""
     debian = re.search(r"^ -- .*>  (\w+, \d+ \w+ \d+)", (ROOT / "packaging/debian/changelog").read_text(encoding="utf-8"), re.M)[1]
     rpm = re.search(r"^%changelog\n\* (\w+ \w+ \d+ \d+)", (ROOT / "packaging/rpm/raft-kv.spec").read_text(encoding="utf-8"), re.M)[1]
     assert time.strptime(debian, "%a, %d %b %Y") == time.strptime(rpm, "%a %b %d %Y")
@@ -82,8 +82,8 @@ def test_the_manual_has_the_table_of_releases():
     changelogs = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "CHANGELOG.md", ROOT / "docs/changelog/0.x.md"))
     headings = dict(re.findall(r"^## (\S+) \(([\w-]+)", changelogs, re.M))
     for row in RELEASES:
-        # A commit cannot name itself, so the tree that is released has only the date.
-        assert headings[row.version] in ([row.commit] if row.commit else ["unreleased", date_of_the_packages()])
+        # The changelog gets a release's commit hash only after the release. Until then, its heading has the date or "unreleased".
+        assert headings[row.version] in ([row.commit] if row.commit else ["unreleased", package_release_date()])
 
 
 def digests(directory):

@@ -332,7 +332,7 @@ static void step_full(struct sim *sim, unsigned step)
 	} else if (step == 1) {
 		remember(sim);
 	} else if (step == 2) {
-		/* A leader with a full disk should have transferred leadership by now. The next step fails the run if it has not. */
+		/* A leader with a full disk must transfer leadership. A delay is tolerated here, and fails the test in step 3. */
 		if (has_full_leader(sim))
 			sim_miss(sim, "leader %u has a full disk, and is late in transferring leadership", sim_fault_leader(sim) + 1);
 		sim->silent = false;
