@@ -3,7 +3,7 @@
 
 #include "kv/client/base/memory.h"
 #include "common/base/assert.h"
-#include "kv/store/commands/number.h"
+#include "kv/format/number.h"
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #include "bridge/resp/protocol.h"
 
 #include "common/base/assert.h"
-#include "kv/store/commands/number.h"
+#include "kv/format/number.h"
 
 #include <stdio.h>
 #include <string.h>

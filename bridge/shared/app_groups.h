@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_BRIDGE_SHARED_APP_GROUPS_H
 #define RAFT_KV_BRIDGE_SHARED_APP_GROUPS_H
 
-#include "kv/store/app_table.h"
+#include "kv/format/app_table.h"
 
 #include <sys/stat.h>
 

@@ -23,7 +23,7 @@
 #define RAFT_LEVEL_MAJORITY_TIME 5u /* it follows the clocks of a majority, and an entry can step it */
 #define RAFT_LEVEL_SUBMIT 5u  /* members pass requests on to the leader (daemon/replicator/entries/submit.c) */
 #define RAFT_LEVEL_TERM_START 7u /* a snapshot offer says where the leader's term began (daemon/replicator/conflict.c) */
-#define RAFT_LEVEL_ATOMIC 9u /* a transaction can be all or nothing (kv/store/commands/transaction.h) */
+#define RAFT_LEVEL_ATOMIC 9u /* a transaction can be all or nothing (kv/format/transaction.h) */
 #define RAFT_LEVEL_LIMIT 255u /* it is one byte of a configuration */
 
 /* A program with a bug may send any number. A member that took over one near the end of the range could not count on from there, nor

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_KV_CATALOG_NAMES_H
 #define RAFT_KV_KV_CATALOG_NAMES_H
 
-#include "kv/store/http/layout.h"
+#include "kv/format/http_layout.h"
 
 #define CATALOG_PREFIX KV_HTTP_ROOT "catalog/"
 #define CATALOG_NOT_CHECKED "not checked yet" /* the output of a check before its first result */

@@ -8,7 +8,7 @@
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
-#include "kv/store/commands/transaction.h"
+#include "kv/format/transaction.h"
 
 enum {
 	GET_OFFSET_FLAGS = 0,

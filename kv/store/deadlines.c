@@ -3,7 +3,7 @@
 
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
-#include "kv/store/commands/transaction.h"
+#include "kv/format/transaction.h"
 #include "kv/store/tree/tree_build.h"
 
 #include <stdlib.h>

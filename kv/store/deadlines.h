@@ -9,7 +9,8 @@
 #ifndef RAFT_KV_KV_STORE_DEADLINES_H
 #define RAFT_KV_KV_STORE_DEADLINES_H
 
-#include "kv/store/limits.h"
+#include "kv/format/limits.h"
+#include "kv/store/tree/expected.h"
 #include "kv/store/tree/tree.h"
 
 #define KV_INDEX_KEY_SIZE_MAX (8u + KV_KEY_SIZE_MAX)

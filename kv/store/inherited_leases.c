@@ -3,7 +3,7 @@
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
 #include "kv/store/anchor.h"
-#include "kv/store/http/layout.h"
+#include "kv/format/http_layout.h"
 
 struct side_cursor {
 	enum kv_http_folder folder;

@@ -11,7 +11,7 @@ struct kv_inherited_lease {
 	uint32_t delay_ms;
 };
 
-/* Visits the live client leases, oldest first, and then the HTTP sessions in side keys (http/layout.h). */
+/* Visits the live client leases, oldest first, and then the HTTP sessions in side keys (kv/format/http_layout.h). */
 void kv_store_visit_leases(const struct kv_store *store, void (*visit)(void *arg, const struct kv_inherited_lease *lease), void *arg);
 
 /* Ends those of them that have a TTL, and their delays, and releases all their keys. Keys that detach get the revision `index`. */

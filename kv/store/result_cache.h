@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_KV_STORE_RESULT_CACHE_H
 #define RAFT_KV_KV_STORE_RESULT_CACHE_H
 
-#include "kv/store/limits.h"
+#include "kv/format/limits.h"
 #include "kv/store/tree/tree.h"
 
 /* Each stored result counts as this many extra bytes towards the size limit. This approximates the overhead of the tree that stores it. */

@@ -7,7 +7,7 @@
 #ifndef KV_RING_H
 #define KV_RING_H
 
-#include "kv/store/limits.h"
+#include "kv/format/limits.h"
 #include "kv/store/tree/reference.h"
 #include "kv/store/store.h"
 

@@ -33,7 +33,7 @@ struct kv_store {
 	uint64_t attributed; /* number of keys that have attributes */
 	/* An operation of feature level 7 has been applied. This is never reset, and also covers the cached results of such operations. */
 	bool extended;
-	bool http_converted; /* HTTP gateways use leases and attributes instead of side keys (http/layout.h). */
+	bool http_converted; /* HTTP gateways use leases and attributes instead of side keys (kv/format/http_layout.h). */
 	uint64_t applied;
 	uint64_t effort;
 	/* Total bytes of records that were overwritten or removed. A snapshot holds at most what was replaced since it was taken, and

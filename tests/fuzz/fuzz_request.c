@@ -1,5 +1,5 @@
 /*
- * Fuzzes what members and clients say to one another (kv/protocol/request.h, kv/store/commands/command.h): no bytes may crash a decoder, and
+ * Fuzzes what members and clients say to one another (kv/protocol/request.h, kv/format/command.h): no bytes may crash a decoder, and
  * what one accepts lies within what it was given.
  *
  * The first byte of an input chooses what the rest is: a frame as it is, a frame whose header is made to fit (a checksum
@@ -9,8 +9,8 @@
 #include "kv/protocol/admin.h"
 #include "kv/protocol/replication.h"
 #include "kv/protocol/backup.h"
-#include "kv/store/commands/command.h"
-#include "kv/store/commands/range.h"
+#include "kv/format/command.h"
+#include "kv/format/range.h"
 #include "kv/protocol/request.h"
 #include "kv/protocol/event_log.h"
 #include "kv/protocol/watch.h"

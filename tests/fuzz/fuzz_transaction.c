@@ -1,10 +1,10 @@
 /*
- * Fuzzes the steps of transactions (kv/store/commands/transaction.h).
+ * Fuzzes the steps of transactions (kv/format/transaction.h).
  * No input may crash the decoder or the store, and the store's results must be decodable.
  */
 #include "common/base/assert.h"
 #include "kv/store/snapshots/snapshot_stream.h"
-#include "kv/store/commands/transaction.h"
+#include "kv/format/transaction.h"
 
 #include <stdlib.h>
 #include <string.h>

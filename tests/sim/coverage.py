@@ -13,7 +13,7 @@ import re
 import subprocess
 import sys
 
-FOLDERS = ["daemon/raft", "daemon/storage", "daemon/replicator", "kv/store", "kv/protocol"]
+FOLDERS = ["daemon/raft", "daemon/storage", "daemon/replicator", "kv/format", "kv/store", "kv/protocol"]
 EXCLUDED = {
     "daemon/storage/disk/disk_posix.c": "drives a real disk; the simulator brings its own (tests/unit covers it)",
     "daemon/storage/disk/disk_posix_jobs.c": "the same: what its threads do (tests/unit)",

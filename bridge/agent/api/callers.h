@@ -3,7 +3,7 @@
 #define RAFT_KV_BRIDGE_AGENT_API_CALLERS_H
 
 #include "bridge/shared/http_listener.h"
-#include "kv/store/app_table.h"
+#include "kv/format/app_table.h"
 
 #include <sys/queue.h>
 

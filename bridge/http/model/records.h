@@ -4,7 +4,7 @@
 
 #include "bridge/shared/arena.h"
 #include "bridge/link/link.h"
-#include "kv/store/http/layout.h"
+#include "kv/format/http_layout.h"
 
 #define RESERVED_PREFIX KV_HTTP_ROOT
 #define COMPANION_PREFIX_SIZE 16u /* A reserved key that belongs to a client's key is this much longer. */

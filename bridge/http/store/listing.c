@@ -12,7 +12,7 @@
 #include "common/base/bytes.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
-#include "kv/store/commands/range.h"
+#include "kv/format/range.h"
 
 #define ATTEMPTS_MAX 8u
 /* A long listing catches up after this many pages or this time, because a fast writer leaves only a second or two of history. */

@@ -4,7 +4,7 @@
 #include "bridge/http/model/validation.h"
 #include "bridge/http/store/listing.h"
 #include "common/json/json.h"
-#include "kv/store/commands/range.h"
+#include "kv/format/range.h"
 
 void ui_write_range(struct evbuffer *out, struct line_word prefix, struct line_word from, unsigned limit)
 {

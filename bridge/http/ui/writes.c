@@ -4,7 +4,7 @@
 
 #include "bridge/http/model/validation.h"
 #include "common/json/json.h"
-#include "kv/store/commands/range.h"
+#include "kv/format/range.h"
 
 /* The store rejects the transaction if it has been converted to the other encoding since the read. */
 static struct evbuffer *begin_commit(struct store_call *call, enum lane_id lane, lane_handler handler)

@@ -3,7 +3,7 @@
 
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/http_token.h"
-#include "kv/store/http/layout.h"
+#include "kv/format/http_layout.h"
 
 #include <string.h>
 

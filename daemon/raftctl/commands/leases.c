@@ -7,7 +7,7 @@
 #include "daemon/raftctl/export/formats/key_file.h"
 #include "daemon/raftctl/terminal.h"
 #include "kv/catalog/names.h"
-#include "kv/store/http/layout.h"
+#include "kv/format/http_layout.h"
 
 #include <inttypes.h>
 #include <poll.h>

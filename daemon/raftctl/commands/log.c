@@ -14,7 +14,7 @@
 #include "common/base/minmax.h"
 #include "daemon/storage/storage.h"
 #include "kv/protocol/log_reader.h"
-#include "kv/store/commands/transaction.h"
+#include "kv/format/transaction.h"
 
 #include <inttypes.h>
 #include <stdio.h>

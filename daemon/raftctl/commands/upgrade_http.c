@@ -1,4 +1,4 @@
-/* `raftctl upgrade-http` asks the leader to convert the side keys of HTTP gateways (kv/store/http/layout.h). */
+/* `raftctl upgrade-http` asks the leader to convert the side keys of HTTP gateways (kv/format/http_layout.h). */
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/raftctl.h"
 

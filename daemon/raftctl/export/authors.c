@@ -2,7 +2,7 @@
 #include "daemon/raftctl/export/authors.h"
 
 #include "common/base/base64.h"
-#include "kv/store/commands/author.h"
+#include "kv/format/author.h"
 
 #include <inttypes.h>
 

@@ -12,7 +12,7 @@
 /* Asks the member for its credentials. ret->list is NULL if it has none. The caller calls key_view_fini in any case. */
 int authors_fetch_keys(struct ctl *ctl, uint64_t member, struct key_view *ret) __attribute__((warn_unused_result));
 
-/* These two take an encoded author (kv/store/commands/author.h), or NULL if the entry has none. `keys` may be NULL. */
+/* These two take an encoded author (kv/format/author.h), or NULL if the entry has none. `keys` may be NULL. */
 void authors_print_text(const struct keyring *keys, const uint8_t *author);
 void authors_write_json(const struct keyring *keys, const uint8_t *author, struct json *json);
 

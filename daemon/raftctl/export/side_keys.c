@@ -2,7 +2,7 @@
 #include "daemon/raftctl/export/side_keys.h"
 
 #include "common/base/minmax.h"
-#include "kv/store/http/layout.h"
+#include "kv/format/http_layout.h"
 
 #include <stdlib.h>
 

@@ -3,7 +3,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
-#include "kv/store/http/layout.h"
+#include "kv/format/http_layout.h"
 
 #include <unistd.h>
 

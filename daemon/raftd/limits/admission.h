@@ -2,7 +2,7 @@
  * Admission control decides whether a leader may accept a write without the state exceeding a limit. The simulator's members use it too.
  *
  * An accepted write reserves memory until it is applied. It reserves the most that it can add, whatever the writes in flight do first
- * (kv/store/commands/growth.h). Far from the limit, computing this needs no lookup except for the source of a copy or move.
+ * (kv/store/executor/growth.h). Far from the limit, computing this needs no lookup except for the source of a copy or move.
  *
  * If the reservation does not fit, the write is checked against the current store, without any reservations. If it does not fit there, it
  * gets ADMISSION_FULL. If it fits, it is accepted when it adds no memory or when nothing is reserved. Otherwise it gets ADMISSION_WAIT.
@@ -19,7 +19,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTD_LIMITS_ADMISSION_H
 #define RAFT_KV_DAEMON_RAFTD_LIMITS_ADMISSION_H
 
-#include "kv/store/commands/growth.h"
+#include "kv/store/executor/growth.h"
 
 /* A limit for the whole store, or for the keys that have a given prefix. */
 struct admission_limit {

@@ -1,6 +1,6 @@
 #include "daemon/raftd/limits/applications.h"
 
-#include "kv/store/commands/range.h"
+#include "kv/store/range_read.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -6,7 +6,7 @@
 #include "common/base/clock.h"
 #include "kv/protocol/admin.h"
 #include "kv/protocol/log_reader.h"
-#include "kv/store/commands/command.h"
+#include "kv/format/command.h"
 
 #include <string.h>
 #include <syslog.h>

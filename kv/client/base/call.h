@@ -6,8 +6,8 @@
 #define RAFT_KV_KV_CLIENT_BASE_CALL_H
 
 #include "kv/client/base/line.h"
-#include "kv/store/commands/range.h"
-#include "kv/store/commands/transaction.h"
+#include "kv/format/range.h"
+#include "kv/format/transaction.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -86,7 +86,7 @@ enum answer_kind {
 	ANSWER_PAGE,	     /* `data` holds one page of a range read; `number` is the store's revision at that read */
 	ANSWER_PROBLEM,
 	ANSWER_TEXT, /* `data` holds complete lines. */
-	ANSWER_APPS, /* `data` holds a valid table of applications (kv/store/app_table.h). */
+	ANSWER_APPS, /* `data` holds a valid table of applications (kv/format/app_table.h). */
 };
 
 /* The reply to a client's request, before a codec formats it. Keys in the reply still begin with the socket's key prefix. */

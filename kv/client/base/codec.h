@@ -9,7 +9,7 @@
 
 #include "kv/client/base/memory.h"
 #include "kv/client/base/call.h"
-#include "kv/store/changes.h"
+#include "kv/format/event.h"
 
 #include <stdbool.h>
 #include <stddef.h>

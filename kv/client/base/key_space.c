@@ -1,7 +1,7 @@
 #include "kv/client/base/key_space.h"
 
-#include "kv/store/commands/author.h"
-#include "kv/store/http/layout.h"
+#include "kv/format/author.h"
+#include "kv/format/http_layout.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -2,8 +2,8 @@
 #ifndef RAFT_KV_LINE_H
 #define RAFT_KV_LINE_H
 
-#include "kv/store/limits.h"
-#include "kv/store/commands/transaction.h"
+#include "kv/format/limits.h"
+#include "kv/format/transaction.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -3,7 +3,7 @@
 #define RAFT_KV_KV_CLIENT_BASE_LINE_DETAILS_H
 
 #include "kv/client/base/line.h"
-#include "kv/store/attributes.h"
+#include "kv/format/attributes.h"
 
 #define LINE_DETAILS_SIZE_MAX (256U + LINE_QUOTED_SIZE_MAX(KV_HOLDER_SIZE_MAX))
 

@@ -6,7 +6,7 @@
  */
 #include "kv/client/engine/internal.h"
 
-#include "kv/store/http/layout.h"
+#include "kv/format/http_layout.h"
 
 #include <string.h>
 #include <syslog.h>

@@ -3,7 +3,7 @@
 #include "kv/client/engine/internal.h"
 
 #include "kv/protocol/watch.h"
-#include "kv/store/app_table.h"
+#include "kv/format/app_table.h"
 
 #define LACKS_DATA_MS 1000U /* stale reads avoid a member for this long after it said that it has no data yet */
 

@@ -3,7 +3,7 @@
 #include "kv/client/base/key_space.h"
 #include "kv/client/base/line_details.h"
 #include "kv/client/line/line_protocol.h"
-#include "kv/store/app_table.h"
+#include "kv/format/app_table.h"
 #include "common/base/bytes.h"
 #include "common/base/assert.h"
 

@@ -8,7 +8,7 @@
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
 #include "kv/store/anchor.h"
-#include "kv/store/http/layout.h"
+#include "kv/format/http_layout.h"
 
 #define SESSION_ID_SIZE 36u
 /* The events of more side keys could exceed the memory of the change history, so watchers must then read the keys again. */

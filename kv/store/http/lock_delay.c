@@ -2,7 +2,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
-#include "kv/store/http/layout.h"
+#include "kv/format/http_layout.h"
 
 #define FOLDER_SIZE (sizeof KV_HTTP_LAST_FOLDER - 1)
 #define RUNNING_FLAGS 1u

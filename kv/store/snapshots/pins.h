@@ -17,7 +17,7 @@
 #ifndef KV_PINS_H
 #define KV_PINS_H
 
-#include "kv/store/tree/garbage.h"
+#include "kv/store/garbage.h"
 #include "kv/store/snapshots/snapshot_stream.h"
 
 #define KV_PINS_MAX 4u /* one more drops the pin that was asked for the longest ago */

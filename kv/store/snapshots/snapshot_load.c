@@ -14,7 +14,7 @@
 #include "kv/store/anchor.h"
 #include "kv/store/snapshots/snapshot_format.h"
 #include "kv/store/state.h"
-#include "kv/store/commands/transaction.h"
+#include "kv/format/transaction.h"
 #include "kv/store/tree/tree_build.h"
 
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
-#include "kv/store/limits.h"
+#include "kv/format/limits.h"
 #include "kv/store/tree/prefix.h"
 #include "kv/store/tree/reference.h"
 

@@ -10,7 +10,7 @@
 #ifndef KV_NODE_H
 #define KV_NODE_H
 
-#include "kv/store/attributes.h"
+#include "kv/format/attributes.h"
 
 #include <endian.h>
 #include <stdatomic.h>

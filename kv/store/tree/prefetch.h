@@ -5,6 +5,7 @@
 #ifndef RAFT_KV_KV_STORE_TREE_PREFETCH_H
 #define RAFT_KV_KV_STORE_TREE_PREFETCH_H
 
+#include "kv/store/tree/expected.h"
 #include "kv/store/tree/tree.h"
 
 /* The paths that kv_tree_guess has guessed for some keys. A wrong or outdated guess only costs a little time. */

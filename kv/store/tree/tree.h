@@ -11,7 +11,6 @@
 #define RAFT_KV_KV_STORE_TREE_TREE_H
 
 #include "kv/store/tree/node.h"
-#include "kv/store/store.h"
 
 #define KV_CACHE_LINE_SIZE 64u
 

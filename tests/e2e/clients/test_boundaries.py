@@ -11,7 +11,7 @@ from cluster import Cluster, wait_for, words_error, words_ok, words_value
 from injection.full_frames import FRAME_HEADER, FRAME_MAX, ITEM_HEADER, KEYS, STEPS_SIZE_MAX, VALUE_MAX, text
 from operating.membership_commands import Unstarted, done, refused
 
-KEY_MAX, STEPS_MAX, RETURNED_MAX = 1024, 4096, VALUE_MAX + 4096  # from kv/store/limits.h
+KEY_MAX, STEPS_MAX, RETURNED_MAX = 1024, 4096, VALUE_MAX + 4096  # from kv/format/limits.h
 MEMBER_FRAME_MAX = 8 << 20  # from common/transport/transport.h
 CHUNK_MAX = 256 << 10  # from daemon/replicator/wire.h
 KEY_LIST_MAX, KEY_LIST_HEADER, KEY_HEADER = 128 << 10, 16, 51  # from common/keys/README.md

@@ -40,7 +40,7 @@ def constants(header, enum):
     return {name.lower(): int(number) for name, number in re.findall(r"^\tKV_(?:REQUEST_|STEP_)?(\w+) =\s+(\d+)", body, re.M)}
 
 
-OPERATIONS = constants("kv/store/commands/transaction.h", "kv_step_operation")
+OPERATIONS = constants("kv/format/transaction.h", "kv_step_operation")
 REQUESTS = constants("kv/protocol/request.h", "kv_request_type")
 
 

@@ -6,7 +6,7 @@
 
 #include "daemon/storage/snapshots/snapshots.h"
 #include "daemon/replicator/wire.h"
-#include "kv/store/limits.h"
+#include "kv/format/limits.h"
 
 #include <inttypes.h>
 

@@ -10,7 +10,7 @@
 #include "tests/sim/sim.h"
 #include "tests/sim/clients/transfers.h"
 
-#include "kv/store/commands/command.h"
+#include "kv/format/command.h"
 
 #define REQUESTS_MAX 16u
 

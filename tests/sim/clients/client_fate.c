@@ -11,7 +11,7 @@
 #include "tests/sim/model/history.h"
 
 #include "common/base/assert.h"
-#include "kv/store/commands/command.h"
+#include "kv/format/command.h"
 
 #include <stdlib.h>
 

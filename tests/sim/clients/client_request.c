@@ -11,8 +11,8 @@
 #include "common/base/assert.h"
 #include "tests/sim/model/history.h"
 #include "tests/sim/model/status_name.h"
-#include "kv/store/commands/command.h"
-#include "kv/store/limits.h"
+#include "kv/format/command.h"
+#include "kv/format/limits.h"
 #include "tests/sim/clients/transactions.h"
 
 #include <inttypes.h>

@@ -7,7 +7,7 @@
 
 #include "tests/sim/sim.h"
 
-#include "kv/store/commands/transaction.h"
+#include "kv/format/transaction.h"
 
 #define SIM_STEPS_SIZE_MAX 2048u
 #define SIM_DEADLINE_NEVER (KV_TIME_MAX / 2) /* an expiry time that no run ever reaches */

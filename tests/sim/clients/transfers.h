@@ -28,7 +28,7 @@ struct sim_transfer {
 /* Generates a random transaction. `known` holds the last revision that the client saw for each key. */
 void sim_transfer_draw(struct sim_random *random, const uint64_t *known, uint64_t keys, uint64_t *next_value,
 		       struct sim_transfer *ret_transfer);
-/* Encodes the transaction in the format of kv/store/commands/transaction.h, and returns its size. */
+/* Encodes the transaction in the format of kv/format/transaction.h, and returns its size. */
 uint32_t sim_transfer_encode(const struct sim_transfer *transfer, uint8_t ret_steps[SIM_TRANSFER_SIZE_MAX]);
 
 #endif

@@ -6,7 +6,7 @@
 
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
-#include "kv/store/commands/transaction.h"
+#include "kv/format/transaction.h"
 #include "tests/sim/clients/hosts.h"
 
 #include <inttypes.h>

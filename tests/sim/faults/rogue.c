@@ -11,7 +11,7 @@
 #include "tests/sim/clients/transactions.h"
 
 #include "common/base/assert.h"
-#include "kv/store/limits.h"
+#include "kv/format/limits.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -9,7 +9,7 @@
 #include "tests/sim/faults/ending.h"
 
 #include "common/base/assert.h"
-#include "kv/store/commands/transaction.h"
+#include "kv/format/transaction.h"
 #include "tests/sim/checks/check.h"
 
 #define SECOND_US UINT64_C(1000000)

@@ -8,7 +8,7 @@
 #include "tests/sim/clients/watchers.h"
 
 #include "common/base/assert.h"
-#include "kv/store/tree/pack.h"
+#include "kv/store/pack.h"
 #include "kv/store/snapshots/snapshot_stream.h"
 
 #include <errno.h>

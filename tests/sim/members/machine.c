@@ -4,7 +4,7 @@
 #include "tests/sim/clients/submitters.h"
 
 #include "common/base/assert.h"
-#include "kv/store/commands/growth.h"
+#include "kv/store/executor/growth.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -3,7 +3,7 @@
 #include "tests/sim/model/model_internal.h"
 
 #include "common/base/assert.h"
-#include "kv/store/commands/command.h"
+#include "kv/format/command.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,12 +1,12 @@
 /*
- * A second store, written from kv/store/store.h and kv/store/commands/command.h alone and as simple as possible: what the real one answers is
+ * A second store, written from kv/store/store.h and kv/format/command.h alone and as simple as possible: what the real one answers is
  * compared with what this one does. Slow where slow is simpler; knows nothing of the real store's insides.
  */
 #ifndef RAFT_KV_SIM_MODEL_H
 #define RAFT_KV_SIM_MODEL_H
 
 #include "kv/store/changes.h"
-#include "kv/store/commands/command.h"
+#include "kv/format/command.h"
 #include "kv/store/store.h"
 
 #define MODEL_SEEN_MAX 6u

@@ -1,13 +1,13 @@
 /*
- * Implements transactions and key expiry in the reference model. It follows the specification in kv/store/commands/transaction.h,
+ * Implements transactions and key expiry in the reference model. It follows the specification in kv/format/transaction.h,
  * and was written independently of the store. Size limits and exponents are not modelled, because simulated clients never exercise them.
  */
 #include "tests/sim/model/model_internal.h"
 
 #include "common/base/assert.h"
-#include "kv/store/limits.h"
-#include "kv/store/commands/number.h"
-#include "kv/store/commands/transaction.h"
+#include "kv/format/limits.h"
+#include "kv/format/number.h"
+#include "kv/format/transaction.h"
 
 #include <inttypes.h>
 #include <stdio.h>

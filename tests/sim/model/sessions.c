@@ -10,8 +10,8 @@
 
 #include "common/base/assert.h"
 
-#include "kv/store/commands/command.h"
-#include "kv/store/limits.h"
+#include "kv/format/command.h"
+#include "kv/format/limits.h"
 
 #include <inttypes.h>
 

@@ -1,7 +1,8 @@
 /* See bridge_fixture.h. */
 #include "tests/unit/bridge/bridge_fixture.h"
 #include "common/base/bytes.h"
-#include "kv/store/commands/growth.h"
+#include "kv/store/executor/growth.h"
+#include "kv/store/range_read.h"
 
 #include <errno.h>
 #include <fcntl.h>

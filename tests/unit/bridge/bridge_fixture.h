@@ -8,7 +8,7 @@
 
 #include "kv/protocol/admin.h"
 #include "kv/protocol/request.h"
-#include "kv/store/commands/range.h"
+#include "kv/format/range.h"
 #include "kv/store/store.h"
 #include "tests/unit/common/transport/zmq_send.h"
 

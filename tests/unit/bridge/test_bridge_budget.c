@@ -15,7 +15,8 @@
 #include "common/service/service.h"
 #include "kv/protocol/facts.h"
 #include "kv/protocol/watch.h"
-#include "kv/store/app_table.h"
+#include "kv/format/app_table.h"
+#include "kv/store/range_read.h"
 #include "kv/store/store.h"
 
 #include <errno.h>

@@ -9,7 +9,7 @@ import termios
 from cluster import wait_for, words_ok, words_value
 from kvclient import join
 
-# These sizes are from kv/protocol/request.h, and from command.h and transaction.h in kv/store/commands.
+# These sizes are from kv/protocol/request.h, and from command.h and transaction.h in kv/format.
 FRAME_MAX = 4 << 20
 FRAME_FILL_MAX = FRAME_MAX - 40
 FRAME_HEADER, ITEM_HEADER, COMMAND_HEADER, REPLY_HEADER, STEP_HEADER = 32, 16, 48, 24, 16

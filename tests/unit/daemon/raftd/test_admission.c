@@ -1,11 +1,11 @@
 /*
- * Tests the estimate of how much a command enlarges the store (kv/store/commands/growth.h), and the leader's size limit
+ * Tests the estimate of how much a command enlarges the store (kv/store/executor/growth.h), and the leader's size limit
  * (daemon/raftd/limits/admission.h). Estimates for random writes are compared with their real growth.
  */
 #include "daemon/raftd/limits/admission.c"
 
 #include "kv/store/tree/node.h"
-#include "kv/store/commands/range.h"
+#include "kv/store/range_read.h"
 #include "tests/unit/kv/store/random_steps.h"
 
 #define MIB (UINT64_C(1) << 20)

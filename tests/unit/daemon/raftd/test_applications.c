@@ -3,7 +3,7 @@
  * (kv/protocol/applications.h).
  */
 #include "daemon/raftd/limits/applications.h"
-#include "kv/store/commands/range.h"
+#include "kv/store/range_read.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

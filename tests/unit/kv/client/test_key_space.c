@@ -3,6 +3,7 @@
 #include "kv/client/line/line_protocol.h"
 #include "kv/client/engine/request.h"
 #include "kv/protocol/request.h"
+#include "kv/store/range_read.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

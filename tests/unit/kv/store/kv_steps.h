@@ -5,7 +5,7 @@
 #define RAFT_KV_TESTS_UNIT_KV_STORE_KV_STEPS_H
 
 #include "kv/store/snapshots/snapshot_stream.h"
-#include "kv/store/commands/transaction.h"
+#include "kv/format/transaction.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

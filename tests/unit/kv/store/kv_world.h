@@ -6,7 +6,7 @@
 #define TESTS_KV_WORLD_H
 
 #include "kv/store/snapshots/snapshot_stream.h"
-#include "kv/store/commands/transaction.h"
+#include "kv/format/transaction.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

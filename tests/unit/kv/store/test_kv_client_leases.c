@@ -2,8 +2,8 @@
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
 #include "kv/protocol/watch.h"
-#include "kv/store/commands/growth.h"
-#include "kv/store/commands/range.h"
+#include "kv/store/executor/growth.h"
+#include "kv/store/range_read.h"
 #include "tests/unit/kv/store/client_leases.h"
 #include "tests/unit/kv/store/random_steps.h"
 

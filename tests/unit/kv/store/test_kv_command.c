@@ -1,8 +1,8 @@
 /*
- * Commands as bytes (kv/store/commands/command.h): the golden bytes of the format, what the decoder refuses, and that no bytes at all
+ * Commands as bytes (kv/format/command.h): the golden bytes of the format, what the decoder refuses, and that no bytes at all
  * make it read outside of what it was given.
  */
-#include "kv/store/commands/command.h"
+#include "kv/format/command.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

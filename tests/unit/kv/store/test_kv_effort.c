@@ -7,9 +7,9 @@
 #include "common/base/assert.h"
 #include "daemon/raftd/requests/watches.c"
 #include "daemon/raftd/member.h"
-#include "kv/store/tree/garbage.h"
-#include "kv/store/tree/pack.h"
-#include "kv/store/commands/range.h"
+#include "kv/store/garbage.h"
+#include "kv/store/pack.h"
+#include "kv/store/range_read.h"
 #include "tests/unit/kv/store/kv_steps.h"
 
 #include <unistd.h>

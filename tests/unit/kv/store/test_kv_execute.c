@@ -1,7 +1,7 @@
 /*
- * Tests the effect of each kind of transaction step on the store (kv/store/commands/execute.c).
+ * Tests the effect of each kind of transaction step on the store (kv/store/executor/execute.c).
  */
-#include "kv/store/commands/growth.h"
+#include "kv/store/executor/growth.h"
 #include "tests/unit/kv/store/kv_steps.h"
 
 #include <xxhash.h>

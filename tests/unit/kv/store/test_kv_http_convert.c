@@ -1,6 +1,6 @@
 /* Tests the conversion of the side keys of release 0.6, and the rejection of the wrong layout (kv/store/http/). */
 #include "kv/store/changes.h"
-#include "kv/store/commands/range.h"
+#include "kv/store/range_read.h"
 #include "tests/unit/kv/store/client_leases.h"
 
 #define LIVE "11111111-1111-1111-1111-111111111111"

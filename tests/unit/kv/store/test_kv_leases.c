@@ -2,7 +2,7 @@
 #include "tests/unit/kv/store/kv_steps.h"
 
 #include "common/base/bytes.h"
-#include "kv/store/limits.h"
+#include "kv/format/limits.h"
 
 static struct kv_reply lease(struct bench *bench, uint64_t id, uint32_t lasts_ms)
 {

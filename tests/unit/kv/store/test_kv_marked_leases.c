@@ -1,7 +1,7 @@
 /* Tests the rules of the feature levels 8 and 9 for leases, and that entries with an older mark or none keep their rules. */
 #include "tests/unit/kv/store/client_leases.h"
 
-#include "kv/store/http/layout.h"
+#include "kv/format/http_layout.h"
 #include "kv/store/lease_owners.h"
 
 #define UPDATE(key, value) STEP(KV_STEP_SET, key, ARGUMENT(value), .flags = KV_SET_KEEP_HOLDER | KV_SET_IF_CHANGED)

@@ -1,9 +1,9 @@
 /*
- * Tests the store's memory upkeep between commands: defragmentation (kv/store/tree/pack.h) and incremental freeing
- * (kv/store/tree/garbage.h).
+ * Tests the store's memory upkeep between commands: defragmentation (kv/store/pack.h) and incremental freeing
+ * (kv/store/garbage.h).
  */
-#include "kv/store/tree/garbage.h"
-#include "kv/store/tree/pack.h"
+#include "kv/store/garbage.h"
+#include "kv/store/pack.h"
 #include "tests/unit/kv/store/kv_steps.h"
 
 #include <malloc.h>

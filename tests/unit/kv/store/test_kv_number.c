@@ -1,7 +1,7 @@
 /*
- * Tests the parsing of integers and decimals, and exact decimal addition (kv/store/commands/number.h).
+ * Tests the parsing of integers and decimals, and exact decimal addition (kv/format/number.h).
  */
-#include "kv/store/commands/number.h"
+#include "kv/format/number.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* Tests paged range reads: their contents, their size limits, and malformed input. */
-#include "kv/store/commands/range.h"
+#include "kv/store/range_read.h"
 #include "kv/protocol/request.h"
 
 #include <setjmp.h>

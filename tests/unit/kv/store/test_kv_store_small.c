@@ -13,9 +13,9 @@
 #include "kv/store/tree/tree_check.c"
 #include "kv/store/snapshots/snapshot.c"
 #include "kv/store/deadlines.c"
-#include "kv/store/commands/execute.c"
+#include "kv/store/executor/execute.c"
 #include "kv/store/expire.c"
-#include "kv/store/commands/growth.c"
+#include "kv/store/executor/growth.c"
 #include "kv/store/result_cache.c"
 #include "kv/store/store.c"
 

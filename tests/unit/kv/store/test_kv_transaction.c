@@ -1,8 +1,8 @@
 /*
- * Tests the encoding of transaction steps and results (kv/store/commands/transaction.h) against the bytes in kv/README.md. The decoder must
+ * Tests the encoding of transaction steps and results (kv/format/transaction.h) against the bytes in kv/README.md. The decoder must
  * reject malformed input and never read out of bounds.
  */
-#include "kv/store/commands/transaction.h"
+#include "kv/format/transaction.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,0 +1,89 @@
+/*
+ * Range reads: the request, the page of keys in its reply, and their encoding (see kv/README.md).
+ *
+ * Each page is read from a single state of the store. The next page continues after the last key, but may see a newer state, because the
+ * member keeps nothing between pages.
+ */
+#ifndef RAFT_KV_KV_FORMAT_RANGE_H
+#define RAFT_KV_KV_FORMAT_RANGE_H
+
+#include "kv/format/attributes.h"
+#include "kv/format/limits.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* A key with its value, as ranges, dumps and snapshots return it. */
+struct kv_item {
+	const uint8_t *key;
+	uint16_t key_size;
+	const uint8_t *value;
+	uint32_t value_size;
+	uint64_t revision;
+	uint64_t deadline;	/* This is 0 if the key has no TTL. */
+	uint64_t lease;		/* This is 0 if the key has no lease. */
+	uint64_t lease_left_ms; /* This has the same meaning as in struct kv_details. */
+	struct kv_attributes attributes;
+};
+
+/* Encoded size of a key with its value in a range page or dump page. It excludes the optional fields after the value. */
+#define KV_ITEM_SIZE(key_size, value_size) (16u + (size_t)(key_size) + (size_t)(value_size))
+#define KV_ITEM_TRAILER_SIZE_MAX (8u + KV_DETAILS_SIZE)
+size_t kv_item_size(const struct kv_item *item); /* KV_ITEM_SIZE, plus the optional fields that are not zero */
+void kv_item_encode(uint8_t *data, const struct kv_item *item);
+/* Decodes the first item and advances `*items`. Returns false at the end, or if the item is malformed. */
+bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *ret_item);
+
+/* Flags that are valid for all read requests: GET, READ and RANGE. */
+#define KV_GET_STALE 1u	   /* any member may reply from its local, possibly outdated state */
+#define KV_GET_ORDERED 16u /* reply only after all earlier commands are applied; members of version 0.4 reject this flag */
+/* Flags that are valid only for RANGE requests. */
+#define KV_RANGE_AFTER 2u /* exclude the key `from` itself */
+#define KV_RANGE_KEYS 4u  /* return only the keys, without their values */
+#define KV_RANGE_COUNT 8u /* return only the number of keys, and ignore `limit` */
+/* Members before 0.7 reject the next two flags. */
+#define KV_RANGE_DETAILS 32u /* return deadlines, leases with their remaining time at the last entry, and attributes */
+/* Skips keys without a lease. To bound its work, a page may end with one such key, without its value, which only serves as the cursor. */
+#define KV_RANGE_LEASED 64u
+
+struct kv_range {
+	uint8_t flags;
+	uint32_t limit;	     /* maximum number of keys in the page; 0: as many as fit */
+	const uint8_t *from; /* may be empty */
+	size_t from_size;
+	const uint8_t *end; /* exclusive upper bound; empty if the range is unbounded */
+	size_t end_size;
+};
+
+#define KV_RANGE_HEADER_SIZE 8u
+#define KV_RANGE_BODY_SIZE(from_size, end_size) (KV_RANGE_HEADER_SIZE + (uint32_t)(from_size) + (uint32_t)(end_size))
+#define KV_RANGE_BODY_SIZE_MAX KV_RANGE_BODY_SIZE(KV_KEY_SIZE_MAX, KV_KEY_SIZE_MAX)
+void kv_range_encode(uint8_t *body, const struct kv_range *range);		    /* `body` must hold KV_RANGE_BODY_SIZE bytes */
+bool kv_range_decode(const uint8_t *body, size_t size, struct kv_range *ret_range); /* the decoded keys point into `body` */
+
+/* Writes the exclusive end of the prefix's key range to `buf`. Returns its size, which is at most `prefix_size`, or 0 if the range is
+ * unbounded. */
+size_t kv_prefix_end(const uint8_t *prefix, size_t prefix_size, uint8_t *buf);
+
+/* The reply to a range request. */
+struct kv_range_page {
+	uint64_t count;	      /* number of items in this page, or with KV_RANGE_COUNT the number of keys in the range */
+	uint32_t skipped;     /* the keys that KV_RANGE_LEASED has left out; this is not encoded */
+	bool more;	      /* the range has more keys after this page */
+	uint64_t applied;     /* the store's applied index; it travels in the reply's header, not in the encoded page */
+	const uint8_t *items; /* the items that have not been decoded yet */
+	size_t items_size;
+};
+#define KV_RANGE_PAGE_HEADER_SIZE 16u
+
+/* Size limit of a page, so that a range read does not delay other requests. A page with a single item may be larger. */
+#define KV_RANGE_SIZE_MAX (256u * 1024u)
+#define KV_RANGE_DATA_SIZE_MAX (KV_RANGE_PAGE_HEADER_SIZE + 16u + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX + KV_ITEM_TRAILER_SIZE_MAX)
+
+/* Writes the header of a page, which its items follow. `only_counts` says that the request had KV_RANGE_COUNT. */
+void kv_range_page_encode_header(uint8_t *data, const struct kv_range_page *page, bool only_counts);
+bool kv_range_page_decode(const uint8_t *data, size_t size, struct kv_range_page *ret_page); /* validates all items of the page */
+bool kv_range_item_decode(struct kv_range_page *page, struct kv_item *ret_item);	     /* returns false after the last item */
+
+#endif

@@ -1,0 +1,144 @@
+#include "kv/store/range_read.h"
+
+#include "common/base/assert.h"
+#include "kv/format/http_layout.h"
+#include "kv/store/state.h"
+
+#include <string.h>
+
+#define SKIPPED_KEYS_MAX 8192u /* A page skips about as many keys as it could hold. */
+
+static bool is_inside(const struct kv_record *record, const struct kv_range *range)
+{
+	return range->end_size == 0 || kv_record_compare(record, range->end, range->end_size, 0) < 0;
+}
+
+/* Positions the path at the first key of the range. Returns false if the range is empty. */
+static bool begin(struct kv_node *root, const struct kv_range *range, struct kv_path *ret_path)
+{
+	bool more;
+
+	kv_tree_seek(root, range->from, range->from_size, ret_path);
+	more = (range->flags & KV_RANGE_AFTER) != 0 && ret_path->found ? kv_path_next(ret_path) : kv_path_settle(ret_path);
+	return more && is_inside(kv_path_record(ret_path), range);
+}
+
+static struct kv_usage range_usage(struct kv_node *root, const struct kv_range *range)
+{
+	struct kv_sum before, until;
+	struct kv_path path;
+
+	if (!begin(root, range, &path))
+		return (struct kv_usage){.keys = 0};
+	before = kv_path_sum_before(&path);
+	until = root->sum;
+	if (range->end_size > 0) {
+		kv_tree_seek(root, range->end, range->end_size, &path);
+		until = kv_path_sum_before(&path);
+	}
+	return (struct kv_usage){.keys = until.keys - before.keys, .bytes = until.bytes - before.bytes};
+}
+
+struct kv_usage kv_tree_usage(struct kv_node *root, const uint8_t *prefix, size_t prefix_size)
+{
+	uint8_t end[KV_INDEX_KEY_SIZE_MAX];
+	struct kv_range range = {.from = prefix, .from_size = prefix_size, .end = end};
+
+	raft_assert(prefix_size <= sizeof end);
+	range.end_size = kv_prefix_end(prefix, prefix_size, end);
+	return range_usage(root, &range);
+}
+
+struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *prefix, size_t prefix_size)
+{
+	return kv_tree_usage(store->tree.root, prefix, prefix_size);
+}
+
+bool kv_range_is_rejected(const struct kv_store *store, const struct kv_range *range)
+{
+	unsigned level = (range->flags & KV_RANGE_DETAILS) != 0 ? KV_COMMAND_LEVEL_ATTRIBUTES : RAFT_LEVEL_MIN;
+	size_t prefix_size;
+
+	if (!kv_http_rejects(store->http_converted, kv_http_layout_of(range->from, range->from_size), level))
+		return false;
+	/* A wider range may continue from a key of the folder. The end of the folder's own range differs from its name in the last byte. */
+	enum kv_http_folder folder = kv_http_folder_of(range->from, range->from_size, &prefix_size);
+	size_t shared = prefix_size + strlen(kv_http_folder_name(folder)) - 1;
+	return range->end_size > shared && memcmp(range->from, range->end, shared) == 0;
+}
+
+/* Number of records to prefetch during a range read, whose time is dominated by cache misses. */
+#define AHEAD 6u
+
+/* Prefetches the records that follow the path's current record in its leaf.
+ * It must be inlined, because gcc removes calls of a function that does nothing but prefetch. */
+__attribute__((always_inline)) static inline void prefetch_ahead(const struct kv_path *path)
+{
+	const struct kv_node *leaf = path->steps[path->height - 1].node;
+	unsigned slot = path->steps[path->height - 1].slot;
+
+	for (unsigned k = slot == 0 ? 1 : AHEAD; k <= AHEAD && slot + k < leaf->count; k++)
+		for (unsigned at = 0; at < 320; at += 64) /* enough cache lines for a record with a 256-byte value */
+			__builtin_prefetch((const uint8_t *)leaf->records[slot + k] + at);
+}
+
+static void add_details(const struct kv_store *store, const struct kv_record *record, struct kv_item *item)
+{
+	item->deadline = kv_store_deadline(store, record);
+	item->lease = kv_record_lease(record);
+	item->lease_left_ms = kv_leases_left(&store->leases, item->lease, 0);
+	item->attributes = kv_record_attributes(record);
+}
+
+/* Encodes items after the page header until the page is full. Returns the size of the page, including the header. */
+static size_t read_items(const struct kv_store *store, const struct kv_range *range, uint8_t *data, struct kv_range_page *page)
+{
+	size_t size = KV_RANGE_PAGE_HEADER_SIZE;
+	struct kv_path path;
+	bool more, has_cursor = false;
+
+	for (more = begin(store->tree.root, range, &path); more; more = kv_path_next(&path) && is_inside(kv_path_record(&path), range)) {
+		const struct kv_record *record = kv_path_record(&path);
+		bool is_unwanted = (range->flags & KV_RANGE_LEASED) != 0 && kv_record_lease(record) == 0;
+		struct kv_item item = {
+			.key = kv_record_key(record),
+			.key_size = (uint16_t)kv_record_key_size(record),
+			.value = kv_record_value(record),
+			.value_size = (range->flags & KV_RANGE_KEYS) != 0 || is_unwanted ? 0 : kv_record_value_size(record),
+			.revision = kv_record_revision(record),
+		};
+
+		prefetch_ahead(&path);
+		if (is_unwanted && page->skipped < SKIPPED_KEYS_MAX) {
+			page->skipped++;
+			continue;
+		}
+		if ((range->flags & KV_RANGE_DETAILS) != 0)
+			add_details(store, record, &item);
+		size_t item_size = kv_item_size(&item);
+		page->more = has_cursor || (page->count > 0 && (size + item_size > KV_RANGE_SIZE_MAX || page->count == range->limit));
+		if (page->more)
+			break;
+		has_cursor = is_unwanted;
+		kv_item_encode(data + size, &item);
+		size += item_size;
+		page->count++;
+	}
+	return size;
+}
+
+size_t kv_range_read(const struct kv_store *store, const struct kv_range *range, uint8_t *data, struct kv_range_page *ret_page)
+{
+	struct kv_range_page page = {.applied = store->applied};
+	bool only_counts = (range->flags & KV_RANGE_COUNT) != 0;
+	size_t size = KV_RANGE_PAGE_HEADER_SIZE;
+
+	if (only_counts)
+		page.count = range_usage(store->tree.root, range).keys;
+	else
+		size = read_items(store, range, data, &page);
+	raft_assert(size <= KV_RANGE_DATA_SIZE_MAX);
+	kv_range_page_encode_header(data, &page, only_counts);
+	*ret_page = page;
+	return size;
+}
