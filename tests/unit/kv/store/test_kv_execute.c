@@ -1,5 +1,5 @@
 /*
- * Tests the effect of each kind of transaction step on the store (kv/store/executor/execute.c).
+ * Tests the effect of each kind of transaction step on the store (kv/store/executor/).
  */
 #include "kv/store/executor/growth.h"
 #include "tests/unit/kv/store/kv_steps.h"
