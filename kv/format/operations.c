@@ -1,19 +1,20 @@
 #include "kv/format/operations.h"
 
-#include "kv/format/transaction.h"
-
 #define TTL(mode) (1u << KV_DEADLINE_##mode)
 #define ATTACH(mode) (1u << KV_ATTACH_##mode)
+#define NUMBERS(count, min, max) .numbers = (count), .number_min = (min), .number_max = (max)
 
 static const struct kv_step_type operations[] = {
-#define OPERATION(constant, text, first_level, key, second, growth, handler, ...)                                                          \
-	[KV_STEP_##constant] = {.name = (text),                                                                                            \
-				.level = (first_level),                                                                                    \
-				.target = KV_TARGET_##key,                                                                                 \
-				.argument = KV_ARGUMENT_##second,                                                                          \
-				.effect = KV_EFFECT_##growth,                                                                              \
-				.writes = KV_EFFECT_##growth != KV_EFFECT_READ,                                                            \
-				__VA_ARGS__},
+#define OPERATION(constant, number, text, first_level, key, second, growth, returned, event, handler, ...)                                 \
+	[constant] = {.name = (text),                                                                                                      \
+		      .level = (first_level),                                                                                              \
+		      .target = KV_TARGET_##key,                                                                                           \
+		      .argument = KV_ARGUMENT_##second,                                                                                    \
+		      .effect = KV_EFFECT_##growth,                                                                                        \
+		      .returns = KV_RETURNS_##returned,                                                                                    \
+		      .put_event = (event),                                                                                                \
+		      .writes = KV_EFFECT_##growth != KV_EFFECT_READ,                                                                      \
+		      __VA_ARGS__},
 #include "kv/format/operations.def"
 };
 const unsigned kv_operation_count = sizeof operations / sizeof operations[0] - 1;

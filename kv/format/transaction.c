@@ -10,6 +10,7 @@
 #include "common/base/minmax.h"
 #include "kv/format/number.h"
 #include "kv/format/http_layout.h"
+#include "kv/format/operations.h"
 
 enum {
 	STEP_OFFSET_OPERATION = 0,
@@ -68,6 +69,14 @@ bool kv_step_argument_is_key(const struct kv_step *step)
 	enum kv_argument argument = kv_step_type(step->operation)->argument;
 
 	return argument == KV_ARGUMENT_SOURCE || (argument == KV_ARGUMENT_CURSOR && step->argument != NULL);
+}
+
+bool kv_step_returns_stored(const struct kv_step *step)
+{
+	const struct kv_step_type *type = kv_step_type(step->operation);
+	bool is_declined = (type->flags & ~step->flags & KV_STEP_VALUE) != 0;
+
+	return type->returns != KV_RETURNS_NOTHING && type->returns != KV_RETURNS_DECIMAL && !is_declined;
 }
 
 /* Steps --------------------------------------------------------------------------------------------------- */
@@ -145,12 +154,18 @@ void kv_step_encode(const struct kv_step *step, uint8_t *buf)
 		kv_attributes_encode(&step->attributes, buf + step->anchor_size);
 }
 
+static bool deadline_rules_agree(unsigned rules)
+{
+	if ((rules & KV_STEP_IF_NO_DEADLINE) != 0 && rules != KV_STEP_IF_NO_DEADLINE)
+		return false;
+	return (rules & (KV_STEP_IF_LATER | KV_STEP_IF_EARLIER)) != (KV_STEP_IF_LATER | KV_STEP_IF_EARLIER);
+}
+
 /* Returns true if the step's sizes, condition and flags are allowed for its operation. */
 static bool fits_operation(const struct kv_step *step)
 {
 	const struct kv_step_type *operation = kv_step_type(step->operation);
 	const struct kv_condition_type *condition = kv_condition_type(step->condition);
-	unsigned deadline_rules = step->operation == KV_STEP_EXPIRE ? step->flags & KV_STEP_DEADLINE_RULES : 0;
 
 	if (operation == NULL || condition == NULL)
 		return false;
@@ -169,20 +184,23 @@ static bool fits_operation(const struct kv_step *step)
 		return false;
 	if ((step->flags & ~(operation->flags | KV_STEP_ATOMIC | (step->operation != KV_STEP_CHECK ? KV_STEP_THEN : 0))) != 0)
 		return false;
-	if ((deadline_rules & KV_STEP_IF_NO_DEADLINE) != 0 && deadline_rules != KV_STEP_IF_NO_DEADLINE)
-		return false;
-	return (deadline_rules & (KV_STEP_IF_LATER | KV_STEP_IF_EARLIER)) != (KV_STEP_IF_LATER | KV_STEP_IF_EARLIER);
+	return !kv_has_deadline_rules(operation) || deadline_rules_agree(step->flags & KV_STEP_DEADLINE_RULES);
+}
+
+static bool is_in_range(const struct kv_step_type *type, int64_t number)
+{
+	return number >= type->number_min && number <= type->number_max;
 }
 
 static bool numbers_in_range(const struct kv_step *step)
 {
+	const struct kv_step_type *type = kv_step_type(step->operation);
+
 	if (step->time > KV_TIME_MAX || step->wanted_deadline > KV_TIME_MAX)
 		return false;
-	if (step->operation == KV_STEP_OVERWRITE)
-		return step->first >= 0;
-	if (step->operation == KV_STEP_CLEAR)
-		return step->first >= 1 && step->first <= (int64_t)KV_REMOVED_KEYS_MAX;
-	if (step->operation == KV_STEP_KEYS)
+	if ((type->numbers > 0 && !is_in_range(type, step->first)) || (type->numbers > 1 && !is_in_range(type, step->last)))
+		return false;
+	if (type->argument == KV_ARGUMENT_CURSOR)
 		return (step->flags & KV_STEP_VALUE) != 0 ? step->first > 0 : step->first == 0 && step->argument_size == 0;
 	return true;
 }
@@ -377,9 +395,11 @@ bool kv_steps_mute(uint8_t *bytes, size_t size)
 
 bool kv_result_is_incomplete(const struct kv_step *step, const struct kv_result *result)
 {
+	const struct kv_step_type *type = kv_step_type(step->operation);
+
 	if (result->status == KV_STEP_OK)
-		return result->more && step->operation == KV_STEP_CLEAR;
-	bool lacks_source_or_lease = kv_step_type(step->operation)->argument == KV_ARGUMENT_SOURCE || step->operation == KV_STEP_PUT;
+		return result->more && kv_writes_prefix(type);
+	bool lacks_source_or_lease = type->argument == KV_ARGUMENT_SOURCE || (step->flags & KV_STEP_LEASE) != 0;
 	return result->status != KV_STEP_NOT_FOUND || lacks_source_or_lease;
 }
 

@@ -15,7 +15,6 @@
 
 #include "kv/format/attributes.h"
 #include "kv/format/command.h"
-#include "kv/format/operations.h"
 
 #include "common/base/entry.h"
 
@@ -26,35 +25,10 @@
 /* An encoded transaction, with all its keys and values, must fit into one log entry. */
 #define KV_STEPS_SIZE_MAX (RAFT_ENTRY_SIZE_MAX - KV_COMMAND_HEADER_SIZE)
 
+/* operations.def describes each operation. */
 enum kv_step_operation {
-	KV_STEP_CHECK = 1, /* only tests its condition; all checks must precede the other steps */
-	KV_STEP_GET = 2,   /* returns the key's deadline (0: none) in result.number, and with KV_STEP_VALUE also its value */
-	KV_STEP_SIZE = 3,  /* returns the size of the value in result.number */
-	KV_STEP_PART = 4,  /* returns bytes `first` to `last` of the value, inclusive; negative offsets count from the end */
-	KV_STEP_PUT = 5,   /* stores the argument as the value; returns the deadline (0: none) in result.number */
-	KV_STEP_DELETE = 6,
-	KV_STEP_ADD = 7,	 /* adds `first` to the integer value (0 for a missing key); returns the sum in result.number */
-	KV_STEP_ADD_DECIMAL = 8, /* adds the argument, a decimal fraction in text form, to the value; returns the sum as text */
-	KV_STEP_APPEND = 9,	 /* appends the argument to the value; returns the new size in result.number */
-	KV_STEP_OVERWRITE = 10,	 /* writes the argument at offset `first`, padding with zeros; returns the new size in result.number */
-	KV_STEP_EXPIRE = 11,	 /* sets the deadline and keeps the revision; returns the deadline (0: none) in result.number */
-	KV_STEP_COPY = 12,	 /* copies value, flags and deadline from the key named in the argument to this key */
-	KV_STEP_MOVE = 13,	 /* like KV_STEP_COPY, but also removes the source key */
-	KV_STEP_CLEAR = 14,	 /* removes up to `first` keys that have this key as prefix; returns their count in result.number */
-	KV_STEP_PUBLISH = 15,	 /* sends the argument to watchers as a KV_EVENT_MESSAGE, and changes no key */
-	/* Counts the keys that have this key as prefix, and returns the count in result.number. With KV_STEP_VALUE it instead lists
-	 * those that sort after the argument, each as a u16 size and the bytes. The list is limited to `first` keys and
-	 * KV_LISTED_SIZE_MAX bytes. With an anchor, only the keys that are attached to its lease count. */
-	KV_STEP_KEYS = 16,
-	/* Creates a client lease, with this key as its anchor and the argument as value. The attributes have its TTL and its delay. The
-	 * result is KV_STEP_MISMATCH if the key exists. */
-	KV_STEP_GRANT = 17,
-	KV_STEP_RENEW = 18, /* restarts the TTL of this anchor's lease, and returns that TTL in result.number; no key changes */
-	/* Deletes this anchor, releases the keys of its lease, and returns their count in result.number. It shares the limits of
-	 * KV_STEP_CLEAR, and leaves further keys to KV_EXPIRE. */
-	KV_STEP_REVOKE = 19,
-	KV_STEP_SET = 20,     /* like KV_STEP_PUT, but also stores the attributes, and can attach the key to the lease of `anchor` */
-	KV_STEP_INSPECT = 21, /* like KV_STEP_GET, but also returns result.details */
+#define OPERATION(constant, number, ...) constant = (number),
+#include "kv/format/operations.def"
 };
 #define KV_LISTED_SIZE_MAX (256u * 1024u)
 const char *kv_step_name(uint8_t operation); /* returns NULL for an unknown operation */
@@ -155,6 +129,8 @@ struct kv_step {
 };
 
 bool kv_step_argument_is_key(const struct kv_step *step);
+/* Returns true if the step returns stored values or keys, whose size the step itself does not show. */
+bool kv_step_returns_stored(const struct kv_step *step);
 /* Returns false if the step can read or change what a step on another key sees. */
 bool kv_step_is_on_one_key(const struct kv_step *step);
 
@@ -228,7 +204,7 @@ struct kv_result {
 	bool has_value;	      /* false if the key does not exist, or if no value was requested */
 	bool more;	      /* a CLEAR or KEYS step stopped before the last matching key */
 	uint64_t revision;    /* the key's revision after the step; 0 if the key does not exist */
-	int64_t number;	      /* depends on the operation (see enum kv_step_operation); for a failed check, its index among the steps */
+	int64_t number;	      /* depends on the operation (see operations.def); for a failed check, its index among the steps */
 	const uint8_t *value; /* not owned */
 	uint32_t value_size;
 	bool has_details; /* an INSPECT has found its key; the encoded details follow the value, and count as returned bytes */

@@ -31,7 +31,7 @@ void resp_guard_database(struct resp_call *call, size_t first_step)
 		return;
 	for (const struct kv_step *step = resp->steps + first_step; step < resp->steps + resp->n_steps; step++) {
 		writes |= resp_step_writes(step);
-		flushes |= step->operation == KV_STEP_CLEAR && step->key_size == 0;
+		flushes |= kv_writes_prefix(kv_step_type(step->operation)) && step->key_size == 0;
 	}
 	if (flushes || (writes && databases->has_used_several))
 		resp_fail(call,

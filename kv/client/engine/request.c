@@ -24,7 +24,7 @@ static void write_body(struct request *request, const struct request_call *call,
 		const struct kv_step *step = key_space_step(space, &call->steps[k], &whole);
 		kv_step_encode(step, bytes);
 		bytes += kv_step_size(step);
-		if (call->kind == REQUEST_WRITE && ((step->flags & KV_STEP_VALUE) != 0 || step->operation == KV_STEP_PART))
+		if (call->kind == REQUEST_WRITE && kv_step_returns_stored(step))
 			request->returns = true;
 	}
 	if (call->range != NULL)

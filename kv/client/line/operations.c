@@ -1,6 +1,7 @@
 #include "kv/client/line/operations.h"
 
 #include "kv/client/base/line_details.h"
+#include "kv/format/operations.h"
 #include "kv/protocol/request.h"
 
 void line_add_step(struct parser *parser, struct kv_step step, struct line_word key, enum form form)

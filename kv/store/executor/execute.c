@@ -9,6 +9,7 @@
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
 #include "kv/format/http_layout.h"
+#include "kv/format/operations.h"
 #include "kv/store/executor/condition.h"
 #include "kv/store/executor/forecast.h"
 #include "kv/store/executor/grant_limits.h"
@@ -36,10 +37,9 @@ static uint8_t test_condition(struct step_execution *operation)
 
 static uint8_t dispatch(struct step_execution *operation)
 {
-	/* The switch has no default, so that the compiler reports an operation without a row. */
 	switch ((enum kv_step_operation)operation->step->operation) {
-#define OPERATION(constant, name, level, target, argument, effect, handler, ...)                                                           \
-	case KV_STEP_##constant:                                                                                                           \
+#define OPERATION(constant, number, name, level, target, argument, effect, returns, event, handler, ...)                                   \
+	case constant:                                                                                                                     \
 		return handler(operation);
 #include "kv/format/operations.def"
 	}

@@ -1,6 +1,7 @@
 #include "kv/store/executor/forecast.h"
 
 #include "common/base/minmax.h"
+#include "kv/format/operations.h"
 #include "kv/store/anchor.h"
 #include "kv/store/range_read.h"
 

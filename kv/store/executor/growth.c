@@ -6,8 +6,8 @@
 
 #include "common/base/minmax.h"
 #include "kv/format/number.h"
+#include "kv/format/operations.h"
 #include "kv/store/state.h"
-#include "kv/format/transaction.h"
 
 #include <string.h>
 
@@ -249,28 +249,53 @@ struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t 
 
 /* Traffic ---------------------------------------------------------------------------------------------- */
 
+static uint64_t part_size(const struct kv_step *step, uint64_t value_size)
+{
+	/* If exactly one offset of a part counts from the end, the bound is the whole value. */
+	if ((step->first < 0) != (step->last < 0))
+		return value_size;
+	return step->first <= step->last ? min_u64((uint64_t)(step->last - step->first) + 1, value_size) : 0;
+}
+
 static uint64_t returned_by(const struct kv_store *store, const struct kv_step *step)
 {
-	if ((step->flags & KV_STEP_VALUE) == 0 && step->operation != KV_STEP_PART)
+	if (!kv_step_returns_stored(step))
 		return 0;
-	if (step->operation == KV_STEP_KEYS)
-		return KV_LISTED_SIZE_MAX;
-	uint64_t size = stored_size(store, step->key, step->key_size);
-	/* If exactly one offset of a part counts from the end, the bound is the whole value. */
-	if (step->operation != KV_STEP_PART || (step->first < 0) != (step->last < 0))
-		return size;
-	return step->first <= step->last ? min_u64((uint64_t)(step->last - step->first) + 1, size) : 0;
+	switch (kv_step_type(step->operation)->returns) {
+	case KV_RETURNS_VALUE:
+		return stored_size(store, step->key, step->key_size);
+	case KV_RETURNS_PART:
+		return part_size(step, stored_size(store, step->key, step->key_size));
+	case KV_RETURNS_LIST:
+		return (uint64_t)KV_LISTED_SIZE_MAX;
+	case KV_RETURNS_NOTHING:
+	case KV_RETURNS_DECIMAL:
+		break;
+	}
+	return 0;
 }
 
 static uint64_t rewritten_by(const struct kv_store *store, const struct kv_step *step)
 {
-	if (effect_of(step) == KV_EFFECT_COPY || effect_of(step) == KV_EFFECT_MOVE)
+	switch (effect_of(step)) {
+	case KV_EFFECT_COPY:
+	case KV_EFFECT_MOVE:
 		return stored_size(store, step->argument, step->argument_size);
-	if (effect_of(step) == KV_EFFECT_OVERWRITE && step->first <= (int64_t)KV_VALUE_SIZE_MAX)
-		return max_u64(stored_size(store, step->key, step->key_size), (uint64_t)step->first);
-	bool rewrites =
-		effect_of(step) == KV_EFFECT_APPEND || effect_of(step) == KV_EFFECT_TTL || kv_condition_type(step->condition)->hashes;
-	return rewrites ? stored_size(store, step->key, step->key_size) : 0;
+	case KV_EFFECT_OVERWRITE:
+		if (step->first <= (int64_t)KV_VALUE_SIZE_MAX)
+			return max_u64(stored_size(store, step->key, step->key_size), (uint64_t)step->first);
+		break;
+	case KV_EFFECT_APPEND:
+	case KV_EFFECT_TTL:
+		return stored_size(store, step->key, step->key_size);
+	case KV_EFFECT_READ:
+	case KV_EFFECT_NO_GROWTH:
+	case KV_EFFECT_STORE:
+	case KV_EFFECT_INTEGER:
+	case KV_EFFECT_DECIMAL:
+		break;
+	}
+	return kv_condition_type(step->condition)->hashes ? stored_size(store, step->key, step->key_size) : 0;
 }
 
 struct kv_traffic kv_command_traffic(const struct kv_store *store, const struct kv_command *command)

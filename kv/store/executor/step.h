@@ -35,7 +35,8 @@ struct step_execution {
 };
 
 /* Declares the handler of every operation. */
-#define OPERATION(constant, name, level, target, argument, effect, handler, ...) uint8_t handler(struct step_execution *operation);
+#define OPERATION(constant, number, name, level, target, argument, effect, returns, event, handler, ...)                                   \
+	uint8_t handler(struct step_execution *operation);
 #include "kv/format/operations.def"
 
 /* Adds `size` bytes to the buffer, and returns their address. */

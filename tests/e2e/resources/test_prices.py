@@ -31,16 +31,17 @@ IF_OTHER_DIGEST = 9
 WITH_VALUE = 1
 ANCHOR_ATTRIBUTES = struct.pack("<16xIHB37x", 3_600_000, 15_000, 4)
 LOCK_ATTRIBUTES = struct.pack("<QQ6xBB36s", 1, 1, 2, 36, b"h" * 36)
-STEP_LEVELS = {"publish": 5, "keys": 5, "grant": 7, "set": 7, "inspect": 7, "renew": 7, "revoke": 7}
 
 
 def constants(header, enum):
-    """Returns {name: number} of an enum in the source, so that a new request or operation without a case fails the test."""
+    """Returns {name: number} of an enum in the source, so that a new request without a case fails the test."""
     body = (Path(__file__).parents[3] / header).read_text().split(f"enum {enum} {{")[1].split("};")[0]
-    return {name.lower(): int(number) for name, number in re.findall(r"^\tKV_(?:REQUEST_|STEP_)?(\w+) =\s+(\d+)", body, re.M)}
+    return {name.lower(): int(number) for name, number in re.findall(r"^\tKV_(?:REQUEST_)?(\w+) =\s+(\d+)", body, re.M)}
 
 
-OPERATIONS = constants("kv/format/transaction.h", "kv_step_operation")
+OPERATION_ROWS = re.findall(r'^OPERATION\(\w+, (\d+), "(\w+)", (\d+),', (Path(__file__).parents[3] / "kv/format/operations.def").read_text(), re.M)
+OPERATIONS = {name: int(number) for number, name, _ in OPERATION_ROWS}
+STEP_LEVELS = {name: int(level) for _, name, level in OPERATION_ROWS}
 REQUESTS = constants("kv/protocol/request.h", "kv_request_type")
 
 
@@ -152,7 +153,7 @@ def cases():
     assert steps.keys() == OPERATIONS.keys()
     yield "read steps", "read", [[struct.pack("<B7x", 0) + b"".join(steps["size"])]] * 4
     for name, encoded in steps.items():
-        yield f"steps {name}", "command", [[transaction(encoded, STEP_LEVELS.get(name, 3))]] * 3
+        yield f"steps {name}", "command", [[transaction(encoded, STEP_LEVELS[name])]] * 3
     yield "read digests", "read", [[struct.pack("<B7x", 0) + step("size", b"large", numbers=[0], condition=IF_OTHER_DIGEST) * 64]] * 2
     yield "copy large values", "command", [[transaction([step("copy", b"copy", b"large")] * 21)]] * 2
     yield "overwrite large values", "command", [[transaction([step("overwrite", b"large", b"x", [5])] * 32)]] * 2

@@ -2,6 +2,7 @@
 #include "tests/sim/clients/transactions.h"
 
 #include "common/base/assert.h"
+#include "kv/format/operations.h"
 
 #include <string.h>
 

@@ -4,6 +4,7 @@
  */
 #include "daemon/raftd/limits/admission.c"
 
+#include "kv/format/operations.h"
 #include "kv/store/tree/node.h"
 #include "kv/store/range_read.h"
 #include "tests/unit/kv/store/random_steps.h"

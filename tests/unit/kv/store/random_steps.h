@@ -4,6 +4,8 @@
 
 #include "tests/unit/kv/store/kv_steps.h"
 
+#include "kv/format/operations.h"
+
 struct step_source {
 	uint64_t state;
 	const char *const *keys;

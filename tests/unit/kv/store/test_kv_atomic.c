@@ -1,6 +1,7 @@
 /* Tests transactions with KV_STEP_ATOMIC. The expected outcome comes from running the same transaction without the flag. */
 #include "tests/unit/kv/store/client_leases.h"
 
+#include "kv/format/operations.h"
 #include "kv/store/executor/forecast.h"
 #include "tests/unit/kv/store/random_steps.h"
 

@@ -1,6 +1,7 @@
 /* Tests client leases and attributes in the store. */
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
+#include "kv/format/operations.h"
 #include "kv/protocol/watch.h"
 #include "kv/store/executor/growth.h"
 #include "kv/store/range_read.h"

@@ -2,7 +2,7 @@
  * Tests the encoding of transaction steps and results (kv/format/transaction.h) against the bytes in kv/README.md. The decoder must
  * reject malformed input and never read out of bounds.
  */
-#include "kv/format/transaction.h"
+#include "kv/format/operations.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
