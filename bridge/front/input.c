@@ -88,7 +88,7 @@ static void reject_unfinished(struct bridge_client *client)
 {
 	struct codec_state *codec_state = &client->codec_state;
 	raft_assert(client->partial);
-	client_reject(client, 0, (struct line_problem){.error = LINE_E_BUSY, .text = CALL_NO_MEMORY_TEXT});
+	client_reject(client, NULL, (struct line_problem){.error = LINE_E_BUSY, .text = CALL_NO_MEMORY_TEXT});
 	codec_state->codec->skip(codec_state, client->in.bytes + client->in.at, client->in.len);
 	client_release_input(client);
 }
@@ -227,7 +227,7 @@ static void finish_input(struct bridge_client *client)
 	 * stopped reading. */
 	const char *text = client->codec_state.codec->unfinished;
 	if (!client->clients->stopping && text != NULL)
-		client_reject(client, 0, (struct line_problem){.error = LINE_E_BAD_REQUEST, .text = text});
+		client_reject(client, NULL, (struct line_problem){.error = LINE_E_BAD_REQUEST, .text = text});
 	client_release_input(client);
 }
 

@@ -264,7 +264,8 @@ void client_emit_change(void *owner, uint8_t form, const struct kv_event *event,
 void client_answer_text(struct bridge_client *client, const void *data, size_t size);
 /* Replies to a request with an error. `form` tells the codec how to format the reply, and is 0 if the request was rejected during parsing.
  */
-void client_reject(struct bridge_client *client, uint8_t form, struct line_problem problem);
+/* `call` is NULL if the client's input has not become a call. */
+void client_reject(struct bridge_client *client, const struct request_call *call, struct line_problem problem);
 /* Writes as much output as the socket accepts. */
 void client_write(struct bridge_client *client);
 /* Writes an unrequested message between two replies. Closes the connection if too many messages are unread. */

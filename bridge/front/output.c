@@ -89,9 +89,14 @@ void client_answer_text(struct bridge_client *client, const void *data, size_t s
 	answer_local(client, local_text(data, size));
 }
 
-void client_reject(struct bridge_client *client, uint8_t form, struct line_problem problem)
+void client_reject(struct bridge_client *client, const struct request_call *call, struct line_problem problem)
 {
-	answer_local(client, (struct answer){.request_kind = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .form = form, .problem = &problem});
+	struct answer answer = {.request_kind = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .problem = &problem};
+	if (call != NULL) {
+		answer.form = call->form;
+		answer.reply_type = call->reply_type;
+	}
+	answer_local(client, answer);
 }
 
 void client_push(struct bridge_client *client, const void *data, size_t size)

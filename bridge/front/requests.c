@@ -18,16 +18,16 @@ static void handle_call(struct bridge_client *client, struct request_call *call,
 	if (!key_space_allows(space, call, &problem)) {
 		if (problem.error == LINE_E_DENIED)
 			client_log_rejection(client->fd, space->name, problem.text);
-		client_reject(client, call->form, problem);
+		client_reject(client, call, problem);
 		return;
 	}
 	if (client->peer == PEER_UNREACHABLE && (call->kind == REQUEST_READ || call->kind == REQUEST_STALE)) {
 		/* A read has no effect, so the members need not serve the backlog of a client that will never see the values. */
-		client_reject(client, call->form, (struct line_problem){.error = LINE_E_BUSY, .text = "gone"});
+		client_reject(client, call, (struct line_problem){.error = LINE_E_BUSY, .text = "gone"});
 		return;
 	}
 	if (!stream_submit(client->stream, call, space, client->read_ms, now_ms))
-		client_reject(client, call->form, (struct line_problem){.error = LINE_E_BUSY, .text = CALL_NO_MEMORY_TEXT});
+		client_reject(client, call, (struct line_problem){.error = LINE_E_BUSY, .text = CALL_NO_MEMORY_TEXT});
 	if (call->kind == REQUEST_HOLD)
 		client_limit_silence(client);
 }
@@ -68,7 +68,7 @@ size_t client_consume(struct bridge_client *client, uint8_t *bytes, size_t len, 
 			client_answer_text(client, input.answer, input.answer_size);
 			break;
 		case CODEC_PROBLEM:
-			client_reject(client, 0, input.problem);
+			client_reject(client, NULL, input.problem);
 			break;
 		case CODEC_WAIT:
 			raft_assert(input.consumed == 0);

@@ -1,8 +1,8 @@
 /* The command table (commands.def), the lookup of commands, and the COMMAND command. */
 #include "bridge/resp/internal.h"
 
-#define COMMAND(name, run, arity, flags, first_key, last_key, step, ...)                                                                   \
-	{name, run, arity, flags, first_key, last_key, .key_step = step, __VA_ARGS__},
+#define COMMAND(name, run, arity, flags, category, first_key, last_key, step, ...)                                                         \
+	{name, run, arity, flags, RESP_CATEGORY_##category, first_key, last_key, .key_step = step, __VA_ARGS__},
 static const struct resp_command resp_commands[] = {
 #include "bridge/resp/commands/commands.def"
 };
@@ -62,32 +62,23 @@ static const struct {
 };
 #define N_UNSUPPORTED (sizeof unsupported / sizeof unsupported[0])
 
-/* Redis's ACL categories. A command belongs to a category if it has the category's `flag` or appears in `names`. Each name in `names` is
- * surrounded by spaces. */
+/* Redis's ACL categories. A command belongs to one if it has one of its flags, or names it in its row. */
 static const struct {
 	const char *name;
-	uint16_t flag;
-	const char *names;
+	uint16_t flags;
+	enum resp_category category;
 } categories[] = {
-	{"admin", RESP_ADMIN, ""},
-	{"connection", 0,
-	 " auth client|getname client|id client|info client|list client|no-evict client|no-touch client|setinfo "
-	 "client|setname command command|count command|getkeys command|info command|list echo hello ping quit readonly "
-	 "readwrite reset select wait "},
-	{"dangerous", RESP_ADMIN, " flushall flushdb info keys "},
-	{"fast", RESP_FAST, ""},
-	{"keyspace", 0,
-	 " copy dbsize del exists expire expireat expiretime flushall flushdb keys object|encoding object|freq "
-	 "object|idletime persist pexpire pexpireat pexpiretime pttl randomkey rename renamenx scan touch ttl "
-	 "type unlink "},
-	{"pubsub", RESP_PUBSUB, ""},
-	{"read", RESP_READ, ""},
-	{"scripting", 0, " eval evalsha script|exists script|flush script|load "},
-	{"string", 0,
-	 " append decr decrby delex delifeq digest get getdel getex getrange getset incr incrby incrbyfloat mget "
-	 "mset msetex msetnx psetex set setex setnx setrange strlen substr "},
-	{"transaction", 0, " discard exec multi unwatch watch "},
-	{"write", RESP_WRITE, ""},
+	{"admin", .flags = RESP_ADMIN},
+	{"connection", .category = RESP_CATEGORY_CONNECTION},
+	{"dangerous", .flags = RESP_ADMIN | RESP_DANGEROUS},
+	{"fast", .flags = RESP_FAST},
+	{"keyspace", .category = RESP_CATEGORY_KEYSPACE},
+	{"pubsub", .flags = RESP_PUBSUB},
+	{"read", .flags = RESP_READ},
+	{"scripting", .category = RESP_CATEGORY_SCRIPTING},
+	{"string", .category = RESP_CATEGORY_STRING},
+	{"transaction", .category = RESP_CATEGORY_TRANSACTION},
+	{"write", .flags = RESP_WRITE},
 };
 #define N_CATEGORIES (sizeof categories / sizeof categories[0])
 #define COMMAND_COST_NS 2000u /* estimated nanoseconds to describe a command */
@@ -372,9 +363,11 @@ static bool has_category(const struct resp_command *command, const struct line_w
 {
 	if (resp_is(category, "slow"))
 		return (command->flags & RESP_FAST) == 0;
-	for (size_t k = 0; k < N_CATEGORIES; k++)
+	for (size_t k = 0; k < N_CATEGORIES; k++) {
+		bool is_named = command->category != RESP_CATEGORY_NONE && command->category == categories[k].category;
 		if (resp_is(category, categories[k].name))
-			return (command->flags & categories[k].flag) != 0 || is_among(categories[k].names, command->name);
+			return is_named || (command->flags & categories[k].flags) != 0;
+	}
 	return false;
 }
 

@@ -1,61 +1,36 @@
-/* Generic key commands: DEL, EXISTS, EXPIRE, TTL, RENAME, FLUSHDB, OBJECT and their relatives. */
+/* Generic key commands: DEL, EXISTS, RENAME, FLUSHDB, OBJECT and their relatives. */
 #include "bridge/resp/internal.h"
 
-/* Handles the commands that apply the same operation to each of their keys. If there are values, each follows its key. */
-void resp_on_keys(struct resp_call *call)
+#define EMBEDDED_SIZE_MAX 44u /* Redis reports values up to this size as "embstr" */
+#define RECORD_OVERHEAD 50u   /* approximate bytes per key, besides name and value */
+
+/* Handles both DEL and UNLINK. */
+void resp_del(struct resp_call *call)
 {
-	const struct resp_command *command = call->command;
-	bool returns_values =
-		call->form == FORM_VALUE || call->form == FORM_VALUES || call->form == FORM_RAFT_GET || call->form == FORM_DIGEST;
-	if (command->key_step == 2 && call->n % 2 == 0) {
-		resp_fail(call, "ERR wrong number of arguments for '%s' command", command->name);
+	resp_step_on_keys(call, KV_STEP_DELETE, 0);
+	call->reply_type = &resp_count_reply;
+}
+
+void resp_touch(struct resp_call *call)
+{
+	resp_step_on_keys(call, KV_STEP_GET, 0);
+	call->reply_type = &resp_count_reply;
+}
+
+void resp_exists(struct resp_call *call)
+{
+	if (resp_long_read_begin(call, false))
 		return;
-	}
-	for (uint32_t k = command->first_key; k <= resp_last_key(command, call->n); k += command->key_step) {
-		struct kv_step *step = resp_step(call, (enum kv_step_operation)command->variant, &call->words[k]);
-		step->flags = returns_values ? KV_STEP_VALUE : 0;
-		if (command->variant == KV_STEP_PUT || command->variant == KV_STEP_APPEND)
-			resp_set_value(call, step, &call->words[k + 1]);
-	}
+	resp_step_on_keys(call, KV_STEP_GET, 0);
+	call->reply_type = &resp_count_reply;
 }
 
-/* Expiry --------------------------------------------------------------------------------------------------- */
+static const struct resp_reply_type type_reply = {.if_done = "+string", .if_missing = "+none", .if_mismatch = "+none"};
 
-void resp_persist(struct resp_call *call)
+void resp_type(struct resp_call *call)
 {
-	resp_step(call, KV_STEP_EXPIRE, &call->words[1])->flags = KV_STEP_IF_DEADLINE;
-}
-
-/* Converts the options NX, XX, GT and LT to operation flags. */
-static uint8_t read_rules(struct resp_call *call)
-{
-	static const uint8_t rules[] = {0, KV_STEP_IF_NO_DEADLINE, KV_STEP_IF_DEADLINE, KV_STEP_IF_LATER, KV_STEP_IF_EARLIER};
-	uint8_t flags = 0;
-	for (uint32_t k = 3; k < call->n; k++) {
-		uint8_t flag = rules[resp_choice(&call->words[k], "nx xx gt lt")];
-		if (flag == 0)
-			resp_fail(call, "ERR Unsupported option %.*s", RESP_WORD(&call->words[k]));
-		flags |= flag;
-	}
-	if ((flags & KV_STEP_IF_NO_DEADLINE) != 0 && flags != KV_STEP_IF_NO_DEADLINE)
-		resp_fail(call, "ERR NX and XX, GT or LT options at the same time are not compatible");
-	if ((flags & KV_STEP_IF_LATER) != 0 && (flags & KV_STEP_IF_EARLIER) != 0)
-		resp_fail(call, "ERR GT and LT options at the same time are not compatible");
-	return flags;
-}
-
-/* The variant is the unit of the time. */
-void resp_expire(struct resp_call *call)
-{
-	enum resp_time unit = (enum resp_time)call->command->variant;
-	uint8_t flags = read_rules(call);
-	int64_t time = resp_integer(call, &call->words[2]), ms = resp_valid_ms(call, unit, time);
-	if (time > 0 ? ms == 0 : (unit == RESP_EX || unit == RESP_EXAT) && time < INT64_MIN / 1000)
-		resp_fail(call, "ERR invalid expire time in '%s' command", call->command->name);
-	struct kv_step *step = resp_step(call, KV_STEP_EXPIRE, &call->words[1]);
-	step->flags = flags;
-	step->deadline = (unit == RESP_EX || unit == RESP_PX) && time >= 0 ? KV_DEADLINE_AFTER : KV_DEADLINE_AT;
-	step->time = (uint64_t)ms; /* a negative time deletes the key at once */
+	resp_step_on_keys(call, KV_STEP_GET, 0);
+	call->reply_type = &type_reply;
 }
 
 /* RENAME, COPY, FLUSHDB ------------------------------------------------------------------------------------ */
@@ -71,10 +46,20 @@ static struct kv_step *move(struct resp_call *call, enum kv_step_operation opera
 	return step;
 }
 
-/* The variant is the condition for the destination. */
+static const struct resp_reply_type rename_reply = {.if_done = "+OK", .if_missing = "-ERR no such key", .if_mismatch = "+OK"};
+
 void resp_rename(struct resp_call *call)
 {
-	move(call, KV_STEP_MOVE)->condition = (uint8_t)call->command->variant;
+	(void)move(call, KV_STEP_MOVE);
+	call->reply_type = &rename_reply;
+}
+
+static const struct resp_reply_type renamenx_reply = {.if_done = ":1", .if_missing = "-ERR no such key", .if_mismatch = ":0"};
+
+void resp_renamenx(struct resp_call *call)
+{
+	move(call, KV_STEP_MOVE)->condition = KV_IF_ABSENT;
+	call->reply_type = &renamenx_reply;
 }
 
 void resp_copy(struct resp_call *call)
@@ -91,12 +76,13 @@ void resp_copy(struct resp_call *call)
 	if (line_compare(&call->words[1], &call->words[2]) == 0)
 		resp_fail(call, "ERR source and destination objects are the same");
 	move(call, KV_STEP_COPY)->condition = replace ? KV_IF_ANY : KV_IF_ABSENT;
+	call->reply_type = &resp_flag_reply;
 }
 
-static void reject_flush(struct resp_call *call)
+static void reject_flush(struct resp_call *call, const char *command)
 {
 	const struct codec_state *codec_state = call->client->codec_state;
-	const char *command = call->form == FORM_OK ? call->command->name : "flushdb", *name = codec_state->space->name;
+	const char *name = codec_state->space->name;
 	if (codec_state->flush_advice != NULL)
 		resp_fail(call, "NOPERM '%s' is disabled, because %s", command, codec_state->flush_advice);
 	else
@@ -106,11 +92,11 @@ static void reject_flush(struct resp_call *call)
 
 /* The request repeats until no key is left, and deletes up to 1000 keys per transaction. A read-only key space rejects it like any write.
  */
-void resp_clear(struct resp_call *call, const struct line_word *prefix)
+void resp_clear(struct resp_call *call, const char *name, const struct line_word *prefix)
 {
 	const struct codec_state *codec_state = call->client->codec_state;
 	if (prefix->size == 0 && !codec_state->may_flush && codec_state->space->may_write)
-		reject_flush(call);
+		reject_flush(call, name);
 	resp_prefix_step(call, KV_STEP_CLEAR, prefix)->first = KV_REMOVED_KEYS_MAX;
 	call->request.repeats = true;
 }
@@ -120,20 +106,69 @@ void resp_flush(struct resp_call *call)
 {
 	if (call->n > 2 || (call->n == 2 && !resp_is(&call->words[1], "async sync")))
 		resp_syntax_error(call);
-	resp_clear(call, &(struct line_word){.size = 0});
+	resp_clear(call, call->command->name, &(struct line_word){.size = 0});
+	call->reply_type = &resp_ok_reply;
 }
 
 /* OBJECT, MEMORY USAGE ------------------------------------------------------------------------------------- */
+
+static void write_encoding(const struct resp_response *response)
+{
+	struct kv_results results = response->results;
+	struct kv_result size = {0}, begin = {0};
+	int64_t number;
+	(void)kv_results_next(&results, &size);
+	(void)kv_results_next(&results, &begin);
+	if (size.status != KV_STEP_OK)
+		resp_put_null(response->writer);
+	else if (kv_integer_parse(begin.value, begin.value_size, &number) && size.number == begin.value_size)
+		resp_put_text(response->writer, "int");
+	else
+		resp_put_text(response->writer, size.number <= EMBEDDED_SIZE_MAX ? "embstr" : "raw");
+}
+
+static const struct resp_reply_type encoding_reply = {.write_reply = write_encoding};
 
 void resp_object_encoding(struct resp_call *call)
 {
 	(void)resp_step(call, KV_STEP_SIZE, &call->words[2]);
 	resp_step(call, KV_STEP_PART, &call->words[2])->last = KV_INTEGER_TEXT_MAX - 1;
+	call->reply_type = &encoding_reply;
 }
+
+/* raft-kv keeps no statistics of single keys, so it knows neither how often nor when a key was used. */
+static const struct resp_reply_type frequency_reply = {
+	.if_done = "-ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that "
+		   "when switching between policies at runtime LRU and LFU data will take some time to adjust.",
+	.if_missing = RESP_NULL,
+	.if_mismatch = RESP_NULL,
+};
+
+void resp_object_freq(struct resp_call *call)
+{
+	resp_step_on_keys(call, KV_STEP_GET, 0);
+	call->reply_type = &frequency_reply;
+}
+
+static const struct resp_reply_type idletime_reply = {.if_done = ":0", .if_missing = RESP_NULL, .if_mismatch = RESP_NULL};
+
+void resp_object_idletime(struct resp_call *call)
+{
+	resp_step_on_keys(call, KV_STEP_GET, 0);
+	call->reply_type = &idletime_reply;
+}
+
+static void write_memory_usage(const struct resp_response *response, const struct kv_result *result)
+{
+	resp_put_integer(response->writer, result->number + RECORD_OVERHEAD);
+}
+
+static const struct resp_reply_type memory_usage_reply = {.write_result = write_memory_usage, .if_missing = RESP_NULL};
 
 void resp_memory_usage(struct resp_call *call)
 {
 	if (call->n != 3 && (call->n != 5 || !resp_is(&call->words[3], "samples") || resp_integer(call, &call->words[4]) < 0))
 		resp_syntax_error(call);
 	(void)resp_step(call, KV_STEP_SIZE, &call->words[2]);
+	call->reply_type = &memory_usage_reply;
 }

@@ -4,7 +4,21 @@
  */
 #include "bridge/resp/internal.h"
 
-/* Requests ------------------------------------------------------------------------------------------------- */
+/* Revisions ----------------------------------------------------------------------------------------------- */
+
+static void write_key(const struct key_space *space, struct resp_writer *writer, const uint8_t *key, size_t size)
+{
+	key_space_strip(space, &key, &size);
+	resp_put_string(writer, key, size);
+}
+
+/* Writes an array of `n` elements as far as its first two, which are 1 or 0, and the revision. */
+static void write_verdict(struct resp_writer *writer, size_t n, bool done, uint64_t revision)
+{
+	resp_put_array(writer, n);
+	resp_put_integer(writer, done);
+	resp_put_integer(writer, (int64_t)revision);
+}
 
 static uint64_t read_revision(struct resp_call *call, const struct line_word *word)
 {
@@ -36,13 +50,39 @@ static uint32_t read_value(struct resp_call *call, struct kv_step *step, uint32_
 	return k + 1;
 }
 
+static void write_revision_and_value(const struct resp_response *response, const struct kv_result *result)
+{
+	resp_put_array(response->writer, 2);
+	resp_put_integer(response->writer, (int64_t)result->revision);
+	resp_write_value(response, result);
+}
+
+static const struct resp_reply_type get_reply = {
+	.write_result = write_revision_and_value, .if_missing = RESP_NULL, .plain_operation = KV_STEP_GET};
+
+void resp_raft_get(struct resp_call *call)
+{
+	resp_step_on_keys(call, KV_STEP_GET, KV_STEP_VALUE);
+	call->reply_type = &get_reply;
+}
+
+static void write_cas(const struct resp_response *response, const struct kv_result *result)
+{
+	write_verdict(response->writer, 2, result->status == KV_STEP_OK, result->revision);
+}
+
+static const struct resp_reply_type cas_reply = {.write_result = write_cas};
+
 /* RAFT.CAS key revision value [expiry] */
 void resp_raft_cas(struct resp_call *call)
 {
 	uint64_t revision = read_revision(call, &call->words[2]);
 	if (read_value(call, if_revision(resp_step(call, KV_STEP_PUT, &call->words[1]), revision), 3) != call->n)
 		resp_syntax_error(call);
+	call->reply_type = &cas_reply;
 }
+
+/* Transactions -------------------------------------------------------------------------------------------- */
 
 /* Parses the RAFT.TXN operation at word `k`. Returns the position of the next word. */
 static uint32_t read_step(struct resp_call *call, uint32_t k)
@@ -78,6 +118,48 @@ static void make_atomic(struct resp_call *call)
 		resp->steps[0].flags |= KV_STEP_ATOMIC;
 }
 
+/* Writes [0, revision, key] for the first check that failed. If an operation has failed instead, it has exceeded a size limit. */
+static void write_txn_mismatch(const struct resp_response *response, const struct kv_step *check, const struct kv_result *result)
+{
+	if (result->status == KV_STEP_LIMIT) {
+		resp_put_error(response->writer, "LIMIT nothing was written: " RESP_SIZE_LIMITS);
+		return;
+	}
+	write_verdict(response->writer, 3, false, result->revision);
+	write_key(response->space, response->writer, check->key, check->key_size);
+}
+
+/* Writes [1, revision, [[key, revision, value], …]], with an inner element for each GET. */
+static void write_txn(const struct resp_response *response)
+{
+	struct resp_writer *writer = response->writer;
+	struct kv_steps steps = {.cursor = response->answer->body, .size = response->answer->body_size}, rest = steps;
+	struct kv_results results = response->results;
+	struct kv_step step;
+	struct kv_result result;
+	uint32_t n = 0;
+	bool only_gets = true;
+	while (kv_steps_next(&rest, &step)) {
+		n += step.operation == KV_STEP_GET;
+		only_gets &= step.operation == KV_STEP_GET || step.operation == KV_STEP_CHECK;
+	}
+	if (resp_write_skipped(writer, results, only_gets))
+		return;
+	write_verdict(writer, 3, true, response->answer->number);
+	resp_put_array(writer, n);
+	while (kv_steps_next(&steps, &step)) {
+		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) || step.operation != KV_STEP_GET)
+			continue;
+		resp_put_array(writer, 3);
+		write_key(response->space, writer, step.key, step.key_size);
+		resp_put_integer(writer, (int64_t)result.revision);
+		resp_write_value(response, &result);
+	}
+}
+
+static const struct resp_reply_type txn_reply = {
+	.write_reply = write_txn, .write_failed_check = write_txn_mismatch, .reports_limits = true};
+
 /* RAFT.TXN operation … */
 void resp_raft_txn(struct resp_call *call)
 {
@@ -90,7 +172,39 @@ void resp_raft_txn(struct resp_call *call)
 		operates |= !checks;
 	}
 	make_atomic(call);
+	call->reply_type = &txn_reply;
 }
+
+/* Ranges and watches -------------------------------------------------------------------------------------- */
+
+/* Writes [revision, [[key, revision, value], …], the key after which the next page begins or null]. */
+static void write_page(const struct resp_response *response)
+{
+	const struct answer *answer = response->answer;
+	struct resp_writer *writer = response->writer;
+	struct kv_item item = {0};
+	struct kv_range range;
+	struct kv_range_page page;
+	bool valid = kv_range_page_decode(answer->data, answer->size, &page);
+	raft_assert(valid); /* Decoding cannot fail, because the engine has already validated the reply. */
+	bool values = kv_range_decode(answer->body, answer->body_size, &range) && (range.flags & KV_RANGE_KEYS) == 0;
+	resp_put_array(writer, 3);
+	resp_put_integer(writer, (int64_t)answer->number);
+	resp_put_array(writer, page.count);
+	while (kv_range_item_decode(&page, &item)) {
+		resp_put_array(writer, values ? 3 : 2);
+		write_key(response->space, writer, item.key, item.key_size);
+		resp_put_integer(writer, (int64_t)item.revision);
+		if (values)
+			resp_put_string(writer, item.value, item.value_size);
+	}
+	if (page.more)
+		write_key(response->space, writer, item.key, item.key_size);
+	else
+		resp_put_null(writer);
+}
+
+static const struct resp_reply_type scan_reply = {.write_reply = write_page};
 
 /* RAFT.SCAN prefix [AFTER key] [COUNT n] [KEYS] */
 void resp_raft_scan(struct resp_call *call)
@@ -114,7 +228,34 @@ void resp_raft_scan(struct resp_call *call)
 	range->limit = (uint32_t)count;
 	if (after != NULL)
 		resp_range_after(range, after);
+	call->reply_type = &scan_reply;
 }
+
+/* Writes a RAFT.WATCH push message: "put" with revision, key and value, or "delete" or "expire" with revision and key. Without an event,
+ * writes "at" and a revision. */
+void resp_write_change(struct codec_state *codec_state, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output)
+{
+	struct resp_writer writer = {.output = output, .version = resp_version_of(form)};
+	if (event != NULL && event->kind > KV_EVENT_EXPIRE)
+		return; /* RAFT.WATCH does not report an event that changes only the key's TTL */
+	bool is_put = event != NULL && event->kind == KV_EVENT_PUT;
+	resp_put_push(&writer, event == NULL ? 3 : is_put ? 5 : 4);
+	resp_put_text(&writer, "raft.watch");
+	resp_put_text(&writer, event == NULL ? "at" : is_put ? "put" : event->kind == KV_EVENT_DELETE ? "delete" : "expire");
+	resp_put_integer(&writer, (int64_t)(event == NULL ? at : event->index));
+	if (event != NULL)
+		write_key(codec_state->space, &writer, event->key, event->key_size);
+	if (is_put)
+		resp_put_string(&writer, event->value, event->value_size);
+}
+
+/* The end of a watch gets no OK, because a client would mistake it for the reply to its next command. */
+static void write_nothing(const struct resp_response *response)
+{
+	(void)response;
+}
+
+static const struct resp_reply_type watch_reply = {.write_reply = write_nothing};
 
 /* RAFT.WATCH prefix [LIST] [AFTER revision] */
 void resp_raft_watch(struct resp_call *call)
@@ -133,7 +274,26 @@ void resp_raft_watch(struct resp_call *call)
 	}
 	if (call->words[1].size > KV_KEY_SIZE_MAX)
 		resp_syntax_error(call);
+	call->reply_type = &watch_reply;
 }
+
+/* Locks --------------------------------------------------------------------------------------------------- */
+
+/* Writes [1, revision], or [0, revision, value] if another client has the key, or null if there is no lock to release. */
+static void write_hold(const struct resp_response *response)
+{
+	const struct answer *answer = response->answer;
+	if (answer->kind == ANSWER_NOT_FOUND) {
+		resp_put_null(response->writer);
+	} else if (answer->kind == ANSWER_OK) {
+		write_verdict(response->writer, 2, true, answer->number);
+	} else {
+		write_verdict(response->writer, 3, false, answer->number);
+		resp_put_string(response->writer, answer->data, answer->size);
+	}
+}
+
+static const struct resp_reply_type hold_reply = {.write_reply = write_hold};
 
 /* RAFT.HOLD key value [WAIT milliseconds] [EX seconds | PX milliseconds] */
 void resp_raft_hold(struct resp_call *call)
@@ -162,6 +322,19 @@ void resp_raft_hold(struct resp_call *call)
 					      .value = words[2],
 					      .expected = (uint64_t)wait_ms,
 					      .ttl_ms = ttl.time};
+	call->reply_type = &hold_reply;
+}
+
+void resp_raft_release(struct resp_call *call)
+{
+	resp_check_key(call, &call->words[1]);
+	call->request = (struct request_call){.kind = REQUEST_HOLD, .operation = KV_DELETE, .key = call->words[1]};
+	call->reply_type = &hold_reply;
+}
+
+void resp_write_lost_lock(struct resp_writer *writer)
+{
+	resp_put_error(writer, "LOST the lock no longer has this fencing token; nothing was written. Acquire the lock again");
 }
 
 void resp_add_held_check(struct resp_call *call, const struct line_word *words)
@@ -173,118 +346,25 @@ void resp_add_held_check(struct resp_call *call, const struct line_word *words)
 	call->request.kind = REQUEST_READ; /* This read must not be stale, even after READONLY. */
 }
 
+static void write_held(const struct resp_response *response)
+{
+	resp_put_simple(response->writer, "OK");
+}
+
+static void write_not_held(const struct resp_response *response, const struct kv_step *check, const struct kv_result *result)
+{
+	(void)check;
+	(void)result;
+	resp_write_lost_lock(response->writer);
+}
+
+static const struct resp_reply_type held_reply = {.write_reply = write_held, .write_failed_check = write_not_held};
+
 /* RAFT.HELD key token. Inside MULTI the command only replies OK, because EXEC has already added the token check as a guard for the whole
  * transaction. */
 void resp_raft_held(struct resp_call *call)
 {
 	if (!call->in_exec)
 		resp_add_held_check(call, call->words);
-}
-
-void resp_raft_release(struct resp_call *call)
-{
-	resp_check_key(call, &call->words[1]);
-	call->request = (struct request_call){.kind = REQUEST_HOLD, .operation = KV_DELETE, .key = call->words[1]};
-}
-
-/* Replies -------------------------------------------------------------------------------------------------- */
-
-static void write_key(const struct codec_state *codec_state, struct resp_writer *writer, const uint8_t *key, size_t size)
-{
-	key_space_strip(codec_state->space, &key, &size);
-	resp_put_string(writer, key, size);
-}
-
-void resp_write_raft_page(const struct codec_state *codec_state, const struct answer *answer, struct kv_range_page page,
-			  struct resp_writer *writer)
-{
-	struct kv_item item = {0};
-	struct kv_range range;
-	bool more = page.more;
-	bool values = kv_range_decode(answer->body, answer->body_size, &range) && (range.flags & KV_RANGE_KEYS) == 0;
-	resp_put_array(writer, 3);
-	resp_put_integer(writer, (int64_t)answer->number);
-	resp_put_array(writer, page.count);
-	while (kv_range_item_decode(&page, &item)) {
-		resp_put_array(writer, values ? 3 : 2);
-		write_key(codec_state, writer, item.key, item.key_size);
-		resp_put_integer(writer, (int64_t)item.revision);
-		if (values)
-			resp_put_string(writer, item.value, item.value_size);
-	}
-	if (more)
-		write_key(codec_state, writer, item.key, item.key_size);
-	else
-		resp_put_null(writer);
-}
-
-/* Writes [0, revision, key] for the first check that failed. If an operation has failed instead, it has exceeded a size limit. */
-void resp_write_raft_mismatch(const struct codec_state *codec_state, const struct kv_step *check, const struct kv_result *result,
-			      struct resp_writer *writer)
-{
-	if (result->status == KV_STEP_LIMIT) {
-		resp_put_error(writer, "LIMIT nothing was written: " RESP_SIZE_LIMITS);
-		return;
-	}
-	resp_put_array(writer, 3);
-	resp_put_integer(writer, 0);
-	resp_put_integer(writer, (int64_t)result->revision);
-	write_key(codec_state, writer, check->key, check->key_size);
-}
-
-/* Writes [1, revision, [[key, revision, value], …]], with an inner element for each GET. */
-void resp_write_raft_txn(const struct codec_state *codec_state, const struct answer *answer, struct kv_results results,
-			 struct resp_writer *writer)
-{
-	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size}, rest = steps;
-	struct kv_step step;
-	struct kv_result result;
-	uint32_t n = 0;
-	bool only_gets = true;
-	while (kv_steps_next(&rest, &step)) {
-		n += step.operation == KV_STEP_GET;
-		only_gets &= step.operation == KV_STEP_GET || step.operation == KV_STEP_CHECK;
-	}
-	if (resp_write_skipped(writer, results, only_gets))
-		return;
-	resp_put_array(writer, 3);
-	resp_put_integer(writer, 1);
-	resp_put_integer(writer, (int64_t)answer->number);
-	resp_put_array(writer, n);
-	while (kv_steps_next(&steps, &step)) {
-		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) || step.operation != KV_STEP_GET)
-			continue;
-		resp_put_array(writer, 3);
-		write_key(codec_state, writer, step.key, step.key_size);
-		resp_put_integer(writer, (int64_t)result.revision);
-		resp_write_value(writer, &result);
-	}
-}
-
-/* Writes a RAFT.WATCH push message: "put" with revision, key and value, or "delete" or "expire" with revision and key. Without an event,
- * writes "at" and a revision. */
-void resp_write_change(struct codec_state *codec_state, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output)
-{
-	struct resp_writer writer = {.output = output, .version = (form & RESP_FORM_3) != 0 ? 3 : 2};
-	if (event != NULL && event->kind > KV_EVENT_EXPIRE)
-		return; /* RAFT.WATCH does not report an event that changes only the key's TTL */
-	bool is_put = event != NULL && event->kind == KV_EVENT_PUT;
-	resp_put_push(&writer, event == NULL ? 3 : is_put ? 5 : 4);
-	resp_put_text(&writer, "raft.watch");
-	resp_put_text(&writer, event == NULL ? "at" : is_put ? "put" : event->kind == KV_EVENT_DELETE ? "delete" : "expire");
-	resp_put_integer(&writer, (int64_t)(event == NULL ? at : event->index));
-	if (event != NULL)
-		write_key(codec_state, &writer, event->key, event->key_size);
-	if (is_put)
-		resp_put_string(&writer, event->value, event->value_size);
-}
-
-/* Writes [done, revision], or [done, revision, value] if `value` is not NULL. */
-void resp_write_raft_pair(struct resp_writer *writer, bool done, uint64_t revision, const uint8_t *value, uint32_t size)
-{
-	resp_put_array(writer, value != NULL ? 3 : 2);
-	resp_put_integer(writer, done);
-	resp_put_integer(writer, (int64_t)revision);
-	if (value != NULL)
-		resp_put_string(writer, value, size);
+	call->reply_type = &held_reply;
 }

@@ -38,7 +38,7 @@ void resp_free_cursors(struct resp *resp)
 		memory_free(resp->cursors[k].key);
 }
 
-/* Requests ------------------------------------------------------------------------------------------------- */
+/* Patterns and listings ----------------------------------------------------------------------------------- */
 
 bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case)
 {
@@ -60,9 +60,9 @@ bool resp_check_short_pattern(struct resp_call *call, const struct line_word *pa
 	return resp_check_pattern(call, pattern, any_case);
 }
 
-/* Asks for the keys that begin with the pattern's literal prefix, and saves the pattern for filtering the reply. A `limit` of 0 means all
- * keys. `after` may be NULL. Inside MULTI, an operation lists the keys. */
-static void list_keys(struct resp_call *call, const struct line_word *pattern, uint32_t limit, const struct line_word *after)
+/* Asks for the keys that begin with the pattern's literal prefix, and saves the pattern for filtering the reply. `mode` is KV_RANGE_KEYS or
+ * KV_RANGE_COUNT. A `limit` of 0 means all keys. `after` may be NULL. Inside MULTI, an operation lists the keys. */
+static void list_keys(struct resp_call *call, uint8_t mode, const struct line_word *pattern, uint32_t limit, const struct line_word *after)
 {
 	struct resp *resp = call->resp;
 	resp_add_cost(call, 500);
@@ -75,14 +75,14 @@ static void list_keys(struct resp_call *call, const struct line_word *pattern, u
 	size_t size = resp_glob_prefix(pattern->data, pattern->size, prefix, pattern->size);
 	struct kv_range *range = resp_range(call, prefix, size);
 	resp_add_context(call, pattern->data, pattern->size);
-	range->flags = call->form == FORM_DBSIZE ? KV_RANGE_COUNT : KV_RANGE_KEYS;
+	range->flags = mode;
 	range->limit = limit;
 	if (after != NULL)
 		resp_range_after(range, after);
 	if (!call->in_exec)
 		return;
 	struct kv_step *step = resp_prefix_step(call, KV_STEP_KEYS, &(struct line_word){prefix, size});
-	if (call->form == FORM_DBSIZE)
+	if (mode == KV_RANGE_COUNT)
 		return;
 	step->flags = KV_STEP_VALUE;
 	step->first = limit > 0 ? limit : INT64_MAX;
@@ -90,7 +90,89 @@ static void list_keys(struct resp_call *call, const struct line_word *pattern, u
 		resp_set_value(call, step, after);
 }
 
+/* An iterator over the keys of a range page or of a KV_STEP_KEYS result. */
+struct keys {
+	const struct key_space *space;
+	struct kv_range_page page;
+	bool is_result; /* the keys come from the result of a KV_STEP_KEYS operation, whose format differs from a range page */
+};
+
+static struct keys keys_of(const struct resp_response *response)
+{
+	const struct answer *answer = response->answer;
+	struct keys keys = {.space = response->space, .is_result = answer->kind != ANSWER_PAGE};
+	if (keys.is_result) {
+		const struct kv_result result = resp_last_result(response);
+		keys.page = (struct kv_range_page){
+			.count = (uint64_t)result.number, .more = result.more, .items = result.value, .items_size = result.value_size};
+		return keys;
+	}
+	bool valid = kv_range_page_decode(answer->data, answer->size, &keys.page);
+	raft_assert(valid); /* Decoding cannot fail, because the engine has already validated the reply. */
+	return keys;
+}
+
+/* Gets the next key, without the socket's key prefix. Returns false after the last key. */
+static bool next_key(struct keys *keys, struct line_word *ret_key)
+{
+	struct kv_range_page *page = &keys->page;
+	struct kv_item item;
+	if (keys->is_result) {
+		size_t size = page->items_size >= sizeof(uint16_t) ? sizeof(uint16_t) + get_le16(page->items) : SIZE_MAX;
+		if (size > page->items_size)
+			return false;
+		item = (struct kv_item){.key = page->items + sizeof(uint16_t), .key_size = get_le16(page->items)};
+		page->items += size;
+		page->items_size -= size;
+	} else if (!kv_range_item_decode(page, &item)) {
+		return false;
+	}
+	*ret_key = (struct line_word){item.key, item.key_size};
+	key_space_strip(keys->space, &ret_key->data, &ret_key->size);
+	return true;
+}
+
+/* Writes an array of the keys that match the request's pattern. */
+static void write_matching(const struct resp_response *response, struct keys keys)
+{
+	struct resp *resp = response->resp;
+	uint32_t mark = resp_mark(response->writer);
+	struct line_word key;
+	size_t n = 0;
+	(void)resp_glob_compile(&resp->glob, &(struct line_word){response->answer->context, response->answer->context_size}, false);
+	while (next_key(&keys, &key)) {
+		if (!resp_glob_matches(&resp->glob, key.data, key.size))
+			continue;
+		resp_put_string(response->writer, key.data, key.size);
+		n++;
+	}
+	resp->cost_ns += resp->glob.cost_ns;
+	resp_put_before(response->writer, mark, resp_put_array, n);
+}
+
+/* The commands -------------------------------------------------------------------------------------------- */
+
 static const struct line_word all_keys = {(const uint8_t *)"*", 1};
+
+static void write_scan(const struct resp_response *response)
+{
+	const struct keys keys = keys_of(response);
+	struct keys rest = keys;
+	struct line_word last = {0};
+	uint8_t text[KV_INTEGER_TEXT_MAX];
+	uint64_t cursor = 0;
+	while (keys.page.more && next_key(&rest, &last))
+		;
+	if (last.data != NULL) {
+		cursor = add_cursor(response->resp, keys.space, last.data, last.size);
+		response->writer->output->failed |= cursor == 0;
+	}
+	resp_put_array(response->writer, 2);
+	resp_put_string(response->writer, text, kv_integer_write((int64_t)cursor, text));
+	write_matching(response, keys);
+}
+
+static const struct resp_reply_type scan_reply = {.write_reply = write_scan};
 
 /* SCAN cursor [COUNT n] [MATCH pattern] [TYPE type] */
 void resp_scan(struct resp_call *call)
@@ -120,135 +202,58 @@ void resp_scan(struct resp_call *call)
 		resp_put_array(&call->reply, 0);
 		return;
 	}
-	list_keys(call, pattern, count < SCAN_COUNT_MAX ? (uint32_t)count : SCAN_COUNT_MAX,
+	list_keys(call, KV_RANGE_KEYS, pattern, count < SCAN_COUNT_MAX ? (uint32_t)count : SCAN_COUNT_MAX,
 		  cursor != NULL ? &(struct line_word){cursor->key, cursor->key_size} : NULL);
+	call->reply_type = &scan_reply;
 }
+
+static void write_all_keys(const struct resp_response *response)
+{
+	const struct keys keys = keys_of(response);
+	if (keys.page.more)
+		resp_put_error(response->writer, "LIMIT there are too many keys for KEYS; use SCAN");
+	else
+		write_matching(response, keys);
+}
+
+static const struct resp_reply_type keys_reply = {.write_reply = write_all_keys};
 
 void resp_keys(struct resp_call *call)
 {
-	list_keys(call, &call->words[1], 0, NULL);
+	list_keys(call, KV_RANGE_KEYS, &call->words[1], 0, NULL);
+	call->reply_type = &keys_reply;
 }
 
-void resp_randomkey(struct resp_call *call)
+static void write_random_key(const struct resp_response *response)
 {
-	list_keys(call, &all_keys, RANDOM_KEYS, NULL);
-}
-
-void resp_dbsize(struct resp_call *call)
-{
-	list_keys(call, &all_keys, 0, NULL);
-}
-
-/* Replies -------------------------------------------------------------------------------------------------- */
-
-/* An iterator over the keys of a range page or of a KV_STEP_KEYS result. */
-struct keys {
-	const struct key_space *space;
-	struct kv_range_page page;
-	bool is_result; /* the keys come from the result of a KV_STEP_KEYS operation, whose format differs from a range page */
-};
-
-/* Gets the next key, without the socket's key prefix. Returns false after the last key. */
-static bool next_key(struct keys *keys, struct line_word *ret_key)
-{
-	struct kv_range_page *page = &keys->page;
-	struct kv_item item;
-	if (keys->is_result) {
-		size_t size = page->items_size >= sizeof(uint16_t) ? sizeof(uint16_t) + get_le16(page->items) : SIZE_MAX;
-		if (size > page->items_size)
-			return false;
-		item = (struct kv_item){.key = page->items + sizeof(uint16_t), .key_size = get_le16(page->items)};
-		page->items += size;
-		page->items_size -= size;
-	} else if (!kv_range_item_decode(page, &item)) {
-		return false;
-	}
-	*ret_key = (struct line_word){item.key, item.key_size};
-	key_space_strip(keys->space, &ret_key->data, &ret_key->size);
-	return true;
-}
-
-/* Writes an array of the keys that match the request's pattern. */
-static void write_matching(struct resp *resp, const struct answer *answer, struct keys keys, struct resp_writer *writer)
-{
-	uint32_t mark = resp_mark(writer);
-	struct line_word key;
-	size_t n = 0;
-	(void)resp_glob_compile(&resp->glob, &(struct line_word){answer->context, answer->context_size}, false);
-	while (next_key(&keys, &key)) {
-		if (!resp_glob_matches(&resp->glob, key.data, key.size))
-			continue;
-		resp_put_string(writer, key.data, key.size);
-		n++;
-	}
-	resp->cost_ns += resp->glob.cost_ns;
-	resp_put_before(writer, mark, resp_put_array, n);
-}
-
-static void write_scan(struct resp *resp, const struct answer *answer, struct keys keys, struct resp_writer *writer)
-{
-	struct keys rest = keys;
-	struct line_word last = {0};
-	uint8_t text[KV_INTEGER_TEXT_MAX];
-	uint64_t cursor = 0;
-	while (keys.page.more && next_key(&rest, &last))
-		;
-	if (last.data != NULL) {
-		cursor = add_cursor(resp, keys.space, last.data, last.size);
-		writer->output->failed |= cursor == 0;
-	}
-	resp_put_array(writer, 2);
-	resp_put_string(writer, text, kv_integer_write((int64_t)cursor, text));
-	write_matching(resp, answer, keys, writer);
-}
-
-static void write_random(const struct resp *resp, struct keys keys, struct resp_writer *writer)
-{
+	struct keys keys = keys_of(response);
 	struct line_word key = {0};
-	uint64_t k = keys.page.count > 0 ? resp->options.time_us() % keys.page.count : 0;
+	uint64_t k = keys.page.count > 0 ? response->resp->options.time_us() % keys.page.count : 0;
 	while (next_key(&keys, &key) && k-- > 0)
 		;
 	if (key.data != NULL)
-		resp_put_string(writer, key.data, key.size);
+		resp_put_string(response->writer, key.data, key.size);
 	else
-		resp_put_null(writer);
+		resp_put_null(response->writer);
 }
 
-static void write_keys(struct resp *resp, const struct answer *answer, struct keys keys, struct resp_writer *writer)
+static const struct resp_reply_type randomkey_reply = {.write_reply = write_random_key};
+
+void resp_randomkey(struct resp_call *call)
 {
-	switch (answer->form) {
-	case FORM_SCAN:
-		write_scan(resp, answer, keys, writer);
-		break;
-	case FORM_KEYS:
-		if (keys.page.more)
-			resp_put_error(writer, "LIMIT there are too many keys for KEYS; use SCAN");
-		else
-			write_matching(resp, answer, keys, writer);
-		break;
-	case FORM_RANDOM:
-		write_random(resp, keys, writer);
-		break;
-	default:
-		resp_put_integer(writer, (int64_t)keys.page.count);
-	}
+	list_keys(call, KV_RANGE_KEYS, &all_keys, RANDOM_KEYS, NULL);
+	call->reply_type = &randomkey_reply;
 }
 
-void resp_write_listed(const struct codec_state *codec_state, const struct answer *answer, const struct kv_result *result,
-		       struct resp_writer *writer)
+static void write_key_count(const struct resp_response *response)
 {
-	const struct kv_range_page page = {
-		.count = (uint64_t)result->number, .more = result->more, .items = result->value, .items_size = result->value_size};
-	write_keys(codec_state->codec->arg, answer, (struct keys){codec_state->space, page, true}, writer);
+	resp_put_integer(response->writer, (int64_t)keys_of(response).page.count);
 }
 
-void resp_write_page(const struct codec_state *codec_state, const struct answer *answer, struct resp_writer *writer)
+static const struct resp_reply_type dbsize_reply = {.write_reply = write_key_count};
+
+void resp_dbsize(struct resp_call *call)
 {
-	struct kv_range_page page;
-	bool valid = kv_range_page_decode(answer->data, answer->size, &page);
-	raft_assert(valid); /* decoding cannot fail, because the engine has already validated the reply */
-	if (answer->form == FORM_RAFT_SCAN)
-		resp_write_raft_page(codec_state, answer, page, writer);
-	else
-		write_keys(codec_state->codec->arg, answer, (struct keys){codec_state->space, page, false}, writer);
+	list_keys(call, KV_RANGE_COUNT, &all_keys, 0, NULL);
+	call->reply_type = &dbsize_reply;
 }

@@ -11,6 +11,17 @@ struct store {
 	bool is_whole; /* the status comes from a member, so it has more than the number of keys */
 };
 
+/* The answer is a member's status, a count of keys, or a problem, which leaves the statistics unknown. */
+static struct store store_of(const struct answer *answer)
+{
+	struct store store = {0};
+	struct kv_range_page page;
+	store.is_whole = answer->kind == ANSWER_TEXT && kv_status_decode(answer->data, answer->size, &store.status);
+	if (answer->kind == ANSWER_PAGE && kv_range_page_decode(answer->data, answer->size, &page))
+		store.status.keys = page.count;
+	return store;
+}
+
 /* INFO ----------------------------------------------------------------------------------------------------- */
 
 enum section { SERVER = 1, CLIENTS, MEMORY, PERSISTENCE, STATS, REPLICATION, CLUSTER, KEYSPACE };
@@ -115,6 +126,17 @@ static void ask_status(struct resp_call *call)
 	call->request = (struct request_call){.kind = REQUEST_STATUS, .type = STATUS_CALL_ENCODED};
 }
 
+static void write_info_reply(const struct resp_response *response)
+{
+	const struct store store = store_of(response->answer);
+	uint32_t sections = SECTIONS_ALL; /* A request that the bridge itself has rejected has no saved context. */
+	if (response->answer->context_size > 0)
+		memcpy(&sections, response->answer->context, sizeof sections);
+	write_info(response->resp, response->writer, sections, &store);
+}
+
+static const struct resp_reply_type info_reply = {.write_reply = write_info_reply, .write_problem = write_info_reply};
+
 /* Only the memory and keyspace sections need the cluster. If no member replies, the other sections are still shown. */
 void resp_info(struct resp_call *call)
 {
@@ -128,6 +150,7 @@ void resp_info(struct resp_call *call)
 		resp_range(call, NULL, 0)->flags = KV_RANGE_COUNT;
 		call->request.kind = REQUEST_STALE;
 	}
+	call->reply_type = &info_reply;
 }
 
 /* CONFIG --------------------------------------------------------------------------------------------------- */
@@ -167,6 +190,20 @@ static void write_settings(struct resp_writer *writer, uint32_t wanted, const st
 	resp_put_before(writer, mark, resp_put_map, n);
 }
 
+static void write_config_reply(const struct resp_response *response)
+{
+	uint32_t wanted;
+	if (response->answer->context_size == 0) { /* The bridge itself has rejected the request. */
+		resp_write_problem(response->answer, response->writer);
+		return;
+	}
+	const struct store store = store_of(response->answer);
+	memcpy(&wanted, response->answer->context, sizeof wanted);
+	write_settings(response->writer, wanted, &store);
+}
+
+static const struct resp_reply_type config_reply = {.write_reply = write_config_reply, .write_problem = write_config_reply};
+
 void resp_config_get(struct resp_call *call)
 {
 	struct resp_glob *glob = &call->resp->glob;
@@ -193,6 +230,7 @@ void resp_config_get(struct resp_call *call)
 	}
 	resp_add_context(call, &wanted, sizeof wanted);
 	ask_status(call);
+	call->reply_type = &config_reply;
 }
 
 void resp_config_set(struct resp_call *call)
@@ -208,21 +246,6 @@ void resp_config_resetstat(struct resp_call *call)
 		call->resp->n_commands = call->resp->n_hits = call->resp->n_misses = 0;
 	else
 		resp_fail(call, "NOPERM this socket is read-only; the statistics were not reset");
-}
-
-void resp_write_server(struct resp *resp, const struct answer *answer, struct resp_writer *writer)
-{
-	struct store store = {0};
-	struct kv_range_page page;
-	uint32_t wanted = SECTIONS_ALL; /* a request that the bridge itself has rejected has no saved context */
-	store.is_whole = answer->kind == ANSWER_TEXT && kv_status_decode(answer->data, answer->size, &store.status);
-	if (answer->kind == ANSWER_PAGE && kv_range_page_decode(answer->data, answer->size, &page))
-		store.status.keys = page.count;
-	put_bytes((uint8_t *)&wanted, answer->context, answer->context_size > 0 ? sizeof wanted : 0);
-	if (answer->form == FORM_INFO)
-		write_info(resp, writer, wanted, &store);
-	else
-		write_settings(writer, wanted, &store);
 }
 
 /* Other commands ------------------------------------------------------------------------------------------- */

@@ -1,6 +1,10 @@
 /* String commands: GET, SET, INCR and their relatives. */
 #include "bridge/resp/internal.h"
 
+#include "common/base/hash.h"
+
+#define NO_FLOAT "ERR value is not a valid float"
+
 /* Options -------------------------------------------------------------------------------------------------- */
 
 /* Parses a digest of 16 hexadecimal digits, as DIGEST returns it. */
@@ -78,6 +82,115 @@ static bool set_condition(struct kv_step *step, const struct set_options *option
 	return true;
 }
 
+/* Reading ------------------------------------------------------------------------------------------------- */
+
+/* Also counts the keyspace hits and misses of INFO. */
+static void write_counted_value(const struct resp_response *response, const struct kv_result *result)
+{
+	response->resp->n_hits += result->has_value;
+	response->resp->n_misses += !result->has_value;
+	resp_write_value(response, result);
+}
+
+/* This is also the reply of the writes that return the old value. */
+static const struct resp_reply_type value_reply = {.write_result = write_counted_value, .plain_operation = KV_STEP_GET};
+
+void resp_get(struct resp_call *call)
+{
+	resp_step_on_keys(call, KV_STEP_GET, KV_STEP_VALUE);
+	call->reply_type = &value_reply;
+}
+
+static void write_values(const struct resp_response *response)
+{
+	struct kv_results results = response->results;
+	struct kv_result result;
+	uint32_t mark = resp_mark(response->writer), n = 0;
+	if (resp_write_skipped(response->writer, results, true)) {
+		resp_record_rejection(response->resp, response->client, "mget", "the values have more than 1 MiB together");
+		return;
+	}
+	for (; kv_results_next(&results, &result); n++)
+		write_counted_value(response, &result);
+	resp_put_before(response->writer, mark, resp_put_array, n);
+}
+
+static const struct resp_reply_type values_reply = {.write_reply = write_values, .reports_limits = true};
+
+void resp_mget(struct resp_call *call)
+{
+	if (resp_long_read_begin(call, true))
+		return;
+	resp_step_on_keys(call, KV_STEP_GET, KV_STEP_VALUE);
+	call->reply_type = &values_reply;
+}
+
+static const struct resp_reply_type getex_no_integer_reply = {.if_done = "-" RESP_NO_INTEGER, .if_missing = RESP_NULL};
+static const struct resp_reply_type getex_invalid_time_reply = {.if_done = "-ERR invalid expire time in 'getex' command",
+								.if_missing = RESP_NULL};
+
+/* As in Redis, GETEX reports an invalid expire time only if the key exists. */
+static const struct resp_reply_type *getex_reply(const struct resp_call *call, const struct set_options *options)
+{
+	int64_t time;
+	if (options->time == NULL)
+		return &value_reply;
+	if (!kv_integer_parse(options->time->data, options->time->size, &time))
+		return &getex_no_integer_reply;
+	return resp_valid_ms(call, options->unit, time) != 0 ? &value_reply : &getex_invalid_time_reply;
+}
+
+void resp_getex(struct resp_call *call)
+{
+	const struct set_options options = read_options(call, 2, "persist");
+	if (options.get || options.condition != KV_IF_ANY)
+		resp_syntax_error(call);
+	call->reply_type = getex_reply(call, &options);
+	bool is_valid = call->reply_type == &value_reply, expires = is_valid && call->n > 2;
+	struct kv_step *step = resp_step(call, expires ? KV_STEP_EXPIRE : KV_STEP_GET, &call->words[1]);
+	step->flags = is_valid ? KV_STEP_VALUE : 0;
+	if (expires && options.time != NULL)
+		resp_set_time(call, step, options.unit, options.time);
+}
+
+/* A missing key gives an empty string. */
+static void write_part(const struct resp_response *response, const struct kv_result *result)
+{
+	resp_put_string(response->writer, result->value, result->value_size);
+}
+
+static const struct resp_reply_type getrange_reply = {.write_result = write_part};
+
+void resp_getrange(struct resp_call *call)
+{
+	int64_t first = resp_integer(call, &call->words[2]), last = resp_integer(call, &call->words[3]);
+	struct kv_step *step = resp_step(call, KV_STEP_PART, &call->words[1]);
+	step->first = first;
+	step->last = last;
+	call->reply_type = &getrange_reply;
+}
+
+void resp_strlen(struct resp_call *call)
+{
+	resp_step_on_keys(call, KV_STEP_SIZE, 0);
+	call->reply_type = &resp_number_reply;
+}
+
+static void write_digest(const struct resp_response *response, const struct kv_result *result)
+{
+	char digest[17];
+	(void)snprintf(digest, sizeof digest, "%016llx", (unsigned long long)hash_bytes(result->value, result->value_size));
+	resp_put_text(response->writer, digest);
+}
+
+static const struct resp_reply_type digest_reply = {.write_result = write_digest, .if_missing = RESP_NULL};
+
+void resp_digest(struct resp_call *call)
+{
+	resp_step_on_keys(call, KV_STEP_GET, KV_STEP_VALUE);
+	call->reply_type = &digest_reply;
+}
+
 /* SET and its old forms ------------------------------------------------------------------------------------ */
 
 static struct kv_step *put(struct resp_call *call, const struct line_word *key, const struct line_word *value,
@@ -99,12 +212,13 @@ void resp_set(struct resp_call *call)
 	if (!set_condition(step, &options))
 		resp_fail(call, "ERR digest must be exactly 16 hexadecimal characters");
 	step->flags = options.get ? KV_STEP_VALUE : 0;
-	call->form = options.get ? FORM_VALUE : FORM_SET;
+	call->reply_type = options.get ? &value_reply : &resp_ok_or_null_reply;
 }
 
 void resp_setnx(struct resp_call *call)
 {
 	put(call, &call->words[1], &call->words[2], &(struct set_options){0})->condition = KV_IF_ABSENT;
+	call->reply_type = &resp_flag_reply;
 }
 
 /* The variant is the unit of the time. */
@@ -112,6 +226,19 @@ void resp_setex(struct resp_call *call)
 {
 	(void)put(call, &call->words[1], &call->words[3],
 		  &(struct set_options){.unit = (enum resp_time)call->command->variant, .time = &call->words[2]});
+	call->reply_type = &resp_ok_reply;
+}
+
+void resp_getset(struct resp_call *call)
+{
+	resp_step_on_keys(call, KV_STEP_PUT, KV_STEP_VALUE);
+	call->reply_type = &value_reply;
+}
+
+void resp_mset(struct resp_call *call)
+{
+	resp_step_on_keys(call, KV_STEP_PUT, 0);
+	call->reply_type = &resp_ok_reply;
 }
 
 /* Writes the pairs of key and value from word `first` up to `end`. All keys are checked before any key is written. */
@@ -129,6 +256,7 @@ void resp_msetnx(struct resp_call *call)
 		resp_fail(call, "ERR wrong number of arguments for 'msetnx' command");
 	else
 		put_all(call, 1, call->n, &(struct set_options){.condition = KV_IF_ABSENT});
+	call->reply_type = &resp_flag_reply;
 }
 
 /* MSETEX numkeys key value … [NX | XX] [expiry | KEEPTTL] */
@@ -144,9 +272,16 @@ void resp_msetex(struct resp_call *call)
 	if (options.get || options.wanted != NULL)
 		resp_syntax_error(call);
 	put_all(call, 2, end, &options);
+	call->reply_type = &resp_flag_reply;
 }
 
-/* Deleting and reading ------------------------------------------------------------------------------------- */
+/* Deleting ------------------------------------------------------------------------------------------------ */
+
+void resp_getdel(struct resp_call *call)
+{
+	resp_step_on_keys(call, KV_STEP_DELETE, KV_STEP_VALUE);
+	call->reply_type = &value_reply;
+}
 
 /* DELEX key [IFEQ | IFNE | IFDEQ | IFDNE value] */
 void resp_delex(struct resp_call *call)
@@ -155,37 +290,13 @@ void resp_delex(struct resp_call *call)
 	const struct set_options options = read_options(call, 2, "keepttl");
 	if (call->n != 2 && (call->n != 4 || options.wanted == NULL || !set_condition(step, &options)))
 		resp_syntax_error(call);
+	call->reply_type = &resp_flag_reply;
 }
 
 void resp_delifeq(struct resp_call *call)
 {
 	resp_set_wanted(resp_step(call, KV_STEP_DELETE, &call->words[1]), KV_IF_EQUAL, &call->words[2]);
-}
-
-void resp_getex(struct resp_call *call)
-{
-	const struct set_options options = read_options(call, 2, "persist");
-	int64_t time;
-	if (options.get || options.condition != KV_IF_ANY)
-		resp_syntax_error(call);
-	/* As in Redis, GETEX reports an invalid expire time only if the key exists. */
-	if (options.time != NULL && !kv_integer_parse(options.time->data, options.time->size, &time))
-		call->form = FORM_GETEX_NO_TIME;
-	else if (options.time != NULL && resp_valid_ms(call, options.unit, time) == 0)
-		call->form = FORM_GETEX_INVALID;
-	bool expires = call->n > 2 && call->form == FORM_VALUE;
-	struct kv_step *step = resp_step(call, expires ? KV_STEP_EXPIRE : KV_STEP_GET, &call->words[1]);
-	step->flags = call->form == FORM_VALUE ? KV_STEP_VALUE : 0;
-	if (expires && options.time != NULL)
-		resp_set_time(call, step, options.unit, options.time);
-}
-
-void resp_getrange(struct resp_call *call)
-{
-	int64_t first = resp_integer(call, &call->words[2]), last = resp_integer(call, &call->words[3]);
-	struct kv_step *step = resp_step(call, KV_STEP_PART, &call->words[1]);
-	step->first = first;
-	step->last = last;
+	call->reply_type = &resp_flag_reply;
 }
 
 /* Changing a value ----------------------------------------------------------------------------------------- */
@@ -197,15 +308,36 @@ void resp_add(struct resp_call *call)
 	if (__builtin_mul_overflow(number, call->command->variant, &number))
 		resp_fail(call, "ERR decrement would overflow");
 	resp_step(call, KV_STEP_ADD, &call->words[1])->first = number;
+	call->reply_type = &resp_number_reply;
 }
+
+static void write_decimal(const struct resp_response *response)
+{
+	const struct kv_result result = resp_last_result(response);
+	if (result.status == KV_STEP_NO_NUMBER)
+		resp_put_error(response->writer, NO_FLOAT);
+	else if (result.status == KV_STEP_OVERFLOW)
+		resp_put_error(response->writer, "ERR increment would produce NaN or Infinity");
+	else
+		resp_write_value(response, &result);
+}
+
+static const struct resp_reply_type decimal_reply = {.write_reply = write_decimal};
 
 void resp_incrbyfloat(struct resp_call *call)
 {
 	struct kv_decimal number;
 	const struct line_word *word = &call->words[2];
 	if (!kv_decimal_parse(word->data, word->size, &number))
-		resp_fail(call, "ERR value is not a valid float");
+		resp_fail(call, NO_FLOAT);
 	resp_set_value(call, resp_step(call, KV_STEP_ADD_DECIMAL, &call->words[1]), word);
+	call->reply_type = &decimal_reply;
+}
+
+void resp_append(struct resp_call *call)
+{
+	resp_step_on_keys(call, KV_STEP_APPEND, 0);
+	call->reply_type = &resp_number_reply;
 }
 
 void resp_setrange(struct resp_call *call)
@@ -216,4 +348,5 @@ void resp_setrange(struct resp_call *call)
 	struct kv_step *step = resp_step(call, KV_STEP_OVERWRITE, &call->words[1]);
 	step->first = position;
 	resp_set_value(call, step, &call->words[3]);
+	call->reply_type = &resp_number_reply;
 }

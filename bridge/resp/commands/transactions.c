@@ -1,6 +1,6 @@
 /*
  * MULTI, EXEC, DISCARD, WATCH and UNWATCH. Commands after MULTI are queued, and EXEC turns them into a single transaction. That begins with
- * a check for each RAFT.HELD and each watched key, followed by the operations of all commands. A struct resp_exec_record per command
+ * a check for each RAFT.HELD and each watched key, followed by the operations of all commands. A struct exec_record per command
  * records which results belong to it.
  */
 #include "bridge/resp/internal.h"
@@ -17,6 +17,14 @@ struct watched {
 	/* The revision is 0 if the key did not exist. The expiry time (`deadline`) is 0 if the key had no TTL. */
 	uint64_t revision, deadline;
 	size_t key_size;
+};
+
+/* The context of an EXEC has the number of its commands, and then one of these records for each command. */
+struct exec_record {
+	const struct resp_reply_type *reply_type;
+	uint16_t n_steps;
+	uint16_t n_checks; /* number of leading operations that are conditions for the command's other operations */
+	uint32_t size;	   /* the number of bytes that follow this struct; they hold the command's saved data or its finished reply */
 };
 
 /* Commands that wait for EXEC ------------------------------------------------------------------------------ */
@@ -77,6 +85,72 @@ static bool dequeue_words(struct resp *resp, const struct resp_client *client, s
 	return true;
 }
 
+/* The reply to EXEC --------------------------------------------------------------------------------------- */
+
+/* Consumes the operations and results of a command inside EXEC, and writes that command's reply. */
+static void write_queued(const struct resp_response *whole, const struct exec_record *record, const uint8_t *context,
+			 struct kv_steps *steps, struct kv_results *results)
+{
+	struct answer answer = *whole->answer;
+	struct resp_response part = *whole;
+	struct kv_step step;
+	struct kv_result result;
+	bool failed = false;
+	answer.context = context;
+	answer.context_size = record->size;
+	answer.body = steps->cursor;
+	part.answer = &answer;
+	part.results = *results;
+	for (unsigned k = 0; k < record->n_steps && kv_steps_next(steps, &step) && kv_results_next(results, &result); k++) {
+		if (k >= record->n_checks || failed)
+			continue;
+		failed = result.status == KV_STEP_MISMATCH;
+		if (failed)
+			resp_write_failed_check(record->reply_type, &part, &step, &result);
+		answer.body = steps->cursor;
+		part.results = *results;
+	}
+	answer.body_size = (uint32_t)(steps->cursor - answer.body);
+	part.results.size -= results->size;
+	if (!failed)
+		resp_write_outcome(record->reply_type, &part);
+}
+
+static void write_exec(const struct resp_response *response)
+{
+	const struct answer *answer = response->answer;
+	const uint8_t *context = answer->context, *end = context + answer->context_size;
+	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size}, rest = steps;
+	struct kv_results results = response->results;
+	struct kv_step step;
+	struct exec_record record;
+	uint32_t n;
+	while (kv_steps_next(&rest, &step) && step.operation == KV_STEP_CHECK)
+		steps = rest; /* Skip the leading check operations, because a check that passes has no result. */
+	memcpy(&n, context, sizeof n);
+	resp_put_array(response->writer, n);
+	for (context += sizeof n; context < end; context += sizeof record + record.size) {
+		memcpy(&record, context, sizeof record);
+		if (record.n_steps > 0)
+			write_queued(response, &record, context + sizeof record, &steps, &results);
+		else
+			resp_put_bytes(response->writer, context + sizeof record, record.size);
+	}
+}
+
+/* The check is that of a RAFT.HELD, or that of a watched key. */
+static void write_aborted(const struct resp_response *response, const struct kv_step *check, const struct kv_result *result)
+{
+	(void)result;
+	if (check->condition == KV_IF_REVISION)
+		resp_write_lost_lock(response->writer);
+	else
+		resp_put_null_array(response->writer);
+}
+
+static const struct resp_reply_type exec_reply = {
+	.write_reply = write_exec, .write_failed_check = write_aborted, .reports_limits = true, .may_publish = true};
+
 /* EXEC ----------------------------------------------------------------------------------------------------- */
 
 /* Locks are checked before watched keys, so that EXEC reports a lost lock as an error. Otherwise a changed key could hide the loss: EXEC
@@ -125,14 +199,14 @@ static void add_command(struct resp_call *call, struct output *context)
 				 .n = resp->queued.n,
 				 .in_exec = true,
 				 .reply = call->reply};
-	struct resp_exec_record record = {.size = 0};
+	struct exec_record record = {.size = 0};
 	part.command = resp_command_find(part.words, part.n);
 	output_add(context, &record, sizeof record);
 	resp->overflow |= context->failed;
 	if (resp->overflow)
 		return;
 	(void)resp_run(&part);
-	record.form = part.form;
+	record.reply_type = part.reply_type;
 	record.n_steps = (uint16_t)(resp->n_steps - n_steps);
 	if (record.n_steps > 0) {
 		record.n_checks = chain_checks(resp->steps + n_steps, record.n_steps);
@@ -162,9 +236,10 @@ static void add_commands(struct resp_call *call)
 	if (resp->overflow)
 		call->problem = "LIMIT the transaction is too big; nothing was written. Split it into several transactions";
 	else if (resp->n_steps == 0) /* the bridge itself has answered all commands */
-		resp_write_exec(call->client->codec_state,
-				&(struct answer){.context = resp->context.bytes, .context_size = resp->context.len}, (struct kv_results){0},
-				&call->reply);
+		write_exec(&(struct resp_response){
+			.answer = &(struct answer){.context = resp->context.bytes, .context_size = resp->context.len},
+			.writer = &call->reply});
+	call->reply_type = &exec_reply;
 }
 
 void resp_free_spent(struct resp *resp)
@@ -221,6 +296,43 @@ void resp_discard(struct resp_call *call)
 
 /* Watched keys --------------------------------------------------------------------------------------------- */
 
+/* If a key is watched twice, EXEC checks both recorded states. So any change since the first WATCH aborts the transaction. */
+static void record_watched(const struct resp_response *response)
+{
+	struct resp_client *client = response->client;
+	struct kv_steps steps = {.cursor = response->answer->body, .size = response->answer->body_size};
+	struct output output = {.pool = response->resp->options.pool, .buffer = &client->watched};
+	int64_t before = client->watched.capacity;
+	struct kv_results results = response->results;
+	struct kv_step step;
+	struct kv_result result;
+	while (kv_steps_next(&steps, &step) && kv_results_next(&results, &result)) {
+		const uint8_t *bytes = step.key;
+		size_t key_size = step.key_size;
+		key_space_strip(response->space, &bytes, &key_size);
+		(void)output_reserve(&output, sizeof(struct watched) + key_size);
+		output_add(&output, &(struct watched){result.revision, (uint64_t)result.number, key_size}, sizeof(struct watched));
+		output_add(&output, bytes, key_size);
+	}
+	client->watch_lost |= output.failed;
+	resp_track_memory(response->resp, client, client->watched.capacity - before);
+}
+
+static void write_watched(const struct resp_response *response)
+{
+	raft_assert(response->client->pending_watches > 0);
+	response->client->pending_watches--;
+	if (response->answer->kind == ANSWER_PROBLEM) {
+		response->client->watch_lost = true;
+		resp_write_problem(response->answer, response->writer);
+		return;
+	}
+	record_watched(response);
+	resp_put_simple(response->writer, "OK");
+}
+
+static const struct resp_reply_type watch_reply = {.write_reply = write_watched, .write_problem = write_watched, .reports_limits = true};
+
 void resp_watch(struct resp_call *call)
 {
 	struct resp_client *client = call->client;
@@ -230,7 +342,8 @@ void resp_watch(struct resp_call *call)
 		client->watch_lost = true;
 		resp_fail(call, "LIMIT more than 1000 keys are watched; EXEC will do nothing");
 	}
-	resp_on_keys(call);
+	resp_step_on_keys(call, KV_STEP_GET, 0);
+	call->reply_type = &watch_reply;
 	if (resp_has_failed(call))
 		return;
 	client->pending_watches++;
@@ -241,32 +354,4 @@ void resp_unwatch(struct resp_call *call)
 {
 	if (!call->in_exec) /* an UNWATCH inside EXEC has nothing to do, because EXEC itself forgets all watched keys */
 		resp_end_multi(call->resp, call->client);
-}
-
-/* If a key is watched twice, EXEC checks both recorded states. So any change since the first WATCH aborts the transaction. */
-void resp_record_watched(struct resp_client *client, const struct answer *answer)
-{
-	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
-	struct resp *resp = client->codec_state->codec->arg;
-	struct output output = {.pool = resp->options.pool, .buffer = &client->watched};
-	int64_t before = client->watched.capacity;
-	struct kv_results results;
-	struct kv_step step;
-	struct kv_result result;
-	raft_assert(client->pending_watches > 0);
-	client->pending_watches--;
-	if (answer->kind == ANSWER_PROBLEM || !kv_results_decode(answer->data, answer->size, &results)) {
-		client->watch_lost = true;
-		return;
-	}
-	while (kv_steps_next(&steps, &step) && kv_results_next(&results, &result)) {
-		const uint8_t *bytes = step.key;
-		size_t key_size = step.key_size;
-		key_space_strip(client->codec_state->space, &bytes, &key_size);
-		(void)output_reserve(&output, sizeof(struct watched) + key_size);
-		output_add(&output, &(struct watched){result.revision, (uint64_t)result.number, key_size}, sizeof(struct watched));
-		output_add(&output, bytes, key_size);
-	}
-	client->watch_lost |= output.failed;
-	resp_track_memory(resp, client, client->watched.capacity - before);
 }

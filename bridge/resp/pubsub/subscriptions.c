@@ -271,33 +271,21 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 	return true;
 }
 
-/* Asks the leader for its position. This is a watch request, because every leader that can serve the subscription accepts one, whatever the
- * feature level is. Until the reply, the request keeps the channel names, each as a u32 size followed by the bytes. */
-void resp_subscribe(struct resp_call *call)
-{
-	static const struct kv_watch now = {.flags = KV_WATCH_NOW, .n_prefixes = 1};
-	for (uint32_t k = 1; k < call->n; k++) {
-		uint32_t size = (uint32_t)call->words[k].size;
-		resp_add_context(call, &size, sizeof size);
-		resp_add_context(call, call->words[k].data, size);
-		resp_add_cost(call, 400);
-		resp_announce_topic(call->resp, call->client->codec_state->space, &call->words[k], call->form == FORM_PSUBSCRIBE, false);
-	}
-	uint8_t *body = resp_scratch(call, kv_watch_size(&now));
-	if (body != NULL)
-		kv_watch_encode(body, &now);
-	call->request.type = KV_REQUEST_WATCH;
-	call->request.value = (struct line_word){body, kv_watch_size(&now)};
-	call->client->subscribing = call->problem == NULL;
-	call->request.kind = REQUEST_READ; /* This read must not be stale, even after READONLY. */
-}
-
 /* Subscribes even if the leader did not reply, because client libraries do not retry. Messages start once there is a leader. */
-void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, const struct answer *answer, struct resp_writer *writer)
+static void begin_subscriptions(const struct resp_response *response, bool is_pattern)
 {
+	const struct answer *answer = response->answer;
+	struct resp *resp = response->resp;
+	struct resp_client *client = response->client;
+	struct resp_writer *writer = response->writer;
 	struct resp_call call = {.resp = resp, .client = client, .reply = *writer};
-	bool is_pattern = answer->form == FORM_PSUBSCRIBE, has_revision = answer->kind != ANSWER_PROBLEM;
+	bool has_revision = answer->kind != ANSWER_PROBLEM;
 	uint32_t size;
+	client->subscribing = false;
+	if (answer->context_size == 0) { /* The bridge itself has rejected the request. */
+		resp_write_problem(answer, writer);
+		return;
+	}
 	if (resp->topics.n_subscriptions == 0)
 		resp->first_after = RESP_AFTER_NOW;
 	if (has_revision && answer->number < resp->first_after)
@@ -310,6 +298,53 @@ void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, con
 			return;
 		confirm(&call, is_pattern ? "psubscribe" : "subscribe", &name, client->n_subscriptions);
 	}
+}
+
+/* Asks the leader for its position. This is a watch request, because every leader that can serve the subscription accepts one, whatever the
+ * feature level is. Until the reply, the request keeps the channel names, each as a u32 size followed by the bytes. */
+static void subscribe(struct resp_call *call, bool is_pattern)
+{
+	static const struct kv_watch now = {.flags = KV_WATCH_NOW, .n_prefixes = 1};
+	for (uint32_t k = 1; k < call->n; k++) {
+		uint32_t size = (uint32_t)call->words[k].size;
+		resp_add_context(call, &size, sizeof size);
+		resp_add_context(call, call->words[k].data, size);
+		resp_add_cost(call, 400);
+		resp_announce_topic(call->resp, call->client->codec_state->space, &call->words[k], is_pattern, false);
+	}
+	uint8_t *body = resp_scratch(call, kv_watch_size(&now));
+	if (body != NULL)
+		kv_watch_encode(body, &now);
+	call->request.type = KV_REQUEST_WATCH;
+	call->request.value = (struct line_word){body, kv_watch_size(&now)};
+	call->client->subscribing = call->problem == NULL;
+	call->request.kind = REQUEST_READ; /* This read must not be stale, even after READONLY. */
+}
+
+static void confirm_channels(const struct resp_response *response)
+{
+	begin_subscriptions(response, false);
+}
+
+static const struct resp_reply_type subscribe_reply = {.write_reply = confirm_channels, .write_problem = confirm_channels};
+
+void resp_subscribe(struct resp_call *call)
+{
+	subscribe(call, false);
+	call->reply_type = &subscribe_reply;
+}
+
+static void confirm_patterns(const struct resp_response *response)
+{
+	begin_subscriptions(response, true);
+}
+
+static const struct resp_reply_type psubscribe_reply = {.write_reply = confirm_patterns, .write_problem = confirm_patterns};
+
+void resp_psubscribe(struct resp_call *call)
+{
+	subscribe(call, true);
+	call->reply_type = &psubscribe_reply;
 }
 
 /* Removes all of the client's patterns, or all of its channels. */
@@ -330,9 +365,10 @@ static void unsubscribe_all(struct resp_call *call, bool is_pattern)
 		confirm(call, call->command->name, NULL, client->n_subscriptions);
 }
 
+/* The variant is true for PUNSUBSCRIBE. */
 void resp_unsubscribe(struct resp_call *call)
 {
-	bool is_pattern = call->form == FORM_PSUBSCRIBE;
+	bool is_pattern = call->command->variant != 0;
 	if (call->n == 1)
 		unsubscribe_all(call, is_pattern);
 	for (uint32_t k = 1; k < call->n; k++) {

@@ -193,6 +193,74 @@ static void add_decrement(struct resp_call *call, const struct line_word *key, i
 		resp_fail(call, "ERR decrement would overflow");
 }
 
+/* The reply ------------------------------------------------------------------------------------------------ */
+
+struct counter_outcome {
+	struct kv_result sum; /* the counter's value, from an ADD or a GET */
+	int64_t ttls[2];      /* PTTL of each key that was read */
+	unsigned n_ttls;
+};
+
+static void handle_result(const struct resp_response *response, struct counter_outcome *outcome, const struct kv_step *step,
+			  const struct kv_result *result)
+{
+	if (step->operation == KV_STEP_ADD)
+		outcome->sum = *result;
+	if (step->operation != KV_STEP_GET || outcome->n_ttls == 2)
+		return;
+	int64_t *ttl = &outcome->ttls[outcome->n_ttls++];
+	*ttl = resp_remaining_ms(response, result);
+	if ((step->flags & KV_STEP_VALUE) == 0)
+		return;
+	/* Scripts that only read or refund report 0 for a missing counter or TTL. */
+	*ttl = *ttl > 0 ? *ttl : 0;
+	outcome->sum = (struct kv_result){.status = KV_STEP_OK};
+	if (result->has_value && !kv_integer_parse(result->value, result->value_size, &outcome->sum.number))
+		outcome->sum.status = KV_STEP_NO_NUMBER;
+}
+
+static void write_limiter(const struct resp_response *response)
+{
+	const struct answer *answer = response->answer;
+	struct resp_writer *writer = response->writer;
+	struct kv_results results = response->results;
+	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
+	struct counter_outcome outcome = {.n_ttls = 0};
+	struct counter_context record;
+	struct kv_step step;
+	struct kv_result result;
+	memcpy(&record, answer->context, sizeof record);
+	while (kv_steps_next(&steps, &step) && kv_results_next(&results, &result))
+		handle_result(response, &outcome, &step, &result);
+	if (resp_write_failure(writer, &outcome.sum))
+		return;
+	if (outcome.sum.status == KV_STEP_MISMATCH) {
+		resp_put_text(writer, "NEX");
+		return;
+	}
+	if (record.reply == REPLY_NULL) {
+		resp_put_null(writer);
+		return;
+	}
+	if (record.reply != REPLY_COUNT)
+		resp_put_array(writer, record.reply == REPLY_COUNT_TTL ? 2 : record.reply == REPLY_BAN ? 3 : 4);
+	resp_put_integer(writer, outcome.sum.number);
+	if (record.reply != REPLY_COUNT)
+		resp_put_integer(writer, outcome.ttls[0]);
+	if (record.reply == REPLY_BAN && outcome.sum.number > record.banned_above)
+		resp_put_integer(writer, 1);
+	else if (record.reply == REPLY_BAN)
+		resp_put_null(writer);
+	if (record.reply == REPLY_BLOCK) {
+		resp_put_integer(writer, outcome.ttls[1] >= 0);
+		resp_put_integer(writer, outcome.ttls[1] >= 0 ? outcome.ttls[1] : 0);
+	}
+}
+
+static const struct resp_reply_type limiter_reply = {.write_reply = write_limiter};
+
+/* The scripts --------------------------------------------------------------------------------------------- */
+
 void resp_run_counter_script(struct resp_call *call, enum script script, const struct script_words *words)
 {
 	const struct counter handwritten = {.start = START_AT_ONE,
@@ -224,65 +292,5 @@ void resp_run_counter_script(struct resp_call *call, enum script script, const s
 	}
 	const struct counter_context record = {counter->reply, arguments.ban == -1 ? INT64_MAX : arguments.limit + arguments.ban};
 	resp_add_context(call, &record, sizeof record);
-	call->form = FORM_LIMITER;
-}
-
-/* The reply ------------------------------------------------------------------------------------------------ */
-
-struct counter_outcome {
-	struct kv_result sum; /* the counter's value, from an ADD or a GET */
-	int64_t ttls[2];      /* PTTL of each key that was read */
-	unsigned n_ttls;
-};
-
-static void handle_result(struct counter_outcome *outcome, const struct kv_step *step, const struct kv_result *result, uint64_t time_ms)
-{
-	if (step->operation == KV_STEP_ADD)
-		outcome->sum = *result;
-	if (step->operation != KV_STEP_GET || outcome->n_ttls == 2)
-		return;
-	int64_t *ttl = &outcome->ttls[outcome->n_ttls++];
-	*ttl = resp_time_of(FORM_PTTL, result, time_ms);
-	if ((step->flags & KV_STEP_VALUE) == 0)
-		return;
-	/* Scripts that only read or refund report 0 for a missing counter or TTL. */
-	*ttl = *ttl > 0 ? *ttl : 0;
-	outcome->sum = (struct kv_result){.status = KV_STEP_OK};
-	if (result->has_value && !kv_integer_parse(result->value, result->value_size, &outcome->sum.number))
-		outcome->sum.status = KV_STEP_NO_NUMBER;
-}
-
-void resp_write_limiter(const struct answer *answer, struct kv_results results, struct resp_writer *writer)
-{
-	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
-	struct counter_outcome outcome = {.n_ttls = 0};
-	struct counter_context record;
-	struct kv_step step;
-	struct kv_result result;
-	memcpy(&record, answer->context, sizeof record);
-	while (kv_steps_next(&steps, &step) && kv_results_next(&results, &result))
-		handle_result(&outcome, &step, &result, results.time_ms);
-	if (resp_write_failure(writer, FORM_LIMITER, &outcome.sum))
-		return;
-	if (outcome.sum.status == KV_STEP_MISMATCH) {
-		resp_put_text(writer, "NEX");
-		return;
-	}
-	if (record.reply == REPLY_NULL) {
-		resp_put_null(writer);
-		return;
-	}
-	if (record.reply != REPLY_COUNT)
-		resp_put_array(writer, record.reply == REPLY_COUNT_TTL ? 2 : record.reply == REPLY_BAN ? 3 : 4);
-	resp_put_integer(writer, outcome.sum.number);
-	if (record.reply != REPLY_COUNT)
-		resp_put_integer(writer, outcome.ttls[0]);
-	if (record.reply == REPLY_BAN && outcome.sum.number > record.banned_above)
-		resp_put_integer(writer, 1);
-	else if (record.reply == REPLY_BAN)
-		resp_put_null(writer);
-	if (record.reply == REPLY_BLOCK) {
-		resp_put_integer(writer, outcome.ttls[1] >= 0);
-		resp_put_integer(writer, outcome.ttls[1] >= 0 ? outcome.ttls[1] : 0);
-	}
+	call->reply_type = &limiter_reply;
 }

@@ -1,53 +1,125 @@
 /* Emulates the Lua scripts of lock and cache libraries. Most of them compare a key's value with a lock token. */
 #include "bridge/resp/scripts/scripts.h"
 
+#define BAD_ARGUMENT "-ERR invalid expire time or number in script"
+#define AIO_ERROR "-ERR ERROR" /* aioredlock's scripts fail with this error if another client holds the lock. */
+
+/* Replies ------------------------------------------------------------------------------------------------- */
+
+static const struct resp_reply_type lua_boolean_reply = {.if_done = ":1", .if_missing = RESP_NULL, .if_mismatch = RESP_NULL};
+static const struct resp_reply_type ok_or_zero_reply = {.if_done = "+OK", .if_missing = ":0", .if_mismatch = ":0"};
+static const struct resp_reply_type sign_reply = {.if_done = ":1", .if_missing = ":-1", .if_mismatch = ":-1"};
+static const struct resp_reply_type aio_acquire_reply = {.if_done = "+OK", .if_missing = "+OK", .if_mismatch = AIO_ERROR};
+static const struct resp_reply_type aio_release_reply = {.if_done = ":1", .if_missing = "+OK", .if_mismatch = AIO_ERROR};
+
+/* These three are the replies of reject_argument, which fail only if the script's condition holds. */
+static const struct resp_reply_type invalid_argument_reply = {
+	.if_done = BAD_ARGUMENT, .if_missing = BAD_ARGUMENT, .if_mismatch = RESP_NULL};
+static const struct resp_reply_type extend_no_integer_reply = {.if_done = "-" RESP_NO_INTEGER, .if_missing = ":0", .if_mismatch = ":0"};
+static const struct resp_reply_type extend_invalid_time_reply = {
+	.if_done = "-ERR invalid expire time in 'pexpire' command", .if_missing = ":0", .if_mismatch = ":0"};
+
+/* Writes 0 if another client holds the lock, or -1 if the key is missing. */
+static void write_not_released(const struct resp_response *response, const struct kv_result *result)
+{
+	resp_put_integer(response->writer, result->revision == 0 ? -1 : 0);
+}
+
+static const struct resp_reply_type release_or_missing_reply = {.if_done = ":1", .write_result = write_not_released};
+
+static const struct resp_reply_type aio_ttl_reply = {.write_result = resp_write_ttl, .if_missing = "+OK", .if_mismatch = AIO_ERROR};
+static const struct resp_reply_type holder_pttl_reply = {.write_result = resp_write_pttl, .if_missing = ":-3", .if_mismatch = ":-3"};
+
+static void write_value_and_pttl(const struct resp_response *response, const struct kv_result *result)
+{
+	resp_put_array(response->writer, 2);
+	resp_write_value(response, result);
+	resp_write_pttl(response, result);
+}
+
+static const struct resp_reply_type value_and_pttl_reply = {.write_result = write_value_and_pttl};
+
+/* Writes the lowest PTTL of the script's keys, or 0 if no key expires. Writes null if any key does not contain the client's lock token. */
+static void write_shortest_ttl(const struct resp_response *response)
+{
+	struct kv_results results = response->results;
+	struct kv_result result;
+	int64_t shortest = 0;
+	bool all = true;
+	while (kv_results_next(&results, &result)) {
+		int64_t ttl = resp_remaining_ms(response, &result);
+		all &= result.status == KV_STEP_OK;
+		if (ttl > 0 && (shortest == 0 || ttl < shortest))
+			shortest = ttl;
+	}
+	if (all)
+		resp_put_integer(response->writer, shortest);
+	else
+		resp_put_null(response->writer);
+}
+
+static const struct resp_reply_type shortest_ttl_reply = {.write_reply = write_shortest_ttl,
+							  .write_failed_check = resp_null_for_failed_check};
+
+/* After any other code than LOADING, django-redis would fall back to GET and SET, which loses concurrent increments. */
+static void write_problem_as_loading(const struct resp_response *response)
+{
+	resp_write_problem_as("LOADING", response->answer, response->writer);
+}
+
+static const struct resp_reply_type django_incr_reply = {
+	.write_result = resp_write_number, .if_missing = RESP_NULL, .if_mismatch = RESP_NULL, .write_problem = write_problem_as_loading};
+
+/* Steps --------------------------------------------------------------------------------------------------- */
+
 /* Describes how each script translates into transaction steps. */
 static const struct plan {
-	uint8_t operation, condition, form;
+	const struct resp_reply_type *reply_type;
+	uint8_t operation, condition;
 	uint8_t n_arguments; /* the number of arguments that the script requires; the lock's token is the first, and a TTL is the last */
 	bool several;	     /* the script acts on all of KEYS, not only on KEYS[1] */
 	bool all;	     /* the script changes or reads its keys only if its condition holds for every key */
 	uint8_t n_skipped;   /* the number of ignored script arguments before the lock's token */
 } plans[SCRIPT_FIRST_COUNTER] = {
-	[SCRIPT_ACQUIRE] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
-	[SCRIPT_ACQUIRE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, 0},
-	[SCRIPT_REACQUIRE] = {KV_STEP_PUT, KV_IF_BEGINS | KV_OR_ABSENT, FORM_SET, 3, true, true, 0},
-	[SCRIPT_EXTEND] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
-	[SCRIPT_EXTEND_SECONDS] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
-	[SCRIPT_EXTEND_BY] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
-	[SCRIPT_EXTEND_OR_ACQUIRE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_FLAG, 2, false, false, 0},
-	[SCRIPT_EXTEND_EACH] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_COUNT, 2, true, false, 0},
-	[SCRIPT_RENEW_ALL] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_COUNT, 2, true, true, 0},
-	[SCRIPT_RELEASE] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_FLAG, 1, false, false, 0},
-	[SCRIPT_RELEASE_OR_MISSING] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_FLAG_OR_MISSING, 1, false, false, 0},
-	[SCRIPT_RELEASE_EACH] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_COUNT, 1, true, false, 0},
-	[SCRIPT_RELEASE_ALL] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_SET, 1, true, true, 0},
-	[SCRIPT_SHORTEST_TTL] = {KV_STEP_GET, KV_IF_EQUAL, FORM_SHORTEST_TTL, 1, true, true, 0},
-	[SCRIPT_ACQUIRE_SECONDS] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
-	[SCRIPT_ACQUIRE_OR_EXTEND] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_SET, 2, false, false, 0},
-	[SCRIPT_SHOW] = {KV_STEP_GET, KV_IF_ANY, FORM_VALUE_PTTL, 0, false, false, 0},
-	[SCRIPT_COUNT] = {KV_STEP_ADD, KV_IF_ANY, FORM_COUNTER, 1, false, false, 0},
-	[SCRIPT_COUNT_PRESENT] = {KV_STEP_ADD, KV_IF_PRESENT, FORM_COUNTER, 1, false, false, 0},
-	[SCRIPT_SELECT_ACQUIRE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, 1},
-	[SCRIPT_SELECT_RENEW_ALL] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_COUNT, 2, true, true, 1},
-	[SCRIPT_SELECT_RELEASE_EACH] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_COUNT, 1, true, false, 1},
-	[SCRIPT_SYMFONY_ACQUIRE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_TRUE, 2, false, false, 1},
-	[SCRIPT_SYMFONY_EXTEND] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_TRUE, 2, false, false, 1},
-	[SCRIPT_SYMFONY_TEST] = {KV_STEP_GET, KV_IF_EQUAL, FORM_TRUE, 1, false, false, 1},
-	[SCRIPT_ACQUIRE_TRUE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_TRUE, 2, false, false, 0},
-	[SCRIPT_EXTEND_TRUE] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_TRUE, 2, false, false, 0},
-	[SCRIPT_RELEASE_TRUE] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_TRUE, 1, false, false, 0},
-	[SCRIPT_RELEASE_AND_PUBLISH] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_SAVED_INTEGER, 2, false, false, 0},
-	[SCRIPT_WARLOCK_TOUCH] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_OK_OR_ZERO, 2, false, false, 0},
-	[SCRIPT_REDLOCK_NET_EXTEND] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_SIGN, 2, false, false, 0},
-	[SCRIPT_AIO_ACQUIRE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_OWN_ACQUIRED, 2, false, false, 0},
-	[SCRIPT_AIO_RELEASE] = {KV_STEP_DELETE, KV_IF_EQUAL | KV_OR_ABSENT, FORM_OWN_RELEASED, 1, false, false, 0},
-	[SCRIPT_AIO_TTL] = {KV_STEP_GET, KV_IF_EQUAL, FORM_OWN_TTL, 1, false, false, 0},
-	[SCRIPT_EXTEND_ALL] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_SET, 2, true, true, 0},
-	[SCRIPT_HOLDER_PTTL] = {KV_STEP_GET, KV_IF_EQUAL, FORM_HOLDER_PTTL, 1, false, false, 0},
-	[SCRIPT_EXTEND_OR_PERSIST] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
-	[SCRIPT_SWAP] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
-	[SCRIPT_DELETE_OTHER] = {KV_STEP_DELETE, KV_IF_DIFFERENT, FORM_FLAG, 1, false, false, 0},
+	[SCRIPT_ACQUIRE] = {&resp_ok_or_null_reply, KV_STEP_PUT, KV_IF_ABSENT, 2, false, false, 0},
+	[SCRIPT_ACQUIRE_ALL] = {&resp_count_reply, KV_STEP_PUT, KV_IF_ABSENT, 2, true, true, 0},
+	[SCRIPT_REACQUIRE] = {&resp_ok_or_null_reply, KV_STEP_PUT, KV_IF_BEGINS | KV_OR_ABSENT, 3, true, true, 0},
+	[SCRIPT_EXTEND] = {&resp_flag_reply, KV_STEP_EXPIRE, KV_IF_EQUAL, 2, false, false, 0},
+	[SCRIPT_EXTEND_SECONDS] = {&resp_flag_reply, KV_STEP_EXPIRE, KV_IF_EQUAL, 2, false, false, 0},
+	[SCRIPT_EXTEND_BY] = {&resp_flag_reply, KV_STEP_EXPIRE, KV_IF_EQUAL, 2, false, false, 0},
+	[SCRIPT_EXTEND_OR_ACQUIRE] = {&resp_flag_reply, KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, 2, false, false, 0},
+	[SCRIPT_EXTEND_EACH] = {&resp_count_reply, KV_STEP_EXPIRE, KV_IF_EQUAL, 2, true, false, 0},
+	[SCRIPT_RENEW_ALL] = {&resp_count_reply, KV_STEP_PUT, KV_IF_EQUAL, 2, true, true, 0},
+	[SCRIPT_RELEASE] = {&resp_flag_reply, KV_STEP_DELETE, KV_IF_EQUAL, 1, false, false, 0},
+	[SCRIPT_RELEASE_OR_MISSING] = {&release_or_missing_reply, KV_STEP_DELETE, KV_IF_EQUAL, 1, false, false, 0},
+	[SCRIPT_RELEASE_EACH] = {&resp_count_reply, KV_STEP_DELETE, KV_IF_EQUAL, 1, true, false, 0},
+	[SCRIPT_RELEASE_ALL] = {&resp_ok_or_null_reply, KV_STEP_DELETE, KV_IF_EQUAL, 1, true, true, 0},
+	[SCRIPT_SHORTEST_TTL] = {&shortest_ttl_reply, KV_STEP_GET, KV_IF_EQUAL, 1, true, true, 0},
+	[SCRIPT_ACQUIRE_SECONDS] = {&resp_ok_or_null_reply, KV_STEP_PUT, KV_IF_ABSENT, 2, false, false, 0},
+	[SCRIPT_ACQUIRE_OR_EXTEND] = {&resp_ok_or_null_reply, KV_STEP_PUT, KV_IF_EQUAL, 2, false, false, 0},
+	[SCRIPT_SHOW] = {&value_and_pttl_reply, KV_STEP_GET, KV_IF_ANY, 0, false, false, 0},
+	[SCRIPT_COUNT] = {&django_incr_reply, KV_STEP_ADD, KV_IF_ANY, 1, false, false, 0},
+	[SCRIPT_COUNT_PRESENT] = {&django_incr_reply, KV_STEP_ADD, KV_IF_PRESENT, 1, false, false, 0},
+	[SCRIPT_SELECT_ACQUIRE_ALL] = {&resp_count_reply, KV_STEP_PUT, KV_IF_ABSENT, 2, true, true, 1},
+	[SCRIPT_SELECT_RENEW_ALL] = {&resp_count_reply, KV_STEP_PUT, KV_IF_EQUAL, 2, true, true, 1},
+	[SCRIPT_SELECT_RELEASE_EACH] = {&resp_count_reply, KV_STEP_DELETE, KV_IF_EQUAL, 1, true, false, 1},
+	[SCRIPT_SYMFONY_ACQUIRE] = {&lua_boolean_reply, KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, 2, false, false, 1},
+	[SCRIPT_SYMFONY_EXTEND] = {&lua_boolean_reply, KV_STEP_EXPIRE, KV_IF_EQUAL, 2, false, false, 1},
+	[SCRIPT_SYMFONY_TEST] = {&lua_boolean_reply, KV_STEP_GET, KV_IF_EQUAL, 1, false, false, 1},
+	[SCRIPT_ACQUIRE_TRUE] = {&lua_boolean_reply, KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, 2, false, false, 0},
+	[SCRIPT_EXTEND_TRUE] = {&lua_boolean_reply, KV_STEP_EXPIRE, KV_IF_EQUAL, 2, false, false, 0},
+	[SCRIPT_RELEASE_TRUE] = {&lua_boolean_reply, KV_STEP_DELETE, KV_IF_EQUAL, 1, false, false, 0},
+	[SCRIPT_RELEASE_AND_PUBLISH] = {&resp_publish_reply, KV_STEP_DELETE, KV_IF_EQUAL, 2, false, false, 0},
+	[SCRIPT_WARLOCK_TOUCH] = {&ok_or_zero_reply, KV_STEP_PUT, KV_IF_EQUAL, 2, false, false, 0},
+	[SCRIPT_REDLOCK_NET_EXTEND] = {&sign_reply, KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, 2, false, false, 0},
+	[SCRIPT_AIO_ACQUIRE] = {&aio_acquire_reply, KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, 2, false, false, 0},
+	[SCRIPT_AIO_RELEASE] = {&aio_release_reply, KV_STEP_DELETE, KV_IF_EQUAL | KV_OR_ABSENT, 1, false, false, 0},
+	[SCRIPT_AIO_TTL] = {&aio_ttl_reply, KV_STEP_GET, KV_IF_EQUAL, 1, false, false, 0},
+	[SCRIPT_EXTEND_ALL] = {&resp_ok_or_null_reply, KV_STEP_EXPIRE, KV_IF_EQUAL, 2, true, true, 0},
+	[SCRIPT_HOLDER_PTTL] = {&holder_pttl_reply, KV_STEP_GET, KV_IF_EQUAL, 1, false, false, 0},
+	[SCRIPT_EXTEND_OR_PERSIST] = {&resp_flag_reply, KV_STEP_EXPIRE, KV_IF_EQUAL, 2, false, false, 0},
+	[SCRIPT_SWAP] = {&resp_flag_reply, KV_STEP_PUT, KV_IF_EQUAL, 2, false, false, 0},
+	[SCRIPT_DELETE_OTHER] = {&resp_flag_reply, KV_STEP_DELETE, KV_IF_DIFFERENT, 1, false, false, 0},
 };
 
 static void set_condition(struct kv_step *step, uint8_t condition, const struct line_word *arguments)
@@ -79,17 +151,17 @@ static void set_time(struct kv_step *step, enum script script, int64_t time)
 /* Handles an invalid TTL or number. The real Lua script would reach that argument, and fail, only if its condition is true. So a GET
  * operation tests the condition, and its result decides whether the reply is an error. */
 static void reject_argument(struct resp_call *call, const struct line_word *key, uint8_t condition, const struct line_word *token,
-			    enum resp_form form)
+			    const struct resp_reply_type *reply_type)
 {
 	set_condition(resp_step(call, KV_STEP_GET, key), condition, token);
-	call->form = (uint8_t)form;
+	call->reply_type = reply_type;
 }
 
 static void run_count(struct resp_call *call, const struct plan *plan, const struct line_word *key, const struct line_word *argument)
 {
 	int64_t number;
 	if (!kv_integer_parse(argument->data, argument->size, &number)) {
-		reject_argument(call, key, plan->condition, argument, FORM_ARGUMENT_INVALID);
+		reject_argument(call, key, plan->condition, argument, &invalid_argument_reply);
 		return;
 	}
 	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
@@ -108,7 +180,7 @@ static void run_acquire(struct resp_call *call, enum script script, const struct
 	if (script == SCRIPT_ACQUIRE_OR_EXTEND && n_arguments > 2 && line_word_is(&arguments[2], "yes"))
 		condition |= KV_OR_ABSENT;
 	if (!kv_integer_parse(arguments[1].data, arguments[1].size, &time) || resp_valid_ms(call, unit, time) == 0) {
-		reject_argument(call, key, condition, arguments, FORM_ARGUMENT_INVALID);
+		reject_argument(call, key, condition, arguments, &invalid_argument_reply);
 		return;
 	}
 	struct kv_step *step = resp_step(call, KV_STEP_PUT, key);
@@ -148,9 +220,9 @@ static void run_plan(struct resp_call *call, enum script script, const struct li
 		return;
 	}
 	const struct line_word *time_word = &arguments[plan->n_arguments - 1];
-	bool extends = plan->operation == KV_STEP_EXPIRE && plan->form == FORM_FLAG;
+	bool extends = plan->operation == KV_STEP_EXPIRE && plan->reply_type == &resp_flag_reply;
 	if (extends && !kv_integer_parse(time_word->data, time_word->size, &time)) {
-		reject_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_NO_TIME);
+		reject_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], &extend_no_integer_reply);
 		return;
 	}
 	if (timed)
@@ -159,7 +231,7 @@ static void run_plan(struct resp_call *call, enum script script, const struct li
 	    __builtin_mul_overflow(time, 1000, &time))
 		time = INT64_MAX;
 	if (extends && time > 0 && resp_valid_ms(call, RESP_PX, time) == 0) {
-		reject_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_INVALID);
+		reject_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], &extend_invalid_time_reply);
 		return;
 	}
 	if (timed && (time > 0 || plan->operation == KV_STEP_PUT) && resp_valid_ms(call, RESP_PX, time) == 0)
@@ -188,7 +260,7 @@ void resp_run_lock_script(struct resp_call *call, enum script script, const stru
 {
 	const struct plan *plan = &plans[script];
 	const struct line_word *keys = words->keys;
-	call->form = plan->form;
+	call->reply_type = plan->reply_type;
 	if (script == SCRIPT_SYMFONY_TIME)
 		resp_put_integer(&call->reply, 1);
 	else if (script == SCRIPT_WARLOCK_TOUCH && words->n_keys >= 3)

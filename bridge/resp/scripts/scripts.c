@@ -232,6 +232,13 @@ static uint32_t read_n_keys(struct resp_call *call)
 	return (uint32_t)n;
 }
 
+static void write_cleared(const struct resp_response *response)
+{
+	resp_put_integer(response->writer, (int64_t)response->answer->total);
+}
+
+static const struct resp_reply_type clear_reply = {.write_reply = write_cleared};
+
 /* Deletes the keys that match the pattern. Only "prefix*" is supported, because the store deletes by prefix. */
 static void clear(struct resp_call *call, const struct line_word *pattern)
 {
@@ -241,8 +248,8 @@ static void clear(struct resp_call *call, const struct line_word *pattern)
 				"and DEL, or see WordPress in raft-redis(7)");
 	else if (call->in_exec)
 		resp_fail(call, "UNSUPPORTED this script cannot run between MULTI and EXEC");
-	call->form = FORM_CLEARED;
-	resp_clear(call, &prefix);
+	resp_clear(call, "flushdb", &prefix);
+	call->reply_type = &clear_reply;
 }
 
 static void evaluate(struct resp_call *call, const struct resp_script *known_script, uint32_t n_keys)

@@ -37,6 +37,8 @@ struct request_call {
 	uint8_t form;	   /* tells the codec how to format the reply; opaque to the engine */
 	bool repeats;	   /* the write is a single KV_STEP_CLEAR, which the bridge repeats until no matching keys remain */
 	bool is_whole_key; /* the codec has chosen the key of this `get`, which therefore lies outside the connection's prefix */
+	/* A codec can describe the reply by a constant structure of its own. Like `form`, this comes back with every reply to the call. */
+	const void *reply_type;
 	uint64_t expected; /* for cas, the expected revision; for REQUEST_HOLD, how many ms to wait for the locked key */
 	uint64_t ttl_ms;   /* for REQUEST_HOLD, the key's TTL, which a repeated request restarts, or 0 for no TTL */
 	struct line_word key;
@@ -93,7 +95,9 @@ enum answer_kind {
 struct answer {
 	enum answer_kind kind;
 	enum request_kind request_kind;
-	uint8_t form; /* a copy of request_call.form, which tells the codec how to format the reply */
+	/* These two are copies from struct request_call. They are zero for an error that belongs to no call. */
+	uint8_t form;
+	const void *reply_type;
 	uint64_t number;
 	uint64_t total;			    /* the number of keys that a repeated KV_STEP_CLEAR has deleted in all */
 	const struct line_problem *problem; /* the error of an ANSWER_PROBLEM */

@@ -196,6 +196,7 @@ bool stream_add_answer(struct stream *stream, const struct answer *answer)
 	}
 	request->answer = (uint8_t)answer->kind;
 	request->form = answer->form;
+	request->reply_type = answer->reply_type;
 	if (answer->problem != NULL)
 		request->problem = *answer->problem;
 	stream_append(stream, request);

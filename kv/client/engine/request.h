@@ -59,7 +59,8 @@ struct request {
 	uint32_t window_bytes; /* the bytes that the request occupies in its byte window while it is in the session */
 	uint32_t context_size; /* the size of the codec's private data, which is stored at the end of bytes[] */
 	uint32_t capacity;     /* the allocated size of this object, which pool_put needs */
-	/* The fields from timeout_ms to `repeats` are copies of the fields with the same names in struct request_call. */
+	/* The fields from reply_type to `repeats` are copies of the fields with the same names in struct request_call. */
+	const void *reply_type;
 	uint32_t timeout_ms;
 	uint8_t kind, operation, type, form;
 	bool repeats;
@@ -108,6 +109,7 @@ static inline struct answer request_answer(const struct request *request, const 
 	return (struct answer){.kind = (enum answer_kind)request->answer,
 			       .request_kind = (enum request_kind)request->kind,
 			       .form = request->form,
+			       .reply_type = request->reply_type,
 			       .number = request->number,
 			       .total = request->total,
 			       .problem = &request->problem,

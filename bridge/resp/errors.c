@@ -1,4 +1,4 @@
-/* Writes the parts of replies that several commands share, from the results of transaction steps. */
+/* Writes the errors of the cluster, and those of failed operations. */
 #include "bridge/resp/internal.h"
 
 /* Client libraries decide by an error's first word whether to retry or throw. README.md has the rules. */
@@ -21,15 +21,17 @@ static const struct {
 	[LINE_E_PARTIAL] = {"LIMIT", NULL},
 };
 
-void resp_write_problem(const struct answer *answer, struct resp_writer *writer)
+void resp_write_problem_as(const char *code, const struct answer *answer, struct resp_writer *writer)
 {
 	enum line_error error = answer->problem->error;
-	const char *code = problems[error].code != NULL ? problems[error].code : "UNSUPPORTED";
-	/* Every error for the incr script of django-redis gets the code LOADING. After any other code, django-redis would fall back to
-	 * GET and SET, which loses concurrent increments. */
-	resp_put_error(writer, "%s %s%s", answer->form == FORM_COUNTER ? "LOADING" : code,
-		       problems[error].text != NULL ? problems[error].text : answer->problem->text,
+	resp_put_error(writer, "%s %s%s", code, problems[error].text != NULL ? problems[error].text : answer->problem->text,
 		       error == LINE_E_NO_QUORUM && answer->request_kind == REQUEST_WRITE ? "; nothing was written" : "");
+}
+
+void resp_write_problem(const struct answer *answer, struct resp_writer *writer)
+{
+	const char *code = problems[answer->problem->error].code;
+	resp_write_problem_as(code != NULL ? code : "UNSUPPORTED", answer, writer);
 }
 
 /* The error replaces all results. It is not put inside an array, because client libraries would then return it as if it were a value. */
@@ -52,13 +54,12 @@ bool resp_write_skipped(struct resp_writer *writer, struct kv_results results, b
 }
 
 /* KV_STEP_LIMIT is missing here, because resp_write_skipped has already reported it. */
-bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct kv_result *result)
+bool resp_write_failure(struct resp_writer *writer, const struct kv_result *result)
 {
 	if (result->status == KV_STEP_NO_NUMBER)
-		resp_put_error(writer, form == FORM_DECIMAL ? "ERR value is not a valid float" : RESP_NO_INTEGER);
+		resp_put_error(writer, RESP_NO_INTEGER);
 	else if (result->status == KV_STEP_OVERFLOW)
-		resp_put_error(writer, form == FORM_DECIMAL ? "ERR increment would produce NaN or Infinity"
-							    : "ERR increment or decrement would overflow");
+		resp_put_error(writer, "ERR increment or decrement would overflow");
 	else if (result->status == KV_STEP_VALUE_SIZE)
 		resp_put_error(writer, RESP_VALUE_TOO_LONG);
 	else if (kv_result_is_leased(result))
@@ -66,25 +67,4 @@ bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct k
 	else
 		return false;
 	return true;
-}
-
-void resp_write_value(struct resp_writer *writer, const struct kv_result *result)
-{
-	if (result->has_value)
-		resp_put_string(writer, result->value, result->value_size);
-	else
-		resp_put_null(writer);
-}
-
-int64_t resp_time_of(uint8_t form, const struct kv_result *result, uint64_t time_ms)
-{
-	bool left = form == FORM_TTL || form == FORM_PTTL;
-	if (result->status == KV_STEP_NOT_FOUND)
-		return -2;
-	if (result->number == 0)
-		return -1;
-	uint64_t ms = (uint64_t)result->number;
-	if (left)
-		ms = ms > time_ms ? ms - time_ms : 0;
-	return (int64_t)(form == FORM_TTL || form == FORM_TIME ? (ms + 500) / 1000 : ms);
 }
