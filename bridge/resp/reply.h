@@ -7,6 +7,7 @@
 
 #include "bridge/resp/protocol.h"
 #include "kv/client/base/call.h"
+#include "kv/format/operation_numbers.h"
 #include "kv/format/transaction.h"
 
 /* A reply that is being written. Inside EXEC, `answer` and `results` have only the part that belongs to one command. */

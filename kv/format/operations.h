@@ -2,6 +2,7 @@
 #ifndef RAFT_KV_KV_FORMAT_OPERATIONS_H
 #define RAFT_KV_KV_FORMAT_OPERATIONS_H
 
+#include "kv/format/operation_numbers.h"
 #include "kv/format/transaction.h"
 
 #include <stdbool.h>

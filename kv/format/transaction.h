@@ -8,13 +8,14 @@
  *   An operation that fails changes nothing and says so in its result; the other operations take effect, unless the transaction has
  *   the flag KV_STEP_ATOMIC.
  *
- * kv/README.md describes the encoding, and kv/store/executor/ runs the steps.
+ * operations.def has the operations, kv/README.md describes the encoding, and kv/store/executor/ runs the steps.
  */
 #ifndef RAFT_KV_KV_FORMAT_TRANSACTION_H
 #define RAFT_KV_KV_FORMAT_TRANSACTION_H
 
 #include "kv/format/attributes.h"
 #include "kv/format/command.h"
+#include "kv/format/ttl.h"
 
 #include "common/base/entry.h"
 
@@ -25,11 +26,6 @@
 /* An encoded transaction, with all its keys and values, must fit into one log entry. */
 #define KV_STEPS_SIZE_MAX (RAFT_ENTRY_SIZE_MAX - KV_COMMAND_HEADER_SIZE)
 
-/* operations.def describes each operation. */
-enum kv_step_operation {
-#define OPERATION(constant, number, ...) constant = (number),
-#include "kv/format/operations.def"
-};
 #define KV_LISTED_SIZE_MAX (256u * 1024u)
 const char *kv_step_name(uint8_t operation); /* returns NULL for an unknown operation */
 
@@ -57,19 +53,6 @@ enum kv_condition {
 	KV_IF_UNDELAYED = 19,	/* no lock-delay of an HTTP session is running for the key (kv/store/http/lock_delay.h) */
 };
 #define KV_OR_ABSENT 0x80u /* OR this into a condition to make it also hold for a missing key */
-
-/*
- * How a PUT or EXPIRE step sets the key's TTL, which the store keeps as an expiry time (the "deadline"). Other operations keep the TTL.
- * Times are in milliseconds, and "now" is the log entry's timestamp. A key whose new expiry time is not in the future is removed at once.
- */
-enum kv_deadline {
-	KV_DEADLINE_NONE = 0,  /* removes the key's TTL */
-	KV_DEADLINE_KEEP = 1,  /* keeps the key's TTL; valid only for PUT */
-	KV_DEADLINE_AT = 2,    /* the key expires at `time`, in ms since 1970 */
-	KV_DEADLINE_AFTER = 3, /* the key expires at now plus `time` */
-	KV_DEADLINE_LATER = 4, /* adds `time` to the old expiry time, or to now if the key has no TTL; valid only for EXPIRE */
-};
-#define KV_TIME_MAX ((uint64_t)INT64_MAX)
 
 /* Flags of a step. */
 #define KV_STEP_VALUE 1u /* return the key's value; PUT, DELETE and EXPIRE return the value from before the step */

@@ -13,6 +13,7 @@
 #include "daemon/raftctl/offline/data_directory.h"
 #include "common/base/minmax.h"
 #include "daemon/storage/storage.h"
+#include "kv/format/operation_numbers.h"
 #include "kv/protocol/log_reader.h"
 #include "kv/format/transaction.h"
 

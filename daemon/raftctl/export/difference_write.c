@@ -6,6 +6,7 @@
  */
 #include "daemon/raftctl/export/difference.h"
 #include "daemon/raftctl/progress.h"
+#include "kv/format/operation_numbers.h"
 
 #include <stdlib.h>
 

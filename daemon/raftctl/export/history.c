@@ -11,6 +11,8 @@
 #include "daemon/raftctl/export/replay.h"
 #include "daemon/raftctl/export/state_reader.h"
 #include "daemon/raftctl/progress.h"
+#include "kv/format/operation_numbers.h"
+#include "kv/format/transaction.h"
 #include "kv/store/changes.h"
 
 #include <inttypes.h>

@@ -3,6 +3,7 @@
 
 #include "common/base/minmax.h"
 #include "kv/format/http_layout.h"
+#include "kv/format/operation_numbers.h"
 
 #include <stdlib.h>
 

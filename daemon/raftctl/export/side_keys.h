@@ -8,6 +8,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_SIDE_KEYS_H
 
 #include "daemon/raftctl/export/state_reader.h"
+#include "kv/format/transaction.h"
 #include "kv/protocol/applications.h"
 
 #define SIDE_KEYS_STEPS_MAX 8u

@@ -7,11 +7,12 @@
 
 #include "kv/client/base/line.h"
 #include "kv/format/range.h"
-#include "kv/format/transaction.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+struct kv_step;
 
 #define CALL_NO_MEMORY_TEXT "the bridge is out of memory; the request was not executed. Try again"
 
@@ -110,13 +111,6 @@ struct answer {
 };
 
 /* Returns the operation with this zero-based index in the request's transaction. */
-static inline struct kv_step answer_step(const struct answer *answer, int64_t number)
-{
-	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
-	struct kv_step step = {.key = (const uint8_t *)""};
-	while (number-- >= 0 && kv_steps_next(&steps, &step))
-		;
-	return step;
-}
+struct kv_step answer_step(const struct answer *answer, int64_t number);
 
 #endif

@@ -2,6 +2,7 @@
 
 #include "kv/format/author.h"
 #include "kv/format/http_layout.h"
+#include "kv/format/operation_numbers.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -10,6 +10,7 @@
 #include "kv/client/base/call.h"
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
+#include "kv/format/transaction.h"
 
 #include <stdbool.h>
 #include <stddef.h>

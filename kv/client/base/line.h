@@ -3,7 +3,7 @@
 #define RAFT_KV_LINE_H
 
 #include "kv/format/limits.h"
-#include "kv/format/transaction.h"
+#include "kv/format/ttl.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -4,6 +4,7 @@
 
 #include "kv/client/line/parser.h"
 #include "kv/client/line/replies.h"
+#include "kv/format/operation_numbers.h"
 
 /* Adds an operation to the call, which makes the call a transaction. */
 void line_add_step(struct parser *parser, struct kv_step step, struct line_word key, enum form form);

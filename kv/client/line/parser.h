@@ -3,6 +3,7 @@
 #define RAFT_KV_KV_CLIENT_LINE_PARSER_H
 
 #include "kv/client/line/line_protocol.h"
+#include "kv/format/transaction.h"
 
 _Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_SIZE_MAX == 4198464 && KV_STEPS_MAX == 4096 &&
 		       KV_STEPS_SIZE_MAX >= 1048576 && KV_TOUCHED_SIZE_MAX == 64 * 1048576 && KV_RETURNED_SIZE_MAX >= 1048576 &&

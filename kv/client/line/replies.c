@@ -6,6 +6,7 @@
 #include "kv/format/app_table.h"
 #include "common/base/bytes.h"
 #include "common/base/assert.h"
+#include "kv/format/operation_numbers.h"
 
 #include <string.h>
 

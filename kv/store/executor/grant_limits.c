@@ -1,5 +1,7 @@
 #include "kv/store/executor/grant_limits.h"
 
+#include "kv/format/operation_numbers.h"
+
 /* The counts as they would be after the grants so far. */
 struct lease_counts {
 	uint32_t leases, delays, owned, owned_ending;

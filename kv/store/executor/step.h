@@ -7,6 +7,7 @@
 #ifndef RAFT_KV_KV_STORE_EXECUTOR_STEP_H
 #define RAFT_KV_KV_STORE_EXECUTOR_STEP_H
 
+#include "kv/format/operation_numbers.h"
 #include "kv/format/transaction.h"
 #include "kv/store/state.h"
 

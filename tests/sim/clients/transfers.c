@@ -4,6 +4,7 @@
 #include "tests/sim/sim.h"
 
 #include "common/base/assert.h"
+#include "kv/format/operation_numbers.h"
 #include "kv/format/transaction.h"
 
 void sim_transfer_draw(struct sim_random *random, const uint64_t *known, uint64_t keys, uint64_t *next_value,

@@ -6,6 +6,7 @@
 
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
+#include "kv/format/operation_numbers.h"
 #include "kv/format/transaction.h"
 #include "tests/sim/clients/hosts.h"
 

@@ -9,6 +9,7 @@
 #include "tests/sim/faults/ending.h"
 
 #include "common/base/assert.h"
+#include "kv/format/operation_numbers.h"
 #include "kv/format/transaction.h"
 #include "tests/sim/checks/check.h"
 

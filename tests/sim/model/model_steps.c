@@ -7,6 +7,7 @@
 #include "common/base/assert.h"
 #include "kv/format/limits.h"
 #include "kv/format/number.h"
+#include "kv/format/operation_numbers.h"
 #include "kv/format/transaction.h"
 
 #include <inttypes.h>

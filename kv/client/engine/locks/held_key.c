@@ -7,6 +7,7 @@
 #include "kv/client/engine/locks/holds_internal.h"
 
 #include "common/base/hash.h"
+#include "kv/format/operation_numbers.h"
 
 /* NOLINTBEGIN(clang-analyzer-unix.Malloc): clang 14 does not follow TAILQ_REMOVE */
 

@@ -6,6 +6,7 @@
 #define RAFT_KV_KV_CLIENT_ENGINE_LOCKS_OWN_WRITE_H
 
 #include "kv/client/engine/request.h"
+#include "kv/format/transaction.h"
 
 struct engine;
 struct held_key;

@@ -2,6 +2,7 @@
 #include "kv/client/base/key_space.h"
 #include "kv/client/line/line_protocol.h"
 #include "kv/client/engine/request.h"
+#include "kv/format/operation_numbers.h"
 #include "kv/protocol/request.h"
 #include "kv/store/range_read.h"
 

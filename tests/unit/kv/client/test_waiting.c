@@ -3,6 +3,7 @@
 #include "kv/client/base/key_space.h"
 #include "kv/client/engine/engine.h"
 #include "kv/client/engine/request.h"
+#include "kv/format/operation_numbers.h"
 #include "kv/store/store.h"
 
 #include <setjmp.h>

@@ -4,6 +4,7 @@
 #ifndef RAFT_KV_TESTS_UNIT_KV_STORE_KV_STEPS_H
 #define RAFT_KV_TESTS_UNIT_KV_STORE_KV_STEPS_H
 
+#include "kv/format/operation_numbers.h"
 #include "kv/store/snapshots/snapshot_stream.h"
 #include "kv/format/transaction.h"
 

@@ -5,6 +5,7 @@
 #ifndef TESTS_KV_WORLD_H
 #define TESTS_KV_WORLD_H
 
+#include "kv/format/operation_numbers.h"
 #include "kv/store/snapshots/snapshot_stream.h"
 #include "kv/format/transaction.h"
 
