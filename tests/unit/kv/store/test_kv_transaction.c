@@ -163,8 +163,8 @@ static struct kv_step plain(unsigned operation)
 		step.argument = TEXT("1");
 		step.argument_size = 1;
 	}
-	if (operation == KV_STEP_CLEAR)
-		step.first = 1;
+	if (kv_step_type(step.operation)->number_min > 0)
+		step.first = kv_step_type(step.operation)->number_min;
 	if (operation == KV_STEP_GRANT)
 		step.attributes.attachment = KV_ATTACH_ANCHOR;
 	return step;
