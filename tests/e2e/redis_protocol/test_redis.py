@@ -381,6 +381,16 @@ def test_applications_hear_only_of_their_own_keys(env):
         assert [one.ask("PUBLISH", "__keyspace@0__:x", "y").content for one in publishers] == [b"2", b"1", b"1"]
 
 
+def test_a_rejected_watch_in_a_pipeline_aborts_its_transaction(env):
+    """The bridge rejects a WATCH whose key is too long with the socket's prefix. The error waits behind the earlier write, and still counts as that of a WATCH."""
+    with Cluster(env, n_members=1, sockets={"app": {"prefix": "app/", "path": "{dir}/app.sock"}}) as cluster, Connection(f"{cluster.dir}/app.sock") as app:
+        requests = [[b"SET", b"k", b"1"], [b"WATCH", b"k" * 1024], [b"MULTI"], [b"SET", b"k", b"2"], [b"EXEC"], [b"GET", b"k"]]
+        app.send(b"".join(encode(request) for request in requests))
+        replies = [app.receive() for _ in requests]
+        assert replies[1].startswith(b"-LIMIT ")
+        assert replies[4:] == [b"*-1\r\n", b"$1\r\n1\r\n"]
+
+
 def test_client_list_shows_addresses_and_idle_time(env):
     """CLIENT LIST shows both addresses of a TCP connection, and an idle time that grows while the client sends nothing."""
     port = free_ports(1)[0]
