@@ -133,7 +133,7 @@ def frees_trees(site):
 
 
 PROBES = {
-    "the search for watches, and the host's stream": QuietTenant.watch_change,
+    "the search for watches, and the bridge's feed": QuietTenant.watch_change,
     "the expiry of a TTL": QuietTenant.expire_key,
     "the keys of an ended lease": QuietTenant.revoke_lease,
     "the end of a lock": QuietTenant.pass_lock,

@@ -16,21 +16,21 @@ void watch_add_to_cover(const struct watches *watches, const struct watch *watch
 
 void watch_narrow_cover(struct watches *watches)
 {
-	struct watch_stream *stream = &watches->stream;
+	struct watch_feed *feed = &watches->feed;
 	const struct watch *watch;
-	stream->cover.n = 0;
+	feed->cover.n = 0;
 	LIST_FOREACH (watch, &watches->all, in_all)
 		if (!watch->is_outside)
-			watch_add_to_cover(watches, watch, &stream->cover);
-	stream->cover_ms = watches->engine->now_ms;
-	stream->may_narrow = false;
+			watch_add_to_cover(watches, watch, &feed->cover);
+	feed->cover_ms = watches->engine->now_ms;
+	feed->may_narrow = false;
 }
 
 /* Requests --------------------------------------------------------------------------------------------- */
 
-void watch_stream_drop_requests(struct watch_stream *stream)
+void watch_feed_drop_requests(struct watch_feed *feed)
 {
-	stream->wait.id = stream->confirmation.id = stream->confirmed_ms = 0;
+	feed->wait.id = feed->confirmation.id = feed->confirmed_ms = 0;
 }
 
 uint64_t watch_next_id(struct watches *watches, unsigned slot)
@@ -41,7 +41,7 @@ uint64_t watch_next_id(struct watches *watches, unsigned slot)
 bool watch_asks_messages(const struct watches *watches, const struct cover *cover)
 {
 	_Static_assert(KV_PREFIX_CHANNELS == KV_PREFIX_KINDS - 1, "channels are sorted last");
-	return cover->n > 0 && cover_get(cover, cover->n - 1).kind == KV_PREFIX_CHANNELS && !watches->stream.leader_is_old;
+	return cover->n > 0 && cover_get(cover, cover->n - 1).kind == KV_PREFIX_CHANNELS && !watches->feed.leader_is_old;
 }
 
 static void add_prefixes(const struct watches *watches, struct kv_watch *request, const struct cover *cover, unsigned member)

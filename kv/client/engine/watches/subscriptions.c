@@ -11,21 +11,21 @@ void watches_expect_subscription(struct watches *watches, struct kv_watch_prefix
 {
 	(void)cover_add(&watches->subscribed, prefix);
 	/* A confirmation goes first, so that the waiting request with the new prefix starts at the end of the log. */
-	if (watches->message_watch != NULL && !watches->message_watch->is_outside && cover_add(&watches->stream.cover, prefix))
-		watches->stream.confirmed_ms = 0;
+	if (watches->message_watch != NULL && !watches->message_watch->is_outside && cover_add(&watches->feed.cover, prefix))
+		watches->feed.confirmed_ms = 0;
 }
 
 void watches_begin_subscription(struct watches *watches, struct kv_watch_prefix prefix)
 {
-	struct watch_stream *stream = &watches->stream;
+	struct watch_feed *feed = &watches->feed;
 	watches_expect_subscription(watches, prefix);
 	if (watches->message_watch == NULL || watches->message_watch->state == WATCH_STARTING)
 		return;
-	bool needs_stream = !watches->message_watch->is_outside;
-	if (needs_stream && !cover_has(&stream->wait.cover, prefix))
-		stream->wait.id = 0;
-	if (needs_stream && stream->confirmation.id != 0 && !cover_has(&stream->confirmation.cover, prefix))
-		stream->confirmation.id = stream->confirmed_ms = 0;
+	bool needs_feed = !watches->message_watch->is_outside;
+	if (needs_feed && !cover_has(&feed->wait.cover, prefix))
+		feed->wait.id = 0;
+	if (needs_feed && feed->confirmation.id != 0 && !cover_has(&feed->confirmation.cover, prefix))
+		feed->confirmation.id = feed->confirmed_ms = 0;
 	for (unsigned k = 0; k < WATCH_SHARED_READS; k++)
 		watches->shared[k].has_subscriptions &= cover_has(&watches->shared[k].cover, prefix);
 	if (watches->message_watch->slot > 0)
@@ -34,6 +34,6 @@ void watches_begin_subscription(struct watches *watches, struct kv_watch_prefix 
 
 void watches_narrow_subscriptions(struct watches *watches, const struct cover *cover)
 {
-	watches->stream.may_narrow |= !cover_equals(&watches->subscribed, cover);
+	watches->feed.may_narrow |= !cover_equals(&watches->subscribed, cover);
 	cover_copy(&watches->subscribed, cover);
 }
