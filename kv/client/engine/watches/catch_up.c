@@ -52,7 +52,7 @@ static bool find_positions(struct watches *watches, bool is_busy, struct kv_watc
 		if (watch->is_busy != is_busy)
 			continue;
 		if (!watch_has_capacity(watch)) {
-			watch_unlist(watch); /* watch_resume puts the watch back when its subscriber has capacity again */
+			watch_pause(watches, watch);
 			continue;
 		}
 		if (kv_watch_is_before(watch->position, oldest))

@@ -29,7 +29,7 @@ void watches_begin_subscription(struct watches *watches, struct kv_watch_prefix 
 	for (unsigned k = 0; k < WATCH_SHARED_READS; k++)
 		watches->shared[k].has_subscriptions &= cover_has(&watches->shared[k].cover, prefix);
 	if (watches->message_watch->slot > 0)
-		watch_resume(watches, watch_end_read(&watches->reads[watches->message_watch->slot - 1]));
+		watch_resume(watches, watch_end_read(watches, &watches->reads[watches->message_watch->slot - 1]));
 }
 
 void watches_narrow_subscriptions(struct watches *watches, const struct cover *cover)
