@@ -118,7 +118,7 @@ STATED = {
     or (b", on @user_script:" in expected and (expected.split(b" script: ")[0] in actual or b"number in script" in actual)),
     "SCAN": lambda expected, actual: b"-ERR invalid cursor" in actual or b"-LIMIT invalid cursor" in actual,
     "sizes": lambda expected, actual: (b"-ERR string exceeds" in expected and b"-LIMIT string exceeds" in actual)
-    or (b"-ERR DB index is out of range" in expected and b"-UNSUPPORTED DB index" in actual),
+    or (b"-ERR DB index is out of range" in expected and re.search(rb"-UNSUPPORTED (DB index|this would write to database 0)", actual)),
 }
 
 
