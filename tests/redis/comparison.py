@@ -86,6 +86,7 @@ class Comparison:
     def __init__(self, redis, other):
         self.sides = [Side(redis), Side(other)]
         self.sequences = Sequences(Commands(set.intersection(*(side.names() for side in self.sides))))
+        self.departures = rules.OF_LATER_SERVERS if rules.is_later_server(self.sides[0].control.ask("INFO", "server").content) else ()
         self.n_commands = 0
         self.allowed = collections.Counter()
 
@@ -114,6 +115,8 @@ class Comparison:
                     return None
                 if result == rules.DIFFERENT:
                     name = rules.stated(expected, actual) or self.missed_watch(played, step, expected) or self.tiny_number(played, expected)
+                    if not name and any(shows(expected, actual) for shows in self.departures):
+                        name = "later server"
                     if not name:
                         return Difference(step, expected, actual)
                     self.allowed[name] += 1

@@ -44,8 +44,10 @@ def same_shape(expected, actual):
 
 
 def greeting(expected, actual):
-    """Compares HELLO replies, ignoring the server's version and the connection's id. Redis 8 also lists a built-in module."""
-    own = {b"version", b"id"} | ({b"modules"} if "vectorset" in repr(expected) else set())
+    """Compares HELLO replies, ignoring the server's version and the connection's id. Redis 8 also lists a built-in module, and Valkey
+    has its own name."""
+    is_valkey = "valkey" in repr(expected)
+    own = {b"version", b"id"} | ({b"modules"} if is_valkey or "vectorset" in repr(expected) else set()) | ({b"server"} if is_valkey else set())
     if not same_shape(expected, actual):
         return False
     pairs = [list(zip(tree.content[0::2], tree.content[1::2])) for tree in (expected, actual)]
@@ -120,6 +122,25 @@ STATED = {
     "sizes": lambda expected, actual: (b"-ERR string exceeds" in expected and b"-LIMIT string exceeds" in actual)
     or (b"-ERR DB index is out of range" in expected and re.search(rb"-UNSUPPORTED (DB index|this would write to database 0)", actual)),
 }
+
+# The bridge replies like Redis 7.0 and 8.0, which Debian 12 and 13 have. Later releases and Valkey, which Fedora has, depart from those in
+# these ways. After such a difference, the servers may hold different data.
+OF_LATER_SERVERS = (
+    only_in(b"-NOSCRIPT No matching script.\r\n", b"-NOSCRIPT No matching script. Please use EVAL."),
+    only_in(b" not allowed inside a transaction", b"-ERR MULTI calls can not be nested"),
+    only_in(b" not allowed inside a transaction", b"-ERR WATCH inside MULTI is not allowed"),
+    only_in(b"-ERR invalid expire time in 'getex' command", b"$-1\r\n"),
+    only_in(b" script: on @user_script:", b"number in script"),
+    only_in(b"-ERR unknown type name", b"*2\r\n$1\r\n0\r\n*0\r\n"),
+    only_in(b"-ERR unknown command", b", with args beginning with: \r\n"),
+    only_in(SILENT, b"-ERR Protocol error: too big bulk count string"),
+)
+
+
+def is_later_server(info):
+    """Returns True if this reply to INFO comes from Valkey, or from a Redis after 8.0."""
+    version = tuple(map(int, re.search(rb"redis_version:(\d+)[.](\d+)", info).groups()))
+    return b"valkey_version:" in info or version > (8, 0)
 
 
 # The names of the differences that also occur between two real Redis servers.
