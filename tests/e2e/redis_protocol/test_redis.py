@@ -6,6 +6,7 @@ import re
 import socket
 import subprocess
 
+import pytest
 from cluster import Cluster, free_ports, wait_for
 from third_party.redis_server import RedisServer
 from comparison import Comparison, report
@@ -16,6 +17,7 @@ from resp import CLOSED, Connection, Tree, encode, parse
 FLUSH = {"redis_flush": "yes"}
 
 
+@pytest.mark.quick
 def test_the_comparison_finds_a_difference():
     """The tool that compares two servers finds a real difference and reduces it to a minimal case. Between a server with one database
     and a server with two, that case is SELECT 1."""
@@ -27,6 +29,7 @@ def test_the_comparison_finds_a_difference():
         assert difference.expected == b"-ERR DB index is out of range\r\n" and difference.actual == b"+OK\r\n", difference
 
 
+@pytest.mark.quick
 def test_replies(env):
     """Random commands get the same reply bytes as from Debian's redis-server. tests/redis/run.py runs longer comparisons."""
     seeds = 5000 if env.full else 120
