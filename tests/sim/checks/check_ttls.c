@@ -7,7 +7,8 @@
  * However the wall clocks are set, keys age at most 0.1 % faster than the true time, until a leader has to take its time from those clocks.
  * A step of the time never ages a lease.
  *
- * These bounds are expectations. An error is a broken promise only if it exceeds the safety margin that the manual tells clients to keep.
+ * These bounds are expectations, but an error of more than EARLY_MAX_MS is a broken promise. A miss never widens a bound, so several small
+ * errors that add up break the promise, too.
  */
 #include "tests/sim/checks/check.h"
 
@@ -24,7 +25,8 @@
 #define TTL_ROUNDING_MS (STAMP_ROUNDING_MS + 1)
 #define ROUNDING_MS 2 /* times are whole milliseconds, and each member rounds them down */
 #define MARGIN_MS 4
-#define SAFETY_MARGIN_MS 1000 /* This is the smallest safety margin in docs/leases.md. */
+/* This is a tenth of the smallest safety margin in docs/leases.md. Clients need the rest for clocks that run at different speeds. */
+#define EARLY_MAX_MS 100
 #define SLEW_DIVISOR 1000
 #define READING_US 10000000u	 /* a leader counts a clock reading for this long */
 #define JOINING_WAIT_US 1000000u /* a leader waits this long for the clocks of joining members */
@@ -62,16 +64,16 @@ bool sim_quorum_was_right(const struct sim *sim)
 /* The margin is added only now, because the write that sets a TTL can meet a lag that was unknown when its request was sent. */
 bool sim_ttl_may_have_ended(const struct sim *sim, uint64_t ends_us)
 {
-	uint64_t margin_ms = sim->checks->has_time_error ? SAFETY_MARGIN_MS : TTL_ROUNDING_MS;
+	uint64_t margin_ms = sim->checks->has_time_error ? EARLY_MAX_MS : TTL_ROUNDING_MS;
 	return !sim_quorum_was_right(sim) || sim->now_us + ((sim->checks->excused_lag_ms + margin_ms) * 1000) >= ends_us;
 }
 
-/* Records an error of the cluster time, and fails the run if it exceeds the manual's safety margin. A smaller error can still end
- * TTLs early, so the simulated clients allow for that margin from now on. */
+/* Records an error of the cluster time, without the part that the manual allows, and fails the run if it exceeds EARLY_MAX_MS. A smaller
+ * error can still end TTLs early, so the simulated clients tolerate EARLY_MAX_MS from now on, for all such errors together. */
 static void record_time_error(struct sim *sim, const char *what, uint64_t error_ms)
 {
-	if (error_ms > SAFETY_MARGIN_MS)
-		sim_fail(sim, "%s by %" PRIu64 " ms, which exceeds the safety margin", what, error_ms);
+	if (error_ms > EARLY_MAX_MS)
+		sim_fail(sim, "%s by %" PRIu64 " ms, but nothing may expire more than %d ms early", what, error_ms, EARLY_MAX_MS);
 	sim->checks->has_time_error = true;
 }
 
@@ -115,12 +117,14 @@ static void check_ahead(struct sim *sim, const char *where, const struct sim_tim
 		return;
 	for (unsigned k = 0; k < sim_members(sim); k++)
 		is_excused |= may_believe_own_clock(sim, k, timed, unexplained_ms);
-	if (!is_excused) {
-		record_time_error(sim, "the cluster time is ahead of a quorum's right clocks", (uint64_t)unexplained_ms);
-		sim_miss(sim, "%s: a quorum's clocks are right, but entry %" PRIu64 " is %" PRId64 " ms ahead of them", where,
-			 timed->previous->index + 1, ahead_ms);
+	if (is_excused) {
+		checks->believed_ahead_ms = unexplained_ms;
+		return;
 	}
-	checks->believed_ahead_ms = unexplained_ms;
+	record_time_error(sim, "the cluster time is ahead of a quorum's right clocks",
+			  (uint64_t)(unexplained_ms - checks->believed_ahead_ms));
+	sim_miss(sim, "%s: a quorum's clocks are right, but entry %" PRIu64 " is %" PRId64 " ms ahead of them", where,
+		 timed->previous->index + 1, ahead_ms);
 }
 
 /* Records whether the member has started the time anew as leader. Its status counts such starts together with the steps. */
@@ -130,17 +134,19 @@ static void record_starts(struct sim *sim, unsigned number)
 	sim->checks->time_was_started |= member->replica == NULL || member->replica->counted.time_steps != member->time.n_stepped;
 }
 
-static void check_lease_step(struct sim *sim, const char *where, const struct sim_timed_entry *timed, const struct kv_command *command)
+/* Returns by how much this entry ages leases too fast. One entry can age them by at most KV_LEASE_STEP_MAX_MS. */
+static uint64_t check_lease_step(struct sim *sim, const char *where, const struct sim_timed_entry *timed, const struct kv_command *command)
 {
 	const struct sim_entry *previous = timed->previous;
 	uint64_t aged_ms = min_u64(elapsed_ms(previous->time_ms, timed->entry->time_ms), KV_LEASE_STEP_MAX_MS);
 	uint64_t passed_ms = (sim->now_us - previous->aging.seen_us) / 1000;
 
-	if (timed->is_step && !command->is_stalled && timed->level >= KV_COMMAND_LEVEL_MARK && aged_ms > passed_ms + MARGIN_MS) {
-		record_time_error(sim, "a step of the time ages leases", aged_ms - passed_ms);
-		sim_miss(sim, "%s: the step of entry %" PRIu64 " ages leases by %" PRIu64 " ms, and only %" PRIu64 " have passed", where,
-			 previous->index + 1, aged_ms, passed_ms);
-	}
+	if (!timed->is_step || command->is_stalled || timed->level < KV_COMMAND_LEVEL_MARK || aged_ms <= passed_ms + MARGIN_MS)
+		return 0;
+	record_time_error(sim, "steps of the time age leases", previous->aging.lease_gained_ms + aged_ms - passed_ms);
+	sim_miss(sim, "%s: the step of entry %" PRIu64 " ages leases by %" PRIu64 " ms, and only %" PRIu64 " have passed", where,
+		 previous->index + 1, aged_ms, passed_ms);
+	return aged_ms - passed_ms;
 }
 
 /* Returns how long ago the leader has read its clock. If it was paused since, its next entry makes up for that time. */
@@ -190,8 +196,7 @@ struct sim_aging sim_check_ttls_entry(struct sim *sim, const char *where, const 
 	bool moves_deadlines = is_command && timed->is_step && command.operation == KV_MOVE_DEADLINES;
 
 	check_ahead(sim, where, timed);
-	if (is_command)
-		check_lease_step(sim, where, timed, &command);
+	uint64_t lease_gained_ms = is_command ? check_lease_step(sim, where, timed, &command) : 0;
 	if (timed->leader != 0) {
 		struct sim_time *time = &sim->members[timed->leader - 1].time;
 		bool begins_term = shown.type == RAFT_ENTRY_NOOP && timed->level >= RAFT_LEVEL_MAJORITY_TIME;
@@ -203,7 +208,9 @@ struct sim_aging sim_check_ttls_entry(struct sim *sim, const char *where, const 
 	} else if (timed->level >= RAFT_LEVEL_CLOCK) {
 		sim->checks->time_was_started = true; /* a sole voter has elected itself and written this entry in its first iteration */
 	}
-	return check_aging(sim, where, timed, moves_deadlines ? (int64_t)command.expected : 0);
+	struct sim_aging aging = check_aging(sim, where, timed, moves_deadlines ? (int64_t)command.expected : 0);
+	aging.lease_gained_ms = timed->previous->aging.lease_gained_ms + lease_gained_ms;
+	return aging;
 }
 
 /* Writes ---------------------------------------------------------------------------------------------- */
@@ -308,5 +315,6 @@ void sim_check_ttls_write(struct sim *sim, unsigned number)
 		sim_miss(sim, "a quorum's clocks are right, but member %u accepts a write at a time that is %" PRIu64 " ms behind them",
 			 number + 1, lag_ms);
 	}
-	sim->checks->excused_lag_ms = max_u64(sim->checks->excused_lag_ms, lag_ms);
+	/* Only the allowed part is excused here, because the margin in sim_ttl_may_have_ended() covers the rounding and a miss. */
+	sim->checks->excused_lag_ms = max_u64(sim->checks->excused_lag_ms, min_u64(lag_ms, allowed_ms));
 }
