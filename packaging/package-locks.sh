@@ -4,6 +4,12 @@
 # A script gives up after PACKAGE_LOCK_TIMEOUT seconds, by default half an hour. A package manager that waits by itself has its own limit.
 
 lock_timeout_s=${PACKAGE_LOCK_TIMEOUT:-1800}
+case $lock_timeout_s in
+*[!0-9]*)
+	echo "${0##*/}: PACKAGE_LOCK_TIMEOUT must be a number of seconds, not '$lock_timeout_s'" >&2
+	exit 1
+	;;
+esac
 lock_waited_s=0
 lock_announced=
 sudo=
@@ -50,7 +56,7 @@ announce_lock() {
 when_unlocked() {
 	while :; do
 		# A pipeline loses the status of its first command, so a last line reports success.
-		output=$({ $sudo env LC_ALL=C "$@" 2>&1 && printf '\n%s\n' '(succeeded)'; } | announce_lock)
+		output=$({ LC_ALL=C $sudo "$@" 2>&1 && printf '\n%s\n' '(succeeded)'; } | announce_lock)
 		if first_line is_about_a_lock "$output" >/dev/null; then lock_announced=yes; fi
 		case $output in *'(succeeded)') return 0 ;; esac
 		first_line is_lock_failure "$output" >/dev/null || break
