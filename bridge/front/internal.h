@@ -262,9 +262,7 @@ void client_emit(struct bridge_client *client, const struct answer *answer);
 void client_emit_change(void *owner, uint8_t form, const struct kv_event *event, uint64_t at);
 /* Replies to a request with a text that its codec has already formatted. */
 void client_answer_text(struct bridge_client *client, const void *data, size_t size);
-/* Replies to a request with an error. `form` tells the codec how to format the reply, and is 0 if the request was rejected during parsing.
- */
-/* `call` is NULL if the client's input has not become a call. */
+/* Replies to a request with an error. `call` is NULL if the client's input has not become a call. */
 void client_reject(struct bridge_client *client, const struct request_call *call, struct line_problem problem);
 /* Writes as much output as the socket accepts. */
 void client_write(struct bridge_client *client);
