@@ -226,8 +226,9 @@ static void add_commands(struct resp_call *call)
 	size_t at = 0;
 	add_checks(call);
 	output_add(&context, &call->client->n_queued, sizeof call->client->n_queued);
-	while (at < call->client->queue.len && !resp->overflow) {
-		if (resp->context.len <= REPLIES_SIZE_MAX && dequeue_words(resp, call->client, &at))
+	for (size_t n_records = 0; at < call->client->queue.len && !resp->overflow; n_records++) {
+		bool replies_fit = resp->context.len <= REPLIES_SIZE_MAX + n_records * sizeof(struct exec_record);
+		if (replies_fit && dequeue_words(resp, call->client, &at))
 			add_command(call, &context);
 		else
 			resp->overflow = true;

@@ -724,6 +724,25 @@ static void replies_of_a_transaction_have_a_limit(void **state)
 	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written. Split it into several transactions\r\n");
 }
 
+/* The limit of 4 MiB must not depend on the size of the bridge's own record for each command. */
+static void only_the_replies_count_against_their_limit(void **state)
+{
+	enum { CHANNEL_SIZE = 4000, REPLY_SIZE = CHANNEL_SIZE + 13, N_FITTING = (4 << 20) / REPLY_SIZE };
+	struct resp_world *world = *state;
+	char subscribe[CHANNEL_SIZE + 32];
+	(void)snprintf(subscribe, sizeof subscribe, "HELLO 3\r\nSUBSCRIBE %0*d\r\n", CHANNEL_SIZE, 0);
+	expect(world, subscribe, NULL);
+	for (unsigned n = N_FITTING; n <= N_FITTING + 1; n++) {
+		expect(world, "MULTI\r\n", "+OK\r\n");
+		for (unsigned k = 0; k < n; k++)
+			expect(world, "PUBSUB CHANNELS\r\n", "+QUEUED\r\n");
+		expect(world, "SET k 1\r\n", "+QUEUED\r\n");
+		resp_world_feed(world, "EXEC\r\n", 6);
+		assert_int_equal(world->out.bytes[world->out.at], n == N_FITTING ? '*' : '-');
+		buffer_release(&world->pool, &world->out);
+	}
+}
+
 /* A pipelining client gets a single error for an oversized transaction, not an error for each further command. */
 static void a_transaction_that_is_too_long_has_one_error(void **state)
 {
@@ -1146,6 +1165,7 @@ int main(void)
 		TEST(an_older_cluster_keeps_messages_on_this_host),
 		TEST(exec_publishes_what_it_did),
 		TEST(replies_of_a_transaction_have_a_limit),
+		TEST(only_the_replies_count_against_their_limit),
 		TEST(a_transaction_that_is_too_long_has_one_error),
 		TEST(channels_and_patterns_have_limits),
 		TEST(patterns_find_what_they_describe),
