@@ -125,8 +125,11 @@ static void draw_lease_condition(struct sim_random *random, struct parts *parts,
 
 static void draw_condition(struct sim_random *random, const struct situation *situation, struct parts *parts, struct kv_step *step)
 {
+	bool is_lease_operation = kv_step_type(step->operation)->level >= KV_COMMAND_LEVEL_ATTRIBUTES;
 	if (situation->level >= KV_COMMAND_LEVEL_ATTRIBUTES && below(random, 5) == 0) {
 		draw_lease_condition(random, parts, step);
+	} else if (is_lease_operation && below(random, 4) > 0) {
+		return; /* Most random conditions are false, and a lock is only taken if several of these operations succeed in a row. */
 	} else if (situation->level >= KV_COMMAND_LEVEL_MESSAGE && below(random, 12) == 0) {
 		step->condition = KV_IF_ABOVE;
 		step->revision = below(random, 200) - 100;
