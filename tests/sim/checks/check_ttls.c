@@ -25,7 +25,8 @@
 #define TTL_ROUNDING_MS (STAMP_ROUNDING_MS + 1)
 #define ROUNDING_MS 2 /* times are whole milliseconds, and each member rounds them down */
 #define MARGIN_MS 4
-/* This is a tenth of the smallest safety margin in docs/leases.md. Clients need the rest for clocks that run at different speeds. */
+/* A TTL or lease may end at most this early. That is a tenth of the smallest safety margin in docs/leases.md, because clients need the
+ * rest of that margin for clock drift. */
 #define EARLY_MAX_MS 100
 #define SLEW_DIVISOR 1000
 #define READING_US 10000000u	 /* a leader counts a clock reading for this long */
@@ -315,6 +316,6 @@ void sim_check_ttls_write(struct sim *sim, unsigned number)
 		sim_miss(sim, "a quorum's clocks are right, but member %u accepts a write at a time that is %" PRIu64 " ms behind them",
 			 number + 1, lag_ms);
 	}
-	/* Only the allowed part is excused here, because the margin in sim_ttl_may_have_ended() covers the rounding and a miss. */
+	/* sim_ttl_may_have_ended() already tolerates a small excess lag, so recording more than allowed_ms would excuse it twice. */
 	sim->checks->excused_lag_ms = max_u64(sim->checks->excused_lag_ms, min_u64(lag_ms, allowed_ms));
 }

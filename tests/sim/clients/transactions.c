@@ -129,7 +129,7 @@ static void draw_condition(struct sim_random *random, const struct situation *si
 	if (situation->level >= KV_COMMAND_LEVEL_ATTRIBUTES && below(random, 5) == 0) {
 		draw_lease_condition(random, parts, step);
 	} else if (is_lease_operation && below(random, 4) > 0) {
-		return; /* Most random conditions are false, and a lock is only taken if several of these operations succeed in a row. */
+		return; /* Taking a lock needs several lease operations to succeed, which random conditions would mostly prevent. */
 	} else if (situation->level >= KV_COMMAND_LEVEL_MESSAGE && below(random, 12) == 0) {
 		step->condition = KV_IF_ABOVE;
 		step->revision = below(random, 200) - 100;

@@ -28,7 +28,7 @@ bool sync_rollout_has_passed(const struct sync_server *server, const struct sync
 	return counts && state->revision != 0 && pass->hash == state->hash;
 }
 
-/* Old values may no longer work when they come back, so a pass ends with the first switch to another state. */
+/* Deletes the record of another state's successful trial. If that state is ever restored, it may no longer work, and needs a new trial. */
 static bool end_other_pass(struct sync_server *server)
 {
 	struct sync_pass *pass = &server->rollout.pass;
@@ -50,7 +50,8 @@ static void record_holder(struct sync_server *server)
 		server->care.service.has_turn = holder == SYNC_HOLDER_SELF;
 }
 
-/* Reads the turn, and also the pass if the rules need it. Returns false if a request has failed. */
+/* Reads who holds the rollout lock. If this host holds it or could switch without it, this also reads which state has passed its trial.
+ * Returns false if a request has failed. */
 static bool read_turn(struct sync_server *server)
 {
 	struct sync_rollout *rollout = &server->rollout;
@@ -66,7 +67,7 @@ static bool read_turn(struct sync_server *server)
 	return record_result(server, code, &problem);
 }
 
-/* Returns true if this host has the turn now. */
+/* Tries to acquire the rollout lock, and returns true if this host holds it afterwards. */
 static bool claim_turn(struct sync_server *server)
 {
 	struct sync_turn_view *turn_key = &server->rollout.turn_key;
@@ -96,7 +97,7 @@ static void give_back_turn(struct sync_server *server)
 	sync_server_observe(server);
 }
 
-/* The unit is observed after the turn was read, because that can take long, and a decision needs its present state. */
+/* Reading the lock from the store can take long, so the unit's state is read afterwards, and is current when the decision is made. */
 static enum sync_turn_action decide(struct sync_server *server)
 {
 	struct sync_rollout *rollout = &server->rollout;
@@ -141,7 +142,7 @@ enum sync_permit sync_rollout_recheck_permit(const struct sync_server *server, e
 	return covers_state ? permit : SYNC_PERMIT_NONE;
 }
 
-/* A check can take long, so the service is observed again. One that has started meanwhile needs the turn. */
+/* The --check command can take long, so the unit's state is read again. A service that has started meanwhile needs the rollout lock. */
 bool sync_rollout_confirm_switch(struct sync_server *server, enum sync_permit permit)
 {
 	const struct sync_service *service = &server->care.service;

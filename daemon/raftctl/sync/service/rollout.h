@@ -32,7 +32,7 @@ struct sync_rollout {
 
 /* A poll calls the next four functions in this order. The two in the middle are needed only with a permit. */
 
-/* Reads the turn, observes the unit, and claims the turn or gives it back if the rules say so. */
+/* Reads the rollout lock (the turn) and the unit's state, and then acquires or releases that lock as sync_turn_decide asks. */
 enum sync_permit sync_rollout_begin_poll(struct sync_server *server);
 /* Call this after reading the prefix again. Returns the permit if it covers the state that was found, and otherwise SYNC_PERMIT_NONE. */
 enum sync_permit sync_rollout_recheck_permit(const struct sync_server *server, enum sync_permit permit);
@@ -42,7 +42,7 @@ bool sync_rollout_confirm_switch(struct sync_server *server, enum sync_permit pe
 /* Clears the problem in server->roll if all requests of this poll have succeeded. */
 void sync_rollout_end_poll(struct sync_server *server);
 
-/* Returns true if the pass names this state. A poll reads the pass only while the rules need it, and otherwise the result is false. */
+/* Returns true if this state has survived a trial on some host. It also returns false if the last poll had no reason to read the pass. */
 bool sync_rollout_has_passed(const struct sync_server *server, const struct sync_state *state);
 
 #endif
