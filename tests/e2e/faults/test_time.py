@@ -1,59 +1,20 @@
 """Tests the cluster time on hosts with wrong clocks: a minority cannot change it, and operators can see and correct errors."""
 
-import os
 import pathlib
-import subprocess
 import time
 
 import pytest
-from cluster import Cluster, wait_for, words_error, words_ok
+from cluster import wait_for, words_error, words_ok
+from injection.wall_clocks import WallClocks
 from scrape import Metrics
 from operating.membership_commands import done, refused
 from shown_output import expect_shown
 
 HOUR_S = 3600
 DAY_S = 24 * HOUR_S
-# An LD_PRELOAD library that adds the milliseconds in the file $WALL_CLOCK to CLOCK_REALTIME. Timers and other clocks are unaffected.
-WALL_CLOCK = r"""
-#define _GNU_SOURCE
-#include <fcntl.h>
-#include <stdlib.h>
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
-int clock_gettime(clockid_t clock, struct timespec *now)
-{
-    char text[32] = "";
-    int r = (int)syscall(SYS_clock_gettime, clock, now);
-    int fd = clock == CLOCK_REALTIME ? open(getenv("WALL_CLOCK"), O_RDONLY | O_CLOEXEC) : -1;
-    if (fd >= 0 && read(fd, text, sizeof text - 1) > 0) {
-        long long ns = now->tv_sec * 1000000000LL + now->tv_nsec + atoll(text) * 1000000;
-        *now = (struct timespec){ns / 1000000000, ns % 1000000000};
-    }
-    if (fd >= 0)
-        close(fd);
-    return r;
-}
-"""
 
 
-class Hosts(Cluster):
-    """A cluster whose members each have their own wall clock offset."""
-
-    def __init__(self, env, offsets=(0, 0, 0), **more):
-        super().__init__(env, len(offsets), **more)
-        library = f"{self.dir}/wall_clock.so"
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, "-x", "c", "-"], input=WALL_CLOCK.encode(), check=True)
-        preload = ["env", f"LD_PRELOAD={library}", "ASAN_OPTIONS=verify_asan_link_order=0"]
-        for k, member in self.members.items():
-            member.command = [*preload, f"WALL_CLOCK={self.dir}/clock-{k}", *member.command]
-        self.set_clocks(*offsets)
-
-    def set_clocks(self, *offsets):
-        for k, offset in zip(self.ids, offsets):
-            pathlib.Path(self.dir, "clock").write_text(str(round(offset * 1000)), encoding="ascii")
-            os.rename(f"{self.dir}/clock", f"{self.dir}/clock-{k}")
-
+class Hosts(WallClocks):
     def wait_alarms(self, *wanted):
         def raised():
             members = self.member_status()
