@@ -235,13 +235,19 @@ static void check_key(struct held_key *key)
 	submit(key, OWN_CHECK, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_ABSENT});
 }
 
+/* Returns true if the request fails when another client has the key. */
+static bool is_trying(const struct held_key *key, const struct hold *hold)
+{
+	return hold->state == HOLD_TRYING && (key->holder == NULL || hold->owner != key->holder->owner);
+}
+
 /* Reports the key's holder to the clients that do not wait, or no longer wait. */
 static void answer_trying(struct held_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size)
 {
 	struct hold *next;
 	for (struct hold *hold = TAILQ_FIRST(&key->waiting); hold != NULL; hold = next) {
 		next = TAILQ_NEXT(hold, waiting);
-		if (hold->state == HOLD_TRYING && (key->holder == NULL || hold->owner != key->holder->owner))
+		if (is_trying(key, hold))
 			hold_answer(hold, ANSWER_VALUE, revision, value, value_size);
 	}
 }
@@ -258,18 +264,40 @@ static bool has_value(const struct hold *hold, const uint8_t *value, uint32_t si
 	return hold->value_size == size && (size == 0 || memcmp(hold->value, value, size) == 0);
 }
 
-static void proceed_with_holder(struct held_key *key)
+static void report_holder(struct held_key *key)
 {
 	const struct hold *holder = key->holder;
 	answer_trying(key, holder->token, holder->value, holder->value_size);
 	answer_inquiring(key, holder->token, holder->value, holder->value_size);
+}
+
+/* Returns a request that report_holder would answer, or NULL. */
+static struct hold *next_to_report_to(const struct held_key *key)
+{
+	struct hold *hold = TAILQ_FIRST(&key->waiting);
+	while (hold != NULL && !is_trying(key, hold))
+		hold = TAILQ_NEXT(hold, waiting);
+	return hold != NULL ? hold : TAILQ_FIRST(&key->inquiring);
+}
+
+/* Once the holder's TTL may have run out, only the store knows whether the key is still held, because the watch can report that late. */
+static bool may_be_overdue(const struct held_key *key)
+{
+	return key->holds->engine->now_ms >= key->holder->expires_ms;
+}
+
+static void proceed_with_holder(struct held_key *key)
+{
+	const struct hold *holder = key->holder;
+	if (!may_be_overdue(key))
+		report_holder(key);
 	const struct hold *first = TAILQ_FIRST(&key->waiting);
 	bool asks_again = first != NULL && first->owner == holder->owner;
 	if (asks_again && first->ttl_ms > 0 && has_value(first, holder->value, holder->value_size))
 		extend_key(key);
 	else if (asks_again)
 		put_key(key, holder->token);
-	else if (key->state == KEY_UNVERIFIED)
+	else if (key->state == KEY_UNVERIFIED || (may_be_overdue(key) && next_to_report_to(key) != NULL))
 		check_key(key);
 }
 
@@ -427,12 +455,17 @@ static void handle_check(struct held_key *key, const struct own_outcome *outcome
 	if (outcome->status == OWN_REJECTED) {
 		while (!TAILQ_EMPTY(&key->inquiring))
 			hold_fail(TAILQ_FIRST(&key->inquiring), &outcome->problem);
-		if (key->holder != NULL)
-			key->state = KEY_HELD;
+		if (key->holder == NULL)
+			return;
+		key->state = KEY_HELD;
+		for (struct hold *hold; may_be_overdue(key) && (hold = next_to_report_to(key)) != NULL;)
+			hold_fail(hold, &outcome->problem);
 	} else if (key->holder == NULL) {
 		answer_inquiring(key, result->revision, result->value, result->value_size);
 	} else if (result->revision == key->holder->token) {
 		record_verified(key, outcome->number);
+		if (key->change.index <= key->holder->token)
+			report_holder(key);
 	} else {
 		record_change(key, outcome);
 	}
