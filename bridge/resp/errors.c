@@ -1,6 +1,8 @@
 /* Writes the errors of the cluster, and those of failed operations. */
 #include "bridge/resp/internal.h"
 
+#include "kv/client/base/words.h"
+
 /* Client libraries decide by an error's first word whether to retry or throw. README.md has the rules. */
 static const struct {
 	const char *code;
@@ -24,7 +26,8 @@ static const struct {
 void resp_write_problem_as(const char *code, const struct answer *answer, struct resp_writer *writer)
 {
 	enum line_error error = answer->problem->error;
-	resp_put_error(writer, "%s %s%s", code, problems[error].text != NULL ? problems[error].text : answer->problem->text,
+	bool keeps_text = problems[error].text == NULL || word_begins(word_of(answer->problem->text), word_of(LINE_OVERDUE_TEXT));
+	resp_put_error(writer, "%s %s%s", code, keeps_text ? answer->problem->text : problems[error].text,
 		       error == LINE_E_NO_QUORUM && answer->request_kind == REQUEST_WRITE ? "; nothing was written" : "");
 }
 
@@ -46,8 +49,10 @@ bool resp_write_skipped(struct resp_writer *writer, struct kv_results results, b
 		return false;
 	if (only_gets)
 		resp_put_error(writer, "LIMIT the values have more than 1 MiB together; read fewer keys in one request");
-	else if (n == 1)
-		resp_put_error(writer, "LIMIT the operation was skipped: %s", text);
+	else if (n == 1) /* A single operation can exceed the limits only together with the other commands of an EXEC. */
+		resp_put_error(writer, "LIMIT the operation was skipped: " RESP_SIZE_RULES ". " RESP_MULTI_ADVICE);
+	else if (n_skipped == n)
+		resp_put_error(writer, "LIMIT nothing was written by this command: %s", text);
 	else
 		resp_put_error(writer, "LIMIT %u of %u keys were skipped, and all others were processed: %s", n_skipped, n, text);
 	return true;

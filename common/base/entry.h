@@ -17,7 +17,7 @@
  * docs/formats.md has what each level brought. A build may say that it knows more than it does, for tests of upgrades. */
 #define RAFT_LEVEL_MIN 1u /* raft-kv 0.1 */
 #ifndef RAFT_LEVEL_MAX
-#define RAFT_LEVEL_MAX 9u /* raft-kv 0.9 */
+#define RAFT_LEVEL_MAX 10u /* raft-kv 1.1 */
 #endif
 #define RAFT_LEVEL_CLOCK 3u   /* leaders tell the cluster's time (daemon/replicator/entries/clock.c) */
 #define RAFT_LEVEL_MAJORITY_TIME 5u /* it follows the clocks of a majority, and an entry can step it */

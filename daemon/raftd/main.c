@@ -155,6 +155,7 @@ static uint64_t server_turn(struct server *server)
 	uint64_t wait_us = manager_tick(&server->manager);
 	wait_us = min_u64(wait_us, writes_tick(&server->writes));
 	reads_tick(&server->reads);
+	wait_us = min_u64(wait_us, writes_remove_overdue(&server->writes));
 	wait_us = min_u64(wait_us, clients_tend(&server->clients));
 	wait_us = min_u64(wait_us, reads_wait_us(&server->reads));
 	wait_us = min_u64(wait_us, limit_tick(&server->limit));

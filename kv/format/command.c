@@ -9,6 +9,7 @@
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
 #include "kv/format/app_table.h"
+#include "kv/format/key_list.h"
 #include "kv/format/transaction.h"
 
 enum {
@@ -43,6 +44,7 @@ static const struct {
 	[KV_MOVE_DEADLINES] = {"move-deadlines", 5, false},
 	[KV_CONVERT_HTTP] = {"convert-http", 7, false},
 	[KV_SET_APPS] = {"set-applications", KV_COMMAND_LEVEL_APPS, false},
+	[KV_EXPIRE_KEYS] = {"expire-keys", KV_COMMAND_LEVEL_STRICT, false},
 };
 
 const char *kv_operation_name(uint8_t operation)
@@ -64,11 +66,13 @@ unsigned kv_command_request_level(const struct kv_command *command)
 
 bool kv_command_has_leaders_mark(const struct kv_command *command)
 {
-	return command->is_stalled || (command->is_marked && !command->is_atomic);
+	return command->is_stalled || command->is_strict || (command->is_marked && !command->is_atomic);
 }
 
 unsigned kv_command_level(const struct kv_command *command)
 {
+	if (command->is_strict)
+		return KV_COMMAND_LEVEL_STRICT;
 	if (command->is_atomic)
 		return RAFT_LEVEL_ATOMIC;
 	if (command->keeps_lock_ttl)
@@ -93,7 +97,7 @@ static uint8_t version_of(const struct kv_command *command)
 
 static uint32_t value_size_max(uint8_t operation)
 {
-	return operation == KV_TRANSACTION ? KV_STEPS_SIZE_MAX : KV_VALUE_SIZE_MAX;
+	return operation == KV_TRANSACTION || operation == KV_EXPIRE_KEYS ? KV_STEPS_SIZE_MAX : KV_VALUE_SIZE_MAX;
 }
 
 static size_t author_offset(const struct kv_command *command)
@@ -106,12 +110,14 @@ size_t kv_command_size(const struct kv_command *command)
 	return author_offset(command) + command->author_size;
 }
 
+static bool is_write(uint8_t operation)
+{
+	return operation == KV_PUT || operation == KV_DELETE || operation == KV_CAS || operation == KV_TRANSACTION;
+}
+
 bool kv_command_takes_author(const struct kv_command *command, size_t author_size)
 {
-	uint8_t operation = command->operation;
-
-	return (operation == KV_PUT || operation == KV_DELETE || operation == KV_CAS || operation == KV_TRANSACTION) &&
-	       author_offset(command) + author_size <= KV_COMMAND_SIZE_MAX;
+	return is_write(command->operation) && author_offset(command) + author_size <= KV_COMMAND_SIZE_MAX;
 }
 
 size_t kv_command_make_entry(const struct kv_command *command, const uint8_t *request, unsigned level,
@@ -143,9 +149,11 @@ void kv_command_mark(uint8_t *entry, unsigned level, bool is_stalled)
 
 	if (level < KV_COMMAND_LEVEL_MARK)
 		return;
+	if (level >= KV_COMMAND_LEVEL_STRICT)
+		mark = KV_COMMAND_LEVEL_STRICT;
 	if (is_stalled)
 		entry[OFFSET_VERSION] = (uint8_t)(mark + VERSION_STALLED);
-	else if (is_transaction)
+	else if (level >= KV_COMMAND_LEVEL_STRICT ? is_write(entry[OFFSET_OPERATION]) : is_transaction)
 		entry[OFFSET_VERSION] = (uint8_t)mark;
 }
 
@@ -173,6 +181,11 @@ void kv_command_encode(const struct kv_command *command, uint8_t *buf)
 	put_bytes(buf + author_offset(command), command->author, command->author_size);
 }
 
+static bool has_no_session(const struct kv_command *command)
+{
+	return command->session == 0 && command->sequence == 0 && command->acknowledged == 0 && command->nonce == 0;
+}
+
 /* Returns true if the command has exactly the fields that its operation uses. A command with an unused field set is malformed. */
 static bool parts_fit_operation(const struct kv_command *command)
 {
@@ -192,11 +205,12 @@ static bool parts_fit_operation(const struct kv_command *command)
 	case KV_CONVERT_HTTP:
 	case KV_MOVE_DEADLINES:
 		return command->key_size == 0 && command->value_size == 0 &&
-		       (command->expected != 0) == (command->operation == KV_MOVE_DEADLINES) && command->session == 0 &&
-		       command->sequence == 0 && command->acknowledged == 0 && command->nonce == 0;
+		       (command->expected != 0) == (command->operation == KV_MOVE_DEADLINES) && has_no_session(command);
 	case KV_SET_APPS:
-		return command->key_size == 0 && command->session == 0 && command->sequence == 0 && command->acknowledged == 0 &&
-		       command->nonce == 0 && kv_app_table_is_valid(command->value, command->value_size);
+		return command->key_size == 0 && has_no_session(command) && kv_app_table_is_valid(command->value, command->value_size);
+	case KV_EXPIRE_KEYS:
+		return command->is_strict && command->key_size == 0 && command->expected == 0 && has_no_session(command) &&
+		       kv_key_list_is_valid((struct kv_key_list){.cursor = command->value, .size = command->value_size});
 	case KV_LEASE:
 		return command->key_size == 0 && command->value_size == KV_LEASE_VALUE_SIZE;
 	}
@@ -253,6 +267,7 @@ int kv_command_decode_fields(const uint8_t *buf, size_t len, struct kv_command *
 		.is_marked = level >= KV_COMMAND_LEVEL_MARK,
 		.is_stalled = is_stalled,
 		.keeps_lock_ttl = level >= KV_COMMAND_LEVEL_LOCK_TTL,
+		.is_strict = level >= KV_COMMAND_LEVEL_STRICT,
 	};
 	if (kv_operation_name(command.operation) == NULL || command.key_size > KV_KEY_SIZE_MAX ||
 	    command.value_size > value_size_max(command.operation))

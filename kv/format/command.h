@@ -5,7 +5,7 @@
  *
  *   offset size field
  *   0      1    version: 1, 2 if the command has a nonce, 3 for KV_TRANSACTION and KV_EXPIRE; from 4 on the feature level that it needs
- *               Versions 8 and 9 are the marks of kv_command_mark, which adds 128 for a stalled entry. A client's request has
+ *               Versions 8 to 10 are the marks of kv_command_mark, which adds 128 for a stalled entry. A client's request has
  *               version 9 only if it is an atomic transaction.
  *   1      1    operation (enum kv_operation)
  *   2      2    key size
@@ -33,7 +33,7 @@
 #define KV_COMMAND_VERSION 1u
 #define KV_COMMAND_VERSION_NONCE 2u
 #define KV_COMMAND_VERSION_TRANSACTION 3u
-#define KV_COMMAND_VERSION_MAX 9u
+#define KV_COMMAND_VERSION_MAX 10u
 #define KV_COMMAND_LEVEL_NONCE 3u      /* minimum feature level for commands with a nonce */
 #define KV_COMMAND_LEVEL_LEASE 4u      /* minimum feature level for KV_LEASE and for steps that use leases */
 #define KV_COMMAND_LEVEL_MESSAGE 5u    /* minimum feature level for KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN */
@@ -42,6 +42,7 @@
 #define KV_COMMAND_LEVEL_APPS 7u       /* minimum feature level for KV_SET_APPS */
 #define KV_COMMAND_LEVEL_MARK 8u       /* minimum feature level for kv_command_mark */
 #define KV_COMMAND_LEVEL_LOCK_TTL 9u   /* minimum feature level for the mark that sets kv_command.keeps_lock_ttl */
+#define KV_COMMAND_LEVEL_STRICT 10u    /* minimum feature level for KV_EXPIRE_KEYS, and for the mark that sets kv_command.is_strict */
 #define KV_COMMAND_HEADER_SIZE 48u
 #define KV_COMMAND_SIZE_MAX RAFT_ENTRY_SIZE_MAX
 
@@ -72,6 +73,9 @@ enum kv_operation {
 	/* Replaces the table of applications (app_table.h) by the value. The reply is KV_CAS_MISMATCH unless `expected` is the version of
 	 * the current table. The leader accepts this command only from operators. */
 	KV_SET_APPS = 11,
+	/* Removes those keys of the list in the value (key_list.h) whose TTL has run out at the entry's timestamp. The leader proposes this
+	 * command for the keys that reads are waiting for. */
+	KV_EXPIRE_KEYS = 12,
 };
 const char *kv_operation_name(uint8_t operation); /* returns NULL for an unknown operation */
 bool kv_clients_may_send(uint8_t operation);
@@ -93,12 +97,18 @@ struct kv_command {
 	uint8_t author_size;	    /* 0: the command has no author */
 	bool is_marked, is_stalled; /* Only the leader may set these (kv_command_mark). A stalled entry is also marked. */
 	bool keeps_lock_ttl;	    /* The mark is that of level 9, so an unchanged SET keeps the TTL of a held key. */
+	/* The mark is that of level 10. The entry first expires the overdue keys that it names, and a transaction that would exceed a size
+	 * limit writes nothing. */
+	bool is_strict;
 	/* The decoder sets these fields for a transaction, and the encoder ignores them. */
 	uint8_t steps_level;  /* the feature level that the steps need */
 	uint8_t http_layouts; /* the union of kv_http_layout_of() over all keys */
 	bool steps_write;
 	bool is_atomic; /* the first step has KV_STEP_ATOMIC, which `steps_level` does not count */
+	/* A step builds a value or a list of keys, which can be larger than the command and than every stored value. */
+	bool steps_build_data;
 	uint16_t n_steps, n_grants;
+	uint16_t n_returning; /* the number of steps that return stored values or keys */
 };
 
 /* Reasons why a command cannot be decoded. Every member replies to such an entry with KV_BAD_COMMAND. */
@@ -136,7 +146,7 @@ size_t kv_command_make_entry(const struct kv_command *command, const uint8_t *re
 /*
  * Marks a valid entry for a log of this feature level, because the store does not know the level. A marked transaction follows the rules
  * of level 8 or 9 for leases (kv/README.md), and an unmarked one keeps those of level 7 for ever. A stalled entry does not advance lease
- * time.
+ * time. From level 10 on, every write gets the mark of a strict entry.
  */
 void kv_command_mark(uint8_t *entry, unsigned level, bool is_stalled);
 

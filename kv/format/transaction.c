@@ -288,6 +288,10 @@ static void add_to_summary(struct kv_command *command, const struct kv_step *ste
 		command->n_grants++;
 	command->steps_level = (uint8_t)max_u64(command->steps_level, level_of(step));
 	command->steps_write |= type->writes;
+	command->steps_build_data |=
+		type->effect == KV_EFFECT_APPEND || type->effect == KV_EFFECT_OVERWRITE || type->returns == KV_RETURNS_LIST;
+	if (kv_step_returns_stored(step))
+		command->n_returning++;
 	command->is_atomic |= (step->flags & KV_STEP_ATOMIC) != 0;
 	command->http_layouts |= kv_http_layout_of(step->key, step->key_size);
 	if (step->anchor_size > 0)
@@ -392,6 +396,13 @@ bool kv_steps_mute(uint8_t *bytes, size_t size)
 }
 
 /* Results ------------------------------------------------------------------------------------------------- */
+
+bool kv_result_exceeds_limit(const struct kv_step *step, const struct kv_result *result)
+{
+	bool wants_whole_list = kv_step_type(step->operation)->returns == KV_RETURNS_LIST && step->first == KV_LIST_ALL;
+
+	return result->status == KV_STEP_LIMIT || result->status == KV_STEP_VALUE_SIZE || (wants_whole_list && result->more);
+}
 
 bool kv_result_is_incomplete(const struct kv_step *step, const struct kv_result *result)
 {

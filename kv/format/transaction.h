@@ -7,6 +7,9 @@
  * - An operation reads or writes one key, and sees what the operations before it wrote. It can have a condition of its own.
  *   An operation that fails changes nothing and says so in its result; the other operations take effect, unless the transaction has
  *   the flag KV_STEP_ATOMIC.
+ * - In a strict entry (command.h) that can write, an exceeded size limit (kv_result_exceeds_limit) gives every operation the result
+ *   KV_STEP_LIMIT, and nothing is written. A sole operation keeps its own result. So do operations that are all deletes without a
+ *   condition or a flag, because repeating such a transaction must finally delete all its keys.
  *
  * operations.def has the operations, kv/README.md describes the encoding, and kv/store/executor/ runs the steps.
  */
@@ -27,6 +30,7 @@
 #define KV_STEPS_SIZE_MAX (RAFT_ENTRY_SIZE_MAX - KV_COMMAND_HEADER_SIZE)
 
 #define KV_LISTED_SIZE_MAX (256u * 1024u)
+#define KV_LIST_ALL INT64_MAX		     /* A KEYS step with this `first` asks for all keys, and not for a page. */
 const char *kv_step_name(uint8_t operation); /* returns NULL for an unknown operation */
 
 /* The condition under which a step runs. It applies to the step's key, which for COPY and MOVE is the destination. */
@@ -199,6 +203,8 @@ static inline bool kv_result_is_leased(const struct kv_result *result)
 	return result->status != KV_STEP_OK && result->number == KV_KEY_IS_LEASED;
 }
 
+/* Returns true if the operation has failed because of a size limit. That includes a list of KV_LIST_ALL that was cut short. */
+bool kv_result_exceeds_limit(const struct kv_step *step, const struct kv_result *result);
 /* Returns true if the operation was skipped or cut short. Finding that a key does not exist is a complete outcome. So is a REVOKE that
  * leaves keys to KV_EXPIRE. */
 bool kv_result_is_incomplete(const struct kv_step *step, const struct kv_result *result);

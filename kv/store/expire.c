@@ -6,11 +6,10 @@
 
 #define LEASES_PER_EFFORT 64u /* scanning and compacting this number of leases is one unit of work */
 
-static void expire_key(struct kv_store *store, struct kv_path *path, const struct kv_due_key *key)
+void kv_store_expire_key(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size)
 {
-	kv_changes_record(
-		&store->changes,
-		&(struct kv_event){.index = store->applied, .kind = KV_EVENT_EXPIRE, .key = key->bytes, .key_size = (uint16_t)key->size});
+	kv_changes_record(&store->changes,
+			  &(struct kv_event){.index = store->applied, .kind = KV_EVENT_EXPIRE, .key = key, .key_size = (uint16_t)key_size});
 	kv_store_remove(store, path);
 	store->expired++;
 }
@@ -34,7 +33,7 @@ static void release_key(struct kv_store *store, struct kv_path *path, const stru
 	if (attributes.attachment == KV_ATTACH_DETACH)
 		detach_key(store, path, key);
 	else
-		expire_key(store, path, key);
+		kv_store_expire_key(store, path, key->bytes, key->size);
 	if (attributes.holder_size > 0 && kv_lease_kind(lease) == KV_LEASE_OF_CLIENT)
 		kv_lock_delay_start(store, key->bytes, key->size, lease);
 }
@@ -63,7 +62,7 @@ static bool remove_keys(struct kv_store *store, const struct kv_deadlines *index
 			if (index == &store->leases.keys)
 				release_key(store, &path, key);
 			else
-				expire_key(store, &path, key);
+				kv_store_expire_key(store, &path, key->bytes, key->size);
 		}
 	}
 	return true;

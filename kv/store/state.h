@@ -30,7 +30,8 @@ struct kv_store {
 	uint64_t keys;
 	uint64_t key_bytes;
 	uint64_t value_bytes;
-	uint64_t attributed; /* number of keys that have attributes */
+	uint32_t value_size_peak; /* No stored value is larger than this. The number never falls, and is not replicated. */
+	uint64_t attributed;	  /* number of keys that have attributes */
 	/* An operation of feature level 7 has been applied. This is never reset, and also covers the cached results of such operations. */
 	bool extended;
 	bool http_converted; /* HTTP gateways use leases and attributes instead of side keys (kv/format/http_layout.h). */
@@ -77,12 +78,20 @@ static inline void kv_store_count(struct kv_store *store, const struct kv_record
 	}
 	store->key_bytes += kv_record_key_size(record);
 	store->value_bytes += kv_record_value_size(record);
+	if (kv_record_value_size(record) > store->value_size_peak)
+		store->value_size_peak = kv_record_value_size(record);
 	store->hash += kv_record_hash(record);
 }
 
 static inline uint64_t kv_store_deadline(const struct kv_store *store, const struct kv_record *record)
 {
 	return kv_shift_add(store->deadlines.shift, kv_record_deadline(record));
+}
+
+/* Returns true if the key at `path` is still stored, although its TTL has run out by `time_ms`. */
+static inline bool kv_store_is_overdue(const struct kv_store *store, const struct kv_path *path, uint64_t time_ms)
+{
+	return path->found && kv_record_has_deadline(kv_path_record(path)) && kv_store_deadline(store, kv_path_record(path)) <= time_ms;
 }
 
 /* Returns the content of a record, for a write that changes a part of it. The value and the holder point into the record. */
@@ -129,6 +138,11 @@ bool kv_store_release(struct kv_store *store, uint64_t lease, struct kv_removal 
 
 /* Runs a transaction whose steps have already been validated. */
 struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const struct kv_command *command);
+/* Removes the key at `path`, and reports its expiry to watchers. */
+void kv_store_expire_key(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size);
+/* Expires the overdue keys that the command names, in their order, until their values reach KV_TOUCHED_SIZE_MAX. Returns false if that
+ * limit leaves some of them. */
+bool kv_store_expire_named(struct kv_store *store, uint64_t time_ms, const struct kv_command *command);
 /* Executes a KV_EXPIRE command. */
 void kv_store_expire(struct kv_store *store, uint64_t time_ms);
 

@@ -49,8 +49,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	put(store, 1, "a", "12");
 	put(store, 2, "b", "1.5");
 	apply(store, 3, &(struct kv_command){.operation = KV_REGISTER});
-	struct kv_command command = {
-		.operation = KV_TRANSACTION, .session = 3, .sequence = 1, .acknowledged = 1, .value = data, .value_size = (uint32_t)size};
+	struct kv_command command = {.operation = KV_TRANSACTION,
+				     .session = 3,
+				     .sequence = 1,
+				     .acknowledged = 1,
+				     .value = data,
+				     .value_size = (uint32_t)size,
+				     .is_strict = size % 2 == 0};
 	apply(store, 4, &command);
 	apply(store, 5, &command);
 	apply(store, 6, &(struct kv_command){.operation = KV_EXPIRE});

@@ -85,7 +85,7 @@ static void list_keys(struct resp_call *call, uint8_t mode, const struct line_wo
 	if (mode == KV_RANGE_COUNT)
 		return;
 	step->flags = KV_STEP_VALUE;
-	step->first = limit > 0 ? limit : INT64_MAX;
+	step->first = limit > 0 ? limit : KV_LIST_ALL;
 	if ((range->flags & KV_RANGE_AFTER) != 0)
 		resp_set_value(call, step, after);
 }

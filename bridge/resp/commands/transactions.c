@@ -5,6 +5,8 @@
  */
 #include "bridge/resp/internal.h"
 
+#include "kv/client/base/words.h"
+
 /* Size limit for one connection's MULTI queue. The encoded transaction has a lower limit of its own, 1 MiB. */
 #define QUEUE_SIZE_MAX (2u * 1024u * 1024u)
 #define QUEUES_SIZE_MAX (256u * 1024u * 1024u) /* Size limit for the MULTI queues of all connections together. */
@@ -56,7 +58,8 @@ void resp_enqueue(struct resp_call *call)
 	/* After an error inside MULTI, EXEC will fail anyway. Later commands get QUEUED, so that a pipelining client sees no further
 	 * errors. */
 	else if (!client->multi_failed && (client->n_queued == KV_STEPS_MAX || !enqueue_words(call->resp, client, call->words, call->n)))
-		resp_fail(call, "LIMIT the transaction is too big; it can have at most 4096 commands and 1 MiB");
+		resp_fail(call, "LIMIT the transaction is too big; it can have at most 4096 commands and 1 MiB. Nothing was "
+				"written. " RESP_MULTI_ADVICE);
 	else
 		resp_put_simple(&call->reply, "QUEUED");
 	if (resp_has_failed(call) && !client->multi_failed)
@@ -116,6 +119,23 @@ static void write_queued(const struct resp_response *whole, const struct exec_re
 		resp_write_outcome(record->reply_type, &part);
 }
 
+static bool are_all_skipped(struct kv_results results)
+{
+	struct kv_result result;
+	bool has_results = results.size > 0;
+	while (kv_results_next(&results, &result))
+		if (result.status != KV_STEP_LIMIT)
+			return false;
+	return has_results;
+}
+
+static void write_oversized(const struct resp_response *response)
+{
+	static const char why[] = RESP_SIZE_RULES ". A value has at most 1 MiB, and a reply of KEYS 256 KiB";
+	resp_put_error(response->writer, "LIMIT nothing was written: %s. " RESP_MULTI_ADVICE, why);
+	resp_record_rejection(response->resp, response->client, "exec", why);
+}
+
 static void write_exec(const struct resp_response *response)
 {
 	const struct answer *answer = response->answer;
@@ -125,6 +145,10 @@ static void write_exec(const struct resp_response *response)
 	struct kv_step step;
 	struct exec_record record;
 	uint32_t n;
+	if (are_all_skipped(results)) {
+		write_oversized(response);
+		return;
+	}
 	while (kv_steps_next(&rest, &step) && step.operation == KV_STEP_CHECK)
 		steps = rest; /* Skip the leading check operations, because a check that passes has no result. */
 	memcpy(&n, context, sizeof n);
@@ -148,8 +172,20 @@ static void write_aborted(const struct resp_response *response, const struct kv_
 		resp_put_null_array(response->writer);
 }
 
-static const struct resp_reply_type exec_reply = {
-	.write_reply = write_exec, .write_failed_check = write_aborted, .reports_limits = true, .may_publish = true};
+/* The prefix of an application can make a transaction too large, after the codec has accepted it. */
+static void write_exec_problem(const struct resp_response *response)
+{
+	if (strcmp(response->answer->problem->text, KEY_SPACE_TOO_LARGE_TEXT) == 0)
+		resp_put_error(response->writer, RESP_MULTI_TOO_LARGE);
+	else
+		resp_write_problem(response->answer, response->writer);
+}
+
+static const struct resp_reply_type exec_reply = {.write_problem = write_exec_problem,
+						  .write_reply = write_exec,
+						  .write_failed_check = write_aborted,
+						  .reports_limits = true,
+						  .may_publish = true};
 
 /* EXEC ----------------------------------------------------------------------------------------------------- */
 
@@ -187,9 +223,37 @@ static uint16_t chain_checks(struct kv_step *steps, size_t n)
 	return n_checks;
 }
 
+/* The first command of an EXEC that the bridge itself has rejected with the error LIMIT. Redis would have run that command, so the other
+ * commands must not write without it. */
+struct exceeded_limit {
+	size_t number; /* Commands are counted from 1. This is 0 if no command has exceeded a limit. */
+	char text[128];
+};
+
+static void record_limit(const struct resp_call *part, size_t number, struct exceeded_limit *exceeded)
+{
+	const struct buffer *replies = &part->resp->reply;
+	const struct line_word code = word_of("-LIMIT ");
+	if (exceeded->number != 0 || replies->len < part->reply_at + code.size + strlen("\r\n"))
+		return;
+	const struct line_word error = {replies->bytes + replies->at + part->reply_at, replies->len - part->reply_at - strlen("\r\n")};
+	if (!word_begins(error, code))
+		return;
+	exceeded->number = number;
+	(void)snprintf(exceeded->text, sizeof exceeded->text, "%.*s", (int)(error.size - code.size), (const char *)error.data + code.size);
+}
+
+static bool has_writes(const struct resp *resp)
+{
+	for (size_t k = 0; k < resp->n_steps; k++)
+		if (resp_step_writes(&resp->steps[k]))
+			return true;
+	return false;
+}
+
 /* Runs one command that was queued after MULTI. Either the command adds operations to the transaction, or the bridge answers it directly
  * and saves the reply in `context`. */
-static void add_command(struct resp_call *call, struct output *context)
+static void add_command(struct resp_call *call, struct output *context, size_t number, struct exceeded_limit *exceeded)
 {
 	struct resp *resp = call->resp;
 	size_t n_steps = resp->n_steps, reply_size = resp->reply.len, record_at = resp->context.len;
@@ -211,6 +275,7 @@ static void add_command(struct resp_call *call, struct output *context)
 	if (record.n_steps > 0) {
 		record.n_checks = chain_checks(resp->steps + n_steps, record.n_steps);
 	} else {
+		record_limit(&part, number, exceeded);
 		resp->context.len = (uint32_t)(record_at + sizeof record);
 		output_add(context, resp->reply.bytes + resp->reply.at + reply_size, resp->reply.len - reply_size);
 	}
@@ -223,19 +288,23 @@ static void add_commands(struct resp_call *call)
 {
 	struct resp *resp = call->resp;
 	struct output context = {.pool = resp->options.pool, .buffer = &resp->context};
+	struct exceeded_limit exceeded = {.number = 0};
 	size_t at = 0;
 	add_checks(call);
 	output_add(&context, &call->client->n_queued, sizeof call->client->n_queued);
 	for (size_t n_records = 0; at < call->client->queue.len && !resp->overflow; n_records++) {
 		bool replies_fit = resp->context.len <= REPLIES_SIZE_MAX + n_records * sizeof(struct exec_record);
 		if (replies_fit && dequeue_words(resp, call->client, &at))
-			add_command(call, &context);
+			add_command(call, &context, n_records + 1, &exceeded);
 		else
 			resp->overflow = true;
 	}
 	resp->overflow |= context.failed;
 	if (resp->overflow)
-		call->problem = "LIMIT the transaction is too big; nothing was written. Split it into several transactions";
+		call->problem = "LIMIT the transaction is too big; nothing was written. " RESP_MULTI_ADVICE;
+	else if (exceeded.number != 0 && has_writes(resp))
+		resp_fail(call, "LIMIT nothing was written, because command %zu of the transaction exceeds a limit: %s", exceeded.number,
+			  exceeded.text);
 	else if (resp->n_steps == 0) /* the bridge itself has answered all commands */
 		write_exec(&(struct resp_response){
 			.answer = &(struct answer){.context = resp->context.bytes, .context_size = resp->context.len},

@@ -13,6 +13,7 @@
 #include "daemon/raftctl/offline/data_directory.h"
 #include "common/base/minmax.h"
 #include "daemon/storage/storage.h"
+#include "kv/format/key_list.h"
 #include "kv/format/operation_numbers.h"
 #include "kv/protocol/log_reader.h"
 #include "kv/format/transaction.h"
@@ -111,6 +112,16 @@ static void print_applications(const struct kv_command *command)
 		printf(" %s", table.rows[k].name);
 }
 
+static void print_expired_keys(const struct kv_command *command)
+{
+	struct kv_key_list list = {.cursor = command->value, .size = command->value_size};
+	const uint8_t *key;
+	size_t key_size;
+	printf("- %s", kv_operation_name(command->operation));
+	while (kv_key_list_next(&list, &key, &key_size))
+		ctl_add_word(stdout, key, key_size);
+}
+
 static void print_command(struct log_view *view, const struct kv_command *command)
 {
 	if (command->operation == KV_REGISTER)
@@ -119,6 +130,8 @@ static void print_command(struct log_view *view, const struct kv_command *comman
 		printf("- %s", kv_operation_name(command->operation));
 	else if (command->operation == KV_SET_APPS)
 		print_applications(command);
+	else if (command->operation == KV_EXPIRE_KEYS)
+		print_expired_keys(command);
 	else if (command->operation == KV_MOVE_DEADLINES)
 		printf("- move-deadlines %+" PRId64 "ms", (int64_t)command->expected);
 	else

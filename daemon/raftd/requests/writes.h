@@ -8,6 +8,7 @@
 #include "daemon/raftd/limits/applications.h"
 #include "daemon/raftd/requests/clients.h"
 #include "daemon/raftd/requests/expiry.h"
+#include "daemon/raftd/requests/overdue.h"
 #include "daemon/raftd/requests/stall.h"
 #include "daemon/raftd/limits/memory_limit.h"
 #include "common/base/pending.h"
@@ -46,6 +47,9 @@ struct writes {
 	} frame;
 	struct replicator_command accepted[WRITES_AT_ONCE];
 	uint8_t entries[KV_COMMAND_SIZE_MAX]; /* the bytes of the accepted commands, with their authors */
+	struct overdue overdue;
+	uint64_t removal_retry_us; /* the earliest time for the next proposal of a removal */
+	uint64_t step_back_ticket; /* the ticket of the latest step back of the cluster time */
 };
 
 /* Returns false if out of memory. */
@@ -67,6 +71,9 @@ void writes_dropped(struct writes *writes, uint64_t ticket, int why);
 
 /* Releases the memory reservations of applied writes, and proposes the leader's own commands. */
 uint64_t writes_tick(struct writes *writes);
+
+/* Proposes the removal of the overdue keys that reads have met (overdue.h). Call it after reads_tick. */
+uint64_t writes_remove_overdue(struct writes *writes);
 
 /* Returns the ticket of the next write. When first_ticket reaches this value, all writes accepted so far have finished. */
 static inline uint64_t writes_next_ticket(const struct writes *writes)

@@ -114,7 +114,6 @@ bool key_space_allows(const struct key_space *space, const struct request_call *
 	if (!keys_fit(space, call))
 		return reject(LINE_E_TOO_BIG, space->too_long, ret_problem);
 	if (!steps_fit(space, call))
-		return reject(LINE_E_TOO_BIG,
-			      "the transaction is larger than 1 MiB; nothing was written. Split it into several transactions", ret_problem);
+		return reject(LINE_E_TOO_BIG, KEY_SPACE_TOO_LARGE_TEXT, ret_problem);
 	return true;
 }

@@ -16,6 +16,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define KEY_SPACE_TOO_LARGE_TEXT "the transaction is larger than 1 MiB; nothing was written. Split it into several transactions"
+
 struct key_space {
 	const uint8_t *prefix; /* The caller owns these bytes. */
 	size_t prefix_size;

@@ -78,6 +78,8 @@ enum line_error {
 #define LINE_ERRORS (LINE_E_PARTIAL + 1)
 /* An error has this text if the store has rejected a transaction because it could not complete one of its operations. */
 #define LINE_ABORTED_TEXT "no operation was executed"
+/* An error begins with this text if a read has failed because the cluster cannot remove an expired key. Codecs pass such a text on. */
+#define LINE_OVERDUE_TEXT "a key of this read has expired, but "
 const char *line_error_name(enum line_error error);
 
 struct line_problem {

@@ -6,6 +6,7 @@
 #include "kv/format/app_table.h"
 
 #define LACKS_DATA_MS 1000U /* stale reads avoid a member for this long after it said that it has no data yet */
+#define OVERDUE_RETRY_MS 20U
 
 _Static_assert((READS_MAX & (READS_MAX - 1)) == 0, "the low bits of an id are those of its counter");
 
@@ -61,7 +62,7 @@ bool reads_add(struct engine *engine, struct read_queue *queue, unsigned member)
 	uint64_t n_before = queue->n_in_flight, reply_bytes = reply_slack(engine, queue);
 	for (; queue->cursor != NULL; queue->cursor = TAILQ_NEXT(queue->cursor, entry)) {
 		struct request *request = queue->cursor;
-		if (request->id != 0)
+		if (request->id != 0 || (queue->overdue_retry_ms != 0 && awaits_removal(request)))
 			continue;
 		while (engine->reads.in_flight[++engine->reads.counter % READS_MAX] != NULL)
 			; /* a slot is free, because there are at most READS_MAX reads */
@@ -146,8 +147,13 @@ static void check_queue(struct engine *engine, struct read_queue *queue)
 
 void reads_tick(struct engine *engine)
 {
+	struct read_queue *linear = &engine->reads.linear;
+	if (linear->overdue_retry_ms != 0 && engine->now_ms >= linear->overdue_retry_ms) {
+		linear->overdue_retry_ms = 0;
+		linear->cursor = TAILQ_FIRST(&linear->all);
+	}
 	if (engine->members.leader != MEMBERS_NONE)
-		check_queue(engine, &engine->reads.linear);
+		check_queue(engine, linear);
 	check_queue(engine, &engine->reads.stale);
 }
 
@@ -155,6 +161,8 @@ uint64_t reads_due_ms(const struct engine *engine, const struct read_queue *queu
 {
 	const struct request *oldest = oldest_in_flight(queue);
 	uint64_t due_ms = retry_due_ms(&queue->retry, engine->now_ms);
+	if (queue->overdue_retry_ms != 0)
+		due_ms = min_u64(due_ms, queue->overdue_retry_ms);
 	if (oldest != NULL)
 		due_ms = min_u64(due_ms, loss_due_ms(engine, oldest->sent_ms));
 	return queue->orphans.bytes > 0 ? min_u64(due_ms, loss_due_ms(engine, queue->orphans.sent_ms)) : due_ms;
@@ -198,6 +206,8 @@ static void finish_read(struct engine *engine, struct request *request, const st
 	reads_clear_in_flight(engine, queue, request);
 	reads_withdraw(engine, request);
 	request->number = answer->number;
+	if (awaits_removal(request))
+		request->cause = 0; /* The stream may resend the read to keep its order. */
 	if (request->answer == ANSWER_OK) {
 		events->replied(events->arg, request->member, request->expected, answer);
 		request->number = request->copies;
@@ -221,6 +231,33 @@ static void retry_read(struct engine *engine, struct request *request, uint8_t c
 		retry_back_off(&queue->retry, engine->now_ms);
 }
 
+static bool names_expired_key(const struct request *request, const struct kv_answer_body *answer)
+{
+	bool is_rejected = answer->answer == KV_ANSWER_BUSY || answer->answer == KV_ANSWER_DISK_FULL;
+	return is_rejected && answer->size == KV_OVERDUE_DATA_SIZE && request->kind == REQUEST_READ && !is_operator_query(request);
+}
+
+/*
+ * Retries a read of an expired key that the leader has not removed yet. Reads of other keys still work, so this one starts no backoff for
+ * the queue, and leaves the byte window. Once removals have been blocked for a whole timeout, the read fails at once, because it holds up
+ * the later requests of its connection.
+ */
+static void retry_after_removal(struct engine *engine, struct request *request, const struct kv_answer_body *answer)
+{
+	struct read_queue *queue = &engine->reads.linear;
+	request->cause = answer->answer == KV_ANSWER_DISK_FULL ? CAUSE_OVERDUE_DISK_FULL : CAUSE_OVERDUE;
+	reads_clear_in_flight(engine, queue, request);
+	if (get_le64(answer->data) >= timeout_of(engine, request)) {
+		reads_withdraw(engine, request);
+		request_fail(engine, request, failure_of(engine, request, request->cause));
+		return;
+	}
+	queue->bytes.used -= request->window_bytes;
+	request->window_bytes = request->expected_size = 0;
+	if (queue->overdue_retry_ms == 0)
+		queue->overdue_retry_ms = engine->now_ms + OVERDUE_RETRY_MS;
+}
+
 void reads_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
 	struct request *request = engine->reads.in_flight[id % READS_MAX];
@@ -238,6 +275,8 @@ void reads_reply(struct engine *engine, unsigned member, uint64_t id, const stru
 	} else if (answer->answer == KV_ANSWER_BUSY && answer->status == KV_BUSY_TOO_LARGE) {
 		reads_clear_in_flight(engine, reads_queue_of(engine, request), request);
 		stream_defer(request, (uint32_t)min_u64(answer->number, KV_RESULTS_SIZE_MAX));
+	} else if (names_expired_key(request, answer)) {
+		retry_after_removal(engine, request, answer);
 	} else if (is_invalid) {
 		reads_clear_in_flight(engine, reads_queue_of(engine, request), request);
 		reads_withdraw(engine, request);

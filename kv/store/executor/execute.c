@@ -13,6 +13,7 @@
 #include "kv/store/executor/condition.h"
 #include "kv/store/executor/forecast.h"
 #include "kv/store/executor/grant_limits.h"
+#include "kv/store/executor/size_bounds.h"
 #include "kv/store/http/lock_delay.h"
 #include "kv/store/range_read.h"
 #include "kv/store/trial.h"
@@ -124,17 +125,87 @@ static bool will_complete(const struct execution *execution, struct kv_steps ope
 	       try_operations(execution, operations, number);
 }
 
+static bool are_plain_deletes(struct kv_steps operations)
+{
+	struct kv_step step;
+
+	while (kv_steps_next(&operations, &step))
+		if (step.operation != KV_STEP_DELETE || step.condition != KV_IF_ANY || step.flags != 0)
+			return false;
+	return true;
+}
+
+static bool trial_exceeds_limit(const struct execution *execution, struct kv_steps operations)
+{
+	struct kv_store trial;
+	struct execution attempt = *execution;
+	struct kv_step step;
+	bool exceeds = false;
+
+	kv_trial_begin(execution->store, &trial);
+	attempt.store = &trial;
+	while (!exceeds && kv_steps_next(&operations, &step)) {
+		const struct kv_result result = execute_step(&attempt, &step, 0);
+
+		exceeds = kv_result_exceeds_limit(&step, &result);
+	}
+	kv_trial_end(execution->store, &trial);
+	return exceeds;
+}
+
+/* Returns true if a size limit forbids all operations of a transaction that is not atomic. kv/format/transaction.h has the rule. */
+static bool is_oversized(const struct execution *execution, struct kv_steps operations, unsigned n_checks)
+{
+	const struct kv_command *command = execution->command;
+	bool may_write_in_part = command->steps_write && command->n_steps - n_checks > 1;
+
+	if (!command->is_strict || !may_write_in_part || kv_command_is_small(execution->store, command) || are_plain_deletes(operations))
+		return false;
+	return !kv_operations_surely_fit(execution->store, operations, execution->touched) && trial_exceeds_limit(execution, operations);
+}
+
+static void add_limit_result(struct kv_store *store, unsigned number)
+{
+	kv_result_encode(&(struct kv_result){.status = KV_STEP_LIMIT, .number = number},
+			 kv_buffer_extend(&store->results, KV_RESULT_HEADER_SIZE));
+}
+
+/*
+ * Gives every operation the result KV_STEP_LIMIT, and returns true. The form of a failed check would be shorter, but bridges turn that into
+ * a null reply to EXEC, which clients retry for ever. Only a transaction that is atomic or has no operation gets that form, and this
+ * function then returns false.
+ */
+static bool skip_operations(const struct execution *execution, struct kv_steps steps)
+{
+	unsigned n_checks = 0, n_operations = 0;
+	struct kv_step step;
+
+	while (kv_steps_next(&steps, &step)) {
+		n_checks += step.operation == KV_STEP_CHECK;
+		n_operations += step.operation != KV_STEP_CHECK;
+	}
+	if (execution->command->is_atomic || n_operations == 0) {
+		add_limit_result(execution->store, n_operations > 0 ? n_checks : 0);
+		return false;
+	}
+	for (unsigned k = 0; k < n_operations; k++)
+		add_limit_result(execution->store, 0);
+	return true;
+}
+
 /* Returns false if a check fails, or if an atomic transaction cannot be completed. Nothing has been written then. */
 static bool execute_steps(struct execution *execution, struct kv_steps steps)
 {
-	bool is_undecided = execution->command->is_atomic;
+	bool is_atomic = execution->command->is_atomic, is_undecided = true;
 	struct kv_steps rest = steps; /* the steps from the current one on */
 	struct kv_step step;
 
 	for (unsigned number = 0; kv_steps_next(&steps, &step); number++, rest = steps) {
 		if (is_undecided && step.operation != KV_STEP_CHECK) {
-			if (!will_complete(execution, rest, number))
+			if (is_atomic && !will_complete(execution, rest, number))
 				return false;
+			if (!is_atomic && is_oversized(execution, rest, number))
+				return skip_operations(execution, rest);
 			is_undecided = false;
 		}
 		uint8_t status = execute_step(execution, &step, number).status;
@@ -159,20 +230,26 @@ static bool check_grants(struct kv_store *store, const struct kv_command *comman
 	return false;
 }
 
+/* Returns false if the transaction's only result has the form of a failed check. */
+static bool execute_transaction(struct execution *execution, struct kv_steps steps)
+{
+	const struct kv_command *command = execution->command;
+
+	if (command->is_strict && !kv_store_expire_named(execution->store, execution->time_ms, command))
+		return skip_operations(execution, steps);
+	return check_grants(execution->store, command) && execute_steps(execution, steps);
+}
+
 struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const struct kv_command *command)
 {
 	struct execution execution = {.store = store, .command = command, .index = index, .time_ms = time_ms};
 	const struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
 	struct kv_reply reply = {.status = KV_CHECK_FAILED, .revision = index};
 
-	store->changes.command_value = command->value;
-	store->changes.command_value_size = command->value_size;
 	store->results.size = 0;
 	put_le64(kv_buffer_extend(&store->results, KV_RESULTS_HEADER_SIZE), time_ms);
-	if (check_grants(store, command) && execute_steps(&execution, steps))
+	if (execute_transaction(&execution, steps))
 		reply.status = KV_DONE;
-	store->changes.command_value_size = 0;
-	store->changes.command_value = NULL;
 	reply.results = store->results.bytes;
 	reply.results_size = (uint32_t)store->results.size;
 	return reply;

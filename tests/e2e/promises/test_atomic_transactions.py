@@ -12,8 +12,8 @@ MIB = 1 << 20
 
 
 @pytest.fixture(autouse=True)
-def level_9(cluster):
-    cluster.wait("feature level 9", lambda: (cluster.status().get("feature_level") or 0) >= 9)
+def level_10(cluster):
+    cluster.wait_feature_level(10)
 
 
 def put_large(client, count):
@@ -58,14 +58,14 @@ def test_raftctl(cluster, client):
 
 
 def test_raft_txn(cluster, client):
-    """Inside MULTI it is a part of EXEC, which executes what it can."""
+    """Inside MULTI it is a part of EXEC, which writes nothing either."""
     put_large(client, 2)
     command = "RAFT.TXN PUT from 90 GET big/0 GET big/1 PUT to 110".split()
     with RedisConnection(cluster.socket) as redis:
         assert redis.ask(*command).content.startswith(b"LIMIT nothing was written") and is_absent(client, "from", "to")
-        for words in ["MULTI"], command, ["EXEC"]:
+        for words in ["MULTI"], command:
             redis.ask(*words)
-    assert client.ask("get to")[-1] == b"110"
+        assert redis.ask("EXEC").content.startswith(b"LIMIT nothing was written") and is_absent(client, "from", "to")
 
 
 def test_http(cluster, client):

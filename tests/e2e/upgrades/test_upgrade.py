@@ -17,6 +17,7 @@ import pytest
 from injection import full_frames
 from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_ok
 from deadline import DEADLINE_S
+from gateway import Gateway
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
@@ -27,6 +28,7 @@ from operating.config_keys import keys_of
 from namespaces.terminal import in_seconds
 
 from shown_output import wait_shown
+from store_clients.protocol_clients import Http, Redis
 WITHOUT_KEYS = ("0.1.0", "0.2.0")  # These releases have no access keys.
 KEYS = [b"shared-%d" % k for k in range(3)]
 # A snapshot after little log, so that a wiped member has to be sent one.
@@ -388,12 +390,52 @@ def test_transactions_while_0_8_0_is_upgraded(env):
         assert history.returncode == 4 and b"raftctl" in history.stderr, history
 
 
+class ShortTtls(Worker):
+    """Writes, renews and reads shared keys whose TTLs are so short that many requests meet an overdue key."""
+
+    def round(self, client):
+        key = f"short/{self.requests % 3}"
+        for request in f"put -t {1 + self.number}ms {key} 1", f"get {key}", f"expire {key} 1ms", f"cas {key} 0 2", f"ttl {key}":
+            reply = client.ask(request)
+            assert reply[0] != b"ERR", reply
+        self.requests += 1
+
+
+def test_short_ttls_while_1_0_0_is_upgraded(env):
+    """Members of both releases agree on overdue keys, whoever leads. At level 10, the bridge, the gateway and raftctl of 1.0 keep working, and
+    get the new rules for expired keys and size limits."""
+    with Mixed(env, release("1.0.0"), env.bin, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        http = Http(Gateway(cluster, program=os.path.join(cluster.old, "raft-http")))
+        cluster.wait_level(9)
+        with Load(ShortTtls, 4, cluster.socket, None) as load, Redis(cluster.socket) as redis:
+            for k in cluster.ids:
+                load.wait_progress(100)
+                cluster.compare_copies()
+                cluster.replace(k, cluster.new)
+                cluster.make_leader(k)
+            cluster.wait_level(10)
+            for client in 50 * (redis, http):
+                redis.call("SET", "token", "1", "PX", 1)
+                time.sleep(0.002)
+                assert client.get("token") is None
+            http.put("large", 500_000 * b"x")
+            replies = redis.pipeline(["MULTI"], ["MGET", "large", "large", "large"], ["DEL", "large"], ["EXEC"])[-1].content
+            assert [reply.content[:5] for reply in replies] == 2 * [b"LIMIT"] and http.get("large")
+            load.wait_progress(100)
+        cluster.compare_copies()
+        for words in ["status"], ["export", "large"], ["verify"]:
+            cluster.expect_tool(cluster.old, *words)
+        assert b"expire-keys" in cluster.tool(cluster.new, "log", "--id", 1).stdout
+        assert b"Upgrade raftctl" in cluster.tool(cluster.old, "history", "large").stderr
+
+
 @pytest.mark.expensive
 def test_raftctl_of_0_7_0_gets_no_wrong_history(env):
     """It would skip the transactions of level 8 without a word. So members refuse them, although it can still read plain writes."""
-    with Mixed(env, env.bin, env.bin, n_members=1) as cluster, cluster.connect() as client:
+    with Mixed(env, env.bin, env.bin, n_members=1, raft={"feature_level_max": 9}) as cluster, cluster.connect() as client:
         old = release("0.7.0")
-        cluster.wait_level(cluster.newest_level())
+        cluster.wait_level(9)
         words_ok(client.ask("put a plain"))
         assert b"plain" in cluster.tool(old, "history", "a").stdout
         revision = int(client.ask("txn put a marked put b marked")[1])

@@ -38,6 +38,7 @@ struct request {
 	uint64_t expected; /* of a cas; the lease that a transaction uses, 0: none */
 	unsigned level;	   /* of a transaction: the cluster's feature level when it was drawn */
 	bool greedy;	   /* of a transaction: the run charges for work or limits memory, so it may be expensive */
+	bool is_large;	   /* The transaction comes from large_values.h. */
 	uint64_t history;  /* its operation there */
 	uint64_t floor;	   /* highest index that anybody had seen when it began */
 	uint64_t begun_us;

@@ -13,6 +13,7 @@
 #include "tests/sim/model/status_name.h"
 #include "kv/format/command.h"
 #include "kv/format/limits.h"
+#include "tests/sim/clients/large_values.h"
 #include "tests/sim/clients/transactions.h"
 
 #include <inttypes.h>
@@ -147,6 +148,8 @@ void client_begin_request(struct sim *sim, unsigned number)
 		request->expected = sim->lease;
 		request->level = sim->committed.level;
 		request->greedy = sim->plan.effort_us != 0 || sim->plan.store_bytes != 0;
+		bool allows_large = sim->plan.large_values != 0 && request->level >= KV_COMMAND_LEVEL_STRICT && !request->greedy;
+		request->is_large = allows_large && request->value % 4 == 0;
 	}
 	if (kind == REQUEST_LEASE)
 		draw_lease(sim, request);
@@ -202,9 +205,9 @@ static struct replicator_command encode(const struct request *request, uint64_t 
 	}
 	if (request->kind == REQUEST_TRANSACTION) {
 		command.value = steps;
-		command.value_size =
-			sim_transaction_draw(request->value, request->floor, request->expected, request->level,
-					     request->greedy, steps);
+		command.value_size = request->is_large ? sim_large_transaction_draw(request->value, steps)
+						       : sim_transaction_draw(request->value, request->floor, request->expected,
+									      request->level, request->greedy, steps);
 		command.expected = 0;
 	}
 	if (request->kind == REQUEST_LEASE) {

@@ -395,6 +395,8 @@ uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, 
 		struct kv_step step = draw_fields(&random, &situation, operation, &parts);
 		if (kv_step_type(operation)->target == KV_TARGET_KEY)
 			draw_condition(&random, &situation, &parts, &step);
+		if (operation == KV_STEP_OVERWRITE && level >= KV_COMMAND_LEVEL_STRICT && below(&random, 4) == 0)
+			step.first = (int64_t)KV_VALUE_SIZE_MAX + 1;
 		raft_assert(size + kv_step_size(&step) <= SIM_STEPS_SIZE_MAX);
 		kv_step_encode(&step, ret_steps + size);
 		size += (uint32_t)kv_step_size(&step);

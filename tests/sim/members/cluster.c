@@ -417,6 +417,8 @@ static void release(struct sim_member *member)
 	member->doom.armed = false;
 	member->expiry = (struct expiry){0};
 	member->stall = (struct stall){0};
+	free(member->overdue);
+	member->overdue = NULL;
 	member->admission = (struct admission){0};
 }
 

@@ -22,9 +22,9 @@
 unsigned sim_level_at_first(const struct sim_plan *plan, unsigned number)
 {
 	if (plan->hosts == SIM_HOSTS_MAX)
-		return SIM_LEVEL_MAX;
+		return (unsigned)plan->level_max;
 	uint64_t more = plan->level_spread > 0 ? (plan->seed + number) % (plan->level_spread + 1) : 0;
-	return plan->level + more < SIM_LEVEL_MAX ? (unsigned)(plan->level + more) : SIM_LEVEL_MAX;
+	return (unsigned)(plan->level + more < plan->level_max ? plan->level + more : plan->level_max);
 }
 
 unsigned sim_level_of_program(const struct sim *sim, unsigned number)
@@ -56,7 +56,7 @@ int sim_fault_upgrade(struct sim *sim, const struct sim_fault *fault)
 {
 	unsigned number = sim_fault_which(sim, fault);
 	struct sim_member *member = &sim->members[number];
-	if (member->level == SIM_LEVEL_MAX || member->older_level > 0)
+	if (member->level == sim->plan.level_max || member->older_level > 0)
 		return 0;
 	member->level++;
 	sim_note(sim, "%u gets a program of level %u", number + 1, member->level);

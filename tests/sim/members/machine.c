@@ -71,7 +71,9 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 		return;
 	if (ticket == sim_ticket_expiry())
 		expiry_finished(&member->expiry);
-	if (ticket == 0 || ticket == sim_ticket_expiry())
+	if (ticket == sim_ticket_removal())
+		overdue_finished(member->overdue);
+	if (ticket == 0 || ticket == sim_ticket_expiry() || ticket == sim_ticket_removal())
 		return;
 	expiry_count_write(&member->expiry, member->store, kv_store_effort(member->store) - effort_before);
 	struct kv_value results = {.data = reply.results, .size = reply.results_size};
@@ -102,6 +104,10 @@ static void machine_dropped(void *arg, uint64_t ticket, int why)
 	struct machine *machine = arg;
 	if (sim_submitters_dropped(machine->sim, machine->member, ticket, why))
 		return;
+	if (ticket == sim_ticket_removal()) {
+		overdue_finished(machine->sim->members[machine->member].overdue);
+		return;
+	}
 	if (ticket == sim_ticket_expiry()) {
 		expiry_finished(&machine->sim->members[machine->member].expiry);
 		return;

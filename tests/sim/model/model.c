@@ -348,6 +348,7 @@ static void model_write(struct model *model, struct model_key *key, uint64_t ind
 static void model_operate(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command,
 			  struct model_effect *effect)
 {
+	model_expire_named(model, time_ms, command);
 	struct model_key *key = command->key_size > 0 ? model_find(model, command->key, command->key_size) : NULL;
 	switch ((enum kv_operation)command->operation) {
 	case KV_REGISTER:
@@ -355,6 +356,7 @@ static void model_operate(struct model *model, uint64_t index, uint64_t time_ms,
 		effect->reply = (struct kv_reply){.status = KV_OK, .revision = index};
 		return;
 	case KV_NOTHING:
+	case KV_EXPIRE_KEYS:
 		effect->reply = (struct kv_reply){.status = KV_OK};
 		return;
 	case KV_PUT:

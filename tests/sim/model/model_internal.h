@@ -1,6 +1,6 @@
 /*
- * The state of the reference model of the store. Only model.c (commands, sessions), model_steps.c (transactions, expiry) and
- * model_leases.c include this header.
+ * The state of the reference model of the store. Only model.c (commands, sessions), model_steps.c (transactions, expiry),
+ * model_overdue.c and model_leases.c include this header.
  */
 #ifndef RAFT_KV_TESTS_SIM_MODEL_MODEL_INTERNAL_H
 #define RAFT_KV_TESTS_SIM_MODEL_MODEL_INTERNAL_H
@@ -61,6 +61,10 @@ void model_set_deadline(struct model *model, struct model_key *key, uint64_t dea
 void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command, struct model_effect *effect);
 void model_expire(struct model *model, uint64_t time_ms);
 void model_move_deadlines(struct model *model, int64_t step_ms);
+
+/* model_overdue.c */
+/* Expires the overdue keys that a strict command names. */
+void model_expire_named(struct model *model, uint64_t time_ms, const struct kv_command *command);
 
 /* model_leases.c */
 void model_pass(struct model *model, uint64_t time_ms, bool is_stalled); /* advances the lease clock; called for every applied entry */

@@ -1,6 +1,7 @@
 /*
  * Implements transactions and key expiry in the reference model. It follows the specification in kv/format/transaction.h,
- * and was written independently of the store. Size limits and exponents are not modelled, because simulated clients never exercise them.
+ * and was written independently of the store. Exponents are not modelled, and the limits on the
+ * total sizes only for the operations that simulated clients use on large values (large_values.h).
  */
 #include "tests/sim/model/model_internal.h"
 
@@ -15,15 +16,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define VALUE_MAX 65536u
-
 /* The state of a transaction while it executes. */
 struct run {
 	struct model *model;
 	uint64_t index, time_ms;
 	uint8_t *results;
 	size_t size;
-	uint64_t removed;
+	uint64_t removed, touched, returned;
 	uint8_t last_status;
 	bool is_marked, keeps_lock_ttl;
 };
@@ -311,11 +310,14 @@ static uint8_t run_write_at(struct run *run, const struct kv_step *step, struct 
 	uint32_t size = key->revision > 0 ? key->value_size : 0;
 	uint32_t place = step->operation == KV_STEP_APPEND ? size : (uint32_t)step->first;
 	uint32_t end = place + step->argument_size;
-	result->number = size;
-	if (step->operation == KV_STEP_OVERWRITE && step->argument_size == 0)
+	if (step->operation == KV_STEP_OVERWRITE && step->argument_size == 0) {
+		result->number = size;
 		return KV_STEP_OK;
-	uint8_t *value = calloc(1, VALUE_MAX);
-	raft_assert(value != NULL && end <= VALUE_MAX && size <= VALUE_MAX);
+	}
+	if (end > KV_VALUE_SIZE_MAX)
+		return KV_STEP_VALUE_SIZE;
+	uint8_t *value = calloc(1, (size_t)(end > size ? end : size) + 1);
+	raft_assert(value != NULL);
 	if (size > 0)
 		memcpy(value, key->bytes, size);
 	if (step->argument_size > 0)
@@ -528,6 +530,24 @@ static void run_keys(struct run *run, const struct kv_step *step, struct kv_resu
 	result->more = key != NULL;
 }
 
+/* Counts the bytes that the step hashes, replaces, removes or returns. Returns false if they exceed a limit of the transaction. */
+static bool count_sizes(struct run *run, const struct kv_step *step, const struct model_key *key)
+{
+	uint64_t size = key->revision > 0 ? key->value_size : 0;
+	uint64_t touched = run->touched + (step->condition == KV_IF_OTHER_DIGEST ? size : 0);
+	if (step->operation == KV_STEP_PUT || step->operation == KV_STEP_DELETE)
+		touched += size + step->argument_size;
+	if (touched > (uint64_t)KV_TOUCHED_SIZE_MAX)
+		return false;
+	run->touched = touched;
+	if ((step->flags & KV_STEP_VALUE) == 0)
+		return true;
+	if (run->returned + size > KV_RETURNED_SIZE_MAX)
+		return false;
+	run->returned += size;
+	return true;
+}
+
 static uint8_t run_step(struct run *run, const struct kv_step *step, struct kv_result *result)
 {
 	if ((step->flags & KV_STEP_THEN) != 0 && run->last_status == KV_STEP_MISMATCH)
@@ -550,6 +570,10 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, struct kv_r
 	if (copies && model_find(run->model, step->argument, (uint16_t)step->argument_size)->revision == 0)
 		return KV_STEP_NOT_FOUND;
 	struct model_key *key = model_find(run->model, step->key, step->key_size);
+	if (!count_sizes(run, step, key)) {
+		result->revision = key->revision;
+		return KV_STEP_LIMIT;
+	}
 	if ((step->flags & KV_STEP_VALUE) != 0 && key->revision > 0)
 		copy_to_result(run, result, key->bytes, key->value_size);
 	uint8_t status = KV_STEP_MISMATCH;
@@ -602,6 +626,33 @@ static bool try_atomic(struct run *run, struct kv_steps steps)
 	return false;
 }
 
+static bool is_read(const struct kv_step *step)
+{
+	return step->operation == KV_STEP_GET || step->operation == KV_STEP_SIZE || step->operation == KV_STEP_PART ||
+	       step->operation == KV_STEP_KEYS || step->operation == KV_STEP_INSPECT;
+}
+
+/* Tries a strict transaction on a copy of the model. Returns true if a size limit forbids all its operations. */
+static bool is_oversized(const struct run *run, struct kv_steps steps)
+{
+	struct run trial = *run;
+	struct kv_step step;
+	unsigned n_operations = 0, n_reads = 0, n_plain_deletes = 0;
+	bool exceeds = false;
+	trial.model = model_copy(run->model);
+	while (kv_steps_next(&steps, &step)) {
+		trial.last_status = run_step(&trial, &step, &(struct kv_result){.status = KV_STEP_OK});
+		if (step.operation == KV_STEP_CHECK)
+			continue;
+		exceeds |= trial.last_status == KV_STEP_LIMIT || trial.last_status == KV_STEP_VALUE_SIZE;
+		n_operations++;
+		n_reads += is_read(&step);
+		n_plain_deletes += step.operation == KV_STEP_DELETE && step.condition == KV_IF_ANY && step.flags == 0;
+	}
+	model_free_copy(trial.model, run->model);
+	return exceeds && n_operations > 1 && n_reads < n_operations && n_plain_deletes < n_operations;
+}
+
 void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command, struct model_effect *effect)
 {
 	struct run run = {.model = model,
@@ -618,9 +669,11 @@ void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const
 		run.results[run.size++] = (uint8_t)(time_ms >> (8 * k));
 	if (command->is_atomic && !try_atomic(&run, steps))
 		effect->reply.status = KV_CHECK_FAILED;
+	bool skips_operations = command->is_strict && !command->is_atomic && is_oversized(&run, steps);
 	for (int64_t number = 0; effect->reply.status == KV_DONE && kv_steps_next(&steps, &step); number++) {
 		struct kv_result result = {.status = KV_STEP_OK};
-		result.status = run.last_status = run_step(&run, &step, &result);
+		bool is_skipped = skips_operations && step.operation != KV_STEP_CHECK;
+		result.status = run.last_status = is_skipped ? KV_STEP_LIMIT : run_step(&run, &step, &result);
 		if (step.operation == KV_STEP_CHECK && result.status == KV_STEP_OK)
 			continue;
 		if (step.operation == KV_STEP_CHECK)

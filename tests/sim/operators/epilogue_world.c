@@ -302,7 +302,7 @@ static struct replica_options options_of(struct process *process)
 	options.read_clock_us = read_clock_us;
 	options.file_config = process->file;
 	options.also_peer[0] = '\0';
-	options.level_max = SIM_LEVEL_MAX;
+	options.level_max = (unsigned)world->sim->plan.level_max;
 	options.raft.seed = sim_random_u64(&world->random);
 	options.storage.incarnation = sim_random_u64(&world->random) | 1;
 	options.raft.lease = false;
@@ -483,13 +483,13 @@ static void bootstrap_cluster(struct process *process, bool is_restore, uint64_t
 	struct storage_options options = options_of(process).storage;
 	struct storage_state before, state;
 	uint8_t meta[SNAPSHOT_META_SIZE_MAX];
-	options.level_max = SIM_LEVEL_MAX;
+	options.level_max = options_of(process).level_max;
 	storage_free(open_storage(process->world, &process->directory, &options, &before));
 	copy_fini(&process->directory);
 	struct storage *storage = open_storage(process->world, &process->directory, &options, &state);
 	/* As raftctl does, the new cluster takes the highest level that its file allows. */
 	unsigned limit = options_of(process).level_limit;
-	struct raft_config config = {.level = limit == 0 ? SIM_LEVEL_MAX : limit > before.level ? limit : before.level};
+	struct raft_config config = {.level = limit == 0 ? options.level_max : limit > before.level ? limit : before.level};
 	if (!is_restore)
 		config.origin = (struct raft_origin){.recovered_incarnation = before.incarnation, .recovered_identity = identity};
 	for (unsigned k = 0; k < process->file.n_members; k++) {

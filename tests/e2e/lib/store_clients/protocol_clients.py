@@ -53,6 +53,14 @@ class Redis(resp.Connection):
             raise Rejected(reply.content.decode())
         return reply.content
 
+    def send_commands(self, commands):
+        self.send(b"".join(resp.encode([str(word).encode() for word in words]) for words in commands))
+
+    def pipeline(self, *commands):
+        """Sends the commands at once, and returns their parsed replies."""
+        self.send_commands(commands)
+        return [resp.parse(self.receive()) for _ in commands]
+
     def get(self, key):
         return self.call("GET", key)
 

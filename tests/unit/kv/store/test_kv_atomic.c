@@ -288,7 +288,8 @@ static void a_leader_logs_the_flag_only_from_level_9_on(void **state)
 			assert_true(kv_command_level(&logged) <= level);
 			assert_true(logged.is_atomic == (level >= RAFT_LEVEL_ATOMIC));
 			assert_true(logged.is_stalled == (stalls && level >= KV_COMMAND_LEVEL_MARK));
-			assert_true(kv_command_has_leaders_mark(&logged) == (logged.is_stalled || level == KV_COMMAND_LEVEL_MARK));
+			assert_true(kv_command_has_leaders_mark(&logged) ==
+				    (logged.is_stalled || level == KV_COMMAND_LEVEL_MARK || level >= KV_COMMAND_LEVEL_STRICT));
 		}
 	request[0] = KV_COMMAND_LEVEL_MARK; /* A log of an older level cannot have the flag. */
 	assert_int_equal(kv_command_decode(request, kv_command_size(&command), &decoded), KV_DECODE_FORMAT);
