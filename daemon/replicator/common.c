@@ -18,7 +18,7 @@ int replica_enter(struct replicator *replica, bool needs_wall_clock)
 	int r = replica_check_caller(replica);
 	if (r != 0)
 		return r;
-	replica->now_us = replica_read_clock_us(replica, CLOCK_BOOTTIME);
+	replica_read_now(replica);
 	if (needs_wall_clock)
 		replica->wall_ms = replica_read_clock_us(replica, CLOCK_REALTIME) / 1000u;
 	return replica->failed;

@@ -287,7 +287,7 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 	replica->transport = transport;
 	replica->machine = *machine;
 	replica->machine_arg = arg;
-	replica->now_us = replica_read_clock_us(replica, CLOCK_BOOTTIME);
+	replica_read_now(replica);
 	replica->forks = replica_n_forks;
 	replica->epoll_fd = replica->timer_fd = -1;
 	replica->armed_us = UINT64_MAX;

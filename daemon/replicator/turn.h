@@ -14,7 +14,8 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 struct replicator *replica_free(struct replicator *replica);
 /* Call this before the member stops. If the lease grants from before its start have expired, it removes them from the directory. */
 void replica_end_promises(struct replicator *replica, uint64_t now_us);
-/* Does all work that is due at now_us. wall_ms is the wall clock, for timestamps of entries. Results are as for replicator_process. */
+/* Does all work that is due at now_us, which replica_read_now has read. wall_ms is the wall clock, for timestamps of entries. Results are
+ * as for replicator_process. */
 int replica_process(struct replicator *replica, uint64_t now_us, uint64_t wall_ms) __attribute__((warn_unused_result));
 /* Returns the deadline for the next call of replica_process. A deadline that has passed means that work is left. */
 uint64_t replica_deadline_us(const struct replicator *replica);

@@ -138,7 +138,7 @@ int replicator_step_time(struct replicator *replica, int64_t step_ms, const stru
 
 uint64_t replicator_time_ms(struct replicator *replica)
 {
-	replica->now_us = replica_read_clock_us(replica, CLOCK_BOOTTIME);
+	replica_read_now(replica);
 	replica->wall_ms = replica_read_clock_us(replica, CLOCK_REALTIME) / 1000u;
 	return replica_clock_now_ms(replica);
 }
