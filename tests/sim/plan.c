@@ -169,7 +169,7 @@ static bool spares_clocks_from(const struct sim_plan *plan, enum sim_fault_kind 
 {
 	bool sets_one_clock = kind == SIM_FAULT_wall_jump || kind == SIM_FAULT_wall_decades || kind == SIM_FAULT_dead_battery;
 	bool does_more = kind == SIM_FAULT_drift || kind == SIM_FAULT_leap || kind == SIM_FAULT_wall_of_all || kind == SIM_FAULT_suspend ||
-			 kind == SIM_FAULT_step_time;
+			 kind == SIM_FAULT_step_time || kind == SIM_FAULT_slew;
 	return (does_more && plan->right_clocks != CLOCKS_ANY) || (sets_one_clock && plan->right_clocks == CLOCKS_ALL_RIGHT);
 }
 

@@ -5,7 +5,7 @@
  * ahead of it. Whatever happens between a write and the expiry of its key, the TTL has then really passed.
  *
  * However the wall clocks are set, keys age at most 0.1 % faster than the true time, until a leader has to take its time from those clocks.
- * A step of the time never ages a lease.
+ * If NTP slews clocks, that bound is 0.5 %. A step of the time never ages a lease.
  *
  * These bounds are expectations, but an error of more than EARLY_MAX_MS is a broken promise. A miss never widens a bound, so several small
  * errors that add up break the promise, too.
@@ -57,14 +57,27 @@ static bool may_follow_one_clock(const struct sim_checks *checks)
 bool sim_quorum_was_right(const struct sim *sim)
 {
 	unsigned n_wrong = count_wrong_clocks(sim);
-	if (sim->checks->pace_was_wrong)
+	if (sim->checks->pace_was_wrong || sim->checks->was_slewed)
 		return false;
 	return n_wrong == 0 || (2 * n_wrong < sim_fewest_clocks(sim) && !may_follow_one_clock(sim->checks));
+}
+
+/* True if slews were the only fault of the clocks, and cannot excuse an early expiry. They can if a leader had to take its time from the
+ * wall clocks, or at a feature level at which steps age leases. */
+static bool must_withstand_slews(const struct sim *sim)
+{
+	const struct sim_checks *checks = sim->checks;
+	for (uint32_t k = 1; k <= checks->n_configs; k++)
+		if (sim_level_of(checks, k) >= RAFT_LEVEL_CLOCK && sim_level_of(checks, k) < KV_COMMAND_LEVEL_MARK)
+			return false;
+	return !checks->pace_was_wrong && !checks->time_was_started && count_wrong_clocks(sim) == 0;
 }
 
 /* The margin is added only now, because the write that sets a TTL can meet a lag that was unknown when its request was sent. */
 bool sim_ttl_may_have_ended(const struct sim *sim, uint64_t ends_us)
 {
+	if (sim->checks->was_slewed) /* The simulated TTLs are so short that EARLY_MAX_MS includes 0.5 % of them. */
+		return !must_withstand_slews(sim) || sim->now_us + ((uint64_t)EARLY_MAX_MS * 1000) >= ends_us;
 	uint64_t margin_ms = sim->checks->has_time_error ? EARLY_MAX_MS : TTL_ROUNDING_MS;
 	return !sim_quorum_was_right(sim) || sim->now_us + ((sim->checks->excused_lag_ms + margin_ms) * 1000) >= ends_us;
 }
@@ -180,7 +193,8 @@ static struct sim_aging check_aging(struct sim *sim, const char *where, const st
 		return aging;
 	}
 	int64_t aged_ms = (int64_t)(timed->entry->time_ms - previous->time_ms) - moved_ms;
-	aging.gained_us = previous->aging.gained_us + (aged_ms * 1000) - passed_us - (passed_us / SLEW_DIVISOR);
+	int64_t allowed_us = sim->checks->was_slewed ? SIM_FASTEST_TIME(passed_us) : passed_us + (passed_us / SLEW_DIVISOR);
+	aging.gained_us = previous->aging.gained_us + (aged_ms * 1000) - allowed_us;
 	if (aging.gained_us > (int64_t)MARGIN_MS * 1000 && !sim->checks->pace_was_wrong && !sim->checks->time_was_started) {
 		record_time_error(sim, "the cluster time shortens TTLs", (uint64_t)aging.gained_us / 1000);
 		sim_miss(sim, "%s: entry %" PRIu64 " shortens TTLs by %" PRId64 " ms, although the members have kept their time", where,
@@ -215,6 +229,8 @@ struct sim_aging sim_check_ttls_entry(struct sim *sim, const char *where, const 
 }
 
 /* Writes ---------------------------------------------------------------------------------------------- */
+
+/* The times of writes are checked only until the first slew, so a member's steady clock equals its monotonic clock here. */
 
 /* True if this leader has polled in vain for a second, while members are joining whose clocks count, too. */
 static bool lacks_joining_clocks(const struct replicator *replica)

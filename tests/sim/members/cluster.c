@@ -364,6 +364,8 @@ static bool take_turn(struct sim *sim, unsigned number)
 	uint64_t read_us = member->stopped_us != 0 ? member->stopped_us : now_us;
 	unsigned life = member->life;
 	member->effort = kv_store_effort(member->store);
+	if (member->stopped_us == 0)
+		replica_read_now(member->replica);
 	int r = replica_process(member->replica, read_us, sim_clock_seen_wall_ms(sim, number));
 	raft_settle_promise(member->replica->core, now_us);
 	charge_turn(sim, member);
@@ -455,8 +457,7 @@ static void refuse_start(struct sim *sim, unsigned number, int why, const char *
 static uint64_t read_clock_us(void *arg, clockid_t clock)
 {
 	const struct machine *machine = arg;
-	return clock == CLOCK_REALTIME ? sim_clock_wall_ms(machine->sim, machine->member) * 1000
-				       : sim_clock_us(machine->sim, machine->member);
+	return sim_clock_read_us(machine->sim, machine->member, clock);
 }
 
 static int open_replica(struct sim *sim, unsigned number, char *message)
@@ -582,6 +583,8 @@ void sim_member_pause(struct sim *sim, unsigned number, bool within_turn)
 	raft_assert(member->up && !member->paused);
 	sim_note(sim, "%u pauses%s", number + 1, within_turn ? " within a turn" : "");
 	member->paused = true;
+	if (within_turn)
+		replica_read_now(member->replica);
 	member->stopped_us = within_turn ? sim_clock_us(sim, number) : 0;
 	member->stopped_wall_ms = sim_clock_wall_ms(sim, number);
 	sim_duties_paused(sim, number);
