@@ -67,6 +67,7 @@ static void machine_log(void *arg, const struct replicator_event *event)
 	size_t used = strlen(node->journal);
 	(void)snprintf(node->journal + used, sizeof(node->journal) - used, "%d %s %s\n", event->level, event->name,
 		       event->text);
+	node->n_plain_lines += !event->lasts;
 }
 
 static void *machine_take(void *arg)

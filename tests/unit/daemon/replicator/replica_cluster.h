@@ -37,6 +37,7 @@ struct node {
 	int result;		 /* of its last turn, or of its start */
 	char message[REPLICATOR_MESSAGE_MAX];
 	char journal[64 * 1024]; /* "event text" lines, since the test began */
+	unsigned n_plain_lines;	 /* the lines of the journal that do not report a lasting condition */
 	bool cut;		 /* from the network */
 	bool deaf;		 /* what is sent to it waits */
 	bool mute;		 /* what it sends is lost */
