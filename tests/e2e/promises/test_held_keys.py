@@ -32,7 +32,7 @@ def test_a_holder_reads_its_key_only_with_a_margin(env):
             holder = stack.enter_context(protocol(cluster.socket))
             holders[holder] = read.format(key=key, token=holder.hold(key, "mine"))
         disk.set_sync_ms(600000)
-        time.sleep(3.1)  # The last renewal that can commit was sent before this, and it lasts ten seconds.
+        time.sleep(2.7)  # The last renewal that can commit was sent before this. It lasts ten seconds, of which 0.4 allow for a slowed clock.
         for holder, read in holders.items():
             holder.send(read.encode() + b"\r\n")
         assert bystander.get("0") == b"mine"

@@ -70,7 +70,7 @@ uint64_t lease_due_ms(const struct lease *lease, bool needed)
 	if (needed && (lease->id != 0 || may_open(lease)))
 		due_ms = min_u64(due_ms, lease->next_ms);
 	if (lease->id != 0)
-		due_ms = min_u64(due_ms, lease->renewed_ms + (needed ? LEASE_LOST_MS : LEASE_MS - LEASE_GUARANTEED_MS + 1));
+		due_ms = min_u64(due_ms, lease->renewed_ms + (needed ? LEASE_LOST_MS : LEASE_READABLE_MS + 1));
 	return due_ms;
 }
 

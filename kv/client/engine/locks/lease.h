@@ -4,11 +4,13 @@
  * A lease is never revoked or shortened, because a client may still rely on a key whose connection is gone. It can only expire. The bridge
  * renews the lease every second while it needs it. These times count from the submission of the last confirmed renewal:
  *
- *     up to 3 s    holders' reads of their keys are answered, so each reply guarantees the lock for another seven seconds
+ *     up to 2.6 s  holders' reads of their keys are answered, so each reply guarantees the lock for another seven seconds
  *     at 8 s       holders are notified that they have lost their keys
  *     from 10 s    the members may remove the keys
  *
  * The last two seconds allow for clock drift, and for a leader of release 0.9 or earlier, whose step of the time takes up to a second.
+ * chrony can slow this host's clock by a twelfth, so that it shows only 9.1 s when the lease ends. That leaves `raftctl lock` the 6.5 s
+ * that it takes from the last answered read to killing its job.
  */
 #ifndef RAFT_KV_KV_CLIENT_ENGINE_LOCKS_LEASE_H
 #define RAFT_KV_KV_CLIENT_ENGINE_LOCKS_LEASE_H
@@ -18,6 +20,7 @@
 #define LEASE_MS 10000U
 #define LEASE_RENEW_MS 1000U
 #define LEASE_GUARANTEED_MS 7000U /* a key lasts at least this long after its holder has read it */
+#define LEASE_READABLE_MS 2600U
 #define LEASE_LOST_MS 8000U
 #define LEASE_FORMER_MAX 4U
 
@@ -35,7 +38,7 @@ struct lease {
 /* Returns true if the lease lasts for at least LEASE_GUARANTEED_MS more. */
 static inline bool lease_has_margin(const struct lease *lease, uint64_t now_ms)
 {
-	return lease->id != 0 && now_ms + LEASE_GUARANTEED_MS <= lease->renewed_ms + LEASE_MS;
+	return lease->id != 0 && now_ms <= lease->renewed_ms + LEASE_READABLE_MS;
 }
 
 static inline bool lease_is_late(const struct lease *lease, uint64_t now_ms)

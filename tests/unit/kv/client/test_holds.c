@@ -703,7 +703,7 @@ static void a_holders_read_that_waits_for_renewals_ends_within_two_timeouts(void
 	ask(&world, 0, "k", "v", 0);
 	settle(&world);
 	struct engine *engine = world.engine;
-	uint64_t sent_ms = world.now_ms += LEASE_MS - LEASE_GUARANTEED_MS;
+	uint64_t sent_ms = world.now_ms += LEASE_READABLE_MS;
 	assert_true(stream_submit(world.clients[0].stream, &call, &key_space_all, sent_ms, sent_ms));
 	struct request *read = world.clients[0].stream->head;
 
