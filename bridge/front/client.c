@@ -88,7 +88,7 @@ bool client_may_read_ahead(const struct bridge_client *client)
 	/* After the client's input buffer has filled up, the socket is read again only when the buffer is less than half full. This
 	 * avoids many tiny reads. */
 	size_t max = client->input_blocked ? CLIENT_AHEAD_MAX / 2 : CLIENT_AHEAD_MAX;
-	bool keeps = client->codec_state.codec->writes_first && client->in.len < max;
+	bool keeps = (client->codec_state.codec->writes_first && client->in.len < max) || client->in.len < client->stall.input_max;
 	return client->out.len > 0 && !client_input_has_ended(client) && (keeps || client->state == CLIENT_QUITTING);
 }
 

@@ -61,7 +61,7 @@ struct sockets {
 	struct app_socket *apps; /* sockets_serve creates this */
 	struct event accept_retry;
 	struct event open_retry;  /* a timer that retries opening the address redis_listen */
-	struct event check_files; /* a timer that checks whether the socket files still exist */
+	struct event check_timer; /* a timer that checks for deleted socket files and for deadlocked clients */
 	struct event drain_timer; /* While the bridge stops, this timer checks whether the clients have read their last replies. */
 	struct socket_listener listeners[SOCKETS_MAX];
 };

@@ -7,6 +7,7 @@
  *     listen.c*                           accepts connections
  *     app_socket.c*                       finds the application of a client at the shared socket, and follows the cluster's table
  *     admit.c*                            admits a connection within the limits, or rejects it
+ *     deadlock.c*                         closes the connections of clients that keep sending and never read
  *     socket_events.c*  stream_events.c   handle the callbacks of libevent and of the engine
  *     subscribers.c  gather.c             deliver events to Redis subscribers, and collect requests for one frame
  *     input.c                             reads and buffers input
@@ -54,6 +55,7 @@
 /* An event mask that polls a socket only for the client's disconnection. A disconnection releases the keys that the client holds, and
  * ends its watch. */
 #define WATCH_GONE EV_ET
+#define CHECK_INTERVAL_S 2u /* the interval between checks for deleted socket files and for deadlocked clients */
 
 /* The life of a connection. The state only advances, and may skip steps. */
 enum client_state {
@@ -80,6 +82,12 @@ enum client_peer {
 	PEER_CONNECTED,
 	PEER_GONE,	  /* The client has disconnected. The requests that it sent before are still executed. */
 	PEER_UNREACHABLE, /* A send has failed as well, so replies are discarded, and reads are not executed. */
+};
+
+/* A period in which a connection's output is full and its client reads nothing. Both fields are 0 outside such a period. */
+struct client_stall {
+	uint32_t seconds;   /* how long input has waited in the socket */
+	uint32_t input_max; /* the raised limit for buffered input, or 0 until deadlock.c raises it */
 };
 
 /* Keep this struct small, because there may be many thousands of idle connections. */
@@ -117,6 +125,7 @@ struct bridge_client {
 	 * client had read earlier replies, this field is the end of that delay. */
 	uint64_t read_ms;
 	struct buffer out;
+	struct client_stall stall;
 };
 TAILQ_HEAD(client_queue, bridge_client);
 
@@ -183,6 +192,10 @@ struct bridge_clients {
 
 /* listen.c */
 void sockets_stop(struct sockets *sockets); /* stops accepting connections */
+
+/* deadlock.c */
+/* Closes and logs the connections whose clients are deadlocked with the bridge. Call it every CHECK_INTERVAL_S seconds. */
+void clients_end_deadlocks(struct bridge_clients *clients);
 
 /* socket_file.c */
 void socket_file_record(struct socket_file *file, int fd);
@@ -301,7 +314,8 @@ bool client_is_finished(const struct bridge_client *client);
  * client holds. The requests after that wait are dropped, because they may rely on the lock. */
 void client_end_if_abandoned(struct bridge_client *client);
 /* Most Redis clients write a whole pipeline before they read the first reply. If the bridge stopped reading, both sides would wait forever.
- * So the bridge reads such requests ahead and buffers them. Requests after QUIT are dropped. */
+ * So the bridge reads such requests ahead and buffers them. Requests after QUIT are dropped. During a long stall, the bridge
+ * reads ahead in either protocol (deadlock.c). */
 bool client_may_read_ahead(const struct bridge_client *client);
 void client_release_input(struct bridge_client *client);
 void client_release_output(struct bridge_client *client);

@@ -23,8 +23,7 @@
 #define MAIN_UNIT "raft-bridge.socket"
 #define APP_SOCKET_NAME "@applications" /* FileDescriptorName= of raft-app.socket */
 #define ACCEPTS_PER_ITERATION 64u
-#define CHECK_FILES_S 2 /* the interval between checks whether the socket files still exist */
-#define OPEN_PAUSE_S 1	/* the interval between attempts to open the address redis_listen */
+#define OPEN_PAUSE_S 1 /* the interval between attempts to open the address redis_listen */
 /* Accepting pauses this long when descriptors or memory are short. The listening socket stays readable, so the loop would otherwise
  * spin. */
 #define ACCEPT_PAUSE_US 100000
@@ -393,12 +392,9 @@ static void reopen(struct bridge_clients *clients, struct socket_listener *liste
 }
 
 /* A file counts as deleted when two checks have missed it, so that a successor that removes the file has time to create its own. */
-static void on_check_files(evutil_socket_t fd, short what, void *arg)
+static void check_files(struct bridge_clients *clients)
 {
-	struct bridge_clients *clients = arg;
 	struct sockets *sockets = clients->options.sockets;
-	(void)fd;
-	(void)what;
 	for (struct socket_listener *listener = sockets->listeners; listener < sockets->listeners + sockets->n; listener++) {
 		enum socket_file_state before = listener->file.seen;
 		const char *path = listener->file.address.sun_path;
@@ -416,6 +412,15 @@ static void on_check_files(evutil_socket_t fd, short what, void *arg)
 	}
 }
 
+/* The periodic checks share a timer, so that an idle bridge wakes up only once for them. */
+static void on_check_timer(evutil_socket_t fd, short what, void *arg)
+{
+	(void)fd;
+	(void)what;
+	check_files(arg);
+	clients_end_deadlocks(arg);
+}
+
 bool sockets_serve(struct bridge_clients *clients)
 {
 	clients->on_socket_event = client_on_socket_event;
@@ -424,8 +429,8 @@ bool sockets_serve(struct bridge_clients *clients)
 	bool serves = sockets->apps != NULL &&
 		      event_assign(&sockets->accept_retry, clients->options.base, -1, 0, on_accept_retry, clients) == 0 &&
 		      event_assign(&sockets->open_retry, clients->options.base, -1, 0, on_open_retry, clients) == 0 &&
-		      event_assign(&sockets->check_files, clients->options.base, -1, EV_PERSIST, on_check_files, clients) == 0 &&
-		      event_add(&sockets->check_files, &(struct timeval){.tv_sec = CHECK_FILES_S}) == 0;
+		      event_assign(&sockets->check_timer, clients->options.base, -1, EV_PERSIST, on_check_timer, clients) == 0 &&
+		      event_add(&sockets->check_timer, &(struct timeval){.tv_sec = CHECK_INTERVAL_S}) == 0;
 	for (unsigned k = 0; serves && k < sockets->n; k++)
 		serves = serve(clients, &sockets->listeners[k]);
 	return serves;
@@ -464,5 +469,5 @@ void sockets_stop(struct sockets *sockets)
 	set_listening(sockets, false);
 	event_del(&sockets->accept_retry);
 	event_del(&sockets->open_retry);
-	event_del(&sockets->check_files);
+	event_del(&sockets->check_timer);
 }

@@ -137,6 +137,7 @@ void client_write(struct bridge_client *client)
 		raft_assert((size_t)n <= out->len);
 		out->at += (uint32_t)n;
 		out->len -= (uint32_t)n;
+		client->stall = (struct client_stall){0};
 	}
 	stream_resume(client->stream);
 	client->input_blocked = client->input_blocked && out->len > 0;

@@ -164,6 +164,7 @@ static const struct {
 	{"redis-rejected", "6f0c7c1be2a54d0c9d43a1f57b8e2c61"},
 	{"redis-numsub", "b81d4e97a03c4f5e8a26d7c90f1b35e4"},
 	{"clients-memory", "966094ff56bc42489971fefcf3098fc7"},
+	{"client-deadlock", "cc0204e348d04084b1b08be527dc4ec7"},
 	{"descriptors", "d184b3e0fcf04aa090e604d011591411"},
 	{"agent-service", "0775ebecde7a4d4ca99f61be82c5d2d1"},
 	{"agent-check", "c7cecfecfd684c5ba708740ce659fd53"},
