@@ -356,8 +356,8 @@ static void a_transaction_may_be_as_large_as_a_value(void **state)
 	feed_set(world, "d", KV_VALUE_SIZE_MAX / 2);
 	feed_set(world, "e", KV_VALUE_SIZE_MAX / 2 + 8192);
 	expect(world, "EXEC\r\nEXISTS d e\r\nMULTI\r\nSET d 1\r\nEXEC\r\n",
-	       "+QUEUED\r\n+QUEUED\r\n-LIMIT the request is larger than 1 MiB; nothing was written. Split it into several "
-	       "requests\r\n:0\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
+	       "+QUEUED\r\n+QUEUED\r\n-LIMIT the transaction is larger than 1 MiB; nothing was written. " RESP_MULTI_ADVICE
+	       "\r\n:0\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
 }
 
 #define LIMIT_TEXT "a request changes at most 64 MiB of values, old and new, and returns at most 1 MiB; use several requests\r\n"
@@ -721,7 +721,7 @@ static void replies_of_a_transaction_have_a_limit(void **state)
 	for (unsigned k = 0; k < 1000; k++)
 		resp_world_feed(world, "COMMAND\r\n", 9);
 	buffer_release(&world->pool, &world->out);
-	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written. Split it into several transactions\r\n");
+	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written. " RESP_MULTI_ADVICE "\r\n");
 }
 
 /* The limit of 4 MiB must not depend on the size of the bridge's own record for each command. */
@@ -750,7 +750,9 @@ static void a_transaction_that_is_too_long_has_one_error(void **state)
 	expect(world, "MULTI\r\n", "+OK\r\n");
 	for (unsigned k = 0; k < 4096; k++)
 		expect(world, "SET a 1\r\n", "+QUEUED\r\n");
-	expect(world, "SET a 1\r\n", "-LIMIT the transaction is too big; it can have at most 4096 commands and 1 MiB\r\n");
+	expect(world, "SET a 1\r\n",
+	       "-LIMIT the transaction is too big; it can have at most 4096 commands and 1 MiB. Nothing was written. " RESP_MULTI_ADVICE
+	       "\r\n");
 	expect(world, "SET a 1\r\nEXEC\r\nGET a\r\n", "+QUEUED\r\n-EXECABORT Transaction discarded because of previous errors.\r\n$-1\r\n");
 }
 
@@ -925,7 +927,7 @@ static void other_clients_are_served_after_a_long_publish(void **state)
 	expect(world, "MULTI\r\n", "+OK\r\n");
 	for (unsigned k = 0; k < 500; k++)
 		expect(world, "PUBLISH a x\r\n", "+QUEUED\r\n");
-	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written. Split it into several transactions\r\n");
+	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written. " RESP_MULTI_ADVICE "\r\n");
 }
 
 /* Runs a script that the bridge knows. It is registered under a made-up SHA-1, because this project has no copy of the script's text. */
