@@ -83,6 +83,7 @@ def test_reload_says_what_took_effect(env):
         member = cluster.members[leader]
         result = cluster.raftctl("reload", "--id", leader)
         assert result.returncode == 0 and b"nothing has changed" in result.stdout, f"{result}"
+        wait_for(lambda: len(manager.find("READY")) == 2, "the manager to receive the end of the first reload")
 
         cluster.settings["raft"] |= {"log_level": "debug", "snapshot_log_size": "64KiB", "heartbeat_ms": 40}
         cluster.write_config()
@@ -91,6 +92,7 @@ def test_reload_says_what_took_effect(env):
         assert result.returncode == 0, f"{result}"
         assert b"reloaded [raft] snapshot_log_size, [raft] log_level" in result.stdout, f"{result}"
         assert b"needs a restart: [raft] heartbeat_ms" in result.stdout, f"{result}"
+        wait_for(lambda: manager.find("READY", first), "the manager to receive the end of the second reload")
         messages = [message for _, message in manager.seen[first:]]
         began = next(n for n, message in enumerate(messages) if "RELOADING" in message)
         assert int(messages[began]["MONOTONIC_USEC"]) > 0
