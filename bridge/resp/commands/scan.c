@@ -195,7 +195,7 @@ void resp_scan(struct resp_call *call)
 	}
 	const struct resp_cursor *cursor = number != 0 ? find_cursor(call, (uint64_t)number) : NULL;
 	if (number != 0 && cursor == NULL)
-		resp_fail(call, "LIMIT invalid cursor; start over with cursor 0");
+		resp_fail(call, RESP_UNKNOWN_CURSOR);
 	if (other_type) {
 		resp_put_array(&call->reply, 2);
 		resp_put_text(&call->reply, "0");

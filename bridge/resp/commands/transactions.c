@@ -223,7 +223,7 @@ static uint16_t chain_checks(struct kv_step *steps, size_t n)
 	return n_checks;
 }
 
-/* The first command of an EXEC that the bridge itself has rejected with the error LIMIT. Redis would have run that command, so the other
+/* The first command of an EXEC that the bridge itself has rejected for its size. Redis would have run that command, so the other
  * commands must not write without it. */
 struct exceeded_limit {
 	size_t number; /* Commands are counted from 1. This is 0 if no command has exceeded a limit. */
@@ -237,7 +237,9 @@ static void record_limit(const struct resp_call *part, size_t number, struct exc
 	if (exceeded->number != 0 || replies->len < part->reply_at + code.size + strlen("\r\n"))
 		return;
 	const struct line_word error = {replies->bytes + replies->at + part->reply_at, replies->len - part->reply_at - strlen("\r\n")};
-	if (!word_begins(error, code))
+	bool is_about_size =
+		word_begins(error, code) && !line_word_is(&error, "-" RESP_EMPTY_KEY) && !line_word_is(&error, "-" RESP_UNKNOWN_CURSOR);
+	if (!is_about_size)
 		return;
 	exceeded->number = number;
 	(void)snprintf(exceeded->text, sizeof exceeded->text, "%.*s", (int)(error.size - code.size), (const char *)error.data + code.size);
