@@ -42,11 +42,22 @@ static void encode_flagged(uint8_t *body, uint8_t flags, const uint8_t *bytes, s
 	put_bytes(body + GET_OFFSET_KEY, bytes, size);
 }
 
+void kv_get_set_time(uint8_t *body, uint64_t time_ms)
+{
+	uint64_t flags = body[GET_OFFSET_FLAGS] | KV_GET_TIMED;
+	put_le64(body + GET_OFFSET_FLAGS, flags | (time_ms < KV_GET_TIME_MAX ? time_ms : KV_GET_TIME_MAX) << 8);
+}
+
+uint64_t kv_get_time(const uint8_t *body)
+{
+	return get_le64(body + GET_OFFSET_FLAGS) >> 8;
+}
+
 static bool decode_flagged(const uint8_t *body, size_t size, uint8_t *ret_flags, const uint8_t **ret_bytes, size_t *ret_size)
 {
-	if (size < GET_OFFSET_KEY || (body[GET_OFFSET_FLAGS] & ~(KV_GET_STALE | KV_GET_ORDERED)) != 0)
+	if (size < GET_OFFSET_KEY || (body[GET_OFFSET_FLAGS] & ~(KV_GET_STALE | KV_GET_ORDERED | KV_GET_TIMED)) != 0)
 		return false;
-	if (!all_zero(body + GET_OFFSET_FLAGS + 1, GET_OFFSET_KEY - GET_OFFSET_FLAGS - 1))
+	if ((body[GET_OFFSET_FLAGS] & KV_GET_TIMED) == 0 && kv_get_time(body) != 0)
 		return false;
 	*ret_flags = body[GET_OFFSET_FLAGS];
 	*ret_bytes = body + GET_OFFSET_KEY;

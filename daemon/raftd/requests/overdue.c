@@ -10,16 +10,29 @@
 /* Successive seeds differ in many bits, because XXH3 gives similar short keys the same hash under similar seeds. */
 #define HASH_SEED_STEP UINT64_C(0x9e3779b97f4a7c15)
 
-uint64_t overdue_time_ms(const struct overdue *overdue, const struct replicator_status *status, uint64_t earlier_ms)
+static uint64_t present_ms(const struct overdue *overdue, const struct replicator_status *status)
 {
-	if (status->level < KV_COMMAND_LEVEL_STRICT)
-		return 0;
-	/* A step moves the leader's clock when it is proposed, but the expiry times only when it is applied. */
-	uint64_t time_ms = status->time_ms + overdue->stepped_back_ms;
 	/* While the leader does not know the time, as after a restart of all members, every key with a TTL may be overdue. */
 	if (status->time_ms == 0)
-		time_ms = KV_TIME_MAX;
-	return earlier_ms != 0 ? min_u64(earlier_ms, time_ms) : time_ms;
+		return KV_TIME_MAX;
+	/* A step moves the leader's clock when it is proposed, but the expiry times only when it is applied. */
+	return status->time_ms + overdue->stepped_back_ms;
+}
+
+uint64_t overdue_time_ms(struct overdue *overdue, const struct replicator_status *status, uint64_t earlier_ms)
+{
+	uint64_t time_ms = present_ms(overdue, status);
+
+	if (status->level < KV_COMMAND_LEVEL_STRICT)
+		return 0;
+	if (status->role != RAFT_LEADER)
+		return time_ms;
+	if (overdue->term != status->term || overdue->n_steps != status->time_steps || time_ms < overdue->floor_ms) {
+		overdue->floor_ms = time_ms;
+		overdue->term = status->term;
+		overdue->n_steps = status->time_steps;
+	}
+	return earlier_ms != 0 ? min_u64(max_u64(earlier_ms, overdue->floor_ms), time_ms) : time_ms;
 }
 
 static void add_key(void *arg, const uint8_t *key, size_t key_size)
@@ -71,6 +84,7 @@ struct kv_answer_body overdue_rejection(const struct overdue *overdue, const str
 	if (!can_propose(status))
 		return (struct kv_answer_body){.answer = KV_ANSWER_LOST};
 	put_le64(data, delay_us(overdue, now_us) / 1000U);
+	put_le64(data + KV_OVERDUE_AT_TIME, present_ms(overdue, status));
 	return (struct kv_answer_body){.answer = overdue->rejection == REPLICATOR_E_DISK_FULL ? KV_ANSWER_DISK_FULL : KV_ANSWER_BUSY,
 				       .data = data,
 				       .size = KV_OVERDUE_DATA_SIZE};

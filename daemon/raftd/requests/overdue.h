@@ -25,6 +25,9 @@ struct overdue {
 	uint64_t since_us;	  /* when the removal in flight was proposed, or when the rejections began */
 	uint64_t n_finished;	  /* the number of removals that were applied or dropped */
 	uint64_t stepped_back_ms; /* the sum of the steps back of the cluster time that are proposed, but not yet applied */
+	/* A step moves the expiry times, so a read cannot keep a time from before it. `floor_ms` is the first time that a read has got in
+	 * this term, and after this number of steps. */
+	uint64_t floor_ms, term, n_steps;
 
 	/* The following fields hold the keys of the next removal. */
 	unsigned n_keys;
@@ -34,9 +37,9 @@ struct overdue {
 	uint8_t keys[KV_STEPS_SIZE_MAX];
 };
 
-/* Returns the time by which a read must check its keys, or 0 if the feature level has no such check. A read that has waited passes its
- * previous result as `earlier_ms`, and otherwise 0. It keeps that time, so that keys which expire one after another cannot starve it. */
-uint64_t overdue_time_ms(const struct overdue *overdue, const struct replicator_status *status, uint64_t earlier_ms);
+/* Returns the time by which a read must check its keys, or 0 if the feature level has no such check. `earlier_ms` is 0, or an earlier
+ * result from when the read already existed. A read keeps that time, so that keys which expire one after another cannot starve it. */
+uint64_t overdue_time_ms(struct overdue *overdue, const struct replicator_status *status, uint64_t earlier_ms);
 /* Returns true if the read names a key that is overdue at `time_ms`, and collects such keys as far as the next removal has space. `type` is
  * an enum kv_request_type, and `bytes` are the key of a get or the steps of a transaction. */
 bool overdue_collect(struct overdue *overdue, struct kv_store *store, uint64_t time_ms, uint8_t type, const uint8_t *bytes, size_t size);

@@ -44,7 +44,21 @@ static bool add_read(struct engine *engine, const struct request *request, unsig
 		memcpy(body, request->bytes, size);
 	if (request->type == KV_REQUEST_RANGE)
 		body[0] |= flags; /* the first byte of an encoded range holds its flags */
+	bool names_keys = request->type == KV_REQUEST_GET || request->type == KV_REQUEST_READ;
+	if (names_keys && request->kind == REQUEST_READ && engine->members.knows_timed_reads)
+		kv_get_set_time(body, request->time_ms);
 	return true;
+}
+
+/* A read of an expired key makes its stream resend the later reads. If these were checked against the present each time, a pipeline whose
+ * keys expire one after another would wait for a removal at every key. So a resent read keeps the first time that is known to be late
+ * enough. */
+static void choose_time(const struct read_queue *queue, struct request *request, uint64_t id)
+{
+	if (request->first_id == 0)
+		request->first_id = id;
+	else if (request->time_ms == 0 && request->first_id <= queue->overdue_id)
+		request->time_ms = queue->overdue_time_ms;
 }
 
 /* Returns by how much the replies to a frame may exceed their expected size. On an idle link, one reply of any size is allowed. */
@@ -62,11 +76,12 @@ bool reads_add(struct engine *engine, struct read_queue *queue, unsigned member)
 	uint64_t n_before = queue->n_in_flight, reply_bytes = reply_slack(engine, queue);
 	for (; queue->cursor != NULL; queue->cursor = TAILQ_NEXT(queue->cursor, entry)) {
 		struct request *request = queue->cursor;
-		if (request->id != 0 || (queue->overdue_retry_ms != 0 && awaits_removal(request)))
+		if (request->id != 0 || (queue->overdue_retry_ms != 0 && awaits_removal(request) && request->time_ms != 0))
 			continue;
 		while (engine->reads.in_flight[++engine->reads.counter % READS_MAX] != NULL)
 			; /* a slot is free, because there are at most READS_MAX reads */
 		uint64_t id = request_id(ID_READ, engine->reads.counter);
+		choose_time(queue, request, id);
 		if (!add_read(engine, request, member, id))
 			return false;
 		engine->reads.in_flight[id % READS_MAX] = request;
@@ -246,6 +261,10 @@ static void retry_after_removal(struct engine *engine, struct request *request, 
 {
 	struct read_queue *queue = &engine->reads.linear;
 	request->cause = answer->answer == KV_ANSWER_DISK_FULL ? CAUSE_OVERDUE_DISK_FULL : CAUSE_OVERDUE;
+	if (request->id > queue->overdue_id) {
+		queue->overdue_id = request->id;
+		queue->overdue_time_ms = max_u64(get_le64(answer->data + KV_OVERDUE_AT_TIME), 1);
+	}
 	reads_clear_in_flight(engine, queue, request);
 	if (get_le64(answer->data) >= timeout_of(engine, request)) {
 		reads_withdraw(engine, request);
@@ -254,7 +273,9 @@ static void retry_after_removal(struct engine *engine, struct request *request, 
 	}
 	queue->bytes.used -= request->window_bytes;
 	request->window_bytes = request->expected_size = 0;
-	if (queue->overdue_retry_ms == 0)
+	if (request->time_ms == 0)
+		queue->cursor = TAILQ_FIRST(&queue->all); /* The read is resent at once with its time, and then waits at the leader. */
+	else if (queue->overdue_retry_ms == 0)
 		queue->overdue_retry_ms = engine->now_ms + OVERDUE_RETRY_MS;
 }
 

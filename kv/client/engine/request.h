@@ -42,7 +42,13 @@ struct request {
 	};
 	/* the timer for the request's timeout; it runs while the request waits for capacity in the session, and again while it is there */
 	struct deadline deadline;
-	struct kv_user user; /* This is a copy, because a write can outlive its stream. */
+	union {
+		struct {
+			uint64_t first_id; /* the id with which a read was first sent, or 0 */
+			uint64_t time_ms;  /* a read's time for KV_GET_TIMED, or 0 */
+		};
+		struct kv_user user; /* This is a copy, because a write can outlive its stream. */
+	};
 	uint64_t arrived_ms;
 	uint64_t sent_ms;  /* when the latest copy was sent */
 	uint64_t expected; /* for cas, the expected revision; for a hold, the time to wait for the key, in ms */

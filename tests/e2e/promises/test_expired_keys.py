@@ -101,6 +101,7 @@ def test_with_full_disks(env, n_members, cause):
             assert client.get("live") == b"1"
         assert [reply.kind for reply in redis.pipeline(*500 * (["GET", "token"], ["GET", "live"]))] == 500 * [b"-", b"$"]
         assert line.call("get -s token")[0] == b"VALUE" and line.call("count token")[-1] == b"1"
+        assert http.gateway.request("GET", "/v1/kv/token?stale").status == 200
         for k in full:
             cluster.on(k, f"rm {cluster.data(k)}/filling")
         wait_for(lambda: line.ask("get token") == [b"NOT_FOUND"], "the removal of the token", interval=0.1)
@@ -122,3 +123,15 @@ def test_with_slow_disks(env):
         cluster.set_sync_ms(0)
         words_ok(second.receive())
         first.expect_lost()
+
+
+def test_a_pipeline_does_not_chase_its_keys(env):
+    """Its keys expire one after another, faster than the cluster commits. The pipeline still needs only a few removals."""
+    with SlowDisks(env, steady=True) as cluster, Redis(cluster.socket) as redis:
+        cluster.wait_voters(cluster.ids)
+        cluster.wait_feature_level(10)
+        cluster.set_sync_ms(50)
+        redis.pipeline(*(["SET", k, 1, "PX", 1 + 10 * k] for k in range(800)))
+        assert redis.pipeline(*(["GET", k] for k in range(800)))[0].content is None
+        cluster.set_sync_ms(0)
+        assert cluster.raftctl("log", "--id", cluster.wait_leader()).stdout.count(b" expire-keys ") <= 20

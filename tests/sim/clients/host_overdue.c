@@ -28,7 +28,8 @@ static void check_key(struct sim *sim, unsigned member, uint64_t time_ms, const 
 			 time_ms - (uint64_t)result.number);
 }
 
-/* A read must not see a key that had expired when the read arrived. If the member does not know the cluster time, its wall clock counts. */
+/* A read must not see a key that had expired at the read's own time, or else at its arrival. If the member does not know the cluster time,
+ * its wall clock counts. */
 static void check_served(struct sim *sim, unsigned member, const struct replicator_status *status, const struct host_item *read)
 {
 	struct kv_steps steps = {.cursor = read->bytes + KV_GET_BODY_SIZE(0), .size = read->size - KV_GET_BODY_SIZE(0)};
@@ -56,6 +57,7 @@ enum host_read_verdict host_overdue_decide(struct host *host, unsigned member, s
 	/* A step back of the cluster time also moves the expiry times. */
 	if (status.time_ms != 0)
 		read->arrival_ms = read->arrival_ms != 0 ? min_u64(read->arrival_ms, status.time_ms) : status.time_ms;
+	bool asks_for_time = (read->flags & KV_GET_TIMED) != 0 && read->time_ms == 0;
 	read->time_ms = overdue_time_ms(server->overdue, &status, read->time_ms);
 	if (!overdue_collect(server->overdue, server->store, read->time_ms, read->type, read->bytes + KV_GET_BODY_SIZE(0),
 			     read->size - KV_GET_BODY_SIZE(0))) {
@@ -66,7 +68,7 @@ enum host_read_verdict host_overdue_decide(struct host *host, unsigned member, s
 	sim->counts.overdue_reads++;
 	uint64_t now_us = sim_clock_us(sim, member);
 	bool lacks_memory = host_draw_fault(host, 20);
-	if (lacks_memory || !overdue_may_wait(server->overdue, &status, now_us)) {
+	if (asks_for_time || lacks_memory || !overdue_may_wait(server->overdue, &status, now_us)) {
 		*ret_rejection = overdue_rejection(server->overdue, &status, now_us, sim->hosts->page);
 		return HOST_READ_REJECT;
 	}
@@ -74,6 +76,30 @@ enum host_read_verdict host_overdue_decide(struct host *host, unsigned member, s
 		sim_miss(sim, "member %u lets a read occupy its bridge's window, although no removal commits", member + 1);
 	host_wake(host, sim->now_us + RETRY_US);
 	return HOST_READ_WAIT;
+}
+
+struct host_moment host_overdue_moment(const struct sim *sim)
+{
+	struct host_moment moment = {.epoch = sim->counts.elections + sim->counts.time_steps};
+	struct replicator_status status;
+	uint64_t term = 0;
+	for (unsigned k = 0; k < sim_members(sim); k++) {
+		if (!sim->members[k].up || sim->checks->members[k].retired)
+			continue;
+		replicator_get_status(sim->members[k].replica, &status, sizeof status);
+		if (status.role != RAFT_LEADER || status.term < term)
+			continue;
+		term = status.term;
+		moment.time_ms = status.level >= KV_COMMAND_LEVEL_STRICT ? status.time_ms : 0;
+	}
+	return moment;
+}
+
+void host_overdue_check_expiry(struct sim *sim, struct host_moment sent, int64_t expiry_ms)
+{
+	if (expiry_ms > 0 && (uint64_t)expiry_ms <= sent.time_ms && host_overdue_moment(sim).epoch == sent.epoch)
+		sim_fail(sim, "a program sees a key that had expired %" PRIu64 " ms before its request",
+			 sent.time_ms - (uint64_t)expiry_ms);
 }
 
 void host_overdue_remove(struct host *host, unsigned member)

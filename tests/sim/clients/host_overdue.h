@@ -12,4 +12,8 @@ enum host_read_verdict host_overdue_decide(struct host *host, unsigned member, s
 /* Proposes the removal of the overdue keys that reads have met. */
 void host_overdue_remove(struct host *host, unsigned member);
 
+struct host_moment host_overdue_moment(const struct sim *sim);
+/* Checks the reply to a PEXPIRETIME against the moment at which the program sent it. This covers the time that the bridge gives a read. */
+void host_overdue_check_expiry(struct sim *sim, struct host_moment sent, int64_t expiry_ms);
+
 #endif

@@ -23,7 +23,9 @@ static size_t again_get(const uint8_t *bytes, size_t size, uint8_t *ret)
 	size_t key_size;
 	if (!kv_get_decode(bytes, size, &flags, &key, &key_size))
 		return 0;
-	kv_get_encode(ret, flags, key, key_size);
+	kv_get_encode(ret, flags & (uint8_t)~KV_GET_TIMED, key, key_size);
+	if ((flags & KV_GET_TIMED) != 0)
+		kv_get_set_time(ret, kv_get_time(bytes));
 	return KV_GET_BODY_SIZE(key_size);
 }
 

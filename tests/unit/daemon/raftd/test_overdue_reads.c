@@ -232,6 +232,18 @@ static void a_step_back_in_flight_revives_no_key(void **state)
 	expect_replies(2, 1, 0);
 }
 
+static void a_read_keeps_no_time_from_before_a_step(void **state)
+{
+	(void)state;
+	send_gets("x");
+	leader.member.status.time_steps++;
+	leader.member.status.time_ms += 5000;
+	(void)bench_apply(&leader.bench, &(struct kv_command){.operation = KV_MOVE_DEADLINES, .expected = 5000});
+	now_us_of_test += OVERDUE_WAIT_MAX_US;
+	iterate();
+	expect_replies(0, 0, 1);
+}
+
 static void a_full_disk_and_a_lost_leadership_end_the_wait(void **state)
 {
 	(void)state;
@@ -258,6 +270,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_key_that_expires_during_the_wait_does_not_prolong_it, start, stop),
 		cmocka_unit_test_setup_teardown(every_ttl_counts_as_overdue_until_the_time_is_known, start, stop),
 		cmocka_unit_test_setup_teardown(a_step_back_in_flight_revives_no_key, start, stop),
+		cmocka_unit_test_setup_teardown(a_read_keeps_no_time_from_before_a_step, start, stop),
 		cmocka_unit_test_setup_teardown(a_full_disk_and_a_lost_leadership_end_the_wait, start, stop),
 	};
 
