@@ -7,6 +7,7 @@
 #include "common/base/assert.h"
 #include "daemon/raftd/requests/watches.c"
 #include "daemon/raftd/member.h"
+#include "kv/format/key_list.h"
 #include "kv/store/garbage.h"
 #include "kv/store/pack.h"
 #include "kv/store/range_read.h"
@@ -164,7 +165,9 @@ static void count_steps(struct trial *trial)
 		}
 		uint8_t *bytes = encode_steps(steps, trial->n, &size);
 		(void)snprintf(name, sizeof name, "step-%s", kv_step_name(operation));
-		count_command(trial, name, (struct kv_command){.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size});
+		count_command(
+			trial, name,
+			(struct kv_command){.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size, .is_strict = true});
 		free(bytes);
 	}
 }
@@ -185,6 +188,18 @@ static void count_atomic(struct trial *trial, const char *name, uint8_t conditio
 }
 
 static const uint8_t lease_ms[KV_LEASE_VALUE_SIZE] = {0, 0, 16, 0};
+
+static struct kv_command removal_of_all(const struct trial *trial)
+{
+	static uint8_t list[STEPS * KV_KEY_LIST_ITEM_SIZE(KV_KEY_SIZE_MAX)];
+	size_t size = 0;
+
+	for (unsigned k = 0; k < trial->n; k++) {
+		kv_key_list_encode((const uint8_t *)trial->keys[k], strlen(trial->keys[k]), list + size);
+		size += KV_KEY_LIST_ITEM_SIZE(strlen(trial->keys[k]));
+	}
+	return (struct kv_command){.operation = KV_EXPIRE_KEYS, .value = list, .value_size = (uint32_t)size};
+}
 
 static void count_commands(struct trial *trial)
 {
@@ -207,7 +222,9 @@ static void count_commands(struct trial *trial)
 			command = (struct kv_command){.operation = operation, .value = lease_ms, .value_size = sizeof lease_ms};
 		if (operation == KV_MOVE_DEADLINES)
 			command.expected = 1;
-		if (operation == KV_EXPIRE)
+		if (operation == KV_EXPIRE_KEYS)
+			command = removal_of_all(trial);
+		if (operation == KV_EXPIRE || operation == KV_EXPIRE_KEYS)
 			trial->bench.time_ms += 2000;
 		if (operation != KV_TRANSACTION)
 			count_command(trial, kv_operation_name(operation), command);
