@@ -432,10 +432,13 @@ def test_short_ttls_while_1_0_0_is_upgraded(env):
 
 @pytest.mark.expensive
 def test_raftctl_of_0_7_0_gets_no_wrong_history(env):
-    """It would skip the transactions of level 8 without a word. So members refuse them, although it can still read plain writes."""
+    """It would skip the transactions of level 8 without a word. So members refuse them, although it can still read the plain writes
+    of a log below level 10."""
     with Mixed(env, env.bin, env.bin, n_members=1, raft={"feature_level_max": 9}) as cluster, cluster.connect() as client:
         old = release("0.7.0")
         cluster.wait_level(9)
+        del cluster.settings["raft"]["feature_level_max"]  # 0.7 rejects this value. The member keeps it, because it is not reloaded.
+        cluster.write_config()
         words_ok(client.ask("put a plain"))
         assert b"plain" in cluster.tool(old, "history", "a").stdout
         revision = int(client.ask("txn put a marked put b marked")[1])
