@@ -98,8 +98,8 @@ static void iterate(void)
 	} while (reads_wait_us(&leader.reads) == 0);
 }
 
-/* Sends and confirms one frame, with a get for each letter of `keys`. Its replies may have twice LARGE_SIZE bytes. */
-static void send_gets(const char *keys)
+/* Passes the leader one frame, with a get for each letter of `keys`. Its replies may have twice LARGE_SIZE bytes. */
+static void receive_gets(const char *keys)
 {
 	struct client *client = clients_find(&leader.clients, 1);
 	struct kv_frame frame = {0};
@@ -115,6 +115,11 @@ static void send_gets(const char *keys)
 		reads_receive(&leader.reads, client, &item);
 	reads_end_frame(&leader.reads, client, &first);
 	kv_frame_free(&frame);
+}
+
+static void send_gets(const char *keys)
+{
+	receive_gets(keys);
 	reads_confirmed(&leader.reads, leader.reads.next_ticket - 1, 0);
 	iterate();
 }
@@ -179,6 +184,26 @@ static void waiting_reads_are_bounded_in_memory(void **state)
 	}
 	commit_removal();
 	expect_replies(n, n - 1, 1);
+}
+
+/* The time that each read keeps must not reduce the backlog that fits into a client's share of the budget. */
+static void a_client_may_queue_as_many_reads_as_in_1_0(void **state)
+{
+	enum { N_FRAMES = 980, N_GETS = 1000 };
+	static char keys[N_GETS + 1];
+	uint64_t ticket = leader.reads.next_ticket;
+
+	(void)state;
+	memset(keys, 'l', N_GETS);
+	leader.clients.account.max = BUDGET_MAX;
+	for (unsigned k = 1; k <= N_FRAMES; k++) {
+		receive_gets(keys);
+		assert_int_equal(leader.reads.waiting, k * N_GETS);
+	}
+	for (; ticket < leader.reads.next_ticket; ticket++)
+		reads_confirmed(&leader.reads, ticket, 0);
+	iterate();
+	expect_replies(N_FRAMES * N_GETS, 0, 0);
 }
 
 static void waiting_reads_share_the_reply_limit_of_their_frame(void **state)
@@ -266,6 +291,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(only_reads_of_overdue_keys_wait, start, stop),
 		cmocka_unit_test_setup_teardown(a_stall_rejects_them_and_adds_no_entries, start, stop),
 		cmocka_unit_test_setup_teardown(waiting_reads_are_bounded_in_memory, start, stop),
+		cmocka_unit_test_setup_teardown(a_client_may_queue_as_many_reads_as_in_1_0, start, stop),
 		cmocka_unit_test_setup_teardown(waiting_reads_share_the_reply_limit_of_their_frame, start, stop),
 		cmocka_unit_test_setup_teardown(a_key_that_expires_during_the_wait_does_not_prolong_it, start, stop),
 		cmocka_unit_test_setup_teardown(every_ttl_counts_as_overdue_until_the_time_is_known, start, stop),
