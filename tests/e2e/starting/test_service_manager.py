@@ -268,8 +268,8 @@ def test_a_turn_takes_no_more_than_heartbeats_can_wait_for(env):
         def counters():
             metrics = Metrics(f"{cluster.dir}/1.metrics")
             names = ("raftkv_client_frames_total", "raftkv_loop_turn_duration_seconds_count")
-            reads = metrics.value("raftkv_reads_total", outcome="answered_stale")
-            return [metrics.value(name) for name in names] + [reads]
+            outcomes = [metrics.value("raftkv_reads_total", outcome=outcome) for outcome in ("answered_stale", "busy")]
+            return [metrics.value(name) for name in names] + outcomes
 
         n_frames = 16
         frame = zmtp.client_frame(xxh3, cluster.name, [get_stale(k, b"none") for k in range(50000)])
@@ -278,9 +278,10 @@ def test_a_turn_takes_no_more_than_heartbeats_can_wait_for(env):
             threading.Thread(target=swallow, args=(connection,), daemon=True).start()
             for _ in range(n_frames):
                 connection.send(frame)
-            wait_for(lambda: counters()[2] - before[2] == n_frames * 50000, "all answers")
-        frames, turns, reads = (now - then for now, then in zip(counters(), before))
-        assert frames >= n_frames
+            # If the reading thread falls behind, the unread replies fill the client's budget, and the member rejects the last frames.
+            wait_for(lambda: sum(counters()[2:]) - sum(before[2:]) == n_frames * 50000, "all answers")
+        frames, turns, reads, _ = (now - then for now, then in zip(counters(), before))
+        assert frames >= n_frames and reads >= n_frames * 50000 / 2
         assert turns >= frames, f"{frames} frames in {turns} turns"
         assert turns >= reads / 33000, f"{reads} reads in {turns} turns"
 
