@@ -743,6 +743,22 @@ static void a_release_that_overtakes_a_reply_does_not_make_a_client_wait(void **
 	teardown(&world);
 }
 
+/* The release can be the first to learn that the key is gone, because its own entry expires an overdue key. */
+static void the_release_of_a_vanished_key_names_no_holder(void **state)
+{
+	struct world world;
+
+	(void)state;
+	setup(&world);
+	ask(&world, 0, "k", "v", 0);
+	settle(&world);
+	(void)run(&world.bench, (struct kv_step){.operation = KV_STEP_DELETE, .key = (const uint8_t *)"k", .key_size = 1});
+	ask(&world, 0, "k", NULL, 0);
+	settle(&world);
+	assert_int_equal(world.clients[0].answer, ANSWER_NOT_FOUND);
+	teardown(&world);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -760,6 +776,7 @@ int main(void)
 		cmocka_unit_test(a_change_from_before_the_watch_is_found),
 		cmocka_unit_test(a_key_that_was_acquired_after_its_watch_began_is_not_checked),
 		cmocka_unit_test(a_reply_from_before_the_watch_does_not_make_a_client_wait),
+		cmocka_unit_test(the_release_of_a_vanished_key_names_no_holder),
 		cmocka_unit_test(a_reply_from_before_the_watch_does_not_hide_a_change),
 		cmocka_unit_test(a_renewal_is_not_confirmed_after_the_key_has_expired),
 		cmocka_unit_test(a_waiter_learns_of_changes_in_a_new_cluster),
