@@ -45,7 +45,7 @@ struct request {
 	union {
 		struct {
 			uint64_t first_id; /* the id with which a read was first sent, or 0 */
-			uint64_t time_ms;  /* a read's time for KV_GET_TIMED, or 0 */
+			uint64_t time_ms;  /* A resent read must not see keys that had expired by this cluster time; 0 means the present. */
 		};
 		struct kv_user user; /* This is a copy, because a write can outlive its stream. */
 	};

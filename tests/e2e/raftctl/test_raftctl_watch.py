@@ -101,7 +101,7 @@ def test_raftctl_watch_as_json(cluster, client):
     assert [(change["event"], change.get("key"), change.get("value")) for change in changes] == [
         ("put", "k/c", ""), ("delete", "k/a", None), ("put", "k/c", "1"), ("delete", "k/b", None), ("expire", "k/c", None), ("at", None, None),
     ]
-    # The read above and the leader's timer can both propose the removal, so an entry without changes may follow the expiry.
+    # Both a read of k/c and the leader's expiry timer can log the key's removal. The second entry changes no key, but has a revision.
     later = words_ok(client.ask("put", b"k/d", b""))
     assert changes[-2]["revision"] <= changes[-1]["revision"] < later
     assert watch("--count", 1, "k/", changes[-1]["revision"])[0] == {"event": "put", "key": "k/d", "revision": later, "value": ""}

@@ -126,8 +126,9 @@ static void check_events(const struct sim *sim, unsigned member, const struct kv
 		sim_fail(sim, "member %u reports %u changes to a watcher that never happened", member + 1, page.count);
 }
 
-/* A store drops the large values of its history first. Returns true if that may have hit a put of entry `index` that the watch needs. */
-static bool may_lack_value(const struct sim *sim, unsigned member, const struct kv_watch *watch, uint64_t index)
+/* When a member's watch history reaches its memory limit, the member frees old large values although their log entries remain. Returns
+ * true if log entry `index` puts a watched key, and is old enough that its value may have been freed. */
+static bool may_have_freed_value(const struct sim *sim, unsigned member, const struct kv_watch *watch, uint64_t index)
 {
 	size_t n;
 	const struct model_change *changes = model_changes(sim->checks->model, &n);
@@ -145,7 +146,7 @@ static void handle_rejection(struct sim *sim, unsigned member, struct watcher *w
 	struct replicator_status status;
 	replicator_get_status(from->replica, &status, sizeof status);
 	bool has_entry = kv_changes_begin(from->store) < page->begin && status.first_index <= page->begin;
-	if (page->begin > status.applied || (has_entry && !may_lack_value(sim, member, &watcher->watch, page->begin)))
+	if (page->begin > status.applied || (has_entry && !may_have_freed_value(sim, member, &watcher->watch, page->begin)))
 		sim_fail(sim, "member %u says that its history begins at %" PRIu64, member + 1, page->begin);
 	sim->counts.histories_short++;
 	watcher->rejections++;
@@ -214,7 +215,7 @@ static void begin(struct sim *sim, struct watcher *watcher, struct sim_random *r
 }
 
 /* A member that rejects a watch reports where its history begins. Checks that it can serve a watch from that position, unless it has
- * dropped a later value too. */
+ * also freed the value of a later put. */
 static void check_history_start(struct sim *sim, unsigned number, const struct watcher *watcher)
 {
 	const struct changes_source source = sim_changes_source(&sim->members[number]);
@@ -224,7 +225,7 @@ static void check_history_start(struct sim *sim, unsigned number, const struct w
 	size_t size = changes_write_page(&source, &copy.watch, sim->watchers->page);
 	if (size > 0)
 		handle_page(sim, number, &copy, sim->watchers->page, size);
-	if (size > 0 && copy.rejections > watcher->rejections && !may_lack_value(sim, number, &copy.watch, copy.told_begin))
+	if (size > 0 && copy.rejections > watcher->rejections && !may_have_freed_value(sim, number, &copy.watch, copy.told_begin))
 		sim_fail(sim, "member %u cannot report what follows entry %" PRIu64 ", where its history begins", number + 1,
 			 watcher->told_begin);
 }

@@ -437,12 +437,12 @@ static void handle_drop(struct held_key *key, const struct own_outcome *outcome)
 	if (hold == NULL)
 		return;
 	bool is_released = result->status == KV_STEP_OK || hold->state == HOLD_RELEASING_AGAIN;
-	bool is_taken = result->status == KV_STEP_MISMATCH && result->revision != 0; /* A missing key fails the condition too. */
+	bool key_exists = result->revision != 0;
 	if (outcome->status == OWN_UNKNOWN)
 		hold->state = HOLD_RELEASING_AGAIN;
 	else if (outcome->status == OWN_REJECTED)
 		hold_fail(hold, &outcome->problem);
-	else if (is_taken)
+	else if (result->status == KV_STEP_MISMATCH && key_exists)
 		hold_answer(hold, ANSWER_VALUE, result->revision, result->value, result->value_size);
 	else
 		hold_answer(hold, is_released ? ANSWER_OK : ANSWER_NOT_FOUND, outcome->number, NULL, 0);

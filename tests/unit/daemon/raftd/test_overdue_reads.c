@@ -98,7 +98,7 @@ static void iterate(void)
 	} while (reads_wait_us(&leader.reads) == 0);
 }
 
-/* Passes the leader one frame, with a get for each letter of `keys`. Its replies may have twice LARGE_SIZE bytes. */
+/* Delivers a batch of gets to the leader. Each letter of `keys` is one key, and the batch may return 2 * LARGE_SIZE bytes of values. */
 static void receive_gets(const char *keys)
 {
 	struct client *client = clients_find(&leader.clients, 1);
@@ -186,7 +186,7 @@ static void waiting_reads_are_bounded_in_memory(void **state)
 	expect_replies(n, n - 1, 1);
 }
 
-/* The time that each read keeps must not reduce the backlog that fits into a client's share of the budget. */
+/* In 1.0, a client's memory budget holds 980,000 queued gets of a short key. This test fails if struct read_item grows. */
 static void a_client_may_queue_as_many_reads_as_in_1_0(void **state)
 {
 	enum { N_FRAMES = 980, N_GETS = 1000 };

@@ -743,7 +743,7 @@ static void a_release_that_overtakes_a_reply_does_not_make_a_client_wait(void **
 	teardown(&world);
 }
 
-/* The release can be the first to learn that the key is gone, because its own entry expires an overdue key. */
+/* A client releases a lock whose key is already gone, before the bridge's watch has reported that. The reply must be "not found". */
 static void the_release_of_a_vanished_key_names_no_holder(void **state)
 {
 	struct world world;
@@ -776,7 +776,6 @@ int main(void)
 		cmocka_unit_test(a_change_from_before_the_watch_is_found),
 		cmocka_unit_test(a_key_that_was_acquired_after_its_watch_began_is_not_checked),
 		cmocka_unit_test(a_reply_from_before_the_watch_does_not_make_a_client_wait),
-		cmocka_unit_test(the_release_of_a_vanished_key_names_no_holder),
 		cmocka_unit_test(a_reply_from_before_the_watch_does_not_hide_a_change),
 		cmocka_unit_test(a_renewal_is_not_confirmed_after_the_key_has_expired),
 		cmocka_unit_test(a_waiter_learns_of_changes_in_a_new_cluster),
@@ -789,6 +788,7 @@ int main(void)
 		cmocka_unit_test(without_members_a_client_gets_a_reply_in_time),
 		cmocka_unit_test(a_holders_read_that_waits_for_renewals_ends_within_two_timeouts),
 		cmocka_unit_test(a_release_that_overtakes_a_reply_does_not_make_a_client_wait),
+		cmocka_unit_test(the_release_of_a_vanished_key_names_no_holder),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
