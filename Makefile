@@ -9,7 +9,7 @@ PREFIX   ?= /usr/local
 SAN      ?=
 # CI sets this to -Werror. Elsewhere a warning of a newer compiler must not stop the build.
 WERROR   ?=
-PKGS     := libzmq libevent libsystemd libxxhash jansson ldns
+PKGS     := libzmq libevent libsystemd libxxhash libsodium jansson ldns
 PKGCONF  ?= pkg-config
 
 # A sanitizer build has its own object directory.
@@ -54,6 +54,7 @@ HTTP_LIBS  = $(eval HTTP_LIBS := $$(call pkg_libs,libevent_extra))$(HTTP_LIBS)
 SD_LIBS    = $(eval SD_LIBS := $$(call pkg_libs,libsystemd))$(SD_LIBS)
 JSON_LIBS  = $(eval JSON_LIBS := $$(call pkg_libs,jansson))$(JSON_LIBS)
 LDNS_LIBS  = $(eval LDNS_LIBS := $$(call pkg_libs,ldns))$(LDNS_LIBS)
+SODIUM_LIBS = $(eval SODIUM_LIBS := $$(call pkg_libs,libsodium))$(SODIUM_LIBS)
 CMOCKA_LIBS = $(eval CMOCKA_LIBS := $$(call pkg_libs,cmocka))$(CMOCKA_LIBS)
 # Debian 12 ships no .pc file for iniparser. Only programs can be linked with its static library.
 INI_LIBS   = -liniparser
@@ -106,7 +107,7 @@ define link
 $(call say,LINK $@)
 $(Q)$(CC) $(ALL_LDFLAGS) $(filter %.o,$^) $(filter %.a,$^) $(1) -o $@
 endef
-BASE_LIBS    = $(ZMQ_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread
+BASE_LIBS    = $(ZMQ_LIBS) $(SODIUM_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread
 SERVICE_LIBS = $(HTTP_LIBS) $(EVENT_LIBS) $(SD_LIBS) $(BASE_LIBS)
 
 $(OUT)/raftd: $(call obj,$(RAFTD)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
@@ -197,11 +198,14 @@ help:
 	@echo '  make bench ENCRYPTED=1        Compares an encrypted cluster with an unencrypted one.'
 	@echo '  make bench WATCHERS=1         Measures how soon a change reaches 1,000 watchers, and a quiet one beside a busy neighbour, also in etcd.'
 	@echo '  make bench DISTURBED=1        Measures the added latency during snapshots, joins, expiry and scans.'
-	@echo '  make bench FAILOVER=1         Measures how long clients wait for a new leader.'
+	@echo '  make bench FAILOVER=1         Measures how long clients wait for a new leader, and whether a distant member becomes it.'
+	@echo '  make bench SENTINEL=1         Counts lost writes and double grants of locks in raft-kv and in Redis with Sentinel. It needs root.'
+	@echo '  make bench LATENCY=1          Times one GET, one SET and a pipeline of both beside Redis, and with BASE beside another revision.'
 	@echo '  make bench FLEET=1            Measures what 1,000 played hosts and 20 real bridges cost the members, and whether failures end their locks.'
 	@echo '  make bench SYNC=1             Measures how soon raftctl sync reloads a service, and its memory, with up to 10,000 keys.'
 	@echo '  make bench BUSY=1             Counts leader changes and failed requests of raft-kv and etcd beside CPU and disk hogs.'
 	@echo '  make bench REDIS=1            Runs redis-benchmark on raft-kv and redis-server, and the same loads over the line protocol.'
+	@echo '  make bench CACHE=1            Compares the hit rate of a cache with that of Redis, and SETs into a full cache with those into an empty one.'
 	@echo '  make bench HTTP=1             Measures puts, gets and blocking queries through raft-http, and compares with Consul.'
 	@echo '  make bench DISCOVERY=1        Measures DNS queries and memory with up to 10,000 instances, and compares with Consul.'
 	@echo '  make bench-calls              Counts the system calls of a put, and of an idle cluster.'

@@ -8,6 +8,7 @@
  */
 #include "bridge/front/app_socket.h"
 #include "bridge/front/client.h"
+#include "bridge/front/diagnosis.h"
 #include "kv/client/links/membership.h"
 #include "kv/client/links/member_connections.h"
 #include "bridge/monitor.h"
@@ -336,6 +337,7 @@ static void read_again(struct bridge *bridge)
 	struct kv_membership configured;
 	config_watch_begin(&bridge->file, bridge->config_path);
 	bridge_reload(bridge->config_path, &bridge->config);
+	sockets_reload(bridge->clients);
 	read_keys(bridge);
 	member_connections_configure(bridge->wires);
 	membership_from_config(&bridge->config, &configured);
@@ -429,6 +431,8 @@ static int bridge_start(struct bridge *bridge)
 					  .pool = &bridge->pool,
 					  .engine = bridge->engine,
 					  .sockets = &bridge->sockets,
+					  .applications = app_socket_lookups,
+					  .diagnosis = diagnosis_functions,
 					  .connections_max = connections_max,
 					  .work_budget = CLIENTS_WORK_BUDGET,
 					  .random = random[1]};

@@ -1,11 +1,11 @@
-/* See monitor.h. docs/metrics.md lists the names; a test compares the two. */
+/* See monitor.h. docs/reference/metrics.md lists the names; a test compares the two. */
 #include "bridge/monitor.h"
 
 #include "kv/client/links/member_connections.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/config/config.h"
-#include "common/metrics/endpoint.h"
+#include "common/metrics/local.h"
 #include "common/metrics/process.h"
 #include "kv/dashboard/page.h"
 #include "common/service/service.h"
@@ -52,11 +52,12 @@ struct usage {
 
 struct monitor {
 	struct monitor_sources sources;
-	struct metrics_endpoint *endpoint;
+	struct metrics_endpoint *endpoint, *local;
 	struct metrics_histogram turns;
 	uint64_t turn_us_max;
 	uint64_t started_us;
-	bool serves;	    /* raft.conf has metrics_listen */
+	/* raft.conf has metrics_listen, or the local socket has had a request. Otherwise the bridge neither times its turns nor probes. */
+	bool serves;
 	struct event retry; /* the timer for the next attempt to open the endpoint */
 	bool failed;
 	uint64_t asks_ms; /* when the leader is asked next whether it still leads */
@@ -262,7 +263,8 @@ static void render_rejections(const struct monitor *monitor, struct metrics_text
 
 static void render(void *arg, struct metrics_text *text)
 {
-	const struct monitor *monitor = arg;
+	struct monitor *monitor = arg;
+	monitor->serves = true;
 	render_numbers(monitor, text);
 	render_rejections(monitor, text);
 	render_members(monitor, text);
@@ -353,6 +355,7 @@ static bool write_state(void *arg, struct metrics_text *text)
 				   .applications = &overview->applications,
 				   .event_log = &overview->story,
 				   .now_ms = clock_now_ms()};
+	monitor->serves = true;
 	if (overview->deadline_ms == 0)
 		overview_begin(monitor, state.now_ms);
 	if (!overview_is_complete(monitor, state.now_ms))
@@ -424,8 +427,10 @@ uint64_t monitor_end_turn(struct monitor *monitor, uint64_t begin_us, uint64_t n
 		report_usage(monitor, now_ms);
 	if (!monitor->serves)
 		return monitor->usage.wake_ms;
-	if (overview_is_complete(monitor, now_ms))
+	if (monitor->endpoint != NULL && overview_is_complete(monitor, now_ms))
 		metrics_endpoint_resume(monitor->endpoint);
+	if (monitor->local != NULL && overview_is_complete(monitor, now_ms))
+		metrics_endpoint_resume(monitor->local);
 	if (now_ms >= monitor->asks_ms) {
 		monitor->asks_ms = now_ms + ASK_MS;
 		engine_probe(monitor->sources.engine, now_ms);
@@ -452,9 +457,10 @@ static void observe(void *arg, int level, const char *event, const struct servic
 
 static bool check(void *arg, bool ready, struct metrics_text *text)
 {
-	const struct monitor *monitor = arg;
+	struct monitor *monitor = arg;
 	bool leader = has_leader(monitor), stopping = *monitor->sources.stopping;
 
+	monitor->serves = true;
 	metrics_line(text, "[+]loop: running");
 	if (!ready)
 		return true;
@@ -463,24 +469,29 @@ static bool check(void *arg, bool ready, struct metrics_text *text)
 	return leader && !stopping;
 }
 
+static struct metrics_endpoint_options endpoint_options(struct monitor *monitor)
+{
+	const struct config_listen *listen = &monitor->sources.config->bridge_metrics;
+	return (struct metrics_endpoint_options){.base = monitor->sources.base,
+						 .path = listen->path,
+						 .mode = SOCKET_MODE,
+						 .host = listen->host,
+						 .port = listen->port,
+						 .priority = 0, /* all have the same */
+						 .render = render,
+						 .check = check,
+						 .state = write_state,
+						 .files = page_files,
+						 .arg = monitor};
+}
+
 /* The address may come late after a boot, and clients are served without metrics, too: so it is tried again until it can be had. */
 static void open_endpoint(evutil_socket_t fd, short what, void *arg)
 {
 	static const struct timeval pause = {.tv_sec = 1};
 	char message[METRICS_MESSAGE_MAX] = "";
 	struct monitor *monitor = arg;
-	const struct config_listen *listen = &monitor->sources.config->bridge_metrics;
-	struct metrics_endpoint_options options = {.base = monitor->sources.base,
-						   .path = listen->path,
-						   .mode = SOCKET_MODE,
-						   .host = listen->host,
-						   .port = listen->port,
-						   .priority = 0, /* all have the same */
-						   .render = render,
-						   .check = check,
-						   .state = write_state,
-						   .files = page_files,
-						   .arg = monitor};
+	const struct metrics_endpoint_options options = endpoint_options(monitor);
 	(void)fd;
 	(void)what;
 	if (metrics_endpoint_open(&options, &monitor->endpoint, message) < 0) {
@@ -502,20 +513,21 @@ struct monitor *monitor_new(const struct monitor_sources *sources)
 	monitor->sources = *sources;
 	monitor->started_us = clock_us(CLOCK_MONOTONIC);
 	monitor->serves = listen->path[0] != '\0' || listen->host[0] != '\0';
-	if (monitor->serves) {
-		(void)event_assign(&monitor->retry, sources->base, -1, 0, open_endpoint, monitor); /* a timer cannot be invalid */
-		service_set_observer(observe, monitor);
+	(void)event_assign(&monitor->retry, sources->base, -1, 0, open_endpoint, monitor); /* a timer cannot be invalid */
+	service_set_observer(observe, monitor);
+	monitor->local = metrics_local_open(endpoint_options(monitor));
+	if (monitor->serves)
 		open_endpoint(-1, 0, monitor);
-	}
 	return monitor;
 }
 
 void monitor_free(struct monitor *monitor)
 {
-	if (monitor != NULL && monitor->serves) {
+	if (monitor != NULL) {
 		service_set_observer(NULL, NULL);
 		event_del(&monitor->retry);
 		metrics_endpoint_free(monitor->endpoint);
+		metrics_endpoint_free(monitor->local);
 	}
 	free(monitor);
 }

@@ -34,6 +34,7 @@ struct agent {
 	struct catalog_watch *watch;
 	struct check_environment checks;
 	struct drains *drains;
+	struct lost_services lost;
 	struct registry *registry;
 	struct link_queue app_list_link;
 	struct app_list *app_list;
@@ -83,6 +84,7 @@ static void on_tick(EVENT_ARGUMENTS)
 	registry_tick(agent->registry, now.monotonic_ms);
 	app_list_tick(agent->app_list, now.monotonic_ms);
 	drains_tick(agent->drains);
+	lost_services_tick(&agent->lost);
 	saved_copy_tick(&agent->saved_copy, now.monotonic_ms);
 	agent_monitor_tick(&agent->monitor, now);
 }
@@ -182,6 +184,8 @@ static void create_registry(struct agent *agent, uint64_t now_ms)
 	agent->app_list = app_list_new(agent->registry, (struct app_list_port){link_queue_request, &agent->app_list_link});
 	agent->files = (struct service_files){.folder = agent->options.services_folder, .registry = agent->registry};
 	reload(agent, now_ms);
+	lost_services_load(&agent->lost, agent->registry, agent->options.state_folder, agent->options.runtime_folder,
+			   agent->token.is_first_start);
 }
 
 static void create_monitor(struct agent *agent, struct agent_time now)
@@ -196,6 +200,7 @@ static void create_monitor(struct agent *agent, struct agent_time now)
 		.units = agent->checks.units,
 		.files = &agent->files,
 		.drains = agent->drains,
+		.lost = &agent->lost,
 		.dns = agent->sockets.dns,
 	};
 	agent_monitor_start(&agent->monitor, now);
@@ -259,6 +264,7 @@ static int run(struct agent *agent)
 	if (agent->stop.is_shutdown)
 		clear_runtime_folder(agent);
 	drains_free(agent->drains);
+	lost_services_flush(&agent->lost);
 	saved_copy_flush(&agent->saved_copy);
 	if (r < 0)
 		return EX_IOERR;

@@ -1,4 +1,4 @@
-/* The agent's command line. docs/raft-agent.md describes the options. */
+/* The agent's command line. docs/reference/raft-agent.md describes the options. */
 #ifndef RAFT_KV_BRIDGE_AGENT_OPTIONS_H
 #define RAFT_KV_BRIDGE_AGENT_OPTIONS_H
 

@@ -75,6 +75,17 @@ static struct kv_user identify_user(const struct socket_listener *listener, int 
 	return (struct kv_user){.application = name, .application_size = (uint8_t)strlen(name), .uid = peer.uid, .has_uid = has_uid};
 }
 
+const struct client_rejection *client_check_listener_limit(const struct socket_listener *listener)
+{
+	if (listener->n_connections < listener->connections_max)
+		return NULL;
+	service_log_lasting(LOG_WARNING, "too-many-connections", NULL,
+			    listener->by_group ? "rejected a connection: %u are open, which is the limit of the application %s"
+					       : "rejected a connection: %u are open, which is connections_max of [socket %s]",
+			    listener->connections_max, listener->space.name);
+	return listener->by_group ? &too_many_of_application : &client_too_many;
+}
+
 /* Returns NULL if the connection is within the limits, and otherwise logs its rejection. */
 static const struct client_rejection *check_limits(const struct bridge_clients *clients, const struct socket_listener *listener)
 {
@@ -86,13 +97,7 @@ static const struct client_rejection *check_limits(const struct bridge_clients *
 						      : "connections_max");
 		return lacks_descriptors ? &too_many_files : &client_too_many;
 	}
-	if (listener->n_connections < listener->connections_max)
-		return NULL;
-	service_log_lasting(LOG_WARNING, "too-many-connections", NULL,
-			    listener->by_group ? "rejected a connection: %u are open, which is the limit of the application %s"
-					       : "rejected a connection: %u are open, which is connections_max of [socket %s]",
-			    listener->connections_max, listener->space.name);
-	return listener->by_group ? &too_many_of_application : &client_too_many;
+	return client_check_listener_limit(listener);
 }
 
 void client_admit(struct bridge_clients *clients, struct socket_listener *listener, int fd)

@@ -1,9 +1,6 @@
 /*
- * Serves the socket that all applications of `raftctl app` share. Everybody can connect to it. The client's group selects an application,
- * and the cluster's table gives that application's rights.
- *
- * The bridge fetches the table from the leader when a client belongs to an application that it does not know, and that client waits for
- * the reply. From then on the bridge polls for changes. Without a leader it keeps the table that it has.
+ * Serves the applications of `raftctl app`. Everybody can connect to the socket and to the port that they share. At the socket, the
+ * client's group selects an application, and at the port its password does. The cluster's table gives that application's rights.
  */
 #ifndef RAFT_KV_BRIDGE_FRONT_APP_SOCKET_H
 #define RAFT_KV_BRIDGE_FRONT_APP_SOCKET_H
@@ -23,7 +20,9 @@ struct local_app {
 struct app_socket *app_socket_new(struct bridge_clients *clients); /* Returns NULL if out of memory. */
 void app_socket_free(struct app_socket *apps);			   /* Call this after the engine is freed. Accepts NULL. */
 
-/* Takes over a new connection. */
+extern const struct resp_applications app_socket_lookups; /* for clients_options.applications */
+
+/* Takes over a new connection at the socket. */
 void app_socket_accept(struct app_socket *apps, int fd);
 /* Receives a reply to engine_ask. Returns false if the query came from another module. */
 bool app_socket_reply(struct app_socket *apps, uint64_t id, const struct kv_answer_body *answer);

@@ -22,6 +22,27 @@ void client_mark_dirty(struct bridge_client *client)
 	STAILQ_INSERT_TAIL(&client->clients->dirty, client, dirty);
 }
 
+struct client_wait *client_wait_begin(struct client_waits *waits, struct bridge_client *client, uint64_t deadline_ms)
+{
+	struct client_wait *wait = memory_get(sizeof *wait);
+	if (wait == NULL)
+		return NULL;
+	*wait = (struct client_wait){.client = client, .deadline_ms = deadline_ms};
+	TAILQ_INSERT_TAIL(&waits->queue, wait, entry);
+	waits->n++;
+	return wait;
+}
+
+void client_wait_end(struct client_waits *waits, struct client_wait **wait)
+{
+	if (*wait == NULL)
+		return;
+	TAILQ_REMOVE(&waits->queue, *wait, entry);
+	waits->n--;
+	memory_free(*wait);
+	*wait = NULL;
+}
+
 /* Connections ------------------------------------------------------------------------------------------ */
 
 void client_watch(struct bridge_client *client, short what)
@@ -89,7 +110,8 @@ bool client_may_read_ahead(const struct bridge_client *client)
 	 * avoids many tiny reads. */
 	size_t max = client->input_blocked ? CLIENT_AHEAD_MAX / 2 : CLIENT_AHEAD_MAX;
 	bool keeps = (client->codec_state.codec->writes_first && client->in.len < max) || client->in.len < client->stall.input_max;
-	return client->out.len > 0 && !client_input_has_ended(client) && (keeps || client->state == CLIENT_QUITTING);
+	return client->out.len > 0 && client->login_wait == NULL && !client_input_has_ended(client) &&
+	       (keeps || client->state == CLIENT_QUITTING);
 }
 
 void client_release_input(struct bridge_client *client)
@@ -112,6 +134,8 @@ void client_free(struct bridge_client *client)
 	if (client->codec_state.codec->end != NULL)
 		client->codec_state.codec->end(&client->codec_state);
 	stream_free(client->stream);
+	client_wait_end(&clients->login_waits, &client->login_wait);
+	client_wait_end(&clients->table_waits, &client->table_wait);
 	if (client->is_ready)
 		TAILQ_REMOVE(&clients->ready, client, ready);
 	if (client->is_dirty)
@@ -126,6 +150,25 @@ void client_free(struct bridge_client *client)
 	memory_free(client);
 }
 
+void client_copy_rights(struct bridge_client *client)
+{
+	client->codec_state.may_flush = client->listener->may_flush;
+	client->codec_state.forbids_flush = client->listener->forbids_flush;
+	client->codec_state.flush_advice = client->listener->flush_advice;
+}
+
+/* The oldest client makes way for a new one, so that idle connections cannot keep out the clients that have a password. It is
+ * freed at once, because a burst of connections would otherwise fill connections_max within one event loop iteration. */
+static void await_login(struct bridge_client *client)
+{
+	struct client_waits *waits = &client->clients->login_waits;
+	if (waits->n > 0 && waits->n >= client->clients->options.connections_max / LOGIN_SHARE)
+		client_free(TAILQ_FIRST(&waits->queue)->client);
+	client->login_wait = client_wait_begin(waits, client, clock_now_ms() + LOGIN_TIMEOUT_MS);
+	if (client->login_wait == NULL)
+		client_kill(client);
+}
+
 bool client_new(struct bridge_clients *clients, struct socket_listener *listener, int fd, struct kv_user user)
 {
 	struct bridge_client *client = memory_zero(1, sizeof *client);
@@ -138,17 +181,20 @@ bool client_new(struct bridge_clients *clients, struct socket_listener *listener
 	client->user = user;
 	client->clients = clients;
 	client->listener = listener;
+	client->is_tcp = listener->redis;
 	client->is_new = !listener->redis;
 	client->codec_state = (struct codec_state){.codec = listener->redis ? resp_codec(clients->resp) : &clients->line.codec,
 						   .space = &listener->space,
 						   .guarded = listener->redis,
-						   .may_flush = listener->may_flush,
-						   .flush_advice = listener->flush_advice};
+						   .by_password = listener->by_password};
+	client_copy_rights(client);
 	client->fd = fd;
 	TAILQ_INSERT_TAIL(&clients->all, client, all);
 	clients->n++;
 	listener->n_connections++;
 	clients->accepted++;
 	client_watch(client, EV_READ);
+	if (listener->by_password)
+		await_login(client);
 	return true;
 }

@@ -23,7 +23,7 @@ struct bridge_clients;
 /* The listening sockets, which systemd passes or raft.conf describes ---------------------------------- */
 
 #define REDIS_PASSWORD_MAX 512u
-#define SOCKETS_MAX 128u /* the limit for listening sockets; one socket unit may pass several */
+#define SOCKETS_MAX 130u /* the limit for listening sockets; one socket unit may pass several */
 
 enum socket_file_state { SOCKET_FILE_OURS, SOCKET_FILE_MISSING, SOCKET_FILE_REPLACED, SOCKET_FILE_UNKNOWN };
 
@@ -36,15 +36,17 @@ struct socket_file {
 };
 
 struct socket_listener {
-	int fd; /* a non-blocking listening socket; negative while the TCP port of the setting redis_listen cannot be opened */
+	int fd; /* a non-blocking listening socket; negative while a TCP port is closed */
 	struct key_space space;
 	uint32_t connections_max; /* the limit for this socket; the bridge's overall limit applies as well */
 	const char *path;	  /* the socket file that sockets_close removes; NULL if this process made none */
 	struct socket_file file;
-	bool redis;	/* this is the TCP socket, which serves only the Redis protocol */
-	bool by_group;	/* the client's group selects its application (app_socket.h) */
-	bool may_flush; /* FLUSHALL and FLUSHDB are allowed */
-	/* See struct codec_state. */
+	bool redis;	  /* this is a TCP socket, which serves only the Redis protocol */
+	bool by_password; /* this is the applications' port, where the client's password selects its application */
+	bool by_group;	  /* the client's group selects its application (app_socket.h) */
+	bool may_flush;	  /* FLUSHALL and FLUSHDB are allowed */
+	/* See struct codec_state for these two. */
+	bool forbids_flush;
 	const char *flush_advice;
 	char rejection[200]; /* if not "", every client gets this error and is disconnected */
 	struct event event;
@@ -59,8 +61,14 @@ struct sockets {
 	const struct config *config;
 	const char *config_path;
 	struct app_socket *apps; /* sockets_serve creates this */
+	/* The TCP ports are elements of `listeners`. The applications' port exists even while app_listen is off, because a reload can open
+	 * it, and because its connections outlive its descriptor. */
+	struct socket_listener *redis_port; /* NULL if redis_listen is off */
+	struct socket_listener *app_port;
+	const char *redis_port_error; /* why the last attempt to open redis_listen has failed, or "" */
+	int app_port_error;	      /* the errno of the last attempt to open app_listen, or 0 */
 	struct event accept_retry;
-	struct event open_retry;  /* a timer that retries opening the address redis_listen */
+	struct event open_retry;  /* a timer that retries opening the TCP ports */
 	struct event check_timer; /* a timer that checks for deleted socket files and for deadlocked clients */
 	struct event drain_timer; /* While the bridge stops, this timer checks whether the clients have read their last replies. */
 	struct socket_listener listeners[SOCKETS_MAX];
@@ -72,7 +80,9 @@ struct sockets {
 int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *app_path, const char *config_path)
 	__attribute__((warn_unused_result));
 bool sockets_serve(struct bridge_clients *clients); /* Begins to accept connections. Returns false if out of memory. */
-void sockets_close(struct sockets *sockets);	    /* Closes the listening sockets. Call this after event_base_free. */
+/* Opens, moves or closes the applications' port after app_listen has changed. Established connections stay open. */
+void sockets_reload(struct bridge_clients *clients);
+void sockets_close(struct sockets *sockets); /* Closes the listening sockets. Call this after event_base_free. */
 
 /* Connections ----------------------------------------------------------------------------------------- */
 
@@ -81,12 +91,20 @@ void sockets_close(struct sockets *sockets);	    /* Closes the listening sockets
  * per 128 bytes. */
 #define CLIENTS_WORK_BUDGET 16384u
 
+/* The functions of diagnosis.h, which make system calls. The simulator leaves them NULL. */
+struct clients_diagnosis {
+	void (*record_ignored_select)(struct codec_state *codec_state, int64_t database);
+	const char *(*write_reply)(void *clients);
+};
+
 struct clients_options {
 	struct event_base *base;
 	struct pool *pool;
 	struct engine *engine; /* The engine must have been created with clients_stream_events. */
 	const struct config *config;
 	struct sockets *sockets; /* the listening sockets, at least one; clients_free does not close them */
+	struct resp_applications applications;
+	struct clients_diagnosis diagnosis;
 	uint32_t connections_max;
 	uint32_t work_budget; /* after this much work in an event loop iteration, further requests wait for the next event loop iteration */
 	uint64_t random;

@@ -16,6 +16,8 @@ int clients_new(const struct clients_options *options, struct bridge_clients **r
 	TAILQ_INIT(&clients->all);
 	TAILQ_INIT(&clients->ready);
 	STAILQ_INIT(&clients->dirty);
+	TAILQ_INIT(&clients->login_waits.queue);
+	TAILQ_INIT(&clients->table_waits.queue);
 	clients->shared = memory_get(SHARED_SIZE);
 	if (clients->shared == NULL || !codecs_start(clients)) {
 		memory_free(clients->shared);

@@ -45,7 +45,7 @@ static void describe(void *arg, const struct codec_state *codec_state, struct re
 		(const struct bridge_client *)(const void *)((const uint8_t *)codec_state - offsetof(struct bridge_client, codec_state));
 	(void)arg;
 	*ret_connection = (struct resp_connection){.unread = client->out.capacity, .idle_ms = clock_now_ms() - client->read_ms};
-	if (client->listener->redis) {
+	if (client->is_tcp) {
 		client_socket_address(client->fd, true, ret_connection->address);
 		client_socket_address(client->fd, false, ret_connection->local_address);
 	}
@@ -53,10 +53,8 @@ static void describe(void *arg, const struct codec_state *codec_state, struct re
 
 static void push(void *arg, struct codec_state *codec_state, const void *bytes, size_t size)
 {
-	struct bridge_client *client =
-		(struct bridge_client *)(void *)((uint8_t *)codec_state - offsetof(struct bridge_client, codec_state));
 	(void)arg;
-	client_push(client, bytes, size);
+	client_push(client_of_codec(codec_state), bytes, size);
 }
 
 static void warn(enum resp_warning warning, const char *text)
@@ -84,11 +82,15 @@ bool codecs_start(struct bridge_clients *clients)
 				       .subscribe = client_notify_subscribe,
 				       .describe = describe,
 				       .warn = warn,
+				       .record_ignored_select = clients->options.diagnosis.record_ignored_select,
+				       .applications = clients->options.applications,
 				       .arg = clients,
 				       .password = clients->options.sockets->redis_password};
 	line_protocol_init(&clients->line);
 	clients->line.is_redis_name = resp_is_command;
 	clients->line.cluster_name = clients->options.config->cluster_name;
+	clients->line.diagnose = clients->options.diagnosis.write_reply;
+	clients->line.diagnose_arg = clients;
 	clients->resp = resp_new(&options);
 	return clients->resp != NULL;
 }

@@ -76,7 +76,7 @@ static bool has_timed_out(const struct bridge_client *client)
 	socklen_t size = sizeof info;
 	if (client->stall.seconds <= CLOSE_AFTER_S)
 		return false;
-	if (!client->listener->redis || getsockopt(client->fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0)
+	if (!client->is_tcp || getsockopt(client->fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0)
 		return true;
 	return client->stall.seconds > CLOSE_AFTER_S + min_u64(info.tcpi_bytes_acked, RECEIVE_BUFFER_MAX) / SLOW_READ_BYTES_PER_S;
 }
@@ -87,7 +87,7 @@ static void log_deadlock(const struct bridge_client *client)
 	char who[RESP_ADDRESS_SIZE] = "an unknown client";
 	struct ucred peer;
 	socklen_t size = sizeof peer;
-	if (client->listener->redis)
+	if (client->is_tcp)
 		client_socket_address(client->fd, true, who);
 	else if (getsockopt(client->fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0)
 		(void)snprintf(who, sizeof who, "user %u, process %d", peer.uid, (int)peer.pid);

@@ -5,7 +5,12 @@
  *     clients.c                           resumes and flushes the connections in each event loop iteration
  *     stop.c*                             ends the connections when the bridge stops
  *     listen.c*                           accepts connections
- *     app_socket.c*                       finds the application of a client at the shared socket, and follows the cluster's table
+ *     diagnosis.c*                        describes the TCP ports and the clients that ignore a rejected SELECT, for raftctl
+ *     tcp_listen.c*                       opens the TCP ports
+ *     app_socket.c*                       finds the application of a client at the shared socket
+ *     app_login.c*                        finds the application of a client at the shared port
+ *     app_rights.c*                       gives each application its rights, and disconnects clients that lose them
+ *     app_table.c                         follows the cluster's table of applications
  *     admit.c*                            admits a connection within the limits, or rejects it
  *     deadlock.c*                         closes the connections of clients that keep sending and never read
  *     socket_events.c*  stream_events.c   handle the callbacks of libevent and of the engine
@@ -55,6 +60,11 @@
 /* An event mask that polls a socket only for the client's disconnection. A disconnection releases the keys that the client holds, and
  * ends its watch. */
 #define WATCH_GONE EV_ET
+/* A client of the applications' port must authenticate within this time, and within this many bytes of requests. Such clients may use a
+ * quarter of the connections, beyond which the oldest of them is closed. */
+#define LOGIN_TIMEOUT_MS 10000u
+#define LOGIN_BYTES_MAX 4096u
+#define LOGIN_SHARE 4u
 #define CHECK_INTERVAL_S 2u /* the interval between checks for deleted socket files and for deadlocked clients */
 
 /* The life of a connection. The state only advances, and may skip steps. */
@@ -90,13 +100,34 @@ struct client_stall {
 	uint32_t input_max; /* the raised limit for buffered input, or 0 until deadlock.c raises it */
 };
 
+/* A client that waits for something until a deadline. */
+struct client_wait {
+	TAILQ_ENTRY(client_wait) entry;
+	struct bridge_client *client;
+	uint64_t deadline_ms;
+	uint64_t query;	 /* for the table: the reply to this query, or to a later one, ends the wait */
+	size_t consumed; /* for a login: the bytes of the client's requests so far */
+};
+
+/* All waits of a queue have the same timeout, so their deadlines ascend. */
+struct client_waits {
+	TAILQ_HEAD(, client_wait) queue;
+	uint32_t n;
+};
+
+/* How the wait of the client's present request for the table of applications has ended. */
+enum table_outcome { TABLE_NOT_AWAITED, TABLE_FRESH, TABLE_UNAVAILABLE };
+
 /* Keep this struct small, because there may be many thousands of idle connections. */
 struct bridge_client {
 	TAILQ_ENTRY(bridge_client) all;
 	TAILQ_ENTRY(bridge_client) ready;  /* entry in the queue clients->ready, while is_ready is set */
 	STAILQ_ENTRY(bridge_client) dirty; /* entry in the queue clients->dirty, while is_dirty is set */
 	struct bridge_clients *clients;
-	struct socket_listener *listener; /* the socket that accepted this connection */
+	struct socket_listener *listener; /* the socket that accepted this connection, or the listener of its application */
+	struct client_wait *login_wait;	  /* This is set until a client of the applications' port has authenticated. */
+	struct client_wait *table_wait;	  /* While this is set, the next request waits for the table of applications. */
+	uint64_t password_id; /* the first bytes of the hash of the application's password with which the client has authenticated */
 	struct stream *stream;
 	struct kv_user user;
 	struct codec_state codec_state;
@@ -106,6 +137,8 @@ struct bridge_client {
 	enum client_state state : 3;
 	enum client_input input : 2;
 	enum client_peer peer : 2;
+	enum table_outcome table_outcome : 2;
+	bool is_tcp : 1;
 	bool is_new : 1; /* the client's protocol is not known yet */
 	bool is_ready : 1;
 	bool is_dirty : 1;
@@ -177,6 +210,7 @@ struct bridge_clients {
 	size_t input_bytes;
 	size_t output_bytes;
 	struct rejected_client rejected[REJECTED_MAX];
+	struct client_waits login_waits, table_waits;
 	uint32_t n_undecided;		  /* connections that wait for the table of applications; `n` does not count them */
 	bool lacked_input, lacked_output; /* clients may be waiting because INPUT_BYTES_AHEAD, or OUTPUT_BYTES_SCARCE, was reached */
 	/* The bytes still held by connections that were closed because memory is short. These bytes are freed at the end of this event loop
@@ -234,6 +268,8 @@ void client_admit(struct bridge_clients *clients, struct socket_listener *listen
 /* Rejects a connection on a Unix socket. `rejection` must be static. */
 void client_turn_away(struct bridge_clients *clients, int fd, const struct client_rejection *rejection);
 extern const struct client_rejection client_too_many;
+/* Returns NULL if the socket or the application may have another connection, and otherwise logs the rejection. */
+const struct client_rejection *client_check_listener_limit(const struct socket_listener *listener);
 
 /* codecs.c */
 bool codecs_start(struct bridge_clients *clients); /* Returns false if out of memory. */
@@ -295,6 +331,10 @@ void clients_limit_memory(struct bridge_clients *clients);
 /* client.c */
 /* Creates a client for an accepted connection. Returns false if out of memory, and then leaves `fd` open. */
 bool client_new(struct bridge_clients *clients, struct socket_listener *listener, int fd, struct kv_user user);
+void client_copy_rights(struct bridge_client *client); /* Passes the rights of the client's listener to its codec. */
+/* Appends a wait to the queue. Returns NULL if out of memory. */
+struct client_wait *client_wait_begin(struct client_waits *waits, struct bridge_client *client, uint64_t deadline_ms);
+void client_wait_end(struct client_waits *waits, struct client_wait **wait); /* Frees *wait unless it is NULL, and sets it to NULL. */
 void client_mark_ready(struct bridge_client *client);
 void client_mark_dirty(struct bridge_client *client);
 /* Sets the events for which the socket is polled: EV_READ, EV_WRITE, both or neither. With neither, a client that holds or watches keys
@@ -321,6 +361,11 @@ void client_release_input(struct bridge_client *client);
 void client_release_output(struct bridge_client *client);
 void client_free(struct bridge_client *client);
 
+static inline struct bridge_client *client_of_codec(struct codec_state *codec_state)
+{
+	return (struct bridge_client *)(void *)((uint8_t *)codec_state - offsetof(struct bridge_client, codec_state));
+}
+
 static inline bool client_is_dead(const struct bridge_client *client)
 {
 	return client->state >= CLIENT_DROPPED;
@@ -335,7 +380,7 @@ static inline bool client_input_has_ended(const struct bridge_client *client)
  * TCP cannot tell a close from a half-close. */
 static inline bool client_leaves_at_end(const struct bridge_client *client)
 {
-	return client->listener->redis;
+	return client->is_tcp;
 }
 
 #endif

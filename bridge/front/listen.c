@@ -2,161 +2,31 @@
 #include "bridge/front/internal.h"
 
 #include "bridge/front/app_socket.h"
+#include "bridge/front/tcp_listen.h"
 #include "common/base/assert.h"
 #include "common/base/unix_socket.h"
-#include "common/keys/keys.h"
+#include "common/config/address.h"
 #include "common/service/service.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
-#include <sys/stat.h>
+#include <sys/socket.h>
 #include <syslog.h>
 #include <unistd.h>
 
-#define PASSWORD_FILE "redis.password"
-#define NO_PASSWORD "#no-file" /* the credential that raft-bridge.service passes when there is no password file */
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define MAIN_UNIT "raft-bridge.socket"
 #define APP_SOCKET_NAME "@applications" /* FileDescriptorName= of raft-app.socket */
+/* The name of the applications' port in systemd's descriptor store. No section [socket NAME] can have it, and it does not end in ".socket",
+ * so a bridge of release 1.0 that inherits the port rejects its clients. */
+#define APP_PORT_NAME "@app_listen"
+#define N_TCP_PORTS 2u
 #define ACCEPTS_PER_ITERATION 64u
-#define OPEN_PAUSE_S 1 /* the interval between attempts to open the address redis_listen */
+#define OPEN_PAUSE_S 1 /* the interval between attempts to open a TCP port */
 /* Accepting pauses this long when descriptors or memory are short. The listening socket stays readable, so the loop would otherwise
  * spin. */
 #define ACCEPT_PAUSE_US 100000
-
-/* The password of redis_listen ------------------------------------------------------------------------ */
-
-/* Finds the password file: systemd's credential, or else the file in private/ beside raft.conf. Returns false if the path is too long. */
-static bool find_file(const char *config_path, char path[KEY_PATH_SIZE], bool *ret_guarded)
-{
-	const char *credentials = getenv("CREDENTIALS_DIRECTORY");
-	*ret_guarded = false;
-	if (credentials != NULL) {
-		int size = snprintf(path, KEY_PATH_SIZE, "%s/" PASSWORD_FILE, credentials);
-		*ret_guarded = size > 0 && (size_t)size < KEY_PATH_SIZE && access(path, F_OK) == 0;
-	}
-	return *ret_guarded || key_path(config_path, "private/" PASSWORD_FILE, path) != NULL;
-}
-
-/* Reads the password from the first line of its file. An empty line is an error, because an operator who created the file does not
- * expect the port to be open without a password. */
-static int read_password(const char *config_path, char password[REDIS_PASSWORD_MAX + 1])
-{
-	char path[KEY_PATH_SIZE], text[REDIS_PASSWORD_MAX + 2];
-	struct stat st;
-	bool guarded;
-	password[0] = '\0';
-	if (!find_file(config_path, path, &guarded))
-		return -ENAMETOOLONG;
-	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
-	if (fd < 0 && errno == ENOENT)
-		return 0;
-	/* Error messages should name the password file in private/, and not systemd's copy of that file (the credential). */
-	if (guarded && key_path(config_path, "private/" PASSWORD_FILE, path) == NULL)
-		path[0] = '\0';
-	ssize_t size = fd < 0 || fstat(fd, &st) < 0 ? -1 : read(fd, text, sizeof text - 1);
-	int error = errno;
-	if (fd >= 0)
-		(void)close(fd); /* the file was only read, so an error does not matter */
-	if (size < 0) {
-		service_log_lasting(LOG_ERR, "redis-password", NULL, "cannot read %s: %s", path, strerror(error));
-		return -error;
-	}
-	if (!guarded && (st.st_mode & 077) != 0) {
-		service_log_lasting(LOG_ERR, "redis-password", NULL, "other users can read the password in %s; run chmod 600 %s", path,
-				    path);
-		return -EPERM;
-	}
-	text[size] = '\0';
-	const char *line = text + (strncmp(text, BYTE_ORDER_MARK, 3) == 0 ? 3 : 0);
-	size_t length = strcspn(line, "\r\n");
-	if (length > REDIS_PASSWORD_MAX) {
-		service_log_lasting(LOG_ERR, "redis-password", NULL, "the password in %s is longer than %u bytes", path,
-				    REDIS_PASSWORD_MAX);
-		return -EINVAL;
-	}
-	if (length == 0) {
-		service_log_lasting(LOG_ERR, "redis-password", NULL,
-				    "the first line of %s is empty; write a password there, and restart the bridge", path);
-		return -EINVAL;
-	}
-	if (line[0] == '#' && (line[1] == ' ' || line[1] == '\t')) {
-		service_log_lasting(LOG_ERR, "redis-password", NULL, "the first line of %s looks like a comment; it must be the password",
-				    path);
-		return -EINVAL;
-	}
-	if (guarded && strcmp(text, NO_PASSWORD) == 0)
-		return 0;
-	memcpy(password, line, length);
-	password[length] = '\0';
-	return 0;
-}
-
-/* The address of redis_listen ------------------------------------------------------------------------- */
-
-union address {
-	struct sockaddr any;
-	struct sockaddr_in v4;
-	struct sockaddr_in6 v6;
-};
-
-/* Returns the size of the address, or 0 if the host is not a numeric address. */
-static socklen_t make_address(const struct config_listen *listen, union address *address)
-{
-	memset(address, 0, sizeof *address);
-	if (inet_pton(AF_INET, listen->host, &address->v4.sin_addr) == 1) {
-		address->v4.sin_family = AF_INET;
-		address->v4.sin_port = htons(listen->port);
-		return sizeof address->v4;
-	}
-	if (inet_pton(AF_INET6, listen->host, &address->v6.sin6_addr) == 1) {
-		address->v6.sin6_family = AF_INET6;
-		address->v6.sin6_port = htons(listen->port);
-		return sizeof address->v6;
-	}
-	return 0;
-}
-
-static bool is_loopback(const union address *address)
-{
-	if (address->any.sa_family == AF_INET)
-		return ntohl(address->v4.sin_addr.s_addr) >> 24 == 127;
-	return IN6_IS_ADDR_LOOPBACK(&address->v6.sin6_addr);
-}
-
-/* Returns the listening descriptor, or logs and returns a negative errno. Without a password, only a loopback address is allowed. */
-static int redis_listen_open(struct sockets *sockets)
-{
-	const struct config_listen *listen_at = &sockets->config->redis_listen;
-	union address address;
-	socklen_t size = make_address(listen_at, &address);
-	int on = 1;
-	int r = read_password(sockets->config_path, sockets->redis_password);
-	if (r < 0)
-		return r;
-	if (size > 0 && sockets->redis_password[0] == '\0' && !is_loopback(&address)) {
-		service_log_lasting(LOG_ERR, "redis-password", NULL,
-				    "redis_listen = %s would let other hosts connect without a password; write one to private/%s next to "
-				    "%s, and restart the bridge",
-				    listen_at->host, PASSWORD_FILE, sockets->config_path);
-		return -EPERM;
-	}
-	int fd = size == 0 ? -1 : socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 && bind(fd, &address.any, size) == 0 &&
-	    listen(fd, SOMAXCONN) == 0)
-		return fd;
-	r = size == 0 ? -EINVAL : -errno;
-	service_log_lasting(LOG_ERR, "redis-listen", NULL, "cannot listen for Redis clients at %s, port %u: %s%s", listen_at->host,
-			    listen_at->port, strerror(-r),
-			    r == -EADDRINUSE ? "; redis-server may be using the port. 'ss -ltnp' shows which program does" : "");
-	if (fd >= 0)
-		close(fd);
-	return r;
-}
 
 /* Without systemd --------------------------------------------------------------------------------------- */
 
@@ -189,6 +59,7 @@ static struct socket_listener *add_listener(struct sockets *sockets, const struc
 	struct socket_listener *listener = &sockets->listeners[sockets->n++];
 	*listener = (struct socket_listener){
 		.fd = fd, .space = key_space_all, .connections_max = UINT32_MAX, .path = path, .may_flush = config->redis_flush == 1};
+	listener->forbids_flush = config->redis_flush == 0;
 	socket_file_record(&listener->file, fd);
 	return listener;
 }
@@ -198,8 +69,10 @@ static void restrict_listener(struct socket_listener *listener, const struct con
 	key_space_init(&listener->space, socket->name, (const uint8_t *)socket->prefix, strlen(socket->prefix),
 		       socket->access == CONFIG_ACCESS_WRITE);
 	listener->connections_max = socket->connections_max;
-	if (socket->redis_flush != CONFIG_AS_IN_BRIDGE)
-		listener->may_flush = socket->redis_flush != 0;
+	if (socket->redis_flush == CONFIG_AS_IN_BRIDGE)
+		return;
+	listener->may_flush = socket->redis_flush != 0;
+	listener->forbids_flush = !listener->may_flush;
 }
 
 /* Returns the section [socket NAME], or NULL. */
@@ -268,21 +141,54 @@ static int open_own(struct sockets *sockets, const struct config *config, const 
 	return 0;
 }
 
+/* Removes the applications' port from the passed sockets. Returns its descriptor, or -1 if systemd has not stored it. */
+static int extract_stored_port(struct service_socket *passed, int *n_passed)
+{
+	int fd = -1, n_others = 0;
+	for (int k = 0; k < *n_passed; k++) {
+		if (strcmp(passed[k].name, APP_PORT_NAME) != 0)
+			passed[n_others++] = passed[k];
+		else if (fd < 0)
+			fd = passed[k].fd;
+		else
+			(void)close(passed[k].fd);
+	}
+	*n_passed = n_others;
+	return fd;
+}
+
+/* A TCP port that cannot be opened is tried again later, and the other sockets are served meanwhile. */
+static void add_tcp_ports(struct sockets *sockets, const struct config *config, int stored_fd)
+{
+	if (config->redis_listen.port != 0) {
+		sockets->redis_port = add_listener(sockets, config, redis_listen_open(sockets), NULL);
+		sockets->redis_port->redis = true;
+	}
+	sockets->app_port = add_listener(sockets, config, stored_fd, NULL);
+	sockets->app_port->redis = true;
+	sockets->app_port->by_password = true;
+	sockets->app_port->may_flush = false;
+	sockets->app_port->space.may_write = false;
+}
+
 int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *app_path, const char *config_path)
 {
 	struct service_socket passed[SOCKETS_MAX];
-	_Static_assert(CONFIG_SOCKETS_MAX < SOCKETS_MAX, "the array also holds the main socket");
+	_Static_assert(CONFIG_SOCKETS_MAX + 2 + N_TCP_PORTS <= SOCKETS_MAX,
+		       "the array also holds the main socket and the applications' socket");
 	sockets->n = 0;
 	sockets->config = config;
 	sockets->config_path = config_path;
-	int n = service_listen_sockets(passed, SOCKETS_MAX - 1);
+	sockets->redis_port_error = "";
+	int n = service_listen_sockets(passed, SOCKETS_MAX - N_TCP_PORTS);
 	if (n < 0)
 		return n;
+	const int stored_fd = extract_stored_port(passed, &n);
 	if (n > 0)
 		adopt_passed(sockets, config, passed, (unsigned)n);
 	int r = n == 0 ? open_own(sockets, config, path, app_path) : 0;
-	if (r == 0 && config->redis_listen.port != 0) /* if this socket cannot be opened, the others are still served */
-		add_listener(sockets, config, redis_listen_open(sockets), NULL)->redis = true;
+	if (r == 0)
+		add_tcp_ports(sockets, config, stored_fd);
 	return r;
 }
 
@@ -349,30 +255,95 @@ static void on_listener(evutil_socket_t listen_fd, short what, void *arg)
 	}
 }
 
-/* Begins to accept connections at the socket. If the socket is not open, starts the timer that tries to open it. */
+/* Begins to accept connections at the socket, if it is open. Returns false if out of memory. */
 static bool serve(struct bridge_clients *clients, struct socket_listener *listener)
 {
-	const struct timeval pause = {.tv_sec = OPEN_PAUSE_S};
 	if (listener->fd < 0)
-		return event_add(&clients->options.sockets->open_retry, &pause) == 0;
+		return true;
 	return event_assign(&listener->event, clients->options.base, listener->fd, EV_READ | EV_PERSIST, on_listener, clients) == 0 &&
 	       event_add(&listener->event, NULL) == 0;
 }
 
-/* Tries again to listen at redis_listen, because another program may have freed the port. That socket is the last of sockets->listeners. */
+/* Keeping the sockets open ---------------------------------------------------------------------------- */
+
+/* Replaces the descriptor of the applications' port, here and in systemd's store. A negative `fd` closes the port. */
+static void replace_app_port(struct bridge_clients *clients, int fd)
+{
+	struct socket_listener *listener = clients->options.sockets->app_port;
+	struct config_listen address;
+	if (listener->fd >= 0) {
+		if (tcp_listen_get_address(listener->fd, &address))
+			service_log(LOG_NOTICE, "app-listen", "no longer listening for applications at %s; open connections stay",
+				    config_address_format(&address).text);
+		event_del(&listener->event);
+		/* systemd closes its copy of the socket a little later, and the shutdown frees the port at once. */
+		(void)shutdown(listener->fd, SHUT_RDWR);
+		(void)close(listener->fd);
+	}
+	listener->fd = fd;
+	service_store_socket(APP_PORT_NAME, fd);
+	if (!serve(clients, listener))
+		service_log(LOG_ERR, "app-listen", "cannot listen for applications: out of memory");
+	else if (tcp_listen_get_address(fd, &address))
+		service_log(LOG_NOTICE, "app-listen", "listening for applications at %s", config_address_format(&address).text);
+}
+
+/* Makes the applications' port match app_listen. The old address stays open until the new one is, so a failed move refuses no client. */
+static void update_app_port(struct bridge_clients *clients)
+{
+	struct sockets *sockets = clients->options.sockets;
+	const struct config_listen *wanted = &sockets->config->app_listen;
+	const int old_fd = sockets->app_port->fd;
+	const bool is_off = wanted->port == 0;
+	sockets->app_port_error = 0;
+	if (is_off ? old_fd < 0 : tcp_listen_is_at(old_fd, wanted))
+		return;
+	const int fd = is_off ? -1 : app_listen_open(wanted, old_fd);
+	if (is_off || fd >= 0)
+		replace_app_port(clients, fd);
+	else
+		sockets->app_port_error = -fd;
+}
+
+static bool is_redis_port_closed(const struct sockets *sockets)
+{
+	return sockets->redis_port != NULL && sockets->redis_port->fd < 0;
+}
+
+static void retry_redis_port(struct bridge_clients *clients)
+{
+	struct sockets *sockets = clients->options.sockets;
+	sockets->redis_port->fd = redis_listen_open(sockets);
+	if (!serve(clients, sockets->redis_port))
+		service_log(LOG_ERR, "redis-listen", "cannot listen for Redis clients: out of memory");
+	else if (sockets->redis_port->fd >= 0)
+		service_log(LOG_NOTICE, "redis-listen", "listening for Redis clients at %s, port %u", sockets->config->redis_listen.host,
+			    sockets->config->redis_listen.port);
+}
+
+static void schedule_open_retry(struct sockets *sockets)
+{
+	if (is_redis_port_closed(sockets) || sockets->app_port_error != 0)
+		(void)event_add(&sockets->open_retry, &(struct timeval){.tv_sec = OPEN_PAUSE_S}); /* This fails only without memory. */
+}
+
+/* Tries again to open the TCP ports, because another program may have freed them. */
 static void on_open_retry(evutil_socket_t fd, short what, void *arg)
 {
 	struct bridge_clients *clients = arg;
-	struct sockets *sockets = clients->options.sockets;
-	struct socket_listener *listener = &sockets->listeners[sockets->n - 1];
 	(void)fd;
 	(void)what;
-	listener->fd = redis_listen_open(sockets);
-	if (!serve(clients, listener))
-		service_log(LOG_ERR, "redis-listen", "cannot listen for Redis clients: out of memory");
-	else if (listener->fd >= 0)
-		service_log(LOG_NOTICE, "redis-listen", "listening for Redis clients at %s, port %u", sockets->config->redis_listen.host,
-			    sockets->config->redis_listen.port);
+	if (is_redis_port_closed(clients->options.sockets))
+		retry_redis_port(clients);
+	sockets_reload(clients);
+}
+
+void sockets_reload(struct bridge_clients *clients)
+{
+	if (clients->stopping)
+		return;
+	update_app_port(clients);
+	schedule_open_retry(clients->options.sockets);
 }
 
 /* Replaces a listening socket whose file was deleted. After a failure the old socket stays, and the next check tries again. */
@@ -433,7 +404,13 @@ bool sockets_serve(struct bridge_clients *clients)
 		      event_add(&sockets->check_timer, &(struct timeval){.tv_sec = CHECK_INTERVAL_S}) == 0;
 	for (unsigned k = 0; serves && k < sockets->n; k++)
 		serves = serve(clients, &sockets->listeners[k]);
-	return serves;
+	if (!serves)
+		return false;
+	sockets_reload(clients);
+	/* Unlike a reload, a restart never keeps an address that raft.conf no longer has. */
+	if (sockets->app_port_error != 0 && sockets->app_port->fd >= 0)
+		replace_app_port(clients, -1);
+	return true;
 }
 
 static void add_usage(struct socket_listener *listener, bool for_report, struct kv_applications *applications,

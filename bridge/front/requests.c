@@ -6,12 +6,13 @@
 
 bool client_is_blocked(const struct bridge_client *client)
 {
-	return client->state != CLIENT_SERVING || (client->waits && !stream_is_idle(client->stream)) || !stream_accepts(client->stream);
+	return client->state != CLIENT_SERVING || client->table_wait != NULL || (client->waits && !stream_is_idle(client->stream)) ||
+	       !stream_accepts(client->stream);
 }
 
 static void handle_call(struct bridge_client *client, struct request_call *call, uint64_t now_ms)
 {
-	const struct key_space *space = call->is_whole_key ? &key_space_all : client->codec_state.space;
+	const struct key_space *space = call->space != NULL ? call->space : client->codec_state.space;
 	struct line_problem problem;
 	if (call->kind == REQUEST_WATCH || call->kind == REQUEST_HOLD || call->kind == REQUEST_STATUS)
 		client->clients->work += SPECIAL_REQUEST_WORK;
@@ -32,6 +33,19 @@ static void handle_call(struct bridge_client *client, struct request_call *call,
 		client_limit_silence(client);
 }
 
+/* Ends the connection of a client that has sent too much without authenticating. `unfinished` is the size of its incomplete request. */
+static void limit_unauthenticated(struct bridge_client *client, size_t consumed, size_t unfinished)
+{
+	static const char error[] = "-NOAUTH Authentication required.\r\n";
+	client->login_wait->consumed += consumed;
+	if (client->login_wait->consumed + unfinished <= LOGIN_BYTES_MAX)
+		return;
+	if (unfinished > 0)
+		client_answer_text(client, error, strlen(error));
+	client_quit(client);
+	client_mark_dirty(client);
+}
+
 size_t client_consume(struct bridge_client *client, uint8_t *bytes, size_t len, uint64_t now_ms)
 {
 	struct bridge_clients *clients = client->clients;
@@ -47,6 +61,7 @@ size_t client_consume(struct bridge_client *client, uint8_t *bytes, size_t len, 
 		input.consumed = input.work = 0;
 		input.last = client->waits = false;
 		client->codec_state.busy = !stream_is_idle(client->stream);
+		client->codec_state.holds = stream_holds(client->stream);
 		int r = client->is_new ? codecs_read_first(client, bytes + at, len - at, &input)
 				       : client->codec_state.codec->read(&client->codec_state, bytes + at, len - at, &input);
 		raft_assert(input.consumed <= len - at);
@@ -77,6 +92,10 @@ size_t client_consume(struct bridge_client *client, uint8_t *bytes, size_t len, 
 			client->waits = !stream_is_idle(client->stream);
 			break;
 		}
+		if (r != CODEC_WAIT)
+			client->table_outcome = TABLE_NOT_AWAITED;
+		if (client->login_wait != NULL)
+			limit_unauthenticated(client, input.consumed, client->partial ? len - at : 0);
 		if (input.last) {
 			client_quit(client);
 			client_mark_dirty(client);

@@ -52,7 +52,7 @@ void client_set_tcp_options(int fd)
 void client_limit_silence(const struct bridge_client *client)
 {
 	int limit_ms = stream_holds(client->stream) ? (PROBE_AFTER_S + PROBE_INTERVAL_S * PROBES) * 1000 : 0;
-	if (client->listener->redis)
+	if (client->is_tcp)
 		set_option(client->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, limit_ms);
 }
 

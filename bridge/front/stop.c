@@ -24,7 +24,7 @@ static bool has_read_all(const struct bridge_client *client)
 	struct tcp_info info;
 	socklen_t size = sizeof info;
 	int unread = 0;
-	if (!client->listener->redis)
+	if (!client->is_tcp)
 		return ioctl(client->fd, TIOCOUTQ, &unread) < 0 || unread == 0;
 	/* TCP does not show whether the client has read its replies, so they count as read a fixed time after the last send. */
 	return getsockopt(client->fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0 || info.tcpi_last_data_sent >= REMOTE_READING_MS;

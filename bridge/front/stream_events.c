@@ -1,6 +1,14 @@
 /* Handles what the engine reports about a connection's requests. */
 #include "bridge/front/internal.h"
 
+static void submit_follow_up(struct bridge_client *client)
+{
+	const struct request_call *call = client->codec_state.follow_up;
+	client->codec_state.follow_up = NULL;
+	if (!client_is_dead(client) && !stream_follow_up(client->stream, call, client->codec_state.space))
+		client_kill(client);
+}
+
 static void on_answered(void *owner, const struct answer *answer)
 {
 	struct bridge_client *client = owner;
@@ -9,6 +17,8 @@ static void on_answered(void *owner, const struct answer *answer)
 	 * without sending that reply. */
 	if (!ends || !client->clients->stopping)
 		client_emit(client, answer);
+	if (client->codec_state.follow_up != NULL)
+		submit_follow_up(client);
 	if (ends) {
 		client_quit(client);
 		client_mark_dirty(client);

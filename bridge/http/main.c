@@ -1,4 +1,4 @@
-/* raft-http: the options, the listening sockets and the event loop. docs/raft-http.md is the manual. */
+/* raft-http: the options, the listening sockets and the event loop. docs/reference/raft-http.md is the manual. */
 #include "bridge/http/discovery/api.h"
 #include "bridge/http/kv/api.h"
 #include "bridge/http/server/identity.h"
@@ -323,7 +323,7 @@ int main(int argc, char **argv)
 	uint64_t n_descriptors = min_u64(raise_descriptor_limit(), budget_total() / DESCRIPTOR_MEMORY);
 	unsigned connections_max = (unsigned)min_u64(n_descriptors / 3 * 2, CONNECTIONS_MAX);
 	start_loop();
-	http_metrics_init();
+	http_metrics_start(gateway.base);
 	store_access_start(gateway.base, gateway.bridge_path, (unsigned)min_u64(n_descriptors - connections_max, WATCHES_MAX));
 	discovery_init(gateway.base, gateway.agent_path, connections_max / 4);
 	router_init(apis);
@@ -339,6 +339,7 @@ int main(int argc, char **argv)
 			status = EX_IOERR;
 		}
 	}
+	http_metrics_stop();
 	if (gateway.owns_socket_file)
 		(void)unlink(gateway.address.local.sun_path);
 	return status;

@@ -15,10 +15,14 @@
 
 #define RESP_LINE_SIZE_MAX (64u * 1024u)		   /* limit for an inline command or a length line */
 #define RESP_STRING_SIZE_MAX (UINT64_C(512) * 1024 * 1024) /* a longer bulk string is a protocol error */
-#define RESP_WORDS_MAX 100001u
+/* A command that works in several parts can name or return this many keys, whose names have this many bytes together. */
+#define RESP_LONG_KEYS_MAX 100000u
+#define RESP_LONG_NAMES_SIZE_MAX (8u * 1024u * 1024u)
+#define RESP_NAME_FRAMING_MAX 10u /* RESP adds fewer bytes than this to the name of a key. */
+#define RESP_WORDS_MAX (1u + RESP_LONG_KEYS_MAX)
 /* A request above this size is read and discarded instead of buffered, because it could never be executed. */
-#define RESP_REQUEST_SIZE_MAX (8u * 1024u * 1024u)
-/* The codec applies these lower limits to all commands but MGET and EXISTS. */
+#define RESP_REQUEST_SIZE_MAX (RESP_LONG_NAMES_SIZE_MAX + RESP_WORDS_MAX * RESP_NAME_FRAMING_MAX)
+/* The codec applies these lower limits to all commands that cannot work in several parts. */
 #define RESP_USUAL_WORDS_MAX 16384u
 #define RESP_USUAL_SIZE_MAX (4u * 1024u * 1024u)
 /* Limits for clients that have not authenticated, as in Redis. */

@@ -28,7 +28,9 @@ void resp_record_rejection(struct resp *resp, const struct resp_client *client, 
 	if (client->reader.needs_auth)
 		return;
 	resp->cost_ns += RECORD_COST_NS + 10 * (uint64_t)resp->n_rejections;
-	if (find_row(resp, name)->count++ > 0)
+	struct resp_rejection *row = find_row(resp, name);
+	row->last_us = resp->options.time_us();
+	if (row->count++ > 0)
 		return;
 	resp->cost_ns += LOG_COST_NS;
 	const char *socket = client->codec_state->space->name;
@@ -49,6 +51,12 @@ void resp_record_error(const struct resp_call *call)
 	for (size_t k = 0; k < sizeof codes / sizeof codes[0]; k++)
 		if (strncmp(error, codes[k], strlen(codes[k])) == 0)
 			resp_record_rejection(call->resp, call->client, call->command->name, error + strlen(codes[k]));
+}
+
+void resp_acknowledge_rejections(struct resp *resp)
+{
+	for (uint32_t k = 0; k < resp->n_rejections; k++)
+		resp->rejections[k].last_us = 0;
 }
 
 const struct resp_rejection *resp_get_rejections(const struct resp *resp, uint32_t *ret_n)

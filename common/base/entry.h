@@ -14,7 +14,7 @@
 
 /* Feature levels. Everything that an older program could misread has the level from which on it is understood. A cluster is
  * at one level, kept in its configuration: that of its oldest member, raised when all have said that they know more.
- * docs/formats.md has what each level brought. A build may say that it knows more than it does, for tests of upgrades. */
+ * docs/maintainers/formats.md has what each level brought. A build may say that it knows more than it does, for tests of upgrades. */
 #define RAFT_LEVEL_MIN 1u /* raft-kv 0.1 */
 #ifndef RAFT_LEVEL_MAX
 #define RAFT_LEVEL_MAX 10u /* raft-kv 1.1 */

@@ -8,6 +8,7 @@
 #include "common/config/config.h"
 
 #include "common/base/assert.h"
+#include "common/config/address.h"
 #include "common/config/mistake.h"
 #include "common/config/parse.h"
 #include "common/config/scan.h"
@@ -378,6 +379,33 @@ static void check_endpoints(struct reading *reading)
 	}
 }
 
+static void report_app_conflict(struct reading *reading, const char *section, const char *key)
+{
+	config_mistake(&reading->mistakes, line_of(reading, "bridge", "app_listen"), "bridge", "app_listen",
+		       "'%s' is already used by %s of [%s] in line %u; choose another port",
+		       config_address_format(&reading->config.app_listen).text, key, section, line_of(reading, section, key));
+}
+
+/* The bridge could otherwise take the port of a member that is restarting, or of one of its own listeners. */
+static void check_app_listen(struct reading *reading)
+{
+	const struct config *config = &reading->config;
+	char section[32];
+
+	if (config_address_overlaps(&config->app_listen, &config->redis_listen))
+		report_app_conflict(reading, "bridge", "redis_listen");
+	if (config_address_overlaps(&config->app_listen, &config->bridge_metrics))
+		report_app_conflict(reading, "bridge", "metrics_listen");
+	for (unsigned k = 0; k < config->n_members; k++) {
+		(void)snprintf(section, sizeof(section), "member %llu", (unsigned long long)config->members[k].id);
+		for (unsigned j = 0; j < ENDPOINT_KEYS; j++)
+			if (config_address_overlaps_endpoint(&config->app_listen, endpoint_at(config, k * ENDPOINT_KEYS + j)))
+				report_app_conflict(reading, section, endpoint_keys[j]);
+		if (config_address_overlaps(&config->app_listen, &config->members[k].metrics))
+			report_app_conflict(reading, line_of(reading, section, "metrics_listen") != 0 ? section : "raft", "metrics_listen");
+	}
+}
+
 /* larger must exceed smaller; the mistake is shown at whichever was given. */
 static void check_exceeds(struct reading *reading, const char *larger, uint32_t larger_ms, const char *smaller,
 			  uint32_t smaller_ms)
@@ -462,6 +490,7 @@ static int read_config(const char *path, const char *text, struct config *ret_co
 		check_present(reading, "cluster", "name", "the name of the cluster, the same for all members");
 		check_members(reading);
 		check_endpoints(reading);
+		check_app_listen(reading);
 		check_sockets(reading);
 		config_complete_timing(&reading->config);
 		check_relations(reading);

@@ -92,6 +92,7 @@ struct config {
 	uint32_t election_timeout_max_ms;
 	uint32_t old_heartbeat_ms; /* no setting: the heartbeat interval while release 0.5 may be in the cluster */
 	uint32_t read_lease_ms;	   /* no setting: how long a member promises not to vote with read_mode = lease */
+	bool has_implied_timeout;  /* The file lacks an election timeout, which another setting has made shorter than its default. */
 	enum config_read_mode read_mode;
 	uint32_t clock_drift_percent;
 	uint32_t segment_size;
@@ -110,6 +111,7 @@ struct config {
 	struct config_listen bridge_metrics;
 	uint32_t redis_flush;		   /* 0, 1 or CONFIG_FLUSH_OWN_KEYS */
 	struct config_listen redis_listen; /* an address, never a path */
+	struct config_listen app_listen;   /* the applications' port; an address, never a path */
 	unsigned n_sockets; /* in the order of the file */
 	struct config_socket sockets[CONFIG_SOCKETS_MAX];
 };

@@ -14,6 +14,9 @@
 #define TCP_PREFIX "tcp://"
 #define TEXT_MAX 256u
 
+const char config_not_loopback[] = "this is not a loopback address: anyone who can connect can read everything that is served, without a "
+				   "password or encryption. If you intend that, write: open-to-network tcp://address:port";
+
 /* Replaces each %i. Returns NULL, or what is wrong. */
 static const char *expand(const char *text, uint64_t id, char ret[TEXT_MAX])
 {
@@ -75,8 +78,7 @@ static const char *take_tcp(char *text, bool open, struct config_listen *listen)
 	const char *why = take_address(text, listen, &loopback);
 
 	if (why == NULL && !loopback && !open)
-		return "this is not a loopback address: anyone who can connect can read everything that is served, without a password or "
-		       "encryption. If you intend that, write: open-to-network tcp://address:port";
+		return config_not_loopback;
 	if (why == NULL && loopback && open)
 		return "a loopback address is not open to the network: leave out 'open-to-network'";
 	return why;

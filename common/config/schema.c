@@ -52,6 +52,7 @@ struct schema_field {
 #define GIB (1024 * MIB)
 #define TIMEOUT_MS_MAX 600000 /* longer than any election needs, short enough to be no typing error */
 #define ADDRESS_ONLY 1	      /* max of a FIELD_LISTEN that cannot be a path */
+#define APP_ADDRESS 2	      /* max of the FIELD_LISTEN that is the applications' port */
 #define SEGMENT_MULTIPLE 4096u
 
 #define IN_STRUCT(type, member) offsetof(type, member), sizeof(((type *)NULL)->member)
@@ -195,6 +196,11 @@ static const char *set_listen(const struct schema_field *field, const char *valu
 	if (field->section == SCHEMA_RAFT)
 		return NULL;
 	const char *why = config_parse_listen(value, field->section == SCHEMA_MEMBER ? member->id : 0, target);
+	if (why == config_not_loopback && field->max == APP_ADDRESS)
+		return "this is not a loopback address, so passwords and data would cross the network unencrypted. If you intend that, "
+		       "write: open-to-network tcp://address:port";
+	if (why == NULL && field->max == APP_ADDRESS && target->path[0] != '\0')
+		return "it must be an address, like tcp://127.0.0.1:6381";
 	if (why == NULL && field->max == ADDRESS_ONLY && target->path[0] != '\0')
 		return "it must be an address, like tcp://127.0.0.1:6380; Redis clients can also use the bridge's own "
 		       "socket";

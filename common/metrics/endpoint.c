@@ -21,7 +21,6 @@
 
 #define BACKLOG 16
 #define TICK_MS 50u
-#define TICKS_MAX (METRICS_CONNECTION_SECONDS * 1000u / TICK_MS)
 #define ACCEPT_AGAIN_MS 200u
 /* Whatever stands in a page, a browser runs and loads only files of this endpoint, and no other site may frame them. */
 #define POLICY                                                                                                         \
@@ -33,10 +32,11 @@
  * request, or one that evhttp refuses by itself, would be known to nobody: so each is held here from the beginning, looked
  * at a few times a second, and ended here when its time is over. */
 struct connection {
+	struct metrics_call call; /* This comes first, so that a call leads to its connection. */
 	struct metrics_endpoint *endpoint;
 	struct bufferevent *stream;	/* one reference is ours, and with it the descriptor; NULL: the slot is free */
 	struct evhttp_connection *http; /* known once there was a request */
-	struct evhttp_request *waiting; /* for the state; NULL: none */
+	struct evhttp_request *waiting; /* for the state or the owner's reply; NULL: none */
 	struct event *tick;
 	unsigned ticks;
 };
@@ -52,12 +52,12 @@ struct metrics_endpoint {
 	char path[sizeof((struct sockaddr_un *)NULL)->sun_path];
 	struct evhttp *http;
 	struct evconnlistener *listener; /* owned by http once that has it */
-	struct connection connections[METRICS_CONNECTIONS_MAX];
 	struct metrics_endpoint_stats stats;
 	struct rendering metrics, state;
 	struct event *forget; /* ends the cache's life */
 	struct event *again;  /* listens again after accept() failed */
 	struct metrics_endpoint *next;
+	struct connection connections[];
 };
 
 /* Those that listen. evhttp needs the argument of the listener's callbacks for itself: on_accept_error looks its endpoint up here. */
@@ -70,6 +70,9 @@ static void release(struct connection *connection)
 	struct metrics_endpoint *endpoint = connection->endpoint;
 
 	raft_assert(connection->stream != NULL && endpoint->stats.connections > 0);
+	if (connection->call.state != NULL)
+		endpoint->options.end(connection->call.state);
+	connection->call.state = NULL;
 	/* evhttp leaves a request without an answer to us when its connection has ended. */
 	if (connection->waiting != NULL && evhttp_request_get_connection(connection->waiting) == NULL)
 		evhttp_request_free(connection->waiting);
@@ -110,7 +113,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 		release(connection);
 		return;
 	}
-	if (++connection->ticks < TICKS_MAX)
+	if (++connection->ticks < connection->endpoint->options.connection_seconds * 1000u / TICK_MS)
 		return;
 	if (connection->waiting != NULL)
 		evhttp_send_error(connection->waiting, HTTP_SERVUNAVAIL, NULL); /* gives the request back to evhttp */
@@ -131,7 +134,7 @@ static struct bufferevent *on_accept(struct event_base *base, void *arg)
 
 	while (connection->stream != NULL)
 		connection++;
-	raft_assert(connection < endpoint->connections + METRICS_CONNECTIONS_MAX);
+	raft_assert(connection < endpoint->connections + endpoint->options.connections_max);
 	struct bufferevent *stream = bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE);
 	if (stream == NULL || event_add(connection->tick, &tick) < 0) {
 		if (stream != NULL)
@@ -142,7 +145,7 @@ static struct bufferevent *on_accept(struct event_base *base, void *arg)
 	bufferevent_incref(stream);
 	connection->stream = stream;
 	connection->ticks = 0;
-	if (++endpoint->stats.connections == METRICS_CONNECTIONS_MAX)
+	if (++endpoint->stats.connections == endpoint->options.connections_max)
 		(void)evconnlistener_disable(endpoint->listener);
 	return stream;
 }
@@ -165,7 +168,7 @@ static void on_again(evutil_socket_t fd, short what, void *arg)
 	struct metrics_endpoint *endpoint = arg;
 	(void)fd;
 	(void)what;
-	if (endpoint->stats.connections < METRICS_CONNECTIONS_MAX) /* or the next release does it */
+	if (endpoint->stats.connections < endpoint->options.connections_max) /* or the next release does it */
 		(void)evconnlistener_enable(endpoint->listener);
 }
 
@@ -268,7 +271,7 @@ static bool answer_state(struct metrics_endpoint *endpoint, struct evhttp_reques
 
 void metrics_endpoint_resume(struct metrics_endpoint *endpoint)
 {
-	for (unsigned k = 0; k < METRICS_CONNECTIONS_MAX; k++) {
+	for (unsigned k = 0; k < endpoint->options.connections_max; k++) {
 		struct connection *connection = &endpoint->connections[k];
 		struct evhttp_request *request = connection->waiting;
 		if (request == NULL)
@@ -307,7 +310,7 @@ static struct connection *note_connection(struct metrics_endpoint *endpoint, str
 	struct evhttp_connection *http = evhttp_request_get_connection(request);
 	const struct bufferevent *stream = evhttp_connection_get_bufferevent(http);
 
-	for (unsigned k = 0; k < METRICS_CONNECTIONS_MAX; k++) {
+	for (unsigned k = 0; k < endpoint->options.connections_max; k++) {
 		struct connection *connection = &endpoint->connections[k];
 		if (connection->stream != stream)
 			continue;
@@ -327,6 +330,36 @@ static void take_state_request(struct metrics_endpoint *endpoint, struct evhttp_
 		connection->waiting = request;
 	else
 		evhttp_send_error(request, HTTP_SERVUNAVAIL, NULL);
+}
+
+static void pass_to_owner(struct evhttp_request *request, struct connection *connection, const char *path)
+{
+	if (connection == NULL) {
+		evhttp_send_error(request, HTTP_SERVUNAVAIL, NULL);
+		return;
+	}
+	const struct metrics_endpoint_options *options = &connection->endpoint->options;
+	connection->waiting = request;
+	connection->call.path = path;
+	connection->call.host = evhttp_find_header(evhttp_request_get_input_headers(request), "Host");
+	options->serve(options->arg, &connection->call);
+}
+
+void metrics_call_reply(struct metrics_call *call, int code, const char *type, const char *body, size_t len)
+{
+	struct connection *connection = (struct connection *)call;
+	struct evhttp_request *request = connection->waiting;
+
+	connection->waiting = NULL;
+	send_answer(request, code, NULL, type, body, len);
+}
+
+/* Monitoring systems often reach a host by its name, so these paths are served for any Host header, in whatever folder. */
+static bool is_for_monitoring(const char *path)
+{
+	const char *name = strrchr(path, '/');
+	return name != NULL && (strcmp(name, "/metrics") == 0 || strcmp(name, "/healthz") == 0 ||
+				strcmp(name, "/readyz") == 0 || strcmp(name, "/targets") == 0);
 }
 
 /* Another site can let its own name lead to this address, and a browser then shows it the answers. It cannot do that with an address or
@@ -360,9 +393,11 @@ static void on_request(struct evhttp_request *request, void *arg)
 		send_text(request, HTTP_BADREQUEST, "Bad Request", "the request has no path\n");
 	else if (strcmp(path, "/metrics") == 0)
 		answer_metrics(endpoint, request);
-	else if (strcmp(path, "/healthz") == 0)
+	else if (endpoint->options.serve != NULL && (is_for_monitoring(path) || is_own_host(endpoint, request)))
+		pass_to_owner(request, connection, path);
+	else if (strcmp(path, "/healthz") == 0 && endpoint->options.check != NULL)
 		answer_check(endpoint, request, false);
-	else if (strcmp(path, "/readyz") == 0)
+	else if (strcmp(path, "/readyz") == 0 && endpoint->options.check != NULL)
 		answer_check(endpoint, request, true);
 	else if (!is_own_host(endpoint, request))
 		send_text(request, 421, "Misdirected Request",
@@ -433,7 +468,7 @@ static int set_up(struct metrics_endpoint *endpoint)
 	endpoint->http = evhttp_new(base);
 	if (endpoint->forget == NULL || endpoint->again == NULL || endpoint->http == NULL)
 		return -ENOMEM;
-	for (unsigned k = 0; k < METRICS_CONNECTIONS_MAX; k++) {
+	for (unsigned k = 0; k < endpoint->options.connections_max; k++) {
 		struct connection *connection = &endpoint->connections[k];
 		connection->endpoint = endpoint;
 		connection->tick = event_new(base, -1, EV_PERSIST, on_tick, connection);
@@ -443,7 +478,7 @@ static int set_up(struct metrics_endpoint *endpoint)
 	evhttp_set_allowed_methods(endpoint->http, EVHTTP_REQ_GET | EVHTTP_REQ_HEAD);
 	evhttp_set_max_headers_size(endpoint->http, METRICS_HEADERS_MAX);
 	evhttp_set_max_body_size(endpoint->http, 0);
-	evhttp_set_timeout(endpoint->http, METRICS_CONNECTION_SECONDS + 1); /* the limit here comes first */
+	evhttp_set_timeout(endpoint->http, (int)endpoint->options.connection_seconds + 1); /* the limit here comes first */
 	evhttp_set_bevcb(endpoint->http, on_accept, endpoint);
 	evhttp_set_gencb(endpoint->http, on_request, endpoint);
 	return 0;
@@ -451,7 +486,7 @@ static int set_up(struct metrics_endpoint *endpoint)
 
 static int start_listening(struct metrics_endpoint *endpoint)
 {
-	int fd = open_socket(endpoint);
+	int fd = endpoint->options.passed_fd != 0 ? endpoint->options.passed_fd : open_socket(endpoint);
 
 	if (fd < 0)
 		return fd;
@@ -474,12 +509,16 @@ static int start_listening(struct metrics_endpoint *endpoint)
 
 int metrics_endpoint_open(const struct metrics_endpoint_options *options, struct metrics_endpoint **ret, char *message)
 {
-	struct metrics_endpoint *endpoint = calloc(1, sizeof *endpoint);
+	const unsigned connections_max = options->connections_max != 0 ? options->connections_max : METRICS_CONNECTIONS_MAX;
+	struct metrics_endpoint *endpoint = calloc(1, sizeof *endpoint + connections_max * sizeof *endpoint->connections);
 	int r = -ENOMEM;
 
-	raft_assert(options->path[0] != '\0' || options->host[0] != '\0');
+	raft_assert(options->path[0] != '\0' || options->host[0] != '\0' || options->passed_fd != 0);
 	if (endpoint != NULL) {
 		endpoint->options = *options;
+		endpoint->options.connections_max = connections_max;
+		if (options->connection_seconds == 0)
+			endpoint->options.connection_seconds = METRICS_CONNECTION_SECONDS;
 		r = set_up(endpoint);
 	}
 	if (r == 0)
@@ -511,7 +550,7 @@ struct metrics_endpoint *metrics_endpoint_free(struct metrics_endpoint *endpoint
 	endpoint->listener = NULL; /* goes with the server, and so do its connections */
 	if (endpoint->http != NULL)
 		evhttp_free(endpoint->http);
-	for (unsigned k = 0; k < METRICS_CONNECTIONS_MAX; k++) {
+	for (unsigned k = 0; k < endpoint->options.connections_max; k++) {
 		struct connection *connection = &endpoint->connections[k];
 		if (connection->stream != NULL)
 			release(connection);

@@ -33,12 +33,21 @@ struct metrics_file {
 	size_t size;
 };
 
+/* A request that the endpoint's owner answers, at once or later, with metrics_call_reply. */
+struct metrics_call {
+	const char *path;
+	const char *host; /* This is the Host header, or NULL. */
+	void *state;	  /* If the owner sets this, the option `end` gets it when the connection ends, with or without a reply. */
+};
+
 struct metrics_endpoint_options {
 	struct event_base *base;
 	const char *path; /* of a Unix socket, or empty */
 	unsigned mode;	  /* of that socket */
 	const char *host; /* numeric; used without path */
 	uint16_t port;
+	int passed_fd; /* If this is not 0, the endpoint takes over this listening TCP socket, and ignores the fields above. */
+	unsigned connections_max, connection_seconds; /* 0 selects the limits above. */
 	int priority; /* of its events */
 	void (*render)(void *arg, struct metrics_text *text);
 	/* ready: asked for /readyz, not /healthz. Writes a line for each check. False: one has failed. */
@@ -46,6 +55,9 @@ struct metrics_endpoint_options {
 	/* Writes /state.json. False: what it shows is being asked for, and metrics_endpoint_resume will be called. */
 	bool (*state)(void *arg, struct metrics_text *text);
 	const struct metrics_file *files;
+	/* If `serve` is set, it gets all requests except /metrics, in place of `check`, `state` and `files`. */
+	void (*serve)(void *arg, struct metrics_call *call);
+	void (*end)(void *state);
 	void *arg;
 };
 
@@ -60,6 +72,9 @@ struct metrics_endpoint *metrics_endpoint_free(struct metrics_endpoint *endpoint
 
 /* The state is there: answers those who wait for it. */
 void metrics_endpoint_resume(struct metrics_endpoint *endpoint);
+
+/* The call's path and host are invalid afterwards. */
+void metrics_call_reply(struct metrics_call *call, int code, const char *type, const char *body, size_t len);
 
 struct metrics_endpoint_stats {
 	unsigned connections;	/* now */

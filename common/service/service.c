@@ -515,6 +515,18 @@ static int invalid_sockets(char **names, const char *why, const char *detail)
 	return -EINVAL;
 }
 
+void service_store_socket(const char *name, int fd)
+{
+	char text[128];
+
+	(void)snprintf(text, sizeof(text), "FDSTOREREMOVE=1\nFDNAME=%s", name);
+	notify(text);
+	if (fd < 0)
+		return;
+	(void)snprintf(text, sizeof(text), "FDSTORE=1\nFDNAME=%s", name);
+	(void)sd_pid_notify_with_fds(0, 0, text, &fd, 1); /* The socket works even if systemd does not keep it. */
+}
+
 int service_listen_sockets(struct service_socket *sockets, unsigned max)
 {
 	char **names = NULL;

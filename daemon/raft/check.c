@@ -1,6 +1,6 @@
 /*
  * Refuses messages that no correct member sends, before they change anything: from nobody, with numbers that
- * cannot be, with configurations that are none, or that contradict what is committed. Bytes from the network end here (docs/invariants.md, rule 8: no
+ * cannot be, with configurations that are none, or that contradict what is committed. Bytes from the network end here (invariants.md, rule 8: no
  * input can crash a process), so nothing in this file asserts on what a message says.
  */
 #include "daemon/raft/internal.h"

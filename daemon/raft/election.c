@@ -72,7 +72,7 @@ void raft_become_follower(struct raft *core, uint64_t term)
 }
 
 /* The member that proved by an append to be the leader of this term. */
-void raft_follow(struct raft *core, uint64_t leader)
+void raft_follow(struct raft *core, uint64_t leader, bool is_distant)
 {
 	raft_assert(core->role != RAFT_LEADER);
 	raft_assert(core->leader == RAFT_NO_MEMBER || core->leader == leader);
@@ -88,6 +88,7 @@ void raft_follow(struct raft *core, uint64_t leader)
 	core->following.sticky = true;
 	raft_promise_renew(core);
 	raft_reset_election_timer(core);
+	raft_succession_leader_heard(core, is_distant);
 	raft_failover_leader_heard(core);
 }
 
@@ -163,14 +164,14 @@ void raft_on_election_timeout(struct raft *core)
 		core->election_deadline_us = UINT64_MAX; /* until a leader is heard again */
 	} else if (raft_promise_holds(core)) {
 		/* The connection to the leader closed, which is no proof that its lease is over. */
-		core->election_deadline_us =
-			core->promise.until_us + raft_random_below(core, raft_quick_us(core) / 4 + 1);
+		core->election_deadline_us = core->promise.until_us + raft_succession_delay_us(core);
 	} else if (core->disk_stalled || !raft_hard_durable(core)) {
 		raft_reset_election_timer(core);
 		raft_failover_retry(core);
 	} else if (raft_failover_repeat(core)) {
 		raft_reset_election_timer(core);
 	} else {
+		raft_failover_leader_timed_out(core);
 		pre_campaign(core);
 	}
 }
@@ -246,6 +247,8 @@ void raft_on_vote_request(struct raft *core, struct raft_peer *peer, const struc
 	bool granted = may_grant(core, message);
 
 	raft_assert(peer->id == message->from);
+	if (pre_vote && log_is_up_to_date(core, message))
+		raft_succession_candidate_heard(core);
 	if (granted && pre_vote)
 		grant_pre_vote(core);
 	else if (granted)

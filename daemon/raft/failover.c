@@ -7,12 +7,15 @@
  */
 #include "daemon/raft/internal.h"
 
+static void campaign_after(struct raft *core, uint64_t delay_us)
+{
+	if (raft_may_campaign(core))
+		core->election_deadline_us = min_u64(core->election_deadline_us, core->now_us + delay_us);
+}
+
 static void campaign_within(struct raft *core, uint64_t least_us, uint64_t spread_us)
 {
-	uint64_t soon_us = core->now_us + least_us + raft_random_below(core, spread_us + 1);
-
-	if (raft_may_campaign(core))
-		core->election_deadline_us = min_u64(core->election_deadline_us, soon_us);
+	campaign_after(core, least_us + raft_random_below(core, spread_us + 1));
 }
 
 /* After a restart of the whole cluster there is no leader to wait for. A leader that exists is usually heard within this delay. */
@@ -24,28 +27,46 @@ void raft_failover_start(struct raft *core)
 static void give_up_leader(struct raft *core)
 {
 	core->following.sticky = false;
-	campaign_within(core, 0, raft_quick_us(core) / 4);
+	campaign_after(core, raft_succession_delay_us(core));
+}
+
+/* The retries outlast the voters' lease grants, and the time for which distant voters give way (succession.c). */
+static void allow_retries(struct raft *core)
+{
+	core->failover.retry_until_us = core->now_us + core->options.election_timeout_max_us;
 }
 
 void raft_failover_leader_closed(struct raft *core)
 {
 	core->failover = (struct raft_failover){.leader = core->leader, .term = core->hard.term, .closed_us = core->now_us};
+	allow_retries(core);
 	give_up_leader(core);
+}
+
+/* Lets this member retry its first pre-vote at once, because a voter that heard the leader slightly later is still sticky and rejects it.
+ */
+void raft_failover_leader_timed_out(struct raft *core)
+{
+	if (core->leader != RAFT_NO_MEMBER && raft_takes_turns(core))
+		allow_retries(core);
 }
 
 static bool is_failing_over(const struct raft *core)
 {
-	return core->failover.leader != RAFT_NO_MEMBER && core->now_us - core->failover.closed_us < core->options.election_timeout_min_us;
+	return core->now_us < core->failover.retry_until_us;
 }
 
 /* An AppendEntries that is received after the connection closed may have waited in a queue. It shows that its sender is alive only if
  * the sender accepts connections again, or when an election timeout has passed. */
 void raft_failover_leader_heard(struct raft *core)
 {
-	if (is_failing_over(core) && core->failover.term == core->hard.term && !core->failover.has_reconnected)
+	const bool has_just_closed = core->failover.leader != RAFT_NO_MEMBER && core->failover.term == core->hard.term &&
+				     core->now_us - core->failover.closed_us < core->options.election_timeout_min_us;
+
+	if (has_just_closed && !core->failover.has_reconnected)
 		give_up_leader(core);
 	else
-		core->failover.leader = RAFT_NO_MEMBER;
+		core->failover = (struct raft_failover){.leader = RAFT_NO_MEMBER};
 }
 
 /*

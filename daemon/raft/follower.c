@@ -119,7 +119,7 @@ void raft_on_append(struct raft *core, struct raft_peer *peer, const struct raft
 		peer->stale_reply_due = true;
 		return;
 	}
-	raft_follow(core, peer->id);
+	raft_follow(core, peer->id, message->append.is_distant);
 	raft_assert(core->leader == peer->id);
 	new_round = message->append.round > core->following.round;
 	if (new_round)

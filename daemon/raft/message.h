@@ -1,5 +1,5 @@
-/* The bodies of Raft's messages, which the core and the frames between members share. The core ignores time_ms, lost_clients,
- * calm and patience_us. */
+/* The bodies of Raft's messages, which the core and the frames between members share. The core ignores time_ms, lost_clients
+ * and patience_us. */
 #ifndef RAFT_KV_DAEMON_RAFT_MESSAGE_H
 #define RAFT_KV_DAEMON_RAFT_MESSAGE_H
 
@@ -27,7 +27,7 @@ struct raft_append {
 	uint64_t round;	    /* the heartbeat sequence number, which is never reused within a term */
 	uint64_t time_ms;   /* the cluster's time at the leader, or 0 if it is not stated */
 	uint32_t n_entries; /* entries prev_index + 1 .. prev_index + n_entries */
-	bool calm;	    /* only release 0.5 sets it, for followers that report patience_us */
+	bool is_distant; /* the receiver campaigns after nearer voters; below RAFT_LEVEL_CONTROL, release 0.5's flag for idle heartbeats */
 	/* The message does not own the entries. In the core's update this is NULL, and the caller reads them from its log. */
 	const struct raft_entry *entries;
 };

@@ -85,6 +85,7 @@ struct raft_options {
 	uint64_t election_timeout_max_us; /* > election_timeout_min_us */
 	uint64_t backoff_max_us;	  /* slowness doubles both timeouts until the longer one reaches this (timing.c); 0: never */
 	uint64_t stall_us;		  /* half the time after which the transport closes a blocked connection (stall.c); 0: it never does */
+	uint64_t near_us;		  /* round trips that differ by less count as equal (succession.c); 0: all timeouts are random */
 	uint32_t batch_bytes_max;	  /* entries in one message, in bytes; one entry always fits */
 	uint32_t window_bytes_max;	  /* unacknowledged entries on their way to one follower */
 	uint32_t bulk_bytes;		  /* more unacknowledged entries than this may delay a heartbeat (heartbeat.c); 0: none do */

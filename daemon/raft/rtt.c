@@ -8,15 +8,17 @@
 
 #define SAMPLES 8U
 
-/* The peer has just echoed peer->round for the first time. */
-void raft_rtt_sample(const struct raft *core, struct raft_peer *peer)
+/* The peer has just echoed peer->round for the first time. Returns true if there is a new result. */
+bool raft_rtt_sample(const struct raft *core, struct raft_peer *peer)
 {
 	struct raft_rtt *rtt = &peer->rtt;
 	uint64_t sample_us = core->now_us - core->lease.began_us[peer->round % RAFT_ROUNDS_KEPT];
 
 	if (core->reads.round - peer->round >= RAFT_ROUNDS_KEPT)
-		return;
+		return false;
 	rtt->min_us = rtt->n_samples == 0 ? sample_us : min_u64(rtt->min_us, sample_us);
-	if (++rtt->n_samples == SAMPLES)
-		*rtt = (struct raft_rtt){.us = rtt->min_us};
+	if (++rtt->n_samples < SAMPLES)
+		return false;
+	*rtt = (struct raft_rtt){.us = rtt->min_us};
+	return true;
 }

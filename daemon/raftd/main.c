@@ -151,6 +151,7 @@ static uint64_t server_turn(struct server *server)
 	}
 	reload_tick(&server->reload);
 	members_file_tick(&server->members_file);
+	backup_record_tick(&server->health.backups);
 	access_tend(&server->access);
 	uint64_t wait_us = manager_tick(&server->manager);
 	wait_us = min_u64(wait_us, writes_tick(&server->writes));
@@ -273,7 +274,7 @@ static bool server_join_parts(struct server *server)
 	struct writes *writes = &server->writes;
 	struct reads *reads = &server->reads;
 	server->manager.member = member;
-	limit_init(limit, member);
+	limit_init(limit, member, &writes->limits.applications.caches);
 	members_file_init(&server->members_file, member);
 	clients_init(clients, member, limit->fast_bytes);
 	*access = (struct access){.member = member, .clients = clients};
@@ -282,7 +283,7 @@ static bool server_join_parts(struct server *server)
 	server->reload = (struct reload){.member = member,
 					 .access = access,
 					 .limit = limit,
-					 .applications = &writes->applications,
+					 .applications = &writes->limits.applications,
 					 .manager = &server->manager,
 					 .could_start = true};
 	server->health = (struct health){.member = member,
@@ -296,7 +297,7 @@ static bool server_join_parts(struct server *server)
 	server->admin = (struct admin){.member = member,
 				       .access = access,
 				       .pins = &limit->pins,
-				       .applications = &writes->applications,
+				       .applications = &writes->limits.applications,
 				       .reload = &server->reload,
 				       .health = &server->health};
 	callers_init(&server->callers);
@@ -366,6 +367,7 @@ static int server_open(struct server *server, struct wait *wait)
 	if (r != 0)
 		return fail_start(wait, "start-failed", r, message);
 	member_refresh(member);
+	backup_record_open(&server->health.backups, member);
 	/* clients derive the cluster's id from its name */
 	raft_assert(member->status.cluster == kv_cluster_id(member->config->cluster_name));
 	r = access_open(&server->access, message);
@@ -384,6 +386,7 @@ static void server_close(struct server *server)
 			event_free(server->events[k]);
 	monitor_close(&server->monitor);
 	members_file_fini(&server->members_file);
+	backup_record_close(&server->health.backups);
 	replicator_free(server->member.replicator);
 	reads_fini(&server->reads);
 	writes_fini(&server->writes);
@@ -520,6 +523,11 @@ static int read_config(const struct options *options, struct config *config, con
 			    (unsigned long long)options->id);
 		return EXIT_CODE_CONFIG;
 	}
+	if (config->has_implied_timeout)
+		service_log(LOG_WARNING, "short-timeouts",
+			    "%s sets only some of heartbeat_ms, election_timeout_min_ms and election_timeout_max_ms, which shortens the "
+			    "election timeout to between %u and %u ms; set all three, or none",
+			    options->config, config->election_timeout_min_ms, config->election_timeout_max_ms);
 	return EXIT_CODE_OK;
 }
 

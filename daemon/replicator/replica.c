@@ -44,6 +44,7 @@ static void (*const turn[])(struct replicator *replica) = {
 	replica_drop_proposals,
 	replica_apply_unless_restoring,
 	replica_track_backlog,
+	replica_track_lag,
 	replica_release_reads,
 	replica_complete_submitted,
 	replica_send_hashes,

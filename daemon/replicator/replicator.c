@@ -22,6 +22,7 @@
 #define BATCH_BYTES_MAX (512u * 1024u)
 #define BULK_BYTES (16u * 1024u) /* takes 66 ms at 2 Mbit/s */
 #define BACKOFF_MAX_US 16000000u /* the first write to a new segment waits for five syncs, which may take 3 s each */
+#define NEAR_US 5000u		 /* more than the noise of a LAN, and less than the distance between most sites */
 #define WINDOW_BYTES_MAX (8u * 1024u * 1024u)
 #define UNCOMMITTED_BYTES_MAX (64u * 1024u * 1024u)
 
@@ -231,6 +232,7 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 		.election_timeout_min_us = (uint64_t)config->election_timeout_min_ms * 1000u,
 		.election_timeout_max_us = (uint64_t)config->election_timeout_max_ms * 1000u,
 		.backoff_max_us = BACKOFF_MAX_US,
+		.near_us = NEAR_US,
 		.stall_us = (uint64_t)TRANSPORT_BLOCKED_MS * 1000u / 2,
 		.batch_bytes_max = BATCH_BYTES_MAX,
 		.window_bytes_max = WINDOW_BYTES_MAX,
@@ -251,6 +253,19 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 
 /* Opening and closing --------------------------------------------------------------------------------- */
 
+/* The sandbox of a unit hides some directories, so that neither their existence nor their owner explains the error. */
+static const char *sandbox_advice(const char *directory, int error)
+{
+	static const char *const homes[] = {"/home/", "/root/", "/run/user/"}, *const temporaries[] = {"/tmp/", "/var/tmp/"};
+	for (size_t k = 0; k < sizeof homes / sizeof *homes; k++)
+		if (strncmp(directory, homes[k], strlen(homes[k])) == 0 && (error == -EACCES || error == -ENOENT))
+			return ". Under systemd, ProtectHome=yes hides this directory: choose another one, or set ProtectHome=read-only";
+	for (size_t k = 0; k < sizeof temporaries / sizeof *temporaries; k++)
+		if (strncmp(directory, temporaries[k], strlen(temporaries[k])) == 0 && error == -ENOENT)
+			return ". With PrivateTmp=yes, the unit cannot see this directory: choose another one";
+	return error == -EROFS ? ". Under systemd, it must be in ReadWritePaths=" : "";
+}
+
 static int open_disk(const struct config_member *member, struct disk **ret_disk, char *message)
 {
 	int r = disk_posix_open(member->data, ret_disk);
@@ -262,11 +277,11 @@ static int open_disk(const struct config_member *member, struct disk **ret_disk,
 		(void)snprintf(
 			message, REPLICATOR_MESSAGE_MAX,
 			"the data directory %s does not exist: create it, owned by the user that runs this member. Under systemd, "
-			"also add it to ReadWritePaths=",
-			member->data);
+			"also add it to ReadWritePaths=%s",
+			member->data, sandbox_advice(member->data, r));
 	else if (r < 0)
-		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot open the data directory %s: %s", member->data,
-			       strerror(-r));
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot open the data directory %s: %s%s", member->data,
+			       strerror(-r), sandbox_advice(member->data, r));
 	return r;
 }
 

@@ -473,7 +473,7 @@ enum replicator_check {
 	REPLICATOR_CHECK_RECOVERED = 2, /* fails: a snapshot is being loaded, the state is incomplete */
 	REPLICATOR_CHECK_MEMBER = 4,	/* fails: the member belongs to no cluster yet */
 	REPLICATOR_CHECK_LEADER = 8,	/* fails: it knows no leader */
-	REPLICATOR_CHECK_APPLIED = 16, /* fails: its state is more than 16384 entries behind what the leader has committed */
+	REPLICATOR_CHECK_APPLIED = 16, /* fails: it replays its log, or its state lags far behind what the leader has committed */
 	REPLICATOR_CHECK_FOUNDING = 32, /* fails: it yields, or knows only the leader of another cluster with the same name */
 	REPLICATOR_CHECK_ROOM = 64,	/* fails: its disk is full, and it takes no new entries */
 	REPLICATOR_CHECK_HEARD = 128,	/* fails: its leader gets no answers from it */

@@ -11,8 +11,6 @@
 #include <string.h>
 
 #define DISK_ALIVE_US 8000000u /* a write that waits longer says that the disk hangs; it may wait for two syncs of 3 s */
-/* Entries committed and not applied. One turn of the loop applies up to 8192: more than two turns' worth is a lasting delay. */
-#define LAG_MAX 16384u
 
 /* In all releases the fields before `blank` are the same. */
 #define COMMON_SIZE offsetof(struct replicator_status, blank)
@@ -170,7 +168,6 @@ uint64_t replicator_failed_checks(const struct replicator *replica)
 {
 	uint64_t failed = 0;
 
-	uint64_t committed = max_u64(replica->leader_commit, replica->status.commit);
 	if (storage_oldest_write_age_us(replica->storage) >= DISK_ALIVE_US)
 		failed |= REPLICATOR_CHECK_DISK;
 	if (replica_is_restoring(replica))
@@ -181,7 +178,7 @@ uint64_t replicator_failed_checks(const struct replicator *replica)
 		failed |= REPLICATOR_CHECK_LEADER;
 	if (replica_conflict_index(replica) != 0)
 		failed |= REPLICATOR_CHECK_LOG;
-	else if (committed - replica->applied > LAG_MAX || names_lost_directory(replica))
+	else if (replica->lag.is_behind || names_lost_directory(replica))
 		failed |= REPLICATOR_CHECK_APPLIED;
 	if (replica_is_suspended(replica) || (replica->status.leader == RAFT_NO_MEMBER && replica_believes(replica, &replica->other_leader)))
 		failed |= REPLICATOR_CHECK_FOUNDING;

@@ -48,6 +48,10 @@ uint64_t replica_conflict_index(const struct replicator *replica);
 bool replica_conflict_ignores(const struct replicator *replica, uint8_t type);
 void replica_tick_conflict(struct replicator *replica);
 
+/* lag.c ------------------------------------------------------------------------------------------------ */
+
+void replica_track_lag(struct replicator *replica);
+
 /* slowness.c ------------------------------------------------------------------------------------------- */
 
 void replica_tick_slowness(struct replicator *replica);

@@ -312,7 +312,7 @@ INLINE void code_append(struct codec *codec, struct raft_append *append)
 	code_u64(codec, &append->commit);
 	code_u64(codec, &append->round);
 	code_count(codec, &append->n_entries, 4, WIRE_ENTRIES_MAX);
-	code_flags(codec, 4, &has_time, &append->calm);
+	code_flags(codec, 4, &has_time, &append->is_distant);
 	if (has_time)
 		code_u64(codec, &append->time_ms);
 	require(codec, has_time == (append->time_ms != 0), WIRE_E_FORMAT);

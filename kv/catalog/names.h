@@ -4,7 +4,7 @@
 
 #include "kv/format/http_layout.h"
 
-#define CATALOG_PREFIX KV_HTTP_ROOT "catalog/"
+#define CATALOG_PREFIX KV_RESERVED_FOLDER "catalog/"
 #define CATALOG_NOT_CHECKED "not checked yet" /* the output of a check before its first result */
 
 /* The IDs of the checks that the agent itself reports. */

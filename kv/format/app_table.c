@@ -63,16 +63,20 @@ void kv_app_table_remove(struct kv_app_table *table, const char *name)
 	memmove(table->rows + k, table->rows + k + 1, (table->n - k) * sizeof table->rows[0]);
 }
 
+void kv_app_row_encode(const struct kv_app *app, uint8_t row[KV_APP_ROW_SIZE])
+{
+	memset(row, 0, KV_APP_ROW_SIZE);
+	put_le64(row + OFFSET_QUOTA, app->quota);
+	put_le32(row + OFFSET_CONNECTIONS, app->connections_max);
+	put_le32(row + OFFSET_READ_ONLY, app->read_only);
+	memcpy(row + OFFSET_NAME, app->name, strlen(app->name) + 1);
+	memcpy(row + OFFSET_PREFIX, app->prefix, strlen(app->prefix) + 1);
+}
+
 void kv_app_table_encode(const struct kv_app_table *table, uint8_t *bytes)
 {
-	for (const struct kv_app *app = table->rows; app < table->rows + table->n; app++, bytes += KV_APP_ROW_SIZE) {
-		memset(bytes, 0, KV_APP_ROW_SIZE);
-		put_le64(bytes + OFFSET_QUOTA, app->quota);
-		put_le32(bytes + OFFSET_CONNECTIONS, app->connections_max);
-		put_le32(bytes + OFFSET_READ_ONLY, app->read_only);
-		memcpy(bytes + OFFSET_NAME, app->name, strlen(app->name) + 1);
-		memcpy(bytes + OFFSET_PREFIX, app->prefix, strlen(app->prefix) + 1);
-	}
+	for (const struct kv_app *app = table->rows; app < table->rows + table->n; app++, bytes += KV_APP_ROW_SIZE)
+		kv_app_row_encode(app, bytes);
 }
 
 static bool is_padded_text(const uint8_t *field, size_t size)
@@ -82,13 +86,15 @@ static bool is_padded_text(const uint8_t *field, size_t size)
 	return all_zero(field + length, size - length);
 }
 
-static bool is_valid_row(const uint8_t *row)
+bool kv_app_row_is_valid(const uint8_t row[KV_APP_ROW_SIZE], const char *previous_name)
 {
 	uint64_t quota = get_le64(row + OFFSET_QUOTA);
+	const char *name = (const char *)row + OFFSET_NAME;
 
 	return (quota == 0 || (quota >= KV_APP_QUOTA_MIN && quota <= KV_APP_QUOTA_MAX)) && get_le32(row + OFFSET_READ_ONLY) <= 1 &&
-	       is_padded_text(row + OFFSET_NAME, OFFSET_PREFIX - OFFSET_NAME) && kv_app_name_is_valid((const char *)row + OFFSET_NAME) &&
-	       is_padded_text(row + OFFSET_PREFIX, KV_APP_PREFIX_MAX + 1) && kv_app_prefix_is_valid((const char *)row + OFFSET_PREFIX);
+	       is_padded_text(row + OFFSET_NAME, OFFSET_PREFIX - OFFSET_NAME) && kv_app_name_is_valid(name) &&
+	       strcmp(previous_name, name) < 0 && is_padded_text(row + OFFSET_PREFIX, KV_APP_PREFIX_MAX + 1) &&
+	       kv_app_prefix_is_valid((const char *)row + OFFSET_PREFIX);
 }
 
 bool kv_app_table_is_valid(const uint8_t *bytes, size_t size)
@@ -98,26 +104,35 @@ bool kv_app_table_is_valid(const uint8_t *bytes, size_t size)
 	if (size % KV_APP_ROW_SIZE != 0 || size > KV_APP_TABLE_SIZE_MAX)
 		return false;
 	for (size_t at = 0; at < size; at += KV_APP_ROW_SIZE) {
-		const char *name = (const char *)bytes + at + OFFSET_NAME;
-		if (!is_valid_row(bytes + at) || strcmp(previous, name) >= 0)
+		if (!kv_app_row_is_valid(bytes + at, previous))
 			return false;
-		previous = name;
+		previous = (const char *)bytes + at + OFFSET_NAME;
 	}
 	return true;
+}
+
+void kv_app_row_decode(const uint8_t row[KV_APP_ROW_SIZE], struct kv_app *ret_app)
+{
+	*ret_app = (struct kv_app){.quota = get_le64(row + OFFSET_QUOTA),
+				   .connections_max = get_le32(row + OFFSET_CONNECTIONS),
+				   .read_only = get_le32(row + OFFSET_READ_ONLY) != 0};
+	memcpy(ret_app->name, row + OFFSET_NAME, sizeof ret_app->name);
+	memcpy(ret_app->prefix, row + OFFSET_PREFIX, sizeof ret_app->prefix);
+}
+
+uint64_t kv_app_table_version(const uint8_t *bytes, size_t size)
+{
+	return size > 0 ? hash_bytes(bytes, size) | 1 : 0;
 }
 
 bool kv_app_table_decode(const uint8_t *bytes, size_t size, struct kv_app_table *ret_table)
 {
 	if (!kv_app_table_is_valid(bytes, size))
 		return false;
-	ret_table->version = size > 0 ? hash_bytes(bytes, size) | 1 : 0;
+	ret_table->version = ret_table->extended_version = kv_app_table_version(bytes, size);
+	ret_table->has_databases = false;
 	ret_table->n = (unsigned)(size / KV_APP_ROW_SIZE);
-	for (struct kv_app *app = ret_table->rows; app < ret_table->rows + ret_table->n; app++, bytes += KV_APP_ROW_SIZE) {
-		app->quota = get_le64(bytes + OFFSET_QUOTA);
-		app->connections_max = get_le32(bytes + OFFSET_CONNECTIONS);
-		app->read_only = get_le32(bytes + OFFSET_READ_ONLY) != 0;
-		memcpy(app->name, bytes + OFFSET_NAME, sizeof app->name);
-		memcpy(app->prefix, bytes + OFFSET_PREFIX, sizeof app->prefix);
-	}
+	for (struct kv_app *app = ret_table->rows; app < ret_table->rows + ret_table->n; app++, bytes += KV_APP_ROW_SIZE)
+		kv_app_row_decode(bytes, app);
 	return true;
 }

@@ -8,7 +8,7 @@
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
-#include "kv/format/app_table.h"
+#include "kv/format/extended_app_table.h"
 #include "kv/format/key_list.h"
 #include "kv/format/transaction.h"
 
@@ -45,6 +45,9 @@ static const struct {
 	[KV_CONVERT_HTTP] = {"convert-http", 7, false},
 	[KV_SET_APPS] = {"set-applications", KV_COMMAND_LEVEL_APPS, false},
 	[KV_EXPIRE_KEYS] = {"expire-keys", KV_COMMAND_LEVEL_STRICT, false},
+	[KV_SET_EXTENDED_APPS] = {"set-extended-applications", KV_COMMAND_LEVEL_DATABASES, false},
+	[KV_START_CLUSTER] = {"start-cluster", KV_COMMAND_LEVEL_DATABASES, false},
+	[KV_EVICT] = {"evict", KV_COMMAND_LEVEL_DATABASES, false},
 };
 
 const char *kv_operation_name(uint8_t operation)
@@ -97,7 +100,9 @@ static uint8_t version_of(const struct kv_command *command)
 
 static uint32_t value_size_max(uint8_t operation)
 {
-	return operation == KV_TRANSACTION || operation == KV_EXPIRE_KEYS ? KV_STEPS_SIZE_MAX : KV_VALUE_SIZE_MAX;
+	bool has_list = operation == KV_TRANSACTION || operation == KV_EXPIRE_KEYS || operation == KV_EVICT;
+
+	return has_list ? KV_STEPS_SIZE_MAX : KV_VALUE_SIZE_MAX;
 }
 
 static size_t author_offset(const struct kv_command *command)
@@ -157,7 +162,7 @@ void kv_command_mark(uint8_t *entry, unsigned level, bool is_stalled)
 		entry[OFFSET_VERSION] = (uint8_t)mark;
 }
 
-void kv_command_encode(const struct kv_command *command, uint8_t *buf)
+void kv_command_encode_header(const struct kv_command *command, uint8_t *buf)
 {
 	struct kv_command copy = *command;
 
@@ -176,6 +181,11 @@ void kv_command_encode(const struct kv_command *command, uint8_t *buf)
 	put_le64(buf + OFFSET_ACKNOWLEDGED, command->acknowledged);
 	put_le64(buf + OFFSET_EXPECTED, command->expected);
 	put_le64(buf + OFFSET_NONCE, command->nonce);
+}
+
+void kv_command_encode(const struct kv_command *command, uint8_t *buf)
+{
+	kv_command_encode_header(command, buf);
 	put_bytes(buf + KV_COMMAND_HEADER_SIZE, command->key, command->key_size);
 	put_bytes(buf + KV_COMMAND_HEADER_SIZE + command->key_size, command->value, command->value_size);
 	put_bytes(buf + author_offset(command), command->author, command->author_size);
@@ -206,10 +216,18 @@ static bool parts_fit_operation(const struct kv_command *command)
 	case KV_MOVE_DEADLINES:
 		return command->key_size == 0 && command->value_size == 0 &&
 		       (command->expected != 0) == (command->operation == KV_MOVE_DEADLINES) && has_no_session(command);
+	case KV_START_CLUSTER:
+		return command->is_strict && command->key_size == 0 && command->value_size == 0 && command->expected == 0 &&
+		       has_no_session(command);
 	case KV_SET_APPS:
 		return command->key_size == 0 && has_no_session(command) && kv_app_table_is_valid(command->value, command->value_size);
+	case KV_SET_EXTENDED_APPS:
+		return command->is_strict && command->key_size == 0 && has_no_session(command) &&
+		       kv_extended_apps_are_valid(command->value, command->value_size);
 	case KV_EXPIRE_KEYS:
-		return command->is_strict && command->key_size == 0 && command->expected == 0 && has_no_session(command) &&
+	case KV_EVICT:
+		return command->is_strict && command->key_size == 0 && (command->expected != 0) == (command->operation == KV_EVICT) &&
+		       has_no_session(command) &&
 		       kv_key_list_is_valid((struct kv_key_list){.cursor = command->value, .size = command->value_size});
 	case KV_LEASE:
 		return command->key_size == 0 && command->value_size == KV_LEASE_VALUE_SIZE;

@@ -43,6 +43,7 @@
 #define KV_COMMAND_LEVEL_MARK 8u       /* minimum feature level for kv_command_mark */
 #define KV_COMMAND_LEVEL_LOCK_TTL 9u   /* minimum feature level for the mark that sets kv_command.keeps_lock_ttl */
 #define KV_COMMAND_LEVEL_STRICT 10u    /* minimum feature level for KV_EXPIRE_KEYS, and for the mark that sets kv_command.is_strict */
+#define KV_COMMAND_LEVEL_DATABASES 10u /* minimum feature level for KV_SET_EXTENDED_APPS, KV_START_CLUSTER and KV_EVICT */
 #define KV_COMMAND_HEADER_SIZE 48u
 #define KV_COMMAND_SIZE_MAX RAFT_ENTRY_SIZE_MAX
 
@@ -71,11 +72,20 @@ enum kv_operation {
 	 * command. */
 	KV_CONVERT_HTTP = 10,
 	/* Replaces the table of applications (app_table.h) by the value. The reply is KV_CAS_MISMATCH unless `expected` is the version of
-	 * the current table. The leader accepts this command only from operators. */
+	 * the current table. Applications with an unchanged name and prefix keep their extensions. The leader accepts this command only
+	 * from operators. */
 	KV_SET_APPS = 11,
 	/* Removes those keys of the list in the value (key_list.h) whose TTL has run out at the entry's timestamp. The leader proposes this
 	 * command for the keys that reads are waiting for. */
 	KV_EXPIRE_KEYS = 12,
+	/* Works like KV_SET_APPS, but the value has the extensions too (extended_app_table.h), and `expected` is the extended version. */
+	KV_SET_EXTENDED_APPS = 13,
+	/* Works like KV_CONVERT_HTTP, and also sets kv_app_table.has_databases. Only the leader of a new cluster proposes this command. */
+	KV_START_CLUSTER = 14,
+	/* Deletes those keys of the list in the value (key_list.h) that are in a declared cache, have no lease, and have at most the
+	 * revision `expected`. It stops at KV_REMOVED_KEYS_MAX keys or KV_REMOVED_SIZE_MAX bytes of values. The reply's revision is the
+	 * number of deleted keys. Only the leader proposes this command. */
+	KV_EVICT = 15,
 };
 const char *kv_operation_name(uint8_t operation); /* returns NULL for an unknown operation */
 bool kv_clients_may_send(uint8_t operation);
@@ -129,7 +139,9 @@ bool kv_command_has_leaders_mark(const struct kv_command *command);
 #define KV_LEASE_VALUE_SIZE 4u
 uint32_t kv_command_lease_ms(const struct kv_command *command);
 size_t kv_command_size(const struct kv_command *command);
-void kv_command_encode(const struct kv_command *command, uint8_t *buf);		      /* `buf` must hold kv_command_size() bytes */
+void kv_command_encode(const struct kv_command *command, uint8_t *buf); /* `buf` must hold kv_command_size() bytes */
+/* Writes only the header, for a caller that has built the rest of the command in place. */
+void kv_command_encode_header(const struct kv_command *command, uint8_t *buf);
 int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_command) /* the key and value point into `buf` */
 	__attribute__((warn_unused_result));
 /* Decodes a command without validating it against its operation, so the cost does not grow with the steps of a transaction. */

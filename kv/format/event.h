@@ -16,10 +16,13 @@ enum kv_event_kind {
 	KV_EVENT_MESSAGE = 6,  /* a message was published with KV_STEP_PUBLISH; no key changed */
 };
 
+/* A KV_EVENT_DELETE with this cause is an eviction. Programs of 1.0 treat every cause that they do not know like a plain delete. */
+#define KV_CAUSE_EVICTION 255U
+
 struct kv_event {
 	uint64_t index;	    /* log index of the entry that made the change; for a put, also the key's new revision */
 	uint8_t kind;	    /* enum kv_event_kind */
-	uint8_t cause;	    /* the enum kv_step_operation that made the change; 0 outside a transaction */
+	uint8_t cause;	    /* the enum kv_step_operation that made the change, KV_CAUSE_EVICTION, or 0 */
 	bool timed;	    /* the event is a put that also set a TTL */
 	bool value_is_lost; /* the put's value has been dropped from the history */
 	uint16_t key_size;

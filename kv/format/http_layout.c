@@ -5,17 +5,17 @@
 
 #include <string.h>
 
-#define ROOT_SIZE (sizeof KV_HTTP_ROOT - 1)
+#define ROOT_SIZE (sizeof KV_RESERVED_FOLDER - 1)
 
 static const struct {
 	const char *name;
 	uint8_t layout;
 } folders[] = {
-	[KV_HTTP_ID] = {KV_HTTP_ROOT "id/", KV_HTTP_SIDE_KEYS},
-	[KV_HTTP_META] = {KV_HTTP_ROOT "meta/", KV_HTTP_SIDE_KEYS},
-	[KV_HTTP_WAIT] = {KV_HTTP_ROOT "wait/", KV_HTTP_SIDE_KEYS},
-	[KV_HTTP_LOCK] = {KV_HTTP_ROOT "lock/", KV_HTTP_SIDE_KEYS},
-	[KV_HTTP_SESSION] = {KV_HTTP_ROOT "session/", KV_HTTP_LEASES},
+	[KV_HTTP_ID] = {KV_RESERVED_FOLDER "id/", KV_HTTP_SIDE_KEYS},
+	[KV_HTTP_META] = {KV_RESERVED_FOLDER "meta/", KV_HTTP_SIDE_KEYS},
+	[KV_HTTP_WAIT] = {KV_RESERVED_FOLDER "wait/", KV_HTTP_SIDE_KEYS},
+	[KV_HTTP_LOCK] = {KV_RESERVED_FOLDER "lock/", KV_HTTP_SIDE_KEYS},
+	[KV_HTTP_SESSION] = {KV_RESERVED_FOLDER "session/", KV_HTTP_LEASES},
 	[KV_HTTP_LAST] = {KV_HTTP_LAST_FOLDER, KV_HTTP_LEASES},
 	[KV_HTTP_NO_FOLDER] = {"", 0},
 };
@@ -30,8 +30,8 @@ static const uint8_t *find_root(const uint8_t *key, size_t size)
 	if (size <= ROOT_SIZE)
 		return NULL;
 	const uint8_t *end = key + min_u64(size - ROOT_SIZE, KV_HTTP_PREFIX_SIZE_MAX + 1);
-	for (const uint8_t *at = key; (at = memchr(at, KV_HTTP_ROOT[0], (size_t)(end - at))) != NULL; at++)
-		if (memcmp(at, KV_HTTP_ROOT, ROOT_SIZE) == 0)
+	for (const uint8_t *at = key; (at = memchr(at, KV_RESERVED_FOLDER[0], (size_t)(end - at))) != NULL; at++)
+		if (memcmp(at, KV_RESERVED_FOLDER, ROOT_SIZE) == 0)
 			return at;
 	return NULL;
 }

@@ -6,14 +6,15 @@
 #ifndef RAFT_KV_KV_FORMAT_HTTP_LAYOUT_H
 #define RAFT_KV_KV_FORMAT_HTTP_LAYOUT_H
 
+#include "kv/format/reserved_folder.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#define KV_HTTP_ROOT ".raft-http/"
-#define KV_HTTP_LAST_FOLDER KV_HTTP_ROOT "last/"
-#define KV_HTTP_SYNC_FOLDER KV_HTTP_ROOT "sync/"
-#define KV_HTTP_APPS_FOLDER KV_HTTP_ROOT "apps/"
+#define KV_HTTP_LAST_FOLDER KV_RESERVED_FOLDER "last/"
+#define KV_HTTP_SYNC_FOLDER KV_RESERVED_FOLDER "sync/"
+#define KV_HTTP_APPS_FOLDER KV_RESERVED_FOLDER "apps/"
 #define KV_HTTP_PREFIX_SIZE_MAX 255u /* The root follows the key prefix of the gateway's socket. */
 
 enum kv_http_folder {
@@ -27,7 +28,7 @@ enum kv_http_folder {
 };
 /* Returns a name such as ".raft-http/id/". */
 const char *kv_http_folder_name(enum kv_http_folder folder);
-/* Returns the folder that follows the first KV_HTTP_ROOT in the key, and sets *ret_prefix_size to the offset of that root. */
+/* Returns the folder that follows the first KV_RESERVED_FOLDER in the key, and sets *ret_prefix_size to the offset of that root. */
 enum kv_http_folder kv_http_folder_of(const uint8_t *key, size_t size, size_t *ret_prefix_size);
 
 #define KV_HTTP_SIDE_KEYS 1u

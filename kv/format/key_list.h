@@ -1,4 +1,4 @@
-/* The value of KV_EXPIRE_KEYS is a list of 1 to KV_STEPS_MAX keys. Each key is encoded as its size (u16), followed by its bytes. */
+/* The value of KV_EXPIRE_KEYS and KV_EVICT is a list of 1 to KV_STEPS_MAX keys. Each key is encoded as its size (u16) and its bytes. */
 #ifndef RAFT_KV_KV_FORMAT_KEY_LIST_H
 #define RAFT_KV_KV_FORMAT_KEY_LIST_H
 

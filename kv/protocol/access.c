@@ -43,6 +43,7 @@ static const struct {
 	[KV_REQUEST_USAGE] = {"report the usage of applications", USERS},
 	[KV_REQUEST_APPLICATIONS] = {"see the applications", ALL},
 	[KV_REQUEST_APP_TABLE] = {"see the applications", ALL},
+	[KV_REQUEST_CACHES] = {"see the applications", ALL},
 	[KV_REQUEST_SET_APPS] = {"change the applications", OPERATORS},
 	[KV_REQUEST_REPLY_LIMIT] = {"read", ALL},
 	[KV_REQUEST_ECHO] = {"test the connection", USERS},

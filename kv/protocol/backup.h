@@ -21,6 +21,7 @@
 #include <stdint.h>
 
 #define KV_BACKUP_HEADER_SIZE 64u
+#define KV_BACKUP_RECORD_NAME "last-backup" /* the file in a data directory in which raftd saves the time of the last backup */
 
 struct kv_backup_header {
 	uint64_t cluster;

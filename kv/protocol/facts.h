@@ -83,7 +83,8 @@ uint64_t kv_version_number(const char *text);
 	      "members with another cluster key keep connecting: if this host was reinstalled, it runs a second cluster; see "             \
 	      "raft-kv-troubleshooting(7)")                                                                                                \
 	ALARM(LOG_CONFLICT, "log_conflict",                                                                                                \
-	      "it has acknowledged writes that the leader lacks: keep this copy; raft-kv-troubleshooting(7) has the steps")
+	      "it has acknowledged writes that the leader lacks: keep this copy; raft-kv-troubleshooting(7) has the steps")                \
+	ALARM(RESERVE_LOW, "reserve_low", "the full store has used half of its reserve, so locks and failovers will soon fail: delete keys")
 
 #define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,

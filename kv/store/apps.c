@@ -1,12 +1,13 @@
 #include "kv/store/apps.h"
 
 #include "common/base/assert.h"
+#include "kv/format/extended_app_table.h"
 #include "kv/store/state.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define TABLE_EFFORT 256U /* the work to allocate, validate and decode a full table */
+#define TABLE_EFFORT 512U /* the work to allocate, validate and decode a full table */
 
 const struct kv_app_table *kv_store_apps(const struct kv_store *store)
 {
@@ -47,25 +48,48 @@ static struct kv_app_anchors count_all_anchors(const struct kv_store *store)
 	return anchors;
 }
 
-bool kv_apps_replace(struct kv_store *store, const uint8_t *bytes, size_t size)
+bool kv_apps_replace(struct kv_store *store, const struct kv_app_table *table)
 {
 	if (store->apps == NULL)
 		store->apps = calloc(1, sizeof *store->apps);
-	if (store->apps == NULL || !kv_app_table_decode(bytes, size, &store->apps->table))
+	if (store->apps == NULL)
 		return false;
+	store->apps->table = *table;
 	store->apps->anchors = count_all_anchors(store);
 	store->extended = true;
 	return true;
 }
 
+static void apply_table(struct kv_store *store, const struct kv_app_table *table)
+{
+	bool has_memory = kv_apps_replace(store, table);
+	raft_assert(has_memory);
+	store->effort += TABLE_EFFORT + (uint64_t)store->leases.count * (1 + table->n / KV_APPS_PER_EFFORT);
+}
+
 struct kv_reply kv_apps_apply(struct kv_store *store, const struct kv_command *command)
 {
-	if (command->expected != kv_store_apps(store)->version)
+	const struct kv_app_table *old = kv_store_apps(store);
+	const bool is_extended = command->operation == KV_SET_EXTENDED_APPS;
+	struct kv_app_table table = {0};
+
+	if (command->expected != (is_extended ? old->extended_version : old->version))
 		return (struct kv_reply){.status = KV_CAS_MISMATCH};
-	bool has_memory = kv_apps_replace(store, command->value, command->value_size);
-	raft_assert(has_memory);
-	store->effort += TABLE_EFFORT + (uint64_t)store->leases.count * (1 + store->apps->table.n / KV_APPS_PER_EFFORT);
+	bool is_valid = is_extended ? kv_extended_apps_decode(command->value, command->value_size, &table)
+				    : kv_app_table_decode(command->value, command->value_size, &table);
+	raft_assert(is_valid); /* kv_command_decode has validated the table. */
+	if (!is_extended)
+		kv_app_table_inherit(&table, old);
+	apply_table(store, &table);
 	return (struct kv_reply){.status = KV_OK, .revision = store->applied};
+}
+
+void kv_apps_enable_databases(struct kv_store *store)
+{
+	struct kv_app_table table = *kv_store_apps(store);
+
+	kv_app_table_enable_databases(&table);
+	apply_table(store, &table);
 }
 
 void kv_apps_count(struct kv_apps *apps, const struct kv_record *record, int change)

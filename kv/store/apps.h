@@ -21,10 +21,11 @@ struct kv_apps {
 	struct kv_app_anchors anchors;
 };
 
-/* Replaces the table by a valid encoded one. Returns false if out of memory. */
-bool kv_apps_replace(struct kv_store *store, const uint8_t *bytes, size_t size) __attribute__((warn_unused_result));
-/* Executes KV_SET_APPS. */
+/* Replaces the table by a decoded one. Returns false if out of memory. */
+bool kv_apps_replace(struct kv_store *store, const struct kv_app_table *table) __attribute__((warn_unused_result));
+/* Executes KV_SET_APPS or KV_SET_EXTENDED_APPS. */
 struct kv_reply kv_apps_apply(struct kv_store *store, const struct kv_command *command);
+void kv_apps_enable_databases(struct kv_store *store);
 
 /* Call this with `change` 1 for each record that is added, and with -1 for each that is removed. Only anchors count. */
 void kv_apps_count(struct kv_apps *apps, const struct kv_record *record, int change);

@@ -54,6 +54,19 @@ struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *pre
 	return kv_tree_usage(store->tree.root, prefix, prefix_size);
 }
 
+bool kv_prefix_has_lease(const struct kv_store *store, const uint8_t *prefix, size_t prefix_size)
+{
+	uint8_t end[KV_KEY_SIZE_MAX];
+	const struct kv_range range = {
+		.from = prefix, .from_size = prefix_size, .end = end, .end_size = kv_prefix_end(prefix, prefix_size, end)};
+	struct kv_path path;
+	bool more = begin(store->tree.root, &range, &path);
+
+	while (more && kv_record_lease(kv_path_record(&path)) == 0)
+		more = kv_path_next(&path) && is_inside(kv_path_record(&path), &range);
+	return more;
+}
+
 bool kv_range_is_rejected(const struct kv_store *store, const struct kv_range *range)
 {
 	unsigned level = (range->flags & KV_RANGE_DETAILS) != 0 ? KV_COMMAND_LEVEL_ATTRIBUTES : RAFT_LEVEL_MIN;

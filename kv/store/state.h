@@ -42,6 +42,7 @@ struct kv_store {
 	uint64_t replaced;
 	uint64_t expired, transactions;	      /* statistics since this process started; not replicated */
 	struct kv_expiry_outcome last_expiry; /* not replicated */
+	uint64_t last_spared_bytes;	      /* not replicated */
 	struct kv_changes changes;	      /* change history for watchers; not replicated */
 	struct kv_guesses guesses;	      /* the tree positions of the keys that were last prefetched; not replicated */
 	void (*on_progress)(void);
@@ -59,6 +60,7 @@ struct kv_snapshot {
 	struct kv_leases leases; /* a copy of the lease table, without the index of keys by lease */
 	uint8_t *apps;		 /* the encoded table of applications, or NULL if it is empty */
 	uint32_t apps_size;
+	bool has_extended_apps; /* `apps` has the extended encoding */
 	bool extended, http_converted;
 	bool has_lease_owners;
 	bool has_nonces;		/* at least one session has a nonce */
@@ -145,5 +147,7 @@ void kv_store_expire_key(struct kv_store *store, struct kv_path *path, const uin
 bool kv_store_expire_named(struct kv_store *store, uint64_t time_ms, const struct kv_command *command);
 /* Executes a KV_EXPIRE command. */
 void kv_store_expire(struct kv_store *store, uint64_t time_ms);
+/* Executes a KV_EVICT command, and returns the number of evicted keys. */
+uint64_t kv_store_evict(struct kv_store *store, const struct kv_command *command);
 
 #endif

@@ -14,9 +14,7 @@ SHARE_CONTEXT = -Wl,--wrap=zmq_context_new
 $(OUT)/raft-hosts: $(call obj,$(call sources,tests/bench/hosts)) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(SHARE_CONTEXT) $(BASE_LIBS))
 
-# With BASE, this tree against another revision. With ENCRYPTED, a cluster with keys against one without. With REDIS, clients of Redis.
-# With WATCHERS, clients that watch. With DISTURBED, clients while the members are busy. With FAILOVER, clients without a leader. With BUSY,
-# raft-kv and etcd on an overloaded host. With HTTP, the gateway beside Consul. Otherwise this tree, and beside it the stores that PEER names.
+# README.md lists the variables that choose a benchmark. Without any, this tree is measured, and beside it the stores that PEER names.
 BASE_BIN = $(BUILD)/revisions/$(subst /,-,$(BASE))
 bench: build-deps
 	+@tests/steps 'compile=all'
@@ -27,6 +25,10 @@ endif
 ifneq ($(BASE),)
 	@echo 'compile $(BASE)'
 	@tests/build-revision '$(BASE)' '$(BASE_BIN)'
+endif
+ifneq ($(LATENCY),)
+	python3 tests/bench/latency.py --bin $(OUT) $(if $(BASE),--base '$(BASE_BIN)') --json $(BUILD)/bench-latency.json $(BENCH_OPTIONS)
+else ifneq ($(BASE),)
 	python3 tests/bench/compare.py --bin $(OUT) --base '$(BASE_BIN)' --json $(BUILD)/bench-base.json $(BENCH_OPTIONS)
 else ifneq ($(HOSTS),)
 	@packaging/install-deps image
@@ -39,6 +41,9 @@ else ifneq ($(DISTURBED),)
 	python3 tests/bench/disturbed.py --bin $(OUT) --json $(BUILD)/bench-disturbed.json $(BENCH_OPTIONS)
 else ifneq ($(FAILOVER),)
 	python3 tests/bench/failover.py --bin $(OUT) --json $(BUILD)/bench-failover.json $(BENCH_OPTIONS)
+else ifneq ($(SENTINEL),)
+	@packaging/install-deps bench
+	python3 tests/bench/sentinel.py --bin $(OUT) --json $(BUILD)/bench-sentinel.json $(BENCH_OPTIONS)
 else ifneq ($(FLEET),)
 	python3 tests/bench/fleet.py --bin $(OUT) --json $(BUILD)/bench-fleet.json $(BENCH_OPTIONS)
 else ifneq ($(SYNC),)
@@ -51,6 +56,8 @@ else ifneq ($(HTTP),)
 else ifneq ($(DISCOVERY),)
 	@packaging/install-deps bench
 	python3 tests/bench/discovery.py --bin $(OUT) --json $(BUILD)/bench-discovery.json $(BENCH_OPTIONS)
+else ifneq ($(CACHE),)
+	python3 tests/bench/cache.py --bin $(OUT) --json $(BUILD)/bench-cache.json $(BENCH_OPTIONS)
 else ifneq ($(REDIS),)
 	python3 tests/bench/as_redis.py --bin $(OUT) --json $(BUILD)/bench-redis.json $(BENCH_OPTIONS)
 else

@@ -22,7 +22,6 @@ from members import Load, Members
 from script import Failure
 from stores import fill_arguments, run_bench
 
-RATIO_MAX = 2.0
 EXPIRY_SECONDS = 120
 LAG_MAX = 10000  # a member that joins under load counts as caught up when it lags by at most this number of entries
 BATCH = 1000  # requests per pipeline
@@ -157,14 +156,10 @@ def measure_disturbance(store: Members, options: argparse.Namespace, name: str, 
 
 def parse_options() -> argparse.Namespace:
     parser = script.make_parser(__doc__, members=3, rounds=3, keys=1000000, key_size=16, value_size=256)
-    parser.add_argument("--only", default=",".join(DISTURBANCES), help="some of: %(default)s")
+    script.add_list(parser, "--only", DISTURBANCES, "the kinds of background work")
     parser.add_argument("--connections", type=int, default=64)
     parser.add_argument("--seconds", type=float, default=5, help="of each load")
-    options = script.parse(parser)
-    unknown = [name for name in options.only.split(",") if name not in DISTURBANCES]
-    if unknown:
-        parser.error(f"no such disturbance: {unknown[0]}")
-    return options
+    return script.parse(parser)
 
 
 def measure(options: argparse.Namespace) -> dict[str, dict]:
@@ -175,8 +170,8 @@ def measure(options: argparse.Namespace) -> dict[str, dict]:
         fill = run_bench(options, ["--socket", store.socket, *fill_arguments(options)])
         print(f"{options.members} members with {options.keys:,} keys, {options.connections} connections that put; milliseconds")
         table = script.Table(("while", "<30"), ("calm p99", ">10", "{:.1f}"), ("p99", ">11", "{:.1f}"), ("ratio", ">7", "{:.2f}"),
-                             ("longest", ">10", "{:.0f}"), ("puts/s", ">8", "{:.2f}"), (f"   (goal: ratio {RATIO_MAX:.0f})", ""))
-        for name in options.only.split(","):
+                             ("longest", ">10", "{:.0f}"), ("puts/s", ">8", "{:.2f}"), ("   meanwhile", ""))
+        for name in options.only:
             results[name] = measure_disturbance(store, options, name, fill["ops_per_second"], table)
         store.end()
     return results

@@ -5,7 +5,9 @@ wrk makes the puts and gets, and the stores take turns. Consul does not encrypt,
 client agent, as on a host without a server, and "consul" directly at its leader, which is its best case.
 """
 import argparse
+import base64
 import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -24,7 +26,7 @@ import script
 from cluster import Skip, cpu_seconds, end_with_parent, free_ports, process_field
 from third_party.conda_programs import install_conda_program
 from gateway import Gateway
-from http_scenarios import fill, handovers_per_second, json_value, list_ms
+from http_scenarios import Client, fill, first_list_ms, handovers_per_second, json_value, repeated_list_ms
 from third_party.other_products import consul_settings, fetch, isolated
 from script import Failure
 from stores import RaftKv
@@ -51,16 +53,18 @@ class Consul:
 
     def __init__(self, options, directory, launcher, program):
         self.directory, self.launcher, self.program = directory, launcher, program
-        servers = [consul_settings(f"{self.name}-server-{k}", port) for k, port in enumerate(free_ports(options.members))]
-        self.join_address = f"127.0.0.1:{servers[0]['ports']['serf_lan']}"
-        self.pids = [self.launch(settings | {"bootstrap_expect": options.members}) for settings in servers]
-
-        def leader_port():
-            leader = fetch(servers[0]["ports"]["http"], "GET", "/v1/status/leader")[1].decode()
-            return next((each["ports"]["http"] for each in servers if f':{each["ports"]["server"]}"' in leader), None)
-
-        self.port = launcher.wait("Consul's election", leader_port)
+        self.servers = [consul_settings(f"{self.name}-server-{k}", port) for k, port in enumerate(free_ports(options.members))]
+        self.join_address = f"127.0.0.1:{self.servers[0]['ports']['serf_lan']}"
+        self.pids = [self.launch(settings | {"bootstrap_expect": options.members}) for settings in self.servers]
+        self.follow_leader()
         launcher.wait("Consul's first write", lambda: put(self, "ready"))
+
+    def follow_leader(self):
+        def leader_port():
+            leader = fetch(self.servers[0]["ports"]["http"], "GET", "/v1/status/leader")[1].decode()
+            return next((each["ports"]["http"] for each in self.servers if f':{each["ports"]["server"]}"' in leader), None)
+
+        self.port = self.launcher.wait("Consul's election", leader_port)
 
     def launch(self, settings):
         """Starts a server or a client agent, and returns its pid."""
@@ -146,16 +150,22 @@ def measure_lock(options, stores):
 
 
 def measure_lists(options, stores):
+    """Each round has folders of its own, because raft-http keeps a list that it has read."""
     n_keys = options.listed_keys
     documents = [json_value(k, options.value_size) for k in range(n_keys)]
     for store in stores:
-        fill(store, "listed/", [b"x" * options.value_size] * n_keys)
-        fill(store, "quoted/", documents)
+        for k in range(options.rounds):
+            fill(store, f"list{k:02}/", documents)
         wait_idle(store)
+
+    def scenario(measure_ms, option):
+        rounds = {store.name: itertools.count() for store in stores}
+        return lambda store: measure_ms(store, f"list{next(rounds[store.name]):02}/", option, n_keys)
+
     return measure_scenarios(options, stores, {
-        f"list of {n_keys:,} plain values, ms": lambda store: list_ms(store, "listed/?recurse", n_keys),
-        f"list of {n_keys:,} JSON values, ms": lambda store: list_ms(store, "quoted/?recurse", n_keys),
-        f"list of {n_keys:,} names, ms": lambda store: list_ms(store, "listed/?keys", n_keys)})
+        f"{kind} list of {n_keys:,} {content}, ms": scenario(measure_ms, option)
+        for content, option in (("values", "recurse"), ("names", "keys"))
+        for kind, measure_ms in (("first", first_list_ms), ("repeated", repeated_list_ms))})
 
 
 def wait_idle(store):
@@ -216,8 +226,42 @@ def measure_blocking(options, stores):
     return results
 
 
+def wake_list_queries(options, store):
+    """Holds blocking queries on one long list, and changes one key. The costs run from the first query until the last reply has been read."""
+    folder, headers = "woken/", {"X-Consul-Token": store.token}
+    fill(store, folder, [json_value(k, options.value_size) for k in range(options.listed_keys)])
+    index = fetch(store.port, "GET", f"/v1/kv/{folder}?keys&separator=0", None, headers)[2]["X-Consul-Index"]
+    wait_idle(store)
+    for pid in store.pids:
+        pathlib.Path(f"/proc/{pid}/clear_refs").write_text("5", encoding="ascii")  # This resets the peak of the resident memory.
+    memory_before, cpu_before = sum(process_field(pid, "VmHWM") for pid in store.pids), sum(map(cpu_seconds, store.pids))
+    with contextlib.ExitStack() as stack:
+        waiters = [stack.enter_context(contextlib.closing(Client(store))).connection for _ in range(options.list_queries)]
+        for waiter in waiters:
+            waiter.request("GET", f"/v1/kv/{folder}?recurse&consistent&index={index}", headers=headers)
+        wait_idle(store)
+        began = time.monotonic()
+        put(store, f"{folder}000000", "changed")
+        for waiter in waiters:
+            reply = waiter.getresponse()
+            if base64.b64encode(b"changed") not in reply.read()[:1000]:
+                raise Failure(f"{store.name}: a blocking query ended with the status {reply.status}, and without the change")
+    return {"seconds": time.monotonic() - began, "cpu_seconds": sum(map(cpu_seconds, store.pids)) - cpu_before,
+            "peak_mib": (sum(process_field(pid, "VmHWM") for pid in store.pids) - memory_before) / 2**20}
+
+
+def measure_list_queries(options, stores):
+    print(f"\n{options.list_queries:,} blocking queries on one list of {options.listed_keys:,} keys, of which one changes")
+    results = {}
+    for store in stores:
+        row = results[store.name] = wake_list_queries(options, store)
+        print(f"{store.name:<14}all processes used {row['cpu_seconds']:.2f} s of CPU time, and their peaks grew by {row['peak_mib']:.0f} MiB; "
+              f"the last reply arrived after {row['seconds']:.2f} s", flush=True)
+    return results
+
+
 # The lists come last, because the blocking queries would reuse their memory and seem to need less.
-PARTS = {"loads": measure_loads, "blocking": measure_blocking, "lock": measure_lock, "lists": measure_lists}
+PARTS = {"loads": measure_loads, "blocking": measure_blocking, "lock": measure_lock, "list-queries": measure_list_queries, "lists": measure_lists}
 
 
 def start_stores(options, stack):
@@ -250,6 +294,9 @@ def print_summary(stores, results):
         line("memory for the blocking queries, MiB", results["blocking"], growth_mib)
         line("median wake-up, ms", results["blocking"], lambda row: row["wake_up_p50_ms"])
         line("slowest wake-up, ms", results["blocking"], lambda row: row["wake_up_max_ms"])
+    if "list-queries" in results:
+        line("CPU for the queries on a list, s", results["list-queries"], lambda row: row["cpu_seconds"])
+        line("memory for the queries on a list, MiB", results["list-queries"], lambda row: row["peak_mib"])
     for part, (before, after) in results["agent_server"].items():
         print(f"consul-agent's server before and after the part '{part}': {before}, {after}")
 
@@ -263,6 +310,9 @@ def measure(options):
         agent = next((store for store in stores if isinstance(store, ConsulAgent)), None)
         results = {"options": vars(options), "agent_server": {}}
         for name in (name for name in PARTS if name in options.only):
+            for store in stores:
+                if store.name == Consul.name:  # The previous part may have overloaded Consul, and so caused an election.
+                    store.follow_leader()
             role_before = agent and agent.server_role()
             results[name] = PARTS[name](options, stores)
             if agent:
@@ -276,6 +326,7 @@ def parse_options():
     parser.add_argument("--connections", type=int, default=64)
     parser.add_argument("--contenders", type=int, default=8, help="clients of the contended lock")
     parser.add_argument("--listed-keys", type=int, default=10000)
+    parser.add_argument("--list-queries", type=int, default=100, help="blocking queries on one long list")
     parser.add_argument("--queries", type=int, default=10000, help="blocking queries")
     parser.add_argument("--watched-keys", type=int, default=5000, help="keys of the blocking queries; 10,000 need a limit of 30,000 open files")
     parser.add_argument("--consul", type=os.path.abspath, help="the consul program; default: the one from conda-forge, through micromamba")

@@ -1,4 +1,4 @@
-"""The loads of http_gateway.py that wrk cannot make: a contended lock, and a long list. Both check the replies that they time."""
+"""The loads of http_gateway.py that wrk cannot make: a contended lock, and long lists. Both check the replies that they time."""
 import concurrent.futures
 import contextlib
 import http.client
@@ -11,7 +11,7 @@ import string
 import threading
 import time
 
-from gateway import operation
+from gateway import operation, value_of
 from script import Failure
 
 TRANSACTION_SIZE = 64
@@ -56,16 +56,32 @@ def fill(store, prefix, values):
             client.request("PUT", "txn", operations[first:first + TRANSACTION_SIZE])
 
 
-def list_ms(store, query, n_keys):
-    """Returns the median time until the last byte of a list has arrived."""
+def list_ms(client, query, n_keys):
+    """Returns the time until the last byte of a list has arrived, and the list."""
+    began = time.monotonic()
+    body = client.request("GET", f"kv/{query}&consistent")
+    elapsed_ms, listed = (time.monotonic() - began) * 1000, json.loads(body)
+    if len(listed) != n_keys:
+        raise Failure(f"{client.store.name}: the list {query} does not have {n_keys} keys")
+    return elapsed_ms, listed
+
+
+def first_list_ms(store, folder, option, n_keys):
+    with contextlib.closing(Client(store)) as client:
+        return list_ms(client, f"{folder}?{option}", n_keys)[0]
+
+
+def repeated_list_ms(store, folder, option, n_keys):
+    """Returns the median time of a list in which one key has changed since the previous request."""
     times = []
     with contextlib.closing(Client(store)) as client:
         for _ in range(LISTS_IN_A_ROUND):
-            began = time.monotonic()
-            body = client.request("GET", f"kv/{query}&consistent")
-            times.append((time.monotonic() - began) * 1000)
-            if len(json.loads(body)) != n_keys:
-                raise Failure(f"{store.name}: the list {query} does not have {n_keys} keys")
+            changed, value = random.randrange(n_keys), secrets.token_hex(8)
+            client.request("PUT", f"kv/{folder}{changed:06}", value)
+            elapsed_ms, listed = list_ms(client, f"{folder}?{option}", n_keys)
+            times.append(elapsed_ms)
+            if option == "recurse" and json.loads(value_of(listed[changed])) != value:
+                raise Failure(f"{store.name}: the list {folder} lacks the latest change")
     return statistics.median(times)
 
 

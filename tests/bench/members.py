@@ -28,6 +28,14 @@ class Members(RaftKv):
         leader = self.status()["leader"]
         return leader, next(k for k in self.pids if k != leader)
 
+    def undisputed(self):
+        """Returns the status if all members are reachable and exactly one claims to be leader. A deposed leader may still claim that role."""
+        status = self.ready()
+        return status if status is not None and [member["role"] for member in status["members"]].count("leader") == 1 else None
+
+    def wait_leader(self):
+        return self.wait("a leader", self.undisputed)["leader"]
+
     # Stop and start ----------------------------------------------------------------------------------
 
     def listens(self, k):

@@ -2,6 +2,7 @@
 import argparse
 import contextlib
 import json
+import multiprocessing
 import os
 import shutil
 import signal
@@ -9,7 +10,7 @@ import subprocess
 import sys
 import tempfile
 
-from cluster import Launcher, Process, Skip, end_with_parent, raise_file_limit
+from cluster import Launcher, Process, Skip, end_with_parent, raise_file_limit, share_ports
 
 BUILD = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "build"))
 # Help texts of the shared options. A script gets an option only if it passes a default for it to make_parser().
@@ -48,6 +49,19 @@ def parse(parser):
     return options
 
 
+def add_list(parser, flag, choices, what):
+    """Adds an option whose value is a comma-separated list of some of the choices. By default it has all of them."""
+
+    def split(text):
+        names = [name.strip() for name in text.split(",")]
+        unknown = [name for name in names if name not in choices]
+        if unknown:
+            raise argparse.ArgumentTypeError(f"{unknown[0]} is not one of {', '.join(choices)}")
+        return names
+
+    parser.add_argument(flag, type=split, default=list(choices), help=f"{what}; some of: {','.join(choices)}")
+
+
 @contextlib.contextmanager
 def workspace(options):
     """Yields a temporary directory and a Launcher. On exit, kills the processes and removes the directory, even after an error."""
@@ -63,6 +77,18 @@ def workspace(options):
             print(f"kept: {directory}")
         else:
             shutil.rmtree(directory, ignore_errors=True)
+
+
+def run_job(function, arguments, k, n_jobs):
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # After Ctrl-C the parent sends SIGTERM, which runs the cleanup code.
+    share_ports(k, n_jobs)
+    return function(*arguments)
+
+
+def side_by_side(function, jobs):
+    """Calls the function with each tuple of arguments, all at the same time and each in a process of its own. Returns the results in order."""
+    with multiprocessing.get_context("fork").Pool(max(1, len(jobs))) as pool:
+        return pool.starmap(run_job, [(function, arguments, k, len(jobs)) for k, arguments in enumerate(jobs)], chunksize=1)
 
 
 def end_orderly(signum, frame):

@@ -1,15 +1,18 @@
 """The servers that the benchmarks measure: raft-kv (of any revision), etcd and Redis."""
 import json
 import os
+import re
 import shutil
 import socket
 import ssl
 import subprocess
+import tempfile
 import types
 import urllib.request
 
 from cluster import Cluster, end_with_parent, free_ports
 from script import Failure
+from third_party.redis_server import link_program
 
 # Each benchmark load is (name, connections, pipeline depth, percentage of gets).
 LOADS = [
@@ -220,10 +223,8 @@ class Redis:
         self.appendfsync = appendfsync
 
     def start(self):
-        if shutil.which("redis-server") is None:
-            raise Failure("--peer redis needs redis-server: apt-get install redis-server")
         self.pid = self.launcher.launch(f"redis-{self.appendfsync}", [
-            "redis-server", "--port", "0", "--unixsocket", self.socket, "--dir", self.directory,
+            link_program(self.directory), "--port", "0", "--unixsocket", self.socket, "--dir", self.directory,
             "--appendonly", "yes", "--appendfsync", self.appendfsync, "--save", ""]).pid
         self.launcher.wait("Redis' start", self.responds)
 
@@ -244,6 +245,11 @@ class Redis:
 
     def end(self):
         pass
+
+
+def redis_version():
+    with tempfile.TemporaryDirectory() as directory:
+        return re.search(r" v=(\S+)", subprocess.check_output([link_program(directory), "--version"], text=True))[1]
 
 
 def run_bench(options, arguments, tls=False):

@@ -26,6 +26,7 @@ from kvclient import Connection  # noqa: E402
 
 SMALL = {"segment_size": "4MiB"}
 SOCKETS = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}}
+PASSWORD_DIGITS = {"before": "12", "after": "3"}  # A password repeats its digit 48 times.
 
 
 def ask(client, *words):
@@ -109,6 +110,50 @@ def write_rules_of_level_9(cluster, client, name):
     return holder
 
 
+def write_eviction(cluster, client, name):
+    """Overfills the application's cache, and deletes only the keys that were not evicted. So a replay that skips an eviction leaves keys."""
+    folder = f".raft-http/db/{name}/@1/"
+    app(cluster, "set", name, "--cache", "1MiB")
+    for k in range(30):
+        ask(client, "put", f"{folder}{k}", 50_000 * "x")
+    wait_for(lambda: int(ask(client, "count", folder)[0][2]) < 30, "an eviction")
+    app(cluster, "set", name, "--cache", "2GiB")
+    for line in ask(client, "scan", "-k", folder)[:-1]:
+        client.ask("delete", line[2])
+    ask(client, "put", f"{folder}page", name)
+
+
+def write_databases(cluster, name):
+    """Gives the application its passwords, and writes a key into the databases 1 and 15 of the main socket."""
+    for digit in PASSWORD_DIGITS[name]:
+        password = pathlib.Path(cluster.dir, f"{digit}.password")
+        password.write_text(48 * digit + "\n", encoding="ascii")
+        password.chmod(0o600)
+        app(cluster, "password", name, password)
+    with Connection(cluster.socket) as redis:
+        for command in (f"SELECT 1\r\nSET {name} 1\r\n", f"SELECT 15\r\nSET {name} 15\r\n"):
+            redis.send(command.encode())
+            assert [redis.receive_line().strip() for _ in range(2)] == [b"+OK"] * 2
+
+
+def write_rules_of_level_10(cluster, client, name):
+    """Writes a transaction whose results are too large, which below level 10 would keep its put. Also makes a read remove an expired key."""
+    large = name + b"/strict/large"
+    ask(client, "put", large, 500_000 * "x")
+    reply = client.ask_lines("txn", "put", name + b"/strict/partial", "1", *3 * ("get", large))
+    assert client.ask("get", name + b"/strict/partial")[0] == b"NOT_FOUND", reply
+    ask(client, "delete", large)
+
+    def has_read_an_overdue_key():
+        ask(client, "put", "-t", "1ms", name + b"/strict/brief", "1")
+        while ask(client, "get", name + b"/strict/brief")[0][0] == b"VALUE":
+            pass
+        return b"expire-keys" in cluster.raftctl("log", "--id", 1, "--from", first).stdout
+
+    first = cluster.member_status()[1]["applied"]
+    wait_for(has_read_an_overdue_key, "a read to come before the periodic removal")
+
+
 def write(cluster, version):
     level = level_of(version.removesuffix("-http") + ".0")
     new = level >= 3
@@ -124,6 +169,10 @@ def write(cluster, version):
             if level >= 7:
                 access = "read" if name == b"before" else "write"
                 app(cluster, "add", name.decode(), "--quota", "1GiB", "--access", access, "--connections", 7)
+            if level >= 10:
+                write_eviction(cluster, client, name.decode())
+                write_databases(cluster, name.decode())
+                write_rules_of_level_10(cluster, client, name)
             if new and level >= 5:
                 with Connection(cluster.socket) as redis:
                     redis.send(b"PUBLISH news hello\r\n")

@@ -41,7 +41,12 @@ def main():
         files = files_with(options.marks + marks)
         if not files:
             return NO_TESTS
-        return subprocess.call([python, "-m", "pytest", *files, f"--bin={options.bin}", *selection, *arguments, *others])
+        command = [python, "-m", "pytest", *files, f"--bin={options.bin}", *selection]
+        # pytest caches the files whose assertions it has rewritten. Without a filled cache, each worker would spend seconds on that.
+        environ = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+        if "--dist=loadgroup" in arguments:
+            subprocess.call([*command, "--collect-only"], env=environ, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        return subprocess.call([*command, *arguments, *others], env=environ)
 
     if options.list:
         return pytest([], "--collect-only", "-qqq")

@@ -51,8 +51,8 @@ static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan
 	plan_list_entries(plan);
 	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++) {
 		add_key(arena, entry, "", 1, word_of(""));
-		add_key(arena, entry, RESERVED_PREFIX "meta/", 1, meta);
-		add_key(arena, entry, RESERVED_PREFIX "lock/", meta.size % 2, word_of(""));
+		add_key(arena, entry, KV_RESERVED_FOLDER "meta/", 1, meta);
+		add_key(arena, entry, KV_RESERVED_FOLDER "lock/", meta.size % 2, word_of(""));
 		side_key_encoding.add_line(arena, entry, &(struct reply_line){.kind = REPLY_OK});
 	}
 	bool writes = plan_evaluate(arena, plan);

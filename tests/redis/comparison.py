@@ -6,6 +6,7 @@ import time
 
 import rules
 from commands import Commands
+from databases import ConnectionState, DatabaseSequences
 from resp import Connection, encode, parse
 from sequences import Sequences, Step
 
@@ -28,10 +29,17 @@ class Difference:
 class Side:
     """One of the two compared servers, with the connections that the current sequence uses."""
 
-    def __init__(self, address):
-        self.address = address
-        self.control = Connection(address)
+    def __init__(self, address, password=None):
+        self.address, self.password = address, password
+        self.control = self.connect()
         self.connections = {}
+
+    def connect(self):
+        connection = Connection(self.address)
+        if self.password is not None:
+            reply = connection.ask("AUTH", self.password)
+            assert reply.content == b"OK", reply
+        return connection
 
     def names(self):
         """Returns the names of the commands that the server supports, in lower case."""
@@ -54,7 +62,7 @@ class Side:
     def send(self, steps):
         connection = self.connections.get(steps[0].connection)
         if connection is None:
-            connection = self.connections[steps[0].connection] = Connection(self.address)
+            connection = self.connections[steps[0].connection] = self.connect()
         connection.send(b"".join(step.request() for step in steps))
 
     def receive(self, steps):
@@ -76,6 +84,13 @@ class Side:
             if not page.is_list():
                 return b"-(for a later page) " + page.content + b"\r\n"
 
+    def ask_in(self, database, *words):
+        """Sends a command to a database. The control connection is in database 0 again afterwards."""
+        self.control.ask("SELECT", database)
+        reply = self.control.ask(*words)
+        self.control.ask("SELECT", 0)
+        return reply
+
     def wait_gone(self, key):
         deadline = time.monotonic() + EXPIRY_SECONDS
         while self.control.ask("EXISTS", key).content != b"0" and time.monotonic() < deadline:
@@ -83,9 +98,12 @@ class Side:
 
 
 class Comparison:
-    def __init__(self, redis, other):
-        self.sides = [Side(redis), Side(other)]
-        self.sequences = Sequences(Commands(set.intersection(*(side.names() for side in self.sides))))
+    def __init__(self, redis, other, password=None):
+        """With the password of an application, which Redis must require too, the sequences use several databases."""
+        self.sides = [Side(redis, password), Side(other, password)]
+        commands = Commands(set.intersection(*(side.names() for side in self.sides)))
+        self.uses_databases = password is not None
+        self.sequences = DatabaseSequences(commands, password.encode()) if self.uses_databases else Sequences(commands)
         self.departures = rules.OF_LATER_SERVERS if rules.is_later_server(self.sides[0].control.ask("INFO", "server").content) else ()
         self.n_commands = 0
         self.allowed = collections.Counter()
@@ -94,7 +112,7 @@ class Comparison:
         """Runs the steps on both servers, and returns the first difference that no rule allows, or None. `depth` is the pipeline depth."""
         for side in self.sides:
             side.begin()
-        queued = collections.defaultdict(list)
+        queued, states = collections.defaultdict(list), collections.defaultdict(ConnectionState)
         played, began = [], time.monotonic()
         while steps:
             n_batch = 1
@@ -113,8 +131,12 @@ class Comparison:
                 if result == rules.DIFFERENT and actual[1:].startswith(BUSY):
                     self.allowed["busy"] += 1
                     return None
+                state = states[step.connection]
+                if result == rules.DIFFERENT and not state.explains(step.words, actual):
+                    return Difference(step, expected, actual)
                 if result == rules.DIFFERENT:
-                    name = rules.stated(expected, actual) or self.missed_watch(played, step, expected) or self.tiny_number(played, expected)
+                    name = (rules.stated(expected, actual) or self.missed_watch(played, step, expected, state.database)
+                            or self.tiny_number(played, expected, state.database))
                     if not name and any(shows(expected, actual) for shows in self.departures):
                         name = "later server"
                     if not name:
@@ -124,6 +146,10 @@ class Comparison:
                 if result:
                     self.allowed[result] += 1
                 if result in rules.ENDING:
+                    return None
+                state.follow(step.words, expected)
+                if state.database != 0 and not self.uses_databases:
+                    self.allowed["main socket"] += 1  # Its database 0 contains the keys of all other databases.
                     return None
                 if expected == b"+QUEUED\r\n":
                     queued[step.connection].append(step.words)
@@ -145,14 +171,14 @@ class Comparison:
                 redis.wait_gone(step.gone)
             yield step, reply
 
-    def tiny_number(self, steps, expected):
+    def tiny_number(self, steps, expected, database):
         """Returns "INCRBYFLOAT" if Redis rejected that command because the stored number is too close to zero. Otherwise returns ""."""
         if b"-ERR value is not a valid float" not in expected:
             return ""
         keys = {step.words[1] for step, _ in self.replay(steps) if step.words[0].upper() == b"INCRBYFLOAT" and len(step.words) > 1}
-        return "INCRBYFLOAT" if any(rules.is_tiny(self.sides[0].control.ask("GET", key).content) for key in keys) else ""
+        return "INCRBYFLOAT" if any(rules.is_tiny(self.sides[0].ask_in(database, "GET", key).content) for key in keys) else ""
 
-    def missed_watch(self, steps, last, expected):
+    def missed_watch(self, steps, last, expected, database):
         """Returns "WATCH" if Redis aborted this EXEC although each watched key has the same value and expiry time as when it was watched.
         Otherwise returns ""."""
         redis, watched = self.sides[0], {}
@@ -160,7 +186,7 @@ class Comparison:
             return ""
 
         def state(key):
-            return [redis.control.ask(command, key).content for command in ("GET", "PEXPIRETIME")]
+            return [redis.ask_in(database, command, key).content for command in ("GET", "PEXPIRETIME")]
 
         for step, reply in self.replay(steps):
             # A command that was only queued or was rejected, such as EXEC without MULTI, does not end the WATCH.

@@ -2,7 +2,8 @@
 
 import rules
 from comparison import Comparison, Difference
-from resp import Connection, encode, parse
+from databases import USED
+from resp import encode, parse
 from sequences import LAST, Step
 
 # These commands are not compared: malformed requests, WATCH (a documented difference), and FLUSHALL and FLUSHDB, because raft-kv sends a
@@ -19,11 +20,12 @@ def is_compared(step):
 
 
 class Subscriber:
-    """Subscribes to all channels of a server."""
+    """Subscribes to the channels of a server that match the patterns."""
 
-    def __init__(self, address):
-        self.connection = Connection(address)
-        self.connection.ask("PSUBSCRIBE", "*")
+    def __init__(self, side, patterns):
+        self.connection = side.connect()
+        for pattern in patterns:
+            self.connection.ask("PSUBSCRIBE", pattern)
 
     def messages_until(self, key):
         """Reads notifications until one says that `key` was set, or until the connection ends. Returns them as (channel, message) pairs."""
@@ -42,9 +44,11 @@ class NotificationsComparison(Comparison):
         Timing has no effect, because every expiry time is either in the past or far in the future."""
         steps = list(filter(is_compared, steps))
         found, replies = [], []
+        # Only a pattern that names a database above 0 gets its notifications.
+        patterns = [b"__key*@%s__:*" % database for database in USED] if self.uses_databases else [b"*"]
         for side in self.sides:
             side.begin()
-            subscriber = Subscriber(side.address)
+            subscriber = Subscriber(side, patterns)
             side.control.ask("SET", BEGIN, "")
             subscriber.messages_until(BEGIN)
             for step in steps:
@@ -56,6 +60,8 @@ class NotificationsComparison(Comparison):
         self.n_commands += len(steps)
         if any(rules.stated(*pair) for pair in zip(replies, replies[len(steps) :])):
             return None
+        if not self.uses_databases and any(b"__:" in channel and b"@0__:" not in channel for channel, _ in found[0]):
+            return None  # The main socket reports a change in another database as one of database 0, which contains all keys.
         for expected, actual in zip(*found):
             if expected != actual:
                 return Difference(Step(0, expected), encode(expected), encode(actual))

@@ -71,6 +71,11 @@ def same_double(expected, actual):
     return None not in numbers and abs(float(numbers[0])) == abs(float(numbers[1])) >= 2**53
 
 
+def same_fields(pattern):
+    """Returns a rule for two texts, which compares only the parts that match the pattern."""
+    return lambda expected, actual: same_kind(expected, actual) and re.findall(pattern, expected.content) == re.findall(pattern, actual.content)
+
+
 # Maps each command to (name of the difference, rule).
 RULES = {
     b"TTL": ("expiry", near(5)),
@@ -91,6 +96,8 @@ ENDING = {"INCRBYFLOAT"}
 SUBCOMMAND_RULES = {
     (b"PUBSUB", b"CHANNELS"): ("order", any_order),
     (b"CLIENT", b"ID"): ("identity", same_kind),
+    (b"CLIENT", b"INFO"): ("identity", same_fields(rb" (?:name|db)=\S*")),
+    (b"INFO", b"KEYSPACE"): ("INFO", same_fields(rb"db\d+:keys=\d+")),
     (b"OBJECT", b"IDLETIME"): ("clock", same_kind),
     (b"OBJECT", b"ENCODING"): ("OBJECT ENCODING", same_kind),
 }
@@ -119,8 +126,8 @@ STATED = {
     "scripts": lambda expected, actual: b"-ERR the script needs more keys" in actual or b"-UNSUPPORTED only scripts of common" in actual
     or (b", on @user_script:" in expected and (expected.split(b" script: ")[0] in actual or b"number in script" in actual)),
     "SCAN": lambda expected, actual: b"-ERR invalid cursor" in actual or b"-LIMIT invalid cursor" in actual,
-    "sizes": lambda expected, actual: (b"-ERR string exceeds" in expected and b"-LIMIT string exceeds" in actual)
-    or (b"-ERR DB index is out of range" in expected and re.search(rb"-UNSUPPORTED (DB index|this would write to database 0)", actual)),
+    "sizes": lambda expected, actual: b"-ERR string exceeds" in expected and re.search(rb"-LIMIT (string exceeds|nothing was written)", actual),
+    "SELECT": lambda expected, actual: re.search(rb"-UNSUPPORTED (the database cannot change during|this would use database)", actual),
 }
 
 # The bridge replies like Redis 7.0 and 8.0, which Debian 12 and 13 have. Later releases and Valkey, which Fedora has, depart from those in

@@ -3,6 +3,7 @@
 
     run.py                                 # 500 sequences against three members and a bridge from build/
     run.py --minutes 60                    # random seeds for an hour; each kind of difference is reported once
+    run.py --databases                     # several databases of an application, at the applications' port; needs root
     run.py --seed 4711                     # replays one sequence and prints every reply
     run.py --server SOCKET                 # against a running server. All its keys are deleted!
     run.py --server redis                  # two Redis servers, which must not differ; tests the comparison itself
@@ -25,6 +26,7 @@ sys.dont_write_bytecode = True
 
 from cluster import Cluster  # noqa: E402 (the path must be set first)
 from comparison import Comparison, report  # noqa: E402
+from operating.app_port import PortCluster  # noqa: E402
 from third_party.redis_server import RedisServer  # noqa: E402
 
 
@@ -32,6 +34,7 @@ def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--bin", default="build", help="the directory that has raftd, raft-bridge and raftctl (%(default)s)")
     parser.add_argument("--server", help="the socket of the server to test, or 'redis' for a second redis-server")
+    parser.add_argument("--databases", action="store_true", help="use several databases of an application")
     parser.add_argument("--seeds", default="1-500", metavar="FIRST-LAST")
     parser.add_argument("--seed", type=int, help="run only this seed, and print every reply")
     parser.add_argument("--minutes", type=float, help="run random seeds for this many minutes")
@@ -50,14 +53,25 @@ def seeds(arguments):
         seed += 1
 
 
+def environment(arguments):
+    return types.SimpleNamespace(bin=arguments.bin, san_bin=arguments.bin, keep=False, logs=[])
+
+
 def tested_server(arguments, stack):
     """Starts the server under test if necessary, and returns the path of its socket."""
     if arguments.server == "redis":
         return stack.enter_context(RedisServer()).socket
     if arguments.server:
         return arguments.server
-    env = types.SimpleNamespace(bin=arguments.bin, san_bin=arguments.bin, keep=False, logs=[])
-    return stack.enter_context(Cluster(env, n_members=3, bridge={"redis_flush": "yes"})).socket
+    return stack.enter_context(Cluster(environment(arguments), n_members=3, bridge={"redis_flush": "yes"})).socket
+
+
+def start_comparison(arguments, stack):
+    if not arguments.databases:
+        return Comparison(stack.enter_context(RedisServer()).socket, tested_server(arguments, stack))
+    login = stack.enter_context(PortCluster(environment(arguments), n_members=3)).add_application("shop")
+    redis = stack.enter_context(RedisServer("--requirepass", login.password))
+    return Comparison(redis.socket, ("127.0.0.1", login.port), login.password)
 
 
 def trace(step, expected, actual, result):
@@ -72,7 +86,7 @@ def main():
     # Exit through SystemExit, so that the servers are stopped too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("run.py: terminated"))
     with contextlib.ExitStack() as stack:
-        comparison = Comparison(stack.enter_context(RedisServer()).socket, tested_server(arguments, stack))
+        comparison = start_comparison(arguments, stack)
         if arguments.seed is not None:
             return 1 if comparison.play(comparison.sequences.make(arguments.seed), trace=trace) else 0
         kinds, n_sequences = set(), 0

@@ -231,6 +231,7 @@ void sim_plan_write(const struct sim_plan *plan, FILE *file)
 enum { FIELD_SEED, FIELD_SPAN, FIELD_MEMBERS, FIELD_PARAMETERS, FIELDS = FIELD_PARAMETERS + SIM_PARAMETER_COUNT };
 
 #define WORDS_MAX 6u
+#define DEFAULT_TIMEOUT_US 1000000u /* the product's shortest election timeout, and also the range of its timeouts */
 
 struct reader {
 	struct sim_plan plan;
@@ -286,12 +287,14 @@ static void widen(uint64_t *low, uint64_t *high, uint64_t value)
 	*high = value > *high ? value : *high;
 }
 
-/* All values that a drawn plan may have, and those between them: shrinking tries them. */
+/* All values that a drawn plan may have, and those between them: shrinking tries them. A scene may also use the product's timeouts. */
 static void parameter_range(unsigned number, uint64_t *ret_low, uint64_t *ret_high)
 {
 	*ret_low = sim_parameters[number].low;
 	*ret_high = sim_parameters[number].high;
 	widen(ret_low, ret_high, sim_parameters[number].quiet);
+	if (number == SIM_PARAMETER_election_min_us || number == SIM_PARAMETER_election_spread_us)
+		widen(ret_low, ret_high, DEFAULT_TIMEOUT_US);
 	for (unsigned k = 0; k < TRIAL_NEEDS; k++)
 		if (trial_needs[k].parameter == number)
 			widen(ret_low, ret_high, trial_needs[k].value);

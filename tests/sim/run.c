@@ -339,9 +339,11 @@ static void run_endings(struct sim *sim)
 			return;
 	sim_busy_neighbour(sim);
 	sim_failovers(sim);
+	sim_successions(sim);
 	sim_black_hole(sim);
 	sim_slowness(sim);
 	sim_sick_disks(sim);
+	sim_full_cache(sim);
 }
 
 static struct sim_random generator(const struct sim_plan *plan, const char *name)

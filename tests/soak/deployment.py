@@ -25,6 +25,7 @@ SPARE_MEMBER = 4
 WATCHER_HOST, SUBSCRIBER_HOST = QUIET_HOSTS = 6, 7
 TENANTS = "shop", "billing"  # These applications have the prefix NAME/, and a socket on each host.
 QUOTA_TENANT, QUOTA_BYTES = "billing", 128 << 10
+WEB_SITE = "web"  # This application has the prefix web/, a socket on each host, and a declared cache.
 RAFTCTL_TIMEOUT_S = 120
 
 
@@ -96,7 +97,7 @@ class Deployment(Launcher):
         paths = {"[raft]": f"data_root = {self.folder(host)}/data\nmetrics_listen = {self.metrics_socket(host, '%i')}",
                  "[bridge]": f"socket = {self.socket(host)}",
                  "[socket app]": f"prefix = {APP_PREFIX}\npath = {self.app_socket(host)}"}
-        for tenant in TENANTS:
+        for tenant in (*TENANTS, WEB_SITE):
             quota = f"\nmax = {QUOTA_BYTES >> 10}KiB" if tenant == QUOTA_TENANT else ""
             paths[f"[socket {tenant}]"] = f"prefix = {tenant}/\npath = {self.tenant_socket(host, tenant)}{quota}"
         replaced = "data_root =", "metrics_listen =", "socket =", "prefix =", "path =", "max ="
@@ -137,6 +138,13 @@ class Deployment(Launcher):
         """Returns the leader and its term."""
         status = wait_for(lambda: (found := self.status()).get("leader") and found, "a leader", interval=0.2)
         return status["leader"], status["term"]
+
+    def wait_feature_level(self):
+        """Returns the feature level once the new cluster has reached the one that its programs know, or 0 if they report none."""
+        members = wait_for(lambda: [member for member in self.status().get("members", []) if member.get("reachable")], "a status", interval=0.2)
+        level = min(member.get("feature_level_known", 0) for member in members)
+        wait_for(lambda: (self.status().get("feature_level") or 0) >= level, f"feature level {level}", interval=0.2)
+        return level
 
     def check_running(self):
         super().check_running()

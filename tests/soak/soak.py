@@ -80,7 +80,7 @@ class Soak:
         summary = self.workload.check_everything()
         self.deployment.must(1, "verify")
         self.deployment.finish()
-        return f"{summary}\n{'':11}tenants: {self.workload.tenants.summary()}"
+        return f"{summary}\n{'':11}tenants: {self.workload.tenants.summary()}\n{'':11}web site: {self.workload.web_site.summary()}"
 
     def plan_round(self, fault, rng):
         """Returns the faults of a round, their duration, the imports as (host, shape) pairs, and whether the neighbour floods."""
@@ -179,7 +179,7 @@ def parse_options():
     parser.add_argument("--seed", type=int, default=random.randrange(1, 10**6), help="chooses faults and load; default: a new one")
     parser.add_argument("--faults", help="only these, separated by commas: " + ", ".join(FAULTS))
     parser.add_argument("--contenders", nargs="+", choices=CONTENDERS, default=CONTENDERS, help="who uses the contested locks; default: all")
-    parser.add_argument("--no-site", action="store_true", help="leave out the neighbour, the quiet tenants and sync, as releases before 0.10 need")
+    parser.add_argument("--no-site", action="store_true", help="leave out the neighbour, quiet tenants, web site and sync, as releases before 0.10 need")
     parser.add_argument("--first-round", type=int, default=1, metavar="N", help="skip the rounds before this one")
     parser.add_argument("--short", action="store_true", help="the run for CI: some brief faults, once each; skipped without root")
     parser.add_argument("--keep", action="store_true", help="keep logs and data after a success, too")

@@ -20,6 +20,7 @@ from locks import KEYS, Editor, Locks
 from protocols import PROTOCOLS, Failed, LineClient
 from registers import FILLER, RegisterClient
 from tenants import Tenants
+from web_site import WebSite
 
 # How long the cluster may take to serve again. It is far above the usual time, so that only a stuck cluster exceeds it.
 RECOVERY_TIMEOUT_S = 60
@@ -35,6 +36,7 @@ class Workload:
         self.history = History()
         self.ledger = ledger.Ledger(clock)
         self.tenants = Tenants(self)
+        self.web_site = WebSite(self, clock)
         self.watchers = [ledger.Watcher(f"the watcher on host {host}", self.client(host, host), self.tenants.bridges[host], self.tenants.compactions)
                          for host in BRIDGES]
         self.locks = Locks(clock, self.stopping)
@@ -60,6 +62,7 @@ class Workload:
 
     def start(self):
         self.tenants.start()
+        self.web_site.start()
         for host, watcher in zip(BRIDGES, self.watchers):
             for protocol in range(len(PROTOCOLS)):
                 name = f"registers-{host}-{protocol}"
@@ -247,6 +250,7 @@ class Workload:
                 self.retry("an import could not be read", functools.partial(importer.check, client))
         self.locks.check()
         self.jobs.check()
+        self.web_site.check()
 
     def check_locks_change_hands(self):
         """Checks that no fault has left the contended locks with a holder that is gone, and that each kind of contender gets its turn."""
@@ -267,6 +271,7 @@ class Workload:
     def check_everything(self):
         """Runs all checks after the clients have stopped. Returns a summary."""
         self.check_safety()
+        self.web_site.finish()
         self.retry("a watch that ended with compacted could not be checked", self.tenants.compactions.check)
         with LineClient(self.deployment.socket(CLIENT_HOST)) as client:
             self.retry("the ledger could not be read", lambda: self.ledger.check_store(client))

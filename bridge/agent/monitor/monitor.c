@@ -1,6 +1,6 @@
 #include "bridge/agent/monitor/monitor.h"
 
-#include "common/metrics/endpoint.h"
+#include "common/metrics/local.h"
 #include "common/metrics/process.h"
 #include "common/service/service.h"
 
@@ -16,6 +16,7 @@ json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now)
 	const struct agent_host *host = monitor->host;
 	const struct error_message copy_problem = catalog_watch_problem(monitor->watch, now);
 	const struct error_message lost_drains = drains_problem(monitor->drains);
+	const struct error_message lost_services = lost_services_problem(monitor->lost);
 	json_t *status = json_object();
 	json_object_set_new(status, "version", json_string(RAFT_KV_VERSION));
 	json_object_set_new(status, "node", json_string(host->node));
@@ -32,6 +33,7 @@ json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now)
 	json_object_set(status, "rejected_files", monitor->files->problems);
 	json_object_set_new(status, "drains_problem", json_pack("s?", error_is_set(&lost_drains) ? lost_drains.text : NULL));
 	json_object_set_new(status, "drains", registry_describe_drains(monitor->files->registry));
+	json_object_set_new(status, "lost_services", json_pack("s?", error_is_set(&lost_services) ? lost_services.text : NULL));
 	return status;
 }
 
@@ -85,6 +87,18 @@ static bool check_health(void *arg, bool asks_readiness, struct metrics_text *te
 	return is_fine;
 }
 
+static struct metrics_endpoint_options endpoint_options(struct agent_monitor *monitor)
+{
+	return (struct metrics_endpoint_options){.base = monitor->base,
+						 .path = monitor->listen->path,
+						 .mode = 0666,
+						 .host = monitor->listen->host,
+						 .port = monitor->listen->port,
+						 .render = write_metrics,
+						 .check = check_health,
+						 .arg = monitor};
+}
+
 /* Opens the metrics endpoint unless it is open. If its address cannot be bound, the agent logs that and keeps running, because exiting
  * would also stop DNS on this host. */
 static void open_endpoint(struct agent_monitor *monitor)
@@ -94,14 +108,7 @@ static void open_endpoint(struct agent_monitor *monitor)
 	if (is_off || monitor->endpoint != NULL)
 		return;
 	char message[METRICS_MESSAGE_MAX];
-	struct metrics_endpoint_options options = {.base = monitor->base,
-						   .path = listen->path,
-						   .mode = 0666,
-						   .host = listen->host,
-						   .port = listen->port,
-						   .render = write_metrics,
-						   .check = check_health,
-						   .arg = monitor};
+	const struct metrics_endpoint_options options = endpoint_options(monitor);
 	if (metrics_endpoint_open(&options, &monitor->endpoint, message) < 0)
 		service_log_lasting(LOG_ERR, "metrics-failed", NULL, "%s; see the option --metrics; trying again", message);
 }
@@ -128,10 +135,12 @@ void agent_monitor_tick(struct agent_monitor *monitor, struct agent_time now)
 void agent_monitor_start(struct agent_monitor *monitor, struct agent_time now)
 {
 	monitor->started_us = now.monotonic_ms * 1000;
+	monitor->local = metrics_local_open(endpoint_options(monitor));
 	open_endpoint(monitor);
 }
 
 void agent_monitor_stop(struct agent_monitor *monitor)
 {
 	monitor->endpoint = metrics_endpoint_free(monitor->endpoint);
+	monitor->local = metrics_endpoint_free(monitor->local);
 }

@@ -5,11 +5,12 @@
 #include "bridge/agent/checks/units.h"
 #include "bridge/agent/dns/server.h"
 #include "bridge/agent/local/files.h"
+#include "bridge/agent/local/lost_services.h"
 #include "bridge/agent/store/publisher_link.h"
 #include "bridge/agent/store/watch.h"
 #include "common/config/config.h"
 
-/* The owner sets the parts that the monitor reports on, and zeroes the last two fields. */
+/* The owner sets the parts that the monitor reports on, and zeroes the fields after them. */
 struct agent_monitor {
 	struct event_base *base;
 	const struct config_listen *listen;
@@ -20,9 +21,10 @@ struct agent_monitor {
 	const struct unit_watcher *units;
 	const struct service_files *files;
 	struct drains *drains;
+	struct lost_services *lost;
 	const struct dns_server *dns;
 
-	struct metrics_endpoint *endpoint;
+	struct metrics_endpoint *endpoint, *local;
 	uint64_t started_us;
 };
 
@@ -31,7 +33,7 @@ struct agent_monitor {
  *
  *   {"version", "node", "address", "datacenter", "local_instances", "instances", "unconfirmed", "copy_age_ms",
  *    "copy_problem", "publish_problem", "publishing", "units_problem", "rejected_files": {FILE: REASON},
- *    "drains_problem", "drains": {ID: {"reason", "application", "raftctl", "registered"}}}
+ *    "drains_problem", "drains": {ID: {"reason", "application", "raftctl", "registered"}}, "lost_services"}
  */
 json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now);
 

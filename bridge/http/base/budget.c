@@ -45,6 +45,11 @@ size_t budget_list_max(void)
 	return total / 3;
 }
 
+size_t budget_kept_lists_max(void)
+{
+	return total / 16;
+}
+
 struct http_problem budget_list_problem(void)
 {
 	static char text[128];

@@ -14,6 +14,7 @@ void budget_init(void); /* It also tunes the allocator. */
 size_t budget_total(void);
 size_t budget_unauthenticated_max(void); /* This is for all unfinished requests that have not shown the token. */
 size_t budget_list_max(void);
+size_t budget_kept_lists_max(void); /* This is for all lists that no request is using. */
 struct http_problem budget_list_problem(void);
 
 /* Returns true if memory is too short to hold `size` more bytes for a client. Small sizes have a higher limit, so that large requests

@@ -18,6 +18,27 @@ static void add_to_reply(void *json, const struct listed_key *key)
 	json_text(json, NULL, key->name.data, key->name.size);
 }
 
+/* Returns true if an earlier call has encoded the same keys, and then sends that reply without copying it. */
+static bool sent_kept_reply(struct store_call *call)
+{
+	struct evbuffer *kept = listing_kept_reply(call);
+	if (kept == NULL || evbuffer_get_length(kept) == 0)
+		return false;
+	int r = evbuffer_add_buffer_reference(http_output(call->http), kept);
+	raft_assert(r == 0);
+	http_reply_json(call->http);
+	return true;
+}
+
+static void keep_and_send_reply(struct store_call *call)
+{
+	struct evbuffer *kept = listing_kept_reply(call);
+	if (kept != NULL)
+		evbuffer_add_buffer(kept, http_output(call->http));
+	if (!sent_kept_reply(call))
+		http_reply_json(call->http);
+}
+
 static void reply_names(struct store_call *call)
 {
 	struct line_word separator = options_of(call)->separator;
@@ -26,7 +47,7 @@ static void reply_names(struct store_call *call)
 		return;
 	const struct key_set *names = listing_names(call);
 	key_set_visit(names, add_to_query, &query);
-	if (blocking_defers(call, query, 0))
+	if (blocking_defers(call, query, 0) || sent_kept_reply(call))
 		return;
 	if (names->n_keys == 0 && call->key.size > 0) {
 		http_reply(call->http, 404, "text/plain");
@@ -36,7 +57,7 @@ static void reply_names(struct store_call *call)
 	json_begin_array(&json, NULL);
 	key_set_visit(names, add_to_reply, &json);
 	json_end_array(&json);
-	http_reply_json(call->http);
+	keep_and_send_reply(call);
 }
 
 static void add_entry(struct store_call *call, const struct http_entry *entry)
@@ -77,6 +98,8 @@ static void reply_entries(struct store_call *call)
 		discard_draft(call);
 		return;
 	}
+	if (sent_kept_reply(call))
+		return;
 	raft_assert(request->n_listed <= call->plan.n_entries);
 	for (unsigned k = request->n_listed; k < call->plan.n_entries; k++)
 		if (call->plan.entries[k].exists)
@@ -86,7 +109,7 @@ static void reply_entries(struct store_call *call)
 		return;
 	}
 	json_end_array(&request->list);
-	http_reply_json(call->http);
+	keep_and_send_reply(call);
 }
 
 void key_list_serve(struct store_call *call)

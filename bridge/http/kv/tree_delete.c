@@ -42,9 +42,10 @@ static void on_batch_line(struct store_call *call, void *context, const struct r
 	} else if (call_record_error(call, line, false)) {
 		on_batch_done(call);
 	} else {
+		const struct line_word last = key_skip_databases(line->key);
 		tree->more = line->kind == REPLY_MORE;
-		tree->last_size = line->key.size;
-		put_bytes(tree->last, line->key.data, line->key.size);
+		tree->last_size = last.size;
+		put_bytes(tree->last, last.data, last.size);
 		transaction_run(call, on_batch_done);
 	}
 }

@@ -7,8 +7,8 @@
 #include <inttypes.h>
 #include <limits.h>
 
-#define ANCHOR_PREFIX RESERVED_PREFIX "session/"
-#define LAST_HOLDER_PREFIX RESERVED_PREFIX "last/"
+#define ANCHOR_PREFIX KV_RESERVED_FOLDER "session/"
+#define LAST_HOLDER_PREFIX KV_RESERVED_FOLDER "last/"
 /* The condition is true, but makes a store that has not been converted reject the transaction. */
 #define FENCE " unleased " ANCHOR_PREFIX
 
@@ -53,7 +53,7 @@ static const struct http_operation *find_clear(const struct http_plan *plan)
 	for (unsigned k = 0; k < plan->n_entries; k++)
 		if (key_is_reserved(plan->entries[k].key))
 			return NULL;
-	return tree->verb == VERB_DELETE_TREE && !word_begins(word_of(RESERVED_PREFIX), tree->key) ? tree : NULL;
+	return tree->verb == VERB_DELETE_TREE && !word_begins(word_of(KV_RESERVED_FOLDER), tree->key) ? tree : NULL;
 }
 
 static unsigned count_stored(const struct http_plan *plan, struct line_word prefix)

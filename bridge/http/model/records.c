@@ -1,16 +1,22 @@
 #include "bridge/http/model/records.h"
 
 #include "common/base/assert.h"
+#include "kv/format/database.h"
 
 #include <inttypes.h>
 
 size_t reserved_folder_size(struct line_word key)
 {
 	size_t prefix_size = 0;
-	if (word_begins(key, word_of(RESERVED_PREFIX)))
-		return strlen(RESERVED_PREFIX);
+	if (word_begins(key, word_of(KV_RESERVED_FOLDER)))
+		return strlen(KV_RESERVED_FOLDER);
 	enum kv_http_folder folder = kv_http_folder_of(key.data, key.size, &prefix_size);
 	return folder != KV_HTTP_NO_FOLDER ? prefix_size + strlen(kv_http_folder_name(folder)) : 0;
+}
+
+struct line_word key_skip_databases(struct line_word key)
+{
+	return word_begins(key, word_of(KV_DATABASES_FOLDER)) ? word_of(KV_RESERVED_FOLDER "db0") : key; /* '0' follows '/' in ASCII. */
 }
 
 void entry_read_details(struct arena *arena, struct http_entry *entry, const struct reply_line *line)

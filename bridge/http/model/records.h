@@ -6,7 +6,6 @@
 #include "bridge/link/link.h"
 #include "kv/format/http_layout.h"
 
-#define RESERVED_PREFIX KV_HTTP_ROOT
 #define COMPANION_PREFIX_SIZE 16u /* A reserved key that belongs to a client's key is this much longer. */
 
 #define SESSION_ID_SIZE 36u
@@ -71,6 +70,10 @@ static inline bool key_is_reserved(struct line_word key)
 {
 	return reserved_folder_size(key) > 0;
 }
+
+/* Returns where a scan continues that has reached this key: at the key itself, or at a reserved key after all Redis databases, which can
+ * have millions of keys. */
+struct line_word key_skip_databases(struct line_word key);
 
 /* A record is a sequence of words in the quoting of the line protocol. Readers ignore words that a later release may append to a meta
  * record. */

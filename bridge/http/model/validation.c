@@ -23,7 +23,7 @@ struct http_problem check_key(struct line_word key, bool is_prefix)
 		return bad_request("the key is longer than 1024 bytes");
 	if (key_is_reserved(key))
 		return (struct http_problem){403,
-					     "keys under " RESERVED_PREFIX " are reserved for raft-kv's own records, such as sessions"};
+					     "keys under " KV_RESERVED_FOLDER " are reserved for raft-kv's own records, such as sessions"};
 	return NO_PROBLEM;
 }
 

@@ -3,10 +3,10 @@
 #include <inttypes.h>
 
 /* Keys with the same expiry time are removed in bytewise order, so with these names a session never outlives its locks. */
-#define SESSION_PREFIX RESERVED_PREFIX "id/"
-#define LOCK_PREFIX RESERVED_PREFIX "lock/"
-#define META_PREFIX RESERVED_PREFIX "meta/"
-#define DELAY_PREFIX RESERVED_PREFIX "wait/"
+#define SESSION_PREFIX KV_RESERVED_FOLDER "id/"
+#define LOCK_PREFIX KV_RESERVED_FOLDER "lock/"
+#define META_PREFIX KV_RESERVED_FOLDER "meta/"
+#define DELAY_PREFIX KV_RESERVED_FOLDER "wait/"
 
 /* The lock key alone decides when a session's key is gone. The key itself and then its meta key expire this much later, so that a reader
  * never finds the key without them. */

@@ -44,7 +44,7 @@ static void on_leader_line(struct store_call *call, void *context, const struct 
 
 static void get_leader(struct store_call *call)
 {
-	append_text(lane_request(LANE_READS, on_leader_line, call, NULL), "txn get " RESERVED_PREFIX "\n");
+	append_text(lane_request(LANE_READS, on_leader_line, call, NULL), "txn get " KV_RESERVED_FOLDER "\n");
 }
 
 /* status/leader is served without a token, because the health check of Spring Cloud Consul requests it and never sends its token there. A

@@ -5,17 +5,14 @@
 #include "bridge/http/store/blocking.h"
 #include "bridge/http/store/quorum.h"
 #include "common/base/clock.h"
+#include "common/metrics/local.h"
 #include "common/metrics/process.h"
 #include "kv/client/base/memory.h"
 
 static uint64_t started_us;
+static struct metrics_endpoint *local;
 
-void http_metrics_init(void)
-{
-	started_us = clock_us(CLOCK_MONOTONIC);
-}
-
-void http_metrics_serve(struct store_call *call)
+static void write_metrics(struct metrics_text *text)
 {
 	struct blocking_stats blocking = blocking_get_stats();
 	const struct {
@@ -35,14 +32,39 @@ void http_metrics_serve(struct store_call *call)
 		{{"raftkv_http_memory_bytes", METRICS_GAUGE, "The memory of connections, requests and replies."}, memory_used()},
 		{{"raftkv_http_memory_limit_bytes", METRICS_GAUGE, "The limit of raftkv_http_memory_bytes."}, budget_total()},
 	};
+	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++)
+		metrics_single(text, &rows[k].family, rows[k].value);
+	counters_write(text);
+	metrics_family(text, &(struct metrics_family){"raftkv_http_build_info", METRICS_GAUGE, "The release of the gateway."});
+	metrics_value(text, METRICS_LABEL("version", RAFT_KV_VERSION), 1);
+	metrics_process(text, started_us);
+}
+
+/* A scrape counts as a call, so that an otherwise idle gateway detects an outage. */
+static void render_locally(void *arg, struct metrics_text *text)
+{
+	(void)arg;
+	quorum_add_call();
+	write_metrics(text);
+	quorum_remove_call();
+}
+
+void http_metrics_start(struct event_base *base)
+{
+	started_us = clock_us(CLOCK_MONOTONIC);
+	local = metrics_local_open((struct metrics_endpoint_options){.base = base, .render = render_locally});
+}
+
+void http_metrics_stop(void)
+{
+	local = metrics_endpoint_free(local);
+}
+
+void http_metrics_serve(struct store_call *call)
+{
 	char buffer[8192];
 	struct metrics_text text = metrics_text(buffer, sizeof buffer);
-	for (size_t k = 0; k < sizeof rows / sizeof *rows; k++)
-		metrics_single(&text, &rows[k].family, rows[k].value);
-	counters_write(&text);
-	metrics_family(&text, &(struct metrics_family){"raftkv_http_build_info", METRICS_GAUGE, "The release of the gateway."});
-	metrics_value(&text, METRICS_LABEL("version", RAFT_KV_VERSION), 1);
-	metrics_process(&text, started_us);
+	write_metrics(&text);
 	evbuffer_add(http_output(call->http), text.buf, text.len);
 	http_reply(call->http, 200, "text/plain; version=0.0.4; charset=utf-8");
 }

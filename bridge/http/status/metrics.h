@@ -4,7 +4,9 @@
 
 #include "bridge/http/store/call.h"
 
-void http_metrics_init(void);
+/* These two functions open and close the local socket for `raftctl monitor`. */
+void http_metrics_start(struct event_base *base);
+void http_metrics_stop(void);
 void http_metrics_serve(struct store_call *call);
 
 #endif

@@ -22,10 +22,15 @@ static void open_watches(void)
 	}
 }
 
-static void finish(struct list_catch_up *catch_up, const struct reply_line *line)
+static void stop(struct list_catch_up *catch_up)
 {
 	TAILQ_REMOVE(&queue, catch_up, in_queue);
 	link_close(&catch_up->link);
+}
+
+static void finish(struct list_catch_up *catch_up, const struct reply_line *line)
+{
+	stop(catch_up);
 	catch_up->handler(catch_up->call, catch_up->context, line);
 }
 
@@ -48,6 +53,12 @@ void catch_up_start(struct list_catch_up *catch_up)
 {
 	catch_up->link = (struct bridge_link){.address = lanes_address(), .handler = on_line};
 	TAILQ_INSERT_TAIL(&queue, catch_up, in_queue);
+	open_watches();
+}
+
+void catch_up_cancel(struct list_catch_up *catch_up)
+{
+	stop(catch_up);
 	open_watches();
 }
 

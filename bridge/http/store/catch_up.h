@@ -21,6 +21,7 @@ struct list_catch_up {
 
 /* The handler gets each REPLY_PUT and REPLY_DELETE, and then one REPLY_AT or an error. The structure must stay valid until then. */
 void catch_up_start(struct list_catch_up *catch_up);
-void catch_up_report_outage(bool only_urgent); /* Ends them with an error, because a running watch is silent without a quorum. */
+void catch_up_cancel(struct list_catch_up *catch_up); /* The handler gets no further line. It may call this function after a change. */
+void catch_up_report_outage(bool only_urgent);	      /* Ends them with an error, because a running watch is silent without a quorum. */
 
 #endif

@@ -3,10 +3,15 @@
  * newest one, which gives exactly the state at the newest.
  *
  * A list of names with a separator keeps one key of each subfolder as the proof that it exists, and skips the others.
+ *
+ * A listing that turns out to be long drops its first keys, and continues through kept_lists.h. Only keys that were scanned in a
+ * turn can be kept, because a check of the history must precede them.
  */
 #include "bridge/http/store/listing.h"
 
 #include "bridge/http/store/catch_up.h"
+#include "bridge/http/store/kept_lists.h"
+#include "bridge/http/store/quorum.h"
 #include "bridge/http/store/transaction.h"
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
@@ -21,6 +26,9 @@
 /* A page that runs into a large subfolder is wasted from there on. So its length follows the number of names on the previous page. */
 #define FOLDER_PAGE_MIN 64u
 #define FOLDER_PAGE_GROWTH 8u
+/* A page that may be dropped has at most this many keys. A list that fits into such a page is never kept, because one scan is faster than
+ * the round trips of a refresh. */
+#define DROPPED_PAGE_MAX 4000u
 
 #define PART_KEYS 0u /* The other parts are the encoding's listed folders. */
 
@@ -54,6 +62,8 @@ struct listing {
 	enum listing_content content;
 	store_step meanwhile;
 	struct listing_attempt *attempt;
+	struct list_claim claim;
+	bool may_claim; /* The listing drops its pages and claims a kept list, if it turns out to be long. */
 };
 
 static void advance(struct store_call *call);
@@ -164,6 +174,8 @@ static void request_page(struct store_call *call, struct listing_part *part)
 		write_word(out, (struct line_word){end, kv_prefix_end(part->prefix.data, part->prefix.size, end)});
 	if (call->listing->separator.size > 0)
 		write_number(out, max_u64(FOLDER_PAGE_MIN, (uint64_t)FOLDER_PAGE_GROWTH * part->n_page_names));
+	else if (call->listing->may_claim)
+		write_number(out, DROPPED_PAGE_MAX);
 	append_text(out, "\n");
 	part->n_page_names = 0;
 	call->listing->attempt->n_pages++;
@@ -196,7 +208,7 @@ static void request_pages(struct store_call *call)
 			request_page(call, &attempt->parts[k]);
 	if (call->listing->content != LISTING_NAMES)
 		request_fence(call);
-	if (call->listing->meanwhile != NULL && attempt->parts[PART_KEYS].keys.n_keys > 0) {
+	if (call->listing->meanwhile != NULL && !call->listing->may_claim && attempt->parts[PART_KEYS].keys.n_keys > 0) {
 		lanes_flush();
 		call->listing->meanwhile(call);
 	}
@@ -286,27 +298,61 @@ static void clear_keys(struct listing_attempt *attempt)
 		key_set_clear(&attempt->parts[k].keys);
 }
 
-/* The result points into the keys. `done` may free the call, so they are released through a copy of the set. */
-static void finish(struct store_call *call)
+struct evbuffer *listing_kept_reply(const struct store_call *call)
+{
+	return call->listing->claim.list != NULL ? kept_list_reply(call->listing->claim.list) : NULL;
+}
+
+static void report_result(struct store_call *call, const struct key_set *keys)
 {
 	struct listing_attempt *attempt = call->listing->attempt;
-	struct key_set keys = attempt->parts[PART_KEYS].keys;
 	if (call->listing->content == LISTING_NAMES) {
 		/* A doubtful subfolder is listed, but with an index from before the deletion, so the next blocking query returns at once.
 		 */
 		if (attempt->n_doubtful > 0)
 			call->revision = attempt->first_revision;
 		call->done(call);
-		key_set_clear(&keys);
 		return;
 	}
-	call->plan.entries = arena_get(&call->scratch, keys.n_keys * sizeof *call->plan.entries);
-	key_set_visit(&keys, add_entry, call);
+	call->plan.entries = arena_get(&call->scratch, keys->n_keys * sizeof *call->plan.entries);
+	key_set_visit(keys, add_entry, call);
 	attempt->parts[PART_KEYS].keys = (struct key_set){0};
 	clear_keys(attempt);
 	if (!transaction_complete_expiry(call))
 		call->done(call);
-	key_set_clear(&keys);
+}
+
+/* The result points into the keys. `done` may free the call, so they are released through a copy of the set. */
+static void finish(struct store_call *call)
+{
+	struct key_set keys = call->listing->attempt->parts[PART_KEYS].keys;
+	struct kept_list *kept = call->listing->claim.list;
+	uint64_t revision = call->revision;
+	report_result(call, &keys);
+	if (kept != NULL)
+		kept_list_return(kept, keys, revision);
+	else
+		key_set_clear(&keys);
+}
+
+static void fail(struct store_call *call)
+{
+	clear_keys(call->listing->attempt);
+	if (call->listing->claim.list != NULL)
+		kept_list_abandon(call->listing->claim.list);
+	call->done(call);
+}
+
+/* Returns true if the call now waits for its turn at a kept list, where it starts over. A call does so at most once. */
+static bool claim_kept_list(struct store_call *call, bool is_long)
+{
+	struct listing *listing = call->listing;
+	bool is_claimed = listing->may_claim && kept_list_claim(&listing->claim, is_long);
+	if (is_claimed)
+		call->n_attempts = 0;
+	if (is_claimed || is_long)
+		listing->may_claim = false;
+	return is_claimed;
 }
 
 static bool is_catch_up_due(const struct listing_attempt *attempt)
@@ -326,16 +372,29 @@ static void advance(struct store_call *call)
 	attempt->must_restart |= is_inexact && call->n_attempts < ATTEMPTS_MAX;
 	if (attempt->must_restart && call->n_attempts >= ATTEMPTS_MAX && call->problem.status == 0)
 		call->problem = (struct http_problem){500, "the members compact their logs faster than this list is read; try again later"};
-	if (call->problem.status != 0 || attempt->must_restart) {
+	if (call->problem.status != 0) {
+		fail(call);
+	} else if (attempt->must_restart) {
 		clear_keys(attempt);
-		(call->problem.status != 0 ? call->done : call->retry)(call);
+		call->retry(call);
 	} else if (is_behind && (is_complete || is_catch_up_due(attempt))) {
 		request_changes(call);
 	} else if (is_complete) {
 		finish(call);
+	} else if (attempt->parts[PART_KEYS].keys.size >= KEPT_SIZE_MIN && claim_kept_list(call, true)) {
+		clear_keys(attempt);
 	} else {
 		request_pages(call);
 	}
+}
+
+static void take_kept_keys(struct store_call *call)
+{
+	struct listing_attempt *attempt = call->listing->attempt;
+	struct listing_part *part = &attempt->parts[PART_KEYS];
+	call->revision = kept_list_take(call->listing->claim.list, &part->keys);
+	part->is_complete = call->revision != 0;
+	check_size(call);
 }
 
 static void start_attempt(struct store_call *call)
@@ -359,7 +418,19 @@ static void start_attempt(struct store_call *call)
 	call->plan.n_entries = 0;
 	call->revision = 0;
 	call->n_attempts++;
+	if (listing->claim.list != NULL)
+		take_kept_keys(call);
 	advance(call);
+}
+
+/* Returns true if the list may be kept. Lists with a separator or side keys are not, because changes alone cannot update them. Nor are
+ * lists in an outage, where calls must not queue. */
+static bool can_be_kept(const struct store_call *call, const struct listing *listing)
+{
+	if (call->is_stale || quorum_is_lost())
+		return false;
+	return listing->content == LISTING_NAMES ? listing->separator.size == 0
+						 : listing->content == LISTING_ENTRIES && call->encoding->has_leases;
 }
 
 static void start(struct store_call *call, struct listing listing, store_step done)
@@ -369,7 +440,11 @@ static void start(struct store_call *call, struct listing listing, store_step do
 	call->done = done;
 	call->retry = start_attempt;
 	call->n_attempts = 0;
-	start_attempt(call);
+	call->listing->claim =
+		(struct list_claim){.call = call, .prefix = listing.prefix, .has_entries = listing.content == LISTING_ENTRIES};
+	call->listing->may_claim = can_be_kept(call, &listing);
+	if (!claim_kept_list(call, false))
+		start_attempt(call);
 }
 
 void listing_run_values(struct store_call *call, struct line_word prefix, store_step done)

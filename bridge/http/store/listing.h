@@ -17,4 +17,7 @@ bool listing_is_revised(const struct store_call *call);
 void listing_run_names(struct store_call *call, struct line_word prefix, struct line_word separator, store_step done);
 const struct key_set *listing_names(const struct store_call *call); /* They are valid only during the call of `done`. */
 
+/* During a successful `done`, returns the buffer that keeps the reply for these keys, or NULL if they are not kept. */
+struct evbuffer *listing_kept_reply(const struct store_call *call);
+
 #endif

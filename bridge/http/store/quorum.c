@@ -96,7 +96,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 		if (quorum.n_calls == 0)
 			event_del(quorum.tick);
 	} else if (lane_is_idle(LANE_PROBES)) {
-		append_text(lane_request(LANE_PROBES, on_probe_line, NULL, NULL), "txn get " RESERVED_PREFIX "\n");
+		append_text(lane_request(LANE_PROBES, on_probe_line, NULL, NULL), "txn get " KV_RESERVED_FOLDER "\n");
 	} else if (lane_is_idle(LANE_PINGS)) {
 		append_text(lane_request(LANE_PINGS, on_probe_line, NULL, NULL), "ping\n");
 	}

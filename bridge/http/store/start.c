@@ -2,6 +2,8 @@
 
 #include "bridge/http/store/blocking.h"
 #include "bridge/http/store/catch_up.h"
+#include "bridge/http/store/history.h"
+#include "bridge/http/store/kept_lists.h"
 #include "bridge/http/store/quorum.h"
 
 static void on_outage(bool may_be_slow)
@@ -15,4 +17,6 @@ void store_access_start(struct event_base *base, const char *socket_path, unsign
 	quorum_init(base, on_outage);
 	lanes_init(base, socket_path);
 	blocking_init(base, watches_max);
+	history_init();
+	kept_lists_init();
 }

@@ -67,7 +67,7 @@ static void on_line(struct store_call *call, void *context, const struct reply_l
 		call_reject(call, call->problem);
 	} else {
 		if (line->kind == REPLY_MORE && search->page.n_names <= UI_PAGE_NAMES)
-			continue_at(&search->page, line->key);
+			continue_at(&search->page, key_skip_databases(line->key));
 		ui_reply_names(call, &search->page);
 	}
 }

@@ -38,7 +38,8 @@ static void on_probe_line(struct store_call *call, void *context, const struct r
 /* Only a write shows whether the bridge allows writes. This one changes nothing, because no key has the revision 1. */
 void ui_probe_access(struct store_call *call)
 {
-	append_text(lane_request(LANE_WRITES, on_probe_line, call, NULL), "txn if " RESERVED_PREFIX " 1 delete " RESERVED_PREFIX "\n");
+	append_text(lane_request(LANE_WRITES, on_probe_line, call, NULL),
+		    "txn if " KV_RESERVED_FOLDER " 1 delete " KV_RESERVED_FOLDER "\n");
 }
 
 /* One key ---------------------------------------------------------------------------------------------- */

@@ -41,7 +41,7 @@ static const struct {
 	{" failover replicaof slaveof role ", "'raftctl' shows and changes the members, see raftctl(1)"},
 	{" sentinel ", "raft-kv needs no Sentinel: the bridge finds the leader. Connect to it as to a single Redis server"},
 	{" shutdown ", "use systemctl to stop the bridge"},
-	{" move swapdb ", "raft-kv has only one database"},
+	{" move swapdb ", "keys cannot change their database; read the values, and write them there"},
 	{" dump migrate restore restore-asking ", "read the value and write it with SET"},
 	{" lcs sort sort_ro ", "read the values and do this in the client"},
 	{" debug module pfselftest ", "raft-kv has no such command; 'raftctl status' shows the cluster"},

@@ -1,4 +1,4 @@
-/* Commands that concern the connection: HELLO, AUTH, CLIENT, SELECT, PING and a few more. */
+/* Commands that concern the connection: HELLO, CLIENT, PING and a few more. */
 #include "bridge/resp/internal.h"
 
 #include <stdlib.h>
@@ -30,38 +30,7 @@ static const char *name_of(const struct resp_client *client, enum resp_name kind
 	return client->names[kind] != NULL ? client->names[kind] : "";
 }
 
-/* HELLO, AUTH ---------------------------------------------------------------------------------------------- */
-
-/* Compares in constant time, so that timing does not reveal the password. */
-static bool is_password(const char *password, const struct line_word *word)
-{
-	size_t size = strlen(password);
-	uint8_t difference = size != word->size;
-	for (size_t k = 0; k < word->size; k++)
-		difference |= word->data[k] ^ (uint8_t)password[size > 0 ? k % size : 0];
-	return difference == 0;
-}
-
-/* Authenticates the only user, "default". `name` may be NULL. If no password is configured, any password is accepted. */
-static void log_in(struct resp_call *call, const struct line_word *name, const struct line_word *word)
-{
-	const char *password = call->resp->options.password;
-	raft_assert(word != NULL);
-	if ((name != NULL && !line_word_is(name, "default")) || (password[0] != '\0' && !is_password(password, word)))
-		resp_fail(call, "WRONGPASS invalid username-password pair or user is disabled.");
-	if (!resp_has_failed(call))
-		call->client->reader.needs_auth = false;
-}
-
-void resp_auth(struct resp_call *call)
-{
-	if (call->n > 3)
-		resp_syntax_error(call);
-	if (call->n == 2 && call->resp->options.password[0] == '\0')
-		resp_fail(call, "ERR AUTH <password> called without any password configured for the default "
-				"user. Are you sure your configuration is correct?");
-	log_in(call, call->n == 3 ? &call->words[1] : NULL, &call->words[call->n - 1]);
-}
+/* HELLO ---------------------------------------------------------------------------------------------------- */
 
 static void write_hello(struct resp_call *call)
 {
@@ -95,7 +64,7 @@ void resp_hello(struct resp_call *call)
 	for (uint32_t k = 2; k < call->n; k++) {
 		const struct line_word *word = &call->words[k];
 		if (resp_is(word, "auth") && k + 2 < call->n) {
-			log_in(call, &call->words[k + 1], &call->words[k + 2]);
+			resp_log_in(call, &call->words[k + 1], &call->words[k + 2]);
 			k += 2;
 		} else if (resp_is(word, "setname") && k + 1 < call->n) {
 			name = &call->words[++k];
@@ -104,6 +73,8 @@ void resp_hello(struct resp_call *call)
 			resp_fail(call, "ERR Syntax error in HELLO option '%.*s'", RESP_WORD(word));
 		}
 	}
+	if (call->waits)
+		return;
 	if (call->client->reader.needs_auth)
 		resp_fail(call, "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
 				"HELLO AUTH <user> <pass> option can be used to authenticate the client and "
@@ -148,7 +119,7 @@ void resp_client_setinfo(struct resp_call *call)
 		set_name(call->client, version ? NAME_LIBRARY_VERSION : NAME_LIBRARY, &call->words[3]);
 }
 
-/* CLIENT NO-EVICT and NO-TOUCH have no effect, because raft-kv never evicts keys. */
+/* CLIENT NO-EVICT and NO-TOUCH are accepted for the sake of libraries that send them, and have no effect. */
 void resp_client_ignored(struct resp_call *call)
 {
 	if (!resp_is(&call->words[2], "on off"))
@@ -168,16 +139,17 @@ static size_t describe(const struct resp_call *call, const struct resp_client *c
 	bool is_tcp = connection.address[0] != '\0';
 	const char *flags = client->monitors ? "O" : client->n_subscriptions > 0 ? "P" : "N";
 	int size = snprintf(text, DESCRIPTION_SIZE_MAX,
-			    "id=%llu addr=%s%s laddr=%s%s fd=0 name=%s age=%llu idle=%llu flags=%s db=0 sub=%u psub=%u "
+			    "id=%llu addr=%s%s laddr=%s%s fd=0 name=%s age=%llu idle=%llu flags=%s db=%u sub=%u psub=%u "
 			    "ssub=0 multi=%d qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=%zu rbs=0 rbp=0 obl=0 oll=0 "
-			    "omem=%zu tot-mem=%zu events=%s cmd=%s user=default redir=-1 resp=%u lib-name=%s lib-ver=%s\n",
+			    "omem=%zu tot-mem=%zu events=%s cmd=%s user=%s redir=-1 resp=%u lib-name=%s lib-ver=%s\n",
 			    (unsigned long long)client->id, is_tcp ? connection.address : space, is_tcp ? "" : ":0",
 			    is_tcp ? connection.local_address : space, is_tcp ? "" : ":0", name_of(client, NAME_CLIENT),
-			    (unsigned long long)age_s, (unsigned long long)connection.idle_ms / 1000, flags,
+			    (unsigned long long)age_s, (unsigned long long)connection.idle_ms / 1000, flags, client->databases.current,
 			    client->n_subscriptions - client->n_patterns, client->n_patterns, client->in_multi ? (int)client->n_queued : -1,
 			    queued, unread, unread + queued + client->memory_bytes, unread > 0 ? "rw" : "r",
-			    client->last_command != NULL ? client->last_command->name : "NULL", client->version,
-			    name_of(client, NAME_LIBRARY), name_of(client, NAME_LIBRARY_VERSION));
+			    client->last_command != NULL ? client->last_command->name : "NULL",
+			    client->codec_state->by_password ? space : "default", client->version, name_of(client, NAME_LIBRARY),
+			    name_of(client, NAME_LIBRARY_VERSION));
 	return size < 0 ? 0 : size < (int)DESCRIPTION_SIZE_MAX ? (size_t)size : DESCRIPTION_SIZE_MAX - 1;
 }
 
@@ -233,7 +205,7 @@ void resp_client_list(struct resp_call *call)
 	if (resp_has_failed(call))
 		return;
 	TAILQ_FOREACH (client, &call->resp->clients, entry) {
-		if (client->codec_state->space == call->client->codec_state->space && is_listed(call, ids, client))
+		if (resp_home(client) == resp_home(call->client) && is_listed(call, ids, client))
 			output_add(&output, text, describe(call, client, text));
 	}
 	resp_add_cost(call, 100 * call->resp->stats.connections + 10 * (uint64_t)list.len);
@@ -274,19 +246,23 @@ void resp_readonly(struct resp_call *call)
 
 void resp_quit(struct resp_call *call)
 {
+	resp_add_cost(call, 1000); /* Freeing the connection takes about a microsecond. */
 	call->last = true;
 }
 
 void resp_reset(struct resp_call *call)
 {
 	struct resp_client *client = call->client;
+	resp_enter_database(call, 0);
+	if (call->waits || resp_has_failed(call))
+		return;
 	resp_forget_subscriptions(call->resp, client);
 	resp_forget_monitor(call->resp, client);
 	resp_end_multi(call->resp, client);
 	set_name(client, NAME_CLIENT, &(struct line_word){0});
 	client->version = 2;
 	client->stale = false;
-	client->databases = (struct resp_databases){0};
+	client->databases = (struct resp_databases){.are_offered = client->databases.are_offered};
 	client->reader.needs_auth = resp_needs_password(call->resp, client->codec_state);
 	resp_put_simple(&call->reply, "RESET");
 }

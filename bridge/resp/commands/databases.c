@@ -1,19 +1,269 @@
 /*
- * Implements SELECT. raft-kv has only database 0, and rejects the others. But some clients, such as redis-cli, continue after that error,
- * and their commands then reach database 0.
+ * Implements SELECT, which replaces the connection's key space by that of a database (kv/format/database.h).
  *
- * A client that keeps all its keys in one other database still works, so it may continue. Two things would silently destroy data of
- * database 0, and are rejected: a flush that is meant for another database, and the writes of a connection that relies on databases to keep
- * its keys apart.
+ * Some clients, such as ioredis and redis-cli, continue after a rejected SELECT, and their commands would reach the wrong database. Where
+ * databases are offered, such a connection can use no keys until a SELECT succeeds.
+ *
+ * An address without databases must keep serving a client that has all its keys in one other database, because earlier releases did. Only
+ * two things that would silently destroy data of database 0 are rejected there: a flush that is meant for another database, and the writes
+ * of a connection that relies on databases to keep its keys apart.
  */
 #include "bridge/resp/internal.h"
 
+#define ALL_DATABASES 0u /* the index in resp_database_spaces.spaces of the space that contains the other fifteen */
+#define OUT_OF_RANGE "ERR DB index is out of range"
+
+/* The spaces of a connection's databases. They stay until the bridge ends, because cursors point to them. */
+struct resp_database_spaces {
+	struct resp_database_spaces *next;
+	const struct key_space *home;
+	struct database_space {
+		struct key_space space;
+		char folder[KV_DATABASE_FOLDER_SIZE];
+	} * spaces[KV_DATABASES];
+};
+
+/* Key spaces ----------------------------------------------------------------------------------------------- */
+
+/* Returns NULL if out of memory. */
+static struct resp_database_spaces *find_spaces(struct resp *resp, const struct key_space *home)
+{
+	struct resp_database_spaces *found = resp->database_spaces;
+	while (found != NULL && found->home != home)
+		found = found->next;
+	if (found != NULL || (found = memory_get(sizeof *found)) == NULL)
+		return found;
+	*found = (struct resp_database_spaces){.next = resp->database_spaces, .home = home};
+	resp->database_spaces = found;
+	return found;
+}
+
+/* Fails the command and returns NULL if out of memory. */
+static const struct key_space *find_space(struct resp_call *call, unsigned index)
+{
+	const struct key_space *home = resp_home(call->client);
+	struct resp_database_spaces *found = find_spaces(call->resp, home);
+	if (found != NULL && found->spaces[index] != NULL)
+		return &found->spaces[index]->space;
+	struct database_space *added = found != NULL ? memory_get(sizeof *added) : NULL;
+	if (added == NULL) {
+		call->problem = RESP_NO_MEMORY;
+		return NULL;
+	}
+	if (index == ALL_DATABASES)
+		(void)kv_all_databases_folder(home->prefix, home->prefix_size, added->folder);
+	else
+		(void)kv_database_folder(home->prefix, home->prefix_size, index, added->folder);
+	key_space_init_database(&added->space, home, added->folder);
+	found->spaces[index] = added;
+	return &added->space;
+}
+
+const struct key_space *resp_all_databases(struct resp_call *call)
+{
+	return find_space(call, ALL_DATABASES);
+}
+
+void resp_free_databases(struct resp *resp)
+{
+	for (struct resp_database_spaces *found; (found = resp->database_spaces) != NULL; memory_free(found)) {
+		resp->database_spaces = found->next;
+		for (unsigned k = 0; k < KV_DATABASES; k++)
+			memory_free(found->spaces[k]);
+	}
+}
+
+/* What the connection has ---------------------------------------------------------------------------------- */
+
+static bool can_have_databases(const struct resp_client *client)
+{
+	const struct key_space *home = resp_home(client);
+	return kv_prefix_has_databases(home->prefix, home->prefix_size);
+}
+
+enum resp_lookup resp_find_databases(struct resp_call *call, bool may_wait)
+{
+	const struct resp_options *options = &call->resp->options;
+	struct resp_client *client = call->client;
+	enum resp_lookup result = RESP_LOOKUP_NO;
+	if (client->databases.are_offered || client->codec_state->by_password)
+		result = RESP_LOOKUP_YES;
+	else if (can_have_databases(client) && options->applications.has_databases != NULL)
+		result = options->applications.has_databases(options->arg, client->codec_state, may_wait && !call->in_exec);
+	client->databases.are_offered = result == RESP_LOOKUP_YES;
+	call->waits = result == RESP_LOOKUP_WAITS;
+	return result;
+}
+
+bool resp_has_cache(const struct resp_call *call)
+{
+	const struct resp_options *options = &call->resp->options;
+	return options->applications.has_cache != NULL && options->applications.has_cache(options->arg, resp_home(call->client));
+}
+
+bool resp_in_cache(const struct resp_call *call)
+{
+	return call->client->databases.current == KV_CACHE_DATABASE && resp_has_cache(call);
+}
+
+bool resp_awaits_databases(const struct resp *resp, const struct codec_state *codec_state)
+{
+	const struct resp_client *client = codec_state->codec == &resp->codec ? codec_state->data : NULL;
+	return client != NULL && client->databases.was_turned_down && can_have_databases(client);
+}
+
+/* SELECT --------------------------------------------------------------------------------------------------- */
+
+static bool is_database(int64_t number)
+{
+	return number >= 0 && number < KV_DATABASES;
+}
+
+static void reject_without_databases(struct resp_call *call)
+{
+	resp_fail(call, "UNSUPPORTED DB index is out of range: %s. See DATABASES in raft-redis(7)",
+		  can_have_databases(call->client) ? "this address has only database 0 until 'raftctl upgrade-redis' is run"
+						   : "a key prefix that contains '@' has only database 0");
+}
+
+/* Returns false if the command waits or has failed. Without a leader the connection ends, because its client might continue in the wrong
+ * database. */
+static bool learn_of_databases(struct resp_call *call)
+{
+	enum resp_lookup result = resp_find_databases(call, true);
+	if (result == RESP_LOOKUP_NO_LEADER) {
+		resp_fail(call, "NOMAJORITY no leader replied in time, so the database was not selected; connect again");
+		call->last = true;
+	}
+	return result == RESP_LOOKUP_YES || result == RESP_LOOKUP_NO;
+}
+
+/* The replies to earlier commands must be written first, because they need the prefix of their own database. */
+void resp_enter_database(struct resp_call *call, unsigned database)
+{
+	struct resp_client *client = call->client;
+	call->waits = database != client->databases.current && client->codec_state->busy;
+	if (call->waits)
+		return;
+	client->databases.selected = database;
+	if (database != client->databases.current && client->codec_state->holds)
+		resp_fail(call, "UNSUPPORTED the database cannot change during RAFT.HOLD; use a connection for each database");
+	const struct key_space *space = database == 0 ? resp_home(client) : find_space(call, database);
+	if (resp_has_failed(call))
+		return;
+	client->codec_state->space = space;
+	client->databases.current = (uint8_t)database;
+}
+
+static void select_offered(struct resp_call *call, int64_t database)
+{
+	struct resp_client *client = call->client;
+	const bool is_change = database != client->databases.current;
+	call->waits = is_change && client->codec_state->busy && !call->in_exec;
+	if (call->waits)
+		return;
+	if (!is_database(database))
+		resp_fail(call, OUT_OF_RANGE);
+	else if (is_change && (call->in_exec || client->n_watched > 0))
+		resp_fail(call, "UNSUPPORTED the database cannot change during MULTI or WATCH; use a connection for each database");
+	else
+		resp_enter_database(call, (unsigned)database);
+	if (database >= 0)
+		client->databases.selected = database;
+}
+
 void resp_select(struct resp_call *call)
 {
+	struct resp_databases *databases = &call->client->databases;
 	int64_t database = resp_integer(call, &call->words[1]);
-	if (!resp_has_failed(call) && database >= 0)
-		call->client->databases.selected = database;
-	resp_check_database(call, &call->words[1]);
+	if (resp_has_failed(call) || (database != 0 && !call->in_exec && !learn_of_databases(call)))
+		return;
+	if (databases->are_offered) {
+		select_offered(call, database);
+		return;
+	}
+	if (database >= 0) {
+		databases->selected = database;
+		databases->was_turned_down = database != 0;
+	}
+	if (database != 0)
+		reject_without_databases(call);
+}
+
+/* Rejecting the change at once discards the transaction, whose later commands would otherwise run in the wrong database. */
+bool resp_may_enqueue_select(struct resp_call *call)
+{
+	struct resp_client *client = call->client;
+	int64_t database;
+	if (!kv_integer_parse(call->words[1].data, call->words[1].size, &database) || database < 0 || database == client->databases.current)
+		return true;
+	if (!learn_of_databases(call))
+		return false;
+	client->databases.was_turned_down |= !client->databases.are_offered;
+	if (!client->databases.are_offered)
+		return true;
+	resp_fail(call, "UNSUPPORTED the database cannot change during MULTI; send SELECT before MULTI");
+	resp_record_error(call);
+	client->multi_failed = true;
+	return false;
+}
+
+/* Identifying a client takes a system call, so a busy connection is recorded only once a second. */
+static void record_ignored_select(const struct resp_call *call, int64_t database)
+{
+	const struct resp_options *options = &call->resp->options;
+	struct resp_client *client = call->client;
+	if (options->record_ignored_select == NULL || !can_have_databases(client))
+		return;
+	const uint64_t now_us = options->time_us();
+	if (now_us - client->databases.recorded_us < 1000000)
+		return;
+	client->databases.recorded_us = now_us;
+	options->record_ignored_select(client->codec_state, database);
+}
+
+/* The original scripts ignore a failed SELECT, and then use the connection's database. */
+void resp_select_for_script(struct resp_call *call, const struct line_word *word)
+{
+	int64_t database;
+	if (!kv_integer_parse(word->data, word->size, &database) || !is_database(database) || database == call->client->databases.current)
+		return;
+	enum resp_lookup result = resp_find_databases(call, true);
+	if (result != RESP_LOOKUP_NO && call->in_exec)
+		resp_fail(call, "UNSUPPORTED this script cannot use another database between MULTI and EXEC");
+	else if (result == RESP_LOOKUP_NO_LEADER)
+		resp_fail(call, "NOMAJORITY no leader with a quorum replied in time; nothing was written");
+	else if (result == RESP_LOOKUP_YES)
+		call->request.space = database == 0 ? resp_home(call->client) : find_space(call, (unsigned)database);
+	else if (result == RESP_LOOKUP_NO)
+		record_ignored_select(call, database);
+}
+
+void resp_check_database(struct resp_call *call, const struct line_word *word)
+{
+	int64_t database = resp_integer(call, word);
+	if (database == call->client->databases.current)
+		return;
+	if (!is_database(database) && call->client->databases.are_offered)
+		resp_fail(call, OUT_OF_RANGE);
+	else
+		resp_fail(call, "UNSUPPORTED a key cannot be copied to another database; read its value, and write it there");
+}
+
+/* After a rejected SELECT ---------------------------------------------------------------------------------- */
+
+bool resp_is_in_wrong_database(struct resp_call *call)
+{
+	const struct resp_databases *databases = &call->client->databases;
+	const struct resp_command *command = call->command;
+	if (databases->selected == databases->current || !databases->are_offered)
+		return false;
+	bool is_script = command->run == resp_eval || command->run == resp_evalsha;
+	if ((command->flags & (RESP_READ | RESP_WRITE)) == 0 && !is_script && command->run != resp_watch)
+		return false;
+	resp_fail(call, "UNSUPPORTED this would use database %u, because SELECT %lld was rejected; nothing was done. Send SELECT again",
+		  databases->current, (long long)databases->selected);
+	return true;
 }
 
 void resp_guard_database(struct resp_call *call, size_t first_step)
@@ -27,8 +277,10 @@ void resp_guard_database(struct resp_call *call, size_t first_step)
 	databases->has_used_several |= databases->has_used_any && databases->last_used != databases->selected;
 	databases->has_used_any = true;
 	databases->last_used = databases->selected;
-	if (databases->selected == 0)
+	if (databases->selected == databases->current)
 		return;
+	if (databases->was_turned_down)
+		record_ignored_select(call, databases->selected);
 	for (const struct kv_step *step = resp->steps + first_step; step < resp->steps + resp->n_steps; step++) {
 		writes |= resp_step_writes(step);
 		flushes |= kv_writes_prefix(kv_step_type(step->operation)) && step->key_size == 0;
@@ -36,6 +288,6 @@ void resp_guard_database(struct resp_call *call, size_t first_step)
 	if (flushes || (writes && databases->has_used_several))
 		resp_fail(call,
 			  "UNSUPPORTED this would %s database 0, because SELECT %lld was rejected; nothing was written. Send SELECT 0, or "
-			  "see MOVING FROM REDIS in raft-redis(7)",
+			  "see DATABASES in raft-redis(7)",
 			  flushes ? "empty" : "write to", (long long)databases->selected);
 }

@@ -1,4 +1,4 @@
-/* Generic key commands: DEL, EXISTS, RENAME, FLUSHDB, OBJECT and their relatives. */
+/* Generic key commands: DEL, EXISTS, RENAME, OBJECT and their relatives. */
 #include "bridge/resp/internal.h"
 
 #define EMBEDDED_SIZE_MAX 44u /* Redis reports values up to this size as "embstr" */
@@ -7,6 +7,19 @@
 /* Handles both DEL and UNLINK. */
 void resp_del(struct resp_call *call)
 {
+	struct resp_deletion_size size = {.n_keys = 0};
+	resp_deletion_measure(&size, call->words, call->n);
+	if (!call->in_exec && !resp_deletion_is_short(size) && resp_may_split_deletion(call)) {
+		struct resp_deletion *deletion = resp_deletion_begin(call, size);
+		if (deletion != NULL)
+			resp_deletion_add(call, deletion, call->words, call->n);
+		return;
+	}
+	if (!call->in_exec && size.n_keys > KV_STEPS_MAX) {
+		call->problem = "LIMIT only a declared cache deletes more than 4096 keys at once; nothing was written. Split the deletion "
+				"into several requests";
+		return;
+	}
 	resp_step_on_keys(call, KV_STEP_DELETE, 0);
 	call->reply_type = &resp_count_reply;
 }
@@ -33,7 +46,7 @@ void resp_type(struct resp_call *call)
 	call->reply_type = &type_reply;
 }
 
-/* RENAME, COPY, FLUSHDB ------------------------------------------------------------------------------------ */
+/* RENAME, COPY --------------------------------------------------------------------------------------------- */
 
 /* Adds a move or copy step. The first argument is the source and the second is the destination. */
 static struct kv_step *move(struct resp_call *call, enum kv_step_operation operation)
@@ -77,37 +90,6 @@ void resp_copy(struct resp_call *call)
 		resp_fail(call, "ERR source and destination objects are the same");
 	move(call, KV_STEP_COPY)->condition = replace ? KV_IF_ANY : KV_IF_ABSENT;
 	call->reply_type = &resp_flag_reply;
-}
-
-static void reject_flush(struct resp_call *call, const char *command)
-{
-	const struct codec_state *codec_state = call->client->codec_state;
-	const char *name = codec_state->space->name;
-	if (codec_state->flush_advice != NULL)
-		resp_fail(call, "NOPERM '%s' is disabled, because %s", command, codec_state->flush_advice);
-	else
-		resp_fail(call, "NOPERM '%s' is disabled; set redis_flush = yes in section [%s%s] of raft.conf, and restart the bridge",
-			  command, name[0] != '\0' ? "socket " : "bridge", name);
-}
-
-/* The request repeats until no key is left, and deletes up to 1000 keys per transaction. A read-only key space rejects it like any write.
- */
-void resp_clear(struct resp_call *call, const char *name, const struct line_word *prefix)
-{
-	const struct codec_state *codec_state = call->client->codec_state;
-	if (prefix->size == 0 && !codec_state->may_flush && codec_state->space->may_write)
-		reject_flush(call, name);
-	resp_prefix_step(call, KV_STEP_CLEAR, prefix)->first = KV_REMOVED_KEYS_MAX;
-	call->request.repeats = true;
-}
-
-/* Handles both FLUSHALL and FLUSHDB. */
-void resp_flush(struct resp_call *call)
-{
-	if (call->n > 2 || (call->n == 2 && !resp_is(&call->words[1], "async sync")))
-		resp_syntax_error(call);
-	resp_clear(call, call->command->name, &(struct line_word){.size = 0});
-	call->reply_type = &resp_ok_reply;
 }
 
 /* OBJECT, MEMORY USAGE ------------------------------------------------------------------------------------- */

@@ -36,8 +36,8 @@ static void write_line(const struct resp_call *call, struct output *output)
 {
 	char begin[128];
 	uint64_t now_us = call->resp->options.time_us();
-	int size = snprintf(begin, sizeof begin, "+%llu.%06llu [0 unix:%s]", (unsigned long long)(now_us / 1000000),
-			    (unsigned long long)(now_us % 1000000), call->client->codec_state->space->name);
+	int size = snprintf(begin, sizeof begin, "+%llu.%06llu [%u unix:%s]", (unsigned long long)(now_us / 1000000),
+			    (unsigned long long)(now_us % 1000000), call->client->databases.current, resp_home(call->client)->name);
 	output_add(output, begin, size > 0 ? strnlen(begin, sizeof begin) : 0);
 	for (uint32_t k = 0; k < call->n; k++)
 		add_quoted(output, &call->words[k]);
@@ -53,7 +53,7 @@ void resp_feed_monitors(const struct resp_call *call)
 	if ((call->command->flags & (RESP_NO_AUTH | RESP_ADMIN)) != 0)
 		return;
 	TAILQ_FOREACH (client, &resp->monitors, monitor) {
-		if (!key_space_is_same(client->codec_state->space, call->client->codec_state->space))
+		if (!key_space_is_same(resp_home(client), resp_home(call->client)))
 			continue;
 		if (resp->message.len == 0)
 			write_line(call, &output);

@@ -210,10 +210,12 @@ void resp_scan(struct resp_call *call)
 static void write_all_keys(const struct resp_response *response)
 {
 	const struct keys keys = keys_of(response);
-	if (keys.page.more)
-		resp_put_error(response->writer, "LIMIT there are too many keys for KEYS; use SCAN");
-	else
+	if (!keys.page.more)
 		write_matching(response, keys);
+	else if (keys.is_result)
+		resp_put_error(response->writer, "LIMIT there are too many keys for KEYS inside MULTI; send it alone, or use SCAN");
+	else
+		resp_listing_begin(response);
 }
 
 static const struct resp_reply_type keys_reply = {.write_reply = write_all_keys};

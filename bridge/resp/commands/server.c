@@ -3,28 +3,30 @@
 
 #include "kv/protocol/facts.h"
 
-#define INFO_SIZE_MAX 2048u
+#define INFO_SIZE_MAX 3072u
 
 /* Statistics of the store. A socket with a key prefix gets only the number of its own keys. */
 struct store {
 	struct kv_member_status status;
-	bool is_whole; /* the status comes from a member, so it has more than the number of keys */
+	bool is_whole;			      /* the status comes from a member, so it has more than the number of keys */
+	uint64_t database_keys[KV_DATABASES]; /* the number of keys in each database above 0 */
+	struct kv_cache cache;		      /* cache.size is 0 if there is no cache, or if the leader has sent no statistics. */
+	bool has_cache;
+	bool in_cache; /* The connection has selected its cache. */
 };
 
 /* The answer is a member's status, a count of keys, or a problem, which leaves the statistics unknown. */
-static struct store store_of(const struct answer *answer)
+static void decode_statistics(const struct answer *answer, struct store *store)
 {
-	struct store store = {0};
 	struct kv_range_page page;
-	store.is_whole = answer->kind == ANSWER_TEXT && kv_status_decode(answer->data, answer->size, &store.status);
+	store->is_whole = answer->kind == ANSWER_TEXT && kv_status_decode(answer->data, answer->size, &store->status);
 	if (answer->kind == ANSWER_PAGE && kv_range_page_decode(answer->data, answer->size, &page))
-		store.status.keys = page.count;
-	return store;
+		store->status.keys = page.count;
 }
 
 /* INFO ----------------------------------------------------------------------------------------------------- */
 
-enum section { SERVER = 1, CLIENTS, MEMORY, PERSISTENCE, STATS, REPLICATION, CLUSTER, KEYSPACE };
+enum section { SERVER = 1, CLIENTS, MEMORY, PERSISTENCE, STATS, REPLICATION, CLUSTER, KEYSPACE, CACHE };
 #define SECTIONS_ALL UINT32_MAX
 
 /* Returns a bit for each requested section. */
@@ -33,7 +35,8 @@ static uint32_t sections_of(struct resp_call *call)
 	uint32_t sections = call->n == 1 ? SECTIONS_ALL : 0;
 	resp_add_cost(call, 100 * (uint64_t)call->n);
 	for (uint32_t k = 1; k < call->n; k++) {
-		sections |= 1u << resp_choice(&call->words[k], "server clients memory persistence stats replication cluster keyspace");
+		sections |=
+			1u << resp_choice(&call->words[k], "server clients memory persistence stats replication cluster keyspace cache");
 		if (resp_is(&call->words[k], "all default everything"))
 			sections = SECTIONS_ALL;
 	}
@@ -70,6 +73,27 @@ static void add_number(struct text *text, const char *name, uint64_t number)
 	add_text(text, "%s:%llu\r\n", name, (unsigned long long)number);
 }
 
+/* In a cache, Redis's own fields describe that cache, because a client takes the database for its whole server. */
+static void add_memory(struct text *text, const struct store *store)
+{
+	if (store->in_cache ? store->cache.size != 0 : store->is_whole) {
+		add_number(text, "used_memory", store->in_cache ? store->cache.bytes : store->status.store_bytes);
+		add_number(text, "maxmemory", store->in_cache ? store->cache.size : store->status.store_max_bytes);
+	}
+	add_text(text, "maxmemory_policy:%s\r\n", store->in_cache ? "allkeys-lru" : "noeviction");
+}
+
+static void add_cache(struct text *text, const struct kv_cache *cache)
+{
+	begin_section(text, CACHE, "Cache");
+	add_number(text, "cache_size", cache->size);
+	add_number(text, "cache_used", cache->bytes);
+	add_number(text, "cache_keys", cache->keys);
+	add_number(text, "cache_hits", cache->counters.hits);
+	add_number(text, "cache_misses", cache->counters.misses);
+	add_number(text, "cache_evictions", cache->counters.evictions);
+}
+
 /* Writes the INFO reply. Fields with unknown values are omitted rather than invented. */
 static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t sections, const struct store *store)
 {
@@ -86,11 +110,7 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t s
 	add_number(&text, "maxclients", stats.connections_max);
 	add_number(&text, "blocked_clients", stats.waiting);
 	begin_section(&text, MEMORY, "Memory");
-	if (store->is_whole) {
-		add_number(&text, "used_memory", store->status.store_bytes);
-		add_number(&text, "maxmemory", store->status.store_max_bytes);
-	}
-	add_text(&text, "maxmemory_policy:noeviction\r\n");
+	add_memory(&text, store);
 	begin_section(&text, PERSISTENCE, "Persistence");
 	add_number(&text, "loading", 0);
 	begin_section(&text, STATS, "Stats");
@@ -99,18 +119,24 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t s
 	add_number(&text, "total_error_replies", resp->stats.errors);
 	add_number(&text, "keyspace_hits", resp->n_hits);
 	add_number(&text, "keyspace_misses", resp->n_misses);
-	add_number(&text, "evicted_keys", 0);
+	if (!store->has_cache || store->cache.size != 0)
+		add_number(&text, "evicted_keys", store->cache.counters.evictions);
+	if (store->cache.size != 0)
+		add_cache(&text, &store->cache);
 	/* Without a leader the role is omitted, because "role:slave" would make some clients stop writing for a minute. */
 	begin_section(&text, REPLICATION, "Replication");
 	add_text(&text, "%s", stats.has_leader ? "role:master\r\n" : "");
 	begin_section(&text, CLUSTER, "Cluster");
 	add_number(&text, "cluster_enabled", 0);
-	/* For a socket with a key prefix, the number of expiring keys is unknown. The line then has subexpiry=0 instead of that number,
+	/* The number of expiring keys is known only for the whole store. The other lines have subexpiry=0 instead of that number,
 	 * because clients expect at least two fields. */
 	begin_section(&text, KEYSPACE, "Keyspace");
 	if (keys > 0)
 		add_text(&text, "db0:keys=%llu,%s=%llu\r\n", keys, store->is_whole ? "expires" : "subexpiry",
 			 (unsigned long long)store->status.deadline_keys);
+	for (unsigned k = 1; k < KV_DATABASES; k++)
+		if (store->database_keys[k] > 0)
+			add_text(&text, "db%u:keys=%llu,subexpiry=0\r\n", k, (unsigned long long)store->database_keys[k]);
 	resp->cost_ns += 10 * text.size;
 	resp_put_verbatim(writer, text.bytes, text.size);
 }
@@ -118,39 +144,107 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t s
 /* Returns true if the client may see statistics of the whole store, which requires that its socket has no key prefix. */
 static bool shows_all(const struct resp_call *call)
 {
-	return call->client->codec_state->space->prefix_size == 0;
+	return resp_home(call->client)->prefix_size == 0;
 }
 
 static void ask_status(struct resp_call *call)
 {
-	call->request = (struct request_call){.kind = REQUEST_STATUS, .type = STATUS_CALL_ENCODED};
+	call->request = (struct request_call){.kind = REQUEST_STATUS, .type = STATUS_CALL_ENCODED, .space = resp_home(call->client)};
 }
 
-static void write_info_reply(const struct resp_response *response)
+/* INFO asks for database 0 or the whole store, and then for the other databases. If a part fails, the reply lacks its fields. */
+struct info {
+	struct resp_sequence sequence;
+	enum { INFO_HOME, INFO_DATABASES, INFO_DONE } stage;
+	bool counts_databases;
+	uint32_t sections;
+	struct store store;
+};
+
+static void ask_for_home(struct resp_call *call)
 {
-	const struct store store = store_of(response->answer);
-	uint32_t sections = SECTIONS_ALL; /* A request that the bridge itself has rejected has no saved context. */
-	if (response->answer->context_size > 0)
-		memcpy(&sections, response->answer->context, sizeof sections);
-	write_info(response->resp, response->writer, sections, &store);
+	if (shows_all(call)) {
+		ask_status(call);
+		return;
+	}
+	resp_range(call, NULL, 0)->flags = KV_RANGE_COUNT;
+	call->request.kind = REQUEST_STALE;
+	call->request.space = resp_home(call->client);
 }
 
-static const struct resp_reply_type info_reply = {.write_reply = write_info_reply, .write_problem = write_info_reply};
+static void ask_for_databases(struct resp_call *call)
+{
+	static const char folders[KV_DATABASES][4] = {"",   "1/", "2/",	 "3/",	"4/",  "5/",  "6/",  "7/",
+						      "8/", "9/", "10/", "11/", "12/", "13/", "14/", "15/"};
+	for (unsigned k = 1; k < KV_DATABASES; k++)
+		(void)resp_prefix_step(call, KV_STEP_KEYS, &(struct line_word){(const uint8_t *)folders[k], strlen(folders[k])});
+	call->request.kind = REQUEST_STALE;
+	call->request.space = resp_all_databases(call);
+}
 
-/* Only the memory and keyspace sections need the cluster. If no member replies, the other sections are still shown. */
+static bool advance_info(struct resp_sequence *sequence, struct resp_call *call)
+{
+	const struct info *info = (const struct info *)sequence;
+	if (info->stage == INFO_HOME)
+		ask_for_home(call);
+	else if (info->stage == INFO_DATABASES)
+		ask_for_databases(call);
+	else
+		write_info(call->resp, &call->reply, info->sections, &info->store);
+	return info->stage != INFO_DONE;
+}
+
+static void handle_statistics(struct resp_sequence *sequence, const struct resp_response *response)
+{
+	struct info *info = (struct info *)sequence;
+	struct kv_results results = response->results;
+	struct kv_result result;
+	if (info->stage == INFO_HOME)
+		decode_statistics(response->answer, &info->store);
+	for (unsigned k = 1; k < KV_DATABASES && kv_results_next(&results, &result); k++)
+		info->store.database_keys[k] = (uint64_t)result.number;
+	bool has_more =
+		info->stage == INFO_HOME && info->counts_databases && (info->store.is_whole || response->answer->kind == ANSWER_PAGE);
+	info->stage = has_more ? INFO_DATABASES : INFO_DONE;
+}
+
+static const struct resp_sequence_type info_type = {.advance = advance_info, .handle_answer = handle_statistics, .handles_problems = true};
+
+/* The command may have to wait. */
+static void fetch_cache(struct resp_call *call, struct store *store)
+{
+	const struct resp_options *options = &call->resp->options;
+	const struct kv_cache *cache = NULL;
+	if (options->applications.describe_cache == NULL || !resp_has_cache(call))
+		return;
+	call->waits =
+		options->applications.describe_cache(options->arg, call->client->codec_state, !call->in_exec, &cache) == RESP_LOOKUP_WAITS;
+	store->has_cache = true;
+	store->in_cache = resp_in_cache(call);
+	if (cache != NULL)
+		store->cache = *cache;
+}
+
+/* Only the sections about memory and keys need the cluster. INFO must work without a leader, so it counts the databases above 0 unless the
+ * bridge already knows that the connection has none. */
 void resp_info(struct resp_call *call)
 {
 	uint32_t sections = sections_of(call), asked = 1u << KEYSPACE | (shows_all(call) ? 1u << MEMORY : 0);
-	resp_add_context(call, &sections, sizeof sections);
+	struct store store = {0};
+	if ((sections & (1u << MEMORY | 1u << STATS | 1u << CACHE)) != 0)
+		fetch_cache(call, &store);
+	if (call->waits)
+		return;
 	if ((sections & asked) == 0 || call->in_exec) {
-		write_info(call->resp, &call->reply, sections, &(struct store){0});
-	} else if (shows_all(call)) {
-		ask_status(call);
-	} else {
-		resp_range(call, NULL, 0)->flags = KV_RANGE_COUNT;
-		call->request.kind = REQUEST_STALE;
+		write_info(call->resp, &call->reply, sections, &store);
+		return;
 	}
-	call->reply_type = &info_reply;
+	struct info *info = resp_sequence_begin(call, &info_type, sizeof *info);
+	if (info == NULL)
+		return;
+	info->sections = sections;
+	info->store = store;
+	info->counts_databases = (sections & 1u << KEYSPACE) != 0 && resp_find_databases(call, false) != RESP_LOOKUP_NO;
 }
 
 /* CONFIG --------------------------------------------------------------------------------------------------- */
@@ -159,12 +253,14 @@ void resp_info(struct resp_call *call)
 static const char *const settings[][2] = {
 	{"appendfsync", "always"},
 	{"appendonly", "yes"},
-	{"databases", "1"},
+	{"databases", "1"}, /* A setting with two rows is shown with the value that applies to the connection. */
+	{"databases", "16"},
 	{"maxmemory", NULL}, /* filled in from the store's limit */
+	{"maxmemory-policy", "allkeys-lru"},
 	{"maxmemory-policy", "noeviction"},
 	{"notify-keyspace-events", "AKE"},
 	{"proto-max-bulk-len", "1048576"},
-	{"redis_flush", "no"}, /* redis_flush is listed with "no" and with "yes"; CONFIG GET shows only the value that raft.conf sets */
+	{"redis_flush", "no"},
 	{"redis_flush", "yes"},
 	{"replica-read-only", "yes"},
 	{"requirepass", ""}, /* never reveal the password */
@@ -197,12 +293,25 @@ static void write_config_reply(const struct resp_response *response)
 		resp_write_problem(response->answer, response->writer);
 		return;
 	}
-	const struct store store = store_of(response->answer);
+	struct store store = {0};
+	decode_statistics(response->answer, &store);
 	memcpy(&wanted, response->answer->context, sizeof wanted);
 	write_settings(response->writer, wanted, &store);
 }
 
 static const struct resp_reply_type config_reply = {.write_reply = write_config_reply, .write_problem = write_config_reply};
+
+/* The command may have to wait. */
+static bool applies_to_connection(struct resp_call *call, const char *name, const char *value)
+{
+	if (strcmp(name, "redis_flush") == 0)
+		return strcmp(value, call->client->codec_state->may_flush ? "yes" : "no") == 0;
+	if (strcmp(name, "maxmemory-policy") == 0)
+		return strcmp(value, resp_in_cache(call) ? "allkeys-lru" : "noeviction") == 0;
+	if (strcmp(name, "databases") == 0)
+		return strcmp(value, resp_find_databases(call, true) == RESP_LOOKUP_YES ? "16" : "1") == 0;
+	return true;
+}
 
 void resp_config_get(struct resp_call *call)
 {
@@ -219,9 +328,10 @@ void resp_config_get(struct resp_call *call)
 		resp_add_cost(call, glob->cost_ns);
 	}
 	for (size_t j = 0; j < N_SETTINGS; j++) {
-		if (strcmp(settings[j][0], "redis_flush") == 0 &&
-		    strcmp(settings[j][1], call->client->codec_state->may_flush ? "yes" : "no") != 0)
+		if ((wanted >> j & 1) != 0 && !applies_to_connection(call, settings[j][0], settings[j][1]))
 			wanted &= ~(1u << j);
+		if (call->waits)
+			return;
 		needs_cluster |= (wanted >> j & 1) != 0 && settings[j][1] == NULL;
 	}
 	if (!needs_cluster || !shows_all(call) || call->in_exec) {
@@ -242,7 +352,10 @@ void resp_config_set(struct resp_call *call)
 
 void resp_config_resetstat(struct resp_call *call)
 {
-	if (call->client->codec_state->space->may_write)
+	const bool is_application = resp_home(call->client)->name[0] != '\0';
+	if (!is_application)
+		resp_acknowledge_rejections(call->resp);
+	if (resp_home(call->client)->may_write)
 		call->resp->n_commands = call->resp->n_hits = call->resp->n_misses = 0;
 	else
 		resp_fail(call, "NOPERM this socket is read-only; the statistics were not reset");

@@ -2,6 +2,8 @@
  * MULTI, EXEC, DISCARD, WATCH and UNWATCH. Commands after MULTI are queued, and EXEC turns them into a single transaction. That begins with
  * a check for each RAFT.HELD and each watched key, followed by the operations of all commands. A struct exec_record per command
  * records which results belong to it.
+ *
+ * In a declared cache, a transaction that only deletes keys may be larger, because long_deletion.c splits it.
  */
 #include "bridge/resp/internal.h"
 
@@ -31,13 +33,26 @@ struct exec_record {
 
 /* Commands that wait for EXEC ------------------------------------------------------------------------------ */
 
+/* Returns true if EXEC may split the queued commands into several transactions. */
+static bool may_split(const struct resp_call *call)
+{
+	const struct resp_client *client = call->client;
+	return !client->has_other_commands && client->n_watched == 0 && !client->watch_lost && resp_may_split_deletion(call);
+}
+
+static size_t queued_size(const struct line_word *words, uint32_t n)
+{
+	size_t size = sizeof n + n * sizeof(uint32_t);
+	for (uint32_t k = 0; k < n; k++)
+		size += words[k].size;
+	return size;
+}
+
 static bool enqueue_words(struct resp *resp, struct resp_client *client, const struct line_word *words, uint32_t n)
 {
 	struct output output = {.pool = resp->options.pool, .buffer = &client->queue};
-	size_t size = sizeof n + n * sizeof(uint32_t), before = client->queue.capacity;
-	for (uint32_t k = 0; k < n; k++)
-		size += words[k].size;
-	if (client->queue.len + size > QUEUE_SIZE_MAX || resp->queued_bytes + size > QUEUES_SIZE_MAX)
+	size_t size = queued_size(words, n), before = client->queue.capacity;
+	if (resp->queued_bytes + size > QUEUES_SIZE_MAX)
 		return false;
 	(void)output_reserve(&output, size);
 	output_add(&output, &n, sizeof n);
@@ -50,6 +65,22 @@ static bool enqueue_words(struct resp *resp, struct resp_client *client, const s
 	return !output.failed;
 }
 
+static void enqueue_within_limits(struct resp_call *call)
+{
+	struct resp_client *client = call->client;
+	if (call->command->run == resp_del)
+		resp_deletion_measure(&client->queued_deletions, call->words, call->n);
+	else
+		client->has_other_commands = true;
+	bool is_usual = client->n_queued < KV_STEPS_MAX && client->queue.len + queued_size(call->words, call->n) <= QUEUE_SIZE_MAX;
+	bool is_split = !is_usual && may_split(call);
+	if (is_split && !resp_deletion_is_allowed(client->queued_deletions))
+		resp_fail(call, RESP_DELETION_TOO_LARGE);
+	else if (!(is_usual || is_split) || !enqueue_words(call->resp, client, call->words, call->n))
+		resp_fail(call, "LIMIT the transaction is too big; it can have at most 4096 commands and 1 MiB. Nothing was "
+				"written. " RESP_MULTI_ADVICE);
+}
+
 void resp_enqueue(struct resp_call *call)
 {
 	struct resp_client *client = call->client;
@@ -57,10 +88,9 @@ void resp_enqueue(struct resp_call *call)
 		resp_fail(call, "ERR Command not allowed inside a transaction");
 	/* After an error inside MULTI, EXEC will fail anyway. Later commands get QUEUED, so that a pipelining client sees no further
 	 * errors. */
-	else if (!client->multi_failed && (client->n_queued == KV_STEPS_MAX || !enqueue_words(call->resp, client, call->words, call->n)))
-		resp_fail(call, "LIMIT the transaction is too big; it can have at most 4096 commands and 1 MiB. Nothing was "
-				"written. " RESP_MULTI_ADVICE);
-	else
+	else if (!client->multi_failed)
+		enqueue_within_limits(call);
+	if (!resp_has_failed(call))
 		resp_put_simple(&call->reply, "QUEUED");
 	if (resp_has_failed(call) && !client->multi_failed)
 		resp_record_rejection(call->resp, client, call->command->name,
@@ -302,6 +332,7 @@ static void add_commands(struct resp_call *call)
 			resp->overflow = true;
 	}
 	resp->overflow |= context.failed;
+	resp_add_cost(call, (uint64_t)call->client->n_queued * RESP_NS_PER_WORK); /* Each command is looked up and translated again. */
 	if (resp->overflow)
 		call->problem = "LIMIT the transaction is too big; nothing was written. " RESP_MULTI_ADVICE;
 	else if (exceeded.number != 0 && has_writes(resp))
@@ -312,6 +343,25 @@ static void add_commands(struct resp_call *call)
 			.answer = &(struct answer){.context = resp->context.bytes, .context_size = resp->context.len},
 			.writer = &call->reply});
 	call->reply_type = &exec_reply;
+}
+
+static void add_split_deletions(struct resp_call *call)
+{
+	struct resp *resp = call->resp;
+	struct resp_deletion *deletion = resp_deletion_begin(call, call->client->queued_deletions);
+	for (size_t at = 0; at < call->client->queue.len && !resp_has_failed(call);) {
+		if (!dequeue_words(resp, call->client, &at)) {
+			call->problem = RESP_NO_MEMORY;
+			return;
+		}
+		struct resp_call part = {.resp = resp, .client = call->client, .words = resp->queued.words, .n = resp->queued.n};
+		resp_deletion_add(call, deletion, part.words, part.n);
+		if (TAILQ_EMPTY(&resp->monitors))
+			continue;
+		part.command = resp_command_find(part.words, part.n);
+		resp_feed_monitors(&part);
+	}
+	resp_add_cost(call, call->client->queue.len); /* Copying a byte takes about a nanosecond. */
 }
 
 void resp_free_spent(struct resp *resp)
@@ -329,7 +379,9 @@ void resp_end_multi(struct resp *resp, struct resp_client *client)
 	resp->spent_watched = client->watched;
 	client->queue = client->watched = (struct buffer){0};
 	client->in_multi = client->multi_failed = client->has_held = client->watch_lost = false;
+	client->has_other_commands = false;
 	client->n_queued = client->n_watched = 0;
+	client->queued_deletions = (struct resp_deletion_size){.n_keys = 0};
 }
 
 void resp_exec(struct resp_call *call)
@@ -344,6 +396,8 @@ void resp_exec(struct resp_call *call)
 		resp_fail(call, "EXECABORT Transaction discarded because of previous errors.");
 	else if (client->watch_lost)
 		resp_put_null_array(&call->reply);
+	else if (!resp_deletion_is_short(client->queued_deletions) && may_split(call))
+		add_split_deletions(call);
 	else
 		add_commands(call);
 	resp_end_multi(call->resp, client);

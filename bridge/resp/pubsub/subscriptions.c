@@ -75,6 +75,7 @@ static struct resp_topic *add_topic(struct resp_topics *topics, const struct key
 				     .audience = audience,
 				     .size = (uint32_t)name->size,
 				     .source = (uint8_t)resp_source_of(name->data, name->size, false),
+				     .database = (uint8_t)resp_database_of_topic(name),
 				     .is_pattern = is_pattern};
 	TAILQ_INIT(&topic->subscriptions);
 	put_bytes(topic->name, name->data, name->size);
@@ -115,7 +116,7 @@ static void remove_topic(struct resp_topics *topics, struct resp_topic *topic)
 static struct resp_topic *find_topic(const struct resp_call *call, const struct line_word *name, bool is_pattern)
 {
 	const struct resp_topics *topics = &call->resp->topics;
-	return resp_topic_find(topics, resp_audience_find(topics, call->client->codec_state->space), name, is_pattern);
+	return resp_topic_find(topics, resp_audience_find(topics, resp_home(call->client)), name, is_pattern);
 }
 
 static struct resp_pair_list *pairs_of(const struct resp_call *call, const struct resp_topic *topic)
@@ -248,14 +249,14 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 		return false;
 	struct resp_subscription *subscription = memory_get(sizeof *subscription);
 	if (subscription != NULL && topic == NULL)
-		topic = add_topic(&resp->topics, client->codec_state->space, name, is_pattern);
+		topic = add_topic(&resp->topics, resp_home(client), name, is_pattern);
 	if (subscription == NULL || topic == NULL) {
 		memory_free(subscription);
 		resp_fail(call, "OVERLOADED the clients of this host have too many subscriptions; they "
 				"can have 16384 different patterns");
 		return false;
 	}
-	resp_announce_topic(resp, client->codec_state->space, name, is_pattern, true);
+	resp_announce_topic(resp, resp_home(client), name, is_pattern, true);
 	/* The events in the backlog were selected without this subscription, so it would get only some of them. */
 	after = max_u64(after, resp->backlog_index);
 	*subscription = (struct resp_subscription){.number = ++resp->topics.last_number, .topic = topic, .client = client, .after = after};
@@ -310,7 +311,7 @@ static void subscribe(struct resp_call *call, bool is_pattern)
 		resp_add_context(call, &size, sizeof size);
 		resp_add_context(call, call->words[k].data, size);
 		resp_add_cost(call, 400);
-		resp_announce_topic(call->resp, call->client->codec_state->space, &call->words[k], is_pattern, false);
+		resp_announce_topic(call->resp, resp_home(call->client), &call->words[k], is_pattern, false);
 	}
 	uint8_t *body = resp_scratch(call, kv_watch_size(&now));
 	if (body != NULL)
@@ -385,7 +386,7 @@ void resp_unsubscribe(struct resp_call *call)
 void resp_pubsub_channels(struct resp_call *call)
 {
 	struct resp *resp = call->resp;
-	const struct resp_audience *audience = resp_audience_find(&resp->topics, call->client->codec_state->space);
+	const struct resp_audience *audience = resp_audience_find(&resp->topics, resp_home(call->client));
 	const struct resp_topic *topic = audience != NULL ? LIST_FIRST(&audience->channels) : NULL;
 	size_t n = 0;
 	if (call->n > 3)
@@ -426,6 +427,6 @@ void resp_pubsub_numsub(struct resp_call *call)
 
 void resp_pubsub_numpat(struct resp_call *call)
 {
-	const struct resp_audience *audience = resp_audience_find(&call->resp->topics, call->client->codec_state->space);
+	const struct resp_audience *audience = resp_audience_find(&call->resp->topics, resp_home(call->client));
 	resp_put_integer(&call->reply, audience != NULL ? audience->n_patterns : 0);
 }

@@ -7,6 +7,7 @@
 
 #include "kv/client/base/cover.h"
 #include "kv/client/base/key_space.h"
+#include "kv/format/database.h"
 
 #include <sys/queue.h>
 
@@ -29,9 +30,11 @@ struct resp_audience {
 
 /* The name of the channel that reports a key's changes is this prefix followed by the key's name. */
 #define RESP_CHANGES_CHANNEL "__changes__:"
-/* The channels of keyspace notifications begin with these texts, which a key's name or an event's name follows. */
-#define RESP_KEYSPACE_CHANNEL "__keyspace@0__:"
-#define RESP_KEYEVENT_CHANNEL "__keyevent@0__:"
+/* The channels of a database's keyspace notifications begin with these texts, which a key's name or an event's name follows. */
+struct resp_notification_channels {
+	char keyspace[sizeof "__keyspace@15__:"], keyevent[sizeof "__keyevent@15__:"];
+};
+extern const struct resp_notification_channels resp_notification_channels[KV_DATABASES];
 
 /* The kinds of message that a channel or pattern can receive. */
 enum resp_source {
@@ -54,7 +57,8 @@ struct resp_topic {
 	uint32_t size;
 	uint64_t start_hash; /* patterns only: hash of the literal prefix */
 	uint8_t start_size;
-	uint8_t source; /* enum resp_source */
+	uint8_t source;	  /* enum resp_source */
+	uint8_t database; /* see resp_database_of_topic */
 	bool is_pattern;
 	uint8_t name[];
 };
@@ -108,5 +112,8 @@ struct resp;
 void resp_announce_topic(struct resp *resp, const struct key_space *space, const struct line_word *name, bool is_pattern, bool begins);
 /* `start` is a channel's whole name, or a pattern's literal prefix. */
 enum resp_source resp_source_of(const uint8_t *start, size_t size, bool is_pattern);
+/* Returns N if the topic's first '@' begins the text "@N__" of a database, and otherwise 0. Only such a topic gets the notifications of a
+ * database above 0, so that a pattern for all databases does not make the host fetch every change of a busy cache. */
+unsigned resp_database_of_topic(const struct line_word *name);
 
 #endif

@@ -260,6 +260,10 @@ static void evaluate(struct resp_call *call, const struct resp_script *known_scr
 					   .arguments = call->words + 3 + n_keys,
 					   .n_arguments = call->n - 3 - n_keys,
 					   .details = known_script->details};
+	if (script >= SCRIPT_SELECT_ACQUIRE_ALL && script <= SCRIPT_SELECT_RELEASE_EACH && words.n_arguments > 0)
+		resp_select_for_script(call, &words.arguments[0]);
+	if (call->waits)
+		return;
 	if (script == SCRIPT_CLEAR_QUOTED) {
 		const struct line_word pattern = find_pattern(&call->words[1]);
 		clear(call, &pattern);
@@ -309,7 +313,7 @@ void resp_script_exists(struct resp_call *call)
 /* All clients of the bridge share the cache. A client with a prefix therefore gets OK, but leaves the cache as it is. */
 void resp_script_flush(struct resp_call *call)
 {
-	const struct key_space *space = call->client->codec_state->space;
+	const struct key_space *space = resp_home(call->client);
 	if (call->n > 3 || (call->n == 3 && !resp_is(&call->words[2], "sync async")))
 		resp_fail(call, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
 	if (!space->may_write)

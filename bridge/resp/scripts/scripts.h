@@ -25,8 +25,7 @@ enum script {
 	SCRIPT_SHOW,		   /* GET and PTTL */
 	SCRIPT_COUNT,		   /* INCRBY */
 	SCRIPT_COUNT_PRESENT,	   /* INCRBY if the key exists */
-	/* The scripts of @sesamecare-oss/redlock expect a database number before the lock token. The bridge ignores that number, because
-	 * the original scripts also stay in the current database if SELECT fails. */
+	/* The scripts of @sesamecare-oss/redlock expect the number of their database before the lock token. */
 	SCRIPT_SELECT_ACQUIRE_ALL,
 	SCRIPT_SELECT_RENEW_ALL,
 	SCRIPT_SELECT_RELEASE_EACH,

@@ -58,6 +58,11 @@ int ctl_app_remove(struct ctl *ctl)
 	return run_checked(ctl, app_remove, APP_IN_CLUSTER);
 }
 
+int ctl_app_password(struct ctl *ctl)
+{
+	return run_checked(ctl, app_password, APP_IN_CLUSTER);
+}
+
 int ctl_app_list(struct ctl *ctl)
 {
 	return run_checked(ctl, app_list, APP_IN_CLUSTER);
@@ -81,4 +86,11 @@ int ctl_app_http(struct ctl *ctl)
 int ctl_app_token(struct ctl *ctl)
 {
 	return run_checked(ctl, app_token, APP_ON_HOST);
+}
+
+int ctl_app_listen(struct ctl *ctl)
+{
+	if (ctl->options.id != 0)
+		return ctl_fail(CTL_USAGE, "the applications' port belongs to this host's bridge. Leave out --id");
+	return app_listen(&(struct app_command){.ctl = ctl});
 }

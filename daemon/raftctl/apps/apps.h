@@ -1,4 +1,5 @@
-/* `raftctl app`. table.c changes the cluster's table, access.c and gateway.c change this host, and app.c has what they share. */
+/* `raftctl app`. define.c and password.c change the cluster's table, access.c and gateway.c change this host, and app.c has what they
+ * share. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_APPS_APPS_H
 #define RAFT_KV_DAEMON_RAFTCTL_APPS_APPS_H
 
@@ -19,11 +20,13 @@ struct app_command {
 int app_add(struct app_command *command);
 int app_set(struct app_command *command);
 int app_remove(struct app_command *command);
+int app_password(struct app_command *command);
 int app_list(struct app_command *command);
 int app_grant(struct app_command *command);
 int app_revoke(struct app_command *command);
 int app_http(struct app_command *command);
 int app_token(struct app_command *command);
+int app_listen(struct app_command *command); /* This subcommand has no name. */
 
 /* Returns the path of the token of an application's gateway. */
 struct fixed_string app_token_path(const char *name);

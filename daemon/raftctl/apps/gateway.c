@@ -1,16 +1,14 @@
 /* `raftctl app http` and `app token` set up an application's own HTTP gateway, the unit raft-http@NAME. */
 #include "daemon/raftctl/apps/apps.h"
 
+#include "daemon/raftctl/apps/port_address.h"
 #include "daemon/raftctl/http_token.h"
 #include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
 
-#include <errno.h>
 #include <grp.h>
-#include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #define TOKEN_FOLDER CTL_CONFIG_FOLDER "tokens/"
@@ -109,27 +107,13 @@ static bool is_enabled(const char *unit)
 	return path_exists(string_format("/etc/systemd/system/sockets.target.wants/%s", unit));
 }
 
-/* At boot, an enabled socket would take the port from the program that has it now. */
-static int check_port_is_free(uint16_t port)
-{
-	const struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	int code = CTL_OK, fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) < 0 ||
-	    bind(fd, (const struct sockaddr *)&address, sizeof address) < 0)
-		code = ctl_fail(CTL_FAILED, "cannot listen at 127.0.0.1:%u: %s. Nothing was changed; choose another port", port,
-				strerror(errno));
-	if (fd >= 0)
-		(void)close(fd);
-	return code;
-}
-
 static int set_port(struct app_command *command, const char *unit, uint16_t port)
 {
 	const struct fixed_string text =
 		string_format("# 'raftctl app http' wrote this file.\n[Socket]\nNoDelay=yes\nListenStream=127.0.0.1:%u\n", port);
 	if (strcmp(app_read_drop_in(unit).text, text.text) == 0)
 		return CTL_OK;
-	int code = check_port_is_free(port);
+	int code = port_address_check_free(&(struct config_listen){.host = "127.0.0.1", .port = port});
 	if (code == CTL_OK)
 		code = units_run("systemctl", (const char *[]){"stop", unit, NULL}); /* This stops the gateway, too. */
 	return code == CTL_OK ? app_write_drop_in(command, unit, text.text) : code;

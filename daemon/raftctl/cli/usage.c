@@ -4,6 +4,7 @@
 #include "common/base/printable.h"
 #include "daemon/raftctl/cli/help.h"
 #include "daemon/raftctl/join/token.h"
+#include "daemon/raftctl/password_text.h"
 #include "daemon/raftctl/suggest.h"
 
 #include <string.h>
@@ -15,7 +16,7 @@ struct shown_word {
 	char text[SHOWN_SIZE_MAX + sizeof "TOKEN"];
 };
 
-/* A token is a secret, and must not reach a log. */
+/* Tokens and passwords are secrets, and must not reach a log. */
 static struct shown_word show(const char *word)
 {
 	struct shown_word shown;
@@ -23,6 +24,9 @@ static struct shown_word show(const char *word)
 	char *token = strstr(shown.text, TOKEN_PREFIX);
 	if (token != NULL)
 		memcpy(token, "TOKEN", sizeof "TOKEN");
+	const char *password = password_text_find(shown.text);
+	if (password != NULL)
+		memcpy(shown.text + (password - shown.text), "PASSWORD", sizeof "PASSWORD");
 	replace_controls(shown.text, "");
 	return shown;
 }

@@ -131,8 +131,21 @@ static int fetch(struct ctl *ctl, FILE *file, struct kv_backup_header *ret_heade
 	return code;
 }
 
-/* Tells the member that the backup is stored, for its metric of the last backup. The member cannot conclude that from the last chunk,
- * because writing or verifying the file can still fail. */
+/* Every member that can be reached learns of the backup, so that the cluster still knows of it after its source is replaced. This closes
+ * the link to the source. */
+static void report_to_all(struct ctl *ctl, const uint8_t body[KV_BACKUP_BODY_SIZE])
+{
+	if (ctl_connect(ctl, 0) != CTL_OK)
+		return;
+	links_ask_all_with(&ctl->links, KV_REQUEST_BACKUP, body, KV_BACKUP_BODY_SIZE, ctl->links.connect_us,
+			   ctl->links.connect_us + LINKS_REPLY_US);
+	while (links_next_answer(&ctl->links) != NULL)
+		;
+	links_close(&ctl->links);
+}
+
+/* Tells the members that the backup is stored, for `raftctl health` and their metrics. The backup's source cannot conclude that from the
+ * last chunk, because writing or verifying the file can still fail. */
 static void report_stored(struct ctl *ctl, const struct kv_backup_header *header)
 {
 	uint8_t body[KV_BACKUP_BODY_SIZE];
@@ -140,9 +153,13 @@ static void report_stored(struct ctl *ctl, const struct kv_backup_header *header
 	const struct ctl_query query = {.member = ctl->options.id, .type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body};
 	kv_backup_encode(body, &(struct kv_backup_request){.pin = header->applied, .offset = KV_BACKUP_OFFSET_STORED, .size = 1});
 	int code = ctl_ask_status(ctl, &status);
-	if (code == CTL_OK && status.version >= kv_version_number("0.6.0"))
+	if (code == CTL_OK && status.version < kv_version_number("0.6.0"))
+		return;
+	if (code == CTL_OK)
 		code = ctl_ask(ctl, &query);
-	if (code != CTL_OK)
+	if (code == CTL_OK)
+		report_to_all(ctl, body);
+	else
 		ctl_note("the backup is complete, but the member's metrics do not show it");
 }
 
@@ -200,8 +217,8 @@ static int backup_file(struct ctl *ctl, const char *path, struct kv_backup_heade
 		return code;
 	}
 	print_result(stdout, ret_header, path);
-	report_stored(ctl, ret_header);
 	restore_files_update_keys(ctl);
+	report_stored(ctl, ret_header);
 	return CTL_OK;
 }
 
@@ -251,8 +268,8 @@ static int backup_stream(struct ctl *ctl, FILE *to, const char *path)
 	if (code != CTL_OK)
 		return code;
 	print_result(stderr, &header, path);
-	report_stored(ctl, &header);
 	restore_files_update_keys(ctl);
+	report_stored(ctl, &header);
 	return CTL_OK;
 }
 

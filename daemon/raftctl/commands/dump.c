@@ -34,7 +34,8 @@ struct dump_command {
 	uint64_t applied, hash;
 	uint8_t last_key[KV_KEY_SIZE_MAX];
 	size_t last_key_size;
-	uint64_t n_locks; /* the number of locks that were left out */
+	uint64_t n_locks;		  /* the number of locks that were left out */
+	struct omitted_databases omitted; /* Only the dump of a backup has a prefix, and thus leaves out databases. */
 };
 
 static void write_item(struct dump_command *dump, const struct kv_item *item)
@@ -156,7 +157,9 @@ static int write_selected(void *arg, struct state_reader *reader)
 	struct dump_command *dump = arg;
 	const struct line_word prefix = word_of(dump->prefix);
 	struct side_keys side_keys = {0};
-	int code = side_keys_read(&side_keys, reader, prefix);
+	int code = omitted_databases_find(&dump->omitted, reader);
+	if (code == CTL_OK)
+		code = side_keys_read(&side_keys, reader, prefix);
 	for (; code == CTL_OK && key_has_prefix(reader->item.key, reader->item.key_size, prefix); code = state_reader_next(reader)) {
 		const struct stored_key key = stored_key_of(&reader->item, &side_keys);
 		if (dump->ctl->options.revisions)
@@ -182,7 +185,11 @@ static int dump_backup(struct ctl *ctl)
 	int code = ctl_read_backup(ctl->arguments[0], &header, &store);
 	if (code != CTL_OK)
 		return code;
-	code = state_read_store(store, (struct state_source){0}, word_of(dump.prefix), write_selected, &dump);
+	omitted_databases_init(&dump.omitted, dump.prefix);
+	code = state_read_store(store, (struct state_source){0}, omitted_databases_start(&dump.omitted), write_selected, &dump);
+	if (code == CTL_OK)
+		omitted_databases_report(&dump.omitted, string_format("raftctl dump %s", shell_quote(ctl->arguments[0]).text).text);
+	omitted_databases_free(&dump.omitted);
 	if (dump.n_locks > 0)
 		ctl_note("left out locks, which belong to the clients that held them: %llu. --revisions shows them",
 			 (unsigned long long)dump.n_locks);

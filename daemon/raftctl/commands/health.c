@@ -4,6 +4,8 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
+#include "daemon/raftctl/commands/cluster_checks.h"
+#include "daemon/raftctl/commands/distant_leader.h"
 #include "daemon/raftctl/commands/service_checks.h"
 #include "daemon/raftctl/commands/sessions.h"
 #include "daemon/raftctl/commands/unit_checks.h"
@@ -180,10 +182,13 @@ static void write_json(const struct health_command *health, struct json *json)
 /* Makes the checks that concern no single member, and prints text if `json` is NULL. Returns true if all of them pass. */
 static bool report_cluster_and_host(struct ctl *ctl, const struct survey *survey, struct json *json)
 {
+	if (!ctl->options.ready)
+		distant_leader_report(ctl, survey, json);
 	quotas_report(ctl, survey, json);
 	bool is_healthy = backups_report(ctl, json);
 	if (ctl->options.ready)
 		return is_healthy;
+	cluster_report_health(ctl, survey, json);
 	is_healthy &= service_report(ctl, survey, json);
 	is_healthy &= services_report_health(ctl, json);
 	is_healthy &= units_report_health(ctl, json);
@@ -201,7 +206,7 @@ int ctl_health(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "--live and --ready cannot be used together");
 	if (ctl_needs_bridge(ctl))
 		return ctl_fail(CTL_FAILED, "health needs a credential of this host, which this user cannot read. Run it as root. For "
-					    "monitoring without root, use /readyz at metrics_listen; see raft-kv-monitoring(7)");
+					    "monitoring without root, use /readyz over HTTP; see raft-kv-monitoring(7)");
 	if (survey_take(ctl, &health.survey) != CTL_OK)
 		return CTL_FAILED;
 	bool whole_cluster = !ctl->options.live && ctl->options.id == 0, is_healthy;

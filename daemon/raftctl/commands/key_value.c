@@ -6,6 +6,7 @@
 
 #include "common/base/printable.h"
 #include "daemon/raftctl/cluster/line_client.h"
+#include "daemon/raftctl/commands/write_warnings.h"
 #include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/files.h"
 #include "daemon/raftctl/terminal.h"
@@ -28,6 +29,7 @@ struct key_value_client {
 	size_t last_key_size;		   /* 0: the scan starts at the beginning */
 	struct json json;
 	uint64_t n_printed;
+	uint64_t count; /* This is the number of keys that the reply has reported. */
 };
 
 static bool is(const struct key_value_client *client, const char *command)
@@ -409,6 +411,7 @@ static int print_single(struct key_value_client *client)
 		item.key_size = (uint16_t)strlen(ctl->arguments[0]);
 		print_value(client, &item);
 	} else if (line->kind == REPLY_COUNT) {
+		client->count = line->number;
 		printf(ctl->options.json ? "{\"count\":%" PRIu64 "}\n" : "%" PRIu64 "\n", line->number);
 	} else if (line->kind == REPLY_TTL) {
 		print_ttl(ctl, line->revision, line->number != KV_LEASE_ENDLESS, line->number);
@@ -419,6 +422,17 @@ static int print_single(struct key_value_client *client)
 		return line_client_report(&client->line, line);
 	}
 	return CTL_OK;
+}
+
+static int print_write(struct key_value_client *client)
+{
+	struct write_warnings warnings = {0};
+	int code = write_warnings_prepare(&client->line, &warnings);
+	if (code == CTL_OK)
+		code = print_single(client);
+	if (code == CTL_OK)
+		write_warnings_print(&client->line, &warnings, client->count);
+	return code;
 }
 
 /* Prints the keys of a reply that begins with this line. Returns the first line after them, or NULL as line_client_read_next does. */
@@ -574,6 +588,8 @@ static int run(struct key_value_client *client)
 		return print_status(client);
 	if (is(client, "txn"))
 		return print_transaction(client);
+	if (is(client, "put") || is(client, "delete"))
+		return print_write(client);
 	return is(client, "scan") || is(client, "range") ? print_range(client) : print_single(client);
 }
 

@@ -13,6 +13,7 @@
 #include "daemon/raftctl/offline/data_directory.h"
 #include "common/base/minmax.h"
 #include "daemon/storage/storage.h"
+#include "kv/format/extended_app_table.h"
 #include "kv/format/key_list.h"
 #include "kv/format/operation_numbers.h"
 #include "kv/protocol/log_reader.h"
@@ -106,13 +107,17 @@ static void print_transaction(struct log_view *view, const struct kv_command *co
 static void print_applications(const struct kv_command *command)
 {
 	struct kv_app_table table = {0};
-	(void)kv_app_table_decode(command->value, command->value_size, &table); /* kv_command_decode has validated it. */
+	/* kv_command_decode has validated the table. */
+	if (command->operation == KV_SET_EXTENDED_APPS)
+		(void)kv_extended_apps_decode(command->value, command->value_size, &table);
+	else
+		(void)kv_app_table_decode(command->value, command->value_size, &table);
 	printf("- %s", kv_operation_name(command->operation));
 	for (unsigned k = 0; k < table.n; k++)
 		printf(" %s", table.rows[k].name);
 }
 
-static void print_expired_keys(const struct kv_command *command)
+static void print_key_list(const struct kv_command *command)
 {
 	struct kv_key_list list = {.cursor = command->value, .size = command->value_size};
 	const uint8_t *key;
@@ -126,12 +131,12 @@ static void print_command(struct log_view *view, const struct kv_command *comman
 {
 	if (command->operation == KV_REGISTER)
 		printf("- register %016" PRIx64, command->expected);
-	else if (command->operation == KV_EXPIRE || command->operation == KV_CONVERT_HTTP)
+	else if (command->operation == KV_EXPIRE || command->operation == KV_CONVERT_HTTP || command->operation == KV_START_CLUSTER)
 		printf("- %s", kv_operation_name(command->operation));
-	else if (command->operation == KV_SET_APPS)
+	else if (command->operation == KV_SET_APPS || command->operation == KV_SET_EXTENDED_APPS)
 		print_applications(command);
-	else if (command->operation == KV_EXPIRE_KEYS)
-		print_expired_keys(command);
+	else if (command->operation == KV_EXPIRE_KEYS || command->operation == KV_EVICT)
+		print_key_list(command);
 	else if (command->operation == KV_MOVE_DEADLINES)
 		printf("- move-deadlines %+" PRId64 "ms", (int64_t)command->expected);
 	else

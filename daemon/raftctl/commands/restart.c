@@ -1,10 +1,12 @@
 /*
  * raftctl restart --rolling: restarts the members that systemd runs on this host, one after another. A member is restarted only while the
  * cluster has a quorum without it (see rolling.h). raftctl then waits until that member has caught up. A leader transfers its leadership
- * when it stops. The first problem ends the command, and the remaining members keep running.
+ * when it stops. The first problem ends the command, and the remaining members keep running. The commands of several hosts take turns (see
+ * restart_turn.h).
  */
 #include "daemon/raftctl/raftctl.h"
 
+#include "daemon/raftctl/commands/restart_turn.h"
 #include "daemon/raftctl/commands/rolling.h"
 #include "daemon/raftctl/commands/service_checks.h"
 #include "daemon/raftctl/cluster/survey.h"
@@ -33,6 +35,11 @@
 #define CONNECT_US 500000u
 /* The timeout of a status request must exceed the longest supported round-trip time (600 ms), or distant members appear to be down. */
 #define REPLY_US 1000000u
+/* systemd stops a member within this time after raftctl has taken the restart turn. If the member is healthy later, its restart has
+ * finished or will never begin. */
+#define STOP_US 60000000u
+/* After this many errors, raftctl concludes that the store cannot record the turn. A single one may be due to a change of the leader. */
+#define TURN_ERRORS_MAX 3u
 
 struct restart {
 	struct ctl *ctl;
@@ -44,6 +51,9 @@ struct restart {
 	uint64_t wait_began_us;
 	uint64_t remaining_ids[UNITS_MAX];
 	unsigned n;
+	bool takes_turns; /* Another host may restart a member at the same time. */
+	struct restart_turn turn;
+	unsigned n_turn_errors;
 };
 
 /* Finding the members that systemd runs on this host -------------------------------------------------- */
@@ -135,6 +145,12 @@ static void refresh_view(struct restart *restart)
 		ask_leader(restart, leader->id);
 }
 
+/* Returns the alarm that makes this member of the view reject writes while it leads, or 0. `member` may be NULL. */
+static uint64_t rejects_writes(const struct restart *restart, const struct rolling_member *member)
+{
+	return member != NULL ? restart->rejects_writes[member - restart->view.members] : 0;
+}
+
 static void begin_wait(struct restart *restart)
 {
 	restart->target = 0;
@@ -142,8 +158,85 @@ static void begin_wait(struct restart *restart)
 	restart->wait_began_us = clock_us(CLOCK_MONOTONIC);
 }
 
+/* Taking turns with other hosts ----------------------------------------------------------------------- */
+
+/* The view must be refreshed after this, because a status from before the turn does not show whether its member is back. */
+static void read_turn(struct restart *restart)
+{
+	const uint64_t revision = restart->turn.revision;
+	if (!restart->takes_turns || rolling_find_leader(&restart->view) == NULL)
+		return;
+	if (!restart_turn_read(restart->ctl, &restart->turn))
+		restart->n_turn_errors++;
+	if (restart->turn.revision != revision) {
+		restart->n_turn_errors = 0;
+		begin_wait(restart);
+	}
+}
+
+static uint64_t turn_age_us(const struct restart *restart)
+{
+	return clock_us(CLOCK_MONOTONIC) - restart->turn.taken_us;
+}
+
+/* Returns true if the restart of a member other than `id` is in progress, or has left that member in a bad state. */
+static bool is_turn_of_other(const struct restart *restart, uint64_t id)
+{
+	const struct rolling_member *holder = rolling_find_member(&restart->view, restart->turn.member);
+	if (holder == NULL || holder->id == id)
+		return false;
+	const bool may_yet_stop = !restart->turn.has_failed && turn_age_us(restart) < STOP_US;
+	const bool rejects_alone =
+		rejects_writes(restart, holder) != 0 && rejects_writes(restart, rolling_find_leader(&restart->view)) == 0;
+	return may_yet_stop || rejects_alone || !rolling_is_healthy(&restart->view, holder->id, restart->target);
+}
+
+static bool has_turn(const struct restart *restart, uint64_t id)
+{
+	return restart->turn.member == id && !restart->ctl->options.dry_run;
+}
+
+/* Returns true if the member may be restarted now. A store that rejects writes cannot record the turn, and a restart may be its repair. The
+ * hosts then keep apart by the clock. */
+static bool take_turn(struct restart *restart, uint64_t id)
+{
+	bool is_taken = !restart->takes_turns || restart->ctl->options.dry_run;
+	if (is_taken)
+		return true;
+	if (restart->n_turn_errors >= TURN_ERRORS_MAX)
+		return rolling_is_time_slot(&restart->view, id, clock_ms(CLOCK_REALTIME));
+	if (!restart_turn_take(restart->ctl, &restart->turn, id, &is_taken))
+		restart->n_turn_errors++;
+	return is_taken;
+}
+
+/* After a timeout, the turn is not marked, because systemd may still be about to stop the member. */
+static void end_turn(struct restart *restart, uint64_t id, int code)
+{
+	if (has_turn(restart, id) && code == CTL_OK)
+		restart_turn_give_back(restart->ctl, &restart->turn);
+	else if (has_turn(restart, id) && code != CTL_TIMEOUT)
+		restart_turn_mark_failed(restart->ctl, &restart->turn);
+}
+
+/* A member of this host whose last restart has not succeeded comes first, because no other member would get the turn. */
+static unsigned choose_next(struct restart *restart)
+{
+	read_turn(restart);
+	for (unsigned k = 0; k < restart->n; k++)
+		if (restart->remaining_ids[k] == restart->turn.member)
+			return k;
+	return rolling_choose(&restart->view, restart->remaining_ids, restart->n);
+}
+
 /* Restarting the members ------------------------------------------------------------------------------ */
 
+static uint64_t member_us(const struct ctl *ctl)
+{
+	return ctl->options.timeout_given ? ctl->options.timeout_ms * 1000u : MEMBER_TIMEOUT_US;
+}
+
+/* Explains why the member was not restarted: a missing leader, another member's unfinished restart, or too few healthy voters. */
 static int report_unsafe(const struct restart *restart, uint64_t id, const struct rolling_verdict *verdict)
 {
 	if (!verdict->led)
@@ -151,6 +244,11 @@ static int report_unsafe(const struct restart *restart, uint64_t id, const struc
 				"member %" PRIu64 " was not restarted: the cluster has no leader. See 'raftctl status'. "
 				"--force restarts it anyway",
 				id);
+	if (verdict->can_restart)
+		return ctl_fail(CTL_NEGATIVE,
+				"member %" PRIu64 " was not restarted: the restart of member %" PRIu64 " has %s. Try again when 'raftctl "
+				"health' shows no problem of that member. --force restarts member %" PRIu64 " anyway",
+				id, restart->turn.member, restart->turn.has_failed ? "failed" : "not finished", id);
 	if (verdict->joining && verdict->healthy >= verdict->needed)
 		return ctl_fail(CTL_NEGATIVE,
 				"member %" PRIu64 " was not restarted: another member is joining and is not a voter yet. Try again "
@@ -163,16 +261,26 @@ static int report_unsafe(const struct restart *restart, uint64_t id, const struc
 			id, verdict->needed, restart->target, verdict->healthy, verdict->silent, verdict->unheard);
 }
 
-/* Waits until the cluster can work without this member. */
-static int await_safe_moment(struct restart *restart, uint64_t id, uint64_t deadline_us)
+/* Waits until the cluster can work without this member, and takes the turn. The wait for the turn does not count towards wait_us. */
+static int await_safe_moment(struct restart *restart, uint64_t id, uint64_t wait_us)
 {
 	struct rolling_verdict verdict;
+	uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + wait_us, announced = 0;
 	begin_wait(restart);
 	do {
+		read_turn(restart);
 		refresh_view(restart);
 		rolling_evaluate(&restart->view, id, restart->target, &verdict);
-		if (verdict.can_restart || restart->ctl->options.force)
+		const bool is_blocked = is_turn_of_other(restart, id), is_safe = verdict.can_restart && !is_blocked;
+		const bool is_queued = is_blocked && !restart->turn.has_failed && turn_age_us(restart) < member_us(restart->ctl);
+		if (restart->ctl->options.force || (is_safe && take_turn(restart, id)))
 			return CTL_OK;
+		if (is_queued && announced != restart->turn.member) {
+			announced = restart->turn.member;
+			ctl_note("waiting for the restart of member %" PRIu64, announced);
+		}
+		if (is_safe || is_queued)
+			deadline_us = clock_us(CLOCK_MONOTONIC) + wait_us;
 	} while (ctl_pause(deadline_us));
 	return report_unsafe(restart, id, &verdict);
 }
@@ -239,17 +347,6 @@ static int restart_unit(const char *verb, const char *unit, uint64_t deadline_us
 	return CTL_OK;
 }
 
-static uint64_t member_us(const struct ctl *ctl)
-{
-	return ctl->options.timeout_given ? ctl->options.timeout_ms * 1000u : MEMBER_TIMEOUT_US;
-}
-
-/* Returns the alarm that makes this member of the view reject writes while it leads, or 0. `member` may be NULL. */
-static uint64_t rejects_writes(const struct restart *restart, const struct rolling_member *member)
-{
-	return member != NULL ? restart->rejects_writes[member - restart->view.members] : 0;
-}
-
 /* Fails if the restarted member, or the present leader, rejects writes and did not do so before the restart. A follower counts too, because
  * the same would happen to the remaining members, and one of them must lead. */
 static int check_writes(const struct restart *restart, uint64_t id, uint64_t own_before, uint64_t leaders_before)
@@ -289,17 +386,47 @@ static int restart_member(struct restart *restart, uint64_t id)
 	return code == CTL_OK ? check_writes(restart, id, own_before, leaders_before) : code;
 }
 
+/* Warns if this restart is part of an upgrade that will raise the feature level. The packages run this command, so they print the warning
+ * too. */
+static void warn_of_last_rollback(const struct restart *restart)
+{
+	struct survey survey;
+	uint64_t level = 0, limit = restart->ctl->config.feature_level_max != 0 ? restart->ctl->config.feature_level_max : RAFT_LEVEL_MAX;
+	bool upgrades = false;
+	survey_ask(&restart->ctl->links, restart->ctl->links.n, CONNECT_US, REPLY_US, &survey);
+	for (unsigned k = 0; k < survey.n; k++) {
+		const struct kv_member_status *status = &survey.members[k].status;
+		if (!survey.members[k].has_status)
+			continue;
+		level = max_u64(level, status_level(status));
+		limit = status->feature_level_held != 0 ? min_u64(limit, status->feature_level_held) : limit;
+		for (unsigned j = 0; j < restart->n; j++)
+			upgrades |= restart->remaining_ids[j] == status->id && status_level_known(status) < RAFT_LEVEL_MAX;
+	}
+	if (upgrades && level < limit)
+		ctl_note("warning: when all members run " RAFT_KV_VERSION ", the feature level rises from %" PRIu64 " to %" PRIu64
+			 ", and a rollback is possible only with an earlier backup. To keep the level, set feature_level_max = %" PRIu64
+			 " in section [raft] of the last member's raft.conf before you upgrade its host. See \"Pin the feature level\" in "
+			 "raft-kv-upgrading(7)",
+			 level, limit, level);
+}
+
 static int restart_members(struct restart *restart)
 {
 	uint64_t wait_us = min_u64(member_us(restart->ctl), FIRST_WAIT_US);
 	int code = ctl_connect(restart->ctl, 0);
+	restart->takes_turns = restart->n < restart->ctl->config.n_members && !restart->ctl->options.force;
+	if (code == CTL_OK)
+		warn_of_last_rollback(restart);
 	for (; code == CTL_OK && restart->n > 0; wait_us = member_us(restart->ctl)) {
 		refresh_view(restart);
-		unsigned next = rolling_choose(&restart->view, restart->remaining_ids, restart->n);
+		unsigned next = choose_next(restart);
 		uint64_t id = restart->remaining_ids[next];
-		code = await_safe_moment(restart, id, clock_us(CLOCK_MONOTONIC) + wait_us);
-		if (code == CTL_OK)
+		code = await_safe_moment(restart, id, wait_us);
+		if (code == CTL_OK) {
 			code = restart_member(restart, id);
+			end_turn(restart, id, code);
+		}
 		restart->remaining_ids[next] = restart->remaining_ids[--restart->n];
 	}
 	return code;

@@ -5,6 +5,11 @@
 
 #include <stddef.h>
 
+#define SLOT_MS 7000u
+/* A member's restart may begin only in the first three seconds of its time slot. That leaves enough time to poll the members' status,
+ * even if one of them is dead. */
+#define SLOT_BEGINNING_MS 3000u
+
 const struct rolling_member *rolling_find_leader(const struct rolling_view *view)
 {
 	const struct rolling_member *leader = NULL;
@@ -69,4 +74,14 @@ unsigned rolling_choose(const struct rolling_view *view, const uint64_t *ids, un
 		if (leader == NULL || ids[k] != leader->id)
 			return k;
 	return 0;
+}
+
+bool rolling_is_time_slot(const struct rolling_view *view, uint64_t id, uint64_t wall_ms)
+{
+	unsigned rank = 0, n_slots = 1;
+	for (unsigned k = 0; k < view->n; k++) {
+		rank += view->members[k].id < id ? 1 : 0;
+		n_slots += view->members[k].id != id ? 1 : 0;
+	}
+	return wall_ms / SLOT_MS % n_slots == rank && wall_ms % SLOT_MS < SLOT_BEGINNING_MS;
 }

@@ -62,4 +62,8 @@ void rolling_evaluate(const struct rolling_view *view, uint64_t id, uint64_t tar
  * positive. */
 unsigned rolling_choose(const struct rolling_view *view, const uint64_t *ids, unsigned n);
 
+/* Divides the wall clock among the members, and returns true at the beginning of this member's share. The rest of the share is the time in
+ * which the member must stop, so that the next host sees that it is down. */
+bool rolling_is_time_slot(const struct rolling_view *view, uint64_t id, uint64_t wall_ms);
+
 #endif

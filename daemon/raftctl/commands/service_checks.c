@@ -2,6 +2,7 @@
 
 #include "common/transport/endpoint.h"
 #include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/commands/redis_checks.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -74,7 +75,9 @@ bool service_report(const struct ctl *ctl, const struct survey *survey, struct j
 	else if (has_old_gateway)
 		puts("gateway on this host: [!]too old: the cluster rejects the requests of raft-http 0.6; upgrade the package "
 		     "raft-kv-http");
-	const bool is_redis_open = stuck == NULL && redis_lacks_password(ctl);
+	/* Another program may have a port that the bridge could not open, so such a port is not probed. */
+	const bool serves_redis_port = stuck == NULL && !redis_report_health(ctl, survey, json);
+	const bool is_redis_open = serves_redis_port && redis_lacks_password(ctl);
 	if (is_redis_open && json != NULL)
 		json_bool(json, "redis_without_password", true);
 	else if (is_redis_open)

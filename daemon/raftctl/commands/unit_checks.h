@@ -1,4 +1,5 @@
-/* Asks systemd for `raftctl health` whether any of raft-kv's own units on this host has failed or keeps restarting. */
+/* Asks systemd for `raftctl health` whether any of raft-kv's own units on this host has failed, keeps restarting, or runs a replaced
+ * program. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_COMMANDS_UNIT_CHECKS_H
 #define RAFT_KV_DAEMON_RAFTCTL_COMMANDS_UNIT_CHECKS_H
 

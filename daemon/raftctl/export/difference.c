@@ -59,6 +59,7 @@ static int merge(void *arg, struct state_reader *reader)
 	const struct key_file *file = difference->file;
 	difference_free(difference);
 	difference->source = reader->source;
+	difference->apps = &reader->apps;
 	int code = side_keys_read(&difference->side_keys, reader, difference->range);
 	for (size_t next = 0; code == CTL_OK && (next < file->n_keys || reader->item.key != NULL);) {
 		const struct line_word key = {reader->item.key, reader->item.key_size};

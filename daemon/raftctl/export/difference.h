@@ -18,6 +18,7 @@ enum change_kind {
 	CHANGE_CONFLICT,
 	CHANGE_SURPLUS,	 /* The key belongs to an array of the file, which no longer has it. */
 	CHANGE_EXPIRING, /* The key has the value of the file's setting, but also a TTL. */
+	CHANGE_CACHE,	 /* The file's key belongs to a cache that the import leaves alone. */
 };
 
 struct change {
@@ -48,6 +49,7 @@ struct difference {
 	size_t n_added, n_changed, n_deleted;
 	struct line_word range; /* All compared keys have this prefix. */
 	struct state_source source;
+	const struct kv_app_table *apps; /* The table is valid only during `compare`. */
 	struct side_keys side_keys;
 	struct kv_applications applications; /* They are known only if flags are written as side keys. */
 	struct key_file memory;		     /* This file only holds the old keys and values. */

@@ -41,7 +41,7 @@ static int read_original(void *arg, struct state_reader *reader)
 	key_file_free(&edit->original);
 	edit->original.name = "the store";
 	edit->original.origin = (struct export_origin){edit->difference.prefix, reader->source.revision, reader->source.cluster};
-	return stored_keys_export(reader, edit->difference.prefix, keep_key, &edit->original);
+	return stored_keys_export(reader, edit->difference.prefix, NULL, keep_key, &edit->original);
 }
 
 /* Only the user may read the file, because values can be secrets. */

@@ -1,6 +1,6 @@
 /*
  * raftctl export: prints the keys of a prefix as of one revision, in a format that `raftctl import` reads. Holders and ephemeral keys are
- * left out, because they belong to running clients.
+ * left out, because they belong to running clients. databases.h says which Redis databases are left out.
  *
  * The output is collected in a temporary file first, because the export begins again if the member drops its state. Only its first bytes,
  * which are always the same, are printed at once. An export that is killed therefore leaves a truncated file, which the import rejects,
@@ -25,6 +25,7 @@ struct export_command {
 	FILE *file;
 	uint64_t n_keys;
 	struct history_point point; /* --at names this point. */
+	struct omitted_databases omitted;
 };
 
 static int fail_temporary_file(void)
@@ -49,6 +50,7 @@ static int begin_output(struct export_command *command, const struct state_sourc
 {
 	FILE *file = command->file;
 	command->n_keys = 0;
+	command->origin = (struct export_origin){command->prefix, source->revision, source->cluster};
 	if (fseek(file, 0, SEEK_SET) != 0 || ftruncate(fileno(file), 0) < 0)
 		return fail_temporary_file();
 	if (command->ctl->options.json) {
@@ -59,7 +61,6 @@ static int begin_output(struct export_command *command, const struct state_sourc
 		json_bytes(&json, "prefix", command->prefix.data, command->prefix.size);
 		json_begin_array(&json, "keys");
 	} else {
-		command->origin = (struct export_origin){command->prefix, source->revision, source->cluster};
 		key_file_write_header(file, &command->origin);
 	}
 	return CTL_OK;
@@ -99,13 +100,29 @@ static int export_state(void *arg, struct state_reader *reader)
 {
 	struct export_command *command = arg;
 	int code = begin_output(command, &reader->source);
-	return code == CTL_OK ? stored_keys_export(reader, command->prefix, write_key, command) : code;
+	if (code == CTL_OK)
+		code = omitted_databases_find(&command->omitted, reader);
+	return code == CTL_OK ? stored_keys_export(reader, command->prefix, &command->omitted, write_key, command) : code;
+}
+
+/* The advised command reads the same source. It names the revision, because a time such as '10m ago' would have moved. */
+static void report_omitted(const struct export_command *command)
+{
+	const struct ctl_options *options = &command->ctl->options;
+	struct fixed_string words = string_format("raftctl export%s", options->json ? " --json" : "");
+	if (options->id != 0)
+		words = string_format("%s --id %" PRIu64, words.text, options->id);
+	if (options->backup != NULL)
+		words = string_format("%s --backup %s", words.text, shell_quote(options->backup).text);
+	if (options->at != NULL)
+		words = string_format("%s --at %" PRIu64, words.text, command->origin.revision);
+	omitted_databases_report(&command->omitted, words.text);
 }
 
 static int export_store(struct export_command *command, const struct replay *replay, uint64_t revision)
 {
 	const struct state_source source = {.revision = revision, .cluster = replay->status.identity};
-	return state_read_store(replay->store, source, command->prefix, export_state, command);
+	return state_read_store(replay->store, source, omitted_databases_start(&command->omitted), export_state, command);
 }
 
 static int check_reach(const struct replay *replay, struct history_point point)
@@ -121,7 +138,7 @@ static int check_reach(const struct replay *replay, struct history_point point)
 		return ctl_fail(CTL_NEGATIVE,
 				"--at %s: the history reaches back only to revision %" PRIu64
 				" (%s). Another member's history may reach further: add --id N on its host. Otherwise run "
-				"'raftctl export --backup FILE PREFIX' with an older backup",
+				"'raftctl export --backup FILE PREFIX' with an older backup. " REPLAY_KEEP_MORE_ADVICE,
 				at, replay->base.revision, date_format(replay->base.time_ms).text);
 	return CTL_OK;
 }
@@ -163,14 +180,18 @@ int ctl_export(struct ctl *ctl)
 	command.file = tmpfile();
 	if (command.file == NULL)
 		return fail_temporary_file();
+	omitted_databases_init(&command.omitted, ctl->arguments[0]);
 	if (ctl->options.at != NULL)
 		code = export_past(&command);
 	else if (ctl->options.backup != NULL)
 		code = export_backup(&command);
 	else
-		code = state_read(ctl, command.prefix, export_state, &command);
+		code = state_read(ctl, omitted_databases_start(&command.omitted), export_state, &command);
 	if (code == CTL_OK)
 		code = print_output(&command);
+	if (code == CTL_OK)
+		report_omitted(&command);
+	omitted_databases_free(&command.omitted);
 	(void)fclose(command.file);
 	return code;
 }

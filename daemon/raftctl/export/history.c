@@ -8,6 +8,7 @@
 #include "common/base/assert.h"
 #include "common/json/json.h"
 #include "daemon/raftctl/export/authors.h"
+#include "daemon/raftctl/export/databases.h"
 #include "daemon/raftctl/export/replay.h"
 #include "daemon/raftctl/export/state_reader.h"
 #include "daemon/raftctl/progress.h"
@@ -24,6 +25,8 @@ struct history {
 	uint64_t time_ms;	   /* The entry that was just applied has this time. */
 	struct kv_command command; /* That entry holds this command. */
 	struct key_view keys;
+	struct fixed_string databases; /* With -p, the prefix's Redis databases are in this folder, unless it is "". */
+	bool has_database_changes;
 };
 
 /* An expiry has no author, even if it was a client's write that came across the expired key. */
@@ -107,6 +110,8 @@ static bool print_event(void *arg, const struct kv_event *event)
 					    [KV_EVENT_TIMELESS] = "ttl"};
 	struct history *history = arg;
 	const struct ctl_options *options = &history->replay->ctl->options;
+	if (history->databases.text[0] != '\0' && key_has_prefix(event->key, event->key_size, word_of(history->databases.text)))
+		history->has_database_changes = true;
 	if (event->kind >= sizeof names / sizeof names[0] || !key_has_prefix(event->key, event->key_size, history->key) ||
 	    (!options->prefix && event->key_size != history->key.size))
 		return true;
@@ -151,11 +156,14 @@ static int print_history(void *arg, struct replay *replay)
 	}
 	(void)fflush(stdout); /* The note follows the changes also in a pipe. raftctl checks stdout before it exits. */
 	const char *none = replay->has_output ? "" : "no changes; ";
-	if (base.revision == 0)
+	if (base.revision == 0) {
 		ctl_note("%sthe history reaches back to the creation of the cluster (revision 0)", none);
-	else
-		ctl_note("%sthe history reaches back to revision %" PRIu64 " (%s)", none, base.revision,
-			 base.time_ms != 0 ? date_format(base.time_ms).text : "time unknown");
+		return CTL_OK;
+	}
+	ctl_note("%sthe history reaches back to revision %" PRIu64 " (%s)", none, base.revision,
+		 base.time_ms != 0 ? date_format(base.time_ms).text : "time unknown");
+	ctl_note("for older values, try another member with --id N on its host, or 'raftctl export --backup FILE "
+		 "PREFIX'. " REPLAY_KEEP_MORE_ADVICE);
 	return CTL_OK;
 }
 
@@ -164,5 +172,13 @@ int ctl_history(struct ctl *ctl)
 	const char *key = ctl->arguments[0];
 	struct history history = {.key = word_of(key)};
 	int code = ctl->options.prefix ? ctl_check_prefix(key) : ctl_check_key(key);
-	return code == CTL_OK ? replay_with(ctl, print_history, &history) : code;
+	if (code != CTL_OK)
+		return code;
+	if (ctl->options.prefix)
+		history.databases = databases_folder_beside(key);
+	code = replay_with(ctl, print_history, &history);
+	if (code == CTL_OK && history.has_database_changes)
+		ctl_note("Redis databases of this prefix have changed, too. To see those changes, run the command with the prefix %s",
+			 shell_quote(history.databases.text).text);
+	return code;
 }

@@ -13,6 +13,11 @@
 #include "daemon/raftctl/raftctl.h"
 #include "kv/store/store.h"
 
+/* This advice ends the messages about a history that may be too short. */
+#define REPLAY_KEEP_MORE_ADVICE                                                                                                            \
+	"To keep more history from now on, raise snapshot_log_size, or export after each change; see raft-kv-export(7), \"How far the "    \
+	"history reaches\""
+
 struct replay {
 	struct ctl *ctl;
 	uint64_t member;		/* The log comes from this member. */

@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-#define FOLDER_SIZE (sizeof KV_HTTP_ROOT "meta/" - 1) /* The name of the lock folder has the same size. */
+#define FOLDER_SIZE (sizeof KV_RESERVED_FOLDER "meta/" - 1) /* The name of the lock folder has the same size. */
 
 struct side_key {
 	struct line_word key; /* The side key describes this key, and owns this copy of its name. */

@@ -1,6 +1,9 @@
 /* See state_reader.h. */
 #include "daemon/raftctl/export/state_reader.h"
 
+#include "common/base/bytes.h"
+#include "kv/format/extended_app_table.h"
+
 #define TRIES 5u
 
 struct confirmation {
@@ -142,11 +145,24 @@ static int describe_source(struct ctl *ctl, struct state_source *source)
 	return CTL_OK;
 }
 
+/* The read is a stale one, because an export with --id must work without a quorum. */
+static int fetch_apps(struct state_reader *reader)
+{
+	struct ctl *ctl = reader->ctl;
+	uint8_t body[KV_APP_TABLE_EXTENDED_BODY_SIZE] = {0}; /* The body begins with the version of the empty table. */
+	put_le64(body + sizeof(uint64_t), KV_APP_TABLE_EXTENDED_STALE);
+	const struct ctl_query query = {.member = reader->source.member, .type = KV_REQUEST_APP_TABLE, .body = body, .size = sizeof body};
+	int code = ctl_ask(ctl, &query);
+	if (code != CTL_OK || ctl->answer.size == 0)
+		return code;
+	return kv_extended_apps_decode(ctl->answer.data, ctl->answer.size, &reader->apps) ? CTL_OK : ctl_unreadable_answer();
+}
+
 int state_read_store(struct kv_store *store, struct state_source source, struct line_word from,
 		     int (*attempt)(void *arg, struct state_reader *reader), void *arg)
 {
 	struct kv_snapshot *snapshot = kv_store_snapshot(store);
-	struct state_reader reader = {.snapshot = snapshot, .source = source};
+	struct state_reader reader = {.snapshot = snapshot, .source = source, .apps = *kv_store_apps(store)};
 	struct kv_stats stats;
 	if (snapshot == NULL)
 		return ctl_out_of_memory();
@@ -167,6 +183,8 @@ int state_read(struct ctl *ctl, struct line_word from, int (*attempt)(void *arg,
 		int code = reader.source.member == 0 ? state_find_leader(ctl, &reader.source.member, &confirmed) : CTL_OK;
 		if (code == CTL_OK)
 			code = describe_source(ctl, &reader.source);
+		if (code == CTL_OK && reader.source.level >= KV_COMMAND_LEVEL_DATABASES)
+			code = fetch_apps(&reader);
 		if (code == CTL_OK)
 			code = fetch_page(&reader, from, false);
 		if (code == CTL_OK && reader.source.revision < confirmed)

@@ -7,6 +7,7 @@
 
 #include "daemon/raftctl/export/formats/key_file.h"
 #include "daemon/raftctl/raftctl.h"
+#include "kv/format/app_table.h"
 
 struct state_source {
 	uint64_t member;
@@ -21,6 +22,7 @@ struct state_reader {
 	struct ctl *ctl;
 	const struct kv_snapshot *snapshot; /* NULL: the state is a member's. */
 	struct state_source source;
+	struct kv_app_table apps; /* The table says which databases are caches. It is empty for a member below feature level 10. */
 	uint64_t hash;
 	struct kv_dump_page page;
 	struct kv_item item; /* The reader stands at this key; item.key is NULL after the last key. The next request invalidates it. */

@@ -4,6 +4,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_STORED_KEY_H
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_STORED_KEY_H
 
+#include "daemon/raftctl/export/databases.h"
 #include "daemon/raftctl/export/side_keys.h"
 
 struct stored_key {
@@ -15,8 +16,9 @@ struct stored_key {
 /* The result points into the item. */
 struct stored_key stored_key_of(const struct kv_item *item, const struct side_keys *side_keys);
 
-/* Calls `visit` for each key with the prefix that is not ephemeral, and stops at its first error. */
-int stored_keys_export(struct state_reader *reader, struct line_word prefix, int (*visit)(void *arg, const struct file_key *key), void *arg)
-	__attribute__((warn_unused_result));
+/* Calls `visit` for each key with the prefix that is not ephemeral, and stops at its first error. Unless `omitted` is NULL, it
+ * skips the caches that databases_skips_cache selects, and adds them to that list. */
+int stored_keys_export(struct state_reader *reader, struct line_word prefix, struct omitted_databases *omitted,
+		       int (*visit)(void *arg, const struct file_key *key), void *arg) __attribute__((warn_unused_result));
 
 #endif

@@ -1,4 +1,4 @@
-/* Edits the members and their ports in the text of raft.conf. See init.h. */
+/* Edits the members, their ports and the applications' port in the text of raft.conf. See init.h. */
 #include "daemon/raftctl/setup/init.h"
 
 #include "common/base/assert.h"
@@ -213,6 +213,68 @@ int conf_edit_file(const char *path, const struct conf_edit *edit, struct file_t
 	return code;
 }
 
+/* Setting the applications' port ---------------------------------------------------------------------- */
+
+/* Returns the setting of [bridge] with this key, or the section's heading if the key is NULL. Returns NULL if there is none. */
+static const struct scan_item *find_in_bridge(const struct scan *scan, const char *key)
+{
+	for (const struct scan_item *item = scan->items; item < scan->items + scan->n_items; item++) {
+		const bool has_key = key == NULL || item->key == NULL ? key == item->key : strcmp(item->key, key) == 0;
+		if (has_key && item->section != NULL && strcmp(item->section, "bridge") == 0)
+			return item;
+	}
+	return NULL;
+}
+
+/* Writes the text with one line changed or removed. */
+static void change_setting(FILE *file, const struct file_text *old, const struct scan_item *item, const char *value)
+{
+	unsigned number = 0;
+	for (const char *line = old->bytes, *end = line + old->len; line < end; line += line_size(line, end)) {
+		if (++number != item->line)
+			(void)fwrite(line, 1, line_size(line, end), file);
+		else if (value != NULL && item->value != NULL)
+			write_with_value(file, line, line_size(line, end), item, value);
+		else if (value != NULL)
+			fprintf(file, "%s = %s\n", item->key, value);
+	}
+}
+
+/* Writes the text with app_listen after the heading, or in a new section at the end if `heading` is NULL. */
+static void add_app_listen(FILE *file, const struct file_text *old, const struct scan_item *heading, const char *value)
+{
+	const char *end = old->bytes + old->len, *rest = old->bytes;
+	const char *newline = memmem(old->bytes, old->len, "\r\n", 2) != NULL ? "\r\n" : "\n";
+	for (unsigned number = 0; rest < end && (heading == NULL || number < heading->line); number++)
+		rest += line_size(rest, end);
+	(void)fwrite(old->bytes, 1, (size_t)(rest - old->bytes), file);
+	if (rest > old->bytes && rest[-1] != '\n')
+		(void)fputs(newline, file);
+	if (heading == NULL)
+		fprintf(file, "%s[bridge]%s", newline, newline);
+	fprintf(file, "app_listen = %s%s", value, newline);
+	(void)fwrite(rest, 1, (size_t)(end - rest), file);
+}
+
+int conf_edit_app_listen(const struct file_text *old, const char *value, struct file_text *ret)
+{
+	struct config_mistakes mistakes = {.path = "", .report = ctl_ignore_error};
+	struct scan scan = {0};
+	if (scan_bytes(&mistakes, old->bytes, old->len, &scan) != 0)
+		return ctl_fail(CTL_USAGE, "raft.conf cannot be read as text; 'raft-bridge --check-config' shows why");
+	const struct scan_item *setting = find_in_bridge(&scan, "app_listen");
+	FILE *file = file_text_open(ret);
+	if (setting != NULL)
+		change_setting(file, old, setting, value);
+	else if (value != NULL)
+		add_app_listen(file, old, find_in_bridge(&scan, NULL), value);
+	else
+		(void)fwrite(old->bytes, 1, old->len, file);
+	file_text_close(file);
+	scan_fini(&scan);
+	return CTL_OK;
+}
+
 /* Adding second ports --------------------------------------------------------------------------------- */
 
 #define SHIFT_STEP 10u
@@ -225,6 +287,7 @@ static void mark_used_ports(const struct config *config, bool used[CONFIG_PORT_M
 		used[config->members[k].metrics.port] = true;
 	}
 	used[config->bridge_metrics.port] = true;
+	used[config->app_listen.port] = true;
 }
 
 unsigned conf_edit_find_shift(const struct config *config)

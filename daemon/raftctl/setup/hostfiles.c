@@ -90,10 +90,24 @@ static int copy_redis_password(const struct host_files *files, const struct host
 	return code;
 }
 
+/* The copy lacks app_listen. The other host may not have that address, and nothing would start its bridge at boot to hold the port. */
+static int copy_config(const struct host_files *files, const struct host *host)
+{
+	const struct fixed_string path = string_format("%sraft.conf", host->folder.text);
+	struct file_text text = {0};
+	int code = conf_edit_app_listen(&files->conf, NULL, &text);
+	if (code == CTL_OK)
+		code = file_write(&(struct new_file){.path = path.text, .mode = 0644, .replace = files->replace}, &text);
+	if (code == CTL_OK && text.len != files->conf.len)
+		ctl_note("%s lacks this host's app_listen. If that host needs the applications' port, run 'raftctl app listen' there",
+			 path.text);
+	free(text.bytes);
+	return code;
+}
+
 static int write_host(const struct host_files *files, const struct host *host, const struct key_pair *cluster,
 		      const struct file_text *authorized)
 {
-	const struct fixed_string conf = string_format("%sraft.conf", host->folder.text);
 	if (host->host_entry.here && files->replace)
 		keyfiles_remove_members(host->folder.text);
 	int code = host->host_entry.n_members > 0 ? write_key(files, host, KEY_CLUSTER, 0, cluster) : CTL_OK;
@@ -108,7 +122,7 @@ static int write_host(const struct host_files *files, const struct host *host, c
 	if (code == CTL_OK)
 		code = copy_redis_password(files, host);
 	if (code == CTL_OK && !host->host_entry.here)
-		code = file_write(&(struct new_file){.path = conf.text, .mode = 0644, .replace = files->replace}, &files->conf);
+		code = copy_config(files, host);
 	return code;
 }
 

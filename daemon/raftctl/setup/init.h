@@ -17,7 +17,7 @@ int ctl_init_add(struct ctl *ctl, struct host_files *files);
 struct host_files {
 	const char *config_path;
 	const char *cluster_name;
-	struct file_text conf; /* Every host gets this text as its raft.conf. */
+	struct file_text conf; /* Every host gets this text as its raft.conf, but only this host gets app_listen. */
 	bool replace;	       /* If true, existing key files and other host files are overwritten. */
 	struct config config;  /* host_files_install fills `config` and `host_list` from `conf`. */
 	struct host_list host_list;
@@ -62,6 +62,9 @@ int conf_edit_text(const struct file_text *old, const struct conf_edit *edit, st
 /* Works like conf_edit_text on the text of the file at `path`. */
 int conf_edit_file(const char *path, const struct conf_edit *edit, struct file_text *ret, struct file_text *ret_changes)
 	__attribute__((warn_unused_result));
+
+/* Gives the setting app_listen the value, or removes it if the value is NULL. The text need not be valid. */
+int conf_edit_app_listen(const struct file_text *old, const char *value, struct file_text *ret) __attribute__((warn_unused_result));
 
 /* Gives each member a second peer port and client port, `shift` above its present ports, by adding the settings keyed_ports, also_peer
  * and also_client. A running cluster needs both pairs of ports while it switches to authentication by credentials. */

@@ -33,7 +33,7 @@ static bool apply(struct prefix_watch *watch, const struct reply_line *line)
 		sync_keys_delete(&watch->keys, name);
 		return true;
 	}
-	bool is_reserved = memmem(key.data, key.size, KV_HTTP_ROOT, strlen(KV_HTTP_ROOT)) != NULL;
+	bool is_reserved = memmem(key.data, key.size, KV_RESERVED_FOLDER, strlen(KV_RESERVED_FOLDER)) != NULL;
 	bool marks_folder = value.size == 0 && key.size > 0 && key.data[key.size - 1] == '/'; /* Consul's web page creates such keys. */
 	if (is_reserved || marks_folder || is_lock_or_leased(&line->details))
 		sync_keys_delete(&watch->keys, name);

@@ -10,7 +10,7 @@
 #include <systemd/sd-daemon.h>
 #include <unistd.h>
 
-#define PRIVATE_ADDRESS "unix:path=/run/systemd/private"
+#define PRIVATE_PATH "/run/systemd/private"
 
 /* Reads a variable that holds one of systemd's words for true and false. Returns `otherwise` if the variable is unset or invalid. */
 static bool read_switch(const char *variable, bool otherwise)
@@ -45,17 +45,28 @@ static int open_private_socket(sd_bus **ret)
 {
 	int r = sd_bus_new(ret);
 	if (r >= 0)
-		r = sd_bus_set_address(*ret, PRIVATE_ADDRESS);
+		r = sd_bus_set_address(*ret, "unix:path=" PRIVATE_PATH);
 	return r < 0 ? r : sd_bus_start(*ret);
 }
 
-/* systemd's private socket works without a D-Bus daemon, and so also early in the boot, but it admits only root. */
+/* A sandbox hides the socket behind one without any permissions, which also refuses connections. */
+static bool is_private_socket_real(void)
+{
+	struct stat info;
+	return stat(PRIVATE_PATH, &info) == 0 && S_ISSOCK(info.st_mode) && (info.st_mode & S_IRWXU) != 0;
+}
+
+/* systemd's private socket works without a D-Bus daemon, and so also early in the boot, but it admits only root. Returns -ECONNRESET if
+ * systemd has closed that socket to execute itself again. */
 static int open_bus(sd_bus **ret)
 {
-	if (geteuid() == 0 && open_private_socket(ret) >= 0)
+	const int private_result = geteuid() == 0 ? open_private_socket(ret) : -EPERM;
+	if (private_result >= 0)
 		return 0;
 	*ret = sd_bus_close_unref(*ret);
-	return sd_bus_open_system(ret);
+	const bool is_closed = private_result == -ECONNREFUSED && is_private_socket_real();
+	const int r = sd_bus_open_system(ret);
+	return r < 0 && is_closed ? -ECONNRESET : r;
 }
 
 /* This function waits for the handshake, because a method call would wait for it for 90 seconds, whatever the call's timeout is. */

@@ -10,18 +10,21 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define SYSTEMD "org.freedesktop.systemd1"
 #define MANAGER_PATH "/org/freedesktop/systemd1"
 #define LIST_ROW "(ssssssouso)"
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:-_.\\@"
 #define DEFAULT_TIMEOUT_US 60000000U
+#define RETRY_US 50000U
 
 struct systemd_query {
 	uint64_t deadline_us;
 	sd_bus *bus;
 	sd_bus_message *reply;
 	sd_bus_error error;
+	bool was_interrupted;
 };
 
 uint64_t systemd_default_deadline_us(void)
@@ -29,12 +32,37 @@ uint64_t systemd_default_deadline_us(void)
 	return clock_us(CLOCK_MONOTONIC) + DEFAULT_TIMEOUT_US;
 }
 
+static void clear(struct systemd_query *query)
+{
+	sd_bus_error_free(&query->error);
+	query->reply = sd_bus_message_unref(query->reply);
+	query->bus = sd_bus_close_unref(query->bus);
+}
+
+/* While systemd executes itself again, it drops its connections, and the D-Bus daemon has nobody to pass a call to. */
+static bool is_interruption(int r)
+{
+	return r == -ECONNRESET || r == -ENOTCONN || r == -EPIPE || r == -ETIMEDOUT || r == -EHOSTUNREACH || r == -ENXIO;
+}
+
+/* Returns true after a short pause if the query should be repeated. At the deadline, it turns the result into a timeout. */
+static bool prepare_retry(struct systemd_query *query, int *r)
+{
+	/* systemd also replaces its socket, so a missing one says nothing once systemd has been seen. */
+	if (!is_interruption(*r) && !(query->was_interrupted && *r == -ENOENT))
+		return false;
+	query->was_interrupted = true;
+	clear(query);
+	(void)usleep(RETRY_US);
+	*r = -ETIMEDOUT;
+	return clock_us(CLOCK_MONOTONIC) < query->deadline_us;
+}
+
 /* Frees the query, and turns its result `r`, which may be a negative errno, into an exit status and a message. */
 static int finish(struct systemd_query *query, int r, const char *subject, struct fixed_string *ret_error)
 {
 	int code = CTL_OK;
-	/* A D-Bus daemon also reports a timeout before the deadline, if systemd has disconnected from it. */
-	if (r == -ETIMEDOUT && clock_us(CLOCK_MONOTONIC) >= query->deadline_us) {
+	if (r == -ETIMEDOUT) {
 		code = CTL_TIMEOUT;
 		*ret_error = string_format("systemd does not respond to a query about %s", subject);
 	} else if (r < 0) {
@@ -42,9 +70,7 @@ static int finish(struct systemd_query *query, int r, const char *subject, struc
 		const char *reason = query->error.message != NULL ? query->error.message : strerror(-r);
 		*ret_error = string_format("cannot ask systemd about %s: %s", subject, reason);
 	}
-	sd_bus_error_free(&query->error);
-	sd_bus_message_unref(query->reply);
-	sd_bus_close_unref(query->bus);
+	clear(query);
 	return code;
 }
 
@@ -84,6 +110,16 @@ static struct fixed_string complete_name(const char *name)
 	return string_format("%s%s", escaped.text, has_type(name) ? "" : ".service");
 }
 
+static int request_properties(struct systemd_query *query, const char *path)
+{
+	const int r = systemd_connect(query->deadline_us, &query->bus, &query->error);
+	if (r < 0)
+		return r;
+	/* The empty interface name selects all interfaces, so one reply has the properties of the unit and those of its type. */
+	return sd_bus_call_method(query->bus, SYSTEMD, path, "org.freedesktop.DBus.Properties", "GetAll", &query->error, &query->reply, "s",
+				  "");
+}
+
 int systemd_read_unit_quietly(const char *name, uint64_t deadline_us, struct systemd_unit *ret, struct fixed_string *ret_error)
 {
 	struct systemd_query query = {.deadline_us = deadline_us};
@@ -91,13 +127,12 @@ int systemd_read_unit_quietly(const char *name, uint64_t deadline_us, struct sys
 	memset(ret, 0, sizeof *ret);
 	if (systemd_is_offline())
 		return CTL_OK;
-	int r = systemd_connect(deadline_us, &query.bus, &query.error);
-	if (r >= 0)
-		r = sd_bus_path_encode(MANAGER_PATH "/unit", complete_name(name).text, &path);
-	/* The empty interface name selects all interfaces, so one reply has the properties of the unit and those of its type. */
-	if (r >= 0)
-		r = sd_bus_call_method(query.bus, SYSTEMD, path, "org.freedesktop.DBus.Properties", "GetAll", &query.error, &query.reply,
-				       "s", "");
+	int r = sd_bus_path_encode(MANAGER_PATH "/unit", complete_name(name).text, &path);
+	if (r < 0)
+		return finish(&query, r, name, ret_error);
+	do
+		r = request_properties(&query, path);
+	while (prepare_retry(&query, &r));
 	if (r >= 0)
 		r = systemd_decode_properties(query.reply, ret);
 	free(path);
@@ -142,6 +177,16 @@ static int compare_ids(const void *a, const void *b)
 	return strcasecmp(first->id, second->id);
 }
 
+static int request_list(struct systemd_query *query, const char *pattern)
+{
+	const int r = systemd_connect(query->deadline_us, &query->bus, &query->error);
+	if (r < 0)
+		return r;
+	/* The first argument is an empty list of states, which selects all states. */
+	return sd_bus_call_method(query->bus, SYSTEMD, MANAGER_PATH, SYSTEMD ".Manager", "ListUnitsByPatterns", &query->error,
+				  &query->reply, "asas", 0, 1, pattern);
+}
+
 int systemd_list_units(const char *pattern, uint64_t deadline_us, struct systemd_unit_list *ret)
 {
 	struct systemd_query query = {.deadline_us = deadline_us};
@@ -151,11 +196,10 @@ int systemd_list_units(const char *pattern, uint64_t deadline_us, struct systemd
 		note_chroot();
 		return CTL_OK;
 	}
-	int r = systemd_connect(deadline_us, &query.bus, &query.error);
-	/* The first argument is an empty list of states, which selects all states. */
-	if (r >= 0)
-		r = sd_bus_call_method(query.bus, SYSTEMD, MANAGER_PATH, SYSTEMD ".Manager", "ListUnitsByPatterns", &query.error,
-				       &query.reply, "asas", 0, 1, pattern);
+	int r = 0;
+	do
+		r = request_list(&query, pattern);
+	while (prepare_retry(&query, &r));
 	if (r >= 0)
 		r = decode_list(query.reply, ret);
 	if (ret->n > 0)

@@ -1,6 +1,7 @@
 /*
- * Asks systemd about units, with sd-bus. Each query has a connection of its own, so a long-running command survives
- * `systemctl daemon-reexec`. Deadlines are times of CLOCK_MONOTONIC, and the functions return CTL_OK, CTL_FAILED or CTL_TIMEOUT.
+ * Asks systemd about units, with sd-bus. Each query has a connection of its own, and is repeated if
+ * `systemctl daemon-reexec` interrupts it. Deadlines are times of CLOCK_MONOTONIC, and the functions return CTL_OK, CTL_FAILED or
+ * CTL_TIMEOUT.
  *
  * In a chroot, a query succeeds without a result, as systemctl does: a list is empty, and so are all properties of a unit, even its id.
  */

@@ -62,7 +62,7 @@ static enum admission_verdict postpone(struct admission *admission, const struct
 
 bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store, const struct kv_command *command)
 {
-	struct kv_growth now = kv_command_growth(store, command, limit->prefix, limit->prefix_size);
+	struct kv_growth now = kv_command_growth(store, command, limit->scope);
 
 	return !fits(limit, now.enlarges, 0, now.bytes) && !kv_store_has_applied(store, command);
 }
@@ -77,7 +77,7 @@ static enum admission_verdict decide(const struct admission *admission, const st
 
 	if (fits(limit, true, reserved.bytes, any->bytes) || kv_store_has_applied(store, command))
 		return ADMISSION_ACCEPT;
-	struct kv_growth now = kv_command_growth(store, command, limit->prefix, limit->prefix_size);
+	struct kv_growth now = kv_command_growth(store, command, limit->scope);
 	if (!fits(limit, now.enlarges, 0, now.bytes))
 		return ADMISSION_FULL;
 	if (fits(limit, now.enlarges, reserved.bytes, any->bytes) || is_nothing(&in_flight))
@@ -96,12 +96,12 @@ static bool must_yield(const struct admission *admission, const struct kv_comman
 enum admission_verdict admission_check(struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
 				       const struct kv_command *command, uint64_t now_us)
 {
-	struct kv_growth any = kv_command_growth_after(store, reserved_in(admission).largest, command, limit->prefix, limit->prefix_size);
+	struct kv_growth any = kv_command_growth_after(store, reserved_in(admission).largest, command, limit->scope);
 	struct admission *earlier = any.imports ? limit->whole : admission; /* The command depends on these writes in flight. */
 
 	raft_assert(earlier != NULL);
 	if (any.imports)
-		any = kv_command_growth_after(store, reserved_in(earlier).largest, command, limit->prefix, limit->prefix_size);
+		any = kv_command_growth_after(store, reserved_in(earlier).largest, command, limit->scope);
 	if (limit->kept_replies + admission->unapplied++ >= KV_KEPT_REPLIES_MAX &&
 	    command->sequence >= command->acknowledged + KV_RING_CAPACITY_MIN)
 		return ADMISSION_WAIT; /* the write must wait until its client has acknowledged earlier replies */

@@ -9,7 +9,7 @@
  *
  * When a write must wait a second time, the writes of other sessions wait until it is decided, so that no write starves.
  *
- * A quota sees only the writes to its prefix. A copy from outside depends on all writes in flight, so it takes their largest value from the
+ * A quota sees only the writes to its scope. A copy from outside depends on all writes in flight, so it takes their largest value from the
  * admission of the whole store, and waits for all of them if necessary.
  *
  * A new leader does not know how much the entries of earlier terms add. So writes that can add data wait until those entries are applied.
@@ -21,13 +21,12 @@
 
 #include "kv/store/executor/growth.h"
 
-/* A limit for the whole store, or for the keys that have a given prefix. */
+/* A limit for the whole store, or for the keys of a scope (kv/store/scope.h). */
 struct admission_limit {
-	const uint8_t *prefix; /* NULL: the whole store */
-	size_t prefix_size;
-	struct admission *whole; /* A limit with a prefix needs the admission of the whole store, which every write passes afterwards. */
+	const struct kv_scope *scope; /* NULL: the whole store */
+	struct admission *whole; /* A limit with a scope needs the admission of the whole store, which every write passes afterwards. */
 	uint64_t used, max;	 /* bytes, counted as by kv_command_growth */
-	uint64_t kept_replies;	 /* the size of the reply cache (kv_store_kept_replies); 0 for a prefix */
+	uint64_t kept_replies;	 /* the size of the reply cache (kv_store_kept_replies); 0 for a scope */
 	/* if true, every write that enlarges the stored data is rejected, even a write that would stay within the limit */
 	bool full;
 	uint64_t counters_margin; /* the bytes by which increments of stored numbers may exceed `max` */

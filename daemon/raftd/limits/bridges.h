@@ -1,5 +1,5 @@
 /*
- * The size of a member's tables that have an entry for each bridge or connection. docs/guarantees.md, "Number of client hosts", relies on
+ * The size of a member's tables that have an entry for each bridge or connection. guarantees.md, "Number of client hosts", relies on
  * it.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_LIMITS_BRIDGES_H

@@ -117,6 +117,17 @@ static bool answer_applications(const struct admin *admin, struct client *client
 	return true;
 }
 
+static bool answer_caches(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	const struct caches *caches = &admin->applications->caches;
+	uint8_t *data = client_answer_data(client, item->id, (size_t)caches->n * KV_CACHE_ROW_SIZE);
+	for (unsigned k = 0; data != NULL && k < caches->n; k++) {
+		const struct kv_cache statistics = caches_statistics(&caches->rows[k], admin->member->store);
+		kv_cache_encode(&statistics, data + ((size_t)k * KV_CACHE_ROW_SIZE));
+	}
+	return true;
+}
+
 /* Orders ----------------------------------------------------------------------------------------------- */
 
 static bool take_usage(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
@@ -255,7 +266,7 @@ static bool answer_backup(const struct admin *admin, struct client *client, cons
 	if (!kv_backup_decode(item->body, item->size, &request) || (request.pin == 0 && request.offset != 0))
 		return false;
 	if (request.offset == KV_BACKUP_OFFSET_STORED) {
-		admin->health->last_backup_s = clock_ms(CLOCK_REALTIME) / 1000u;
+		backup_record_add(&admin->health->backups);
 		client_answer_plain(client, item->id, KV_ANSWER_OK, request.pin);
 		return true;
 	}
@@ -334,6 +345,7 @@ void admin_receive(const struct admin *admin, struct client *client, const struc
 		[KV_REQUEST_REPLICATION] = answer_replication,
 		[KV_REQUEST_STORY] = answer_story,
 		[KV_REQUEST_APPLICATIONS] = answer_applications,
+		[KV_REQUEST_CACHES] = answer_caches,
 		[KV_REQUEST_USAGE] = take_usage,
 		[KV_REQUEST_TRANSFER] = take_transfer,
 		[KV_REQUEST_ECHO] = answer_echo,

@@ -6,6 +6,7 @@
 #define RAFT_KV_DAEMON_RAFTD_OPERATIONS_HEALTH_H
 
 #include "daemon/raftd/state_machine.h"
+#include "daemon/raftd/operations/backup_record.h"
 #include "daemon/raftd/operations/reload.h"
 #include "kv/protocol/event_log.h"
 
@@ -22,7 +23,7 @@ struct health {
 	uint64_t leader, leader_term, leader_since_us;
 	struct metrics_histogram iterations; /* durations of the event loop's iterations */
 	uint64_t turn_us_max, turn_work_max, total_work;
-	uint64_t last_backup_s; /* When raftctl last reported a stored backup, in seconds since 1970; 0: never. */
+	struct backup_record backups;
 };
 
 /* Starts copying journal lines into the event log. */

@@ -1,12 +1,14 @@
 /*
  * See monitor.h. Facts that are one number for the whole member come from kv/protocol/facts.def. This file has the other metrics: numbers with
- * labels, histograms, and what only monitoring needs. The names are also in docs/metrics.md; a test compares the two.
+ * labels, histograms, and what only monitoring needs. The names are also in docs/reference/metrics.md; a test compares the two.
  */
 #include "daemon/raftd/operations/monitor.h"
 
 #include "daemon/raftd/operations/answers.h"
 #include "common/base/assert.h"
 #include "common/base/clock.h"
+#include "common/base/minmax.h"
+#include "common/metrics/local.h"
 #include "common/metrics/process.h"
 #include "kv/dashboard/page.h"
 
@@ -107,9 +109,6 @@ static void render_identity(const struct view *view)
 	single(view, METRICS_GAUGE, "raftkv_disk_full",
 	       "1 while the disk has no free space for the log. Large writes are rejected first, then all.",
 	       view->more.disk_full);
-	single(view, METRICS_GAUGE, "raftkv_last_backup_timestamp_seconds",
-	       "When raftctl last stored a backup from this member, in seconds since 1970; 0: not since the member started.",
-	       view->health->last_backup_s);
 	single(view, METRICS_GAUGE, "raftkv_overdue_keys", "Keys that wait for their deletion, because their TTL has run out or their lease has ended.",
 	       kv_store_overdue_keys(view->health->member->store, view->status->time_ms));
 }
@@ -263,7 +262,7 @@ static void render_requests(const struct view *view)
 	for (unsigned k = 0; k < N_OUTCOMES; k++)
 		if (outcomes[k].command)
 			label_outcome(view, outcomes[k].answer, writes->outcomes);
-	labelled(view, "outcome", "store_full", writes->rejected_growth);
+	labelled(view, "outcome", "store_full", writes->limits.rejected_growth);
 	begin(view, METRICS_COUNTER, "raftkv_reads_total", "Reads by outcome. Stale reads need no other member.");
 	labelled(view, "outcome", "answered", reads->outcomes[KV_ANSWER_OK]);
 	labelled(view, "outcome", "answered_stale", reads->stale_answers);
@@ -276,14 +275,14 @@ static void render_requests(const struct view *view)
 
 static void render_applications(const struct view *view)
 {
-	const struct applications *applications = &view->health->writes->applications;
+	const struct applications *applications = &view->health->writes->limits.applications;
 	struct kv_applications list;
 
 	applications_list(applications, view->health->member->store, clock_us(CLOCK_MONOTONIC), &list);
-	begin(view, METRICS_GAUGE, "raftkv_application_bytes", "Memory used by the keys in the namespace (key prefix) of each socket.");
+	begin(view, METRICS_GAUGE, "raftkv_application_bytes", "Memory used by the keys of each socket's key prefix and its databases, without caches.");
 	for (unsigned k = 0; k < list.n; k++)
 		labelled(view, "socket", list.rows[k].name, list.rows[k].bytes);
-	begin(view, METRICS_GAUGE, "raftkv_application_keys", "Number of keys in the namespace (key prefix) of each socket.");
+	begin(view, METRICS_GAUGE, "raftkv_application_keys", "Number of keys of each socket's key prefix and its databases, without caches.");
 	for (unsigned k = 0; k < list.n; k++)
 		labelled(view, "socket", list.rows[k].name, list.rows[k].keys);
 	begin(view, METRICS_GAUGE, "raftkv_application_limit_bytes",
@@ -298,6 +297,40 @@ static void render_applications(const struct view *view)
 			labelled(view, "socket", list.rows[k].name, applications_rejected(applications, list.rows[k].name));
 }
 
+static void render_caches(const struct view *view)
+{
+	const struct caches *caches = &view->health->writes->limits.applications.caches;
+	const struct cache *rows = caches->rows;
+	struct kv_usage usage[KV_APPS_MAX];
+
+	for (unsigned k = 0; k < caches->n; k++)
+		usage[k] = kv_scope_usage(view->health->member->store, &rows[k].scope);
+	begin(view, METRICS_GAUGE, "raftkv_cache_bytes", "Memory used by the keys in each application's cache.");
+	for (unsigned k = 0; k < caches->n; k++)
+		labelled(view, "socket", rows[k].name, usage[k].bytes);
+	begin(view, METRICS_GAUGE, "raftkv_cache_keys", "Number of keys in each application's cache.");
+	for (unsigned k = 0; k < caches->n; k++)
+		labelled(view, "socket", rows[k].name, usage[k].keys);
+	begin(view, METRICS_GAUGE, "raftkv_cache_limit_bytes", "Size above which a cache evicts keys, from 'raftctl app set --cache'.");
+	for (unsigned k = 0; k < caches->n; k++)
+		labelled(view, "socket", rows[k].name, rows[k].size);
+	begin(view, METRICS_COUNTER, "raftkv_cache_hits_total", "Reads of a cache that found their key.");
+	for (unsigned k = 0; k < caches->n; k++)
+		labelled(view, "socket", rows[k].name, rows[k].counters.hits);
+	begin(view, METRICS_COUNTER, "raftkv_cache_misses_total", "Reads of a cache that did not find their key.");
+	for (unsigned k = 0; k < caches->n; k++)
+		labelled(view, "socket", rows[k].name, rows[k].counters.misses);
+	begin(view, METRICS_COUNTER, "raftkv_cache_evictions_total", "Leader: keys that a cache has evicted.");
+	for (unsigned k = 0; k < caches->n; k++)
+		labelled(view, "socket", rows[k].name, rows[k].counters.evictions);
+	begin(view, METRICS_COUNTER, "raftkv_cache_early_evictions_total", "Leader: keys that a cache has evicted because the store was nearly full.");
+	for (unsigned k = 0; k < caches->n; k++)
+		labelled(view, "socket", rows[k].name, rows[k].counters.early_evictions);
+	begin(view, METRICS_COUNTER, "raftkv_cache_rejected_total", "Writes that were rejected because leased keys had filled a cache.");
+	for (unsigned k = 0; k < caches->n; k++)
+		labelled(view, "socket", rows[k].name, rows[k].rejected);
+}
+
 static void render_timings(const struct view *view)
 {
 	begin(view, METRICS_HISTOGRAM, "raftkv_write_duration_seconds",
@@ -308,10 +341,17 @@ static void render_timings(const struct view *view)
 	metrics_histogram(view->text, &view->health->reads->timing.durations);
 }
 
-static void render_process(const struct view *view, const struct metrics_endpoint *served)
+static uint64_t longest_render_us(const struct metrics_endpoint *endpoint)
+{
+	struct metrics_endpoint_stats stats = {0};
+	if (endpoint != NULL)
+		metrics_endpoint_get_stats(endpoint, &stats);
+	return stats.render_us_max;
+}
+
+static void render_process(const struct view *view, const struct member_monitor *monitor)
 {
 	const struct health *health = view->health;
-	struct metrics_endpoint_stats endpoint;
 	struct service_stats journal;
 
 	begin(view, METRICS_HISTOGRAM, "raftkv_loop_turn_duration_seconds",
@@ -330,9 +370,8 @@ static void render_process(const struct view *view, const struct metrics_endpoin
 	single_us(view, "raftkv_journal_longest_write_seconds",
 		  "Longest time that the process waited for one line to be written.", journal.longest_us);
 	metrics_process(view->text, health->member->started_ms * 1000u);
-	metrics_endpoint_get_stats(served, &endpoint);
 	single_us(view, "raftkv_metrics_longest_render_seconds", "Longest time that it took to render these metrics.",
-		  endpoint.render_us_max);
+		  max_u64(longest_render_us(monitor->endpoint), longest_render_us(monitor->local)));
 }
 
 static void render_metrics(void *arg, struct metrics_text *text)
@@ -352,8 +391,9 @@ static void render_metrics(void *arg, struct metrics_text *text)
 	render_syncs(&view);
 	render_requests(&view);
 	render_applications(&view);
+	render_caches(&view);
 	render_timings(&view);
-	render_process(&view, monitor->endpoint);
+	render_process(&view, monitor);
 }
 
 /* The page for browsers -------------------------------------------------------------------------------- */
@@ -422,7 +462,7 @@ static bool write_state(void *arg, struct metrics_text *text)
 		members[k].status = facts;
 		members[k].status.n_fields = KV_FACTS;
 	}
-	applications_list(&health->writes->applications, health->member->store, clock_us(CLOCK_MONOTONIC),
+	applications_list(&health->writes->limits.applications, health->member->store, clock_us(CLOCK_MONOTONIC),
 			  &applications);
 	page_write(&state, text);
 	return true;
@@ -435,23 +475,28 @@ static bool check(void *arg, bool ready, struct metrics_text *text)
 	return health_check(((const struct member_monitor *)arg)->health, ready, text);
 }
 
+static struct metrics_endpoint_options endpoint_options(struct member_monitor *monitor)
+{
+	const struct config_listen *listen = &monitor->health->member->own->metrics;
+	return (struct metrics_endpoint_options){.base = event_get_base(monitor->retry),
+						 .path = listen->path,
+						 .mode = SOCKET_MODE,
+						 .host = listen->host,
+						 .port = listen->port,
+						 .priority = 1,
+						 .render = render_metrics,
+						 .check = check,
+						 .state = write_state,
+						 .files = page_files,
+						 .arg = monitor};
+}
+
 static void open_endpoint(evutil_socket_t fd, short what, void *arg)
 {
 	static const struct timeval pause = {.tv_sec = 1};
 	struct member_monitor *monitor = arg;
 	char message[METRICS_MESSAGE_MAX] = "";
-	const struct config_listen *listen = &monitor->health->member->own->metrics;
-	struct metrics_endpoint_options options = {.base = event_get_base(monitor->retry),
-						   .path = listen->path,
-						   .mode = SOCKET_MODE,
-						   .host = listen->host,
-						   .port = listen->port,
-						   .priority = 1,
-						   .render = render_metrics,
-						   .check = check,
-						   .state = write_state,
-						   .files = page_files,
-						   .arg = monitor};
+	const struct metrics_endpoint_options options = endpoint_options(monitor);
 	bool is_retry = what == EV_TIMEOUT;
 
 	(void)fd;
@@ -467,12 +512,12 @@ static void open_endpoint(evutil_socket_t fd, short what, void *arg)
 int monitor_open(struct member_monitor *monitor, struct health *health, struct event_base *base)
 {
 	const struct config_listen *listen = &health->member->own->metrics;
-	if (listen->path[0] == '\0' && listen->host[0] == '\0')
-		return 0;
 	*monitor = (struct member_monitor){.health = health, .retry = event_new(base, -1, 0, open_endpoint, monitor)};
 	if (monitor->retry == NULL)
 		return -ENOMEM;
-	open_endpoint(-1, 0, monitor);
+	monitor->local = metrics_local_open(endpoint_options(monitor));
+	if (listen->path[0] != '\0' || listen->host[0] != '\0')
+		open_endpoint(-1, 0, monitor);
 	return 0;
 }
 
@@ -481,4 +526,5 @@ void monitor_close(struct member_monitor *monitor)
 	if (monitor->retry != NULL)
 		event_free(monitor->retry);
 	metrics_endpoint_free(monitor->endpoint);
+	metrics_endpoint_free(monitor->local);
 }

@@ -10,10 +10,12 @@
 struct member_monitor {
 	struct health *health;
 	struct metrics_endpoint *endpoint; /* the metrics endpoint; NULL while it is not open */
+	struct metrics_endpoint *local;	   /* the socket for `raftctl monitor`; NULL outside systemd */
 	struct event *retry;		   /* timer for the next attempt to open the endpoint */
 };
 
-/* Opens the endpoint if metrics_listen is set. If the address cannot be bound, retries every second. Returns 0 or -ENOMEM. */
+/* Opens the local socket, and the endpoint if metrics_listen is set. If that address cannot be bound, retries every second. Returns 0 or
+ * -ENOMEM. */
 int monitor_open(struct member_monitor *monitor, struct health *health, struct event_base *base);
 void monitor_close(struct member_monitor *monitor);
 

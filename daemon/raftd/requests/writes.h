@@ -1,11 +1,12 @@
 /*
  * Handles writes from request to reply: decides whether the leader accepts a write, and remembers which client waits for it. Also proposes
- * the leader's own commands, which remove expired keys, step the cluster time (expiry.h), or convert HTTP sessions (new_cluster.h).
+ * the leader's own commands, which remove expired keys, step the cluster time (expiry.h), evict keys of caches (limits/eviction.h), or
+ * convert HTTP sessions (new_cluster.h).
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_REQUESTS_WRITES_H
 #define RAFT_KV_DAEMON_RAFTD_REQUESTS_WRITES_H
 
-#include "daemon/raftd/limits/applications.h"
+#include "daemon/raftd/limits/write_limits.h"
 #include "daemon/raftd/requests/clients.h"
 #include "daemon/raftd/requests/expiry.h"
 #include "daemon/raftd/requests/overdue.h"
@@ -19,18 +20,17 @@
 struct writes {
 	struct member *member;
 	const struct limit *limit;
-	struct admission admission;
-	struct applications applications;
+	struct write_limits limits;
 	struct expiry expiry;
 	struct stall stall;
-	uint64_t term; /* the term in which this member led at the last tick, or 0 */
-	bool conversion_due;
+	uint64_t term;			/* the term in which this member led at the last tick, or 0 */
+	uint8_t first_command;		/* the operation that a new cluster still needs (new_cluster.h), or 0 */
 	struct pending_queue proposals; /* a queue of struct proposal, in the order of their tickets (request ids) */
 	/* To save time, the size of the reply is estimated only for some transactions. Each of the next `estimates_left` transactions gets
 	 * an estimate. `unestimated` counts the transactions that were skipped since the last estimate. */
 	uint16_t estimates_left, unestimated;
 	uint64_t first_ticket;
-	uint64_t outcomes[KV_ANSWERS], rejected_growth;
+	uint64_t outcomes[KV_ANSWERS];
 	struct timing timing;
 	struct writes_frame {
 		uint64_t now_us; /* the time of the current frame's first write; 0: the frame has had no write yet */

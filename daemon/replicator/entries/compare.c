@@ -1,5 +1,5 @@
 /*
- * Checks that the members' states are consistent, by comparing state hashes at checkpoints (docs/invariants.md, rule 6). ../README.md,
+ * Checks that the members' states are consistent, by comparing state hashes at checkpoints (invariants.md, rule 6). ../README.md,
  * "Comparing states", has the rules.
  */
 #include "common/base/bytes.h"

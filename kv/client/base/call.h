@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct key_space;
 struct kv_step;
 
 #define CALL_NO_MEMORY_TEXT "the bridge is out of memory; the request was not executed. Try again"
@@ -37,7 +38,7 @@ struct request_call {
 	uint8_t type;	   /* for a read, KV_REQUEST_GET, _READ or _RANGE; for a watch or a status query, WATCH_CALL_* or STATUS_CALL_* */
 	uint8_t form;	   /* tells the codec how to format the reply; opaque to the engine */
 	bool repeats;	   /* the write is a single KV_STEP_CLEAR, which the bridge repeats until no matching keys remain */
-	bool is_whole_key; /* the codec has chosen the key of this `get`, which therefore lies outside the connection's prefix */
+	const struct key_space *space; /* If this is not NULL, the request's keys lie in this space instead of the connection's. */
 	/* A codec can describe the reply by a constant structure of its own. Like `form`, this comes back with every reply to the call. */
 	const void *reply_type;
 	uint64_t expected; /* for cas, the expected revision; for REQUEST_HOLD, how many ms to wait for the locked key */

@@ -17,18 +17,25 @@
 
 struct client_codec;
 
-/* The codec's state for one connection. `data`, `scanned` and `skipping` belong to the codec and start at 0. The connection sets the other
- * fields. */
+/* The codec's state for one connection. `data`, `follow_up`, `scanned` and `skipping` belong to the codec and start at 0. The connection
+ * sets the other fields. */
 struct codec_state {
 	const struct client_codec *codec;
-	/* The engine adds the prefix of this key space to the keys of requests, and the codec strips it from replies. */
+	/* The engine adds the prefix of this key space to the keys of requests, and the codec strips it from replies. The codec
+	 * replaces it when the client selects a database. */
 	const struct key_space *space;
 	void *data;
-	uint32_t scanned; /* how many bytes of the unfinished request the codec has already examined */
-	bool skipping;	  /* the codec discards input until the unfinished request ends */
-	bool busy;	  /* some requests of the connection are unanswered */
-	bool guarded;	  /* the client must authenticate first, if a password is set */
-	bool may_flush;	  /* the client may delete all keys of its key space with one command, such as FLUSHDB */
+	/* `write` may set this read instead of formatting the answer to a read. The connection then submits it as a follow-up, and clears
+	 * this field. The follow-up takes the place of the answered read, so it precedes all later requests. */
+	const struct request_call *follow_up;
+	uint32_t scanned;   /* how many bytes of the unfinished request the codec has already examined */
+	bool skipping;	    /* the codec discards input until the unfinished request ends */
+	bool busy;	    /* some requests of the connection are unanswered */
+	bool holds;	    /* the connection holds a lock, or waits for one */
+	bool by_password;   /* the client must authenticate first, and its password selects its application */
+	bool guarded;	    /* the client must authenticate first, if a password is set */
+	bool may_flush;	    /* the client may delete all keys of its key space with one command, such as FLUSHDB */
+	bool forbids_flush; /* raft.conf says redis_flush = no, which also protects the databases above 0 */
 	/* If this is not NULL, it says why an application may not flush, and what to do. Others are told to set redis_flush. */
 	const char *flush_advice;
 };

@@ -18,6 +18,21 @@ void key_space_init(struct key_space *space, const char *name, const uint8_t *pr
 	(void)snprintf(space->generation_key, sizeof space->generation_key, KV_HTTP_APPS_FOLDER "%s", name);
 }
 
+void key_space_init_database(struct key_space *space, const struct key_space *parent, const char *folder)
+{
+	key_space_init(space, parent->name, (const uint8_t *)folder, strlen(folder), false);
+	space->parent = parent;
+	(void)snprintf(space->too_long, sizeof space->too_long,
+		       "the key is longer than %zu bytes, which is the limit in this database; shorten it",
+		       KV_KEY_SIZE_MAX - space->prefix_size);
+}
+
+/* Channels belong to no database, so the key of a message gets the prefix of database 0. */
+static const struct key_space *space_of_step(const struct key_space *space, const struct kv_step *step)
+{
+	return step->operation == KV_STEP_PUBLISH ? key_space_home(space) : space;
+}
+
 bool key_space_is_same(const struct key_space *a, const struct key_space *b)
 {
 	return a->prefix_size == b->prefix_size && (a->prefix_size == 0 || memcmp(a->prefix, b->prefix, a->prefix_size) == 0);
@@ -25,6 +40,7 @@ bool key_space_is_same(const struct key_space *a, const struct key_space *b)
 
 const struct kv_step *key_space_step(const struct key_space *space, const struct kv_step *step, struct key_space_whole *whole)
 {
+	space = space_of_step(space, step);
 	if (space->prefix_size == 0)
 		return step;
 	whole->step = *step;
@@ -58,8 +74,8 @@ size_t key_space_steps_size(const struct key_space *space, const struct kv_step 
 {
 	size_t size = 0;
 	for (size_t k = 0; k < n_steps; k++)
-		size += kv_step_size(&steps[k]) +
-			space->prefix_size * (1u + kv_step_argument_is_key(&steps[k]) + (steps[k].anchor_size > 0));
+		size += kv_step_size(&steps[k]) + space_of_step(space, &steps[k])->prefix_size *
+							  (1u + kv_step_argument_is_key(&steps[k]) + (steps[k].anchor_size > 0));
 	return size;
 }
 
@@ -102,7 +118,7 @@ static bool steps_fit(const struct key_space *space, const struct request_call *
 
 bool key_space_allows(const struct key_space *space, const struct request_call *call, struct line_problem *ret_problem)
 {
-	if (!space->may_write && (call->kind == REQUEST_WRITE || call->kind == REQUEST_HOLD))
+	if (!key_space_home(space)->may_write && (call->kind == REQUEST_WRITE || call->kind == REQUEST_HOLD))
 		return reject(LINE_E_DENIED, "this socket is read-only; nothing was written", ret_problem);
 	if (space->prefix_size == 0 && !grants_lease(call))
 		return true;

@@ -21,7 +21,9 @@
 struct key_space {
 	const uint8_t *prefix; /* The caller owns these bytes. */
 	size_t prefix_size;
-	bool may_write;
+	/* The space of a Redis database above 0 belongs to the space of the connection, whose rights and channels it shares. */
+	const struct key_space *parent;
+	bool may_write;		 /* This is not set in a space with a parent. */
 	const char *name;	 /* the name of the socket's section in raft.conf; "" for the main socket */
 	char too_long[160];	 /* the error text for a key that becomes too long when the prefix is added */
 	char generation_key[64]; /* the whole key that the request `generation` reads */
@@ -30,6 +32,15 @@ extern const struct key_space key_space_all;
 
 /* `name` and `prefix` must live as long as `space`. The prefix has at most KV_KEY_SIZE_MAX - 1 bytes. */
 void key_space_init(struct key_space *space, const char *name, const uint8_t *prefix, size_t prefix_size, bool may_write);
+
+/* Initialises the space of a database of `parent`, whose keys lie in `folder`. Both must live as long as `space`. */
+void key_space_init_database(struct key_space *space, const struct key_space *parent, const char *folder);
+
+/* Returns the space of the connection, which is that of database 0. */
+static inline const struct key_space *key_space_home(const struct key_space *space)
+{
+	return space->parent != NULL ? space->parent : space;
+}
 
 /* Returns true if both spaces have the same prefix. */
 bool key_space_is_same(const struct key_space *a, const struct key_space *b);

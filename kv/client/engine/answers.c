@@ -113,6 +113,51 @@ void stream_defer(struct request *read, uint32_t size)
 	stream_wake(stream);
 }
 
+/* No later write has been sent, provided that the answered read may share a key with every write, as a range read does (rule 4). Later
+ * reads may have been executed already, so they are resent. */
+bool stream_follow_up(struct stream *stream, const struct request_call *call, const struct key_space *space)
+{
+	struct request *answered = stream->head, *read = request_new(stream->engine->options.pool, call, space);
+	if (read == NULL)
+		return false;
+	raft_assert(is_read(answered) && is_read(read) && stream->n_writes_sent == 0);
+	read->stream = stream;
+	read->is_follow_up = true;
+	read->arrived_ms = stream->engine->now_ms;
+	read->next = answered->next;
+	answered->next = read;
+	if (stream->tail == answered)
+		stream->tail = read;
+	stream->n_requests++;
+	stream->n_reads++;
+	stream->n_stale += read->kind == REQUEST_STALE;
+	rewind_to(stream, read);
+	stream_wake(stream);
+	return true;
+}
+
+/* Puts a plain read in the place of a logged read that has failed. The latter may stay in the session as a no-op. Returns false if out of
+ * memory. */
+static bool replace_logged_read(struct stream *stream, struct request *logged)
+{
+	struct request *read = request_new_plain_read(stream->engine->options.pool, logged), **link = &stream->head;
+	if (read == NULL)
+		return false;
+	while (*link != logged)
+		link = &(*link)->next;
+	*link = read;
+	read->next = logged->next;
+	read->stream = stream;
+	if (stream->tail == logged)
+		stream->tail = read;
+	logged->stream = NULL;
+	stream->n_writes_sent--;
+	stream->n_reads++;
+	rewind_to(stream, read);
+	stream_wake(stream);
+	return true;
+}
+
 /* Returns true if the reply to this read can be accepted: all earlier requests are answered, and the connection has capacity. Also updates
  * the estimates of value sizes. */
 static bool accepts_value(struct stream *stream, const struct request *request, uint32_t size)
@@ -127,9 +172,9 @@ static void finish(struct stream *stream, struct request *request, const uint8_t
 	stream->n_writes_sent -= request->kind == REQUEST_WRITE;
 	stream->n_reads -= is_read(request);
 	stream->n_stale -= request->kind == REQUEST_STALE;
-	if (request->kind == REQUEST_HOLD || request->repeats)
+	if (is_exclusive(request))
 		stream->exclusive = false;
-	if ((request->kind == REQUEST_HOLD || request->repeats) && request->answer != ANSWER_PROBLEM)
+	if (is_exclusive(request) && request->answer != ANSWER_PROBLEM)
 		stream->unblocked_ms = stream->engine->now_ms; /* Such a request may legitimately take long, so later timeouts start now. */
 	if (request == stream->head) {
 		deliver_head(stream, data, size);
@@ -140,6 +185,8 @@ static void finish(struct stream *stream, struct request *request, const uint8_t
 		request->problem = (struct line_problem){.error = LINE_E_UNKNOWN,
 							 .text = "the transaction was executed, but the bridge has no memory for its "
 								 "results; read its keys to see the outcome"};
+		if (request->is_logged_read)
+			request->problem = (struct line_problem){.error = LINE_E_BUSY, .text = CALL_NO_MEMORY_TEXT};
 	}
 }
 
@@ -158,6 +205,10 @@ void request_finish(struct engine *engine, struct request *request, const uint8_
 		request_release(engine->options.pool, request);
 		return;
 	}
+	if (request->was_get && request->answer == ANSWER_RESULTS)
+		logged_reads_unwrap_get(request, &data, &size);
+	if (request->is_logged_read && request->answer != ANSWER_PROBLEM)
+		update_estimate(&stream->estimate, size, 8);
 	stream->n_reads_sent -= is_read(request);
 	if (is_read(request) && request->answer != ANSWER_PROBLEM && !accepts_value(stream, request, size))
 		rewind_to(stream, request);
@@ -175,7 +226,12 @@ void request_fail(struct engine *engine, struct request *request, struct line_pr
 		return;
 	request->answer = ANSWER_PROBLEM;
 	request->problem = request->total > 0 ? partly : problem;
-	if (request->kind <= REQUEST_STALE)
+	bool is_replaced = false;
+	if (request->is_logged_read) {
+		is_replaced = request->stream != NULL && logged_read_may_repeat(request) && replace_logged_read(request->stream, request);
+		request->problem = failure_of(engine, &(struct request){.kind = REQUEST_READ}, 0);
+	}
+	if (request->kind <= REQUEST_STALE && !is_replaced)
 		*(request->problem.error == LINE_E_UNKNOWN ? &engine->counters.unknown : &engine->counters.failed) += 1;
 	request_finish(engine, request, NULL, 0);
 }

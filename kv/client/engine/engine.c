@@ -194,6 +194,8 @@ static void expire(struct engine *engine, struct request *request)
 	} else if (!request->in_session) {
 		request->overdue = true;
 		stream_wake(request->stream);
+	} else if (request->is_logged_read) {
+		logged_read_expire(engine, request);
 	} else if (writes) {
 		session_fail(engine, request, timeouts_record_failure(engine, request));
 	} else {

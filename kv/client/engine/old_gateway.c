@@ -17,7 +17,7 @@
 static bool uses_layout(const struct request *request, uint8_t layout)
 {
 	const size_t size = request->key_size + request->payload_size;
-	const uint8_t *root = memmem(request->bytes, size, KV_HTTP_ROOT, strlen(KV_HTTP_ROOT));
+	const uint8_t *root = memmem(request->bytes, size, KV_RESERVED_FOLDER, strlen(KV_RESERVED_FOLDER));
 	return root != NULL && kv_http_layout_of(root, size - (size_t)(root - request->bytes)) == layout;
 }
 

@@ -52,7 +52,7 @@ void session_submit(struct engine *engine, struct request *request)
 	if (request->own == NULL)
 		timeouts_start(engine, request);
 	sessions->n_returning += request->returns;
-	engine->counters.submitted[REQUEST_WRITE]++;
+	engine->counters.submitted[request_client_kind(request)]++;
 }
 
 void session_release(struct engine *engine, struct request *request)
@@ -69,7 +69,7 @@ void session_withdraw(struct engine *engine, struct request *request)
 	window_remove(&session_of(engine, request)->window, &request->write);
 	session_release(engine, request);
 	engine->sessions.n_returning -= request->returns;
-	engine->counters.submitted[REQUEST_WRITE]--;
+	engine->counters.submitted[request_client_kind(request)]--;
 }
 
 /* Reads ------------------------------------------------------------------------------------------------ */

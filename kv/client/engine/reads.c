@@ -45,7 +45,7 @@ static bool add_read(struct engine *engine, const struct request *request, unsig
 	if (request->type == KV_REQUEST_RANGE)
 		body[0] |= flags; /* the first byte of an encoded range holds its flags */
 	bool names_keys = request->type == KV_REQUEST_GET || request->type == KV_REQUEST_READ;
-	if (names_keys && request->kind == REQUEST_READ && engine->members.knows_timed_reads)
+	if (names_keys && request->kind == REQUEST_READ && engine->members.known_level >= KV_COMMAND_LEVEL_STRICT)
 		kv_get_set_time(body, request->time_ms);
 	return true;
 }

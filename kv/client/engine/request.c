@@ -70,6 +70,31 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 	return request;
 }
 
+struct request *request_new_plain_read(struct pool *pool, const struct request *logged)
+{
+	size_t capacity;
+	const size_t size = (size_t)logged->payload_size + logged->context_size;
+	struct request *read = pool_get(pool, sizeof *read + size, &capacity);
+	if (read == NULL)
+		return NULL;
+	raft_assert(logged->is_logged_read && logged->key_size == 0);
+	*read = (struct request){
+		.kind = REQUEST_READ,
+		.type = KV_REQUEST_READ,
+		.form = logged->form,
+		.reply_type = logged->reply_type,
+		.was_get = logged->was_get,
+		.arrived_ms = logged->arrived_ms,
+		.value_size = logged->payload_size,
+		.payload_size = logged->payload_size,
+		.context_size = logged->context_size,
+		.timeout_ms = logged->timeout_ms,
+		.capacity = (uint32_t)capacity,
+	};
+	memcpy(read->bytes, logged->bytes, size);
+	return read;
+}
+
 static uint32_t hash_key(const uint8_t *key, size_t size)
 {
 	return (uint32_t)hash_bytes(key, size) | 2u;
@@ -82,7 +107,8 @@ static uint32_t hash_keys(const struct request *request)
 	uint32_t hash = 0;
 	if (request->key_size > 0)
 		return hash_key(request->bytes, request->key_size);
-	if (request->kind != REQUEST_WRITE && request->type == KV_REQUEST_RANGE)
+	const bool has_steps = request->kind == REQUEST_WRITE ? request->operation == KV_TRANSACTION : request->type == KV_REQUEST_READ;
+	if (!has_steps)
 		return MANY_KEYS;
 	while (kv_steps_next(&steps, &step)) {
 		uint32_t before = hash;
@@ -100,4 +126,9 @@ bool requests_may_share_key(struct request *a, struct request *b)
 	if (b->key_hash == 0)
 		b->key_hash = hash_keys(b);
 	return a->key_hash == b->key_hash || a->key_hash == MANY_KEYS || b->key_hash == MANY_KEYS;
+}
+
+bool requests_have_same_key(struct request *a, struct request *b)
+{
+	return requests_may_share_key(a, b) && a->key_hash == b->key_hash && a->key_hash != MANY_KEYS;
 }

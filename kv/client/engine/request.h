@@ -84,6 +84,12 @@ struct request {
 	bool resend;	    /* the read must be resent (stream.c, rule 3) */
 	bool reads_lock;    /* the read may show a key that its own stream holds, so its reply needs lease_has_margin */
 	bool follows_write; /* an earlier write of the same connection was unanswered when this request arrived */
+	bool is_follow_up;  /* the read continues an earlier read (stream_follow_up) */
+	/* These four belong to logged_reads.c. */
+	bool is_logged_read : 1;  /* this write is a client's read */
+	bool was_get : 1;	  /* the client has sent a plain get, which this request has as its only operation */
+	bool leaves_log : 1;	  /* this logged read is about to be repeated as a plain read */
+	bool has_small_value : 1; /* the pipeline has seen that the value of this request's only key is small */
 	/* The request's timeout counts from a time before its submission. The bridge backdates timeouts while similar requests are
 	 * failing, so that a whole pipeline fails at once. */
 	bool aged;
@@ -100,12 +106,30 @@ static inline struct request *request_of_write(struct window_write *write)
  * key_space_allows. Returns NULL if out of memory. */
 struct request *request_new(struct pool *pool, const struct request_call *call, const struct key_space *space);
 
+/* Returns a plain read with the operations of a logged read, or NULL if out of memory. It belongs to no stream yet. */
+struct request *request_new_plain_read(struct pool *pool, const struct request *logged);
+
 /* Returns true unless the two requests each touch a single key, and these keys differ. */
 bool requests_may_share_key(struct request *a, struct request *b);
+
+/* Returns true if both requests probably touch the same single key. */
+bool requests_have_same_key(struct request *a, struct request *b);
+
+/* Returns true if the later requests of the stream must wait until this one is answered. */
+static inline bool is_exclusive(const struct request *request)
+{
+	return request->kind == REQUEST_HOLD || request->repeats || request->is_follow_up;
+}
 
 static inline bool is_read(const struct request *request)
 {
 	return request->kind == REQUEST_READ || request->kind == REQUEST_STALE;
+}
+
+/* Returns the kind of request that the client has sent. */
+static inline enum request_kind request_client_kind(const struct request *request)
+{
+	return request->is_logged_read ? REQUEST_READ : (enum request_kind)request->kind;
 }
 
 /* Builds the reply to the request, in the form that the connection's codec expects. */
@@ -113,7 +137,7 @@ static inline struct answer request_answer(const struct request *request, const 
 {
 	const uint8_t *body = request->bytes + request->key_size;
 	return (struct answer){.kind = (enum answer_kind)request->answer,
-			       .request_kind = (enum request_kind)request->kind,
+			       .request_kind = request_client_kind(request),
 			       .form = request->form,
 			       .reply_type = request->reply_type,
 			       .number = request->number,

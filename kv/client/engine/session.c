@@ -2,6 +2,8 @@
  * and the section "Writes" of kv/client/README.md has the reasons. */
 #include "kv/client/engine/internal.h"
 
+#include "kv/format/database.h"
+
 #include <stdio.h>
 #include <syslog.h>
 
@@ -395,12 +397,20 @@ static void reject_for_good(struct engine *engine, struct request *request, uint
 	replace_with_noop(engine, request);
 }
 
+static enum full find_full_limit(const struct kv_answer_body *answer)
+{
+	struct kv_database_key folder;
+	if (answer->status == KV_FULL_NO_TIME)
+		return FULL_NO_TIME;
+	if (answer->size == 0)
+		return FULL_STORE;
+	return kv_database_of_key(answer->data, answer->size, &folder) ? FULL_CACHE : FULL_QUOTA;
+}
+
 /* Fails a write at once because the store is full. Waiting would block the deletes that follow it. */
 static void handle_store_full(struct engine *engine, struct request *request, uint64_t epoch, const struct kv_answer_body *answer)
 {
-	request->full = answer->size > 0 ? FULL_QUOTA : FULL_STORE;
-	if (answer->status == KV_FULL_NO_TIME)
-		request->full = FULL_NO_TIME;
+	request->full = (uint8_t)find_full_limit(answer);
 	/* Resend the later writes without a pause, because they may come from a tenant whose quota is not full. */
 	if (record_rejection(engine, request, epoch, CAUSE_STORE_FULL))
 		restart_writes(engine, session_of(engine, request));

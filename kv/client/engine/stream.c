@@ -7,7 +7,7 @@
  * 2. The reply to a read is accepted only if all earlier requests are answered, and the connection has capacity for it. A read of
  *    the connection's own lock also needs a recently renewed lease (lease.h).
  * 3. If the reply is not accepted, that read and all later reads are resent.
- * 4. A write waits until the earlier reads of its keys are answered.
+ * 4. A write waits until the earlier reads of its keys are answered. After such a wait, logged_reads.c avoids further ones.
  *
  * A member sends its replies in the order in which it executed the requests. So rule 2 proves that the read was executed after all earlier
  * requests. A read that follows a write asks the leader to wait for that write (KV_GET_ORDERED). That flag only saves a retry.
@@ -15,6 +15,8 @@
  * When a byte window (byte_window.h) is full, the streams send round-robin, one request at a time.
  */
 #include "kv/client/engine/internal.h"
+
+#include "kv/client/base/key_space.h"
 
 /* A stream stops sending reads while the expected size of its outstanding replies reaches this many bytes. */
 #define VALUES_EXPECTED (2u * 1024u * 1024u)
@@ -93,18 +95,19 @@ void stream_end_watch(struct stream *stream)
 
 /* Sending ---------------------------------------------------------------------------------------------- */
 
-/* Returns true if an earlier, unanswered read may touch a key of this write. The write must then wait, or the read could see it. */
-static bool follows_read_of_its_key(const struct stream *stream, struct request *write)
+/* Returns an earlier, unanswered read that may touch a key of this write, or NULL. The write must wait for it, or the read could see the
+ * write. A logged read waits for the reads of all keys, because reads keep their order. */
+static struct request *find_read_of_its_key(const struct stream *stream, struct request *write)
 {
 	int left = stream->n_reads;
 	for (struct request *request = stream->head; left > 0 && request != write; request = request->next) {
 		if (!is_read(request) || request->answer != ANSWER_NONE)
 			continue;
-		if (requests_may_share_key(request, write))
-			return true;
+		if (write->is_logged_read || requests_may_share_key(request, write))
+			return request;
 		left--;
 	}
-	return false;
+	return NULL;
 }
 
 /* Returns true if the stream must not send another read yet. Reads in flight are limited, because a value that does not fit the
@@ -133,9 +136,12 @@ static bool waits_for_earlier(const struct stream *stream, struct request *reque
 		return false;
 	if (stream->exclusive || stream->rewound)
 		return true;
-	if (request->kind == REQUEST_WRITE)
-		return follows_read_of_its_key(stream, request);
-	return !is_read(request) || would_be_early(stream, request) || expects_enough(stream, request);
+	if (request->kind != REQUEST_WRITE)
+		return !is_read(request) || would_be_early(stream, request) || expects_enough(stream, request);
+	struct request *read = find_read_of_its_key(stream, request);
+	if (read != NULL)
+		logged_reads_record_wait(read, request);
+	return read != NULL;
 }
 
 static bool has_capacity_for_values(const struct engine *engine)
@@ -195,7 +201,8 @@ static bool may_send(struct stream *stream, struct request *request)
 	bool is_throttled = request->kind == REQUEST_WRITE && request != stream->head && stream->n_writes_sent >= stream->write_limit;
 	if (is_throttled && stream->n_writes_sent > 0 && !stream->exclusive && !request->throttled)
 		timeouts_start_throttled(engine, request);
-	if (request->throttled && request->overdue)
+	/* A write that has timed out fails only after an earlier exclusive request has ended, so that later requests keep waiting too. */
+	if (request->throttled && request->overdue && !stream->exclusive)
 		return true;
 	if (is_throttled || waits_for_earlier(stream, request))
 		return false;
@@ -233,12 +240,13 @@ static void send_request(struct stream *stream, struct request *request)
 {
 	struct engine *engine = stream->engine;
 	bool was_overdue = request->overdue;
+	raft_assert(!stream->exclusive || request == stream->head);
 	if (stream->output_was_full)
 		stream->unblocked_ms = engine->now_ms;
 	request->arrived_ms = max_u64(request->arrived_ms, stream->unblocked_ms);
 	request->overdue = stream->rewound = stream->output_was_full = false;
 	deadline_clear(&request->deadline);
-	stream->exclusive = request->kind == REQUEST_HOLD || request->repeats;
+	stream->exclusive = is_exclusive(request);
 	stream->n_writes_sent += request->kind == REQUEST_WRITE;
 	stream->n_reads_sent += is_read(request);
 	engine->streams.has_turn = NULL;
@@ -287,7 +295,7 @@ static void choose_session(struct stream *stream, struct request *request, const
 	if (request->kind == REQUEST_HOLD)
 		stream->session = 0;
 	else if (!stream->has_session)
-		stream->session = sessions_choose(stream->engine, space);
+		stream->session = sessions_choose(stream->engine, key_space_home(space));
 	stream->has_session = true;
 	request->session = stream->session;
 }
@@ -300,7 +308,7 @@ struct kv_user stream_user(const struct stream *stream)
 
 bool stream_submit(struct stream *stream, const struct request_call *call, const struct key_space *space, uint64_t read_ms, uint64_t now_ms)
 {
-	struct request *request = request_new(stream->engine->options.pool, call, space);
+	struct request *request = logged_reads_new_request(stream, call, space);
 	raft_assert(stream->next == NULL && stream->watch == NULL && call->kind != REQUEST_LOCAL);
 	if (request == NULL)
 		return false;

@@ -12,7 +12,8 @@
 #define TYPOGRAPHIC_MAX 4096u /* only this much of a line is searched for curly quotes and the like; typed lines are short */
 #define PUT_WORDS_MAX (2U * (unsigned)sizeof PUT_OPTION_LETTERS) /* two words for each option, the key and the value */
 #define LEASE_KEYS_PER_PAGE 1000
-#define APPS_WORK 256u /* The reply to `apps` is short, but every byte of the table is validated for it. */
+#define APPS_WORK 256u	   /* The reply to `apps` is short, but every byte of the table is validated for it. */
+#define DIAGNOSE_WORK 256u /* The reply may describe 64 clients. */
 
 /* Reading words ---------------------------------------------------------------------------------------- */
 
@@ -307,10 +308,14 @@ static void parse_health(struct parser *parser)
 	parser->call->type = STATUS_CALL_HEALTH;
 }
 
+static bool is_main_socket(const struct parser *parser)
+{
+	return parser->space->name[0] == '\0';
+}
+
 static void parse_apps(struct parser *parser)
 {
-	bool is_main_socket = parser->space->name[0] == '\0';
-	if (!is_main_socket)
+	if (!is_main_socket(parser))
 		reject(parser, LINE_E_DENIED,
 		       "only the main socket lists the applications; 'whoami' shows the application of this connection");
 	parser->call->type = READ_CALL_APPS;
@@ -325,7 +330,7 @@ static void parse_generation(struct parser *parser)
 	parser->call->kind = end == words ? REQUEST_READ : REQUEST_STALE;
 	parser->call->type = KV_REQUEST_GET;
 	parser->call->key = (struct line_word){(const uint8_t *)key, strlen(key)};
-	parser->call->is_whole_key = true;
+	parser->call->space = &key_space_all;
 }
 
 static void answer_text(struct parser *parser, const char *text)
@@ -349,6 +354,17 @@ static void parse_help(struct parser *parser)
 static void parse_ping(struct parser *parser)
 {
 	answer_text(parser, "PONG\n");
+}
+
+static void parse_diagnose(struct parser *parser)
+{
+	const struct line_protocol *protocol = parser->protocol;
+	if (!is_main_socket(parser)) {
+		reject(parser, LINE_E_DENIED, "only the main socket describes the bridge and its clients");
+		return;
+	}
+	answer_text(parser, protocol->diagnose != NULL ? protocol->diagnose(protocol->diagnose_arg) : "OK\n");
+	parser->input->work += DIAGNOSE_WORK;
 }
 
 static void parse_whoami(struct parser *parser)

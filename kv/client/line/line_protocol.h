@@ -16,6 +16,9 @@ struct line_protocol {
 	/* Recognises Redis commands, so that an error message can give a hint. May be NULL. */
 	bool (*is_redis_name)(const uint8_t *word, size_t size, bool is_partial);
 	const char *cluster_name; /* It may be NULL. */
+	/* Returns the reply to `diagnose`, which must stay valid until the next request. Only a bridge has this function. */
+	const char *(*diagnose)(void *arg);
+	void *diagnose_arg;
 
 	/* The most recently parsed request points into the remaining fields of this struct. */
 	struct kv_step *steps;

@@ -7,9 +7,8 @@
 #include "common/base/minmax.h"
 #include "kv/format/number.h"
 #include "kv/format/operations.h"
+#include "kv/store/scope.h"
 #include "kv/store/state.h"
-
-#include <string.h>
 
 /* Extra bytes that the allocator's rounding may add when a record grows. */
 #define ROUNDING 15U
@@ -20,10 +19,9 @@ struct estimate {
 	const struct kv_store *store; /* the store in which written keys are looked up; NULL: every written key counts as new */
 	/* The store in which the source keys of COPY and MOVE are looked up if `store` is NULL. */
 	const struct kv_store *sources;
-	const uint8_t *prefix;
-	size_t prefix_size;
-	uint64_t largest;  /* upper bound for the size of any value written by earlier steps or commands */
-	uint64_t computed; /* value bytes produced by COPY, MOVE and OVERWRITE so far; at most KV_TOUCHED_SIZE_MAX */
+	const struct kv_scope *scope; /* NULL: the whole store */
+	uint64_t largest;	      /* upper bound for the size of any value written by earlier steps or commands */
+	uint64_t computed;	      /* value bytes produced by COPY, MOVE and OVERWRITE so far; at most KV_TOUCHED_SIZE_MAX */
 	struct kv_growth growth;
 };
 
@@ -32,10 +30,9 @@ static enum kv_effect effect_of(const struct kv_step *step)
 	return kv_step_type(step->operation)->effect;
 }
 
-static bool has_prefix(const struct estimate *estimate, const uint8_t *key, size_t key_size)
+static bool is_in_scope(const struct estimate *estimate, const uint8_t *key, size_t key_size)
 {
-	return estimate->prefix_size == 0 ||
-	       (key_size >= estimate->prefix_size && memcmp(key, estimate->prefix, estimate->prefix_size) == 0);
+	return estimate->scope == NULL || kv_scope_contains(estimate->scope, key, key_size);
 }
 
 static const struct kv_record *find(const struct estimate *estimate, const uint8_t *key, size_t key_size)
@@ -64,10 +61,10 @@ static uint64_t source_size(const struct estimate *estimate, const struct kv_ste
 	return stored_size(store, step->argument, step->argument_size);
 }
 
-/* Adds memory of nodes or indexes, which the quota of a prefix does not count. */
+/* Adds memory of nodes or indexes, which the limit of a scope does not count. */
 static void add_overhead(struct estimate *estimate, uint64_t bytes)
 {
-	if (estimate->prefix == NULL)
+	if (estimate->scope == NULL)
 		estimate->growth.bytes += bytes;
 }
 
@@ -179,9 +176,9 @@ static bool add_step(struct estimate *estimate, const struct kv_step *step, cons
 		return timed && add_number(estimate, record, step->key_size, KV_RECORD_HAS_DEADLINE) && record != NULL;
 	case KV_EFFECT_COPY:
 	case KV_EFFECT_MOVE:
-		if (effect_of(step) == KV_EFFECT_MOVE && has_prefix(estimate, step->argument, step->argument_size))
+		if (effect_of(step) == KV_EFFECT_MOVE && is_in_scope(estimate, step->argument, step->argument_size))
 			return add_longer_name(estimate, step);
-		estimate->growth.imports |= !has_prefix(estimate, step->argument, step->argument_size);
+		estimate->growth.imports |= !is_in_scope(estimate, step->argument, step->argument_size);
 		/* The destination of a COPY or MOVE counts as a new key, because a write in flight may change the size of the source
 		 * value. */
 		(void)add_number(estimate, NULL, step->key_size, KV_RECORD_HAS_DEADLINE);
@@ -212,7 +209,7 @@ static void add_steps(struct estimate *estimate, const struct kv_command *comman
 			size = effect_of(&step) == KV_EFFECT_APPEND ? appended : size;
 			record = NULL;
 		}
-		if (has_prefix(estimate, step.key, step.key_size)) {
+		if (is_in_scope(estimate, step.key, step.key_size)) {
 			estimate->growth.enlarges |= add_step(estimate, &step, record, size);
 			estimate->growth.moves |= effect_of(&step) == KV_EFFECT_MOVE;
 		}
@@ -223,7 +220,7 @@ static struct kv_growth add_command(struct estimate *estimate, const struct kv_c
 {
 	if (command->operation == KV_TRANSACTION)
 		add_steps(estimate, command);
-	if ((command->operation == KV_PUT || command->operation == KV_CAS) && has_prefix(estimate, command->key, command->key_size)) {
+	if ((command->operation == KV_PUT || command->operation == KV_CAS) && is_in_scope(estimate, command->key, command->key_size)) {
 		estimate->growth.enlarges =
 			add_value(estimate, find(estimate, command->key, command->key_size), command->key_size, command->value_size);
 		estimate->growth.largest = command->value_size;
@@ -231,18 +228,17 @@ static struct kv_growth add_command(struct estimate *estimate, const struct kv_c
 	return estimate->growth;
 }
 
-struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command, const uint8_t *prefix,
-				   size_t prefix_size)
+struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command, const struct kv_scope *scope)
 {
-	struct estimate estimate = {.store = store, .prefix = prefix, .prefix_size = prefix_size};
+	struct estimate estimate = {.store = store, .scope = scope};
 
 	return add_command(&estimate, command);
 }
 
 struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t largest_before, const struct kv_command *command,
-					 const uint8_t *prefix, size_t prefix_size)
+					 const struct kv_scope *scope)
 {
-	struct estimate estimate = {.sources = store, .prefix = prefix, .prefix_size = prefix_size, .largest = largest_before};
+	struct estimate estimate = {.sources = store, .scope = scope, .largest = largest_before};
 
 	return add_command(&estimate, command);
 }

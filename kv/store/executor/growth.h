@@ -9,6 +9,8 @@
 
 #include "kv/store/store.h"
 
+struct kv_scope;
+
 struct kv_growth {
 	uint64_t bytes;
 	/*
@@ -17,19 +19,18 @@ struct kv_growth {
 	 */
 	bool enlarges;
 	bool moves;	  /* the command renames a key, so a later write to the old name may create a new key */
-	bool imports;	  /* the command copies or moves a key from outside the prefix into it */
+	bool imports;	  /* the command copies or moves a key from outside the scope into it */
 	uint64_t largest; /* upper bound for the size of any value that the command enlarges */
 };
 
-/* Returns an upper bound for the growth of kv_store_memory() if `prefix` is NULL, and else of the bytes of kv_prefix_usage(). If `store` is
+/* Returns an upper bound for the growth of kv_store_memory() if `scope` is NULL, and else of the bytes of kv_scope_usage(). If `store` is
  * NULL, the bound holds in every state. With a store the bound is tighter, but holds only if this command is applied next. */
-struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command, const uint8_t *prefix,
-				   size_t prefix_size);
+struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command, const struct kv_scope *scope);
 /* Like kv_command_growth() with a NULL store, but the bound is tighter, because the sources of COPY and MOVE are looked up in `store`.
- * `largest_before` must be the maximum of kv_growth.largest over all commands in flight, for the same prefix, or for the whole store if the
+ * `largest_before` must be the maximum of kv_growth.largest over all commands in flight, for the same scope, or for the whole store if the
  * command imports a key. */
 struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t largest_before, const struct kv_command *command,
-					 const uint8_t *prefix, size_t prefix_size);
+					 const struct kv_scope *scope);
 
 /* The bytes of stored values that a transaction would handle if it were applied now. */
 struct kv_traffic {

@@ -30,7 +30,7 @@ struct conversion {
 	struct kv_store *store;
 	uint64_t time_ms;
 	struct byte_span prefix; /* the prefix of the socket whose keys are being read */
-	struct kv_tree roots;	 /* The keys of this tree are the prefixes that have side keys, each followed by KV_HTTP_ROOT. */
+	struct kv_tree roots;	 /* The keys of this tree are the prefixes that have side keys, each followed by KV_RESERVED_FOLDER. */
 	uint64_t surveyed, side_keys, leases;
 	uint64_t reported_effort;
 };
@@ -158,7 +158,7 @@ static void survey(struct conversion *conversion)
 			continue;
 		conversion->side_keys++;
 		conversion->leases += needs_lease(conversion, folder, record);
-		size_t root_size = conversion->prefix.size + strlen(KV_HTTP_ROOT);
+		size_t root_size = conversion->prefix.size + strlen(KV_RESERVED_FOLDER);
 		kv_tree_seek(conversion->roots.root, key, root_size, &root);
 		if (!root.found)
 			(void)kv_tree_put(&conversion->roots, &root, key, root_size, &(struct kv_content){.revision = 0});
@@ -333,7 +333,7 @@ static void convert_prefixes(struct conversion *conversion)
 	for (bool more = kv_path_settle(&path); more; more = kv_path_next(&path)) {
 		const struct kv_record *root = kv_path_record(&path);
 
-		conversion->prefix = (struct byte_span){kv_record_key(root), kv_record_key_size(root) - strlen(KV_HTTP_ROOT)};
+		conversion->prefix = (struct byte_span){kv_record_key(root), kv_record_key_size(root) - strlen(KV_RESERVED_FOLDER)};
 		/* A meta key needs the lease of its session and its lock key, and a delay needs the lease of the locked key. */
 		convert_folder(conversion, KV_HTTP_ID, convert_session);
 		convert_folder(conversion, KV_HTTP_META, convert_meta);

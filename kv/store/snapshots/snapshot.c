@@ -4,6 +4,7 @@
  * A snapshot is a reference to the root of the tree, and a copy of the table of sessions whose rings of replies are
  * shared. The copy is bounded by KV_SESSIONS_MAX, whatever the sessions keep.
  */
+#include "kv/format/extended_app_table.h"
 #include "kv/store/state.h"
 
 #include <stdlib.h>
@@ -27,11 +28,16 @@ static bool copy_leases(const struct kv_leases *leases, struct kv_leases *ret_co
 /* Returns false if out of memory. */
 static bool copy_apps(const struct kv_app_table *table, struct kv_snapshot *snapshot)
 {
-	snapshot->apps_size = kv_app_table_size(table);
-	snapshot->apps = table->n > 0 ? malloc(snapshot->apps_size) : NULL;
-	if (snapshot->apps != NULL)
+	snapshot->has_extended_apps = kv_app_table_has_extensions(table);
+	snapshot->apps_size = snapshot->has_extended_apps ? kv_extended_apps_size(table) : kv_app_table_size(table);
+	snapshot->apps = snapshot->apps_size > 0 ? malloc(snapshot->apps_size) : NULL;
+	if (snapshot->apps == NULL)
+		return snapshot->apps_size == 0;
+	if (snapshot->has_extended_apps)
+		kv_extended_apps_encode(table, snapshot->apps);
+	else
 		kv_app_table_encode(table, snapshot->apps);
-	return table->n == 0 || snapshot->apps != NULL;
+	return true;
 }
 
 struct kv_snapshot *kv_store_snapshot(struct kv_store *store)

@@ -13,8 +13,9 @@
 #define KV_SNAPSHOT_VERSION_LEASES 4u	    /* adds leases */
 /* Version 5 adds the total time by which KV_MOVE_DEADLINES has moved the expiry times. Its lease table may be empty. */
 #define KV_SNAPSHOT_VERSION_SHIFT 5u
-#define KV_SNAPSHOT_VERSION_ATTRIBUTES 6u /* adds client leases, attributes, applications and the HTTP layout */
-#define KV_SNAPSHOT_VERSION_OWNERS 7u	  /* adds the owners of leases */
+#define KV_SNAPSHOT_VERSION_ATTRIBUTES 6u    /* adds client leases, attributes, applications and the HTTP layout */
+#define KV_SNAPSHOT_VERSION_OWNERS 7u	     /* adds the owners of leases */
+#define KV_SNAPSHOT_VERSION_EXTENDED_APPS 8u /* has the table of applications in its extended encoding */
 
 enum {
 	KV_SNAPSHOT_OFFSET_MAGIC = 0,

@@ -11,6 +11,7 @@
 #include "common/base/bytes.h"
 #include "common/base/entry.h"
 #include "common/base/hash.h"
+#include "kv/format/extended_app_table.h"
 #include "kv/store/anchor.h"
 #include "kv/store/snapshots/snapshot_format.h"
 #include "kv/store/state.h"
@@ -56,8 +57,8 @@ struct kv_store_loader {
 	struct due_list {
 		struct kv_due *due;
 		size_t n, capacity;
-	} deadlines, leased;		    /* the keys that have a TTL, and the keys that have a lease */
-	uint8_t buf[KV_APP_TABLE_SIZE_MAX]; /* The table is the largest part, except for records and results. */
+	} deadlines, leased;			/* the keys that have a TTL, and the keys that have a lease */
+	uint8_t buf[KV_EXTENDED_APPS_SIZE_MAX]; /* The table is the largest part, except for records and results. */
 };
 
 const char *kv_load_result_name(int result)
@@ -93,7 +94,7 @@ bool kv_snapshot_is_unused(const uint8_t *bytes, size_t size)
 	/* Even one application makes the stream longer than that of a new store. */
 	return size >= KV_SNAPSHOT_HEADER_SIZE && get_le64(bytes + KV_SNAPSHOT_OFFSET_KEYS) == 0 &&
 	       get_le32(bytes + KV_SNAPSHOT_OFFSET_SESSIONS) == 0 &&
-	       size <= KV_SNAPSHOT_HEADER_SIZE + KV_SNAPSHOT_LEASES_SIZE_ATTRIBUTES + KV_SNAPSHOT_END_SIZE;
+	       size <= KV_SNAPSHOT_HEADER_SIZE + KV_SNAPSHOT_LEASES_SIZE_ATTRIBUTES + KV_EXTENDED_APPS_HEADER_SIZE + KV_SNAPSHOT_END_SIZE;
 }
 
 /* Choosing the next part to read -------------------------------------------------------------------------- */
@@ -145,7 +146,7 @@ static int load_header(struct kv_store_loader *loader)
 	if (memcmp(bytes + KV_SNAPSHOT_OFFSET_MAGIC, KV_SNAPSHOT_MAGIC, strlen(KV_SNAPSHOT_MAGIC)) != 0)
 		return KV_LOAD_MAGIC;
 	uint16_t version = get_le16(bytes + KV_SNAPSHOT_OFFSET_VERSION);
-	if (version < KV_SNAPSHOT_VERSION || version > KV_SNAPSHOT_VERSION_OWNERS)
+	if (version < KV_SNAPSHOT_VERSION || version > KV_SNAPSHOT_VERSION_EXTENDED_APPS)
 		return KV_LOAD_VERSION;
 	if (get_le16(bytes + KV_SNAPSHOT_OFFSET_RESERVED) != 0 || (version < KV_SNAPSHOT_VERSION_TRANSACTIONS && results != 0))
 		return KV_LOAD_RESERVED;
@@ -303,7 +304,7 @@ static int load_extension(struct kv_store_loader *loader)
 	store->deadlines.shift.exists = (flags & KV_SNAPSHOT_FLAG_SHIFT) != 0;
 	store->leases.granted = get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_GRANTED);
 	loader->apps_size = get_le32(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_APPS_SIZE);
-	if (loader->apps_size > KV_APP_TABLE_SIZE_MAX)
+	if (loader->apps_size > KV_EXTENDED_APPS_SIZE_MAX)
 		return KV_LOAD_APPS;
 	if (flags > (KV_SNAPSHOT_FLAG_SHIFT | KV_SNAPSHOT_FLAG_HTTP_CONVERTED) ||
 	    (!store->deadlines.shift.exists && get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_SHIFT) != 0))
@@ -357,9 +358,14 @@ static int load_lease(struct kv_store_loader *loader)
 
 static int load_apps(struct kv_store_loader *loader)
 {
-	if (!kv_app_table_is_valid(loader->buf, loader->apps_size))
+	struct kv_app_table table = {0};
+	bool is_valid = loader->version >= KV_SNAPSHOT_VERSION_EXTENDED_APPS
+				? kv_extended_apps_decode(loader->buf, loader->apps_size, &table)
+				: kv_app_table_decode(loader->buf, loader->apps_size, &table);
+
+	if (!is_valid)
 		return KV_LOAD_APPS;
-	if (!kv_apps_replace(loader->store, loader->buf, loader->apps_size))
+	if (!kv_apps_replace(loader->store, &table))
 		return KV_LOAD_MEMORY;
 	loader->apps_size = 0;
 	expect_next_item(loader);
@@ -465,6 +471,8 @@ static int load_end(struct kv_store_loader *loader)
 		return KV_LOAD_CHECKSUM;
 	if (loader->version == KV_SNAPSHOT_VERSION_OWNERS && loader->store->leases.owners.n == 0)
 		return KV_LOAD_LEASE;
+	if (loader->version == KV_SNAPSHOT_VERSION_EXTENDED_APPS && !kv_app_table_has_extensions(kv_store_apps(loader->store)))
+		return KV_LOAD_APPS;
 	if (loader->live_anchors != kv_leases_live_clients(&loader->store->leases))
 		return KV_LOAD_LEASE;
 	if (get_le64(loader->buf + KV_SNAPSHOT_END_OFFSET_HASH) != kv_store_hash(loader->store))

@@ -60,6 +60,8 @@ struct kv_snapshot_stream *kv_snapshot_stream_free(struct kv_snapshot_stream *st
 
 static uint16_t version_of(const struct kv_snapshot *snapshot)
 {
+	if (snapshot->has_extended_apps)
+		return KV_SNAPSHOT_VERSION_EXTENDED_APPS;
 	if (snapshot->has_lease_owners)
 		return KV_SNAPSHOT_VERSION_OWNERS;
 	if (snapshot->extended)

@@ -184,6 +184,26 @@ bool kv_path_settle(struct kv_path *path)
 	return true;
 }
 
+void kv_tree_seek_rank(struct kv_node *root, uint64_t rank, struct kv_path *ret_path)
+{
+	struct kv_node *node = root;
+
+	raft_assert(root != NULL && rank < root->sum.keys);
+	ret_path->height = root->level + 1U;
+	ret_path->found = true;
+	for (unsigned depth = 0; depth < root->level; depth++) {
+		unsigned slot = 0;
+
+		while (rank >= node->children[slot]->sum.keys)
+			rank -= node->children[slot++]->sum.keys;
+		ret_path->steps[depth].node = node;
+		ret_path->steps[depth].slot = slot;
+		node = node->children[slot];
+	}
+	ret_path->steps[root->level].node = node;
+	ret_path->steps[root->level].slot = (unsigned)rank;
+}
+
 struct kv_sum kv_path_sum_before(const struct kv_path *path)
 {
 	struct kv_sum before = {.keys = 0};

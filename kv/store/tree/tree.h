@@ -48,6 +48,8 @@ const struct kv_record *kv_tree_find(const struct kv_node *root, const uint8_t *
 unsigned kv_tree_child_slot(const struct kv_node *node, const uint8_t *key, size_t key_size);
 
 void kv_tree_seek(struct kv_node *root, const uint8_t *key, size_t key_size, struct kv_path *ret_path);
+/* Positions the path at the record that has `rank` records before it. The tree must have more than `rank` records. */
+void kv_tree_seek_rank(struct kv_node *root, uint64_t rank, struct kv_path *ret_path);
 /* Returns the record at the path, or NULL past the end of a leaf. */
 struct kv_record *kv_path_record(const struct kv_path *path);
 /* Advances the path to the next record. Returns false at the end of the tree. */

@@ -3,6 +3,7 @@
 #
 # The targets of one cluster are those with the same job and the same label "cluster", which may be absent. A target that is down has no
 # metrics, so only its job tells what it is: the name begins with raft-kv, and ends in -bridge, -http or -agent unless the job has members.
+# The port of "raftctl monitor" gives each program such a job, and is itself a target of a job whose name begins with raft-monitor.
 #
 # The rules that a reboot of one host would trigger wait for five minutes.
 
@@ -17,13 +18,24 @@ groups:
           summary: "{{ $labels.instance }} does not respond"
           description: "Run systemctl status 'raft@*' on its host. Three members survive the loss of one, five the loss of two."
 
+      - alert: RaftMonitorDown
+        # The port lists its host's programs, so this is the only alert for a host that was already down when Prometheus started.
+        expr: up{job=~"raft-monitor.*"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The monitoring port {{ $labels.instance }} does not respond, so all programs of its host count as down"
+          description: "Check the host and its firewall. If it runs, see systemctl status raft-monitor.socket raft-monitor.service there."
+
       - alert: RaftNoLeader
-        # A member that is down counts as 0. So does a member whose disk hangs, because it keeps naming a leader that has died.
+        # A member that is down counts as 0. So does a member whose disk hangs, because it keeps naming a leader that has died. If no
+        # monitoring port of a cluster responds, Prometheus may not even know its members.
         expr: >-
           max by (job, cluster) (
             (raftkv_has_leader unless on (job, cluster, instance) raftkv_alarm{alarm="disk_stalled"} == 1)
             or 0 * up{job=~"raft-kv.*", job!~".*-(bridge|http|agent)"}
           ) == 0
+          or on (cluster) (max by (cluster) (up{job=~"raft-monitor.*"}) == 0 unless on (cluster) raftkv_has_leader)
           or on () absent(raftkv_has_leader)
         for: 30s
         labels: {severity: critical}

@@ -1,5 +1,7 @@
-# This Prometheus configuration monitors a raft-kv cluster of three hosts. "Monitor with Prometheus" in raft-kv-monitoring(7) opens the
-# ports. Replace the addresses and the cluster's name, and delete the jobs of programs that you do not use.
+# This Prometheus configuration monitors a raft-kv cluster of three hosts through a port for each program, as "A port for each program" in
+# raft-kv-metrics(7) describes. Replace the addresses and the cluster's name, and delete the jobs of programs that you do not use.
+#
+# "raftctl monitor" is simpler: it opens one port for each host, and prints a configuration that replaces this one.
 #
 # The alerting rules rely on the names of the jobs. All targets are static, because a target that vanishes from service discovery raises no
 # alert.

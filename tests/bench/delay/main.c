@@ -1,7 +1,7 @@
 /*
- * raft-delay MICROSECONDS FD...: the network between the hosts of tests/e2e/lib/namespaces/hosts.py. Each FD is the TUN device of one host.
- * The last byte of a host's address is its position among the arguments, from 1. Every IPv4 packet reaches its destination after the delay,
- * in order.
+ * raft-delay [-d HOST] MICROSECONDS FD...: the network between the hosts of tests/e2e/lib/namespaces/hosts.py. Each FD is the TUN device of
+ * one host. The last byte of a host's address is its position among the FDs, from 1. Every IPv4 packet reaches its destination after the
+ * delay, in order. With -d, only that host is distant, and the packets between the other hosts are forwarded at once.
  *
  * netem would do the same, but not every kernel has it.
  */
@@ -11,6 +11,7 @@
 #include <netinet/ip.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -37,6 +38,7 @@ struct packet {
 struct network {
 	struct pollfd hosts[HOSTS_MAX];
 	unsigned n_hosts;
+	unsigned distant_host; /* 0 if all hosts are distant from each other */
 	int64_t delay_ns;
 	STAILQ_HEAD(, packet) in_flight; /* the queue needs no limit, because TCP's windows bound it */
 };
@@ -48,16 +50,27 @@ static int64_t now_ns(void)
 	return now.tv_sec * NS_PER_S + now.tv_nsec;
 }
 
-static void receive(struct network *network, int fd)
+static void forward(int fd, const uint8_t *bytes, size_t size)
+{
+	if (write(fd, bytes, size) < 0)
+		err(1, "write");
+}
+
+static void receive(struct network *network, unsigned source)
 {
 	static uint8_t bytes[HEADER_SIZE + IP_MAXPACKET];
-	ssize_t size = read(fd, bytes, sizeof bytes);
+	ssize_t size = read(network->hosts[source - 1].fd, bytes, sizeof bytes);
 	if (size < 0)
 		err(1, "read");
 	unsigned destination = bytes[DESTINATION_OFFSET];
 	if ((size_t)size <= DESTINATION_OFFSET || bytes[HEADER_SIZE] >> 4 != IPVERSION || destination == 0 ||
 	    destination > network->n_hosts)
 		return;
+	bool is_delayed = network->distant_host == 0 || network->distant_host == source || network->distant_host == destination;
+	if (!is_delayed) {
+		forward(network->hosts[destination - 1].fd, bytes, (size_t)size);
+		return;
+	}
 	struct packet *packet = malloc(sizeof *packet + (size_t)size);
 	if (packet == NULL)
 		err(1, "malloc");
@@ -77,8 +90,7 @@ static int64_t deliver(struct network *network)
 		int64_t left_ns = packet->due_ns - now_ns();
 		if (left_ns > 0)
 			return left_ns;
-		if (write(packet->destination_fd, packet->bytes, packet->size) < 0)
-			err(1, "write");
+		forward(packet->destination_fd, packet->bytes, packet->size);
 		STAILQ_REMOVE_HEAD(&network->in_flight, link);
 		free(packet);
 	}
@@ -88,10 +100,14 @@ static int64_t deliver(struct network *network)
 int main(int argc, char **argv)
 {
 	static struct network network;
-	if (argc < 3 || argc > 2 + HOSTS_MAX)
-		errx(64, "usage: raft-delay MICROSECONDS FD...");
-	network.delay_ns = strtol(argv[1], NULL, 10) * 1000;
-	for (int k = 2; k < argc; k++)
+	int option;
+	while ((option = getopt(argc, argv, "d:")) == 'd')
+		network.distant_host = (unsigned)strtoul(optarg, NULL, 10);
+	int n_fds = argc - optind - 1;
+	if (option != -1 || n_fds < 1 || n_fds > HOSTS_MAX)
+		errx(64, "usage: raft-delay [-d HOST] MICROSECONDS FD...");
+	network.delay_ns = strtol(argv[optind], NULL, 10) * 1000;
+	for (int k = optind + 1; k < argc; k++)
 		network.hosts[network.n_hosts++] = (struct pollfd){.fd = (int)strtol(argv[k], NULL, 10), .events = POLLIN};
 	STAILQ_INIT(&network.in_flight);
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -103,6 +119,6 @@ int main(int argc, char **argv)
 			err(1, "ppoll");
 		for (unsigned k = 0; k < network.n_hosts; k++)
 			if (network.hosts[k].revents != 0)
-				receive(&network, network.hosts[k].fd);
+				receive(&network, k + 1);
 	}
 }

@@ -9,7 +9,7 @@ import time
 
 import pytest
 import zmtp
-from operating.applications import UID, AppCluster, app, listed
+from operating.applications import UID, AppCluster, app, fails, listed
 from operating.exports import state
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
 from deadline import DEADLINE_S
@@ -21,11 +21,6 @@ from scrape import Metrics, exchange
 
 LARGE = b"v" * 100_000
 REQUEST_APP_TABLE = 44
-
-
-def fails(cluster, code, text, *words):
-    result = cluster.raftctl(*words)
-    assert result.returncode == code and text in result.stderr.decode(), result
 
 
 def expect_quota(cluster):
@@ -98,7 +93,8 @@ def test_app_commands_can_be_repeated_and_run_in_parallel(env):
         for option, values in {"--quota": ("64MB", "1KiB"), "--prefix": ("", "a/*", "a\r", "p" * 256), "--access": ("ro",), "--connections": (0,)}.items():
             for value in values:
                 fails(cluster, 2, f"{option} must be", "app", "add", "new", option, value)
-        expected = {"name": "billing", "prefix": "billing/", "access": "read", "quota": 2**20, "connections_max": 5, "keys": 0, "bytes": 0, "connections": 0, "grants": []}
+        expected = {"name": "billing", "prefix": "billing/", "access": "read", "quota": 2**20, "connections_max": 5, "keys": 0, "bytes": 0, "connections": 0, "grants": [],
+                    "cache": None, **dict.fromkeys(f"cache_{name}" for name in ("keys", "bytes", "hits", "misses", "evictions")), "passwords": 0}
         assert listed(cluster) == {"billing": expected}
 
         fails(cluster, 0, "shares keys with billing", "app", "add", "everything", "--prefix", "*")

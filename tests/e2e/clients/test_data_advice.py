@@ -14,9 +14,6 @@ from gateway import Gateway
 from injection.slow_disk import SlowDisks
 from kvclient import ask_all
 from operating.exports import FAILED, NEGATIVE, b64, ctl, load, put, snapshot, start, state
-from resp import Connection
-from system_python import PYTHON
-from third_party.redis_server import RedisServer
 
 pytestmark = pytest.mark.expensive
 LEASES_MAX = 32768
@@ -76,7 +73,7 @@ def test_too_many_leases(cluster, client):
     write_many(cluster, b"lease grant l/%d 1h", LEASES_MAX)
     assert client.ask("lease", "grant", "new", "1h")[0] == b"ERR"
     name = re.search(r"l/\d+", ctl(cluster, "lease", "list").stdout.decode())[0]
-    ctl(cluster, *re.search(r"`raftctl (lease \w+) NAME`", manual.section("locks-and-watches", "Find and break a lock"))[1].split(), name)
+    ctl(cluster, *re.search(r"`raftctl (lease \w+) NAME`", manual.section("locks", "Find and break a lock"))[1].split(), name)
     assert client.ask("lease", "grant", "new", "1h")[0] != b"ERR"
 
 
@@ -137,17 +134,3 @@ def test_a_declined_delete_beyond_the_prefix(cluster, tmp_path):
         assert b"give --delete the same prefix" in b"".join(iter(screen.readline, b"END\r\n"))
     ctl(cluster, *words, "p/")
     assert state(cluster) == {b"p-dev/a": b"1", b"p/a": b"2"}
-
-
-@pytest.mark.cluster(n_members=1, sockets={"cache": {"prefix": "cache/", "path": "{dir}/cache.sock"}})
-def test_a_second_redis_database(cluster):
-    """The manual's option copies the database below the socket's prefix, and leaves a key of the same name alone."""
-    start(cluster).close()
-    put(cluster, "key", "0")
-    option = re.search(r"`(--\w+) /run/raft/shop-cache.sock`", (manual.ROOT / "docs/redis.md").read_text(encoding="utf-8"))[1]
-    with RedisServer("--databases", "2") as redis, Connection(redis.socket) as old:
-        old.ask("SELECT", "1")
-        old.ask("SET", "key", "1")
-        subprocess.run([PYTHON, manual.ROOT / "packaging/examples/copy-from-redis/copy-from-redis", option, f"{cluster.dir}/cache.sock",
-                        f"unix://{redis.socket}?db=1"], timeout=DEADLINE_S, check=True)
-    assert state(cluster) == {b"key": b"0", b"cache/key": b"1"}

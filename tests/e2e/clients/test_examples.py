@@ -10,11 +10,11 @@ from kvclient import Connection
 from system_python import PYTHON
 
 # These requests take no arguments, so the manual describes only their replies.
-WITHOUT_EXAMPLE = {"apps", "generation", "help", "status", "health", "ping", "quit", "whoami"}
+WITHOUT_EXAMPLE = {"apps", "diagnose", "generation", "help", "status", "health", "ping", "quit", "whoami"}
 
 
 def protocol():
-    return manual.page("line-protocol") + manual.page("locks-and-watches") + manual.page("leases")
+    return "".join(map(manual.page, ("line-protocol", "locks", "locks-and-watches", "leases")))
 
 
 def examples():

@@ -179,7 +179,7 @@ def test_flush_is_allowed_for_each_socket(env):
             assert answers(everything, "scan", "-k", b"") == ["KEY a", "KEY billing/a", "KEY other/a", "OK"]
             with RedisClient(f"{cluster.dir}/other.sock") as other, RedisClient(cluster.socket) as main:
                 if everywhere == "no":
-                    assert b"[socket other]" in other.command("FLUSHDB") and b"[bridge]" in main.command("FLUSHDB")
+                    assert b"[socket other]" in other.command("FLUSHDB") and b"all keys of the cluster" in main.command("FLUSHDB")
                     continue
                 assert other.command("FLUSHDB") == b"OK"
                 assert answers(everything, "scan", "-k", b"") == ["KEY a", "KEY billing/a", "OK"]

@@ -392,7 +392,7 @@ def test_raftctl_shows_leases_and_breaks_locks(env):
             wait_gone(client, "piped")
             for arguments in ("lease", "show", "l"), ("lease", "show", "locks/report"), ("put", "-l", "l", "k", "v"):
                 assert run(*arguments).returncode == 1
-        command = manual.block("locks-and-watches", "Find and break a lock", "raftctl txn")
+        command = manual.block("locks", "Find and break a lock", "raftctl txn")
         done(cluster.raftctl(*command.replace("932", str(token)).split()[1:]))
         expect(client, None, "ERR lost .*")
         gateway = Gateway(cluster)

@@ -21,7 +21,7 @@ def test_first_requests(cluster):
 def test_a_job_writes_with_its_fencing_token(cluster, client):
     """The script of the manual writes its key while `raftctl lock` runs it, and the lock is free afterwards."""
     wait_for_leases(cluster)
-    script, command = manual.blocks(manual.section("locks-and-watches", "Run a command under a lock"))
+    script, command = manual.blocks(manual.section("locks", "Run a command under a lock"))
     job = pathlib.Path(cluster.dir, "make-report")
     job.write_text(script + "\n", encoding="utf-8")
     job.chmod(0o755)
@@ -32,7 +32,7 @@ def test_a_job_writes_with_its_fencing_token(cluster, client):
 def test_find_and_break_a_lock(cluster, client):
     """The list shows a lock of each kind. The command that breaks a lock works once, and fails when the token is out of date."""
     wait_for_leases(cluster)
-    listing, breaking = manual.blocks(manual.section("locks-and-watches", "Find and break a lock"))
+    listing, breaking = manual.blocks(manual.section("locks", "Find and break a lock"))
     gateway = Gateway(cluster)
     assert gateway.put(f"service/db/leader?acquire={gateway.session(TTL='25s')}")
     words_ok(client.ask("lease grant leases/host7-09af 50s"))

@@ -231,6 +231,39 @@ def test_warnings_of_rolling(host):
     assert warnings("reloaded") == warnings("reloaded", "--rolling", "--restart") == warnings("forked", "--rolling") == ""
 
 
+def test_only_some_hosts_roll(hosts):
+    """`connect` and its list name the host that lacks --rolling, until it has the option. A host of 1.0 does not tell, and is not named."""
+    member, other = hosts
+    connect, lacks = "raftctl connect half half/ --restart", f"warning: half.service on {other.name} gets each change of half/ at once"
+    put(member, "half/", {"a": "1"})
+    for host in hosts:
+        add_service(host, "half")
+        assert "at once" not in host.terminal(connect)
+        wait_listed(member, host, "half", "", up_to_date=True)
+    assert lacks in member.terminal(f"{connect} --rolling")
+    eventually(lambda: lacks in other.run("raftctl", "connect", "--list", "half/", check=False).stderr, "the list to warn")
+    assert "at once" not in other.terminal(f"{connect} --rolling")
+    old = ".raft-http/sync/hosts/old/1/half.service"
+    member.raftctl("put", old, "prefix half/ hash 1 up_to_date 1 status fine")
+    eventually(lambda: "at once" not in member.run("raftctl", "connect", "--list", "half/", check=False).stderr, "the warning to end")
+    member.raftctl("delete", old)
+    assert lacks in other.terminal(connect)
+    for host in hosts:
+        host.raftctl("disconnect", "half")
+
+
+def test_an_interrupted_check_leaves_sync_running(host):
+    """Ctrl-C during the check of changed options ends `connect`, and the service goes on getting changes."""
+    add_service(host, "patient")
+    put(host, "patient/", {"MODE": "old"})
+    host.systemctl("start", "patient")
+    connect = "raftctl connect patient patient/ --format env"
+    host.shell(connect)
+    host.terminal(f"""env --default-signal=INT bash -c 'exec {connect} --check "kill -INT $$; sleep 600"' || exit""", status=130)
+    put(host, "patient/", {"MODE": "new"})
+    wait_variable(host, "patient", "MODE", "new")
+
+
 def test_a_repetition_restarts_only_for_a_change(host):
     """Options that do not change what the service gets restart nothing, and leave a waiting change to the turn."""
     add_service(host, "again", "ExecReload=true")
@@ -423,7 +456,7 @@ def test_postgresql(host):
 
 def test_a_check_of_variables(host):
     """The manual's check rejects a variable that would stop HAProxy, and connect warns of a check that cannot."""
-    connect = manual.commands("configuration", "Check variables, or check in a unit or a container")[0]
+    connect = manual.commands("sync", "Check variables, or check in a unit or a container")[0]
     host.path("/etc/haproxy/haproxy.cfg").write_text('defaults\n timeout client 5s\nfrontend shop\n bind "127.0.0.1:${PORT-8000}"\n')
     put(host, "lb/", {"PORT": "8081"})
     assert "set -a" in host.shell(connect.replace("set -a; . $RAFT_SYNC_DIR/env; ", "") + " 2>&1").partition("opened none of the new files")[2]
@@ -434,7 +467,7 @@ def test_a_check_of_variables(host):
 
 def test_a_check_in_a_unit(host):
     """The manual's check in a unit rejects a wrong file, and accepts its correction. One that tests the old files is reported."""
-    connect = manual.commands("configuration", "Check variables, or check in a unit or a container")[1].replace("connect nginx web/", "connect proxy proxy/")
+    connect = manual.commands("sync", "Check variables, or check in a unit or a container")[1].replace("connect nginx web/", "connect proxy proxy/")
     add_service(host, "proxy")
     put(host, "proxy/", {"nginx.conf": "events {}"})
     assert "warning" not in host.shell(f"{connect} 2>&1")

@@ -32,7 +32,8 @@ def upgrade(service):
 
 
 @pytest.mark.parametrize("version, kind", [*(pytest.param("0.8.0", kind, marks=pytest.mark.expensive) for kind in ("plain", "command")),
-                                           ("0.9.0", "plain"), ("0.9.0", "rolling"), ("0.10.0", "rolling")])
+                                           *(pytest.param("0.9.0", kind, marks=pytest.mark.expensive) for kind in ("plain", "rolling")),
+                                           ("0.10.0", "rolling"), ("1.0.0", "plain"), ("1.0.0", "rolling")])
 @overlapping("upgraded", SYSTEMS)
 def test_an_upgrade(host, name, version, kind):
     """The upgrade does not restart a connected service, and the next change reaches it."""

@@ -1,4 +1,4 @@
-"""The section "Discovery during failures" of docs/discovery.md: healthy services stay in DNS, and a host that leaves or dies goes."""
+"""The section "Discovery during failures" of docs/guides/discovery.md: healthy services stay in DNS, and a host that leaves or dies goes."""
 
 import concurrent.futures
 import contextlib
@@ -13,6 +13,7 @@ import pytest
 import scrape
 from agent import CATALOG, Agent
 from cluster import free_ports, wait_for, words_ok
+from operating.full_store import use_up_reserve
 
 pytestmark = pytest.mark.cluster(n_members=1, bridge={"redis_flush": "yes"}, patient=False)
 ONE, TWO = "127.0.0.1", "127.0.0.2"
@@ -214,10 +215,12 @@ def test_flush_with_a_slow_host(cluster, hosts):
 
 
 def fill_store(client):
+    """Uses up the reserve too, because the agents would otherwise publish from it."""
     size = 0
     for bit in reversed(range(20)):
         if client.ask("put", b"filler", b"x" * (size + 2**bit))[0] == b"OK":
             size += 2**bit
+    use_up_reserve(client)
 
 
 @pytest.mark.cluster(n_members=1, raft={"store_max": "1MiB"})

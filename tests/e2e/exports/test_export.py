@@ -150,7 +150,9 @@ def test_history_after_compaction(env):
         assert b"reaches back to revision %d;" % oldest in ctl(cluster, "status", config=elsewhere).stdout
         reach = json.loads(ctl(cluster, "status", "--json").stdout)["history"]
         assert reach["oldest_time_ms"] and reach.items() < json.loads(ctl(cluster, "history", "--json", "cfg/a").stdout).items()
-        assert b"s," + ctl(cluster, "history", "cfg/a").stderr.split(b"reaches back")[1] in ctl(cluster, "status").stdout
+        assert b"s," + ctl(cluster, "history", "cfg/a").stderr.splitlines()[0].split(b"reaches back")[1] in ctl(cluster, "status").stdout
+        for said in ctl(cluster, "history", "cfg/a").stderr, ctl(cluster, "export", "--at", 1, "cfg/", code=NEGATIVE).stderr:
+            assert all(way_out in said for way_out in (b"--id N", b"--backup FILE", b"snapshot_log_size", b"export after each change"))
         assert b"on the host of a running member" in ctl(cluster, "history", "cfg/a", config=elsewhere, code=FAILED).stderr
         for options, config in (([], None), (["--backup", backup], elsewhere)):
             result = ctl(cluster, "history", *options, "cfg/a", config=config)

@@ -1,4 +1,4 @@
-"""Runs the procedures of docs/export.md as printed, and compares their output with the page."""
+"""Runs the procedures of docs/reference/export.md as printed, and compares their output with the page."""
 
 import json
 import re

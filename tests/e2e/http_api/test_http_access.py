@@ -35,10 +35,6 @@ def descriptors(process):
     return len(os.listdir(f"/proc/{process.pid}/fd"))
 
 
-def gauge(http, name):
-    return int(re.search(rf"\nraftkv_http_{name} (\d+)\n", http.request("GET", "/metrics").body.decode())[1])
-
-
 @pytest.mark.quick
 @pytest.mark.cluster(n_members=1)
 def test_http_access(cluster, gateway):
@@ -150,7 +146,7 @@ def test_http_connection_limits(env):
         indexes = [http.read(str(k)).index for k in range(11)]
         at_rest = descriptors(http.process)
         waiting = [http.send("GET", f"/v1/kv/{k}?index={indexes[k]}") for k in range(10)]  # A locked key needs two watches.
-        wait_for(lambda: gauge(http, "watches") == 20, "the watches")
+        wait_for(lambda: http.gauge("watches") == 20, "the watches")
         reply = http.read(f"10?index={indexes[10]}")
         assert reply.status == 429 and b"blocking queries" in reply.body, reply
         idle = [socket.create_connection(("127.0.0.1", http.port), timeout=DEADLINE_S) for _ in range(32)]
@@ -158,7 +154,7 @@ def test_http_connection_limits(env):
         for connection in idle + [pending.connection for pending in waiting]:
             connection.close()
         wait_for(lambda: descriptors(http.process) <= at_rest + LAZY_LINKS, "connections and watches to end")
-        wait_for(lambda: gauge(http, "watches") == 0 and gauge(http, "connections") == 1, "the gateway to forget them")
+        wait_for(lambda: http.gauge("watches") == 0 and http.gauge("connections") == 1, "the gateway to forget them")
         assert http.read(f"10?index={indexes[10]}&wait=1ms").status == 200
 
 
@@ -188,7 +184,8 @@ def test_http_many_queries_and_memory(env):
 
         def fill(*request):
             """Repeats the request without reading the replies, until it is rejected. Small requests still work then."""
-            for _ in range(60):
+            for k in range(60):
+                words_ok(client.ask("put", b"big/1-changed", b"%d" % k))  # Equal lists would share the memory of one reply.
                 unread.append(http.send(*request))
                 if unread[-1].connection.sock.recv(12, socket.MSG_PEEK) != b"HTTP/1.1 200":
                     break

@@ -1,4 +1,4 @@
-"""Runs the curl commands of docs/http.md, and compares the replies with those that the page shows."""
+"""Runs the curl commands of docs/guides/http.md, and compares the replies with those that the page shows."""
 
 import manual
 import pytest

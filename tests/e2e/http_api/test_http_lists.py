@@ -1,46 +1,14 @@
 """Lists of raft-http that need several pages."""
 
-import contextlib
 import itertools
 import json
 import random
-import socket
-import threading
 import urllib.parse
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
 from gateway import ENCODINGS, SIDE_KEYS, Gateway, operation, value_of
-
-
-class Relay:
-    """Connects a gateway to the bridge. It calls `before_page` before each page of keys, and counts the bytes of the replies."""
-
-    def __init__(self, cluster):
-        self.path, self.before_page, self.received = f"{cluster.dir}/relay.sock", lambda: None, 0
-        listener = socket.create_server(self.path, family=socket.AF_UNIX)
-        threading.Thread(target=self.accept, args=(listener, cluster.socket), daemon=True).start()
-
-    def accept(self, listener, path):
-        while True:
-            gateway, bridge = listener.accept()[0], socket.socket(socket.AF_UNIX)
-            bridge.connect(path)
-            for direction in (self.pass_requests, self.pass_replies):
-                threading.Thread(target=direction, args=(gateway, bridge), daemon=True).start()
-
-    def pass_requests(self, gateway, bridge):
-        with contextlib.suppress(OSError), gateway, bridge, gateway.makefile("rb") as requests:
-            for request in requests:
-                if request.startswith((b"scan ", b"range ")):
-                    self.before_page()
-                bridge.sendall(request)
-            bridge.shutdown(socket.SHUT_RDWR)
-
-    def pass_replies(self, gateway, bridge):
-        with contextlib.suppress(OSError):
-            while data := bridge.recv(1 << 16):
-                self.received += len(data)
-                gateway.sendall(data)
+from injection.interceptor import Relay
 
 
 def fill(client, keys):
@@ -114,8 +82,8 @@ def test_http_lists_under_writes(env, raft):
             history[reply.json()["Results"][0]["KV"]["ModifyIndex"]] = sorted(state.items())
 
         relay.before_page = change
-        for _ in range(3):
-            reply = http.read("p/?recurse")
+        for prefix in ("p/", "p", ""):  # The gateway would not scan the same prefix again.
+            reply = http.read(f"{prefix}?recurse")
             listed = [(entry["Key"], (value_of(entry), entry["Flags"], entry.get("Session"))) for entry in reply.json()]
             is_exact = listed == history[max(index for index in history if index <= reply.index)]
             assert is_exact, [(key, value[:9], *rest) for key, (value, *rest) in listed]

@@ -62,6 +62,6 @@ def test_one_url_fails_over(cluster, gateway):
 
 def test_recipes_share_no_port():
     """The gateways and proxies of the manual can all listen on one host."""
-    text = "".join(page.read_text(encoding="utf-8") for page in (manual.ROOT / "docs").glob("*.md"))
+    text = "".join(map(manual.page, manual.PAGES))
     listeners = set(re.findall(r"(?m)^\s*(listen |bind \S*:|ListenStream=\S*:|raftctl app http \w+ )(\d+)\b", text))
     assert len({port for _, port in listeners} - {"8500", "8600"}) == len(listeners) >= 3, listeners

@@ -3,7 +3,7 @@
 import pytest
 from booted.connected_services import eventually
 from booted.installed_package import package, upload
-from booted.service_hosts import ServiceHosts, form_cluster
+from booted.service_hosts import ServiceHosts
 from operating.releases import release_debs
 from prerequisites import prepared
 
@@ -25,6 +25,14 @@ def replace_package(host, command, path):
     eventually(host.writes, "a write")
 
 
+def form_pinned_cluster(host):
+    """The rollbacks of these tests need the feature level of 0.9 and 0.11."""
+    host.raftctl("init", "--name", "shop", host.address)
+    host.write_config(host.read_config().replace("[raft]\n", "[raft]\nfeature_level_max = 9\n"))
+    host.systemctl("enable", "--now", "raft@1", "raft-bridge.socket")
+    eventually(host.writes, "a write")
+
+
 def expect_purged(host):
     host.run("dpkg", "--purge", "raft-kv")
     assert not host.path("/etc/raft").exists(), list(host.path("/etc/raft").iterdir())
@@ -35,7 +43,7 @@ def test_an_upgraded_host_keeps_its_file(version):
     """raft.conf was a conffile. It stays through the upgrade, a reinstallation, a rollback and a second upgrade, and a purge deletes it."""
     with ServiceHosts() as hosts:
         (host,) = hosts.add(1, debs=[old_package(version)])
-        form_cluster([host])
+        form_pinned_cluster(host)
         for deb in (package(), package(), old_package(version), package()):
             replace_package(host, APT, deb)
         expect_purged(host)
@@ -46,7 +54,7 @@ def test_a_new_host_gets_the_packaged_file():
     with ServiceHosts() as hosts:
         (host,) = hosts.add(1, debs=[package()])
         assert host.read_config() == host.path("/usr/share/raft-kv/raft.conf").read_text()
-        form_cluster([host])
+        form_pinned_cluster(host)
         host.run("dpkg", "--remove", "raft-kv")
         replace_package(host, APT, package())
         before = host.read_config()
@@ -54,6 +62,9 @@ def test_a_new_host_gets_the_packaged_file():
         host.shell(f"{APT} -o Dpkg::Options::=--force-confold /root/{old_package('0.11.0').name} </dev/null")
         assert host.read_config() == before
         replace_package(host, APT, package())
+        host.path("/etc/raft/raft.conf").unlink()
+        assert "raft.conf was missing" in host.terminal("dpkg-reconfigure raft-kv")
+        assert "raft.conf was missing" not in host.terminal("dpkg-reconfigure raft-kv")
         expect_purged(host)
 
 
@@ -64,6 +75,6 @@ def test_the_rpm_keeps_the_file():
         (host,) = hosts.add(1, debs=[])
         upload(host, old)
         host.run("rpm", "--install", "--nodeps", f"/root/{old.name}")
-        form_cluster([host])
+        form_pinned_cluster(host)
         for rpm in (new, old):
             replace_package(host, "rpm --upgrade --oldpackage --nodeps", rpm)

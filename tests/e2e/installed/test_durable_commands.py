@@ -41,6 +41,7 @@ COMMANDS = [
     "app revoke billing nobody",
     "app grant billing shop.service",
     "app revoke billing shop.service",
+    "app password billing /srv/billing.password",
     "app token billing",
     "app http billing 8510",
     "app http billing off",

@@ -10,7 +10,7 @@ import subprocess
 import pytest
 from exit_statuses.site import Run, Site
 from exit_statuses.states import ADVERSE_STATES
-from exit_statuses.table import PARTS, POINTERS, Row
+from exit_statuses.table import APPLICATIONS, PARTS, POINTERS, Row
 from prerequisites import ROOT
 
 ADVERSE_CASES = [(part, state) for part in PARTS for state in ADVERSE_STATES if part not in state.omitted_parts]
@@ -110,6 +110,8 @@ def test_a_repetition_finishes_an_interrupted_command(env, site, part):
             run.execute_until(step)
             n_killed += run.status == -signal.SIGKILL
             problems += repeat(run, f"after a kill at step {step} of {n_steps}")
+        if row in APPLICATIONS:  # Each run adds an application, and a cluster has at most 64.
+            complete.must(site.host, "remove_applications")
     assert n_killed > 0
     report(env, site, problems, f"{len(PARTS[part])} rows, {n_killed} interruptions")
 

@@ -10,7 +10,8 @@ from booted.interruptions import interrupt
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import lifetime, shared
 from cluster import wait_for
-from system_python import PYTHON
+from deadline import DEADLINE_S
+from shown_output import expect_shown
 
 pytestmark = pytest.mark.xdist_group("grants")
 UNITS = "/etc/systemd/system"
@@ -152,7 +153,7 @@ def test_the_list_of_grants(host):
 
 def test_a_container_through_a_restart_of_the_socket(host):
     """The recipe admits a process that cannot change its groups, also after raft-app.socket has restarted. systemd stands in for Docker."""
-    [recipe] = manual.blocks(manual.section("applications", "Run an application in a container"))
+    recipe = manual.block("applications", "Run an application in a container", "--user")
     words = host.shell(f'docker() {{ echo "$@"; }}\n{recipe}')
     pattern = r"run --user ([1-9]\d*):(\d+) --cap-drop ALL --security-opt no-new-privileges -v (\S+) IMAGE\n"
     user, group, mount = re.fullmatch(pattern, words).groups()
@@ -166,22 +167,15 @@ def test_a_container_through_a_restart_of_the_socket(host):
     assert host.raftctl("get", "billing/from") == "container"
 
 
-def test_django_clears_only_its_cache(host):
-    """With the socket and the settings of "Clear a cache", django-redis keeps its session, its lock and its configuration. The cache has
-    a quota."""
-    quota, commands, settings = manual.blocks(manual.section("redis", "Clear a cache"))
-    host.shell(f"raftctl app add site; raftctl app grant site www-data; raftctl put site/config/PASSWORD kept\n{quota}\n{commands}")
-    uid, *gids = host.shell("id -u www-data; id -G www-data").split()
-    # The booted host has no Django, so the program runs outside, as that host's user and in the folder of its sockets.
-    as_user = ["setpriv", f"--reuid={uid}", f"--regid={gids[0]}", f"--groups={','.join(gids)}"]
-    program = (manual.ROOT / "tests/redis/clients/django_clear.py").read_text(encoding="utf-8")
-    command = [*as_user, PYTHON, "-I", "-c", program, settings.replace("/run/raft/", "/proc/self/cwd/")]
-    subprocess.run(command, cwd=host.path("/run/raft"), timeout=120, check=True)
-    assert host.raftctl("get", "site/config/PASSWORD") == "kept"
-    host.raftctl("app", "set", "shop-cache", "--quota", "64KiB")
-    large_entry = "head -c 100000 /dev/zero | raftctl --socket /run/raft/shop-cache.sock put page -"
-    assert "quota" in host.shell(f"! {large_entry} 2>&1")
-    app(host, "revoke", "site", "www-data")
+def test_a_web_site_gets_its_address(host):
+    """The three commands of "Move a web site" print what the manual shows. Its check then writes a key of the application through the port."""
+    commands, check, *_ = manual.blocks(manual.section("web-site", "Move a web site"))
+    expect_shown("redis-site-ready", host.terminal(f"cd /root\n{commands}"))
+    # The booted host has no redis-cli, so the check runs outside, in that host's network and folder.
+    in_network = ["nsenter", "--net", "--target", str(host.pid)]
+    expect_shown("redis-site-checked", subprocess.check_output([*in_network, "sh", "-ec", check], cwd=host.path("/root"), text=True, timeout=DEADLINE_S))
+    assert host.raftctl("get", "shop/greeting") == "hello"
+    app(host, "listen", "off")
 
 
 def test_clients_stop_before_their_gateway(host):
@@ -201,3 +195,28 @@ def test_clients_stop_before_their_gateway(host):
     wait_for(host.writes, "the cluster")
     assert host.raftctl("get", "billing/granted") == host.raftctl("get", "ordered") == "stopped"
     assert "a copy of the gateway's token stays valid" in app(host, "revoke", "billing", "granted.service")
+
+
+def test_the_versions_of_a_prefix_survive_a_busy_cache(host):
+    """Follows "Keep the versions of a prefix". Between the changes, a cache writes enough to end the history."""
+    unit, enable = manual.blocks(manual.section("export", "Keep the versions of a prefix"))
+    host.path(f"{UNITS}/config-versions.service").write_text(unit + "\n", encoding="ascii")
+    host.shell(f"raftctl app add busy --cache 2MiB; head -c 1000000 /dev/zero >/root/page; {enable}")
+    revision = host.raftctl("put", "config/mode", "good").split()[1]
+
+    def saved_with(text):
+        return [path for path in sorted(host.path("/var/lib/config-versions").glob("*.txt")) if text in path.read_text(encoding="utf-8")]
+
+    def has_lost_history():
+        host.shell("for k in $(seq 10); do raftctl put .raft-http/db/busy/@1/$k - </root/page; done; raftctl snapshot --id 1")
+        return "reaches back only" in host.run("raftctl", "export", "--at", revision, "config/", check=False).stderr
+
+    try:
+        wait_for(lambda: saved_with("config/mode good"), "the first version")
+        host.raftctl("txn", "put", "config/mode", "bad", "put", "config/extra", "1")
+        wait_for(has_lost_history, "the end of the history")
+        wait_for(lambda: saved_with("config/mode bad"), "the second version")
+        host.raftctl("import", "--delete", "config/", f"/var/lib/config-versions/{saved_with('config/mode good')[0].name}")
+        assert host.raftctl("get", "config/mode") == "good" and "extra" not in host.raftctl("scan", "config/")
+    finally:
+        host.systemctl("disable", "--now", "config-versions")

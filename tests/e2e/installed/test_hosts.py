@@ -50,7 +50,7 @@ def test_power_cut_and_late_addresses():
 
 @shows_journals
 def test_new_addresses_for_all_hosts():
-    """All hosts get new addresses as raft-kv-operations(7) describes in "Change the address of a host". The bridges keep running."""
+    """All hosts get new addresses, as "Change the addresses of several hosts at once" in raft-kv-special-setups(7) describes. The bridges keep running."""
     hosts = healthy()
     assert all(host.writes() for host in hosts)
     for host in hosts:

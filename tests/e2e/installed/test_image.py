@@ -1,4 +1,4 @@
-"""Tests the container image of `make image` with podman and runc, both as a single container (docs/getting-started.md) and with compose.yaml.
+"""Tests the container image of `make image` with podman and runc, both as a single container (docs/guides/getting-started.md) and with compose.yaml.
 
 Each test has its own podman instance, with storage in a private tmpfs and an isolated network."""
 
@@ -76,7 +76,7 @@ class Engine:
 
 
 def test_the_two_commands_of_the_manual(env):
-    """The `podman run` command in docs/getting-started.md starts three members and an interactive shell.
+    """The `podman run` command in docs/guides/getting-started.md starts three members and an interactive shell.
     A write survives kill -9 of the leader, and leaving the shell ends the container."""
     command = manual.commands("getting-started", "Run it in a container")[1].removeprefix("podman ")
     with contextlib.ExitStack() as stack:
@@ -115,8 +115,8 @@ def test_without_a_terminal(env):
 
 
 def test_a_container_is_its_own_application(env):
-    """With the command of docs/applications.md, the image's user is billing, although its group has the number of another application."""
-    recipe = manual.block("applications", "Run an application in a container", "docker run")
+    """With the command of docs/guides/applications.md, the image's user is billing, although its group has the number of another application."""
+    recipe = manual.block("applications", "Run an application in a container", "--user")
     with contextlib.ExitStack() as stack:
         engine, cluster = Engine(env, stack), stack.enter_context(AppCluster(env, n_members=1))
         engine.podman("load", "--input", engine.archive)

@@ -58,7 +58,8 @@ def test_pages_are_well_formed():
     markup = re.findall(r".*(?:`|\w\*\*|\]\(|\| ---|^ *##|MANTAG|MANBODY).*", shown, re.M)
     assert not markup, markup
     lines = {line.strip() for line in shown.splitlines()}
-    for name in ("line-protocol", "installation", "recovery", "older-installations", "security", "redis", "http", "library", "raftctl"):
+    for name in ("line-protocol", "installation", "special-setups", "recovery", "older-installations", "security", "redis", "web-site", "http", "library",
+                 "raftctl"):
         lost = [line for block in manual.blocks(manual.page(name)) for line in block.splitlines() if line.strip() not in lines]
         assert not lost, f"{name}: {lost}"
 
@@ -197,7 +198,9 @@ def test_alarms_page():
                                                    "agent on this host: [-]", "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
                                                    "[-]vote", "[-]next start", "cluster: [-]writes", "bridge on this host: [-]stuck",
                                                    "slow_cpu", "slow_disk", "slow_link", "quotas: [!]differ", "quotas: [!]full", "quotas: [!]leases",
-                                                   "upgrade: [!]unfinished", "units on this host: [-]"}, checks | alarms)
+                                                   "upgrade: [!]unfinished", "units on this host: [-]", "bridge on this host: [!]closed port",
+                                                   "bridge on this host: [!]ignored SELECT", "bridge on this host: [!]rejected commands",
+                                                   "backups: [!]none", "cluster: [!]store_max differs", "units on this host: [!]", "leader: [!]distant"}, checks | alarms)
 
 
 class Completion:

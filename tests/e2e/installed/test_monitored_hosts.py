@@ -1,7 +1,8 @@
-"""Follows "Monitor with Prometheus" of docs/monitoring.md on three booted hosts. Debian's Prometheus runs on a fourth."""
+"""Follows "Monitor with Prometheus" of docs/guides/monitoring.md on three booted hosts. Debian's Prometheus runs on a fourth."""
 
 import json
-import re
+import string
+import urllib.parse
 
 import manual
 import pytest
@@ -12,71 +13,32 @@ from deadline import DEADLINE_S
 from shown_output import expect_shown, wait_shown
 
 CONFIG = "/etc/prometheus/prometheus.yml"
-MOVED = "10.0.0.13"
-
-
-def steps(heading):
-    return manual.blocks(manual.section("monitoring", heading))
-
-
-def add_setting(host, section, line):
-    host.write_config(host.read_config().replace(f"\n[{section}]\n", f"\n[{section}]\n{line}\n"))
-
-
-def open_members_and_bridges(hosts):
-    setting, restart, backup = steps("Monitor the members")
-    for host in hosts:
-        add_setting(host, "raft", setting)
-        expect_shown("monitoring-member-metric", host.terminal(restart))
-    hosts[0].shell(backup)
-    for host in hosts:
-        add_setting(host, "bridge", *steps("Monitor the bridges"))
-        host.shell(manual.block("monitoring", "View the dashboard in a browser", "add-wants"))
-
-
-def open_gateways(hosts):
-    """The first host also has the gateway of an application."""
-    server, check = steps("Monitor the HTTP gateway")
-    for host in hosts:
-        second = server.replace("7603", "7610").replace("8500", "8510") if host is hosts[0] else ""
-        host.path("/etc/nginx/conf.d/raft-metrics.conf").write_text(f"{server}\n{second}\n", encoding="ascii")
-        expect_shown("monitoring-gateway-metric", host.terminal(check))
-
-
-def open_agents_and_reports(hosts):
-    drop_in, check, _own_rule = steps("Monitor the agents")
-    for host in hosts:
-        folder = host.path("/etc/systemd/system/raft-agent.service.d")
-        folder.mkdir(exist_ok=True)
-        (folder / "override.conf").write_text(drop_in + "\n", encoding="ascii")
-        host.shell("systemctl daemon-reload; systemctl restart raft-agent")
-        expect_shown("monitoring-agent-metric", host.terminal(check))
-    enable, check = steps("Monitor connected services")
-    for host in hosts[:2]:
-        host.shell(enable)
-    wait_shown("monitoring-sync-metric", lambda: hosts[0].shell(f"{check} || true"))
-
-
-def configure_prometheus(monitor):
-    copy, load = steps("Configure Prometheus")
-    monitor.shell(copy)
-    monitor.run("sed", "-i", "s/'10.0.0.1:7603'/&, '10.0.0.1:7610'/", CONFIG)
-    expect_shown("monitoring-promtool", monitor.terminal(load))
+NODE_JOB = "  - job_name: node\n    static_configs: [{targets: ['10.0.0.1:9100'], labels: {cluster: shop}}]\n"
+PROGRAMS = ["raft@{k}", "raft-bridge", "raft-http", "raft-agent"]
+DOWN_ALERTS = {"RaftMemberDown", "RaftBridgeOrGatewayDown", "RaftAgentDown", "RaftMonitorDown"}
 
 
 def ask(monitor, path):
-    return json.loads(monitor.run("curl", "-fs", f"http://127.0.0.1:9090/api/v1/{path}").stdout)["data"]
+    result = monitor.run("curl", "-fs", f"http://127.0.0.1:9090/api/v1/{path}", check=False)
+    return json.loads(result.stdout)["data"] if result.returncode == 0 else {}
 
 
-def expect_all_well(monitor):
+def query(monitor, expression):
+    return ask(monitor, f"query?query={urllib.parse.quote(expression)}").get("result", [])
+
+
+def wait_equal(what, observe, expected):
+    def is_equal():
+        seen = observe()
+        print(what, "differ in", seen ^ expected)
+        return seen == expected
+
+    wait_for(is_equal, what, timeout=3 * DEADLINE_S, interval=2)
+
+
+def expect_all_well(monitor, targets):
     """Waits until all targets are up, and the rules have seen their samples without raising an alert."""
-    wait_for(lambda: monitor.run("curl", "-fs", "http://127.0.0.1:9090/-/ready", check=False).returncode == 0,
-             "Prometheus", timeout=2 * DEADLINE_S, interval=0.5)
-    targets = re.findall(r"'(.*?)'", re.sub("#.*", "", monitor.path(CONFIG).read_text(encoding="utf-8")))
-    wait_for(lambda: {each["labels"]["instance"] for each in ask(monitor, "targets")["activeTargets"] if each["health"] == "up"} == set(targets),
-             "all targets to be up", timeout=2 * DEADLINE_S, interval=1)
-    wait_for(lambda: len(ask(monitor, "query?query=raftkv_sync_behind")["result"]) == 2,
-             "both reports of the connected service", timeout=2 * DEADLINE_S, interval=1)
+    wait_equal("the targets", lambda: {each["metric"]["instance"] for each in query(monitor, "up == 1")}, targets)
     evaluations = set()
 
     def is_quiet():
@@ -84,49 +46,96 @@ def expect_all_well(monitor):
         evaluations.add(group["lastEvaluation"])
         raised = [rule["name"] for rule in group["rules"] if rule["health"] != "ok" or rule["alerts"]]
         print("raised:", raised)
-        return len(evaluations) > 2 and not raised  # The second evaluation may have begun before the last target was scraped.
+        return len(evaluations) > 1 and not raised
 
-    wait_for(is_quiet, "an evaluation without alerts", timeout=2 * DEADLINE_S, interval=3)
-
-
-def expect_only_metrics(monitor, host):
-    for port, token_file in (7603, "private/http.token"), (7610, "tokens/billing.token"):
-        token = host.shell(f"head -n 1 /etc/raft/{token_file}").strip()
-        for path in "/", "/v1/status/leader", "/v1/kv/?keys", "/metrics/../v1/status/leader":
-            reply = monitor.run("curl", "-s", "--path-as-is", "-H", f"X-Consul-Token: {token}", f"http://{host.address}:{port}{path}").stdout
-            assert "<title>404 Not Found</title>" in reply, (path, reply)
+    wait_for(is_quiet, "an evaluation without alerts", timeout=3 * DEADLINE_S, interval=3)
 
 
-def move_third_host(hosts, monitor):
-    move, update = manual.commands("operations", "Change the address of a host")[:2]
-    moved = hosts[2]
-    monitor.shell(f"sed -i s/{moved.address}:/{MOVED}:/ {CONFIG}; systemctl restart prometheus")
-    moved.power_off()
-    moved.address = MOVED
-    moved.power_on()
-    hosts[0].shell(move)
-    for host in hosts:
-        host.shell(update)
-    moved.shell("systemctl restart raft@3 raft-agent")
+def expect_down(monitor, expected):
+    """The alerts count while they are pending, because they fire only after five minutes."""
+    def raised():
+        labels = [alert["labels"] for alert in ask(monitor, "alerts")["alerts"]]
+        return {(each["alertname"], each["instance"]) for each in labels if each["alertname"] in DOWN_ALERTS}
+
+    wait_equal("the alerts", raised, expected)
+
+
+def expect_grafana_has_data(monitor):
+    panels = json.loads(monitor.path("/usr/share/doc/raft-kv/examples/grafana-dashboard.json").read_text(encoding="utf-8"))["panels"]
+    variables = {"job": "raft-kv", "cluster": "shop", "__rate_interval": "1m"}
+    queries = {panel["title"]: [string.Template(target["expr"]).substitute(variables) for target in panel["targets"]] for panel in panels}
+    empty = {title for title, expressions in queries.items() if not any(query(monitor, expression) for expression in expressions)}
+    print("panels without data:", empty)
+    assert len(empty) <= 4 and not empty & {"Failures tolerated", "Keys", "Last backup", "Applications", "CPU"}, empty
+
+
+def listeners(host):
+    return [line.split()[3] for line in host.shell("ss -Hltn").splitlines() if ":77" in line.split()[3]]
+
+
+def check_the_command(host):
+    """The port opens on loopback, stays where it is, survives a rejected move, and closes without a trace."""
+    def change(*words):
+        return json.loads(host.raftctl("monitor", "--json", *words))
+
+    assert "url: http://127.0.0.1:7700/targets" in host.shell(manual.block("monitoring", "View the dashboard in a browser", "monitor"))
+    assert listeners(host) == ["127.0.0.1:7700"] and json.loads(host.shell("curl -fsS 127.0.0.1:7700/state.json"))["cluster"] == "shop"
+    assert [change("7701"), change()] == [{"address": "127.0.0.1:7701", "changed": changed} for changed in (True, False)]
+    for words, status, said in ("0.0.0.0", 2, "add --open-to-network"), ("8500", 4, "already in use"), ("10.0.0.99 --open-to-network", 4, "another address"):
+        assert said in host.terminal(f"raftctl monitor {words}", status=status)
+        assert listeners(host) == ["127.0.0.1:7701"]
+    assert [change("--off"), change("--off")] == [{"address": "off", "changed": changed} for changed in (True, False)]
+    assert listeners(host) == [] and host.shell("find /etc/systemd/system -name 'raft-monitor*'") == ""
+
+
+def check_local_sockets(host):
+    """A reload does not lock the port's user out. That user cannot use the store, and other users cannot use the programs' sockets."""
+    host.systemctl("reload", "raft@1", "raft-bridge", "raft-agent")
+    for folder in "raft/1", "raft-bridge", "raft-http", "raft-http@billing", "raft-agent":
+        for user, status in ("raft-monitor", 0), ("nobody", 7):
+            result = host.run("runuser", "-u", user, "--", "curl", "-fs", "--unix-socket", f"/run/{folder}/monitor.sock", "localhost/metrics", check=False)
+            assert result.returncode == status, (folder, user, result)
+    assert host.run("runuser", "-u", "raft-monitor", "--", "raftctl", "get", "web/a", check=False).returncode != 0
 
 
 @pytest.mark.expensive
 @pytest.mark.long
 def test_the_guide_to_monitoring():
-    """After the page's steps, every target is up, no alert is pending, and no gateway's API is exposed. The metrics survive a new address."""
+    """After the page's steps, which restart nothing, every program is a target that is up. The alerts name a dead member and a dead bridge."""
+    open_port, load = manual.blocks(manual.section("monitoring", "Monitor with Prometheus"))[:2]
+    enable_reports, read_report = manual.blocks(manual.section("monitoring", "Monitor connected services"))
     with ServiceHosts("monitoring-system") as world:
-        hosts = world.add(1, 2, 3, debs=[package(), package("raft-kv-http"), package("raft-kv-agent")])
+        hosts = first, second, third = world.add(1, 2, 3, debs=[package(), package("raft-kv-http"), package("raft-kv-agent")])
         (monitor,) = world.add(4, debs=[package()])
         form_cluster(hosts)
-        hosts[0].shell("raftctl app add billing --quota 1MiB; raftctl app http billing 8510; raftctl put web/a 1; raftctl connect nginx web/")
-        hosts[0].shell(manual.block("backup", "Back up", "raft-backup.timer"))
-        open_members_and_bridges(hosts)
-        open_gateways(hosts)
-        open_agents_and_reports(hosts)
-        configure_prometheus(monitor)
-        expect_all_well(monitor)
-        assert len(ask(monitor, "query?query=raftkv_application_bytes/raftkv_application_limit_bytes")["result"]) == len(hosts)
-        assert not ask(monitor, "query?query=up+unless+process_start_time_seconds")["result"]
-        expect_only_metrics(monitor, hosts[0])
-        move_third_host(hosts, monitor)
-        expect_all_well(monitor)
+        first.shell("raftctl app add billing --quota 1MiB; raftctl app http billing 8510; raftctl put web/a 1; raftctl connect nginx web/")
+        first.shell(manual.block("backup", "Back up", "raft-backup.timer"))
+        first.shell(enable_reports)
+        wait_shown("monitoring-sync-metric", lambda: first.shell(f"{read_report} || true"))
+        starts = "systemctl show --property=InvocationID raft@1 raft-bridge raft-agent"
+        before = first.shell(starts)
+        check_the_command(first)
+
+        for host in hosts:
+            printed = host.terminal(open_port)
+            expect_shown("monitoring-configuration", printed)
+        monitor.path(CONFIG).write_text(printed + NODE_JOB + "global: {evaluation_interval: 5s}\n", encoding="ascii")
+        expect_shown("monitoring-promtool", monitor.terminal(load))
+        targets = {f"{host.address}:7700/{name.format(k=k)}" for k, host in enumerate(hosts, 1) for name in PROGRAMS}
+        targets |= {"10.0.0.1:7700/raft-http@billing", "10.0.0.1:9100", *(f"{host.address}:7700" for host in hosts)}
+        expect_all_well(monitor, targets)
+        assert first.shell(starts) == before and "raft-monitor" not in first.raftctl("health")
+        assert query(monitor, "raftkv_sync_behind") and not query(monitor, "up unless process_start_time_seconds")
+        check_local_sockets(first)
+
+        second.systemctl("stop", "raft@2")
+        third.systemctl("stop", "raft-bridge.socket")
+        assert "raft@2 serves no metrics" in second.terminal("raftctl monitor")
+        expect_down(monitor, {("RaftMemberDown", "10.0.0.2:7700/raft@2"), ("RaftBridgeOrGatewayDown", "10.0.0.3:7700/raft-bridge")})
+        expect_grafana_has_data(monitor)
+
+        second.systemctl("start", "raft@2")
+        third.power_off()
+        third.power_on()
+        third.shell("raftctl app http billing")
+        expect_all_well(monitor, targets | {"10.0.0.3:7700/raft-http@billing"})

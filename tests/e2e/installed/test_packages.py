@@ -152,7 +152,7 @@ find /var/lib /run /etc -mindepth 1 ! -path '/run/systemd*' ! -path /run/mount !
 exit "$status"
 """
 
-RESTART_SYNC = "systemctl try-restart --no-block raft-sync@*.service"
+RESTART_SYNC = "systemctl try-restart --no-block raft-sync@*.service raft-monitor.service"
 ENABLED = ["/etc/raft", "/etc/systemd", "/etc/systemd/system", "/etc/systemd/system/raft.target.wants"]
 ENABLED += ["/etc/systemd/system/raft.target.wants/raft@1.service"]
 DATA = [*ENABLED, "/var/lib/raft", "/var/lib/raft/1", "/var/lib/raft/1/log", "/var/lib/raft/2"]
@@ -225,6 +225,7 @@ def test_debian_scripts(env):
         assert status == 0 and calls == [] and left == DATA, f"{calls} {left}"
         status, calls, left, _ = scripts.run(script["prerm"], "upgrade", "9.0.0")
         assert status == 0 and calls == [] and left == DATA, f"{calls} {left}"
+        check_monitoring_port_after_a_downgrade(scripts, *(f"{script['postrm']} {words}" for words in ("upgrade 1.0.0", "upgrade 1.1.0", "remove")))
         status, calls, left, _ = scripts.run(script["postrm"], "upgrade", "9.0.0")
         assert status == 0 and calls == [] and left == DATA, f"{calls} {left}"
         status, calls, left, _ = scripts.run(script["postinst"], "configure", "0.2.0")
@@ -255,7 +256,7 @@ var/lib/systemd/timers/stamp-raft-backup.timer var/lib/prometheus/node-exporter/
 """.split() + [f"etc/systemd/system/{name}" for name in """
 raft.target.wants/raft@2.service sockets.target.wants/raft-socket@a.socket raft-bridge.socket.wants/raft-socket@a.socket
 multi-user.target.wants/raft-bridge.service timers.target.wants/raft-backup.timer timers.target.wants/raft-sync-metrics.timer
-a.service.d/raft-wanted.conf
+a.service.d/raft-wanted.conf sockets.target.wants/raft-monitor.socket raft-monitor.socket.d/raft-monitor.conf raft-bridge.socket.d/raft-monitor.conf
 a.service.d/raft-app.conf raft-sync@a.service.d/raft-sync.conf sockets.target.wants/raft-http@a.socket raft-http@a.socket.d/raft-app.conf
 """.split()]
 
@@ -565,13 +566,26 @@ def check_rpm_scripts(directory, package):
     assert scripts.run(name["POSTIN"], "2")[1] == ["systemctl daemon-reload"]
     assert scripts.run(name["PREUN"], "1")[:3] == (0, [], DATA)
     status, calls, left, said = scripts.run(name["POSTUN"], "1")
-    assert (status, calls, left) == (0, [RESTART_SYNC, "raftctl restart --rolling --bridge"], DATA), f"{status} {calls} {left} {said}"
+    close_port = "systemctl stop raft-monitor.socket raft-monitor.service"  # This system lacks the units, as it would after a downgrade.
+    assert (status, calls, left) == (0, [close_port, RESTART_SYNC, "raftctl restart --rolling --bridge"], DATA), f"{status} {calls} {left} {said}"
+    check_monitoring_port_after_a_downgrade(scripts, f"{name['POSTUN']} 1", f"{name['POSTUN']} 0")
     scripts.answers["raftctl"] = "exit 4"
     status, calls, left, said = scripts.run(name["POSTUN"], "1")
     assert status == 0 and "the rolling restart did not finish" in said, said
     status, calls, left, said = scripts.run(name["PREUN"], "0")
     assert status == 0 and left == DATA and calls == stops_or_restarts(calls) and "raft@*.service" in calls[0], f"{calls} {left} {said}"
     assert scripts.run(name["POSTUN"], "0")[:3] == (0, ["systemctl daemon-reload"], DATA)
+
+
+def check_monitoring_port_after_a_downgrade(scripts, downgrade, *others):
+    """The script and arguments in `downgrade` delete the files of `raftctl monitor`, and say so. The other ones keep these files."""
+    monitor = ("cd /etc/systemd/system; mkdir sockets.target.wants; ln -s nowhere sockets.target.wants/raft-monitor.socket\n"
+               "for unit in raft-monitor raft-http@; do mkdir $unit.socket.d; touch $unit.socket.d/raft-monitor.conf; done\n")
+    for command in downgrade, *others:
+        (scripts.directory / "monitored").write_text(f"{monitor}sh {command}", encoding="utf-8")
+        status, _, left, said = scripts.run(scripts.directory / "monitored")
+        n_left = sum("raft-monitor" in path for path in left)
+        assert (status, n_left, 'repeat "raftctl monitor"' in said) == ((0, 0, True) if command == downgrade else (0, 4, False)), f"{command}: {left} {said}"
 
 
 def check_taken_port_after_a_removal(scripts, post, socket):

@@ -8,63 +8,25 @@ import json
 
 import pytest
 import manual
-from booted.booted_hosts import carry_out, is_healthy, on_each
-from booted.booted_patroni import Inserts, start_databases
-from booted.booted_shop import Shop
+from booted.booted_hosts import carry_out, on_each
+from booted.booted_site import Site, new_packages, upgrade
 from cluster import wait_for
 from deadline import DEADLINE_S
 from manual import block
 from namespaces.hosts import need_programs
-from booted.installed_package import package, upload
 from operating.releases import RELEASED, release_debs
 from booted.service_hosts import ServiceHosts, form_cluster
 
 OLD_RELEASE = RELEASED[-1].version
-START_TIME = "SELECT pg_postmaster_start_time()"
 
 
-def new_packages():
-    return [package(name) for name in ("raft-kv", "raft-kv-http", "raft-kv-agent")]
-
-
-class Site:
-    """Each procedure is a method. `primaries` lists the servers that are meant to take inserts, in their order."""
+class Procedures(Site):
+    """Each procedure is a method."""
 
     def __init__(self, world, debs):
-        self.world, self.hosts = world, world.add(1, 2, 3, debs=debs)
-        form_cluster(self.hosts)
-        self.shop = Shop(self.hosts)
-        self.primary, self.replica = start_databases(self.hosts[:2])
-        self.primaries = [self.primary.name]
-        self.inserts = Inserts([self.primary, self.replica])
-
-    def wait_healthy(self):
-        wait_for(lambda: all(map(is_healthy, self.hosts)), "three members that are ready", timeout=2 * DEADLINE_S, interval=0.5)
-
-    def lock_holder(self):
-        return self.primary.host.raftctl("get", "service/shop/leader", check=False)
-
-    def wait_for_patroni(self):
-        """Waits until each Patroni has read the store twice, and so has acted on the first result."""
-        for database in (self.primary, self.replica):
-            seen = set()
-
-            def has_cycled(host=database.host, seen=seen):
-                status = host.run("curl", "-s", "http://127.0.0.1:8008/patroni", check=False).stdout
-                seen.add(json.loads(status or "{}").get("dcs_last_seen"))
-                return len(seen - {None}) > 2
-
-            wait_for(has_cycled, f"Patroni on {database.name} to read the store", timeout=2 * DEADLINE_S, interval=0.5)
-        holder = wait_for(self.lock_holder, "a holder of the leader lock", timeout=2 * DEADLINE_S, interval=0.5)
-        assert holder == self.primary.name, "the replica has the leader lock"
-
-    def swap_roles(self):
-        self.primary, self.replica = self.replica, self.primary
-        self.primaries.append(self.primary.name)
-
-    def switch_over(self):
-        self.primary.switch_over_to(self.replica)
-        self.swap_roles()
+        self.world, hosts = world, world.add(1, 2, 3, debs=debs)
+        form_cluster(hosts)
+        super().__init__(hosts, hosts[:2])
 
     @contextlib.contextmanager
     def lagging_replica(self):
@@ -82,14 +44,8 @@ class Site:
         self.hosts[2].shell(printed)
 
     def upgrade(self):
-        install, wait = (block("upgrading", "Upgrade one host at a time", word) for word in ("raft-kv-http", "until"))
         for host in self.hosts:
-            host.shell("rm /root/*.deb")
-            upload(host, *new_packages())
-            # A question about raft.conf, which init and join have rewritten, would fail for lack of input.
-            kept = host.shell("sha256sum /etc/raft/raft.conf /etc/raft/private/http.token")
-            host.shell(f"cd /root\n{install} -y </dev/null\n{wait}")
-            host.run("sha256sum", "--check", input=kept)
+            upgrade(host)
 
         def is_upgraded():
             members = json.loads(self.hosts[0].raftctl("status", "--json", check=False))["members"]
@@ -158,22 +114,6 @@ class Site:
             self.join_new_host(second.shell(invite.replace("1", str(third.k))))
         self.shop.repeat_setup(self.hosts[2], third, saved)
 
-    def check(self, procedure):
-        """Carries out the procedure, and returns the longest time without an acknowledged insert."""
-        began = self.inserts.wait_more()
-        primary, started = self.primary, self.primary.sql(START_TIME)
-        procedure()
-        if procedure != self.switchover_without_member_2:
-            self.wait_healthy()
-        self.wait_for_patroni()
-        self.replica.wait_replica_of(self.primary)
-        self.inserts.wait_more()
-        self.shop.check()
-        assert self.inserts.primaries() == self.primaries, f"{procedure.__name__} caused a failover or a second primary"
-        assert not self.inserts.missing_on(self.primary), f"{procedure.__name__} lost acknowledged inserts"
-        assert self.primary is not primary or primary.sql(START_TIME) == started, f"{procedure.__name__} demoted the primary for a while"
-        return self.inserts.longest_pause(began)
-
 
 @pytest.mark.expensive
 @pytest.mark.long
@@ -183,9 +123,10 @@ def test_procedures_under_patroni(env):
     No procedure reverts a connected service, and each leaves the services connected and published on all hosts."""
     need_programs("nft")
     with ServiceHosts() as world:
-        site = Site(world, release_debs(OLD_RELEASE))
+        site = Procedures(world, release_debs(OLD_RELEASE))
         with site.inserts:
             for procedure in (site.upgrade, site.rolling_restart, site.reboot, site.host_replacement, site.credential_rotation,
                               site.switchover_after_a_backup, site.restore, site.switchover_without_member_2, site.recovery):
-                env.note(f"{procedure.__name__.replace('_', ' ')} paused for {site.check(procedure):.1f} s")
+                pause = site.check(procedure, ends_healthy=procedure != site.switchover_without_member_2)
+                env.note(f"{procedure.__name__.replace('_', ' ')} paused for {pause:.1f} s")
         env.note(f"{len(site.inserts.acknowledged)} inserts")

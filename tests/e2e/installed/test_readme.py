@@ -5,6 +5,7 @@ import re
 import pytest
 import manual
 from booted.booted_hosts import boot_hosts, is_healthy, on_each, printed_steps
+from booted.clean_health import back_up_and_expect_no_warning
 from cluster import wait_for
 from booted.installed_package import install, package
 from booted.playbook import attempt_playbook, run_playbook
@@ -109,6 +110,7 @@ def test_trial_and_installation(env):
         for host in hosts:
             wait_for(host.writes, f"a write on {host.name}")
         let_a_user_connect(first)
+        back_up_and_expect_no_warning(hosts)
 
         for host in hosts:
             host.cut_power()

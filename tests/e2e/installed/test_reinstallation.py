@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.expensive, pytest.mark.long, pytest.mark.xdist_group("
 CORE, GATEWAY, AGENT = NAMES = ("raft-kv", "raft-kv-http", "raft-kv-agent")
 UNITS = ["raft@1.service", "raft-bridge.socket", "raft-bridge.service", "raft-app.socket", "raft-socket@mail.socket", "raft-sync@shop.service",
          "raft-backup.timer", "raft-sync-metrics.timer", "raft-http.socket", "raft-http@billing.socket", "raft-agent.socket", "raft-agent.service",
-         "raft-agent-resolver.service", "raft-wanted@shop.service.target"]
+         "raft-agent-resolver.service", "raft-wanted@shop.service.target", "raft-monitor.socket"]
 SETUP = """
 systemctl start raft-http.socket raft-agent systemd-resolved
 printf 'no-resolv\\nbind-interfaces\\nlisten-address=127.0.0.1\\n' >/etc/dnsmasq.d/site.conf
@@ -23,6 +23,7 @@ systemctl enable raft-socket@mail.socket; systemctl restart raft-bridge.socket
 raftctl put shop/MODE first; raftctl connect shop shop/ --format env; systemctl enable --now shop
 raftctl app add billing; raftctl app http billing 8510
 raftctl service add web; raftctl service resolver
+raftctl monitor 7701
 mkdir -p /var/lib/prometheus/node-exporter; systemctl enable --now raft-backup.timer raft-sync-metrics.timer
 """
 
@@ -69,6 +70,8 @@ def check_works(host, mode):
     """The units are checked before any request, because a request would start some of them."""
     eventually(lambda: running(host) == UNITS, "all units to run")
     eventually(host.writes, "a write")
+    for unit in "raft@1", "raft-bridge", "raft-http", "raft-http@billing", "raft-agent":
+        eventually(lambda: host.run("curl", "-fs", f"127.0.0.1:7701/{unit}/metrics", check=False).returncode == 0, f"the metrics of {unit}")
     put(host, "shop/", {"MODE": mode})
     wait_variable(host, "shop", "MODE", mode)
     assert host.shell('curl -sS -X PUT -d 1 -H "X-Consul-Token: $(cat /etc/raft/tokens/billing.token)" 127.0.0.1:8510/v1/kv/billing/a') == "true"
@@ -79,7 +82,7 @@ def check_works(host, mode):
 def check_purge_by_hand(host):
     """The manual's commands for rpm leave nothing but the service's own drop-in, which no longer starts sync."""
     remove(host, "rpm", *NAMES)
-    host.shell(manual.blocks(manual.section("installation", "Clean up after the rpms"))[0])
+    host.shell(manual.blocks(manual.section("special-setups", "Clean up after the rpms"))[0])
     assert host.shell("find /etc/systemd/system -name 'raft*' -not -type d").split() == ["/etc/systemd/system/shop.service.d/raft-sync.conf"]
     assert "raft-sync@" not in host.show("shop", "Wants")
     host.systemctl("restart", "shop")
@@ -129,7 +132,7 @@ def test_a_purge_leaves_services_their_configuration():
     host.shell("systemctl daemon-reload; ! systemctl restart raft-agent")
     said = host.shell(f"dpkg --purge {' '.join(NAMES)} 2>&1")
     assert "raft" not in host.systemctl("--failed").stdout and "raft-wanted" not in host.systemctl("list-units", "--all").stdout
-    [clean_up] = manual.blocks(manual.section("installation", "Delete the files of connected services"))
+    [clean_up] = manual.blocks(manual.section("special-setups", "Delete the files of connected services"))
     assert "shop.service keeps its last files and variables" in said, said
     assert all(line in said for line in clean_up.splitlines()), said
     left = host.shell("find /etc /var/lib -name 'raft*' -not -path '/var/lib/dpkg/*' -not -name raft-backup").split()

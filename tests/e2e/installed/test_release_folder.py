@@ -79,10 +79,14 @@ def test_an_unknown_key_changes_nothing(folder):
     run("gpg", "--verify", folder / "bookworm/InRelease")
 
 
+def installation_lines():
+    return manual.block("special-setups", "Serve the packages to your hosts", "signed-by").replace("SERVER", "127.0.0.1").splitlines()
+
+
 @pytest.mark.parametrize("system", ["base-system", "debian-13-system"])
 def test_a_host_installs_from_the_folder(folder, system):
     """apt rejects a changed package, also with a new index that lacks the site's signature. The genuine package runs five members."""
-    *add_source, update, install = manual.block("installation", "Serve the packages to your hosts", "signed-by").replace("SERVER", "127.0.0.1").splitlines()
+    *add_source, update, install = installation_lines()
     genuine = {path: path.read_bytes() for path in folder.glob("*/raft-kv_*.deb")}
     with host_with_web_server(system, folder.parent) as host:
         shutil.copy(folder / "raft-kv.asc", host.path("/root"))
@@ -112,10 +116,10 @@ def test_a_rollback_and_a_renewed_key(folder):
     section = "Keep older versions, and renew the key"
     with host_with_web_server("base-system", folder.parent) as host:
         def on_the_server(word, key):
-            commands = manual.block("installation", section, word).replace("/var/www/html/raft-kv", str(folder)).replace("FINGERPRINT", key)
+            commands = manual.block("special-setups", section, word).replace("/var/www/html/raft-kv", str(folder)).replace("FINGERPRINT", key)
             run("sh", "-ec", commands.replace("KEY", key), cwd=ROOT)
 
-        *add_source, update, install = manual.block("installation", "Serve the packages to your hosts", "signed-by").replace("SERVER", "127.0.0.1").splitlines()
+        *add_source, update, install = installation_lines()
         for deb in release_debs("0.11.0"):
             shutil.copy(deb, folder / "bookworm")
         key = generate_key("expiring", "ed25519", "--faked-system-time=20200101T000000", expiry="2021-01-01")

@@ -393,7 +393,7 @@ def test_an_old_resolved_reaches_the_agent(host, tmp_path):
 
 def test_the_recipe_for_unbound(host):
     """This unbound validates with DNSSEC, and filters private addresses."""
-    settings, commands = recipe("Connect unbound")
+    settings, commands = recipe("Connect unbound", "raft-agent")
     # No reply matches this trust anchor, so only the domains that are declared insecure resolve.
     write(host, "/etc/unbound/unbound.conf.d/root-auto-trust-anchor-file.conf", f'server:\n trust-anchor: ". DS 1 8 2 {"0" * 64}"\n')
     write(host, "/etc/unbound/unbound.conf.d/site.conf",
@@ -412,7 +412,7 @@ def test_the_recipe_for_unbound(host):
 
 def test_the_recipe_for_containers(host):
     """A network namespace with its own resolv.conf stands in for the container. Its network appears after the socket has opened."""
-    drop_in, commands = recipe("Resolve from containers")
+    drop_in, commands = recipe("Resolve from containers", "raft-agent")
     command, check = commands.splitlines()
     resolv_conf = f"nameserver 172.17.0.1\nnameserver {SITE_SERVER}\n"
     inside = "ip netns exec box"

@@ -139,11 +139,11 @@ def test_installing_starts_no_member(env):
     assert machine.run("getent", "passwd", "raft").returncode == 0
     assert machine.show("raft-backup.timer", "UnitFileState") == "disabled"
     units = ["raft@1.service", "raft.target", "raft-bridge.socket", "raft-bridge.service", "raft-socket@a.socket"]
-    units += ["raft-backup.service", "raft-backup.timer", "raft-backup-retry.timer", "raft-clock.service"]
+    units += ["raft-backup.service", "raft-backup.timer", "raft-backup-retry.timer", "raft-clock.service", "raft-monitor.socket", "raft-monitor.service"]
     units += ["raft-sync-metrics.service", "raft-sync-metrics.timer", "raft-sync-start.service", "raft-wanted@raft-bridge.service.target"]
     verify = machine.run("systemd-analyze", "verify", "--man=no", *units, check=False)
     assert (verify.returncode, verify.stdout, verify.stderr) == (0, "", ""), f"{verify}"
-    for unit in ("raft@1.service", "raft-bridge.service", "raft-backup.service"):
+    for unit in ("raft@1.service", "raft-bridge.service", "raft-backup.service", "raft-monitor.service"):
         machine.run("systemd-analyze", "security", f"--threshold={EXPOSURE_MAX}", unit)
     listed = machine.run("journalctl", "--list-catalog").stdout
     catalogue = (pathlib.Path(__file__).parents[3] / "systemd" / "raft.catalog").read_text(encoding="utf-8")
@@ -429,14 +429,14 @@ def test_the_timer_makes_backups_that_can_be_restored(env):
     machine = healthy()
     with connect(machine) as client:
         assert client.ask("put", b"saved", b"yes")[0] == b"OK"
-    assert "backups" not in machine.run("raftctl", "health").stdout
+    assert "backups: [!]none" in machine.run("raftctl", "health").stdout
     machine.run("sh", "-ec", manual.block("backup", "Back up", "enable"))
     assert machine.show("raft-backup.timer", "ActiveState") == "active"
     names = machine.run("ls", "/var/lib/raft-backup").stdout.split()
     assert len(names) == 1 and names[0].startswith("example-"), names
     assert machine.run("stat", "-c", "%U %a", f"/var/lib/raft-backup/{names[0]}").stdout == "raft 600\n"
     health = machine.run("raftctl", "health").stdout
-    assert "is 0 hours old" in health
+    assert "is 0 hours old" in health and "[!]none" not in health
     expect_shown("backup-age", health)
     machine.run("mkdir", "/root/restored")
     restore = ["raftctl", "--id", "1", "restore", "--no-wait", "--force", "--data", "/root/restored", f"/var/lib/raft-backup/{names[0]}"]
@@ -644,6 +644,28 @@ def test_what_cannot_start_is_not_tried_again(env):
     assert machine.show("raft@9.service", "ActiveState") == "failed"
     assert machine.show("raft@9.service", "NRestarts") == "0"
     machine.systemctl("reset-failed", "raft@9")
+
+
+@shows_journal
+def test_a_data_directory_that_the_sandbox_hides():
+    """The message names the setting of the unit that is in the way, and the member starts when that setting is changed."""
+    machine = installed()
+    drop_in = machine.path("/etc/systemd/system/raft@8.service.d/own.conf")
+    machine.shell("install -d -o raft /home/raft8 /var/tmp/raft8 /srv/raft8; mkdir /etc/raft8 /etc/systemd/system/raft@8.service.d")
+
+    def start(data, *lines):
+        machine.path("/etc/raft8/raft.conf").write_text(f"[cluster]\nname = own\nkeyed_ports = none\n[member 8]\npeer = tcp://127.0.0.1:7408\n"
+                                                        f"client = tcp://127.0.0.1:7508\ndata = {data}\n")
+        drop_in.write_text("\n".join(["[Service]", "Restart=no", "ExecStart=", "ExecStart=raftd --config /etc/raft8/raft.conf --id 8", *lines]))
+        machine.shell("systemctl daemon-reload; systemctl restart --no-block raft@8")
+
+    for data, setting in ("/home/raft8", "set ProtectHome=read-only"), ("/var/tmp/raft8", "PrivateTmp=yes"), ("/srv/raft8", "must be in ReadWritePaths="):
+        start(data)
+        wait_for(lambda: setting in machine.journal_text("-u", "raft@8"), f"the advice {setting!r}")
+    start("/home/raft8", "ProtectHome=read-only", "ReadWritePaths=/home/raft8")
+    wait_for(lambda: machine.show("raft@8.service", "ActiveState") == "active", "the member to start")
+    machine.shell("systemctl stop raft@8; rm -r /home/raft8 /var/tmp/raft8 /srv/raft8 /etc/raft8 /var/lib/raft/8 /etc/systemd/system/raft@8.service.d;"
+                  "systemctl daemon-reload")
 
 
 @shows_journal

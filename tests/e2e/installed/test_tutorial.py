@@ -1,12 +1,13 @@
-"""Runs docs/tutorial.md as printed, on three booted hosts, and compares the output with the page.
+"""Runs docs/guides/tutorial.md as printed, on three booted hosts, and compares the output with the page.
 
-docs/configuration.md shows `raftctl connect --list` for the same connections, so this test also compares those lists."""
+docs/guides/configuration.md shows `raftctl connect --list` for the same connections, so this test also compares those lists."""
 
 import json
 
 import manual
 import pytest
 from booted.booted_hosts import on_each
+from booted.clean_health import back_up_and_expect_no_warning
 from booted.connected_services import eventually, listed, wait_listed
 from booted.installed_package import package, upload
 from booted.service_hosts import ServiceHosts, form_cluster
@@ -136,7 +137,7 @@ def lose_the_leader(hosts):
 @pytest.mark.long
 def test_tutorial():
     """A web service gets its configuration, is found through DNS, survives two wrong changes, runs its job once, and survives the loss of the
-    leader's host."""
+    leader's host. With backups set up, `health` then has no warning."""
     with ServiceHosts() as world:
         hosts = world.add(1, 2, 3, debs=[package()])
         form_cluster(hosts)
@@ -147,3 +148,4 @@ def test_tutorial():
         go_back(hosts)
         run_a_job(hosts)
         lose_the_leader(hosts)
+        back_up_and_expect_no_warning(hosts)

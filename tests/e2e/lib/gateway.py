@@ -4,6 +4,7 @@ import base64
 import dataclasses
 import http.client
 import json
+import re
 import secrets
 import socket
 import uuid
@@ -130,3 +131,6 @@ class Gateway:
 
     def destroy(self, session):
         return self.request("PUT", f"/v1/session/destroy/{session}").json()
+
+    def gauge(self, name):
+        return int(re.search(rf"\nraftkv_http_{name} (\d+)\n", self.request("GET", "/metrics").body.decode())[1])

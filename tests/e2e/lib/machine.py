@@ -64,6 +64,10 @@ class Machine:
         if not self.is_overlay:
             subprocess.run(["cp", "-a", "--reflink=auto", f"{base}/.", self.root], check=True)
         (self.root / "etc" / "hostname").write_text(f"{name}\n", encoding="ascii")
+        # Each reload of systemd starts all generators. The others serve hardware, consoles and init scripts, which no test has.
+        for generator in (self.root / "usr/lib/systemd/system-generators").glob("systemd-*"):
+            if generator.name != "systemd-fstab-generator":
+                generator.unlink()
 
     def mount_overlay(self, base):
         """An overlay saves copying the base system. Returns False if it cannot be mounted, for example above another overlay."""

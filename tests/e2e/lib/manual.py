@@ -5,12 +5,13 @@ import re
 import textwrap
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
+PAGES = {path.stem: path for path in [ROOT / "README.md", *sorted(ROOT.glob("docs/*/*.md"))]}
 FENCED = re.compile(r"^ *```(.*)\n((?:.*\n)*?) *```$", re.M)
 
 
 def page(name):
-    """Returns the text of docs/NAME.md, or of README.md for "README"."""
-    return (ROOT / ("README.md" if name == "README" else f"docs/{name}.md")).read_text(encoding="utf-8")
+    """Returns the text of NAME.md in a folder of docs/, or of README.md for "README"."""
+    return PAGES[name].read_text(encoding="utf-8")
 
 
 def section(name, heading):

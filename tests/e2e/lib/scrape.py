@@ -4,6 +4,7 @@ connection, Prometheus' text taken apart."""
 import re
 import socket
 
+import manual
 from deadline import DEADLINE_S
 
 SAMPLE = re.compile(r'([a-zA-Z_][a-zA-Z0-9_]*)(?:\{(.*)\})? (\S+)')
@@ -39,6 +40,11 @@ def get(where, path, timeout=DEADLINE_S):
     """(status, body)."""
     status, _, body = exchange(where, path, timeout)
     return status, body
+
+
+def own_port_setting(program):
+    """Returns the manual's setting that gives a program a metrics port of its own."""
+    return dict(manual.rows(manual.section("metrics", "A port for each program")))[program].split("`")[1]
 
 
 class Metrics:

@@ -27,8 +27,7 @@ PART = re.compile("|".join([*VARIABLE_PARTS, "."]))
 
 def shown(name):
     """Returns the output that the README or a page of docs/ shows under this name."""
-    pages = [manual.ROOT / "README.md", *sorted((manual.ROOT / "docs").glob("*.md"))]
-    found = [text for page in pages for each, text in NAMED_BLOCK.findall(page.read_text(encoding="utf-8")) if each == name]
+    found = [text for page in manual.PAGES for each, text in NAMED_BLOCK.findall(manual.page(page)) if each == name]
     assert len(found) == 1, f"the manual has {len(found)} outputs with the name {name}"
     return textwrap.dedent(found[0])
 

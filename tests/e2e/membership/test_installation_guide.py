@@ -58,7 +58,7 @@ def test_the_steps_for_hosts_behind_nat(env):
         for k in (1, 2, 3, 4, 9):
             put_behind_nat(hosts[k])
         first, fourth = hosts[1], hosts[4]
-        init, join = manual.commands("installation", "Hosts behind NAT")
+        init, join = manual.commands("special-setups", "Hosts behind NAT")
         first.fails(2, "does not come back to it: Connection refused", "init", "--name", "shop", "--start", f"{PUBLIC_SUBNET}.2")
         expect_shown("installation-nat-init", terminal(first, init))
         terminal(hosts[2], join.replace("TOKEN", first.invite()["token"]))

@@ -230,7 +230,7 @@ def test_the_only_member_without_its_newest_log_file(cluster):
     max(data.glob("segment-*")).unlink()
     member.start(wait=False)
     member.wait_exit(65)
-    (marker,) = data.glob(re.search(r"empty\s+file\s+`(.*?)`", (manual.ROOT / "docs/raftd.md").read_text(encoding="utf-8"))[1])
+    (marker,) = data.glob(re.search(r"empty\s+file\s+`(.*?)`", manual.page("raftd"))[1])
     marker.unlink()
     member.start()
     assert state(cluster, "key") == {b"key": VALUE.encode()}

@@ -58,7 +58,7 @@ def test_a_host_gets_a_new_address(env):
 @pytest.mark.parametrize("n", [3, 5])
 def test_two_hosts_exchange_their_addresses(env, n):
     """Of three members, a moved one leads. Of five, the others are a quorum. The error names the detour, and the manual's moves work."""
-    moves = manual.commands("operations", "Change the addresses of several hosts at once")
+    moves = manual.commands("special-setups", "Change the addresses of several hosts at once")
     with FreshHosts(env) as hosts:
         first = hosts.form(n)
         for step in ("raftctl init --from-cluster", "systemctl stop 'raft@*'"):

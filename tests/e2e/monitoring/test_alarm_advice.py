@@ -25,7 +25,7 @@ def wait_output(host, script, text):
 def wait_without_alarms(host):
     def is_clear():
         health = host.raftctl("health")
-        return health.returncode == 0 and "[!]" not in health.stdout
+        return health.returncode == 0 and "[!]" not in health.stdout.replace("backups: [!]none", "")
 
     wait_for(is_clear, "a healthy cluster without alarms", interval=0.5)
 

@@ -191,6 +191,20 @@ def test_each_fault_raises_its_alerts(evaluate, setup):
     evaluate(*cases)
 
 
+def test_a_monitoring_port_that_never_replied_raises_alerts(evaluate):
+    """A Prometheus that starts while a port is down learns of none of that host's programs. The port's own target raises the alerts."""
+    cases = []
+    for title, lost, alerts in ("one host", "m3", []), ("all hosts", "m1 m2 m3", ["RaftNoLeader critical"]):
+        cluster = Cluster("billing")
+        cluster.stop(lost, up=None, start=0)
+        for member in MEMBERS:
+            port = f"{member}-port"
+            cluster.labels[port] = f'job="raft-monitor-billing",instance="billing-{port}",cluster="billing"'
+            cluster.set(port, {"up": int(member not in lost)}, start=0)
+        cases.append(case(title, [cluster, Cluster("shop")], alerts + [f"RaftMonitorDown warning {member}-port" for member in lost.split()]))
+    evaluate(*cases)
+
+
 def test_planned_restarts_raise_nothing(evaluate):
     """Every host is upgraded and then rebooted for four minutes, and each of these restarts moves the leadership."""
     cases = []

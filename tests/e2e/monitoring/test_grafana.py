@@ -112,7 +112,7 @@ def test_the_manuals_lines_configure_prometheus(tmp_path):
     (own_rule,) = (textwrap.indent(block, " " * 6) for block in blocks if "alert:" in block)
     (tmp_path / "prometheus.yml").write_text(config)
     (tmp_path / "prometheus-alerts.yml").write_text(shipped + own_rule)
-    check = manual.block("monitoring", "Monitor with Prometheus", "promtool").replace("/etc/prometheus", str(tmp_path)).splitlines()[0].split()
+    check = manual.block("monitoring", "Monitor with Prometheus", "promtool").replace("/etc/prometheus", str(tmp_path)).splitlines()[1].split()
     said = subprocess.run([prepared("promtool") / check[0], *check[1:]], stdout=subprocess.PIPE, text=True, timeout=300, check=True).stdout
     expect_shown("monitoring-promtool", said.replace(str(tmp_path), "/etc/prometheus"))
     suffixes = {suffix for choice in re.findall(r'job[=!]~"[^"]*\*-\(?([\w|]+)', shipped) for suffix in choice.split("|")}

@@ -1,8 +1,9 @@
-"""Compares docs/metrics.md with what the three programs emit."""
+"""Compares docs/reference/metrics.md with what the three programs emit."""
 
 import manual
 import pytest
 from cluster import Cluster
+from operating.applications import app
 from operating.exports import redis
 from gateway import Gateway
 from scrape import Metrics
@@ -31,6 +32,8 @@ def test_the_reference_has_every_metric(env):
     with Cluster(env, n_members=2, raft={"metrics_listen": "{dir}/%i.metrics"}, bridge={"metrics_listen": "{dir}/bridge.metrics"},
                  sockets=sockets) as cluster, cluster.connect() as client:
         assert redis(client, "LPUSH", "list", "item").startswith(b"-UNSUPPORTED")  # The metric of rejections appears with the first one.
+        cluster.wait_feature_level(10)
+        app(cluster, "add", "shop", "--cache", "1MiB")
         programs = {"Members": Metrics(f"{cluster.dir}/{cluster.wait_leader()}.metrics"), "Bridges": Metrics(f"{cluster.dir}/bridge.metrics"),
                     "HTTP gateways": Metrics(("127.0.0.1", Gateway(cluster).port))}
     corrections = []
@@ -41,4 +44,4 @@ def test_the_reference_has_every_metric(env):
         emitted = {row_of(metrics, name) for name in metrics.types}
         corrections += [f"{heading}: add {row}" for row in sorted(emitted - documented)]
         corrections += [f"{heading}: remove {row}" for row in sorted(documented - emitted)]
-    assert not corrections, "\n".join(["docs/metrics.md is outdated:", *corrections])
+    assert not corrections, "\n".join(["docs/reference/metrics.md is outdated:", *corrections])

@@ -1,15 +1,14 @@
-"""Runs the commands of docs/monitoring.md, and compares their output with the output that the page shows."""
+"""Runs the commands of docs/guides/monitoring.md, and compares their output with the output that the page shows."""
 
 import re
 
 import manual
-import pytest
 from cluster import wait_for
 from deadline import DEADLINE_S
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.hosts import need_programs
-from shown_output import expect_shown, wait_shown
-from third_party.other_products import isolated, must
+from scrape import own_port_setting
+from shown_output import wait_shown
 
 SLOWNESS = re.compile(r"^(?:election timeouts in effect|.*(?:ALARM |\[!\])(?:slow_|disk_stalled)).*\n", re.M)
 
@@ -50,34 +49,21 @@ def test_status(env):
 
 
 def test_the_metrics_of_a_host(env):
-    """With the page's settings, the bridge and the member serve their ports. The command of the timer's service writes its file."""
+    """With the reference's settings, the bridge and the member serve ports of their own. The command of the timer's service writes its file."""
     need_programs("curl")
-    dashboard, prometheus = "View the dashboard in a browser", "Monitor with Prometheus"
     with FreshHosts(env) as hosts:
         host = hosts.form(1)
         host.kill()
         config = host.path("/etc/raft/raft.conf")
         text = config.read_text(encoding="utf-8")
-        for section, heading in ("\n[bridge]\n", dashboard), ("\n[raft]\n", prometheus):
+        for section, program in ("\n[bridge]\n", "Bridge"), ("\n[raft]\n", "Member"):
             assert section in text
-            text = text.replace(section, f"{section}{command(heading, 'metrics_listen')}\n")
+            text = text.replace(section, f"{section}{own_port_setting(program)}\n")
         config.write_text(text, encoding="utf-8")
         host.run("systemctl", "start", "raft@1", "raft-bridge.service")
-        expect_soon("monitoring-bridge-live", host, command(dashboard, "curl"))
-        expect_soon("monitoring-member-metric", host, command(prometheus, "curl").splitlines()[-1])
-        config.write_text(text.replace(command(dashboard, "metrics_listen"), command("Monitor the bridges", "metrics_listen")), encoding="utf-8")
-        for verb in "try-restart", "start":  # The fake systemctl only stops the bridge for a restart.
-            host.run("systemctl", verb, "raft-bridge.service")
-        expect_soon("monitoring-bridge-live", host, command(dashboard, "curl").replace("127.0.0.1", "10.0.0.1"))
+        for port, line in (7601, "raftkv_has_leader 1"), (7600, "raftkv_bridge_has_leader 1"):
+            wait_for(lambda: line in host.run("curl", "-s", "--noproxy", "*", f"10.0.0.1:{port}/metrics").stdout.splitlines(), line, interval=0.1)
 
         unit = (manual.ROOT / "systemd/raft-sync-metrics.service").read_text(encoding="utf-8")
         folder, start = re.search(r"^Environment=(.*)\nExecStart=/usr/bin/(.*)$", unit, re.M).groups()
         expect_soon("monitoring-sync-metric", host, f"{folder}; mkdir -p $FOLDER; {start} >/dev/null; {command('Monitor connected services', 'grep')}")
-
-
-@pytest.mark.cluster(n_members=1)
-def test_the_metrics_of_a_gateway(cluster, gateway):
-    """The gateway serves its metrics without a token."""
-    need_programs("curl")
-    line = command("Monitor the HTTP gateway", "curl").splitlines()[-1].replace(":7603", f":{gateway.port}")
-    expect_shown("monitoring-gateway-metric", must(isolated(cluster.dir, "sh", "-ec", line)))

@@ -47,7 +47,7 @@ def configuration(shop, billing):
     """Returns the example with the clusters' addresses, and with shorter intervals."""
     head, *jobs = re.split(r"(?=  - job_name)", RULES.with_name("prometheus.yml").read_text(encoding="utf-8"))
     lines = [head.replace("15s", "2s")]
-    second_entry = textwrap.indent(manual.block("monitoring", "Monitor several clusters", "targets"), " " * 6)
+    second_entry = textwrap.indent(manual.block("metrics", "A port for each program", "targets"), " " * 6)
     for job in jobs:
         name = re.search(r"job_name: (.*)", job)[1]
         lines += [with_targets(job, shop.ports.get(name, [])), with_targets(second_entry, billing.ports.get(name, []))]

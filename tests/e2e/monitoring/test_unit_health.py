@@ -2,6 +2,9 @@
 
 import json
 import re
+import shutil
+import socket
+import subprocess
 import time
 
 import manual
@@ -84,6 +87,47 @@ def test_a_silent_systemd_fails(host, query):
     assert result.returncode == 1 and result.stderr.count("systemd does not respond") == 1, result
     assert "[-]raft*: systemd has not reported all units" in result.stdout, result
     assert [each["warning"] for each in json.loads(host.raftctl("health", "--json").stdout)["unit_problems"]] == [False]
+
+
+@pytest.mark.parametrize("query", ["list_units", "read_unit"])
+def test_an_interrupted_query_is_repeated(host, query):
+    """systemd drops its connections when it executes itself again. That neither hides a failed unit, nor fails a healthy host."""
+    def interrupt_every_other(*name):
+        calls.append(name)
+        if len(calls) % 2:
+            raise ConnectionResetError
+        return reply(*name)
+
+    for state, expected in (FAILED, {GATEWAY: "-"}), ({"ActiveState": "active"}, {}):
+        set_units(host, {GATEWAY: state})
+        calls, reply = [], getattr(host.bus, query)
+        setattr(host.bus, query, interrupt_every_other)
+        assert marks(host) == expected
+
+
+def test_a_closed_socket_of_systemd_fails(host):
+    """Nobody listens at the socket while systemd executes itself again. A sandbox hides it behind a socket without permissions instead."""
+    path = host.path("/run/systemd/private")
+    path.unlink()
+    with socket.socket(socket.AF_UNIX) as closed:
+        closed.bind(str(host.bus.path))
+    result = host.raftctl("health", "--timeout", "2000")
+    assert result.returncode == 1 and "[-]raft*: systemd has not reported all units" in result.stdout, result
+    path.chmod(0)
+    host.expect("health", "--timeout", "60000")
+
+
+def test_a_replaced_program_is_a_warning(host, tmp_path):
+    """A package replaces a file by renaming a new one over it. Only the advice for a member protects the quorum."""
+    program = shutil.copy(shutil.which("cat"), tmp_path / "program")
+    with subprocess.Popen([program], stdin=subprocess.PIPE) as process:
+        set_units(host, dict.fromkeys([GATEWAY, "raft@1.service"], {"ActiveState": "active", "MainPID": ("u", process.pid)}))
+        assert not marks(host)
+        shutil.copy(program, tmp_path / "new").rename(program)
+        assert marks(host) == {GATEWAY: "!", "raft@1.service": "!"}
+        said = host.raftctl("health", "--timeout", "60000").stdout
+    assert f"{GATEWAY}: it still runs an old {program}, which was replaced; run 'systemctl try-restart {GATEWAY}'" in said, said
+    assert re.search(r"raft@1.service: .* run 'raftctl restart --rolling'", said), said
 
 
 def test_a_sandbox_without_a_bus_passes(host):

@@ -1,4 +1,4 @@
-"""Ansible's module `consul` runs with the tasks of docs/http.md, and with Debian's python3-consul."""
+"""Ansible's module `consul` runs with the tasks of docs/guides/http.md, and with Debian's python3-consul."""
 
 import pathlib
 import re

@@ -1,4 +1,4 @@
-"""Nomad runs a job with the settings of docs/http.md, on a booted host whose network has no route to other machines."""
+"""Nomad runs a job with the settings of docs/guides/http.md, on a booted host whose network has no route to other machines."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""Debian's Patroni manages two PostgreSQL servers through the HTTP gateway, with the recipe of docs/http.md.
+"""Debian's Patroni manages two PostgreSQL servers through the HTTP gateway, with the recipe of docs/guides/http.md.
 
 Each of three hosts has a member. The first two also have a bridge, a gateway at its usual address, Patroni and PostgreSQL."""
 
@@ -18,11 +18,14 @@ import manual
 from agent import Agent
 from cluster import Cluster, Process, Skip, wait_for
 from namespaces.hosts import CLIENT_PORT, PEER_PORT, HostsCluster
+from operating.applications import app
+from operating.full_store import expect_full, fill_with_pages
 from operating.http_upgrade import convert, old_environment, upgrade_hosts
 from shown_output import expect_shown
 from third_party.other_products import isolated, must, run, running
 
 REST_PORT = 8008
+APPLICATION_GID = 50000
 AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]
 # Patroni requires loop_wait + 2 * retry_timeout <= ttl, and a TTL of 20 s is the shortest that it allows.
 TIMING = {"ttl": 20, "loop_wait": 2, "retry_timeout": 9}
@@ -37,8 +40,11 @@ def postgres_programs():
 
 
 class DatabaseHost:
-    def __init__(self, cluster, k, programs, registers):
+    """`settings` are added to Patroni's dynamic configuration. With `application`, the gateway is confined to that application."""
+
+    def __init__(self, cluster, k, programs, registers=False, settings=None, application=None):
         self.cluster, self.k, self.programs = cluster, k, programs
+        self.settings, self.application = settings or {}, application
         self.name = f"db{k}"
         self.dir = pathlib.Path(cluster.dir, self.name)
         self.dir.mkdir()
@@ -56,7 +62,7 @@ class DatabaseHost:
             "name": self.name,
             "restapi": {"listen": f"{address}:{REST_PORT}", "connect_address": f"{address}:{REST_PORT}"},
             "watchdog": {"mode": "off"},
-            "bootstrap": {"dcs": TIMING | {"postgresql": {"use_pg_rewind": True}}, "initdb": ["data-checksums", "no-sync"]},
+            "bootstrap": {"dcs": TIMING | self.settings | {"postgresql": {"use_pg_rewind": True}}, "initdb": ["data-checksums", "no-sync"]},
             "postgresql": {
                 "listen": f"{address}:5432", "connect_address": f"{address}:5432", "data_dir": f"{self.dir}/data", "bin_dir": self.programs,
                 "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}},
@@ -79,7 +85,15 @@ class DatabaseHost:
         token.touch(0o600)
         token.write_text(self.token)
         self.bridge = Cluster.make_bridge(cluster, f"{self.name}-bridge", cluster.config, socket)
-        command = [cluster.program("raft-http"), "--socket", socket, "--token-file", str(token), *(["--agent", self.agent.socket] if self.agent else [])]
+        wrapper = []
+        if self.application:
+            socket, wrapper = f"{cluster.dir}/{self.name}-apps.sock", ["setpriv", "--groups", str(APPLICATION_GID)]
+            self.bridge.command += ["--app-socket", socket]
+            groups = self.dir / "group"
+            groups.write_text(f"{pathlib.Path('/etc/group').read_text()}raft-app-{self.application}:x:{APPLICATION_GID}:\n")
+            cluster.on(self.k, f"mount --bind {groups} /etc/group")
+        command = [*wrapper, cluster.program("raft-http"), "--socket", socket, "--token-file", str(token)]
+        command += ["--agent", self.agent.socket] if self.agent else []
         self.gateway = Process(f"{self.name}-gateway", command, f"{cluster.dir}/{self.name}-gateway.log", lambda it: "is ready" in it.log_since_start())
         for process in (self.bridge, self.gateway):
             process.command = cluster.inside(self.k, process.command)
@@ -91,6 +105,11 @@ class DatabaseHost:
         self.start_gateway()
         if self.agent:
             self.agent.process.start()
+        with self.running_patroni():
+            yield
+
+    @contextlib.contextmanager
+    def running_patroni(self):
         try:
             with running(self.cluster, self.name, self.as_postgres("/usr/bin/patroni", "patroni.yml")) as self.patroni:
                 yield
@@ -239,3 +258,44 @@ def test_patroni_through_the_upgrade(env):
         second.wait_replica_of(first)
         assert first.count_in_log("demot") == 0
         assert json.loads(cluster.raftctl("get", "--json", "service/shop/leader").stdout)["revision"] == json.loads(lock)["revision"]
+
+
+def wait_synchronous(cluster, key, primary, standby):
+    """Patroni promotes only a standby that its key names, so PostgreSQL's own view is not enough."""
+
+    def is_recorded():
+        state = json.loads(cluster.raftctl("get", key).stdout or "{}")
+        return (state.get("leader"), state.get("sync_standby")) == (primary.name, standby.name)
+
+    wait_for(is_recorded, f"{standby.name} to be the synchronous standby of {primary.name}", interval=0.3)
+    assert primary.sql("SELECT sync_state FROM pg_stat_replication") == "sync"
+
+
+@pytest.mark.expensive
+@pytest.mark.long
+@pytest.mark.parametrize("application", [None, "pg"], ids=["no_applications", "applications"])
+def test_patroni_in_a_full_store(env, application):
+    """In a store that an undeclared cache has filled, Patroni in synchronous mode fails over, regains its standby and switches back."""
+    programs = postgres_programs()
+    sync_key = f"{application}/service/shop/sync" if application else "service/shop/sync"
+    with HostsCluster(env, raft={"store_max": "8MiB"}) as cluster, contextlib.ExitStack() as stack:
+        os.chmod(cluster.dir, 0o711)
+        cluster.wait_feature_level(10)
+        for name in (application, "cache") if application else ():
+            app(cluster, "add", name)
+        first, second = (DatabaseHost(cluster, k, programs, settings={"synchronous_mode": True}, application=application) for k in (1, 2))
+        with first.started():  # The end of this block kills the primary.
+            first.wait_leader_cycles(1)
+            assert first.sql("CREATE TABLE writes (id serial)") is not None
+            stack.enter_context(second.started())
+            wait_synchronous(cluster, sync_key, first, second)
+            fill_with_pages(cluster)
+        second.wait_leader_cycles(1)
+
+        stack.enter_context(first.running_patroni())
+        wait_synchronous(cluster, sync_key, second, first)
+        said = must(second.as_postgres("/usr/bin/patronictl", "-c", "patroni.yml", "switchover", "--candidate", first.name, "--force"))
+        assert "Successfully switched over" in said, said
+        wait_synchronous(cluster, sync_key, first, second)
+        second.wait_replica_of(first)
+        expect_full(cluster)

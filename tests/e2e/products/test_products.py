@@ -1,4 +1,4 @@
-"""OpenTofu, Vault, Traefik, the consul command and nginx use the HTTP gateway, with the recipes of docs/http.md."""
+"""OpenTofu, Vault, Traefik, the consul command and nginx use the HTTP gateway, with the recipes of docs/guides/http.md."""
 
 import concurrent.futures
 import contextlib

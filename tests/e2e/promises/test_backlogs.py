@@ -15,6 +15,7 @@ import pytest
 from cluster import Cluster, wait_for
 from deadline import DEADLINE_S
 from namespaces.hosts import HostsCluster
+from operating.applications import app
 from scrape import Metrics
 from store_clients.full_speed import BATCH, CHANGES, CONNECTIONS, PREFIX, FullSpeed, pipelined, puts, transactions
 from store_clients.protocol_clients import Line
@@ -28,6 +29,7 @@ WARM_UP_BATCHES = 25 * CONNECTIONS
 AWAY_BATCHES = 2 * CONNECTIONS
 TURN_WORK_MAX = 100_000  # An iteration with this many units takes about a tenth of a second.
 MIB = 1 << 20
+CACHE = b".raft-http/db/%s@1/" % PREFIX
 LEASE = PREFIX + b"lease" + BATCH
 
 LOADS = {
@@ -38,6 +40,8 @@ LOADS = {
     "ttls": pipelined(puts(key_size=80, options=b"-t 100ms", is_new=True)),
     "ttls_in_transactions": transactions(puts(options=b"-t 100ms", is_new=True, count=4096), size=4096),
     "ttls_of_large_values": pipelined(puts(value_size=500_000, options=b"-t 100ms", is_new=True, count=4)),
+    "full_cache": pipelined(puts(key_size=80, prefix=CACHE, is_new=True)),
+    "full_cache_of_mixed_values": pipelined(puts(prefix=CACHE, is_new=True) + puts(value_size=500_000, prefix=CACHE + b"large", is_new=True, count=1)),
     "leases": b"lease grant %s 1h\n%slease revoke %s\n" % (LEASE, transactions(puts(options=b"-l " + LEASE, is_new=True, count=4000)), LEASE),
 }
 
@@ -47,6 +51,7 @@ class Site:
         self.stack = stack
         self.cluster = stack.enter_context(Cluster(env, n_members=3, raft={"metrics_listen": "{dir}/%i.metrics", "store_max": "1GiB"}))
         self.tenant = QuietTenant(self.cluster, stack)
+        app(self.cluster, "add", "neighbour", "--prefix", PREFIX.decode(), "--cache", "4MiB")
         self.neighbour_socket = self.cluster.add_bridge("neighbour")[1]
         self.idle_hosts = [self.cluster.add_bridge(f"idle{k}")[1] for k in range(n_idle_hosts)]
         # Each prefix has another length. A request has 32 prefixes, so many lengths need many hosts.
@@ -117,6 +122,12 @@ def has_few_overdue_keys(site):
     return metrics.value("raftkv_overdue_keys") <= SHARE_MAX * metrics.value("raftkv_expired_keys_total")
 
 
+def has_few_excess_keys(site):
+    metrics = site.metrics()
+    keys, used, size, evicted = (metrics.value(f"raftkv_cache_{name}", socket="neighbour") for name in ("keys", "bytes", "limit_bytes", "evictions_total"))
+    return used <= size or keys * (used - size) / used <= SHARE_MAX * evicted
+
+
 def compacts(site):
     metrics = site.metrics()
     is_short = metrics.value("raftkv_log_since_snapshot_bytes") < metrics.value("raftkv_log_snapshot_due_bytes")
@@ -149,6 +160,7 @@ KEEP_UP = {
     "applying and hashing on the faster follower": lambda site: has_applied(site, site.follower) or has_applied(site, site.spare),
     **{name: prompt(probe) for name, probe in PROBES.items()},
     "the expiry of the neighbour's keys": has_few_overdue_keys,
+    "the eviction of the neighbour's cache": has_few_excess_keys,
     "a resumed watch": resumes,
     "a watch that lists": finishes(QuietTenant.list_by_watch),
     "an HTTP list": finishes(QuietTenant.list_by_http),

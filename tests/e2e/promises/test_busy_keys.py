@@ -1,4 +1,4 @@
-"""Checks what import and edit do with a key that changes between every comparison and its write (docs/export.md)."""
+"""Checks what import and edit do with a key that changes between every comparison and its write (docs/reference/export.md)."""
 
 import contextlib
 import itertools

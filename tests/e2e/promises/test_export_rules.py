@@ -1,4 +1,4 @@
-"""Checks the limits and the finer rules of docs/export.md."""
+"""Checks the limits and the finer rules of docs/reference/export.md."""
 
 import datetime
 import json

@@ -1,4 +1,4 @@
-"""Checks promises of docs/guarantees.md through the line protocol, Redis and HTTP."""
+"""Checks promises of docs/reference/guarantees.md through the line protocol, Redis and HTTP."""
 
 import contextlib
 import time

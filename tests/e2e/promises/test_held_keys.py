@@ -1,4 +1,4 @@
-"""Checks what docs/locks-and-watches.md promises for `hold` and RAFT.HOLD alike."""
+"""Checks what docs/reference/locks-and-watches.md promises for `hold` and RAFT.HOLD alike."""
 
 import contextlib
 import time

@@ -1,4 +1,4 @@
-"""Checks "Choose a kind of lock" in docs/locks-and-watches.md for every kind, and every pair of kinds."""
+"""Checks "Choose a kind of lock" in docs/guides/locks.md for every kind, and every pair of kinds."""
 
 import contextlib
 import itertools

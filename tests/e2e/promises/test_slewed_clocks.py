@@ -1,4 +1,4 @@
-"""Checks that nothing expires early while chrony runs the members' clocks 8.3 % fast (docs/guarantees.md, "TTLs, locks and leases")."""
+"""Checks that nothing expires early while chrony runs the members' clocks 8.3 % fast (docs/reference/guarantees.md, "TTLs, locks and leases")."""
 
 import os
 import pathlib

@@ -19,6 +19,7 @@ CREDENTIALS = {
     "raft-http": ["private/http.token"],
     "raft-http@": ["tokens/%i.token"],
     "raft-agent": [],
+    "raft-monitor": [],
 }
 
 
@@ -32,7 +33,7 @@ def read_unit(path):
 
 @pytest.mark.quick
 def test_daemons_are_confined():
-    """Each daemon but sync is unprivileged and sandboxed, and gets only its own secrets. The gateways have no network.
+    """Each daemon but sync is unprivileged and sandboxed, and gets only its own secrets. The gateways and the relay for metrics have no network.
     The tests on booted hosts limit only the total score of systemd-analyze, which one missing setting need not exceed."""
     units = {path.stem: read_unit(path) for path in (manual.ROOT / "systemd").glob("*.service")}
     assert {name for name, unit in units.items() if unit["Type"] != ["oneshot"]} == {*CREDENTIALS, "raft-sync@"}
@@ -42,7 +43,7 @@ def test_daemons_are_confined():
         assert unit["ExecStart"][0].startswith("/"), f"a prefix such as + lifts the sandbox of {name}"
         assert {setting: unit[setting] for setting in SANDBOX} == SANDBOX and "@system-service" in unit["SystemCallFilter"], name
         assert [credential.partition(":/etc/raft/")[2] for credential in unit["LoadCredential"]] == files, name
-    for name in ("raft-http", "raft-http@"):
+    for name in ("raft-http", "raft-http@", "raft-monitor"):
         assert (units[name]["PrivateNetwork"], units[name]["RestrictAddressFamilies"]) == (["yes"], ["AF_UNIX"]), name
     assert units["raft-http@"]["SupplementaryGroups"] == ["raft-app-%i"], "an application's gateway must not reach the main socket"
 

@@ -1,4 +1,4 @@
-"""Checks what docs/locks-and-watches.md promises for `watch` and RAFT.WATCH alike."""
+"""Checks what docs/reference/locks-and-watches.md promises for `watch` and RAFT.WATCH alike."""
 
 import contextlib
 

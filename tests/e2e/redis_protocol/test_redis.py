@@ -21,7 +21,7 @@ FLUSH = {"redis_flush": "yes"}
 def test_the_comparison_finds_a_difference():
     """The tool that compares two servers finds a real difference and reduces it to a minimal case. Between a server with one database
     and a server with two, that case is SELECT 1."""
-    with RedisServer() as server, RedisServer("--databases", "2") as other:
+    with RedisServer("--databases", "1") as server, RedisServer("--databases", "2") as other:
         comparison = Comparison(server.socket, other.socket)
         found = next(filter(None, map(comparison.run, range(1000))))
         difference, steps = found
@@ -42,18 +42,22 @@ def test_replies(env):
 
 
 def test_locks_that_select_a_database(env):
-    """The lock scripts of @sesamecare-oss/redlock, which call SELECT first, behave as on a Redis server with one database."""
+    """The lock scripts of @sesamecare-oss/redlock, which call SELECT first, use the same database as on Redis."""
     select = 'redis.pcall("SELECT", tonumber(ARGV[1])) '
     set_all = 'for i, key in ipairs(KEYS) do redis.call("set", key, ARGV[2], "PX", ARGV[3]) end return #KEYS'
     take = select + 'for i, key in ipairs(KEYS) do if redis.call("exists", key) == 1 then return 0 end end ' + set_all
     extend = select + 'for i, key in ipairs(KEYS) do if redis.call("get", key) ~= ARGV[2] then return 0 end end ' + set_all
     release = select + ('local count = 0 for i, key in ipairs(KEYS) do if redis.call("get", key) == ARGV[2] then '
                         'redis.pcall("del", key) count = count + 1 end end return count')
-    with RedisServer() as redis, Cluster(env, n_members=1) as cluster, Connection(redis.socket) as old, Connection(cluster.socket) as new:
+    with (RedisServer("--databases", "16") as redis, Cluster(env, n_members=1) as cluster,
+          Connection(redis.socket) as old, Connection(cluster.socket) as new):
         for script, keys, *arguments, expected in (
             (take, "ab", "0", "mine", "100000", 2),
             (take, "bc", "0", "other", "100000", 0),
-            (take, "c", "3", "other", "100000", 1),  # The lock is taken although database 3 does not exist.
+            (take, "c", "16", "other", "100000", 1),  # The lock is taken in database 0, because database 16 does not exist.
+            (take, "ac", "3", "third", "100000", 2),
+            (take, "a", "3", "other", "100000", 0),
+            (release, "abc", "3", "third", 2),
             (extend, "ab", "0", "mine", "200000", 2),
             (extend, "bc", "0", "mine", "200000", 0),
             (release, "abc", "0", "mine", 2),

@@ -1,4 +1,4 @@
-"""Follows the manual's advice for Redis libraries with the real libraries: the settings against retries, and the ways to clear a large cache."""
+"""Follows the manual's advice against the retries of Redis libraries, with the real libraries."""
 
 import contextlib
 import itertools
@@ -122,11 +122,3 @@ def test_each_row_is_run_or_says_that_it_is_not():
     names = [getattr(library, "values", [library])[0] for library in LIBRARIES]
     for row in advised_rows():
         assert any(is_row_of(name, row) for name in names) != ("not run" in row[2].lower()), row
-
-
-@pytest.mark.expensive
-@pytest.mark.cluster(n_members=1, bridge={"redis_flush": "yes"})
-def test_a_large_cache_is_invalidated(cluster):
-    """The calls that the manual warns of fail without deleting anything, and those that it advises work."""
-    code = manual.block("redis", "Invalidate a large cache", "delete_many")
-    subprocess.run(with_newer_libraries(cluster, "/usr/bin/python3", f"{PROGRAMS}/large_cache.py", cluster.socket, code), timeout=300, check=True)

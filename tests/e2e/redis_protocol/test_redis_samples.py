@@ -12,7 +12,7 @@ import manual
 from cluster import Cluster, free_ports, wait_for
 from deadline import DEADLINE_S
 from injection.held_socket import held_bridge
-from third_party.redis_server import RedisServer
+from third_party.redis_server import RedisServer, copy_from_redis
 from resp import Connection
 from shown_output import expect_shown
 from store_clients.example_shell import run_example
@@ -81,13 +81,8 @@ def test_web_sessions(env):
                 instance.stop()
 
 
-def run_copy(*words, prefix=()):
-    return subprocess.run([*prefix, PYTHON, EXAMPLES / "copy-from-redis/copy-from-redis", *words],
-                          capture_output=True, text=True, timeout=DEADLINE_S, check=False)
-
-
 def copy(redis, cluster, *options):
-    return run_copy(f"unix://{redis.socket}", "--to", cluster.socket, *options)
+    return copy_from_redis(f"unix://{redis.socket}", "--to", cluster.socket, *options)
 
 
 def test_copy_from_redis(env):
@@ -118,7 +113,7 @@ def test_copy_from_redis(env):
 
 def test_the_move_of_the_manual(env):
     """The steps under "Moving from Redis" in raft-redis(7) print what the manual shows, and leave only the wanted keys in raft-kv."""
-    checking, copying, finishing = manual.blocks(manual.section("redis", "Moving from Redis"))
+    checking, copying, finishing = manual.blocks(manual.section("redis", "Moving from Redis"))[:3]
     folder = EXAMPLES / "copy-from-redis"
     with RedisServer() as redis, Cluster(env, n_members=1) as cluster, Connection(redis.socket) as old, Connection(cluster.socket) as new:
         here = {"./copy-from-redis": f"{PYTHON} {folder}/copy-from-redis --to {cluster.socket}", "redis://localhost": f"unix://{redis.socket}"}
@@ -142,14 +137,14 @@ def test_copy_takes_a_password_that_others_cannot_see(env):
         path.write_text("se/cr@t\n", encoding="ascii")
         assert copy(redis, cluster).returncode == 1
         assert copy(redis, cluster, "--password-file", path).returncode == 0
-        assert run_copy(redis.socket, "--to", cluster.socket, prefix=["env", "REDISCLI_AUTH=se/cr@t"]).returncode == 0
+        assert copy_from_redis(redis.socket, "--to", cluster.socket, prefix=["env", "REDISCLI_AUTH=se/cr@t"]).returncode == 0
 
 
 def test_copy_prints_no_password():
     """A password that breaks the address, or is given as an argument, is not printed, and the message names --password-file."""
     for words in (["redis://:secret#1@127.0.0.1:1"], ["redis://user:1/secret@127.0.0.1:1"], [":a/secret@127.0.0.1:1"], ["unix://:secret?@/none"],
                   ["unix:///none?password=a&secret=b"], ["/none", "--password", "secret"], ["/none", "-a", "secret"]):
-        result = run_copy("--check", *words)
+        result = copy_from_redis("--check", *words)
         assert result.returncode != 0 and "secret" not in result.stdout + result.stderr and "--password-file" in result.stderr, result
 
 
@@ -177,15 +172,13 @@ def test_copy_from_a_redis_cluster(env):
 
 
 def test_copy_several_patterns(env):
-    """copy-from-redis accepts several --match options. It refuses to mix a Redis database other than 0 into the main socket's keys."""
-    with RedisServer("--databases", "2") as redis, Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as new:
+    """copy-from-redis accepts several --match options."""
+    with RedisServer() as redis, Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as new:
         with Connection(redis.socket) as old:
             for key in ("flag:1", "counter:1", "counter:flag:1", "session:1"):
                 old.ask("SET", key, "1")
         result = copy(redis, cluster, "--match", "flag:*", "--match", "counter:*", "--match", "*flag*")
         assert result.stdout == "3 keys copied, 0 deleted\n" and new.ask("EXISTS", "flag:1", "counter:1", "session:1").number() == 2, result
-        result = run_copy(f"unix://{redis.socket}?db=1")
-        assert result.returncode == 2 and "database 1 would mix" in result.stderr, result
 
 
 def test_check_for_a_move():
@@ -193,9 +186,9 @@ def test_check_for_a_move():
     known = set(re.findall(r'^COMMAND\("([^"]+)"', (EXAMPLES.parents[1] / "bridge/resp/commands/commands.def").read_text(encoding="ascii"), re.M))
     text = (EXAMPLES / "copy-from-redis/copy-from-redis").read_text(encoding="utf-8")
     assert set(re.search(r'COMMANDS = """(.*?)"""', text, re.S)[1].split()) == {name for name in known if not name.startswith("raft.")}
-    with RedisServer("--databases", "3") as redis, Connection(redis.socket) as old:
+    with RedisServer("--databases", "17") as redis, Connection(redis.socket) as old:
         def check(*options):
-            result = run_copy(f"unix://{redis.socket}", "--check", *options)
+            result = copy_from_redis(f"unix://{redis.socket}", "--check", *options)
             assert "Traceback" not in result.stderr
             return result.returncode, result.stdout, result.stderr
 
@@ -210,8 +203,9 @@ def test_check_for_a_move():
         status, output, _ = check()
         assert status == 0 and "warning: KEYS was called 1 times" in output, output
         for words, line in (
-            (("SELECT", "2"), "select: raft-kv has only database 0, and programs use 2;"),
-            (("FLUSHDB",), "flushdb: rejected without redis_flush = yes"),
+            (("FLUSHDB",), "flushdb: rejected without redis_flush = yes, which lets it delete every key"),
+            (("SELECT", "2"), "warning: FLUSHDB was called 1 times"),
+            (("SELECT", "16"), "select: raft-kv has the databases 0 to 15, and programs use 16"),
             (("EVAL", "return 1", "0"), "eval: raft-kv may reject 1 of 2 scripts"),
             (("HSET", "hash", "field", "1"), "hset: 1 calls, and raft-kv does not have it"),
             (("PUBSUB", "NUMSUB", "channel"), "Socket.IO and Hocuspocus"),
@@ -220,10 +214,10 @@ def test_check_for_a_move():
             assert line not in output
             old.ask(*words)
             status, output, _ = check()
-            assert status == 1 and line in output, (line, output)
+            assert status == (0 if line.startswith("warning") else 1) and line in output, (line, output)
         status, output, errors = check("--to", "/nowhere/kv.sock")
         assert status == 1 and output == "" and "/nowhere/kv.sock" in errors and "--to" in errors, (status, output, errors)
-        errors = run_copy(f"unix://{redis.socket}", "--to", "/nowhere/kv.sock").stderr
+        errors = copy_from_redis(f"unix://{redis.socket}", "--to", "/nowhere/kv.sock").stderr
         assert "--to" in errors and "copied" not in errors, errors
 
 
@@ -255,7 +249,7 @@ def test_check_sees_that_flush_is_allowed(env):
     """With --to, --check accepts FLUSHALL if the bridge has redis_flush enabled."""
     with RedisServer() as redis, Cluster(env, n_members=1, bridge={"redis_flush": "yes"}) as cluster, Connection(redis.socket) as old:
         old.ask("FLUSHALL")
-        assert copy(redis, cluster, "--check").returncode == 0 and run_copy(f"unix://{redis.socket}", "--check").returncode == 1
+        assert copy(redis, cluster, "--check").returncode == 0 and copy_from_redis(f"unix://{redis.socket}", "--check").returncode == 1
 
 
 class Counter(threading.Thread):

@@ -76,8 +76,8 @@ def test_a_long_mget_sees_one_moment(env):
 
 
 def test_after_a_rejected_select(env):
-    """After a rejected SELECT, a flush is rejected, and so are the writes of a connection that has used another database."""
-    with Cluster(env, n_members=1, bridge={"redis_flush": "yes"}) as cluster, connect(cluster.socket) as switching:
+    """In a cluster without databases, a flush after a rejected SELECT is rejected, and so are the writes of a connection that has used another database."""
+    with Cluster(env, n_members=1, raft={"feature_level_max": 9}, bridge={"redis_flush": "yes"}) as cluster, connect(cluster.socket) as switching:
         with Connection(cluster.socket) as ignoring:
             assert ignoring.ask("SELECT", 1).kind == b"-"
             assert ignoring.ask("SET", "k", "1").content == b"OK"

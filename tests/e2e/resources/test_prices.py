@@ -100,6 +100,15 @@ def longest_key_list():
     return struct.pack("<16x") + b"".join(struct.pack("<B2x28xI16x", 2 if k else 0, k + 1) for k in range(128 * 1024 // 51 - 1))
 
 
+def replacement_with_caches(old_table):
+    """Returns the command that gives the maximum number of applications a quota, a cache and two passwords."""
+    rows = [struct.pack("<Q8x24s256sQ32s32s", MIB, b"%020d" % k, b"%0255d" % k, MIB, b"%032d" % k, b"%031d." % k) for k in range(N_APPLICATIONS)]
+    table = b"".join([struct.pack("<Q", 1), *rows])
+    old_rows = [old_table[at : at + 296] + bytes(72) for at in range(0, len(old_table), 296)]
+    old = b"".join([struct.pack("<Q", 1), *old_rows])
+    return struct.pack("<BBHI24xQ8x", 10, 13, 0, len(table), zmtp.load_xxh3()(old) | 1) + table
+
+
 def cases():
     """Yields (name, request, frames), where a frame is a list of bodies. The member knows only its costliest iteration, so cheap cases come first."""
     long_key = b"l" * 1024
@@ -161,6 +170,11 @@ def cases():
     yield "put with quotas", "command", [[put(b"q/1", b"")] * 1000] * 5
     yield "steps with quotas", "command", [[transaction(steps["size"])]] * 2
     yield "too many steps in a frame", "command", [[transaction(steps["size"][:100])] * 100]
+    yield "set caches", "set_apps", [[replacement_with_caches(table)]]
+    yield "extended table of applications", "app_table", [[struct.pack("<QQ", 0, 1)] * 20] * 10
+    yield "put into a cache", "command", [[put(b".raft-http/db/%0255d@1/key" % 63, b"")] * 1000] * 5
+    yield "steps in a cache", "command", [[transaction([step("size", b".raft-http/db/%0255d@1/key" % 63)] * 1000)]] * 2
+    yield "applications with caches", "applications", [[b""]] * 20
     yield "snapshot", "snapshot", [[b""] * 20] * 10
 
 

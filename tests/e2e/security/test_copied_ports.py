@@ -1,4 +1,4 @@
-"""A new host never gets the first host's Redis port without its password."""
+"""A new host never gets the first host's Redis port without its password, nor its applications' port."""
 
 import socket
 
@@ -10,6 +10,7 @@ from namespaces.fresh_hosts import FreshHosts
 from namespaces.terminal import terminal
 
 ADD_PORT = r"""sed -i '/^\[bridge\]/a redis_listen = tcp://127.0.0.1:6380' /etc/raft/raft.conf
+sed -i '/^\[bridge\]/a app_listen = open-to-network tcp://10.0.0.1:6381' /etc/raft/raft.conf
 (umask 077; echo sesame >/etc/raft/private/redis.password)"""
 START = "raftctl init --force --name shop --start --ignore-peers 10.0.0.1"
 WITHOUT_KEYS = "raftctl init --force --name shop 10.0.0.1 10.0.0.2; rm -r /etc/raft/{hosts,authorized_keys,private/*.key}"
@@ -47,6 +48,8 @@ def test_a_new_host_has_no_open_redis_port(env, name):
             copy_files(first, new)
             terminal(new, "systemctl start raft-bridge")
         wait_for(lambda: "serving clients" in new.log("bridge"), "the bridge")
+        assert "app_listen" in first.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
+        assert "app_listen" not in new.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
         if has_port:
             assert ask_port(new, b"GET a\r\n").startswith(b"-NOAUTH") and ask_port(new, b"AUTH sesame\r\n") == b"+OK\r\n"
         else:

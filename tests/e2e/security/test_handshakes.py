@@ -8,7 +8,6 @@ import select
 import struct
 
 import curve
-import pytest
 import zmtp
 from cluster import Cluster, Skip, process_field, wait_for, words_ok
 
@@ -17,6 +16,9 @@ COUNT = 2500  # number of unfinished connections that a test opens to each port
 # The limits of unfinished handshakes at the peer port and, with enough memory, at the client port, from common/transport/connection_limits.c.
 STRANGERS_MAX = (512, 2048)
 COMMAND_SIZE = 4_000_000  # size of an oversized handshake command; it stays below the frame size limit of both ports
+LARGE_COUNT = 64  # number of oversized handshakes that a test begins at each port
+LARGE_OPEN_MAX = 12  # so many of them together exceed the bytes that a port allows for unfinished handshakes
+TOO_MANY_BYTES = "it sent more bytes than a handshake needs"
 REQUEST_LEADER = 7  # from kv/protocol/request.h
 
 
@@ -27,17 +29,6 @@ def count_descriptors(pid):
 def need_descriptors(env):
     if env.files < 2 * COUNT + 300:
         raise Skip(f"only {env.files} descriptors are allowed")
-
-
-def send_what_fits(connection, data):
-    """Sends without blocking. Returns False if the member has closed the connection."""
-    try:
-        connection.send(data)
-    except BlockingIOError:
-        pass
-    except OSError:
-        return False
-    return True
 
 
 def count_closed(connections):
@@ -62,7 +53,8 @@ def test_unfinished_handshakes_are_few(env):
         for endpoint, limit in zip(cluster.endpoints[1], STRANGERS_MAX):
             connections = [stack.enter_context(zmtp.connect(endpoint)) for _ in range(COUNT)]
             for connection in connections:
-                send_what_fits(connection, zmtp.GREETING[:20])
+                with contextlib.suppress(ConnectionError):  # The member may have closed it already.
+                    connection.sendall(zmtp.GREETING[:20])
             # Until then, a new connection waits in the kernel's queue behind these.
             wait_for(lambda: count_closed(connections) >= COUNT - limit, "the member to accept all connections")
         wait_for(lambda: "are waiting for their handshake" in member.log_since_start(), "the journal to say it")
@@ -79,40 +71,38 @@ def test_unfinished_handshakes_are_few(env):
 
 
 def check_large_handshakes(env, cluster, greeting):
-    """Opens many connections that each announce a 4 MB handshake command and send up to half of it.
+    """Opens connections that each announce a 4 MB handshake command and send half of it.
 
-    More bytes get through while the thread that closes these connections waits for a core, so these tests need a quiet machine."""
+    libzmq goes on reading while the thread that closes such connections waits for a core. The sender therefore waits for that thread, so that
+    the member's peak does not depend on the scheduler."""
     member = cluster.members[1]
     rss = member.rss()
-    piece = b"x" * (MIB // 16)
+    half_command = greeting + b"\x06" + struct.pack(">Q", COMMAND_SIZE) + b"x" * (COMMAND_SIZE // 2)
     for endpoint in cluster.endpoints[1]:
+        n_reports = member.log_since_start().count(TOO_MANY_BYTES)
         with contextlib.ExitStack() as stack:
-            connections = [stack.enter_context(zmtp.connect(endpoint)) for _ in range(COUNT)]
-            for connection in connections:
-                connection.setblocking(False)
-                send_what_fits(connection, greeting + b"\x06" + struct.pack(">Q", COMMAND_SIZE))
-            for _ in range(COMMAND_SIZE // 2 // len(piece)):
-                connections = [connection for connection in connections if send_what_fits(connection, piece)]
-            # Retry, because raftctl's connection waits in the accept queue after the flood, and times out after half a second.
-            wait_for(lambda: cluster.raftctl("status").returncode == 0, "a new client to get in")
+            connections = []
+            for _ in range(LARGE_COUNT):
+                connections.append(stack.enter_context(zmtp.connect(endpoint)))
+                with contextlib.suppress(ConnectionError):
+                    connections[-1].sendall(half_command)
+                wait_for(lambda: len(connections) - count_closed(connections) < LARGE_OPEN_MAX, "the member to close large handshakes")
+            # libzmq's handshake timeout closes connections too, so only the journal shows that the limit of bytes has worked.
+            wait_for(lambda: member.log_since_start().count(TOO_MANY_BYTES) > n_reports, "the journal to say it")
             assert_serves(cluster)
     growth = process_field(member.pid, "VmHWM") - rss
     assert growth < 64 * MIB, f"{growth} bytes"
     env.note(f"{growth / MIB:.0f} MiB at most")
 
 
-@pytest.mark.alone
 def test_large_unfinished_handshakes_cost_little(env):
-    """The member's memory grows by less than 64 MiB when 2,500 connections per port send megabytes instead of a handshake."""
-    need_descriptors(env)
+    """The member's memory grows by less than 64 MiB when connections send 128 MB to each port instead of handshakes."""
     with Cluster(env, n_members=1) as cluster:
         check_large_handshakes(env, cluster, curve.GREETING)
 
 
-@pytest.mark.alone
 def test_large_unfinished_handshakes_without_keys_cost_little(env):
     """Oversized handshakes also cost little memory on ports without keys, where the member sends READY before the client does."""
-    need_descriptors(env)
     with Cluster(env, n_members=1, keys=False) as cluster:
         check_large_handshakes(env, cluster, zmtp.GREETING)
 

@@ -121,6 +121,18 @@ def test_usage_mistakes(env):
                 assert result.returncode == 0 and result.stdout, f"{program} {option}: {result}"
 
 
+@pytest.mark.parametrize("settings, timeouts", [
+    ({"heartbeat_ms": 100}, "150 and 300"), ({"election_timeout_min_ms": 200}, "200 and 300"), ({}, None), ({"heartbeat_ms": 200}, None),
+    ({"election_timeout_min_ms": 150, "election_timeout_max_ms": 300}, None)])
+def test_a_setting_that_shortens_the_election_timeout(env, settings, timeouts):
+    """The member and --check-config warn of a short timeout that the file only implies. The check's output and status stay the same."""
+    with Cluster(env, n_members=1, raft=settings) as cluster:
+        result = run(cluster, "raftd", "--config", cluster.config, "--check-config")
+        assert (result.returncode, result.stdout) == (0, f"{cluster.config}: ok, 1 members\n"), result
+        for said in result.stderr, cluster.members[1].log_since_start():
+            assert re.findall(r"shortens the election timeout to between (.*) ms", said) == ([timeouts] if timeouts else []), said
+
+
 def test_check_config_and_unknown_member(env):
     """--check-config accepts a good file without starting; a member that the file does not name is a mistake of it."""
     with Fixture(env) as cluster:

@@ -166,7 +166,7 @@ def type_session(name):
 
 
 def test_getting_started(env, monkeypatch):
-    """The README's first steps and those of docs/getting-started.md print what these pages show, including the failover."""
+    """The README's first steps and those of docs/guides/getting-started.md print what these pages show, including the failover."""
     with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
         pathlib.Path(directory, "build").mkdir()
         for name in ("raftd", "raft-bridge", "raft-agent", "raft-http", "raftctl"):
@@ -320,6 +320,26 @@ def test_run_local_prints_curl_commands_that_work(env):
             page, token = re.search(r"browse the keys: +(\S+)#token=(\S+)", local.output()).groups()
             assert b"names" in subprocess.check_output(["curl", "-fsSH", f"X-Consul-Token: {token}", f"{page}api/folder"], timeout=DEADLINE_S)
             assert words_value(local.ask("get", b"hello"))[1] == b"world"
+
+
+def test_run_local_prints_a_redis_address_that_works(env):
+    """The printed command works in any folder. A later run keeps the password, and moves the port if another program has taken it."""
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-it's $") as directory, contextlib.ExitStack() as stack:
+        passwords = set()
+        for number in range(2):
+            local = LocalRun(env, directory, 1)
+            stack.callback(local.end)
+            wait_for(lambda: local.output().count("stop it all") > number, "run-local to print its help")
+            port = int(re.findall(r"Redis address: +redis://demo:PASSWORD@127\.0\.0\.1:(\d+) ", local.output())[number])
+            command = re.findall(r"try it: +(.*)", local.output())[number]
+            for words in (command, command.replace(" set ", " -n 1 set ")):
+                assert subprocess.check_output(words, shell=True, cwd="/", timeout=DEADLINE_S) == b"OK\n"
+            assert words_value(local.ask("get", b"demo/hello"))[1] == b"world"
+            passwords.add(pathlib.Path(directory, "run/private/demo.password").read_text(encoding="ascii").strip())
+            local.stop(signal.SIGTERM)
+            stack.enter_context(socket.create_server(("127.0.0.1", port)))
+        [password] = passwords
+        assert password not in local.output()
 
 
 def test_run_local_stopped_while_it_starts_leaves_nobody(env):

@@ -6,9 +6,11 @@ import re
 import subprocess
 
 import pytest
+import resp
+from operating.app_port import ask
 from operating.applications import listed
 from operating.releases import RELEASED, numbers
-from cluster import Cluster, wait_for
+from cluster import Cluster, free_ports, wait_for
 from gateway import Gateway, value_of
 
 STORED = sorted(path.parent for path in (pathlib.Path(__file__).resolve().parents[2] / "data").glob("*/state.json"))
@@ -20,6 +22,10 @@ OF_UNCONVERTED_SESSION = re.compile(rb"put -t @\d+ \S*(\.raft-http/id/\S+|/http/
 
 class Stored(Cluster):
     """A single-member cluster that is started only after the test has put old data in place."""
+
+    def __init__(self, env):
+        self.app_port, = free_ports(1)
+        super().__init__(env, n_members=1, name="stored", sockets=SOCKETS, bridge={"app_listen": f"tcp://127.0.0.1:{self.app_port}"})
 
     def start(self):
         pass
@@ -83,10 +89,25 @@ def expect_http(cluster, has_side_keys):
             expect_locks(gateway, folder)
 
 
+def expect_databases(cluster):
+    """Checks what write_eviction and write_databases in tests/data/write.py have stored. Each password opens only its own application."""
+    assert {name: (row["cache"], row["passwords"]) for name, row in listed(cluster).items()} == {"before": (2**31, 2), "after": (2**31, 1)}
+    for name, digits in ("before", "12"), ("after", "3"):
+        for digit in "1234":
+            with resp.Connection(("127.0.0.1", cluster.app_port)) as client:
+                assert (client.ask("AUTH", name, 48 * digit).kind == b"+") == (digit in digits)
+                if digit in digits:
+                    ask(client, "SELECT", 1)
+                    assert ask(client, "DBSIZE") == b"1" and ask(client, "GET", "page") == name.encode()
+    with resp.Connection(cluster.socket) as client:
+        for database in (b"1", b"15"):
+            ask(client, "SELECT", database)
+            assert [value.content for value in ask(client, "MGET", "before", "after")] == [database] * 2
+
+
 def expect_state(cluster, folder, is_restored=False):
     """Checks that keys, values and TTLs match the saved dump.
     If no key has expired, also compares the state hash, which covers sessions."""
-    cluster.begin()
     wait_for(lambda: b"/soon " not in cluster.dump(1), "keys to be removed whose deadline passed long ago", interval=0.25)
     written = (folder / "dump").read_bytes()
     assert lasting(cluster.dump(1)) == lasting(after_restore(written) if is_restored else written)
@@ -98,6 +119,8 @@ def expect_state(cluster, folder, is_restored=False):
         assert int(client.ask("put", b"new", b"1")[1]) > state["applied"]
     rows = [(row["prefix"], row["access"], row["quota"], row["connections_max"]) for row in listed(cluster).values()]
     assert rows == ([("after/", "write", 2**30, 7), ("before/", "read", 2**30, 7)] if numbers(folder.name) >= (0, 7) else [])
+    if numbers(folder.name) >= (1, 1):
+        expect_databases(cluster)
     has_side_keys = folder.name == "0.6-http"
     if folder.name.endswith("-http") and not is_restored:
         expect_http(cluster, has_side_keys)
@@ -115,20 +138,16 @@ def test_every_release_has_left_data():
 
 @pytest.mark.quick
 @pytest.mark.parametrize("folder", STORED, ids=lambda folder: folder.name)
-def test_directories_of_all_versions_open(env, folder):
-    """Each version's data directory opens. It comes from a killed member, and has a snapshot and later log entries."""
-    with Stored(env, n_members=1, name="stored", sockets=SOCKETS) as cluster:
-        subprocess.run(["tar", "--no-same-owner", "-xf", folder / "directory.tar.xz", "-C", cluster.data(1)], check=True)
-        checked = cluster.raftctl("check", "--data", cluster.data(1))
-        assert checked.returncode == 0, checked
-        expect_state(cluster, folder)
+def test_data_of_all_versions_open(env, folder):
+    """Each version's data directory opens, and its backup can be restored into an empty directory, where it starts a new cluster.
 
-
-@pytest.mark.quick
-@pytest.mark.parametrize("folder", STORED, ids=lambda folder: folder.name)
-def test_backups_of_all_versions_are_restored(env, folder):
-    """Each version's backup can be restored into an empty directory, and starts a new cluster."""
-    with Stored(env, n_members=1, name="stored", sockets=SOCKETS) as cluster:
-        restored = cluster.raftctl("restore", "--no-wait", "--id", 1, "--data", cluster.data(1), folder / "backup")
-        assert restored.returncode == 0, restored
-        expect_state(cluster, folder, is_restored=True)
+    The directory comes from a killed member, and has a snapshot and later log entries. Both clusters run at the same time, because each
+    waits several seconds for the lease of the old bridge to expire."""
+    with Stored(env) as opened, Stored(env) as restored:
+        subprocess.run(["tar", "--no-same-owner", "-xf", folder / "directory.tar.xz", "-C", opened.data(1)], check=True)
+        for cluster, words in (opened, ["check"]), (restored, ["restore", "--no-wait", "--id", 1, folder / "backup"]):
+            result = cluster.raftctl(*words, "--data", cluster.data(1))
+            assert result.returncode == 0, result
+            cluster.begin()
+        expect_state(opened, folder)
+        expect_state(restored, folder, is_restored=True)

@@ -13,6 +13,7 @@ import subprocess
 import tempfile
 import time
 
+import manual
 import pytest
 from injection import full_frames
 from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_ok
@@ -21,13 +22,14 @@ from gateway import Gateway
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
+from operating.applications import app, fails, listed
 from operating.release_cases import cheap_cases, costly_cases
 from operating.releases import LATER_VERSION, RELEASED, level_of, release
-from resp import Connection as RedisConnection
+from resp import CLOSED, Connection as RedisConnection
 from operating.config_keys import keys_of
 from namespaces.terminal import in_seconds
 
-from shown_output import wait_shown
+from shown_output import expect_shown, wait_shown
 from store_clients.protocol_clients import Http, Redis
 WITHOUT_KEYS = ("0.1.0", "0.2.0")  # These releases have no access keys.
 KEYS = [b"shared-%d" % k for k in range(3)]
@@ -428,6 +430,127 @@ def test_short_ttls_while_1_0_0_is_upgraded(env):
             cluster.expect_tool(cluster.old, *words)
         assert b"expire-keys" in cluster.tool(cluster.new, "log", "--id", 1).stdout
         assert b"Upgrade raftctl" in cluster.tool(cluster.old, "history", "large").stderr
+
+
+def expect_no_level_10(cluster):
+    """The commands of 1.0 work, and the newer ones name the level and leave no file."""
+    password = f"{cluster.dir}/password"
+    for words in ("add", "plain"), ("set", "plain", "--quota", "1MiB"), ("remove", "plain"):
+        assert app(cluster, *words)["changed"]
+    for words in ("app", "add", "new", "--cache", "1MiB"), ("app", "password", "shop", password), ("app", "password", "shop", "--off"), ("upgrade-redis", "--yes"):
+        fails(cluster, 4, "needs feature level 10, but the cluster is at level 9", *words)
+    assert not os.path.exists(password) and list(listed(cluster)) == ["shop"]
+
+
+def test_applications_while_1_0_0_is_upgraded(env):
+    """Caches and passwords need level 10, whoever leads. Then raftctl of 1.0 keeps them, unless it removes their application."""
+    with Mixed(env, release("1.0.0"), env.bin, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        app(cluster, "add", "shop")
+        cluster.wait_level(9)
+        expect_no_level_10(cluster)
+        cluster.replace(1, cluster.new)
+        cluster.make_leader(1)
+        expect_no_level_10(cluster)
+        for k in (2, 3):
+            cluster.replace(k, cluster.new)
+        cluster.wait_level(10)
+
+        old_backup, new_backup = f"{cluster.dir}/old.backup", f"{cluster.dir}/new.backup"
+        assert cluster.raftctl("backup", old_backup).returncode == 0
+        app(cluster, "set", "shop", "--cache", "1MiB")
+        app(cluster, "password", "shop", f"{cluster.dir}/password")
+        assert cluster.tool(cluster.old, "app", "set", "shop", "--quota", "2MiB").returncode == 0
+        assert [listed(cluster)["shop"][key] for key in ("quota", "cache", "passwords")] == [2 * 2**20, 2**20, 1]
+        assert cluster.tool(cluster.old, "backup", new_backup).returncode == 0
+        assert cluster.tool(cluster.old, "check", old_backup).returncode == 0
+        assert b"from a newer version" in cluster.tool(cluster.old, "check", new_backup).stderr
+        for words in ("remove", "shop"), ("add", "shop"):
+            assert cluster.tool(cluster.old, "app", *words).returncode == 0
+        assert [listed(cluster)["shop"][key] for key in ("cache", "passwords")] == [None, 0]
+        cluster.compare_copies()
+
+
+def test_databases_wait_for_upgrade_redis(env):
+    """The socket of an upgraded cluster rejects SELECT until the manual's command, and so does that of a cluster from an earlier backup."""
+    def selects(client):
+        return client.ask("SELECT", "1").kind == b"+"
+
+    with Mixed(env, release("1.0.0"), env.bin, n_members=1) as cluster:
+        cluster.wait_level(9)
+        cluster.replace(1, cluster.new)
+        cluster.wait_level(10)
+        cluster.use(cluster.bridge, cluster.new)
+        cluster.restart_bridge()
+        app(cluster, "add", "shop", "--cache", "1MiB")
+        backup = f"{cluster.dir}/backup"
+        with Redis(cluster.socket) as careless:
+            assert not selects(careless)
+            careless.put("session", "1")
+            assert b"database 0" in fails(cluster, 2, "Add --yes", "upgrade-redis").stdout
+            fails(cluster, 4, "change the applications", "--key", f"{cluster.dir}/private/bridge.key", "upgrade-redis", "--yes")
+            assert cluster.raftctl("backup", backup).returncode == 0
+            assert not selects(careless) and careless.get("session") == b"1"
+            command, = manual.commands("upgrading", "Switch on Redis databases")
+            expect_shown("upgrading-redis", cluster.raftctl(*command.split()[1:]).stdout.decode())
+            with Redis(cluster.socket) as client:
+                assert client.get("session") == b"1" and selects(client) and client.get("session") is None
+            assert careless.receive() == CLOSED
+        for words in [], ["--yes"]:
+            assert cluster.raftctl("upgrade-redis", *words).stdout.startswith(b"OK nothing was changed")
+        assert listed(cluster)["shop"]["cache"] == 2**20
+
+        cluster.members[1].stop()
+        cluster.wipe(1)
+        assert cluster.raftctl("restore", "--no-wait", "--data", cluster.data(1), backup).returncode == 0
+        cluster.members[1].start()
+        cluster.restart_bridge()
+        fails(cluster, 2, "Add --yes", "upgrade-redis")
+        with Redis(cluster.socket) as client:
+            assert client.get("session") == b"1" and not selects(client)
+
+
+@pytest.mark.parametrize("repair, value", [("restore", b"old"), ("recover", b"new")])
+def test_repairs_of_1_0_0_after_a_rollback(env, repair, value):
+    """The directories have the file last-backup, which 1.0 does not know. Its `backup`, `check`, `restore`, `recover` and `rejoin` work on them."""
+    with Mixed(env, env.bin, env.bin, n_members=2, raft={"feature_level_max": 9}) as cluster:
+        old, backup = release("1.0.0"), f"{cluster.dir}/backup"
+
+        def run_old(*words):
+            result = cluster.tool(old, "--timeout", GENEROUS_TIMEOUT_MS, *words)
+            assert result.returncode == 0, result
+
+        cluster.wait_level(9)
+        for k in cluster.ids:
+            cluster.replace(k, old)
+            assert pathlib.Path(cluster.data(k), "last-backup").exists()
+        run_old("put", "k", "old")
+        run_old("backup", backup)
+        run_old("put", "k", "new")
+        for k in cluster.ids:
+            cluster.members[k].stop()
+            run_old("check", "--data", cluster.data(k))
+        run_old("--id", 1, repair, "--yes", "--no-wait", *([backup] if repair == "restore" else []))
+        cluster.members[1].start()
+        wait_for(lambda: cluster.raftctl("get", "k").stdout == value, "member 1 to lead the new cluster")
+        run_old("--id", 2, "rejoin", "--yes")
+        cluster.members[2].start()
+        cluster.wait_voters(cluster.ids)
+        assert cluster.raftctl("get", "-s", "--id", 2, "k").stdout == value
+
+
+def test_1_0_0_restores_into_the_directory_of_a_waiting_member(env):
+    """`restore --data` of 1.0 rejects a directory with an unknown file, so a member must not write last-backup before it has data."""
+    with Mixed(env, env.bin, env.bin, n_members=2, raft={"feature_level_max": 9}) as cluster:
+        backup = f"{cluster.dir}/backup"
+        assert cluster.raftctl("put", "k", "v").returncode == 0 and cluster.raftctl("backup", backup).returncode == 0
+        for k in cluster.ids:
+            cluster.members[k].stop()
+        cluster.wipe(2)
+        cluster.members[2].start()
+        cluster.members[2].stop()
+        result = cluster.tool(release("1.0.0"), "--id", 2, "restore", "--no-wait", "--data", cluster.data(2), backup)
+        assert result.returncode == 0, result
 
 
 @pytest.mark.expensive

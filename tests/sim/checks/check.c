@@ -277,6 +277,9 @@ static void check_recovered(struct sim *sim, unsigned number, const struct raft_
 	const struct raft *core = sim->members[number].replica->core;
 	uint64_t term = shadow->term, vote = shadow->vote;
 	uint64_t base_term = raft_term_at(core, status->base_index);
+	/* A member may be killed after renaming a snapshot, but before the directory's fsync. Its restart makes that snapshot durable. */
+	if (shadow->shrunk && !shadow->has_lost_records)
+		shadow->shrunk = sim_segments_begin(shadow) > sim_snapshot_newest_good(shadow);
 	if (shadow->shrunk)
 		sim_fail(sim, "member %u starts although synced records of its log are gone", number + 1);
 	sim_durable_rest(checks, shadow, sim_snapshot_newest_good(shadow));

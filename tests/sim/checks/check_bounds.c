@@ -204,6 +204,8 @@ void sim_check_bounds(struct sim *sim, unsigned number, const struct raft_status
 	const struct raft_options options = sim_raft_options(sim, number);
 	struct storage_stats stats;
 	storage_get_stats(sim->members[number].replica->storage, &stats);
+	if (stats.segments > sim->checks->most_segments[number])
+		sim->checks->most_segments[number] = stats.segments;
 	uint64_t queue = queue_limit(&options);
 	if (stats.queued_bytes > queue)
 		sim_fail(sim, "member %u has %" PRIu64 " bytes queued for its disk, above %" PRIu64, number + 1,
@@ -248,6 +250,9 @@ void sim_check_disk(struct sim *sim, unsigned number)
 	/* A snapshot is due when entries are applied: what waits to be committed comes on top, behind each of the two. */
 	log += options.raft.uncommitted_bytes_max + SIM_PROPOSAL_MAX;
 	uint64_t limit = LOGS_KEPT * log + stats.snapshot_bytes + FILES_SPARE * options.storage.segment_size;
+	/* After a compaction, a member keeps the freed segment files for reuse, unless its disk is short of space. */
+	if (sim->checks->most_segments[number] > stats.segments)
+		limit += (sim->checks->most_segments[number] - stats.segments) * options.storage.segment_size;
 	if (stats.disk_bytes > limit)
 		sim_fail(sim, "member %u takes %" PRIu64 " bytes of its disk after the calm, above %" PRIu64,
 			 number + 1, stats.disk_bytes, limit);

@@ -1,5 +1,5 @@
 /*
- * Checks that the cluster time ends no TTL or lease early (docs/guarantees.md, "TTLs, locks and leases").
+ * Checks that the cluster time ends no TTL or lease early (docs/reference/guarantees.md, "TTLs, locks and leases").
  *
  * While a quorum's clocks are right, the bounds are tight: no write is stamped with a time behind the true time, and no entry with a time
  * ahead of it. Whatever happens between a write and the expiry of its key, the TTL has then really passed.
@@ -25,7 +25,7 @@
 #define TTL_ROUNDING_MS (STAMP_ROUNDING_MS + 1)
 #define ROUNDING_MS 2 /* times are whole milliseconds, and each member rounds them down */
 #define MARGIN_MS 4
-/* A TTL or lease may end at most this early. That is a tenth of the smallest safety margin in docs/leases.md, because clients need the
+/* A TTL or lease may end at most this early. That is a tenth of the smallest safety margin in leases.md, because clients need the
  * rest of that margin for clock drift. */
 #define EARLY_MAX_MS 100
 #define SLEW_DIVISOR 1000

@@ -1,4 +1,4 @@
-/* Checks that a bridge's retries do not repeat the load that made it slow (docs/invariants.md, rule 14). */
+/* Checks that a bridge's retries do not repeat the load that made it slow (docs/maintainers/invariants.md, rule 14). */
 #include "tests/sim/clients/hosts_internal.h"
 
 #include "common/base/assert.h"

@@ -1,5 +1,5 @@
 /*
- * At the end of a run, one host or one link drops large packets, as behind a tunnel with a wrong MTU (docs/invariants.md, rule 14).
+ * At the end of a run, one host or one link drops large packets, as behind a tunnel with a wrong MTU (invariants.md, rule 14).
  * If that keeps the leader from committing, another member must take over. The leader must stay if it can still commit, or if the others
  * cannot replace it. All members must catch up when the fault ends.
  *

@@ -41,3 +41,10 @@ bool ending_can_begin(const struct sim *sim)
 		return false;
 	return (2 * plan->heartbeat_us) + (2 * plan->delay_spread_us) < plan->election_min_us;
 }
+
+void ending_report_connection(struct sim *sim, unsigned peer, bool is_up)
+{
+	for (unsigned k = 0; k < sim_members(sim); k++)
+		if (k != peer && sim->members[k].up)
+			sim_network_peer_event(sim, k, peer, is_up, sim_random_below(&sim->random_network, sim->plan.heartbeat_us) / 4);
+}

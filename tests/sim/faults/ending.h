@@ -16,5 +16,7 @@ bool ending_is_committed(const struct sim *sim);
 bool ending_is_settled(const struct sim *sim);
 /* Returns true if the cluster is settled, has a quorum without its leader, and the run's own delays leave the heartbeats a margin. */
 bool ending_can_begin(const struct sim *sim);
+/* Tells all other running members, within a quarter of a heartbeat interval, that their connection to the peer has opened or closed. */
+void ending_report_connection(struct sim *sim, unsigned peer, bool is_up);
 
 #endif

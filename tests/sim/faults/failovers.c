@@ -18,13 +18,6 @@ static uint64_t draw_us(struct sim *sim, unsigned n_heartbeats)
 	return sim_random_below(&sim->random_network, n_heartbeats * sim->plan.heartbeat_us);
 }
 
-static void report_connection(struct sim *sim, unsigned peer, bool is_up)
-{
-	for (unsigned k = 0; k < sim_members(sim); k++)
-		if (k != peer && sim->members[k].up)
-			sim_network_peer_event(sim, k, peer, is_up, draw_us(sim, 1) / 4);
-}
-
 /* The other followers may miss the last writes, which were still in the leader's memory when it died. */
 static void build_backlog(struct sim *sim, unsigned leader, unsigned late)
 {
@@ -48,7 +41,7 @@ static void fail_over(struct sim *sim)
 	sim_member_pause(sim, late, false);
 	build_backlog(sim, leader, late);
 	sim_member_crash(sim, leader, SIM_KILL);
-	report_connection(sim, leader, false);
+	ending_report_connection(sim, leader, false);
 	sim_run_for(sim, draw_us(sim, 2));
 	sim_member_resume(sim, late);
 	sim_run_for(sim, sim->plan.election_min_us * 3 / 4);
@@ -57,7 +50,7 @@ static void fail_over(struct sim *sim)
 
 	sim_network_heal(sim);
 	sim_member_start(sim, leader);
-	report_connection(sim, leader, true);
+	ending_report_connection(sim, leader, true);
 	ending_await(sim, ending_is_settled, SETTLE_TIMEOUTS, "the former leader does not catch up");
 }
 

@@ -1,5 +1,5 @@
 /*
- * Slow is not dead (docs/invariants.md, rule 14). At the end of a run, all links or all disks become too slow for the election timeouts.
+ * Slow is not dead (invariants.md, rule 14). At the end of a run, all links or all disks become too slow for the election timeouts.
  * The leader must stay and commit writes. Then it is killed: the others must elect a leader that commits, and it must catch up when it
  * returns. Afterwards the timeouts must return to their configured values.
  *
@@ -17,7 +17,7 @@
 #define BACKOFF_TIMEOUTS 8U  /* the ratio of the product's limit to its default timeout */
 #define WRITE_TIMEOUTS 20U   /* the time allowed for a write while there is a leader */
 #define ELECT_TIMEOUTS 150U  /* the time allowed for an election and a write */
-#define RETURN_TIMEOUTS 900U /* the time allowed for a snapshot and the log after it */
+#define RETURN_TIMEOUTS 900U /* the time allowed for a small snapshot and the log after it */
 #define DECAY_TIMEOUTS 120U
 
 uint64_t sim_backoff_max_us(const struct sim *sim)
@@ -80,6 +80,36 @@ static void write_entries(struct sim *sim, unsigned n_timeouts)
 	}
 }
 
+static bool have_all_applied(const struct sim *sim, uint64_t index)
+{
+	struct replicator_status status;
+	for (unsigned k = 0; k < sim_members(sim); k++) {
+		if (!sim->members[k].up || !sim_member_belongs(sim, k))
+			continue;
+		replicator_get_status(sim->members[k].replica, &status, sizeof status);
+		if (status.applied < index)
+			return false;
+	}
+	return true;
+}
+
+/* Starts a member, and waits until it has applied what was committed before. Later entries do not count, because slow disks may never
+ * be done with the entries that correct the cluster time. */
+static void start_and_catch_up(struct sim *sim, unsigned number)
+{
+	const uint64_t index = ending_leader(sim)->commit;
+	struct storage_stats stats;
+	storage_get_stats(sim->members[sim_fault_leader(sim)].replica->storage, &stats);
+	/* The slow links need two timeouts for the size of an entry, so a store with large values needs more time. */
+	const uint64_t n_timeouts = RETURN_TIMEOUTS + (2 * stats.snapshot_bytes / ENTRY_SIZE);
+	sim_member_start(sim, number);
+	for (unsigned k = 0; !have_all_applied(sim, index); k++) {
+		if (k == n_timeouts)
+			sim_fail(sim, "liveness: a member does not catch up");
+		sim_run_for(sim, ending_timeout_us(sim));
+	}
+}
+
 void sim_slowness(struct sim *sim)
 {
 	if (sim->plan.slowness == SIM_SLOWNESS_NONE || !ending_can_begin(sim))
@@ -104,8 +134,7 @@ void sim_slowness(struct sim *sim)
 		if (sim->plan.seed % 2 != 0)
 			sim_member_snapshot(sim, sim_fault_leader(sim));
 	}
-	sim_member_start(sim, leader);
-	ending_await(sim, ending_is_settled, RETURN_TIMEOUTS, "a member does not catch up");
+	start_and_catch_up(sim, leader);
 
 	speed_up(sim);
 	sim_await_usual_timeouts(sim);

@@ -5,6 +5,7 @@
 #include "tests/sim/members/cluster_internal.h"
 #include "tests/sim/members/keys.h"
 #include "tests/sim/members/machine.h"
+#include "tests/sim/members/member_limits.h"
 #include "tests/sim/clients/watchers.h"
 
 #include "common/base/assert.h"
@@ -17,6 +18,8 @@
 
 #define APPLY_PAUSE_US 3000u
 #define WAIT_MAX_MS 3600000u
+#define SUCCESSION_LEVEL 10u /* Programs that know only lower levels draw all their election timeouts at random. */
+#define NEAR_US 5000u
 
 unsigned sim_members(const struct sim *sim)
 {
@@ -40,6 +43,7 @@ struct raft_options sim_raft_options(const struct sim *sim, unsigned member)
 					     sim->plan.election_min_us + sim->plan.election_spread_us,
 				     .backoff_max_us = sim_backoff_max_us(sim),
 				     .stall_us = sim_blocked_us(sim) / 2,
+				     .near_us = sim_level_of_program(sim, member) >= SUCCESSION_LEVEL ? NEAR_US : 0,
 				     .batch_bytes_max = (uint32_t)sim->plan.batch_bytes,
 				     .window_bytes_max = (uint32_t)sim->plan.window_bytes,
 				     .bulk_bytes = SIM_SMALL_BYTES,
@@ -341,6 +345,17 @@ static void propose_expiry(struct sim *sim, unsigned number)
 	sim_member_go_on(sim, number, propose_removal(sim, number, time_ms));
 }
 
+/* Returns true if the member has had another turn. */
+static bool propose_evictions(struct sim *sim, unsigned number)
+{
+	uint64_t wait_us;
+	if (sim_limits_tick(sim, number, &wait_us))
+		return true;
+	if (wait_us != UINT64_MAX)
+		wake_at(sim, number, sim_clock_us(sim, number) + wait_us + 1);
+	return false;
+}
+
 /* A turn takes time by the work that it did. In some turns the store is packed, as in raftd. */
 static void charge_turn(struct sim *sim, struct sim_member *member)
 {
@@ -375,7 +390,7 @@ static bool take_turn(struct sim *sim, unsigned number)
 	if (r == 0 && member->up && member->life == life)
 		sim_watchers_turn(sim, number);
 	member->stopped_us = 0; /* what follows reads the clock again */
-	if (r == 0 && member->up && member->life == life && !step_time(sim, number))
+	if (r == 0 && member->up && member->life == life && !propose_evictions(sim, number) && !step_time(sim, number))
 		propose_expiry(sim, number);
 	return true;
 }
@@ -398,6 +413,7 @@ void sim_member_turn(struct sim *sim, unsigned number)
 static void release(struct sim_member *member)
 {
 	member->replica = replica_free(member->replica);
+	sim_limits_free(member);
 	kv_pins_fini(&member->pins);
 	changes_end_waits(&member->waits, NULL, NULL);
 	member->store = kv_store_free(member->store);

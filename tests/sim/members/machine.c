@@ -1,6 +1,7 @@
 /* The state machine of a simulated member. It applies entries and replies to the waiting clients. machine_snapshots.c handles its
  * snapshots. */
 #include "tests/sim/members/machine.h"
+#include "tests/sim/members/member_limits.h"
 #include "tests/sim/clients/submitters.h"
 
 #include "common/base/assert.h"
@@ -42,7 +43,7 @@ static void check_growth(const struct machine *machine, uint64_t memory_before, 
 	uint64_t memory = kv_store_memory(machine->sim->members[machine->member].store);
 	struct kv_command command;
 	if (memory > memory_before && kv_command_decode(data, size, &command) == KV_DECODE_OK &&
-	    memory - memory_before > kv_command_growth(NULL, &command, NULL, 0).bytes)
+	    memory - memory_before > kv_command_growth(NULL, &command, NULL).bytes)
 		sim_fail(machine->sim, "member %u applies a command that takes more memory than was estimated", machine->member + 1);
 }
 
@@ -73,7 +74,9 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 		expiry_finished(&member->expiry);
 	if (ticket == sim_ticket_removal())
 		overdue_finished(member->overdue);
-	if (ticket == 0 || ticket == sim_ticket_expiry() || ticket == sim_ticket_removal())
+	if (ticket == sim_ticket_eviction())
+		sim_limits_evicted(sim, machine->member, &reply);
+	if (ticket == 0 || ticket == sim_ticket_expiry() || ticket == sim_ticket_removal() || ticket == sim_ticket_eviction())
 		return;
 	expiry_count_write(&member->expiry, member->store, kv_store_effort(member->store) - effort_before);
 	struct kv_value results = {.data = reply.results, .size = reply.results_size};
@@ -106,6 +109,10 @@ static void machine_dropped(void *arg, uint64_t ticket, int why)
 		return;
 	if (ticket == sim_ticket_removal()) {
 		overdue_finished(machine->sim->members[machine->member].overdue);
+		return;
+	}
+	if (ticket == sim_ticket_eviction()) {
+		sim_limits_evicted(machine->sim, machine->member, NULL);
 		return;
 	}
 	if (ticket == sim_ticket_expiry()) {

@@ -303,9 +303,9 @@ void sim_durable_restart(struct sim *sim, unsigned member)
 		return;
 	build(&builder);
 	sim_durable_rest(sim->checks, &built, sim_snapshot_newest_good(&built));
-	built.shrunk = built.flush < shadow->flush || built.sequence < shadow->sequence ||
-		       sim_snapshot_newest(&built) < sim_snapshot_newest(shadow) ||
-		       sim_segments_begin(&built) > sim_snapshot_newest_good(&built);
+	built.has_lost_records =
+		built.flush < shadow->flush || built.sequence < shadow->sequence || sim_snapshot_newest(&built) < sim_snapshot_newest(shadow);
+	built.shrunk = built.has_lost_records || sim_segments_begin(&built) > sim_snapshot_newest_good(&built);
 	bool keeps_unsynced = built.flush == shadow->flush && shadow->newest_is_unsynced;
 	built.newest_is_unsynced = built.sequence == shadow->sequence && (built.flush == shadow->flush + 1 || keeps_unsynced);
 	sim_durable_free(shadow);

@@ -390,8 +390,15 @@ static void model_operate(struct model *model, uint64_t index, uint64_t time_ms,
 	case KV_LEASE:
 		model_lease(model, index, command, effect);
 		return;
+	case KV_SET_EXTENDED_APPS:
+		model_set_apps(model, index, command, effect);
+		return;
+	case KV_EVICT:
+		model_evict(model, command, effect);
+		return;
 	case KV_CONVERT_HTTP:
 	case KV_SET_APPS:
+	case KV_START_CLUSTER:
 		abort(); /* No simulated leader proposes these. */
 	}
 }

@@ -1,10 +1,11 @@
 /*
  * The state of the reference model of the store. Only model.c (commands, sessions), model_steps.c (transactions, expiry),
- * model_overdue.c and model_leases.c include this header.
+ * model_overdue.c, model_caches.c and model_leases.c include this header.
  */
 #ifndef RAFT_KV_TESTS_SIM_MODEL_MODEL_INTERNAL_H
 #define RAFT_KV_TESTS_SIM_MODEL_MODEL_INTERNAL_H
 
+#include "kv/format/database.h"
 #include "tests/sim/model/model.h"
 
 struct model_key {
@@ -26,6 +27,7 @@ struct model_lease {
 	bool ended;
 };
 #define MODEL_LEASES_MAX (2 * KV_LEASES_MAX) /* Simulated clients have far fewer leases than the store allows. */
+#define MODEL_CACHES_MAX 2U
 
 struct model {
 	struct model_key *keys; /* every key that was ever used, including deleted keys */
@@ -39,6 +41,9 @@ struct model {
 	uint64_t index;		     /* log index of the entry being applied */
 	struct model_change *changes;
 	size_t n_changes, changes_capacity;
+	uint64_t apps_version;
+	unsigned n_caches;
+	char caches[MODEL_CACHES_MAX][KV_DATABASE_FOLDER_SIZE]; /* the folders of the declared caches */
 	struct model_lease leases[MODEL_LEASES_MAX]; /* Sorted by id. They come last, so that model_copy can omit the unused ones. */
 };
 
@@ -65,6 +70,10 @@ void model_move_deadlines(struct model *model, int64_t step_ms);
 /* model_overdue.c */
 /* Expires the overdue keys that a strict command names. */
 void model_expire_named(struct model *model, uint64_t time_ms, const struct kv_command *command);
+
+/* model_caches.c */
+void model_set_apps(struct model *model, uint64_t index, const struct kv_command *command, struct model_effect *effect);
+void model_evict(struct model *model, const struct kv_command *command, struct model_effect *effect);
 
 /* model_leases.c */
 void model_pass(struct model *model, uint64_t time_ms, bool is_stalled); /* advances the lease clock; called for every applied entry */

@@ -61,7 +61,8 @@ static void check_rest(struct sim *sim, unsigned number, uint64_t index, enum kv
 	if (stats.keys != model_keys(sim->checks->model))
 		sim_fail(sim, "member %u has %" PRIu64 " keys after entry %" PRIu64 ", it should have %" PRIu64,
 			 number + 1, stats.keys, index, model_keys(sim->checks->model));
-	if (operation != KV_TRANSACTION && operation != KV_EXPIRE && operation != KV_EXPIRE_KEYS && operation != KV_MOVE_DEADLINES)
+	if (operation != KV_TRANSACTION && operation != KV_EXPIRE && operation != KV_EXPIRE_KEYS && operation != KV_MOVE_DEADLINES &&
+	    operation != KV_EVICT)
 		return;
 	sim->counts.expired += operation == KV_EXPIRE;
 	check_keys(sim, number, index);

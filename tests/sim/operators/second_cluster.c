@@ -115,6 +115,18 @@ static bool has_alarm(const struct scene *scene)
 	return false;
 }
 
+/* The alarm may need two probes of the second cluster, which are seconds apart. A member that restarts between them forgets the first. */
+static void await_alarm(struct scene *scene)
+{
+	const uint64_t end_us = scene->world->now_us + WAIT_LIMIT_US;
+
+	while (!has_alarm(scene)) {
+		if (scene->world->now_us >= end_us)
+			sim_fail(scene->world->sim, "epilogue: no member raises an alarm about a second cluster");
+		world_bridge_run(&scene->bridge, ROUND_US);
+	}
+}
+
 /* Restarts a member of the first cluster or its bridge, so that both have to find their leader again while the second cluster runs. */
 static void restart_member_or_bridge(struct scene *scene)
 {
@@ -174,7 +186,7 @@ void epilogue_second_cluster(struct world *world)
 		restart_member_or_bridge(&scene);
 	}
 	if (!is_clone && status.identity != 0 && process_status(&world->processes[scene.n_first]).identity != 0 && !had_alarm)
-		sim_fail(world->sim, "epilogue: no member raises an alarm about a second cluster");
+		await_alarm(&scene);
 	for (unsigned k = scene.n_first; k < world->n_processes; k++)
 		process_stop(&world->processes[k]);
 	if (scene.absent != NULL)

@@ -124,7 +124,7 @@ static bool store_refuses(const struct fixture *fixture, const struct kv_frame_i
 	struct kv_command command;
 	return fixture->store_full && kv_command_decode(item->body, item->size, &command) == KV_DECODE_OK &&
 	       !kv_store_has_applied(fixture->store, &command) &&
-	       kv_command_growth(fixture->store, &command, NULL, 0).enlarges;
+	       kv_command_growth(fixture->store, &command, NULL).enlarges;
 }
 
 static void take_command(struct fixture *fixture, struct fake_member *member, const struct kv_frame_item *item)

@@ -84,6 +84,9 @@ struct word {
 
 static void queue_most_commands(void);
 static void queue_messages(void);
+static void select_cache(void);
+static void queue_most_deletions(void);
+static void add_most_keys(void);
 static void subscribe_most(void);
 static void let_others_subscribe(void);
 static void add_similar_patterns(void);
@@ -123,6 +126,8 @@ static const struct shape {
 	{"long-keys", "rename renamenx copy", .first = {{"large"}, LONGEST_KEY}, .copies = 1},
 	{"long-keys", "del unlink exists touch mget mset msetnx watch", .then = {{"#p", 1000}}, .times = 998},
 	{"most-keys", "del unlink exists touch mget mset msetnx", .then = {{"#"}}, .times = KV_STEPS_MAX},
+	{"cache", "del", .then = {{"#p", 80}}, .times = RESP_LONG_KEYS_MAX, .copies = 1, .beyond = BEYOND_LIMIT, .prepare = select_cache},
+	{"cache", "exec", .copies = 1, .beyond = BEYOND_LIMIT, .prepare = queue_most_deletions},
 	{"most-keys", "msetex", .first = {{"4000"}}, .then = {{"#"}, {"v"}}, .times = 4000},
 	{"gets", "txn raft.txn", .then = {{"get"}, {"#"}}, .times = KV_STEPS_MAX},
 	{"puts", "txn raft.txn", .then = {{"put"}, {"#"}, {"v"}}, .times = KV_STEPS_MAX},
@@ -151,6 +156,7 @@ static const struct shape {
 	{"page", "range", .first = {{"p"}, {"q"}}, .copies = 2},
 	{"page", "scan", .first = {{"0"}, {"match"}, {"*?", 1020}, {"count"}, {"100000"}}},
 	{"page", "keys", .first = {{"*[a-p]", 1020}}},
+	{"most-keys", "keys", .first = {{"*z"}}, .copies = 1, .beyond = BEYOND_LIMIT, .prepare = add_most_keys},
 	{"listing", "watch", .first = {{"-i"}, {""}}, .copies = 1},
 	{"listing", "raft.watch", .first = {{""}, {"list"}}, .copies = 1},
 	{"watchers", "mset", .then = {{"#"}}, .times = 200, .prepare = add_watchers},
@@ -561,6 +567,43 @@ static void queue_most_commands(void)
 	ask("incr", (struct shape){.first = {{"n"}}, .copies = KV_STEPS_MAX});
 }
 
+static enum resp_lookup has_databases(void *arg, struct codec_state *codec_state, bool may_wait)
+{
+	(void)arg, (void)codec_state, (void)may_wait;
+	return RESP_LOOKUP_YES;
+}
+
+static bool has_cache(void *arg, const struct key_space *space)
+{
+	(void)arg, (void)space;
+	return true;
+}
+
+static void select_cache(void)
+{
+	world.clients->resp->options.applications = (struct resp_applications){.has_databases = has_databases, .has_cache = has_cache};
+	ask("select", (struct shape){.first = {{"1"}}});
+	raft_assert(world.reply[0] == '+');
+}
+
+static void queue_most_deletions(void)
+{
+	select_cache();
+	ask("multi", (struct shape){0});
+	ask("del", (struct shape){.first = {{"p", 80}}, .copies = RESP_LONG_KEYS_MAX});
+}
+
+/* The keys are in the cache, which count_case() empties afterwards. */
+static void add_most_keys(void)
+{
+	char head[16];
+	select_cache();
+	for (unsigned k = 0; k < RESP_LONG_KEYS_MAX / 4000; k++) {
+		(void)snprintf(head, sizeof head, "%u:", k);
+		ask("mset", (struct shape){.then = {{"#z", 80, head}, {"v"}}, .times = 4000});
+	}
+}
+
 static void queue_messages(void)
 {
 	add_costly_patterns();
@@ -701,6 +744,8 @@ static void count_case(const struct command *command, const struct shape *shape)
 	/* LOST is the result of a check, and CLUSTER has no other reply than an error. */
 	bool is_accepted = (world.reply[0] != '\0' && world.reply[0] != '-' && strncmp(world.reply, "ERR", 3) != 0) ||
 			   strncmp(world.reply, "-LOST", 5) == 0 || strcmp(command->name, "cluster") == 0;
+	if (shape->prepare == add_most_keys)
+		ask("flushdb", (struct shape){0});
 	for (struct bridge_client *client = TAILQ_NEXT(last_kept, all); client != NULL; client = TAILQ_NEXT(client, all))
 		client_kill(client);
 	if (shape->prepare != NULL)
@@ -714,6 +759,14 @@ static void count_case(const struct command *command, const struct shape *shape)
 	       command - commands, command->is_redis ? "redis" : "line", command->name, shape->name);
 }
 
+/* The shapes with 100,000 keys take as long under valgrind as all others together, so CI leaves them to `make check-all`. */
+static bool is_left_out(const struct shape *shape)
+{
+	const bool has_most_keys =
+		shape->prepare == select_cache || shape->prepare == queue_most_deletions || shape->prepare == add_most_keys;
+	return has_most_keys && getenv("ONLY_CI") != NULL;
+}
+
 static void count_all(void)
 {
 	start();
@@ -721,7 +774,7 @@ static void count_all(void)
 	printf("idle %u\n", counted());
 	for (size_t k = 0; k < N_COMMANDS; k++)
 		for (const struct shape *shape = shapes; shape < shapes + sizeof shapes / sizeof *shapes; shape++)
-			if (fits(&commands[k], shape))
+			if (fits(&commands[k], shape) && !is_left_out(shape))
 				count_case(&commands[k], shape);
 }
 

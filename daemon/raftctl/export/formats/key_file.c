@@ -7,6 +7,7 @@
 #include "daemon/raftctl/export/formats/encoding.h"
 #include "daemon/raftctl/fail.h"
 #include "daemon/raftctl/progress.h"
+#include "kv/format/database.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -105,10 +106,26 @@ int key_file_check_sizes(const struct key_file *file, const struct file_key *key
 	return CTL_OK;
 }
 
+/* The keys of a Redis database move to the same database of the longer prefix. Elsewhere no client could reach them. */
+static int add_prefix(struct key_file *file, struct file_key *key)
+{
+	const struct line_word prefix = file->added_prefix, name = key->key;
+	struct kv_database_key parts;
+	bool moves_database = !key_file_has_settings(file) && kv_database_of_key(name.data, name.size, &parts);
+	const size_t offset = moves_database ? strlen(KV_DATABASES_FOLDER) : 0;
+	uint8_t *joined = key_file_allocate(file, prefix.size + name.size);
+	memcpy(mempcpy(mempcpy(joined, name.data, offset), prefix.data, prefix.size), name.data + offset, name.size - offset);
+	if (moves_database && !kv_prefix_has_databases(joined + offset, prefix.size + parts.owner_size))
+		return key_file_reject(file, key,
+				       "the key is in a Redis database, but a prefix with '@' or with more than %u bytes has no databases. "
+				       "Choose another --prefix",
+				       KV_DATABASE_OWNER_MAX);
+	key->key = (struct line_word){joined, prefix.size + name.size};
+	return CTL_OK;
+}
+
 int key_file_add(struct key_file *file, const struct file_key *key)
 {
-	const struct line_word prefix = file->added_prefix;
-	size_t key_size = prefix.size + key->key.size;
 	if (key_file_check_sizes(file, key) != CTL_OK)
 		return CTL_USAGE;
 	if (key->deadline == KV_DEADLINE_AT && date_is_in_seconds(key->time))
@@ -122,13 +139,8 @@ int key_file_add(struct key_file *file, const struct file_key *key)
 		file->capacity = capacity;
 	}
 	file->keys[file->n_keys++] = *key;
-	if (prefix.size > 0) {
-		uint8_t *joined = key_file_allocate(file, key_size);
-		memcpy(mempcpy(joined, prefix.data, prefix.size), key->key.data, key->key.size);
-		file->keys[file->n_keys - 1].key = (struct line_word){joined, key_size};
-	}
 	progress_show("keys checked", file->n_keys, 0);
-	return CTL_OK;
+	return file->added_prefix.size > 0 ? add_prefix(file, &file->keys[file->n_keys - 1]) : CTL_OK;
 }
 
 /* Leaves at least one free byte after the text. */

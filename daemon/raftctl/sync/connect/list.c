@@ -140,6 +140,39 @@ static int check_options(const struct ctl_options *options, const char *prefix)
 	return prefix != NULL ? ctl_check_prefix(prefix) : CTL_OK;
 }
 
+/* A host may have one service with --rolling and another one without it. That is no mistake unless other hosts differ. */
+static bool lacks_rolling(const struct sync_roster *roster, const struct sync_row *row)
+{
+	const struct sync_identity own = sync_identity_parse(row->name);
+	bool prefix_rolls = false, host_rolls = false, unit_rolls = false;
+	for (const struct sync_row *other = roster->rows; other < roster->rows + roster->n_rows; other++) {
+		if (other->record.rolling != SYNC_ROLLING_YES || strcmp(other->record.prefix, row->record.prefix) != 0)
+			continue;
+		const struct sync_identity identity = sync_identity_parse(other->name);
+		prefix_rolls = true;
+		host_rolls |= strcmp(identity.host, own.host) == 0 && strcmp(identity.machine_id, own.machine_id) == 0;
+		unit_rolls |= strcmp(identity.unit, own.unit) == 0;
+	}
+	return unit_rolls || (prefix_rolls && !host_rolls);
+}
+
+static void warn_of_missing_rolling(const struct sync_roster *roster)
+{
+	for (const struct sync_row *row = roster->rows; row < roster->rows + roster->n_rows; row++)
+		if (row->record.rolling == SYNC_ROLLING_NO && lacks_rolling(roster, row))
+			ctl_note("warning: %s gets each change of %s at once, unlike other hosts. Repeat its 'raftctl connect' with "
+				 "--rolling",
+				 sync_identity_describe(row->name).text, sync_word(row->record.prefix).text);
+}
+
+void sync_warn_of_peers(const struct sync_settings *settings)
+{
+	struct sync_roster roster;
+	if (sync_roster_read_peers(settings, &roster) == CTL_OK)
+		warn_of_missing_rolling(&roster);
+	sync_roster_free(&roster);
+}
+
 static int show(const struct ctl_options *options, const struct sync_roster *roster)
 {
 	if (options->metrics_path != NULL)
@@ -148,6 +181,8 @@ static int show(const struct ctl_options *options, const struct sync_roster *ros
 		print_json(roster);
 	else
 		print_text(roster);
+	(void)fflush(stdout); /* The warnings follow the list also in a pipe. raftctl checks stdout before it exits. */
+	warn_of_missing_rolling(roster);
 	return roster->n_behind == 0 ? CTL_OK : CTL_NEGATIVE;
 }
 

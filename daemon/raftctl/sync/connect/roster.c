@@ -1,6 +1,7 @@
 /* See roster.h. */
 #include "daemon/raftctl/sync/connect/roster.h"
 
+#include "daemon/raftctl/sync/identity.h"
 #include "daemon/raftctl/sync/prefix_watch.h"
 #include "daemon/raftctl/sync/host/turn_key.h"
 
@@ -186,6 +187,23 @@ int sync_roster_read(const struct ctl_options *options, const char *prefix, stru
 	sort_rows(ret);
 	for (size_t k = 0; k < ret->n_rows; k++)
 		ret->n_behind += !ret->rows[k].record.is_up_to_date;
+	return code;
+}
+
+int sync_roster_read_peers(const struct sync_settings *settings, struct sync_roster *ret)
+{
+	struct sync_row own = {.is_valid = true, .record.rolling = settings->is_rolling ? SYNC_ROLLING_YES : SYNC_ROLLING_NO};
+	size_t at = 0;
+	copy_word(own.name, word_of(sync_own_name(settings->unit).text), 0);
+	copy_word(own.record.prefix, word_of(settings->prefix), 0);
+	*ret = (struct sync_roster){0};
+	int code = read_folder(settings->options, ret);
+	while (at < ret->n_rows && strcmp(ret->rows[at].name, own.name) != 0)
+		at++;
+	if (at == ret->n_rows)
+		ret->rows = grow(ret->rows, ret->n_rows++, sizeof *ret->rows);
+	ret->rows[at] = own;
+	keep_only(ret, settings->prefix);
 	return code;
 }
 

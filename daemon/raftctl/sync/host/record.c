@@ -26,6 +26,7 @@ static struct file_text encode(const struct sync_record *record)
 	ctl_add_word(file, record->prefix, strlen(record->prefix));
 	(void)fprintf(file, " hash %" PRIu64 " up_to_date %d status", record->hash, record->is_up_to_date);
 	ctl_add_word(file, record->status.text, strlen(record->status.text));
+	(void)fprintf(file, " rolling %d", record->rolling == SYNC_ROLLING_YES);
 	file_text_close(file);
 	return text;
 }
@@ -55,6 +56,8 @@ bool sync_record_decode(struct line_word encoded, struct sync_record *ret)
 			has_hash = line_read_u64(&word, &ret->hash);
 		else if (line_word_is(&name, "up_to_date"))
 			ret->is_up_to_date = line_word_is(&word, "1");
+		else if (line_word_is(&name, "rolling"))
+			ret->rolling = line_word_is(&word, "1") ? SYNC_ROLLING_YES : SYNC_ROLLING_NO;
 		else if (line_word_is(&name, "status"))
 			read_status(word, &ret->status);
 	}

@@ -10,10 +10,14 @@
 #include "daemon/raftctl/sync/problem.h"
 #include "daemon/raftctl/sync/settings.h"
 
+/* Sync of 1.0 does not record whether it runs with --rolling. */
+enum sync_rolling { SYNC_ROLLING_UNKNOWN, SYNC_ROLLING_NO, SYNC_ROLLING_YES };
+
 struct sync_record {
 	char prefix[KV_KEY_SIZE_MAX + 1];
 	uint64_t hash; /* The status is about the state of the prefix with this hash. */
 	bool is_up_to_date;
+	enum sync_rolling rolling;
 	struct sync_problem status;
 };
 

@@ -1,4 +1,4 @@
-"""Runs Debian's Patroni with its own unit on ServiceHosts, configured as docs/http.md advises, and checks what a client of the database sees."""
+"""Runs Debian's Patroni with its own unit on ServiceHosts, configured as docs/guides/http.md advises, and checks what a client of the database sees."""
 
 import contextlib
 import dataclasses

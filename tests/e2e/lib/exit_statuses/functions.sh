@@ -42,6 +42,29 @@ is_missing() {
 	ask get "$1" | grep -qx NOT_FOUND
 }
 
+# Applications -----------------------------------------------------------------------------------------
+
+remove_applications() {
+	local application
+	for application in $(raftctl app list | grep -o '^row[0-9]*'); do
+		raftctl app remove "$application" || return
+	done
+}
+
+# Succeeds if this key has this value in the JSON of the application $NAME.
+is_listed_with() {
+	raftctl app list --json | grep -q "\"name\":\"$NAME\"[^}]*\"$1\":$2,"
+}
+
+# Succeeds if the file's password belongs to $NAME. Only then can no other application take it.
+is_password() {
+	test -s "$1" && raftctl app add probe --prefix probe/ || return
+	raftctl app password probe "$1" 2>&1 | grep -q "a password of the application $NAME,"
+	local status=$?
+	raftctl app remove probe
+	return "$status"
+}
+
 # Services ---------------------------------------------------------------------------------------------
 
 start_service() {
@@ -78,6 +101,11 @@ is_in_group() {
 gateway_serves() {
 	curl --silent --fail --header "X-Consul-Token: $(cat "/etc/raft/tokens/$NAME.token")" "http://127.0.0.1:$PORT/v1/kv/a?raw" | grep -qx old
 }
+
+# Authenticates at the applications' port with the password in $DIR/password.
+port_accepts_password() (
+	exec 3<>"/dev/tcp/127.0.0.1/$PORT" && printf 'AUTH %s\r\n' "$(cat "$DIR/password")" >&3 && head -n 1 <&3 | grep -q '^+OK'
+)
 
 # Makes the host's main gateway fail, and wait long for its next start.
 break_gateway() {
@@ -160,7 +188,7 @@ try_stop() {
 
 # Undoes what earlier rows have done to the host, but keeps its cluster.
 reset_host() {
-	eventually try_stop 'raft-http*.socket' 'raft-http*.service' 'raft-sync@*.service' &&
+	eventually try_stop 'raft-http*.socket' 'raft-http*.service' 'raft-sync@*.service' 'raft-monitor.s*' &&
 		rm -f /etc/raft/services/* /etc/dnsmasq.d/raft-agent.conf &&
 		reset_units &&
 		systemctl reset-failed &&

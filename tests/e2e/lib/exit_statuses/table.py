@@ -59,10 +59,11 @@ INSPECTION = [
     Row("raftctl member list", "printed '3 .*voter'"),
     Row("raftctl time", "$HAD_QUORUM && printed 'cluster time: '"),
     Row("raftctl time show", "$HAD_QUORUM && printed 'cluster time: '"),
-    # The clocks agree and the cluster is new, so these three only have to find out that nothing is to be done. See also POINTERS.
+    # The clocks agree and the cluster is new, so these four only have to find out that nothing is to be done. See also POINTERS.
     Row("raftctl time passed --yes", "$HAD_QUORUM", holds_before=True),
     Row("raftctl time was-wrong --yes", "$HAD_QUORUM", holds_before=True),
     Row("raftctl upgrade-http --yes", "printed 'already use leases'"),
+    Row("raftctl upgrade-redis --yes", "$HAD_QUORUM && printed 'have Redis databases'"),
     Row("raftctl help", "printed rejoin"),
     Row("raftctl help commands", "printed ^rejoin"),
     Row("raftctl help complete -- rej", "printed ^rejoin"),
@@ -131,10 +132,22 @@ CONFIGURATION = [
 
 USER = f"{APPLICATION}\nuseradd $NAME"
 UNIT = f"{APPLICATION}\nstart_service"
+PASSWORD = f"{APPLICATION}\nraftctl app password $NAME $DIR/old"
 GATEWAY = f"{APPLICATION}\n{KEY}\nraftctl app http $NAME $PORT\neventually gateway_serves"
 APPLICATIONS = [
     Row("raftctl app add $NAME", "raftctl app list | grep ^$NAME"),
     Row("raftctl app set $NAME --quota 1MiB", "raftctl app list | grep \"^$NAME.*1.0 MiB\"", prepare=APPLICATION),
+    Row("raftctl app add $NAME --cache 1MiB", "is_listed_with cache 1048576"),
+    Row("raftctl app set $NAME --cache 1MiB --yes", "is_listed_with cache 1048576", prepare=f"{APPLICATION}\nask put .raft-http/db/$NAME/@1/a old"),
+    Row("raftctl app set $NAME --cache 1MiB", NEVER, status=2, case="database 1 has keys",
+        prepare=f"{APPLICATION}\nask put .raft-http/db/$NAME/@1/a old"),
+    Row("raftctl app set $NAME --cache none", "is_listed_with cache null", prepare=f"{APPLICATION} --cache 1MiB"),
+    Row("raftctl app password $NAME $DIR/new", "is_listed_with passwords 1 && is_password $DIR/new", prepare=APPLICATION),
+    Row("raftctl app password $NAME $DIR/new --only",
+        prepare=f"{PASSWORD}\nraftctl app password $NAME $DIR/new",
+        check="is_listed_with passwords 1 && is_password $DIR/new"),
+    Row("raftctl app password $NAME $DIR/missing --only", NEVER, status=4, prepare=PASSWORD),
+    Row("raftctl app password $NAME --off", "is_listed_with passwords 0", prepare=PASSWORD),
     Row("raftctl app remove $NAME", "raftctl app list >$OUT.list && ! grep ^$NAME $OUT.list", prepare=APPLICATION),
     Row("raftctl app list", 'printed "^$NAME .* $NAME"', prepare=f"{USER}\nraftctl app grant $NAME $NAME"),
     # If systemd does not reply, the list lacks the grants of services, and only warns.
@@ -225,12 +238,32 @@ SHARED_CLUSTER = INSPECTION + KEYS + CONFIGURATION + APPLICATIONS + DISCOVERY + 
 
 # These rows share a cluster too, but concern the whole host, so they always run one at a time.
 RESOLVER = "reset_host\npublish\nuse_dnsmasq"
+BRIDGE_AT_BOOT = "/etc/systemd/system/multi-user.target.wants/raft-bridge.service"
 HOST = [
     Row("raftctl health", "$HAD_QUORUM && printed 'member 3: ready'", prepare="reset_host"),
     Row("raftctl health", NEVER, status=1, case="the gateway fails at each start", prepare="reset_host\nbreak_gateway"),
     # A bridge that the operator has stopped is only a warning.
     Row("raftctl health", r"printed '\[!\].*bridge|bridge.*\[!\]'", case="the bridge is stopped",
         prepare="reset_host\neventually try_stop raft-agent.{socket,service} raft-bridge.{socket,service} raft-app.socket"),
+    Row("raftctl app listen $PORT",
+        prepare=f"reset_host\n{APPLICATION}\nraftctl app password $NAME $DIR/password\nrm -f {BRIDGE_AT_BOOT}",
+        check=f"""grep -x "app_listen = tcp://127.0.0.1:$PORT" /etc/raft/raft.conf
+                  test -L {BRIDGE_AT_BOOT}
+                  eventually port_accepts_password"""),
+    Row("raftctl app listen off",
+        prepare="reset_host\nraftctl app listen $PORT",
+        check="""! grep ^app_listen /etc/raft/raft.conf
+                 ! nc -z 127.0.0.1 $PORT"""),
+    Row("raftctl monitor $PORT",
+        prepare="reset_host\nsystemctl start raft-http.socket",
+        check="""test -L /etc/systemd/system/sockets.target.wants/raft-monitor.socket
+                 printed "http://127.0.0.1:$PORT/targets"
+                 eventually curl -fs 127.0.0.1:$PORT/raft@1/metrics
+                 systemctl show --property=Wants raft-http.socket | grep raft-http.service"""),
+    Row("raftctl monitor --off",
+        prepare="reset_host\nraftctl monitor $PORT",
+        check="""! find /etc/systemd/system -name 'raft-monitor*' -not -type d | grep .
+                 ! nc -z 127.0.0.1 $PORT"""),
     Row("raftctl service resolver", "getent hosts $NAME.service.consul", prepare=RESOLVER),
     Row("raftctl service resolver --off",
         prepare=f"{RESOLVER}\nraftctl service resolver",
@@ -325,4 +358,7 @@ POINTERS = [
     Pointer("raftctl time was-wrong", "faults/test_time.py::test_date_was_wrong"),
     # This needs a cluster that an old release has created.
     Pointer("raftctl upgrade-http", "http_api/test_http_upgrade.py::test_http_upgrade_with_old_and_new_gateways"),
+    Pointer("raftctl upgrade-redis", "upgrades/test_upgrade.py::test_databases_wait_for_upgrade_redis"),
+    # This needs a socket from systemd, and never exits by itself.
+    Pointer("raftctl serve-metrics", "monitoring/test_monitoring_port.py::test_one_port_serves_all_programs"),
 ]

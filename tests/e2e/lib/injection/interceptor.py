@@ -68,3 +68,38 @@ class Recorder:
         with contextlib.suppress(OSError):
             while data := bridge.recv(65536):
                 gateway.sendall(data)
+
+
+class Relay:
+    """Connects a gateway to the bridge, also for watches. It counts the pages of keys, and the bytes of the replies.
+
+    It calls `before_page` before each page, and `before_request` with each request."""
+
+    def __init__(self, cluster):
+        self.path, self.pages, self.received = f"{cluster.dir}/relay.sock", 0, 0
+        self.before_page, self.before_request = lambda: None, lambda _request: None
+        listener = socket.create_server(self.path, family=socket.AF_UNIX)
+        threading.Thread(target=self.accept, args=(listener, cluster.socket), daemon=True).start()
+
+    def accept(self, listener, path):
+        while True:
+            gateway, bridge = listener.accept()[0], socket.socket(socket.AF_UNIX)
+            bridge.connect(path)
+            for direction in (self.pass_requests, self.pass_replies):
+                threading.Thread(target=direction, args=(gateway, bridge), daemon=True).start()
+
+    def pass_requests(self, gateway, bridge):
+        with contextlib.suppress(OSError), gateway, bridge, gateway.makefile("rb") as requests:
+            for request in requests:
+                self.before_request(request)
+                if request.startswith((b"scan ", b"range ")):
+                    self.pages += 1
+                    self.before_page()
+                bridge.sendall(request)
+            bridge.shutdown(socket.SHUT_RDWR)
+
+    def pass_replies(self, gateway, bridge):
+        with contextlib.suppress(OSError):
+            while data := bridge.recv(1 << 16):
+                self.received += len(data)
+                gateway.sendall(data)

@@ -259,14 +259,17 @@ class Network:
 
 
 class DelayedNetwork(Network):
-    """A network in which raft-delay takes the place of the switch. It carries only IPv4, and routes by the last byte of the address."""
+    """A network in which raft-delay takes the place of the switch. It carries only IPv4, and routes by the last byte of the address.
 
-    def __init__(self, tools, round_trip_ms, subnet=SUBNET):
+    With `distant_host`, only the links of that host have the delay."""
+
+    def __init__(self, tools, round_trip_ms, subnet=SUBNET, distant_host=None):
         need_hosts()
         if not os.access("/dev/net/tun", os.R_OK | os.W_OK):
             raise Skip("links with a delay need /dev/net/tun")
         super().__init__(subnet)
         self.program, self.round_trip_ms = built(tools, "raft-delay"), round_trip_ms
+        self.options = ["-d", str(distant_host)] if distant_host else []
         self.devices, self.carrier = [], None
 
     def close(self):
@@ -299,7 +302,7 @@ class DelayedNetwork(Network):
         """Replaces raft-delay. The packets that are in flight are lost, as when a route changes."""
         self.stop_carrier()
         self.round_trip_ms = milliseconds
-        command = [self.program, str(round(milliseconds * 500)), *map(str, self.devices)]
+        command = [self.program, *self.options, str(round(milliseconds * 500)), *map(str, self.devices)]
         self.carrier = subprocess.Popen(command, pass_fds=self.devices)
 
     @contextlib.contextmanager
@@ -313,8 +316,8 @@ class DelayedNetwork(Network):
 class HostsCluster(Cluster):
     """Runs member N on a host named kvN at 10.9.0.N, resolved through /etc/hosts. raftctl runs on kv1, and by default the bridge does, too."""
 
-    def __init__(self, env, n_members=3, bridge_host=1, round_trip_ms=None, **more):
-        self.network = Network() if round_trip_ms is None else DelayedNetwork(env.bin, round_trip_ms)
+    def __init__(self, env, n_members=3, bridge_host=1, round_trip_ms=None, distant_host=None, **more):
+        self.network = Network() if round_trip_ms is None else DelayedNetwork(env.bin, round_trip_ms, distant_host=distant_host)
         self.bridge_host = bridge_host
         try:
             super().__init__(env, n_members=n_members, **more)

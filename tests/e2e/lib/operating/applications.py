@@ -3,6 +3,8 @@
 import json
 import os
 import pathlib
+import re
+import shlex
 import subprocess
 
 from cluster import GENEROUS_TIMEOUT_MS, Cluster, Skip
@@ -17,6 +19,19 @@ def app(cluster, *words):
     result = cluster.raftctl("app", *words, "--json", "--timeout", GENEROUS_TIMEOUT_MS)
     assert result.returncode == 0, result
     return json.loads(result.stdout)
+
+
+def fails(cluster, code, text, *words):
+    """Runs raftctl, which must exit with this status and print this text on standard error."""
+    result = cluster.raftctl(*words)
+    assert result.returncode == code and text in result.stderr.decode(), result
+    return result
+
+
+def follow_advice(cluster, output):
+    """Runs the last command that the output advises at the end of a line."""
+    result = cluster.raftctl(*shlex.split(re.findall(r": raftctl (.*)$", output.decode(), re.M)[-1]))
+    assert result.returncode == 0, result
 
 
 def listed(cluster):
@@ -48,14 +63,14 @@ class AppCluster(Cluster):
                 file.write(f"raft-app-{name}:x:{self.gids[name]}:\n")
         return self.gids[name]
 
-    def connect_as(self, *names, primary=None):
+    def connect_as(self, *names, primary=None, kind=Connection):
         """Connects to the applications' socket as an ordinary user with the groups of these applications."""
         groups, gid = os.getgroups(), os.getegid()
         try:
             os.setgroups([self.gid(name) for name in names])
             os.setegid(self.gid(primary) if primary else UID)
             os.seteuid(UID)
-            return Connection(self.app_socket)
+            return kind(self.app_socket)
         finally:
             os.seteuid(0)
             os.setegid(gid)

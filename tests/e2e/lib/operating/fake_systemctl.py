@@ -11,13 +11,13 @@ from operating.fake_systemd_bus import FakeBus
 
 
 class Systemd:
-    """A thread that stands in for systemd. The members of the cluster are its units."""
+    """A thread that stands in for systemd. The members of the cluster are its units, or only the member `only`, as on a host of its own."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, only=None):
         self.cluster = cluster
-        self.dir = pathlib.Path(cluster.dir, "systemd")
+        self.dir = pathlib.Path(cluster.dir, f"systemd{only or ''}")
         self.dir.mkdir()
-        self.units = {f"raft@{k}.service": "active" for k in cluster.ids}
+        self.units = {f"raft@{k}.service": "active" for k in cluster.ids if only in (None, k)}
         self.bridge = "active"
         self.asked = []
         self.shown = []  # the states that successive queries get for a unit that did not start
@@ -74,10 +74,11 @@ class Systemd:
                 with open(self.dir / "answer", "w", encoding="ascii") as pipe:
                     pipe.write(f"{code}\n")
 
+    def raftctl_command(self, *arguments):
+        return self.bus.inside("env", f"PATH={self.dir}:{os.environ['PATH']}", *self.cluster.raftctl_command(*arguments))
+
     def raftctl(self, *arguments):
-        environ = os.environ | {"PATH": f"{self.dir}:{os.environ['PATH']}"}
-        command = self.bus.inside(*self.cluster.raftctl_command(*arguments))
-        return subprocess.run(command, env=environ, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
+        return subprocess.run(self.raftctl_command(*arguments), capture_output=True, text=True, timeout=DEADLINE_S, check=False)
 
     def restarted(self):
         return [int(words[13:].removesuffix(".service")) for words in self.asked if words.startswith("restart raft@")]

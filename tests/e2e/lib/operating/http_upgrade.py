@@ -1,4 +1,4 @@
-"""Upgrades a cluster with HTTP gateways from 0.6, in the order of docs/older-installations.md."""
+"""Upgrades a cluster with HTTP gateways from 0.6, in the order of docs/reference/older-installations.md."""
 
 import dataclasses
 import json

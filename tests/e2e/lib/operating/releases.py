@@ -24,14 +24,14 @@ RELEASES = read_releases()
 RELEASED = [row for row in RELEASES if row.commit]
 # The tests of upgrades and rollbacks install the packages of these releases.
 PACKAGED = [row for row in RELEASED if numbers(row.version) >= (0, 8)]
-# CI runs the programs of the releases from this one on. Tests with older ones have the marker expensive.
-OLDEST_IN_CI = "0.9.0"
+# CI runs the programs of the last release, and those of 0.10, which the tests of revocations need. Tests with others have the marker expensive.
+VERSIONS_IN_CI = ("0.10.0", RELEASED[-1].version)
 # The tests build this tree under this version too, which stands for a later release.
 LATER_VERSION = "99.0.0"
 
 
 def runs_in_ci(version):
-    return numbers(version) >= numbers(OLDEST_IN_CI)
+    return version in VERSIONS_IN_CI
 
 
 def level_of(version):

@@ -84,11 +84,12 @@ def monitoring_system(path):
 
 
 def redis_libraries(path):
-    """Makes a Debian 13 with the Redis libraries for Python and Ruby."""
+    """Makes a Debian 13 with the Redis libraries and web frameworks for Python, Ruby and PHP."""
     check_host()
     if platform.freedesktop_os_release()["ID"] != "debian":
         raise Skip("this is not Debian")
-    bootstrap(path, "trixie", ["python3-django-redis", "python3-flask-caching", "ruby", "ruby-redis", "ruby-activesupport"])
+    packages = ["python3-django-redis", "python3-flask-caching", "ruby", "ruby-redis", "ruby-activesupport", "php-cli", "php-redis", "php-laravel-framework"]
+    bootstrap(path, "trixie", packages)
 
 
 def conda_program(path):

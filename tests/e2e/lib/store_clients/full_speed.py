@@ -11,8 +11,8 @@ CONNECTIONS = 8
 CHANGES = 1000  # Each connection has one batch with this many changes in flight.
 
 
-def puts(key_size=20, value_size=5, options=b"", is_new=False, count=CHANGES):
-    names = (b"%s%s%04d" % (PREFIX, BATCH if is_new else b"", k) for k in range(count))
+def puts(key_size=20, value_size=5, options=b"", is_new=False, count=CHANGES, prefix=PREFIX):
+    names = (b"%s%s%04d" % (prefix, BATCH if is_new else b"", k) for k in range(count))
     return [b"put %s %s %s" % (options, name.ljust(key_size, b"k"), b"v" * value_size) for name in names]
 
 

@@ -592,7 +592,7 @@ static void a_topic_asks_only_for_what_it_can_match(void **state)
 	static const char *const cases[][2] = {
 		{"SUBSCRIBE news\r\n", "c=!news "},
 		{"SUBSCRIBE __keyspace@0__:q/a\r\n", "n=q/a c=!__keyspace@0__:q/a "},
-		{"SUBSCRIBE __keyspace@1__:q/a __keyspace\r\n", "c=!__keyspace "},
+		{"SUBSCRIBE __keyspace@1__:q/a __keyspace\r\n", "n=.raft-http/db/@1/q/a c=!__keyspace "},
 		{"SUBSCRIBE __keyevent@0__:expired\r\n", "n= c=!__keyevent@0__:expired "},
 		{"SUBSCRIBE __changes__:q/a\r\n", "k=q/a "},
 		{"PSUBSCRIBE __changes__:q/[ab]*\r\n", "k=q/ "},
@@ -1046,7 +1046,8 @@ static void caches_compare_and_clear(void **state)
 	expect_script(*state, SCRIPT_CLEAR_KEY, "1 g:**", ":2\r\n");
 	((struct resp_world *)*state)->codec_state.may_flush = false;
 	expect_script(*state, SCRIPT_CLEAR_KEY, "1 *",
-		      "-NOPERM 'flushdb' is disabled; set redis_flush = yes in section [bridge] of raft.conf, and restart the bridge\r\n");
+		      "-NOPERM 'flushdb' is disabled, because it would delete all keys of the cluster, with other programs' locks and "
+		      "configuration. Keep a cache in database 1; see raft-redis(7)\r\n");
 	expect(*state, "KEYS *\r\n", "*1\r\n$1\r\nh\r\n");
 }
 

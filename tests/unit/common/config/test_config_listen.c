@@ -169,6 +169,49 @@ static void test_the_redis_port_follows_the_same_rules(void **state)
 	assert_int_equal(file->config.redis_listen.port, 6380);
 }
 
+static void test_the_applications_port_is_a_tcp_address(void **state)
+{
+	struct config_text *file = *state;
+
+	assert_int_equal(config_text_read(file, BASE), 0);
+	assert_int_equal(file->config.app_listen.port, 0);
+	assert_int_equal(config_text_read(file, BASE "[bridge]\napp_listen = tcp://192.0.2.1:6381\n"), 1);
+	assert_non_null(strstr(file->lines[0], "passwords and data would cross the network unencrypted"));
+	assert_int_equal(config_text_read(file, BASE "[bridge]\napp_listen = /run/app.sock\n"), 1);
+	assert_non_null(strstr(file->lines[0], "like tcp://127.0.0.1:6381"));
+	assert_int_equal(config_text_read(file, BASE "[bridge]\napp_listen = open-to-network tcp://192.0.2.1:6381\n"), 0);
+	assert_int_equal(file->config.app_listen.port, 6381);
+}
+
+static void test_the_applications_port_must_be_free(void **state)
+{
+	static const struct {
+		const char *address, *others, *owner;
+	} cases[] = {
+		{"tcp://127.0.0.1:6381", "redis_listen = tcp://127.0.0.1:6381", "redis_listen of [bridge]"},
+		{"tcp://127.0.0.1:6381", "redis_listen = open-to-network tcp://0.0.0.0:6381", "redis_listen of [bridge]"},
+		{"tcp://[::1]:6381", "metrics_listen = tcp://[0::1]:6381", "metrics_listen of [bridge]"},
+		{"open-to-network tcp://[::]:6381", "[raft]\nmetrics_listen = tcp://127.0.0.1:6381", "metrics_listen of [raft]"},
+		{"tcp://[::1]:6381", "[member 2]\npeer = tcp://b:1\nclient = tcp://[::1]:6381", "client of [member 2]"},
+		{"open-to-network tcp://0.0.0.0:6381", "[member 2]\npeer = tcp://b:6381\nclient = tcp://b:1", "peer of [member 2]"},
+		{"tcp://127.0.0.1:6381", "[member 2]\npeer = tcp://b:6381\nclient = tcp://b:1", NULL},
+		{"tcp://127.0.0.1:6381", "redis_listen = tcp://127.0.0.2:6381", NULL},
+		{"open-to-network tcp://0.0.0.0:6381", "redis_listen = tcp://[::1]:6381", NULL},
+		{"off", "redis_listen = off", NULL},
+	};
+	struct config_text *file = *state;
+	char text[512];
+
+	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
+		(void)snprintf(text, sizeof text,
+			       "[cluster]\nname = c\n[member 1]\npeer = tcp://a:1\nclient = tcp://a:2\n[bridge]\napp_listen = %s\n%s\n",
+			       cases[k].address, cases[k].others);
+		assert_int_equal(config_text_read(file, text), cases[k].owner != NULL);
+		if (cases[k].owner != NULL)
+			assert_non_null(strstr(file->lines[0], cases[k].owner));
+	}
+}
+
 static void test_local_sockets_stays_valid(void **state)
 {
 	struct config_text *file = *state;
@@ -198,6 +241,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_mistakes_name_the_line_and_the_member, config_text_set_up,
 						config_text_tear_down),
 		cmocka_unit_test_setup_teardown(test_the_redis_port_follows_the_same_rules, config_text_set_up, config_text_tear_down),
+		cmocka_unit_test_setup_teardown(test_the_applications_port_is_a_tcp_address, config_text_set_up, config_text_tear_down),
+		cmocka_unit_test_setup_teardown(test_the_applications_port_must_be_free, config_text_set_up, config_text_tear_down),
 		cmocka_unit_test_setup_teardown(test_local_sockets_stays_valid, config_text_set_up, config_text_tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -451,7 +451,7 @@ static size_t growth_by_join(uint32_t extra_uses, size_t *ret_invitation_size)
 	return growth;
 }
 
-/* docs/guarantees.md derives the number of client hosts from these sizes. */
+/* docs/reference/guarantees.md derives the number of client hosts from these sizes. */
 static void test_the_list_holds_1600_client_hosts(void **state)
 {
 	size_t invitation_size, key_size = growth_by_join(1, &invitation_size);

@@ -513,7 +513,7 @@ static void test_member_with_a_hung_disk_does_not_campaign(void **state)
 	assert_int_equal(c.nodes[2].status.role, RAFT_PRE_CANDIDATE);
 }
 
-static void test_impossible_messages_are_refused(void **state) /* docs/invariants.md, rule 8 */
+static void test_impossible_messages_are_refused(void **state) /* docs/maintainers/invariants.md, rule 8 */
 {
 	struct raft_message good = vote_request(1, 2, 3, 4, 2);
 	struct raft_message m = good;

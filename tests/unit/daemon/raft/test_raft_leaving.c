@@ -303,7 +303,7 @@ static void test_many_strangers_push_no_member_out(void **state)
 
 /* Lost disks ------------------------------------------------------------------------------------------- */
 
-static void test_member_with_an_empty_disk_comes_back_as_a_new_one(void **state) /* docs/invariants.md, rule 3 */
+static void test_member_with_an_empty_disk_comes_back_as_a_new_one(void **state) /* docs/maintainers/invariants.md, rule 3 */
 {
 	(void)state;
 	begin(3, 0);

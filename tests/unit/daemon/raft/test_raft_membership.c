@@ -410,7 +410,7 @@ static void test_restart_finds_the_configuration_in_the_log(void **state)
 	assert_int_equal(c.nodes[1].status.n_voters, c.nodes[3].status.n_voters); /* committed, or gone everywhere */
 }
 
-static void test_damaged_configurations_are_refused(void **state) /* docs/invariants.md, rule 8 */
+static void test_damaged_configurations_are_refused(void **state) /* docs/maintainers/invariants.md, rule 8 */
 {
 	struct raft_config config;
 	struct raft_message m;

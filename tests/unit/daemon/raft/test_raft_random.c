@@ -418,7 +418,7 @@ static void hostile_message(struct rc_cluster *c, struct raft_entry *entries, un
 	(void)rc_message(c, &m);
 }
 
-/* docs/invariants.md, rule 8: members that lie may do harm, but they crash nobody. */
+/* docs/maintainers/invariants.md, rule 8: members that lie may do harm, but they crash nobody. */
 static void test_lies_of_other_members_crash_nobody(void **state)
 {
 	unsigned led = 0;

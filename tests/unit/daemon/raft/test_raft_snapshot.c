@@ -379,7 +379,7 @@ static void test_leader_follows_when_a_newer_one_sent_it(void **state)
 	assert_int_equal(c.nodes[1].status.role, RAFT_FOLLOWER);
 }
 
-static void test_impossible_snapshots_are_refused(void **state) /* docs/invariants.md, rule 8 */
+static void test_impossible_snapshots_are_refused(void **state) /* docs/maintainers/invariants.md, rule 8 */
 {
 	struct rc_snapshot good = {.index = 20, .term = 3, .leader_term = 3, .config_index = 20};
 	struct rc_snapshot bad;

@@ -15,6 +15,7 @@
 #include "daemon/raftctl/progress.c"
 #include "daemon/raftctl/files.c"
 #include "daemon/raftctl/fixed_string.c"
+#include "daemon/raftctl/setup/conf_edit.c"
 #include "daemon/raftctl/setup/hosts.c"
 #include "daemon/raftctl/setup/keyfiles.c"
 #include "daemon/raftctl/setup/hostfiles.c"

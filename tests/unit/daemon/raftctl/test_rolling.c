@@ -163,6 +163,26 @@ static void one_that_is_back_follows_and_has_applied(void **state)
 	assert_false(rolling_is_healthy(&view, 2, 0));
 }
 
+static void time_slots_leave_a_member_seconds_to_stop(void **state)
+{
+	(void)state;
+	struct rolling_view view = healthy(3);
+	uint64_t last_id = 3, last_ms = 0;
+	unsigned n_changes = 0;
+	view.members[0].id = 3; /* Hosts may list the members in different orders. */
+	view.members[2].id = 1;
+	for (uint64_t ms = 21000; ms < 63000; ms += 100)
+		for (uint64_t id = 1; id <= 3; id++) {
+			if (!rolling_is_time_slot(&view, id, ms))
+				continue;
+			assert_true(id == last_id || (id == last_id % 3 + 1 && ms >= last_ms + 4000));
+			n_changes += id != last_id;
+			last_id = id;
+			last_ms = ms;
+		}
+	assert_int_equal(n_changes, 6);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -174,6 +194,7 @@ int main(void)
 		cmocka_unit_test(small_clusters_cannot_keep_a_majority_and_are_restarted_all_the_same),
 		cmocka_unit_test(nobody_is_spared_for_a_pause_while_another_joins),
 		cmocka_unit_test(the_leader_comes_last),
+		cmocka_unit_test(time_slots_leave_a_member_seconds_to_stop),
 		cmocka_unit_test(one_that_is_back_follows_and_has_applied),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -6,16 +6,21 @@
 
 #include "kv/format/operations.h"
 #include "kv/store/tree/node.h"
-#include "kv/store/range_read.h"
+#include "kv/store/scope.h"
 #include "tests/unit/kv/store/random_steps.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define IN_FLIGHT_MAX 64U
 #define STEPS_MAX 5U
 
-/* There are only a few keys, so that operations collide. Half of the keys begin with "a". */
-static const char *const few_keys[] = {"a", "a1", "a-key-with-a-name-that-is-much-longer-than-the-others",
-				       "b", "b1", "b-key-with-a-name-that-is-much-longer-than-the-others"};
+/* There are only a few keys, so that operations collide. The first three count against the quota of "a", and the next two lie in its cache.
+ */
+static const char *const few_keys[] = {"a",
+				       "a-key-with-a-name-that-is-much-longer-than-the-others",
+				       KV_DATABASES_FOLDER "a@2/1",
+				       KV_DATABASES_FOLDER "a@1/1",
+				       KV_DATABASES_FOLDER "a@1/a-key-with-a-name-that-is-much-longer-than-the-others",
+				       "b"};
 static struct step_source source = {.state = 1, .keys = few_keys, .n_keys = sizeof few_keys / sizeof few_keys[0], .size_max = 3000};
 
 static unsigned pick(unsigned below)
@@ -59,14 +64,22 @@ static struct kv_command pick_command(void)
 	return command_of(steps, n);
 }
 
-/* Returns a limit for the whole store, or for the keys that begin with "a". */
-static struct admission_limit limit_of(const struct kv_store *store, bool has_prefix, uint64_t max)
-{
-	const uint8_t *prefix = (const uint8_t *)"a";
+static struct kv_scope quota_scope, cache_scope;
 
-	if (!has_prefix)
-		return (struct admission_limit){.used = kv_store_memory(store), .max = max};
-	return (struct admission_limit){.prefix = prefix, .prefix_size = 1, .used = kv_prefix_usage(store, prefix, 1).bytes, .max = max};
+static int make_scopes(void **state)
+{
+	(void)state;
+	kv_scope_of_cache("a", &cache_scope);
+	kv_scope_of_quota("a", &quota_scope);
+	kv_scope_exclude(&quota_scope, &cache_scope);
+	return 0;
+}
+
+/* Returns a limit for the scope, or for the whole store if `scope` is NULL. */
+static struct admission_limit limit_of(const struct kv_store *store, const struct kv_scope *scope, uint64_t max)
+{
+	return (struct admission_limit){
+		.scope = scope, .used = scope != NULL ? kv_scope_usage(store, scope).bytes : kv_store_memory(store), .max = max};
 }
 
 static void no_command_adds_more_than_its_growth(void **state)
@@ -76,13 +89,13 @@ static void no_command_adds_more_than_its_growth(void **state)
 	(void)state;
 	for (unsigned round = 0; round < 200000; round++) {
 		struct kv_command command = pick_command();
-		bool has_prefix = pick(2) == 0;
+		const struct kv_scope *scope = (const struct kv_scope *[]){NULL, &quota_scope, &cache_scope}[pick(3)];
 		const struct kv_store *known = pick(2) == 0 ? bench.store : NULL;
-		struct admission_limit before = limit_of(bench.store, has_prefix, 0);
-		struct kv_growth growth = kv_command_growth(known, &command, before.prefix, before.prefix_size);
+		struct admission_limit before = limit_of(bench.store, scope, 0);
+		struct kv_growth growth = kv_command_growth(known, &command, scope);
 
 		assert_int_equal(bench_apply(&bench, &command).status, KV_DONE);
-		assert_true(limit_of(bench.store, has_prefix, 0).used <= before.used + growth.bytes);
+		assert_true(limit_of(bench.store, scope, 0).used <= before.used + growth.bytes);
 		free_command(&command);
 	}
 	bench_free(&bench);
@@ -99,7 +112,7 @@ static void new_keys_pay_for_their_nodes(void **state)
 	for (unsigned k = 20000; k > 0; k--) {
 		(void)snprintf(key, sizeof key, "%01024u", k);
 		struct kv_command command = command_of(&STEP(KV_STEP_PUT, key, .deadline = KV_DEADLINE_AFTER, .time = 1), 1);
-		most += kv_command_growth(NULL, &command, NULL, 0).bytes;
+		most += kv_command_growth(NULL, &command, NULL).bytes;
 		(void)bench_apply(&bench, &command);
 		assert_true(kv_store_memory(bench.store) <= most);
 		free_command(&command);
@@ -114,14 +127,14 @@ static enum admission_verdict admit(struct admission *admission, const struct ad
 {
 	enum admission_verdict verdict = admission_check(admission, limit, store, command, 1);
 
-	if (verdict != ADMISSION_ACCEPT || limit->prefix == NULL)
+	if (verdict != ADMISSION_ACCEPT || limit->scope == NULL)
 		return verdict;
 	return admission_check(limit->whole, &(struct admission_limit){.max = MIB * MIB}, store, command, 1);
 }
 
 /* Admits and applies random writes in a random interleaving, with occasional new terms. The store must stay within `max`, which
  * only counters may exceed by `margin`. */
-static void write_within(bool has_prefix, uint64_t max, uint64_t margin)
+static void write_within(const struct kv_scope *scope, uint64_t max, uint64_t margin)
 {
 	struct bench bench = bench_new();
 	struct admission admission = {.term = 0}, whole = {.term = 0};
@@ -130,7 +143,7 @@ static void write_within(bool has_prefix, uint64_t max, uint64_t margin)
 	unsigned verdicts[ADMISSION_FULL + 1] = {0};
 
 	for (unsigned round = 0; round < 300000; round++) {
-		struct admission_limit limit = limit_of(bench.store, has_prefix, max);
+		struct admission_limit limit = limit_of(bench.store, scope, max);
 
 		limit.whole = &whole;
 		limit.counters_margin = margin;
@@ -156,17 +169,18 @@ static void write_within(bool has_prefix, uint64_t max, uint64_t margin)
 	for (uint64_t k = bench.index; k < last; k++)
 		free_command(&log[k % IN_FLIGHT_MAX]);
 	for (unsigned k = 0; k <= ADMISSION_FULL; k++)
-		assert_true(verdicts[k] > (has_prefix ? 1000 : 10000));
+		assert_true(verdicts[k] > (scope != NULL ? 1000 : 10000));
 	bench_free(&bench);
 }
 
 static void accepted_writes_never_exceed_the_limit(void **state)
 {
 	(void)state;
-	write_within(false, 10000, 0);
-	write_within(true, 1500, 0);
-	write_within(true, 5000, 0);
-	write_within(true, 1500, 75);
+	write_within(NULL, 10000, 0);
+	write_within(&quota_scope, 1500, 0);
+	write_within(&quota_scope, 5000, 0);
+	write_within(&quota_scope, 1500, 75);
+	write_within(&cache_scope, 1500, 0);
 }
 
 /* Returns the store as a member has it after a restart. */
@@ -405,7 +419,7 @@ static void writes_outside_a_quota_do_not_starve_a_copy_into_it(void **state)
 {
 	struct leader leader = {.bench = bench_new(), .admission = {.term = 1}, .store_max = 64 * MIB, .now_us = 1};
 	struct admission quota = {.term = 1};
-	struct admission_limit limit = limit_of(leader.bench.store, true, 65536);
+	struct admission_limit limit = limit_of(leader.bench.store, &quota_scope, 65536);
 	const struct kv_step append = STEP(KV_STEP_APPEND, "b", ARGUMENT("1"));
 	struct kv_command copy = command_of(&STEP(KV_STEP_COPY, "a", ARGUMENT("b")), 1);
 
@@ -439,5 +453,5 @@ int main(void)
 		cmocka_unit_test(a_write_that_waits_twice_goes_first),
 		cmocka_unit_test(writes_outside_a_quota_do_not_starve_a_copy_into_it),
 	};
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, make_scopes, NULL);
 }

@@ -39,10 +39,11 @@ static struct kv_command put_of(const char *key)
 static enum admission_verdict judge_put(struct applications *applications, const struct kv_store *store, const char *key)
 {
 	const struct kv_command command = put_of(key);
-	const char *name = "";
-	enum admission_verdict verdict = applications_check(applications, &(struct admission){.term = 1}, store, &command, false, 1, &name);
+	const struct quota *quota = NULL;
+	enum admission_verdict verdict =
+		applications_check(applications, &(struct admission){.term = 1}, store, &command, false, 1, &quota);
 	bool is_new_leader = applications->quotas[0].admission.inherited != 0;
-	assert_string_equal(name, verdict != ADMISSION_ACCEPT && !is_new_leader ? "shop" : "");
+	assert_string_equal(quota != NULL ? quota->name : "", verdict != ADMISSION_ACCEPT && !is_new_leader ? "shop" : "");
 	return verdict;
 }
 

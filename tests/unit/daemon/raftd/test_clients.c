@@ -1,5 +1,5 @@
 /*
- * Tests daemon/raftd/requests/clients.h: the number of connections that docs/guarantees.md states for a member's memory, and that no reply
+ * Tests daemon/raftd/requests/clients.h: the number of connections that guarantees.md states for a member's memory, and that no reply
  * reaches a revoked credential.
  */
 #include "daemon/raftd/requests/clients.h"

@@ -1,4 +1,4 @@
-/* Tests the margin that docs/leases.md states: an outage of any length costs a lease at most three seconds. */
+/* Tests the margin that docs/reference/leases.md states: an outage of any length costs a lease at most three seconds. */
 #include "tests/unit/kv/store/client_leases.h"
 
 #include "daemon/raftd/requests/stall.h"

@@ -5,16 +5,18 @@
 #define replicator_time_ms read_time_ms
 #include "daemon/raftd/requests/writes.c"
 
+#include "kv/format/extended_app_table.h"
 #include "tests/unit/kv/store/kv_steps.h"
 
 static unsigned n_proposals;
 static int proposal_result;
+static struct kv_command last_command;
 static uint64_t cluster_time_ms;
 
 int count_proposals(struct replicator *replicator, const struct replicator_command *commands, uint32_t n, uint64_t first_ticket)
 {
 	(void)replicator;
-	(void)commands;
+	assert_int_equal(kv_command_decode(commands[n - 1].data, commands[n - 1].size, &last_command), KV_DECODE_OK);
 	(void)first_ticket;
 	n_proposals += n;
 	assert_true(n_proposals < 100); /* ends an endless loop */
@@ -52,6 +54,34 @@ static void a_rejection_ends_the_iteration_even_if_the_status_is_old(void **stat
 	cluster_time_ms += wait_us / 1000;
 	assert_int_equal(writes_tick(&writes), 0);
 	assert_int_equal(n_proposals, 2);
+	writes_fini(&writes);
+	bench_free(&bench);
+}
+
+/* An entry without that mark would age the leases, although their holders cannot renew them. */
+static void an_eviction_during_a_stall_is_marked(void **state)
+{
+	static struct writes writes;
+	static struct config config;
+	static const uint8_t value[KV_APP_QUOTA_MIN];
+	const struct kv_app_table table = {.n = 1, .rows = {{.name = "a", .prefix = "a/", .cache = KV_APP_QUOTA_MIN}}};
+	uint8_t bytes[KV_EXTENDED_APPS_HEADER_SIZE + KV_EXTENDED_APP_ROW_SIZE];
+	struct bench bench = bench_new();
+	struct member member = {.config = &config, .store = bench.store};
+
+	(void)state;
+	kv_extended_apps_encode(&table, bytes);
+	(void)bench_apply(&bench, &(struct kv_command){.operation = KV_SET_EXTENDED_APPS, .value = bytes, .value_size = sizeof bytes});
+	(void)run(&bench, STEP(KV_STEP_PUT, KV_DATABASES_FOLDER "a/@1/key", .argument = value, .argument_size = sizeof value));
+	const struct limit limit = {.member = &member, .store_max = UINT32_MAX};
+	assert_true(writes_init(&writes, &member, &limit));
+	write_limits_update(&writes.limits, bench.store, 1, 2, 2);
+	writes.term = 1;
+	member.status = (struct replicator_status){.role = RAFT_LEADER, .level = 10, .term = 1, .applied = 2, .commit = 2, .last_index = 3};
+	writes.stall = (struct stall){.term = 1, .index = 3};
+	proposal_result = 0;
+	(void)writes_tick(&writes);
+	assert_true(last_command.operation == KV_EVICT && last_command.is_stalled);
 	writes_fini(&writes);
 	bench_free(&bench);
 }
@@ -98,7 +128,7 @@ static void writes_beyond_the_visits_of_a_frame_get_busy(void **state)
 	static struct clients clients;
 	struct bench bench = bench_new();
 	struct member member = {.config = &config, .store = bench.store, .status = {.role = RAFT_LEADER, .level = 5}};
-	const struct limit limit = {.store_max = UINT32_MAX};
+	const struct limit limit = {.member = &member, .store_max = UINT32_MAX};
 	uint64_t id = 0;
 
 	(void)state;
@@ -127,6 +157,7 @@ static void writes_beyond_the_visits_of_a_frame_get_busy(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {cmocka_unit_test(a_rejection_ends_the_iteration_even_if_the_status_is_old),
+					   cmocka_unit_test(an_eviction_during_a_stall_is_marked),
 					   cmocka_unit_test(writes_beyond_the_visits_of_a_frame_get_busy)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

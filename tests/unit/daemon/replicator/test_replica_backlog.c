@@ -156,6 +156,90 @@ static void the_only_member_with_the_newest_log_leads_although_it_replays(void *
 	cluster_free(cluster);
 }
 
+static bool is_up_to_date(struct replica_cluster *cluster, unsigned id)
+{
+	return (replicator_failed_checks(cluster_node(cluster, id)->replica) & REPLICATOR_CHECK_APPLIED) == 0;
+}
+
+/* For comparison, a slow member applies one command in a millisecond. */
+static void run_with_load(struct replica_cluster *cluster, unsigned commands, unsigned ms)
+{
+	assert_int_equal(cluster_propose(cluster, LEADER, commands, 10), 0);
+	cluster_run_ms(cluster, ms);
+}
+
+static void a_member_is_up_to_date_only_after_its_replay(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = with_long_log();
+	restart_slowly(cluster, FOLLOWER);
+	for (unsigned ms = 0; is_applying(cluster, FOLLOWER); ms++) {
+		assert_true(ms < 2 * LOG_COMMANDS && !is_up_to_date(cluster, FOLLOWER));
+		cluster_run_ms(cluster, 1);
+	}
+	assert_true(is_up_to_date(cluster, FOLLOWER));
+	cluster_free(cluster);
+}
+
+static void a_member_is_not_up_to_date_while_it_applies_what_it_missed(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	cluster_kill(cluster, FOLLOWER);
+	write_long_log(cluster);
+	cluster->turn_by_turn = true;
+	start_slowly(cluster, FOLLOWER);
+	for (unsigned ms = 0; cluster_status(cluster, FOLLOWER).applied < LOG_COMMANDS; ms++) {
+		assert_true(ms < 2 * LOG_COMMANDS && replicator_failed_checks(cluster_node(cluster, FOLLOWER)->replica) != 0);
+		cluster_run_ms(cluster, 1);
+	}
+	cluster_free(cluster);
+}
+
+/* The load equals the member's speed, so the backlog that is left after the replay never ends. */
+static void a_short_backlog_under_a_full_load_is_up_to_date(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = with_long_log();
+	restart_slowly(cluster, FOLLOWER);
+	cluster_run_ms(cluster, LOG_COMMANDS - 500);
+	for (unsigned k = 0; k < 40; k++)
+		run_with_load(cluster, 50, 50);
+	for (unsigned k = 0; k < 200; k++) {
+		run_with_load(cluster, 50, 50);
+		assert_true(is_applying(cluster, FOLLOWER) && is_up_to_date(cluster, FOLLOWER));
+	}
+	cluster_free(cluster);
+}
+
+/* At 400,000 writes a second, a member is tens of thousands of entries behind, and applies them within a moment. */
+static void a_burst_of_small_entries_is_no_lag(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	cluster_node(cluster, FOLLOWER)->slow = cluster->turn_by_turn = true;
+	for (unsigned k = 0; k < 400; k++)
+		run_with_load(cluster, 64, 2);
+	assert_true(cluster_status(cluster, FOLLOWER).commit - cluster_status(cluster, FOLLOWER).applied > 20000);
+	assert_true(is_up_to_date(cluster, FOLLOWER));
+	cluster_free(cluster);
+}
+
+static void a_member_that_falls_behind_changes_its_verdict_once_each_way(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = with_long_log();
+	unsigned n_changes = 0;
+	cluster_node(cluster, FOLLOWER)->slow = true;
+	for (unsigned k = 0; k < 1200; k++) {
+		const bool before = is_up_to_date(cluster, FOLLOWER);
+		run_with_load(cluster, k < 400 ? 60 : 10, 30);
+		n_changes += is_up_to_date(cluster, FOLLOWER) != before;
+	}
+	assert_int_equal(n_changes, 2);
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -166,6 +250,11 @@ int main(void)
 		cmocka_unit_test(a_member_that_replays_its_log_only_votes),
 		cmocka_unit_test(members_that_all_replay_their_logs_elect_a_leader),
 		cmocka_unit_test(the_only_member_with_the_newest_log_leads_although_it_replays),
+		cmocka_unit_test(a_member_is_up_to_date_only_after_its_replay),
+		cmocka_unit_test(a_member_is_not_up_to_date_while_it_applies_what_it_missed),
+		cmocka_unit_test(a_short_backlog_under_a_full_load_is_up_to_date),
+		cmocka_unit_test(a_burst_of_small_entries_is_no_lag),
+		cmocka_unit_test(a_member_that_falls_behind_changes_its_verdict_once_each_way),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Tests the availability that docs/guarantees.md states for the default settings. The clock is simulated, so the times are exact. */
+/* Tests the availability that guarantees.md states for the default settings. The clock is simulated, so the times are exact. */
 #include "tests/unit/common/config/config_text.h"
 #include "tests/unit/daemon/replicator/replica_cluster.h"
 

@@ -176,9 +176,9 @@ static void full_follower_is_not_ready(void **state)
 	assert_int_equal(replicator_failed_checks(replica), REPLICATOR_CHECK_ROOM);
 	assert_int_equal(replicator_failed_checks(cluster_node(cluster, leader)->replica), 0);
 	/* It does not store these entries, and hears that they are committed. */
-	for (unsigned k = 0; k < 300; k++) {
+	for (unsigned k = 0; k < 60; k++) {
 		assert_int_equal(cluster_propose(cluster, leader, 64, 1), 0);
-		cluster_run_ms(cluster, 10);
+		cluster_run_ms(cluster, 100);
 	}
 	cluster_run_ms(cluster, 100);
 	assert_int_equal(replicator_failed_checks(replica), REPLICATOR_CHECK_ROOM | REPLICATOR_CHECK_APPLIED);

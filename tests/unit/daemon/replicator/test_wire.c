@@ -308,24 +308,24 @@ static void test_append_may_tell_the_time(void **state)
 	assert_int_equal(frame.len, without + 8);
 	assert_int_equal(decode(frame.at, frame.len), WIRE_OK);
 	assert_int_equal(wire_decode(frame.at, frame.len, entries, 3, &got), WIRE_OK);
-	assert_true(got.append.time_ms == 1700000000126 && !got.append.calm);
+	assert_true(got.append.time_ms == 1700000000126 && !got.append.is_distant);
 	assert_int_equal(got.append.n_entries, 3);
 	assert_true(entries[2].time_ms == three_entries[2].time_ms);
 	free(frame.at);
 }
 
-static void test_append_may_be_calm(void **state)
+static void test_append_may_mark_a_distant_follower(void **state)
 {
 	struct wire_message message = append_of(NULL, 0), got;
 
 	(void)state;
-	message.append.calm = true;
+	message.append.is_distant = true;
 	for (unsigned k = 0; k < 2; k++) {
 		message.append.time_ms = k;
 		struct bytes frame = encode(&message);
 		assert_int_equal(frame.at[64 + 36], 2 + k);
 		assert_int_equal(wire_decode(frame.at, frame.len, NULL, 0, &got), WIRE_OK);
-		assert_true(got.append.calm && got.append.time_ms == k);
+		assert_true(got.append.is_distant && got.append.time_ms == k);
 		free(frame.at);
 	}
 }
@@ -768,7 +768,7 @@ int main(void)
 		cmocka_unit_test(test_appends_have_their_documented_bytes),
 		cmocka_unit_test(test_clock_frames_have_their_documented_fields),
 		cmocka_unit_test(test_append_may_tell_the_time),
-		cmocka_unit_test(test_append_may_be_calm),
+		cmocka_unit_test(test_append_may_mark_a_distant_follower),
 		cmocka_unit_test(test_append_reply_has_its_documented_bytes),
 		cmocka_unit_test(test_append_reply_promises_only_with_an_acceptance),
 		cmocka_unit_test(test_timeout_now_and_hello_have_their_documented_bytes),

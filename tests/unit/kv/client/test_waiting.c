@@ -316,6 +316,42 @@ static void throttled_writes_time_out_from_their_arrival(void **state)
 	assert_int_equal(client->error, LINE_E_BUSY);
 }
 
+/* A connection takes no further request while `delete -p` runs, because a put that overtook it would be acknowledged and then deleted. */
+static void a_timeout_lets_no_write_overtake_a_long_deletion(void **state)
+{
+	const struct kv_step step = {.operation = KV_STEP_DELETE, .key = (const uint8_t *)"k", .key_size = 1};
+	struct request_call deletion = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1, .repeats = true};
+	struct request_call hasty = {.kind = REQUEST_WRITE, .operation = KV_PUT, .key = {(const uint8_t *)"k", 1}, .timeout_ms = 100};
+	struct client *client = &world.clients[0];
+	(void)state;
+	put(0, 1);
+	submit(0, &deletion, 1);
+	submit(0, &hasty, 1);
+	put(1, 1);
+	/* The flagged rejections throttle the connection, which starts the timeout of its waiting put. */
+	for (unsigned k = 0; k < 3; k++)
+		reply(KV_ANSWER_BUSY, k < 2);
+	for (pass(0); client->n_done == 0; pass(0))
+		reply(KV_ANSWER_OK, false);
+	assert_int_equal(in_flight(), 1);
+	pass(200);
+	pass(0);
+	assert_false(stream_accepts(client->stream));
+	assert_int_equal(in_flight(), 1);
+	reply_with((struct kv_answer_body){.answer = KV_ANSWER_OK, .status = KV_OK, .number = 1});
+	pass(0);
+	assert_int_equal(client->n_done + client->n_failed, 3);
+	assert_true(stream_accepts(client->stream));
+}
+
+static void a_write_waits_for_a_read_whose_body_has_no_operations(void **state)
+{
+	(void)state;
+	submit(0, &(struct request_call){.kind = REQUEST_READ, .type = KV_REQUEST_WATCH, .value = {large, 20}}, 1);
+	put(0, 1);
+	assert_int_equal(in_flight(), 1);
+}
+
 static void a_request_is_resent_only_if_a_probe_has_overtaken_it(void **state)
 {
 	(void)state;
@@ -468,6 +504,8 @@ int main(void)
 		TEST(a_write_waits_for_capacity_for_one_timeout),
 		TEST(a_frame_that_cannot_be_sent_leaves_no_doubt),
 		TEST(throttled_writes_time_out_from_their_arrival),
+		TEST(a_write_waits_for_a_read_whose_body_has_no_operations),
+		TEST(a_timeout_lets_no_write_overtake_a_long_deletion),
 		PATIENT_TEST(a_request_is_resent_only_if_a_probe_has_overtaken_it),
 		TEST(after_unknown_only_a_no_op_is_sent),
 		PATIENT_TEST(a_no_op_that_lets_others_overtake_stays_well_formed),

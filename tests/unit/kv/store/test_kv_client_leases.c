@@ -27,7 +27,7 @@ static struct kv_growth growth_of(const struct bench *bench, struct kv_step step
 	kv_step_encode(&step, data);
 	return kv_command_growth(
 		bench->store, &(struct kv_command){.operation = KV_TRANSACTION, .value = data, .value_size = (uint32_t)kv_step_size(&step)},
-		NULL, 0);
+		NULL);
 }
 
 static struct kv_range_page read_range(const struct bench *bench, uint8_t flags, const char *from)

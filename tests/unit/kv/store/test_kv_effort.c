@@ -7,6 +7,8 @@
 #include "common/base/assert.h"
 #include "daemon/raftd/requests/watches.c"
 #include "daemon/raftd/member.h"
+#include "kv/format/database.h"
+#include "kv/format/extended_app_table.h"
 #include "kv/format/key_list.h"
 #include "kv/store/garbage.h"
 #include "kv/store/pack.h"
@@ -201,6 +203,29 @@ static struct kv_command removal_of_all(const struct trial *trial)
 	return (struct kv_command){.operation = KV_EXPIRE_KEYS, .value = list, .value_size = (uint32_t)size};
 }
 
+/* Small tables are empty. The others are full, and have the longest prefixes, and hashes that differ only in their last bytes. */
+static struct kv_command replacement_of_apps(const struct trial *trial, uint8_t operation)
+{
+	static uint8_t bytes[KV_EXTENDED_APPS_SIZE_MAX];
+	const struct kv_app_table *old = kv_store_apps(trial->bench.store);
+	struct kv_app_table table = {.n = trial->shape == SMALL ? 0 : KV_APPS_MAX};
+
+	for (unsigned k = 0; k < table.n; k++) {
+		struct kv_app *app = &table.rows[k];
+		*app = (struct kv_app){.n_passwords = 2, .passwords = {{{[30] = 1, (uint8_t)k}}, {{[30] = 2, (uint8_t)k}}}};
+		(void)snprintf(app->name, sizeof app->name, "%020u", k);
+		(void)snprintf(app->prefix, sizeof app->prefix, "%0255u", k);
+	}
+	if (operation == KV_SET_APPS) {
+		kv_app_table_encode(&table, bytes);
+		return (struct kv_command){
+			.operation = operation, .expected = old->version, .value = bytes, .value_size = kv_app_table_size(&table)};
+	}
+	kv_extended_apps_encode(&table, bytes);
+	return (struct kv_command){
+		.operation = operation, .expected = old->extended_version, .value = bytes, .value_size = kv_extended_apps_size(&table)};
+}
+
 static void count_commands(struct trial *trial)
 {
 	const uint8_t *key = (const uint8_t *)trial->keys[0];
@@ -222,13 +247,16 @@ static void count_commands(struct trial *trial)
 			command = (struct kv_command){.operation = operation, .value = lease_ms, .value_size = sizeof lease_ms};
 		if (operation == KV_MOVE_DEADLINES)
 			command.expected = 1;
+		if (operation == KV_SET_APPS || operation == KV_SET_EXTENDED_APPS)
+			command = replacement_of_apps(trial, operation);
 		if (operation == KV_EXPIRE_KEYS)
 			command = removal_of_all(trial);
 		if (operation == KV_EXPIRE || operation == KV_EXPIRE_KEYS)
 			trial->bench.time_ms += 2000;
-		if (operation != KV_TRANSACTION)
+		if (operation != KV_TRANSACTION && operation != KV_EVICT)
 			count_command(trial, kv_operation_name(operation), command);
 	}
+	count_command(trial, "inherit-extensions", replacement_of_apps(trial, KV_SET_APPS));
 }
 
 /* Reads and the heap. The costs are added up as in daemon/raftd/requests/reads.c ------------------------ */
@@ -319,6 +347,38 @@ static void count_reads(struct trial *trial)
 	count(trial, "range-keys", read_range, &range);
 	range.flags = KV_RANGE_COUNT;
 	count(trial, "range-count", read_range, &range);
+}
+
+/* The keys are in the last of 64 caches, whose prefixes differ only at their end. */
+static void count_eviction(enum shape shape)
+{
+	static struct trial trial;
+	static uint8_t bytes[KV_EXTENDED_APPS_SIZE_MAX];
+	struct kv_app_table table = {.n = KV_APPS_MAX};
+	const int prefix_size = shape == LONG_KEYS ? KV_APP_PREFIX_MAX : 8, name_size = shape == LONG_KEYS ? 700 : 16;
+
+	trial = (struct trial){.bench = bench_new(), .shape = shape, .n = shape == LARGE_VALUES ? LARGE_STEPS : STEPS};
+	for (unsigned k = 0; k < table.n; k++) {
+		table.rows[k].cache = KV_APP_QUOTA_MIN;
+		(void)snprintf(table.rows[k].name, sizeof table.rows[k].name, "%020u", k);
+		(void)snprintf(table.rows[k].prefix, sizeof table.rows[k].prefix, "%0*u", prefix_size, k);
+	}
+	kv_extended_apps_encode(&table, bytes);
+	(void)bench_apply(&trial.bench,
+			  &(struct kv_command){.operation = KV_SET_EXTENDED_APPS, .value = bytes, .value_size = sizeof bytes});
+	for (unsigned k = 0; k < trial.n; k++) {
+		(void)snprintf(trial.keys[k], sizeof trial.keys[k], KV_DATABASES_FOLDER "%0*u@1/%0*u", prefix_size, table.n - 1, name_size,
+			       k);
+		(void)run(&trial.bench,
+			  STEP(KV_STEP_PUT, trial.keys[k], .argument = digits,
+			       .argument_size = shape == LARGE_VALUES ? LARGE_VALUE_SIZE : 1, .deadline = KV_DEADLINE_AFTER, .time = 1000));
+	}
+	struct kv_command command = removal_of_all(&trial);
+	command.operation = KV_EVICT;
+	command.expected = trial.bench.index;
+	count_command(&trial, "evict", command);
+	assert_int_equal(trial.bench.reply.revision, trial.n);
+	bench_free(&trial.bench);
 }
 
 static void count_shape(enum shape shape)
@@ -485,8 +545,10 @@ int main(int argc, char **argv)
 	if (argc == 1)
 		return cmocka_run_group_tests(tests, NULL, NULL);
 	memset(digits, '1', sizeof digits);
-	for (unsigned shape = 0; shape < SHAPES; shape++)
+	for (unsigned shape = 0; shape < SHAPES; shape++) {
 		count_shape((enum shape)shape);
+		count_eviction((enum shape)shape);
+	}
 	count_tables();
 	count_shrinking_keys();
 	return 0;

@@ -411,7 +411,7 @@ static void a_key_that_is_moved_and_written_again_adds_to_the_store(void **state
 
 		command.value = bytes;
 		command.value_size = (uint32_t)size;
-		assert_int_equal(kv_command_growth(bench.store, &command, NULL, 0).enlarges, n == 3);
+		assert_int_equal(kv_command_growth(bench.store, &command, NULL).enlarges, n == 3);
 		free(bytes);
 	}
 	bench_free(&bench);

@@ -151,7 +151,7 @@ static void released_operations_keep_their_numbers_and_levels(void **state)
 			assert_int_equal(type->level, released[k].level);
 		} else {
 			expect(type, type->level > LEVEL_OF_1_0, "its feature level is released already");
-			expect(type, type->level <= RAFT_LEVEL_MAX, "its feature level is above RAFT_LEVEL_MAX (docs/formats.md)");
+			expect(type, type->level <= RAFT_LEVEL_MAX, "its feature level is above RAFT_LEVEL_MAX (formats.md)");
 		}
 	}
 }

@@ -2,6 +2,7 @@
  * Loads backups of earlier versions (tests/data). Each must be written back byte for byte, and a retried request must get its original
  * reply. tests/e2e/upgrades/test_stored_data.py opens these backups with the real programs.
  */
+#include "kv/format/app_password.h"
 #include "kv/protocol/backup.h"
 
 #include "tests/unit/kv/store/kv_steps.h"
@@ -91,11 +92,52 @@ static void repeated_transaction_gets_the_results_of_then(void **state)
 	bench_free(&bench);
 }
 
+/* Finds an application by its password. Each password of the stored sample consists of a single repeated digit. */
+static const struct kv_app *app_with_password(const struct kv_store *store, char digit)
+{
+	uint8_t password[KV_APP_PASSWORD_LENGTH];
+	memset(password, digit, sizeof password);
+	const struct kv_password_hash hash = kv_app_password_hash(password, sizeof password);
+	return kv_app_table_find_password(kv_store_apps(store), &hash);
+}
+
+static void expect_stored_value(struct kv_store *store, const char *key, const char *expected)
+{
+	struct kv_value value;
+	assert_true(kv_store_get(store, (const uint8_t *)key, strlen(key), &value));
+	assert_int_equal(value.size, strlen(expected));
+	assert_memory_equal(value.data, expected, value.size);
+}
+
+static void backup_of_level_10_has_caches_passwords_and_databases(void **state)
+{
+	struct bytes written = read_backup("tests/data/1.1-http/backup");
+	struct kv_store *store = load(written, 1000);
+	const struct kv_app_table *table = kv_store_apps(store);
+	const struct kv_app *before = kv_app_table_find(table, "before"), *after = kv_app_table_find(table, "after");
+	(void)state;
+	assert_int_equal(kv_store_level(store), 10);
+	assert_true(table->has_databases);
+	assert_int_equal(table->n, 2);
+	for (unsigned k = 0; k < table->n; k++)
+		assert_int_equal(table->rows[k].cache, UINT64_C(2) << 30);
+	assert_ptr_equal(app_with_password(store, '1'), before);
+	assert_ptr_equal(app_with_password(store, '2'), before);
+	assert_ptr_equal(app_with_password(store, '3'), after);
+	assert_null(app_with_password(store, '4'));
+	expect_stored_value(store, ".raft-http/db/@1/before", "1");
+	expect_stored_value(store, ".raft-http/db/@15/after", "15");
+	expect_stored_value(store, ".raft-http/db/after/@1/page", "after");
+	kv_store_free(store);
+	free(written.data);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(states_are_written_as_they_were),
 		cmocka_unit_test(repeated_transaction_gets_the_results_of_then),
+		cmocka_unit_test(backup_of_level_10_has_caches_passwords_and_databases),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

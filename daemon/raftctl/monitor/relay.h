@@ -1,0 +1,16 @@
+/* Answers a request with the reply of a program's local socket. Nothing blocks, so a hung program delays only the requests for itself. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_MONITOR_RELAY_H
+#define RAFT_KV_DAEMON_RAFTCTL_MONITOR_RELAY_H
+
+#include "common/metrics/endpoint.h"
+
+#define RELAY_TIMEOUT_S 8 /* Prometheus waits for ten seconds by default, so it still gets the reason. */
+
+/* Requests the file, such as "metrics", from the socket. The program sees nothing else of the client's request. */
+void relay_start(struct event_base *base, struct metrics_call *call, const char *socket_path, const char *file);
+/* This is the endpoint's option `end`. */
+void relay_end(void *state);
+/* Answers with a line of plain text. */
+void relay_reject(struct metrics_call *call, int code, const char *text);
+
+#endif

@@ -1,0 +1,237 @@
+"""Tests the applications' port with the real package and systemd: a host with a member, a client host, and a container."""
+
+import concurrent.futures
+import contextlib
+import json
+import re
+import shutil
+import subprocess
+import threading
+import urllib.parse
+
+import pytest
+import manual
+import resp
+from booted.booted_hosts import is_healthy
+from booted.installed_package import SOCKET, install, package
+from booted.service_hosts import ServiceHosts, form_cluster
+from booted.shared_hosts import lifetime, shared
+from cluster import wait_for
+from machine import Machine
+from namespaces.hosts import NetworkNamespace
+from operating.app_port import ask
+from operating.releases import release, release_debs
+from prerequisites import prepared
+
+pytestmark = [pytest.mark.expensive, pytest.mark.xdist_group("app-port")]
+BRIDGE = "raft-bridge.service"
+DROP_IN = f"/run/systemd/system/{BRIDGE}.d"
+
+
+@shared
+def booted():
+    hosts = lifetime.enter_context(ServiceHosts())
+    [first] = hosts.add(1, debs=[package()])
+    form_cluster([first])
+    first.shell("raftctl app add billing --cache 1MiB; raftctl app password billing /root/billing.password")
+    return hosts
+
+
+@pytest.fixture
+def host():
+    first = booted().all[0]
+    first.raftctl("app", "listen", "127.0.0.1:6381")
+    return first
+
+
+def password():
+    return booted().all[0].path("/root/billing.password").read_text(encoding="ascii").strip()
+
+
+def dial(host, port=6381):
+    with host.namespace.entered():
+        return resp.Connection(("127.0.0.1", port))
+
+
+def log_in(host, port=6381):
+    connection = dial(host, port)
+    ask(connection, "AUTH", password())
+    return connection
+
+
+def is_refused(host, port=6381):
+    try:
+        with dial(host, port):
+            return False
+    except ConnectionRefusedError:
+        return True
+
+
+def await_new_bridge(host, old_pid):
+    wait_for(lambda: host.show(BRIDGE, "MainPID") not in ("0", old_pid) and host.show(BRIDGE, "ActiveState") == "active", "a new bridge", interval=0.2)
+
+
+@contextlib.contextmanager
+def connecting(host):
+    """Connects again and again until the block ends, and fails if a connection is refused. A killed bridge may reset an accepted one."""
+    ended = threading.Event()
+
+    def loop():
+        n_served = 0
+        while not ended.wait(0.005):
+            with dial(host) as connection:
+                n_served += connection.ask("AUTH", secret).kind == b"+"
+        return n_served
+
+    secret = password()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        result = pool.submit(loop)
+        try:
+            yield
+        finally:
+            ended.set()
+        print(f"{result.result()} connections were served, and none was refused")
+        assert result.result() > 0
+
+
+def test_app_listen_under_systemd_disconnects_nobody(host):
+    """The bridge keeps its process and its clients while the port moves, fails to move, closes and opens. systemd stores only an open port."""
+    pid = host.show(BRIDGE, "MainPID")
+    with log_in(host) as remote, resp.Connection(str(host.path(SOCKET))) as local:
+        host.raftctl("app", "listen", "6382")
+        assert is_refused(host) and not is_refused(host, 6382)
+        before = host.read_config()
+        assert "Permission denied" in host.terminal("raftctl app listen 81", status=4)
+        assert host.read_config() == before and not is_refused(host, 6382) and host.show(BRIDGE, "NFileDescriptorStore") == "1"
+        host.raftctl("app", "listen", "off")
+        assert is_refused(host, 6382) and host.show(BRIDGE, "NFileDescriptorStore") == "0"
+        assert host.raftctl("app", "listen") == "OK the applications' port is open at 127.0.0.1:6381\n"
+        assert ask(remote, "SET", "a", "1") == b"OK" and ask(local, "GET", "billing/a") == b"1"
+    assert host.show(BRIDGE, "MainPID") == pid and "bridge on this host" not in host.raftctl("health")
+
+
+def test_a_restart_of_the_bridge_refuses_no_connection(host):
+    """This holds for each way in which the bridge restarts, including an upgrade of the package."""
+    steps = [f"systemctl restart {BRIDGE}", "systemctl restart raft-bridge.socket", f"systemctl kill --signal=KILL {BRIDGE}",
+             f"systemctl daemon-reexec; systemctl kill --signal=ABRT {BRIDGE}"]
+    with connecting(host):
+        for step in [*steps, None]:
+            pid = host.show(BRIDGE, "MainPID")
+            if step:
+                host.shell(step)
+            else:
+                install(host, package())
+            await_new_bridge(host, pid)
+            log_in(host).close()
+
+
+def test_no_other_user_takes_the_port_of_a_crashed_bridge(host):
+    """A client that connects while the bridge is down is served by its successor."""
+    listen = "timeout 1 setpriv --reuid=nobody --regid=nogroup --clear-groups nc -l 127.0.0.1 {}"
+    host.terminal(listen.format(6390), status=124)
+    host.shell(f"mkdir {DROP_IN}; printf '[Service]\\nRestartSec=1h\\n' >{DROP_IN}/pause.conf; systemctl daemon-reload; systemctl kill --signal=KILL {BRIDGE}")
+    wait_for(lambda: host.show(BRIDGE, "SubState") == "auto-restart", "the bridge to be down")
+    assert "Address already in use" in host.terminal(listen.format(6381), status=1)
+    with dial(host) as waiting:
+        host.shell(f"rm -r {DROP_IN}; systemctl daemon-reload; systemctl restart {BRIDGE}")
+        ask(waiting, "AUTH", password())
+
+
+def test_a_stored_port_follows_the_setting(host):
+    """A restart after an edit drops the old address. A bridge of 1.0 that inherits the port serves no key there."""
+    host.shell(f"sed -i 's/:6381$/:6383/' /etc/raft/raft.conf; systemctl restart {BRIDGE}")
+    log_in(host, 6383).close()
+    assert is_refused(host)
+    shutil.copy(f"{release('1.0.0')}/raft-bridge", host.path("/usr/sbin/raft-bridge.old"))
+    host.shell(f"cd /usr/sbin; mv raft-bridge raft-bridge.new; mv raft-bridge.old raft-bridge; sed -i /^app_listen/d /etc/raft/raft.conf; systemctl restart {BRIDGE}")
+    with dial(host, 6383) as connection:
+        assert connection.socket.recv(100).startswith(b"ERR denied")
+    host.shell("mv /usr/sbin/raft-bridge.new /usr/sbin/raft-bridge")
+    host.shell(re.search(r"older than release 1.1.*: (systemctl .*)", host.terminal("raftctl app listen", status=4))[1])
+    assert is_refused(host, 6383) and host.show(BRIDGE, "NFileDescriptorStore") == "0"
+
+
+def test_app_listen_spares_an_old_agent(host, tmp_path):
+    """An agent of 1.0 rejects a raft.conf with app_listen at its next start."""
+    host.raftctl("app", "listen", "off")
+    [old_package] = [path for path in release_debs("1.0.0") if path.name.startswith("raft-kv-agent_")]
+    subprocess.run(["dpkg-deb", "--extract", old_package, tmp_path], check=True)
+    agent = shutil.copy(tmp_path / "usr/sbin/raft-agent", host.path("/usr/sbin/raft-agent"))
+    try:
+        host.shell("raft-agent --version")
+        assert "Upgrade the package raft-kv-agent" in host.terminal("raftctl app listen", status=4) and is_refused(host)
+    finally:
+        agent.unlink()
+
+
+def test_the_advice_for_a_closed_port(host):
+    """The command in each warning opens the port."""
+    for cause in (f"systemctl stop raft-bridge.socket raft-app.socket {BRIDGE}", "sed -i 's/:6381$/:6384/' /etc/raft/raft.conf"):
+        host.shell(cause)
+        [warning] = json.loads(host.raftctl("health", "--json"))["closed_ports"]
+        host.shell(re.search(r"run '(.*)'", warning["text"])[1])
+        log_in(host, int(warning["address"].partition(":")[2])).close()
+        assert "[!]" not in "".join(line for line in host.raftctl("health").splitlines() if "on this host" in line)
+
+
+def test_the_port_of_a_client_host_survives_a_reboot(host):
+    """The host was set up from copied files, so its bridge was neither running nor enabled at boot. Its raft.conf has no section [bridge]."""
+    [client] = booted().add(2, debs=[package()])
+    host.raftctl("init", "--add", client.address)
+    shutil.copytree(host.path(f"/etc/raft/hosts/{client.address}"), client.path("/etc/raft"), dirs_exist_ok=True)
+    client.write_config(client.read_config().partition("[bridge]")[0].rstrip())
+    assert client.show(BRIDGE, "ActiveState") == "inactive"
+    client.raftctl("app", "listen")
+    log_in(client).close()
+    client.power_off()
+    client.power_on()
+    wait_for(lambda: client.show(BRIDGE, "ActiveState") == "active", "the bridge to start without a client", interval=0.2)
+
+    def is_accepted():
+        with dial(client) as connection:
+            return connection.ask("AUTH", password()).kind == b"+"
+
+    wait_for(is_accepted, "the bridge to reach the cluster", interval=0.2)
+    booted().destroy(client)
+
+
+def test_health_names_the_unit_that_ignores_a_rejected_select():
+    """The bridge's sandbox hides the client's process, but raftctl finds its program and its unit."""
+    [old] = booted().add(3, debs=[package()])
+    old.shell(r"sed -i 's/^\[raft\]$/&\nfeature_level_max = 9/' /etc/raft/raft.conf")
+    old.raftctl("init", "--force", "--name", "old", "--start", "--ignore-peers", old.address)
+    old.path("/run/requests").write_bytes(b"SELECT 1\r\nSET a 1\r\n")
+    old.run("systemd-run", "--unit=shop", "--uid=nobody", "--gid=raft-client", "-pStandardInput=file:/run/requests", "nc", "-U", SOCKET)
+    expected = f"nc (process {old.show('shop', 'MainPID')}, user nobody, unit shop.service) used database 0 instead of 1 at the main socket"
+    wait_for(lambda: expected in old.raftctl("health", check=False), "the warning", interval=0.2)
+    booted().destroy(old)
+
+
+def test_a_container_reaches_the_port(host):
+    """The manual's recipe works, also after a reboot in which the container network appears after the bridge has started.
+
+    systemd-nspawn stands in for Docker. The container gets the network, the host name and the variable that the recipe asks of Docker."""
+    add_network = "ip link add docker0 type bridge; ip address add 172.17.0.1/16 dev docker0; ip link set docker0 up"
+    host.namespace.shell(add_network)
+    recipe = manual.block("applications", "Run an application in a container", "app listen")
+    said = host.shell(f'cd /root; docker() {{ echo "$@"; printenv REDIS_URL; }}\n{recipe}')
+    name, url = re.search(r"^run --add-host (\S+):host-gateway --env REDIS_URL IMAGE\n(.*)$", said, re.M).groups()
+    host.power_off()
+    host.power_on()
+    wait_for(lambda: is_healthy(host, 1), "the member", interval=0.2)
+    assert "this host has no address 172.17.0.1" in host.raftctl("health") and host.show(BRIDGE, "NFileDescriptorStore") == "1"
+    host.namespace.shell(add_network)
+
+    container = Machine(prepared("services-system"), "container")
+    try:
+        (container.root / "etc/hosts").write_text(f"172.17.0.1 {name}\n", encoding="ascii")
+        container.boot()
+        host.namespace.shell(f"ip link add veth0 type veth peer name eth0 netns {container.pid}; ip link set veth0 master docker0 up")
+        NetworkNamespace(container.pid).set_address("172.17.0.2", 16)
+        address = urllib.parse.urlsplit(url)
+        requests = f"AUTH {address.username} {address.password}\r\nSET from container\r\nSELECT 1\r\nSET page cached\r\n"
+        script = f"exec 3<>/dev/tcp/{address.hostname}/{address.port}; cat >&3; head -n 4 <&3"
+        assert container.run("bash", "-ec", script, input=requests).stdout.split() == 4 * ["+OK"]
+    finally:
+        container.stop()
+    assert host.raftctl("get", "billing/from") == "container" and "closed port" not in host.raftctl("health")

@@ -1,0 +1,143 @@
+"""Runs `raftctl serve-metrics` beside real programs, in a mount namespace whose /run and /etc/systemd/system are folders of the test."""
+
+import concurrent.futures
+import contextlib
+import json
+import os
+import pathlib
+import socket
+import stat
+
+import pytest
+import scrape
+from agent import Agent
+from cluster import Cluster
+from deadline import DEADLINE_S
+from gateway import Gateway
+from injection.held_socket import pass_socket
+from namespaces.hosts import unshare
+
+JOBS = {"raft@1": "raft-kv", "raft@2": "raft-kv", "raft-bridge": "raft-kv-bridge", "raft-http@billing": "raft-kv-http", "raft-agent": "raft-kv-agent"}
+OWN_METRIC = {"raft-kv": "raftkv_has_leader", "raft-kv-bridge": "raftkv_bridge_has_leader", "raft-kv-http": "raftkv_http_outage",
+              "raft-kv-agent": "raftkv_agent_published"}
+
+
+class MonitoredHost(Cluster):
+    """Two members, a bridge, and the monitoring port. Only member 2 is enabled, and the others merely run."""
+
+    def __init__(self, env):
+        mount = [*unshare("--mount"), "sh", "-c", 'mount --bind "$0/run" /run && mount --bind "$0/units" /etc/systemd/system && exec "$@"']
+        super().__init__(env, n_members=2, steady=True)
+        for k, member in self.members.items():
+            member.command[:0] = self.with_socket(f"raft/{k}")
+        self.bridge.command[:0] = self.with_socket("raft-bridge")
+        self.enable("raft.target.wants/raft@2.service")
+        listener = socket.create_server(("127.0.0.1", 0))
+        self.port = listener.getsockname()
+        self.relay = self.supervise(self.make_process("relay", [*mount, self.dir, self.program("raftctl"), "serve-metrics"], lambda _process: True))
+        pass_socket(self.relay, listener)
+
+    def __enter__(self):
+        super().__enter__()
+        self.relay.start()
+        return self
+
+    def local_socket(self, folder):
+        path = pathlib.Path(self.dir, "run", folder, "monitor.sock")
+        path.parent.mkdir(parents=True, exist_ok=True)
+        return path
+
+    def with_socket(self, folder):
+        return ["env", f"RAFT_MONITOR_SOCKET={self.local_socket(folder)}"]
+
+    def enable(self, link, target="/dev/null"):
+        path = pathlib.Path(self.dir, "units", link)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.symlink_to(target)
+
+    def get(self, path):
+        return scrape.get(self.port, path)
+
+    def send(self, request):
+        connection = scrape.dial(self.port)
+        connection.sendall(request.encode())
+        return connection
+
+    def status_of(self, request):
+        with self.send(request) as connection:
+            return int(connection.makefile("rb").readline().split()[1])
+
+    def jobs(self):
+        groups = json.loads(self.get("/targets")[1])
+        return {group["labels"]["instance"].removeprefix("localhost/"): group["labels"]["job"] for group in groups}
+
+
+@pytest.fixture
+def host(env):
+    with MonitoredHost(env) as host:
+        yield host
+
+
+def test_one_port_serves_all_programs(host):
+    """The port lists every program with its job, and serves its metrics and the dashboard. No reply has a key, a value or a token."""
+    gateway = Gateway(host, wrapper=host.with_socket("raft-http@billing"))
+    Agent(host, wrapper=host.with_socket("raft-agent"))
+    host.enable("sockets.target.wants/raft-http.socket", target="/the-unit-of-a-removed-package")
+    assert gateway.put("hidden-key", b"hidden-value")
+    assert host.jobs() == JOBS
+    shown = ""
+    for group in json.loads(host.get("/targets")[1]):
+        status, headers, text = scrape.exchange(host.port, group["labels"]["__metrics_path__"])
+        assert (status, group["targets"]) == (200, ["localhost"]) and headers["content-type"].startswith("text/plain; version=0.0.4")
+        assert f"\n{OWN_METRIC[group['labels']['job']]} " in text
+        shown += text
+    assert scrape.Metrics(host.port).value("process_start_time_seconds") > 0
+    assert "<html" in host.get("/")[1] and host.get("/page.js")[0] == 200
+    host.wait("a ready member", lambda: host.get("/raft@2/readyz")[0] == 200)
+    assert host.get("/raft-http@billing/readyz")[0] == 404
+    for path, seen_by in ("/state.json", None), ("/raft@2/state.json", 2):
+        text = host.get(path)[1]
+        assert json.loads(text)["seen_by"] == seen_by and len(json.loads(text)["members"]) == 2
+        shown += text
+    assert "hidden" not in shown.replace("/proc is hidden", "") and gateway.token not in shown
+
+    token = f"X-Consul-Token: {gateway.token}\r\n"
+    for path in "/v1/kv/hidden-key", "/raft-http@billing/v1/kv/hidden-key", "/raft@../raft-bridge/metrics", "/raft@./metrics", "/raft@1/../x", "/raft/metrics":
+        assert host.status_of(f"GET {path} HTTP/1.0\r\n{token}\r\n") == 404, path
+    for method in "PUT", "POST", "DELETE":
+        assert host.status_of(f"{method} /raft-agent/metrics HTTP/1.0\r\nContent-Length: 0\r\n\r\n") in (405, 501), method
+    for path, status in ("/state.json", 421), ("/raft@1/state.json", 421), ("/raft@1/metrics", 200), ("/targets", 200):
+        assert host.status_of(f"GET {path} HTTP/1.0\r\nHost: rebound.example\r\n\r\n") == status, path
+    assert not os.stat(host.local_socket("raft/1")).st_mode & stat.S_IRWXO
+
+
+def test_a_hung_or_dead_program_hides_no_other(host):
+    """While requests wait for a paused bridge, the members' metrics are served. A dead member stays a target, and only its own path fails."""
+    host.bridge.pause()
+    with contextlib.ExitStack() as stack:
+        # These are more requests than a program's own endpoint admits, and they fit into its backlog.
+        waiting = [stack.enter_context(host.send("GET /raft-bridge/metrics HTTP/1.0\r\n\r\n")) for _ in range(12)]
+        host.send("GET /state.json HTTP/1.0\r\n\r\n").close()
+        assert host.get("/raft@1/metrics")[0] == 200
+        host.bridge.resume()
+        # A relay that had waited for the bridge would have given up the first of these requests before it served the member.
+        assert {connection.makefile("rb").readline().split()[1] for connection in waiting} == {b"200"}
+    host.members[2].stop()
+    assert host.jobs() == {name: JOBS[name] for name in ("raft@1", "raft@2", "raft-bridge")}
+    assert [host.get(f"/{name}/metrics")[0] for name in ("raft@1", "raft@2", "raft-bridge")] == [200, 503, 200]
+    host.bridge.kill()
+    assert [host.get(f"/{name}/metrics")[0] for name in ("raft@1", "raft-bridge")] == [200, 503]
+
+
+def test_an_incomplete_reply_is_an_error(host):
+    """Prometheus gets no part of a reply that a program has broken off, and learns that a silent program has not replied."""
+    with socket.socket(socket.AF_UNIX) as program, concurrent.futures.ThreadPoolExecutor() as pool:
+        program.bind(str(host.local_socket("raft-agent")))
+        program.listen()
+        program.settimeout(DEADLINE_S)
+        reply = pool.submit(host.get, "/raft-agent/metrics")
+        with program.accept()[0] as connection:
+            connection.recv(4096)
+            connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nraftkv_agent_published 1\n")
+        assert reply.result()[0] == 502
+        assert host.get("/raft-agent/metrics") == (504, "the program does not reply\n")

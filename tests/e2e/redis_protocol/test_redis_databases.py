@@ -1,0 +1,92 @@
+"""Tests Redis databases with real processes, at each kind of address."""
+
+import signal
+
+import pytest
+
+import resp
+from cluster import wait_for
+from operating.app_port import PortCluster, ask, error_of, read_databases, write_databases
+
+DATABASES = {0: {"key": "zero"}, 1: {"key": "one"}, 15: {"key": "fifteen"}}
+SOCKETS = {"twin": {"path": "{dir}/twin.sock", "prefix": "shop/", "access": "read"}}
+
+
+@pytest.mark.quick
+def test_a_new_cluster_has_databases_at_once(env):
+    """The very first request of a cluster can be SELECT, and a pipeline that changes its database gets the replies of each one."""
+    with PortCluster(env, n_members=3) as cluster, resp.Connection(cluster.socket) as client:
+        commands = [words for number in (1, 2, 1) for words in (["SELECT", str(number)], ["INCR", f"n{number}"], ["KEYS", "*"])]
+        client.send(b"".join(resp.encode([word.encode() for word in words]) for words in commands))
+        replies = b"".join(client.receive() for _ in commands)
+        assert replies == b"".join(b"+OK\r\n:%d\r\n*1\r\n$2\r\nn%d\r\n" % pair for pair in ((1, 1), (1, 2), (2, 1))), replies
+        assert b"db1:keys=1,subexpiry=0\r\ndb2:keys=1," in ask(client, "INFO")
+
+
+@pytest.mark.quick
+def test_a_flush_spares_the_neighbours(env):
+    """FLUSHDB of a cache leaves sessions, locks, configuration and other applications alone, and FLUSHALL the latter two."""
+    with PortCluster(env, n_members=1, sockets=SOCKETS) as cluster, resp.Connection(cluster.socket) as main:
+        shop, blog = cluster.add_application("shop", "--cache", "16MiB"), cluster.add_application("blog")
+        for login in (shop, blog):
+            login.write(DATABASES)
+        ask(main, "SET", "web/site.conf", "text")
+        with resp.Connection(f"{cluster.dir}/twin.sock") as twin, shop.connect(database=2) as holder, shop.connect(database=1) as cache:
+            assert read_databases(twin) == DATABASES
+            ask(holder, "RAFT.HOLD", "lock", "mine")
+            assert "cannot change" in error_of(holder, "SELECT", 0)
+            write_databases(cache, {1: {f"page{k}": "x" for k in range(2500)}})
+            ask(cache, "FLUSHDB")
+            assert shop.read() == {0: DATABASES[0], 2: {"lock": "mine"}, 15: DATABASES[15]}
+            assert error_of(twin, "FLUSHALL").startswith("NOPERM") and "all keys of the cluster" in error_of(main, "FLUSHDB")
+            ask(cache, "FLUSHALL")
+        assert shop.read() == {} and blog.read() == DATABASES and ask(main, "GET", "web/site.conf") == b"text"
+
+
+def test_a_prefix_that_includes_databases_cannot_be_flushed(env):
+    """The databases of other applications lie below these prefixes, so FLUSHDB would delete more than the application's own keys."""
+    with PortCluster(env, n_members=1) as cluster:
+        shop = cluster.add_application("shop")
+        shop.write(DATABASES)
+        for name, prefix in (("dot", "."), ("inside", ".raft-http/db/shop/")):
+            with cluster.add_application(name, "--prefix", prefix).connect() as client:
+                assert "keys that are not its own" in error_of(client, "FLUSHDB")
+        assert shop.read() == DATABASES
+
+
+def test_a_database_notifies_other_hosts(env):
+    """An expiry in database 1 reaches a subscriber that names the database. Channels are shared by all databases of one application."""
+    with PortCluster(env, n_members=1) as cluster:
+        shop, blog = cluster.add_application("shop"), cluster.add_application("blog")
+        with shop.connect(database=3) as subscriber, shop.connect(database=1) as writer, blog.connect(database=1) as neighbour:
+            for words in (["SUBSCRIBE", "__keyevent@1__:expired"], ["PSUBSCRIBE", "__keyevent@*__:set"], ["SUBSCRIBE", "news"]):
+                ask(subscriber, *words)
+            for client, name in ((neighbour, "foreign"), (writer, "own")):
+                ask(client, "SET", name, "x", "PX", 1)
+                wait_for(lambda: client.ask("EXISTS", name).number() == 0, "the expiry")
+                ask(client, "PUBLISH", "news", name)
+            messages = [[word.content for word in resp.parse(subscriber.receive()).content] for _ in range(2)]
+            assert messages == [[b"message", b"__keyevent@1__:expired", b"own"], [b"message", b"news", b"own"]]
+
+
+def test_select_without_a_leader(env):
+    """A bridge that does not know whether the cluster has databases closes the connection, so no later command reaches database 0."""
+    with PortCluster(env, n_members=1, bridge={"redis_timeout_ms": 300}) as cluster, resp.Connection(cluster.socket) as client:
+        cluster.members[1].signal(signal.SIGSTOP)
+        client.send(b"SELECT 1\r\nSET key one\r\n")
+        replies = [client.receive(), client.receive()]
+        cluster.members[1].resume()
+        assert replies[0].startswith(b"-NOMAJORITY") and replies[1] == resp.CLOSED, replies
+        assert cluster.raftctl("get", "key").returncode == 1
+
+
+@pytest.mark.parametrize("database", [0, 15])
+def test_flushall_of_a_lock_holder(env, database):
+    """Deleting its own lock ends a connection, but only after the other databases are empty too."""
+    with PortCluster(env, n_members=1) as cluster:
+        shop = cluster.add_application("shop")
+        shop.write(DATABASES)
+        with shop.connect(database) as holder:
+            ask(holder, "RAFT.HOLD", "lock", "mine")
+            holder.ask("FLUSHALL")
+        assert shop.read() == {}

@@ -1,0 +1,163 @@
+"""Tests the authentication at the applications' port with real processes."""
+
+import contextlib
+import socket
+import threading
+
+import pytest
+
+import resp
+from cluster import process_field, wait_for
+from operating.app_port import PortCluster, ask, error_of
+from operating.applications import app
+
+UNKNOWN = "0123456789abcdef" * 3
+
+
+def is_closed(connection):
+    connection.ask("PING")
+    return connection.closed
+
+
+@pytest.mark.quick
+def test_a_password_opens_exactly_one_application(env):
+    """Every form of AUTH and HELLO selects the password's application, nothing works before that, and the connection never changes it."""
+    with PortCluster(env, n_members=1) as cluster:
+        shop, blog = cluster.add_application("shop"), cluster.add_application("blog")
+        shop.write({0: {"name": "shop"}, 1: {"name": "cache"}})
+        blog.write({0: {"name": "blog"}})
+        for login in (["AUTH", shop.password], ["AUTH", "shop", shop.password], ["AUTH", "default", shop.password],
+                      ["HELLO", 3, "AUTH", "shop", shop.password], ["HELLO", 2, "SETNAME", "web", "AUTH", "default", shop.password]):
+            with shop.dial() as client:
+                for words in (["GET", "name"], ["SELECT", 1], ["HELLO", 3], ["MONITOR"], ["INFO"], ["SUBSCRIBE", "news"]):
+                    assert error_of(client, *words).startswith("NOAUTH"), words
+                for words in (["blog", shop.password], ["shop", UNKNOWN], ["default", ""], [shop.password[:-1]], [shop.password.upper()]):
+                    assert error_of(client, "AUTH", *words).startswith("WRONGPASS"), words
+                assert error_of(client, "HELLO", 3, "AUTH", "shop", UNKNOWN, "AUTH", "shop", UNKNOWN[::-1]).startswith("WRONGPASS")
+                ask(client, *login)
+                assert ask(client, "GET", "name") == b"shop" and b" user=shop " in ask(client, "CLIENT", "INFO")
+                assert error_of(client, "AUTH", blog.password).startswith("WRONGPASS")
+                ask(client, "SELECT", 1)
+                ask(client, "RESET")
+                assert error_of(client, "GET", "name").startswith("NOAUTH")
+                assert error_of(client, "AUTH", "blog", blog.password).startswith("WRONGPASS")
+                ask(client, "AUTH", shop.password)
+                assert ask(client, "GET", "name") == b"shop"
+
+
+def test_no_password_is_shown(env):
+    """Neither a right nor a wrong password reaches MONITOR, a log or a metric, even when it is sent in the wrong place."""
+    with PortCluster(env, n_members=1, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster:
+        shop = cluster.add_application("shop")
+        with shop.connect() as monitor, shop.dial() as client:
+            ask(monitor, "MONITOR")
+            for words in ([shop.password], ["AUTH", shop.password, "shop"], ["AUTH", UNKNOWN], ["AUTH", shop.password], [shop.password],
+                          ["HELLO", 2, "AUTH", "shop", shop.password], ["MULTI"], ["AUTH", shop.password], ["EXEC"], ["SELECT", 1], ["ECHO", "end"]):
+                client.ask(*words)
+            shown = b""
+            while b"end" not in shown:
+                shown += monitor.receive()
+            assert b'[1 unix:shop] "ECHO" "end"' in shown, shown
+        wait_for(lambda: "failed to authenticate" in str(cluster.bridge.log_since_start()), "the log")
+        with socket.socket(socket.AF_UNIX) as metrics:
+            metrics.connect(f"{cluster.dir}/bridge.metrics")
+            metrics.sendall(b"GET /metrics HTTP/1.0\r\n\r\n")
+            shown += metrics.makefile("rb").read()
+        assert b"raftkv_" in shown
+        shown = str([shown, cluster.raftctl("log").stdout, *(process.log_since_start() for process in cluster.processes)])
+        assert shop.password not in shown and UNKNOWN not in shown
+
+
+@pytest.mark.quick
+def test_a_rotation_fails_no_request(env):
+    """Clients log in all the time while the password is replaced. Ending the old one closes only its own connections, but keeps their locks."""
+    with PortCluster(env, n_members=3) as cluster:
+        logins = [cluster.add_application("shop")]
+        done, failures, rounds = threading.Event(), [], []
+
+        def work():
+            while not done.is_set():
+                login = logins[-1]
+                try:
+                    with login.connect(database=1) as client:
+                        ask(client, "INCR", "count")
+                except AssertionError as failure:
+                    failures.append(failure)
+                rounds.append(login)
+
+        thread = threading.Thread(target=work)
+        thread.start()
+        try:
+            with logins[0].connect() as old, logins[0].connect() as holder, logins[0].connect() as renewed:
+                ask(holder, "RAFT.HOLD", "lock", "old")
+                new = cluster.add_password("shop", "new.password")
+                logins.append(new)
+                ask(renewed, "AUTH", new.password)
+                wait_for(lambda: new in rounds, "a login with the new password")
+                cluster.make_leader(cluster.followers(cluster.wait_leader())[0])
+                app(cluster, "password", "shop", new.password_file, "--only")
+                wait_for(lambda: is_closed(old) and is_closed(holder), "the end of the old connections")
+                assert ask(renewed, "GET", "lock") == b"old" and not logins[0].is_accepted()
+        finally:
+            done.set()
+            thread.join()
+        assert not failures and new.read()[1] == {"count": str(len(rounds))}, failures
+        with new.connect() as last:
+            app(cluster, "password", "shop", "--off")
+            wait_for(lambda: is_closed(last), "the end of the last connection")
+
+
+def test_passwords_without_a_quorum(env):
+    """A known password still works for stale reads. An unknown one is not called wrong, because it may be new."""
+    with PortCluster(env, n_members=3, patient=False) as cluster:
+        shop = cluster.add_application("shop")
+        wait_for(shop.is_accepted, "the first login")
+        with shop.connect(database=1) as client:
+            wait_for(lambda: client.ask("SET", "a", "1").content == b"OK", "the write")
+        for k in cluster.followers(cluster.wait_leader()):
+            cluster.members[k].kill()
+        wait_for(lambda: cluster.leader(patient=False) is None, "the leader to step down")
+        with shop.connect(database=1) as client, shop.dial() as stranger:
+            ask(client, "READONLY")
+            wait_for(lambda: client.ask("GET", "a").content == b"1", "a stale read")
+            assert error_of(stranger, "AUTH", UNKNOWN).startswith("NOMAJORITY") and is_closed(stranger)
+
+
+def test_unauthenticated_connections_are_limited(env):
+    """Idle connections make way for a client with a password, and end after a while. So does one that sends too much."""
+    with PortCluster(env, n_members=1, bridge={"connections_max": 40}) as cluster, contextlib.ExitStack() as stack:
+        shop = cluster.add_application("shop", "--connections", "2")
+        with shop.dial() as chatty, shop.dial() as large, shop.dial() as eager:
+            chatty.send(b"PING\r\n" * 2000)
+            assert 0 < len(list(iter(chatty.receive, resp.CLOSED))) < 1000
+            large.send(resp.encode([b"SET", b"key", b"x" * 9000])[:-10])
+            assert large.receive().startswith(b"-NOAUTH") and large.receive() == resp.CLOSED
+            eager.send(resp.encode([b"AUTH", shop.password.encode()]) + resp.encode([b"SET", b"key", b"x" * 100000]))
+            assert [eager.receive(), eager.receive()] == [b"+OK\r\n"] * 2
+        idle = [stack.enter_context(shop.dial()) for _ in range(100)]
+        with shop.connect() as first, shop.connect(), shop.dial() as third, cluster.connect() as local:
+            assert local.ask("ping") == [b"PONG"]
+            assert error_of(third, "AUTH", shop.password) == "ERR max number of clients reached"
+            assert sum(not is_closed(connection) for connection in idle) <= 10
+            assert all(connection.receive() == resp.CLOSED for connection in idle)
+            assert first.ask("STRLEN", "key").number() == 100000
+
+
+def test_a_login_after_a_long_pipeline_is_checked_at_once(env):
+    """The bridge parses the end of a long pipeline in a later event loop iteration. If nothing else woke it, the login would time out."""
+    with PortCluster(env, n_members=1, bridge={"redis_timeout_ms": 100}) as cluster:
+        shop = cluster.add_application("shop")
+        wait_for(shop.is_accepted, "the first login")
+        wakeups = [None]
+
+        def is_idle():
+            wakeups.append(process_field(cluster.bridge.pid, "voluntary_ctxt_switches"))
+            return wakeups[-1] == wakeups[-2]
+
+        def is_checked():
+            with shop.connect() as client:
+                wait_for(is_idle, "an idle bridge", interval=0.3)
+                client.send(b"\r\n" * 100000 + resp.encode([b"AUTH", UNKNOWN.encode()]))
+                return client.receive().startswith(b"-WRONGPASS")
+
+        wait_for(lambda: all(is_checked() for _ in range(5)), "five logins in a row that do not time out")

@@ -1,0 +1,194 @@
+/* Tests the Redis codec's databases against an in-memory store, for a connection with the key prefix "shop/". */
+#include "tests/unit/bridge/resp/resp_world.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#define OK "+OK\r\n"
+#define QUEUED "+QUEUED\r\n"
+#define NONE "$-1\r\n"
+
+static struct key_space shop;
+
+static int set_up(void **state)
+{
+	struct resp_world *world = malloc(sizeof *world);
+	assert_non_null(world);
+	key_space_init(&shop, "shop", (const uint8_t *)"shop/", strlen("shop/"), true);
+	resp_world_init(world, &shop);
+	world->databases = RESP_LOOKUP_YES;
+	*state = world;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	resp_world_fini(*state);
+	free(*state);
+	return 0;
+}
+
+/* Sends the requests, and returns the replies, which stay valid until the next call. */
+static const char *ask(struct resp_world *world, const char *requests)
+{
+	static char text[4096];
+	resp_world_feed(world, requests, strlen(requests));
+	assert_true(world->out.len < sizeof text);
+	if (world->out.len > 0)
+		memcpy(text, world->out.bytes + world->out.at, world->out.len);
+	text[world->out.len] = '\0';
+	buffer_release(&world->pool, &world->out);
+	return text;
+}
+
+#define expect(world, requests, replies) assert_string_equal(ask(world, requests), replies)
+#define expect_part(world, requests, part) assert_non_null(strstr(ask(world, requests), part))
+
+static bool is_stored(const struct resp_world *world, const char *key)
+{
+	struct kv_value value;
+	return kv_store_get(world->store, (const uint8_t *)key, strlen(key), &value);
+}
+
+static void each_database_has_its_own_keys(void **state)
+{
+	expect(*state, "SET a 0\r\nSELECT 1\r\nGET a\r\nSET a 1\r\nSET b 1\r\nSELECT 15\r\nSET a 15\r\n", OK OK NONE OK OK OK OK);
+	expect(*state, "KEYS *\r\nSELECT 1\r\nDBSIZE\r\nSELECT 0\r\nGET a\r\n", "*1\r\n$1\r\na\r\n" OK ":2\r\n" OK "$1\r\n0\r\n");
+	assert_true(is_stored(*state, "shop/a") && is_stored(*state, ".raft-http/db/shop/@1/b") &&
+		    is_stored(*state, ".raft-http/db/shop/@15/a"));
+	expect_part(*state, "SELECT 2\r\nINFO keyspace\r\n",
+		    "db0:keys=1,subexpiry=0\r\ndb1:keys=2,subexpiry=0\r\ndb15:keys=1,subexpiry=0\r\n");
+	expect_part(*state, "CLIENT INFO\r\n", " db=2 ");
+	expect(*state, "CONFIG GET databases\r\nRESET\r\nGET a\r\n", "*2\r\n$9\r\ndatabases\r\n$2\r\n16\r\n+RESET\r\n$1\r\n0\r\n");
+}
+
+static void a_change_waits_for_the_earlier_replies(void **state)
+{
+	struct resp_world *world = *state;
+	const char *const requests[] = {"SELECT 0\r\n", "SELECT 1\r\n", "SELECT 1\r\n", "RESET\r\n"};
+	for (unsigned k = 0; k < sizeof requests / sizeof requests[0]; k++) {
+		world->codec_state.busy = true;
+		(void)ask(world, requests[k]);
+		assert_int_equal(world->n_waits, (k + 1) / 2);
+	}
+}
+
+static void flushdb_empties_one_database_and_flushall_all(void **state)
+{
+	struct resp_world *world = *state;
+	world->codec_state.may_flush = false;
+	expect(world, "SET a 0\r\nSELECT 10\r\nSET a 10\r\nSELECT 1\r\nSET a 1\r\nFLUSHDB\r\nDBSIZE\r\n", OK OK OK OK OK OK ":0\r\n");
+	expect_part(world, "FLUSHALL\r\n",
+		    "-NOPERM 'flushall' is disabled, because it would delete all keys of this socket, including locks");
+	assert_true(is_stored(world, "shop/a") && is_stored(world, ".raft-http/db/shop/@10/a"));
+	world->codec_state.may_flush = true;
+	expect(world, "FLUSHALL\r\n", OK);
+	assert_false(is_stored(world, "shop/a") || is_stored(world, ".raft-http/db/shop/@10/a"));
+}
+
+static void an_explicit_prohibition_exempts_only_a_cache(void **state)
+{
+	struct resp_world *world = *state;
+	world->codec_state.forbids_flush = true;
+	expect_part(world, "SELECT 1\r\nFLUSHDB\r\n", "-NOPERM");
+	world->has_cache = true;
+	expect(world, "FLUSHDB\r\n", OK);
+	expect_part(world, "SELECT 2\r\nFLUSHDB\r\n", "-NOPERM");
+}
+
+static void a_database_follows_the_rights_of_its_connection(void **state)
+{
+	expect(*state, "SELECT 1\r\nSET a 1\r\n", OK OK);
+	shop.may_write = false;
+	expect(*state, "FLUSHDB\r\n", "-NOPERM this socket is read-only; nothing was written\r\n");
+	expect(*state, "FLUSHALL\r\n", "-NOPERM this socket is read-only; nothing was written\r\n");
+	expect(*state, "GET a\r\n", "$1\r\n1\r\n");
+}
+
+static void no_key_is_used_after_a_rejected_select(void **state)
+{
+	const char *const requests[] = {"GET a\r\n", "SET a 1\r\n", "FLUSHALL\r\n", "WATCH a\r\n", "KEYS *\r\n", "EVAL \"return 1\" 0\r\n"};
+	expect(*state, "SET a 0\r\nSELECT 16\r\nPING\r\n", OK "-ERR DB index is out of range\r\n+PONG\r\n");
+	for (unsigned k = 0; k < sizeof requests / sizeof requests[0]; k++)
+		expect_part(*state, requests[k], "-UNSUPPORTED this would use database 0, because SELECT 16 was rejected");
+	expect(*state, "SELECT 0\r\nMULTI\r\nGET a\r\nEXEC\r\n", OK OK QUEUED "*1\r\n$1\r\n0\r\n");
+}
+
+static void the_database_cannot_change_under_a_transaction_or_a_lock(void **state)
+{
+	struct resp_world *world = *state;
+	expect(world, "SELECT 1\r\nMULTI\r\nSELECT 1\r\nSET a 1\r\nEXEC\r\n", OK OK QUEUED QUEUED "*2\r\n" OK OK);
+	expect_part(world, "MULTI\r\nSELECT 0\r\nDEL a\r\nEXEC\r\n", "-EXECABORT");
+	expect_part(world, "WATCH a\r\nSELECT 0\r\nDEL a\r\n", "because SELECT 0 was rejected");
+	world->codec_state.holds = true;
+	expect_part(world, "UNWATCH\r\nSELECT 2\r\n", "-UNSUPPORTED the database cannot change");
+	expect_part(world, "RESET\r\nDEL a\r\n", "because SELECT 0 was rejected");
+	expect(world, "SELECT 1\r\nCOPY a b DB 1\r\n", OK ":1\r\n");
+	expect_part(world, "COPY a c DB 0\r\n", "-UNSUPPORTED");
+}
+
+static void channels_belong_to_no_database(void **state)
+{
+	(void)ask(*state, "HELLO 3\r\nSELECT 2\r\nSUBSCRIBE news\r\nSELECT 1\r\n");
+	expect(*state, "PUBLISH news x\r\n", ">3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$1\r\nx\r\n:1\r\n");
+	expect_part(*state, "MULTI\r\nSET a 1\r\nPUBLISH news y\r\nEXEC\r\n", "$4\r\nnews\r\n$1\r\ny\r\n");
+	assert_true(is_stored(*state, ".raft-http/db/shop/@1/a"));
+}
+
+static void notifications_need_the_number_of_their_database(void **state)
+{
+	(void)ask(*state, "HELLO 3\r\nPSUBSCRIBE __keyevent@*__:set __key*@1__:del\r\nSUBSCRIBE __keyspace@12__:a\r\n");
+	expect(*state, "SELECT 1\r\nSET a 1\r\n", OK OK);
+	expect(*state, "DEL a\r\n", ">4\r\n$8\r\npmessage\r\n$14\r\n__key*@1__:del\r\n$18\r\n__keyevent@1__:del\r\n$1\r\na\r\n:1\r\n");
+	expect(*state, "SELECT 12\r\nSET a 1\r\n", OK ">3\r\n$7\r\nmessage\r\n$17\r\n__keyspace@12__:a\r\n$3\r\nset\r\n" OK);
+	expect_part(*state, "SELECT 0\r\nSET a 1\r\n", "__keyevent@0__:set");
+}
+
+static void without_a_leader_select_ends_the_connection(void **state)
+{
+	struct resp_world *world = *state;
+	world->databases = RESP_LOOKUP_NO_LEADER;
+	expect(world, "SELECT 0\r\n", OK);
+	expect_part(world, "FLUSHALL\r\n", "-NOMAJORITY");
+	assert_false(world->ended);
+	expect_part(world, "SELECT 1\r\n", "-NOMAJORITY");
+	assert_true(world->ended);
+}
+
+static void only_a_client_that_the_switch_would_help_awaits_it(void **state)
+{
+	struct resp_world *world = *state;
+	world->databases = RESP_LOOKUP_NO;
+	expect_part(world, "SELECT 1\r\nSET a 1\r\n", "upgrade-redis");
+	assert_true(is_stored(world, "shop/a") && resp_awaits_databases(world->resp, &world->codec_state));
+	expect(world, "SELECT 0\r\n", OK);
+	assert_false(resp_awaits_databases(world->resp, &world->codec_state));
+	world->databases = RESP_LOOKUP_YES;
+	key_space_init(&shop, "shop", (const uint8_t *)"me@shop/", strlen("me@shop/"), true);
+	expect_part(world, "SELECT 1\r\n", "contains '@'");
+	assert_false(resp_awaits_databases(world->resp, &world->codec_state));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(each_database_has_its_own_keys),
+		TEST(a_change_waits_for_the_earlier_replies),
+		TEST(flushdb_empties_one_database_and_flushall_all),
+		TEST(an_explicit_prohibition_exempts_only_a_cache),
+		TEST(a_database_follows_the_rights_of_its_connection),
+		TEST(no_key_is_used_after_a_rejected_select),
+		TEST(the_database_cannot_change_under_a_transaction_or_a_lock),
+		TEST(channels_belong_to_no_database),
+		TEST(notifications_need_the_number_of_their_database),
+		TEST(without_a_leader_select_ends_the_connection),
+		TEST(only_a_client_that_the_switch_would_help_awaits_it),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
