@@ -236,12 +236,16 @@ while True:
 
 
 def start_in_container(locks, *arguments):
-    """Runs `raftctl lock` as process 1 of a pid namespace. Returns the wrapper's process, and the pid of raftctl on this host."""
+    """Runs `raftctl lock` as process 1 of a pid namespace, and returns the process of unshare, which is its parent."""
     container = unshare("--map-root-user", "--pid", "--fork", "--kill-child")
     process = subprocess.Popen([*container, *locks.cluster.raftctl_command("lock", *arguments)], stdout=subprocess.PIPE, text=True)
     locks.running.append(process)
-    children = pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children")
-    return process, int(wait_for(lambda: children.read_text(encoding="ascii"), "raftctl to start"))
+    return process
+
+
+def child_of(process):
+    """Returns the pid of the only child, which must be known to run: polling for a child can miss one that exits by itself."""
+    return int(pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text(encoding="ascii"))
 
 
 def wait_for_waiters(locks, number):
@@ -273,15 +277,16 @@ def test_signals_reach_the_command(env):
 def test_as_process_one_of_containers(env):
     """Containers with the same host name get different values. SIGTERM ends a process 1 that waits, and signals reach the command."""
     with Locks(env, metrics=True) as locks:
-        values = [start_in_container(locks, "job", "--", "printenv", "RAFT_LOCK_VALUE")[0].stdout.read() for _ in range(2)]
+        values = [start_in_container(locks, "job", "--", "printenv", "RAFT_LOCK_VALUE").stdout.read() for _ in range(2)]
         assert values[0].split(":")[:2] == values[1].split(":")[:2] and values[0] != values[1], values
+        wait_for(lambda: locks.client.ask("get", b"job")[0] != b"VALUE", "the key to be released")
         holder = start_in_container(locks, "job", "--", sys.executable, "-c", PRINTS_SIGNALS)
         wait_for(lambda: locks.client.ask("get", b"job")[0] == b"VALUE", "the key to be held")
-        waiter, pid = start_in_container(locks, "job", "--", "true")
+        waiter = start_in_container(locks, "job", "--", "true")
         wait_for_waiters(locks, 1)
-        os.kill(pid, signal.SIGTERM)
+        os.kill(child_of(waiter), signal.SIGTERM)
         assert waiter.wait(DEADLINE_S) == 128 + signal.SIGTERM
-        expect_forwarding(locks, *holder)
+        expect_forwarding(locks, holder, child_of(holder))
 
 
 def test_a_command_does_not_outlive_raftctl(env):
@@ -404,7 +409,7 @@ def test_the_whole_job_ends_before_the_key_is_released(env):
         expect_alone(successor)
         assert holder.wait(DEADLINE_S) == 0
         holder, successor, _ = locks.start_stubborn("keeper", there)
-        os.kill(int(pathlib.Path(f"/proc/{holder.pid}/task/{holder.pid}/children").read_text(encoding="ascii")), signal.SIGKILL)
+        os.kill(child_of(holder), signal.SIGKILL)
         expect_alone(successor)
         assert holder.wait(DEADLINE_S) == 128 + 9
         holder, successor, _ = locks.start_stubborn("killed", there, "--timeout", "1000", "--keep-running")
