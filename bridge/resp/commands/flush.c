@@ -34,8 +34,7 @@ static void check_database_flush_right(struct resp_call *call, const char *name)
 	if (call->client->codec_state->forbids_flush && resp_home(call->client)->may_write && !resp_in_cache(call))
 		resp_fail(call,
 			  "NOPERM '%s' is disabled by redis_flush = no in raft.conf, which exempts only a cache that is declared with "
-			  "'raftctl "
-			  "app set NAME --cache SIZE'",
+			  "'raftctl app set NAME --cache SIZE'",
 			  name);
 }
 
@@ -75,40 +74,30 @@ void resp_flushdb(struct resp_call *call)
 struct flush {
 	struct resp_sequence sequence;
 	enum { FLUSH_OTHERS, FLUSH_CURRENT, FLUSH_DONE } stage;
-	bool has_deleted;
-	struct line_problem problem; /* This is the cluster's error if problem.text is set. */
 };
 
 static bool advance_flush(struct resp_sequence *sequence, struct resp_call *call)
 {
-	struct flush *flush = (struct flush *)sequence;
-	if (flush->problem.text != NULL && flush->has_deleted) {
-		resp_fail(call, "UNKNOWN some databases were emptied, but others may still have keys; send FLUSHALL again");
-	} else if (flush->problem.text != NULL) {
-		resp_write_problem(&(struct answer){.request_kind = REQUEST_WRITE, .problem = &flush->problem}, &call->reply);
-	} else if (flush->stage == FLUSH_DONE) {
+	const struct flush *flush = (struct flush *)sequence;
+	if (flush->stage == FLUSH_DONE) {
 		resp_put_simple(&call->reply, "OK");
-	} else {
-		const bool empties_home = (flush->stage == FLUSH_CURRENT) == (call->client->databases.current == 0);
-		add_clear(call, &all_keys);
-		call->request.space = empties_home ? resp_home(call->client) : resp_all_databases(call);
-		return true;
+		return false;
 	}
-	return false;
+	const bool empties_home = (flush->stage == FLUSH_CURRENT) == (call->client->databases.current == 0);
+	add_clear(call, &all_keys);
+	call->request.space = empties_home ? resp_home(call->client) : resp_all_databases(call);
+	return true;
 }
 
 static void handle_flushed(struct resp_sequence *sequence, const struct resp_response *response)
 {
 	struct flush *flush = (struct flush *)sequence;
-	if (response->answer->kind == ANSWER_PROBLEM) {
-		flush->problem = *response->answer->problem;
-		return;
-	}
-	flush->has_deleted |= response->answer->total > 0;
+	if (response->answer->total > 0)
+		sequence->error_after_write = "UNKNOWN some databases were emptied, but others may still have keys; send FLUSHALL again";
 	flush->stage++;
 }
 
-static const struct resp_sequence_type flush_type = {.advance = advance_flush, .handle_answer = handle_flushed, .handles_problems = true};
+static const struct resp_sequence_type flush_type = {.advance = advance_flush, .handle_answer = handle_flushed};
 
 void resp_flushall(struct resp_call *call)
 {

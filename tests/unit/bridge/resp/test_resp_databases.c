@@ -90,6 +90,26 @@ static void flushdb_empties_one_database_and_flushall_all(void **state)
 	assert_false(is_stored(world, "shop/a") || is_stored(world, ".raft-http/db/shop/@10/a"));
 }
 
+static void fail_second_part(struct resp_world *world, const struct request_call *call)
+{
+	(void)call;
+	world->fails = world->n_calls == 2;
+}
+
+static void a_flushall_that_has_deleted_keys_does_not_say_that_nothing_was_written(void **state)
+{
+	struct resp_world *world = *state;
+	world->codec_state.may_flush = true;
+	world->problem = LINE_E_NO_QUORUM;
+	expect(world, "SET a 0\r\nSELECT 1\r\nSET a 1\r\n", OK OK OK);
+	world->before_call = fail_second_part;
+	world->n_calls = 0;
+	expect_part(world, "FLUSHALL\r\n", "-UNKNOWN some databases were emptied");
+	assert_true(!is_stored(world, "shop/a") && is_stored(world, ".raft-http/db/shop/@1/a"));
+	world->n_calls = 0;
+	expect_part(world, "FLUSHALL\r\n", "-NOMAJORITY no leader with a quorum replied in time; nothing was written");
+}
+
 static void an_explicit_prohibition_exempts_only_a_cache(void **state)
 {
 	struct resp_world *world = *state;
@@ -181,6 +201,7 @@ int main(void)
 		TEST(each_database_has_its_own_keys),
 		TEST(a_change_waits_for_the_earlier_replies),
 		TEST(flushdb_empties_one_database_and_flushall_all),
+		TEST(a_flushall_that_has_deleted_keys_does_not_say_that_nothing_was_written),
 		TEST(an_explicit_prohibition_exempts_only_a_cache),
 		TEST(a_database_follows_the_rights_of_its_connection),
 		TEST(no_key_is_used_after_a_rejected_select),
