@@ -86,8 +86,7 @@ void write_warnings_print(struct line_client *client, const struct write_warning
 	(void)fflush(stdout); /* The warnings follow the result also in a pipe. raftctl checks stdout before it exits. */
 	if (before->n_leased > 0 && !has_kept_lease(client, before))
 		ctl_note("warning: this has ended the %s %s%s. A holder may not notice that, while another client can take its place. Stop "
-			 "the "
-			 "former holder, or restart it",
+			 "the former holder, or restart it",
 			 before->is_anchor ? "lease" : "lock", before->key.text,
 			 before->n_leased > 1 ? string_format(", and %" PRIu64 " more", before->n_leased - 1).text : "");
 	if (before->n_in_folder > 0 && n_deleted > before->n_in_folder)
