@@ -387,12 +387,12 @@ static int restart_member(struct restart *restart, uint64_t id)
 }
 
 /* Warns if this restart is part of an upgrade that will raise the feature level. The packages run this command, so they print the warning
- * too. */
+ * too. A member of this host that does not reply may still run the old release. */
 static void warn_of_last_rollback(const struct restart *restart)
 {
 	struct survey survey;
 	uint64_t level = 0, limit = restart->ctl->config.feature_level_max != 0 ? restart->ctl->config.feature_level_max : RAFT_LEVEL_MAX;
-	bool upgrades = false;
+	unsigned n_upgraded = 0;
 	survey_ask(&restart->ctl->links, restart->ctl->links.n, CONNECT_US, REPLY_US, &survey);
 	for (unsigned k = 0; k < survey.n; k++) {
 		const struct kv_member_status *status = &survey.members[k].status;
@@ -401,9 +401,9 @@ static void warn_of_last_rollback(const struct restart *restart)
 		level = max_u64(level, status_level(status));
 		limit = status->feature_level_held != 0 ? min_u64(limit, status->feature_level_held) : limit;
 		for (unsigned j = 0; j < restart->n; j++)
-			upgrades |= restart->remaining_ids[j] == status->id && status_level_known(status) < RAFT_LEVEL_MAX;
+			n_upgraded += restart->remaining_ids[j] == status->id && status_level_known(status) >= RAFT_LEVEL_MAX;
 	}
-	if (upgrades && level < limit)
+	if (n_upgraded < restart->n && level != 0 && level < limit)
 		ctl_note("warning: when all members run " RAFT_KV_VERSION ", the feature level rises from %" PRIu64 " to %" PRIu64
 			 ", and a rollback is possible only with an earlier backup. To keep the level, set feature_level_max = %" PRIu64
 			 " in section [raft] of the last member's raft.conf before you upgrade its host. See \"Pin the feature level\" in "

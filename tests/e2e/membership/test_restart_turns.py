@@ -75,6 +75,10 @@ def test_upgrade_on_all_hosts_at_once(env):
         assert pinned.returncode == 0 and RISE not in pinned.stderr, pinned
         del cluster.settings["raft"]["feature_level_max"]
         cluster.write_config()
+        cluster.members[1].stop()
+        wait_for(lambda: RISE in hosts[1].raftctl("restart", "--rolling", "--dry-run").stderr, "the warning for a member that does not reply")
+        cluster.members[1].start()
+        cluster.wait_caught_up(1)
 
         cluster.bridge.stop()
         statuses, outputs = restart_together(hosts, upgrade)
@@ -82,6 +86,7 @@ def test_upgrade_on_all_hosts_at_once(env):
         assert all(RISE in output and "feature_level_max = 9" in output for output in outputs), outputs
         cluster.wait_feature_level(10)
         assert cluster.raftctl("count", "").stdout == b"0\n"
+        cluster.wait_agreement()
         assert RISE not in hosts[1].raftctl("restart", "--rolling", "--dry-run").stderr
 
 
