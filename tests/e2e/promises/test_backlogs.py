@@ -164,6 +164,7 @@ KEEP_UP = {
     "a resumed watch": resumes,
     "a watch that lists": finishes(QuietTenant.list_by_watch),
     "an HTTP list": finishes(QuietTenant.list_by_http),
+    "a KEYS of several pages": lambda site: site.tenant.can_list_by_keys(),
     "an export": finishes(QuietTenant.export),
     "a backup": finishes(QuietTenant.back_up),
     "snapshots and compaction": compacts,

@@ -10,7 +10,7 @@ from gateway import Gateway
 from kvclient import ask_all
 from store_clients.protocol_clients import Line, Redis, resp
 
-LISTED_KEYS = 4500  # These keys need several pages.
+LISTED_KEYS = 4500  # These keys need several pages, and so do their names alone.
 
 
 def read_until(watch, revision):
@@ -38,7 +38,7 @@ class QuietTenant:
         self.subscriber.call("SUBSCRIBE", "quiet")
         self.token = self.holder.hold("quiet/held", "mine")
         self.watch = self.open_watch(b"quiet/watched")
-        ask_all(other, [b"put quiet/listed/%d %s\n" % (k, b"v" * 1000) for k in range(LISTED_KEYS)])
+        ask_all(other, [b"put quiet/listed/%0100d %s\n" % (k, b"v" * 1000) for k in range(LISTED_KEYS)])
         self.gateway = Gateway(cluster)
         self.agent, self.other_agent = Agent(cluster), Agent(cluster, "host2", "127.0.0.2", socket=other)
         self.change("quiet/synced/file")
@@ -126,6 +126,14 @@ class QuietTenant:
 
     def list_by_http(self):
         assert len(self.gateway.read("quiet/listed/?recurse").json()) == LISTED_KEYS
+
+    def can_list_by_keys(self):
+        """KEYS may fail if the history ends before its last page, but it must not lose a name."""
+        reply = self.publisher.ask("KEYS", "quiet/listed/*")
+        if reply.kind == b"-" and reply.content.startswith(b"OVERLOADED"):
+            return False
+        assert reply.kind == b"*" and len(reply.content) == LISTED_KEYS, reply.content[:100]
+        return True
 
     def export(self):
         result = self.cluster.raftctl("export", "quiet/listed/")
