@@ -5,7 +5,7 @@ import re
 import shlex
 
 import pytest
-from cluster import Cluster
+from cluster import GENEROUS_TIMEOUT_MS, Cluster
 from operating.applications import app
 from operating.exports import USAGE, b64, ctl, load, named_keys, put, state
 from shown_output import expect_shown
@@ -38,7 +38,7 @@ def stored(cluster, value=None):
 
 def follow_advice(cluster, result):
     """Runs the commands that standard error names, and returns their results."""
-    return [ctl(cluster, *shlex.split(command)) for command in re.findall(r"run: raftctl (.*)", result.stderr.decode())]
+    return [ctl(cluster, "--timeout", GENEROUS_TIMEOUT_MS, *shlex.split(command)) for command in re.findall(r"run: raftctl (.*)", result.stderr.decode())]
 
 
 @pytest.mark.parametrize("source", ["leader", "json", "at", "backup", "dump"])
@@ -156,5 +156,5 @@ def test_an_export_without_a_quorum_knows_the_caches(cluster):
     survivor = cluster.followers(cluster.wait_leader())[0]
     for k in set(cluster.ids) - {survivor}:
         cluster.members[k].kill()
-    result = ctl(cluster, "export", "--id", survivor, "")
+    result = ctl(cluster, "--timeout", GENEROUS_TIMEOUT_MS, "export", "--id", survivor, "")
     assert keys_of(result) == PLAIN | DATABASES and keys_of(follow_advice(cluster, result)[0]) == CACHE

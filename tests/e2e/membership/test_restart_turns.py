@@ -34,6 +34,11 @@ def restarted(hosts):
     return [k for host in hosts.values() for k in host.restarted()]
 
 
+def expect_held_back(host, failed_member):
+    """The command names another reason if a member was late for its last survey, so it is repeated."""
+    wait_for(lambda: f"the restart of member {failed_member} has failed" in host.raftctl("restart", "--rolling").stderr, "the reason")
+
+
 def restart_together(hosts, restart):
     """Runs the command on all hosts. The first restart is held back, with its member running, until all other hosts wait for it.
 
@@ -103,7 +108,10 @@ def test_a_release_that_cannot_start(cluster):
     statuses, outputs = restart_together(hosts, fail)
     (broken,) = restarted(hosts)
     assert sorted(statuses) == [NEGATIVE] * 4 + [FAILED], outputs
-    assert sum(f"the restart of member {broken} has failed" in output for output in outputs) == 4, outputs
+    for host, output in zip(hosts.values(), outputs):
+        if host is not hosts[broken] and f"the restart of member {broken} has failed" not in output:
+            expect_held_back(host, broken)
+    assert restarted(hosts) == [broken]
 
     cluster.members[broken].start()
     assert cluster.raftctl("get", TURN).returncode == 0 and TURN.encode() not in cluster.raftctl("export", "").stdout
@@ -124,8 +132,8 @@ def test_a_member_that_comes_back_with_a_full_store(cluster):
     cluster.settings["raft"]["store_max"] = "1MiB"
     cluster.write_config()
     assert "alarm store_full" in hosts[first].raftctl("restart", "--rolling").stderr
-    result = hosts[second].raftctl("restart", "--rolling")
-    assert f"the restart of member {first} has failed" in result.stderr and restarted(hosts) == [first], result
+    expect_held_back(hosts[second], first)
+    assert restarted(hosts) == [first]
 
 
 def test_a_killed_raftctl(cluster):

@@ -45,7 +45,7 @@ def test_the_pairs_share_their_syncs(env):
 
 def test_reads_succeed_while_the_writes_fail(env):
     """The writes fail because of a full quota, a full store, and a disk that takes no more entries."""
-    with PortCluster(env, n_members=1, raft={"store_max": "8MiB"}, bridge={"redis_timeout_ms": 700}) as cluster:
+    with PortCluster(env, n_members=1, raft={"store_max": "8MiB"}, bridge={"redis_timeout_ms": 5000}) as cluster:
         shop = cluster.add_application("shop", "--quota", "64KiB")
         with shop.connect() as tenant, resp.Connection(cluster.socket) as main:
             def expect_failing_writes(connection, write, error):

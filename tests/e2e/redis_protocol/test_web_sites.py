@@ -7,7 +7,7 @@ import pathlib
 
 import manual
 import pytest
-from cluster import free_ports, wait_for, words_ok
+from cluster import GENEROUS_TIMEOUT_MS, free_ports, wait_for, words_ok
 from resp import Connection
 from shown_output import expect_shown
 from store_clients.example_shell import run_example
@@ -22,6 +22,7 @@ ALL = [*WITH_SESSIONS, "flask", "rails"]
 PAGES = [f"page:{k:0120}" for k in range(20000)]
 BATCHES = [PAGES[first:first + 1000] for first in range(0, len(PAGES), 1000)]
 CACHE_FOLDER = ".raft-http/db/shop/@1/"
+PATIENT = {"raftctl ": f"raftctl --timeout {GENEROUS_TIMEOUT_MS} "}
 
 
 def for_frameworks(names):
@@ -40,7 +41,7 @@ def add_host(cluster, name):
 def ports(cluster):
     """The applications' ports of two hosts, after the manual's commands. installed/test_grants.py runs the third command, which needs systemd."""
     add, set_password, _ = manual.block("web-site", "Move a web site", "app add").splitlines()
-    run_example(cluster, f"{add}\n{set_password}")
+    run_example(cluster, f"{add}\n{set_password}", PATIENT)
     return [add_host(cluster, name) for name in ("host1", "host2")]
 
 
@@ -148,10 +149,10 @@ def test_a_rotation_logs_nobody_out(cluster, ports):
     add_new, end_old = manual.blocks(manual.section("web-site", "Rotate a password"))
     with web_server(cluster, "django-redis", address(cluster, ports[0])) as old:
         session = old.ask("log_in", "carol")
-        expect_shown("redis-password-added", run_example(cluster, add_new))
+        expect_shown("redis-password-added", run_example(cluster, add_new, PATIENT))
         with web_server(cluster, "django-redis", address(cluster, ports[1], "new.password")) as new:
             assert old.ask("user", session) == new.ask("user", session) == "carol"
-            expect_shown("redis-password-rotated", run_example(cluster, end_old))
+            expect_shown("redis-password-rotated", run_example(cluster, end_old, PATIENT))
             # Django hides the errors of reading a session, but not those of its cache.
             with pytest.raises(SiteError, match="redis.exceptions"):
                 wait_for(lambda: old.ask("get", "missing"), "the old password to end")

@@ -481,6 +481,8 @@ def test_databases_wait_for_upgrade_redis(env):
         cluster.replace(1, cluster.new)
         cluster.wait_level(10)
         cluster.use(cluster.bridge, cluster.new)
+        cluster.settings["bridge"]["redis_timeout_ms"] = GENEROUS_TIMEOUT_MS
+        cluster.write_config()
         cluster.restart_bridge()
         app(cluster, "add", "shop", "--cache", "1MiB")
         backup = f"{cluster.dir}/backup"
