@@ -3,6 +3,7 @@
 
 #include "common/service/service.h"
 #include "kv/format/database.h"
+#include "kv/format/extended_app_table.h"
 
 #include <sys/socket.h>
 #include <syslog.h>
@@ -17,10 +18,12 @@ static bool includes_keys_of(const struct kv_app *row, const char *other_prefix,
 	return strncmp(other_prefix, row->prefix, size) == 0 && !(is_other_read_only && other_prefix[size] == '\0');
 }
 
-/* This is also true of the empty prefix. */
-static bool overlaps_databases(const struct kv_app *row)
+/* No client can select a database above 0 before the cluster has a password or `raftctl upgrade-redis` has run. Until the table of
+ * applications has such a setting of 1.1, a prefix such as "." therefore keeps the right to flush that it had in 1.0. */
+static bool overlaps_databases(const struct kv_app_table *table, const struct kv_app *row)
 {
-	return strncmp(row->prefix, KV_DATABASES_FOLDER, strnlen(row->prefix, strlen(KV_DATABASES_FOLDER))) == 0;
+	return kv_app_table_has_extensions(table) &&
+	       strncmp(row->prefix, KV_DATABASES_FOLDER, strnlen(row->prefix, strlen(KV_DATABASES_FOLDER))) == 0;
 }
 
 /* Returns true if the application's prefix includes no keys of another application, of a section [socket NAME], or of a database. */
@@ -33,7 +36,7 @@ static bool owns_its_keys(const struct app_socket *apps, const struct kv_app *ro
 	for (const struct config_socket *other = config->sockets; other < config->sockets + config->n_sockets; other++)
 		if (includes_keys_of(row, other->prefix, other->access == CONFIG_ACCESS_READ))
 			return false;
-	return !overlaps_databases(row);
+	return row->prefix[0] != '\0' && !overlaps_databases(&apps->table, row);
 }
 
 static void update_flush_right(const struct app_socket *apps, struct socket_listener *listener, const struct kv_app *row)

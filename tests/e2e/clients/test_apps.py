@@ -175,6 +175,22 @@ def test_an_application_clears_only_its_own_keys(env, command):
         words_ok(holders["cache2"].ask("release", b"held"))
 
 
+def test_a_prefix_above_the_databases_can_be_flushed_until_there_are_any(env):
+    """An upgrade alone takes no right away. The databases of a first password lie below the prefix ".", so its flush is then rejected."""
+    with AppCluster(env, n_members=1, raft={"feature_level_max": 9}) as cluster:
+        app(cluster, "add", "dot", "--prefix", ".")
+        app(cluster, "add", "shop")
+        del cluster.settings["raft"]["feature_level_max"]
+        cluster.write_config()
+        cluster.members[1].stop()
+        cluster.members[1].start()
+        cluster.wait_feature_level(10)
+        with cluster.connect_as("dot") as dot:
+            assert redis(dot, b"SET page 1") == redis(dot, b"FLUSHDB") == b"+OK" and state(cluster) == {}
+            app(cluster, "password", "shop", f"{cluster.dir}/shop.password")
+            cluster.wait("the rejection", lambda: b"not its own" in redis(dot, b"FLUSHDB"), interval=0.1)
+
+
 def test_a_flush_spares_other_applications(env):
     """A prefix that includes the keys of another application cannot be flushed, also on a connection that is older than the other."""
     with AppCluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
