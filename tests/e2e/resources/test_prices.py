@@ -175,6 +175,7 @@ def cases():
     yield "put into a cache", "command", [[put(b".raft-http/db/%0255d@1/key" % 63, b"")] * 1000] * 5
     yield "steps in a cache", "command", [[transaction([step("size", b".raft-http/db/%0255d@1/key" % 63)] * 1000)]] * 2
     yield "applications with caches", "applications", [[b""]] * 20
+    yield "statistics of caches", "caches", [[b""]] * 20
     yield "snapshot", "snapshot", [[b""] * 20] * 10
 
 
@@ -233,7 +234,7 @@ def test_every_request_keeps_its_price_and_the_budget_of_a_turn(env):
     # Without glibc's `rep movsb` and `rep stosb`, which valgrind counts as an instruction for each byte.
     tunables = "GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:glibc.cpu.x86_rep_stosb_threshold=0x10000000"
     # Link-time optimisation adds suffixes to names, and may inline any function that is not called through a pointer.
-    counting = ["--tool=callgrind", f"--callgrind-out-file={cluster.dir}/instructions", "--toggle-collect=on_turn*", "--dump-before=render_metrics"]
+    counting = ["--tool=callgrind", f"--callgrind-out-file={cluster.dir}/instructions", "--toggle-collect=on_turn*", "--dump-before=render_metrics*"]
     cluster.members[1].command[:0] = ["env", "LD_BIND_NOW=1", tunables, "valgrind", "-q", "--fair-sched=yes", *counting]
     per_unit, lines, too_long, seen = {}, [], [], set()
     with cluster:
