@@ -244,6 +244,7 @@ def test_run_local_starts_the_members_of_its_configuration(env):
         local = LocalRun(env, directory, 1)
         try:
             words_ok(local.ask("put", b"hello", b"world"))
+            wait_for(lambda: "stop it all" in local.output(), "run-local to finish its start, during which it edits raft.conf")
             with open(config, "a", encoding="utf-8") as file:
                 file.write("\n[member 5]\npeer = {}\nclient = {}\n".format(*endpoints))
             os.mkdir(os.path.join(folder, "data", "5"))
