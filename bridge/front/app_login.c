@@ -9,7 +9,7 @@
 
 #include <syslog.h>
 
-/* The line names neither the user nor the password, because clients mix the two up. */
+/* The log line omits the user name too, because a misconfigured client may send its password as the name. */
 static void log_failure(const struct bridge_client *client, const char *why)
 {
 	char host[RESP_ADDRESS_SIZE] = "";

@@ -17,7 +17,7 @@
 
 /* A client that has used keys after a rejected SELECT. The record outlives the connection, because PHP connects for each page. */
 struct ignored_select {
-	const char *socket;	      /* the name of the key space, which lives as long as the bridge; NULL if the record is unused */
+	const char *socket;	      /* the client's application or socket section (not owned); NULL if the record is unused */
 	char host[RESP_ADDRESS_SIZE]; /* the client's address without its port, or "" on a Unix socket */
 	struct ucred peer;	      /* This is zero on TCP. */
 	int64_t database;

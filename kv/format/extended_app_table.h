@@ -30,7 +30,7 @@ bool kv_extended_apps_are_valid(const uint8_t *bytes, size_t size);
 /* Returns false, and leaves the table unchanged, if the bytes are not valid. */
 bool kv_extended_apps_decode(const uint8_t *bytes, size_t size, struct kv_app_table *ret_table);
 
-/* Returns true if the plain encoding would lose a part of the table. */
+/* Returns true if the table has a cache, a password or the switch for databases, none of which release 1.0 can encode. */
 bool kv_app_table_has_extensions(const struct kv_app_table *table);
 /* Gives a decoded plain table the extensions of `old`. An application keeps them only if its name and its prefix are unchanged. */
 void kv_app_table_inherit(struct kv_app_table *table, const struct kv_app_table *old);

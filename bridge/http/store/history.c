@@ -9,7 +9,7 @@
 
 STAILQ_HEAD(check_queue, history_check);
 
-/* A round serves the checks that were started before it. */
+/* Checks are batched like ReadIndex requests: one that arrives while a batch is in flight waits for the next batch. */
 static struct check_queue in_round = STAILQ_HEAD_INITIALIZER(in_round), waiting = STAILQ_HEAD_INITIALIZER(waiting);
 static struct bridge_link links[2], *watch = &links[0], *successor = &links[1];
 static bool is_ending_watch;

@@ -27,7 +27,7 @@ struct kept_list {
 	struct key_set keys;
 	struct evbuffer *reply;
 	uint64_t revision; /* This is 0 if there are no keys. */
-	uint64_t epoch;	   /* A check returned this epoch before the keys were scanned. */
+	uint64_t epoch;	   /* The keys are valid only while history checks (history.h) return this epoch. */
 
 	enum list_state state;
 	struct event *timer;
@@ -187,7 +187,7 @@ static struct kept_list *oldest_idle(bool has_keys)
 	return oldest;
 }
 
-/* Each turn has an event loop iteration of its own, so that thousands of waiting calls do not delay other requests. */
+/* Each waiting call is served in an event loop iteration of its own, so that thousands of waiting calls do not delay other requests. */
 static void end_turn(struct kept_list *list)
 {
 	list->owner = NULL;

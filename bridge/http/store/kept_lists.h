@@ -18,7 +18,7 @@
 
 #include <sys/queue.h>
 
-#define KEPT_SIZE_MIN ((size_t)128 * 1024) /* A list is long if its key_set has this size. */
+#define KEPT_SIZE_MIN ((size_t)128 * 1024) /* Only lists that take at least this much memory are cached. */
 
 struct list_claim {
 	/* The caller sets these fields. */

@@ -73,7 +73,7 @@ static void add_number(struct text *text, const char *name, uint64_t number)
 	add_text(text, "%s:%llu\r\n", name, (unsigned long long)number);
 }
 
-/* In a cache, Redis's own fields describe that cache, because a client takes the database for its whole server. */
+/* If the client has selected its cache database, used_memory and maxmemory describe that cache instead of the whole store. */
 static void add_memory(struct text *text, const struct store *store)
 {
 	if (store->in_cache ? store->cache.size != 0 : store->is_whole) {

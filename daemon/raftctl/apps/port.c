@@ -72,7 +72,7 @@ static int inspect_bridge(struct port_change *change)
 			change->has_unit ? ", which disconnects its clients: systemctl restart raft-bridge" : "");
 }
 
-/* The name is checked because a socket that systemd has opened reports systemd as its process. */
+/* Sends SIGHUP to the bridge. The process name is checked first, because SO_PEERCRED returns systemd's pid for an activated socket. */
 static int signal_bridge(const struct port_change *change)
 {
 	const pid_t pid = change->bridge.listener_pid;

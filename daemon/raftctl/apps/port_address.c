@@ -54,7 +54,7 @@ int port_address_parse(const struct port_kind *kind, const char *text, bool may_
 				address.text, kind->risk);
 	if (why == config_not_loopback)
 		why = parse_setting("open-to-network ", address.text, ret);
-	/* The text is not repeated, because it might be a URL with a password. */
+	/* The error does not quote the argument, because that might be a URL with a password. */
 	if (why != NULL)
 		return ctl_fail(CTL_USAGE,
 				"the address must be a numeric host, a port up to 65535, or both, such as 127.0.0.1:%u or [::1]:%u%s",

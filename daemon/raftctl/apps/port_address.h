@@ -7,8 +7,8 @@
 
 struct port_kind {
 	uint16_t default_port;
-	const char *risk; /* This clause says what an address other than loopback would mean. */
-	const char *hint; /* This follows the error about a malformed address. */
+	const char *risk; /* the danger of a non-loopback address, for the error message */
+	const char *hint; /* text to append to the error about a malformed address */
 };
 
 extern const struct port_kind port_for_applications;

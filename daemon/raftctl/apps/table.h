@@ -10,7 +10,7 @@ int app_table_open(struct ctl *ctl, struct kv_app_table *ret_table) __attribute_
  */
 int app_table_open_extended(struct ctl *ctl, const char *feature, struct kv_app_table *ret_table) __attribute__((warn_unused_result));
 
-/* Fails unless this user may change the table. The test stores the fetched table unchanged. */
+/* Fails unless this user may change the table. It finds out by writing the table back unchanged. */
 int app_table_check_permission(struct ctl *ctl, const struct kv_app_table *table) __attribute__((warn_unused_result));
 /* Applies `edit` to the fetched table, and stores the result by compare-and-set unless nothing has changed. After a conflict, it fetches
  * the table and starts again. On success, *table is the cluster's table. */

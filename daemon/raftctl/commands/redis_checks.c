@@ -24,7 +24,7 @@ struct port_check {
 	const char *action; /* the verb of systemctl that makes the bridge load the setting */
 };
 
-/* Completes the sentence that `cause` begins. */
+/* Appends to `cause` the advice to start, reload or restart the bridge. */
 static struct fixed_string advise(const struct ctl *ctl, const char *cause, const char *action)
 {
 	if (hosts_is_usual(ctl->options.config_path))
@@ -154,7 +154,7 @@ static int compare_idle_times(const void *a, const void *b)
 	return (left->idle_s > right->idle_s) - (left->idle_s < right->idle_s);
 }
 
-/* Workers of one program get one line, as do a user's processes that have exited. */
+/* Returns true if `health` reports both clients in one line: they are workers of one program, or exited processes of one user. */
 static bool are_alike(const struct diagnosed_client *a, const struct client_identity *a_is, const struct diagnosed_client *b,
 		      const struct client_identity *b_is)
 {

@@ -26,7 +26,7 @@ static const struct reply_line *ask(struct line_client *client, const char *comm
 	return line;
 }
 
-/* A lingering key has a lease too, but nobody holds it. */
+/* Counts the key if it is a lock or a lease's anchor. A KV_ATTACH_LINGER key has a lease too, but only records a lock delay. */
 static void count_leased(struct write_warnings *warnings, const struct reply_line *line)
 {
 	const uint8_t attachment = line->details.attributes.attachment;
@@ -70,7 +70,7 @@ int write_warnings_prepare(struct line_client *client, struct write_warnings *re
 	return line != NULL ? CTL_OK : client->exit_code;
 }
 
-/* A put keeps the lease with `-t keep`, or if `-l` names that lease. */
+/* Returns true if the key is still attached to its lease. A put detaches it, unless it has `-t keep` or passes that lease with `-l`. */
 static bool has_kept_lease(struct line_client *client, const struct write_warnings *before)
 {
 	const struct ctl_options *options = &client->ctl->options;

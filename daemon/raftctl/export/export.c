@@ -105,7 +105,8 @@ static int export_state(void *arg, struct state_reader *reader)
 	return code == CTL_OK ? stored_keys_export(reader, command->prefix, &command->omitted, write_key, command) : code;
 }
 
-/* The advised command reads the same source. It names the revision, because a time such as '10m ago' would have moved. */
+/* Prints the command that exports the omitted databases from the same member or backup. It names the revision, because a relative time
+ * such as '10m ago' would select another one. */
 static void report_omitted(const struct export_command *command)
 {
 	const struct ctl_options *options = &command->ctl->options;

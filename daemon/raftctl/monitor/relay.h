@@ -8,7 +8,7 @@
 
 /* Requests the file, such as "metrics", from the socket. The program sees nothing else of the client's request. */
 void relay_start(struct event_base *base, struct metrics_call *call, const char *socket_path, const char *file);
-/* This is the endpoint's option `end`. */
+/* Cancels a relayed request whose client has disconnected. It is the callback metrics_endpoint_options.end. */
 void relay_end(void *state);
 /* Answers with a line of plain text. */
 void relay_reject(struct metrics_call *call, int code, const char *text);

@@ -182,7 +182,7 @@ static int request_list(struct systemd_query *query, const char *pattern)
 	const int r = systemd_connect(query->deadline_us, &query->bus, &query->error);
 	if (r < 0)
 		return r;
-	/* The first argument is an empty list of states, which selects all states. */
+	/* ListUnitsByPatterns gets an empty filter of unit states, so it lists matching units in any state. */
 	return sd_bus_call_method(query->bus, SYSTEMD, MANAGER_PATH, SYSTEMD ".Manager", "ListUnitsByPatterns", &query->error,
 				  &query->reply, "asas", 0, 1, pattern);
 }

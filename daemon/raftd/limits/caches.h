@@ -75,7 +75,7 @@ struct cache_access caches_inspect_write(struct caches *caches, const struct kv_
 
 /* Counts a get as a hit or a miss of its key's cache. After a hit, the log index `applied` becomes the key's last use for LRU eviction. */
 void caches_count_get(struct caches *caches, const uint8_t *key, size_t key_size, bool is_hit, uint64_t applied);
-/* Does the same for each key that a transaction reads. Returns the cost of that in the units of kv_store_effort. */
+/* Like caches_count_get, for each key that a transaction reads. Returns the cost of that in the units of kv_store_effort. */
 uint64_t caches_count_steps(struct caches *caches, const struct kv_store *store, struct kv_steps steps, uint64_t applied);
 
 struct kv_cache caches_statistics(const struct cache *cache, const struct kv_store *store);

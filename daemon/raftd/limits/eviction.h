@@ -58,7 +58,8 @@ uint64_t eviction_tick(struct eviction *eviction, const struct eviction_context 
 void eviction_finished(struct eviction *eviction, struct caches *caches, const struct kv_store *store, const struct kv_reply *reply);
 /* Returns a lower bound for the memory that the caches can give up. */
 uint64_t eviction_available(const struct eviction *eviction, const struct caches *caches, uint64_t now_us);
-/* Does the same on any member, by counting the caches anew. Only the leader knows of caches that have no evictable key left. */
+/* Like eviction_available, but recounts the caches, so it works on followers too. Only the leader knows of caches that have no evictable
+ * key left. */
 uint64_t eviction_count_available(const struct caches *caches, const struct kv_store *store, bool leads);
 /* Makes the caches give way for a while, until the store has this much free space. */
 void eviction_demand(struct eviction *eviction, uint64_t bytes, uint64_t now_us);

@@ -22,7 +22,7 @@ void backup_record_add(struct backup_record *record);
 /* Returns true if this member would know of a backup, and knows of none. */
 bool backup_record_is_empty(const struct backup_record *record);
 void backup_record_tick(struct backup_record *record);
-/* Saves the last change. Call this while the data directory is still locked. */
+/* Waits until the time of the last backup is written to its file. Call this before the data directory is unlocked. */
 void backup_record_close(struct backup_record *record);
 
 #endif

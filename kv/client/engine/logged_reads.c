@@ -72,7 +72,7 @@ static struct request *new_logged_read(struct pool *pool, const struct request_c
 	return request;
 }
 
-/* The write's key counts as small, because should_log stops logging reads if the awaited read returns a large value. */
+/* The key's value is assumed to be small. If the pending read returns a large one, should_log stops sending reads through the log. */
 void logged_reads_record_wait(struct request *read, struct request *write)
 {
 	write->stream->write_has_waited = true;

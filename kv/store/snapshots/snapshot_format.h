@@ -15,7 +15,7 @@
 #define KV_SNAPSHOT_VERSION_SHIFT 5u
 #define KV_SNAPSHOT_VERSION_ATTRIBUTES 6u    /* adds client leases, attributes, applications and the HTTP layout */
 #define KV_SNAPSHOT_VERSION_OWNERS 7u	     /* adds the owners of leases */
-#define KV_SNAPSHOT_VERSION_EXTENDED_APPS 8u /* has the table of applications in its extended encoding */
+#define KV_SNAPSHOT_VERSION_EXTENDED_APPS 8u /* adds caches, passwords and the switch for Redis databases */
 
 enum {
 	KV_SNAPSHOT_OFFSET_MAGIC = 0,

@@ -58,7 +58,8 @@ static void a_rejection_ends_the_iteration_even_if_the_status_is_old(void **stat
 	bench_free(&bench);
 }
 
-/* An entry without that mark would age the leases, although their holders cannot renew them. */
+/* While commits are stalled, clients cannot renew leases. The leader flags its entries then, so that the stall does not count against
+ * any lease. Evictions need that flag too. */
 static void an_eviction_during_a_stall_is_marked(void **state)
 {
 	static struct writes writes;

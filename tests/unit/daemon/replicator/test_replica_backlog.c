@@ -196,7 +196,7 @@ static void a_member_is_not_up_to_date_while_it_applies_what_it_missed(void **st
 	cluster_free(cluster);
 }
 
-/* The load equals the member's speed, so the backlog that is left after the replay never ends. */
+/* Entries are committed as fast as the member applies them, so it stays slightly behind after replaying its log. */
 static void a_short_backlog_under_a_full_load_is_up_to_date(void **state)
 {
 	(void)state;
