@@ -22,7 +22,7 @@ else
 OUT      := $(BUILD)
 SANFLAGS :=
 endif
-VERSION  := 1.1.0
+VERSION  := 2.0.0
 # Raise this number when a change of replicator.h breaks the ABI.
 SONAME   := libreplicator.so.0
 

@@ -24,8 +24,9 @@ RELEASES = read_releases()
 RELEASED = [row for row in RELEASES if row.commit]
 # The tests of upgrades and rollbacks install the packages of these releases.
 PACKAGED = [row for row in RELEASED if numbers(row.version) >= (0, 8)]
-# CI runs the programs of the last release, and those of 0.10, which the tests of revocations need. Tests with others have the marker expensive.
-VERSIONS_IN_CI = ("0.10.0", RELEASED[-1].version)
+# CI runs the programs of the last release, those of 0.10, which the tests of revocations need, and those of 1.0, which the tests of feature
+# level 10 need. Tests with others have the marker expensive.
+VERSIONS_IN_CI = ("0.10.0", "1.0.0", RELEASED[-1].version)
 # The tests build this tree under this version too, which stands for a later release.
 LATER_VERSION = "99.0.0"
 
