@@ -1,12 +1,16 @@
 """Tests the scripts behind `make run` and `make check`: what they install, and what they count as a success."""
 
 import os
+import pathlib
 import re
 import shutil
+import signal
 import subprocess
 import sys
 
 import pytest
+from cluster import wait_for
+from deadline import DEADLINE_S
 from prerequisites import ROOT, product_hash
 
 pytestmark = pytest.mark.quick
@@ -61,6 +65,93 @@ def test_a_background_step_runs_beside_the_next_and_counts(tmp_path):
     rows = re.findall(r"^(\w*) +(\d*) +\d+:\d\d +\d+:\d\d  (\w+)", result.stdout, re.M)
     assert rows == [("ok", "1", "one"), ("FAILED", "1", "two"), ("ok", "1", "three"), ("ok", "1", "four"), ("", "", "in")], result.stdout
     assert "To repeat the step 'two', run: make behind\n" in result.stdout
+
+
+def results_of(output):
+    """Returns the result of each step in the summary of tests/steps."""
+    return {what: result for result, what in re.findall(r"^(ok|FAILED|stopped|not run) [ \d:]+  (\w+)$", output, re.M)}
+
+
+def is_alive(pid_file):
+    try:
+        return pathlib.Path("/proc", pid_file.read_text().strip(), "stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except (FileNotFoundError, ProcessLookupError):
+        return False
+
+
+def write_make_with_an_endless_step(folder):
+    """The target `endless` has a child that cleans up after SIGINT, later than make exits, and leaks a server in another session.
+    The target `failing` fails as soon as these run."""
+    write_scripts(folder, {
+        "server": "echo $$ >server.new; mv server.new server.pid; exec sleep 1000",
+        "tidy": "trap 'sleep 0.2; touch cleaned; exit 1' INT; setsid ./server & while :; do sleep 0.05; done",
+        "make": f"""cd {folder}; for name; do :; done; touch $name.ran
+            case $name in
+            endless) exec {sys.executable} -c 'import os; os.spawnl(os.P_WAIT, "tidy", "tidy")' ;;
+            failing) until [ -e server.pid ]; do sleep 0.05; done; exit 1 ;;
+            esac"""})
+
+
+@pytest.mark.parametrize("plan", [["&bad=failing", "&queued=queued", "long=endless"], ["&long=endless", "&queued=queued", "bad=failing"]],
+                         ids=["background", "foreground"])
+def test_fail_fast_ends_the_run_at_a_failed_step(tmp_path, plan):
+    """With --fail-fast, a failed step interrupts the running one, which may clean up and leaves no process. No further step starts.
+
+    The shell ignores SIGINT here, as it does for a job in the background."""
+    write_make_with_an_endless_step(tmp_path)
+    result = run("sh", "-c", 'trap "" INT; exec "$@"', "sh", ROOT / "tests/steps", "--fail-fast", "one=first", *plan, "later=later",
+                 MAKE=str(tmp_path / "make"))
+    assert (result.returncode, result.stdout.splitlines()[-1]) == (1, "0 passed, 1 failed, 0 skipped"), result
+    assert results_of(result.stdout) == {"one": "ok", "bad": "FAILED", "long": "stopped", "queued": "not run", "later": "not run"}
+    assert {path.stem for path in tmp_path.glob("*.ran")} == {"first", "failing", "endless"}
+    assert (tmp_path / "cleaned").exists() and not is_alive(tmp_path / "server.pid")
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=lambda number: number.name)
+def test_fail_fast_ends_its_steps_on_a_signal(tmp_path, number):
+    """A signal to tests/steps ends its steps, although with --fail-fast they are outside its process group."""
+    write_make_with_an_endless_step(tmp_path)
+    command = [ROOT / "tests/steps", "--fail-fast", "long=endless", "later=later"]
+    with subprocess.Popen(command, env=os.environ | {"MAKE": str(tmp_path / "make")}) as steps:
+        wait_for((tmp_path / "server.pid").exists, "the step to start its server")
+        steps.send_signal(number)
+        assert steps.wait(DEADLINE_S) == 128 + number
+    assert (tmp_path / "cleaned").exists() and not is_alive(tmp_path / "server.pid") and not (tmp_path / "later.ran").exists()
+
+
+def test_fail_fast_stops_at_a_forbidden_skip(tmp_path):
+    """In CI, an unlisted skip stops the run like any other failure."""
+    write_scripts(tmp_path, {"make": 'for name; do :; done; [ $name != skipping ] || echo "SKIPPED unlisted: no tool"'})
+    for ci, expected in ("", ["ok", "ok", "ok"]), ("true", ["ok", "FAILED", "not run"]):
+        result = run(ROOT / "tests/steps", "--fail-fast", "one=first", "two=skipping", "three=last", MAKE=str(tmp_path / "make"), CI=ci)
+        assert list(results_of(result.stdout).values()) == expected, result
+
+
+def test_only_check_ci_fails_fast():
+    """`make check-ci` passes --fail-fast to tests/steps, and `make check` and `make check-all` report all failures."""
+    recipes = re.findall(r"^(check[\w-]*):.*\n(?:\t.*\n)*?\t\+@tests/steps (--fail-fast)?", (ROOT / "tests/tests.mk").read_text(), re.M)
+    assert dict(recipes) == {"check": "", "check-ci": "--fail-fast", "check-all": ""}
+
+
+def test_the_summary_has_the_command_of_each_failed_test(tmp_path):
+    """The summary advises the commands that side-by-side and the simulator print, and the whole step only if that has printed none."""
+    write_scripts(tmp_path, {"bad": "printf 'no newline'; exit 1", "make": f"""cd {tmp_path}; for name; do :; done
+        case $name in
+        unit) exec {ROOT}/tests/side-by-side --jobs 1 true ./bad './bad --replay a/b' ;;
+        seeds) echo "    again: raft-sim --seed 7"; exit 1 ;;
+        lint) exec {ROOT}/tests/side-by-side --not-tests ./bad ;;
+        esac"""})
+    result = run(ROOT / "tests/steps", "one=first", "two=unit", "three=seeds", "four=lint", MAKE=str(tmp_path / "make"))
+    commands = re.findall(r"^To repeat .*, run: (.*)", result.stdout.partition("== summary")[2], re.M)
+    assert sorted(commands) == ["./bad", "./bad --replay a/b", "make lint", "raft-sim --seed 7"], result
+
+
+def test_side_by_side_starts_nothing_after_an_interrupt(tmp_path):
+    """Ctrl-C ends tests/side-by-side without its queued commands."""
+    write_scripts(tmp_path, {"interrupt": "kill -INT 0"})
+    subprocess.run([ROOT / "tests/side-by-side", "--jobs=1", "./interrupt", "true", "touch later"], cwd=tmp_path, timeout=DEADLINE_S, check=False,
+                   start_new_session=True, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
+    assert not (tmp_path / "later").exists()
 
 
 def test_side_by_side_shows_cpu_time_and_ends_a_hanging_command():
