@@ -110,14 +110,25 @@ def test_a_cache_returns_to_its_size_after_changes(env):
 def test_an_undeclared_cache_loses_no_more_keys(env):
     """It is undeclared in the middle of a long eviction."""
     with PortCluster(env, n_members=1, raft=METRICS) as cluster:
-        shop = cluster.add_application("shop", "--cache", "16MiB")
+        shop, value_size = cluster.add_application("shop"), 10
         with shop.connect(1) as cache:
-            write(cache, 16 * MIB, 10)
-            app(cluster, "set", "shop", "--cache", "64KiB")
-            app(cluster, "set", "shop", "--cache", "none")
-            n_keys = int(ask(cache, "DBSIZE"))
+            def count_keys():
+                return int(ask(cache, "DBSIZE"))
+
+            def interrupt_eviction():
+                """Returns the number of remaining keys, or None if the test was so slow that the eviction may have finished."""
+                write(cache, 16 * MIB, value_size)
+                n_written = count_keys()
+                app(cluster, "set", "shop", "--cache", "64KiB", "--yes")
+                wait_for(lambda: count_keys() < n_written, "the eviction to begin")
+                app(cluster, "set", "shop", "--cache", "none")
+                n_left = count_keys()
+                return n_left if n_left * value_size > 64 * KIB else None
+
+            n_keys = wait_for(interrupt_eviction, "the cache to be undeclared during its eviction")
+            # In a cache, each of these writes would cause an eviction that precedes the next write.
             write(cache, MIB, BATCH_BYTES, name="large")
-            assert int(ask(cache, "DBSIZE")) == n_keys + 4
+            assert count_keys() == n_keys + 4
 
 
 def test_keys_that_are_read_stay(env):

@@ -1,15 +1,31 @@
 """Tests Redis databases with real processes, at each kind of address."""
 
+import dataclasses
 import signal
 
 import pytest
 
 import resp
-from cluster import wait_for
+from cluster import free_ports
 from operating.app_port import PortCluster, ask, error_of, read_databases, write_databases
 
 DATABASES = {0: {"key": "zero"}, 1: {"key": "one"}, 15: {"key": "fifteen"}}
 SOCKETS = {"twin": {"path": "{dir}/twin.sock", "prefix": "shop/", "access": "read"}}
+
+
+def start_other_bridge(cluster):
+    """Starts the bridge of another client host, and returns its applications' port."""
+    port, = free_ports(1)
+    cluster.settings["bridge"]["app_listen"] = f"tcp://127.0.0.1:{port}"
+    cluster.write_config(f"{cluster.dir}/other.conf")
+    cluster.supervise(cluster.bridge_process("other bridge", f"{cluster.dir}/other.conf", f"{cluster.dir}/other.sock")).start()
+    return port
+
+
+def next_message(subscriber):
+    reply = subscriber.receive()
+    assert not subscriber.closed, reply
+    return [word.content.decode() for word in resp.parse(reply).content]
 
 
 @pytest.mark.quick
@@ -54,19 +70,55 @@ def test_a_prefix_that_includes_databases_cannot_be_flushed(env):
         assert shop.read() == DATABASES
 
 
+def test_redis_flush_no_protects_all_databases_but_a_cache(env):
+    """An application can flush only its declared cache, both at the port and at the applications' socket."""
+    with PortCluster(env, n_members=1, bridge={"redis_flush": "no"}) as cluster:
+        shop, blog = cluster.add_application("shop", "--cache", "1MiB"), cluster.add_application("blog")
+        for login, caches in ((shop, {1}), (blog, set())):
+            with login.connect() as by_password, cluster.connect_as(login.name, kind=resp.Connection) as by_group:
+                for client in (by_password, by_group):
+                    write_databases(client, DATABASES)
+                    for number in DATABASES:
+                        ask(client, "SELECT", number)
+                        for command in ("FLUSHALL", "FLUSHDB"):
+                            if command == "FLUSHDB" and number in caches:
+                                ask(client, command)
+                            else:
+                                error = error_of(client, command)
+                                assert error.startswith("NOPERM") and "redis_flush = no" in error, error
+                    assert login.read() == {number: keys for number, keys in DATABASES.items() if number not in caches}
+
+
+def test_redis_flush_yes_lets_an_outer_application_flush(env):
+    """The setting also permits a flush that deletes keys of another application. That application keeps its databases above 0."""
+    with PortCluster(env, n_members=1, bridge={"redis_flush": "yes"}) as cluster:
+        shop, cart = cluster.add_application("shop"), cluster.add_application("cart", "--prefix", "shop/cart/")
+        for login in (shop, cart):
+            login.write(DATABASES)
+        with shop.connect() as client:
+            ask(client, "FLUSHALL")
+        assert shop.read() == {} and cart.read() == {1: DATABASES[1], 15: DATABASES[15]}
+
+
 def test_a_database_notifies_other_hosts(env):
     """An expiry in database 1 reaches a subscriber that names the database. Channels are shared by all databases of one application."""
     with PortCluster(env, n_members=1) as cluster:
         shop, blog = cluster.add_application("shop"), cluster.add_application("blog")
-        with shop.connect(database=3) as subscriber, shop.connect(database=1) as writer, blog.connect(database=1) as neighbour:
-            for words in (["SUBSCRIBE", "__keyevent@1__:expired"], ["PSUBSCRIBE", "__keyevent@*__:set"], ["SUBSCRIBE", "news"]):
-                ask(subscriber, *words)
-            for client, name in ((neighbour, "foreign"), (writer, "own")):
-                ask(client, "SET", name, "x", "PX", 1)
-                wait_for(lambda: client.ask("EXISTS", name).number() == 0, "the expiry")
-                ask(client, "PUBLISH", "news", name)
-            messages = [[word.content for word in resp.parse(subscriber.receive()).content] for _ in range(2)]
-            assert messages == [[b"message", b"__keyevent@1__:expired", b"own"], [b"message", b"news", b"own"]]
+        port = start_other_bridge(cluster)
+        # The subscribers use the other bridge, where no client selects database 1 or writes anything.
+        with dataclasses.replace(shop, port=port).connect(database=3) as own, dataclasses.replace(blog, port=port).connect(database=3) as foreign:
+            for subscriber in (own, foreign):
+                for words in (["SUBSCRIBE", "__keyevent@1__:expired"], ["PSUBSCRIBE", "__keyevent@*__:set"], ["SUBSCRIBE", "news"]):
+                    ask(subscriber, *words)
+            # Each message arrives before the next one is caused, so one that reached the wrong subscriber would precede an expected one.
+            for login, subscriber in ((blog, foreign), (shop, own), (blog, foreign)):
+                with login.connect(database=1) as writer:
+                    ask(writer, "SET", login.name, "x", "PX", 1)
+                    assert next_message(subscriber) == ["message", "__keyevent@1__:expired", login.name]
+                    ask(writer, "PUBLISH", "news", login.name)
+                    assert next_message(subscriber) == ["message", "news", login.name]
+                login.write({0: {"home": "x"}})
+                assert next_message(subscriber) == ["pmessage", "__keyevent@*__:set", "__keyevent@0__:set", "home"]
 
 
 def test_select_without_a_leader(env):

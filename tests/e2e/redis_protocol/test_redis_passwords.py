@@ -45,26 +45,36 @@ def test_a_password_opens_exactly_one_application(env):
                 assert ask(client, "GET", "name") == b"shop"
 
 
-def test_no_password_is_shown(env):
+@pytest.mark.parametrize("first_login, reason", [
+    (["{password}", "shop"], "does not have the 48 digits"),
+    ([UNKNOWN], "no application has its password"),
+    (["blog", "{password}"], "its user name is not the application"),
+], ids=["swapped", "unknown", "other-user"])
+def test_no_password_is_shown(env, first_login, reason):
     """Neither a right nor a wrong password reaches MONITOR, a log or a metric, even when it is sent in the wrong place."""
     with PortCluster(env, n_members=1, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster:
         shop = cluster.add_application("shop")
         with shop.connect() as monitor, shop.dial() as client:
             ask(monitor, "MONITOR")
+            # The bridge logs only the first failed login of an address, so each kind of failure needs a case of its own.
+            assert error_of(client, "AUTH", *(word.format(password=shop.password) for word in first_login)).startswith("WRONGPASS")
             for words in ([shop.password], ["AUTH", shop.password, "shop"], ["AUTH", UNKNOWN], ["AUTH", shop.password], [shop.password],
-                          ["HELLO", 2, "AUTH", "shop", shop.password], ["MULTI"], ["AUTH", shop.password], ["EXEC"], ["SELECT", 1], ["ECHO", "end"]):
+                          ["HELLO", 2, "AUTH", "shop", shop.password], ["MULTI"], ["AUTH", shop.password], ["EXEC"], ["SELECT", 1],
+                          ["SET", "key", "last-write"], ["ECHO", "end"]):
                 client.ask(*words)
             shown = b""
-            while b"end" not in shown:
+            while b'"end"' not in shown and not monitor.closed:
                 shown += monitor.receive()
             assert b'[1 unix:shop] "ECHO" "end"' in shown, shown
-        wait_for(lambda: "failed to authenticate" in str(cluster.bridge.log_since_start()), "the log")
+        wait_for(lambda: reason in cluster.bridge.log_since_start(), "the log to have the failed login")
         with socket.socket(socket.AF_UNIX) as metrics:
             metrics.connect(f"{cluster.dir}/bridge.metrics")
             metrics.sendall(b"GET /metrics HTTP/1.0\r\n\r\n")
             shown += metrics.makefile("rb").read()
         assert b"raftkv_" in shown
-        shown = str([shown, cluster.raftctl("log").stdout, *(process.log_since_start() for process in cluster.processes)])
+        raft_log = cluster.raftctl("log", "--id", 1, "--values")
+        assert raft_log.returncode == 0 and b"set-applications shop" in raft_log.stdout and b"last-write" in raft_log.stdout, raft_log
+        shown = str([shown, raft_log.stdout, *(process.log_since_start() for process in cluster.processes)])
         assert shop.password not in shown and UNKNOWN not in shown
 
 
@@ -105,6 +115,37 @@ def test_a_rotation_fails_no_request(env):
         with new.connect() as last:
             app(cluster, "password", "shop", "--off")
             wait_for(lambda: is_closed(last), "the end of the last connection")
+
+
+def test_a_change_disconnects_only_the_clients_that_it_concerns(env):
+    """The users of both passwords of an application, a member of its group and a read-only client stay when another password ends."""
+    with PortCluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
+        first, second = cluster.add_application("shop"), cluster.add_password("shop", "second.password")
+        report, blog = cluster.add_application("report", "--prefix", "shop/", "--access", "read"), cluster.add_application("blog")
+        first.write({0: {"name": "shop"}})
+        clients = {"first password": first.connect(), "second password": second.connect(), "read-only": report.connect(),
+                   "group": cluster.connect_as("shop", kind=resp.Connection)}
+        for client in clients.values():
+            assert ask(stack.enter_context(client), "GET", "name") == b"shop"
+        with blog.connect() as ended:
+            app(cluster, "password", "blog", "--off")
+            # The bridge checks all its clients in one pass, so it has also checked the others once it closes this connection.
+            assert ended.receive() == resp.CLOSED
+        assert [name for name, client in clients.items() if is_closed(client)] == []
+
+
+def test_an_application_that_returns_with_another_prefix_is_disconnected(env):
+    """A bridge that has missed the removal finds the same name in the table, but its client must not keep the keys of the old prefix."""
+    with PortCluster(env, n_members=1) as cluster:
+        app(cluster, "add", "shop")
+        with cluster.connect_as("shop", kind=resp.Connection) as old:
+            ask(old, "SET", "name", "old")
+            cluster.bridge.pause()
+            app(cluster, "remove", "shop")
+            new = cluster.add_application("shop", "--prefix", "new/")
+            cluster.bridge.resume()
+            assert new.read() == {}
+            assert old.receive() == resp.CLOSED
 
 
 def test_passwords_without_a_quorum(env):
