@@ -7,10 +7,10 @@ import socket
 import ssl
 import subprocess
 import tempfile
-import types
 import urllib.request
 
 from cluster import Cluster, end_with_parent, free_ports
+from environment import Env
 from script import Failure
 from third_party.redis_server import link_program
 
@@ -51,7 +51,7 @@ class RaftKv(Cluster):
     def __init__(self, options, directory, launcher, programs=None, settings=None, wrapper=(), keys=None, network=None):
         self.options, self.network, self.wrapper = options, network, wrapper
         keys = options.access_keys if keys is None else keys
-        super().__init__(types.SimpleNamespace(bin=programs or options.bin), options.members, {"log_level": "warning", **(settings or {})},
+        super().__init__(Env(programs or options.bin, elections=True), options.members, {"log_level": "warning", **(settings or {})},
                          name=self.name, keys=keys, directory=directory, patient=False)
         if keys and b"--key" not in self.raftctl("--help").stdout:
             raise Failure(f"{self.program('raftctl')} knows no credentials; revisions before 0.3 need --no-keys")

@@ -13,7 +13,6 @@ import random
 import subprocess
 import sys
 import tarfile
-import types
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "e2e/lib"))
@@ -21,6 +20,7 @@ sys.path.insert(0, str(HERE.parent / "e2e/lib"))
 from operating.applications import app  # noqa: E402
 from operating.releases import level_of  # noqa: E402
 from cluster import Cluster, wait_for  # noqa: E402
+from environment import Env  # noqa: E402
 from gateway import Gateway  # noqa: E402
 from kvclient import Connection  # noqa: E402
 
@@ -201,7 +201,7 @@ def main():
     version, programs = sys.argv[1:]
     folder = HERE / version
     folder.mkdir(exist_ok=True)
-    env = types.SimpleNamespace(bin=programs, san_bin=None, keep=False, logs=[], note=print)
+    env = Env(programs, elections=True)
     with Cluster(env, n_members=1, raft=SMALL, name="stored", keys=False, sockets=SOCKETS if version.endswith("-http") else None,
                  patient=False) as cluster:
         cluster.wait_voters([1])

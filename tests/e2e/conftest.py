@@ -1,44 +1,21 @@
-"""Configures pytest for the end-to-end tests: the options, the fixtures, the order of the tests, and the report."""
+"""Configures pytest for the end-to-end tests: the options, the fixtures, the order of the tests, and what their reports contain."""
 
-import dataclasses
 import os
-import pathlib
 import resource
+import shutil
 
 import pytest
 from agent import Agent
 from booted import shared_hosts
 from cluster import Cluster, raise_file_limit, share_ports
+from environment import Env
 from gateway import Gateway
+from report import Report, case_name, command_for, short_name
 
 FULL_TEST_TIMEOUT_S = 3600
 PASSED = pytest.StashKey()
+FAILED = pytest.StashKey()
 CPU_AT_START = pytest.StashKey()
-
-
-@dataclasses.dataclass
-class Env:
-    """Tells a test where the programs are and how much work to do, and collects its figures and logs."""
-
-    bin: str
-    san_bin: str
-    records: int  # The number of records of the package index to load, or 0 for all.
-    kills: int  # The number of leaders that a long test kills.
-    hostile: int  # The number of random strings for each port and socket.
-    files: int  # The number of descriptors that a process may open.
-    full: bool
-    keep: bool
-    notes: list = dataclasses.field(default_factory=list)
-    logs: list = dataclasses.field(default_factory=list)
-
-    def note(self, text):
-        self.notes.append(text)
-
-    @staticmethod
-    def sanitized(programs):
-        """Returns whether the programs were built with a sanitizer, which needs more memory and keeps what was freed."""
-        data = pathlib.Path(programs, "raftd").read_bytes()
-        return b"__asan_init" in data or b"__tsan_init" in data
 
 
 def pytest_addoption(parser):
@@ -53,8 +30,8 @@ def pytest_addoption(parser):
 
 
 @pytest.fixture
-def env(pytestconfig):
-    option = pytestconfig.option
+def env(request):
+    option = request.config.option
     assert os.access(f"{option.bin}/raftd", os.X_OK), f"there is no raftd in {option.bin}; build first, or use --bin=DIR"
     return Env(
         bin=os.path.abspath(option.bin),
@@ -65,6 +42,8 @@ def env(pytestconfig):
         files=raise_file_limit(),
         full=option.full,
         keep=option.keep,
+        faults=bool(request.node.get_closest_marker("faults")),
+        elections=bool(request.node.get_closest_marker("elections")),
     )
 
 
@@ -78,6 +57,7 @@ def cluster(env, request):
             # The test has been reported already, and may have left its processes in any state.
             started.kill_all()
             started.processes.clear()
+            started.has_failed = FAILED in request.node.stash
 
 
 @pytest.fixture
@@ -117,19 +97,17 @@ def pytest_configure(config):
     config.pluginmanager.register(Report(config))
 
 
-def short_name(nodeid):
-    """Turns `clients/test_watch.py::test_order@group` into `watch.order`."""
-    path, _, function = nodeid.partition("@")[0].partition("::")
-    return f"{pathlib.Path(path).stem.removeprefix('test_')}.{function.removeprefix('test_')}"
-
-
-def has_name(item, name):
-    return name == f"{item.path.parent.name}/" if name.endswith("/") else name in short_name(item.nodeid)
+def select(items, name):
+    """A test's whole name selects only that test."""
+    if name.endswith("/"):
+        return [item for item in items if name == f"{item.path.parent.name}/"]
+    return [item for item in items if name == case_name(item.nodeid)] or [item for item in items if name in case_name(item.nodeid)]
 
 
 def pytest_collection_modifyitems(config, items):
-    names = config.option.name
-    items[:] = [item for item in items if not names or any(has_name(item, name) for name in names)]
+    if config.option.name:
+        selected = {item for name in config.option.name for item in select(items, name)}
+        items[:] = [item for item in items if item in selected]
     # Groups and long tests start first, so that all workers finish at about the same time.
     items.sort(key=lambda item: (not item.get_closest_marker("xdist_group"), not item.get_closest_marker("long")))
     if config.option.full:
@@ -150,54 +128,21 @@ def pytest_runtest_setup(item):
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
-    """Adds the CPU time and the notes to the report of each phase, and the journals to that of a failure."""
+    """Adds the CPU time and the notes to the report of each phase, and the journals and the kept directories to that of a failure."""
     report = (yield).get_result()
-    env, cluster = item.funcargs.get("env"), item.funcargs.get("cluster")
-    report.user_properties += [("cpu", cpu_used() - item.stash[CPU_AT_START]), ("notes", "; ".join(env.notes) if env else "")]
+    env, cluster = (item.funcargs or {}).get("env"), (item.funcargs or {}).get("cluster")
     if call.when == "call":
         item.stash[PASSED] = report.passed
+    if report.failed:
+        item.stash[FAILED] = True
     if report.failed and env:
         running = [cluster.log_tails()] if cluster and call.when != "teardown" else []
         report.sections.append(("journals", "\n".join(env.logs + running)))
-
-
-class Report:
-    """Prints a line for each test, and ends with the skips and totals in the form that tests/steps reads."""
-
-    def __init__(self, config):
-        self.config = config
-        self.phases = {}
-
-    def write(self, line):
-        terminal = self.config.pluginmanager.get_plugin("terminalreporter")
-        terminal.write_line(line)
-        terminal.flush()
-
-    def pytest_collection_finish(self, session):
-        if self.config.option.collectonly:
-            for item in session.items:
-                claim = (item.function.__doc__ or "").strip().split("\n")[0]
-                print(f"{short_name(item.nodeid)}: {claim}")
-
-    def pytest_report_teststatus(self, report):
-        """Turns off pytest's progress dots."""
-        if report.when != "call":
-            return None
-        return report.outcome, "", "" if report.passed else report.outcome.upper()
-
-    def pytest_runtest_logreport(self, report):
-        self.phases.setdefault(report.nodeid, []).append(report)
-        if report.when == "teardown":
-            phases = self.phases.pop(report.nodeid)
-            outcome = next((phase.outcome for phase in phases if not phase.passed), "passed")
-            duration = sum(phase.duration for phase in phases)
-            details = dict(report.user_properties)
-            notes = f" [{details['notes']}]" if details.get("notes") else ""
-            self.write(f"{outcome:7} {duration:5.1f} s, CPU {details.get('cpu', 0):4.1f} s  {short_name(report.nodeid)}{notes}")
-
-    def pytest_terminal_summary(self, terminalreporter):
-        passed, failed, errors, skipped = (terminalreporter.stats.get(key, []) for key in ("passed", "failed", "error", "skipped"))
-        for report in skipped:
-            self.write(f"SKIPPED {short_name(report.nodeid)}: {report.longrepr[2].removeprefix('Skipped: ')}")
-        if passed or failed or errors or skipped:
-            self.write(f"{len(passed)} passed, {len(failed) + len(errors)} failed, {len(skipped)} skipped")
+    if env and call.when == "teardown":
+        for directory in env.kept:
+            if FAILED in item.stash or env.keep:
+                env.note(f"kept {directory}")
+            else:  # The test has expected the exception, or was skipped.
+                shutil.rmtree(directory, ignore_errors=True)
+    report.user_properties += [("cpu", cpu_used() - item.stash[CPU_AT_START]), ("notes", "; ".join(env.notes) if env else ""),
+                               ("command", command_for(item.config, "run.py", short_name(item.nodeid)))]

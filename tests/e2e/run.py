@@ -8,6 +8,7 @@ import argparse
 import importlib.util
 import os
 import pathlib
+import signal
 import subprocess
 import sys
 
@@ -16,10 +17,29 @@ from lib.system_python import PYTHON
 NO_TESTS = 5  # This is pytest's exit status for an empty selection.
 
 
-def files_with(marks):
-    """Returns the files that can have tests with these markers. Each worker imports every file that it gets, which takes seconds."""
+def call(command, **options):
+    """Runs a command like subprocess.call. Ctrl-C reaches the command too, which gets the time to end its clusters."""
+    child = subprocess.Popen(command, **options)
+    try:
+        return child.wait()
+    except KeyboardInterrupt:
+        child.wait()
+        sys.exit(128 + signal.SIGINT)
+
+
+def files_for(name, files):
+    """Narrows the files down if the name has the form FOLDER/ or FILE.FUNCTION."""
+    if name.endswith("/"):
+        return [file for file in files if f"{file.parent.name}/" == name]
+    return [file for file in files if file.stem == f"test_{name.partition('.')[0]}" and "." in name] or files
+
+
+def files_with(marks, names):
+    """Returns the files that can have tests with these markers and names. Each worker imports every file that it gets, which takes seconds."""
+    files = list(pathlib.Path(__file__).parent.rglob("test_*.py"))
+    named = {file for name in names for file in files_for(name, files)} if names else files
     required = [f"mark.{mark}".encode() for mark in marks if mark in ("quick", "alone")]
-    return [file for file in sorted(pathlib.Path(__file__).parent.rglob("test_*.py")) if all(word in file.read_bytes() for word in required)]
+    return [file for file in sorted(named) if all(word in file.read_bytes() for word in required)]
 
 
 def main():
@@ -38,22 +58,24 @@ def main():
 
     def pytest(marks, *arguments):
         selection = ["-m", " and ".join(options.marks + marks), *(f"--name={name}" for name in options.names)]
-        files = files_with(options.marks + marks)
+        files = files_with(options.marks + marks, options.names)
         if not files:
             return NO_TESTS
         command = [python, "-m", "pytest", *files, f"--bin={options.bin}", *selection]
         # pytest caches the files whose assertions it has rewritten. Without a filled cache, each worker would spend seconds on that.
         environ = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
         if "--dist=loadgroup" in arguments:
-            subprocess.call([*command, "--collect-only"], env=environ, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        return subprocess.call([*command, *arguments, *others], env=environ)
+            call([*command, "--collect-only"], env=environ, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        return call([*command, *arguments, *others], env=environ)
 
     if options.list:
         return pytest([], "--collect-only", "-qqq")
     parallel = [f"--numprocesses={options.jobs}", "--dist=loadgroup", "--max-worker-restart=0"] if options.jobs > 1 else []
     parts = {"parallel": (["not alone"], "-qq", *parallel), "alone": (["alone"], "-qq")}
     statuses = {pytest(*arguments) for part, arguments in parts.items() if options.only in (None, part)} - {NO_TESTS}
-    return int(any(statuses)) if statuses else "run.py: no test matches"
+    if not statuses:
+        print("run.py: no test matches", file=sys.stderr)
+    return int(any(statuses)) if statuses else NO_TESTS
 
 
 if __name__ == "__main__":

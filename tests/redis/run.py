@@ -18,7 +18,6 @@ import random
 import signal
 import sys
 import time
-import types
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE), str(HERE.parent / "e2e/lib")]
@@ -26,6 +25,7 @@ sys.dont_write_bytecode = True
 
 from cluster import Cluster  # noqa: E402 (the path must be set first)
 from comparison import Comparison, report  # noqa: E402
+from environment import Env  # noqa: E402
 from operating.app_port import PortCluster  # noqa: E402
 from third_party.redis_server import RedisServer  # noqa: E402
 
@@ -54,7 +54,7 @@ def seeds(arguments):
 
 
 def environment(arguments):
-    return types.SimpleNamespace(bin=arguments.bin, san_bin=arguments.bin, keep=False, logs=[])
+    return Env(arguments.bin, arguments.bin)
 
 
 def tested_server(arguments, stack):

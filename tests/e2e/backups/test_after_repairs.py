@@ -13,6 +13,7 @@ def wait_ttl_works(cluster):
         wait_for(lambda: connection.ask("put", "-t", "60", "session", "x")[0] == b"OK", "a write with a TTL", interval=0.1)
 
 
+@pytest.mark.elections
 def test_ttl_after_a_recovery(cluster):
     """A recovered member accepts writes with a TTL, although raft.conf still names the lost members."""
     cluster.wait_voters([1, 2, 3])
@@ -54,6 +55,7 @@ def test_ttl_without_the_learners(env):
         wait_ttl_works(cluster)
 
 
+@pytest.mark.elections
 def test_key_rotation_needs_all_voters(env):
     """A new member or cluster key is rejected while another voter is down, names that voter, and works once it is back."""
     with WithKeys(env, n_members=3) as cluster:
@@ -69,6 +71,7 @@ def test_key_rotation_needs_all_voters(env):
         cluster.follow(cluster.expect("key", "new", "member", 2))
 
 
+@pytest.mark.elections
 def test_most_members_move_at_once(cluster):
     """When two of three members start at new addresses and one of them leads, `member move` still reaches the leader."""
     cluster.wait_voters([1, 2, 3])

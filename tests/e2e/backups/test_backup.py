@@ -250,6 +250,7 @@ def restore_only_member_1(cluster):
     done(cluster.raftctl("--id", 1, "restore", "--no-wait", "--data", cluster.data(1), file))
 
 
+@pytest.mark.elections
 def test_members_with_old_data_neither_join_nor_take_over_a_restored_cluster(env):
     """Two members keep their old data and elect a leader. They keep these data, and the restored cluster waits until they are emptied."""
     with Cluster(env, n_members=3) as cluster:
@@ -540,6 +541,7 @@ def test_restore_leaves_a_directory_alone_that_holds_other_things(env):
             refused(result, "is not empty")
 
 
+@pytest.mark.elections
 def test_restore_takes_the_directory_of_a_member_that_waited_for_a_cluster(env):
     """A member was started on the new host before the backup was restored there: it has left files, and nothing in them."""
     with Cluster(env, n_members=3, raft={"read_mode": "lease"}) as cluster:
@@ -600,6 +602,7 @@ def test_check_finds_a_flipped_bit(env):
             refused(cluster.raftctl("check", "--data", nothing), "nothing to check")
 
 
+@pytest.mark.faults
 def test_verify_compares_all_members_under_load(env):
     """verify ends while clients write, and says who cannot be reached."""
     with Cluster(env, n_members=3) as cluster:
@@ -620,6 +623,7 @@ def test_verify_compares_all_members_under_load(env):
             done(cluster.raftctl("verify"))
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_recover_makes_a_cluster_of_one(env):
     """Two of three are lost: the third becomes a cluster of one with everything, and grows to three again."""
@@ -658,6 +662,7 @@ def test_recover_makes_a_cluster_of_one(env):
         cluster.wait_agreement()
 
 
+@pytest.mark.elections
 def test_lost_members_that_come_back_after_a_recovery(env):
     """Two of three were lost and come back with their old data: the recovered cluster goes on, and they say what they are."""
     with Cluster(env, n_members=3) as cluster:
@@ -722,6 +727,7 @@ def test_recover_from_a_term_that_no_elections_led_to(env):
         cluster.forget_member(1)
 
 
+@pytest.mark.faults
 def test_recover_where_nothing_is_renamed_without_replacing(env):
     """recover works also on a file system that refuses RENAME_NOREPLACE, as ZFS did until 2.2."""
     with Cluster(env, n_members=1) as cluster:
@@ -733,6 +739,7 @@ def test_recover_where_nothing_is_renamed_without_replacing(env):
         verify(cluster, pairs)
 
 
+@pytest.mark.faults
 def test_no_member_starts_while_its_directory_is_recovered(env):
     """One that systemd starts meanwhile waits, and starts with the new files: with the old ones it would be lost with them."""
     with Cluster(env, n_members=1) as cluster:
@@ -751,6 +758,7 @@ def test_no_member_starts_while_its_directory_is_recovered(env):
         verify(cluster, pairs)
 
 
+@pytest.mark.faults
 def test_recover_always_leaves_a_directory(env):
     """Wherever recover is killed, the member has a directory with its entries: without any it would start blank."""
     with Cluster(env, n_members=1) as cluster:
@@ -764,6 +772,7 @@ def test_recover_always_leaves_a_directory(env):
         cluster.members[1].start()
 
 
+@pytest.mark.faults
 def test_recover_works_after_one_that_was_killed(env):
     """recover is killed while it writes: what it has left is in nobody's way."""
     with Cluster(env, n_members=1) as cluster:
@@ -800,6 +809,7 @@ def entries_of(cluster, directory):
     return int(found[1]) if found else None
 
 
+@pytest.mark.elections
 def test_recover_on_a_mount_point(env):
     """The data directory is a disk of its own, which cannot be renamed: recover works, and keeps the old files on that disk."""
     with Cluster(env, n_members=3) as cluster:
@@ -839,6 +849,7 @@ def copy_tree(source, target):
             shutil.rmtree(target)
 
 
+@pytest.mark.faults
 def test_recover_on_a_mount_point_can_be_killed_anywhere(env):
     """At every step a member would start with all entries, or not at all; and the same command, given again, finishes."""
     with Cluster(env, n_members=1) as cluster:

@@ -85,7 +85,6 @@ def test_dump_of_a_backup_takes_no_locks(env):
         assert b" hold shop/web/old " in cluster.raftctl("dump", "--revisions", file, "shop/w").stdout
 
 
-@pytest.mark.cluster(steady=True)
 def test_restore_drill_beside_the_cluster(env, cluster):
     """The manual's check and restore drill run word for word on a member's host, and leave the live cluster untouched."""
     cluster.wait_voters([1, 2, 3])

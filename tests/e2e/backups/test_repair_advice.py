@@ -18,6 +18,7 @@ def wait_writing(host, key, value):
     wait_for(lambda: host.raftctl("put", key, value).returncode == 0, "a leader")
 
 
+@pytest.mark.elections
 def test_replaced_hosts_come_back(env):
     """As the manual warns, they serve unnoticed. No repair command succeeds there, and the section that the errors name adds them again."""
     with FreshHosts(env) as world:
@@ -76,6 +77,7 @@ def test_rejoin_does_not_join_the_replaced_cluster(env):
         agree(last, "rejoin")
 
 
+@pytest.mark.faults
 def test_another_cluster_at_a_former_address(env):
     """raft.conf still lists a removed member, whose host now rejects this cluster's credentials. That does not concern `rejoin`."""
     with FreshHosts(env) as world:
@@ -220,6 +222,7 @@ def test_a_member_whose_key_was_revoked(env):
         assert list(first.roles().values()) == ["voter"] * 3
 
 
+@pytest.mark.elections
 def test_the_cluster_has_other_addresses(env):
     """First the cluster has the member at another address, and then it has another member at this address."""
     here, elsewhere = ([f"tcp://10.0.0.{k}:7401", f"tcp://10.0.0.{k}:7501"] for k in (3, 13))

@@ -84,6 +84,7 @@ def test_old_members_return_after_a_restore(env):
         expect_complete(hosts, "new")
 
 
+@pytest.mark.elections
 def test_rejoin_spares_a_vote_that_the_leader_needs(env):
     """A leader that has just lost its quorum still calls itself the leader. Emptying the missing member would stop the cluster."""
     with FreshHosts(env) as world:
@@ -161,6 +162,7 @@ def test_another_cluster_and_a_missing_key(env):
         assert third.expect("get", "k") == "staging" and len(third.roles()) == 3
 
 
+@pytest.mark.elections
 def test_a_host_that_has_forgotten_the_others(env):
     """The first host loses all of /var/lib, and its raft.conf lists only itself. It must not create a second cluster beside the running one."""
     with FreshHosts(env) as world:
@@ -202,6 +204,7 @@ def test_a_revoked_key_does_not_return_unnoticed(env):
         assert revoked not in {key["key"] for key in second.keys()}
 
 
+@pytest.mark.elections
 def test_corrupt_data(env):
     """rejoin repairs the member, without the advice to restore a backup, and keeps the corrupt files."""
     with FreshHosts(env) as world:
@@ -290,6 +293,7 @@ def put_back(host, state):
         copy_files(state / name.replace("/", "-"), host.path(f"/{name}/raft"))
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 @pytest.mark.parametrize("on_a_mount_point", [False, True], ids=["directory", "mount_point"])
 @pytest.mark.parametrize("words, value", [(RESTORE, "old"), (RECOVER, "new"), (("rejoin",), "new")], ids=["restore", "recover", "rejoin"])

@@ -1,6 +1,7 @@
 """Follows the manual's procedures for a reinstalled host, a lost quorum, lost data and a total loss word for word, on hosts that joined with tokens."""
 
 import manual
+import pytest
 from cluster import wait_for
 from manual import block
 from namespaces.fresh_hosts import FreshHosts
@@ -34,6 +35,7 @@ def expect_repaired(hosts, voters):
     wait_for(lambda: "1 failure is tolerated" in hosts[1].raftctl("status").stdout, "three healthy voters", interval=0.2)
 
 
+@pytest.mark.faults
 def test_a_reinstalled_host(env):
     """The steps of "Replace a host" work for a host that comes back empty at its old address."""
     invite, join = manual.commands("operations", "Replace a host")[:2]
@@ -46,6 +48,7 @@ def test_a_reinstalled_host(env):
         expect_repaired(hosts, (1, 2, 4))
 
 
+@pytest.mark.elections
 def test_a_lost_quorum(env):
     """status points to "Recover from quorum loss", whose steps lead back to three voters and revoke the lost hosts' credentials."""
     stop, recover, _rejoin, invite, join, health = manual.commands("recovery", "Recover from quorum loss")
@@ -122,6 +125,7 @@ def test_a_restore_is_undone(env):
         assert first.ask("get", "discarded") == [b"NOT_FOUND"]
 
 
+@pytest.mark.elections
 def test_a_total_loss(env):
     """The steps of "Restore onto new hosts" need only the backup. A surviving client host keeps its sockets."""
     init, restore, invite = manual.commands("recovery", "Restore onto new hosts")[:3]

@@ -37,6 +37,7 @@ def deleted_data(world):
     stop(third)
 
 
+@pytest.mark.elections
 @pytest.mark.parametrize("obstacle", [pytest.param(stalled_copy, marks=EXPENSIVE), deleted_data])
 def test_rejoin_of_a_running_member_that_is_not_ready(env, obstacle):
     """The member follows the leader. Once `rejoin` has succeeded, the cluster survives the stop of the next member."""
@@ -50,6 +51,7 @@ def test_rejoin_of_a_running_member_that_is_not_ready(env, obstacle):
         first.expect("--timeout", 30000, "put", "k", "newer")
 
 
+@pytest.mark.elections
 def test_rejoin_waits_for_the_leaders_commit_index(env):
     """The member is a healthy voter that follows the leader, and lacks only the last write. `rejoin` succeeds once it has that write."""
     with FreshHosts(env) as world:

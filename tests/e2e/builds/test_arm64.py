@@ -16,6 +16,7 @@ def arm64():
     return prepared("arm64") / "emulated"
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 @pytest.mark.long
 @pytest.mark.cluster(raft={"snapshot_log_size": "1MiB"})

@@ -32,6 +32,7 @@ def instrumented(env, monkeypatch, tmp_path):
     assert not reports, reports[:20000]
 
 
+@pytest.mark.elections
 def test_no_data_race(instrumented):
     """No threads race under load, through snapshots, a membership change, a new credential, a backup and reconnects."""
     settings = {"snapshot_log_size": "1MiB", "segment_size": "4MiB"}

@@ -155,7 +155,7 @@ def test_password_files_as_people_save_them(cluster):
     link = pathlib.Path(cluster.dir, "link")
     link.symlink_to(path)
     assert not app(cluster, "password", "shop", link)["changed"]
-    command = cluster.raftctl_command(*cluster.with_timeout(("app", "password", "shop", "-")))
+    command = cluster.raftctl_command("app", "password", "shop", "-")
     piped = subprocess.run(command, input=PASSWORD, capture_output=True, timeout=DEADLINE_S, check=True)
     assert piped.stdout.startswith(b"OK nothing was changed")
 

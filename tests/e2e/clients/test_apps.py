@@ -37,6 +37,7 @@ def first_reply(client, request):
         return client.receive_line()
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_an_application_outlives_its_leader_and_its_cluster(env):
     """The quota holds after a failover, after a restore, and under a leader that got the table in a snapshot."""
@@ -300,6 +301,7 @@ def test_only_the_main_socket_lists_the_applications(env):
         words_error(client.ask("apps"), "no_quorum")
 
 
+@pytest.mark.elections
 def test_applications_in_an_outage(env):
     """A bridge keeps its table without a quorum. A restarted bridge has none, and says so until a leader is back."""
     with AppCluster(env, n_members=2, bridge={"request_timeout_ms": 3000}) as cluster:
@@ -315,6 +317,7 @@ def test_applications_in_an_outage(env):
         cluster.wait("a read", lambda: cluster.ask_as("billing", "get", b"k")[0] == b"VALUE", timeout=DEADLINE_S)
 
 
+@pytest.mark.elections
 def test_only_a_leader_with_a_quorum_sends_the_applications(env):
     """A leader that is cut off may have a successor already, so its table could readmit an application that was removed."""
     with Cluster(env, n_members=2) as cluster:
@@ -417,6 +420,7 @@ def test_a_gateway_checks_its_token_without_a_quorum(env):
             assert gateway.read("a?stale").status == gateway.request("PUT", "/v1/txn?stale", [{"KV": {"Verb": "get", "Key": "a"}}]).status == status
 
 
+@pytest.mark.elections
 def test_a_stale_reply_does_not_confirm_a_token(env):
     """A member that has missed the removal admits a stale read with the dead token. The write that follows at once is still rejected."""
     # With credentials, a restarted member would serve no read before it has heard from a leader.

@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 
+import pytest
 from injection import full_frames
 import zmtp
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
@@ -51,6 +52,7 @@ def test_frames_of_members(env):
                 words_ok(client.ask("put", b"k", b"v"))
 
 
+@pytest.mark.elections
 def test_full_frames_during_a_failover(env):
     """Writes that wait for a new leader and add up to a full frame succeed, as do reads whose replies add up to one."""
     with Cluster(env, n_members=3) as cluster:

@@ -55,7 +55,7 @@ def wait_size(cluster, size):
 def test_a_cache_takes_twenty_times_its_size(env, value_size, options):
     """Four clients write at full speed. The cache stays within its bound, and the keys beside it and its held key stay."""
     size, n_writers = 2 * MIB, 4
-    with PortCluster(env, n_members=3, steady=True) as cluster:
+    with PortCluster(env, n_members=3) as cluster:
         shop = cluster.add_application("shop", "--quota", "64KiB", "--cache", "2MiB")
         others = {0: {"setting": "1"}, 2: {"session": "2"}, 10: {"page": "3"}}
         shop.write(others)
@@ -79,6 +79,7 @@ def test_a_cache_takes_twenty_times_its_size(env, value_size, options):
         env.note(f"the cache of {size} bytes had at most {peak}")
 
 
+@pytest.mark.elections
 def test_a_cache_returns_to_its_size_after_changes(env):
     """Its size is lowered, and the leader is killed at once. The writer gets no error for lack of space."""
     with PortCluster(env, n_members=3) as cluster:
@@ -201,7 +202,7 @@ def test_a_cache_full_of_held_keys_says_so(env):
 
 
 def test_the_statistics_agree_everywhere(env):
-    with PortCluster(env, n_members=3, raft=METRICS, steady=True) as cluster:
+    with PortCluster(env, n_members=3, raft=METRICS) as cluster:
         shop, mail = cluster.add_application("shop", "--cache", "128KiB"), cluster.add_application("mail")
         with shop.connect(1) as cache, shop.connect(0) as home, mail.connect(1) as other:
             write(cache, BATCH_BYTES)

@@ -30,6 +30,7 @@ def raise_level(cluster):
     cluster.wait_feature_level(7)
 
 
+@pytest.mark.elections
 @pytest.mark.parametrize("protocol, advice", [("raftctl", b"Run the command again"), ("line", b"send the request again"), ("http", b"unknown")])
 def test_a_delete_that_fails_halfway(env, protocol, advice):
     """The repeated request deletes the rest of the prefix, and no other key."""

@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 from cluster import words_error
 from kvclient import Connection
 from operating.app_port import PortCluster, ask, error_of
@@ -52,6 +53,7 @@ def test_a_full_cache_leaves_the_quota_to_the_sessions(env):
             ask(sessions, "SET", "k", "1")
 
 
+@pytest.mark.elections
 def test_a_quota_counts_the_databases_of_nested_applications(env):
     """A [socket] section limits the databases of the longer prefixes too, except for their caches, on whichever member leads."""
     sockets = {"team": {"prefix": "team/", "max": "64KiB", "path": "{dir}/team.sock"}}

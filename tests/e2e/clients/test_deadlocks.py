@@ -175,6 +175,7 @@ def test_a_client_that_pauses_gets_all_replies(env):
             client.expect_replies(ECHO_REPLY)
 
 
+@pytest.mark.faults
 def test_a_client_that_waits_for_the_cluster_stays_connected(env):
     """A client with unread replies stays connected if it cannot send only because the cluster does not answer."""
     with Site(env, request_timeout_ms=600_000) as site, site.connect() as other:

@@ -8,6 +8,7 @@ import subprocess
 import sys
 
 import manual
+import pytest
 from cluster import Cluster, Process, Skip, free_ports, wait_for, words_ok
 from deadline import DEADLINE_S
 from shown_output import expect_shown
@@ -107,6 +108,7 @@ def test_the_migration_of_the_manual(env):
         expect_shown("etcd-keys-arrived", run_example(cluster, listing))
 
 
+@pytest.mark.elections
 def test_follow_configuration(cluster):
     """follow-configuration mirrors keys to a file and runs its command after each change.
     It catches up after the bridge was down, and after the cluster was recreated."""

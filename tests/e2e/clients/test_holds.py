@@ -194,6 +194,7 @@ def test_a_host_that_dies_loses_its_keys_in_time(env):
         env.note(f"gone {gone_s:.1f} s after the host died")
 
 
+@pytest.mark.faults
 def test_a_client_is_told_before_others_can_get_its_key(env):
     """Without a quorum, the bridge notifies the client after 8 s that its key is lost, and closes the connection."""
     with Hosts(env) as hosts, hosts.here() as client:
@@ -208,6 +209,7 @@ def test_a_client_is_told_before_others_can_get_its_key(env):
             words_ok(other.ask("hold", "-w", "30s", b"k", b"other"))
 
 
+@pytest.mark.faults
 def test_a_loss_is_told_before_any_answer(env):
     """If a client loses its held key while a get is pending, it receives "ERR lost" instead of the value."""
     with Hosts(env) as hosts, hosts.here() as client, hosts.here() as neighbour, hosts.there() as other:
@@ -291,6 +293,7 @@ def test_a_stopping_bridge_leaves_its_keys_to_their_lease(env):
             assert words_ok(again.ask("hold", b"k", b"mine")) > token
 
 
+@pytest.mark.elections
 def test_a_lock_survives_a_silent_leader(env):
     """While the leader is replaced, a holder's reads of its key wait for the next renewal of the lease, and the key stays."""
     with Hosts(env) as hosts, hosts.here() as holder:
@@ -436,11 +439,13 @@ def check_log(cluster, lockers):
             wait_gone(client, name)
 
 
+@pytest.mark.elections
 def test_locks_while_leaders_die(env):
     """No lock token is issued twice while the leader is killed every two seconds."""
     lock_while_leaders_die(env, 20, 4)
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 @pytest.mark.long
 def test_a_thousand_locks_while_leaders_die(env):

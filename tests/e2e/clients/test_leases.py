@@ -204,6 +204,7 @@ def test_only_its_lease_limits_the_life_of_a_key(env):
             expect(client, "txn lease grant l 1h put -l l a 1", "OK #")
 
 
+@pytest.mark.elections
 def test_a_lease_survives_an_outage(env):
     """A lease outlives its connection, its bridge, and an outage that is longer than its TTL. Without renewals it then expires."""
     ttl_s = 10

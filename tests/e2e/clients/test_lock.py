@@ -328,6 +328,7 @@ def test_no_command_begins_after_raftctl_was_killed(env):
         assert not begun.exists()
 
 
+@pytest.mark.faults
 def test_a_command_is_ended_when_no_bridge_gives_the_key_back(env):
     """The command is terminated if the bridge restarts and reaches no quorum, because another host may soon get the lock."""
     with Locks(env, patient=False) as locks:
@@ -467,6 +468,7 @@ class Night:
         return (self.dir / name).read_text().split()
 
 
+@pytest.mark.elections
 def test_a_job_once_a_night(env):
     """The sample once-a-day completes its job exactly once, even if the leader dies, the bridge restarts or the quorum is lost."""
     with Locks(env) as locks:

@@ -90,6 +90,7 @@ def test_pipelined_mix_has_the_effects_of_its_order(env):
         check_programs(programs, replies)
 
 
+@pytest.mark.elections
 def test_order_holds_while_leaders_are_killed(env):
     """The same while leaders die: the replies are still exactly those of the program's order."""
     rng = random.Random(43)

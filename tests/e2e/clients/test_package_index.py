@@ -123,6 +123,7 @@ def check_revisions(cluster, records, revisions):
         assert revision == revisions[key], f"{key!r} was answered with {revisions[key]} and has {revision}"
 
 
+@pytest.mark.elections
 def test_index_survives_a_kill_of_the_leader_every_two_seconds(env):
     """The package index, pipelined while leaders are killed: all OK, none twice, five dumps equal to the input."""
     records = read_records(env.records)

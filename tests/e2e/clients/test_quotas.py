@@ -27,6 +27,7 @@ def fill(client, name, count=1000):
     return [tuple(client.receive()[:2]) for _ in range(count)]
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_a_quota_holds_on_whichever_member_leads(env):
     """A pipeline fills a prefix up to its quota and no further.

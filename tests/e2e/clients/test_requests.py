@@ -141,6 +141,7 @@ class Client(Worker):
         self.kinds[kind] = self.kinds.get(kind, 0) + 1
 
 
+@pytest.mark.elections
 def test_transactions_and_ranges_are_linearizable_while_members_die(env):
     """Transactions, scans, counts and TTLs on a few keys stay linearizable while members are killed and paused."""
     history = History()

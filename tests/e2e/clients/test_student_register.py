@@ -114,6 +114,7 @@ def run_clerks(cluster, module, sockets, rng):
     return done, refused
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 def test_many_clerks_while_members_die(env):
     """Seven members, clerks at random bridges, members killed: all agree, and all logs tell one story that explains the store."""

@@ -96,6 +96,7 @@ def test_an_application_watches_its_own_keys(env):
             assert watcher.texts(2) == ["PUT a 2", "DELETE a"]
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_a_watch_goes_on_over_a_new_leader(env):
     """The leader is killed: the connection stays, and no change is missing or told twice."""
@@ -111,6 +112,7 @@ def test_a_watch_goes_on_over_a_new_leader(env):
                 cluster.members[leader].start()
 
 
+@pytest.mark.faults
 def test_silence_is_no_news_without_a_majority(env):
     """While the leader has no majority a watch is not told that nothing has changed; afterwards it goes on."""
     with Cluster(env, n_members=3) as cluster, Connection(cluster.socket) as client:
@@ -411,11 +413,13 @@ def watch_while_leaders_die(env, connections, kills):
         env.note(f"{connections} connections, {kills} leaders killed in {took:.0f} s, {len(changes)} changes in the log, {told} told")
 
 
+@pytest.mark.elections
 def test_no_change_is_missed_while_leaders_die(env):
     """Connections that watch, some of which break off and come back, are told every change in the log while leaders are killed."""
     watch_while_leaders_die(env, 60, 3)
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 @pytest.mark.long
 def test_a_thousand_connections_miss_no_change(env):

@@ -118,6 +118,7 @@ def import_that_deletes(cluster, _hosts):
     raftctl(cluster, "import", "--delete", "", "--force", "--yes", str(exported))
 
 
+@pytest.mark.elections
 @pytest.mark.parametrize("trouble", [pytest.param(election, marks=pytest.mark.cluster(n_members=3)), long_outage, bridge_restart,
                                      pause_of_all_bridges, flushdb, deleted_records, import_of_old_keys, import_that_deletes])
 def test_trouble(cluster, hosts, trouble):
@@ -164,6 +165,7 @@ def test_restart_of_the_agent(cluster, hosts, end):
     switch_to(hosts, TWO)
 
 
+@pytest.mark.faults
 def test_boot_without_a_quorum(cluster, hosts):
     """A host answers from its saved copy, and without an intact one denies no service. Its switchover does not wait for its old lease."""
     token = stored(cluster)[CATALOG + b"node/host1"][1]

@@ -59,6 +59,7 @@ def test_import_of_an_edited_file(env):
         assert [words[3] for words in changes if words[0] == revision] == [b"cfg/color", b"cfg/old", b"cfg/ttl", b"cfg/gone"], changes
 
 
+@pytest.mark.faults
 def test_a_large_import_and_export(env):
     """An import that exceeds a transaction says so first and shows progress, and an export of many pages has one revision under load."""
     wanted = {b"big/%05d" % k: b"v" * 500 for k in range(9000)} | {b"big/largest": b"w" * 2**20}

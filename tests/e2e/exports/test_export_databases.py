@@ -148,6 +148,7 @@ def test_history_points_to_the_databases(cluster):
     assert f"put {FOLDER}shop/@2/a 1".encode() in ctl(cluster, "history", "-p", prefix).stdout
 
 
+@pytest.mark.elections
 @pytest.mark.cluster(n_members=3)
 def test_an_export_without_a_quorum_knows_the_caches(cluster):
     """With --id, the export and its advice work on the only member that is left."""

@@ -1,5 +1,6 @@
 """Tests that watches and `import --if-unchanged` reach as far back as `raftctl status` says."""
 
+import pytest
 from cluster import Cluster, wait_for, words_ok
 from operating.exports import NEGATIVE, ctl, load, put, snapshot, start
 from shown_output import expect_shown
@@ -79,6 +80,7 @@ def test_status_counts_the_values_that_transactions_computed(env):
         assert resumes(cluster, first)
 
 
+@pytest.mark.elections
 def test_the_history_of_watches_after_restarts(env):
     """A restarted member knows only the changes after its newest snapshot. Watches and imports then ask the members that know more."""
     with Cluster(env, n_members=3) as cluster, start(cluster):

@@ -11,6 +11,7 @@ CONNECTIONS = 4
 DEPTH = 64
 
 
+@pytest.mark.elections
 def test_all_five_killed_at_once_keep_every_acknowledged_write(env):
     """Kill all five in mid-load and restart: everything that was answered OK is there, once."""
     rounds = 3
@@ -55,6 +56,7 @@ def test_all_five_killed_at_once_keep_every_acknowledged_write(env):
     history.check(env)
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_nothing_is_lost_when_the_bridge_dies_as_well(env):
     """Members and bridge die together: what a client was told before is there afterwards."""

@@ -143,6 +143,7 @@ def have_a_bad_day(cluster, load, disk):
     return small
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 @pytest.mark.long
 def test_a_bad_day_fails_no_request(env):

@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 
+import pytest
 from cluster import Cluster, Skip, wait_for, words_ok
 
 RAFT = {"segment_size": "4MiB"}
@@ -124,21 +125,25 @@ def try_disk(env, share, *disk):
         cluster.remove()
 
 
+@pytest.mark.faults
 def test_btrfs(env):
     """A member on btrfs stops and starts on a full disk, and resumes when space is freed."""
     try_disk(env, False, "btrfs", 400)
 
 
+@pytest.mark.elections
 def test_btrfs_with_shared_blocks(env):
     """A member survives a full btrfs disk after a file system snapshot, when even overwriting needs free space."""
     try_disk(env, True, "btrfs", 400)
 
 
+@pytest.mark.elections
 def test_small_btrfs(env):
     """A member survives a full btrfs disk that mixes data and metadata, where even renames need free space."""
     try_disk(env, True, "btrfs", 200, "-M")
 
 
+@pytest.mark.elections
 def test_xfs_with_shared_blocks(env):
     """A member survives a full XFS disk after `cp --reflink` has copied its data directory."""
     try_disk(env, True, "xfs", 400, "-m", "reflink=1")

@@ -2,6 +2,7 @@
 
 import pathlib
 
+import pytest
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
 from load import Load, Worker
 from operating.membership_commands import done
@@ -50,6 +51,7 @@ def test_idle_single_member_notices(env):
         assert "no space" not in cluster.members[1].log_since_start()
 
 
+@pytest.mark.elections
 def test_log_file_of_the_leader_deleted_under_load(env):
     """A leader whose log files are deleted under load stays up and transfers the leadership. After a restart it does not trust its shorter log."""
     with Cluster(env, n_members=3, raft=SMALL_LOG) as cluster:

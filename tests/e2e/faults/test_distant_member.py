@@ -11,10 +11,10 @@ NEAR, DISTANT = (2, 3), 1  # The distant member has the lowest id, so it would c
 
 class SiteCluster(HostsCluster):
     def __init__(self, env):
-        super().__init__(env, bridge_host=NEAR[0], round_trip_ms=60, distant_host=DISTANT, steady=True)
+        super().__init__(env, bridge_host=NEAR[0], round_trip_ms=60, distant_host=DISTANT)
 
-    def raftctl_command(self, *arguments, config=None):
-        return self.inside(NEAR[0], super(HostsCluster, self).raftctl_command(*arguments, config=config))
+    def raftctl_command(self, *arguments, **options):
+        return self.inside(NEAR[0], super(HostsCluster, self).raftctl_command(*arguments, **options))
 
     def lead_and_measure(self, k):
         """Makes member k the leader, and waits until it knows how distant the farthest member is."""

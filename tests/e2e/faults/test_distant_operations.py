@@ -38,6 +38,7 @@ def test_a_rolling_restart_keeps_the_quorum(hosts):
     hosts[3].fails(repairs.NEGATIVE, "the cluster would have no quorum", "restart", "--rolling")
 
 
+@pytest.mark.elections
 def test_a_repair(hosts):
     """recover notices the distant members instead of starting a second cluster, and rejoin copies their data."""
     repairs.stop(hosts[3])

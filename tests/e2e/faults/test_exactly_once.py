@@ -48,6 +48,7 @@ class Incrementer(threading.Thread):
             self.unknown += 1
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_cas_counter_adds_up_while_leaders_are_killed(env):
     """Many connections increment counters by cas while leaders die: the sums are exactly the numbers of OKs."""

@@ -19,6 +19,7 @@ def get(cluster):
         return words_value(client.ask("get", "key"))[1]
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_newest_segment_deleted_while_stopped(env):
     """A member without its newest log file quarantines the rest and copies the data again, instead of voting with a shorter log."""
@@ -67,6 +68,7 @@ def fork_history(world):
     run_until_done(world[2], "raftctl put later 1")
 
 
+@pytest.mark.elections
 def test_disk_rolled_back(env):
     """The member with the only copy of acknowledged writes raises an alarm that survives a restart. The manual's steps bring the writes back."""
     with World(env, "segment_size = 4MiB\nelection_timeout_min_ms = 3000\nelection_timeout_max_ms = 6000\n") as world:

@@ -3,6 +3,7 @@
 import random
 import time
 
+import pytest
 from cluster import Cluster
 from history import History
 from load import Load, Worker
@@ -42,6 +43,7 @@ class Client(Worker):
         self.replies[kind] = self.replies.get(kind, 0) + 1
 
 
+@pytest.mark.elections
 def test_what_clients_see_while_members_die_and_sleep_is_linearizable(env):
     """Concurrent get, put, delete and cas on a few keys through kills, pauses and restarts: raft-linearizability agrees."""
     faults = [kill_leader, pause_leader, restart_follower, lose_majority, kill_all]

@@ -1,9 +1,11 @@
 """Tests a cluster in which one host drops large packets, as behind a tunnel with a wrong MTU."""
 
+import pytest
 from cluster import wait_for
 from namespaces.hosts import LARGE_PACKETS, HostsCluster
 
 
+@pytest.mark.elections
 def test_a_leader_that_loses_large_packets_steps_down(env):
     """The leader's heartbeats arrive, but its entries do not. It says so and steps down, writes resume, and it catches up afterwards."""
     with HostsCluster(env, n_members=3, bridge_host=4, patient=False) as cluster, cluster.connect() as client:
@@ -16,6 +18,7 @@ def test_a_leader_that_loses_large_packets_steps_down(env):
         cluster.wait_agreement()
 
 
+@pytest.mark.faults
 def test_a_leader_that_receives_no_large_packets_hands_over(env):
     """The leader can replicate, but the large writes of a bridge reach only the other members. One of them takes over.
     The leader stays if the fault is on the bridge's own host."""

@@ -16,6 +16,7 @@ def ask_until_timeout(client, *words):
     return reply
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_lost_majority_is_said_exactly(env):
     """Three of five dead: no_quorum for what never started, unknown for what may commit, get -s works, all resumes."""
@@ -48,6 +49,7 @@ def test_lost_majority_is_said_exactly(env):
         cluster.wait_agreement()
 
 
+@pytest.mark.elections
 def test_no_timer_delays_the_return_of_a_quorum(env):
     """With timeouts of minutes, a stale read needs no quorum, and writes resume as soon as a quorum is back."""
     with Cluster(env, n_members=3, bridge={"request_timeout_ms": 300000}) as cluster, cluster.connect() as client:
@@ -78,6 +80,7 @@ def retry_put(client, key, value):
     return 0
 
 
+@pytest.mark.faults
 def test_unknown_write_is_applied_once_after_the_members_come_back(env):
     """A write in the leader's log only is answered unknown, and is there exactly once when the followers continue."""
     with Cluster(env, n_members=3, bridge={"request_timeout_ms": TIMEOUT_MS}) as cluster, cluster.connect() as client:
@@ -96,6 +99,7 @@ def test_unknown_write_is_applied_once_after_the_members_come_back(env):
         cluster.wait_agreement()
 
 
+@pytest.mark.elections
 def test_all_members_dead_and_back(env):
     """With no member at all the bridge answers in time, and works again by itself."""
     with Cluster(env, n_members=3, bridge={"request_timeout_ms": TIMEOUT_MS}) as cluster, cluster.connect() as client:

@@ -69,6 +69,7 @@ class Site:
         return [key for (key, expected), reply in zip(self.acknowledged.items(), replies) if reply != expected]
 
 
+@pytest.mark.elections
 def test_every_acknowledged_write_survives(env, kind):
     """All members lose power together, or one does. Each write keeps its value and revision, and no member takes a cut for corruption."""
     with contextlib.ExitStack() as stack:
@@ -87,6 +88,7 @@ def test_every_acknowledged_write_survives(env, kind):
         env.note(f"{len(site.acknowledged)} writes, {ROUNDS} power cuts")
 
 
+@pytest.mark.elections
 def test_writes_are_lost_without_syncs(env, kind):
     """This shows that the other test can fail. The members run with a library that leaves out their syncs."""
     with contextlib.ExitStack() as stack:

@@ -12,7 +12,7 @@ from load import Counting
 def test_stop_of_the_leader_hands_over(env):
     """SIGTERM of the leader under load: exit status 0, a leadership transfer, no failed request."""
     # A transfer that waited for the election timeout of a steady cluster would fail the requests of the load.
-    with Cluster(env, steady=True) as cluster:
+    with Cluster(env) as cluster:
         longest = stop = 0.0
         with Counting(cluster.socket) as load:
             for _ in range(3):
@@ -28,6 +28,7 @@ def test_stop_of_the_leader_hands_over(env):
         env.note(f"longest request {longest * 1000:.0f} ms, the stop took {stop * 1000:.0f} ms at most")
 
 
+@pytest.mark.elections
 def test_kill_of_the_leader_is_a_pause(env):
     """SIGKILL of the leader under load: a pause within the request timeout, so no failed request."""
     with Cluster(env, patient=False) as cluster, Counting(cluster.socket) as load:
@@ -59,6 +60,7 @@ def test_rolling_restart_fails_no_request(env):
         env.note(f"{load.requests()} requests, the longest {load.longest() * 1000:.0f} ms")
 
 
+@pytest.mark.elections
 def test_members_killed_one_after_another_for_a_while(env):
     """Members die with SIGKILL in turn, one at a time, as fast as they come back: no failed request."""
     with Cluster(env) as cluster:

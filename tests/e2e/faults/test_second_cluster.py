@@ -5,6 +5,7 @@ import pathlib
 import shutil
 
 import manual
+import pytest
 from cluster import Cluster, Process, member_ready, wait_for, words_ok
 from operating.membership_commands import done
 from shown_output import expect_shown
@@ -75,16 +76,19 @@ def restore_drill(env, moved):
         wait_for(lambda: all(b"paid" in cluster.raftctl("dump", "--id", k).stdout for k in (2, 3)), "the data of the restarted members")
 
 
+@pytest.mark.elections
 def test_restore_drill_on_a_spare_host(env):
     """The drill has the cluster's name and keys, and another address."""
     restore_drill(env, moved=[1])
 
 
+@pytest.mark.elections
 def test_restore_drill_in_the_place_of_a_stopped_member(env):
     """The drill replies to members and bridges at the address of member 1."""
     restore_drill(env, moved=[])
 
 
+@pytest.mark.elections
 def test_cloned_hosts_form_a_cluster_of_their_own(env):
     """The clones have new addresses, and copies of all directories. Their bridge never reaches the original, even before they start."""
     with Cluster(env, n_members=3, bridge={"request_timeout_ms": 3000}) as cluster:
@@ -118,6 +122,7 @@ def test_cloned_hosts_form_a_cluster_of_their_own(env):
         assert "tcp://" in listed and not any(f"{peer} " in listed for peer, _client in cluster.endpoints.values()), listed
 
 
+@pytest.mark.elections
 def test_fence_and_bridge_outlast_restarts_until_they_are_undone(env):
     """After a recovery neither the old members nor the bridge serve the old data again, until the operator deletes their files."""
     with Cluster(env, n_members=3, bridge={"request_timeout_ms": 1000}) as cluster:

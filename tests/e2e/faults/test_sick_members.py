@@ -18,6 +18,7 @@ def metric(cluster, k, name):
     return Metrics(f"{cluster.dir}/{k}.metrics").value(name)
 
 
+@pytest.mark.elections
 def test_a_follower_with_a_full_disk_gets_only_probes(env):
     """Its link is slow, so copies of the entries that it drops would pile up in the leader's memory, and delay it when it has space again."""
     cluster = HostsCluster(env, raft={**METRICS, "segment_size": "4MiB"})
@@ -61,6 +62,7 @@ def restart(cluster, k):
     wait_for(lambda: "follows member" in cluster.members[k].log_since_start(), "the member to hear its leader")
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 def test_a_member_that_replays_its_log_leaves_the_leadership_to_another(env):
     """The leader is stopped or killed just after a follower's restart. A transfer to such a follower waits for it.

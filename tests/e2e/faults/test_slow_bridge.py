@@ -4,6 +4,7 @@ import contextlib
 import json
 import threading
 
+import pytest
 from cluster import wait_for, words_error, words_ok, words_value
 from namespaces.hosts import HostsCluster
 from scrape import Metrics
@@ -66,6 +67,7 @@ def test_small_requests_pass_large_reads_at_10_mbit(env):
                 reader.join()
 
 
+@pytest.mark.faults
 def test_a_stuck_bridge_says_so(env):
     """If the link drops large packets, the bridge's log, metrics and health name the problem, although the member is ready."""
     with RemoteBridge(env, bridge={"request_timeout_ms": 500, "metrics_listen": "{dir}/bridge.metrics"}) as cluster, cluster.connect() as client:

@@ -5,6 +5,7 @@ import socket
 import struct
 import time
 
+import pytest
 import zmtp
 from cluster import wait_for
 from namespaces.hosts import CLIENT_PORT, PEER_PORT, Capture, HostsCluster
@@ -61,6 +62,7 @@ def request(cluster, kind, body=b""):
     return zmtp.client_frame(zmtp.load_xxh3(), cluster.name, [(1, kind, body)])
 
 
+@pytest.mark.faults
 def test_a_bridge_reconnects_to_a_distant_member(env):
     """After the member's restart, the bridge completes a handshake that takes longer than the timer which revives dead connections."""
     with DistantCluster(env) as cluster:
@@ -87,6 +89,7 @@ def test_a_bridge_connects_through_a_full_queue(env):
         wait_for(lambda: "member 1 is the leader" in cluster.bridge.log_since_start(), "the bridge to hear the leader", interval=0.1)
 
 
+@pytest.mark.faults
 def test_an_idle_connection_survives_two_lost_probes(env):
     """The member's first two keepalive probes are lost. It sends a third instead of resetting the connection."""
     with DistantCluster(env) as cluster, cluster.dial(1) as connection:

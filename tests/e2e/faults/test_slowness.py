@@ -3,6 +3,7 @@
 import socket
 import time
 
+import pytest
 from cluster import wait_for, words_ok
 from deadline import DEADLINE_S
 from namespaces.hosts import HostsCluster
@@ -22,6 +23,7 @@ def settle(cluster):
     return cluster.wait_leader()
 
 
+@pytest.mark.elections
 def test_short_pauses_cause_no_election(cluster, client):
     """A leader that is paused for half a second keeps its term. After a long pause, its log and health name the cause."""
     leader = settle(cluster)
@@ -40,6 +42,7 @@ def test_short_pauses_cause_no_election(cluster, client):
     assert cluster.members[leader].log_since_start().count("this member did not run for") == 1
 
 
+@pytest.mark.elections
 def test_a_leader_with_the_only_slow_disk_hands_over(env):
     """If the followers' disks are fast, a leader whose sync takes longer than the election timeout is replaced."""
     with SlowDisks(env) as cluster, cluster.connect() as client:
@@ -63,6 +66,7 @@ def test_redis_clients_can_wait_for_slow_disks(env):
         cluster.set_sync_ms(0)
 
 
+@pytest.mark.elections
 def test_syncs_of_three_seconds_on_all_members(env):
     """With slow disks, the leader stays, writes succeed, and a killed leader is replaced. Status, health and one log line name the cause."""
     with SlowDisks(env) as cluster, cluster.connect() as client:
@@ -84,6 +88,7 @@ def test_syncs_of_three_seconds_on_all_members(env):
         cluster.set_sync_ms(0)
 
 
+@pytest.mark.elections
 def test_a_large_value_on_links_of_2_mbit(env):
     """A value of 1 MB causes no election, and crosses each link once. The leader's log names the links as the cause of the delay."""
     with HostsCluster(env, round_trip_ms=1) as cluster, cluster.connect() as client:
@@ -135,6 +140,7 @@ def check_catching_up(env, cluster, client, leader, late):
     assert share < 1.2
 
 
+@pytest.mark.elections
 def test_a_snapshot_on_links_of_2_mbit(env):
     """A snapshot causes no election, although it fills the link that carries the leader's heartbeats to both followers."""
     with HostsCluster(env, round_trip_ms=1, raft={"snapshot_log_size": "64KiB"}) as cluster, cluster.connect() as client:
@@ -155,6 +161,7 @@ def test_a_snapshot_on_a_link_of_1_mbit(env):
         check_catching_up(env, cluster, client, leader, late)
 
 
+@pytest.mark.elections
 def test_a_round_trip_of_600_ms(env):
     """Members that are 600 ms apart bootstrap a cluster, commit writes, and replace a killed leader."""
     with HostsCluster(env, round_trip_ms=600) as cluster, cluster.connect() as client:

@@ -53,11 +53,13 @@ def leased_reads(cluster):
     return sum(member.get("leased_reads", 0) for member in cluster.status()["members"])
 
 
+@pytest.mark.elections
 def test_paused_leader_never_serves_a_stale_read(env):
     """SIGSTOP the leader, write through the next one, SIGCONT: no read returns less than was acknowledged."""
     pause_leaders(env, "index")
 
 
+@pytest.mark.elections
 def test_paused_leader_with_a_lease_never_serves_a_stale_read(env):
     """The same with read_mode = lease: a leader that was stopped finds its lease over."""
     pause_leaders(env, "lease")
@@ -104,6 +106,7 @@ def pause_leaders(env, read_mode):
     history.check(env)
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_request_that_waited_in_a_paused_leader_is_not_answered_from_its_memory(env):
     """A read that sits in a paused leader's socket while the next one writes is not answered with the old value."""
@@ -129,6 +132,7 @@ def test_request_that_waited_in_a_paused_leader_is_not_answered_from_its_memory(
                 assert reply[:2] == [b"ERR", b"no_quorum"] or reply[2] == b"new", f"stale: {reply!r}"
 
 
+@pytest.mark.elections
 def test_member_that_lost_its_data_answers_nothing(env):
     """Members 1 and 2 of three, without a leader, and the directory of member 1 is empty: only member 2 knows what was written."""
     # With keys, member 2 would serve no reads either, because it has heard no leader since its start.

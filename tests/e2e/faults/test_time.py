@@ -69,6 +69,7 @@ def test_one_wrong_clock_moves_nothing_and_is_named(env):
         assert abs(Metrics(f"{cluster.dir}/metrics-2").value("raftkv_clock_ahead_seconds") + HOUR_S) < 5
 
 
+@pytest.mark.elections
 def test_a_hang_and_a_later_restart_shorten_no_lock(cluster, client):
     """The followers hang while the leader dies, and then read its last appends late. A restart of all members still ends no lock early."""
     ttl_s = 4

@@ -206,6 +206,7 @@ def test_restarts(cluster):
     assert ids(get(gateway, path)) == ["up"] and get(gateway, "agent/checks").json() == checks
 
 
+@pytest.mark.faults
 @pytest.mark.cluster(n_members=1, patient=False)
 def test_outages(cluster, agent, gateway):
     """Without a quorum, reads and registrations go on. Without a copy or an agent, the reply is an error, and never an empty list."""

@@ -11,6 +11,7 @@ from gateway import ENCODINGS, Gateway, operation, value_of
 from injection.interceptor import COMMIT, Interceptor
 
 
+@pytest.mark.elections
 @pytest.mark.parametrize(**ENCODINGS)
 def test_http_lock_has_one_holder(env, raft):
     """Clients of two gateways on two bridges increment a counter under a lock, while the leader is killed. No increment is lost."""
@@ -79,6 +80,7 @@ def test_http_reads_are_of_one_moment(env):
         assert {key for key, _ in seen} >= {"q/a", "q/z"}
 
 
+@pytest.mark.elections
 def test_http_blocking_queries_survive_faults(cluster, client):
     """Blocking queries see a deletion that happens after the leader was killed, or while their bridge is down."""
     bridge, path = cluster.add_bridge("other")
@@ -182,6 +184,7 @@ def test_http_advice_suits_its_clients(cluster, client):
         assert reply.status == 500 and reply.body.endswith(b"(%s)\n" % code) and b"raftctl" not in reply.body, reply
 
 
+@pytest.mark.elections
 def test_http_unknown_outcomes(env):
     """A write that was executed but not acknowledged is reported as unknown. One that was never sent is reported as not executed."""
     with Cluster(env, n_members=3, bridge={"request_timeout_ms": 1500}) as cluster:

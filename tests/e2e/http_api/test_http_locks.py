@@ -103,6 +103,7 @@ def test_http_lock_delay_follows_only_the_end_of_a_holder(client, gateway):
     assert reserved_keys(client) == ["last/kept", f"session/{second}"]
 
 
+@pytest.mark.elections
 def test_http_sessions_survive_an_outage(env):
     """An outage that is longer than a session and a lock-delay ends neither. Both run out afterwards. Stale reads show the holder."""
     seconds = 12

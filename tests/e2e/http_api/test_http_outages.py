@@ -17,6 +17,7 @@ def park(http, *paths):
     return waiting
 
 
+@pytest.mark.elections
 @pytest.mark.cluster(patient=False)
 def test_http_holder_is_told_of_an_outage(cluster):
     """An election fails no blocking query. With a bridge that is gone or hangs, all waiting requests fail before the lock is lost."""
@@ -49,6 +50,7 @@ def test_http_holder_is_told_of_an_outage(cluster):
     assert healthy.put("other") and undisturbed.reply().status == 200
 
 
+@pytest.mark.faults
 def test_http_honours_a_long_request_timeout(env):
     """While the cluster is slow, only the requests that guard a lock fail before request_timeout_ms is over."""
     with Cluster(env, n_members=1, bridge={"request_timeout_ms": 80000}) as cluster:
@@ -68,6 +70,7 @@ def test_http_honours_a_long_request_timeout(env):
         assert [pending.reply().status for pending in patient] == [200] * len(patient)
 
 
+@pytest.mark.faults
 def test_http_put_to_a_silent_cluster_is_not_executed(env):
     """A plain put is not left in doubt if no quorum has replied for a second, although the bridge still knows a leader."""
     with Cluster(env, n_members=1, bridge={"request_timeout_ms": 1500}) as cluster:
@@ -81,6 +84,7 @@ def test_http_put_to_a_silent_cluster_is_not_executed(env):
         wait_for(lambda: http.read("key?raw").body == b"old", "the old value")
 
 
+@pytest.mark.faults
 @pytest.mark.parametrize(**ENCODINGS)
 def test_http_without_a_quorum(env, raft):
     """Blocking queries fail without a quorum. Stale reads succeed, say that they are stale, and can wait for the next change."""

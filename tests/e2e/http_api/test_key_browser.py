@@ -168,6 +168,7 @@ def test_line_ends_and_differences(env, page):
         })""") == []
 
 
+@pytest.mark.elections
 @pytest.mark.cluster(patient=False)
 def test_outages(cluster, page):
     """The page follows a key across a killed leader, says when the quorum or the gateway is gone, and keeps the typed text."""
@@ -349,6 +350,7 @@ def test_proxy_with_a_login(gateway, page):
         proxy.shutdown()
 
 
+@pytest.mark.faults
 @pytest.mark.cluster(n_members=1, patient=False)
 def test_services_and_hosts(cluster, agent, page):
     """Both views follow the catalog, put failing instances first with their reason, show markup as text, and say when they are outdated."""

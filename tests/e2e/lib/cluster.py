@@ -24,6 +24,7 @@ import access_keys
 import curve
 import zmtp
 from deadline import DEADLINE_S
+from environment import Env, is_failure
 from kvclient import Connection
 
 # A busy machine must not make a request time out. This timeout ends before the deadline of a test, so that a failure shows the product's error.
@@ -31,7 +32,8 @@ GENEROUS_TIMEOUT_MS = 60000
 BRIDGE_TIMEOUTS = ("request_timeout_ms", "redis_timeout_ms")
 # The harness adds no --timeout to a raftctl command with one of these words. These commands give the option another meaning.
 OWN_TIMEOUT = {"--timeout", "connect", "lock", "restart"}
-STEADY_ELECTION_TIMEOUTS = {"election_timeout_min_ms": 300000, "election_timeout_max_ms": 600000}
+# These raftctl commands need replies only from the leader, so a minority of stopped or paused members does not make them wait.
+LEADER_COMMANDS = {"get", "inspect", "scan", "range", "count", "watch", "put", "expire", "ttl", "delete", "txn", "locks", "lease", "export", "import"}
 REST_MIN_S, REST_MAX_S = 0.01, 0.1
 # Below the range from which the kernel takes the ports of outgoing connections, or a member that is down for a moment
 # could find its port taken by a neighbour, even by a connection that reached itself.
@@ -138,6 +140,9 @@ class Process:
     def running(self):
         return self.process is not None and self.process.poll() is None
 
+    def replies(self):
+        return self.running() and not self.paused
+
     def start(self, wait=True):
         assert not self.running(), f"{self.name} runs already"
         with open(self.log_path, "ab") as log:
@@ -185,10 +190,16 @@ class Process:
         self.signal(signal.SIGCONT)
         self.paused = False
 
+    def terminate(self):
+        self.signal(signal.SIGTERM)
+
+    def terminate_at_once(self):
+        self.terminate()
+
     def stop(self):
         """The clean stop: SIGTERM, and exit status 0. Returns the seconds that it took."""
         began = time.monotonic()
-        self.signal(signal.SIGTERM)
+        self.terminate()
         code = self.process.wait(DEADLINE_S)
         assert code == 0, f"{self.name} ended with {code} on SIGTERM"
         self.process = None
@@ -202,6 +213,34 @@ class Process:
 
     def rss(self):
         return process_field(self.pid, "VmRSS")
+
+
+class Member(Process):
+    """A raftd. It rejects the faults that its launcher's test has not declared."""
+
+    def __init__(self, launcher, name, command):
+        super().__init__(name, list(map(str, command)), launcher.log_path(name), member_ready)
+        self.launcher = launcher
+
+    def signal(self, number):
+        if number == signal.SIGKILL:
+            has_peers = any(member.running() for member in self.launcher.current_members() if member is not self)
+            self.launcher.env.check_kill(self.name, self.log_since_start(), has_peers)
+        elif number == signal.SIGSTOP:
+            self.launcher.env.check_fault(f"pause {self.name}")
+        super().signal(number)
+
+    def terminate(self):
+        """The leader of a steady cluster would wait long for a successor that no quorum can elect."""
+        if self.launcher.env.elections or self.launcher.has_quorum():
+            super().terminate()
+        else:
+            self.terminate_at_once()
+
+    def terminate_at_once(self):
+        """A second signal ends a leader's wait for a successor. The member is stopped meanwhile, so that it cannot begin to exit between them."""
+        for number in (signal.SIGSTOP, signal.SIGTERM, signal.SIGINT, signal.SIGCONT):
+            super().signal(number)
 
 
 def member_ready(process):
@@ -224,20 +263,32 @@ def bridge_serves(path):
 class Launcher:
     """Starts, supervises and ends the programs of a test, a soak or a benchmark, and keeps their logs in one directory.
 
-    A `wrapper` is a command prefix, for example one that enters a host."""
+    A `wrapper` is a command prefix, for example one that enters a host. Without an `env`, every fault is allowed."""
 
-    def __init__(self, programs, directory):
+    def __init__(self, programs, directory, env=None):
         self.bin, self.dir = programs, directory
+        self.env = env or Env(programs, elections=True)
         self.processes = []
 
     def program(self, name):
         return os.path.join(self.bin, name)
 
+    def log_path(self, name):
+        return f"{self.dir}/{name.replace(' ', '-')}.log"
+
     def make_process(self, name, command, ready):
-        return Process(name, list(map(str, command)), f"{self.dir}/{name.replace(' ', '-')}.log", ready)
+        return Process(name, list(map(str, command)), self.log_path(name), ready)
 
     def member_process(self, name, config, k, wrapper=()):
-        return self.make_process(name, [*wrapper, self.program("raftd"), "--config", config, "--id", k], member_ready)
+        return Member(self, name, [*wrapper, self.program("raftd"), "--config", config, "--id", k])
+
+    def current_members(self):
+        """Returns the members that have been started at least once."""
+        return [process for process in self.processes if isinstance(process, Member) and os.path.exists(process.log_path)]
+
+    def has_quorum(self):
+        members = self.current_members()
+        return 2 * sum(member.replies() for member in members) > len(members)
 
     def bridge_process(self, name, config, path, wrapper=()):
         command = [*wrapper, self.program("raft-bridge"), "--config", config, "--socket", path]
@@ -271,7 +322,7 @@ class Launcher:
             if process.paused:
                 process.resume()
         for process in reversed(running):
-            process.signal(signal.SIGTERM)
+            process.terminate_at_once()
         for process in running:
             code = process.process.wait(DEADLINE_S)
             assert code == 0, f"{process.name} ended with {code} on SIGTERM"
@@ -300,18 +351,18 @@ class Cluster(Launcher):
 
     By default it has the shipped configuration: access keys, TCP, and default settings, except for generous timeouts.
     If `patient` is false, the bridges and raftctl have the product's timeouts. If `bridge` sets one of its two timeouts, the other one
-    has the product's default. With `steady`, no election timeout ends during the test, so a busy machine cannot change the leader."""
+    has the product's default. The cluster is steady unless `env` asks for elections: a busy machine cannot change its leader."""
 
     def __init__(self, env, n_members=5, raft=None, bridge=None, name="e2e", endpoints="tcp", sanitized=False, sockets=None, keys=True,
-                 directory=None, patient=True, steady=False):
-        super().__init__(env.san_bin if sanitized else env.bin, directory or tempfile.mkdtemp(prefix="raft-e2e-"))
-        self.env = env
+                 directory=None, patient=True):
+        super().__init__(env.san_bin if sanitized else env.bin, directory or tempfile.mkdtemp(prefix="raft-e2e-"), env)
         self.name = name
-        self.patient, self.steady = patient, steady
+        self.patient = patient
+        self.has_failed = False
         self.ids = list(range(1, n_members + 1))
         self.config = os.path.join(self.dir, "raft.conf")
         self.socket = os.path.join(self.dir, "kv.sock")
-        self.settings = {"raft": (STEADY_ELECTION_TIMEOUTS if steady else {}) | (raft or {}), "bridge": dict(bridge or {})}
+        self.settings = {"raft": dict(raft or {}), "bridge": dict(bridge or {})}
         if patient and self.settings["bridge"].keys().isdisjoint(BRIDGE_TIMEOUTS):
             self.settings["bridge"] |= dict.fromkeys(BRIDGE_TIMEOUTS, GENEROUS_TIMEOUT_MS)
         self.sockets = {name: dict(settings) for name, settings in (sockets or {}).items()}
@@ -337,7 +388,7 @@ class Cluster(Launcher):
             peer, client = self.endpoints[k]
             lines += [f"[member {k}]", f"peer = {peer}", f"client = {client}"]
         lines += ["[raft]", f"data_root = {self.dir}/data"]
-        lines += [self.setting(key, value) for key, value in self.settings["raft"].items()]
+        lines += [self.setting(key, value) for key, value in (self.env.timing() | self.settings["raft"]).items()]
         lines += ["[bridge]", f"socket = {self.socket}"]
         lines += [self.setting(key, value) for key, value in self.settings["bridge"].items()]
         for name, settings in self.sockets.items():
@@ -356,6 +407,9 @@ class Cluster(Launcher):
     def make_member(self, k):
         os.makedirs(self.data(k))
         return self.member_process(f"member {k}", self.config, k)
+
+    def current_members(self):
+        return [self.members[k] for k in self.ids]
 
     def make_bridge(self, name, config, path):
         return self.bridge_process(name, config, path)
@@ -403,21 +457,21 @@ class Cluster(Launcher):
     def __enter__(self):
         try:
             self.start()
-        except BaseException:
-            self.abandon()
+        except BaseException as error:
+            self.abandon(error)
             raise
         return self
 
-    def __exit__(self, kind, _error, _trace):
+    def __exit__(self, kind, error, _trace):
         if kind is None:
             try:
                 self.finish()
-            except BaseException:
-                self.abandon()
+            except BaseException as late_error:
+                self.abandon(late_error)
                 raise
             self.remove()
         else:
-            self.abandon()
+            self.abandon(error)
 
     def start(self):
         for member in self.members.values():
@@ -431,51 +485,51 @@ class Cluster(Launcher):
         if "voters" in self.status(patient=False):
             self.wait_voters(self.ids)
 
-    def finish(self):
-        """The leader of a steady cluster is killed last. If it stopped with its followers, it would wait minutes for a successor."""
-        if self.steady:
-            self.check_running()
-            leader = self.members[self.wait_leader()]
-            for process in reversed(self.processes):
-                if process is not leader and process.running():
-                    process.resume()
-                    process.stop()
-            leader.kill()
-        super().finish()
-
-    def abandon(self):
-        """Ends whatever is left, and keeps the tails of the logs for the report."""
+    def abandon(self, error):
+        """Ends whatever is left, and keeps the directory and the tails of the logs for the report."""
         self.kill_all()
         self.env.logs.append(self.log_tails())
+        self.has_failed = is_failure(error)
         self.remove()
 
     def remove(self):
-        if self.env.keep:
-            self.env.note(f"kept {self.dir}")
-        else:
-            shutil.rmtree(self.dir, ignore_errors=True)
+        self.env.dispose(self.dir, self.has_failed)
 
     # Looking
 
-    def raftctl_command(self, *arguments, config=None):
+    def raftctl_command(self, *arguments, config=None, patient=True):
+        """Returns a command line. It has the product's timeouts if `patient` is false, or if `config` may name other members."""
+        arguments = self.with_timeout(arguments) if patient and config is None else arguments
         return [self.program("raftctl"), "--config", config or self.config, *map(str, arguments)]
+
+    def replies_to(self, arguments):
+        """Returns whether all processes run that this raftctl command would wait for."""
+        words = [str(word) for word in arguments]
+        if any(process.paused for process in self.processes if not isinstance(process, Member)):
+            return False
+        if "--id" in words[:-1]:
+            named = next((member for k, member in self.members.items() if str(k) == words[words.index("--id") + 1]), None)
+            if named is not None and named.replies():
+                return True
+        if words and words[0] in LEADER_COMMANDS and "--id" not in words:
+            return self.has_quorum()
+        return all(member.replies() for member in self.members.values())
 
     def with_timeout(self, arguments):
         """Adds a generous --timeout to the arguments of raftctl, unless raftctl would spend it waiting for a stopped or paused process."""
-        all_reply = all(member.running() for member in self.members.values()) and not any(process.paused for process in self.processes)
-        if self.patient and all_reply and OWN_TIMEOUT.isdisjoint(arguments):
+        if self.patient and OWN_TIMEOUT.isdisjoint(arguments) and self.replies_to(arguments):
             return ("--timeout", GENEROUS_TIMEOUT_MS, *arguments)
         return arguments
 
     def raftctl(self, *arguments, config=None, timeout=DEADLINE_S, patient=True):
-        """Runs raftctl. It has the product's timeouts if `patient` is false, or if `config` may name other members."""
-        command = self.raftctl_command(*(self.with_timeout(arguments) if patient and config is None else arguments), config=config)
+        command = self.raftctl_command(*arguments, config=config, patient=patient)
         return subprocess.run(command, capture_output=True, timeout=timeout, check=False)
 
     def status(self, patient=True):
         """Returns the decoded JSON of `raftctl status`, once every running member that is not paused has replied.
 
-        A test in which such a member is cut off passes patient=False, and gets the first status."""
+        A test in which such a member is cut off passes patient=False, and gets the first status. The alarm slow_cpu is left out,
+        because any stall of the machine raises it."""
 
         def ask():
             result = self.raftctl("status", "--json", patient=patient)
@@ -483,8 +537,11 @@ class Cluster(Launcher):
                 status = json.loads(result.stdout)
             except ValueError as error:
                 raise AssertionError(f"raftctl status --json: {result}") from error
+            for member in status["members"]:
+                if "slow_cpu" in member.get("alarms", ()):
+                    member["alarms"].remove("slow_cpu")
             silent = (self.members.get(member["id"]) for member in status["members"] if not member["reachable"])
-            return None if patient and any(member and member.running() and not member.paused for member in silent) else status
+            return None if patient and any(member and member.replies() for member in silent) else status
 
         return wait_for(ask, "all running members to report their status")
 
@@ -534,6 +591,39 @@ class Cluster(Launcher):
             return leader if leader != other_than else None
 
         return wait_for(found, f"a leader{f' other than {other_than}' if other_than else ''}")
+
+    def wait_followed_leader(self):
+        """Returns the id of the leader, once every member that runs and is not paused follows it in its term."""
+
+        def followed():
+            members = [member for member in self.status()["members"] if member["reachable"]]
+            leaders = [member["id"] for member in members if member["role"] == "leader"]
+            return leaders[0] if leaders and len({(member["follows"], member["term"]) for member in members}) == 1 else None
+
+        return wait_for(followed, "a leader that all running members follow")
+
+    def isolate_leader(self, n_paused=None):
+        """Pauses all followers, or this many. Returns the leader and the paused members, once it is confirmed that the leader has survived.
+
+        If the leadership has moved before the pause, they are resumed, and the attempt is repeated."""
+
+        def isolated():
+            leader = self.wait_followed_leader()
+            paused = self.followers(leader)[:n_paused]
+            for k in paused:
+                self.members[k].pause()
+            if self.role(leader) == "leader":
+                return leader, paused
+            for k in paused:
+                self.members[k].resume()
+            return None
+
+        return wait_for(isolated, "the leader to be the member that survives")
+
+    def role(self, k):
+        """Returns the role that member k reports, or None if it does not reply. No other member is waited for."""
+        result = self.raftctl("--timeout", 500, "--id", k, "status", "--json")
+        return next((member.get("role") for member in json.loads(result.stdout or "{}").get("members", ()) if member["id"] == k), None)
 
     def make_leader(self, k):
         """Transfers the leadership to member k, unless it has it already."""

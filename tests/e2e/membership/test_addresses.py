@@ -2,6 +2,7 @@
 
 import sys
 
+import pytest
 from cluster import Process, wait_for, words_ok
 from namespaces.hosts import CLIENT_PORT, PEER_PORT, HostsCluster
 
@@ -95,6 +96,7 @@ def test_all_hosts_get_new_addresses(env):
                  "the log to have the new addresses")
 
 
+@pytest.mark.faults
 def test_members_that_swap_addresses(env):
     """Two members restart with each other's IP addresses, and the third learns that late. It has reached the wrong peers by then."""
     with HostsCluster(env) as cluster:

@@ -3,6 +3,7 @@
 import pathlib
 import shutil
 
+import pytest
 from cluster import Skip, wait_for, words_ok
 from namespaces.hosts import CLIENT_PORT, PEER_PORT, HostsCluster
 
@@ -29,6 +30,7 @@ class BehindNat(HostsCluster):
         self.on(k, f"nft 'table ip nat {{ chain output {{ type nat hook output priority -100; {rules}}}; }}'")
 
 
+@pytest.mark.elections
 def test_members_behind_nat(env):
     """With `listen`, members bind a local address and are known by another. Without it, the log names the setting."""
     if not shutil.which("nft"):

@@ -4,6 +4,7 @@ import re
 import shutil
 
 import manual
+import pytest
 from cluster import wait_for
 from namespaces.terminal import terminal
 from namespaces.fresh_hosts import FreshHosts
@@ -51,6 +52,7 @@ def listen_lines(host):
     return re.findall(r"(?m)^\[member (\d+)\]\nlisten = (.*)$", host.path("/etc/raft/raft.conf").read_text(encoding="utf-8"))
 
 
+@pytest.mark.elections
 def test_the_steps_for_hosts_behind_nat(env):
     """init --start and join accept a public address that leads back to their host, and no other. A repeated init creates no second cluster."""
     need_programs("nft")

@@ -22,6 +22,7 @@ def empty(directory):
     directory.mkdir()
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_three_hosts_and_a_client_host(env):
     """The second member stays a learner until the third has joined. Tokens come from a pipe or a file, and every command can be repeated."""
@@ -75,6 +76,7 @@ def test_setup_without_root(env):
                 assert "as root" in result.stderr and "--force" not in result.stderr, result
 
 
+@pytest.mark.elections
 def test_an_emptied_first_host_creates_no_cluster(env):
     """The first host's raft.conf may name only itself. With an empty directory its member waits, and init --start creates nothing either."""
     with FreshHosts(env) as hosts:
@@ -148,6 +150,7 @@ def test_a_silent_learner_gets_no_vote(env):
         assert first.roles() == THREE_VOTERS
 
 
+@pytest.mark.elections
 def test_closed_ports(env):
     """A closed client port leaves the token unused, and a closed peer port leaves a learner. The message names the port, and a repetition works."""
     with FreshHosts(env) as hosts:
@@ -168,6 +171,7 @@ def test_closed_ports(env):
         assert "has the data" in new.expect("join", token)
 
 
+@pytest.mark.elections
 def test_a_reinstalled_first_host_creates_no_cluster(env):
     """init --start fails while the old members connect. If it is overridden, the second cluster has an alarm, and its host can still rejoin."""
     with FreshHosts(env) as hosts:
@@ -204,6 +208,7 @@ def test_the_advice_after_a_cluster_was_created_by_mistake(env):
         assert new.ask("get", "cluster")[2] == b"real" and new.enabled_members() == ["raft@2.service"]
 
 
+@pytest.mark.elections
 def test_a_host_that_is_in_use(env):
     """join replaces another cluster's files only with --force, keeps the host's own settings, and never starts a member on old data."""
     with FreshHosts(env) as hosts:
@@ -228,6 +233,7 @@ def test_a_host_that_is_in_use(env):
         assert "undo" not in new.expect("join", first.invite()["token"]) and "disable raft@2" in new.log("systemctl")
 
 
+@pytest.mark.faults
 def test_replace_at_the_same_address(env):
     """invite --replace removes a dead member and revokes all keys of its host. The reinstalled host takes the same address and ports."""
     with FreshHosts(env) as hosts:
@@ -280,6 +286,7 @@ def run_until(command, directories, condition):
             process.wait()
 
 
+@pytest.mark.elections
 def test_the_leader_fails_after_the_trade(env):
     """The leader is killed as soon as it has admitted the new host. The same run of join goes on with the next leader."""
     with FreshHosts(env) as hosts:
@@ -293,6 +300,7 @@ def test_the_leader_fails_after_the_trade(env):
         assert join.returncode == 0
 
 
+@pytest.mark.faults
 def test_killed_at_every_stage(env):
     """The third host's join is killed after each change to its files or to the cluster, also before the reply to its trade has arrived.
     The cluster keeps its quorum while that host is down, and the last repetition finishes with one set of keys."""

@@ -63,6 +63,7 @@ def test_a_leader_that_has_moved(hosts):
     wait_ready(join(hosts, 4), 4)
 
 
+@pytest.mark.elections
 def test_a_host_that_has_joined_before(hosts):
     """The host corrects its address. Then it joins again, after another change of address, and after its removal."""
     first, host = hosts.form(1), hosts[3]

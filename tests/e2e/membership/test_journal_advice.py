@@ -78,6 +78,7 @@ def recover(section, survivor, other):
     expect_voting(other, other.k)
 
 
+@pytest.mark.elections
 def test_a_diverged_member(env):
     """The member votes again, with the right value. No line advises moving the directory by hand, which can leave the member without a leader."""
     with FreshHosts(env) as hosts:
@@ -91,6 +92,7 @@ def test_a_diverged_member(env):
         expect_voting(host, 2)
 
 
+@pytest.mark.elections
 def test_deleted_data(env):
     """The backup has the data, and the member votes again."""
     with FreshHosts(env) as hosts:
@@ -101,6 +103,7 @@ def test_deleted_data(env):
         expect_voting(host, 2)
 
 
+@pytest.mark.elections
 def test_an_empty_member_that_knows_no_other(env):
     """The member votes again, although its files name only a member that has left."""
     with FreshHosts(env) as hosts:
@@ -113,6 +116,7 @@ def test_an_empty_member_that_knows_no_other(env):
         expect_voting(host, 2)
 
 
+@pytest.mark.faults
 def test_the_host_of_a_removed_member(env):
     """The host runs a voter again."""
     with FreshHosts(env) as hosts:
@@ -125,6 +129,7 @@ def test_the_host_of_a_removed_member(env):
         expect_voting(host, 4)
 
 
+@pytest.mark.faults
 def test_corruption_in_a_cluster_of_two(env):
     """The member cannot repair itself, because the other one is no quorum. The procedure that the catalogue names loses no write."""
     with FreshHosts(env) as hosts:
@@ -139,6 +144,7 @@ def test_corruption_in_a_cluster_of_two(env):
         host.expect("verify")
 
 
+@pytest.mark.faults
 def test_connected_voters_without_data(env):
     """The procedure that the remaining member names brings back the quorum and the data."""
     with FreshHosts(env) as hosts:
@@ -151,6 +157,7 @@ def test_connected_voters_without_data(env):
         recover(logged(first, r'enough voters are connected.* see "(.*?)"'), first, host)
 
 
+@pytest.mark.elections
 def test_corruption_of_the_only_voter(env):
     """A learner has the writes that a restore would lose, so the member leaves the choice of the procedure to the manual."""
     with FreshHosts(env) as hosts:

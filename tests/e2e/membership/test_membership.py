@@ -158,6 +158,7 @@ def test_an_old_member_runs_beside_a_recovered_cluster(env):
 # Lost disks
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_a_wiped_member_rejoins_by_itself(env):
     """A member whose directory was emptied votes again under another incarnation, with all data, unnoticed by clients."""
@@ -182,6 +183,7 @@ def test_a_wiped_member_rejoins_by_itself(env):
         env.note(f"voted again after {took:.1f} s; longest request {load.longest() * 1000:.0f} ms")
 
 
+@pytest.mark.elections
 def test_members_wiped_one_after_another(env):
     """Every member of three loses its disk in turn, the leader too: nothing is lost, no request fails."""
     with Cluster(env, n_members=3) as cluster:
@@ -205,6 +207,7 @@ def test_members_wiped_one_after_another(env):
         verify(cluster, pairs)
 
 
+@pytest.mark.elections
 def test_a_disk_that_was_not_mounted_comes_back(env):
     """A member that voted from an empty directory for a while votes again from its first one, with all data."""
     with Cluster(env, n_members=3) as cluster:
@@ -258,6 +261,7 @@ def test_members_are_added_and_removed_under_load(env):
         verify(cluster, pairs)
 
 
+@pytest.mark.faults
 @pytest.mark.expensive
 def test_members_are_replaced_the_living_and_the_dead(env):
     """member replace under load: a living leader leaves when the new one votes, a dead one first; repeated, it goes on."""
@@ -366,9 +370,10 @@ def test_a_member_without_a_vote_is_not_ready(env):
         cluster.wait_voters([1, 2])
 
 
+@pytest.mark.faults
 def test_two_changes_at_once(env):
     """While one change is not committed another is refused; it is committed when the members answer again."""
-    with Cluster(env, n_members=3, steady=True) as cluster:  # The leader stays when it is alone.
+    with Cluster(env, n_members=3) as cluster:  # The leader stays when it is alone.
         cluster.wait_voters([1, 2, 3])
         for k in (2, 3):
             cluster.members[k].pause()
@@ -435,6 +440,7 @@ def newest_snapshot(cluster, k):
     return max((n for n in os.listdir(cluster.data(k)) if re.fullmatch("snapshot-[0-9a-f]{16}", n)), default="")
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_snapshots_bound_the_directory_and_reach_a_wiped_member(env):
     """With a snapshot after little log: directories stay bounded, a wiped member gets one, a restart loses nothing."""

@@ -27,6 +27,7 @@ def test_a_member_is_removed(env):
         assert hosts[3].ask("put", "still", "served")[0] == b"OK"
 
 
+@pytest.mark.elections
 def test_a_disk_is_replaced(env):
     """After the steps of "Replace a lost disk", the emptied member has the data again."""
     stop, rejoin, health = manual.commands("operations", "Replace a lost disk")
@@ -39,6 +40,7 @@ def test_a_disk_is_replaced(env):
         assert hosts[3].expect("get", "-s", "--id", 3, "kept") == "yes"
 
 
+@pytest.mark.elections
 def test_a_host_gets_a_new_address(env):
     """After the steps of "Change the address of a host", all members are ready."""
     move, update = manual.commands("operations", "Change the address of a host")[:2]
@@ -54,6 +56,7 @@ def test_a_host_gets_a_new_address(env):
         wait_healthy(first)
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 @pytest.mark.parametrize("n", [3, 5])
 def test_two_hosts_exchange_their_addresses(env, n):

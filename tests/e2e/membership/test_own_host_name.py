@@ -5,6 +5,7 @@ import re
 import shutil
 import socket
 
+import pytest
 from cluster import wait_for
 from namespaces.fresh_hosts import FreshHosts
 
@@ -47,6 +48,7 @@ def copy_files(source, name, target):
     shutil.copytree(source.path(f"/etc/raft/hosts/{name}"), target.path("/etc/raft"), dirs_exist_ok=True)
 
 
+@pytest.mark.elections
 def test_hosts_join_by_their_own_names(env):
     """init --start and join write `listen` and say so. Later commands keep it, and a reinstalled first host still notices its cluster."""
     with FreshHosts(env) as hosts:
@@ -125,6 +127,7 @@ def test_a_port_that_is_taken_on_another_address(env):
             first.fails(2, "another process listens there", *START, "kv1")
 
 
+@pytest.mark.elections
 def test_a_member_that_listens_only_on_loopback(env):
     """raft.conf lacks `listen`, as after init of an older release. The commands on both hosts name the cause, and their advice works."""
     with FreshHosts(env) as hosts:

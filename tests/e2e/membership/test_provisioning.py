@@ -7,6 +7,7 @@ import pathlib
 import re
 import shutil
 
+import pytest
 from cluster import Cluster, wait_for
 from namespaces.fresh_hosts import FreshHosts
 
@@ -39,6 +40,7 @@ def health(host):
     return wait_for(passed, f"health on host {host.k}", interval=0.2)
 
 
+@pytest.mark.elections
 def test_no_further_step_after_parallel_joins(env):
     """health has no warning, and raftctl works while the only member in raft.conf is down. The saved members never lead to another cluster."""
     with FreshHosts(env) as hosts:
@@ -68,6 +70,7 @@ def test_no_further_step_after_parallel_joins(env):
         hosts[9].fails(3, "cannot connect", "--timeout", 1000, "delete", "kept")
 
 
+@pytest.mark.elections
 def test_a_restore_with_outdated_files(env):
     """restore names the members and keys that the first host's files lack. Following its advice brings all three members back."""
     with FreshHosts(env) as hosts:
@@ -91,6 +94,7 @@ def test_a_restore_with_outdated_files(env):
         assert health(first).count(": ready") == 3 and hosts[9].expect("get", "kept") == "yes"
 
 
+@pytest.mark.elections
 def test_no_second_cluster_beside_members_that_the_file_lacks(env):
     """recover, restore and bootstrap notice running members that joined after this host's raft.conf was written."""
     with FreshHosts(env) as hosts:
@@ -106,6 +110,7 @@ def test_no_second_cluster_beside_members_that_the_file_lacks(env):
         first.fails(4, running, "--id", 1, "bootstrap")
 
 
+@pytest.mark.faults
 def test_joining_again_and_after_a_replacement(env):
     """A new token changes nothing on a member's host, unless that member was replaced. status then shows the replacement once."""
     with FreshHosts(env) as hosts:
@@ -133,6 +138,7 @@ def test_joining_again_and_after_a_replacement(env):
         assert third.changes("init", "--from-cluster") and "access keys" not in health(third)
 
 
+@pytest.mark.elections
 def test_a_join_that_fails_on_a_members_host(env):
     """The exit codes are those of release 0.6. With --force, another address asks for a new member."""
     with FreshHosts(env) as hosts:
@@ -166,6 +172,7 @@ def test_saving_the_members_blocks_nothing(env):
         assert cluster.endpoints[1][1].encode() in saved.read_bytes()
 
 
+@pytest.mark.elections
 def test_a_token_for_several_client_hosts(env):
     """Of three hosts that race for two uses, one is rejected. Neither a repeated join nor a restart changes the count."""
     with FreshHosts(env) as hosts:

@@ -121,7 +121,7 @@ def test_a_release_that_cannot_start(cluster):
     assert result.returncode == 0 and len(other.restarted()) == 1, result
 
 
-@pytest.mark.cluster(raft={"store_max": "4MiB"}, steady=True)
+@pytest.mark.cluster(raft={"store_max": "4MiB"})
 def test_a_member_that_comes_back_with_a_full_store(cluster):
     """A restart after which the member would reject writes as leader has failed too, so the other hosts restart nothing."""
     hosts = make_hosts(cluster)

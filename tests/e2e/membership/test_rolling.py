@@ -98,6 +98,7 @@ def test_a_restart_that_fills_the_store_stops_the_rest(env):
         wait_for(lambda: cluster.raftctl("health").returncode == 0, "a healthy cluster")
 
 
+@pytest.mark.faults
 def test_not_while_a_majority_would_be_lost(env):
     """With one of three members down nobody else is restarted; --force does it; a unit that is just starting is waited for."""
     with Cluster(env, n_members=3) as cluster:
@@ -118,6 +119,7 @@ def test_not_while_a_majority_would_be_lost(env):
         assert result.returncode == NEGATIVE and "is activating" in result.stderr, f"{result}"
 
 
+@pytest.mark.faults
 def test_stops_at_the_first_that_does_not_come_back(env):
     """A member that does not start, did not become ready in time or does not catch up ends the restart; the others are untouched."""
     with Cluster(env, n_members=3) as cluster:

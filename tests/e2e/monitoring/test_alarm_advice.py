@@ -52,6 +52,7 @@ def test_old_addresses(hosts):
         assert host.expect("get", "key") == "old"
 
 
+@pytest.mark.elections
 @pytest.mark.parametrize("has_quorum", [True, False])
 def test_deleted_data(hosts, has_quorum):
     """The data are saved even if the member has had no leader since its start, and come back from the leader or from that backup."""
@@ -72,6 +73,7 @@ def test_deleted_data(hosts, has_quorum):
     wait_output(first, "raftctl --id 1 get -s key", "old")
 
 
+@pytest.mark.elections
 def test_giving_up_a_conflicting_log(hosts):
     """An operator who does not need the writes that the leader lacks gets the member back, with the leader's data."""
     hosts[3].kill()
@@ -90,6 +92,7 @@ def test_giving_up_a_conflicting_log(hosts):
     assert hosts[1].expect("--id", 1, "dump") == "put key old\nput later 1\n"
 
 
+@pytest.mark.elections
 def test_a_cloned_host(hosts):
     """The alarm ends, and the clone's member does not come back at the next boot."""
     first, clone = hosts[1], hosts[9]
@@ -104,6 +107,7 @@ def test_a_cloned_host(hosts):
     assert not clone.enabled_members()
 
 
+@pytest.mark.elections
 def test_a_second_cluster_on_a_reinstalled_host(hosts):
     """The host's clients read the original cluster again, and no warning remains."""
     first = hosts[1]

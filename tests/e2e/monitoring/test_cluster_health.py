@@ -33,6 +33,7 @@ def record_of(cluster, k):
     return pathlib.Path(cluster.data(k), "last-backup")
 
 
+@pytest.mark.elections
 def test_health_warns_until_a_backup_is_taken(cluster):
     """All members learn of a backup, and remember it. So the warning stays away after a restart of all, and after the loss of the source's disk."""
     assert not warning(cluster, *NO_BACKUP)

@@ -125,10 +125,11 @@ def test_alerts_for_prometheus(env):
     assert result.returncode == 0, result
 
 
+@pytest.mark.faults
 @pytest.mark.quick
 def test_figures_follow_what_happens(env):
     """Writes, reads, elections, a dead peer: each shows where it should, and every queue shows its bound."""
-    with Cluster(env, n_members=3, raft=SOCKETS, steady=True) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3, raft=SOCKETS) as cluster, cluster.connect() as client:
         leader = cluster.wait_leader()
         for number in range(50):
             words_ok(client.ask("put", b"k%d" % number, b"v"))
@@ -181,6 +182,7 @@ def test_refused_frames_and_suppressed_lines_are_counted(env):
         assert metrics.value("raftkv_journal_lines_total") > lines
 
 
+@pytest.mark.elections
 def test_the_bridge_tells_what_its_clients_do(env):
     """Names by the table and by promtool; requests, connections, bounds; ready only while a leader can be reached; bad
     clients of its metrics hold up nobody."""
@@ -223,6 +225,7 @@ def test_the_bridge_tells_what_its_clients_do(env):
             wait_for(lambda: get(place, "/readyz")[0] == 200, "the bridge to be ready again")
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_health_says_which_check_fails(env):
     """With the quorum gone members are live and not ready; raftctl health says the same by its exit code."""

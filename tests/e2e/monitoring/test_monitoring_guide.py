@@ -3,6 +3,7 @@
 import re
 
 import manual
+import pytest
 from cluster import wait_for
 from deadline import DEADLINE_S
 from namespaces.fresh_hosts import FreshHosts
@@ -34,6 +35,7 @@ def expect_soon(name, host, line):
     assert results[-1].returncode == 0, results[-1]
 
 
+@pytest.mark.faults
 def test_status(env):
     """`status` has the page's output. With one member down, it still succeeds, and `health` fails."""
     status = f"raftctl transfer 1 >/dev/null; {command('See the state of the members', 'status')}"  # The page shows member 1 as the leader.
@@ -48,6 +50,7 @@ def test_status(env):
         assert first.raftctl("health").returncode == 1
 
 
+@pytest.mark.elections
 def test_the_metrics_of_a_host(env):
     """With the reference's settings, the bridge and the member serve ports of their own. The command of the timer's service writes its file."""
     need_programs("curl")

@@ -27,7 +27,7 @@ class MonitoredHost(Cluster):
 
     def __init__(self, env):
         mount = [*unshare("--mount"), "sh", "-c", 'mount --bind "$0/run" /run && mount --bind "$0/units" /etc/systemd/system && exec "$@"']
-        super().__init__(env, n_members=2, steady=True)
+        super().__init__(env, n_members=2)
         for k, member in self.members.items():
             member.command[:0] = self.with_socket(f"raft/{k}")
         self.bridge.command[:0] = self.with_socket("raft-bridge")

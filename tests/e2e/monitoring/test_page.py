@@ -57,6 +57,7 @@ def test_files_load_nothing_from_elsewhere(env):
             assert not re.search(r"innerHTML|outerHTML|insertAdjacentHTML|document\.write|\beval\b|Function\(", script)
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_a_bridge_shows_all_members_and_what_happened(env):
     """A bridge's page shows the roles and statistics of all members.
@@ -192,6 +193,7 @@ class Terminal:
         os.close(self.master)
 
 
+@pytest.mark.elections
 def test_the_story_fits_a_terminal(env):
     """watch-cluster fits a terminal of 60 columns, reports an election, and updates its heartbeat line in place.
     With --count and a pipe as output, it prints a new line for each heartbeat."""

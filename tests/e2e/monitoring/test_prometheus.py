@@ -10,6 +10,7 @@ import shutil
 import textwrap
 
 import manual
+import pytest
 from agent import Agent
 from cluster import Cluster, free_ports
 from deadline import DEADLINE_S
@@ -83,6 +84,7 @@ class Prometheus:
             raise AssertionError(f"{error}, but saw {seen[-1]} instead of {expected}") from None
 
 
+@pytest.mark.elections
 def test_outages_of_two_clusters_raise_alerts(env):
     """One cluster loses its quorum, while the other has a full store and a dead gateway. Each gets its own critical alerts, which end with the repair."""
     prepared("promtool")

@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 
+import pytest
 from cluster import wait_for, words_ok
 from deadline import DEADLINE_S
 from scrape import Metrics, get
@@ -25,6 +26,7 @@ def use_unknown_key(cluster, k):
     os.rename(f"{cluster.dir}/private/member-{k}.key.new", f"{cluster.dir}/private/member-{k}.key")
 
 
+@pytest.mark.elections
 def test_a_member_whose_answers_are_lost(env):
     """A follower whose replies do not reach the leader is reported as unhealthy everywhere, and blocks rolling restarts.
     The warnings end once the leader hears it again."""
@@ -74,6 +76,7 @@ def test_a_member_whose_answers_are_lost(env):
         wait_for(lambda: get(f"{cluster.dir}/{lost}.metrics", "/readyz")[0] == 200, "/readyz to pass")
 
 
+@pytest.mark.faults
 def test_a_member_that_pauses_is_replaced_last(cluster):
     """`member replace` does not remove the old member before the new member votes, even if the old member pauses for a few seconds."""
     cluster.wait_voters(cluster.ids)

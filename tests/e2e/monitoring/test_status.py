@@ -41,6 +41,7 @@ def wait_for_status(cluster, text):
     return wait_for(lambda: text in (result := cluster.raftctl("status")).stdout.decode() and result, f"status to say {text!r}")
 
 
+@pytest.mark.elections
 def test_status_says_how_many_failures_are_tolerated(cluster):
     """Only healthy voters count. Without a quorum, status names the procedure for the recovery."""
     cluster.wait_voters(cluster.ids)
@@ -72,6 +73,7 @@ def test_status_tells_an_unreachable_leader_from_none(env):
         assert result.returncode == NEGATIVE and b"Recover from" not in result.stdout, result
 
 
+@pytest.mark.faults
 @pytest.mark.cluster(n_members=1)
 @pytest.mark.parametrize("command", ["status", "health"])
 def test_a_silent_member_is_awaited_only_once(cluster, command):

@@ -4,6 +4,7 @@ import contextlib
 import subprocess
 
 import manual
+import pytest
 from cluster import wait_for, words_ok
 from namespaces.terminal import terminal
 from namespaces.fresh_hosts import FreshHosts
@@ -39,6 +40,7 @@ def connected_nginx(host):
             process.terminate()
 
 
+@pytest.mark.faults
 def test_health_with_problems(env):
     """`health` shows a member that is down and a definition that the agent has rejected."""
     with FreshHosts(env) as hosts:

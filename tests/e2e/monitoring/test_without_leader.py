@@ -18,6 +18,7 @@ def claims(text):
     return [claim for claim in CLAIMS if claim in text]
 
 
+@pytest.mark.elections
 def test_checks_that_need_a_leader_are_unknown_without_one(cluster):
     """After the loss of the quorum, nobody receives a member's replies, and there is no log to compare its own with."""
     cluster.wait_voters(cluster.ids)
@@ -33,6 +34,7 @@ def test_checks_that_need_a_leader_are_unknown_without_one(cluster):
     assert member["unknown"] == ["applied", "replication", "log"], member
 
 
+@pytest.mark.faults
 @pytest.mark.cluster(raft={"election_timeout_min_ms": 3000, "election_timeout_max_ms": 3500})
 def test_a_leader_that_does_not_reply_may_have_failed(cluster):
     """For an election timeout, the followers still name a leader that hangs. That is all that the commands say, too."""
@@ -50,6 +52,7 @@ def test_a_leader_that_does_not_reply_may_have_failed(cluster):
     assert "cannot ask the leader" not in status or ("which may have failed" in status and not claims(status)), status
 
 
+@pytest.mark.elections
 @pytest.mark.parametrize("leader_replies", [False, True])
 def test_a_member_whose_disk_hangs_names_a_former_leader(env, leader_replies):
     """Such a member starts no election, and so never forgets its leader. That must not hide the loss of the quorum."""

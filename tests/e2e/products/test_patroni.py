@@ -210,6 +210,7 @@ def check_elections_demote_nobody(cluster, primary):
     assert primary.count_in_log("demot") == 0 and primary.sql("SELECT pg_postmaster_start_time()") == started
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 @pytest.mark.long
 def test_patroni(env):

@@ -73,6 +73,7 @@ output "digest" {
 """
 
 
+@pytest.mark.elections
 def test_opentofu(env):
     """OpenTofu locks its state across an election, stores a state above 1 MiB, and has workspaces."""
     program = conda_program("tofu")
@@ -159,6 +160,7 @@ def initialise_vault(first, second):
     return token
 
 
+@pytest.mark.elections
 def test_vault(env):
     """Vault's active node stays active through an election. After it is killed, the standby takes over its secrets and its name in DNS."""
     program = conda_program("vault")
@@ -295,6 +297,7 @@ def check_traefik_loses_no_request(cluster, gateway, agents, port):
     cluster.env.note(f"{len(replies)} requests")
 
 
+@pytest.mark.elections
 def test_traefik(env):
     """Traefik follows routes in keys and in tags. It loses no request to a drain, an election, or a restart of gateway and agent."""
     program = conda_program("traefik")
@@ -333,6 +336,7 @@ def test_traefik(env):
             check_traefik_loses_no_request(cluster, gateway, agents, port)
 
 
+@pytest.mark.elections
 def test_consul_command(env):
     """consul kv, services, catalog and maint work. consul lock admits one job across two gateways, and its semaphore two."""
     program = conda_program("consul")

@@ -314,6 +314,7 @@ MAY_FALL_BEHIND = {
 }
 
 
+@pytest.mark.faults
 @pytest.mark.parametrize("consumer", variants(MAY_FALL_BEHIND, in_ci=["watch"]))
 def test_a_consumer_that_may_fall_behind_takes_no_other_with_it(env, consumer):
     """The manual names it. Only the Redis subscribers of one host share their fate."""

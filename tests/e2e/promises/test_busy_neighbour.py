@@ -118,6 +118,7 @@ def test_resumed_watches_share_one_pass_over_the_log(env):
         assert bytes_received(cluster) < written / 100
 
 
+@pytest.mark.elections
 def test_watches_and_waiters_continue_under_a_new_leader(env):
     """Beside a steady writer, a watch gets its change and a waiter gets its lock after the leader was killed."""
     with site(env, n_members=3) as cluster, contextlib.ExitStack() as stack:

@@ -40,6 +40,7 @@ def write_cache(cluster, n_keys):
         words_ok(reply)
 
 
+@pytest.mark.faults
 def test_behind_a_mass_expiry_after_a_restart(env):
     """All members are down while 200,000 cache entries expire, and then some sessions. No request sees a session or waits for the cache, and
     watchers get one expiry for each. The INCR shows that a rate limiter's window begins anew."""
@@ -79,6 +80,7 @@ def fill_disks(cluster, redis, ids):
             pass
 
 
+@pytest.mark.elections
 @pytest.mark.parametrize("n_members, cause", [(1, "the leader's disk is full"), (3, "disks of a quorum may be full")])
 def test_with_full_disks(env, n_members, cause):
     """The read of an expired key fails with the cause. Other reads succeed, even behind it on the same connection."""
@@ -110,7 +112,7 @@ def test_with_full_disks(env, n_members, cause):
 def test_with_slow_disks(env):
     """A read succeeds although the removal takes longer than the leader lets it wait. Another client of the holder's bridge gets an
     expired lock, although the bridge's watch has not reported the expiry yet."""
-    with SlowDisks(env, steady=True) as cluster, Line(cluster.socket) as first, Line(cluster.socket) as second:
+    with SlowDisks(env) as cluster, Line(cluster.socket) as first, Line(cluster.socket) as second:
         cluster.wait_voters(cluster.ids)
         cluster.wait_feature_level(10)
         assert first.hold("lock", "first", ttl_s=1)
@@ -127,7 +129,7 @@ def test_with_slow_disks(env):
 
 def test_a_pipeline_does_not_chase_its_keys(env):
     """Its keys expire one after another, faster than the cluster commits. The pipeline still needs only a few removals."""
-    with SlowDisks(env, steady=True) as cluster, Redis(cluster.socket) as redis:
+    with SlowDisks(env) as cluster, Redis(cluster.socket) as redis:
         cluster.wait_voters(cluster.ids)
         cluster.wait_feature_level(10)
         cluster.set_sync_ms(50)

@@ -18,6 +18,7 @@ def all_protocols(cluster):
         yield {"line": line, "redis": redis, "http": Http(Gateway(cluster))}
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_transactions_are_atomic_and_durable(env):
     """A transaction writes nothing, or everything at one revision. Acknowledged writes survive a crash of all members and the leader's loss."""
@@ -46,6 +47,7 @@ HTTP_REQUESTS = [("GET", "/v1/kv/k"), ("GET", "/v1/kv/?recurse"), ("GET", "/v1/k
                  ("DELETE", "/v1/kv/w"), ("PUT", "/v1/txn", [operation("get", "k")]), ("PUT", "/v1/session/create")]
 
 
+@pytest.mark.faults
 def test_only_stale_reads_work_without_a_quorum(env):
     """A leader that has just lost its quorum serves no kind of read or write, except stale reads. Service resumes by itself."""
     with Cluster(env, n_members=2, patient=False) as cluster, contextlib.ExitStack() as stack:
@@ -70,6 +72,7 @@ def test_only_stale_reads_work_without_a_quorum(env):
         wait_for(lambda: line.ask("get k")[-1] == redis.ask("GET", "k").content == http.read("k?raw").body == b"1", "the quorum")
 
 
+@pytest.mark.elections
 def test_a_restarted_member_needs_a_leader_for_stale_reads(env):
     """Until it has heard from a leader, a member cannot know which credentials were removed. Only its own key can read its copy."""
     with Cluster(env, n_members=2, bridge={"request_timeout_ms": 2000}) as cluster, all_protocols(cluster) as clients:

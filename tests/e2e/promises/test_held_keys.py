@@ -21,6 +21,7 @@ def cluster_with_slow_disk(env):
     return cluster, disk
 
 
+@pytest.mark.faults
 def test_a_holder_reads_its_key_only_with_a_margin(env):
     """While reads work but renewals do not commit, no read confirms a lock with less than seven seconds left. The holder learns its loss instead."""
     reads = [(Line, "get {key}"), (Line, "txn get {key}"), (Line, "scan {key}"), (Line, "inspect {key}"),

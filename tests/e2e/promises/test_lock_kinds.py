@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import time
 
+import pytest
 from cluster import Cluster, wait_for
 from gateway import Gateway
 from store_clients.protocol_clients import Http, Line, Redis
@@ -33,6 +34,7 @@ class Contender(contextlib.ExitStack):
         return (self.line if kind == "hold" else self.redis).hold(key, self.name) is not None
 
 
+@pytest.mark.elections
 def test_locks_exclude_each_other_through_an_election(env):
     """Every lock survives an election, and excludes every kind on another bridge and socket. Only a session overwrites a Redis lock."""
     with Cluster(env, n_members=3, sockets={"app": {"prefix": "app/", "path": "{dir}/app.sock"}}) as cluster:

@@ -46,6 +46,7 @@ def write_expiring_keys(cluster):
     return began
 
 
+@pytest.mark.elections
 @pytest.mark.parametrize("fast_ids, has_election", [([1], False), ([1, 2, 3], False), ([1], True), ([1, 2, 3], True)],
                          ids=["leader", "all", "leader-election", "all-election"])
 def test_fast_clocks_end_nothing_early(env, fast_ids, has_election):

@@ -34,6 +34,7 @@ def read_until(events, revision):
             return changes, int(at)
 
 
+@pytest.mark.faults
 @pytest.mark.parametrize("watch", [line_watch, redis_watch])
 def test_a_watch_has_no_gap(env, watch):
     """A watch lists the keys, reports the writes of all protocols across an outage, resumes on another host, and reports progress when idle."""
@@ -60,6 +61,7 @@ def test_a_watch_has_no_gap(env, watch):
             assert Metrics(f"{cluster.dir}/metrics").value("raftkv_bridge_changes_reach_entries") >= last - position
 
 
+@pytest.mark.faults
 def test_a_watch_without_progress_ends_with_zero(env):
     """The next request and a stop of the bridge end a watch with `OK 0` if it has had no `AT`, and otherwise with the last one."""
     with Cluster(env, n_members=1) as cluster, Line(cluster.socket) as early, Line(cluster.socket) as late:

@@ -36,6 +36,7 @@ def test_status_does_without_the_data_directory(cluster):
     assert history["oldest_revision"] > 0 and history["oldest_time_ms"] is None, history
 
 
+@pytest.mark.faults
 def test_health_names_the_directory_that_hangs(cluster):
     """Only the member with that directory fails, whether it still replies or not, and the cluster can be repaired from its host."""
     cluster.wait_voters(cluster.ids)
@@ -53,6 +54,7 @@ def test_health_names_the_directory_that_hangs(cluster):
     cluster.members[hung].kill()
 
 
+@pytest.mark.faults
 @pytest.mark.cluster(n_members=1)
 @pytest.mark.parametrize("command", ["status", "health", "time", "member list"])
 def test_the_saved_members_are_skipped(cluster, command):

@@ -23,10 +23,11 @@ FAILED = 4
 TIMEOUT = 5
 
 
+@pytest.mark.faults
 @pytest.mark.quick
 def test_status_says_who_leads_and_who_is_missing(env):
     """status --json has what scripts need, for running and for missing members; the table names the leader."""
-    with Cluster(env, n_members=3, steady=True) as cluster:
+    with Cluster(env, n_members=3) as cluster:
         leader = cluster.wait_leader()
         cluster.wait_agreement()
         status = cluster.status()
@@ -49,6 +50,7 @@ def test_status_says_who_leads_and_who_is_missing(env):
         cluster.members[victim].start()
 
 
+@pytest.mark.elections
 def test_verify_names_all_copies_that_it_did_not_compare(env):
     """Of three members one does not answer, and then two."""
     with Cluster(env, n_members=3) as cluster:
@@ -78,6 +80,7 @@ def test_status_before_there_is_a_cluster(env):
         assert result.returncode == 1 and b"no leader" in result.stdout and b"is not ready" in result.stdout and b"copies" not in result.stdout, result
 
 
+@pytest.mark.elections
 def test_status_ends_the_line_of_a_warning(env):
     """What is wrong with a member stands on a line of its own, the last one, too."""
     with Cluster(env, n_members=3) as cluster:
@@ -135,6 +138,7 @@ def test_timeout_reaches_a_member_on_a_slow_link(env):
         assert result.stderr == b"" and b"restart" not in result.stdout, f"the member answers at this address: {result}"
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_get_put_delete_for_scripts(env):
     """get, put and delete with exit codes that a script can use."""
@@ -162,6 +166,7 @@ def test_get_put_delete_for_scripts(env):
         assert result.returncode == UNREACHABLE, f"{result}"
 
 
+@pytest.mark.faults
 def test_a_write_without_a_leader_changes_nothing(env):
     """The exit status is that of a missing answer; the message says that nothing was changed, because no write was sent."""
     with Cluster(env, n_members=3) as cluster:
@@ -180,6 +185,7 @@ def test_a_write_without_a_leader_changes_nothing(env):
         assert cluster.raftctl("get", "k").stdout == b"v"
 
 
+@pytest.mark.elections
 def test_delete_of_a_prefix_that_is_cut_off(env):
     """The leader dies after some of the keys were deleted: the message says how many, and not that nothing was changed."""
     with Cluster(env, n_members=2) as cluster, cluster.connect() as client:
@@ -209,6 +215,7 @@ def test_transfer_moves_the_leadership(env):
         assert cluster.raftctl("transfer", "77").returncode not in (0, -6, -11)
 
 
+@pytest.mark.elections
 def test_transfer_that_comes_to_nothing_is_no_success(env):
     """transfer N says who leads when that is not N: the old leader still, or somebody else."""
     with Cluster(env, n_members=3) as cluster:

@@ -17,7 +17,7 @@ NOT_FOUND, USAGE, UNREACHABLE, FAILED, TIMEOUT = 1, 2, 3, 4, 5
 
 
 def operator(cluster, *words, data=b""):
-    return subprocess.run(cluster.raftctl_command(*cluster.with_timeout(words)), input=data, capture_output=True, timeout=DEADLINE_S, check=False)
+    return subprocess.run(cluster.raftctl_command(*words), input=data, capture_output=True, timeout=DEADLINE_S, check=False)
 
 
 READS = [
@@ -243,6 +243,7 @@ def test_a_bridge_that_hangs(env):
             assert (b"may or may not have taken effect" in result.stderr) == writes, result
 
 
+@pytest.mark.elections
 def test_timeouts_are_worded_for_raftctl(env):
     """With a credential, --timeout applies instead of the bridge's request_timeout_ms, so the error does not name that setting."""
     with Cluster(env, n_members=3) as cluster:
@@ -255,6 +256,7 @@ def test_timeouts_are_worded_for_raftctl(env):
             assert result.returncode == TIMEOUT and text in result.stderr, result
 
 
+@pytest.mark.faults
 def test_a_list_that_is_cut_short_does_not_look_complete(env):
     """If the member stops during a scan or log listing, JSON output is left invalid, and text output ends with an "incomplete" line."""
     with Cluster(env, n_members=1, bridge={"request_timeout_ms": 500}) as cluster:

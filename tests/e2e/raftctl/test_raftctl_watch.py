@@ -9,6 +9,7 @@ import pytest
 from cluster import wait_for, words_ok
 
 
+@pytest.mark.elections
 def test_raftctl_watch(cluster):
     """Each change is printed once and in order, even if the leader dies or the bridge restarts.
     A watch starts now or at a revision, and --count ends it."""

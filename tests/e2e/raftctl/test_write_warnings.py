@@ -14,7 +14,7 @@ pytestmark = pytest.mark.cluster(n_members=1)
 def at_terminal(cluster, *words):
     """Returns the standard output, and what the terminal shows of standard error. There is no input, so a question would fail."""
     screen, terminal = os.openpty()
-    command = cluster.raftctl_command(*cluster.with_timeout(words))
+    command = cluster.raftctl_command(*words)
     result = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=terminal, timeout=DEADLINE_S, check=True)
     os.close(terminal)
     shown = b""

@@ -2,6 +2,7 @@
 
 import time
 
+import pytest
 import resp
 from cluster import Cluster
 from operating.app_port import PortCluster, ask
@@ -43,6 +44,7 @@ def test_the_pairs_share_their_syncs(env):
             assert count_syncs() - before <= PAIRS / 3
 
 
+@pytest.mark.faults
 def test_reads_succeed_while_the_writes_fail(env):
     """The writes fail because of a full quota, a full store, and a disk that takes no more entries."""
     with PortCluster(env, n_members=1, raft={"store_max": "8MiB"}, bridge={"redis_timeout_ms": 5000}) as cluster:

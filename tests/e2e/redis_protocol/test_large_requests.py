@@ -115,6 +115,7 @@ def test_a_cache_splits_deletions(env):
         assert redis.call("DBSIZE") == b"5000"
 
 
+@pytest.mark.faults
 def test_a_deletion_that_loses_the_quorum(env):
     """If the cluster fails between two parts of a deletion, the reply is UNKNOWN, and the repeated request deletes the rest."""
     names = [f"page:{k}" for k in range(100000)]

@@ -86,6 +86,7 @@ def crash_after_the_write(cluster, bridge, counter):
     counter.receive()
 
 
+@pytest.mark.elections
 @pytest.mark.parametrize("library", LIBRARIES)
 def test_no_command_hangs_or_counts_twice(env, library):
     """With the settings of its row, a library ends every command through a restart and a crash of the bridge, and through a hung leader."""

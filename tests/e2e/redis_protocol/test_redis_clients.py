@@ -90,6 +90,7 @@ def folder(tmp_path):
     return tmp_path
 
 
+@pytest.mark.elections
 def test_python(env):
     """redis-py can use strings, transactions, scans and locks, and loses no write when the leader dies or the bridge restarts."""
     check_faults(env, {"redis-py": [PYTHON, CLIENTS / "client.py"]})
@@ -104,6 +105,7 @@ def test_libraries_with_scripts(env):
         run(["php", CLIENTS / "symfony_lock.php", cluster.socket])
 
 
+@pytest.mark.elections
 @pytest.mark.long
 def test_other_languages(env, folder):
     """hiredis, phpredis, redis-rb, node-redis, ioredis and connect-redis lose no write when the leader dies or the bridge restarts."""
@@ -114,6 +116,7 @@ def test_other_languages(env, folder):
     check_faults(env, commands)
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 def test_rate_limiters(env, folder):
     """Rate limiters and the lock library warlock enforce their limits. Under faults, no increment is lost or applied twice.

@@ -121,6 +121,7 @@ def test_a_database_notifies_other_hosts(env):
                 assert next_message(subscriber) == ["pmessage", "__keyevent@*__:set", "__keyevent@0__:set", "home"]
 
 
+@pytest.mark.faults
 def test_select_without_a_leader(env):
     """A bridge that does not know whether the cluster has databases closes the connection, so no later command reaches database 0."""
     with PortCluster(env, n_members=1, bridge={"redis_timeout_ms": 300}) as cluster, resp.Connection(cluster.socket) as client:

@@ -19,6 +19,7 @@ def words(connection):
     return [item.content for item in parse(connection.receive()).content]
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_messages_reach_all_hosts_in_order_with_the_writes(env):
     """Subscribers on two bridges get each message exactly once and in order with the writes, even while the leader dies."""
@@ -76,6 +77,7 @@ def test_the_holder_of_a_lock_subscribes(env):
         assert words(holder) == [b"message", b"news", b"hello"]
 
 
+@pytest.mark.faults
 def test_a_transaction_publishes_without_its_client(env):
     """A PUBLISH inside a transaction is delivered even if the client disconnects before the cluster executes the EXEC."""
     with Cluster(env, n_members=1, patient=False) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as other:

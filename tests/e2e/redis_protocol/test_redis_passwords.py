@@ -148,6 +148,7 @@ def test_an_application_that_returns_with_another_prefix_is_disconnected(env):
             assert old.receive() == resp.CLOSED
 
 
+@pytest.mark.elections
 def test_passwords_without_a_quorum(env):
     """A known password still works for stale reads. An unknown one is not called wrong, because it may be new."""
     with PortCluster(env, n_members=3, patient=False) as cluster:

@@ -9,6 +9,7 @@ import urllib.parse
 import urllib.request
 
 import manual
+import pytest
 from cluster import Cluster, free_ports, wait_for
 from deadline import DEADLINE_S
 from injection.held_socket import held_bridge
@@ -49,6 +50,7 @@ class Instance:
         self.process.stdout.close()
 
 
+@pytest.mark.elections
 def test_web_sessions(env):
     """Two web servers on two bridges share sessions and rate limits.
     Every request succeeds while each member dies in turn, and after a bridge restart."""
@@ -284,6 +286,7 @@ class Counter(threading.Thread):
         return reply.content is not None
 
 
+@pytest.mark.elections
 def test_the_exact_count_of_the_manual(env):
     """The recipe in raft-redis(7) counts exactly once while leaders and the bridge are killed."""
     steps = [line.split("#")[0] for line in manual.commands("redis", "Clients that retry writes")]

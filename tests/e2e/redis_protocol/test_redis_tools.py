@@ -4,6 +4,7 @@ import re
 import subprocess
 
 import manual
+import pytest
 from cluster import Cluster, free_ports, wait_for
 from deadline import DEADLINE_S
 from shown_output import expect_shown
@@ -55,6 +56,7 @@ def check_benchmark(path, *options):
     assert result.returncode == 0 and tests == ["PING_INLINE", "PING_MBULK", "SET", "GET", "INCR", "MSET (10 keys)"], result
 
 
+@pytest.mark.elections
 def test_redis_cli(cluster):
     """redis-cli works as with Redis, including --pipe, --scan and --bigkeys. It sees no error when the leader dies."""
     check_commands(cluster.socket)

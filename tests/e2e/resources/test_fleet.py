@@ -43,6 +43,7 @@ def ask_for_leader(cluster, connections):
         assert b"RKVC" in connection.receive()
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_a_fleet_keeps_its_locks_and_watches_through_a_failover(env):
     """Ten bridges with their own credentials keep their locks and watches when the leader is killed."""
@@ -88,6 +89,7 @@ def test_what_a_bridge_uses(env):
         assert connected_ports(cluster.bridge) == [int(cluster.endpoints[1][1].rpartition(":")[2])] * 2
 
 
+@pytest.mark.faults
 def test_a_bridge_of_a_fleet_reconnects_sparingly(env):
     """Each of a bridge's two connections to a failed member is attempted at most ten times a second. A busy machine only lowers that rate."""
     with Cluster(env, n_members=1) as cluster:
@@ -138,10 +140,11 @@ def test_some_handshakes_of_a_distant_fleet_always_finish(env):
             ask_for_leader(cluster, [connection])
 
 
+@pytest.mark.faults
 def test_all_connections_of_a_fleet_can_wait_at_once(env):
     """The 1,200 connections of 600 bridges each have a read waiting for the quorum, and each gets its reply."""
     raft = {"metrics_listen": "{dir}/%i.metrics"}
-    with Cluster(env, n_members=2, raft=raft, steady=True) as cluster:
+    with Cluster(env, n_members=2, raft=raft) as cluster:
         leader = cluster.wait_leader()
         follower = cluster.members[cluster.followers(leader)[0]]
         get = request(cluster, REQUEST_GET, bytes(8) + b"key")

@@ -121,6 +121,7 @@ def test_clients_that_do_not_read_lose_their_connections(env):
         assert metric(cluster, "raftkv_queue_bytes", queue="clients") < used <= limit <= 1024 * MIB
 
 
+@pytest.mark.faults
 def test_clients_on_slow_links_keep_their_connections(env):
     """Sixty clients ask for large values over a slow link, so their replies use up the memory budget and wait for seconds.
     The member closes a connection only when it takes no more data.

@@ -5,6 +5,7 @@ import re
 import shutil
 import time
 
+import pytest
 from cluster import wait_for
 from namespaces.manual_hosts import MOVE_ASIDE, RECOVER, RESTORE, World, carry_out, procedure
 
@@ -42,6 +43,7 @@ def connect_host9(world):
     keep_keys(world)
 
 
+@pytest.mark.elections
 def test_access_that_was_taken_away_stays_away(env):
     """Removing a host revokes all its keys. Neither an old authorized_keys file nor a member that was down restores the access."""
     with World(env) as world:
@@ -75,6 +77,7 @@ def test_access_that_was_taken_away_stays_away(env):
         expect_access(world, FOUNDERS)
 
 
+@pytest.mark.elections
 def test_a_member_joins_and_another_leaves(env):
     """If a new member joins and becomes leader while another member is down, that member learns the leader's key on its return.
     After a member is removed, only the bridge key of its host still works."""
@@ -102,6 +105,7 @@ def test_a_member_joins_and_another_leaves(env):
         expect_access(world, FOUNDERS - {("host3", "member-3"), ("host3", "operator")} | joined)
 
 
+@pytest.mark.faults
 def test_keys_of_a_reinstalled_host_are_named(env):
     """A new member has the address of a removed one. Removing the old member's key lists the host's keys that stay valid."""
     with World(env) as world:
@@ -112,6 +116,7 @@ def test_keys_of_a_reinstalled_host_are_named(env):
         assert len(old) == 2 and all(key in still_valid for key in old), still_valid
 
 
+@pytest.mark.elections
 def test_each_key_is_replaced(env):
     """After all keys are replaced, no old key works and no bridge trusts the old cluster key.
     A key that a member uses cannot be removed."""

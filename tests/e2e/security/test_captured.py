@@ -3,6 +3,7 @@
 import functools
 import json
 
+import pytest
 from cluster import wait_for, words_ok
 from namespaces.hosts import Capture, HostsCluster
 from operating.keyed_cluster import HostsWithKeys
@@ -39,6 +40,7 @@ def find_secrets(env, kind):
     return {name for name, secret in secrets.items() if secret in captured}, {word for word in (b"NULL\0", b"CURVE\0") if word in captured}
 
 
+@pytest.mark.elections
 def test_encrypted_traffic_tells_nothing(env):
     """With credentials, no packet contains a stored key, a value or the cluster's name, even while an empty member copies the data."""
     secrets, mechanisms = find_secrets(env, HostsWithKeys)
@@ -46,6 +48,7 @@ def test_encrypted_traffic_tells_nothing(env):
     assert mechanisms == {b"CURVE\0"}, mechanisms
 
 
+@pytest.mark.elections
 def test_traffic_without_keys_can_be_read(env):
     """Without credentials, the packet capture does contain keys and values, which shows that the capture works."""
     secrets, mechanisms = find_secrets(env, functools.partial(HostsCluster, keys=False))

@@ -53,6 +53,7 @@ def test_a_corrupt_key(env):
         wait_reading(host, "where", "production")
 
 
+@pytest.mark.faults
 def test_a_revoked_operator_on_a_former_members_host(env):
     """raftctl works again with the host's client key."""
     with FreshHosts(env) as hosts:
@@ -62,6 +63,7 @@ def test_a_revoked_operator_on_a_former_members_host(env):
         assert hosts[2].expect("get", "where") == "production"
 
 
+@pytest.mark.faults
 def test_a_lost_bridge_key_on_a_former_members_host(env):
     """The host still has a member's authorized_keys, but gets the steps for a client host."""
     with FreshHosts(env) as hosts:
@@ -89,6 +91,7 @@ def test_a_revoked_key_on_the_command_line(env):
         assert [key["role"] for key in first.keys() if key["host"] == host.address] == ["client", "operator"]
 
 
+@pytest.mark.faults
 def test_a_member_without_its_keys(env):
     """The member votes again after it has lost its own key, and so does one that has lost the cluster's key."""
     with FreshHosts(env) as hosts:
@@ -102,6 +105,7 @@ def test_a_member_without_its_keys(env):
         wait_healthy(hosts[3])
 
 
+@pytest.mark.elections
 @pytest.mark.parametrize("copy", ["outdated", "current"])
 def test_the_only_voter_without_its_key(env, copy):
     """The cluster serves again, with the keys that it had, even if its authorized_keys lacks one host, and still has a revoked one."""
@@ -142,6 +146,7 @@ def test_the_undo_of_join(env, was, becomes, name):
         assert (host.read_unit("raft@2.service")["ActiveState"] == "active") == (was == "member")
 
 
+@pytest.mark.faults
 def test_an_undo_after_the_members_have_changed(env):
     """The client host's raft.conf names only a former member. `init` leaves the bridge's list of members, and `join` says how to get a new one."""
     with FreshHosts(env) as hosts:

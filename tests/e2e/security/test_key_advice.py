@@ -100,6 +100,7 @@ def test_files_that_can_be_deleted(hosts):
     wait_reading(client, "k", "v")
 
 
+@pytest.mark.elections
 def test_a_list_that_is_not_in_the_log(hosts):
     """Below feature level 5, a change from a host with outdated files loses no other key."""
     first, second = hosts[1], hosts[2]

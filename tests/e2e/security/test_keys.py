@@ -27,7 +27,7 @@ NOBODY = 65534
 @pytest.mark.quick
 def test_who_has_no_key_gets_nothing(env):
     """Another user of the host can neither read nor change anything, even with copies of the public files and self-made keys."""
-    with WithKeys(env, n_members=3, steady=True) as cluster, tempfile.TemporaryDirectory() as folder:
+    with WithKeys(env, n_members=3) as cluster, tempfile.TemporaryDirectory() as folder:
         if os.geteuid() != 0:
             raise Skip("another user needs root")
         words_ok(cluster.connect().ask("put", "hello", "world"))
@@ -259,6 +259,7 @@ class WithManyKeys(WithKeys):
         Cluster.start(self)
 
 
+@pytest.mark.elections
 def test_a_long_list(env):
     """A key list that is too long for the log stays in the files.
     A list of 2,000 keys moves into the log, is carried by snapshots, and cannot grow past the limit."""

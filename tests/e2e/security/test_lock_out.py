@@ -217,6 +217,7 @@ def test_a_host_with_the_same_name_keeps_its_access(env):
         expect_locked_out(hosts)
 
 
+@pytest.mark.faults
 def test_a_replaced_host_reads_nothing(env):
     """`invite --replace` names the remaining keys, too."""
     with FreshHosts(env) as hosts:
@@ -226,6 +227,7 @@ def test_a_replaced_host_reads_nothing(env):
         expect_locked_out(hosts)
 
 
+@pytest.mark.faults
 def test_the_host_of_a_moved_member_is_not_revoked(env):
     """The member's keys are recorded under its old address, and work for as long as the member is in the cluster."""
     with FreshHosts(env) as hosts:
@@ -268,6 +270,7 @@ def test_the_previous_holder_of_an_address_keeps_its_access(env):
         expect_locked_out(hosts)
 
 
+@pytest.mark.faults
 def test_a_host_that_has_joined_by_name_gets_no_command(env):
     """`invite --replace` cannot tell where a key with a name belongs, so it lists the key without a command."""
     with FreshHosts(env) as hosts:

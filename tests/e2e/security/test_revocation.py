@@ -72,7 +72,7 @@ def test_a_revocation_by_reload_ends_a_waiting_watch(env):
 
 def test_a_revocation_ends_queued_reads(env):
     """A client that does not read its replies keeps reads waiting on a follower. They are not served after the revocation."""
-    with WithKeys(env, n_members=3, steady=True) as cluster:
+    with WithKeys(env, n_members=3) as cluster:
         follower = next(k for k in cluster.ids if k != cluster.wait_leader())
 
         def has(value):
@@ -89,7 +89,7 @@ def test_a_revocation_ends_queued_reads(env):
 
 def test_a_revoked_bridge_gets_its_changes_only_after_it_is_authorized_again(env):
     """The bridge is paused during its revocation. Its watch reports nothing until the key is added again, and then has no gap."""
-    with WithKeys(env, n_members=3, steady=True) as cluster, Watcher(cluster.socket, "watch", "db/") as watcher:
+    with WithKeys(env, n_members=3) as cluster, Watcher(cluster.socket, "watch", "db/") as watcher:
         key = public_key(cluster, "bridge.key")
         watcher.wait_at()
         words_ok(cluster.connect().ask("put", "db/password", "old"))

@@ -83,6 +83,7 @@ def test_a_client_host_that_missed_a_rotation(hosts):
     assert host.expect("get", "where") == "shop"
 
 
+@pytest.mark.faults
 def test_a_learner_that_missed_a_rotation(hosts):
     """The learner accepts the leader's new key."""
     first, host = hosts[1], join(hosts, 2)
@@ -96,6 +97,7 @@ def test_a_learner_that_missed_a_rotation(hosts):
     wait_ready(host, 2)
 
 
+@pytest.mark.faults
 def test_a_revoked_host_is_sent_to_a_member(hosts):
     """The host can change only its own file, so it is advised neither --force nor a reload."""
     first, former = hosts[1], join(hosts, 2)
@@ -110,6 +112,7 @@ def test_a_revoked_host_is_sent_to_a_member(hosts):
         wait_reading(hosts[k], "where", "shop")
 
 
+@pytest.mark.faults
 def test_force_does_not_fake_a_revocation(hosts):
     """The members would ignore a change of the file, so --force helps neither in a stopped cluster nor on a revoked host."""
     first, former = hosts[1], join(hosts, 2)
@@ -120,6 +123,7 @@ def test_force_does_not_fake_a_revocation(hosts):
     first.fails(3, "the cluster must run", "key", "remove", "--force", "10.0.0.9")
 
 
+@pytest.mark.elections
 def test_a_revocation_after_a_recovery(hosts):
     """The recovered cluster locks out a client host, and the host of a lost member."""
     for k in (2, 3):

@@ -10,6 +10,7 @@ import time
 
 import access_keys
 import curve
+import pytest
 import zmtp
 from cluster import Cluster, Skip, wait_for
 from namespaces.fresh_hosts import FreshHosts
@@ -20,6 +21,7 @@ OK, NOT_READY, BAD_REQUEST, REFUSED = 0, 5, 6, 9
 MEMBER_INVITATION, CLIENT_INVITATION = 129, 130
 
 
+@pytest.mark.elections
 def test_bad_tokens(env):
     """A mistyped, truncated, foreign, expired, revoked or used token is rejected with its cause, and the host keeps its files."""
     with FreshHosts(env) as hosts:
@@ -82,6 +84,7 @@ def test_a_revocation_names_the_open_invitations(env):
         assert removal.returncode == 0 and "raftctl invite --list" in removal.stderr, removal
 
 
+@pytest.mark.elections
 def test_restore_and_recovery_revive_no_token(env):
     """A backup and a copy of the data directory are from before a token was used. Neither brings the token back."""
     with FreshHosts(env) as hosts:

@@ -121,6 +121,7 @@ def test_usage_mistakes(env):
                 assert result.returncode == 0 and result.stdout, f"{program} {option}: {result}"
 
 
+@pytest.mark.elections
 @pytest.mark.parametrize("settings, timeouts", [
     ({"heartbeat_ms": 100}, "150 and 300"), ({"election_timeout_min_ms": 200}, "200 and 300"), ({}, None), ({"heartbeat_ms": 200}, None),
     ({"election_timeout_min_ms": 150, "election_timeout_max_ms": 300}, None)])

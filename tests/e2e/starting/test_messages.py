@@ -5,6 +5,7 @@ import os
 import pathlib
 import subprocess
 
+import pytest
 from cluster import Cluster, wait_for
 from deadline import DEADLINE_S
 from operating.keyed_cluster import WithKeys
@@ -32,6 +33,7 @@ def test_words_and_options_as_other_tools_have_them(env):
             assert b"needs no Sentinel" in client.socket.recv(1000)
 
 
+@pytest.mark.elections
 def test_status_for_a_user_and_events_in_a_pipe(env):
     """A user without a credential gets the status through the bridge. watch-cluster writes no heartbeats into a pipe."""
     with Cluster(env, n_members=2) as cluster:
@@ -79,6 +81,7 @@ def test_a_start_in_odd_surroundings_says_what_to_do(env):
         assert "link-local" in refusal()
 
 
+@pytest.mark.elections
 def test_advice_without_a_quorum(env):
     """Without a quorum, status and backup say what to do. Without any reply, status does not claim that there is no leader."""
     with Cluster(env, n_members=2) as cluster:

@@ -20,6 +20,7 @@ from operating.managed_cluster import ManagedCluster, WATCHDOG_S
 GET, LEADER = 2, 7  # kv/protocol/request.h
 
 
+@pytest.mark.elections
 @pytest.mark.quick
 def test_the_status_line_follows_the_member(env):
     """READY=1 once, a status line with role, term, commit and quorum that follows what happens, STOPPING=1 at the end."""

@@ -215,6 +215,7 @@ class Mixed(Cluster):
             assert text in self.members[k].log_since_start(), self.members[k].log_since_start()
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 def test_0_1_0_is_upgraded_under_load(env):
     """Five members and a bridge of 0.1.0, replaced one after another; one goes back before the last is done."""
@@ -274,6 +275,7 @@ def check_new_requests(cluster, served):
         assert served or (reply[:2] == [b"ERR", b"unknown_command"] and b"not all members " in reply[2]), f"{reply}"
 
 
+@pytest.mark.elections
 @pytest.mark.parametrize("version", costly_cases(RELEASED[1:]))
 def test_a_release_is_upgraded_under_load(env, version):
     """No request fails and no copy differs while the members and the bridge are replaced one after another.
@@ -630,6 +632,7 @@ def test_small_keys_of_0_4_0_fill_the_store(env):
         assert b"[!]" not in cluster.raftctl("health").stdout
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 def test_return_to_0_2_0_after_a_day(env):
     """feature_level_max = 2 holds the level while all run this version. Without that line 0.2.0 takes over again, with all data."""
@@ -720,6 +723,7 @@ def test_the_marker_of_the_newest_segment_survives_a_return_to_0_6_0(env):
         assert run(cluster.new, 0) == (1, 1)
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 def test_later_version_without_new_formats_rolls_back_freely(env):
     """A later major version with the same feature level replaces all programs under load, and is then replaced again, without a pinned level."""
@@ -745,6 +749,7 @@ def test_later_version_without_new_formats_rolls_back_freely(env):
         env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 def test_later_release_is_an_upgrade_like_any_other(env):
     """This release to one that knows a level more: the level rises at the end, going back and joining are refused by name."""
@@ -864,18 +869,21 @@ def exchange_largest_frames(env, version):
             cluster.wait_agreement()
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 def test_the_largest_frames_pass_to_and_from_0_3_0(env):
     """The largest frames of each kind pass over encrypted connections between this tree and 0.3.0, in both directions."""
     exchange_largest_frames(env, "0.3.0")
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 def test_the_largest_frames_pass_to_and_from_0_4_0(env):
     """The same with 0.4.0."""
     exchange_largest_frames(env, "0.4.0")
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 def test_the_largest_frames_pass_to_and_from_0_5_0(env):
     """The same with 0.5.0."""
@@ -905,6 +913,7 @@ def test_authors_while_0_6_0_is_upgraded(env):
         assert cluster.tool(cluster.new, "history", "key").stdout.count(b" mixed by unknown\n") == 3
 
 
+@pytest.mark.elections
 @pytest.mark.expensive
 def test_tools_say_which_version_is_too_old(env):
     """With members and a bridge of 0.1, lock, watch and watch-cluster name the version, and health calls no member ready."""

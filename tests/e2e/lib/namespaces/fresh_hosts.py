@@ -16,11 +16,12 @@ import tempfile
 
 import manual
 from cluster import wait_for
+from environment import is_failure
 from namespaces.hosts import MANUAL_SUBNET, DelayedNetwork, HostWithFiles, Network, need_programs
 from kvclient import Connection
 from operating.fake_systemd_bus import ENVIRONMENT, FakeBus
 
-# A program holds the lock on its file /run/NAME.pid while it runs.
+# A program holds the lock on its file /run/NAME.pid while it runs. /run/timing has the settings of a steady cluster, or is empty.
 SYSTEMCTL = r"""#!/bin/sh
 echo "$*" >>/run/systemctl.log
 start() {
@@ -31,7 +32,10 @@ start() {
 }
 stop() {
 	flock -n "/run/$1.pid" true && exit
-	kill "$(cat "/run/$1.pid")"
+	pid=$(cat "/run/$1.pid")
+	kill "$pid"
+	# A steady leader without a quorum would wait long for a successor. A second signal ends that wait.
+	case $1 in raft@*) [ -s /run/timing ] && ! flock -w 4 "/run/$1.pid" true && kill "$pid" ;; esac
 	flock "/run/$1.pid" truncate -s 0 "/run/$1.pid"
 }
 enabled=/etc/systemd/system/raft.target.wants
@@ -54,6 +58,7 @@ for unit; do
 	case $unit in
 	raft@*)
 		[ "$1" = enable ] && touch "$enabled/$unit.service"
+		grep -q '^election_timeout' /etc/raft/raft.conf || sed -i '/^\[raft\]/r /run/timing' /etc/raft/raft.conf
 		start "$unit" raftd --config /etc/raft/raft.conf --id "${unit#raft@}" ;;
 	raft-agent) start "$unit" raft-agent --node "$(cat /etc/hostname)" --state /var/lib/raft-agent --runtime /run/raft-agent ;;
 	raft-bridge | raft-bridge.service) start bridge env STATE_DIRECTORY=/var/lib/raft-bridge raft-bridge --config /etc/raft/raft.conf ;;
@@ -78,7 +83,8 @@ def kill_holder(path):
 class Host(HostWithFiles):
     def __init__(self, hosts, k):
         super().__init__(hosts.dir / f"host{k}", [hosts.dir / "bin", hosts.env.bin])
-        self.k, self.address = k, hosts.network.address(k)
+        self.env, self.k, self.address = hosts.env, k, hosts.network.address(k)
+        self.path("/run/timing").write_text("".join(f"{name} = {value}\n" for name, value in self.env.timing().items()), encoding="ascii")
         self.bus = FakeBus(self.path("/run"), self.read_unit, self.list_members)
 
     def inside(self, *command):
@@ -168,6 +174,12 @@ class Host(HostWithFiles):
     def kill(self, pattern="*"):
         """Kills the programs of this host, or the one of a unit."""
         for path in self.path("/run").glob(f"{pattern}.pid"):
+            if path.stem.startswith("raft@") and path.stat().st_size > 0:
+                self.env.check_kill(path.stem, self.log(path.stem), has_peers=True)
+        self.end(pattern)
+
+    def end(self, pattern="*"):
+        for path in self.path("/run").glob(f"{pattern}.pid"):
             wait_for(lambda path=path: kill_holder(path), f"the holder of {path.name} to end")
 
 
@@ -177,7 +189,7 @@ class FreshHosts:
     def __init__(self, env, round_trip_ms=None):
         need_programs("flock", "setsid")
         self.network = Network(MANUAL_SUBNET) if round_trip_ms is None else DelayedNetwork(env.bin, round_trip_ms, MANUAL_SUBNET)
-        self.env = env
+        self.env = self.network.env = env
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="raft-e2e-", dir="/tmp"))
         (self.dir / "bin").mkdir()
         (self.dir / "bin/systemctl").write_text(SYSTEMCTL, encoding="ascii")
@@ -199,14 +211,14 @@ class FreshHosts:
     def __enter__(self):
         return self
 
-    def __exit__(self, kind, _error, _trace):
+    def __exit__(self, kind, error, _trace):
         logs = {}
         for host in self.all.values():
-            host.kill()
+            host.end()
             logs |= {f"{path.name} on host{host.k}": path.read_text(encoding="utf-8") for path in host.path("/run").glob("*.log")}
         self.network.close()
-        shutil.rmtree(self.dir, ignore_errors=True)
         crashed = [name for name, log in logs.items() if "Sanitizer" in log or "runtime error" in log or "assertion" in log.lower()]
+        self.env.dispose(self.dir, bool(crashed) or is_failure(error))
         if kind is not None or crashed:
             self.env.logs += ["\n".join([f"--- {name}", *log.splitlines()[-12:]]) for name, log in logs.items()]
         assert not crashed, crashed

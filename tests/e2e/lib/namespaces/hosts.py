@@ -177,6 +177,7 @@ class Network:
 
     def __init__(self, subnet=SUBNET):
         self.subnet, self.hosts = subnet, {}
+        self.env = None  # If the hosts are those of a test's cluster, the test must have declared its faults.
         self.cleanup = contextlib.ExitStack()
         self.table_numbers = itertools.count()
         self.switch = self.make_switch()
@@ -242,6 +243,8 @@ class Network:
 
         The receiver drops them, so that the sender's kernel notices nothing. An exception leaves the fault in place, for the diagnosis."""
         need_programs("nft")
+        if self.env:
+            self.env.check_fault("cut off a host")
         table, receivers = f"table ip fault{next(self.table_numbers)}", {receiver for _, receiver in links}
         for k in receivers:
             rules = "".join(f"ip saddr {self.address(sender)} {match} drop; " for sender, receiver in links if receiver == k)
@@ -318,7 +321,7 @@ class HostsCluster(Cluster):
 
     def __init__(self, env, n_members=3, bridge_host=1, round_trip_ms=None, distant_host=None, **more):
         self.network = Network() if round_trip_ms is None else DelayedNetwork(env.bin, round_trip_ms, distant_host=distant_host)
-        self.bridge_host = bridge_host
+        self.network.env, self.bridge_host = env, bridge_host
         try:
             super().__init__(env, n_members=n_members, **more)
         except BaseException:
@@ -365,10 +368,10 @@ class HostsCluster(Cluster):
     def make_bridge(self, name, config, path, host=None):
         return self.place(host or self.bridge_host, super().make_bridge(name, config, path))
 
-    def raftctl_command(self, *arguments, config=None):
-        return self.inside(1, super().raftctl_command(*arguments, config=config))
+    def raftctl_command(self, *arguments, **options):
+        return self.inside(1, super().raftctl_command(*arguments, **options))
 
     def remove(self):
         self.network.close()
-        if hasattr(self, "dir"):
+        if hasattr(self, "has_failed"):
             super().remove()

@@ -5,7 +5,6 @@ import os
 import pathlib
 import re
 import shlex
-import shutil
 import signal
 import subprocess
 import tempfile
@@ -13,6 +12,7 @@ import tempfile
 import manual
 from cluster import Launcher, wait_for
 from deadline import DEADLINE_S
+from environment import is_failure
 from namespaces.hosts import MANUAL_SUBNET, HostWithFiles, Network
 from kvclient import Connection
 
@@ -106,8 +106,8 @@ class World(Launcher):
 
     def __init__(self, env, settings=""):
         self.network = Network(MANUAL_SUBNET)
-        super().__init__(os.path.abspath(env.bin), pathlib.Path(tempfile.mkdtemp(prefix="raft-e2e-", dir="/tmp")))
-        self.env, self.settings = env, settings
+        super().__init__(os.path.abspath(env.bin), pathlib.Path(tempfile.mkdtemp(prefix="raft-e2e-", dir="/tmp")), env)
+        self.network.env, self.settings = env, settings
         self.hosts = self.network.hosts
 
     def __getitem__(self, k):
@@ -115,6 +115,7 @@ class World(Launcher):
 
     def configure(self, settings):
         """Replaces the extra settings in the [raft] section of raft.conf on every host."""
+        settings += "".join(f"{name} = {value}\n" for name, value in self.env.timing().items())
         for host in self.hosts.values():
             path = host.path("/etc/raft/raft.conf")
             path.write_text(path.read_text(encoding="utf-8").replace(f"\n[raft]\n{self.settings}", f"\n[raft]\n{settings}"), encoding="utf-8")
@@ -129,20 +130,20 @@ class World(Launcher):
             for k in (1, 2, 3):
                 self[k].run(f"systemctl enable --now raft-bridge.socket raft@{k}")
             self.wait_healthy()
-        except BaseException:
-            self.__exit__(AssertionError, None, None)
+        except BaseException as error:
+            self.__exit__(type(error), error, None)
             raise
         return self
 
     def wait_healthy(self, on=1):
         wait_for(lambda: self[on].attempt("raftctl health").returncode == 0, "all members to be ready", interval=0.1)
 
-    def __exit__(self, kind, _error, _trace):
+    def __exit__(self, kind, error, _trace):
         self.kill_all()
         if kind is not None:
             self.env.logs.append(self.log_tails(12))
         self.network.close()
-        shutil.rmtree(self.dir, ignore_errors=True)
+        self.env.dispose(self.dir, is_failure(error))
 
 
 def carry_out(world, commands, hosts):

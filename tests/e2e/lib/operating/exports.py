@@ -11,7 +11,7 @@ NEGATIVE, USAGE, FAILED = 1, 2, 4
 
 
 def ctl(cluster, *words, data=b"", code=0, config=None, **options):
-    command = cluster.raftctl_command(*(words if config else cluster.with_timeout(words)), config=config)
+    command = cluster.raftctl_command(*words, config=config)
     result = subprocess.run(command, input=data, capture_output=True, timeout=DEADLINE_S, check=False, **options)
     assert code in (None, result.returncode), result
     return result
