@@ -11,6 +11,7 @@ from cluster import Cluster, raise_file_limit, share_ports
 from environment import Env
 from gateway import Gateway
 from report import Report, case_name, command_for, short_name
+from stalling.plugin import Stalling
 
 FULL_TEST_TIMEOUT_S = 3600
 PASSED = pytest.StashKey()
@@ -26,6 +27,7 @@ def pytest_addoption(parser):
     add("--records", type=int, default=variable("RAFT_E2E_RECORDS"), help="records of the package index to load, or 0 for all")
     add("--hostile", type=int, default=variable("RAFT_E2E_HOSTILE"), help="random strings for each port and socket")
     add("--keep", action="store_true", help="keep the directories of the clusters")
+    add("--stall-plan", help="the file in which stall.py says how to stall the tests")
     add("--name", action="append", default=[], help="select the tests whose FILE.FUNCTION contains this text, or those in the folder NAME/")
 
 
@@ -91,6 +93,8 @@ def discard_hosts_after_a_failure(request):
 
 
 def pytest_configure(config):
+    if config.option.stall_plan:
+        config.pluginmanager.register(Stalling(config.option.stall_plan), "stalling")
     if hasattr(config, "workerinput"):
         share_ports(int(config.workerinput["workerid"].removeprefix("gw")), config.workerinput["workercount"])
         return
