@@ -15,7 +15,7 @@ import subprocess
 import tempfile
 
 import manual
-from cluster import wait_for
+from cluster import GENEROUS_TIMEOUT_MS, OWN_TIMEOUT, wait_for
 from environment import is_failure
 from namespaces.hosts import MANUAL_SUBNET, DelayedNetwork, HostWithFiles, Network, need_programs
 from kvclient import Connection
@@ -116,11 +116,14 @@ class Host(HostWithFiles):
         result.args = [f"host{self.k}", *(str(word)[:40] for word in command)]  # A failure prints this.
         return result
 
-    def raftctl(self, *words, text=None):
-        return self.run("raftctl", *words, text=text)
+    def raftctl(self, *words, text=None, patient=False):
+        """Has the product's timeouts unless `patient` is true, because a command that fails or is polled may wait until its timeout."""
+        timeout = ("--timeout", GENEROUS_TIMEOUT_MS) if patient and OWN_TIMEOUT.isdisjoint(words) else ()
+        return self.run("raftctl", *timeout, *words, text=text)
 
-    def expect(self, *words, text=None):
-        result = self.raftctl(*words, text=text)
+    def expect(self, *words, text=None, patient=True):
+        """Runs a raftctl command that must succeed, with a generous timeout, and returns its output."""
+        result = self.raftctl(*words, text=text, patient=patient)
         assert result.returncode == 0, result
         return result.stdout
 
