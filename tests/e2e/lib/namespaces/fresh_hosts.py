@@ -21,7 +21,10 @@ from namespaces.hosts import MANUAL_SUBNET, DelayedNetwork, HostWithFiles, Netwo
 from kvclient import Connection
 from operating.fake_systemd_bus import ENVIRONMENT, FakeBus
 
-# A program holds the lock on its file /run/NAME.pid while it runs. /run/timing has the settings of a steady cluster, or is empty.
+# These timeouts suit a test that needs a timer but no election: it soon fires, and yet no stall outlasts it.
+UNHURRIED_TIMING = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
+
+# A program holds the lock on its file /run/NAME.pid while it runs. /run/timing has the test's election timeouts, or is empty.
 SYSTEMCTL = r"""#!/bin/sh
 echo "$*" >>/run/systemctl.log
 start() {
@@ -84,8 +87,13 @@ class Host(HostWithFiles):
     def __init__(self, hosts, k):
         super().__init__(hosts.dir / f"host{k}", [hosts.dir / "bin", hosts.env.bin])
         self.env, self.k, self.address = hosts.env, k, hosts.network.address(k)
-        self.path("/run/timing").write_text("".join(f"{name} = {value}\n" for name, value in self.env.timing().items()), encoding="ascii")
+        self.neighbours = hosts.all
+        self.set_timing(hosts.timing)
         self.bus = FakeBus(self.path("/run"), self.read_unit, self.list_members)
+
+    def set_timing(self, settings):
+        """The host's raft.conf gets these settings when a member starts, unless it has election timeouts already."""
+        self.path("/run/timing").write_text("".join(f"{name} = {value}\n" for name, value in settings.items()), encoding="ascii")
 
     def inside(self, *command):
         return super().inside(*ENVIRONMENT, *command)
@@ -176,9 +184,10 @@ class Host(HostWithFiles):
 
     def kill(self, pattern="*"):
         """Kills the programs of this host, or the one of a unit."""
+        n_members = sum(state == "active" for host in self.neighbours.values() for _, state, _ in host.list_members())
         for path in self.path("/run").glob(f"{pattern}.pid"):
             if path.stem.startswith("raft@") and path.stat().st_size > 0:
-                self.env.check_kill(path.stem, self.log(path.stem), has_peers=True)
+                self.env.check_kill(path.stem, self.log(path.stem), has_peers=n_members > 1)
         self.end(pattern)
 
     def end(self, pattern="*"):
@@ -187,12 +196,15 @@ class Host(HostWithFiles):
 
 
 class FreshHosts:
-    """A context manager for hosts on one switch. Indexing with a new number creates that host."""
+    """A context manager for hosts on one switch. Indexing with a new number creates that host.
 
-    def __init__(self, env, round_trip_ms=None):
+    `timing` replaces the election timeouts that the test's marker implies."""
+
+    def __init__(self, env, round_trip_ms=None, timing=None):
         need_programs("flock", "setsid")
         self.network = Network(MANUAL_SUBNET) if round_trip_ms is None else DelayedNetwork(env.bin, round_trip_ms, MANUAL_SUBNET)
         self.env = self.network.env = env
+        self.timing = env.timing() if timing is None else timing
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="raft-e2e-", dir="/tmp"))
         (self.dir / "bin").mkdir()
         (self.dir / "bin/systemctl").write_text(SYSTEMCTL, encoding="ascii")
