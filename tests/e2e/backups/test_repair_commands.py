@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 from cluster import wait_for
-from namespaces.fresh_hosts import FreshHosts
+from namespaces.fresh_hosts import UNHURRIED_TIMING, FreshHosts
 from namespaces.repairs import (FAILED, LOCKED_OUT, NEGATIVE, RECOVER, REJOIN, RESTORE, UNREACHABLE, USAGE, add_again, agree, expect_complete, form, has_write,
                                 old_directory, refuses, start, stop, wait_fenced)
 from steps import Steps
@@ -84,19 +84,12 @@ def test_old_members_return_after_a_restore(env):
         expect_complete(hosts, "new")
 
 
-@pytest.mark.elections
 def test_rejoin_spares_a_vote_that_the_leader_needs(env):
     """A leader that has just lost its quorum still calls itself the leader. Emptying the missing member would stop the cluster."""
     with FreshHosts(env) as world:
         first, second, third = form(world)
-        for host in (first, second, third):
-            config = host.path("/etc/raft/raft.conf")
-            config.write_text(config.read_text(encoding="utf-8").replace("[raft]\n", "[raft]\nelection_timeout_min_ms = 4000\nelection_timeout_max_ms = 4100\n"),
-                              encoding="utf-8")
-        stop(first, third)
-        start(first)
-        wait_for(lambda: first.raftctl("transfer", 1).returncode == 0, "member 1 to lead")
-        stop(second)
+        first.expect("transfer", 1)
+        stop(third, second)
         refuses(second, NEGATIVE, "no leader with a quorum", "--timeout", 300, "rejoin")
 
 
@@ -165,7 +158,7 @@ def test_another_cluster_and_a_missing_key(env):
 @pytest.mark.elections
 def test_a_host_that_has_forgotten_the_others(env):
     """The first host loses all of /var/lib, and its raft.conf lists only itself. It must not create a second cluster beside the running one."""
-    with FreshHosts(env) as world:
+    with FreshHosts(env, timing=UNHURRIED_TIMING) as world:
         first = world.form(1)
         tokens = {k: first.invite()["token"] for k in (2, 3)}
         for k, token in tokens.items():
@@ -207,7 +200,7 @@ def test_a_revoked_key_does_not_return_unnoticed(env):
 @pytest.mark.elections
 def test_corrupt_data(env):
     """rejoin repairs the member, without the advice to restore a backup, and keeps the corrupt files."""
-    with FreshHosts(env) as world:
+    with FreshHosts(env, timing=UNHURRIED_TIMING) as world:
         hosts = _, _, third = form(world)
         stop(third)
         with min(third.path("/var/lib/raft/3").glob("segment-*")).open("r+b") as segment:

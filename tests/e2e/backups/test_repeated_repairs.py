@@ -4,14 +4,25 @@ import contextlib
 
 import pytest
 from cluster import wait_for
-from deadline import DEADLINE_S
-from namespaces.fresh_hosts import FreshHosts
+from namespaces.fresh_hosts import UNHURRIED_TIMING, FreshHosts
 from namespaces.hosts import PEER_PORT
-from namespaces.repairs import FAILED, RECOVER, REJOIN, agree, form, refuses, start, stop, wait_fenced, wait_value
+from namespaces.repairs import FAILED, RECOVER, REJOIN, agree, data_folders, form, refuses, start, stop, wait_fenced, wait_value
 from namespaces.terminal import terminal
 
 TIMEOUT = 5
 EXPENSIVE = pytest.mark.expensive
+
+
+def wait_giving_up(host, reason):
+    """`rejoin` must fail, and change nothing. On a busy machine, its short timeout can end the search for the leader, and then it is repeated."""
+    before = host.files(), data_folders(host)
+
+    def has_given_up():
+        result = host.raftctl(*REJOIN, text="y\n")
+        assert result.returncode != 0 and (host.files(), data_folders(host)) == before, result
+        return result.returncode == TIMEOUT and reason in result.stderr
+
+    wait_for(has_given_up, f"rejoin to give up, and to say: {reason}")
 
 
 @contextlib.contextmanager
@@ -41,39 +52,30 @@ def deleted_data(world):
 @pytest.mark.parametrize("obstacle", [pytest.param(stalled_copy, marks=EXPENSIVE), deleted_data])
 def test_rejoin_of_a_running_member_that_is_not_ready(env, obstacle):
     """The member follows the leader. Once `rejoin` has succeeded, the cluster survives the stop of the next member."""
-    with FreshHosts(env) as world:
+    with FreshHosts(env, timing=UNHURRIED_TIMING) as world:
         first, second, third = form(world)
         first.expect("transfer", 1)
         with obstacle(world):
-            refuses(third, TIMEOUT, "member 3 is not ready", *REJOIN)
+            wait_giving_up(third, "member 3 is not ready")
         agree(third, "rejoin")
         stop(second)
-        first.expect("--timeout", 30000, "put", "k", "newer")
+        first.expect("put", "k", "newer")
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_rejoin_waits_for_the_leaders_commit_index(env):
     """The member is a healthy voter that follows the leader, and lacks only the last write. `rejoin` succeeds once it has that write."""
     with FreshHosts(env) as world:
-        first, second, third = form(world)
-        # With these timeouts the leader stays, and member 3 goes on following it while it hears nothing. No restart causes an election.
-        for host, leader in ((second, 1), (first, 2), (third, 2)):
-            wait_for(lambda leader=leader: first.raftctl("transfer", leader).returncode == 0, f"member {leader} to lead", timeout=2 * DEADLINE_S)
-            stop(host)
-            host.shell(r"sed -i '/^\[raft\]/a election_timeout_min_ms = 300000\nelection_timeout_max_ms = 600000' /etc/raft/raft.conf")
-            start(host)
-        wait_for(lambda: third.raftctl("rejoin").returncode == 0, "member 3 to follow the leader", timeout=2 * DEADLINE_S)
-
-        def has_given_up():
-            """On a busy machine, the short timeout can also end the search for the leader."""
-            result = third.raftctl(*REJOIN)
-            assert result.returncode != 0, result
-            return result.returncode == TIMEOUT and "it makes no progress in copying the data" in result.stderr
-
+        # With these timeouts, member 3 goes on following the leader while it hears nothing.
+        world[3].set_timing({"heartbeat_ms": 100, "election_timeout_min_ms": 300000, "election_timeout_max_ms": 600000})
+        first, _, third = form(world)
+        assert "election_timeout_min_ms = 300000" in third.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
+        first.expect("transfer", 1)
+        assert "Nothing was changed" in third.expect("rejoin")
         with world.network.dropping([(1, 3), (2, 3)], f"tcp dport {PEER_PORT}"):
-            first.expect("--timeout", 60000, "put", "k", "newer")
-            wait_for(has_given_up, "rejoin to give up waiting for the write", timeout=2 * DEADLINE_S)
-        assert "Nothing was changed" in third.expect("--timeout", 60000, "rejoin")
+            first.expect("put", "k", "newer")
+            wait_giving_up(third, "it makes no progress in copying the data")
+        assert "Nothing was changed" in third.expect("rejoin")
 
 
 def recover_directory(host):
