@@ -3,7 +3,8 @@
 import pathlib
 
 import pytest
-from cluster import Cluster, wait_for
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for
+from namespaces.fresh_hosts import UNHURRIED_TIMING
 from operating.keyed_cluster import WithKeys
 from operating.membership_commands import done, refused
 
@@ -13,14 +14,15 @@ def wait_ttl_works(cluster):
         wait_for(lambda: connection.ask("put", "-t", "60", "session", "x")[0] == b"OK", "a write with a TTL", interval=0.1)
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_ttl_after_a_recovery(cluster):
     """A recovered member accepts writes with a TTL, although raft.conf still names the lost members."""
     cluster.wait_voters([1, 2, 3])
     wait_ttl_works(cluster)
     cluster.wait_agreement()
-    for member in cluster.members.values():
-        member.kill()
+    leader = cluster.wait_leader()
+    for k in (*cluster.followers(leader), leader):
+        cluster.members[k].kill()
     done(cluster.raftctl("--id", 2, "recover", "--no-wait", "--data", cluster.data(2), "--yes"))
     cluster.members[2].start()
     wait_ttl_works(cluster)
@@ -58,20 +60,22 @@ def test_ttl_without_the_learners(env):
 @pytest.mark.elections
 def test_key_rotation_needs_all_voters(env):
     """A new member or cluster key is rejected while another voter is down, names that voter, and works once it is back."""
-    with WithKeys(env, n_members=3) as cluster:
+    with WithKeys(env, n_members=3, raft=UNHURRIED_TIMING) as cluster:
         cluster.wait_voters([1, 2, 3])
         cluster.members[3].stop()
         cluster.wait_leader()
         for role in (("member", 2), ("cluster",)):
-            refused(cluster.raftctl("key", "new", *role), "member 3 does not respond, and would not know the new key")
+            refused(cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "key", "new", *role), "member 3 does not respond, and would not know the new key")
         assert not list(pathlib.Path(cluster.dir, "private").glob("*.new"))
-        cluster.expect("key", "new", "member", 3)  # The member that is down may itself get a new key, as after a reinstallation.
+        # The member that is down may itself get a new key, as after a reinstallation.
+        cluster.expect("--timeout", GENEROUS_TIMEOUT_MS, "key", "new", "member", 3)
         cluster.members[3].start()
         cluster.wait_agreement()
         cluster.follow(cluster.expect("key", "new", "member", 2))
 
 
 @pytest.mark.elections
+@pytest.mark.cluster(raft=UNHURRIED_TIMING)
 def test_most_members_move_at_once(cluster):
     """When two of three members start at new addresses and one of them leads, `member move` still reaches the leader."""
     cluster.wait_voters([1, 2, 3])

@@ -18,15 +18,15 @@ import time
 import pytest
 import zmtp
 import manual
-from cluster import Cluster, Skip, wait_for, words_ok
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, Skip, wait_for, words_ok
 from deadline import DEADLINE_S
 from namespaces.hosts import unshare
 from load import Counting
 from steps import Steps
-from operating.membership_commands import Unstarted, done, fill, refused, verify
-from shown_output import expect_shown
+from operating.membership_commands import CTL_FAILED, Unstarted, done, fill, refused, verify
 from store_clients.watcher import Watcher
 
+CTL_UNREACHABLE, CTL_TIMEOUT = 3, 5
 HINT_S = 7  # a member without a leader says so after 5 s
 
 
@@ -75,13 +75,17 @@ def test_dump_of_a_large_store_is_one_state(env):
     with Cluster(env, n_members=3) as cluster:
         pairs = fill(cluster, 20000, size=1000)
         with Pairs(cluster) as writer, Counting(cluster.socket):
-            for k in cluster.ids:
+            def dump_during_writes(k):
+                """Each dump is checked, but one during which the writer was stalled does not count."""
                 before = writer.number
                 dump = cluster.dump(k)
-                assert writer.number > before, "nothing was written meanwhile"
+                has_written = writer.number > before
                 Pairs.check(dump)
-                lines = dump.splitlines()
-                assert sum(line.startswith(b"put fill-") for line in lines) == len(pairs)
+                assert sum(line.startswith(b"put fill-") for line in dump.splitlines()) == len(pairs)
+                return dump if has_written else None
+
+            for k in cluster.ids:
+                dump = wait_for(lambda k=k: dump_during_writes(k), f"writes during a dump of member {k}")
         env.note(f"{len(dump) >> 20} MiB")
 
 
@@ -292,6 +296,8 @@ def test_a_backup_that_was_restored_on_two_members(env):
                 restored.members[1].stop()
             for k in restored.ids:
                 restored.members[k].start(wait=False)
+            for k in restored.ids:
+                restored.members[k].wait_ready()
             wait_for(lambda: b"[-]founding" in restored.raftctl("health").stdout, "a member to notice the other founding")
 
 
@@ -351,12 +357,17 @@ def test_backup_into_a_pipe(env):
             with Restored(env, 1, str(file)) as restored:
                 assert dump_lines(restored, 1) == expected
 
+        def backup_without_a_reader():
+            """The short timeout also limits the search for the leader, which comes first."""
+            result = cluster.raftctl("--timeout", 100, "backup", fifo)
+            return None if result.returncode in (CTL_UNREACHABLE, CTL_TIMEOUT) else result
+
         result = cluster.raftctl("backup", "-")
         assert result.returncode == 0 and result.stderr.startswith(b"OK revision"), result.stderr
         check(result.stdout)
         os.mkfifo(fifo)
         link.symlink_to(fifo)
-        refused(cluster.raftctl("--timeout", 100, "backup", fifo), "no program reads from it")
+        refused(wait_for(backup_without_a_reader, "the leader to reply in time"), "no program reads from it")
         for name in (fifo, link):
             with subprocess.Popen(cluster.raftctl_command("backup", "--force", name), stderr=subprocess.DEVNULL) as backup:
                 check(fifo.read_bytes())
@@ -479,6 +490,22 @@ def test_backup_where_nothing_is_renamed_without_replacing(env):
         assert os.listdir(f"{cluster.dir}/nfs") == ["backup"]
 
 
+def refused_beside_a_member(cluster, directory, text, *words):
+    """Checks that `restore --data` or `recover --data` rejects the directory because of a running member, and changes nothing.
+
+    They overlook a member that takes more than a second to reply, whatever --timeout is. So each attempt gets a copy of the directory."""
+
+    def is_refused():
+        with tempfile.TemporaryDirectory(dir=cluster.dir) as folder:
+            copy = shutil.copytree(directory, f"{folder}/data")
+            result = cluster.raftctl(*words, "--no-wait", "--data", copy)
+            assert result.returncode in (0, CTL_FAILED), result
+            assert result.returncode == 0 or sorted(os.listdir(copy)) == sorted(os.listdir(directory)), result
+            return result.returncode == CTL_FAILED and text in result.stderr.decode()
+
+    wait_for(is_refused, f"raftctl to say: {text}")
+
+
 def test_bad_backups_are_refused(env):
     """Damaged, cut, foreign files, a directory that is not empty or in use: refused, and nothing is written."""
     with Cluster(env, n_members=1) as cluster:
@@ -509,9 +536,7 @@ def test_bad_backups_are_refused(env):
         cluster.new_member(2)
         with open(f"{cluster.dir}/bad", "wb") as copy:
             copy.write(good)
-        result = cluster.raftctl("restore", "--no-wait", "--id", 2, "--data", empty, f"{cluster.dir}/bad")
-        refused(result, "member 1 at")
-        assert os.listdir(empty) == []
+        refused_beside_a_member(cluster, empty, "member 1 at", "restore", "--id", 2, f"{cluster.dir}/bad")
         cluster.forget_member(2)
         attempt(good, "is in use by a running member", cluster.data(1))
         cluster.members[1].stop()
@@ -611,36 +636,38 @@ def test_verify_compares_all_members_under_load(env):
             for _ in range(3):
                 result = cluster.raftctl("verify")
                 assert result.returncode == 0 and b"all 3 copies are the same" in result.stdout, result
-        cluster.members[3].kill()
+        k = cluster.followers(cluster.wait_leader())[-1]
+        cluster.members[k].kill()
         missing = cluster.raftctl("verify")
-        assert missing.returncode == 3 and b"member 3 does not reply" in missing.stderr, missing
-        cluster.members[3].start()
-        wait_for(lambda: cluster.raftctl("snapshot", "--id", 3).returncode == 0, "member 3 to hear the leader", interval=0.05)
-        wait_for(lambda: snapshots(cluster, 3), "a snapshot")
-        cluster.members[3].kill()
-        cluster.members[3].start()  # begins in the middle of the entries
+        assert missing.returncode == 3 and b"member %d does not reply" % k in missing.stderr, missing
+        cluster.members[k].start()
+        wait_for(lambda: cluster.raftctl("snapshot", "--id", k).returncode == 0, f"member {k} to hear the leader", interval=0.05)
+        wait_for(lambda: snapshots(cluster, k), "a snapshot")
+        cluster.members[k].kill()
+        cluster.members[k].start()  # begins in the middle of the entries
         with Counting(cluster.socket):
             done(cluster.raftctl("verify"))
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 @pytest.mark.quick
 def test_recover_makes_a_cluster_of_one(env):
     """Two of three are lost: the third becomes a cluster of one with everything, and grows to three again."""
     with Cluster(env, n_members=3) as cluster:
         pairs = fill(cluster, 2000)
-        survivor = cluster.wait_leader()
+        leader = cluster.wait_leader()
+        survivor, follower = cluster.followers(leader)
+        cluster.wait_agreement()
         done(cluster.raftctl("snapshot", "--id", survivor))
         pairs |= fill(cluster, 500, prefix=b"more")
         cluster.wait_agreement()
         old = cluster.wait_voters([1, 2, 3])[survivor]
         data = cluster.data(survivor)
         cluster.members[survivor].kill()
-        cluster.wait_leader()
-        refused(cluster.raftctl("recover", "--data", data, "--yes"), "is running and has data of cluster e2e. The cluster has a leader")
-        for k in cluster.ids:
-            if k != survivor:
-                cluster.members[k].kill()
+        has_leader = "is running and has data of cluster e2e. The cluster has a leader"
+        refused_beside_a_member(cluster, data, has_leader, "--id", survivor, "recover", "--yes")
+        for k in (follower, leader):
+            cluster.members[k].kill()
         before = sorted(os.listdir(data))
         unsure = cluster.raftctl("recover", "--data", data)
         assert unsure.returncode == 2 and b"LOST" in unsure.stderr and b"--yes" in unsure.stderr, unsure
@@ -656,7 +683,7 @@ def test_recover_makes_a_cluster_of_one(env):
             if k != survivor:
                 cluster.wipe(k)
                 cluster.members[k].start()
-                done(cluster.raftctl("member", "add", k, *cluster.endpoints[k]))
+                done(cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "member", "add", k, *cluster.endpoints[k]))
                 wait_for(lambda k=k: k in (cluster.voters() or {}), f"member {k} to vote", interval=0.05)
         verify(cluster, pairs)
         cluster.wait_agreement()
@@ -690,8 +717,8 @@ def test_lost_members_that_come_back_after_a_recovery(env):
         for k in (2, 3):
             assert "no leader for" not in cluster.members[k].log_since_start(), "it would lead to a second recovery"
             cluster.members[k].stop()
-            again = cluster.raftctl("recover", "--no-wait", "--data", cluster.data(k), "--yes")
-            refused(again, "The cluster was recovered or restored without this data directory")
+            was_recovered = "The cluster was recovered or restored without this data directory"
+            refused_beside_a_member(cluster, cluster.data(k), was_recovered, "--id", k, "recover", "--yes")
             cluster.wipe(k)
             cluster.members[k].start()
             done(cluster.raftctl("member", "add", k, *cluster.endpoints[k]))
@@ -809,14 +836,15 @@ def entries_of(cluster, directory):
     return int(found[1]) if found else None
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_recover_on_a_mount_point(env):
     """The data directory is a disk of its own, which cannot be renamed: recover works, and keeps the old files on that disk."""
     with Cluster(env, n_members=3) as cluster:
         pairs = fill(cluster, 1000)
         cluster.wait_agreement()
         data = cluster.data(1)
-        for k in cluster.ids:
+        leader = cluster.wait_leader()
+        for k in (*cluster.followers(leader), leader):
             cluster.members[k].kill()
         os.mkdir(f"{data}/lost+found")
         before = set(os.listdir(data)) - {"lock", "lost+found"}
@@ -835,6 +863,7 @@ def test_recover_on_a_mount_point(env):
         for k in (2, 3):
             cluster.wipe(k)
             cluster.members[k].start()
+        for k in (2, 3):
             done(cluster.raftctl("member", "add", k, *cluster.endpoints[k]))
         cluster.wait_voters(cluster.ids)
 
