@@ -27,6 +27,7 @@ from operating.release_cases import cheap_cases, costly_cases
 from operating.releases import LATER_VERSION, RELEASED, level_of, release
 from resp import CLOSED, Connection as RedisConnection
 from operating.config_keys import keys_of
+from namespaces.fresh_hosts import UNHURRIED_TIMING
 from namespaces.terminal import in_seconds
 
 from shown_output import expect_shown, wait_shown
@@ -123,9 +124,13 @@ class Bursts(Load):
 
 
 class Mixed(Cluster):
-    """A cluster whose programs come from two directories: older ones first, newer ones as they are replaced."""
+    """A cluster whose programs come from two directories: older ones first, newer ones as they are replaced.
+
+    The tests choose each leader. Those with the marker `elections` need only timers, such as the one that gives a wiped member its vote back."""
 
     def __init__(self, env, old, new, **arguments):
+        if env.elections:
+            arguments["raft"] = UNHURRIED_TIMING | arguments.get("raft", {})
         bridge = {"request_timeout_ms": GENEROUS_TIMEOUT_MS}  # Releases before 0.6 reject redis_timeout_ms.
         super().__init__(dataclasses.replace(env, bin=old), keys=os.path.basename(old) not in WITHOUT_KEYS, bridge=bridge, **arguments)
         self.old, self.new = old, new
@@ -178,9 +183,12 @@ class Mixed(Cluster):
         meet the old bridge, and has to come back again."""
         before = {client: len(client.lost) for client in load.workers}
         self.bridge.stop()
+        # A client can still read one burst of replies from the old bridge. Any further reply comes from the new one.
+        served = {client: client.requests + Client.DEPTH for client in load.workers}
         self.use(self.bridge, directory)
         self.bridge.start()
-        wait_for(lambda: all(len(client.lost) > before[client] for client in load.workers), "all clients to have moved")
+        wait_for(lambda: load.check() or all(len(client.lost) > before[client] and client.requests > served[client] for client in load.workers),
+                 "all clients to have moved")
         load.wait_progress(200)
         return load.lost_connections()
 
