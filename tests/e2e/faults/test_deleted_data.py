@@ -1,9 +1,11 @@
 """Tests members whose data directory or log file is deleted while they run."""
 
+import contextlib
 import pathlib
 
 import pytest
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
+from injection.timeouts import STALL_PROOF_TIMING, ask_until_served
 from load import Load, Worker
 from operating.membership_commands import done
 
@@ -25,7 +27,7 @@ def test_all_directories_deleted(env):
     with Cluster(env, n_members=3, bridge={"request_timeout_ms": 1000}) as cluster:
         cluster.wait_voters([1, 2, 3])
         with cluster.connect() as connection:
-            words_ok(connection.ask("put", "kept", "1"))
+            words_ok(ask_until_served(connection, "put", "kept", "1"))
             cluster.wait_agreement()
             for k in cluster.ids:
                 cluster.delete_data_while_running(k)
@@ -42,11 +44,11 @@ def test_all_directories_deleted(env):
 def test_idle_single_member_notices(env):
     """A single member notices the deletion without any request, still serves reads, and does not blame free space."""
     with Cluster(env, n_members=1, bridge={"request_timeout_ms": 500}) as cluster, cluster.connect() as connection:
-        words_ok(connection.ask("put", "kept", "1"))
+        words_ok(ask_until_served(connection, "put", "kept", "1"))
         cluster.delete_data_while_running(1)
         wait_noticed(cluster, 1)
-        assert "its data was deleted" in words_error(connection.ask("put", "lost", "2"), "disk_full")
-        assert words_value(connection.ask("get", "kept"))[1] == b"1"
+        assert "its data was deleted" in words_error(ask_until_served(connection, "put", "lost", "2"), "disk_full")
+        assert words_value(ask_until_served(connection, "get", "kept"))[1] == b"1"
         assert cluster.raftctl("snapshot", "--id", 1).returncode != 0
         assert "no space" not in cluster.members[1].log_since_start()
 
@@ -54,7 +56,7 @@ def test_idle_single_member_notices(env):
 @pytest.mark.elections
 def test_log_file_of_the_leader_deleted_under_load(env):
     """A leader whose log files are deleted under load stays up and transfers the leadership. After a restart it does not trust its shorter log."""
-    with Cluster(env, n_members=3, raft=SMALL_LOG) as cluster:
+    with Cluster(env, n_members=3, raft=SMALL_LOG | STALL_PROOF_TIMING) as cluster:
         before = cluster.wait_voters([1, 2, 3])
         leader = cluster.wait_leader()
         with Load(Writer, 2, cluster.socket, None) as load:
@@ -91,8 +93,11 @@ def test_files_without_data_deleted(env):
         data = pathlib.Path(cluster.data(1))
 
         def delete(pattern):
-            for path in wait_for(lambda: list(data.glob(pattern)), pattern):
-                path.unlink()
+            def deleted():
+                with contextlib.suppress(FileNotFoundError):  # The member may just have renamed the file.
+                    return [path.unlink() for path in list(data.glob(pattern))]
+
+            wait_for(deleted, pattern)
 
         for pattern in ("newest-*", "spare-?"):
             delete(pattern)

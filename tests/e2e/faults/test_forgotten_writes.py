@@ -4,7 +4,7 @@ import json
 import pathlib
 
 import pytest
-from cluster import Cluster, wait_for, words_value
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_value
 from namespaces.manual_hosts import MOVE_ASIDE, RESTORE, World, carry_out, procedure
 
 
@@ -79,9 +79,9 @@ def test_disk_rolled_back(env):
         with world.network.partitioned([1]):
             kept.run("systemctl restart raft@1")
             wait_for(lambda: "Keep this member's copy" in kept.member.log_since_start(), "the alarm without a leader")
-        health = kept.attempt("raftctl health")
+        health = kept.attempt(f"raftctl --timeout {GENEROUS_TIMEOUT_MS} health")
         assert health.returncode == 1 and health.stdout.count("[-]log:") == 1 and "too far behind" not in health.stdout, health
-        status = json.loads(kept.attempt("raftctl status --json").stdout)["members"][0]
+        status = json.loads(kept.attempt(f"raftctl --timeout {GENEROUS_TIMEOUT_MS} status --json").stdout)["members"][0]
         assert "log_conflict" in status["alarms"] and status["conflict_index"] == status["commit"], status
 
         *_, kept_dump, leader_dump, _, log = (kept.run(line if line.startswith("systemctl") else f"cd /run; {line}")

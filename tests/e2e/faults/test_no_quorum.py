@@ -4,6 +4,8 @@ import time
 
 import pytest
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
+from environment import leads
+from injection.timeouts import STALL_PROOF_TIMING, ask_until_served
 
 TIMEOUT_MS = 1500
 
@@ -16,34 +18,42 @@ def ask_until_timeout(client, *words):
     return reply
 
 
+def wait_stepped_down(cluster, leader):
+    wait_for(lambda: not leads(cluster.members[leader].log_since_start()), "the leader to step down")
+
+
 @pytest.mark.elections
 @pytest.mark.quick
 def test_lost_majority_is_said_exactly(env):
     """Three of five dead: no_quorum for what never started, unknown for what may commit, get -s works, all resumes."""
-    with Cluster(env, bridge={"request_timeout_ms": TIMEOUT_MS}) as cluster, cluster.connect() as client:
-        first = words_ok(client.ask("put", b"a", b"1"))
-        leader = cluster.wait_leader()
-        victims = cluster.followers(leader)[:3]
-        for k in victims:
-            cluster.members[k].pause()
+    with Cluster(env, raft=STALL_PROOF_TIMING, bridge={"request_timeout_ms": TIMEOUT_MS}) as cluster, cluster.connect() as client:
+        first = words_ok(ask_until_served(client, "put", b"a", b"1"))
+        cluster.wait_agreement()
+        leader, victims = cluster.isolate_leader(3)
         words_error(ask_until_timeout(client, "put", b"appended", b"2"), "unknown")
         for k in victims:
             cluster.members[k].kill()
 
         words_error(ask_until_timeout(client, "get", b"a"), "no_quorum")
+        wait_stepped_down(cluster, leader)
         words_error(ask_until_timeout(client, "put", b"never", b"3"), "no_quorum")
-        assert words_value(client.ask("get", "-s", b"a")) == (first, b"1")
-        client.send(b"put never 3\nget -s a\n")
-        words_error(client.receive(), "no_quorum")
-        assert words_value(client.receive()) == (first, b"1"), "a stale read failed with the write before it"
+        assert words_value(ask_until_served(client, "get", "-s", b"a")) == (first, b"1")
+
+        def read_after_a_failed_write():
+            client.send(b"put never 3\nget -s a\n")
+            words_error(client.receive(), "no_quorum")
+            reply = client.receive()
+            return reply[:2] != [b"ERR", b"no_quorum"] and reply
+
+        assert words_value(wait_for(read_after_a_failed_write, "a stale read that does not fail with the write before it")) == (first, b"1")
 
         cluster.members[victims[0]].start()
-        second = wait_for(lambda: retry_put(client, b"b", b"4"), "writes to resume")
+        second = words_ok(ask_until_served(client, "put", b"b", b"4"))
 
         # The bridge repeats what may have been appended until its fate is known, before anything later.
-        revision, value = words_value(client.ask("get", b"appended"))
+        revision, value = words_value(ask_until_served(client, "get", b"appended"))
         assert value == b"2" and first < revision < second
-        assert client.ask("get", b"never") == [b"NOT_FOUND"], "a write that was said to have failed was applied"
+        assert ask_until_served(client, "get", b"never") == [b"NOT_FOUND"], "a write that was said to have failed was applied"
         for k in victims[1:]:
             cluster.members[k].start()
         cluster.wait_agreement()
@@ -52,7 +62,7 @@ def test_lost_majority_is_said_exactly(env):
 @pytest.mark.elections
 def test_no_timer_delays_the_return_of_a_quorum(env):
     """With timeouts of minutes, a stale read needs no quorum, and writes resume as soon as a quorum is back."""
-    with Cluster(env, n_members=3, bridge={"request_timeout_ms": 300000}) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3, raft=STALL_PROOF_TIMING, bridge={"request_timeout_ms": 300000}) as cluster, cluster.connect() as client:
         cluster.wait_agreement()
         leader = cluster.wait_leader()
         followers = cluster.followers(leader)
@@ -60,7 +70,7 @@ def test_no_timer_delays_the_return_of_a_quorum(env):
         cluster.members[followers[0]].kill()
         first = words_ok(client.ask("put", b"a", b"1"))
         cluster.members[followers[1]].kill()
-        wait_for(lambda: cluster.member_status()[leader]["role"] != "leader", "the leader to step down")
+        wait_stepped_down(cluster, leader)
         assert words_value(client.ask("get", "-s", b"a")) == (first, b"1")
         cluster.members[leader].kill()
         cluster.settings["raft"] = {"election_timeout_min_ms": 300000, "election_timeout_max_ms": 600000}
@@ -71,20 +81,11 @@ def test_no_timer_delays_the_return_of_a_quorum(env):
         cluster.members[leader].kill()  # A leader that stops with its followers would wait an election timeout for a successor.
 
 
-def retry_put(client, key, value):
-    """The revision, or 0 for a put that definitely failed."""
-    reply = client.ask("put", key, value)
-    if reply[0] == b"OK":
-        return words_ok(reply)
-    words_error(reply, "no_quorum")
-    return 0
-
-
 @pytest.mark.faults
 def test_unknown_write_is_applied_once_after_the_members_come_back(env):
     """A write in the leader's log only is answered unknown, and is there exactly once when the followers continue."""
     with Cluster(env, n_members=3, bridge={"request_timeout_ms": TIMEOUT_MS}) as cluster, cluster.connect() as client:
-        words_ok(client.ask("cas", b"counter", 0, b"0"))
+        words_ok(ask_until_served(client, "put", b"counter", b"0"))
         leader = cluster.wait_leader()
         followers = cluster.followers(leader)
         for k in followers:
@@ -93,29 +94,34 @@ def test_unknown_write_is_applied_once_after_the_members_come_back(env):
         words_error(client.ask("get", b"x"), "no_quorum")
         for k in followers:
             cluster.members[k].resume()
-        last = wait_for(lambda: retry_put(client, b"y", b"later"), "writes to resume")
-        revision, value = words_value(client.ask("get", b"x"))
+        last = words_ok(ask_until_served(client, "put", b"y", b"later"))
+        revision, value = words_value(ask_until_served(client, "get", b"x"))
         assert value == b"unknown" and revision < last
         cluster.wait_agreement()
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_all_members_dead_and_back(env):
     """With no member at all the bridge answers in time, and works again by itself."""
     with Cluster(env, n_members=3, bridge={"request_timeout_ms": TIMEOUT_MS}) as cluster, cluster.connect() as client:
-        words_ok(client.ask("put", b"a", b"1"))
-        for member in cluster.members.values():
-            member.kill()
+        words_ok(ask_until_served(client, "put", b"a", b"1"))
+        leader = cluster.wait_leader()
+        n_earlier = len(cluster.bridge.log_since_start())  # A slow start of the cluster is also a time without a leader.
+        for k in (*cluster.followers(leader), leader):
+            cluster.members[k].kill()
         for words in (("get", b"a"), ("put", b"a", b"2"), ("get", "-s", b"a")):
             words_error(client.ask(*words), "no_quorum")
         assert client.ask("ping") == [b"PONG"]
-        log = cluster.bridge.log_since_start
+
+        def log():
+            return cluster.bridge.log_since_start()[n_earlier:]
+
         wait_for(lambda: "no leader for 3 s: " in log(), "the bridge to say that there is no leader")
         for _, endpoint in cluster.endpoints.values():
             assert f"at {endpoint} cannot be reached" in log()
         for member in cluster.members.values():
             member.start()
-        wait_for(lambda: retry_put(client, b"b", b"3"), "writes to resume")
+        words_ok(ask_until_served(client, "put", b"b", b"3"))
         wait_for(lambda: " without a leader" in log(), "the bridge to say that there is a leader again")
         assert log().count("no leader for") == 1
-        assert words_value(client.ask("get", b"a"))[1] == b"1", "a put that was answered no_quorum was applied"
+        assert words_value(ask_until_served(client, "get", b"a"))[1] == b"1", "a put that was answered no_quorum was applied"

@@ -6,13 +6,14 @@ import threading
 import pytest
 from cluster import Cluster, wait_for, words_ok, words_value
 from deadline import DEADLINE_S
+from environment import STEADY_TIMING
 from load import Counting
 
 
 def test_stop_of_the_leader_hands_over(env):
     """SIGTERM of the leader under load: exit status 0, a leadership transfer, no failed request."""
     # A transfer that waited for the election timeout of a steady cluster would fail the requests of the load.
-    with Cluster(env) as cluster:
+    with Cluster(env, bridge={"request_timeout_ms": STEADY_TIMING["election_timeout_min_ms"] * 3 // 4}) as cluster:
         longest = stop = 0.0
         with Counting(cluster.socket) as load:
             for _ in range(3):
@@ -44,6 +45,7 @@ def test_kill_of_the_leader_is_a_pause(env):
         env.note(f"longest request {longest * 1000:.0f} ms")
 
 
+@pytest.mark.elections  # In a steady cluster, each restarted member can need a whole election timeout to catch up.
 @pytest.mark.quick
 def test_rolling_restart_fails_no_request(env):
     """All members restarted one after another under load: no failed request, and all agree at the end."""

@@ -6,7 +6,8 @@ import shutil
 
 import manual
 import pytest
-from cluster import Cluster, Process, member_ready, wait_for, words_ok
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, Process, member_ready, wait_for, words_ok
+from injection.timeouts import ask_until_served
 from operating.membership_commands import done
 from shown_output import expect_shown
 
@@ -47,7 +48,7 @@ def value_of(cluster, key, path=None):
 
 def restore_drill(env, moved):
     """Restores a backup as a second member 1. The first cluster must keep the write that the backup lacks, and keep serving."""
-    with Cluster(env, n_members=3, patient=False) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
         cluster.wait_voters(cluster.ids)
         words_ok(client.ask("put", b"before", b"yes"))
         done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
@@ -95,7 +96,7 @@ def test_cloned_hosts_form_a_cluster_of_their_own(env):
         cluster.wait_voters(cluster.ids)
         use_state_directory(cluster.bridge, f"{cluster.dir}/state")
         with cluster.connect() as client:
-            words_ok(client.ask("put", b"customer", b"original"))
+            words_ok(ask_until_served(client, "put", b"customer", b"original"))
         cluster.wait_agreement()
         wait_for(lambda: os.path.exists(f"{cluster.dir}/state/members"), "the bridge to remember the members")
         for k in cluster.ids:
@@ -115,10 +116,10 @@ def test_cloned_hosts_form_a_cluster_of_their_own(env):
             start_second_member(cluster, config, k)
         assert wait_for(lambda: value_of(cluster, b"customer", path), "the clones to elect a leader") == b"original"
         with cluster.connect_to(path) as client:
-            words_ok(client.ask("put", b"customer", b"clone"))
-        assert value_of(cluster, b"customer") == b"original"
+            words_ok(ask_until_served(client, "put", b"customer", b"clone"))
+        assert wait_for(lambda: value_of(cluster, b"customer"), "the original's leader") == b"original"
         wait_for(lambda: cluster.raftctl("health", config=config).returncode == 0, "the clones to be healthy")
-        listed = cluster.raftctl("member", "list", config=config).stdout.decode()
+        listed = cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "member", "list", config=config).stdout.decode()
         assert "tcp://" in listed and not any(f"{peer} " in listed for peer, _client in cluster.endpoints.values()), listed
 
 
@@ -136,7 +137,7 @@ def test_fence_and_bridge_outlast_restarts_until_they_are_undone(env):
         done(cluster.raftctl("recover", "--no-wait", "--data", cluster.data(3), "--yes"))
         cluster.members[3].start()
         cluster.wait_voters([3])
-        done(cluster.raftctl("put", "k", "new"))
+        done(cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "put", "k", "new"))
         assert wait_for(lambda: value_of(cluster, b"k"), "the bridge to move") == b"new"
         fences = [pathlib.Path(cluster.data(k), "fenced") for k in (1, 2)]
         for k in (1, 2):

@@ -82,7 +82,7 @@ def test_a_stuck_bridge_says_so(env):
             assert cluster.raftctl("health", "--ready").returncode == cluster.raftctl("health", "--id", 1).returncode == 0
             metrics = Metrics(f"{cluster.dir}/bridge.metrics")
             assert metrics.value("raftkv_bridge_stuck", cause="slow") + metrics.value("raftkv_bridge_stuck", cause="connection") == 1
-            assert cluster.bridge.log_since_start().count("writes have failed") == 1
+            assert wait_for(lambda: cluster.bridge.log_since_start().count("writes have failed"), "the bridge to log the failures") == 1
 
         wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", "a write to succeed")
         assert cluster.raftctl("health").returncode == 0

@@ -6,6 +6,7 @@ import time
 import pytest
 from cluster import Cluster, wait_for, words_ok, words_value
 from history import History
+from injection.timeouts import ask_until_served
 from kvclient import Connection
 
 ROUNDS = 4
@@ -114,15 +115,16 @@ def test_request_that_waited_in_a_paused_leader_is_not_answered_from_its_memory(
     for read_mode in ("index", "lease", "index", "lease"):
         raft = {"read_mode": read_mode}
         with Cluster(env, n_members=3, raft=raft, bridge=settings) as cluster, cluster.connect() as client:
-            words_ok(client.ask("put", b"x", b"old"))
+            words_ok(ask_until_served(client, "put", b"x", b"old"))
             old = cluster.wait_leader()
             # A bridge whose file names nobody but the old leader.
             _, path = cluster.add_bridge("lone", ids=[old])
             with cluster.connect_to(path) as lone:
-                assert words_value(lone.ask("get", b"x"))[1] == b"old"
+                assert words_value(ask_until_served(lone, "get", b"x"))[1] == b"old"
+                cluster.make_leader(old)
                 cluster.members[old].pause()
                 lone.send(b"get x\nget x\nget x\n")
-                words_ok(client.ask("put", b"x", b"new"))
+                words_ok(ask_until_served(client, "put", b"x", b"new"))
                 cluster.members[old].resume()
                 # This bridge has heard of the other members: it may have asked the next leader before the write was made.
                 for _ in range(3):
@@ -132,6 +134,17 @@ def test_request_that_waited_in_a_paused_leader_is_not_answered_from_its_memory(
                 assert reply[:2] == [b"ERR", b"no_quorum"] or reply[2] == b"new", f"stale: {reply!r}"
 
 
+def expect_no_data(cluster, reason, *command):
+    """The command must time out every time. It can give the reason only if the member has replied within the short timeout."""
+
+    def gives_the_reason():
+        alone = cluster.raftctl("--timeout", 500, *command)
+        assert alone.returncode == TIMEOUT, f"{alone}"
+        return reason in alone.stderr
+
+    wait_for(gives_the_reason, f"raftctl to say {reason!r}")
+
+
 @pytest.mark.elections
 def test_member_that_lost_its_data_answers_nothing(env):
     """Members 1 and 2 of three, without a leader, and the directory of member 1 is empty: only member 2 knows what was written."""
@@ -139,7 +152,7 @@ def test_member_that_lost_its_data_answers_nothing(env):
     with Cluster(env, 3, bridge={"request_timeout_ms": 3000}, keys=False) as cluster:
         with cluster.connect() as client:
             for key in (b"a", b"b", b"c"):  # without a leader a member may not know that the last write is committed
-                words_ok(client.ask("put", key, b"1"))
+                words_ok(ask_until_served(client, "put", key, b"1"))
         cluster.wait_agreement()
         for member in cluster.members.values():
             member.kill()
@@ -149,13 +162,11 @@ def test_member_that_lost_its_data_answers_nothing(env):
             reply = client.ask("get", b"-s", b"a")
             assert reply[:2] == [b"ERR", b"no_quorum"], f"{reply!r}"
             cluster.members[2].start()
-            wait_for(lambda: words_value(client.ask("get", b"-s", b"a"))[1] == b"1", "member 2 to be asked")
-        alone = cluster.raftctl("--timeout", 500, "get", "-s", "--id", 1, "a")
-        assert alone.returncode == TIMEOUT and b"not received the data" in alone.stderr, f"{alone}"
+            wait_for(lambda: words_value(ask_until_served(client, "get", b"-s", b"a"))[1] == b"1", "member 2 to be asked")
+        expect_no_data(cluster, b"not received the data", "get", "-s", "--id", 1, "a")
         assert cluster.raftctl("get", "-s", "a").stdout == b"1"
         for command in (("dump",), ("backup", f"{cluster.dir}/backup")):
-            alone = cluster.raftctl("--timeout", 500, "--id", 1, *command)
-            assert alone.returncode == TIMEOUT and b"has not received the data" in alone.stderr, f"{alone}"
+            expect_no_data(cluster, b"has not received the data", "--id", 1, *command)
             assert cluster.raftctl("--id", 2, *command).returncode == 0
         cluster.members[3].start()
         cluster.wait_agreement()

@@ -75,10 +75,8 @@ def test_a_hang_and_a_later_restart_shorten_no_lock(cluster, client):
     ttl_s = 4
     cluster.wait_voters(cluster.ids)
     words_ok(client.ask("put", "-t", "1h", "cache", "1"))
-    leader = cluster.wait_leader()
-    followers = [cluster.members[k] for k in cluster.followers(leader)]
-    for member in followers:
-        member.pause()
+    leader, paused = cluster.isolate_leader()
+    followers = [cluster.members[k] for k in paused]
     time.sleep(0.4)  # the leader's heartbeats collect in the followers' sockets
     cluster.members[leader].kill()
     time.sleep(ttl_s)  # this is the length of the hang
@@ -96,6 +94,8 @@ def test_a_hang_and_a_later_restart_shorten_no_lock(cluster, client):
     with cluster.connect() as rival:
         wait_for(lambda: rival.ask("get", "lock")[0] == b"NOT_FOUND", "the lock to expire")
     assert time.monotonic() - sent >= ttl_s
+    for member in cluster.members.values():
+        member.wait_ready()
 
 
 def set_and_wait(cluster, offset):

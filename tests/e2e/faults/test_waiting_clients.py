@@ -78,7 +78,7 @@ def test_a_rollback_wakes_all_waiting_clients(env):
             shutil.move(copy, cluster.data(1))
 
         check_that_all_waiters_wake(cluster, revert)
-        assert cluster.bridge.log_since_start().count("revision went back") == 1
+        assert wait_for(lambda: cluster.bridge.log_since_start().count("revision went back"), "the bridge to report the rollback") == 1
 
 
 def test_a_restore_wakes_all_waiting_clients(env):
