@@ -20,6 +20,8 @@ UNREACHABLE = 3
 EXIT_CONFIG = 78
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "../../.."))
 SOCKETS = {"metrics_listen": "{dir}/%i.metrics"}
+# No stall outlasts these timeouts, so the leader changes only when a test wants that.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 QUEUES = (("raftkv_queue_items", "raftkv_queue_limit_items"), ("raftkv_queue_bytes", "raftkv_queue_limit_bytes"))
 
 
@@ -135,8 +137,12 @@ def test_figures_follow_what_happens(env):
             words_ok(client.ask("put", b"k%d" % number, b"v"))
             client.ask("get", b"k%d" % number)
         cluster.wait_agreement()
-        metrics = Metrics(where(cluster, leader))
-        status = cluster.member_status()[leader]
+
+        def without_entry_between():
+            before, metrics, after = cluster.member_status()[leader], Metrics(where(cluster, leader)), cluster.member_status()[leader]
+            return before["applied"] == after["last"] == metrics.value("raftkv_applied_index") and (metrics, after)
+
+        metrics, status = wait_for(without_entry_between, "the metrics and the status of the same moment")
         assert metrics.value("raftkv_is_leader") == metrics.value("raftkv_has_leader") == 1
         assert metrics.value("raftkv_leader") == leader and metrics.value("raftkv_role", role="leader") == 1
         assert metrics.value("raftkv_term") == status["term"]
@@ -176,9 +182,9 @@ def test_refused_frames_and_suppressed_lines_are_counted(env):
             connection.socket.sendall(b"".join(connection.encode(b"nonsense") for _ in range(50)))
             wait_for(lambda: Metrics(where(cluster, 1)).value("raftkv_client_refused_frames_total") == 50, "all frames to be refused", interval=0.11)
         metrics = Metrics(where(cluster, 1))
-        lines = cluster.members[1].log_since_start().count("ignored a request of")
+        lines = 50 - metrics.value("raftkv_journal_suppressed_lines_total")
         assert 0 < lines < 50
-        assert metrics.value("raftkv_journal_suppressed_lines_total") == 50 - lines
+        wait_for(lambda: cluster.members[1].log_since_start().count("ignored a request of") == lines, "the journal to have the other lines")
         assert metrics.value("raftkv_journal_lines_total") > lines
 
 
@@ -186,7 +192,7 @@ def test_refused_frames_and_suppressed_lines_are_counted(env):
 def test_the_bridge_tells_what_its_clients_do(env):
     """Names by the table and by promtool; requests, connections, bounds; ready only while a leader can be reached; bad
     clients of its metrics hold up nobody."""
-    with Cluster(env, n_members=3, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster:
+    with Cluster(env, n_members=3, raft=SLOW_ELECTIONS, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster:
         with cluster.connect() as client, cluster.connect() as second:
             place = f"{cluster.dir}/bridge.metrics"
             for number in range(20):
@@ -199,7 +205,7 @@ def test_the_bridge_tells_what_its_clients_do(env):
             assert metrics.value("raftkv_bridge_requests_total", kind="write") == 20
             assert metrics.value("raftkv_bridge_requests_total", kind="read") >= 20
             assert metrics.value("raftkv_bridge_leader") == cluster.wait_leader()
-            assert all(metrics.value("raftkv_bridge_member_connected", member=k) == 1 for k in cluster.ids)
+            wait_for(lambda: all(Metrics(place).value("raftkv_bridge_member_connected", member=k) == 1 for k in cluster.ids), "all connections")
             for unit in ("items", "bytes"):
                 depths = metrics.family(f"raftkv_bridge_queue_{unit}")
                 limits = metrics.family(f"raftkv_bridge_queue_limit_{unit}")
@@ -233,28 +239,34 @@ def test_health_says_which_check_fails(env):
         cluster.wait_leader()
         wait_for(lambda: get(where(cluster, 1), "/readyz")[0] == 200, "member 1 to be ready")
         wait_for(lambda: cluster.raftctl("health").returncode == 0, "all members to be ready")
-        for k in (2, 3):
+        survivor, others = cluster.isolate_leader()
+        for k in others:
             cluster.members[k].kill()
-        wait_for(lambda: get(where(cluster, 1), "/readyz")[0] == 503, "member 1 to know no leader")
-        body = get(where(cluster, 1), "/readyz")[1]
-        assert "[-]leader: none is known\n" in body and "[+]disk: responsive\n" in body and body.endswith("failed\n")
-        status, body = get(where(cluster, 1), "/healthz")
+
+        def replied(*words):
+            """These commands wait only briefly for the survivor, because they would wait as long for the dead members."""
+            return wait_for(lambda: (result := cluster.raftctl(*words)).returncode != UNREACHABLE and result, "the survivor to reply")
+
+        wait_for(lambda: "[-]leader: none is known\n" in get(where(cluster, survivor), "/readyz")[1], "the survivor to know no leader")
+        status, body = get(where(cluster, survivor), "/readyz")
+        assert status == 503 and "[-]leader: none is known\n" in body and "[+]disk: responsive\n" in body and body.endswith("failed\n")
+        status, body = get(where(cluster, survivor), "/healthz")
         assert status == 200 and body.endswith("ok\n") and "leader:" not in body, body
-        assert cluster.raftctl("health", "--id", "1", "--live").returncode == 0
-        ready = cluster.raftctl("health", "--id", "1")
+        assert cluster.raftctl("health", "--id", survivor, "--live").returncode == 0
+        ready = cluster.raftctl("health", "--id", survivor)
         assert ready.returncode == NEGATIVE and b"[-]leader: none is known" in ready.stdout and b"[+]disk: responsive" in ready.stdout, ready
-        assert cluster.raftctl("health", "--live").returncode == NEGATIVE, "two of three are dead"
-        assert cluster.raftctl("health", "--id", "2").returncode == UNREACHABLE
+        assert replied("health", "--live").returncode == NEGATIVE, "two of three are dead"
+        assert cluster.raftctl("health", "--id", others[0]).returncode == UNREACHABLE
         assert cluster.raftctl("health", "--live", "--ready").returncode == USAGE
-        assert b"member 1 is not ready: leader" in cluster.raftctl("status").stdout
-        for k in (2, 3):
+        assert b"member %d is not ready: leader" % survivor in replied("status").stdout
+        for k in others:
             cluster.members[k].start()
         wait_for(lambda: cluster.raftctl("health", "--json").returncode == 0, "all members to be ready again")
 
 
 def on_a_small_disk(env, work):
     """The only member has 24 MiB: six segments, and not a byte more."""
-    cluster = Cluster(env, n_members=1, raft=SOCKETS | {"segment_size": "4MiB", "snapshot_log_size": "1GiB"}, patient=False)
+    cluster = Cluster(env, n_members=1, raft=SOCKETS | {"segment_size": "4MiB", "snapshot_log_size": "1GiB"}, bridge={"request_timeout_ms": 5000})
     mount = ["mount", "-t", "tmpfs", "-o", "size=24m", "raft-e2e", cluster.data(1)]
     if os.geteuid() != 0 or subprocess.run(mount, capture_output=True, check=False).returncode != 0:
         cluster.remove()
@@ -305,8 +317,7 @@ def test_a_crowd_of_bad_clients_disturbs_nobody(env):
     """Silent, slow, rude and many clients of /metrics on every member: no leader changes, no request fails, and a good
     client is still served."""
     # Patient enough for a machine that does other things: only a loop that stands still for seconds loses its leader.
-    patient = {"election_timeout_min_ms": 2000, "election_timeout_max_ms": 4000}
-    with Cluster(env, n_members=3, raft=SOCKETS | patient) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3, raft=SOCKETS | SLOW_ELECTIONS) as cluster, cluster.connect() as client:
         cluster.wait_leader()
         cluster.wait_agreement()
         term = cluster.status()["term"]
@@ -336,7 +347,12 @@ def test_an_address_for_each_member_and_nothing_by_default(env):
     with Cluster(env, n_members=2) as cluster:
         cluster.wait_leader()
         assert not [name for name in os.listdir(cluster.dir) if "metrics" in name]
-        port = next(p for p in free_ports(200) if p % 10 == 1 and p + 1 < 30000)
+
+        def first_of_two_ports():
+            ports = free_ports(200)
+            return next((p for p in ports if p % 10 == 1 and p + 1 in ports), None)
+
+        port = wait_for(first_of_two_ports, "two free ports that end in 1 and 2")
         cluster.settings["raft"]["metrics_listen"] = f"tcp://127.0.0.1:{port // 10}%i"
         cluster.write_config()
         for k in cluster.ids:

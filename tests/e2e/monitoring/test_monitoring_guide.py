@@ -47,7 +47,7 @@ def test_status(env):
         hosts[3].kill()
         wait_for(lambda: (result := first.raftctl("status")).returncode == 0 and "no further failure is tolerated" in result.stdout,
                  "the status", timeout=2 * DEADLINE_S)
-        assert first.raftctl("health").returncode == 1
+        assert first.raftctl("health", patient=True).returncode == 1
 
 
 @pytest.mark.elections

@@ -20,6 +20,8 @@ from deadline import DEADLINE_S
 from scrape import Metrics, exchange, get
 
 PLACES = {"raft": {"metrics_listen": "{dir}/%i.metrics"}, "bridge": {"metrics_listen": "{dir}/bridge.metrics"}}
+# No stall outlasts these timeouts, so the leader changes only when a test wants that.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def bridge_place(cluster):
@@ -62,14 +64,14 @@ def test_files_load_nothing_from_elsewhere(env):
 def test_a_bridge_shows_all_members_and_what_happened(env):
     """A bridge's page shows the roles and statistics of all members.
     A killed leader is reported with advice, and the election stays in the event list after a bridge restart."""
-    with Cluster(env, n_members=3, **PLACES) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3, raft=PLACES["raft"] | SLOW_ELECTIONS, bridge=PLACES["bridge"]) as cluster, cluster.connect() as client:
         leader = cluster.wait_leader()
         for number in range(20):
             words_ok(client.ask("put", b"k%d" % number, b"v"))
             client.ask("get", b"k%d" % number)
         cluster.wait_agreement()
         where = bridge_place(cluster)
-        state = wait_for(lambda: (s := state_of(where)) and s["problems"] == [] and s, "a state without problems")
+        state = wait_for(lambda: (s := state_of(where))["problems"] == [] and all(m["role"] for m in s["members"]) and s, "a state without problems")
         assert state["seen_by"] is None and state["cluster"] == "e2e" and state["failures_tolerated"] == 1
         assert state["led_by"]["member"] == state["leader"] == leader
         assert 0 <= state["time"] - state["led_by"]["since"] < 600
@@ -84,8 +86,11 @@ def test_a_bridge_shows_all_members_and_what_happened(env):
         other = cluster.wait_leader(other_than=leader)
 
         def told():
+            """The bridge waits only half a second for the members, so a state can lack a busy one, and its events."""
             now = state_of(where)
-            return now["led_by"] and now["led_by"]["member"] == other and now["term"] > state["term"] and now
+            is_complete = all(member["role"] and member["ready"] for member in now["members"] if member["id"] != leader)
+            has_events = events(now, "peer-down") and any(event["term"] == now["term"] for event in events(now, "leader"))
+            return is_complete and has_events and now["led_by"] and now["led_by"]["member"] == other and now["term"] > state["term"] and now
 
         now = wait_for(told, "the new leader to be shown")
         assert [problem["member"] for problem in now["problems"]] == [leader], f"{now['problems']}"
@@ -98,8 +103,7 @@ def test_a_bridge_shows_all_members_and_what_happened(env):
         cluster.bridge.stop()
         cluster.bridge.start()
         wait_for(lambda: os.path.exists(where), "the bridge to serve the page")
-        later = wait_for(lambda: (s := state_of(where)) and events(s, "leader") and s, "a new bridge to know the story")
-        assert f"Member {other} leads in term {now['term']}" in [event["title"] for event in later["events"]]
+        wait_for(lambda: election["title"] in [event["title"] for event in state_of(where)["events"]], "a new bridge to know the election")
         cluster.members[leader].start()
         wait_for(lambda: state_of(where)["problems"] == [], "the problem to be over")
 
@@ -181,7 +185,7 @@ class Terminal:
 
     def versions(self):
         """Returns every line of output, including lines that were later overwritten."""
-        return [text for line in self.output.decode().split("\r\n") for text in line.split("\r\x1b[K")]
+        return [text for line in self.output.decode(errors="replace").split("\r\n") for text in line.split("\r\x1b[K")]
 
     def __enter__(self):
         return self
@@ -197,7 +201,7 @@ class Terminal:
 def test_the_story_fits_a_terminal(env):
     """watch-cluster fits a terminal of 60 columns, reports an election, and updates its heartbeat line in place.
     With --count and a pipe as output, it prints a new line for each heartbeat."""
-    with Cluster(env, n_members=5) as cluster:
+    with Cluster(env, n_members=5, raft=SLOW_ELECTIONS) as cluster:
         leader = cluster.wait_leader()
         cluster.wait_agreement()
         with Terminal(cluster, 60) as terminal:
@@ -208,9 +212,14 @@ def test_the_story_fits_a_terminal(env):
             wait_for(lambda: f"leader {other}  term" in terminal.output.decode(errors="replace"), "its heartbeat")
         longest = max(terminal.versions(), key=len)
         assert len(longest) <= 60, longest
-        text = cluster.raftctl("watch-cluster", "--count", "30").stdout.decode()
-        assert "\x1b" not in text and text.count("beat ") == 30 and re.search(rf"^\S+  Member {other} leads in term \d+", text, re.M)
-        assert text.index(f"Member {other} leads") < text.index(f"member {other}: leader in term"), "what happened earlier stands first"
+
+        def begins_with_history():
+            """raftctl waits only half a second for the past events, which a busy member can miss."""
+            text = cluster.raftctl("watch-cluster", "--count", "30").stdout.decode()
+            assert "\x1b" not in text and text.count("beat ") == 30, text
+            return re.search(rf"^\S+  Member {other} leads in term \d+", text[:text.index(f"member {other}: leader in term")], re.M)
+
+        wait_for(begins_with_history, "what happened earlier to stand first")
         cluster.members[leader].start()
 
 

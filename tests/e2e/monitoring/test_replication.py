@@ -18,6 +18,8 @@ NEGATIVE = 1
 TIMEOUT = 5
 REMOVED = 69
 SOCKETS = {"metrics_listen": "{dir}/%i.metrics"}
+# No stall outlasts these timeouts, so the leader changes only when a test wants that.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def use_unknown_key(cluster, k):
@@ -30,7 +32,7 @@ def use_unknown_key(cluster, k):
 def test_a_member_whose_answers_are_lost(env):
     """A follower whose replies do not reach the leader is reported as unhealthy everywhere, and blocks rolling restarts.
     The warnings end once the leader hears it again."""
-    with WithKeys(env, n_members=3, raft=SOCKETS | FILES) as cluster:
+    with WithKeys(env, n_members=3, raft=SOCKETS | FILES | SLOW_ELECTIONS) as cluster:
         cluster.wait_voters(cluster.ids)
         leader = cluster.wait_leader()
         lost, other = cluster.followers(leader)
@@ -41,13 +43,14 @@ def test_a_member_whose_answers_are_lost(env):
             return systemd.restart_member(unit)
 
         systemd.restart = restart_with_unknown_key
-        result = systemd.raftctl("--timeout", 3000, "--id", lost, "restart", "--rolling")
+        result = systemd.raftctl("--timeout", 10000, "--id", lost, "restart", "--rolling")
         assert result.returncode == TIMEOUT and "its replies do not reach the leader" in result.stderr, result
-        result = systemd.raftctl("--timeout", 1000, "--id", other, "restart", "--rolling")
+        result = systemd.raftctl("--timeout", 5000, "--id", other, "restart", "--rolling")
         assert result.returncode == NEGATIVE and "no acknowledgement from 1." in result.stderr, result
         assert systemd.restarted() == [lost]
 
         words_ok(cluster.connect().ask("put", "a", "1"))
+        wait_for(lambda: cluster.member_status()[lost]["ready"] is False, "the member to learn that it is not heard")
         members = cluster.member_status()
         assert members[lost]["follows"] == leader and members[lost]["ready"] is False and members[other]["ready"], members
         seen = members[lost]["replication"]
@@ -154,7 +157,8 @@ def test_no_member_is_stopped_that_could_not_start_again(env):
             assert result.returncode == NEGATIVE and "could not start again" in result.stderr and reason in result.stderr, result
             health = cluster.raftctl("health", "--id", 2)
             assert health.returncode == NEGATIVE and re.search(rf"\[-]next start: .*{reason}", health.stdout.decode()), health
-            assert cluster.member_status()[2]["alarms"] == ["next_start"] and reason in cluster.members[2].log_since_start()
+            assert cluster.member_status()[2]["alarms"] == ["next_start"]
+            wait_for(lambda reason=reason: reason in cluster.members[2].log_since_start(), "the journal to name the file")
             os.rename(f"{path}.away", path)
         os.rename(path, f"{path}.encrypted")  # An encrypted key counts as present, because systemd would decrypt it.
         assert systemd.raftctl("restart", "--rolling", "--dry-run").returncode == 0

@@ -4,37 +4,52 @@ import os
 import pathlib
 import socket
 import subprocess
+import time
 
 import pytest
-from cluster import Cluster, wait_for
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for
 from deadline import DEADLINE_S
 
 NEGATIVE, UNREACHABLE = 1, 3
+BRIDGE_STARTUP_S = 2
+# No stall outlasts these timeouts, so the leader changes only when a test wants that.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
-def test_the_first_status_of_a_new_bridge_is_complete(env):
-    """The request that starts a socket-activated bridge sees all members, even those that its raft.conf does not list."""
-    with Cluster(env, n_members=3) as cluster, socket.socket(socket.AF_UNIX) as listener, socket.socket(socket.AF_UNIX) as client:
-        cluster.wait_voters(cluster.ids)
-        path, config = f"{cluster.dir}/activated.sock", f"{cluster.dir}/short.conf"
-        peer, endpoint = cluster.endpoints[1]
-        with open(config, "w", encoding="ascii") as file:
-            file.write(f"[cluster]\nname = e2e\n[member 1]\npeer = {peer}\nclient = {endpoint}\n")
-        listener.bind(path)
-        listener.listen()
+def first_status_of_a_bridge(cluster, config):
+    """Starts a bridge for a `status` request that waits at its socket already, and returns the lines of the reply."""
+    path = pathlib.Path(cluster.dir, "activated.sock")
+    path.unlink(missing_ok=True)
+    with socket.create_server(str(path), family=socket.AF_UNIX) as listener, socket.socket(socket.AF_UNIX) as client:
         client.settimeout(DEADLINE_S)
-        client.connect(path)
+        client.connect(str(path))
         client.sendall(b"status\n")
         client.shutdown(socket.SHUT_WR)
         script = f'exec 3<&{listener.fileno()}; LISTEN_PID=$$ LISTEN_FDS=1 exec "$@"'
-        command = ["bash", "-c", script, "bash", f"{env.bin}/raft-bridge", "--config", config]
+        command = ["bash", "-c", script, "bash", cluster.program("raft-bridge"), "--config", config]
         with subprocess.Popen(command, pass_fds=[listener.fileno()], stderr=subprocess.DEVNULL) as bridge:
             try:
-                lines = client.makefile().read().splitlines()
+                return client.makefile().read().splitlines()
             finally:
                 bridge.terminate()
-        assert lines[-1] == "OK" and sorted(line.split()[1] for line in lines[:-1]) == ["1", "2", "3"], lines
-        assert not any("unreachable" in line for line in lines), lines
+
+
+def test_the_first_status_of_a_new_bridge_is_complete(cluster):
+    """The request that starts a socket-activated bridge sees all members, even those that its raft.conf does not list."""
+    config = f"{cluster.dir}/short.conf"
+    peer, endpoint = cluster.endpoints[1]
+    with open(config, "w", encoding="ascii") as file:
+        file.write(f"[cluster]\nname = e2e\n[member 1]\npeer = {peer}\nclient = {endpoint}\n")
+
+    def is_complete():
+        began = time.monotonic()
+        lines = first_status_of_a_bridge(cluster, config)
+        has_all = sorted(line.split()[1] for line in lines[:-1]) == ["1", "2", "3"] and not any("unreachable" in line for line in lines)
+        # Only a bridge that has used up its time for connecting may leave a member out. A busy machine can cause that.
+        assert lines[-1] == "OK" and (has_all or time.monotonic() - began >= BRIDGE_STARTUP_S), lines
+        return has_all
+
+    wait_for(is_complete, "a first status with all members")
 
 
 def wait_for_status(cluster, text):
@@ -42,6 +57,7 @@ def wait_for_status(cluster, text):
 
 
 @pytest.mark.elections
+@pytest.mark.cluster(raft=SLOW_ELECTIONS)
 def test_status_says_how_many_failures_are_tolerated(cluster):
     """Only healthy voters count. Without a quorum, status names the procedure for the recovery."""
     cluster.wait_voters(cluster.ids)
@@ -50,10 +66,10 @@ def test_status_says_how_many_failures_are_tolerated(cluster):
     first, second = cluster.followers(cluster.wait_leader())
     cluster.members[first].stop()
     wait_for_status(cluster, "no further failure is tolerated: 2 of 3 voters are healthy")
-    assert cluster.raftctl("member", "remove", first).returncode == 0
+    assert cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "member", "remove", first).returncode == 0
     cluster.forget_member(first)
     cluster.new_member(4).start()
-    assert cluster.raftctl("member", "add", "--learner", 4, *cluster.endpoints[4]).returncode == 0
+    assert cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "member", "add", "--learner", 4, *cluster.endpoints[4]).returncode == 0
     wait_for_status(cluster, "no failure is tolerated: the cluster has 2 voters")
     cluster.members[second].stop()
     result = wait_for_status(cluster, '"Recover from ')

@@ -51,7 +51,7 @@ def test_health_with_problems(env):
         start_agent(first)
         hosts[3].kill()
         wait_shown("troubleshooting-health", lambda: output_of_section(first, "Find the problem"))
-        assert first.raftctl("health").returncode == 1
+        assert first.raftctl("health", patient=True).returncode == 1
 
 
 def test_the_three_symptoms(env):

@@ -15,6 +15,7 @@ from namespaces.fresh_hosts import FreshHosts
 DESCRIPTIONS = {path.name.replace("@", "@1"): re.search(r"^Description=(.*)", text, re.M)[1]
                 for path in (manual.ROOT / "systemd").iterdir() if "[Unit]" in (text := path.read_text(encoding="utf-8")).splitlines()}
 GATEWAY = "raft-http.service"
+SHORT_TIMEOUT = ("--timeout", "8000")  # The member gets half of this time, which no stall outlasts.
 FAILED = {"ActiveState": "failed", "UnitFileState": "enabled"}
 
 
@@ -83,10 +84,10 @@ def test_a_silent_systemd_fails(host, query):
     """If systemd does not reply, `health` says so once, and fails, because a gate that could not look has not passed."""
     set_units(host, {GATEWAY: {"ActiveState": "active"}, "raft-bridge.service": {"ActiveState": "active"}})
     setattr(host.bus, query, lambda *_name: None)
-    result = host.raftctl("health")
+    result = host.raftctl("health", *SHORT_TIMEOUT)
     assert result.returncode == 1 and result.stderr.count("systemd does not respond") == 1, result
     assert "[-]raft*: systemd has not reported all units" in result.stdout, result
-    assert [each["warning"] for each in json.loads(host.raftctl("health", "--json").stdout)["unit_problems"]] == [False]
+    assert [each["warning"] for each in json.loads(host.raftctl("health", "--json", *SHORT_TIMEOUT).stdout)["unit_problems"]] == [False]
 
 
 @pytest.mark.parametrize("query", ["list_units", "read_unit"])
@@ -111,7 +112,7 @@ def test_a_closed_socket_of_systemd_fails(host):
     path.unlink()
     with socket.socket(socket.AF_UNIX) as closed:
         closed.bind(str(host.bus.path))
-    result = host.raftctl("health", "--timeout", "2000")
+    result = host.raftctl("health", *SHORT_TIMEOUT)
     assert result.returncode == 1 and "[-]raft*: systemd has not reported all units" in result.stdout, result
     path.chmod(0)
     host.expect("health", "--timeout", "60000")
@@ -133,7 +134,7 @@ def test_a_replaced_program_is_a_warning(host, tmp_path):
 def test_a_sandbox_without_a_bus_passes(host):
     """Where raftctl cannot ask systemd at all, `health` says so, and judges the rest."""
     host.path("/run/systemd/private").unlink()
-    result = host.raftctl("health")
+    result = host.raftctl("health", "--timeout", "60000")
     assert result.returncode == 0 and "cannot connect to D-Bus" in result.stderr, result
 
 

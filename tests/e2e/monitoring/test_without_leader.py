@@ -6,12 +6,19 @@ import pytest
 from cluster import wait_for
 from injection.slow_disk import SlowDisks
 
-NEGATIVE = 1
+NEGATIVE, UNREACHABLE = 1, 3
+# No stall outlasts these timeouts, so the leader changes only when a test wants that.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 CLAIMS = ["[+]leader", "[+]applied", "[+]replication", "[+]log", "follow a leader", "does not hear"]
 
 
+def replied(cluster, *words):
+    """Repeats the command until a member replies within raftctl's default timeouts. A longer timeout would be spent on the missing leader."""
+    return wait_for(lambda: (result := cluster.raftctl(*words, patient=False)).returncode != UNREACHABLE and result, "a member to reply")
+
+
 def output(cluster, *words):
-    return cluster.raftctl(*words).stdout.decode()
+    return replied(cluster, *words).stdout.decode()
 
 
 def claims(text):
@@ -19,6 +26,7 @@ def claims(text):
 
 
 @pytest.mark.elections
+@pytest.mark.cluster(raft=SLOW_ELECTIONS)
 def test_checks_that_need_a_leader_are_unknown_without_one(cluster):
     """After the loss of the quorum, nobody receives a member's replies, and there is no log to compare its own with."""
     cluster.wait_voters(cluster.ids)
@@ -35,7 +43,7 @@ def test_checks_that_need_a_leader_are_unknown_without_one(cluster):
 
 
 @pytest.mark.faults
-@pytest.mark.cluster(raft={"election_timeout_min_ms": 3000, "election_timeout_max_ms": 3500})
+@pytest.mark.cluster(raft=SLOW_ELECTIONS)
 def test_a_leader_that_does_not_reply_may_have_failed(cluster):
     """For an election timeout, the followers still name a leader that hangs. That is all that the commands say, too."""
     cluster.wait_voters(cluster.ids)
@@ -56,7 +64,7 @@ def test_a_leader_that_does_not_reply_may_have_failed(cluster):
 @pytest.mark.parametrize("leader_replies", [False, True])
 def test_a_member_whose_disk_hangs_names_a_former_leader(env, leader_replies):
     """Such a member starts no election, and so never forgets its leader. That must not hide the loss of the quorum."""
-    with SlowDisks(env) as cluster:
+    with SlowDisks(env, raft=SLOW_ELECTIONS) as cluster:
         cluster.wait_voters(cluster.ids)
         leader = cluster.wait_leader()
         stalled, other = cluster.followers(leader)
@@ -68,7 +76,7 @@ def test_a_member_whose_disk_hangs_names_a_former_leader(env, leader_replies):
         if leader_replies:
             cluster.members[leader].start()
         status, health = output(cluster, "status"), output(cluster, "health")
-        alone = cluster.raftctl("health", "--id", stalled)
+        alone = replied(cluster, "health", "--id", stalled)
         cluster.members[stalled].kill()
         assert "no leader in term" in status and not claims(status), status
         assert leader_replies or "Recover from quorum loss" in status, status
