@@ -2,7 +2,6 @@
 
 import os
 import resource
-import shutil
 
 import pytest
 from agent import Agent
@@ -16,6 +15,7 @@ from stalling.plugin import Stalling
 FULL_TEST_TIMEOUT_S = 3600
 PASSED = pytest.StashKey()
 FAILED = pytest.StashKey()
+ENV = pytest.StashKey()
 CPU_AT_START = pytest.StashKey()
 
 
@@ -35,7 +35,7 @@ def pytest_addoption(parser):
 def env(request):
     option = request.config.option
     assert os.access(f"{option.bin}/raftd", os.X_OK), f"there is no raftd in {option.bin}; build first, or use --bin=DIR"
-    return Env(
+    request.node.stash[ENV] = Env(
         bin=os.path.abspath(option.bin),
         san_bin=os.path.abspath(option.san_bin or option.bin),
         records=option.records if option.records is not None else (0 if option.full else 20000),
@@ -46,7 +46,10 @@ def env(request):
         keep=option.keep,
         faults=bool(request.node.get_closest_marker("faults")),
         elections=bool(request.node.get_closest_marker("elections")),
+        directories=[],
     )
+    request.config.add_cleanup(request.node.stash[ENV].clean_up)  # After Ctrl-C, the test has no outcome.
+    return request.node.stash[ENV]
 
 
 @pytest.fixture
@@ -59,7 +62,6 @@ def cluster(env, request):
             # The test has been reported already, and may have left its processes in any state.
             started.kill_all()
             started.processes.clear()
-            started.has_failed = FAILED in request.node.stash
 
 
 @pytest.fixture
@@ -134,7 +136,7 @@ def pytest_runtest_setup(item):
 def pytest_runtest_makereport(item, call):
     """Adds the CPU time and the notes to the report of each phase, and the journals and the kept directories to that of a failure."""
     report = (yield).get_result()
-    env, cluster = (item.funcargs or {}).get("env"), (item.funcargs or {}).get("cluster")
+    env, cluster = item.stash.get(ENV, None), (item.funcargs or {}).get("cluster")
     if call.when == "call":
         item.stash[PASSED] = report.passed
     if report.failed:
@@ -143,10 +145,7 @@ def pytest_runtest_makereport(item, call):
         running = [cluster.log_tails()] if cluster and call.when != "teardown" else []
         report.sections.append(("journals", "\n".join(env.logs + running)))
     if env and call.when == "teardown":
-        for directory in env.kept:
-            if FAILED in item.stash or env.keep:
-                env.note(f"kept {directory}")
-            else:  # The test has expected the exception, or was skipped.
-                shutil.rmtree(directory, ignore_errors=True)
-    report.user_properties += [("cpu", cpu_used() - item.stash[CPU_AT_START]), ("notes", "; ".join(env.notes) if env else ""),
-                               ("command", command_for(item.config, "run.py", short_name(item.nodeid)))]
+        env.clean_up(FAILED in item.stash)
+    # These go first, so that the command of the plugin for stalls replaces this one.
+    report.user_properties[:0] = [("cpu", cpu_used() - item.stash[CPU_AT_START]), ("notes", "; ".join(env.notes) if env else ""),
+                                  ("command", command_for(item.config, "run.py", short_name(item.nodeid)))]

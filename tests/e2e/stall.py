@@ -38,7 +38,8 @@ from run import NO_TESTS, call
 HERE = pathlib.Path(__file__).resolve().parent
 KINDS = ("test", "process", "machine", "leader", "start", "election", "jitter")
 NEW_COMMITS, NEW_ROUNDS, NEW_MINUTES = 20, 5, 10
-LAST_START = 0.8  # No test starts after this part of the time limit, so that those which are running can end within it.
+# No test starts after the first of these parts of the time limit. At the second one, those that still run are interrupted.
+LAST_START, END = 0.8, 0.95
 
 
 def kinds(text):
@@ -63,6 +64,7 @@ def parse_arguments():
     parser.add_argument("--minutes", type=float, help="the time limit, which leaves out the remaining tests")
     parser.add_argument("--kinds", type=kinds, default=KINDS, help="only these kinds, separated by commas")
     parser.add_argument("--at", type=place, action="append", default=[], metavar="FILE:LINE=KIND", help="only this stall; can be repeated")
+    parser.add_argument("--bin", default="build", help="the folder with the programs")
     parser.add_argument("--jobs", type=int, default=6 * len(os.sched_getaffinity(0)), help="default: six for each core")
     return parser.parse_known_args()
 
@@ -82,9 +84,13 @@ def main():
     began, (options, others) = time.time(), parse_arguments()
     seed, rounds, minutes, new = random.randrange(10**6), 1, None, None
     if options.new:
-        revisions = new_tests.revisions(HERE, NEW_COMMITS)
+        try:
+            revisions = new_tests.revisions(HERE, NEW_COMMITS)
+        except new_tests.NoHistory as reason:
+            print(f"SKIPPED stall.new_tests: {reason}")
+            return 0
         new = new_tests.find(HERE, revisions)
-        print(f"{len(new)} tests are new in the last {NEW_COMMITS} commits" if revisions else "this tree has no git history, so no test is new")
+        print(f"{len(new)} tests are new in the last {NEW_COMMITS} commits")
         if not new:
             return 0
         seed, rounds, minutes = int(revisions[0][:5], 16), NEW_ROUNDS, NEW_MINUTES
@@ -92,11 +98,13 @@ def main():
     print(f"stalling with --seed {seed} --rounds {rounds}", flush=True)
     with tempfile.TemporaryDirectory(prefix="raft-stall-") as folder:
         plan = {"seeds": list(range(seed, seed + rounds)), "kinds": options.kinds, "at": dict(options.at), "new": new,
-                "last_start": minutes and began + 60 * minutes * LAST_START, "library": build_jitter(folder), "options": narrowing(options)}
+                "last_start": minutes and began + 60 * minutes * LAST_START, "end": minutes and began + 60 * minutes * END,
+                "library": build_jitter(folder), "options": narrowing(options)}
         pathlib.Path(folder, "plan.json").write_text(json.dumps(plan), encoding="utf-8")
-        command = [sys.executable, HERE / "run.py", "--only=parallel", f"--jobs={options.jobs}", f"--stall-plan={folder}/plan.json", *others]
-        status = call(command, env=os.environ | {"RAFT_E2E_SYSTEMD": "0"})
-    return 0 if options.new and status == NO_TESTS else status
+        arguments = ["--only=parallel", f"--bin={options.bin}", f"--jobs={options.jobs}", f"--stall-plan={folder}/plan.json", *others]
+        status = call([sys.executable, HERE / "run.py", *arguments], env=os.environ | {"RAFT_E2E_SYSTEMD": "0"})
+    # All new tests may be of a kind that is left out, whereas a name that matches nothing is mistyped.
+    return 0 if options.new and status == NO_TESTS and all(word.startswith("-") for word in others) else status
 
 
 if __name__ == "__main__":

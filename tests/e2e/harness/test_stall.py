@@ -19,10 +19,22 @@ from cluster import Cluster
 def test_fixture(cluster):
     assert False
 
-@pytest.mark.parametrize("text", ["a b"])
+@pytest.mark.parametrize("text", ["a b@c"])
 def test_block(env, text):
     with Cluster(env, n_members=1):
         assert False
+
+def test_after_the_block(env):
+    with Cluster(env, n_members=1):
+        pass
+    assert False
+
+@pytest.fixture
+def broken(cluster):
+    raise KeyError
+
+def test_setup(broken):
+    pass
 
 def test_block_that_passes(env):
     with pytest.raises(KeyError), Cluster(env, n_members=1):
@@ -30,8 +42,9 @@ def test_block_that_passes(env):
 '''
 
 STALLED = '''
-import subprocess, time
+import signal, subprocess, time
 import pytest
+from cluster import process_field
 
 def test_lines():
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE):
@@ -50,6 +63,17 @@ def test_effects():
         stalled = time.monotonic() - began  # test
         assert stalled >= 0.3
         assert child.stdout.readline() == b"resumed\\n"  # process
+
+def test_own_pause():
+    child = subprocess.Popen(["sleep", "600"])
+    child.send_signal(signal.SIGSTOP)  # process
+    time.sleep(2)
+    state = process_field(child.pid, "State")
+    child.kill()
+    assert state == "T"
+
+def test_endless():
+    time.sleep(600)
 
 @pytest.mark.elections
 def test_election(cluster):
@@ -107,11 +131,11 @@ def test_a_failure_keeps_its_directory_and_prints_its_command(harness):
     harness.write("failing", FAILING)
     status, output = harness.run_tests("run.py")
     kept = re.findall(r"^failed .* \[kept (.*)\]$", output, re.M)
-    assert status == 1 and len(kept) == 2, output
+    assert status == 1 and len(kept) == 4, output
     assert sorted(kept) == sorted(map(str, (harness.root / "tmp").glob("raft-e2e-*")))
     assert all(" is ready" in pathlib.Path(folder, "member-1.log").read_text(encoding="utf-8") for folder in kept)
     repeated = [results_in(harness.run(*command)[1]) for command in commands_in(output)]
-    assert repeated == [[("failed", "failing.fixture")], [("failed", "failing.block[a b]")]]
+    assert repeated == [[("failed", f"failing.{name}")] for name in ("fixture", "block[a b@c]", "after_the_block", "setup")]
     harness.write("failing", "def test_one(): assert False\ndef test_one_more(): pass\n")
     assert results_in(harness.run_tests("run.py", "failing.one")[1]) == [("failed", "failing.one")]
 
@@ -128,11 +152,20 @@ def test_a_seed_repeats_its_stalls(harness):
 
 
 def test_stalls_take_effect(harness):
-    """The test itself is delayed, its process is stopped and resumed, and the leadership moves."""
+    """The test itself is delayed, its process is stopped and resumed, and the leadership moves. The end of a stall undoes no pause of the test."""
     harness.write("stalled", STALLED)
     places = [f"--at=test_stalled.py:{number}={line.partition('  # ')[2]}" for number, line in enumerate(STALLED.split("\n"), 1) if "  # " in line]
-    _, output = harness.run_tests("stall.py", *places, "--timeout=60", "stalled.effects", "stalled.election")
-    assert results_in(output) == [("passed", "stalled.effects"), ("passed", "stalled.election")], output
+    _, output = harness.run_tests("stall.py", *places, "--timeout=60", "stalled.effects", "stalled.own_pause", "stalled.election")
+    assert results_in(output) == [("passed", f"stalled.{name}") for name in ("effects", "own_pause", "election")], output
+    status, output = harness.run_tests("stall.py", "--at=test_stalled.py:999=test", "stalled.election")
+    assert status == 1 and "has not reached test_stalled.py:999" in output, output
+
+
+def test_the_time_limit_leaves_out_a_running_test(harness):
+    """A test that is still running at the time limit neither fails nor delays the end."""
+    harness.write("stalled", STALLED)
+    status, output = harness.run_tests("stall.py", "--minutes=0.1", "stalled.endless")
+    assert status == 0 and results_in(output) == [] and "left out 1: the time is up" in output, output
 
 
 def test_new_tests_are_stalled_newest_first(harness):
@@ -140,7 +173,7 @@ def test_new_tests_are_stalled_newest_first(harness):
     need_programs("git")
     old, moved, edited, early, late, uncommitted = (f"def test_{name}():\n    pass\n" for name in "old moved edited early late uncommitted".split())
     harness.write("a", old + moved + edited)
-    assert harness.run_tests("stall.py", "--new") == (0, "this tree has no git history, so no test is new\n")
+    assert harness.run_tests("stall.py", "--new")[1].startswith("SKIPPED stall.new_tests: ")
     harness.commit()
     assert harness.run_tests("stall.py", "--new") == (0, "0 tests are new in the last 20 commits\n")
     harness.write("a", old + moved + edited + "def test_too_early():\n    pass\n")
@@ -159,5 +192,8 @@ def test_new_tests_are_stalled_newest_first(harness):
     seed = int(harness.run("git", "rev-parse", "HEAD")[1][:5], 16)
     expected = [("passed", f"{name}[seed{seed + n}]") for name in ("d.uncommitted", "c.late", "a.edited", "b.early") for n in range(5)]
     assert status == 0 and results_in(output) == expected, output
+    assert harness.run_tests("stall.py", "--new", "mistyped")[0] != 0
     status, output = harness.run_tests("stall.py", "--new", "--minutes=0.0001")
     assert status == 0 and results_in(output) == [] and "left out 20: the time is up" in output and "SKIPPED" not in output, output
+    (harness.root / ".git/shallow").write_text(harness.run("git", "rev-parse", "HEAD~3")[1], encoding="ascii")
+    assert harness.run_tests("stall.py", "--new")[1].startswith("SKIPPED stall.new_tests: this clone is too shallow")

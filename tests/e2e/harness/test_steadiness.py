@@ -3,7 +3,9 @@
 import pytest
 from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for
 from environment import UndeclaredFault
+from namespaces.fresh_hosts import FreshHosts
 from namespaces.hosts import HostsCluster
+from namespaces.manual_hosts import World
 
 
 def election_timeouts_s(cluster):
@@ -25,6 +27,15 @@ def test_a_steady_cluster_cannot_be_partitioned(env):
     """Without a marker, no host may be cut off."""
     with HostsCluster(env) as cluster, pytest.raises(UndeclaredFault, match="cut off"), cluster.network.partitioned([2]):
         pass
+
+
+def test_hosts_without_systemd_are_steady(env):
+    """Hosts that `raftctl init` has set up get the steady timeouts too, and their members may not be killed."""
+    with FreshHosts(env) as fresh, World(env) as world:
+        for host, kill in (fresh.form(1), fresh[1].kill), (world[1], world[1].member.kill):
+            assert "\nelection_timeout_min_ms = 20000\n" in host.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
+            with pytest.raises(UndeclaredFault):
+                kill()
 
 
 @pytest.mark.faults

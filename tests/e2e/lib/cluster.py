@@ -24,7 +24,7 @@ import access_keys
 import curve
 import zmtp
 from deadline import DEADLINE_S
-from environment import Env, is_failure
+from environment import Env
 from kvclient import Connection
 
 # A busy machine must not make a request time out. This timeout ends before the deadline of a test, so that a failure shows the product's error.
@@ -358,7 +358,6 @@ class Cluster(Launcher):
         super().__init__(env.san_bin if sanitized else env.bin, directory or tempfile.mkdtemp(prefix="raft-e2e-"), env)
         self.name = name
         self.patient = patient
-        self.has_failed = False
         self.ids = list(range(1, n_members + 1))
         self.config = os.path.join(self.dir, "raft.conf")
         self.socket = os.path.join(self.dir, "kv.sock")
@@ -457,21 +456,21 @@ class Cluster(Launcher):
     def __enter__(self):
         try:
             self.start()
-        except BaseException as error:
-            self.abandon(error)
+        except BaseException:
+            self.abandon()
             raise
         return self
 
-    def __exit__(self, kind, error, _trace):
+    def __exit__(self, kind, _error, _trace):
         if kind is None:
             try:
                 self.finish()
-            except BaseException as late_error:
-                self.abandon(late_error)
+            except BaseException:
+                self.abandon()
                 raise
             self.remove()
         else:
-            self.abandon(error)
+            self.abandon()
 
     def start(self):
         for member in self.members.values():
@@ -485,15 +484,14 @@ class Cluster(Launcher):
         if "voters" in self.status(patient=False):
             self.wait_voters(self.ids)
 
-    def abandon(self, error):
-        """Ends whatever is left, and keeps the directory and the tails of the logs for the report."""
+    def abandon(self):
+        """Ends whatever is left, and keeps the tails of the logs for the report."""
         self.kill_all()
         self.env.logs.append(self.log_tails())
-        self.has_failed = is_failure(error)
         self.remove()
 
     def remove(self):
-        self.env.dispose(self.dir, self.has_failed)
+        self.env.dispose(self.dir)
 
     # Looking
 

@@ -3,7 +3,6 @@
 import dataclasses
 import pathlib
 import shutil
-import unittest
 
 # No stall outlasts these election timeouts. They must still end within a test's deadline, because members also use them to repeat a message
 # that a restart has lost. The heartbeat interval is the product's, which would change if only the timeouts were set.
@@ -13,10 +12,6 @@ STEADY_TIMING = {"heartbeat_ms": 100, "election_timeout_min_ms": 20000, "electio
 def leads(journal):
     """Returns whether the member with this journal is the leader. Unlike raftctl, the journal also tells that of a paused member."""
     return journal.rfind("became leader of term") > journal.rfind("stepped down as leader")
-
-
-def is_failure(error):
-    return error is not None and not isinstance(error, (unittest.SkipTest, KeyboardInterrupt))
 
 
 class UndeclaredFault(AssertionError):
@@ -37,7 +32,7 @@ class Env:
     elections: bool = False  # Members have the product's election timeouts, and every fault is allowed.
     notes: list = dataclasses.field(default_factory=list)
     logs: list = dataclasses.field(default_factory=list)
-    kept: list = dataclasses.field(default_factory=list)  # The directories of clusters that have ended with an exception.
+    directories: list | None = None  # In a test, the directories of clusters that have ended wait here for the test's outcome.
 
     def note(self, text):
         self.notes.append(text)
@@ -62,11 +57,17 @@ class Env:
         if leads(journal) and has_peers and not self.elections:
             raise UndeclaredFault(f"only a test with the marker `elections` may kill {name}, which is the leader")
 
-    def dispose(self, directory, has_failed):
-        """Deletes the directory of a cluster, unless --keep or a failure is a reason to look at it."""
-        if has_failed:
-            self.kept.append(str(directory))
-        elif self.keep:
-            self.note(f"kept {directory}")
-        else:
+    def dispose(self, directory):
+        if self.directories is None:
             shutil.rmtree(directory, ignore_errors=True)
+        else:
+            self.directories.append(directory)
+
+    def clean_up(self, has_failed=False):
+        """Deletes the directories of the test's clusters, unless --keep or a failure is a reason to look at them."""
+        while self.directories:
+            directory = self.directories.pop(0)
+            if has_failed or self.keep:
+                self.note(f"kept {directory}")
+            else:
+                shutil.rmtree(directory, ignore_errors=True)

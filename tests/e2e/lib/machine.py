@@ -24,7 +24,7 @@ PROGRAMS = ["mmdebstrap", "systemd-nspawn", "nsenter", "apt-get", "dpkg-deb"]
 def check_host():
     """Raises Skip if this host cannot boot a machine."""
     if os.environ.get("RAFT_E2E_SYSTEMD") == "0":
-        raise Skip("RAFT_E2E_SYSTEMD=0")
+        raise Skip("RAFT_E2E_SYSTEMD=0 turns off the tests on booted hosts")
     missing = [program for program in PROGRAMS if not shutil.which(program)]
     if missing:
         raise Skip(f"there is no {', '.join(missing)} here; packaging/install-deps installs them")

@@ -8,7 +8,7 @@ import shlex
 
 def short_name(nodeid):
     """Turns `clients/test_watch.py::test_order@group` into `watch.order`."""
-    path, _, function = nodeid.partition("@")[0].partition("::")
+    path, _, function = re.sub(r"@[^\]]*$", "", nodeid).partition("::")
     return f"{pathlib.Path(path).stem.removeprefix('test_')}.{function.removeprefix('test_')}"
 
 
@@ -53,7 +53,7 @@ class Report:
         if report.skipped and self.config.pluginmanager.has_plugin("stalling"):
             return "left out", "", ""
         if report.when != "call":
-            return None
+            return ("error", "", "ERROR") if report.failed else None
         return report.outcome, "", "" if report.passed else report.outcome.upper()
 
     def pytest_runtest_logreport(self, report):

@@ -16,7 +16,6 @@ import tempfile
 
 import manual
 from cluster import GENEROUS_TIMEOUT_MS, OWN_TIMEOUT, wait_for
-from environment import is_failure
 from namespaces.hosts import MANUAL_SUBNET, DelayedNetwork, HostWithFiles, Network, need_programs
 from kvclient import Connection
 from operating.fake_systemd_bus import ENVIRONMENT, FakeBus
@@ -226,14 +225,14 @@ class FreshHosts:
     def __enter__(self):
         return self
 
-    def __exit__(self, kind, error, _trace):
+    def __exit__(self, kind, _error, _trace):
         logs = {}
         for host in self.all.values():
             host.end()
             logs |= {f"{path.name} on host{host.k}": path.read_text(encoding="utf-8") for path in host.path("/run").glob("*.log")}
         self.network.close()
         crashed = [name for name, log in logs.items() if "Sanitizer" in log or "runtime error" in log or "assertion" in log.lower()]
-        self.env.dispose(self.dir, bool(crashed) or is_failure(error))
+        self.env.dispose(self.dir)
         if kind is not None or crashed:
             self.env.logs += ["\n".join([f"--- {name}", *log.splitlines()[-12:]]) for name, log in logs.items()]
         assert not crashed, crashed

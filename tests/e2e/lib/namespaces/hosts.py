@@ -373,5 +373,5 @@ class HostsCluster(Cluster):
 
     def remove(self):
         self.network.close()
-        if hasattr(self, "has_failed"):
+        if hasattr(self, "dir"):
             super().remove()

@@ -12,7 +12,6 @@ import tempfile
 import manual
 from cluster import Launcher, wait_for
 from deadline import DEADLINE_S
-from environment import is_failure
 from namespaces.hosts import MANUAL_SUBNET, HostWithFiles, Network
 from kvclient import Connection
 
@@ -130,20 +129,20 @@ class World(Launcher):
             for k in (1, 2, 3):
                 self[k].run(f"systemctl enable --now raft-bridge.socket raft@{k}")
             self.wait_healthy()
-        except BaseException as error:
-            self.__exit__(type(error), error, None)
+        except BaseException:
+            self.__exit__(AssertionError, None, None)
             raise
         return self
 
     def wait_healthy(self, on=1):
         wait_for(lambda: self[on].attempt("raftctl health").returncode == 0, "all members to be ready", interval=0.1)
 
-    def __exit__(self, kind, error, _trace):
+    def __exit__(self, kind, _error, _trace):
         self.kill_all()
         if kind is not None:
             self.env.logs.append(self.log_tails(12))
         self.network.close()
-        self.env.dispose(self.dir, is_failure(error))
+        self.env.dispose(self.dir)
 
 
 def carry_out(world, commands, hosts):

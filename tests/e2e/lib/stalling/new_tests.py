@@ -6,23 +6,34 @@ import functools
 import subprocess
 
 
+class NoHistory(Exception):
+    pass
+
+
 def git(folder, *arguments):
     return subprocess.run(["git", "-C", folder, *arguments], capture_output=True, encoding="utf-8", check=True).stdout
 
 
 def revisions(folder, n_commits):
-    """Returns the last commits and the one before them, newest first. The list is empty if git does not track the folder."""
+    """Returns the last commits and the one before them, newest first. Raises NoHistory if git cannot tell them."""
     try:
-        return git(folder, "rev-list", "--first-parent", f"--max-count={n_commits + 1}", "HEAD").split() if git(folder, "ls-files") else []
-    except (FileNotFoundError, subprocess.CalledProcessError):
-        return []
+        if not git(folder, "ls-files"):
+            raise NoHistory("git does not track the tests")
+        found = git(folder, "rev-list", "--first-parent", f"--max-count={n_commits + 1}", "HEAD").split()
+        if len(found) <= n_commits and git(folder, "rev-parse", "--is-shallow-repository") == "true\n":
+            raise NoHistory(f"this clone is too shallow; run: git fetch --deepen={n_commits}")
+        return found
+    except FileNotFoundError as error:
+        raise NoHistory("there is no git here") from error
+    except subprocess.CalledProcessError as error:
+        raise NoHistory(error.stderr.partition("\n")[0]) from error
 
 
-def tests_in(source):
+def tests_in(source, path="<unknown>"):
     """Returns the text of each test function, with its decorators, under its name."""
     lines = source.split("\n")
     return {node.name: "\n".join(lines[min(part.lineno for part in (node, *node.decorator_list)) - 1:node.end_lineno])
-            for node in ast.parse(source).body if isinstance(node, ast.FunctionDef) and node.name.startswith("test_")}
+            for node in ast.parse(source, path).body if isinstance(node, ast.FunctionDef) and node.name.startswith("test_")}
 
 
 @functools.cache
@@ -43,7 +54,7 @@ def find(folder, history):
     texts = [texts_at(folder, revision) for revision in history]
     ages = {}
     for file in sorted(folder.glob("*/test_*.py")):
-        for name, text in tests_in(file.read_text(encoding="utf-8")).items():
-            if texts and text not in texts[-1]:
+        for name, text in tests_in(file.read_text(encoding="utf-8"), file).items():
+            if text not in texts[-1]:
                 ages[f"{file.relative_to(folder)}::{name}"] = next(age for age, known in enumerate(texts) if text not in known)
     return sorted(ages, key=ages.get)

@@ -26,11 +26,12 @@ class Staller:
     def __init__(self, plan, seed, name, path, n_lines):
         """The test is called `name`, stands in the file `path`, and has `n_lines` lines."""
         self.plan, self.seed, self.name, self.path = plan, seed, name, str(path)
+        self.file_name = path.name
         self.rate = STALLS_MEAN / max(n_lines, 2 * STALLS_MEAN)
         self.kinds = [kind for kind in plan["kinds"] if kind not in ("election", "jitter")]
         self.jitters = "jitter" in plan["kinds"] and not plan["at"]
         self.holder, self.began = Holder(), time.monotonic()
-        self.log, self.n_stalls, self.reached_lines = [], 0, set()
+        self.log, self.n_stalls, self.reached_places = [], 0, set()
         self.clusters, self.members = [], []
         self.next_start = None  # The place, delay and length of a stall that waits for the next process.
         self.thread_dice, self.next_rests = random.Random(), {}
@@ -82,9 +83,10 @@ class Staller:
     def trace_test(self, frame, event, _argument):
         if event == "call" and frame.f_globals.get("__file__") != self.path:
             return None
-        if event == "line" and frame.f_lineno not in self.reached_lines:
-            self.reached_lines.add(frame.f_lineno)
-            self.reach(frame.f_lineno)
+        place = f"{self.file_name}:{frame.f_lineno}"
+        if event == "line" and place not in self.reached_places:
+            self.reached_places.add(place)
+            self.reach(place, linecache.getline(self.path, frame.f_lineno).strip())
         return self.trace_test
 
     def trace_thread(self, frame, event, _argument):
@@ -97,10 +99,9 @@ class Staller:
             time.sleep(seconds)
         return self.trace_thread
 
-    def reach(self, line):
+    def reach(self, place, text):
         """The dice depend on the line's text and not on its number, so that a seed still applies after the file has been edited."""
-        place = f"{os.path.basename(self.path)}:{line}"
-        dice = random.Random(f"{self.seed} {self.name} {linecache.getline(self.path, line).strip()}")
+        dice = random.Random(f"{self.seed} {self.name} {text}")
         elects, stalls, kind_share, length_share, victim_share = (dice.random() for _ in range(5))
         if self.plan["at"]:
             kinds = [self.plan["at"][place]] if place in self.plan["at"] else []
@@ -140,7 +141,7 @@ class Staller:
         self.next_start = due
 
     def record(self, place, kind, seconds, victims):
-        victims = ["the test"] * (kind in ("test", "machine")) + [victim for victim in victims if victim]
+        victims = ["the test"] * (kind in ("test", "machine")) + [victim or "a process that was not running" for victim in victims]
         if victims:
             self.n_stalls += 1
             self.log.append(f"{time.monotonic() - self.began:5.1f} s: --at {place}={kind} stalled {', '.join(victims)} for {seconds:.2f} s")
