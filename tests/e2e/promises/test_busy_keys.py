@@ -3,12 +3,12 @@
 import contextlib
 import itertools
 import os
-import select
 import socket
 import threading
 
 from cluster import Cluster, words_ok
 from operating.exports import NEGATIVE, ctl, load, named_keys, start, state
+from store_clients.polling import readable
 
 WANTED = b"wanted-value"
 
@@ -24,7 +24,7 @@ def before_each_write(cluster, action):
     def forward(client):
         with client, socket.socket(socket.AF_UNIX) as member, contextlib.suppress(ConnectionError):
             member.connect(moved)
-            while data := (source := select.select([client, member], [], [])[0][0]).recv(65536):
+            while data := (source := readable(client, member, timeout=None)[0]).recv(65536):
                 if source is client and WANTED in data:
                     action(data)
                 (member if source is client else client).sendall(data)

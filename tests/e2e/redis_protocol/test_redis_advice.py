@@ -4,16 +4,15 @@ import contextlib
 import itertools
 import os
 import re
-import select
 import shutil
 import subprocess
 
 import manual
 import pytest
 from cluster import Cluster, wait_for
-from deadline import DEADLINE_S
 from injection.held_socket import held_bridge
 from prerequisites import prepared
+from store_clients.polling import readable
 from third_party.newer_libraries import PROGRAMS, with_newer_libraries
 
 RETRIES = manual.ROOT / "tests/redis/clients/retries"
@@ -52,7 +51,7 @@ class Counter:
 
     def receive(self):
         """Returns whether the command has succeeded."""
-        assert select.select([self.process.stdout], [], [], DEADLINE_S)[0], f"the command for {self.key} hangs"
+        assert readable(self.process.stdout), f"the command for {self.key} hangs"
         reply = self.replies[self.key] = self.process.stdout.readline().decode().strip()
         assert reply == "1" or reply.startswith("error"), f"the first increment of {self.key} has returned {reply!r}"
         return reply == "1"
@@ -80,10 +79,15 @@ def crash_after_the_write(cluster, bridge, counter):
     with paused(*(cluster.members[k] for k in cluster.followers(leader))):
         counter.send()
         # The command may also end first, if the leader has lost its leadership.
-        wait_for(lambda: is_in_log(cluster, leader, counter.key) or select.select([counter.process.stdout], [], [], 0)[0], "the write")
+        wait_for(lambda: is_in_log(cluster, leader, counter.key) or readable(counter.process.stdout, timeout=0), "the write")
         bridge.kill()
         bridge.start()
     counter.receive()
+
+
+def read_despite_timeouts(client, key):
+    """The bridge has the product's timeouts, which an election on a busy machine can exceed."""
+    return wait_for(lambda: (reply := client.ask("get", key))[0] != b"ERR" and reply, f"a read of {key}")
 
 
 @pytest.mark.elections
@@ -112,7 +116,7 @@ def test_no_command_hangs_or_counts_twice(env, library):
                 process.kill()
         with cluster.connect() as client:
             for key, reply in counter.replies.items():
-                stored = client.ask("get", key)[2:]
+                stored = read_despite_timeouts(client, key)[2:]
                 assert stored == [b"1"] or (reply != "1" and stored == []), (key, reply, stored)
         env.note("; ".join(reply for reply in counter.replies.values() if reply != "1"))
 
