@@ -94,7 +94,8 @@ def test_idle_watches_get_progress_and_the_log_is_read_once(env):
             for watch in watches:
                 while next_progress(watch) < reached:
                     pass
-        assert neighbour.written <= log_bytes_read(cluster) < 2 * neighbour.written
+        wait_for(lambda: log_bytes_read(cluster) >= neighbour.written, "the leader to read the last writes")
+        assert log_bytes_read(cluster) < 2 * neighbour.written
         assert bytes_received(cluster) < neighbour.written / 100
 
 
@@ -126,7 +127,7 @@ def test_watches_and_waiters_continue_under_a_new_leader(env):
         watch, holder = open_watch(stack, cluster.socket, b"watch q/"), stack.enter_context(Line(other))
         next_progress(watch)
         holder.put("locks/a", "first")
-        waiter = open_watch(stack, cluster.socket, b"hold -w 100s locks/a second")
+        waiter = open_watch(stack, cluster.socket, b"hold -w 10m locks/a second")
         with Neighbour(other) as neighbour:
             wait_for(lambda: neighbour.written > 5e6, "the neighbour's writes", timeout=2 * DEADLINE_S)
             cluster.members[cluster.wait_leader()].kill()

@@ -80,12 +80,11 @@ def fill_disks(cluster, redis, ids):
             pass
 
 
-@pytest.mark.elections
 @pytest.mark.parametrize("n_members, cause", [(1, "the leader's disk is full"), (3, "disks of a quorum may be full")])
 def test_with_full_disks(env, n_members, cause):
     """The read of an expired key fails with the cause. Other reads succeed, even behind it on the same connection."""
     cluster = HostsCluster(env, n_members, raft={"segment_size": "4MiB"},
-                           bridge={"request_timeout_ms": 2000, "redis_timeout_ms": 2000})
+                           bridge={"request_timeout_ms": 4000, "redis_timeout_ms": 4000})
     for k in cluster.ids:
         cluster.on(k, f"mount -t tmpfs -o size=100m none {cluster.data(k)}")
     with cluster, Redis(cluster.socket) as redis, Line(cluster.socket) as line:

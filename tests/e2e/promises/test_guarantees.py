@@ -25,11 +25,12 @@ def test_transactions_are_atomic_and_durable(env):
     with Cluster(env, n_members=3) as cluster, all_protocols(cluster) as clients:
         line = clients["line"]
         line.put("guard", "1")
-        token, leader = line.revision("guard"), cluster.wait_leader()
+        token = line.revision("guard")
         for name, client in clients.items():
             assert not client.put_fenced("guard", token - 1, ["rejected"])
             assert client.put_fenced("guard", token, [f"{name}/a", f"{name}/b"])
             client.put(name, "plain")
+        leader = cluster.wait_leader()
         for member in cluster.members.values():
             member.kill()
         for k in set(cluster.ids) - {leader}:
@@ -72,7 +73,7 @@ def test_only_stale_reads_work_without_a_quorum(env):
         wait_for(lambda: line.ask("get k")[-1] == redis.ask("GET", "k").content == http.read("k?raw").body == b"1", "the quorum")
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_a_restarted_member_needs_a_leader_for_stale_reads(env):
     """Until it has heard from a leader, a member cannot know which credentials were removed. Only its own key can read its copy."""
     with Cluster(env, n_members=2, bridge={"request_timeout_ms": 2000}) as cluster, all_protocols(cluster) as clients:
@@ -80,8 +81,9 @@ def test_a_restarted_member_needs_a_leader_for_stale_reads(env):
         for key in ("k", "later"):  # The later write records that the first one is committed.
             wait_for(lambda key=key: line.ask("put", key, "1")[0] == b"OK", "a write")
         cluster.wait_agreement()
-        for member in cluster.members.values():
-            member.kill()
+        leader = cluster.wait_leader()
+        for k in *cluster.followers(leader), leader:
+            cluster.members[k].kill()
         cluster.members[1].start()
         own_key = ["--key", f"{cluster.dir}/private/member-1.key"]
         wait_for(lambda: cluster.raftctl(*own_key, "--id", 1, "get", "-s", "k").stdout == b"1", "a read with the member's key")

@@ -35,7 +35,8 @@ def test_a_holder_reads_its_key_only_with_a_margin(env):
         disk.set_sync_ms(600000)
         time.sleep(2.7)  # The last renewal that can commit was sent before this. It lasts ten seconds, of which 0.4 allow for a slowed clock.
         for holder, read in holders.items():
-            holder.send(read.encode() + b"\r\n")
+            with contextlib.suppress(BrokenPipeError):  # After a long stall, the bridge has already reported the loss.
+                holder.send(read.encode() + b"\r\n")
         assert bystander.get("0") == b"mine"
         for holder in holders:
             holder.expect_lost()

@@ -46,9 +46,12 @@ def write_expiring_keys(cluster):
     return began
 
 
-@pytest.mark.elections
-@pytest.mark.parametrize("fast_ids, has_election", [([1], False), ([1, 2, 3], False), ([1], True), ([1, 2, 3], True)],
-                         ids=["leader", "all", "leader-election", "all-election"])
+@pytest.mark.parametrize("fast_ids, has_election", [
+    pytest.param([1], False, id="leader"),
+    pytest.param([1, 2, 3], False, id="all"),
+    pytest.param([1], True, id="leader-election", marks=pytest.mark.elections),
+    pytest.param([1, 2, 3], True, id="all-election", marks=pytest.mark.elections),
+])
 def test_fast_clocks_end_nothing_early(env, fast_ids, has_election):
     """A TTL, a Redis lock, a client lease and a held key last their time under a slew, and writes go on meanwhile."""
     with cluster_with_fast_clocks(env, fast_ids) as cluster, Line(cluster.socket) as client:
@@ -58,6 +61,7 @@ def test_fast_clocks_end_nothing_early(env, fast_ids, has_election):
         lasted = {}
         if has_election:
             time.sleep(TTL_S / 2)  # Each of the two leaders counts half of the TTL.
+            cluster.make_leader(1)  # A stall may have moved the leadership.
             cluster.members[1].kill()
 
         def all_have_expired():
