@@ -62,7 +62,7 @@ def test_a_taken_applications_port_is_retried(env):
     with socket.create_server(("127.0.0.1", 0)) as other, Cluster(env, n_members=1, bridge={"app_listen": f"tcp://127.0.0.1:{old}"}) as cluster:
         new = other.getsockname()[1]
         reload_with(cluster, f"tcp://127.0.0.1:{new}")
-        assert f"127.0.0.1:{new}: Address already in use" in cluster.bridge.log_since_start()
+        wait_for(lambda: f"127.0.0.1:{new}: Address already in use" in cluster.bridge.log_since_start(), "the log to name the taken port")
         assert is_served(old)
         other.close()
         wait_for(lambda: is_served(new), "the bridge to take the port")

@@ -1,7 +1,7 @@
 """Tests KEYS with more names than one page of the members holds, and the deletions that a declared cache splits."""
 
+import dataclasses
 import itertools
-import select
 import statistics
 import threading
 import time
@@ -10,6 +10,7 @@ import pytest
 import resp
 from cluster import Cluster, process_field, wait_for
 from operating.app_port import PortCluster
+from store_clients.polling import readable
 from store_clients.protocol_clients import Redis, Rejected
 
 APP_SOCKET = {"app": {"path": "{dir}/app.sock", "prefix": "app/"}}
@@ -119,16 +120,18 @@ def test_a_cache_splits_deletions(env):
 def test_a_deletion_that_loses_the_quorum(env):
     """If the cluster fails between two parts of a deletion, the reply is UNKNOWN, and the repeated request deletes the rest."""
     names = [f"page:{k}" for k in range(100000)]
-    with PortCluster(env, n_members=1, bridge={"redis_timeout_ms": 5000}) as cluster:
+    with PortCluster(env, n_members=1) as cluster:
         login = cluster.add_application("shop", "--cache", "64MiB")
-        with connect_to_cache(login) as redis, connect_to_cache(login) as observer:
+        # Only the deletion may time out, so it gets a bridge of its own.
+        port = cluster.add_port_bridge("impatient", redis_timeout_ms=5000)
+        with connect_to_cache(login) as redis, connect_to_cache(dataclasses.replace(login, port=port)) as deleter:
 
             def interrupt_deletion():
                 fill(redis, names)
-                redis.send_commands([["DEL", *names]])
-                wait_for(lambda: int(observer.call("DBSIZE")) < len(names), "the first part", interval=0)
+                deleter.send_commands([["DEL", *names]])
+                wait_for(lambda: int(redis.call("DBSIZE")) < len(names), "the first part", interval=0)
                 cluster.members[1].pause()
-                reply = resp.parse(redis.receive())
+                reply = resp.parse(deleter.receive())
                 cluster.members[1].resume()
                 return reply if reply.kind == b"-" else None
 
@@ -143,7 +146,7 @@ def measure(redis, neighbour, words):
     sender = threading.Thread(target=redis.send, args=[request])
     began, latencies = time.monotonic(), []
     sender.start()
-    while not select.select([redis.socket], [], [], 0)[0]:
+    while not readable(redis.socket, timeout=0):
         before = time.monotonic()
         neighbour.call("GET", "other")
         latencies.append(time.monotonic() - before)

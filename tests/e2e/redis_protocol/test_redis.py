@@ -215,7 +215,7 @@ def test_a_taken_tcp_port(env):
         port = other.getsockname()[1]
         with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster, Connection(cluster.socket) as client:
             assert client.ask("SET", "a", "1").content == b"OK"
-            assert f"port {port}: Address already in use" in cluster.bridge.log_since_start()
+            wait_for(lambda: f"port {port}: Address already in use" in cluster.bridge.log_since_start(), "the log to name the taken port")
             other.close()
             wait_for(lambda: "listening for Redis clients" in cluster.bridge.log_since_start(), "the bridge to take the port")
             with Connection(("127.0.0.1", port)) as remote:
@@ -357,9 +357,14 @@ def test_clients_that_do_not_read_share_a_limit(env):
             assert parse(reader.receive()).content[2].content == text
             metrics = Metrics(f"{cluster.dir}/bridge.metrics")
             assert metrics.value("raftkv_bridge_queue_bytes", queue="output") <= 512 << 20
-        n_closed = metrics.value("raftkv_bridge_closed_slow_connections_total")
+
+        def count_closed():
+            return Metrics(f"{cluster.dir}/bridge.metrics").value("raftkv_bridge_closed_slow_connections_total")
+
+        wait_for(lambda: count_closed() > 10, "the cached metrics to show the closed connections")
+        n_closed = count_closed()
         assert 10 < n_closed < 90 and cluster.bridge.rss() < 700 << 20, (n_closed, cluster.bridge.rss())
-        assert "closed" in cluster.bridge.log_since_start()
+        wait_for(lambda: "closed" in cluster.bridge.log_since_start(), "the log to report the closed connections")
         large, small = (int(count.content) for count in publisher.ask("PUBSUB", "NUMSUB", "large", "small").content[1::2])
         assert 1 <= large < 81 and small == 11, (n_closed, large, small)
         assert parse(modest[0].receive()).content[2].content == text

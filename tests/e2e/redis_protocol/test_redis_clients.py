@@ -7,16 +7,16 @@ import subprocess
 
 import pytest
 from cluster import Cluster, Skip, wait_for
+from deadline import DEADLINE_S
 from injection.held_socket import held_bridge
 from prerequisites import prepared
 from system_python import PYTHON
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[2] / "redis/clients"
 COUNTS = 50  # Each client must make this many increments after each fault.
-TIMEOUT_S = 60
 
 
-def run(command, timeout=TIMEOUT_S, **options):
+def run(command, timeout=DEADLINE_S, **options):
     result = subprocess.run(command, capture_output=True, timeout=timeout, check=False, **options)
     assert result.returncode == 0, f"{command}: {result}"
 
@@ -42,7 +42,7 @@ class Client:
 
     def finish(self, value):
         """Checks that the program counted up to `value`, and that no increment was lost or applied twice."""
-        assert self.process.wait(TIMEOUT_S) == 0, f"{self.name}: {self.lines()[-3:]}"
+        assert self.process.wait(DEADLINE_S) == 0, f"{self.name}: {self.lines()[-3:]}"
         numbers = [int(line) for line in self.lines() if not line.startswith("again")]
         assert numbers == list(range(1, len(numbers) + 1)) or self.again(), f"{self.name} did not count in order"
         assert numbers[-1] == value, f"{self.name}: the store has {value}, the client {numbers[-1]}"
@@ -57,7 +57,7 @@ def wait_counts(clients):
 
 def check_faults(env, commands):
     """Runs all client programs concurrently, while the leader is killed and the bridge is restarted."""
-    with Cluster(env, n_members=3, patient=False) as cluster:
+    with Cluster(env, n_members=3) as cluster:
         bridge, path = held_bridge(cluster)
         clients = [Client(cluster, path, name, command) for name, command in commands.items()]
         try:
@@ -72,7 +72,7 @@ def check_faults(env, commands):
             with cluster.connect() as connection:
                 connection.ask("put", "stop", "1")
                 for client in clients:
-                    client.process.wait(TIMEOUT_S)
+                    client.process.wait(DEADLINE_S)
                     client.finish(int(connection.ask("get", f"count/{client.name}")[2]))
         finally:
             for client in clients:

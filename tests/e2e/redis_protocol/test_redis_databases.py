@@ -1,25 +1,14 @@
 """Tests Redis databases with real processes, at each kind of address."""
 
 import dataclasses
-import signal
 
 import pytest
 
 import resp
-from cluster import free_ports
 from operating.app_port import PortCluster, ask, error_of, read_databases, write_databases
 
 DATABASES = {0: {"key": "zero"}, 1: {"key": "one"}, 15: {"key": "fifteen"}}
 SOCKETS = {"twin": {"path": "{dir}/twin.sock", "prefix": "shop/", "access": "read"}}
-
-
-def start_other_bridge(cluster):
-    """Starts the bridge of another client host, and returns its applications' port."""
-    port, = free_ports(1)
-    cluster.settings["bridge"]["app_listen"] = f"tcp://127.0.0.1:{port}"
-    cluster.write_config(f"{cluster.dir}/other.conf")
-    cluster.supervise(cluster.bridge_process("other bridge", f"{cluster.dir}/other.conf", f"{cluster.dir}/other.sock")).start()
-    return port
 
 
 def next_message(subscriber):
@@ -104,7 +93,7 @@ def test_a_database_notifies_other_hosts(env):
     """An expiry in database 1 reaches a subscriber that names the database. Channels are shared by all databases of one application."""
     with PortCluster(env, n_members=1) as cluster:
         shop, blog = cluster.add_application("shop"), cluster.add_application("blog")
-        port = start_other_bridge(cluster)
+        port = cluster.add_port_bridge("other")
         # The subscribers use the other bridge, where no client selects database 1 or writes anything.
         with dataclasses.replace(shop, port=port).connect(database=3) as own, dataclasses.replace(blog, port=port).connect(database=3) as foreign:
             for subscriber in (own, foreign):
@@ -125,7 +114,7 @@ def test_a_database_notifies_other_hosts(env):
 def test_select_without_a_leader(env):
     """A bridge that does not know whether the cluster has databases closes the connection, so no later command reaches database 0."""
     with PortCluster(env, n_members=1, bridge={"redis_timeout_ms": 300}) as cluster, resp.Connection(cluster.socket) as client:
-        cluster.members[1].signal(signal.SIGSTOP)
+        cluster.members[1].pause()
         client.send(b"SELECT 1\r\nSET key one\r\n")
         replies = [client.receive(), client.receive()]
         cluster.members[1].resume()

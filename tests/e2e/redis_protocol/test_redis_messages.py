@@ -1,13 +1,13 @@
 """Tests PUBLISH and subscriptions of Redis clients. Each bridge represents a host."""
 
 import contextlib
-import select
 import selectors
 
 import pytest
 from cluster import Cluster, wait_for
 from deadline import DEADLINE_S
 from resp import CLOSED, Connection, encode, parse
+from store_clients.polling import readable
 
 
 def pipeline(*commands):
@@ -80,14 +80,15 @@ def test_the_holder_of_a_lock_subscribes(env):
 @pytest.mark.faults
 def test_a_transaction_publishes_without_its_client(env):
     """A PUBLISH inside a transaction is delivered even if the client disconnects before the cluster executes the EXEC."""
-    with Cluster(env, n_members=1, patient=False) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as other:
+    bridge = {"redis_timeout_ms": 4000}  # The bridge drops the connection only after this timeout. A stall can exceed the default.
+    with Cluster(env, n_members=1, bridge=bridge) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as other:
         listener.ask("SUBSCRIBE", "news")
         other.ask("SET", "key", "0")
         cluster.members[1].pause()
         with Connection(cluster.socket) as client:
             client.send(pipeline("MULTI", "SET key 1", "PUBLISH news written", "EXEC"))
             # Wait for a reply, because closing a socket with unread data resets the connection.
-            assert select.select([client.socket], [], [], DEADLINE_S)[0]
+            assert readable(client.socket)
         wait_for(lambda: other.ask("CLIENT", "LIST").content.count(b"\n") == 2, "the bridge to drop the connection")
         cluster.members[1].resume()
         assert words(listener) == [b"message", b"news", b"written"] and other.ask("GET", "key").content == b"1"
@@ -142,7 +143,7 @@ def test_a_burst_cuts_off_no_subscriber_that_reads(env):
             selector.register(listener.socket, selectors.EVENT_READ)
         writer.send(b"".join(encode([b"MSET", *(word for k in range(n, n + 1000) for word in (key % k, b""))]) for n in range(0, n_keys, 1000)))
         while any(missing.values()):
-            ready = selector.select(30)
+            ready = selector.select(DEADLINE_S)
             assert ready, "notifications are missing"
             for one, _ in ready:
                 received = len(one.fileobj.recv(1 << 20))

@@ -151,14 +151,17 @@ def test_an_application_that_returns_with_another_prefix_is_disconnected(env):
 @pytest.mark.elections
 def test_passwords_without_a_quorum(env):
     """A known password still works for stale reads. An unknown one is not called wrong, because it may be new."""
-    with PortCluster(env, n_members=3, patient=False) as cluster:
+    # The unknown password waits for this timeout. A stall can exceed the product's shorter default, which would fail the other requests.
+    with PortCluster(env, n_members=3, bridge={"redis_timeout_ms": 5000}) as cluster:
         shop = cluster.add_application("shop")
         wait_for(shop.is_accepted, "the first login")
         with shop.connect(database=1) as client:
             wait_for(lambda: client.ask("SET", "a", "1").content == b"OK", "the write")
-        for k in cluster.followers(cluster.wait_leader()):
+        cluster.wait_agreement()  # The leadership can move, so the survivor may be a follower. It must have applied the write.
+        survivor = cluster.wait_leader()
+        for k in cluster.followers(survivor):
             cluster.members[k].kill()
-        wait_for(lambda: cluster.leader(patient=False) is None, "the leader to step down")
+        wait_for(lambda: cluster.role(survivor) not in ("leader", None), "the leader to step down")
         with shop.connect(database=1) as client, shop.dial() as stranger:
             ask(client, "READONLY")
             wait_for(lambda: client.ask("GET", "a").content == b"1", "a stale read")

@@ -1,5 +1,6 @@
 """Tests the cases in which a Redis client could otherwise get a wrong result without noticing."""
 
+import contextlib
 import itertools
 import pathlib
 import threading
@@ -160,5 +161,6 @@ def test_a_client_too_many(env):
             wait_for(told_in_resp, "the error of Redis")
             for request in (b"get k\n", b""):
                 with cluster.connect() as line_client:
-                    line_client.send(request)
+                    with contextlib.suppress(BrokenPipeError):  # The bridge waits only briefly for the request.
+                        line_client.send(request)
                     assert line_client.receive_line().startswith(b"ERR busy too many connections")

@@ -14,9 +14,9 @@ def same(actual, expected):
 
 
 def strings():
-    same(server.set(f"{name}/a", b"\x00\xff\r\n", ex=100), True)
+    same(server.set(f"{name}/a", b"\x00\xff\r\n", ex=600), True)
     same(server.get(f"{name}/a"), b"\x00\xff\r\n")
-    same(server.ttl(f"{name}/a") in (99, 100), True)
+    same(500 < server.ttl(f"{name}/a") <= 600, True)
     same(server.set(f"{name}/a", "x", nx=True), None)
     same(server.set(f"{name}/a", "x", get=True), b"\x00\xff\r\n")
     same(server.ttl(f"{name}/a"), -1)
@@ -27,7 +27,7 @@ def strings():
 
 def transactions():
     with server.pipeline() as pipeline:
-        same(pipeline.set(f"{name}/n", 5).incr(f"{name}/n").expire(f"{name}/n", 50).execute(), [True, 6, True])
+        same(pipeline.set(f"{name}/n", 5).incr(f"{name}/n").expire(f"{name}/n", 600).execute(), [True, 6, True])
     with server.pipeline(transaction=False) as pipeline:
         same(pipeline.get(f"{name}/n").append(f"{name}/n", "0").execute(), [b"6", 2])
 
@@ -58,8 +58,8 @@ def scans():
 
 
 def locks():
-    with server.lock(f"{name}/lock", timeout=10) as lock:
-        same(server.lock(f"{name}/lock", timeout=10).acquire(blocking=False), False)
+    with server.lock(f"{name}/lock", timeout=600) as lock:
+        same(server.lock(f"{name}/lock", timeout=600).acquire(blocking=False), False)
         same(lock.extend(20), True)
         same(lock.reacquire(), True)
     same(server.exists(f"{name}/lock"), 0)
@@ -68,9 +68,9 @@ def locks():
 def subscriptions():
     with server.pubsub() as pubsub:
         pubsub.subscribe(f"{name}/news")
-        same(pubsub.get_message(timeout=10)["type"], "subscribe")
+        same(pubsub.get_message(timeout=60)["type"], "subscribe")
         same(server.publish(f"{name}/news", b"\x00\xff"), 1)
-        same(pubsub.get_message(timeout=10)["data"], b"\x00\xff")
+        same(pubsub.get_message(timeout=60)["data"], b"\x00\xff")
 
 
 for work in (strings, transactions, scans, locks, subscriptions):

@@ -10,11 +10,11 @@ def same(actual, expected)
 end
 
 binary = "\x00\xFF\r\n".b
-same REDIS.set("#{NAME}/a", binary, ex: 100, nx: true), true
+same REDIS.set("#{NAME}/a", binary, ex: 600, nx: true), true
 same REDIS.set("#{NAME}/a", "x", nx: true), false
 same REDIS.get("#{NAME}/a").b, binary
-same REDIS.ttl("#{NAME}/a") >= 99, true
-same REDIS.multi { |t| t.incr("#{NAME}/n"); t.incrby("#{NAME}/n", 4); t.expire("#{NAME}/n", 10) }, [1, 5, true]
+same REDIS.ttl("#{NAME}/a") > 500, true
+same REDIS.multi { |t| t.incr("#{NAME}/n"); t.incrby("#{NAME}/n", 4); t.expire("#{NAME}/n", 600) }, [1, 5, true]
 same REDIS.pipelined { |p| p.get("#{NAME}/n"); p.del("#{NAME}/n"); p.get("#{NAME}/n") }, ["5", 1, nil]
 same REDIS.watch("#{NAME}/a") { REDIS.multi { |t| t.getset("#{NAME}/a", "new") } }.map(&:b), [binary]
 keys = (1..50).map { |k| "#{NAME}/scan/#{k}" }

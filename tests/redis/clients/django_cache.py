@@ -20,10 +20,10 @@ def count():
 
 
 def main():
-    cache.set("page", {"title": "home"}, 30)
-    assert cache.get("page") == {"title": "home"} and 0 < cache.ttl("page") <= 30
+    cache.set("page", {"title": "home"}, 600)
+    assert cache.get("page") == {"title": "home"} and 0 < cache.ttl("page") <= 600
     assert cache.add("once", 1) and not cache.add("once", 2)
-    cache.set("hits", 0, 60)
+    cache.set("hits", 0, 600)
     threads = [threading.Thread(target=count) for _ in range(THREADS)]
     for thread in threads:
         thread.start()
@@ -38,8 +38,8 @@ def main():
         pass
     else:
         raise AssertionError("a missing counter was incremented")
-    with cache.lock("job", timeout=10):
-        assert not cache.lock("job", timeout=10).acquire(blocking=False)
+    with cache.lock("job", timeout=600):
+        assert not cache.lock("job", timeout=600).acquire(blocking=False)
 
 
 main()

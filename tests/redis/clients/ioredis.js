@@ -20,30 +20,30 @@ for await (const keys of client.scanStream({ match: `${name}/scan/*` })) keys.fo
 same(found.size, 50);
 
 const redlock = new Redlock([client], { retryCount: 0 });
-const lock = await redlock.lock([`${name}/lock/1`, `${name}/lock/2`], 10000);
+const lock = await redlock.lock([`${name}/lock/1`, `${name}/lock/2`], 100000);
 await redlock.lock(`${name}/lock/2`, 10000).then(
 	() => same("two locks", "one"),
 	(error) => same(error.name, "LockError"),
 );
-await lock.extend(20000);
+await lock.extend(200000);
 await lock.unlock();
 same(await client.exists(`${name}/lock/1`, `${name}/lock/2`), 0);
 
 const sesame = new SesameRedlock([client], { retryCount: 0 });
-let held = await sesame.acquire([`${name}/lock/1`, `${name}/lock/2`], 10000);
+let held = await sesame.acquire([`${name}/lock/1`, `${name}/lock/2`], 100000);
 await sesame.acquire([`${name}/lock/2`], 10000).then(
 	() => same("two locks", "one"),
 	(error) => same(error.name, "ExecutionError"),
 );
-held = await held.extend(20000);
+held = await held.extend(200000);
 await held.release();
 same(await client.exists(`${name}/lock/1`, `${name}/lock/2`), 0);
 
-const mutex = new Mutex(client, name, { lockTimeout: 10000, refreshInterval: 10 });
+const mutex = new Mutex(client, name, { lockTimeout: 200000, refreshInterval: 10 });
 await mutex.acquire();
 same(await new Mutex(client, name, { acquireAttemptsLimit: 1 }).tryAcquire(), false);
-await client.pexpire(`mutex:${name}`, 5000);
-while ((await client.pttl(`mutex:${name}`)) <= 5000); // Waits until the library extends the lock.
+await client.pexpire(`mutex:${name}`, 100000);
+while ((await client.pttl(`mutex:${name}`)) <= 100000); // Waits until the library extends the lock.
 await mutex.release();
 same(await client.exists(`mutex:${name}`), 0);
 

@@ -10,7 +10,7 @@ await client.connect();
 same(await client.set(`${name}/a`, "ü\r\n", { EX: 100, NX: true }), "OK");
 same(await client.set(`${name}/a`, "x", { NX: true }), null);
 same(await client.get(`${name}/a`), "ü\r\n");
-same(await client.multi().incr(`${name}/n`).incrBy(`${name}/n`, 4).expire(`${name}/n`, 10).exec(), [1, 5, 1]);
+same(await client.multi().incr(`${name}/n`).incrBy(`${name}/n`, 4).expire(`${name}/n`, 600).exec(), [1, 5, 1]);
 same(await Promise.all([client.mGet([`${name}/n`, `${name}/none`]), client.del(`${name}/n`), client.get(`${name}/n`)]), [["5", null], 1, null]);
 const other = client.duplicate();
 await other.connect();

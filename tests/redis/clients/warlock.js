@@ -12,13 +12,13 @@ const warlock = Warlock(redis.createClient({ path }).on("error", (error) => cons
 const answered = (call) => async (...words) => (await call(...words)) ?? Promise.reject(new Error("a script had no reply"));
 const unlock = answered(promisify(warlock.unlock));
 const touch = answered(warlock.touch);
-const lock = (key) => new Promise((resolve, reject) => warlock.lock(key, 10000, (error, release, id) => (error ? reject(error) : resolve(release && id))));
+const lock = (key) => new Promise((resolve, reject) => warlock.lock(key, 100000, (error, release, id) => (error ? reject(error) : resolve(release && id))));
 
 await countHits(client, name, `${name}/n`, async () => {
 	const key = `${name}/${Math.random()}`; // Use a new key each time, because a lock stays taken if its reply was lost.
 	const id = await lock(key);
 	same([await lock(key), await touch(key, "other", 20000), await unlock(key, "other")], [false, 0, 0]);
-	same([await touch(key, id, 200000), (await client.pttl(`${key}:lock`)) > 10000], ["OK", true]);
+	same([await touch(key, id, 200000), (await client.pttl(`${key}:lock`)) > 100000], ["OK", true]);
 	same([await unlock(key, id), await client.exists(`${key}:lock`)], [1, 0]);
 	return client.incr(`${name}/n`);
 });

@@ -83,6 +83,16 @@ class PortCluster(AppCluster):
         self.app_port, = free_ports(1)
         super().__init__(env, bridge={"app_listen": f"tcp://127.0.0.1:{self.app_port}", **(bridge or {})}, **options)
 
+    def add_port_bridge(self, name, **settings):
+        """Starts the bridge of another client host, with these further settings, and returns its applications' port."""
+        port, = free_ports(1)
+        usual, config = self.settings["bridge"], f"{self.dir}/{name}.conf"
+        self.settings["bridge"] = usual | settings | {"app_listen": f"tcp://127.0.0.1:{port}"}
+        self.write_config(config)
+        self.settings["bridge"] = usual
+        self.supervise(self.bridge_process(f"{name} bridge", config, f"{self.dir}/{name}.sock")).start()
+        return port
+
     def add_password(self, name, file_name=None):
         path = pathlib.Path(self.dir, file_name or f"{name}.password")
         app(self, "password", name, path)
