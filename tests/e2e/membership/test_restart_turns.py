@@ -114,6 +114,7 @@ def test_a_release_that_cannot_start(cluster):
     assert restarted(hosts) == [broken]
 
     cluster.members[broken].start()
+    cluster.wait_caught_up(broken)
     assert cluster.raftctl("get", TURN).returncode == 0 and TURN.encode() not in cluster.raftctl("export", "").stdout
     other = hosts[broken % 5 + 1]
     other.restart = other.restart_member
@@ -144,8 +145,8 @@ def test_a_killed_raftctl(cluster):
     wait_for(hosts[1].restarted, "the request to systemd")
     os.killpg(command.pid, signal.SIGKILL)  # Its systemctl would otherwise wait for ever.
     command.reap()
-    result = hosts[2].raftctl("--timeout", 300, "restart", "--rolling")
-    assert result.returncode == NEGATIVE and restarted(hosts) == [1], result
+    hosts[2].expect_failure(NEGATIVE, "the restart of member 1 has not finished")
+    assert restarted(hosts) == [1]
 
     # This is what the store holds two minutes later.
     assert cluster.raftctl("expire", TURN, f"{86400 - 120}s").returncode == 0

@@ -5,6 +5,7 @@ import json
 import pytest
 from cluster import Cluster, wait_for, words_ok
 from load import Counting
+from namespaces.fresh_hosts import UNHURRIED_TIMING
 from operating.fake_systemctl import Systemd
 from shown_output import expect_shown
 
@@ -21,7 +22,8 @@ def pids(cluster):
 @pytest.mark.quick
 def test_one_after_another_and_the_leader_last(env):
     """All members are restarted under load, the leader last and the bridge after it: no failed request."""
-    with Cluster(env) as cluster:
+    # A restarted member may need an election timeout to catch up, and five steady ones would be too long.
+    with Cluster(env, raft=UNHURRIED_TIMING) as cluster:
         systemd = Systemd(cluster)
         leader = cluster.wait_leader()
         before = pids(cluster)
@@ -107,9 +109,8 @@ def test_not_while_a_majority_would_be_lost(env):
         victim, other = cluster.followers(leader)
         cluster.members[victim].kill()
         del systemd.units[f"raft@{victim}.service"]
-        result = systemd.raftctl("--timeout", "500", "restart", "--rolling", "--bridge")
-        assert result.returncode == NEGATIVE and "was not restarted" in result.stderr, f"{result}"
-        assert "1 do not reply" in result.stderr, f"{result}"
+        result = systemd.expect_failure(NEGATIVE, "1 do not reply", "--bridge")
+        assert "was not restarted" in result.stderr, f"{result}"
         assert systemd.restarted() == [] and not any("bridge" in words for words in systemd.asked)
         result = systemd.raftctl("--id", other, "restart", "--rolling", "--force")
         assert result.returncode == 0 and systemd.restarted() == [other], f"{result}"
@@ -131,18 +132,17 @@ def test_stops_at_the_first_that_does_not_come_back(env):
         assert result.returncode == FAILED and "did not start again" in result.stderr, f"{result}"
         assert len(systemd.restarted()) == 1 and systemd.shown == []
         systemd.restart = lambda unit: None  # never ends
-        result = systemd.raftctl("--timeout", "300", "restart", "--rolling")
+        result = systemd.raftctl("--timeout", "5000", "restart", "--rolling")
         assert result.returncode == TIMEOUT and "did not become ready in time" in result.stderr, f"{result}"
         assert len(systemd.restarted()) == 2
 
-        def restart_and_pause(unit):
-            systemd.restart_member(unit)
-            member = cluster.members[int(unit[5:-8])]
-            member.pause()
+        def pause(unit):
+            """A real restart could outlast the timeout. raftctl sees only that systemd has finished, and that the member is silent."""
+            cluster.members[int(unit[5:-8])].pause()
             return 0
 
-        systemd.restart = restart_and_pause
-        result = systemd.raftctl("--timeout", "2000", "restart", "--rolling")
+        systemd.restart = pause
+        result = systemd.raftctl("--timeout", "5000", "restart", "--rolling")
         assert result.returncode == TIMEOUT and "has not reached entry" in result.stderr, f"{result}"
         assert len(systemd.restarted()) == 3 and not any("bridge" in words for words in systemd.asked)
         for member in cluster.members.values():
@@ -200,6 +200,5 @@ def test_not_with_a_pause_while_somebody_joins(env):
         nowhere = f"ipc://{cluster.dir}/nowhere"  # what the leader sends does not arrive: it goes on joining
         result = cluster.raftctl("member", "add", 3, nowhere, cluster.endpoints[3][1])
         assert result.returncode == 0, f"{result}"
-        result = systemd.raftctl("--timeout", "1000", "restart", "--rolling")
-        assert result.returncode == NEGATIVE and "another member is joining" in result.stderr, f"{result}"
+        systemd.expect_failure(NEGATIVE, "another member is joining")
         assert systemd.restarted() == []

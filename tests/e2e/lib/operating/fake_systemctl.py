@@ -80,5 +80,17 @@ class Systemd:
     def raftctl(self, *arguments):
         return subprocess.run(self.raftctl_command(*arguments), capture_output=True, text=True, timeout=DEADLINE_S, check=False)
 
+    def expect_failure(self, code, message, *arguments):
+        """Runs `restart --rolling`, which must fail with this message when its timeout ends.
+
+        On a slow machine, a short timeout can end an earlier step. If nothing was restarted then, the command is repeated with a longer one."""
+        before = self.restarted()
+        for timeout_ms in (500, 4000, 30000):
+            result = self.raftctl("--timeout", timeout_ms, "restart", "--rolling", *arguments)
+            if result.returncode == 0 or self.restarted() != before or (result.returncode == code and message in result.stderr):
+                break
+        assert result.returncode == code and message in result.stderr, result
+        return result
+
     def restarted(self):
         return [int(words[13:].removesuffix(".service")) for words in self.asked if words.startswith("restart raft@")]
