@@ -158,10 +158,11 @@ def test_init_from_cluster_reports_only_what_it_wrote(env):
         link.symlink_to(managed)
         blocker = pathlib.Path(f"{managed}.new")
         blocker.touch()
-        result = cluster.raftctl("init", "--from-cluster", config=link)
+        update = cluster.with_timeout(("init", "--from-cluster"))
+        result = cluster.raftctl(*update, config=link)
         assert result.returncode == FAILED and result.stdout == b"", result
         blocker.unlink()
-        result = cluster.raftctl("init", "--from-cluster", config=link)
+        result = cluster.raftctl(*update, config=link)
         assert result.returncode == 0 and b"member 2: added" in result.stdout, result
         text = managed.read_text(encoding="utf-8")
         assert link.is_symlink() and "[member 2]" in text and text.endswith(ADDITIONS) and managed.stat().st_mode & 0o777 == 0o640

@@ -4,7 +4,6 @@ import re
 import shutil
 
 import manual
-import pytest
 from cluster import wait_for
 from namespaces.terminal import terminal
 from namespaces.fresh_hosts import FreshHosts
@@ -52,7 +51,6 @@ def listen_lines(host):
     return re.findall(r"(?m)^\[member (\d+)\]\nlisten = (.*)$", host.path("/etc/raft/raft.conf").read_text(encoding="utf-8"))
 
 
-@pytest.mark.elections
 def test_the_steps_for_hosts_behind_nat(env):
     """init --start and join accept a public address that leads back to their host, and no other. A repeated init creates no second cluster."""
     need_programs("nft")
@@ -81,6 +79,7 @@ def test_the_steps_for_hosts_behind_nat(env):
         wait_for(lambda: hosts[9].ask("put", "key", "value")[0] == b"OK", "a write on the client host")
 
         assert not first.changes(*init.split()[1:])
+        terminal(first, "systemctl stop raft@1")
         first.kill()
         shutil.rmtree(first.path("/var/lib/raft/1"))
         files = first.files()

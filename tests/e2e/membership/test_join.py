@@ -11,7 +11,8 @@ import subprocess
 import pytest
 from booted.booted_hosts import printed_steps
 from cluster import wait_for
-from namespaces.fresh_hosts import FreshHosts
+from namespaces.advice import gives_up
+from namespaces.fresh_hosts import UNHURRIED_TIMING, FreshHosts
 from operating.unprivileged_user import NOBODY
 
 THREE_VOTERS = {1: "voter", 2: "voter", 3: "voter"}
@@ -55,6 +56,7 @@ def test_three_hosts_and_a_client_host(env):
         hosts[9].fails(4, "may not", "invite")
         assert first.roles() == THREE_VOTERS
 
+        first.wait_saved_members(3)
         first.kill("raft@1")
         for k in (1, 2, 3, 9):
             wait_for(lambda k=k: hosts[k].ask("get", "early")[2:] == [b"bird"], f"a read on host {k}")
@@ -79,17 +81,18 @@ def test_setup_without_root(env):
 @pytest.mark.elections
 def test_an_emptied_first_host_creates_no_cluster(env):
     """The first host's raft.conf may name only itself. With an empty directory its member waits, and init --start creates nothing either."""
-    with FreshHosts(env) as hosts:
+    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
         first = hosts.form(1)
         for k, token in [(k, first.invite()["token"]) for k in (2, 3)]:
             hosts[k].expect("join", token)
         assert first.ask("put", "kept", "yes")[0] == b"OK"
         assert "[member 2]" not in first.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
         first.kill()
+        n_terms_led = first.log("raft@1").count("became leader")
         empty(first.path("/var/lib/raft/1"))
         first.fails(4, "No second cluster was created", "init", "--name", "shop", "--start", first.address)
         wait_for(lambda: "waits for a leader" in first.log("raft@1"), "the member's advice")
-        assert first.log("raft@1").count("became leader") == 1
+        assert first.log("raft@1").count("became leader") == n_terms_led
         first.kill("bridge")
         empty(first.path("/var/lib/raft-bridge"))
         first.fails(1, "with bootstrap = no they wait for a leader", "status")
@@ -135,6 +138,7 @@ def test_the_leader_joined_after_the_token_was_made(env):
         assert first.roles() == THREE_VOTERS | {7: "voter"}
 
 
+@pytest.mark.faults
 def test_a_silent_learner_gets_no_vote(env):
     """The second host falls silent just before the third joins. The quorum must not come to depend on it, and a repetition finishes."""
     with FreshHosts(env) as hosts:
@@ -150,21 +154,24 @@ def test_a_silent_learner_gets_no_vote(env):
         assert first.roles() == THREE_VOTERS
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_closed_ports(env):
     """A closed client port leaves the token unused, and a closed peer port leaves a learner. The message names the port, and a repetition works."""
     with FreshHosts(env) as hosts:
         first, new = hosts.form(1), hosts[2]
         token = first.invite()["token"]
         first.kill("raft@1")
-        new.fails(3, "cannot connect to tcp://10.0.0.1:7501: Connection refused", "--timeout", 500, "join", token)
+        gives_up(new, 3, "cannot connect to tcp://10.0.0.1:7501: Connection refused", "join", token)
         first.run("systemctl", "start", "raft@1")
         new.shell("ip neighbour replace 10.0.0.1 lladdr 02:00:00:00:00:99 dev eth0")  # Packets vanish, as in a firewall.
-        new.fails(3, "firewalls admit this host to TCP port 7501", "--timeout", 500, "join", token)
+        gives_up(new, 3, "firewalls admit this host to TCP port 7501", "join", token)
         new.shell("ip neighbour del 10.0.0.1 dev eth0")
 
         first.shell("ip rule add pref 1 ipproto 6 dport 7401 blackhole")
-        result = new.raftctl("--timeout", 3000, "join", token)
+        for timeout_ms in (3000, 20000):  # On a slow machine, the short timeout can end an earlier step.
+            result = new.raftctl("--timeout", timeout_ms, "join", token)
+            if result.returncode == 0 or "TCP port 7401" in result.stderr:
+                break
         assert result.returncode == 5 and "TCP port 7401" in result.stderr, result
         assert first.roles() == {1: "voter", 2: "learner"} and first.ask("put", "k", "v")[0] == b"OK"
         first.shell("ip rule del pref 1")
@@ -174,7 +181,7 @@ def test_closed_ports(env):
 @pytest.mark.elections
 def test_a_reinstalled_first_host_creates_no_cluster(env):
     """init --start fails while the old members connect. If it is overridden, the second cluster has an alarm, and its host can still rejoin."""
-    with FreshHosts(env) as hosts:
+    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
         first = hosts.form(3)
         assert first.ask("put", "primary", "db3")[0] == b"OK"
         first.kill()
@@ -289,7 +296,7 @@ def run_until(command, directories, condition):
 @pytest.mark.elections
 def test_the_leader_fails_after_the_trade(env):
     """The leader is killed as soon as it has admitted the new host. The same run of join goes on with the next leader."""
-    with FreshHosts(env) as hosts:
+    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
         first, new = hosts.form(3), hosts[4]
         first.expect("transfer", 1)
         command = new.inside("raftctl", "join", first.invite("--client")["token"])

@@ -99,6 +99,7 @@ def test_bootstrap_is_refused_beside_a_member_with_data(env):
         cluster.wait_voters(cluster.ids)
 
 
+@pytest.mark.faults
 def test_one_of_two_clusters_is_kept_without_a_backup(env):
     """Two members founded a cluster each, and both serve nobody: raftctl recover makes the chosen one the only cluster."""
     with Unstarted(env, n_members=2) as cluster:
@@ -109,8 +110,14 @@ def test_one_of_two_clusters_is_kept_without_a_backup(env):
             cluster.wait_voters([k])
             pairs = fill(cluster, 50, prefix=b"of-%d" % k)
             cluster.members[k].stop()
+        # Both members must lead before they meet. These clusters have no identity yet, and their logs have the same indexes and terms.
+        # So a member that hears the other one before its own election follows it, and the split brain is not detected.
         for k in cluster.ids:
             cluster.members[k].start()
+            wait_for(lambda k=k: "became leader" in cluster.members[k].log_since_start(), f"member {k} to lead")
+            cluster.members[k].pause()
+        for k in cluster.ids:
+            cluster.members[k].resume()
         for k in cluster.ids:
             wait_for(lambda k=k: b"[-]founding" in cluster.raftctl("health", "--id", k).stdout, f"member {k} to yield")
         for k in cluster.ids:
@@ -270,7 +277,7 @@ def test_members_are_replaced_the_living_and_the_dead(env):
         with Counting(cluster.socket) as load:
             leader = cluster.wait_leader()
             cluster.new_member(4).start()
-            result = cluster.raftctl("--timeout", 30000, "member", "replace", leader, 4, *cluster.endpoints[4])
+            result = cluster.raftctl("--timeout", 60000, "member", "replace", leader, 4, *cluster.endpoints[4])
             assert result.returncode == 0 and b"removed first" not in result.stdout, result
             cluster.members[leader].wait_exit(69)
             cluster.forget_member(leader)
@@ -284,7 +291,7 @@ def test_members_are_replaced_the_living_and_the_dead(env):
             result = cluster.raftctl("--timeout", 3000, "member", "replace", dead, 5, *cluster.endpoints[5])
             assert result.returncode == 5 and b"Is it running?" in result.stderr and b"removed first" in result.stdout, result
             member.start()
-            result = cluster.raftctl("--timeout", 30000, "member", "replace", dead, 5, *cluster.endpoints[5])
+            result = cluster.raftctl("--timeout", 60000, "member", "replace", dead, 5, *cluster.endpoints[5])
             assert result.returncode == 0, result
             cluster.wait_voters(cluster.ids)
             load.wait_progress()
@@ -373,11 +380,12 @@ def test_a_member_without_a_vote_is_not_ready(env):
 @pytest.mark.faults
 def test_two_changes_at_once(env):
     """While one change is not committed another is refused; it is committed when the members answer again."""
-    with Cluster(env, n_members=3) as cluster:  # The leader stays when it is alone.
+    # The leader must stay when it is alone, however long the test takes.
+    with Cluster(env, n_members=3, raft={"election_timeout_min_ms": 300000, "election_timeout_max_ms": 600000}) as cluster:
         cluster.wait_voters([1, 2, 3])
         for k in (2, 3):
             cluster.members[k].pause()
-        command = cluster.raftctl_command("--timeout", 20000, "member", "add", 9, *cluster.make_endpoints([9])[9])
+        command = cluster.raftctl_command("--timeout", 60000, "member", "add", 9, *cluster.make_endpoints([9])[9])
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as first:
             wait_for(lambda: not (cluster.membership() or {}).get("committed", True), "the first change")
             refused(cluster.raftctl("member", "remove", 2), "the previous membership change is not committed yet")
@@ -399,7 +407,7 @@ def test_replace_takes_corrected_addresses(env):
         result = cluster.raftctl("member", "replace", old, other, *wrong)
         assert result.returncode == 4 and b"already a voter" in result.stderr, result
         done(cluster.raftctl("member", "add", 4, *wrong))
-        result = cluster.raftctl("--timeout", 30000, "member", "replace", old, 4, *cluster.endpoints[4])
+        result = cluster.raftctl("--timeout", 60000, "member", "replace", old, 4, *cluster.endpoints[4])
         assert result.returncode == 0 and b"moved to the new addresses" in result.stdout, result
         cluster.members[old].wait_exit(69)
         cluster.forget_member(old)

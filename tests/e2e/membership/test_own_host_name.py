@@ -7,6 +7,7 @@ import socket
 
 import pytest
 from cluster import wait_for
+from namespaces.advice import gives_up
 from namespaces.fresh_hosts import FreshHosts
 
 START = ("init", "--name", "shop", "--start", "--ignore-peers")
@@ -48,7 +49,6 @@ def copy_files(source, name, target):
     shutil.copytree(source.path(f"/etc/raft/hosts/{name}"), target.path("/etc/raft"), dirs_exist_ok=True)
 
 
-@pytest.mark.elections
 def test_hosts_join_by_their_own_names(env):
     """init --start and join write `listen` and say so. Later commands keep it, and a reinstalled first host still notices its cluster."""
     with FreshHosts(env) as hosts:
@@ -59,12 +59,13 @@ def test_hosts_join_by_their_own_names(env):
         assert "listen" not in third.expect("join", first.invite()["token"])
         assert first.roles() == {1: "voter", 2: "voter", 3: "voter"}
         for host in (first, second, third):
-            result = host.raftctl("init", "--from-cluster")
+            result = host.raftctl("init", "--from-cluster", patient=True)
             assert (result.returncode, result.stderr) == (0, ""), result
         assert [listen_settings(host) for host in (first, second, third)] == [{1: "::"}, {2: "::"}, {}]
         assert not first.changes(*START, "kv1")
         assert "no credentials are required" not in first.log("raft@1") + second.log("raft@2")
 
+        first.run("systemctl", "stop", "raft@1")
         first.kill()
         first.install()
         first.fails(4, "probably reinstalled", "init", "--name", "shop", "--start", "kv1")
@@ -127,7 +128,7 @@ def test_a_port_that_is_taken_on_another_address(env):
             first.fails(2, "another process listens there", *START, "kv1")
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_a_member_that_listens_only_on_loopback(env):
     """raft.conf lacks `listen`, as after init of an older release. The commands on both hosts name the cause, and their advice works."""
     with FreshHosts(env) as hosts:
@@ -139,7 +140,7 @@ def test_a_member_that_listens_only_on_loopback(env):
         result = first.raftctl("invite", "--json")
         assert result.returncode == 0 and LOOPBACK_WARNING in result.stderr and "'listen = ::' to [member 1]" in result.stderr, result
         token = json.loads(result.stdout)["token"]
-        second.fails(3, "maps its own name to a loopback address", "--timeout", 500, "join", token)
+        gives_up(second, 3, "maps its own name to a loopback address", "join", token)
 
         edit_config(first, "[member 1]\n", "[member 1]\nlisten = ::\n")
         restart(first, "raft@1")

@@ -9,7 +9,8 @@ import shutil
 
 import pytest
 from cluster import Cluster, wait_for
-from namespaces.fresh_hosts import FreshHosts
+from namespaces.advice import gives_up
+from namespaces.fresh_hosts import UNHURRIED_TIMING, FreshHosts
 
 CONFIG = "/etc/raft/raft.conf"
 
@@ -43,7 +44,7 @@ def health(host):
 @pytest.mark.elections
 def test_no_further_step_after_parallel_joins(env):
     """health has no warning, and raftctl works while the only member in raft.conf is down. The saved members never lead to another cluster."""
-    with FreshHosts(env) as hosts:
+    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
         first = form_in_parallel(hosts)
         for host in hosts.all.values():
             assert "access keys" not in health(host)
@@ -54,10 +55,10 @@ def test_no_further_step_after_parallel_joins(env):
 
         text = first.path(CONFIG).read_text(encoding="utf-8")
         first.path(CONFIG).write_text(text.replace("10.0.0.1", "10.0.0.11"), encoding="utf-8")
-        first.fails(3, "cannot connect", "--timeout", 500, "delete", "kept")
+        gives_up(first, 3, "cannot connect", "delete", "kept")
         first.path(CONFIG).write_text(text, encoding="utf-8")
 
-        result = first.raftctl("backup", "/run/backup")
+        result = first.raftctl("backup", "/run/backup", patient=True)
         assert (result.returncode, result.stderr) == (0, ""), result
         assert first.changes("init", "--from-cluster")
 
@@ -67,13 +68,13 @@ def test_no_further_step_after_parallel_joins(env):
         hosts[2].expect("--id", 2, "recover", "--no-wait", "--data", "/var/lib/raft/2", "--yes", "--force")
         hosts[2].run("systemctl", "start", "raft@2")
         wait_for(lambda: hosts[2].raftctl("get", "kept").returncode == 0, "the recovered cluster")
-        hosts[9].fails(3, "cannot connect", "--timeout", 1000, "delete", "kept")
+        gives_up(hosts[9], 3, "cannot connect", "delete", "kept")
 
 
 @pytest.mark.elections
 def test_a_restore_with_outdated_files(env):
     """restore names the members and keys that the first host's files lack. Following its advice brings all three members back."""
-    with FreshHosts(env) as hosts:
+    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
         first = form_in_parallel(hosts)
         hosts[2].expect("backup", "/run/backup")  # On the first host, this would update the keys.
         shutil.copy(hosts[2].path("/run/backup"), first.path("/run"))
@@ -97,7 +98,7 @@ def test_a_restore_with_outdated_files(env):
 @pytest.mark.elections
 def test_no_second_cluster_beside_members_that_the_file_lacks(env):
     """recover, restore and bootstrap notice running members that joined after this host's raft.conf was written."""
-    with FreshHosts(env) as hosts:
+    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
         first = form_in_parallel(hosts)
         first.expect("backup", "/run/backup")
         first.kill("raft@*")
@@ -138,7 +139,7 @@ def test_joining_again_and_after_a_replacement(env):
         assert third.changes("init", "--from-cluster") and "access keys" not in health(third)
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_a_join_that_fails_on_a_members_host(env):
     """The exit codes are those of release 0.6. With --force, another address asks for a new member."""
     with FreshHosts(env) as hosts:
@@ -149,7 +150,7 @@ def test_a_join_that_fails_on_a_members_host(env):
         hosts[2].expect("init", "--name", "other", hosts[2].address)
         hosts[2].fails(4, "--force", "join", token, "127.0.0.1")
         first.kill()
-        first.fails(4, "cannot tell whether member 1", "--timeout", 500, "join", token)
+        gives_up(first, 4, "cannot tell whether member 1", "join", token)
 
 
 def test_saving_the_members_blocks_nothing(env):
@@ -172,7 +173,7 @@ def test_saving_the_members_blocks_nothing(env):
         assert cluster.endpoints[1][1].encode() in saved.read_bytes()
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_a_token_for_several_client_hosts(env):
     """Of three hosts that race for two uses, one is rejected. Neither a repeated join nor a restart changes the count."""
     with FreshHosts(env) as hosts:

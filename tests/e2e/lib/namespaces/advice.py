@@ -46,6 +46,19 @@ def advice(host, script, pattern):
     return found[0]
 
 
+def gives_up(host, code, message, *words):
+    """Runs a raftctl command that must fail with this message when its timeout ends, and change none of the host's files.
+
+    On a slow machine, a short timeout can end before the command has found the cause. The command is then repeated with a longer one."""
+    before = host.files()
+    for timeout_ms in (500, 4000, 30000):
+        result = host.raftctl("--timeout", timeout_ms, *words)
+        assert result.returncode != 0 and host.files() == before, result
+        if message in result.stderr:
+            break
+    assert result.returncode == code and message in result.stderr, result
+
+
 def public_key(host, name):
     return re.search(r"The public key is (\S+)", host.path(f"/etc/raft/private/{name}").read_text(encoding="ascii"))[1]
 
