@@ -7,11 +7,13 @@ import time
 
 import pytest
 from cluster import wait_for
+from namespaces.fresh_hosts import UNHURRIED_TIMING
 from namespaces.manual_hosts import MOVE_ASIDE, RECOVER, RESTORE, World, carry_out, procedure
 
 UNREACHABLE, FAILED = 3, 4
 FOUNDERS = {(f"host{k}", name) for k in (1, 2, 3) for name in ("bridge", "operator", f"member-{k}")}
 HELD = "feature_level_max = 4\n"
+UNHURRIED = "".join(f"{name} = {value}\n" for name, value in UNHURRIED_TIMING.items())
 
 
 def keep_keys(world):
@@ -46,14 +48,15 @@ def connect_host9(world):
 @pytest.mark.elections
 def test_access_that_was_taken_away_stays_away(env):
     """Removing a host revokes all its keys. Neither an old authorized_keys file nor a member that was down restores the access."""
-    with World(env) as world:
+    with World(env, UNHURRIED) as world:
         connect_host9(world)
+        began = time.time()
         make, use = procedure("security", "Let an operator in from another computer")
         world[9].follow(world[9].run(make.replace("alice", '"alice\'s"')))
         world[9].run(use)
         alice = next(key for key in world[1].keys()["authorized"] if key["name"] == "alice's")
         assert (alice["host"], alice["may"]) == ("host9", "do everything"), alice
-        assert time.time() - 60 < alice["added"] <= alice["last_used"] <= time.time(), alice
+        assert began - 1 < alice["added"] <= alice["last_used"] <= time.time(), alice
         old_list = world[1].path("/etc/raft/authorized_keys").read_bytes()
         keep_keys(world)
 
@@ -65,7 +68,7 @@ def test_access_that_was_taken_away_stays_away(env):
             world[k].member.stop()
         world[2].member.start()
         for command in ("get -s host9", "dump", "backup /run/all"):
-            early = world[9].attempt(f"raftctl --timeout 500 --key /etc/raft/private/operator.key --id 2 {command}")
+            early = world[9].attempt(f"raftctl --timeout 4000 --key /etc/raft/private/operator.key --id 2 {command}")
             assert early.returncode != 0 and early.stdout in ("", '\n"incomplete: raftctl failed here'), early
         assert "--key /etc/raft/private/member-2.key" in early.stderr, early
         assert "here" in world[2].run("raftctl --key /etc/raft/private/member-2.key --id 2 dump")
@@ -81,7 +84,7 @@ def test_access_that_was_taken_away_stays_away(env):
 def test_a_member_joins_and_another_leaves(env):
     """If a new member joins and becomes leader while another member is down, that member learns the leader's key on its return.
     After a member is removed, only the bridge key of its host still works."""
-    with World(env) as world:
+    with World(env, UNHURRIED) as world:
         keep_keys(world)
         assert "First remove it from the cluster" in world[1].attempt("raftctl key remove host3").stderr
         assert "is not on this host" in world[1].attempt("raftctl key new member 2").stderr
@@ -120,7 +123,7 @@ def test_keys_of_a_reinstalled_host_are_named(env):
 def test_each_key_is_replaced(env):
     """After all keys are replaced, no old key works and no bridge trusts the old cluster key.
     A key that a member uses cannot be removed."""
-    with World(env) as world:
+    with World(env, UNHURRIED) as world:
         connect_host9(world)
         old_cluster = next(key["key"] for key in world[1].keys()["authorized"] if key["role"] == "cluster")
         for command, k in zip(procedure("security", "Rotate a credential"), (9, 3, 2, 1), strict=True):

@@ -105,7 +105,7 @@ def test_a_member_without_its_keys(env):
         wait_healthy(hosts[3])
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 @pytest.mark.parametrize("copy", ["outdated", "current"])
 def test_the_only_voter_without_its_key(env, copy):
     """The cluster serves again, with the keys that it had, even if its authorized_keys lacks one host, and still has a revoked one."""

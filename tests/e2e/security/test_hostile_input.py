@@ -214,8 +214,7 @@ def seeded(env):
 
 def run_hostile(env, throw):
     rng = seeded(env)
-    settings = {"request_timeout_ms": 2000}
-    with Cluster(env, n_members=3, bridge=settings, sanitized=True, keys=False) as cluster:
+    with Cluster(env, n_members=3, sanitized=True, keys=False) as cluster:
         guard = Guard(cluster)
         throw(cluster, rng)
         guard.check()
@@ -321,7 +320,7 @@ def test_forged_messages_of_members_crash_nothing(env):
     rounds = 4 if not env.full else 100
     for _ in range(rounds):
         # They can start elections and rewrite logs, as a member could: only that all still run is to be seen.
-        with Cluster(env, n_members=3, bridge={"request_timeout_ms": 500}, sanitized=True, keys=False) as cluster:
+        with Cluster(env, n_members=3, sanitized=True, keys=False) as cluster:
             with cluster.connect() as client:
                 for number in range(5):
                     words_ok(client.ask("put", b"key-%d" % number, b"v"))

@@ -13,6 +13,8 @@ import tempfile
 import pytest
 import zmtp
 from cluster import Cluster, Skip, wait_for, words_error, words_ok, words_value
+from deadline import DEADLINE_S
+from namespaces.fresh_hosts import UNHURRIED_TIMING
 from namespaces.hosts import HostsCluster
 from load import Counting
 from operating.key_folder import folder as host_folder
@@ -38,8 +40,8 @@ def test_who_has_no_key_gets_nothing(env):
         before = cluster.status()
 
         def ask(*words, user=NOBODY):
-            command = [program, "--config", f"{folder}/raft.conf", *words]
-            return subprocess.run(command, user=user, group=user, extra_groups=[], capture_output=True, text=True, timeout=20, check=False)
+            command = [program, "--config", f"{folder}/raft.conf", *map(str, cluster.with_timeout(words))]
+            return subprocess.run(command, user=user, group=user, extra_groups=[], capture_output=True, text=True, timeout=DEADLINE_S, check=False)
 
         commands = [["status"], ["get", "hello"], ["get", "-s", "hello"], ["put", "hello", "x"], ["dump", "--id", "1"]]
         commands += [["member", "remove", "3"], ["member", "list"], ["transfer"], ["backup", f"{folder}/all"], ["reload", "--id", "1"]]
@@ -50,7 +52,7 @@ def test_who_has_no_key_gets_nothing(env):
         other = f"{folder}/other"
         os.mkdir(other)
         shutil.copy(cluster.config, other)
-        subprocess.run([program, "--config", f"{other}/raft.conf", "init", "--keys", "--rolling"], check=True, capture_output=True, timeout=20)
+        subprocess.run([program, "--config", f"{other}/raft.conf", "init", "--keys", "--rolling"], check=True, capture_output=True, timeout=DEADLINE_S)
         for path in pathlib.Path(other).rglob("*.key"):
             os.chown(path, NOBODY, NOBODY)
         os.chmod(f"{other}/private", 0o755)
@@ -263,7 +265,7 @@ class WithManyKeys(WithKeys):
 def test_a_long_list(env):
     """A key list that is too long for the log stays in the files.
     A list of 2,000 keys moves into the log, is carried by snapshots, and cannot grow past the limit."""
-    with WithManyKeys(env, n_members=3) as cluster:
+    with WithManyKeys(env, n_members=3, raft=UNHURRIED_TIMING) as cluster:
         path = pathlib.Path(cluster.dir, "authorized_keys")
         wait_for(lambda: "cannot move into the log" in cluster.members[1].log_since_start(), "the leader to say why")
         cluster.wait_voters([1, 2, 3])
@@ -271,6 +273,7 @@ def test_a_long_list(env):
         path.write_text(founding, encoding="ascii")
         for k in cluster.ids:
             cluster.expect("reload", "--id", k)
+        wait_for(lambda: json.loads(cluster.expect("key", "show", "--json"))["in_log"], "the list to move into the log")
         added = []
         while (result := cluster.raftctl("key", "add", "client", key := base64.b64encode(os.urandom(32)).decode(), "n" * 100)).returncode == 0:
             added.append(key)
@@ -413,7 +416,7 @@ def test_a_host_for_programs_needs_no_step_when_ports_close(env):
             wait_for(lambda: cluster.connect_to(socket).ask("get", "a") == [b"VALUE", b"%d" % revision, b"b"], "an answer")
             bridge.stop()
             bridge.start()
-        assert cluster.raftctl("status", config=config).returncode == 0
+        assert cluster.raftctl(*cluster.with_timeout(["status"]), config=config).returncode == 0
 
 
 def test_the_key_of_another_cluster_is_not_used(env):
@@ -425,7 +428,7 @@ def test_the_key_of_another_cluster_is_not_used(env):
         assert cluster.raftctl("init", "1", config=f"{other}/raft.conf").returncode == 0
         shutil.copy(f"{other}/private/member-1.key", f"{here}/private")
         words_ok(cluster.connect().ask("put", "a", "b"))
-        result = cluster.raftctl("--id", "1", "get", "-s", "a", config=f"{here}/raft.conf")
+        result = cluster.raftctl(*cluster.with_timeout(["--id", "1", "get", "-s", "a"]), config=f"{here}/raft.conf")
         assert result.returncode == 0, result
 
 

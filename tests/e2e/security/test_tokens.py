@@ -21,7 +21,7 @@ OK, NOT_READY, BAD_REQUEST, REFUSED = 0, 5, 6, 9
 MEMBER_INVITATION, CLIENT_INVITATION = 129, 130
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_bad_tokens(env):
     """A mistyped, truncated, foreign, expired, revoked or used token is rejected with its cause, and the host keeps its files."""
     with FreshHosts(env) as hosts:
@@ -84,7 +84,7 @@ def test_a_revocation_names_the_open_invitations(env):
         assert removal.returncode == 0 and "raftctl invite --list" in removal.stderr, removal
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_restore_and_recovery_revive_no_token(env):
     """A backup and a copy of the data directory are from before a token was used. Neither brings the token back."""
     with FreshHosts(env) as hosts:

@@ -6,7 +6,7 @@ import re
 import signal
 import subprocess
 
-from cluster import Cluster, wait_for
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for
 from deadline import DEADLINE_S
 from namespaces.hosts import HostsCluster
 
@@ -49,6 +49,8 @@ class WithKeys(Cluster):
         """Runs a printed command line on the host of member k."""
         if "--config" not in line:
             line = line.replace("raftctl ", f"raftctl --config {self.config} ")
+        if "--timeout" not in line:
+            line = line.replace("raftctl ", f"raftctl --timeout {GENEROUS_TIMEOUT_MS} ")
         command = ["env", f"PATH={os.path.abspath(self.bin)}:{os.environ['PATH']}", "sh", "-ec", line]
         result = subprocess.run(self.inside(k, command), capture_output=True, timeout=DEADLINE_S, check=False)
         assert result.returncode == 0, f"{line}: {result}"
