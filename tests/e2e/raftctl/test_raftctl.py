@@ -1,5 +1,6 @@
 """The operator's tool on a live cluster and on what a stopped member left."""
 
+import concurrent.futures
 import os
 import pathlib
 import re
@@ -10,7 +11,7 @@ import threading
 import time
 
 import pytest
-from cluster import Cluster, wait_for, words_ok, words_value
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_ok, words_value
 from deadline import DEADLINE_S
 from kvclient import ask_all, join, quote, split
 from namespaces.offline import offline
@@ -21,6 +22,9 @@ USAGE = 2
 UNREACHABLE = 3
 FAILED = 4
 TIMEOUT = 5
+SHORT_TIMEOUT = ("--timeout", 5000)  # This timeout is meant to expire, but not because of a stall.
+# No stall outlasts these timeouts, so the leader changes only when a test wants that.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 @pytest.mark.faults
@@ -38,9 +42,8 @@ def test_status_says_who_leads_and_who_is_missing(env):
             assert member["role"] == ("leader" if member["id"] == leader else "follower")
             for field in ("term", "commit", "applied", "last", "state_hash", "rss_bytes"):
                 assert field in member, f"no {field} in {member}"
-        table = cluster.raftctl("status")
+        table = wait_for(lambda: (said := cluster.raftctl("status")).stdout.endswith(b"\nall copies agree\n") and said, "three equal copies")
         assert table.returncode == 0 and f"leader {leader}".encode() in table.stdout, f"{table}"
-        assert table.stdout.endswith(b"\nall copies agree\n"), f"{table}"
         victim = cluster.followers(leader)[0]
         cluster.members[victim].kill()
         status = cluster.status()
@@ -50,18 +53,19 @@ def test_status_says_who_leads_and_who_is_missing(env):
         cluster.members[victim].start()
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_verify_names_all_copies_that_it_did_not_compare(env):
     """Of three members one does not answer, and then two."""
     with Cluster(env, n_members=3) as cluster:
+        cluster.make_leader(2)
         cluster.wait_agreement()
         result = cluster.raftctl("verify")
         assert result.returncode == 0 and result.stdout.endswith(b"all 3 copies are the same\n"), result
         cluster.members[1].kill()
-        result = cluster.raftctl("verify")
+        result = cluster.raftctl(*SHORT_TIMEOUT, "verify")
         assert result.returncode == UNREACHABLE and b"member 1 does not reply. The other 2 copies are the same\n" in result.stderr, result
         cluster.members[3].kill()
-        result = cluster.raftctl("verify")
+        result = cluster.raftctl(*SHORT_TIMEOUT, "verify")
         assert result.returncode == UNREACHABLE and b"members 1 and 3 do not reply. Only one copy is left, so nothing was compared\n" in result.stderr, result
 
 
@@ -86,8 +90,7 @@ def test_status_ends_the_line_of_a_warning(env):
     with Cluster(env, n_members=3) as cluster:
         for k in (2, 3):
             cluster.members[k].kill()
-        wait_for(lambda: b"is not ready" in cluster.raftctl("status").stdout, "member 1 to miss its leader")
-        table = cluster.raftctl("status").stdout
+        table = wait_for(lambda: b"is not ready" in (said := cluster.raftctl("status").stdout) and said, "member 1 to miss its leader")
         assert table.endswith(b"\n"), table
 
 
@@ -138,7 +141,7 @@ def test_timeout_reaches_a_member_on_a_slow_link(env):
         assert result.stderr == b"" and b"restart" not in result.stdout, f"the member answers at this address: {result}"
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 @pytest.mark.quick
 def test_get_put_delete_for_scripts(env):
     """get, put and delete with exit codes that a script can use."""
@@ -160,8 +163,9 @@ def test_get_put_delete_for_scripts(env):
                     assert result.returncode == USAGE and b"write -- before" in result.stderr, f"{command}: {result}"
         assert cluster.raftctl("frobnicate").returncode == USAGE
         assert cluster.raftctl("put", "k").returncode == USAGE
-        for member in cluster.members.values():
-            member.kill()
+        leader = cluster.wait_leader()
+        for k in (*cluster.followers(leader), leader):
+            cluster.members[k].kill()
         result = cluster.raftctl("--timeout", "1000", "get", "k")
         assert result.returncode == UNREACHABLE, f"{result}"
 
@@ -175,11 +179,11 @@ def test_a_write_without_a_leader_changes_nothing(env):
         for member in followers:
             member.pause()
         writes = (["put", "k", "x"], ["put", "-t", "1h", "k", "x"], ["delete", "k"], ["txn", "put", "k", "x"], ["expire", "k", "1h"], ["delete", "-p", "k"])
-        for words in writes:
-            result = cluster.raftctl("--timeout", 1000, *words)
-            assert result.returncode == TIMEOUT and b"Nothing was changed." in result.stderr, f"{words}: {result}"
-        result = cluster.raftctl("--timeout", 1000, "get", "k")
-        assert result.returncode == TIMEOUT and b"changed" not in result.stderr, f"{result}"
+        with concurrent.futures.ThreadPoolExecutor(len(writes) + 1) as pool:
+            *results, read = pool.map(lambda words: cluster.raftctl(*SHORT_TIMEOUT, *words), (*writes, ["get", "k"]))
+        for result in results:
+            assert result.returncode == TIMEOUT and b"Nothing was changed." in result.stderr, f"{result}"
+        assert read.returncode == TIMEOUT and b"changed" not in read.stderr, f"{read}"
         for member in followers:
             member.resume()
         assert cluster.raftctl("get", "k").stdout == b"v"
@@ -192,7 +196,7 @@ def test_delete_of_a_prefix_that_is_cut_off(env):
         cluster.wait_voters([1, 2])
         for reply in ask_all(cluster.socket, [join("put", b"many/%d" % k, b"") for k in range(3500)]):
             words_ok(reply)
-        with Steps(cluster.raftctl_command("delete", "-p", "many/")) as command:
+        with Steps(cluster.raftctl_command("--timeout", 10000, "delete", "-p", "many/")) as command:
             command.until(lambda: int(client.ask("count", b"many/")[2]) <= 1500)  # it has the answer for the first 1000
             cluster.members[cluster.wait_leader()].kill()
             result = command.finish()
@@ -218,18 +222,18 @@ def test_transfer_moves_the_leadership(env):
 @pytest.mark.elections
 def test_transfer_that_comes_to_nothing_is_no_success(env):
     """transfer N says who leads when that is not N: the old leader still, or somebody else."""
-    with Cluster(env, n_members=3) as cluster:
+    with Cluster(env, n_members=3, raft=SLOW_ELECTIONS) as cluster:
         old = cluster.wait_leader()
         target, other = cluster.followers(old)
         cluster.members[target].pause()
-        result = cluster.raftctl("--timeout", "1500", "transfer", target)
+        result = cluster.raftctl(*SHORT_TIMEOUT, "transfer", target)
         assert result.returncode == TIMEOUT and b"member %d still leads" % old in result.stderr, f"{result}"
         given_up = f"leadership transfer to member {target} timed out"
-        attempts = cluster.members[old].log_since_start().count(given_up)
-        command = cluster.raftctl_command("--timeout", "15000", "transfer", target)
+        attempts = wait_for(lambda: cluster.members[old].log_since_start().count(given_up), "the first attempt to be given up")
+        command = cluster.raftctl_command("--timeout", GENEROUS_TIMEOUT_MS, "transfer", target)
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as waiting:
             wait_for(lambda: cluster.members[old].log_since_start().count(given_up) > attempts, "it to be given up")
-            assert cluster.raftctl("transfer", other).returncode == 0
+            assert cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "transfer", other).returncode == 0
             err = waiting.communicate(timeout=DEADLINE_S)[1]
         assert waiting.returncode == FAILED and b"member %d became the leader, not member %d" % (other, target) in err, f"{waiting} {err}"
         cluster.members[target].resume()
@@ -371,7 +375,7 @@ def test_init_from_cluster_brings_a_stale_file_up_to_date(env):
                 file.write(text)
 
         def refresh(*arguments):
-            result = cluster.raftctl("init", "--from-cluster", *arguments, config=path)
+            result = cluster.raftctl(*SHORT_TIMEOUT, "init", "--from-cluster", *arguments, config=path)
             with open(path, encoding="ascii") as file:
                 return result, file.read()
 
@@ -399,11 +403,11 @@ def test_init_from_cluster_brings_a_stale_file_up_to_date(env):
         assert result.returncode == UNREACHABLE and example in result.stderr and text == gone, result
         result = cluster.raftctl("status", config=path)
         assert result.returncode == UNREACHABLE and example in result.stdout, result
-        result, text = refresh("tcp://127.0.0.1:1")
-        assert result.returncode == UNREACHABLE and b"tcp://127.0.0.1:1 does not respond" in result.stderr and text == gone, result
+        result, text = refresh(ends[1][1])
+        assert result.returncode == UNREACHABLE and f"{ends[1][1]} does not respond".encode() in result.stderr and text == gone, result
         result, text = refresh(ends[3][1])
         assert result.returncode == 0 and "[member 1]" not in text and ends[2][0] in text and ends[3][0] in text, text
-        assert cluster.raftctl("status", config=path).returncode == 0
+        assert cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "status", config=path).returncode == 0
 
 
 def test_init_writes_what_members_can_read(env):

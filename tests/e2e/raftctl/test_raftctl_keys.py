@@ -52,7 +52,7 @@ def test_deadlines(cluster):
     ctl("ttl", "nobody", code=NOT_FOUND)
     ctl("put", "-t", "1ms", "k", "v")
     wait_for(lambda: cluster.raftctl("get", "k").returncode == NOT_FOUND, "the key to be gone")
-    leader = cluster.member_status()[cluster.wait_leader()]
+    leader = wait_for(lambda: (status := cluster.member_status()[cluster.wait_leader()])["expired_keys"] and status, "the key to be removed")
     assert leader["expired_keys"] == 1 and leader["transactions"] == 5, leader
 
 
@@ -83,7 +83,8 @@ def test_transactions(cluster):
     """`txn` prints the line protocol's reply. `log` shows a transaction's operations, and `dump` shows its TTLs."""
     ctl = started(cluster)
     revision = ctl("txn", "if", "k", "0", "put", "-t", "1h", "k", "a b", "put", "--", "-t", "").split()[1]
-    assert ctl("txn", "get", "k", "get", "-t", "get", "no") == f'KEY {revision} k "a b"\nKEY {revision} -t ""\nKEY 0 no\nOK {revision}\n'
+    keys, read_at = ctl("txn", "get", "k", "get", "-t", "get", "no").split("OK ")
+    assert keys == f'KEY {revision} k "a b"\nKEY {revision} -t ""\nKEY 0 no\n' and read_at.endswith("\n") and int(read_at) >= int(revision)
     assert ctl("txn", "if", "k", "0", "delete", "k", code=NOT_FOUND) == f"MISMATCH {revision} k\n"
     assert ctl.json("txn", "equal", "k", "x", "delete", "k", code=NOT_FOUND) == {
         "done": False,

@@ -1,5 +1,7 @@
 """Tests raftctl as a user who cannot read the host's credentials. Its data commands then go through the bridge's socket."""
 
+import concurrent.futures
+import contextlib
 import json
 import os
 import re
@@ -14,6 +16,7 @@ from injection.held_socket import held_bridge
 from operating.unprivileged_user import User
 
 NOT_FOUND, USAGE, UNREACHABLE, FAILED, TIMEOUT = 1, 2, 3, 4, 5
+SHORT_TIMEOUT_MS = 5000  # This timeout is meant to expire, but not because of a stall.
 
 
 def operator(cluster, *words, data=b""):
@@ -248,33 +251,36 @@ def test_timeouts_are_worded_for_raftctl(env):
     """With a credential, --timeout applies instead of the bridge's request_timeout_ms, so the error does not name that setting."""
     with Cluster(env, n_members=3) as cluster:
         assert operator(cluster, "put", "k", "v").returncode == 0
-        for member in 2, 3:
+        survivor, others = cluster.isolate_leader()
+        for member in others:
             cluster.members[member].kill()
-        wait_for(lambda: operator(cluster, "status").returncode == NOT_FOUND, "the loss of the leader")
+        wait_for(lambda: cluster.role(survivor) not in (None, "leader"), "the loss of the leader")
         for words, text in (["get", "k"], b"no leader replied in time. Run"), (["put", "k", "w"], b"in time. Nothing was changed."):
-            result = operator(cluster, "--timeout", 1000, *words)
+            result = operator(cluster, "--timeout", SHORT_TIMEOUT_MS, *words)
             assert result.returncode == TIMEOUT and text in result.stderr, result
 
 
 @pytest.mark.faults
 def test_a_list_that_is_cut_short_does_not_look_complete(env):
     """If the member stops during a scan or log listing, JSON output is left invalid, and text output ends with an "incomplete" line."""
-    with Cluster(env, n_members=1, bridge={"request_timeout_ms": 500}) as cluster:
+    with Cluster(env, n_members=1, bridge={"request_timeout_ms": SHORT_TIMEOUT_MS}) as cluster:
         with cluster.connect() as client:
             for number in range(12):
                 words_ok(client.ask("put", f"k{number}", b"v" * 400_000))
         user = User(cluster)
-        commands = [start(*words) for start in (cluster.raftctl_command, user.command) for words in (("scan", "--json", ""), ("scan", ""))]
-        commands.append(cluster.raftctl_command("log", "--id", 1, "--values"))
-        for command in commands:
-            command[command.index("--config"):command.index("--config")] = ["--timeout", "1000"]
-            with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
-                output = process.stdout.read(1)  # raftctl now has its first page, and blocks on the full pipe.
-                cluster.members[1].pause()
-                output += process.stdout.read()
-            cluster.members[1].resume()
-            assert process.returncode == TIMEOUT and len(output) > 400_000, f"{command}: {process.returncode}, {len(output)} bytes"
-            assert output.endswith(b"}\n" if "--json" in command else b'\n"incomplete: raftctl failed here'), output[-80:]
-            wait_for(lambda: user.run("count", "").returncode == 0, "the member to answer again")
+        scans = ("scan", "--json", ""), ("scan", "")
+        commands = [cluster.raftctl_command("--timeout", SHORT_TIMEOUT_MS, *words) for words in (*scans, ("log", "--id", 1, "--values"))]
+        commands += [user.command(*words) for words in scans]  # For these, the bridge's timeout expires.
+        with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(len(commands)) as pool:
+            processes = [stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)) for command in commands]
+            for process in processes:
+                assert process.stdout.peek(1), process.args  # raftctl now has its first page, and blocks on the full pipe.
+            cluster.members[1].pause()
+            outputs = list(pool.map(lambda process: process.stdout.read(), processes))
+        cluster.members[1].resume()
+        for process, output in zip(processes, outputs):
+            assert process.returncode == TIMEOUT and len(output) > 400_000, f"{process.args}: {process.returncode}, {len(output)} bytes"
+            assert output.endswith(b"}\n" if "--json" in process.args else b'\n"incomplete: raftctl failed here'), output[-80:]
+        wait_for(lambda: user.run("count", "").returncode == 0, "the member to answer again")
         cluster.members[1].stop()
         assert operator(cluster, "scan", "--json", "").stdout == user.run("scan", "--json", "").stdout == b"[\n"

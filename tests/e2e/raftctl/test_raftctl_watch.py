@@ -8,8 +8,12 @@ import subprocess
 import pytest
 from cluster import wait_for, words_ok
 
+# No stall outlasts these timeouts, so the leader changes only when a test wants that.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
+
 
 @pytest.mark.elections
+@pytest.mark.cluster(raft=SLOW_ELECTIONS)
 def test_raftctl_watch(cluster):
     """Each change is printed once and in order, even if the leader dies or the bridge restarts.
     A watch starts now or at a revision, and --count ends it."""
@@ -92,9 +96,10 @@ def test_raftctl_watch_as_json(cluster, client):
     assert "value_base64" in present[1] and "key_base64" in present[2], present
     puts = [{"event": "put", **item} for item in present]
     assert watch("-i", "--count", 3, "k/") == puts
-    position = {"event": "at", "revision": present[-1]["revision"]}
-    assert watch("--count", 3, "k/", before) == [*puts, position]
-    words_ok(client.ask("put", b"k/c", b""))
+    *changes, position = watch("--count", 3, "k/", before)
+    assert changes == puts and position == {"event": "at", "revision": position["revision"]}
+    # An entry that changes no key can follow the last put.
+    assert present[-1]["revision"] <= position["revision"] < words_ok(client.ask("put", b"k/c", b""))
     words_ok(client.ask("delete", b"k/a"))
     words_ok(client.ask("txn", "put", "-t", "1ms", b"k/c", b"1", "delete", b"k/b"))
     wait_for(lambda: client.ask("get", b"k/c") == [b"NOT_FOUND"], "the key to expire")
