@@ -9,7 +9,8 @@ import subprocess
 import time
 
 import pytest
-from cluster import Cluster, wait_for, words_ok
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, built, wait_for, words_ok
+from injection.slow_disk import SlowDisk
 from operating.exports import FAILED, NEGATIVE, USAGE, ctl, put, start, state
 from kvclient import ask_all, join
 
@@ -59,26 +60,25 @@ def test_import_of_an_edited_file(env):
         assert [words[3] for words in changes if words[0] == revision] == [b"cfg/color", b"cfg/old", b"cfg/ttl", b"cfg/gone"], changes
 
 
-@pytest.mark.faults
 def test_a_large_import_and_export(env):
     """An import that exceeds a transaction says so first and shows progress, and an export of many pages has one revision under load."""
     wanted = {b"big/%05d" % k: b"v" * 500 for k in range(9000)} | {b"big/largest": b"w" * 2**20}
-    with Cluster(env, n_members=1) as cluster, start(cluster) as client:
+    library, cluster = built(env.bin, "libslow-disk.so"), Cluster(env, n_members=1)
+    disk = SlowDisk(library, f"{cluster.dir}/delay")
+    cluster.members[1].command[:0] = disk.wrapper
+    with cluster, start(cluster) as client:
         text = b"".join(b"put %s %s\n" % pair for pair in wanted.items())
         assert b"not atomic" in ctl(cluster, "import", "--dry-run", "-", data=text).stderr
+        disk.set_sync_ms(300)  # The import takes long, whatever the speed of the machine.
         terminal, stderr = pty.openpty()
         with subprocess.Popen(cluster.raftctl_command("import", "-"), stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=stderr) as run:
             os.close(stderr)
             run.stdin.write(text)
             run.stdin.close()
             shown = b""
-            while b"not atomic" not in shown:
+            while b"keys written" not in shown.partition(b"not atomic")[2]:
                 shown += os.read(terminal, 4096)
-            cluster.members[1].pause()  # The import takes long, whatever the speed of the machine.
-            time.sleep(0.3)
-            cluster.members[1].resume()
-            while b"keys written" not in shown:
-                shown += os.read(terminal, 4096)
+            disk.set_sync_ms(0)
         os.close(terminal)
         assert run.returncode == 0 and state(cluster) == wanted
         assert b"1 added, 1 changed, 0 deleted, 0 unchanged" in ctl(cluster, "import", "-", data=b"put a 1\nput big/08999 2").stdout
@@ -148,7 +148,7 @@ def test_history_after_compaction(env):
 
         elsewhere = pathlib.Path(cluster.dir, "elsewhere.conf")
         elsewhere.write_text(pathlib.Path(cluster.config).read_text().replace("/data\n", "/none\n"))
-        assert b"reaches back to revision %d;" % oldest in ctl(cluster, "status", config=elsewhere).stdout
+        assert b"reaches back to revision %d;" % oldest in ctl(cluster, "--timeout", GENEROUS_TIMEOUT_MS, "status", config=elsewhere).stdout
         reach = json.loads(ctl(cluster, "status", "--json").stdout)["history"]
         assert reach["oldest_time_ms"] and reach.items() < json.loads(ctl(cluster, "history", "--json", "cfg/a").stdout).items()
         assert b"s," + ctl(cluster, "history", "cfg/a").stderr.splitlines()[0].split(b"reaches back")[1] in ctl(cluster, "status").stdout

@@ -7,6 +7,8 @@ from shown_output import expect_shown
 
 MIB = 2**20
 SHORTER_REACH = b"reach back only to revision"
+# No stall outlasts these timeouts, so the leader changes only when a test wants that.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def resumes(cluster, after, prefix="q/"):
@@ -83,7 +85,7 @@ def test_status_counts_the_values_that_transactions_computed(env):
 @pytest.mark.elections
 def test_the_history_of_watches_after_restarts(env):
     """A restarted member knows only the changes after its newest snapshot. Watches and imports then ask the members that know more."""
-    with Cluster(env, n_members=3) as cluster, start(cluster):
+    with Cluster(env, n_members=3, raft=SLOW_ELECTIONS) as cluster, start(cluster):
         def restart(k):
             snapshot(cluster, k)
             cluster.members[k].stop()

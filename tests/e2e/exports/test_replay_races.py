@@ -9,7 +9,7 @@ import signal
 import subprocess
 
 import pytest
-from cluster import Cluster, wait_for, words_ok
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_ok
 from deadline import DEADLINE_S
 from operating.exports import FAILED, NEGATIVE, ctl, put, snapshot, start
 
@@ -51,7 +51,8 @@ class SlowReplay:
     def run(self, words, n_compactions, truncates=False):
         """Compacts the log during each of raftctl's first attempts. With `truncates`, the snapshot that it reads is destroyed, too."""
         self.copy_snapshots(holds=True)
-        with subprocess.Popen(self.cluster.raftctl_command(*words, config=self.config), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+        command = self.cluster.raftctl_command("--timeout", GENEROUS_TIMEOUT_MS, *words, config=self.config)
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
             try:
                 for left in reversed(range(n_compactions)):
                     wait_for(lambda: process.poll() is not None or fcntl.fcntl(self.lease, fcntl.F_GETLEASE) != fcntl.F_WRLCK, "raftctl")
