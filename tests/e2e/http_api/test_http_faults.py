@@ -184,13 +184,13 @@ def test_http_advice_suits_its_clients(cluster, client):
         assert reply.status == 500 and reply.body.endswith(b"(%s)\n" % code) and b"raftctl" not in reply.body, reply
 
 
-@pytest.mark.elections
+@pytest.mark.faults
 def test_http_unknown_outcomes(env):
     """A write that was executed but not acknowledged is reported as unknown. One that was never sent is reported as not executed."""
-    with Cluster(env, n_members=3, bridge={"request_timeout_ms": 1500}) as cluster:
+    with Cluster(env, n_members=3) as cluster:
         interceptor = Interceptor(cluster)
         http, direct = Gateway(cluster, socket=interceptor.path), Gateway(cluster, "direct")
-        session = wait_for(lambda: (reply := direct.request("PUT", "/v1/session/create", {"TTL": "10m"})).status == 200 and reply.json()["ID"], "a session")
+        session = direct.session()
         for k, interceptor.reply in enumerate((b"", b"ERR unknown it timed out", b"ERR new_code of a later release", b"nonsense")):
             for method, path, body in (("PUT", f"kv/{k}/a?cas=0", None), ("PUT", f"kv/{k}/b?acquire={session}", None),
                                        ("PUT", "txn", [operation("set", f"{k}/c")]), ("DELETE", f"kv/{k}/a?recurse", None)):
@@ -205,10 +205,13 @@ def test_http_unknown_outcomes(env):
 
         cluster.bridge.stop()
         expect_not_executed(b"cannot connect to raft-bridge")
+        followers = [cluster.members[k] for k in cluster.followers(cluster.wait_leader())]
+        for follower in followers:
+            follower.kill()
+        cluster.settings["bridge"]["request_timeout_ms"] = 1500  # Only the requests that must fail get a timeout that a stall can outlast.
+        cluster.write_config()
         cluster.bridge.start()
-        for k in (1, 2):
-            cluster.members[k].kill()
         expect_not_executed(b"no_quorum")
         assert direct.request("GET", "/v1/status/leader").json() == ""
-        cluster.members[1].start()
+        followers[0].start()
         wait_for(lambda: direct.read("never").status == 404, "the quorum")

@@ -104,14 +104,16 @@ def test_http_lock_delay_follows_only_the_end_of_a_holder(client, gateway):
 
 
 @pytest.mark.elections
+@pytest.mark.long
 def test_http_sessions_survive_an_outage(env):
     """An outage that is longer than a session and a lock-delay ends neither. Both run out afterwards. Stale reads show the holder."""
-    seconds = 12
-    with Cluster(env, n_members=3, patient=False) as cluster, cluster.connect() as client:
+    seconds = 20  # The outage uses up three of them, and the others must last for the steps before and after it.
+    with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
         http = Gateway(cluster)
         rival, ended, holder = http.session(), http.session(LockDelay=f"{seconds}s"), brief_session(client, seconds * 1000)
-        assert http.put(f"delayed?acquire={ended}") and http.put(f"held?acquire={holder}", "held") and http.destroy(ended)
+        assert http.put(f"delayed?acquire={ended}") and http.put(f"held?acquire={holder}", "held")
         wait_for(lambda: b"held" in cluster.raftctl("get", "--stale", "--id", 3, "held").stdout, "member 3 to have the lock")
+        assert http.destroy(ended) and http.renew(holder).status == 200
         for k in (1, 2):
             cluster.members[k].kill()
         time.sleep(seconds + 1)

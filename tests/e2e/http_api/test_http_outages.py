@@ -6,6 +6,7 @@ import time
 import pytest
 from cluster import Cluster, wait_for, words_ok
 from gateway import ENCODINGS, Gateway, operation
+from injection.interceptor import Relay
 
 
 def park(http, *paths):
@@ -17,8 +18,20 @@ def park(http, *paths):
     return waiting
 
 
+def park_with_a_quorum(http, path):
+    """Starts a stale blocking query that an outage will end. One whose read has waited a second for the quorum would keep waiting instead."""
+    def parked():
+        began = time.monotonic()
+        pending, = park(http, path)
+        if time.monotonic() - began < 0.9:
+            return pending
+        pending.connection.close()
+        return None
+
+    return wait_for(parked, "a query that no stall has delayed")
+
+
 @pytest.mark.elections
-@pytest.mark.cluster(patient=False)
 def test_http_holder_is_told_of_an_outage(cluster):
     """An election fails no blocking query. With a bridge that is gone or hangs, all waiting requests fail before the lock is lost."""
     bridges = {name: cluster.add_bridge(name) for name in ("gone", "hung")}
@@ -34,13 +47,13 @@ def test_http_holder_is_told_of_an_outage(cluster):
         sessions[name] = http.session(TTL="10s", LockDelay="0s")
         assert http.put(f"{name}?acquire={sessions[name]}")
         waiting += park(http, f"kv/{name}?", f"kv/{name}?recurse&", f"session/info/{sessions[name]}?")
+    assert [healthy.renew(session).status for session in sessions.values()] == [200, 200]  # The sessions must not age during a slow setup.
     bridges["gone"][0].kill()
     bridges["hung"][0].pause()
     waiting += [gateways["hung"].send("PUT", path) for path in ("/v1/kv/late", f"/v1/session/renew/{sessions['hung']}")]
     assert {pending.reply().status for pending in waiting} == {500}
-    for name, http in gateways.items():
-        assert [http.read(name).status for _ in range(3)] == [500] * 3, "lock clients retry before they give up"
-        assert healthy.get(name)["Session"] == sessions[name]
+    assert [http.read(name).status for name, http in gateways.items() for _ in range(3)] == [500] * 6, "lock clients retry before they give up"
+    assert {name: healthy.get(name).get("Session") for name in gateways} == sessions
 
     bridges["gone"][0].start()
     bridges["hung"][0].resume()
@@ -74,10 +87,22 @@ def test_http_honours_a_long_request_timeout(env):
 def test_http_put_to_a_silent_cluster_is_not_executed(env):
     """A plain put is not left in doubt if no quorum has replied for a second, although the bridge still knows a leader."""
     with Cluster(env, n_members=1, bridge={"request_timeout_ms": 1500}) as cluster:
-        http = Gateway(cluster)
+        relay, requests = Relay(cluster), []
+        relay.before_request = requests.append
+        http = Gateway(cluster, socket=relay.path)
         wait_for(lambda: http.request("PUT", "/v1/kv/key", "old").status == 200, "the first put")
-        time.sleep(1.1)  # Any request that showed the silence would end it.
-        cluster.members[1].pause()
+
+        def is_paused_in_silence():
+            """A gateway that was stalled probes the quorum, which ends the silence. It dates a reply at most a second after the request."""
+            n_requests = len(requests)
+            time.sleep(2.1)  # Any request that showed the silence would end it.
+            cluster.members[1].pause()
+            if len(requests) == n_requests:
+                return True
+            cluster.members[1].resume()
+            return False
+
+        wait_for(is_paused_in_silence, "the gateway to be silent")
         reply = http.request("PUT", "/v1/kv/key", "new")
         cluster.members[1].resume()
         assert (reply.status, reply.headers["X-Raft-Outcome"]) == (500, "not-executed"), reply
@@ -96,9 +121,11 @@ def test_http_without_a_quorum(env, raft):
         paths = ("kv/app/?recurse&", "kv/app/?keys&separator=/&", "kv/app/lock?", "kv/none?", "kv/app//lock?", f"session/info/{session}?", "session/list?")
         requests = [("GET", f"/v1/{path}stale") for path in paths]
         requests.append(("PUT", "/v1/txn?stale", [operation("get", "app/lock"), operation("get", "app/sub/1")]))
+        cluster.wait_agreement()  # After a stall, a stale read may come from the follower's copy.
         before = [http.request(*request) for request in requests]
         wait_for(lambda: http.read("app/lock?stale").headers["X-Consul-KnownLeader"] == "true", "a confirmed read")
-        strict, lenient = park(http, "kv/app/lock?", "kv/app/lock?stale&")
+        strict, = park(http, "kv/app/lock?")
+        lenient = park_with_a_quorum(http, "kv/app/lock?stale&")
         follower = cluster.members[cluster.followers(cluster.wait_leader())[0]]
         follower.kill()
 
