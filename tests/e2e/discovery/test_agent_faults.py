@@ -15,7 +15,8 @@ from agent import CATALOG, Agent
 from cluster import free_ports, wait_for, words_ok
 from operating.full_store import use_up_reserve
 
-pytestmark = pytest.mark.cluster(n_members=1, bridge={"redis_flush": "yes"}, patient=False)
+# The agents meet the product's request timeout. FLUSHDB gets the same one, because a stall can outlast the default for Redis clients.
+pytestmark = pytest.mark.cluster(n_members=1, bridge={"redis_flush": "yes", "redis_timeout_ms": 5000})
 ONE, TWO = "127.0.0.1", "127.0.0.2"
 LEASE_S, GRACE_S = 15, 5
 
@@ -118,8 +119,8 @@ def import_that_deletes(cluster, _hosts):
     raftctl(cluster, "import", "--delete", "", "--force", "--yes", str(exported))
 
 
-@pytest.mark.elections
-@pytest.mark.parametrize("trouble", [pytest.param(election, marks=pytest.mark.cluster(n_members=3)), long_outage, bridge_restart,
+@pytest.mark.parametrize("trouble", [pytest.param(election, marks=[pytest.mark.elections, pytest.mark.cluster(n_members=3)]),
+                                     pytest.param(long_outage, marks=pytest.mark.faults), bridge_restart,
                                      pause_of_all_bridges, flushdb, deleted_records, import_of_old_keys, import_that_deletes])
 def test_trouble(cluster, hosts, trouble):
     """No answer lacks a healthy instance, a switchover right afterwards shows, and the store is repaired."""

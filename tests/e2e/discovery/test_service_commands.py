@@ -179,7 +179,7 @@ def test_a_change_that_other_hosts_cannot_see_is_reported(cluster, service, word
     """That holds from the first moment of an outage, before the agent counts the outage as a problem."""
     assert "not acknowledged" not in service.text("add", "web")
     cluster.bridge.pause()
-    result = cluster.raftctl("--timeout", 1000, "service", *words)
+    result = cluster.raftctl("service", *words, patient=False)
     cluster.bridge.resume()
     assert result.returncode == 0 and (b"has not acknowledged the change" in result.stderr or b"not published" in result.stderr), result
 
