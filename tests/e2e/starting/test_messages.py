@@ -12,6 +12,8 @@ from operating.keyed_cluster import WithKeys
 from operating.unprivileged_user import User
 
 NEGATIVE, USAGE, CONFIG = 1, 2, 78
+# No stall outlasts these timeouts, so the leader changes only when a test causes it.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def test_words_and_options_as_other_tools_have_them(env):
@@ -36,11 +38,16 @@ def test_words_and_options_as_other_tools_have_them(env):
 @pytest.mark.elections
 def test_status_for_a_user_and_events_in_a_pipe(env):
     """A user without a credential gets the status through the bridge. watch-cluster writes no heartbeats into a pipe."""
-    with Cluster(env, n_members=2) as cluster:
+    with Cluster(env, n_members=2, raft=SLOW_ELECTIONS) as cluster:
         cluster.wait_voters(cluster.ids)
         user, leader = User(cluster), cluster.wait_leader()
-        result = user.run("status")
-        assert result.returncode == 0 and f"member {leader} leader term".encode() in result.stdout, result
+
+        def names_leader():
+            """The bridge waits only briefly for each member, so its status can lack a leader that is stalled."""
+            result = user.run("status")
+            return result.returncode == 0 and f"member {leader} leader term".encode() in result.stdout
+
+        wait_for(names_leader, "the status to name the leader")
         assert b"/readyz" in user.run("health").stderr
         with subprocess.Popen(cluster.raftctl_command("watch-cluster"), stdout=subprocess.PIPE) as watch:
             try:
@@ -87,8 +94,8 @@ def test_advice_without_a_quorum(env):
     with Cluster(env, n_members=2) as cluster:
         cluster.wait_voters(cluster.ids)
         cluster.members[cluster.wait_leader()].kill()
-        assert b"Recover from quorum loss" in cluster.raftctl("status").stdout
-        assert b"add --id N" in cluster.raftctl("--timeout", 1500, "backup", f"{cluster.dir}/backup").stderr
+        wait_for(lambda: b"Recover from quorum loss" in cluster.raftctl("status").stdout, "the survivor to notice that no member leads")
+        assert b"add --id N" in cluster.raftctl("backup", f"{cluster.dir}/backup", patient=False).stderr
         for member in cluster.members.values():
             if member.running():
                 member.kill()

@@ -12,7 +12,7 @@ import time
 
 import pytest
 import zmtp
-from cluster import Cluster, Process, Skip, wait_for, words_ok
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, Process, Skip, wait_for, words_ok
 from scrape import Metrics, get
 from operating.managed_cluster import ManagedCluster, WATCHDOG_S
 
@@ -25,31 +25,34 @@ GET, LEADER = 2, 7  # kv/protocol/request.h
 def test_the_status_line_follows_the_member(env):
     """READY=1 once, a status line with role, term, commit and quorum that follows what happens, STOPPING=1 at the end."""
     with ManagedCluster(env, n_members=3) as cluster, cluster.connect() as client:
-        leader = cluster.wait_leader()
         managers = cluster.managers
         for manager in managers.values():
-            assert manager.find("READY") == ["1"]
+            assert wait_for(lambda manager=manager: manager.find("READY"), "the manager to receive the end of the start") == ["1"]
         revision = [words_ok(client.ask("put", b"k", b"%d" % n)) for n in range(50)][-1]
-        wait_for(lambda: managers[leader].status().endswith("3 of 3 voters respond"), "all to answer the leader")
-        status = wait_for(lambda: managers[leader].status() if cluster.member_status()[leader]["commit"] >= revision else None, "it")
-        assert status.startswith("leader of 3, term "), status
-        wait_for(
-            lambda: f", commit {cluster.member_status()[leader]['commit']}," in managers[leader].status(),
-            "the status line to show the commit index",
-        )
-        other, victim = cluster.followers(leader)
-        wait_for(lambda: managers[other].status().endswith(f", leader {leader}"), "a follower to name its leader")
+
+        def shows_roles():
+            """The leadership can move at any time, so each attempt asks for the leader again."""
+            leader = cluster.wait_followed_leader()
+            status = cluster.member_status()[leader]
+            expected = f"leader of 3, term {status['term']}, commit {status['commit']}, 3 of 3 voters respond"
+            are_following = all(managers[k].status().endswith(f", leader {leader}") for k in cluster.followers(leader))
+            return status["commit"] >= revision and managers[leader].status() == expected and are_following
+
+        wait_for(shows_roles, "the status lines to show the leader, its term and its commit index")
+        victim = cluster.followers(cluster.wait_leader())[0]
         cluster.members[victim].kill()
-        wait_for(lambda: managers[leader].status().endswith("2 of 3 voters respond"), "one to be missed")
+        wait_for(lambda: managers[cluster.wait_leader()].status().endswith("2 of 3 voters respond"), "one to be missed")
+        survivor = cluster.wait_leader()
+        other, = cluster.followers(survivor)
         cluster.members[other].kill()
-        wait_for(lambda: "no leader: 1 of 3 voters connected, 2 needed" in managers[leader].status(), "the loss of the quorum to show")
+        wait_for(lambda: "no leader: 1 of 3 voters connected, 2 needed" in managers[survivor].status(), "the loss of the quorum to show")
         text = "no leader for 5 s: 1 of 3 voters are connected, including this one, but a quorum needs 2"
-        wait_for(lambda: text in cluster.members[leader].log_since_start(), "a line on what is missing")
+        wait_for(lambda: text in cluster.members[survivor].log_since_start(), "a line on what is missing")
         for k in (victim, other):
             cluster.members[k].start()
         leader = cluster.wait_leader()
         cluster.members[leader].stop()
-        assert managers[leader].find("STOPPING") == ["1"]
+        assert wait_for(lambda: managers[leader].find("STOPPING"), "the manager to receive the notice of the stop") == ["1"]
         cluster.members[leader].start()
 
 
@@ -98,7 +101,7 @@ def test_reload_says_what_took_effect(env):
         began = next(n for n, message in enumerate(messages) if "RELOADING" in message)
         assert int(messages[began]["MONOTONIC_USEC"]) > 0
         assert any("READY" in message for message in messages[began:]), messages
-        assert "need a restart of this member: [raft] heartbeat_ms" in member.log_since_start()
+        wait_for(lambda: "need a restart of this member: [raft] heartbeat_ms" in member.log_since_start(), "the journal to name the setting")
         with cluster.connect() as client:
             for n in range(80):
                 words_ok(client.ask("put", b"k%d" % n, b"v" * 2000))
@@ -108,7 +111,7 @@ def test_reload_says_what_took_effect(env):
             file.write("nonsense = 1\n")
         good = f"{cluster.dir}/good.conf"  # for raftctl itself
         cluster.write_config(good)
-        result = cluster.raftctl("reload", "--id", leader, config=good)
+        result = cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "reload", "--id", leader, config=good)
         assert result.returncode == 4 and b"nonsense" in result.stderr, f"{result}"
         os.kill(member.pid, signal.SIGHUP)
         wait_for(lambda: member.log_since_start().count("keeps its current configuration") == 2, "SIGHUP to be seen")
@@ -121,7 +124,7 @@ def test_bridge_with_few_descriptors_has_nothing_to_reload(env):
     cluster = Cluster(env, n_members=1, bridge={"connections_max": 1000})
     cluster.bridge.command[:0] = ["prlimit", "--nofile=300:300"]
     with cluster:
-        assert "connections_max is 1000, but LimitNOFILE= allows only" in cluster.bridge.log_since_start()
+        wait_for(lambda: "connections_max is 1000, but LimitNOFILE= allows only" in cluster.bridge.log_since_start(), "the warning")
         cluster.bridge.signal(signal.SIGHUP)
         wait_for(lambda: "raft.conf: " in cluster.bridge.log_since_start(), "SIGHUP to be seen")
         assert "nothing has changed" in cluster.bridge.log_since_start()

@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import pathlib
 import pwd
 import shutil
 import socket
@@ -42,12 +43,15 @@ def test_what_may_pass_is_waited_for(env):
 
         member.start(wait=False)
         wait_for(lambda: missing in member.log_since_start(), "the journal to name the address")
-        with open(cluster.config, "w", encoding="ascii") as file:
-            file.write("[cluster]\nname = half written")
+        # The waiting member reads the file again and again, and would report an empty one as a further problem.
+        draft = pathlib.Path(cluster.dir, "draft.conf")
+        draft.write_text("[cluster]\nname = half written", encoding="ascii")
+        draft.rename(cluster.config)
         wait_for(lambda: "raft.conf:2" in manager.status(), "the mistake in the file to be named")
         with listen_at(client):
             cluster.endpoints[1] = [peer, client]
-            cluster.write_config()
+            cluster.write_config(draft)
+            draft.rename(cluster.config)
             missing = f"cannot listen on {client}: another process listens there"
             wait_for(lambda: missing in manager.status(), "the status line to name the port")
             wait_for(lambda: manager.find("READY"), "the service manager to be released")
@@ -117,7 +121,7 @@ def test_a_bridge_serves_without_its_metrics(env):
             with cluster.connect() as client:
                 words_ok(client.ask("put", b"k", b"v"))
             log = cluster.bridge.log_since_start
-            assert "trying again" in log(), log()
+            wait_for(lambda: "trying again" in log(), "the journal to name the problem")
             taken.close()
             wait_for(lambda: "serving metrics" in log(), "the metrics")
             assert get(("127.0.0.1", port), "/metrics")[0] == 200
