@@ -11,7 +11,7 @@ import pytest
 import zmtp
 from operating.applications import UID, AppCluster, app, fails, listed
 from operating.exports import state
-from cluster import Cluster, wait_for, words_error, words_ok, words_value
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_error, words_ok, words_value
 from deadline import DEADLINE_S
 from gateway import Gateway
 from injection.interceptor import Recorder
@@ -21,6 +21,8 @@ from scrape import Metrics, exchange
 
 LARGE = b"v" * 100_000
 REQUEST_APP_TABLE = 44
+# No stall outlasts these timeouts, so the leader changes only when a test causes it.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def expect_quota(cluster):
@@ -49,7 +51,7 @@ def test_an_application_outlives_its_leader_and_its_cluster(env):
         cluster.wait_leader(other_than=leader)
         expect_quota(cluster)
         before, backup = listed(cluster), f"{cluster.dir}/backup"
-        assert cluster.raftctl("backup", backup).returncode == 0
+        assert cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "backup", backup).returncode == 0
         assert cluster.raftctl("dump", backup).stdout == b"put free/large %s\n" % LARGE
 
         for k in cluster.followers(leader):
@@ -320,7 +322,7 @@ def test_applications_in_an_outage(env):
 @pytest.mark.elections
 def test_only_a_leader_with_a_quorum_sends_the_applications(env):
     """A leader that is cut off may have a successor already, so its table could readmit an application that was removed."""
-    with Cluster(env, n_members=2) as cluster:
+    with Cluster(env, n_members=2, raft=SLOW_ELECTIONS) as cluster:
         cluster.wait_voters(cluster.ids)
         app(cluster, "add", "billing")
 

@@ -210,7 +210,7 @@ def test_a_lease_survives_an_outage(env):
     ttl_s = 10
     with with_leases(env, n_members=3) as (cluster, client), Connection(cluster.add_bridge("second")[1]) as other:
         (token,) = expect(client, f"txn lease grant l {ttl_s} put -l l k v lease grant kept {ttl_s}", "OK #")
-        command = cluster.raftctl_command("lease", "keep-alive", "kept")
+        command = cluster.raftctl_command("lease", "keep-alive", "kept", patient=False)  # The outage must outlast its timeout.
         with subprocess.Popen(command, stderr=subprocess.PIPE) as keeper:
             try:
                 for process in cluster.bridge, *cluster.members.values():

@@ -10,7 +10,8 @@ from deadline import DEADLINE_S
 from kvclient import ProtocolError, split, split_reply
 
 MIB = 1024 * 1024
-ELECTIONS_MAX = 2  # a machine that is busy with something else may cost one now and then
+# No stall outlasts these timeouts, but a flood that keeps the leader from its heartbeats does.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def open_idle(path, count):
@@ -56,6 +57,7 @@ def test_connections_over_the_limit_are_refused_and_room_is_found_again(env):
                 assert client.recv(64) == b"PONG\n"
             text = words_error(split_reply(sockets[-1].recv(1000).rstrip(b"\n")), "busy")
             assert "connections_max" in text, f"{text!r}"
+            wait_for(lambda: "rejected a connection" in cluster.bridge.log_since_start(), "the journal to name the rejection")
             log = cluster.bridge.log_since_start()
             assert log.count("rejected a connection") == 1, log  # not once for each
         finally:
@@ -128,7 +130,7 @@ def peak_memory(cluster):
 
 def check_flood(env, what, line, members_max, value=b"v", bridge_max=32 * MIB):
     """One million times `line` without reading: the bridge stays small, and others are served."""
-    with Cluster(env, n_members=3, raft={"log_cache_size": "1MiB"}) as cluster, cluster.connect() as other:
+    with Cluster(env, n_members=3, raft={"log_cache_size": "1MiB", **SLOW_ELECTIONS}) as cluster, cluster.connect() as other:
         words_ok(other.ask("put", b"k", value))
         before = memory(cluster)
         elections = count_elections(cluster)
@@ -152,7 +154,7 @@ def check_flood(env, what, line, members_max, value=b"v", bridge_max=32 * MIB):
         env.note(f"{what}: bridge +{bridge >> 10} KiB, members at most +{max(growth.values()) >> 10} KiB")
         elections = count_elections(cluster) - elections
         env.note(f"another connection waited {latency * 1000:.0f} ms; {elections} elections")
-        assert elections <= ELECTIONS_MAX, f"{elections} elections: the flood keeps leaders from their heartbeats"
+        assert elections == 0, f"{elections} elections: the flood keeps leaders from their heartbeats"
         if not env.sanitized(cluster.bin):
             assert bridge < bridge_max, f"the bridge grew by {bridge >> 20} MiB over {what}"
             assert max(growth.values()) < members_max, f"members grew over {what}: {growth}"

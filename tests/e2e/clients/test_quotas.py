@@ -15,6 +15,8 @@ SOCKETS = {
     "shop": {"prefix": "shop/", "max": "256KiB", "path": "{dir}/shop.sock"},
     "mail": {"prefix": "mail/", "path": "{dir}/mail.sock"},
 }
+# No stall outlasts these timeouts, so the leader changes only when a test causes it.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def by_name(document):
@@ -32,7 +34,7 @@ def fill(client, name, count=1000):
 def test_a_quota_holds_on_whichever_member_leads(env):
     """A pipeline fills a prefix up to its quota and no further.
     Other applications are unaffected, deleting keys frees capacity, and a reload changes the quota."""
-    with Cluster(env, n_members=3, sockets=SOCKETS) as cluster:
+    with Cluster(env, n_members=3, raft=SLOW_ELECTIONS, sockets=SOCKETS) as cluster:
         with Connection(f"{cluster.dir}/shop.sock") as shop, Connection(f"{cluster.dir}/mail.sock") as mail:
             written = sum(answer[0] == b"OK" for answer in fill(shop, b"a"))
             used = by_name(cluster.status())["shop"]

@@ -10,7 +10,7 @@ import sys
 import threading
 
 import pytest
-from cluster import Cluster
+from cluster import Cluster, wait_for
 from deadline import DEADLINE_S
 from kvclient import split
 
@@ -114,6 +114,22 @@ def run_clerks(cluster, module, sockets, rng):
     return done, refused
 
 
+def read_members(cluster):
+    """Returns the logs and the dumps of all members, or None if a new leader has added an entry meanwhile."""
+
+    def positions():
+        return {(member["term"], member["applied"]) for member in cluster.wait_agreement()}
+
+    def read(*words):
+        results = [cluster.raftctl(*words, "--id", k) for k in cluster.ids]
+        assert all(result.returncode == 0 for result in results), [result.stderr for result in results]
+        return [result.stdout for result in results]
+
+    before = positions()
+    copies = read("log", "--values"), read("dump", "--revisions")
+    return copies if positions() == before else None
+
+
 @pytest.mark.elections
 @pytest.mark.expensive
 def test_many_clerks_while_members_die(env):
@@ -123,15 +139,7 @@ def test_many_clerks_while_members_die(env):
     with Cluster(env, n_members=MEMBERS) as cluster:
         sockets = [cluster.socket, *(cluster.add_bridge(f"bridge-{k}")[1] for k in range(2, MEMBERS + 1))]
         done, refused = run_clerks(cluster, module, sockets, rng)
-        cluster.wait_agreement()
-        logs, dumps = [], []
-        for k in cluster.ids:
-            result = cluster.raftctl("log", "--id", k, "--values")
-            assert result.returncode == 0, result
-            logs.append(result.stdout)
-            result = cluster.raftctl("dump", "--id", k, "--revisions")
-            assert result.returncode == 0, result
-            dumps.append(result.stdout)
+        logs, dumps = wait_for(lambda: read_members(cluster), "the logs of all members, with no election between them")
         assert len(set(logs)) == 1 and len(set(dumps)) == 1, "members tell different stories"
         assert replay(logs[0]) == parse_dump(dumps[0])
         env.note(f"{done} requests of clerks, {refused} refused for good reasons, {len(logs[0].splitlines())} entries")
