@@ -136,7 +136,7 @@ def test_snapshot_chunks(env):
                     member.start()
                 cluster.wait_voters(cluster.ids)
                 cluster.wait_agreement()
-                assert "installed the snapshot" in cluster.members[2].log_since_start()
+                wait_for(lambda: "installed the snapshot" in cluster.members[2].log_since_start(), "the member to log the snapshot")
                 assert value in cluster.dump(2)
 
 

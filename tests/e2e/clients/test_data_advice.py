@@ -41,7 +41,7 @@ def test_a_delete_that_fails_halfway(env, protocol, advice):
                   "http": lambda: repr(gateway.request("DELETE", "/v1/kv/p/?recurse")).encode()}[protocol]
         put(cluster, "q", "1")
         write_many(cluster, b"put p/%d 1", 50000)
-        cluster.set_sync_ms(100)
+        cluster.set_sync_ms(300)  # The batches of the delete then outlast any stall before the kills.
         reply = pool.submit(delete)
         wait_for(lambda: int(observer.ask("count", "p/")[2]) < 48000, "the first batches")
         for member in cluster.members.values():

@@ -1,5 +1,6 @@
 """Tests per-application sockets ([socket NAME] in raft.conf), both opened by the bridge and passed by systemd."""
 
+import contextlib
 import os
 import sys
 
@@ -34,7 +35,8 @@ def check_own_keys(application, everything):
         assert everything.ask("put", key, b"other")[0] == b"OK"
     assert application.ask("put", b"a", b"1")[0] == b"OK"
     assert everything.ask("get", b"billing/a")[2] == b"1"
-    assert application.ask("get", b"a")[2] == application.ask("get", "-s", b"a")[2] == b"1"
+    assert application.ask("get", b"a")[2] == b"1"
+    wait_for(lambda: application.ask("get", "-s", b"a")[2:] == [b"1"], "a stale read to find the key")
     assert application.ask("get", b"aaa") == application.ask("get", b"billing/a") == [b"NOT_FOUND"]
     assert application.ask("cas", b"b", 0, b"2")[0] == b"OK"
     assert answers(application, "txn", "if", b"c", 0, "put", b"c", b"3", "get", b"a") == ["KEY a 1", "OK"]
@@ -79,8 +81,8 @@ def test_an_application_sees_only_its_keys(env):
             monitor.send(b"status\n")
             assert monitor.receive()[0] == b"member"
         refused = f"rejected a request from user {os.geteuid()}, process {os.getpid()} at [socket "
+        wait_for(lambda: f"{refused}monitor]" in cluster.bridge.log_since_start(), "the journal to name the last rejection")
         assert cluster.bridge.log_since_start().count(f"{refused}reports]: this socket is read-only") == 1, "the journal names who was refused, once"
-        assert f"{refused}monitor]" in cluster.bridge.log_since_start()
         assert os.stat(f"{cluster.dir}/reports.sock").st_mode & 0o777 == 0o600
         cluster.bridge.stop()
         assert not [name for name in os.listdir(cluster.dir) if name.endswith(".sock")]
@@ -101,9 +103,10 @@ def test_one_application_cannot_take_all_connections(env):
         clients.pop().close()
 
         def served():
-            with Connection(path) as client:
-                client.send(b"ping\n")
-                return client.receive() == [b"PONG"]
+            # The bridge may close a rejected connection before or after the request is sent.
+            with Connection(path) as client, contextlib.suppress(ConnectionError):
+                return client.ask("ping") == [b"PONG"]
+            return False
 
         wait_for(served, "a place to be free")
         for client in clients:

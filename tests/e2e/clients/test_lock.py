@@ -333,7 +333,7 @@ def test_a_command_is_ended_when_no_bridge_gives_the_key_back(env):
     """The command is terminated if the bridge restarts and reaches no quorum, because another host may soon get the lock."""
     with Locks(env, patient=False) as locks:
         ready = pathlib.Path(locks.cluster.dir, "ready")
-        process = locks.start("--timeout", "1000", "job", "--value", "me", "--", "sh", "-c", f": >{ready}; exec sleep 600 >&- 2>&-")
+        process = locks.start("job", "--value", "me", "--", "sh", "-c", f": >{ready}; exec sleep 600 >&- 2>&-")
         wait_for(ready.exists, "the command to run")
         locks.client.close()
         for k in locks.cluster.ids[1:]:

@@ -29,6 +29,7 @@ def test_requests_of_several_keys(env):
         assert lines(client, "txn", "put", b"a/1", b"x", "put", b"a/2", b"y z", "get", b"a/1") == ["KEY a/1 x", "OK"]
         assert lines(client, "scan", b"a/", 1) == ["KEY a/1 x", "MORE a/1"]
         assert lines(client, "scan", "-a", b"a/1", b"a/") == ["KEY a/2 y z", "OK"]
+        cluster.wait_agreement()  # Any member may reply to a stale read.
         assert lines(client, "scan", "-s", "-k", b"a/")[-1] == "OK"
         assert lines(client, "range", b"a/2", b"") == ["KEY a/2 y z", "OK"]
         assert lines(client, "txn", "if", b"a/1", 0, "put", b"a/1", b"z") == ["MISMATCH a/1"]
@@ -37,6 +38,7 @@ def test_requests_of_several_keys(env):
         assert client.ask("expire", b"a/1", "10m")[0] == b"OK"
         assert 500_000 < int(client.ask("ttl", b"a/1")[2]) <= 600_000
         assert cluster.raftctl("scan", "a/").stdout == b'a/1 x\na/2 "y z"\n'
+        cluster.wait_agreement()
         shown = json.loads(cluster.raftctl("scan", "-s", "--json", "a/").stdout)
         assert [(key["key"], key["value"]) for key in shown] == [("a/1", "x"), ("a/2", "y z")]
         assert cluster.raftctl("count", "a/").stdout == b"2\n"

@@ -2,7 +2,7 @@
 
 import os
 
-from cluster import Cluster, wait_for
+from cluster import Cluster, bridge_serves, wait_for
 from kvclient import Connection
 
 
@@ -13,17 +13,11 @@ def test_deleted_socket_files_are_created_again(env):
         modes = {path: os.stat(path).st_mode for path in (cluster.socket, f"{cluster.dir}/shop.sock")}
         for path in modes:
             os.unlink(path)
-        wait_for(lambda: all(map(os.path.exists, modes)), "the socket files")
+        # Each file exists a moment before it has its mode, and before the bridge listens.
+        wait_for(lambda: all(map(bridge_serves, modes)), "the new sockets")
         assert modes == {path: os.stat(path).st_mode for path in modes}
-
-        def put():
-            try:
-                with Connection(f"{cluster.dir}/shop.sock") as shop:
-                    return shop.ask("put", b"k", b"v")[0] == b"OK"
-            except ConnectionRefusedError:  # The file exists a moment before the bridge listens.
-                return False
-
-        wait_for(put, "a write through the new socket")
+        with Connection(f"{cluster.dir}/shop.sock") as shop:
+            assert shop.ask("put", b"k", b"v")[0] == b"OK"
         with cluster.connect() as client:
             assert client.ask("get", b"shop/k")[2:] == [b"v"]
         cluster.bridge.stop()
