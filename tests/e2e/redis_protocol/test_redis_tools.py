@@ -66,7 +66,7 @@ def test_redis_cli(cluster):
         with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT) as counting:
             wait_for(lambda: cli(cluster.socket, "get", "count").strip().isdigit(), "the first count")
             cluster.members[cluster.wait_leader()].kill()
-            assert counting.wait(DEADLINE_S) == 0
+            assert counting.wait(2 * DEADLINE_S) == 0  # Each of the increments waits for a sync of its own.
         output.seek(0)
         assert output.read().split() == [str(number) for number in range(1, 1001)]
 
