@@ -41,7 +41,7 @@ class Staller:
         real_start = subprocess.Popen.__init__
 
         def start(process, args, *arguments, **options):
-            if self.jitters and any(folder in str(args) for folder in programs):
+            if self.jitters and any(f"{folder}/raft" in str(args) for folder in programs):
                 environ = os.environ if options.get("env") is None else options["env"]
                 # AddressSanitizer's runtime otherwise insists on being loaded first.
                 sanitizer = f"verify_asan_link_order=0:{environ.get('ASAN_OPTIONS', '')}"
