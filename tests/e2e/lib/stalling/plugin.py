@@ -42,9 +42,9 @@ class Stalling:
         if self.plan["last_start"] and time.time() > self.plan["last_start"]:
             pytest.skip(TIME_IS_UP)
         item, option, seed = request.node, request.config.option, getattr(request, "param", self.plan["seeds"][0])
-        n_lines = tests_in(item.path.read_text(encoding="utf-8")).get(item.originalname, "").count("\n")
+        text = tests_in(item.path.read_text(encoding="utf-8")).get(item.originalname, "")
         item.stash[SEED] = seed
-        item.stash[STALLER] = Staller(self.plan, seed, case_name(item.nodeid), item.path, n_lines)
+        item.stash[STALLER] = Staller(self.plan, seed, case_name(item.nodeid), item.path, text)
         with pytest.MonkeyPatch.context() as patch:
             item.stash[STALLER].install(patch, {os.path.abspath(folder) for folder in (option.bin, option.san_bin) if folder})
             yield seed

@@ -1,6 +1,7 @@
 """Stalls one run of one test. stall.py describes the kinds of stalls."""
 
 import contextlib
+import dataclasses
 import linecache
 import os
 import pathlib
@@ -16,22 +17,32 @@ from stalling.processes import VARIABLE, Holder, own_processes
 
 TESTS = str(pathlib.Path(__file__).resolve().parents[2])
 STALLS_MEAN, STALLS_MAX = 4, 6
+# The other functions in the test's file have a budget of their own, because they would otherwise use up that of the test's later lines.
+HELPER_RATE, HELPER_STALLS_MAX = 0.1, 2
 SHORTEST_S, SHORTEST_OF_LEADER_S, LONGEST_S = 0.3, 1.2, 1.5
 START_WITHIN_S = 0.02
 ELECTION_RATE = 1 / 3
 THREAD_REST_MAX_S = 0.1
 
 
+@dataclasses.dataclass
+class Budget:
+    rate: float  # The probability of a stall at each line.
+    left: int
+
+
 class Staller:
-    def __init__(self, plan, seed, name, path, n_lines):
-        """The test is called `name`, stands in the file `path`, and has `n_lines` lines."""
+    def __init__(self, plan, seed, name, path, text):
+        """The test is called `name`, stands in the file `path`, and has this text."""
         self.plan, self.seed, self.name, self.path = plan, seed, name, str(path)
         self.file_name = path.name
-        self.rate = STALLS_MEAN / max(n_lines, 2 * STALLS_MEAN)
+        self.own_lines = {line.strip() for line in text.split("\n")}
+        self.own_budget = Budget(STALLS_MEAN / max(len(self.own_lines), 2 * STALLS_MEAN), STALLS_MAX)
+        self.helper_budget = Budget(HELPER_RATE, HELPER_STALLS_MAX)
         self.kinds = [kind for kind in plan["kinds"] if kind not in ("election", "jitter")]
         self.jitters = "jitter" in plan["kinds"] and not plan["at"]
         self.holder, self.began = Holder(), time.monotonic()
-        self.log, self.n_stalls, self.reached_places = [], 0, set()
+        self.log, self.reached_places = [], set()
         self.clusters, self.members = [], []
         self.next_start = None  # The place, delay and length of a stall that waits for the next process.
         self.thread_dice, self.next_rests = random.Random(), {}
@@ -107,7 +118,9 @@ class Staller:
             kinds = [self.plan["at"][place]] if place in self.plan["at"] else []
         else:
             kinds = ["election"] if elects < ELECTION_RATE and "election" in self.plan["kinds"] else []
-            if self.kinds and stalls < self.rate and self.n_stalls < STALLS_MAX:
+            budget = self.own_budget if text in self.own_lines else self.helper_budget
+            if self.kinds and stalls < budget.rate and budget.left > 0:
+                budget.left -= 1
                 kinds.append(self.kinds[int(kind_share * len(self.kinds))])
         for kind in kinds:
             if kind == "election":
@@ -143,5 +156,4 @@ class Staller:
     def record(self, place, kind, seconds, victims):
         victims = ["the test"] * (kind in ("test", "machine")) + [victim or "a process that was not running" for victim in victims]
         if victims:
-            self.n_stalls += 1
             self.log.append(f"{time.monotonic() - self.began:5.1f} s: --at {place}={kind} stalled {', '.join(victims)} for {seconds:.2f} s")
