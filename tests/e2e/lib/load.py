@@ -64,13 +64,17 @@ class Load:
         return sum(worker.requests for worker in self.workers)
 
     def wait_progress(self, count=100):
+        """Waits for this many more replies. The deadline applies to each hundred of them, so that it demands no throughput."""
         target = self.requests() + count
 
         def progressed():
             self.check()
-            return self.requests() >= target
+            return self.requests() >= next_target
 
-        wait_for(progressed, f"{count} more requests to be answered")
+        while (n_done := self.requests()) < target:
+            next_target = min(target, n_done + 100)
+            wait_for(progressed, f"{target - n_done} more requests to be answered")
+        self.check()
 
 
 class Counter(Worker):
