@@ -4,7 +4,7 @@ import pathlib
 
 import pytest
 from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for
-from namespaces.fresh_hosts import UNHURRIED_TIMING
+from environment import SLOW_ELECTIONS
 from operating.keyed_cluster import WithKeys
 from operating.membership_commands import done, refused
 
@@ -60,7 +60,7 @@ def test_ttl_without_the_learners(env):
 @pytest.mark.elections
 def test_key_rotation_needs_all_voters(env):
     """A new member or cluster key is rejected while another voter is down, names that voter, and works once it is back."""
-    with WithKeys(env, n_members=3, raft=UNHURRIED_TIMING) as cluster:
+    with WithKeys(env, n_members=3, raft=SLOW_ELECTIONS) as cluster:
         cluster.wait_voters([1, 2, 3])
         cluster.members[3].stop()
         cluster.wait_leader()
@@ -75,7 +75,7 @@ def test_key_rotation_needs_all_voters(env):
 
 
 @pytest.mark.elections
-@pytest.mark.cluster(raft=UNHURRIED_TIMING)
+@pytest.mark.cluster(raft=SLOW_ELECTIONS)
 def test_most_members_move_at_once(cluster):
     """When two of three members start at new addresses and one of them leads, `member move` still reaches the leader."""
     cluster.wait_voters([1, 2, 3])

@@ -5,8 +5,9 @@ import re
 import manual
 import pytest
 from cluster import wait_for
+from environment import SLOW_ELECTIONS
 from namespaces.advice import wait_reading
-from namespaces.fresh_hosts import UNHURRIED_TIMING, FreshHosts
+from namespaces.fresh_hosts import FreshHosts
 from namespaces.repairs import (FAILED, LOCKED_OUT, RECOVER, REJOIN, RESTORE, UNREACHABLE, USAGE, add_again, agree, expect_complete, follow, form,
                                 quoted, refuses, start, stop, wait_fenced, wait_value)
 from namespaces.terminal import terminal
@@ -21,7 +22,7 @@ def wait_writing(host, key, value):
 @pytest.mark.elections
 def test_replaced_hosts_come_back(env):
     """As the manual warns, they serve unnoticed. No repair command succeeds there, and the section that the errors name adds them again."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as world:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as world:
         first, second, third = form(world)
         first.kill()
         third.kill()
@@ -226,7 +227,7 @@ def test_a_member_whose_key_was_revoked(env):
 def test_the_cluster_has_other_addresses(env):
     """First the cluster has the member at another address, and then it has another member at this address."""
     here, elsewhere = ([f"tcp://10.0.0.{k}:7401", f"tcp://10.0.0.{k}:7501"] for k in (3, 13))
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as world:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as world:
         hosts = first, _, third = form(world)
         stop(third)
         first.expect("member", "move", 3, *elsewhere)

@@ -9,7 +9,8 @@ import subprocess
 
 import pytest
 from cluster import wait_for
-from namespaces.fresh_hosts import UNHURRIED_TIMING, FreshHosts
+from environment import SLOW_ELECTIONS
+from namespaces.fresh_hosts import FreshHosts
 from namespaces.repairs import (FAILED, LOCKED_OUT, NEGATIVE, RECOVER, REJOIN, RESTORE, UNREACHABLE, USAGE, add_again, agree, expect_complete, form, has_write,
                                 old_directory, refuses, start, stop, wait_fenced)
 from steps import Steps
@@ -158,7 +159,7 @@ def test_another_cluster_and_a_missing_key(env):
 @pytest.mark.elections
 def test_a_host_that_has_forgotten_the_others(env):
     """The first host loses all of /var/lib, and its raft.conf lists only itself. It must not create a second cluster beside the running one."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as world:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as world:
         first = world.form(1)
         tokens = {k: first.invite()["token"] for k in (2, 3)}
         for k, token in tokens.items():
@@ -200,7 +201,7 @@ def test_a_revoked_key_does_not_return_unnoticed(env):
 @pytest.mark.elections
 def test_corrupt_data(env):
     """rejoin repairs the member, without the advice to restore a backup, and keeps the corrupt files."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as world:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as world:
         hosts = _, _, third = form(world)
         stop(third)
         with min(third.path("/var/lib/raft/3").glob("segment-*")).open("r+b") as segment:

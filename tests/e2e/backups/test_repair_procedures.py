@@ -3,8 +3,9 @@
 import manual
 import pytest
 from cluster import wait_for
+from environment import SLOW_ELECTIONS
 from manual import block
-from namespaces.fresh_hosts import UNHURRIED_TIMING, FreshHosts
+from namespaces.fresh_hosts import FreshHosts
 from namespaces.terminal import terminal, terminal_without_the_wait
 from shown_output import expect_shown
 
@@ -52,7 +53,7 @@ def test_a_reinstalled_host(env):
 def test_a_lost_quorum(env):
     """status points to "Recover from quorum loss", whose steps lead back to three voters and revoke the lost hosts' credentials."""
     stop, recover, _rejoin, invite, join, health = manual.commands("recovery", "Recover from quorum loss")
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         hosts.form(3).expect("put", "kept", "yes")
         survivor = hosts[2]
         wait_for(lambda: survivor.raftctl("get", "-s", "--id", 2, "kept").stdout == "yes", "the write to reach member 2")

@@ -4,7 +4,8 @@ import contextlib
 
 import pytest
 from cluster import wait_for
-from namespaces.fresh_hosts import UNHURRIED_TIMING, FreshHosts
+from environment import SLOW_ELECTIONS
+from namespaces.fresh_hosts import FreshHosts
 from namespaces.hosts import PEER_PORT
 from namespaces.repairs import FAILED, RECOVER, REJOIN, agree, data_folders, form, refuses, start, stop, wait_fenced, wait_value
 from namespaces.terminal import terminal
@@ -52,7 +53,7 @@ def deleted_data(world):
 @pytest.mark.parametrize("obstacle", [pytest.param(stalled_copy, marks=EXPENSIVE), deleted_data])
 def test_rejoin_of_a_running_member_that_is_not_ready(env, obstacle):
     """The member follows the leader. Once `rejoin` has succeeded, the cluster survives the stop of the next member."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as world:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as world:
         first, second, third = form(world)
         first.expect("transfer", 1)
         with obstacle(world):

@@ -13,6 +13,7 @@ from operating.applications import UID, AppCluster, app, fails, listed
 from operating.exports import state
 from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_error, words_ok, words_value
 from deadline import DEADLINE_S
+from environment import SLOW_ELECTIONS
 from gateway import Gateway
 from injection.interceptor import Recorder
 from namespaces.hosts import HostsCluster
@@ -21,8 +22,6 @@ from scrape import Metrics, exchange
 
 LARGE = b"v" * 100_000
 REQUEST_APP_TABLE = 44
-# No stall outlasts these timeouts, so the leader changes only when a test causes it.
-SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def expect_quota(cluster):

@@ -7,11 +7,10 @@ import time
 
 from cluster import Cluster, Skip, process_field, wait_for, words_error, words_ok, words_value
 from deadline import DEADLINE_S
+from environment import SLOW_ELECTIONS
 from kvclient import ProtocolError, split, split_reply
 
 MIB = 1024 * 1024
-# No stall outlasts these timeouts, but a flood that keeps the leader from its heartbeats does.
-SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def open_idle(path, count):

@@ -4,6 +4,7 @@ import json
 
 import pytest
 from cluster import Cluster, wait_for, words_error, words_ok
+from environment import SLOW_ELECTIONS
 from kvclient import Connection, join
 from scrape import Metrics, exchange
 from injection.slow_disk import SlowDisks
@@ -15,8 +16,6 @@ SOCKETS = {
     "shop": {"prefix": "shop/", "max": "256KiB", "path": "{dir}/shop.sock"},
     "mail": {"prefix": "mail/", "path": "{dir}/mail.sock"},
 }
-# No stall outlasts these timeouts, so the leader changes only when a test causes it.
-SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def by_name(document):

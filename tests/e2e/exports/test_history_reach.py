@@ -2,13 +2,12 @@
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
+from environment import SLOW_ELECTIONS
 from operating.exports import NEGATIVE, ctl, load, put, snapshot, start
 from shown_output import expect_shown
 
 MIB = 2**20
 SHORTER_REACH = b"reach back only to revision"
-# No stall outlasts these timeouts, so the leader changes only when a test wants that.
-SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def resumes(cluster, after, prefix="q/"):

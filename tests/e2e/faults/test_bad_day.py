@@ -8,8 +8,8 @@ import time
 
 import pytest
 from cluster import Cluster, Skip, words_ok, words_value
+from environment import SLOW_ELECTIONS
 from history import History
-from injection.timeouts import STALL_PROOF_TIMING
 from load import Load, Worker
 from operating.membership_commands import add, done, remove
 
@@ -149,7 +149,7 @@ def have_a_bad_day(cluster, load, disk):
 @pytest.mark.long
 def test_a_bad_day_fails_no_request(env):
     """Members added, removed, wiped, rotten, full, restarted, a backup taken: no failed request, one history, equal copies."""
-    settings = {**STALL_PROOF_TIMING, "snapshot_log_size": "1MiB", "segment_size": "4MiB"}
+    settings = {**SLOW_ELECTIONS, "snapshot_log_size": "1MiB", "segment_size": "4MiB"}
     disk = None
     try:
         with Cluster(env, raft=settings) as cluster:

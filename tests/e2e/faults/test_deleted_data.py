@@ -5,7 +5,8 @@ import pathlib
 
 import pytest
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
-from injection.timeouts import STALL_PROOF_TIMING, ask_until_served
+from environment import SLOW_ELECTIONS
+from injection.timeouts import ask_until_served
 from load import Load, Worker
 from operating.membership_commands import done
 
@@ -56,7 +57,7 @@ def test_idle_single_member_notices(env):
 @pytest.mark.elections
 def test_log_file_of_the_leader_deleted_under_load(env):
     """A leader whose log files are deleted under load stays up and transfers the leadership. After a restart it does not trust its shorter log."""
-    with Cluster(env, n_members=3, raft=SMALL_LOG | STALL_PROOF_TIMING) as cluster:
+    with Cluster(env, n_members=3, raft=SMALL_LOG | SLOW_ELECTIONS) as cluster:
         before = cluster.wait_voters([1, 2, 3])
         leader = cluster.wait_leader()
         with Load(Writer, 2, cluster.socket, None) as load:

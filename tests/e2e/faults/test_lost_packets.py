@@ -2,14 +2,14 @@
 
 import pytest
 from cluster import wait_for
-from injection.timeouts import STALL_PROOF_TIMING
+from environment import SLOW_ELECTIONS
 from namespaces.hosts import LARGE_PACKETS, HostsCluster
 
 
 @pytest.mark.elections
 def test_a_leader_that_loses_large_packets_steps_down(env):
     """The leader's heartbeats arrive, but its entries do not. It says so and steps down, writes resume, and it catches up afterwards."""
-    with HostsCluster(env, n_members=3, bridge_host=4, raft=STALL_PROOF_TIMING, patient=False) as cluster, cluster.connect() as client:
+    with HostsCluster(env, n_members=3, bridge_host=4, raft=SLOW_ELECTIONS, patient=False) as cluster, cluster.connect() as client:
         cluster.wait_voters([1, 2, 3])
         leader = cluster.wait_leader()
         with cluster.network.losing_large_packets([leader], cluster.followers(leader)):

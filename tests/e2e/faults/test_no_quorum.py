@@ -4,8 +4,8 @@ import time
 
 import pytest
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
-from environment import leads
-from injection.timeouts import STALL_PROOF_TIMING, ask_until_served
+from environment import SLOW_ELECTIONS, leads
+from injection.timeouts import ask_until_served
 
 TIMEOUT_MS = 1500
 
@@ -26,7 +26,7 @@ def wait_stepped_down(cluster, leader):
 @pytest.mark.quick
 def test_lost_majority_is_said_exactly(env):
     """Three of five dead: no_quorum for what never started, unknown for what may commit, get -s works, all resumes."""
-    with Cluster(env, raft=STALL_PROOF_TIMING, bridge={"request_timeout_ms": TIMEOUT_MS}) as cluster, cluster.connect() as client:
+    with Cluster(env, raft=SLOW_ELECTIONS, bridge={"request_timeout_ms": TIMEOUT_MS}) as cluster, cluster.connect() as client:
         first = words_ok(ask_until_served(client, "put", b"a", b"1"))
         cluster.wait_agreement()
         leader, victims = cluster.isolate_leader(3)
@@ -62,7 +62,7 @@ def test_lost_majority_is_said_exactly(env):
 @pytest.mark.elections
 def test_no_timer_delays_the_return_of_a_quorum(env):
     """With timeouts of minutes, a stale read needs no quorum, and writes resume as soon as a quorum is back."""
-    with Cluster(env, n_members=3, raft=STALL_PROOF_TIMING, bridge={"request_timeout_ms": 300000}) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3, raft=SLOW_ELECTIONS, bridge={"request_timeout_ms": 300000}) as cluster, cluster.connect() as client:
         cluster.wait_agreement()
         leader = cluster.wait_leader()
         followers = cluster.followers(leader)

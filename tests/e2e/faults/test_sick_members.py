@@ -5,7 +5,7 @@ import time
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
-from injection.timeouts import STALL_PROOF_TIMING
+from environment import SLOW_ELECTIONS
 from kvclient import ask_all
 from namespaces.hosts import HostsCluster
 from scrape import Metrics
@@ -22,7 +22,7 @@ def metric(cluster, k, name):
 @pytest.mark.elections
 def test_a_follower_with_a_full_disk_gets_only_probes(env):
     """Its link is slow, so copies of the entries that it drops would pile up in the leader's memory, and delay it when it has space again."""
-    cluster = HostsCluster(env, raft={**METRICS, **STALL_PROOF_TIMING, "segment_size": "4MiB"})
+    cluster = HostsCluster(env, raft={**METRICS, **SLOW_ELECTIONS, "segment_size": "4MiB"})
     cluster.on(3, f"mount -t tmpfs -o size=100m none {cluster.data(3)}")
     with cluster, cluster.connect() as client:
         cluster.make_leader(1)
@@ -40,7 +40,7 @@ def test_a_follower_with_a_full_disk_gets_only_probes(env):
             words_ok(client.ask("put", "key", LARGE if k % 10 == 0 else b"small"))
             time.sleep(0.1)
         growth, received = leader.rss() - memory, cluster.network[3].received_bytes() - received
-        n_probes_max = (time.monotonic() - began) * 1000 / STALL_PROOF_TIMING["election_timeout_min_ms"] + 3
+        n_probes_max = (time.monotonic() - began) * 1000 / SLOW_ELECTIONS["election_timeout_min_ms"] + 3
         env.note(f"the leader grew by {growth / MIB:.0f} MiB, and the follower received {received / MIB:.0f} MiB")
         assert growth < 40 * MIB or env.sanitized(cluster.bin)
         assert received < n_probes_max * 1.2 * len(LARGE)

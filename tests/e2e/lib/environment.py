@@ -7,6 +7,8 @@ import shutil
 # No stall outlasts these election timeouts. They must still end within a test's deadline, because members also use them to repeat a message
 # that a restart has lost. The heartbeat interval is the product's, which would change if only the timeouts were set.
 STEADY_TIMING = {"heartbeat_ms": 100, "election_timeout_min_ms": 20000, "election_timeout_max_ms": 22000}
+# These timeouts suit a test that needs one of their timers, but no election. They end soon, and yet no stall of stall.py outlasts them.
+SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def leads(journal):

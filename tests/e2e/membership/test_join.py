@@ -11,8 +11,9 @@ import subprocess
 import pytest
 from booted.booted_hosts import printed_steps
 from cluster import wait_for
+from environment import SLOW_ELECTIONS
 from namespaces.advice import gives_up
-from namespaces.fresh_hosts import UNHURRIED_TIMING, FreshHosts
+from namespaces.fresh_hosts import FreshHosts
 from operating.unprivileged_user import NOBODY
 
 THREE_VOTERS = {1: "voter", 2: "voter", 3: "voter"}
@@ -81,7 +82,7 @@ def test_setup_without_root(env):
 @pytest.mark.elections
 def test_an_emptied_first_host_creates_no_cluster(env):
     """The first host's raft.conf may name only itself. With an empty directory its member waits, and init --start creates nothing either."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         first = hosts.form(1)
         for k, token in [(k, first.invite()["token"]) for k in (2, 3)]:
             hosts[k].expect("join", token)
@@ -181,7 +182,7 @@ def test_closed_ports(env):
 @pytest.mark.elections
 def test_a_reinstalled_first_host_creates_no_cluster(env):
     """init --start fails while the old members connect. If it is overridden, the second cluster has an alarm, and its host can still rejoin."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         first = hosts.form(3)
         assert first.ask("put", "primary", "db3")[0] == b"OK"
         first.kill()
@@ -296,7 +297,7 @@ def run_until(command, directories, condition):
 @pytest.mark.elections
 def test_the_leader_fails_after_the_trade(env):
     """The leader is killed as soon as it has admitted the new host. The same run of join goes on with the next leader."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         first, new = hosts.form(3), hosts[4]
         first.expect("transfer", 1)
         command = new.inside("raftctl", "join", first.invite("--client")["token"])

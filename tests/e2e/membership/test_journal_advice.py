@@ -11,8 +11,9 @@ import pytest
 import zmtp
 from cluster import Skip, wait_for
 from deadline import DEADLINE_S
+from environment import SLOW_ELECTIONS
 from namespaces.advice import wait_reading
-from namespaces.fresh_hosts import UNHURRIED_TIMING, FreshHosts
+from namespaces.fresh_hosts import FreshHosts
 from namespaces.terminal import terminal
 from operating.exports import ctl, put, state
 
@@ -81,7 +82,7 @@ def recover(section, survivor, other):
 @pytest.mark.elections
 def test_a_diverged_member(env):
     """The member votes again, with the right value. No line advises moving the directory by hand, which can leave the member without a leader."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         _, host = form(hosts, 3)
         corrupt_memory(host)
         hosts[3].expect("txn", "equal", "key", VALUE, "put", "seen", "yes")
@@ -95,7 +96,7 @@ def test_a_diverged_member(env):
 @pytest.mark.elections
 def test_deleted_data(env):
     """The backup has the data, and the member votes again."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         _, host = form(hosts, 3)
         terminal(host, "rm /var/lib/raft/2/*")
         assert VALUE in terminal(host, logged(host, r"save the data with '(.*)'") + "; raftctl dump FILE")
@@ -106,7 +107,7 @@ def test_deleted_data(env):
 @pytest.mark.elections
 def test_an_empty_member_that_knows_no_other(env):
     """The member votes again, although its files name only a member that has left."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         first, host = form(hosts, 4)
         host.wait_saved_members(4)
         terminal(hosts[3], "raftctl transfer 3; raftctl member remove 1")

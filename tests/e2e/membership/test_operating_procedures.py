@@ -3,8 +3,9 @@
 import manual
 import pytest
 from cluster import wait_for
+from environment import SLOW_ELECTIONS
 from manual import block
-from namespaces.fresh_hosts import UNHURRIED_TIMING, FreshHosts
+from namespaces.fresh_hosts import FreshHosts
 from namespaces.terminal import terminal
 from shown_output import expect_shown, wait_shown
 
@@ -31,7 +32,7 @@ def test_a_member_is_removed(env):
 def test_a_disk_is_replaced(env):
     """After the steps of "Replace a lost disk", the emptied member has the data again."""
     stop, rejoin, health = manual.commands("operations", "Replace a lost disk")
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         hosts.form(3).expect("put", "kept", "yes")
         terminal(hosts[3], f"{stop}\nrm -r /var/lib/raft/3")
         rejoined = terminal(hosts[3], rejoin, typed="y\n")
@@ -44,7 +45,7 @@ def test_a_disk_is_replaced(env):
 def test_a_host_gets_a_new_address(env):
     """After the steps of "Change the address of a host", all members are ready."""
     move, update = manual.commands("operations", "Change the address of a host")[:2]
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         first = hosts.form(3)
         terminal(first, update)
         hosts[3].set_address("10.0.0.13")

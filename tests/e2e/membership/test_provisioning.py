@@ -9,8 +9,9 @@ import shutil
 
 import pytest
 from cluster import Cluster, wait_for
+from environment import SLOW_ELECTIONS
 from namespaces.advice import gives_up
-from namespaces.fresh_hosts import UNHURRIED_TIMING, FreshHosts
+from namespaces.fresh_hosts import FreshHosts
 
 CONFIG = "/etc/raft/raft.conf"
 
@@ -44,7 +45,7 @@ def health(host):
 @pytest.mark.elections
 def test_no_further_step_after_parallel_joins(env):
     """health has no warning, and raftctl works while the only member in raft.conf is down. The saved members never lead to another cluster."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         first = form_in_parallel(hosts)
         for host in hosts.all.values():
             assert "access keys" not in health(host)
@@ -74,7 +75,7 @@ def test_no_further_step_after_parallel_joins(env):
 @pytest.mark.elections
 def test_a_restore_with_outdated_files(env):
     """restore names the members and keys that the first host's files lack. Following its advice brings all three members back."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         first = form_in_parallel(hosts)
         hosts[2].expect("backup", "/run/backup")  # On the first host, this would update the keys.
         shutil.copy(hosts[2].path("/run/backup"), first.path("/run"))
@@ -98,7 +99,7 @@ def test_a_restore_with_outdated_files(env):
 @pytest.mark.elections
 def test_no_second_cluster_beside_members_that_the_file_lacks(env):
     """recover, restore and bootstrap notice running members that joined after this host's raft.conf was written."""
-    with FreshHosts(env, timing=UNHURRIED_TIMING) as hosts:
+    with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         first = form_in_parallel(hosts)
         first.expect("backup", "/run/backup")
         first.kill("raft@*")

@@ -4,8 +4,8 @@ import json
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
+from environment import SLOW_ELECTIONS
 from load import Counting
-from namespaces.fresh_hosts import UNHURRIED_TIMING
 from operating.fake_systemctl import Systemd
 from shown_output import expect_shown
 
@@ -23,7 +23,7 @@ def pids(cluster):
 def test_one_after_another_and_the_leader_last(env):
     """All members are restarted under load, the leader last and the bridge after it: no failed request."""
     # A restarted member may need an election timeout to catch up, and five steady ones would be too long.
-    with Cluster(env, raft=UNHURRIED_TIMING) as cluster:
+    with Cluster(env, raft=SLOW_ELECTIONS) as cluster:
         systemd = Systemd(cluster)
         leader = cluster.wait_leader()
         before = pids(cluster)

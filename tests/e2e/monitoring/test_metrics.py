@@ -10,6 +10,7 @@ import time
 import manual
 import pytest
 from cluster import Cluster, Skip, free_ports, wait_for, words_ok
+from environment import SLOW_ELECTIONS
 from gateway import Gateway
 from prerequisites import prepared
 from scrape import Metrics, dial, get
@@ -20,8 +21,6 @@ UNREACHABLE = 3
 EXIT_CONFIG = 78
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "../../.."))
 SOCKETS = {"metrics_listen": "{dir}/%i.metrics"}
-# No stall outlasts these timeouts, so the leader changes only when a test wants that.
-SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 QUEUES = (("raftkv_queue_items", "raftkv_queue_limit_items"), ("raftkv_queue_bytes", "raftkv_queue_limit_bytes"))
 
 

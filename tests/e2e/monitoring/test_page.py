@@ -17,11 +17,10 @@ import threading
 import pytest
 from cluster import Cluster, Skip, free_ports, wait_for, words_ok
 from deadline import DEADLINE_S
+from environment import SLOW_ELECTIONS
 from scrape import Metrics, exchange, get
 
 PLACES = {"raft": {"metrics_listen": "{dir}/%i.metrics"}, "bridge": {"metrics_listen": "{dir}/bridge.metrics"}}
-# No stall outlasts these timeouts, so the leader changes only when a test wants that.
-SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def bridge_place(cluster):

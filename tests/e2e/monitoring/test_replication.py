@@ -10,6 +10,7 @@ import subprocess
 import pytest
 from cluster import wait_for, words_ok
 from deadline import DEADLINE_S
+from environment import SLOW_ELECTIONS
 from scrape import Metrics, get
 from operating.keyed_cluster import FILES, WithKeys, public_key
 from operating.fake_systemctl import Systemd
@@ -18,8 +19,6 @@ NEGATIVE = 1
 TIMEOUT = 5
 REMOVED = 69
 SOCKETS = {"metrics_listen": "{dir}/%i.metrics"}
-# No stall outlasts these timeouts, so the leader changes only when a test wants that.
-SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def use_unknown_key(cluster, k):

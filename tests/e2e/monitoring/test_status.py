@@ -9,11 +9,10 @@ import time
 import pytest
 from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for
 from deadline import DEADLINE_S
+from environment import SLOW_ELECTIONS
 
 NEGATIVE, UNREACHABLE = 1, 3
 BRIDGE_STARTUP_S = 2
-# No stall outlasts these timeouts, so the leader changes only when a test wants that.
-SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def first_status_of_a_bridge(cluster, config):

@@ -4,11 +4,10 @@ import json
 
 import pytest
 from cluster import wait_for
+from environment import SLOW_ELECTIONS
 from injection.slow_disk import SlowDisks
 
 NEGATIVE, UNREACHABLE = 1, 3
-# No stall outlasts these timeouts, so the leader changes only when a test wants that.
-SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 CLAIMS = ["[+]leader", "[+]applied", "[+]replication", "[+]log", "follow a leader", "does not hear"]
 
 

@@ -13,6 +13,7 @@ import time
 import pytest
 from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_ok, words_value
 from deadline import DEADLINE_S
+from environment import SLOW_ELECTIONS
 from kvclient import ask_all, join, quote, split
 from namespaces.offline import offline
 from steps import Steps
@@ -23,8 +24,6 @@ UNREACHABLE = 3
 FAILED = 4
 TIMEOUT = 5
 SHORT_TIMEOUT = ("--timeout", 5000)  # This timeout is meant to expire, but not because of a stall.
-# No stall outlasts these timeouts, so the leader changes only when a test wants that.
-SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 @pytest.mark.faults

@@ -7,9 +7,7 @@ import subprocess
 
 import pytest
 from cluster import wait_for, words_ok
-
-# No stall outlasts these timeouts, so the leader changes only when a test wants that.
-SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
+from environment import SLOW_ELECTIONS
 
 
 @pytest.mark.elections

@@ -7,13 +7,13 @@ import time
 
 import pytest
 from cluster import wait_for
-from namespaces.fresh_hosts import UNHURRIED_TIMING
+from environment import SLOW_ELECTIONS
 from namespaces.manual_hosts import MOVE_ASIDE, RECOVER, RESTORE, World, carry_out, procedure
 
 UNREACHABLE, FAILED = 3, 4
 FOUNDERS = {(f"host{k}", name) for k in (1, 2, 3) for name in ("bridge", "operator", f"member-{k}")}
 HELD = "feature_level_max = 4\n"
-UNHURRIED = "".join(f"{name} = {value}\n" for name, value in UNHURRIED_TIMING.items())
+UNHURRIED = "".join(f"{name} = {value}\n" for name, value in SLOW_ELECTIONS.items())
 
 
 def keep_keys(world):

@@ -5,7 +5,7 @@ import json
 
 import pytest
 from cluster import wait_for, words_ok
-from namespaces.fresh_hosts import UNHURRIED_TIMING
+from environment import SLOW_ELECTIONS
 from namespaces.hosts import Capture, HostsCluster
 from operating.keyed_cluster import HostsWithKeys
 from zmtp import load_xxh3
@@ -16,7 +16,7 @@ KEY, VALUE = b"name-of-a-key", b"what-nobody-may-read"
 
 def find_secrets(env, kind):
     """Captures all traffic of a busy cluster. Returns the secrets and the ZeroMQ security mechanisms that appear in the capture."""
-    with kind(env, n_members=3, name=NAME, raft=UNHURRIED_TIMING) as cluster:
+    with kind(env, n_members=3, name=NAME, raft=SLOW_ELECTIONS) as cluster:
         with Capture(cluster.network.switch) as capture:
             # Moves the leader away from the bridge's host, so that client traffic crosses the switch.
             assert cluster.raftctl("transfer", 2).returncode == 0

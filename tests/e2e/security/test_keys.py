@@ -14,7 +14,7 @@ import pytest
 import zmtp
 from cluster import Cluster, Skip, wait_for, words_error, words_ok, words_value
 from deadline import DEADLINE_S
-from namespaces.fresh_hosts import UNHURRIED_TIMING
+from environment import SLOW_ELECTIONS
 from namespaces.hosts import HostsCluster
 from load import Counting
 from operating.key_folder import folder as host_folder
@@ -265,7 +265,7 @@ class WithManyKeys(WithKeys):
 def test_a_long_list(env):
     """A key list that is too long for the log stays in the files.
     A list of 2,000 keys moves into the log, is carried by snapshots, and cannot grow past the limit."""
-    with WithManyKeys(env, n_members=3, raft=UNHURRIED_TIMING) as cluster:
+    with WithManyKeys(env, n_members=3, raft=SLOW_ELECTIONS) as cluster:
         path = pathlib.Path(cluster.dir, "authorized_keys")
         wait_for(lambda: "cannot move into the log" in cluster.members[1].log_since_start(), "the leader to say why")
         cluster.wait_voters([1, 2, 3])

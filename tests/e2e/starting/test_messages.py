@@ -8,12 +8,11 @@ import subprocess
 import pytest
 from cluster import Cluster, wait_for
 from deadline import DEADLINE_S
+from environment import SLOW_ELECTIONS
 from operating.keyed_cluster import WithKeys
 from operating.unprivileged_user import User
 
 NEGATIVE, USAGE, CONFIG = 1, 2, 78
-# No stall outlasts these timeouts, so the leader changes only when a test causes it.
-SLOW_ELECTIONS = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 
 def test_words_and_options_as_other_tools_have_them(env):

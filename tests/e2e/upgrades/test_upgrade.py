@@ -18,6 +18,7 @@ import pytest
 from injection import full_frames
 from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_ok
 from deadline import DEADLINE_S
+from environment import SLOW_ELECTIONS
 from gateway import Gateway
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
@@ -27,7 +28,6 @@ from operating.release_cases import cheap_cases, costly_cases
 from operating.releases import LATER_VERSION, RELEASED, level_of, release
 from resp import CLOSED, Connection as RedisConnection
 from operating.config_keys import keys_of
-from namespaces.fresh_hosts import UNHURRIED_TIMING
 from namespaces.terminal import in_seconds
 
 from shown_output import expect_shown, wait_shown
@@ -130,7 +130,7 @@ class Mixed(Cluster):
 
     def __init__(self, env, old, new, **arguments):
         if env.elections:
-            arguments["raft"] = UNHURRIED_TIMING | arguments.get("raft", {})
+            arguments["raft"] = SLOW_ELECTIONS | arguments.get("raft", {})
         bridge = {"request_timeout_ms": GENEROUS_TIMEOUT_MS}  # Releases before 0.6 reject redis_timeout_ms.
         super().__init__(dataclasses.replace(env, bin=old), keys=os.path.basename(old) not in WITHOUT_KEYS, bridge=bridge, **arguments)
         self.old, self.new = old, new

@@ -5,8 +5,6 @@ import functools
 
 from cluster import wait_for
 
-# These election timeouts are for a test that needs one of their timers, but no election. They end soon, and no stall outlasts them.
-STALL_PROOF_TIMING = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 TIMED_OUT = [b"ERR", b"no_quorum"], [b"ERR", b"unknown"]
 ATTEMPTS = 4
 

@@ -20,8 +20,6 @@ from namespaces.hosts import MANUAL_SUBNET, DelayedNetwork, HostWithFiles, Netwo
 from kvclient import Connection
 from operating.fake_systemd_bus import ENVIRONMENT, FakeBus
 
-# These timeouts suit a test that needs a timer but no election: it soon fires, and yet no stall outlasts it.
-UNHURRIED_TIMING = {"heartbeat_ms": 100, "election_timeout_min_ms": 4000, "election_timeout_max_ms": 4500}
 
 # A program holds the lock on its file /run/NAME.pid while it runs. /run/timing has the test's election timeouts, or is empty.
 SYSTEMCTL = r"""#!/bin/sh
