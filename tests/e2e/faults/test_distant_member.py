@@ -3,8 +3,8 @@
 import json
 import re
 
+import pytest
 from cluster import wait_for
-from injection.timeouts import expect_undisturbed, repeated_if_disturbed
 from namespaces.hosts import HostsCluster
 
 NEAR, DISTANT = (2, 3), 1  # The distant member has the lowest id, so it would come first if only the ids decided.
@@ -40,7 +40,7 @@ def test_health_names_a_distant_leader(env):
         wait_for(lambda: b"distant" not in cluster.raftctl("health").stdout, "the warning to end")
 
 
-@repeated_if_disturbed
+@pytest.mark.alone
 def test_a_leader_that_stops_hands_over_to_the_near_member(env):
     """The near member comes first. For a second after a stall, however, its round trips make it look distant."""
     with SiteCluster(env) as cluster:
@@ -48,4 +48,4 @@ def test_a_leader_that_stops_hands_over_to_the_near_member(env):
         cluster.wait_agreement()
         cluster.members[2].stop()
         target = re.search(r"transferring leadership to member (\d)", cluster.members[2].log_since_start().rpartition("stopping on")[2]).group(1)
-        expect_undisturbed(target == "3", f"the leader has chosen member {target}")
+        assert target == "3", f"the leader has chosen member {target}"

@@ -8,7 +8,6 @@ from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_ok
 from deadline import DEADLINE_S
 from namespaces.hosts import HostsCluster
 from injection.slow_disk import SlowDisks
-from injection.timeouts import expect_undisturbed, repeated_if_disturbed
 
 LARGE = 1000000
 
@@ -19,7 +18,7 @@ def leadership(cluster):
 
 def expect_no_election(cluster, before):
     after = leadership(cluster)
-    expect_undisturbed(after == before, f"the roles and terms have changed from {before} to {after}")
+    assert after == before, f"the roles and terms have changed from {before} to {after}"
 
 
 def pause(member, seconds):
@@ -41,7 +40,7 @@ def settle(cluster):
 
 
 @pytest.mark.elections
-@repeated_if_disturbed
+@pytest.mark.alone
 def test_short_pauses_cause_no_election(env):
     """A leader that is paused for half a second keeps its term. After a long pause, its log and health name the cause."""
     with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
@@ -55,7 +54,7 @@ def test_short_pauses_cause_no_election(env):
         cluster.wait_followed_leader()
         # A member that had already become a follower has missed no timer for so long.
         log = cluster.members[leader].log_since_start()
-        expect_undisturbed(log.count("this member did not run for") == 1, log)
+        assert log.count("this member did not run for") == 1, log
         wait_for(lambda: b"[!]slow_cpu: " in cluster.raftctl("health").stdout, "the alarm")
 
 
@@ -91,7 +90,7 @@ def test_redis_clients_can_wait_for_slow_disks(env):
 
 
 @pytest.mark.elections
-@repeated_if_disturbed
+@pytest.mark.alone
 def test_syncs_of_three_seconds_on_all_members(env):
     """With slow disks, the leader stays, writes succeed, and a killed leader is replaced. Status, health and one log line name the cause."""
     with SlowDisks(env) as cluster, cluster.connect() as client:
@@ -113,14 +112,14 @@ def test_syncs_of_three_seconds_on_all_members(env):
 
 
 @pytest.mark.elections
-@repeated_if_disturbed
+@pytest.mark.alone
 def test_a_large_value_on_links_of_2_mbit(env):
     """A value of 1 MB causes no election, and crosses each link once. The leader's log names the links as the cause of the delay."""
     with HostsCluster(env, round_trip_ms=1) as cluster, cluster.connect() as client:
         cluster.make_leader(1)  # The bridge is on this member's host.
         words_ok(client.ask("put", b"small", b"1"))
         leader, before = settle(cluster)
-        expect_undisturbed(leader == 1, f"member {leader} has taken over")
+        assert leader == 1, f"member {leader} has taken over"
         received = cluster.network[2].received_bytes()
         cluster.network.limit(cluster.ids, mbit=2)
         words_ok(client.ask("put", b"large", b"x" * LARGE))
@@ -130,9 +129,9 @@ def test_a_large_value_on_links_of_2_mbit(env):
         env.note(f"a follower received {share:.2f} times the value")
         log = cluster.members[1].log_since_start()
         expect_no_election(cluster, before)
-        expect_undisturbed(share < 1.2, "the leader has repeated the value")
+        assert share < 1.2, "the leader has repeated the value"
         # A leader that has found its own host to be slow does not blame the links.
-        expect_undisturbed(log.count("the links to the other members are slow") == 1, log)
+        assert log.count("the links to the other members are slow") == 1, log
 
 
 def leave_a_follower_behind(cluster, client):
@@ -166,12 +165,12 @@ def check_catching_up(env, cluster, client, leader, late):
     status = cluster.member_status()[leader]
     share = received / status["snapshot_bytes"]
     env.note(f"the member received {share:.2f} times the snapshot")
-    expect_undisturbed((status["role"], status["term"]) == ("leader", term), f"the leader of term {term} is now {status}")
-    expect_undisturbed(share < 1.2, "the leader has repeated chunks")
+    assert (status["role"], status["term"]) == ("leader", term), f"the leader of term {term} is now {status}"
+    assert share < 1.2, "the leader has repeated chunks"
 
 
 @pytest.mark.elections
-@repeated_if_disturbed
+@pytest.mark.alone
 def test_a_snapshot_on_links_of_2_mbit(env):
     """A snapshot causes no election, although it fills the link that carries the leader's heartbeats to both followers."""
     with HostsCluster(env, round_trip_ms=1, raft={"snapshot_log_size": "64KiB"}) as cluster, cluster.connect() as client:
@@ -181,7 +180,7 @@ def test_a_snapshot_on_links_of_2_mbit(env):
 
 
 @pytest.mark.elections
-@repeated_if_disturbed
+@pytest.mark.alone
 def test_a_snapshot_on_a_link_of_1_mbit(env):
     """A snapshot crosses the link once, although each of its chunks takes longer than the receiver's timer.
 
