@@ -225,7 +225,8 @@ def test_a_removed_member(env):
         first.expect("key", "remove", next(key["key"] for key in first.keys() if key["role"] == "member" and key["host"] == third.address))
         refuses(third, FAILED, "does not have the key of member 3", "rejoin")
         third.ask("put", "through", "the bridge")
-        wait_for(lambda: third.path("/var/lib/raft-bridge/members").read_bytes().count(b"10.0.0.3:7401") < 2, "the bridge to save the removal")
+        saved = third.path("/var/lib/raft-bridge/members")
+        wait_for(lambda: saved.exists() and saved.read_bytes().count(b"10.0.0.3:7401") < 2, "the bridge to save the removal")
         stop(*hosts)
         refuses(third, FAILED, "member 3 is not among the members", *RECOVER)
 

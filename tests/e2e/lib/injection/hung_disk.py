@@ -17,8 +17,10 @@ REQUEST_SIZE_MAX = 1 << 20
 
 def swallow_requests(device, stop):
     """Replies only to FUSE_INIT. Once a request has been read, the kernel lets not even SIGKILL end the process that waits for it."""
+    poller = select.poll()
+    poller.register(device, select.POLLIN)
     while not stop.is_set():
-        if not select.select([device], [], [], 0.02)[0]:
+        if not poller.poll(20):
             continue
         try:
             _, opcode, unique = struct.unpack_from("=IIQ", os.read(device, REQUEST_SIZE_MAX))
