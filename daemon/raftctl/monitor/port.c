@@ -11,6 +11,7 @@
 #include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
 
+#include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -62,7 +63,7 @@ static bool port_serves(const struct config_listen *address, const char *path)
 		return false;
 	if (setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) == 0 &&
 	    send(fd, request.text, strlen(request.text), MSG_NOSIGNAL) > 0)
-		(void)recv(fd, status, strlen(success), MSG_WAITALL);
+		(void)TEMP_FAILURE_RETRY(recv(fd, status, strlen(success), MSG_WAITALL));
 	(void)close(fd);
 	return strcmp(status, success) == 0;
 }

@@ -8,6 +8,7 @@
 #include "kv/catalog/names.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -20,7 +21,8 @@ static bool exchange(struct bridge_connection *connection, const char *request, 
 	FILE *file = file_text_open(reply);
 	char chunk[BUFSIZ];
 	ssize_t size;
-	while ((size = read(connection->fd, chunk, sizeof chunk)) > 0)
+	/* The kernel does not restart a call on a socket with a timeout after the process was stopped and continued. */
+	while ((size = TEMP_FAILURE_RETRY(read(connection->fd, chunk, sizeof chunk))) > 0)
 		(void)fwrite(chunk, 1, (size_t)size, file);
 	file_text_close(file);
 	return size == 0 && reply->len > 0;

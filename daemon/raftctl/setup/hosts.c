@@ -34,9 +34,9 @@ int hosts_connect(const char *endpoint, int type, unsigned timeout_s, const char
 	}
 	int fd = socket(found->ai_family, type | SOCK_CLOEXEC, 0);
 	bool failed = fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) != 0 ||
-		      connect(fd, found->ai_addr, found->ai_addrlen) != 0;
+		      TEMP_FAILURE_RETRY(connect(fd, found->ai_addr, found->ai_addrlen)) != 0;
 	if (failed)
-		*ret_why = errno == EINPROGRESS ? "Connection timed out" : strerror(errno);
+		*ret_why = errno == EINPROGRESS || errno == EALREADY ? "Connection timed out" : strerror(errno);
 	if (failed && fd >= 0)
 		(void)close(fd);
 	freeaddrinfo(found);

@@ -75,7 +75,7 @@ static bool await_nonce(int listener, uint64_t nonce, struct fixed_string *ret_a
 		if (fd < 0)
 			continue;
 		has_arrived = setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){.tv_sec = 1}, sizeof(struct timeval)) == 0 &&
-			      recv(fd, &received, sizeof received, MSG_WAITALL) == sizeof received && received == nonce;
+			      TEMP_FAILURE_RETRY(recv(fd, &received, sizeof received, MSG_WAITALL)) == sizeof received && received == nonce;
 		*ret_address = arrival_address(fd);
 		(void)close(fd);
 	}

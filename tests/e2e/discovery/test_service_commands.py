@@ -6,10 +6,12 @@ import pathlib
 import re
 import signal
 import socket
+import subprocess
 
 import pytest
 from agent import CATALOG, Agent
-from cluster import free_ports, wait_for
+from cluster import free_ports, process_field, wait_for
+from deadline import DEADLINE_S
 from gateway import Gateway
 
 NEGATIVE, USAGE, UNREACHABLE, FAILED = 1, 2, 3, 4
@@ -182,6 +184,22 @@ def test_a_change_that_other_hosts_cannot_see_is_reported(cluster, service, word
     result = cluster.raftctl("service", *words, patient=False)
     cluster.bridge.resume()
     assert result.returncode == 0 and (b"has not acknowledged the change" in result.stderr or b"not published" in result.stderr), result
+
+
+def test_raftctl_still_waits_for_the_agent_after_a_suspension(cluster):
+    """After Ctrl-Z and `fg`, raftctl goes on waiting, and prints the reply. A mock agent delays its reply until then."""
+    with socket.create_server(f"{cluster.dir}/agent.sock", family=socket.AF_UNIX) as listener:
+        listener.settimeout(DEADLINE_S)
+        with subprocess.Popen(cluster.raftctl_command("service", "drain", "web"), stderr=subprocess.PIPE, text=True) as raftctl:
+            with listener.accept()[0] as connection, connection.makefile("rb") as request:
+                assert b"\r\n" in iter(request.readline, b"")
+                for state, number in ("S", signal.SIGSTOP), ("T", signal.SIGCONT):
+                    wait_for(lambda state=state: process_field(raftctl.pid, "State") == state, f"raftctl to have the state {state}")
+                    raftctl.send_signal(number)
+                wait_for(lambda: process_field(raftctl.pid, "State") in "SZ", "raftctl to wait again, or to give up")
+                connection.sendall(b"HTTP/1.0 404 Not Found\r\n\r\nthe late reply\n")
+            listener.close()
+            assert "the late reply" in raftctl.stderr.read() and raftctl.wait() == FAILED
 
 
 def test_health_names_a_corrupt_file_of_drains(cluster, agent, service):
