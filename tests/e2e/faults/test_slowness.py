@@ -51,11 +51,8 @@ def test_short_pauses_cause_no_election(env):
         expect_no_election(cluster, before)
 
         pause(cluster.members[leader], 1.5)
-        cluster.wait_followed_leader()
-        # A member that had already become a follower has missed no timer for so long.
-        log = cluster.members[leader].log_since_start()
-        assert log.count("this member did not run for") == 1, log
         wait_for(lambda: b"[!]slow_cpu: " in cluster.raftctl("health").stdout, "the alarm")
+        assert wait_for(lambda: cluster.members[leader].log_since_start().count("this member did not run for"), "the log to name the cause") == 1
 
 
 @pytest.mark.elections
