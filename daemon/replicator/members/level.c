@@ -163,7 +163,7 @@ static void raise_level(struct replicator *replica)
 	raised.level = replica_level_of_all(replica, &raised);
 	if (replica->status.config_pending || raised.level <= replica->level || !replica_poll_allows_level(replica, raised.level))
 		return;
-	/* A cluster that was bootstrapped while members were missing begins at the lowest level, and may still be incomplete. */
+	/* A cluster that was bootstrapped below RAFT_LEVEL_ORIGIN has no origin yet, and may still be incomplete. */
 	if (replica->level < RAFT_LEVEL_ORIGIN)
 		raft_config_begin(&raised, replica->incarnation, count_expected_voters(&raised));
 	if (replica_try_config(replica, &raised))

@@ -62,12 +62,50 @@ def test_bootstrap_founds_without_the_one_that_never_comes(env):
         assert cluster.raftctl("status").stderr == b""
         refused(cluster.raftctl("bootstrap", "--id", 3), "The cluster already exists")
         pairs = fill(cluster, 100)
-        assert b"feature level 1; to raise it, start member 1\n" in cluster.raftctl("status").stdout
+        assert b"feature level 10" in cluster.raftctl("status").stdout
         refused(cluster.raftctl("bootstrap", "--id", 2), "The cluster already exists")
         cluster.members[1].start()
         cluster.wait_voters([1, 2, 3])
         verify(cluster, pairs)
         cluster.wait_agreement()
+
+
+@pytest.mark.parametrize("running", [[3], [2, 3]], ids=["one", "two"])
+def test_bootstrap_serves_ttls_and_leases_before_the_others_start(env, running):
+    """After a forced bootstrap, the cluster's time runs without the missing members, and they join later."""
+    with Unstarted(env, n_members=3) as cluster:
+        cluster.bridge.start()
+        for k in running:
+            cluster.members[k].start()
+        done(cluster.raftctl("bootstrap", "--id", 3))
+        cluster.wait_voters(running)
+        pairs = fill(cluster, 10)
+        done(cluster.raftctl("lease", "grant", "worker", "1h"))
+        done(cluster.raftctl("lease", "lock", "worker", "lock", "1"))
+        done(cluster.raftctl("put", "--ttl", "1h", "long", "1"))
+        done(cluster.raftctl("put", "--ttl", "1s", "short", "1"))
+        wait_for(lambda: cluster.raftctl("get", "short").returncode == CTL_NEGATIVE, "the key to expire")
+        for k in cluster.ids:
+            if k not in running:
+                cluster.members[k].start()
+        cluster.wait_voters(cluster.ids)
+        verify(cluster, pairs | {b"lock": b"1", b"long": b"1"})
+        cluster.wait_agreement()
+
+
+def test_status_names_the_missing_member_that_holds_the_level(env):
+    """A cluster was bootstrapped at a lower feature level, and cannot raise it until the missing member has joined."""
+    with Unstarted(env, n_members=2, raft={"feature_level_max": 1}) as cluster:
+        cluster.bridge.start()
+        cluster.members[2].start()
+        done(cluster.raftctl("bootstrap", "--id", 2))
+        cluster.wait_voters([2])
+        del cluster.settings["raft"]["feature_level_max"]
+        cluster.write_config()
+        done(cluster.raftctl("reload", "--id", 2))
+        assert b"feature level 1; to raise it, start member 1\n" in cluster.raftctl("status").stdout
+        cluster.members[1].start()
+        wait_for(lambda: b"feature level 10" in cluster.raftctl("status").stdout, "the feature level to rise")
 
 
 def test_bootstrap_is_refused_beside_a_member_with_data(env):
@@ -110,14 +148,8 @@ def test_one_of_two_clusters_is_kept_without_a_backup(env):
             cluster.wait_voters([k])
             pairs = fill(cluster, 50, prefix=b"of-%d" % k)
             cluster.members[k].stop()
-        # Both members must lead before they meet. These clusters have no identity yet, and their logs have the same indexes and terms.
-        # So a member that hears the other one before its own election follows it, and the split brain is not detected.
         for k in cluster.ids:
             cluster.members[k].start()
-            wait_for(lambda k=k: "became leader" in cluster.members[k].log_since_start(), f"member {k} to lead")
-            cluster.members[k].pause()
-        for k in cluster.ids:
-            cluster.members[k].resume()
         for k in cluster.ids:
             wait_for(lambda k=k: b"[-]founding" in cluster.raftctl("health", "--id", k).stdout, f"member {k} to yield")
         for k in cluster.ids:

@@ -232,17 +232,23 @@ def test_no_removal_locks_the_operators_out(env):
 
 def test_a_new_cluster_below_level_5_serves_with_a_copied_list(env):
     """A new cluster works with an authorized_keys that was saved from a former cluster's log.
-    One member starts late, so that the feature level stays below 5 at first."""
+    The cluster is bootstrapped at feature level 4, and stays there until its last member starts."""
     with WithKeys(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         cluster.expect("key", "save")
         for k in cluster.ids:
             cluster.members[k].stop()
             cluster.wipe(k)
+        cluster.settings["raft"]["feature_level_max"] = 4
+        cluster.write_config()
         for k in (1, 2):
             cluster.members[k].start(wait=False)
         wait_for(lambda: cluster.raftctl("bootstrap", "--id", 1).returncode == 0, "the founding")
         wait_for(lambda: cluster.raftctl("--timeout", 1000, "put", "a", "b").returncode == 0, "a write")
+        del cluster.settings["raft"]["feature_level_max"]
+        cluster.write_config()
+        for k in (1, 2):
+            cluster.expect("reload", "--id", k)
         assert cluster.status()["feature_level"] < 5
         assert "authorized_keys was read again" in cluster.expect("reload", "--id", 1)
         assert not json.loads(cluster.expect("key", "show", "--json"))["in_log"]

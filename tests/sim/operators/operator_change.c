@@ -7,6 +7,7 @@
 #include "common/base/assert.h"
 #include "kv/protocol/admin.h"
 #include "common/base/bytes.h"
+#include "common/base/minmax.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -131,6 +132,34 @@ int sim_operator_mistake(struct sim *sim, unsigned member, uint64_t seed)
 	}
 }
 
+/* Returns the highest feature level that the member's program and its feature_level_max allow. */
+static unsigned accepted_level(const struct sim *sim, unsigned member)
+{
+	unsigned known = sim->members[member].level, held = sim_level_held(sim, member);
+	return held != 0 && held < known ? held : known;
+}
+
+/* Returns true if a forced bootstrap would begin above the feature level that a missing member accepts. The member that bootstraps cannot
+ * know that level, so the manual makes the operator responsible for it. */
+static bool excludes_missing_member(const struct sim *sim, unsigned member)
+{
+	const struct replicator *replica = sim->members[member].replica;
+	const struct raft_config *file_config = &replica->options.file_config;
+	unsigned lowest_announced = replica_agreed_level(replica), lowest_missing = SIM_LEVEL_MAX;
+
+	for (unsigned k = 0; k < file_config->n_members; k++) {
+		unsigned other = (unsigned)file_config->members[k].id - 1;
+		const struct replica_peer *peer = replica_find_peer(replica, other + 1);
+		if (other == member)
+			continue;
+		if (peer != NULL && peer->level != 0)
+			lowest_announced = (unsigned)min_u64(lowest_announced, peer->level);
+		else
+			lowest_missing = (unsigned)min_u64(lowest_missing, accepted_level(sim, other));
+	}
+	return lowest_missing < lowest_announced;
+}
+
 /* Only the first of the founders may be told to found the cluster: anybody else might found another one. */
 int sim_operator_bootstrap(struct sim *sim, unsigned member)
 {
@@ -139,7 +168,7 @@ int sim_operator_bootstrap(struct sim *sim, unsigned member)
 		return 0;
 	raft_get_status(sim->members[member].replica->core, &status);
 	bool blank = status.config_index == 0 && status.last_index == 0 && status.hard_state.term == 0;
-	if (blank && (member > 0 || sim->committed.index > 0))
+	if (blank && (member > 0 || sim->committed.index > 0 || excludes_missing_member(sim, member)))
 		return 0;
 	int r = sim_member_bootstrap(sim, member);
 	if (!blank && r == 0)

@@ -59,6 +59,53 @@ static void restored_on_every_member(void **state)
 	cluster_free(cluster);
 }
 
+/* The two logs have the same indexes and terms, so only the cluster ID distinguishes them. Member 2 receives an append from member 1
+ * before its own election, and must not follow it. */
+static void equally_long_logs_do_not_merge(void **state)
+{
+	struct replica_cluster *cluster = cluster_new(2);
+	(void)state;
+	for (unsigned id = 1; id <= 2; id++)
+		bootstrap_separately(cluster, id, 5);
+	assert_int_equal(cluster_status(cluster, 1).last_index, cluster_status(cluster, 2).last_index);
+	assert_int_equal(cluster_status(cluster, 1).term, cluster_status(cluster, 2).term);
+	cluster_kill(cluster, 1);
+	cluster_kill(cluster, 2);
+	assert_int_equal(cluster_start(cluster, 1), 0);
+	cluster_run_ms(cluster, 3000);
+	assert_int_equal(cluster_status(cluster, 1).role, RAFT_LEADER);
+	connect_all(cluster);
+	cluster_node(cluster, 2)->log_step_ms = 100; /* The slow disk keeps member 2 a candidate until the append arrives. */
+	assert_int_equal(cluster_start(cluster, 2), 0);
+	for (unsigned k = 0; k < 1000; k++) {
+		cluster_run_ms(cluster, 10);
+		assert_int_not_equal(cluster_status(cluster, 2).leader, 1);
+	}
+	expect_all_yield(cluster);
+	cluster_free(cluster);
+}
+
+/* Member 2 is missing, which does not lower the feature level. The limit of member 1 or member 3 does. */
+static void bootstrap_respects_announced_levels(void **state)
+{
+	(void)state;
+	for (unsigned limited = 1; limited <= 3; limited++) {
+		struct replica_cluster *cluster = cluster_new(3);
+		cluster_node(cluster, limited)->level_limit = 4;
+		assert_int_equal(cluster_start(cluster, 1), 0);
+		assert_int_equal(cluster_start(cluster, 3), 0);
+		cluster_run_ms(cluster, 1000);
+		assert_int_equal(replicator_bootstrap(cluster_node(cluster, 1)->replica), 0);
+		assert_int_equal(cluster_elect(cluster), 1);
+		assert_int_equal(cluster_status(cluster, 1).level, limited == 2 ? 10 : 4);
+		assert_int_equal(cluster_start(cluster, 2), 0);
+		cluster_run_ms(cluster, 5000);
+		for (unsigned id = 2; id <= 3; id++)
+			cluster_expect_voter(cluster, 1, id, cluster_status(cluster, id).incarnation);
+		cluster_free(cluster);
+	}
+}
+
 /* Member 3 is wiped and bootstrapped separately. The other two members must keep working, and must report member 3's bootstrap. */
 static void bootstrapped_again_on_one_member(void **state)
 {
@@ -197,6 +244,11 @@ int main(void)
 	int n_failed = cmocka_run_group_tests_name("with identities", tests, NULL, NULL);
 	const struct CMUnitTest with_origins[] = {cmocka_unit_test(complete_cluster_never_yields)};
 	n_failed += cmocka_run_group_tests_name("with origins", with_origins, NULL, NULL);
+	const struct CMUnitTest with_missing_members[] = {
+		cmocka_unit_test(equally_long_logs_do_not_merge),
+		cmocka_unit_test(bootstrap_respects_announced_levels),
+	};
+	n_failed += cmocka_run_group_tests_name("with missing members", with_missing_members, NULL, NULL);
 	cluster_level_max = RAFT_LEVEL_IDENTITY - 1;
 	return n_failed + cmocka_run_group_tests_name("without", tests, NULL, NULL);
 }
