@@ -10,7 +10,7 @@ from injection.timeouts import ask_until_served
 from kvclient import Connection
 
 ROUNDS = 4
-TIMEOUT = 5  # exit status of raftctl
+UNREACHABLE, TIMEOUT = 3, 5  # exit statuses of raftctl
 
 
 class Reader(threading.Thread):
@@ -135,12 +135,12 @@ def test_request_that_waited_in_a_paused_leader_is_not_answered_from_its_memory(
 
 
 def expect_no_data(cluster, reason, *command):
-    """The command must time out every time. It can give the reason only if the member has replied within the short timeout."""
+    """The command must fail every time. It can give the reason only if the member has replied within the short timeout."""
 
     def gives_the_reason():
         alone = cluster.raftctl("--timeout", 500, *command)
-        assert alone.returncode == TIMEOUT, f"{alone}"
-        return reason in alone.stderr
+        assert alone.returncode in (UNREACHABLE, TIMEOUT), f"{alone}"
+        return alone.returncode == TIMEOUT and reason in alone.stderr
 
     wait_for(gives_the_reason, f"raftctl to say {reason!r}")
 

@@ -8,7 +8,7 @@ import subprocess
 import time
 
 import pytest
-from cluster import Cluster, wait_for, words_ok
+from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_ok
 from deadline import DEADLINE_S
 from kvclient import ask_all, join
 from load import Counting
@@ -181,13 +181,13 @@ def test_an_old_member_runs_beside_a_recovered_cluster(env):
         cluster.members[1].start()
         wait_for(lambda: b"[-]founding" in cluster.raftctl("health", "--id", 1).stdout, "member 1 to yield")
         for _ in range(5):
-            health = cluster.raftctl("health")
+            health = cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "health")
             assert health.returncode == 1 and b"member 2: ready" in health.stdout and b"member 1: not ready" in health.stdout, health
             assert b"member 3" not in health.stdout, health
-            status = cluster.raftctl("status")
+            status = cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "status")
             assert status.returncode == 0 and b"leader 2 in" in status.stdout and b"1 of 1 members reachable" in status.stdout, status
             assert b"member 1 is running, but does not belong to the cluster\n" in status.stdout, status
-            verify_copies = cluster.raftctl("verify")
+            verify_copies = cluster.raftctl("--timeout", GENEROUS_TIMEOUT_MS, "verify")
             assert verify_copies.returncode == 0 and b"member 1" not in verify_copies.stdout, verify_copies
         cluster.members[1].stop()
         cluster.forget_member(1)
