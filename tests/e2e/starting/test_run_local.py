@@ -46,6 +46,15 @@ class LocalRun:
         with open(self.log, encoding="utf-8", errors="replace") as file:
             return file.read()
 
+    def wait_hints(self, runs=1):
+        """Waits for the hints of this run, which is the last of `runs` in its directory. Returns the further hints, from the file that they name."""
+        wait_for(lambda: self.output().count("stop it all") >= runs, "run-local to print its hints")
+        return subprocess.check_output(self.hint("more to try"), shell=True, text=True, timeout=DEADLINE_S)
+
+    def hint(self, title):
+        """Returns the command of the latest hint with this title."""
+        return re.findall(rf"^  {title}: +(.*?)(?:    .*)?$", self.output(), re.M)[-1]
+
     def children(self):
         pid = self.process.pid
         with open(f"/proc/{pid}/task/{pid}/children", encoding="ascii") as file:
@@ -88,10 +97,10 @@ def test_run_local_serves_stops_and_keeps_its_data(env):
                     assert words_value(local.ask("get", b"hello"))[1] == b"world"
                 words_ok(local.ask("put", b"hello", b"world"))
                 # It is printed when run-local has seen the bridge answer, which may be after our answer.
-                wait_for(lambda: local.output().count("nc -U") > number, "run-local to say how to talk")
+                more = local.wait_hints(number + 1)
                 assert len(local.children()) == 6, f"{local.children()}"
                 wait_for(lambda: local.output().count("raft-agent is ready") > number, "the agent")
-                add, resolve = re.findall(r"(?:add a service|resolve it): +(.*)", local.output())[-2:]
+                add, resolve = re.findall(r"(?:add a service|resolve it): +(.*)", more)
                 if not number:
                     subprocess.check_output(shlex.split(add))
                 assert subprocess.check_output(shlex.split(resolve)) == b"127.0.0.1\n"
@@ -101,7 +110,31 @@ def test_run_local_serves_stops_and_keeps_its_data(env):
         output = local.output()
         for text in ("nc -U", "raftctl", "status", "leader", "raftd@1"):
             assert text in output, f"{text!r} is not in {output}"
-        assert re.search(r"in a browser: +http://127\.0\.0\.1:\d+/$", output, re.M), output
+        assert re.search(r"in a browser: +http://127\.0\.0\.1:\d+/$", more, re.M), more
+
+
+def test_run_local_restarts_a_killed_member(env):
+    """The hint restarts a killed member, also for a second time. The member catches up, and Ctrl-C stops it with the others."""
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
+        local = LocalRun(env, directory, 3)
+        dump = [f"{env.bin}/raftctl", "--config", f"{directory}/run/raft.conf", "dump", "--id", "2"]
+        try:
+            local.wait_hints()
+            pid = re.search(r"of the leader .* 2: (\d+)", local.output())[1]
+            for number in range(2):
+                os.kill(int(pid), signal.SIGKILL)
+                advice = wait_for(lambda: re.search(rf"member 2 \(pid {pid}\) was killed by SIGKILL; .*: (.*)\n", local.output()), "the report")[1]
+                assert advice == local.hint("restart it")
+                wait_for(lambda: local.ask("put", f"missed-{number}", "1")[0] == b"OK", "a write without the member")
+                subprocess.run(advice, shell=True, check=True, timeout=DEADLINE_S)
+                [pid] = wait_for(lambda: re.findall(r"restarted member 2 \(pid (\d+)\)", local.output())[number:], "the restart")
+                wait_for(lambda: b"missed-%d" % number in subprocess.run(dump, capture_output=True, check=False).stdout, "the member to catch up")
+            subprocess.run(advice, shell=True, check=True, timeout=DEADLINE_S)
+            wait_for(lambda: "nothing to restart" in local.output(), "the reply to a needless restart")
+            assert int(pid) in local.children() and len(local.children()) == 6
+            local.stop(signal.SIGINT)
+        finally:
+            local.end()
 
 
 @pytest.mark.quick
@@ -274,17 +307,16 @@ def test_run_local_names_no_page_of_another_program(env):
         for number in range(2):
             local = LocalRun(env, directory, 1)
             try:
-                wait_for(lambda: local.output().count("in a browser") > number, "run-local to say where the page is")
+                more = local.wait_hints(number + 1)
                 local.stop(signal.SIGTERM)
             finally:
                 local.end()
             if number == 0:
-                port = int(re.search(r"browser: +http://127\.0\.0\.1:(\d+)/", local.output()).group(1))
+                port = int(re.search(r"browser: +http://127\.0\.0\.1:(\d+)/", more).group(1))
                 other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 other.bind(("127.0.0.1", port))
                 other.listen()
-        assert f"no page: another program uses port {port}" in local.output(), local.output()
-        assert len(re.findall("browser: +http://", local.output())) == 1, local.output()
+        assert f"no page: another program uses port {port}" in more and not re.search("browser: +http://", more), more
 
 
 def test_run_local_in_a_folder_with_blanks_and_marks(env):
@@ -312,13 +344,14 @@ def test_run_local_prints_curl_commands_that_work(env):
             os.mkdir(os.path.join(parent, name))
             local = LocalRun(env, os.path.join(parent, name), 1)
             running.callback(local.end)
-            wait_for(lambda: "stop it all" in local.output(), "run-local to print its help")
+            more = local.wait_hints()
             wait_for(lambda: "raft-http is ready" in local.output(), "the gateway")
             assert local.ask("get", b"hello") == [b"NOT_FOUND"]
-            commands = re.findall(r"over HTTP: +(curl .*)", local.output())
+            commands = re.findall(r"over HTTP: +(curl .*)", more)
             replies = [subprocess.run(command, shell=True, cwd="/", capture_output=True, timeout=DEADLINE_S, check=True).stdout.strip() for command in commands]
             assert replies == [b"true", b"world"], f"{replies} {local.output()}"
-            page, token = re.search(r"browse the keys: +(\S+)#token=(\S+)", local.output()).groups()
+            page, token = re.search(r"browse the keys: +(\S+)#token=(\S+)", more).groups()
+            assert os.stat(f"{local.directory}/run/more.txt").st_mode & 0o077 == 0, "others can read the token"
             assert b"names" in subprocess.check_output(["curl", "-fsSH", f"X-Consul-Token: {token}", f"{page}api/folder"], timeout=DEADLINE_S)
             assert words_value(local.ask("get", b"hello"))[1] == b"world"
 
@@ -330,9 +363,9 @@ def test_run_local_prints_a_redis_address_that_works(env):
         for number in range(2):
             local = LocalRun(env, directory, 1)
             stack.callback(local.end)
-            wait_for(lambda: local.output().count("stop it all") > number, "run-local to print its help")
-            port = int(re.findall(r"Redis address: +redis://demo:PASSWORD@127\.0\.0\.1:(\d+) ", local.output())[number])
-            command = re.findall(r"try it: +(.*)", local.output())[number]
+            more = local.wait_hints(number + 1)
+            port = int(re.search(r"Redis address: +redis://demo:PASSWORD@127\.0\.0\.1:(\d+) ", more)[1])
+            command = re.search(r"try it: +(.*)", more)[1]
             for words in (command, command.replace(" set ", " -n 1 set ")):
                 assert subprocess.check_output(words, shell=True, cwd="/", timeout=DEADLINE_S) == b"OK\n"
             assert words_value(local.ask("get", b"demo/hello"))[1] == b"world"
@@ -340,7 +373,7 @@ def test_run_local_prints_a_redis_address_that_works(env):
             local.stop(signal.SIGTERM)
             stack.enter_context(socket.create_server(("127.0.0.1", port)))
         [password] = passwords
-        assert password not in local.output()
+        assert password not in local.output() + more
 
 
 def test_run_local_stopped_while_it_starts_leaves_nobody(env):
