@@ -5,7 +5,6 @@
 
 CC       ?= gcc
 BUILD    ?= build
-PREFIX   ?= /usr/local
 SAN      ?=
 # CI sets this to -Werror. Elsewhere a warning of a newer compiler must not stop the build.
 WERROR   ?=
@@ -126,9 +125,6 @@ $(OUT)/raftctl: $(call obj,$(RAFTCTL)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
 LIBRARY_FLAGS = -shared -Wl,-soname,$(SONAME) -Wl,--version-script=daemon/replicator/libreplicator.map $(if $(SAN),,-Wl$(comma)-z$(comma)defs)
 $(OUT)/$(SONAME): $(call obj,$(REPLICATOR)) $(LIBCOMMON) daemon/replicator/libreplicator.map
 	$(call link,$(LIBRARY_FLAGS) $(ZMQ_LIBS) -liniparser $(XXH_LIBS) -lpthread)
-$(OUT)/libreplicator.pc: packaging/libreplicator.pc.in Makefile
-	$(Q)mkdir -p $(@D)
-	$(Q)sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(patsubst $(PREFIX)/%,$${prefix}/%,$(LIBDIR))|' -e 's|@VERSION@|$(VERSION)|' $< >$@.$$$$ && mv $@.$$$$ $@
 
 $(OUT)/obj/%.o: %.c Makefile
 	@mkdir -p $(@D)
@@ -164,18 +160,19 @@ $(foreach f,$(UI_FILES),$(eval $(call embed,ui_$(subst .,_,$(notdir $(f))),$(f),
 NODES ?= 5
 DIR   ?= $(BUILD)/run
 
-.PHONY: help deps build-deps run clean compile_commands.json
+.PHONY: help deps build-deps run demo clean compile_commands.json
 
 help:
 	@echo 'Build, run and install:'
 	@echo '  make                          Builds everything, optimised and with assertions.'
 	@echo '  make run [NODES=5 DIR=…]      Installs missing packages, builds, and starts a local cluster with a bridge, a gateway and an agent.'
+	@echo '  make demo                     Installs missing packages, builds, and shows five members at work while their leaders are killed.'
 	@echo '  make SAN=address,undefined    Builds with sanitizers (also SAN=thread), into $(BUILD)/san-….'
 	@echo '  make deb | rpm                Builds the packages, into $(BUILD)/deb and $(BUILD)/rpm.'
 	@echo '  make release SIGNING_KEY=KEY  Builds the source archive, all packages and an apt repository, into $(BUILD)/release.'
 	@echo '  make image                    Builds a container image, $(BUILD)/raft-kv-image.tar.'
 	@echo '  make man                      Generates the man pages from docs/, into $(BUILD)/man.'
-	@echo '  make install                  Installs raft-kv. It honours DESTDIR, PREFIX, SYSCONFDIR, LIBDIR and UNITDIR.'
+	@echo '  make install [PREFIX=…]       Installs raft-kv, by default into /usr/local and /etc. It also honours DESTDIR, SYSCONFDIR, LIBDIR and UNITDIR.'
 	@echo '  make deps | clean             Installs the packages for all tests, or removes $(BUILD).'
 	@echo 'Test:'
 	@echo '  make check                    Installs missing packages, builds, and runs the quick tests.'
@@ -225,6 +222,9 @@ build-deps:
 run: build-deps
 	+@tests/steps 'compile=programs'
 	packaging/run-local --bin $(OUT) --nodes $(NODES) --dir '$(DIR)'
+demo: build-deps
+	+@tests/steps 'compile=programs'
+	packaging/demo --bin $(OUT) --dir '$(BUILD)/demo'
 
 clean:
 	rm -rf $(BUILD)

@@ -17,6 +17,7 @@
 #include "common/config/config.h"
 #include "common/config/watch.h"
 #include "common/service/service.h"
+#include "install_paths.inc"
 
 #include <errno.h>
 #include <event2/event.h>
@@ -548,7 +549,7 @@ static void keep_memory(void)
 int main(int argc, char **argv)
 {
 	static struct bridge bridge;
-	bridge.config_path = "/etc/raft/raft.conf";
+	bridge.config_path = INSTALL_CONFIG_PATH;
 	bridge.timer_ms = bridge.hurry_ms = bridge.stop_ms = UINT64_MAX;
 	int r = parse_options(argc, argv, &bridge);
 	if (r >= 0)

@@ -1,6 +1,7 @@
 #include "bridge/agent/options.h"
 
 #include "common/config/parse.h"
+#include "install_paths.inc"
 
 #include <errno.h>
 #include <event2/util.h>
@@ -10,6 +11,8 @@
 #include <unistd.h>
 
 #define OPEN_TO_NETWORK "open-to-network"
+
+#define DEFINITION_FOLDER INSTALL_CONFIG_FOLDER "services"
 
 static const char usage[] = "Usage: raft-agent [OPTION...]\n"
 			    "Checks and publishes this host's services, and answers DNS queries for those of all hosts.\n\n"
@@ -21,7 +24,7 @@ static const char usage[] = "Usage: raft-agent [OPTION...]\n"
 			    "  --metrics ADDRESS  where to serve metrics (default off): a path, tcp://127.0.0.1:PORT,\n"
 			    "                     or " OPEN_TO_NETWORK " tcp://IP:PORT\n"
 			    "  --socket PATH      the socket of raft-bridge (default /run/raft/kv.sock)\n"
-			    "  --config FILE      the file that names the members (default /etc/raft/raft.conf)\n"
+			    "  --config FILE      the file that names the members (default " INSTALL_CONFIG_PATH ")\n"
 			    "  --services DIR     the definitions (default " DEFINITION_FOLDER ")\n"
 			    "  --state DIR        what survives a reboot (default /var/lib/raft-agent)\n"
 			    "  --runtime DIR      what survives only a restart (default /run/raft-agent)\n"
@@ -74,7 +77,7 @@ static void set_defaults(struct agent_options *options)
 	*options = (struct agent_options){
 		.host = {.node = options->host_name, .datacenter = "dc1"},
 		.bridge = "/run/raft/kv.sock",
-		.config = "/etc/raft/raft.conf",
+		.config = INSTALL_CONFIG_PATH,
 		.dns = "127.0.0.1:8600",
 		.api = "/run/raft/agent.sock",
 		.metrics = "off",

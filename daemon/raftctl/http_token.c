@@ -3,6 +3,7 @@
 
 #include "daemon/raftctl/raftctl.h"
 #include "daemon/raftctl/units.h"
+#include "install_paths.inc"
 
 #include <errno.h>
 #include <glob.h>
@@ -53,7 +54,7 @@ int http_token_replace_generated(void)
 	glob_t found = {0};
 	bool has_replaced = false;
 	int code = CTL_OK;
-	(void)glob(CTL_CONFIG_FOLDER "{private/http,tokens/*}.token", GLOB_BRACE, NULL, &found); /* Most hosts have no gateway. */
+	(void)glob(INSTALL_CONFIG_FOLDER "{private/http,tokens/*}.token", GLOB_BRACE, NULL, &found); /* Most hosts have no gateway. */
 	for (size_t k = 0; code == CTL_OK && k < found.gl_pathc; k++) {
 		if (!is_generated(found.gl_pathv[k]))
 			continue;

@@ -2,6 +2,7 @@
 #include "daemon/raftctl/options.h"
 
 #include "common/keys/invitation.h"
+#include "install_paths.inc"
 
 /* clang-format off */
 #define OPTION(c_type, member, ...) \

@@ -15,7 +15,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define DEFINITION_FOLDER "/etc/raft/services"
 #define DEFINITION_TEXT_SIZE_MAX (1024u * 1024u) /* a file or a request */
 #define DEFINITION_SIZE_MAX 16384u		 /* one service with its checks, as compact JSON */
 #define DEFINITION_ID_SIZE_MAX 255u

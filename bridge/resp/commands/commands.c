@@ -53,7 +53,7 @@ static const struct {
 	 "a connection cannot control other connections; close it in the client that opened it"},
 	{" client|reply ", "read the reply to each command; several commands can be sent before their replies are read"},
 	{" command|docs command|getkeysandflags ", "raft-redis(7) describes the commands"},
-	{" config|rewrite ", "settings are in /etc/raft/raft.conf, see raft.conf(5)"},
+	{" config|rewrite ", "settings are in raft.conf, see raft.conf(5)"},
 	{" latency|doctor latency|graph latency|histogram ", "metrics show how long requests take, see raft.conf(5)"},
 	{" memory|doctor memory|malloc-stats memory|purge memory|stats ", "INFO shows how much memory the data take"},
 	{" object|refcount ", "raft-kv does not count references; MEMORY USAGE shows the size of a key"},

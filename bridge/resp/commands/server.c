@@ -347,7 +347,7 @@ void resp_config_set(struct resp_call *call)
 {
 	/* Accept this setting, which clients send to learn of expired keys. All notifications are always enabled. */
 	if (call->n != 4 || !resp_is(&call->words[2], "notify-keyspace-events"))
-		resp_fail(call, "UNSUPPORTED settings are in /etc/raft/raft.conf, see raft.conf(5)");
+		resp_fail(call, "UNSUPPORTED settings are in raft.conf, see raft.conf(5)");
 }
 
 void resp_config_resetstat(struct resp_call *call)

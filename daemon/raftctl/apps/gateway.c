@@ -5,13 +5,14 @@
 #include "daemon/raftctl/http_token.h"
 #include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
+#include "install_paths.inc"
 
 #include <grp.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#define TOKEN_FOLDER CTL_CONFIG_FOLDER "tokens/"
+#define TOKEN_FOLDER INSTALL_CONFIG_FOLDER "tokens/"
 
 /* The token -------------------------------------------------------------------------------------------- */
 

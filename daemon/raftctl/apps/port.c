@@ -12,6 +12,7 @@
 #include "daemon/raftctl/setup/init.h"
 #include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
+#include "install_paths.inc"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -23,7 +24,7 @@
 #include <unistd.h>
 
 #define BRIDGE_UNIT "raft-bridge.service"
-#define AGENT_PROGRAM "/usr/sbin/raft-agent"
+#define AGENT_PROGRAM INSTALL_SBIN_FOLDER "raft-agent"
 #define BOOT_LINK UNITS_FOLDER "multi-user.target.wants/" BRIDGE_UNIT
 
 struct port_change {

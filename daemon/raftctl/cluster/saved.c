@@ -5,6 +5,7 @@
 #include "daemon/raftctl/files.h"
 #include "kv/client/links/membership.h"
 #include "kv/client/links/saved_members.h"
+#include "install_paths.inc"
 
 #include <string.h>
 
@@ -31,7 +32,7 @@ static unsigned list_files(const struct ctl *ctl, struct saved_file ret[FILES_MA
 		if (config->members[k].data[0] != '\0')
 			ret[n++].path = string_format("%s/" SAVED_MEMBERS_NAME, config->members[k].data);
 	/* The bridge's unit uses the default file. Another file may describe a drill with the same cluster name. */
-	if (strcmp(ctl->options.config_path, CTL_CONFIG_PATH_DEFAULT) == 0)
+	if (strcmp(ctl->options.config_path, INSTALL_CONFIG_PATH) == 0)
 		ret[n++].path = string_format(CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
 	return n;
 }

@@ -3,6 +3,7 @@
 
 #include "common/config/scan.h"
 #include "daemon/raftctl/setup/keyfiles.h"
+#include "install_paths.inc"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -260,10 +261,10 @@ unsigned host_files_print_copy(const struct host_files *files, bool in_use, unsi
 	for (const struct host_entry *host_entry = host_list->entries; host_entry < host_list->entries + host_list->n; host_entry++) {
 		const struct fixed_string target = hosts_target(host_entry->host);
 		if (!host_entry->here && in_use)
-			printf("     scp -p %s:" CTL_CONFIG_FOLDER "raft.conf %s/%s/raft.conf.old\n", target.text, folder.text,
+			printf("     scp -p %s:" INSTALL_CONFIG_FOLDER "raft.conf %s/%s/raft.conf.old\n", target.text, folder.text,
 			       host_entry->host);
 		if (!host_entry->here)
-			printf("     scp -rp %s/%s/* %s:" CTL_CONFIG_FOLDER "\n", folder.text, host_entry->host, target.text);
+			printf("     scp -rp %s/%s/* %s:" INSTALL_CONFIG_FOLDER "\n", folder.text, host_entry->host, target.text);
 	}
 	printf("   They contain private keys. Delete them here afterwards:\n     rm -r %s\n", folder.text);
 	return step + 1;

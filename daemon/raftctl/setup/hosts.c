@@ -5,6 +5,7 @@
 #include "daemon/raftctl/raftctl.h"
 #include "daemon/raftctl/setup/listen.h"
 #include "common/base/assert.h"
+#include "install_paths.inc"
 
 #include <errno.h>
 #include <netdb.h>
@@ -141,13 +142,13 @@ void hosts_find(const struct config *config, struct host_list *ret)
 
 bool hosts_is_usual(const char *config_path)
 {
-	return strcmp(config_path, CTL_CONFIG_PATH_DEFAULT) == 0;
+	return strcmp(config_path, INSTALL_CONFIG_PATH) == 0;
 }
 
 void hosts_print_unusual(const char *config_path)
 {
 	if (!hosts_is_usual(config_path))
-		printf("The systemd units and raftctl use " CTL_CONFIG_PATH_DEFAULT ". On this host, run 'raftd --config "
+		printf("The systemd units and raftctl use " INSTALL_CONFIG_PATH ". On this host, run 'raftd --config "
 		       "%s --id N' in place of a unit, and add '--config %s' to raftctl.\n",
 		       config_path, config_path);
 }

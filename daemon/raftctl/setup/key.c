@@ -9,6 +9,7 @@
 #include "daemon/raftctl/setup/keyfiles.h"
 #include "daemon/raftctl/setup/hosts.h"
 #include "daemon/raftctl/setup/revoked_host.h"
+#include "install_paths.inc"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -296,13 +297,13 @@ static void print_remains(const struct keyring *rest, const struct key_line *lin
 		if (k == 0 || strcmp(key_host(line), key_host(line - 1)) != 0)
 			ctl_print_text(stdout, "What remains to be deleted on %s:\n",
 				       *key_host(line) != '\0' ? key_host(line) : "its host");
-		printf("  " CTL_CONFIG_FOLDER "private/%s\n", keyfiles_name(line->role, line->member).text);
+		printf("  " INSTALL_CONFIG_FOLDER "private/%s\n", keyfiles_name(line->role, line->member).text);
 		if (line->role != KEY_MEMBER)
 			continue;
 		printf("  the data directory of member %" PRIu64 ", usually /var/lib/raft/%" PRIu64 ", and backups\n", line->member,
 		       line->member);
 		if (!has_member_on(rest, key_host(line))) {
-			printf("  " CTL_CONFIG_FOLDER "private/cluster.key\n");
+			printf("  " INSTALL_CONFIG_FOLDER "private/cluster.key\n");
 			has_cluster_key = true;
 		}
 	}

@@ -4,6 +4,7 @@
 #include "daemon/raftctl/options.h"
 #include "daemon/raftctl/sync/hooks.h"
 #include "daemon/raftctl/units.h"
+#include "install_paths.inc"
 
 #include <ctype.h>
 #include <errno.h>
@@ -46,7 +47,7 @@ static void add_option(FILE *file, const char *option, const char *value)
 static void add_arguments(FILE *file, const struct sync_settings *settings)
 {
 	const struct ctl_options *options = settings->options;
-	if (strcmp(options->config_path, CTL_CONFIG_PATH_DEFAULT) != 0)
+	if (strcmp(options->config_path, INSTALL_CONFIG_PATH) != 0)
 		add_option(file, "config", options->config_path);
 	add_option(file, "socket", options->socket_path);
 	for (const enum option_id *id = sync_option_ids; *id != OPTION_NONE; id++)
