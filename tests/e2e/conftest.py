@@ -18,6 +18,8 @@ FAILED = pytest.StashKey()
 ENV = pytest.StashKey()
 CPU_AT_START = pytest.StashKey()
 
+os.environ.pop("RAFT_CONFIG", None)  # The developer's shell may name the cluster of `make run`.
+
 
 def pytest_addoption(parser):
     add, variable = parser.getgroup("raft-kv").addoption, os.environ.get

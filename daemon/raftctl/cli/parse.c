@@ -5,6 +5,7 @@
  */
 #include "daemon/raftctl/cli/parse.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 /* Options ---------------------------------------------------------------------------------------------- */
@@ -270,7 +271,7 @@ static enum parse_result read_without_arguments(struct command_line *line, struc
 	return PARSE_UNKNOWN_COMMAND;
 }
 
-enum parse_result command_line_parse(char **words, struct command_line *ret)
+static enum parse_result read_line(char **words, struct command_line *ret)
 {
 	struct cursor cursor = {.at = words, .end = words}, before_command, before_subcommand;
 	while (*cursor.end != NULL)
@@ -289,4 +290,16 @@ enum parse_result command_line_parse(char **words, struct command_line *ret)
 	if (ret->command == NULL || (ret->command->arguments_max == 0 && command_next(ret->command, NULL) != NULL))
 		return read_without_arguments(ret, &cursor);
 	return read_arguments(ret, &cursor);
+}
+
+enum parse_result command_line_parse(char **words, struct command_line *ret)
+{
+	const enum parse_result result = read_line(words, ret);
+	const char *config_path = getenv(CTL_CONFIG_VARIABLE);
+	if (!ret->given[OPTION_config_path] && config_path != NULL && config_path[0] != '\0') {
+		ret->given[OPTION_config_path] = true;
+		ret->options.config_path = config_path;
+		ret->options.config_is_from_variable = true;
+	}
+	return result;
 }

@@ -18,7 +18,7 @@ enum parse_result {
 struct command_line {
 	const struct ctl_command *command; /* This is NULL if the line names no command. */
 	struct ctl_options options;
-	bool given[OPTION_END]; /* This may include options of other commands. */
+	bool given[OPTION_END]; /* This may include options of other commands. CTL_CONFIG_VARIABLE counts as --config. */
 	char **arguments;
 	int n_arguments;
 	char **program;		       /* See struct ctl. */

@@ -45,6 +45,11 @@ int ctl_read_config(struct ctl *ctl)
 {
 	if (config_read(ctl->options.config_path, &ctl->config, ctl_print_error, NULL) == 0)
 		return CTL_OK;
+	if (ctl->options.config_is_from_variable)
+		return ctl_fail(CTL_USAGE,
+				"cannot use the configuration %s, which the environment variable " CTL_CONFIG_VARIABLE
+				" names. Correct the file, or change or unset the variable",
+				ctl->options.config_path);
 	return ctl_fail(CTL_USAGE, "cannot use the configuration %s. Correct it, or name another file with --config",
 			ctl->options.config_path);
 }
