@@ -9,6 +9,7 @@
 
 #include "common/base/assert.h"
 #include "common/config/address.h"
+#include "common/config/library.h"
 #include "common/config/mistake.h"
 #include "common/config/parse.h"
 #include "common/config/scan.h"
@@ -33,8 +34,13 @@ struct reading {
 	struct scan scan;
 	dictionary *dictionary;
 	struct config config;
-	bool needs_clients;
+	bool is_for_library, is_file;
 };
+
+static const struct schema_field *find_field(const struct reading *reading, enum schema_section section, const char *key)
+{
+	return reading->is_for_library ? config_library_field(section, key, reading->is_file) : schema_find_field(section, key);
+}
 
 /* Returns the struct of a [member N] or a [socket NAME]. Returns NULL for another section, or if there were too many. */
 static void *find_part(struct config *config, const char *section)
@@ -146,10 +152,11 @@ static void check_key(struct reading *reading, size_t index)
 	if ((section == SCHEMA_MEMBER || section == SCHEMA_SOCKET) &&
 	    find_part(&reading->config, item->section) == NULL)
 		return; /* one too many, likewise */
-	if (schema_find_field(section, item->key) == NULL) {
-		config_mistake(&reading->mistakes, item->line, item->section, quoted,
-			       "there is no such setting; this section accepts %s",
-			       schema_list_keys(section, list, sizeof(list)));
+	if (find_field(reading, section, item->key) == NULL) {
+		const char *keys = reading->is_for_library ? config_library_keys(section, reading->is_file) : NULL;
+		config_mistake(&reading->mistakes, item->line, item->section, quoted, "%s no such setting; this section accepts %s",
+			       keys != NULL ? "the library has" : "there is",
+			       keys != NULL ? keys : schema_list_keys(section, list, sizeof(list)));
 		return;
 	}
 	const struct scan_item *first = find_item(&reading->scan, index, item->section, item->key);
@@ -228,7 +235,7 @@ static void set_value(struct reading *reading, struct scan_item *item)
 			"iniparser reads this value differently; write it in double quotes, with no other quote in it");
 		return;
 	}
-	const struct schema_field *field = schema_find_field(schema_read_heading(item->section).section, item->key);
+	const struct schema_field *field = find_field(reading, schema_read_heading(item->section).section, item->key);
 	if (schema_set(field, value, &reading->config, find_part(&reading->config, item->section), why))
 		return;
 	config_mistake(&reading->mistakes, item->line, item->section, item->key, "%s", why);
@@ -303,7 +310,7 @@ static void check_members(struct reading *reading)
 		(void)snprintf(section, sizeof(section), "member %llu", (unsigned long long)member->id);
 		check_present(reading, section, "peer",
 			      "an endpoint like tcp://host:7401, where the other members reach it");
-		if (reading->needs_clients)
+		if (!reading->is_for_library)
 			check_present(reading, section, "client",
 				      "an endpoint like tcp://host:7501, where bridges reach it");
 		set_data(reading, member, section);
@@ -468,7 +475,7 @@ static int compare_members(const void *a, const void *b)
 }
 
 /* text: NULL to read the file. */
-static int read_config(const char *path, const char *text, struct config *ret_config,
+static int read_config(const char *path, const char *text, bool is_for_library, struct config *ret_config,
 		       void (*report)(void *arg, const char *line), void *arg)
 {
 	raft_assert(path != NULL && ret_config != NULL && report != NULL);
@@ -481,7 +488,8 @@ static int read_config(const char *path, const char *text, struct config *ret_co
 	}
 	reading->mistakes = failed;
 	schema_set_defaults(&reading->config);
-	reading->needs_clients = text == NULL;
+	reading->is_for_library = is_for_library;
+	reading->is_file = text == NULL;
 	int scanned = text != NULL ? scan_bytes(&reading->mistakes, text, strlen(text), &reading->scan)
 				   : scan_file(&reading->mistakes, &reading->scan);
 	if (scanned == 0) {
@@ -512,13 +520,13 @@ static int read_config(const char *path, const char *text, struct config *ret_co
 
 int config_read(const char *path, struct config *ret_config, void (*report)(void *arg, const char *line), void *arg)
 {
-	return read_config(path, NULL, ret_config, report, arg);
+	return read_config(path, NULL, false, ret_config, report, arg);
 }
 
-int config_read_text(const char *text, struct config *ret_config, void (*report)(void *arg, const char *line),
-		     void *arg)
+int config_read_for_library(const char *path, const char *text, struct config *ret_config,
+			    void (*report)(void *arg, const char *line), void *arg)
 {
-	return read_config("", text, ret_config, report, arg);
+	return read_config(path, text, true, ret_config, report, arg);
 }
 
 const struct config_member *config_find_member(const struct config *config, uint64_t id)

@@ -126,9 +126,10 @@ int config_read(const char *path, struct config *ret_config, void (*report)(void
 #define CONFIG_MESSAGE_SIZE 8192u
 void config_collect(void *message, const char *line);
 
-/* As config_read, for the text that libreplicator makes of a program's configuration. Members need no client endpoint there. Mistakes name no file. */
-int config_read_text(const char *text, struct config *ret_config, void (*report)(void *arg, const char *line),
-		     void *arg) __attribute__((warn_unused_result));
+/* As config_read, but with the settings of library.h, and members need no client endpoint. If `text` is not NULL, it is read in place of the
+ * file. The library makes such a text of a program's configuration. */
+int config_read_for_library(const char *path, const char *text, struct config *ret_config,
+			    void (*report)(void *arg, const char *line), void *arg) __attribute__((warn_unused_result));
 
 /* Reports every key whose value differs, as "[raft] log_level", and every member that only one of them has, as "[member 4]". */
 void config_compare(const struct config *a, const struct config *b, void (*report)(void *arg, const char *name),

@@ -9,6 +9,7 @@
 #include "daemon/raftd/operations/members_file.h"
 #include "daemon/raftd/operations/monitor.h"
 #include "daemon/raftd/requests/requests.h"
+#include "daemon/replicator/for_raftd.h"
 
 #include <errno.h>
 #include <getopt.h>
@@ -360,8 +361,8 @@ static int server_open(struct server *server, struct wait *wait)
 	if (r != 0)
 		return fail_start(wait, "bind-failed", r, message);
 	server->manager.is_loopback_only = server->access.loopback_host[0] != '\0';
-	r = replicator_new(member->own->id, member->config_path, &machine_functions, &server->machine,
-			   &member->replicator, message);
+	r = replica_new_for_raftd(member->own->id, member->config_path, &machine_functions, &server->machine,
+				  &member->replicator, message);
 	if (server->limit.lacks_memory)
 		return EXIT_CODE_CONFIG;
 	if (r != 0)

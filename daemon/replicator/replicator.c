@@ -1,6 +1,7 @@
 /* A replica in a real process: its configuration, keys and descriptors. The other functions of replicator.h are beside their subjects. */
 #include "common/base/assert.h"
 #include "common/base/hash.h"
+#include "daemon/replicator/for_raftd.h"
 #include "daemon/replicator/members/members.h"
 #include "daemon/replicator/turn.h"
 #include "common/transport/curve.h"
@@ -160,7 +161,7 @@ static int read_struct(const struct replicator_config *given, struct config *ret
 	char *text = write_text(given);
 	if (text == NULL)
 		return fail_with(REPLICATOR_E_CONFIG, "not enough memory to read the configuration", message);
-	int n_mistakes = config_read_text(text, ret_config, collect_without_place, message);
+	int n_mistakes = config_read_for_library("", text, ret_config, collect_without_place, message);
 	free(text);
 	if (n_mistakes != 0)
 		return REPLICATOR_E_CONFIG;
@@ -175,9 +176,10 @@ static int read_struct(const struct replicator_config *given, struct config *ret
 	return 0;
 }
 
-static int read_file(const char *path, uint64_t id, struct config *ret_config, char *message)
+static int read_file(const char *path, uint64_t id, bool is_embedded, struct config *ret_config, char *message)
 {
-	if (config_read(path, ret_config, config_collect, message) != 0)
+	if ((is_embedded ? config_read_for_library(path, NULL, ret_config, config_collect, message)
+			 : config_read(path, ret_config, config_collect, message)) != 0)
 		return REPLICATOR_E_CONFIG;
 	if (config_find_member(ret_config, id) != NULL)
 		return 0;
@@ -343,7 +345,7 @@ static int set_keys(struct replicator *replica, struct keyring *file)
 }
 
 /* If *ret_replica is set, it owns `keys`, and must be freed whatever the result. */
-static int open_replica(const struct config *config, uint64_t id, struct member_keys *keys,
+static int open_replica(const struct config *config, uint64_t id, bool is_embedded, struct member_keys *keys,
 			const struct replicator_machine *machine, void *arg, struct replicator **ret_replica,
 			char *message)
 {
@@ -355,6 +357,7 @@ static int open_replica(const struct config *config, uint64_t id, struct member_
 	struct disk *disk = NULL;
 
 	make_options(config, id, &options);
+	options.is_embedded = is_embedded;
 	if (member->also_peer[0] != '\0')
 		port.also_listen = config_bound_endpoint(member, member->also_peer, also_bound);
 	if (keys != NULL)
@@ -384,7 +387,7 @@ static int open_replica(const struct config *config, uint64_t id, struct member_
 }
 
 /* The configuration is `given`, or if that is NULL in the file. */
-static int create(uint64_t id, const char *config_path, const struct replicator_config *given,
+static int create(uint64_t id, const char *config_path, const struct replicator_config *given, bool is_embedded,
 		  const struct replicator_machine *given_machine, void *arg, struct replicator **ret_replicator,
 		  char *message)
 {
@@ -397,14 +400,14 @@ static int create(uint64_t id, const char *config_path, const struct replicator_
 	const char *mistake = copy_machine(&machine, given_machine);
 	int r = mistake != NULL ? fail_with(-EINVAL, mistake, message) : config == NULL ? -ENOMEM : 0;
 	if (r == 0)
-		r = given != NULL ? read_struct(given, config, message) : read_file(config_path, id, config, message);
+		r = given != NULL ? read_struct(given, config, message) : read_file(config_path, id, is_embedded, config, message);
 	if (r == 0) {
 		struct member_key_source source = key_source(config_path, given != NULL ? given->keys : NULL);
 		r = member_keys_new(&source, config, id, 1u << KEY_MEMBER, &keys, message);
 		r = r == -ENOKEY ? REPLICATOR_E_CONFIG : r;
 	}
 	if (r == 0)
-		r = open_replica(config, id, keys, &machine, arg, &replica, message);
+		r = open_replica(config, id, is_embedded, keys, &machine, arg, &replica, message);
 	if (r == -EACCES || r == -EPERM)
 		(void)disk_posix_explain_owner(config_find_member(config, id)->data, message, REPLICATOR_MESSAGE_MAX);
 	free(config);
@@ -420,13 +423,19 @@ static int create(uint64_t id, const char *config_path, const struct replicator_
 int replicator_new(uint64_t id, const char *config_path, const struct replicator_machine *machine, void *arg,
 		   struct replicator **ret_replicator, char *message)
 {
-	return create(id, config_path, NULL, machine, arg, ret_replicator, message);
+	return create(id, config_path, NULL, true, machine, arg, ret_replicator, message);
+}
+
+int replica_new_for_raftd(uint64_t id, const char *config_path, const struct replicator_machine *machine, void *arg,
+			  struct replicator **ret_replicator, char *message)
+{
+	return create(id, config_path, NULL, false, machine, arg, ret_replicator, message);
 }
 
 int replicator_open(const struct replicator_config *config, const struct replicator_machine *machine, void *arg,
 		    struct replicator **ret_replicator, char *message)
 {
-	return create(config->id, NULL, config, machine, arg, ret_replicator, message);
+	return create(config->id, NULL, config, true, machine, arg, ret_replicator, message);
 }
 
 struct replicator *replicator_free(struct replicator *replica)
@@ -526,7 +535,8 @@ int replicator_reload_members(struct replicator *replica, const char *config_pat
 	struct config *config = calloc(1, sizeof *config);
 	if (config == NULL)
 		return -ENOMEM;
-	r = replica_is_blank(replica) ? read_file(config_path, id, config, ignored) : REPLICATOR_E_MEMBERSHIP;
+	r = replica_is_blank(replica) ? read_file(config_path, id, replica->options.is_embedded, config, ignored)
+				      : REPLICATOR_E_MEMBERSHIP;
 	make_founders(config, &founders);
 	free(config);
 	if (r != 0)

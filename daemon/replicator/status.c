@@ -1,6 +1,6 @@
 /* Reports a replica's status, membership and log entries. These queries change nothing, unless a read finds a corrupt entry. */
 #include "common/base/minmax.h"
-#include "daemon/replicator/config_index.h"
+#include "daemon/replicator/for_raftd.h"
 #include "daemon/replicator/untagged.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"

@@ -3,7 +3,7 @@
 
 #include "common/base/clock.h"
 #include "daemon/raftd/operations/answers.h"
-#include "daemon/replicator/config_index.h"
+#include "daemon/replicator/for_raftd.h"
 #include "kv/client/links/membership.h"
 
 #include <stdio.h>

@@ -500,12 +500,48 @@ static void mistakes_in_a_struct_are_named(void **state)
 	expect_mistake(config, "[cluster] name: ");
 	config = good, config.settings = "heartbeat_ms = 5000";
 	expect_mistake(config, "[raft] heartbeat_ms: ");
+	config = good, config.settings = "bootstrap = never";
+	expect_mistake(config, "[raft] bootstrap: ");
 	members[1].peer = "tcp://host";
 	expect_mistake(good, "[member 2] peer: ");
 	members[1].peer = "ipc:///a\"\n[member 3]";
 	expect_mistake(good, "members: ");
 	members[1].peer = "tcp://192.0.2.1:7401"; /* it is refused before any socket is opened */
 	expect_mistake(good, "keys: ");
+}
+
+static void settings_without_effect_are_rejected(void **state)
+{
+	static const char *const settings[] = {"metrics_listen = 127.0.0.1:9000", "log_level = debug", "store_max = 1GiB",
+					       "local_sockets = off"};
+	const struct place *place = *state;
+	char message[REPLICATOR_MESSAGE_MAX];
+	struct replicator *replicator;
+	struct replicator_config config = {.size = sizeof config,
+					   .cluster = "test",
+					   .id = 1,
+					   .directory = place->data,
+					   .members = &(struct replicator_address){.id = 1, .peer = "ipc:///nowhere/1"},
+					   .n_members = 1};
+	for (size_t k = 0; k <= sizeof settings / sizeof *settings; k++) {
+		config.settings = k < sizeof settings / sizeof *settings ? settings[k] : "";
+		FILE *file = fopen(place->config, "w");
+		assert_non_null(file);
+		(void)fprintf(file, "[cluster]\nname = test\n[member 1]\npeer = ipc://%s/p\n[raft]\ndata_root = %s\n%s\n",
+			      place->directory, place->directory, config.settings);
+		assert_int_equal(fclose(file), 0);
+		if (config.settings[0] == '\0')
+			break;
+		assert_int_equal(open_with(place, &machine, &replicator, message), REPLICATOR_E_CONFIG);
+		assert_non_null(strstr(message, "the library has no such setting; this section accepts data_root, heartbeat_ms"));
+		expect_mistake(config, "[raft] ");
+	}
+	assert_int_equal(open_with(place, &machine, &replicator, message), 0); /* a file needs no client endpoint */
+	replicator_free(replicator);
+	config.settings = "data_root = /tmp";
+	expect_mistake(config, "[raft] data_root: the library has no such setting; this section accepts bootstrap, heartbeat_ms");
+	config.settings = "[bridge]\nsocket = /tmp/kv.sock";
+	expect_mistake(config, "[bridge] socket: the library has no such setting");
 }
 
 static void keys_must_fit_their_lines(void **state)
@@ -557,6 +593,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_program_that_only_waits_after_a_request_is_woken, setup, teardown),
 		cmocka_unit_test_setup_teardown(mistakes_in_a_struct_are_named, setup, teardown),
+		cmocka_unit_test_setup_teardown(settings_without_effect_are_rejected, setup, teardown),
 		cmocka_unit_test_setup_teardown(keys_must_fit_their_lines, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

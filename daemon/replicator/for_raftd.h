@@ -1,0 +1,14 @@
+/* What raftd needs beyond replicator.h. This is not part of the library's API. */
+#ifndef RAFT_KV_DAEMON_REPLICATOR_FOR_RAFTD_H
+#define RAFT_KV_DAEMON_REPLICATOR_FOR_RAFTD_H
+
+#include "daemon/replicator/replicator.h"
+
+/* As replicator_new, for a member that raftctl operates. Its file may have all settings, and its messages advise raftctl's commands. */
+int replica_new_for_raftd(uint64_t id, const char *config_path, const struct replicator_machine *machine, void *arg,
+			  struct replicator **ret_replicator, char *message) __attribute__((warn_unused_result));
+
+/* Returns the log index of the latest configuration, which may be uncommitted. It is cheaper than copying the membership. */
+uint64_t replica_config_index(const struct replicator *replica);
+
+#endif
