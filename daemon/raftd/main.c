@@ -19,6 +19,7 @@
 #include <string.h>
 #include <sys/resource.h>
 #include <syslog.h>
+#include <unistd.h>
 
 enum exit_code {
 	EXIT_CODE_OK = 0,
@@ -590,6 +591,13 @@ static int run_member(const struct options *options, struct config *config, cons
 	}
 }
 
+/* Handles a stop while the event loop does not. The member serves nobody then, and its start may be interrupted at any point. */
+static void exit_at_once(int number)
+{
+	(void)number;
+	_exit(EXIT_CODE_OK);
+}
+
 int main(int argc, char **argv)
 {
 	struct options options = {0};
@@ -606,6 +614,10 @@ int main(int argc, char **argv)
 	(void)signal(SIGPIPE, SIG_IGN); /* cannot fail for these signals */
 	(void)signal(SIGXFSZ, SIG_IGN); /* the write fails instead, and is reported */
 	(void)signal(SIGHUP, SIG_IGN);	/* ignored until the event loop can handle a reload */
+	if (!options.check_config) {
+		(void)signal(SIGTERM, exit_at_once);
+		(void)signal(SIGINT, exit_at_once);
+	}
 	struct config *config = calloc(1, sizeof *config);
 	if (config == NULL)
 		return EXIT_CODE_IO;

@@ -60,8 +60,7 @@ static void tell_manager(struct wait *wait, uint64_t now)
 	wait->released = true;
 }
 
-/* Returns true if one of the signals arrived during the sleep. They are awaited explicitly, because PID 1 of a container ignores signals
- * without a handler. */
+/* Returns true if one of the signals arrived during the sleep. */
 static bool sleep_or_signal(const sigset_t *signals, uint64_t us)
 {
 	struct timespec pause = {.tv_sec = (time_t)(us / 1000000u), .tv_nsec = (long)(us % 1000000u * 1000u)};

@@ -5,10 +5,13 @@ import os
 import pathlib
 import pwd
 import shutil
+import signal
 import socket
 import subprocess
+import time
 
 from cluster import Cluster, Process, Skip, free_ports, member_ready, wait_for, words_ok
+from deadline import DEADLINE_S
 from scrape import get
 from operating.managed_cluster import ManagedCluster
 
@@ -63,6 +66,20 @@ def test_what_may_pass_is_waited_for(env):
         log = member.log_since_start()
         assert log.count("cannot start yet") == 3, log
         assert f"because of this problem: {missing}" in log, log
+
+
+def test_a_stop_between_two_attempts_is_clean(env):
+    """SIGTERM also ends a waiting member with status 0 if it arrives when the pause between two attempts is over."""
+    with Unstarted(env, n_members=1) as cluster:
+        member = cluster.members[1]
+        os.rmdir(cluster.data(1))
+        member.start(wait=False)
+        wait_for(lambda: "cannot start yet" in member.log_since_start(), "the first attempt to fail")
+        member.process.send_signal(signal.SIGSTOP)
+        time.sleep(1.1)  # The pause lasts one second.
+        member.process.terminate()
+        member.process.send_signal(signal.SIGCONT)
+        assert member.process.wait(DEADLINE_S) == 0
 
 
 def test_the_data_directory_is_waited_for(env):
