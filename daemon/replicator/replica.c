@@ -49,6 +49,7 @@ static void (*const turn[])(struct replicator *replica) = {
 	replica_complete_submitted,
 	replica_send_hashes,
 	replica_notify_leader_change,
+	replica_notify_leading,
 };
 
 int replica_process(struct replicator *replica, uint64_t now_us, uint64_t wall_ms)

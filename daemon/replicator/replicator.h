@@ -10,13 +10,13 @@
  * that call, what you asked for may wait for up to an election timeout.
  *
  *     struct replicator *r;
- *     replicator_new(1, "/etc/raft/raft.conf", &machine, arg, &r, message);
+ *     replicator_new(1, "counter.conf", &machine, arg, &r, message);
  *     while (replicator_process(r) == 0) { poll(replicator_fd(r) and yours); submit what you like; }
  *
  * Thread rules: one thread makes all calls for one replicator. The replicator runs three disk threads, ZeroMQ's threads, and one
  * thread for each member that has a host name in its endpoint.
- * Functions of the machine may only look at the replicator (replicator_get_* and the like). Calls that ask it for something return
- * -EDEADLK there.
+ * Functions of the machine may look at the replicator (replicator_get_* and the like), and call replicator_fail. Other calls that ask it
+ * for something return -EDEADLK there.
  * After fork() or daemon(), the child cannot use what replicator_new made before: call it after them.
  *
  * What a newer libreplicator.so.0 may change: the structs replicator_machine, _config, _status and _metrics can grow at their ends, so
@@ -85,6 +85,7 @@ struct replicator_command {
 #define REPLICATOR_COMMANDS_MAX 16384u /* of one call of replicator_propose or replicator_submit */
 #define REPLICATOR_SUBMIT_SIZE_MAX (RAFT_ENTRY_SIZE_MAX - RAFT_ENTRY_TAG_SIZE) /* of a command for replicator_submit */
 #define REPLICATOR_AHEAD_MAX 16u
+#define REPLICATOR_SNAPSHOT_FAILED SIZE_MAX
 
 struct replicator_member;
 
@@ -93,7 +94,8 @@ struct replicator_machine {
 	size_t size; /* sizeof(struct replicator_machine) where the program was compiled */
 	/* A command is committed: apply it. Indexes increase; other members see the same. ticket: the one under which this
 	 * member was given it; 0 if another member was, or dropped was called for it. data lives until the return.
-	 * After a restart the commands since the newest snapshot are applied again, with ticket 0. */
+	 * After a restart the commands since the newest snapshot are applied again, with ticket 0. If the command cannot be applied on this
+	 * member, call replicator_fail. */
 	void (*apply)(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size, uint64_t ticket);
 	/* REPLICATOR_E_UNKNOWN: the command may take effect, once, without its ticket. Only of submitted commands,
 	 * REPLICATOR_E_TIMEOUT: it never takes effect; REPLICATOR_E_APPLIED: it has, and the state that was just restored
@@ -113,7 +115,8 @@ struct replicator_machine {
 	/* The state as of the last applied entry, in constant time and unchanged by what is applied later; NULL: no memory
 	 * (it is tried again). */
 	void *(*snapshot_take)(void *arg);
-	/* The next bytes of the snapshot into buf, up to capacity (at least 64 KiB). Returns the count, 0 at the end. */
+	/* The next bytes of the snapshot into buf, up to capacity (at least 64 KiB). Returns the count, 0 at the end, or
+	 * REPLICATOR_SNAPSHOT_FAILED: the snapshot is discarded, and another one is taken a second later. */
 	size_t (*snapshot_read)(void *arg, void *snapshot, uint8_t *buf, size_t capacity);
 	void (*snapshot_free)(void *arg, void *snapshot);
 	/* Loading: restore_begin with the entry that the snapshot is said to be of, then restore_feed with the bytes in any
@@ -140,8 +143,11 @@ struct replicator_machine {
 	 * memory what several of them need at once. It must not change anything. NULL: never called. */
 	void (*ahead)(void *arg, const struct replicator_command *commands, uint32_t n);
 	/* Another member leads, or the leader has other endpoints. leader: NULL if none is known; it lives until the return. Its
-	 * endpoints are "" while this member's log does not name it yet. May be NULL. */
+	 * endpoints are "" while this member's log does not name it yet. A new leader's state may still be incomplete. May be NULL. */
 	void (*leader_changed)(void *arg, const struct replicator_member *leader);
+	/* true: this member leads, and its state has every command that was acknowledged before its election. false: that leadership has
+	 * ended. The calls alternate, beginning with true. May be NULL. */
+	void (*leading)(void *arg, bool is_leading);
 };
 
 /* Who belongs to the cluster. The log decides; the configuration file only says whom to expect at the very first start. */
@@ -369,8 +375,12 @@ int replicator_fd(const struct replicator *replicator);
 
 /* Does all that is due and returns without blocking. 0, or the member must stop now: a negative errno, the disk failed (a
  * failed sync is never retried); REPLICATOR_E_REMOVED, it was removed from the cluster; _E_DIVERGED, _E_LEVEL. -ECHILD: the
- * process has forked since replicator_new. */
+ * process has forked since replicator_new. -ECANCELED: the program has called replicator_fail. */
 int replicator_process(struct replicator *replicator) __attribute__((warn_unused_result));
+
+/* Stops the member, because its state can no longer be trusted. Called from apply, it leaves that command unapplied. Nothing more is
+ * applied, read or written to a snapshot, and the data directory stays intact, so the next start applies the command again. */
+void replicator_fail(struct replicator *replicator);
 
 /* On any member: has n commands replicated. The library passes them on to the leader, and again to the next leader. Each takes effect at
  * most once, in the order of their submission on this member. The k-th has ticket first_ticket + k; tickets are the caller's, never 0.

@@ -171,6 +171,13 @@ int replicator_transfer(struct replicator *replica, uint64_t target)
 	return r != 0 ? r : replica_request(replica, &event, NULL);
 }
 
+void replicator_fail(struct replicator *replica)
+{
+	if (replica->failed == 0)
+		replica->failed = -ECANCELED;
+	replica_wake(replica);
+}
+
 /* Outcomes ---------------------------------------------------------------------------------------------- */
 
 /* A member that has lost its leadership cannot know whether its pending proposals will be committed. */
@@ -283,6 +290,8 @@ static bool apply_some(struct replicator *replica, uint64_t stop)
 			ticket = replica_pop_submitted_ticket(replica, index, entry);
 		if (command.type == RAFT_ENTRY_COMMAND)
 			replica->machine.apply(replica->machine_arg, index, command.time_ms, command.data, command.size, ticket);
+		if (replica->failed != 0)
+			return false;
 		replica->applied = index;
 		replica->applied_ms = entry->time_ms;
 		replica_record_checkpoint(replica);
@@ -320,4 +329,19 @@ void replica_notify_leader_change(struct replicator *replica)
 	memcpy(reported->peer, leader->peer_endpoint, sizeof leader->peer_endpoint);
 	memcpy(reported->client, leader->client_endpoint, sizeof leader->client_endpoint);
 	replica->machine.leader_changed(replica->machine_arg, replica->status.leader != RAFT_NO_MEMBER ? reported : NULL);
+}
+
+/* A leader's first entry follows all entries that earlier leaders have committed (Raft paper, section 8). */
+void replica_notify_leading(struct replicator *replica)
+{
+	uint64_t *reported = &replica->requests.leading_term;
+	if (replica->machine.leading == NULL)
+		return;
+	bool is_leading = replica_leads(replica) && replica->applied >= replica->status.term_start && !replica_is_suspended(replica);
+	uint64_t term = is_leading ? replica_term(replica) : 0, before = *reported;
+	*reported = term;
+	if (before != term && before != 0)
+		replica->machine.leading(replica->machine_arg, false);
+	if (before != term && term != 0)
+		replica->machine.leading(replica->machine_arg, true);
 }

@@ -106,13 +106,18 @@ static enum replica_log_size measure_log(const struct replicator *replica)
 	return bytes / 2 >= share ? REPLICA_LOG_LONG : REPLICA_LOG_FITS;
 }
 
+static bool is_retrying(const struct replica_taking *taking)
+{
+	return taking->no_space || taking->has_failed;
+}
+
 /* Every completed job of the background worker counts as progress. A snapshot ends with several syncs, and waits behind segment files.
- * The retries on a disk without space for the snapshot complete jobs, too, but they lead nowhere. */
+ * The retries of a snapshot that keeps failing complete jobs, too, but they lead nowhere. */
 static void record_progress(struct replicator *replica)
 {
 	struct storage_stats stats;
 	storage_get_stats(replica->storage, &stats);
-	if (stats.background_jobs != replica->taking.background_jobs && !replica->taking.no_space)
+	if (stats.background_jobs != replica->taking.background_jobs && !is_retrying(&replica->taking))
 		replica->snapshot_moved_us = replica->now_us;
 	replica->taking.background_jobs = stats.background_jobs;
 }
@@ -157,7 +162,7 @@ static void taking_begin(struct replicator *replica)
 	taking->filled = taking->taken = 0;
 	taking->next_us = replica->now_us;
 	taking->wanted = false;
-	replica_log_about(replica, ABOUT_ENTRY(begin.index), taking->no_space ? LOG_DEBUG : LOG_INFO, "snapshot",
+	replica_log_about(replica, ABOUT_ENTRY(begin.index), is_retrying(taking) ? LOG_DEBUG : LOG_INFO, "snapshot",
 			  "writing a snapshot of the state after entry %ju", begin.index);
 }
 
@@ -171,14 +176,30 @@ uint64_t replica_taking_deadline_us(const struct replicator *replica)
 	const struct replica_taking *taking = &replica->taking;
 	if (needs_chunk(taking))
 		return taking->next_us;
-	/* A cluster of one member may have no other event that triggers the retry on a full disk. */
-	return taking->no_space && taking->retry_us > replica->now_us ? taking->retry_us : UINT64_MAX;
+	/* A cluster of one member may have no other event that triggers the retry. */
+	return is_retrying(taking) && taking->retry_us > replica->now_us ? taking->retry_us : UINT64_MAX;
+}
+
+static void abandon(struct replicator *replica)
+{
+	storage_snapshot_abort(replica->storage);
+	taking_end(replica);
+	replica->taking.retry_us = replica->now_us + REPLICA_RETRY_US;
+	replica->taking.has_failed = replica->taking.wanted = true;
+	replica_log_lasting(replica, ABOUT_ENTRY(replica->taking.begun_index), LOG_WARNING, "bad-machine",
+			    "snapshot_read has failed, so the snapshot was discarded; retrying every second. The log grows meanwhile");
 }
 
 static bool produce_chunk(struct replicator *replica)
 {
 	struct replica_taking *taking = &replica->taking;
 	taking->filled = replica->machine.snapshot_read(replica->machine_arg, taking->snapshot, replica->chunk, REPLICA_SNAPSHOT_CHUNK);
+	if (replica->failed != 0)
+		return false;
+	if (taking->filled == REPLICATOR_SNAPSHOT_FAILED) {
+		abandon(replica);
+		return false;
+	}
 	if (taking->filled > (size_t)REPLICA_SNAPSHOT_CHUNK) {
 		replica_log(replica, LOG_CRIT, "bad-machine",
 			    "snapshot_read returned %zu for a buffer of %u bytes. This member stops; its data is intact", taking->filled,
@@ -267,13 +288,14 @@ static void check_finished(struct replicator *replica, const struct storage_snap
 	if (!replica->taking.finishing || progress->phase != STORAGE_SNAPSHOT_IDLE)
 		return;
 	replica->taking.finishing = false;
-	if (progress->result != 0 || !storage_snapshot_newest(replica->storage, &newest)) {
+	/* An aborted snapshot also ends with the result 0. */
+	if (progress->result != 0 || !storage_snapshot_newest(replica->storage, &newest) || newest.index != replica->taking.begun_index) {
 		on_aborted(replica, progress);
 		return;
 	}
 	replica->counted.snapshots++;
 	replica->taking.known_index = replica->taking.begun_index;
-	replica->taking.no_space = false;
+	replica->taking.no_space = replica->taking.has_failed = false;
 	/* The next snapshot may begin as soon as the log is large enough. */
 	replica->taking.retry_us = replica->now_us;
 	replica_log_about(replica, ABOUT_ENTRY(newest.index), LOG_INFO, "snapshot-durable", "wrote the snapshot of entry %ju, %ju bytes",
