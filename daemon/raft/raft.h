@@ -339,6 +339,9 @@ uint64_t raft_number_appends(struct raft *core);
 /* Of a leader. The next step sends that member an append, and with it the commit index: somebody there waits for it. */
 void raft_hurry_append(struct raft *core, uint64_t member);
 
+/* Says whether other data of the caller may be waiting on the connection to that member. While they may, heartbeats overtake them. */
+void raft_set_congested(struct raft *core, uint64_t member, bool is_congested);
+
 /* The log may forget entries up to index (committed, durable here, in a durable snapshot).  Peers that still need one
  * of them are listed in the next update. */
 void raft_compact(struct raft *core, uint64_t index);

@@ -246,6 +246,7 @@ bool replica_is_control_type(uint8_t type)
 	case WIRE_SUBMIT:
 	case WIRE_HASHES:
 	case WIRE_KEYS:
+	case WIRE_MESSAGE:
 		return false;
 	default:
 		return true;

@@ -23,6 +23,7 @@ static void (*const turn[])(struct replicator *replica) = {
 	process_disk,
 	replica_check_durable,
 	replica_receive,
+	replica_send_receipts,
 	replica_watch_disk, /* in every turn, because a busy leader's tick never comes */
 	replica_tick,
 	replica_tick_slowness,

@@ -15,8 +15,8 @@
  *
  * Thread rules: one thread makes all calls for one replicator. The replicator runs three disk threads, ZeroMQ's threads, and one
  * thread for each member that has a host name in its endpoint.
- * Functions of the machine may look at the replicator (replicator_get_* and the like), and call replicator_fail. Other calls that ask it
- * for something return -EDEADLK there.
+ * Functions of the machine may look at the replicator (replicator_get_* and the like), and call replicator_send and replicator_fail. Other
+ * calls that ask it for something return -EDEADLK there.
  * After fork() or daemon(), the child cannot use what replicator_new made before: call it after them.
  *
  * What a newer libreplicator.so.0 may change: the structs replicator_machine, _config, _status and _metrics can grow at their ends, so
@@ -50,7 +50,7 @@ enum replicator_result {
 	REPLICATOR_E_DISK_FULL = 4,   /* definite: no room for the log */
 	REPLICATOR_E_UNKNOWN = 5,     /* this member cannot know whether the command takes effect */
 	REPLICATOR_E_LOST = 6,	      /* a read whose leader lost its leadership; try again */
-	REPLICATOR_E_TARGET = 7,      /* hand-over: the target is no other voter of the cluster */
+	REPLICATOR_E_TARGET = 7,      /* the target of a hand-over is no other voter, or that of a message no other member */
 	REPLICATOR_E_CONFIG = 8,      /* the configuration is wrong */
 	REPLICATOR_E_DAMAGED = 9,     /* the data directory is damaged */
 	REPLICATOR_E_CLUSTER = 10,    /* the data directory belongs to another cluster or member */
@@ -148,6 +148,9 @@ struct replicator_machine {
 	/* true: this member leads, and its state has every command that was acknowledged before its election. false: that leadership has
 	 * ended. The calls alternate, beginning with true. May be NULL. */
 	void (*leading)(void *arg, bool is_leading);
+	/* Member `from` has sent this message with replicator_send. data lives until the return. Only some members get a message, so it must
+	 * not change the replicated state. NULL: messages are discarded. */
+	void (*received)(void *arg, uint64_t from, const uint8_t *data, uint32_t size);
 };
 
 /* Who belongs to the cluster. The log decides; the configuration file only says whom to expect at the very first start. */
@@ -394,6 +397,14 @@ int replicator_submit_read(struct replicator *replicator, uint64_t ticket) __att
 
 /* How long submitted commands and reads wait for their outcome, those that wait already included. At first 5000; 0: for ever. */
 void replicator_set_submit_timeout(struct replicator *replicator, uint32_t timeout_ms);
+
+/* Sends a message to another member, or to all others, outside the log. The data are copied. A message arrives at most once, and may be
+ * lost. Returns 0: it was sent; with REPLICATOR_TO_ALL, to those members for which the result would not be _E_BUSY. Otherwise nothing was
+ * sent. _E_BUSY: the member is not connected, or has not yet received the last 256 KiB; _E_TARGET: it is no other member; _E_NOT_READY:
+ * this member belongs to no cluster yet; _E_LEVEL: the cluster is below feature level 11; -EINVAL: the message is too large. */
+#define REPLICATOR_TO_ALL 0u
+#define REPLICATOR_SEND_SIZE_MAX 65536u
+int replicator_send(struct replicator *replicator, uint64_t to, const uint8_t *data, uint32_t size) __attribute__((warn_unused_result));
 
 /* For tests of a program: from now on this member compares its state after every entry with the members that do so, too. A member that
  * finds a difference names the entry and stops with _E_DIVERGED. 0, -ENOMEM, or -EOPNOTSUPP: the machine has no state_hash. */

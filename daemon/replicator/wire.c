@@ -467,6 +467,15 @@ INLINE void code_body(struct codec *codec, struct wire_message *m)
 		code_u64(codec, &m->origin.nonce);
 		code_u64(codec, &m->origin.recovered_incarnation);
 		return;
+	case WIRE_MESSAGE:
+		code_u64(codec, &m->message.position);
+		code_count(codec, &m->message.size, 4, WIRE_MESSAGE_SIZE_MAX);
+		code_flags(codec, 4, &m->message.is_probe, NULL);
+		code_data(codec, &m->message.data, m->message.size);
+		return;
+	case WIRE_MESSAGE_RECEIPT:
+		code_u64(codec, &m->message.position);
+		return;
 	}
 	raft_assert(codec->mode == READ);
 	codec->result = WIRE_E_FORMAT;

@@ -22,6 +22,7 @@
 #define WIRE_KEYS_LIST_MAX (128u * 1024u)
 #define WIRE_ENDPOINT_MAX 200u		    /* characters */
 #define WIRE_HASHES_MAX 8192u		    /* in one frame */
+#define WIRE_MESSAGE_SIZE_MAX 65536u
 #define WIRE_CHUNK_BYTES_MAX (256u * 1024u) /* of a snapshot in one frame: delays a heartbeat behind it by little */
 
 enum wire_type {
@@ -47,8 +48,10 @@ enum wire_type {
 	WIRE_SUBMIT_REFUSAL = 20, /* leader: I append nothing more of what you have sent so far */
 	WIRE_ORIGIN_QUERY = 21,	  /* to a member of another cluster: was your cluster recovered from a directory of mine? */
 	WIRE_ORIGIN_REPLY = 22,
+	WIRE_MESSAGE = 23,	   /* a message of the program, outside the log */
+	WIRE_MESSAGE_RECEIPT = 24, /* nothing up to this position is in flight any more */
 };
-#define WIRE_TYPES 23u /* the highest type, plus one */
+#define WIRE_TYPES 25u /* the highest type, plus one */
 
 struct wire_message {
 	uint8_t type; /* enum wire_type */
@@ -141,6 +144,12 @@ struct wire_message {
 			uint64_t nonce;			/* the reply echoes the query's */
 			uint64_t recovered_incarnation; /* of a reply: as in struct raft_origin */
 		} origin;
+		struct {
+			uint64_t position;   /* counts what was sent to this member, this message included; a receipt has only this field */
+			uint32_t size;
+			bool is_probe;	     /* it is not for the program, and only asks for a receipt */
+			const uint8_t *data; /* encode: not owned. decode: points into the frame */
+		} message;
 	};
 };
 

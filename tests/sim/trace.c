@@ -99,6 +99,10 @@ static void describe_frame(const struct sim_event *event, char *text, size_t siz
 	case WIRE_KEYS:
 		(void)snprintf(text, size, "keys%s, a list of %u bytes", m.keys.asks != 0 ? ", asks" : "", m.keys.size);
 		return;
+	case WIRE_MESSAGE:
+	case WIRE_MESSAGE_RECEIPT:
+		(void)snprintf(text, size, "%s of the program", m.type == WIRE_MESSAGE ? "message" : "receipt for messages");
+		return;
 	case WIRE_ORIGIN_QUERY:
 	case WIRE_ORIGIN_REPLY:
 		(void)snprintf(text, size, "origin %s", m.type == WIRE_ORIGIN_QUERY ? "query" : "reply");

@@ -259,6 +259,8 @@ void sim_leases_sent(struct sim *sim, unsigned from, unsigned to, const struct w
 	case WIRE_KEYS:
 	case WIRE_ORIGIN_QUERY:
 	case WIRE_ORIGIN_REPLY:
+	case WIRE_MESSAGE:
+	case WIRE_MESSAGE_RECEIPT:
 		return;
 	}
 }

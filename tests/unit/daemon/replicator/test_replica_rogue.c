@@ -188,6 +188,10 @@ static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 	case WIRE_ORIGIN_REPLY:
 		message->origin.nonce = near(rogue, 1);
 		break;
+	case WIRE_MESSAGE:
+	case WIRE_MESSAGE_RECEIPT:
+		message->message.position = near(rogue, 1);
+		break;
 	case WIRE_SUBMIT_REFUSAL:
 		message->submit_refusal.next = near(rogue, 1);
 		message->submit_refusal.refusals = near(rogue, 1);
