@@ -239,7 +239,7 @@ struct replicator_status {
 	bool yields; /* this member is fenced, or its cluster is incomplete and hears another leader: it takes no proposals and reads */
 	uint64_t missing;   /* while there is no cluster: a configured member that was not heard; 0: none */
 	uint64_t duplicate; /* another member as which two processes run; 0: none */
-	bool former; /* the cluster was recovered without this member, which has the data from before and serves nobody */
+	bool former; /* this member is fenced: its cluster was recovered without it, or it has bootstrapped beside its real cluster */
 	unsigned level_held; /* this member holds the cluster at that feature level (feature_level_max); 0: it does not */
 	uint64_t identity; /* random number that tells the cluster from others with its name; 0 below feature level 5 */
 	uint64_t time_ms;	   /* the cluster's time, as of the last call; 0: this member does not know it */
@@ -442,7 +442,7 @@ void replicator_get_membership(const struct replicator *replicator, struct repli
 
 /* Founds the cluster although not every configured member was heard: this member becomes its first voter, the others join when
  * they come. Only for a member with a blank directory, and only once and on one member of a cluster: two foundings are
- * two clusters. 0; _E_MEMBERSHIP: this member belongs to a cluster already. */
+ * two clusters. 0; _E_MEMBERSHIP: this member belongs to a cluster already, or a cluster has contacted it. */
 int replicator_bootstrap(struct replicator *replicator) __attribute__((warn_unused_result));
 
 /* Reads again who the members are, for a cluster that is not founded yet: corrected endpoints of the others take effect. This member's

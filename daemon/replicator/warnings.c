@@ -138,14 +138,13 @@ static void report_follower(struct replicator *replica, const struct raft_status
 	bool is_new = !progress->voter && !is_silent;
 	if (missing_us > LASTING_US && !is_new && follower->warned_term != status->hard_state.term) {
 		follower->warned_term = status->hard_state.term;
-		replica_log_about(replica, about, LOG_WARNING, "follower-missing", "member %ju %s for %ju s. %s%s", progress->id,
+		replica_log_about(replica, about, LOG_WARNING, "follower-missing", "member %ju %s for %ju s. %s%s%s", progress->id,
 				  is_silent		  ? "has not replied to the leader"
 				  : stall_us > LASTING_US ? "replies to heartbeats, but has acknowledged no entry"
 							  : "has lacked committed entries",
 				  missing_us / 1000000u,
-				  is_silent ? ""
-					    : "Unless 'raftctl health' names another cause, its disk may be slow or full, the link may be "
-					      "slow, or large packets may get lost (MTU). ",
+				  is_silent ? "" : replica_advice(replica, "Unless 'raftctl health' names another cause, its", "Its"),
+				  is_silent ? "" : " disk may be slow or full, the link may be slow, or large packets may get lost (MTU). ",
 				  describe_margin(replica, status));
 	}
 	if (follower->warned_term != 0 && is_up_to_date(replica, progress) && !lacks_due_entry(replica, progress, follower) &&
@@ -273,8 +272,10 @@ static void report_own_difference(struct replicator *replica, const struct raft_
 	replica_log(replica, LOG_WARNING, "configuration-differs",
 		    "this member listens at %s and %s, as its configuration file says, but the cluster expects it at %s "
 		    "and %s. If the file is wrong, correct it and restart the member. If the file is right, and no other process runs "
-		    "as member %ju, see \"Change the address of a host\" in raft-kv-operations(7)",
-		    listed->peer_endpoint, listed->client_endpoint, member->peer_endpoint, member->client_endpoint, member->id);
+		    "as member %ju, %s",
+		    listed->peer_endpoint, listed->client_endpoint, member->peer_endpoint, member->client_endpoint, member->id,
+		    replica_advice(replica, "see \"Change the address of a host\" in raft-kv-operations(7)",
+				   "move it with replicator_change() on the leader"));
 }
 
 /* A member that is only in the file, or only in the log, is normal after a change of the membership. */

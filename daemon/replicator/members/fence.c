@@ -1,8 +1,9 @@
 /*
- * `raftctl recover` fences the members that kept their old data. ../README.md, "Several clusters with one name", has the rule.
+ * A fenced member serves nobody, also after a restart. A recovery fences the members that kept their old data, and a cluster fences an
+ * embedded member that has bootstrapped beside it. ../README.md, "Several clusters with one name", has the rules.
  *
- * A copy of a data directory can be recovered anywhere, so the claim alone proves nothing. A member believes it only from the process that
- * has replaced the recovered member. That process echoes a nonce which was sent to the member's address in the log.
+ * A copy of a data directory can be recovered anywhere, so the claim of a recovery alone proves nothing. A member believes it only from
+ * the process that has replaced the recovered member. That process echoes a nonce which was sent to the member's address in the log.
  */
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
@@ -19,11 +20,42 @@
 #define QUERY_US 250000U
 #define SAVE_RETRY_US 10000000U
 
-static void report(struct replicator *replica, uint64_t recovered_id)
+/* True for an embedded member that is the only voter of a cluster which was neither restored nor recovered. */
+static bool is_lone_founder(const struct replicator *replica)
 {
-	replica_log_about(replica, ABOUT_PEER(recovered_id), LOG_CRIT, "former-data",
-			  "the cluster was recovered without this member, which still has the old data and rejects writes and reads. See "
-			  "\"If a lost host comes back\" in raft-kv-recovery(7)");
+	const struct raft_config *config = replica_config(replica);
+
+	return replica->options.is_embedded && config != NULL && replica->status.self_voter && replica->status.n_voters == 1 &&
+	       config->origin.recovered_incarnation == 0 && config->origin.recovered_identity == 0;
+}
+
+static void report(struct replicator *replica, uint64_t other_id)
+{
+	if (is_lone_founder(replica))
+		replica_log_about(replica, ABOUT_PEER(other_id), LOG_CRIT, "other-founding",
+				  "this member runs a cluster of its own, but another cluster with the same name counts it as a member, so "
+				  "it rejects writes and reads. See \"A fenced member\" in replicator(3)");
+	else
+		replica_log_about(replica, ABOUT_PEER(other_id), LOG_CRIT, "former-data",
+				  "the cluster was recovered without this member, which still has the old data and rejects writes and "
+				  "reads. See %s",
+				  replica_advice(replica, "\"If a lost host comes back\" in raft-kv-recovery(7)",
+						 "\"A fenced member\" in replicator(3)"));
+}
+
+/* A cluster sends these frames only to its own members, and never in reply. So a founder cannot fence the cluster that contacts it. */
+static bool treats_as_member(const struct wire_message *wire)
+{
+	return wire->type == WIRE_APPEND || wire->type == WIRE_SNAPSHOT_OFFER || wire->type == WIRE_VOTE_REQUEST ||
+	       wire->type == WIRE_ENDPOINT;
+}
+
+void replica_fence_founder(struct replicator *replica, const struct replica_frame *frame)
+{
+	if (replica->is_fenced || frame->is_inferred || !treats_as_member(&frame->wire) || !is_lone_founder(replica))
+		return;
+	replica->is_fenced = true;
+	report(replica, frame->wire.from);
 }
 
 int replica_fence_start(struct replicator *replica, char *message)
@@ -56,7 +88,7 @@ void replica_tick_fence(struct replicator *replica)
 		replica_log_lasting(replica, ABOUT_NOTHING, LOG_ERR, "former-data",
 				    "cannot write the file \"" FENCE_FILE
 				    "\" in the data directory: %s. After a restart this member may serve "
-				    "the data from before the recovery",
+				    "its outdated data",
 				    strerror(-r));
 }
 

@@ -218,8 +218,8 @@ void replica_on_not_a_member(struct replicator *replica, const struct replica_fr
 	if (replica_config(replica) == NULL)
 		replica_log_lasting(
 			replica, ABOUT_PEER(frame->wire.from), LOG_WARNING, "not-a-member",
-			"member %ju belongs to a cluster that does not include this member. Add this member with 'raftctl member add'",
-			frame->wire.from);
+			"member %ju belongs to a cluster that does not include this member. Add this member with %s",
+			frame->wire.from, replica_advice(replica, "'raftctl member add'", "replicator_change() on the leader"));
 	else if (frame->sender == SENDER_MEMBER && replica->status.leader == RAFT_NO_MEMBER && self != NULL &&
 		 self->incarnation == replica->incarnation && frame->wire.not_a_member.config_index > named_index)
 		replica->is_removed = true;

@@ -94,11 +94,13 @@ static void report(struct replicator *replica, const struct replica_frame *frame
 	else
 		replica_log_about(replica, ABOUT_PEER(wire->from), LOG_CRIT, "other-founding",
 				  "member %ju at %s belongs to another cluster with the same name and different data. %s. If the other "
-				  "cluster is a test, stop it. Otherwise see \"Recover from split brain\" in raft-kv-recovery(7)",
+				  "cluster is a test, stop it. Otherwise see %s",
 				  wire->from, address,
 				  replica_is_suspended(replica) ? "This cluster has never had a quorum of its configured members, so it "
 								  "rejects writes and reads while it hears from the other leader"
-								: "This member ignores it");
+								: "This member ignores it",
+				  replica_advice(replica, "\"Recover from split brain\" in raft-kv-recovery(7)",
+						 "\"A fenced member\" in replicator(3)"));
 }
 
 void replica_on_other_cluster(struct replicator *replica, const struct replica_frame *frame)
@@ -111,6 +113,7 @@ void replica_on_other_cluster(struct replicator *replica, const struct replica_f
 	bool is_new = replica_record_claim(replica, &replica->other_cluster, wire->from, certain_us, KEPT_US);
 	if (is_from_leader(wire) && !is_from_origin(replica, wire))
 		(void)replica_record_claim(replica, &replica->other_leader, wire->from, certain_us, KEPT_US);
+	replica_fence_founder(replica, frame);
 	if (!replica->is_fenced && (is_new || was_suspended != replica_is_suspended(replica)))
 		report(replica, frame);
 	if (wire->type == WIRE_ENDPOINT)
