@@ -31,6 +31,10 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 			  uint64_t ticket)
 {
 	struct node *node = arg;
+	if (index == node->fails_at) {
+		replicator_fail(node->replica);
+		return;
+	}
 	node->hash = XXH3_64bits_withSeed(data, size, node->hash + index + time_ms);
 	assert_true(index > node->last_applied);
 	node->last_applied = index;
@@ -91,6 +95,12 @@ static size_t machine_read(void *arg, void *snapshot, uint8_t *buf, size_t capac
 	size_t left = NODE_STATE_SIZE + node->cluster->filling - at;
 	size_t n = left < capacity ? left : capacity;
 	assert_ptr_equal(snapshot, &node->snapshot);
+	if (at > 0 && node->reading == READ_FAILS)
+		return REPLICATOR_SNAPSHOT_FAILED;
+	if (at > 0 && node->reading == READ_STOPS) {
+		replicator_fail(node->replica);
+		return 0;
+	}
 	memset(buf, 0, n);
 	if (at < NODE_STATE_SIZE)
 		memcpy(buf, node->snapshot.bytes + at, n < NODE_STATE_SIZE - at ? n : NODE_STATE_SIZE - at);
@@ -163,7 +173,29 @@ static void machine_leader_changed(void *arg, const struct replicator_member *le
 	node->n_leader_changes++;
 }
 
+static void machine_leading(void *arg, bool is_leading)
+{
+	struct node *node = arg;
+	assert_true(node->is_leading != is_leading);
+	node->is_leading = is_leading;
+	node->n_applied_when_leading = node->n_applied;
+}
+
+static void machine_received(void *arg, uint64_t from, const uint8_t *data, uint32_t size)
+{
+	struct node *node = arg;
+	for (uint32_t k = 0; k < size; k++)
+		assert_int_equal(data[k], (uint8_t)k);
+	node->n_received++;
+	node->last_sender = from;
+	node->last_received_size = size;
+	if (node->echoes)
+		assert_int_equal(replicator_send(node->replica, from, data, size), 0);
+}
+
 static const struct replicator_machine machine = {
+	.leading = machine_leading,
+	.received = machine_received,
 	.leader_changed = machine_leader_changed,
 	.apply = machine_apply,
 	.dropped = machine_dropped,
@@ -221,7 +253,7 @@ static uint8_t *transport_prepare(struct transport *transport, size_t len)
 	return node->outgoing->bytes;
 }
 
-static int transport_send(struct transport *transport, uint64_t peer)
+static int deliver(struct transport *transport, uint64_t peer, unsigned delay_ms)
 {
 	struct node *from = owner(transport);
 	struct node *to = cluster_node(from->cluster, (unsigned)peer);
@@ -233,14 +265,26 @@ static int transport_send(struct transport *transport, uint64_t peer)
 		return -EAGAIN;
 	if (to->level_max != 0 && to->level_max < RAFT_LEVEL_IDENTITY && from->outgoing->bytes[4] != 1)
 		return 0; /* such a program drops newer versions of the header */
-	while (*end)
+	while (*end && (delay_ms > 0 || !(*end)->is_slow || (*end)->due_us <= from->cluster->now_us))
 		end = &(*end)->next;
+	from->outgoing->next = *end;
 	*end = from->outgoing;
-	(*end)->due_us = from->cluster->now_us + from->cluster->distance_ms * 1000u;
+	(*end)->due_us = from->cluster->now_us + (from->cluster->distance_ms + delay_ms) * 1000u;
+	(*end)->is_slow = delay_ms > 0;
 	(*end)->key = from->cluster->keyed ? from->id : 0;
 	from->outgoing = NULL;
 	from->sent++;
 	return 0;
+}
+
+static int transport_send(struct transport *transport, uint64_t peer)
+{
+	return deliver(transport, peer, owner(transport)->main_delay_ms);
+}
+
+static int transport_send_control(struct transport *transport, uint64_t peer)
+{
+	return deliver(transport, peer, 0);
 }
 
 static bool has_arrived(const struct node *node)
@@ -310,7 +354,7 @@ static const struct transport_ops queue_ops = {
 	.close = transport_close,
 	.prepare = transport_prepare,
 	.send = transport_send,
-	.send_control = transport_send,
+	.send_control = transport_send_control,
 	.receive = transport_receive,
 	.pending = transport_pending,
 	.peer_stats = transport_stats,
@@ -394,7 +438,7 @@ int cluster_start(struct replica_cluster *cluster, unsigned id)
 	options.storage.member_id = id;
 	options.storage.incarnation = cluster->starts * 1000 + id;
 	node->hash = node->n_applied = node->last_applied = 0;
-	node->snapshot.used = false;
+	node->snapshot.used = node->is_leading = false;
 	node->connected = 0;
 	for (unsigned k = 1; k <= cluster->n && node->file != 0; k++)
 		if (!(node->file >> k & 1))

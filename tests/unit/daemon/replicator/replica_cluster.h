@@ -25,6 +25,7 @@ struct frame {
 	struct frame *next;
 	uint64_t due_us; /* it arrives then */
 	unsigned key;	 /* of the member that sent it; 0: there are no keys */
+	bool is_slow;	 /* control frames overtake it */
 	size_t len;
 	uint8_t bytes[];
 };
@@ -41,6 +42,7 @@ struct node {
 	bool cut;		 /* from the network */
 	bool deaf;		 /* what is sent to it waits */
 	bool mute;		 /* what it sends is lost */
+	unsigned main_delay_ms;	 /* what it sends takes this much longer, except on control connections */
 	size_t frame_size_max;	 /* larger frames to it are lost; 0: none is */
 	bool background_hangs;	 /* its disk does nothing but the log's jobs */
 	unsigned log_step_ms;	 /* and one step of those that seldom; 0: all at once */
@@ -67,6 +69,14 @@ struct node {
 	uint64_t n_readable;
 	struct replicator_member leader; /* as it was told; id 0: none */
 	unsigned n_leader_changes;
+	bool is_leading;
+	uint64_t n_applied_when_leading;
+	unsigned n_received;	 /* messages */
+	uint64_t last_sender;
+	uint32_t last_received_size;
+	bool echoes;		 /* it sends each message back */
+	uint64_t fails_at;	 /* it calls replicator_fail instead of applying this entry */
+	enum { READS, READ_FAILS, READ_STOPS } reading; /* how snapshot_read behaves after its first bytes */
 	bool slow; /* each command takes a turn of its own */
 	struct {
 		uint8_t bytes[NODE_STATE_SIZE];

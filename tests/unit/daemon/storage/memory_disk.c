@@ -424,7 +424,9 @@ static int64_t memory_read(struct disk *base, const char *name, uint64_t offset,
 static int memory_run(struct disk *base, const struct disk_job *job)
 {
 	struct memory_disk *disk = memory_of(base);
-	raft_assert(memory_disk_is_idle(disk));
+	for (const struct queue *queue = disk->queues; queue < disk->queues + DISK_LANES; queue++)
+		for (uint64_t k = queue->done; k < queue->submitted; k++)
+			raft_assert(strcmp(queue->jobs[k % DISK_JOBS_MAX].name, job->name) != 0);
 	int r = 0;
 	for (unsigned phase = 0; phase < phases(job->type) && r == 0; phase++)
 		r = operate(disk, job, phase);
