@@ -152,9 +152,8 @@ void replica_tick_conflict(struct replicator *replica)
 		return;
 	if (!conflict->is_saved)
 		save(replica);
-	replica_log_lasting(
-		replica, ABOUT(replica->status.commit, conflict->claim.from), LOG_CRIT, "log-conflict",
-		"a leader has contradicted entries that are committed here, so it lacks acknowledged writes. Keep this "
-		"member's copy. Some member's disk was probably rolled back%s",
-		replica_advice(replica, "; log_conflict in raft-kv-troubleshooting(7) has the steps", ""));
+	replica_log_lasting(replica, ABOUT(replica->status.commit, conflict->claim.from), LOG_CRIT, "log-conflict",
+			    "a leader has contradicted entries that are committed here, so it lacks acknowledged writes. Keep this "
+			    "member's copy. Some member's disk was probably rolled back%s",
+			    replica_advice(replica, "; log_conflict in raft-kv-troubleshooting(7) has the steps", ""));
 }

@@ -355,7 +355,7 @@ struct replicator_config {
 	unsigned n_members;
 	const struct replicator_keys *keys; /* NULL: none; then all members must be on this host, or … */
 	bool open_to_network;		    /* … everybody who reaches the endpoints may act as a member */
-	const char *settings;		    /* lines of the section [raft] of raft.conf(5); may be NULL */
+	const char *settings;		    /* lines like "bootstrap = no", see replicator(3); may be NULL */
 };
 /* As replicator_new. */
 int replicator_open(const struct replicator_config *config, const struct replicator_machine *machine, void *arg,

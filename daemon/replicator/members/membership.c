@@ -216,10 +216,9 @@ void replica_on_not_a_member(struct replicator *replica, const struct replica_fr
 	const struct raft_config_member *self = replica_find_earlier(replica, replica->options.raft.id, &named_index);
 
 	if (replica_config(replica) == NULL)
-		replica_log_lasting(
-			replica, ABOUT_PEER(frame->wire.from), LOG_WARNING, "not-a-member",
-			"member %ju belongs to a cluster that does not include this member. Add this member with %s",
-			frame->wire.from, replica_advice(replica, "'raftctl member add'", "replicator_change() on the leader"));
+		replica_log_lasting(replica, ABOUT_PEER(frame->wire.from), LOG_WARNING, "not-a-member",
+				    "member %ju belongs to a cluster that does not include this member. Add this member with %s",
+				    frame->wire.from, replica_advice(replica, "'raftctl member add'", "replicator_change() on the leader"));
 	else if (frame->sender == SENDER_MEMBER && replica->status.leader == RAFT_NO_MEMBER && self != NULL &&
 		 self->incarnation == replica->incarnation && frame->wire.not_a_member.config_index > named_index)
 		replica->is_removed = true;

@@ -9,13 +9,14 @@
  *     move FROM TO AMOUNT    ok INDEX | poor INDEX | refused: WHY | unknown
  *                           applied                          the move arrived in a snapshot, so its result is not known
  *     balance ACCOUNT        balance AMOUNT | refused: WHY
- *     add ID PEER            begun INDEX | refused: WHY       on the leader; then start that member
+ *     add ID PEER            begun INDEX | refused: WHY       on the leader; then start that member with bootstrap = no
  *     remove ID              begun INDEX | refused: WHY       on the leader
  *
  * Output lines that begin with 0 are not replies: they report the leader.
  *
  * Members on several hosts need credentials, in the environment variables BANK_CLUSTER_KEY, BANK_MEMBER_KEY and BANK_AUTHORIZED.
- * BANK_SETTINGS may contain settings from the section [raft] of raft.conf(5). bank.py is the same program in Python.
+ * BANK_SETTINGS may contain the settings of replicator(3). Once the cluster exists, start every member with BANK_SETTINGS='bootstrap = no',
+ * so that an empty member never creates a second bank. bank.py is the same program in Python.
  */
 #include <endian.h>
 #include <errno.h>
