@@ -5,6 +5,7 @@ import importlib.util
 import json
 import pathlib
 import random
+import socket
 import subprocess
 import sys
 import threading
@@ -164,6 +165,31 @@ def test_the_program_as_a_clerk_types_it(env):
             words = (*verb, "4711") if verb != ("change",) else ("change", "4711", "phone", "1")
             result = clerk(*words)
             assert result.returncode == 1 and "not registered" in result.stderr, result
+
+
+@pytest.mark.parametrize("name, reason", [("missing", "No such file"), ("stale", "Connection refused"), (120 * "x", "too long")], ids=["missing", "stale", "long"])
+def test_the_register_says_why_it_cannot_connect(tmp_path, monkeypatch, name, reason):
+    """The message names the socket and the reason. It does not call the outcome unknown, because nothing was sent."""
+    monkeypatch.chdir(tmp_path)
+    with socket.socket(socket.AF_UNIX) as stale:
+        stale.bind("stale")
+    command = [sys.executable, PROGRAM, "--socket", name, "register", "1"]
+    result = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
+    assert result.returncode == 1 and result.stderr.startswith(f"student-register: cannot connect to {name}: "), result
+    assert reason in result.stderr and "unknown" not in result.stderr, result
+
+
+def test_the_register_reports_a_write_in_doubt(tmp_path, monkeypatch):
+    """If the bridge dies after it has received a write, the failed attempts to reconnect do not hide that the outcome is unknown."""
+    monkeypatch.chdir(tmp_path)
+    with socket.create_server("kv.sock", family=socket.AF_UNIX) as server:
+        server.settimeout(DEADLINE_S)
+        clerk = subprocess.Popen([sys.executable, PROGRAM, "--socket", "kv.sock", "register", "1"], stderr=subprocess.PIPE, text=True)
+        connection, _ = server.accept()
+    with connection:
+        assert connection.recv(100).startswith(b"cas student/1 ")
+    message = clerk.communicate(timeout=DEADLINE_S)[1]
+    assert clerk.returncode == 1 and "cannot connect to kv.sock" in message and "outcome is unknown" in message, message
 
 
 def test_a_restart_of_the_bridge_is_waited_for(env):
