@@ -1,5 +1,7 @@
 """Asks the members about their state. In each function, `raftctl` is the command with its options for the cluster."""
 
+from __future__ import annotations
+
 import json
 from collections.abc import Collection
 from typing import Any
@@ -23,3 +25,17 @@ def have_joined(raftctl: list[str], ids: Collection[int]) -> bool:
     """Returns whether these members are voters, and have applied the same entries."""
     roles = {member["role"] for member in describe(raftctl, ids, "member", "list")}
     return roles == {"voter"} and common_position(raftctl, ids) is not None
+
+
+def read_copies(raftctl: list[str], ids: Collection[int]) -> tuple[dict[int, str], dict[int, str]] | None:
+    """Returns the members' committed logs and their dumps, or None if the members were not all at one position meanwhile."""
+    before = common_position(raftctl, ids)
+    if before is None:
+        return None
+    logs, dumps = (
+        {k: run_to_its_end([*raftctl, *words, "--id", str(k)], capture_output=True, encoding="utf-8") for k in ids}
+        for words in (["log", "--values", "--to", str(before[1])], ["dump", "--revisions"])
+    )
+    if any(result.returncode != 0 for result in [*logs.values(), *dumps.values()]) or common_position(raftctl, ids) != before:
+        return None
+    return {k: logs[k].stdout for k in ids}, {k: dumps[k].stdout for k in ids}

@@ -1,149 +1,93 @@
 """The student register of packaging/examples: many clerks against seven members, one bridge for each, while members die."""
 
-import importlib.machinery
-import importlib.util
+import datetime
 import json
 import pathlib
 import random
+import re
 import socket
 import subprocess
 import sys
-import threading
 
 import pytest
 from cluster import Cluster, wait_for
 from deadline import DEADLINE_S
-from kvclient import split
 
-PROGRAM = pathlib.Path(__file__).resolve().parents[3] / "packaging/examples/student-register/student-register"
-MEMBERS, CLERKS, KILLS, ROLLS = 7, 12, 4, 25
-STEPS = 60  # of a clerk, between two kills
+PACKAGING = pathlib.Path(__file__).resolve().parents[3] / "packaging"
+sys.path.append(str(PACKAGING))
+from local.audit import Difference, audit
+from local.clerks import SAMPLE, Clerk, Office, Request
+from local.members import read_copies
 
-
-def load_register():
-    loader = importlib.machinery.SourceFileLoader("student_register", str(PROGRAM))
-    module = importlib.util.module_from_spec(importlib.util.spec_from_loader("student_register", loader))
-    loader.exec_module(module)
-    return module
-
-
-class Clerk(threading.Thread):
-    """Does its work against a bridge chosen anew each time, and keeps what went wrong."""
-
-    def __init__(self, module, sockets, name, seed, steps):
-        super().__init__()
-        self.module, self.sockets, self.name = module, sockets, name
-        self.rng, self.steps = random.Random(seed), steps
-        self.done, self.refused, self.failure = 0, 0, None
-
-    def step(self, register, roll):
-        verb = self.rng.choice(("register", "fill", "change", "change", "show", "show", "delete"))
-        if verb == "fill":
-            register.update(roll, {"address": f'{self.name}\'s "street" {self.rng.random()}', "phone": "+49 \t 1"})
-        elif verb == "change":
-            register.update(roll, {self.rng.choice(("address", "phone")): f"{self.name} \\ {self.rng.random()}"})
-        else:
-            getattr(register, verb)(roll)
-
-    def run(self):
-        try:
-            while self.done < self.steps:
-                register = self.module.Register(self.rng.choice(self.sockets), self.name)
-                try:
-                    self.step(register, self.rng.randrange(ROLLS))
-                except self.module.Refused as refused:
-                    assert "registered" in str(refused) or "all the time" in str(refused), refused
-                    self.refused += 1
-                register.store.close()
-                self.done += 1
-        except Exception as error:  # a thread has nobody to tell but the test
-            self.failure = error
-
-
-def replay(log):
-    """What the log says the store must hold: {key: (revision, value)}; checks the notes about reads on the way."""
-    store, seen, last = {}, {}, {}
-    for line in log.splitlines():
-        words = split(line)
-        index = int(words[0])
-        if words[4] not in (b"put", b"cas", b"delete"):
-            continue
-        verb, key = words[4], words[5]
-        session, sequence = map(int, words[3].split(b":"))
-        if sequence != last.get(session, 0) + 1:
-            continue  # a second copy, or one that overtook another: the store refused it
-        last[session] = sequence
-        current = store.get(key, (0, b""))[0]
-        if verb == b"delete":
-            store.pop(key, None)
-        elif verb == b"put" or int(words[6]) == current:
-            store[key] = (index, words[-1])
-        if key.startswith(b"student/"):
-            seen.setdefault(key, {0}).add(store.get(key, (0, b""))[0])
-        elif key.startswith(b"read/"):
-            read = int(words[-1].split()[1])
-            student = key.replace(b"read/", b"student/")
-            assert read in seen.get(student, {0}), f"the note in entry {index} is about a revision that never was"
-    return store
-
-
-def parse_dump(dump):
-    """{key: (revision, value)} of raftctl dump --revisions."""
-    items = {}
-    for line in dump.splitlines():
-        revision, _put, key, value = split(line)
-        items[key] = (int(revision), value)
-    return items
-
-
-def run_clerks(cluster, module, sockets, rng):
-    """Rounds of clerks; in each one a member is killed, a leader every other time, and started again."""
-    done = refused = 0
-    for number in range(KILLS):
-        clerks = [Clerk(module, sockets, f"clerk{k}", rng.random(), STEPS) for k in range(CLERKS)]
-        for clerk in clerks:
-            clerk.start()
-        victim = cluster.wait_leader() if number % 2 == 0 else rng.choice(cluster.ids)
-        cluster.members[victim].kill()
-        cluster.members[victim].start()
-        for clerk in clerks:
-            clerk.join(120)
-            assert not clerk.is_alive(), f"{clerk.name} hangs after {clerk.done} steps"
-            assert clerk.failure is None, f"{clerk.name}: {clerk.failure!r}"
-        done += sum(clerk.done for clerk in clerks)
-        refused += sum(clerk.refused for clerk in clerks)
-    return done, refused
-
-
-def read_members(cluster):
-    """Returns the logs and the dumps of all members, or None if a new leader has added an entry meanwhile."""
-
-    def positions():
-        return {(member["term"], member["applied"]) for member in cluster.wait_agreement()}
-
-    def read(*words):
-        results = [cluster.raftctl(*words, "--id", k) for k in cluster.ids]
-        assert all(result.returncode == 0 for result in results), [result.stderr for result in results]
-        return [result.stdout for result in results]
-
-    before = positions()
-    copies = read("log", "--values"), read("dump", "--revisions")
-    return copies if positions() == before else None
+PROGRAM = PACKAGING / "examples/student-register/student-register"
+MEMBERS, CLERKS, KILLS = 7, 12, 4
+REQUESTS_PER_KILL = 1000
 
 
 @pytest.mark.elections
 @pytest.mark.expensive
 def test_many_clerks_while_members_die(env):
     """Seven members, clerks at random bridges, members killed: all agree, and all logs tell one story that explains the store."""
-    module = load_register()
     rng = random.Random(7)
     with Cluster(env, n_members=MEMBERS) as cluster:
-        sockets = [cluster.socket, *(cluster.add_bridge(f"bridge-{k}")[1] for k in range(2, MEMBERS + 1))]
-        done, refused = run_clerks(cluster, module, sockets, rng)
-        logs, dumps = wait_for(lambda: read_members(cluster), "the logs of all members, with no election between them")
-        assert len(set(logs)) == 1 and len(set(dumps)) == 1, "members tell different stories"
-        assert replay(logs[0]) == parse_dump(dumps[0])
-        env.note(f"{done} requests of clerks, {refused} refused for good reasons, {len(logs[0].splitlines())} entries")
+        office = Office({1: cluster.socket} | {k: cluster.add_bridge(f"bridge-{k}")[1] for k in range(2, MEMBERS + 1)})
+        clerks = [Clerk(office, f"clerk-{k}", pause_s=0) for k in range(CLERKS)]
+        try:
+            for clerk in clerks:
+                clerk.start()
+            for number in range(KILLS):
+                victim = cluster.wait_leader() if number % 2 == 0 else rng.choice(cluster.ids)
+                cluster.members[victim].kill()
+                cluster.members[victim].start()
+                goal = len(office.requests) + REQUESTS_PER_KILL
+                wait_for(lambda: len(office.requests) >= goal, "the clerks to go on")
+        finally:
+            for clerk in clerks:
+                clerk.dismissed.set()
+        for clerk in clerks:
+            clerk.finish()
+        assert not [str(request) for request in office.requests if request.reply[0] == "ERR"]
+        logs, dumps = wait_for(lambda: read_copies(cluster.raftctl_command(), cluster.ids), "the logs of all members, with no election between them")
+        audit(office.requests, logs, dumps)
+        env.note(f"{len(office.requests)} requests of clerks, {len(logs[1].splitlines())} entries")
+
+
+# Entry 3 is a second copy of entry 2, and entry 4 has lost against it. Of the two puts in doubt, only the first was executed.
+HISTORY = {
+    "log": "1 1 T - leader\n2 1 T 9:1 cas a 0 x\n3 1 T 9:1 cas a 0 x\n4 1 T 9:2 cas a 0 y\n5 1 T 9:3 put b z\n6 1 T 9:4 put c v\n7 1 T 9:5 delete c\n",
+    "dump": "2 put a x\n5 put b z\n",
+    "requests": "0 get a: NOT_FOUND\n0 cas a 0 x: OK 2\n2 cas a 0 y: MISMATCH 2\n2 put b z: ERR unknown\n2 put d z: ERR unknown\n"
+    "2 put c v: OK 6\n6 get c: VALUE 6 v\n6 delete c: OK 7\n7 get a: VALUE 2 x\n",
+}
+
+
+def audit_history(part="", old="", new="", members=(1, 2)):
+    """Audits HISTORY after a replacement in one of its parts. Each of its requests begins with the newest revision that was acknowledged before."""
+    changed = {name: text.replace(old, new) if name == part else text for name, text in HISTORY.items()}
+    requests = [Request(datetime.datetime.now(), "clerk", 1, line, reply.split(), int(floor))
+                for floor, line, reply in re.findall(r"(\d+) (.*): (.*)", changed["requests"])]
+    return audit(requests, *({k: (changed if k in members else HISTORY)[name] for k in (1, 2)} for name in ("log", "dump")))
+
+
+def test_the_audit_finds_planted_differences():
+    """The audit accepts writes in doubt with either outcome, and names each kind of difference."""
+    assert audit_history() == 1
+    for message, *change in [
+        ("the logs differ", "log", "cas a 0 y", "cas a 0 w", [2]),
+        ("the logs differ", "log", "7 1 T 9:5 delete c\n", "", [2]),
+        ("the registers differ", "dump", "b z", "b w", [2]),
+        ("acknowledged change is lost", "log", "7 1 T 9:5 delete c\n", ""),
+        ("acknowledged change is lost", "log", "put c v", "put c w"),
+        ("entry 5 .* rejected", "requests", "b z: ERR unknown", "b z: ERR no_quorum"),
+        ("entry 8 .* twice", "log", "delete c\n", "delete c\n8 1 T 9:6 put b z\n"),
+        ("the register has None .* of a", "dump", "2 put a x\n", ""),
+        ("the register has .* of c", "dump", "b z\n", "b z\n6 put c v\n"),
+        ("stale", "requests", "6 get c", "7 get c"),
+        ("stale", "requests", "0 get a", "2 get a"),
+        ("wrong value", "requests", "VALUE 2 x", "VALUE 2 y"),
+    ]:
+        with pytest.raises(Difference, match=message):
+            audit_history(*change)
 
 
 def test_the_program_as_a_clerk_types_it(env):
@@ -195,7 +139,7 @@ def test_the_register_reports_a_write_in_doubt(tmp_path, monkeypatch):
 def test_a_restart_of_the_bridge_is_waited_for(env):
     """A bridge without systemd has no socket while it restarts: the register asks again until the next one answers."""
     with Cluster(env, n_members=1) as cluster:
-        register = load_register().Register(cluster.socket)
+        register = SAMPLE["Register"](cluster.socket)
         register.register(4711)
         cluster.bridge.stop()
         ask = register.store.ask

@@ -328,7 +328,9 @@ def test_run_local_in_a_folder_with_blanks_and_marks(env):
             local = LocalRun(env, directory, 1)
             try:
                 words_ok(local.ask("put", b"hello", b"world"))
-                wait_for(lambda: local.output().count("nc -U") > number, "run-local to say how to talk")
+                local.wait_hints(number + 1)
+                status = subprocess.run(local.hint("who leads"), shell=True, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
+                assert status.stdout.startswith("cluster local: leader 1"), status
                 local.stop(signal.SIGTERM)
             finally:
                 local.end()
