@@ -131,7 +131,7 @@ install-library: $(OUT)/$(SONAME)
 	$(INSTALL_DATA) daemon/replicator/replicator.h $(DEST)$(INCLUDEDIR)/raft-kv/replicator/replicator.h
 	$(INSTALL_DATA) common/base/entry.h $(DEST)$(INCLUDEDIR)/raft-kv/entry.h
 	sed -i 's|"../../common/base/entry.h"|"../entry.h"|' $(DEST)$(INCLUDEDIR)/raft-kv/replicator/replicator.h
-	$(INSTALL_DATA) packaging/examples/counter/counter.c $(DEST)$(DOCDIR)/libreplicator-dev/examples/counter.c
+	$(call install_all,$(addprefix packaging/examples/counter/,counter.c counter.conf),$(DOCDIR)/libreplicator-dev/examples)
 	$(INSTALL_DATA) packaging/examples/bank/bank.c $(DEST)$(DOCDIR)/libreplicator-dev/examples/bank.c
 	$(INSTALL_DATA) packaging/examples/bank/bank.py $(DEST)$(DOCDIR)/libreplicator-dev/examples/bank.py
 

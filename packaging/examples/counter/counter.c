@@ -1,8 +1,16 @@
 /*
  * A replicated counter: what a program does to have its state on several machines with libreplicator.
  *
+ * Copy this file and counter.conf to a directory of your own. Build the program there, and create the data directories:
+ *
  *     cc counter.c -o counter $(pkg-config --cflags --libs libreplicator)
- *     ./counter 1 counter.conf        # one process for each [member N] of counter.conf; its data directory must exist
+ *     mkdir -p /var/tmp/counter/1 /var/tmp/counter/2 /var/tmp/counter/3
+ *
+ * Start all three members, each in a terminal of its own. Afterwards, any two of them keep the counter working.
+ *
+ *     ./counter 1 counter.conf
+ *     ./counter 2 counter.conf
+ *     ./counter 3 counter.conf
  *
  * Type a number to add it, or just Enter to read the total: any number of times, on any member.
  */
