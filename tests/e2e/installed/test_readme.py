@@ -11,6 +11,7 @@ from booted.installed_package import install, package
 from booted.playbook import attempt_playbook, run_playbook
 from shown_output import expect_shown, wait_shown
 
+TRIAL = "Five members under systemd"
 TOKEN_PREFIX = "raftkv1_"
 PLAYBOOK = (manual.ROOT / "packaging/examples/ansible/ansible-playbook.yml").read_text(encoding="utf-8")
 
@@ -20,13 +21,17 @@ def run(host, line):
 
 
 def try_five_members(host):
-    start, watch = manual.commands("README", "Try the package on one host")
+    start, watch = manual.commands("README", TRIAL)
     run(host, start)
     host.run("systemd-run", "--unit=watch", "--property=StandardOutput=file:/run/watched", "bash", "-c", watch)
     wait_for(lambda: "became leader" in host.run("cat", "/run/watched", check=False).stdout, "journalctl to show the election", interval=0.2)
     host.systemctl("stop", "watch")
     wait_for(host.writes, "a write")
     wait_shown("installation-one-host", lambda: host.raftctl("status", check=False))
+    connect, heartbeat, log = re.findall(r"`(nc -U /run/.*?|raftctl .*?)`", manual.section("README", TRIAL))
+    assert re.fullmatch(r"OK \d+\n", run(host, f"echo put greeting hello | {connect} -N"))
+    assert " beat " in run(host, f"{heartbeat} --count 1")
+    wait_for(lambda: " put greeting " in run(host, log), "the put in the log of member 1")
 
 
 def let_a_user_connect(host):

@@ -247,8 +247,8 @@ def test_the_http_gateway():
         command = ["nsenter", "-t", str(machine.pid), "--net", *words]
         return subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE_S, check=False).stdout
 
-    def put_and_get(page, heading):
-        script = manual.blocks(manual.section(page, heading))[0].replace("/etc/raft/private/http.token", str(token))
+    def put_and_get():
+        script = manual.blocks(manual.section("http", "Put and get with curl"))[0].replace("/etc/raft/private/http.token", str(token))
         return curl("sh", "-ec", script).replace("\n", "")
 
     install(machine, package("raft-kv-http"))
@@ -256,7 +256,7 @@ def test_the_http_gateway():
         secret = token.read_text(encoding="ascii")
         assert machine.run("stat", "-c", "%U %a", "/etc/raft/private/http.token").stdout == "root 600\n"
         assert machine.show("raft-http.service", "ActiveState") == "inactive"
-        assert put_and_get("README", "HTTP") == put_and_get("http", "Put and get with curl") == "truehello world"
+        assert put_and_get() == "truehello world"
         assert machine.run("raftctl", "get", "greeting").stdout == "hello world"
         assert curl("curl", "-so", "/dev/null", "-w", "%{http_code}", "http://127.0.0.1:8500/v1/kv/greeting") == "403"
         verify = machine.run("systemd-analyze", "verify", "--man=no", "raft-http.socket", "raft-http.service", check=False)
@@ -267,7 +267,7 @@ def test_the_http_gateway():
             pid = machine.show("raft-http.service", "MainPID")
             restart()
             wait_for(lambda: machine.show("raft-http.service", "MainPID") != pid, "the gateway to exit")
-            assert put_and_get("README", "HTTP") == "truehello world" and token.read_text(encoding="ascii") == secret
+            assert put_and_get() == "truehello world" and token.read_text(encoding="ascii") == secret
 
         reader = """[Service]\nType=oneshot\nUser=nobody\nExecStart=/bin/sh -c 'cat "$$CONSUL_HTTP_TOKEN_FILE" >/tmp/token'\n"""
         drop_in, = manual.blocks(manual.section("http", "Give the token to a service"))
