@@ -40,12 +40,14 @@ def replay(log: str) -> tuple[dict[int, list[str]], dict[str, list[Version]]]:
     sequences: dict[int, int] = {}
     for line in log.splitlines():
         index, _term, _time, sender, *write = words_of(line)
-        if write[0] not in ("put", "cas", "delete"):
+        if sender == "-":
             continue
         session, sequence = map(int, sender.split(":"))
         if sequence != sequences.get(session, 0) + 1:
             continue  # The store ignores a second copy of a request, and a request that has overtaken another one.
         sequences[session] = sequence
+        if write[0] == "nothing":
+            continue  # A bridge sends this no-op under the sequence number of a write that has timed out.
         revision = versions[write[1]][-1].revision
         if (write[0] == "cas" and int(write[2]) != revision) or (write[0] == "delete" and revision == 0):
             continue

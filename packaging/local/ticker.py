@@ -50,4 +50,4 @@ class Ticker:
         reads = sum(request.line.startswith("get ") and request.reply[0] != "ERR" for request in requests)
         errors = sum(request.reply[0] == "ERR" for request in requests)
         leader = f"leader {self.leader}" if self.ticks else "no leader"
-        say(f"{'':{max(1, TICKS_WIDTH - self.ticks)}}{leader:9} {self.writes:4} writes {reads:4} reads" + (f" {errors:4} failed attempts" if errors else ""))
+        say(f"{'':{max(1, TICKS_WIDTH - self.ticks)}}{leader:9} {self.writes:4} writes {reads:4} reads" + (f" {errors:4} failed" if errors else ""))

@@ -52,9 +52,10 @@ def test_many_clerks_while_members_die(env):
         env.note(f"{len(office.requests)} requests of clerks, {len(logs[1].splitlines())} entries")
 
 
-# Entry 3 is a second copy of entry 2, and entry 4 has lost against it. Of the two puts in doubt, only the first was executed.
+# Entry 2 is repeated as entry 3, and entry 4 has lost against it. Of the two puts in doubt, the first was executed. A no-op has replaced
+# the second in its session, whose next write is entry 7.
 HISTORY = {
-    "log": "1 1 T - leader\n2 1 T 9:1 cas a 0 x\n3 1 T 9:1 cas a 0 x\n4 1 T 9:2 cas a 0 y\n5 1 T 9:3 put b z\n6 1 T 9:4 put c v\n7 1 T 9:5 delete c\n",
+    "log": "1 1 T 8:1 nothing\n2 1 T 9:1 cas a 0 x\n3 1 T 9:1 cas a 0 x\n4 1 T 9:2 cas a 0 y\n5 1 T 9:3 put b z\n6 1 T 9:4 put c v\n7 1 T 8:2 delete c\n8 2 T - leader\n",
     "dump": "2 put a x\n5 put b z\n",
     "requests": "0 get a: NOT_FOUND\n0 cas a 0 x: OK 2\n2 cas a 0 y: MISMATCH 2\n2 put b z: ERR unknown\n2 put d z: ERR unknown\n"
     "2 put c v: OK 6\n6 get c: VALUE 6 v\n6 delete c: OK 7\n7 get a: VALUE 2 x\n",
@@ -74,12 +75,12 @@ def test_the_audit_finds_planted_differences():
     assert audit_history() == 1
     for message, *change in [
         ("the logs differ", "log", "cas a 0 y", "cas a 0 w", [2]),
-        ("the logs differ", "log", "7 1 T 9:5 delete c\n", "", [2]),
+        ("the logs differ", "log", "7 1 T 8:2 delete c\n", "", [2]),
         ("the registers differ", "dump", "b z", "b w", [2]),
-        ("acknowledged change is lost", "log", "7 1 T 9:5 delete c\n", ""),
+        ("acknowledged change is lost", "log", "7 1 T 8:2 delete c\n", ""),
         ("acknowledged change is lost", "log", "put c v", "put c w"),
         ("entry 5 .* rejected", "requests", "b z: ERR unknown", "b z: ERR no_quorum"),
-        ("entry 8 .* twice", "log", "delete c\n", "delete c\n8 1 T 9:6 put b z\n"),
+        ("entry 8 .* twice", "log", "- leader", "9:5 put b z"),
         ("the register has None .* of a", "dump", "2 put a x\n", ""),
         ("the register has .* of c", "dump", "b z\n", "b z\n6 put c v\n"),
         ("stale", "requests", "6 get c", "7 get c"),
