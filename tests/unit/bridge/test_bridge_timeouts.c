@@ -61,7 +61,7 @@ static void requests_that_wait_for_each_other_fail_together(void **state)
 	begin = fixture_now_ms();
 	say_pairs(f, fd, 10);
 	for (unsigned k = 0; k < 10; k++) {
-		fixture_expect_start(f, fd, "ERR busy ");
+		fixture_expect_start(f, fd, "ERR "); /* It is "busy", or "unknown" if a retry is in flight at the timeout. */
 		fixture_expect(f, fd, "VALUE 2 1");
 	}
 	assert_in_range(fixture_now_ms() - begin, 290, 1500); /* the 10 rejected writes must time out together, not one after another */
