@@ -39,7 +39,7 @@ static void test_a_version_has_the_level_of_its_row_or_of_the_row_before_it(void
 	assert_int_equal(config_release_level("0.11.0"), 9);
 	assert_int_equal(config_release_level("1.0.0"), 9);
 	assert_int_equal(config_release_level("1.1.0"), 10);
-	assert_int_equal(config_release_level("2.0.0"), 10);
+	assert_int_equal(config_release_level("2.0.0"), 11);
 	assert_int_equal(config_release_level(RAFT_KV_VERSION), RAFT_LEVEL_MAX);
 	assert_int_equal(config_release_level("99.0"), RAFT_LEVEL_MAX);
 }
