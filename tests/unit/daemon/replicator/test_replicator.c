@@ -467,6 +467,52 @@ static void a_program_that_only_waits_after_a_request_is_woken(void **state)
 	replicator_free(replicator);
 }
 
+static void on_received(void *arg, uint64_t from, const uint8_t *data, uint32_t size)
+{
+	assert_int_equal(from, 1);
+	assert_int_equal(size, REPLICATOR_SEND_SIZE_MAX);
+	assert_int_equal(data[size - 1], (uint8_t)(*(unsigned *)arg)++);
+}
+
+/* Many windows pass through real sockets, in order. */
+static void messages_pass_between_two_members(void **state)
+{
+	static uint8_t data[REPLICATOR_SEND_SIZE_MAX];
+	const struct place *place = *state;
+	char message[REPLICATOR_MESSAGE_MAX], peers[2][128], second[128];
+	struct replicator *replicators[2];
+	struct pollfd polled[2];
+	struct replicator_machine table = machine;
+	unsigned n_sent = 0, n_received = 0;
+	table.received = on_received;
+	(void)snprintf(second, sizeof second, "%s/2", place->directory);
+	assert_int_equal(mkdir(second, 0700), 0);
+	const struct replicator_address members[] = {{.id = 1, .peer = peers[0]}, {.id = 2, .peer = peers[1]}};
+	for (unsigned k = 0; k < 2; k++)
+		(void)snprintf(peers[k], sizeof peers[k], "ipc://%s/p%u", place->directory, k);
+	for (unsigned k = 0; k < 2; k++) {
+		const struct replicator_config config = {.size = sizeof config,
+							 .cluster = "test",
+							 .id = k + 1,
+							 .directory = k == 0 ? place->data : second,
+							 .members = members,
+							 .n_members = 2};
+		assert_int_equal(replicator_open(&config, &table, &n_received, &replicators[k], message), 0);
+		polled[k] = (struct pollfd){.fd = replicator_fd(replicators[k]), .events = POLLIN};
+	}
+	while (n_received < 100) {
+		assert_true(poll(polled, 2, 20000) > 0);
+		for (unsigned k = 0; k < 2; k++)
+			assert_int_equal(replicator_process(replicators[k]), 0);
+		if (replicator_failed_checks(replicators[1]) != 0)
+			continue;
+		for (data[sizeof data - 1] = (uint8_t)n_sent; replicator_send(replicators[0], 2, data, sizeof data) == 0;)
+			data[sizeof data - 1] = (uint8_t)++n_sent;
+	}
+	replicator_free(replicators[0]);
+	replicator_free(replicators[1]);
+}
+
 /* Configuration in code -------------------------------------------------------------------------------- */
 
 static void expect_mistake(struct replicator_config config, const char *beginning)
@@ -592,6 +638,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_snapshot_read_that_returns_too_much_stops_the_member, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_program_that_only_waits_after_a_request_is_woken, setup, teardown),
+		cmocka_unit_test_setup_teardown(messages_pass_between_two_members, setup, teardown),
 		cmocka_unit_test_setup_teardown(mistakes_in_a_struct_are_named, setup, teardown),
 		cmocka_unit_test_setup_teardown(settings_without_effect_are_rejected, setup, teardown),
 		cmocka_unit_test_setup_teardown(keys_must_fit_their_lines, setup, teardown),
