@@ -162,8 +162,8 @@ static void taking_begin(struct replicator *replica)
 	taking->filled = taking->taken = 0;
 	taking->next_us = replica->now_us;
 	taking->wanted = false;
-	replica_log_about(replica, ABOUT_ENTRY(begin.index), is_retrying(taking) ? LOG_DEBUG : LOG_INFO, "snapshot",
-			  "writing a snapshot of the state after entry %ju", begin.index);
+	int level = is_retrying(taking) ? LOG_DEBUG : LOG_INFO;
+	replica_log_about(replica, ABOUT_ENTRY(index), level, "snapshot", "writing a snapshot of the state after entry %ju", index);
 }
 
 static bool needs_chunk(const struct replica_taking *taking)
