@@ -80,7 +80,7 @@ static void a_stop_within_a_snapshot_leaves_none(void **state)
 	assert_int_equal(replicator_snapshot(node->replica), 0);
 	cluster_run_ms(cluster, 100);
 	assert_int_equal(node->result, -ECANCELED);
-	memory_disk_run_all(node->disk, cluster->now_us);
+	assert_false(node->replica->taking.finishing);
 	cluster_kill(cluster, 1);
 	assert_int_equal(cluster_start(cluster, 1), 0);
 	cluster_run_ms(cluster, 1000);
