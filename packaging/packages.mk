@@ -30,12 +30,16 @@ ZSHCOMPDIR  ?= $(SHAREDIR)/zsh/site-functions
 $(call make_absolute,BINDIR SBINDIR LIBDIR INCLUDEDIR SHAREDIR DOCDIR MANDIR SYSCONFDIR UNITDIR SYSUSERSDIR TMPFILESDIR PRESETDIR NETWORKDIR \
                      NMCONFDIR CATALOGDIR BASHCOMPDIR ZSHCOMPDIR)
 
+# raftctl manages the host's units only if they are those of this installation, which requires that systemd reads UNITDIR.
+SYSTEMD_UNIT_FOLDERS := $(addsuffix /systemd/system,/etc /run /lib /usr/lib /usr/local/lib)
+
 # The programs get their default paths from this file. It is rewritten only if a path has changed, which rebuilds only the objects that use it.
 PATHS_FILE := $(OUT)/generated/install_paths.inc
 define PATHS_TEXT
 #define INSTALL_CONFIG_FOLDER "$(SYSCONFDIR)/raft/"
 #define INSTALL_CONFIG_PATH INSTALL_CONFIG_FOLDER "raft.conf"
 #define INSTALL_SBIN_FOLDER "$(SBINDIR)/"
+#define INSTALL_OWNS_UNITS $(if $(filter $(SYSTEMD_UNIT_FOLDERS),$(UNITDIR)),true,false)
 endef
 lint tidy compile_commands.json: $(PATHS_FILE)
 $(call obj,$(shell grep -l $(notdir $(PATHS_FILE)) $(RAFTD) $(RAFTCTL) $(BRIDGE) $(GATEWAY) $(AGENT))): $(PATHS_FILE)

@@ -32,7 +32,7 @@ static unsigned list_files(const struct ctl *ctl, struct saved_file ret[FILES_MA
 		if (config->members[k].data[0] != '\0')
 			ret[n++].path = string_format("%s/" SAVED_MEMBERS_NAME, config->members[k].data);
 	/* The bridge's unit uses the default file. Another file may describe a drill with the same cluster name. */
-	if (strcmp(ctl->options.config_path, INSTALL_CONFIG_PATH) == 0)
+	if (INSTALL_OWNS_UNITS && strcmp(ctl->options.config_path, INSTALL_CONFIG_PATH) == 0)
 		ret[n++].path = string_format(CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
 	return n;
 }

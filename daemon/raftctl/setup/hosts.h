@@ -30,7 +30,7 @@ void hosts_find(const struct config *config, struct host_list *ret);
 /* The operator is told to run this command, so that a running bridge loads a new private key. It does nothing if no bridge is running. */
 #define HOSTS_RESTART_BRIDGE "     systemctl try-restart raft-bridge\n"
 
-/* Returns true if the path is the default raft.conf, which the systemd units use. */
+/* Returns true if the path is the default raft.conf, and the systemd units use it. They do not with a prefix such as ~/.local. */
 bool hosts_is_usual(const char *config_path);
 
 /* The printed steps assume the default raft.conf. For any other path, this function prints how the commands differ. */

@@ -58,7 +58,8 @@ def expect_paths(prefix, config_folder):
 
 
 def test_an_installation_stays_below_its_prefix(account):
-    """The guide's command writes only below ~/.local, and the installed files name that place. A repetition keeps raft.conf."""
+    """The guide's command writes only below ~/.local, and the installed files name that place. A repetition keeps raft.conf.
+    raftctl knows that the host's units, if there are any, belong to another installation."""
     prefix = account.home / ".local"
     assert all(path.startswith(f"{prefix}/") for path in account.stage("PREFIX=~/.local"))
     install = manual.block("installation", "Install from source", "make install")
@@ -69,6 +70,7 @@ def test_an_installation_stays_below_its_prefix(account):
     assert "  CC " not in account.run(install)
     assert config.read_text(encoding="ascii") == "mine\n"
     assert f"cannot use the configuration {config}." in account.run("! ~/.local/bin/raftctl status 2>&1")
+    assert "The systemd units do not use this file" in account.run("~/.local/bin/raftctl init --force --name mine 3")
 
 
 def test_each_installation_has_its_own_paths(account):
@@ -111,7 +113,7 @@ def test_the_counter_works_as_its_comment_says(account):
     examples, data = account.home / ".local" / EXAMPLES, str(account.home / "data")
     config = (examples / "counter.conf").read_text(encoding="ascii")
     shipped_data = re.search(r"^data_root = (.*)", config, re.M)[1]
-    ports = free_ports(6)
+    ports = free_ports(3)
     (examples / "counter.conf").write_text(re.sub(r":\d{4}$", lambda _: f":{ports.pop()}", config, flags=re.M).replace(shipped_data, data), "ascii")
     build, make_directories, *starts = re.findall(r"^ \*     (.*)", (examples / "counter.c").read_text(encoding="ascii"), re.M)
     prepare = f"{export}\ncd {examples}\n"
