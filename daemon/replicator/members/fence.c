@@ -43,6 +43,12 @@ static void report(struct replicator *replica, uint64_t other_id)
 						 "\"A fenced member\" in replicator(3)"));
 }
 
+static void fence(struct replicator *replica, uint64_t other_id)
+{
+	replica->is_fenced = true;
+	report(replica, other_id);
+}
+
 /* A cluster sends these frames only to its own members, and never in reply. So a founder cannot fence the cluster that contacts it. */
 static bool treats_as_member(const struct wire_message *wire)
 {
@@ -52,10 +58,8 @@ static bool treats_as_member(const struct wire_message *wire)
 
 void replica_fence_founder(struct replicator *replica, const struct replica_frame *frame)
 {
-	if (replica->is_fenced || frame->is_inferred || !treats_as_member(&frame->wire) || !is_lone_founder(replica))
-		return;
-	replica->is_fenced = true;
-	report(replica, frame->wire.from);
+	if (!replica->is_fenced && !frame->is_inferred && treats_as_member(&frame->wire) && is_lone_founder(replica))
+		fence(replica, frame->wire.from);
 }
 
 int replica_fence_start(struct replicator *replica, char *message)
@@ -138,6 +142,5 @@ void replica_on_origin_reply(struct replicator *replica, const struct replica_fr
 	if (replica->is_fenced || frame->by_config != SENDER_OTHER_DIRECTORY || wire->origin.nonce != nonce_for(replica, wire->from) ||
 	    wire->origin.recovered_incarnation != replica_find_member(replica, wire->from)->incarnation)
 		return;
-	replica->is_fenced = true;
-	report(replica, wire->from);
+	fence(replica, wire->from);
 }
