@@ -1,15 +1,9 @@
-/* A string that is passed and returned by value, so that nobody has to free it. It holds a path, a message or a small file. */
+/* Quotes fixed strings for the commands that raftctl's messages advise. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_FIXED_STRING_H
 #define RAFT_KV_DAEMON_RAFTCTL_FIXED_STRING_H
 
-#include <limits.h>
+#include "common/base/fixed_string.h"
 
-/* A text that does not fit is truncated. A truncated path has a length that every system call rejects, so callers need not check it. */
-struct fixed_string {
-	char text[PATH_MAX + 1];
-};
-
-struct fixed_string string_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Returns the text as one word of a shell command. Quotes are added only if they are needed. */
 struct fixed_string shell_quote(const char *text);
 

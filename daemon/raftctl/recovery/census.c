@@ -41,7 +41,7 @@ static int probe(struct census *census)
 	for (unsigned k = 0; k < census->n; k++)
 		if (!census->entries[k].is_asked)
 			endpoints[n++] = census->entries[k].client;
-	int code = ports_probe(endpoints, n, listens);
+	int code = ports_probe(endpoints, n, listens) == 0 ? CTL_OK : ctl_out_of_memory();
 	for (unsigned k = 0, j = 0; code == CTL_OK && k < census->n; k++) {
 		struct census_entry *entry = &census->entries[k];
 		if (entry->is_asked)

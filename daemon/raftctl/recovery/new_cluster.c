@@ -161,7 +161,7 @@ static int write_setup(const struct ctl *ctl, const struct own_member *own, cons
 static int replace_data(const struct ctl *ctl, const struct own_member *own, const struct new_cluster *cluster)
 {
 	struct replacement replacement;
-	int code = replace_begin(own->directory.text, ASIDE_NUMBERED, &replacement);
+	int code = ctl_data_replaced(replace_begin(own->directory.text, ASIDE_NUMBERED, &replacement), &replacement);
 	if (code != CTL_OK)
 		return code;
 	code = ctl_data_create(ctl, replacement.fresh.text, &cluster->data, cluster->store);

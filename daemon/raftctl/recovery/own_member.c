@@ -91,19 +91,19 @@ static struct fixed_string resolve(const char *path)
 /* The interrupted command had been confirmed, and its new files are complete, so every command may finish the move. */
 static int finish_interrupted(const char *directory)
 {
-	struct fixed_string aside;
+	struct replacement replacement;
 	if (!replace_is_interrupted(directory))
 		return CTL_OK;
-	int code = replace_resume(directory, ASIDE_NUMBERED, &aside);
+	int code = ctl_data_replaced(replace_resume(directory, ASIDE_NUMBERED, &replacement), &replacement);
 	if (code == CTL_OK)
-		ctl_note("finished moving the files of an interrupted command. Its old files are in %s", aside.text);
+		ctl_note("finished moving the files of an interrupted command. Its old files are in %s", replacement.aside.text);
 	return code;
 }
 
 static int read_directory(const struct ctl *ctl, struct own_member *own)
 {
 	const char *directory = own->directory.text;
-	own->uses_directory = !ctl_data_try_hold(directory, &own->directory_lock);
+	own->uses_directory = !directory_try_hold(directory, &own->directory_lock);
 	if (own->uses_directory)
 		return CTL_OK;
 	int code = finish_interrupted(directory);
@@ -284,9 +284,9 @@ int own_member_write_config(const struct ctl *ctl, const struct own_member *own,
 	return code;
 }
 
-int own_member_install(const struct own_member *own, const struct replacement *replacement)
+int own_member_install(const struct own_member *own, struct replacement *replacement)
 {
-	int code = replace_finish(replacement);
+	int code = ctl_data_replaced(replace_finish(replacement), replacement);
 	if (code == CTL_OK && own->has_files) {
 		printf("The old files are in %s.\n", replacement->aside.text);
 	} else if (code == CTL_OK) {

@@ -6,7 +6,6 @@
 #define RAFT_KV_DAEMON_RAFTCTL_RECOVERY_OWN_MEMBER_H
 
 #include "daemon/raftctl/offline/data_directory.h"
-#include "daemon/raftctl/offline/replace_directory.h"
 #include "daemon/raftctl/recovery/census.h"
 
 #define SEE_LOCKED_OUT "See \"Add a host that the cluster rejects\" in raft-kv-recovery(7)"
@@ -51,7 +50,7 @@ int own_member_write_config(const struct ctl *ctl, const struct own_member *own,
 	__attribute__((warn_unused_result));
 
 /* Puts the new files in place, and names the directory with the old ones. */
-int own_member_install(const struct own_member *own, const struct replacement *replacement) __attribute__((warn_unused_result));
+int own_member_install(const struct own_member *own, struct replacement *replacement) __attribute__((warn_unused_result));
 
 /* Sends all further requests to the member, with a timeout that is long enough for its start. */
 void own_member_talk_to(struct ctl *ctl, const struct own_member *own);

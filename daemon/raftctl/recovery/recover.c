@@ -9,7 +9,6 @@
 
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/offline/end_leases.h"
-#include "daemon/raftctl/offline/replace_directory.h"
 #include "daemon/raftctl/recovery/new_cluster.h"
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/cluster/survey.h"
@@ -98,14 +97,6 @@ static int apply_entry(void *arg, uint64_t index, const struct raft_entry *tagge
 	return CTL_OK;
 }
 
-/* Resets an implausibly high term to just above the last entry's term. Such a term comes from a bug and not from elections. Members reject
- * it (common/base/entry.h), and members of version 0.2.0 and older may be unable to campaign in it. */
-static void lower_term(struct ctl_new_data *data)
-{
-	if (data->term - data->entry_term > RAFT_TERMS_AHEAD_MAX)
-		data->term = data->entry_term + 1;
-}
-
 static int read_state(struct storage *storage, const struct storage_state *state, struct recovered *recovered)
 {
 	int code = CTL_OK;
@@ -122,7 +113,7 @@ static int read_state(struct storage *storage, const struct storage_state *state
 	if (code == CTL_OK && !state->snapshot_beyond_log)
 		code = ctl_data_walk(storage, state->snapshot_index + 1, state->last_index, apply_entry, recovered);
 	if (code == CTL_OK)
-		lower_term(&recovered->data);
+		recovered->data.term = origin_plausible_term(recovered->data.term, recovered->data.entry_term);
 	return code;
 }
 
@@ -139,28 +130,11 @@ static int read_directory(const struct ctl *ctl, const char *directory, struct r
 	return code == CTL_OK ? ctl_data_summarise(ctl, directory, recovered->data.id, &recovered->source) : code;
 }
 
-/* A cluster can fence only one earlier cluster. A repeated recovery chooses the same one again, because its lost members can still form a
- * quorum, whereas the other members of the unfinished recovery cannot. */
-static struct raft_origin choose_origin(const struct recovered *recovered)
-{
-	struct raft_origin origin = recovered->source.unfinished_origin;
-	const bool is_repeated = origin.recovered_incarnation != 0;
-	if (!is_repeated)
-		origin.recovered_incarnation = recovered->incarnation;
-	/* A cluster does not suspend itself for the leader of its recovered_identity, because it fences that leader. The lost members
-	 * believe only the member that made the first recovery, whose incarnation has given the source its cluster ID. */
-	struct raft_config founded_here = {.level = RAFT_LEVEL_IDENTITY};
-	raft_config_identify(&founded_here, recovered->incarnation);
-	if (!is_repeated || founded_here.identity != recovered->source.identity)
-		origin.recovered_identity = recovered->source.identity;
-	return origin;
-}
-
 /* `used_index` is the highest index that the old cluster is known to have used. */
 static struct ctl_new_data describe_data(const struct ctl *ctl, const struct recovered *recovered, uint64_t used_index)
 {
 	struct ctl_new_data data = recovered->data;
-	data.origin = choose_origin(recovered);
+	data.origin = origin_choose(recovered->source.unfinished_origin, recovered->incarnation, recovered->source.identity);
 	/* The log skips many indexes, so that the recovered cluster can recognise members that still have data from before the recovery. */
 	data.index = used_index + RAFT_RECOVERY_GAP;
 	/* A sole member would raise the level as soon as it runs, and the origin needs the newer level now. Data from before the cluster's
@@ -214,14 +188,14 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	/* The old data's list of credentials is saved to authorized_keys, because the recovered cluster takes its list from that file. */
 	code = key_list_save_from_data(ctl, directory, recovered->data.id);
 	if (code == CTL_OK)
-		code = replace_begin(directory, ASIDE_BEFORE_RECOVERY, &replacement);
+		code = ctl_data_replaced(replace_begin(directory, ASIDE_BEFORE_RECOVERY, &replacement), &replacement);
 	if (code != CTL_OK)
 		return code;
 	struct ctl_new_data data = describe_data(ctl, recovered, recovered->data.index);
 	data.warns = true;
 	code = ctl_data_create(ctl, replacement.fresh.text, &data, recovered->store);
 	if (code == CTL_OK)
-		code = replace_finish(&replacement);
+		code = ctl_data_replaced(replace_finish(&replacement), &replacement);
 	else
 		replace_cancel(&replacement);
 	if (code == CTL_OK)
@@ -235,13 +209,13 @@ static int resume(const struct ctl *ctl, const char *directory)
 {
 	if (!ctl->options.yes)
 		return ctl_fail(CTL_USAGE, "an earlier recovery of %s was interrupted. Add --yes to finish it", directory);
-	struct fixed_string aside;
-	int code = replace_resume(directory, ASIDE_BEFORE_RECOVERY, &aside);
+	struct replacement replacement;
+	int code = ctl_data_replaced(replace_resume(directory, ASIDE_BEFORE_RECOVERY, &replacement), &replacement);
 	if (code != CTL_OK)
 		return code;
 	if (!replace_has_old_files(directory))
 		return ctl_fail(CTL_FAILED, "the interrupted command was a rejoin, so %s is now empty. The old files are in %s", directory,
-				aside.text);
+				replacement.aside.text);
 	ctl_data_warn_of_sync();
 	warn_of_unseen_holders();
 	printf("OK finished the interrupted recovery of %s\n", directory);

@@ -307,7 +307,7 @@ static int empty_directory(const struct own_member *own)
 	struct replacement replacement;
 	if (!own->has_files)
 		return CTL_OK;
-	int code = replace_begin(own->directory.text, ASIDE_NUMBERED, &replacement);
+	int code = ctl_data_replaced(replace_begin(own->directory.text, ASIDE_NUMBERED, &replacement), &replacement);
 	return code == CTL_OK ? own_member_install(own, &replacement) : code;
 }
 

@@ -16,7 +16,7 @@
 #define CONNECT_STEPS 8u /* the number of steps between attempts to open a missing connection */
 #define COMMAND_BYTES 20u
 #define KEY "epilogue"
-#define TERM_GAP 100000U		    /* as in daemon/raftctl/offline/data_directory.c */
+#define TERM_GAP 100000U		    /* as in daemon/replicator/recovery/origin.h */
 #define RESTORE_GAP UINT64_C(1000000000000) /* as in daemon/raftctl/recovery/restore.c */
 
 struct packet {

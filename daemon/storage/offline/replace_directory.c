@@ -1,15 +1,16 @@
 /* See replace_directory.h. */
-#include "daemon/raftctl/offline/replace_directory.h"
+#include "daemon/storage/offline/replace_directory.h"
 
 #include "common/base/minmax.h"
 #include "common/files/atomic_file.h"
-#include "daemon/raftctl/offline/data_directory.h"
+#include "daemon/storage/offline/directory.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -26,9 +27,17 @@
 /* Returns N if the name is the prefix followed by the number N, and otherwise 0. */
 static uint64_t number_in(const char *name, const char *prefix)
 {
-	uint64_t number = 0;
 	size_t size = strlen(prefix);
-	return strncmp(name, prefix, size) == 0 && config_parse_u64(name + size, 1, UINT32_MAX, &number) ? number : 0;
+	if (strncmp(name, prefix, size) != 0 || name[size + strspn(name + size, "0123456789")] != '\0')
+		return 0;
+	uint64_t number = strtoull(name + size, NULL, 10);
+	return number <= UINT32_MAX ? number : 0;
+}
+
+static const char *last_component(const char *path)
+{
+	const char *slash = strrchr(path, '/');
+	return slash != NULL ? slash + 1 : path;
 }
 
 /* Returns the highest N for which the path `stem` followed by N exists, or 0. */
@@ -36,8 +45,8 @@ static uint64_t highest_number(const char *stem)
 {
 	const struct dirent *entry;
 	uint64_t highest = 0;
-	const char *prefix = stem + strlen(path_folder(stem).text);
-	DIR *dir = opendir(path_beside(stem, ".").text);
+	const char *prefix = last_component(stem);
+	DIR *dir = opendir(string_format("%.*s.", (int)(prefix - stem), stem).text);
 	if (dir == NULL)
 		return 0;
 	while ((entry = readdir(dir)) != NULL)
@@ -102,21 +111,29 @@ struct fixed_string replace_find_newest_aside(const char *directory)
 	return number > 0 ? string_format("%s%" PRIu64, stem.text, number) : (struct fixed_string){""};
 }
 
+static int fail(struct replacement *replacement, int result, struct fixed_string error)
+{
+	replacement->error = error;
+	return result;
+}
+
 int replace_begin(const char *directory, enum aside_name name, struct replacement *ret)
 {
 	*ret = (struct replacement){.directory = directory, .in_place = is_mount_point(directory)};
 	ret->aside = name_aside(directory, ret->in_place, name);
 	ret->fresh = string_format(ret->in_place ? "%s/" WRITING_NAME : "%s." INSTALLING_NAME, directory);
+	const char *fresh = ret->fresh.text;
 	if (access(ret->aside.text, F_OK) == 0)
-		return ctl_fail(CTL_FAILED, "%s already exists, from an earlier recovery. Move it elsewhere, and try again",
-				ret->aside.text);
-	if (access(ret->fresh.text, F_OK) == 0 && ctl_data_is_in_use(ret->fresh.text))
-		return CTL_FAILED;
-	int r = remove_directory(ret->fresh.text);
+		return fail(
+			ret, -EEXIST,
+			string_format("%s already exists, from an earlier recovery. Move it elsewhere, and try again", ret->aside.text));
+	if (directory_is_in_use(fresh))
+		return fail(ret, -EWOULDBLOCK, string_format(DIRECTORY_IN_USE, fresh));
+	int r = remove_directory(fresh);
 	if (r < 0)
-		return ctl_fail(CTL_FAILED, "cannot remove %s, which an interrupted recovery has left: %s", ret->fresh.text, strerror(-r));
-	r = make_directory(ret->fresh.text, directory);
-	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot create %s: %s", ret->fresh.text, strerror(-r));
+		return fail(ret, r, string_format("cannot remove %s, which an interrupted recovery has left: %s", fresh, strerror(-r)));
+	r = make_directory(fresh, directory);
+	return r == 0 ? 0 : fail(ret, r, string_format("cannot create %s: %s", fresh, strerror(-r)));
 }
 
 void replace_cancel(const struct replacement *replacement)
@@ -160,7 +177,7 @@ static int replace_by_name(const struct replacement *replacement)
 
 /* Moving files within a mount point ------------------------------------------------------------------- */
 
-/* Returns true for names that are not moved. The file `lock` stays, because raftctl holds it to keep members from starting. */
+/* Returns true for names that are not moved. The file `lock` stays, because the caller holds it to keep members from starting. */
 static bool stays(const char *name)
 {
 	static const char *const names[] = {"lock", "lost+found", STORAGE_CLOSED_NAME, WRITING_NAME, INSTALLING_NAME, ASIDE_NAME};
@@ -250,7 +267,7 @@ static int replace_files(const char *path, const char *aside)
 	if (r == 0 && fsync(directory) < 0)
 		r = -errno;
 	if (r == 0)
-		r = move_all(directory, aside + strlen(path_folder(aside).text));
+		r = move_all(directory, last_component(aside));
 	if (directory >= 0)
 		(void)close(directory);
 	return r;
@@ -258,29 +275,33 @@ static int replace_files(const char *path, const char *aside)
 
 bool replace_is_interrupted(const char *directory)
 {
-	return path_exists(string_format("%s/" STORAGE_CLOSED_NAME, directory));
+	return access(string_format("%s/" STORAGE_CLOSED_NAME, directory).text, F_OK) == 0;
 }
 
-static int replace_in_place(const char *directory, const char *aside)
+static int replace_in_place(struct replacement *replacement)
 {
-	int r = replace_files(directory, aside);
-	return r == 0 ? CTL_OK
-		      : ctl_fail(CTL_FAILED, "cannot move the files in %s: %s. Correct this, then run the same command again", directory,
-				 strerror(-r));
+	int r = replace_files(replacement->directory, replacement->aside.text);
+	if (r == 0)
+		return 0;
+	return fail(replacement, r,
+		    string_format("cannot move the files in %s: %s. Correct this, then run the same command again", replacement->directory,
+				  strerror(-r)));
 }
 
-int replace_resume(const char *directory, enum aside_name name, struct fixed_string *ret_aside)
+int replace_resume(const char *directory, enum aside_name name, struct replacement *ret)
 {
-	*ret_aside = name_aside(directory, true, name);
-	return replace_in_place(directory, ret_aside->text);
+	*ret = (struct replacement){.directory = directory, .in_place = true, .aside = name_aside(directory, true, name)};
+	return replace_in_place(ret);
 }
 
-int replace_finish(const struct replacement *replacement)
+int replace_finish(struct replacement *replacement)
 {
 	if (replacement->in_place)
-		return replace_in_place(replacement->directory, replacement->aside.text);
+		return replace_in_place(replacement);
 	int r = replace_by_name(replacement);
-	return r == 0 ? CTL_OK
-		      : ctl_fail(CTL_FAILED, "cannot rename %s to %s, and %s to %s: %s", replacement->directory, replacement->aside.text,
-				 replacement->fresh.text, replacement->directory, strerror(-r));
+	if (r == 0)
+		return 0;
+	return fail(replacement, r,
+		    string_format("cannot rename %s to %s, and %s to %s: %s", replacement->directory, replacement->aside.text,
+				  replacement->fresh.text, replacement->directory, strerror(-r)));
 }
