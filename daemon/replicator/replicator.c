@@ -1,8 +1,10 @@
 /* A replica in a real process: its configuration, keys and descriptors. The other functions of replicator.h are beside their subjects. */
 #include "common/base/assert.h"
 #include "common/base/hash.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/for_raftd.h"
 #include "daemon/replicator/members/members.h"
+#include "daemon/replicator/recovery/recovery.h"
 #include "daemon/replicator/turn.h"
 #include "common/transport/curve.h"
 #include "common/transport/endpoint.h"
@@ -450,6 +452,7 @@ struct replicator *replicator_free(struct replicator *replica)
 		(void)close(replica->timer_fd);
 	if (replica->forks != replica_n_forks)
 		return NULL; /* after a fork the replica belongs to the parent process */
+	replica_backup_fini(replica);
 	replica_end_promises(replica, clock_us(CLOCK_BOOTTIME));
 	replica_free(replica);
 	member_keys_free(keys);
@@ -459,6 +462,53 @@ struct replicator *replicator_free(struct replicator *replica)
 int replicator_fd(const struct replicator *replica)
 {
 	return replica->epoll_fd;
+}
+
+/* Restoring and recovering ---------------------------------------------------------------------------- */
+
+/* The configuration is `given`, or if that is NULL in the file. backup_path is NULL for a recovery. */
+static int repair(uint64_t id, const char *config_path, const struct replicator_config *given, const char *backup_path, char *message)
+{
+	struct replica_options options;
+	struct config *config = calloc(1, sizeof *config);
+	int r = -ENOMEM;
+
+	message[0] = '\0';
+	if (config != NULL)
+		r = given != NULL ? read_struct(given, config, message) : read_file(config_path, id, true, config, message);
+	if (r == 0) {
+		make_options(config, id, &options);
+		r = replica_repair(&options, config_find_member(config, id)->data, backup_path, message);
+	}
+	free(config);
+	return message[0] == '\0' ? fail_with(r, replicator_result_name(r), message) : r;
+}
+
+static int restore(uint64_t id, const char *config_path, const struct replicator_config *given, const char *backup_path, char *message)
+{
+	if (backup_path == NULL)
+		return fail_with(-EINVAL, "the path of the backup is missing", message);
+	return repair(id, config_path, given, backup_path, message);
+}
+
+int replicator_restore(const struct replicator_config *config, const char *backup_path, char *message)
+{
+	return restore(config->id, NULL, config, backup_path, message);
+}
+
+int replicator_restore_member(uint64_t id, const char *config_path, const char *backup_path, char *message)
+{
+	return restore(id, config_path, NULL, backup_path, message);
+}
+
+int replicator_recover(const struct replicator_config *config, char *message)
+{
+	return repair(config->id, NULL, config, NULL, message);
+}
+
+int replicator_recover_member(uint64_t id, const char *config_path, char *message)
+{
+	return repair(id, config_path, NULL, NULL, message);
 }
 
 /* A turn ---------------------------------------------------------------------------------------------- */
@@ -495,11 +545,12 @@ int replicator_process(struct replicator *replica)
 	if (r != 0)
 		return r;
 	follow_keys(replica);
+	uint64_t backup_us = replica_tick_backup(replica);
 	uint64_t end = clock_us(CLOCK_BOOTTIME);
 	raft_settle_promise(replica->core, end);
 	if (end - now > replica->options.raft.election_timeout_max_us)
 		report_slow_turn(replica, end - now);
-	uint64_t deadline = replica_deadline_us(replica);
+	uint64_t deadline = min_u64(replica_deadline_us(replica), backup_us);
 	if (replica->reminder_us > now && replica->reminder_us < deadline)
 		deadline = replica->reminder_us;
 	replica_arm_timer(replica, deadline);

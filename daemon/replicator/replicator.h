@@ -14,9 +14,9 @@
  *     while (replicator_process(r) == 0) { poll(replicator_fd(r) and yours); submit what you like; }
  *
  * Thread rules: one thread makes all calls for one replicator. The replicator runs three disk threads, ZeroMQ's threads, and one
- * thread for each member that has a host name in its endpoint.
- * Functions of the machine may look at the replicator (replicator_get_* and the like), and call replicator_send and replicator_fail. Other
- * calls that ask it for something return -EDEADLK there.
+ * thread for each member that has a host name in its endpoint. A backup runs one more.
+ * Functions of the machine may look at the replicator (replicator_get_* and the like), and call replicator_send, replicator_backup and
+ * replicator_fail. Other calls that ask it for something return -EDEADLK there.
  * After fork() or daemon(), the child cannot use what replicator_new made before: call it after them.
  *
  * What a newer libreplicator.so.0 may change: the structs replicator_machine, _config, _status and _metrics can grow at their ends, so
@@ -469,6 +469,34 @@ void replicator_set_clients(struct replicator *replicator, unsigned n_reaching, 
 /* Takes a snapshot now, whatever the size of the log. 0: begun, or one is being taken; _E_DISK_FULL; -EOPNOTSUPP: the machine
  * has no functions for it. */
 int replicator_snapshot(struct replicator *replicator) __attribute__((warn_unused_result));
+
+/*
+ * Backup, restore and recovery. replicator-recovery(7) has the procedures. They work with and without snapshots.
+ */
+/* Begins to write all commands that this member knows to be committed to the file `path`, which gets the mode 0600. Call it from readable,
+ * and the backup has every command that was acknowledged before that read. Returns 0, _E_BUSY if a backup is under way, -EINVAL or -ENOMEM.
+ *
+ * After 0, replicator_process later calls `done` like a function of the machine. If its result is 0, the file is complete and durable.
+ * Otherwise an earlier file at `path` is unchanged, and `message` says why. replicator_free abandons a backup without that call. */
+int replicator_backup(struct replicator *replicator, const char *path, void (*done)(void *arg, int result, const char *message))
+	__attribute__((warn_unused_result));
+
+/* The next four functions block, and need all members to be stopped. Each makes this member the only member of a new cluster, in which the
+ * commands keep their indexes and times. Start the member afterwards, and add the others with replicator_change. If a call is interrupted,
+ * repeat it. `message` (REPLICATOR_MESSAGE_MAX bytes) says what was done, or what is wrong.
+ *
+ * They return 0; _E_BUSY if another member runs; -EWOULDBLOCK if this one does; _E_CONFIG, _E_DAMAGED, _E_CLUSTER, _E_LEVEL, _E_DISK_FULL;
+ * or another negative errno. */
+
+/* Fills the member's directory from a file of replicator_backup. Returns -EEXIST if the directory has data. */
+int replicator_restore(const struct replicator_config *config, const char *backup_path, char *message) __attribute__((warn_unused_result));
+/* Continues from the member's own data, after a quorum is lost for good. The old files are kept in a subdirectory. Returns -ENODATA if the
+ * directory has no data. */
+int replicator_recover(const struct replicator_config *config, char *message) __attribute__((warn_unused_result));
+/* These variants read a configuration file, as replicator_new does. */
+int replicator_restore_member(uint64_t id, const char *config_path, const char *backup_path, char *message)
+	__attribute__((warn_unused_result));
+int replicator_recover_member(uint64_t id, const char *config_path, char *message) __attribute__((warn_unused_result));
 
 /* size: sizeof *ret_status where the program was compiled; more than the library knows of is zeroed. */
 void replicator_get_status(const struct replicator *replicator, struct replicator_status *ret_status, size_t size);

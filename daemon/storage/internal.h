@@ -152,6 +152,7 @@ struct storage {
 	int error;	 /* the disk's final one */
 	uint64_t now_us; /* of the last storage_process */
 	uint64_t next_ticket;
+	struct storage_pin *pin;
 
 	/* The log as its owner sees it, queued writes included. */
 	struct log_cache cache;

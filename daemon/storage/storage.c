@@ -527,12 +527,24 @@ int storage_compact(struct storage *storage, uint64_t index, uint64_t term)
 	if (!storage_snapshot_newest(storage, &newest) || index > newest.index || index > storage_last_index(storage) ||
 	    term == 0 || log_index_term(&storage->index, index) != term)
 		return -EINVAL;
+	if (storage->pin != NULL && index > storage->pin->index && !storage_needs_compaction(storage, index))
+		return 0;
 	storage->base_index = index;
 	storage->base_term = term;
 	segments_retire(storage);
 	segments_tend(storage);
 	snapshots_tend(storage);
 	return storage->error;
+}
+
+void storage_set_pin(struct storage *storage, struct storage_pin *pin)
+{
+	storage->pin = pin;
+}
+
+struct storage_pin *storage_get_pin(const struct storage *storage)
+{
+	return storage->pin;
 }
 
 void storage_get_stats(const struct storage *storage, struct storage_stats *ret_stats)

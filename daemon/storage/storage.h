@@ -37,8 +37,8 @@ enum storage_result {
 };
 const char *storage_result_name(int result);
 
-/* A directory with this name in a data directory keeps members of every version from starting there. raftctl recover makes one while it
- * moves files, and keeps the old ones in it. */
+/* A directory with this name in a data directory keeps members of every version from starting there. A restore or recovery makes one while
+ * it moves files, and keeps the old ones in it. */
 #define STORAGE_CLOSED_NAME "segment-ffffffffffffffff"
 
 /* For the operator of a member that cannot start. A member that repairs itself leaves this sentence out. */
@@ -185,6 +185,14 @@ bool storage_needs_compaction(const struct storage *storage, uint64_t index);
  * be durable. term: of the entry at index. Returns 0, -EINVAL (no such snapshot, beyond the end, or another term), or the
  * disk's final error. */
 int storage_compact(struct storage *storage, uint64_t index, uint64_t term) __attribute__((warn_unused_result));
+
+/* A reader's claim on the log. While it is set, storage_compact keeps the entries after `index`, unless the disk is nearly full. */
+struct storage_pin {
+	uint64_t index;
+};
+/* A storage has at most one pin, which stays the caller's. NULL removes it. */
+void storage_set_pin(struct storage *storage, struct storage_pin *pin);
+struct storage_pin *storage_get_pin(const struct storage *storage);
 
 struct storage_stats {
 	uint64_t flushes; /* completed: one write and one sync each */

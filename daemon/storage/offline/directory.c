@@ -37,12 +37,30 @@ bool directory_is_in_use(const char *directory)
 	return used;
 }
 
+int directory_lock(const char *directory)
+{
+	struct stat owner;
+	int fd = open(string_format("%s/lock", directory).text, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return -errno;
+	if (flock(fd, LOCK_EX | LOCK_NB) == 0 && stat(directory, &owner) == 0 &&
+	    (geteuid() != 0 || fchown(fd, owner.st_uid, owner.st_gid) == 0))
+		return fd;
+	int r = -errno;
+	(void)close(fd); /* Nothing was written, so errors do not matter. */
+	return r;
+}
+
+/* The patterns are narrow, because a program that embeds the library may keep files of its own in the directory. */
 bool directory_is_member_file(const char *name)
 {
-	static const char *const prefixes[] = {"lock",	    "promise", "fenced",   "conflict", "segment-",
-					       "snapshot-", "spare-",  "removed-", "reserve-", "newest-"};
-	for (size_t k = 0; k < sizeof prefixes / sizeof prefixes[0]; k++)
-		if (strncmp(name, prefixes[k], strlen(prefixes[k])) == 0)
+	static const char *const whole[] = {"lock", "promise", "fenced", "conflict"};
+	static const char *const numbered[] = {"segment-", "snapshot-", "spare-", "removed-", "reserve-", "newest-"};
+	for (size_t k = 0; k < sizeof whole / sizeof *whole; k++)
+		if (strcmp(name, whole[k]) == 0 || strcmp(name, string_format("%s" DISK_TEMPORARY_SUFFIX, whole[k]).text) == 0)
+			return true;
+	for (size_t k = 0; k < sizeof numbered / sizeof *numbered; k++)
+		if (strncmp(name, numbered[k], strlen(numbered[k])) == 0)
 			return true;
 	return false;
 }

@@ -10,6 +10,9 @@
  * false if a member is running there. */
 bool directory_try_hold(const char *directory, int *ret_fd) __attribute__((warn_unused_result));
 bool directory_is_in_use(const char *directory);
+/* Takes the exclusive lock of a member, and creates the lock file if it is missing. Returns the descriptor that holds the lock, or a
+ * negative errno, which is -EWOULDBLOCK if the directory is in use. */
+int directory_lock(const char *directory) __attribute__((warn_unused_result));
 
 /* Returns true if the storage or the replicator creates files with such a name. */
 bool directory_is_member_file(const char *name);

@@ -82,13 +82,13 @@ static bool is_mount_point(const char *directory)
 }
 
 /* Creates the directory with the owner and mode of `like`. Returns 0 or a negative errno. */
-static int make_directory(const char *directory, const char *like)
+static int make_directory(const char *directory, const char *like, bool in_place)
 {
 	struct stat model;
-	if (stat(like, &model) < 0 || mkdir(directory, 0700) < 0 || chmod(directory, model.st_mode & 07777) < 0 ||
-	    chown(directory, model.st_uid, model.st_gid) < 0)
+	if (stat(like, &model) < 0 || mkdir(directory, 0700) < 0 || chmod(directory, model.st_mode & 07777) < 0)
 		return -errno;
-	return 0;
+	/* A user may be able to write to a directory without being its owner, or in its group. A subdirectory needs neither. */
+	return chown(directory, model.st_uid, model.st_gid) == 0 || (in_place && errno == EPERM) ? 0 : -errno;
 }
 
 /* Removes a directory and its files. Subdirectories make it fail. Returns 0 or a negative errno. */
@@ -119,7 +119,7 @@ static int fail(struct replacement *replacement, int result, struct fixed_string
 
 int replace_begin(const char *directory, enum aside_name name, struct replacement *ret)
 {
-	*ret = (struct replacement){.directory = directory, .in_place = is_mount_point(directory)};
+	*ret = (struct replacement){.directory = directory, .name = name, .in_place = name == ASIDE_INSIDE || is_mount_point(directory)};
 	ret->aside = name_aside(directory, ret->in_place, name);
 	ret->fresh = string_format(ret->in_place ? "%s/" WRITING_NAME : "%s." INSTALLING_NAME, directory);
 	const char *fresh = ret->fresh.text;
@@ -132,7 +132,7 @@ int replace_begin(const char *directory, enum aside_name name, struct replacemen
 	int r = remove_directory(fresh);
 	if (r < 0)
 		return fail(ret, r, string_format("cannot remove %s, which an interrupted recovery has left: %s", fresh, strerror(-r)));
-	r = make_directory(fresh, directory);
+	r = make_directory(fresh, directory, ret->in_place);
 	return r == 0 ? 0 : fail(ret, r, string_format("cannot create %s: %s", fresh, strerror(-r)));
 }
 
@@ -207,7 +207,7 @@ static int open_directory(int parent, const char *name)
 }
 
 /* Moves the files of directory `from` into directory `to`, and syncs both. Returns 0 or a negative errno. */
-static int move_files(int from, int to)
+static int move_files(int from, int to, enum aside_name name)
 {
 	const struct dirent *entry;
 	int fd = open_directory(from, ".");
@@ -216,7 +216,7 @@ static int move_files(int from, int to)
 		return fd < 0 ? fd : -errno;
 	int r = 0;
 	while (r == 0 && (entry = readdir(dir)) != NULL) {
-		if (stays(entry->d_name))
+		if (stays(entry->d_name) || (name == ASIDE_INSIDE && !directory_is_member_file(entry->d_name)))
 			continue;
 		r = renameat(from, entry->d_name, to, entry->d_name) < 0 ? -errno : 0;
 		rewinddir(dir); /* The result of readdir is undefined after the directory has changed. */
@@ -232,20 +232,20 @@ static int rename_synced(int directory, const char *from, const char *to)
 
 /* Moves the old files to STORAGE_CLOSED_NAME, and then the new files to their place. Steps that an interrupted run has completed are
  * skipped. */
-static int move_all(int directory, const char *aside_name)
+static int move_all(int directory, const struct replacement *replacement)
 {
 	int old = open_directory(directory, STORAGE_CLOSED_NAME);
 	int new = open_directory(directory, WRITING_NAME);
 	int r = old < 0 ? old : 0;
 	if (r == 0 && new >= 0) {
-		r = move_files(directory, old);
+		r = move_files(directory, old, replacement->name);
 		if (r == 0)
 			r = rename_synced(directory, WRITING_NAME, INSTALLING_NAME);
 	} else if (r == 0) {
 		new = open_directory(directory, INSTALLING_NAME);
 	}
 	if (r == 0 && new >= 0) {
-		r = move_files(new, directory);
+		r = move_files(new, directory, replacement->name);
 		/* If the lock file cannot be removed, removing its directory fails and reports the error. */
 		(void)unlinkat(new, "lock", 0);
 		if (r == 0 && unlinkat(directory, INSTALLING_NAME, AT_REMOVEDIR) < 0)
@@ -255,19 +255,20 @@ static int move_all(int directory, const char *aside_name)
 		(void)close(new);
 	if (old >= 0)
 		(void)close(old);
-	return r == 0 ? rename_synced(directory, STORAGE_CLOSED_NAME, aside_name) : r;
+	return r == 0 ? rename_synced(directory, STORAGE_CLOSED_NAME, last_component(replacement->aside.text)) : r;
 }
 
-static int replace_files(const char *path, const char *aside)
+static int replace_files(const struct replacement *replacement)
 {
+	const char *path = replacement->directory;
 	int directory = open_directory(AT_FDCWD, path);
-	int r = directory < 0 ? directory : make_directory(string_format("%s/" STORAGE_CLOSED_NAME, path).text, path);
+	int r = directory < 0 ? directory : make_directory(string_format("%s/" STORAGE_CLOSED_NAME, path).text, path, true);
 	if (r == -EEXIST)
 		r = 0; /* The directory for the old files is left over from an interrupted recovery. */
 	if (r == 0 && fsync(directory) < 0)
 		r = -errno;
 	if (r == 0)
-		r = move_all(directory, last_component(aside));
+		r = move_all(directory, replacement);
 	if (directory >= 0)
 		(void)close(directory);
 	return r;
@@ -280,7 +281,7 @@ bool replace_is_interrupted(const char *directory)
 
 static int replace_in_place(struct replacement *replacement)
 {
-	int r = replace_files(replacement->directory, replacement->aside.text);
+	int r = replace_files(replacement);
 	if (r == 0)
 		return 0;
 	return fail(replacement, r,
@@ -290,7 +291,7 @@ static int replace_in_place(struct replacement *replacement)
 
 int replace_resume(const char *directory, enum aside_name name, struct replacement *ret)
 {
-	*ret = (struct replacement){.directory = directory, .in_place = true, .aside = name_aside(directory, true, name)};
+	*ret = (struct replacement){.directory = directory, .name = name, .in_place = true, .aside = name_aside(directory, true, name)};
 	return replace_in_place(ret);
 }
 

@@ -16,10 +16,13 @@
 enum aside_name {
 	ASIDE_BEFORE_RECOVERY, /* DIRECTORY.before-recovery, which must not exist yet */
 	ASIDE_NUMBERED,	       /* DIRECTORY.old-N, where N is higher than in all existing names */
+	/* DIRECTORY/old-N, as for a mount point. This needs no permission for the parent, and only the member's own files are moved. */
+	ASIDE_INSIDE,
 };
 
 struct replacement {
 	const char *directory;
+	enum aside_name name;
 	bool in_place;
 	struct fixed_string fresh; /* The caller writes the new files into this empty directory. */
 	struct fixed_string aside; /* The old files are moved to this directory. */

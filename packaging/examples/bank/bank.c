@@ -1,5 +1,5 @@
 /*
- * An example of libreplicator: a replicated bank. It shows requests on any member, snapshots and membership changes.
+ * An example of libreplicator: a replicated bank. It shows requests on any member, snapshots, membership changes and backups.
  *
  *     cc bank.c -o bank $(pkg-config --cflags --libs libreplicator)
  *     ./bank 1 DIRECTORY 1=tcp://127.0.0.1:7401 2=tcp://127.0.0.1:7402 3=tcp://127.0.0.1:7403
@@ -11,6 +11,10 @@
  *     balance ACCOUNT        balance AMOUNT | refused: WHY
  *     add ID PEER            begun INDEX | refused: WHY       on the leader; then start that member with bootstrap = no
  *     remove ID              begun INDEX | refused: WHY       on the leader
+ *     backup FILE            saved | refused: WHY
+ *
+ * With --restore FILE or --recover before its arguments, the program only makes the member's directory that of a new cluster. See
+ * replicator-recovery(7).
  *
  * Output lines that begin with 0 are not replies: they report the leader.
  *
@@ -30,6 +34,7 @@
 
 #define ACCOUNTS 16u
 #define OPENING 1000000u
+#define LINE_SIZE 512u
 
 /* The replicated state. Numbers in commands and snapshots are little-endian, because other hosts read them. */
 static uint64_t balances[ACCOUNTS];
@@ -69,16 +74,48 @@ static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *da
 		printf("%" PRIu64 " %s %" PRIu64 "\n", ticket, is_covered ? "ok" : "poor", index);
 }
 
-/* Replies to a balance query. The ticket (request id) encodes both the input line's number and the account. */
-static void readable(void *arg, uint64_t ticket)
+/* A backup begins with a read, so that it has every move that was acknowledged before. */
+static struct {
+	struct replicator *replicator;
+	uint64_t line; /* the input line that has asked for the backup; 0: none is under way */
+	char path[LINE_SIZE];
+} backup;
+
+static void backup_done(void *arg, int result, const char *message)
 {
 	(void)arg;
-	printf("%" PRIu64 " balance %" PRIu64 "\n", ticket / ACCOUNTS, balances[ticket % ACCOUNTS]);
+	printf("%" PRIu64 " %s%s\n", backup.line, result == 0 ? "saved" : "refused: ", result == 0 ? "" : message);
+	backup.line = 0;
+}
+
+static int request_backup(struct replicator *replicator, uint64_t line, const char *path)
+{
+	int r = backup.line == 0 ? replicator_submit_read(replicator, line * ACCOUNTS) : REPLICATOR_E_BUSY;
+	if (r == 0) {
+		backup.replicator = replicator;
+		backup.line = line;
+		(void)snprintf(backup.path, sizeof backup.path, "%s", path);
+	}
+	return r;
 }
 
 static void unreadable(void *arg, uint64_t ticket, int why)
 {
+	if (ticket / ACCOUNTS == backup.line)
+		backup.line = 0;
 	reject(arg, ticket / ACCOUNTS, why);
+}
+
+/* Replies to a balance query, or begins the backup. The ticket (request id) encodes both the input line's number and the account. */
+static void readable(void *arg, uint64_t ticket)
+{
+	if (ticket / ACCOUNTS != backup.line) {
+		printf("%" PRIu64 " balance %" PRIu64 "\n", ticket / ACCOUNTS, balances[ticket % ACCOUNTS]);
+		return;
+	}
+	int r = replicator_backup(backup.replicator, backup.path, backup_done);
+	if (r != 0)
+		unreadable(arg, ticket, r);
 }
 
 static void leader_changed(void *arg, const struct replicator_member *leader)
@@ -189,6 +226,8 @@ static int handle_line(struct replicator *replicator, char *text, uint64_t line)
 	uint64_t a = 0, b = 0, c = 0;
 	for (unsigned k = 0; k < 4; k++)
 		words[k] = strtok(k == 0 ? text : NULL, " \n");
+	if (words[1] != NULL && words[2] == NULL && strcmp(words[0], "backup") == 0)
+		return request_backup(replicator, line, words[1]);
 	if (!parse_number(words[1], &a))
 		return -EINVAL;
 	if (strcmp(words[0], "move") == 0 && parse_number(words[2], &b) && parse_number(words[3], &c) && a < ACCOUNTS && b < ACCOUNTS) {
@@ -206,7 +245,7 @@ static int handle_line(struct replicator *replicator, char *text, uint64_t line)
 static int serve(struct replicator *replicator)
 {
 	struct pollfd polled[2] = {{.fd = replicator_fd(replicator), .events = POLLIN}, {.fd = 0, .events = POLLIN}};
-	char text[512];
+	char text[LINE_SIZE];
 	uint64_t line = 0;
 	int r;
 	(void)setvbuf(stdin, NULL, _IONBF, 0); /* unbuffered, because poll() cannot see lines in stdio's buffer */
@@ -251,6 +290,10 @@ int main(int argc, char **argv)
 					   .members = members,
 					   .keys = keys.authorized != NULL ? &keys : NULL,
 					   .settings = getenv("BANK_SETTINGS")};
+	const char *restored = argc > 2 && strcmp(argv[1], "--restore") == 0 ? argv[2] : NULL;
+	const int n_options = restored != NULL ? 2 : argc > 1 && strcmp(argv[1], "--recover") == 0;
+	argc -= n_options;
+	argv += n_options;
 	bool is_usage = argc > 3 && argc - 3 <= (int)RAFT_MEMBERS_MAX && parse_number(argv[1], &config.id);
 	for (int k = 3; is_usage && k < argc; k++) {
 		struct replicator_address *member = &members[config.n_members++];
@@ -258,7 +301,7 @@ int main(int argc, char **argv)
 		member->peer = strtok(NULL, "");
 	}
 	if (!is_usage) {
-		(void)fprintf(stderr, "usage: bank ID DIRECTORY ID=PEER ...\n");
+		(void)fprintf(stderr, "usage: bank [--restore FILE | --recover] ID DIRECTORY ID=PEER ...\n");
 		return 2;
 	}
 	config.directory = argv[2];
@@ -266,6 +309,11 @@ int main(int argc, char **argv)
 		balances[k] = OPENING;
 	struct replicator *replicator = NULL;
 	char message[REPLICATOR_MESSAGE_MAX];
+	if (n_options > 0) {
+		int result = restored != NULL ? replicator_restore(&config, restored, message) : replicator_recover(&config, message);
+		(void)fprintf(result == 0 ? stdout : stderr, "%s\n", message);
+		return result == 0 ? 0 : 1;
+	}
 	if (replicator_open(&config, &machine, NULL, &replicator, message) != 0) {
 		(void)fprintf(stderr, "%s\n", message);
 		return 1;

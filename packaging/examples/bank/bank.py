@@ -16,7 +16,7 @@ import cffi  # type: ignore
 
 ACCOUNTS, OPENING = 16, 1000000
 COMMAND, STATE = struct.Struct("<3Q"), struct.Struct(f"<{ACCOUNTS}Q")
-E_UNKNOWN, E_APPLIED, ADD, REMOVE, MESSAGE_MAX = 5, 18, 1, 2, 8192
+E_BUSY, E_UNKNOWN, E_APPLIED, ADD, REMOVE, MESSAGE_MAX = 2, 5, 18, 1, 2, 8192
 
 # The declarations from replicator.h that this program uses. The library keeps these struct layouts stable.
 ffi = cffi.FFI()
@@ -57,6 +57,9 @@ int replicator_process(struct replicator *);
 int replicator_submit(struct replicator *, const struct replicator_command *, uint32_t, uint64_t);
 int replicator_submit_read(struct replicator *, uint64_t);
 int replicator_change(struct replicator *, const struct replicator_change *, uint64_t *);
+int replicator_backup(struct replicator *, const char *, void (*)(void *, int, const char *));
+int replicator_restore(const struct replicator_config *, const char *, char *);
+int replicator_recover(const struct replicator_config *, char *);
 """)
 lib: Any = ffi.dlopen("libreplicator.so.0")
 kept: list[Any] = []  # cffi frees memory and callbacks that no Python object refers to
@@ -84,6 +87,28 @@ def reject(line: int, why: int) -> None:
     reply(line, words.get(why, f"refused: {from_c(lib.replicator_result_name(why))}"))
 
 
+class Backup:
+    """A backup begins with a read, so that it has every move that was acknowledged before."""
+
+    def __init__(self) -> None:
+        self.replicator, self.path = ffi.NULL, b""
+        self.line = 0  # the input line that has asked for the backup; 0: none is under way
+        self.callback = ffi.callback("void (void *, int, const char *)", self.done)
+
+    def request(self, replicator: Any, line: int, path: bytes) -> int:
+        result: int = lib.replicator_submit_read(replicator, line * ACCOUNTS) if self.line == 0 else E_BUSY
+        if result == 0:
+            self.replicator, self.line, self.path = replicator, line, path
+        return result
+
+    def done(self, _arg: Any, result: int, message: Any) -> None:
+        reply(self.line, "saved" if result == 0 else f"refused: {from_c(message)}")
+        self.line = 0
+
+
+backup = Backup()
+
+
 class Bank:
     """The state machine. Each method has the name and the parameters of a function in struct replicator_machine."""
 
@@ -105,10 +130,15 @@ class Bank:
     def dropped(self, _arg: Any, ticket: int, why: int) -> None:
         reject(ticket, why)
 
-    def readable(self, _arg: Any, ticket: int) -> None:
-        reply(ticket // ACCOUNTS, f"balance {self.balances[ticket % ACCOUNTS]}")
+    def readable(self, arg: Any, ticket: int) -> None:
+        if ticket // ACCOUNTS != backup.line:
+            reply(ticket // ACCOUNTS, f"balance {self.balances[ticket % ACCOUNTS]}")
+        elif (result := lib.replicator_backup(backup.replicator, backup.path, backup.callback)) != 0:
+            self.unreadable(arg, ticket, result)
 
     def unreadable(self, _arg: Any, ticket: int, why: int) -> None:
+        if ticket // ACCOUNTS == backup.line:
+            backup.line = 0
         reject(ticket // ACCOUNTS, why)
 
     def log(self, _arg: Any, event: Any) -> None:
@@ -202,6 +232,8 @@ def handle_line(replicator: Any, text: bytes, line: int) -> int:
             return change(replicator, line, ADD, member, peer)
         case [b"remove", int(member)]:
             return change(replicator, line, REMOVE, member, b"")
+        case [b"backup", _]:
+            return backup.request(replicator, line, text.split()[1])
     return -errno.EINVAL
 
 
@@ -220,10 +252,18 @@ def serve(replicator: Any) -> int:
 
 
 def main() -> None:
-    if len(sys.argv) < 4:
-        sys.exit("usage: bank.py ID DIRECTORY ID=PEER ...")
+    n_options = 2 if sys.argv[1:2] == ["--restore"] else int(sys.argv[1:2] == ["--recover"])
+    if len(sys.argv) < 4 + n_options:
+        sys.exit("usage: bank.py [--restore FILE | --recover] ID DIRECTORY ID=PEER ...")
+    config = make_config(sys.argv[1 + n_options:])
     replicator, message = ffi.new("struct replicator **"), ffi.new("char[]", MESSAGE_MAX)
-    if lib.replicator_open(make_config(sys.argv[1:]), make_machine(Bank()), ffi.NULL, replicator, message) != 0:
+    if n_options > 0:
+        result = lib.replicator_restore(config, to_c(sys.argv[2]), message) if n_options == 2 else lib.replicator_recover(config, message)
+        if result != 0:
+            sys.exit(from_c(message))
+        print(from_c(message))
+        return
+    if lib.replicator_open(config, make_machine(Bank()), ffi.NULL, replicator, message) != 0:
         sys.exit(from_c(message))
     result = serve(replicator[0])
     lib.replicator_free(replicator[0])
