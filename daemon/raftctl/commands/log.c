@@ -6,12 +6,20 @@
  * An entry without a session shows "-". With --values, the value replaces its size. The operations of a transaction are printed as in a txn
  * of the line protocol. A lease entry shows the lease's number and duration; the number is 0 when the entry opens a new lease. Uncommitted
  * entries are printed too, although a leader may replace them later.
+ *
+ * The commands of another program that uses libreplicator are not decoded. With --values, their bytes follow as one quoted word:
+ *
+ *     INDEX TERM TIME EPOCH:NUMBER submitted SIZE
+ *     INDEX TERM TIME - proposed SIZE
  */
 #include "daemon/raftctl/raftctl.h"
 
 #include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/offline/data_directory.h"
+#include "daemon/raftctl/offline/other_program.h"
+#include "common/base/bytes.h"
 #include "common/base/minmax.h"
+#include "daemon/replicator/untagged.h"
 #include "daemon/storage/storage.h"
 #include "kv/format/extended_app_table.h"
 #include "kv/format/key_list.h"
@@ -25,6 +33,7 @@
 
 struct log_view {
 	bool values;
+	bool is_of_other_program;
 	bool has_printed;
 	uint64_t n_unreadable;
 	uint64_t next, last; /* The entries from `next` to `last` remain to be printed. */
@@ -154,6 +163,18 @@ static void print_command(struct log_view *view, const struct kv_command *comman
 		printf(" %" PRIu64 " %" PRIu32 "ms", command->expected, kv_command_lease_ms(command));
 }
 
+/* The tag of a submitted command is its submitter epoch and its number (daemon/replicator/entries/submit.c). */
+static void print_opaque(const struct log_view *view, const struct raft_entry *entry, const struct raft_entry *command)
+{
+	if (entry->type == RAFT_ENTRY_SUBMITTED)
+		printf("%016" PRIx64 ":%" PRIu64 " submitted", get_le64(entry->data), get_le64(entry->data + sizeof(uint64_t)));
+	else
+		(void)fputs("- proposed", stdout);
+	printf(" %" PRIu32, command->size);
+	if (view->values)
+		ctl_add_word(stdout, command->data, command->size);
+}
+
 static void print_unreadable(struct log_view *view, const struct raft_entry *entry)
 {
 	view->n_unreadable++;
@@ -169,11 +190,14 @@ static int print_entry(void *arg, uint64_t index, const struct raft_entry *entry
 	struct log_view *view = arg;
 	view->has_printed = true;
 	struct kv_command command;
+	const struct raft_entry untagged = raft_entry_untagged(*entry);
 	printf("%" PRIu64 " %" PRIu64 " %s ", index, entry->term, date_format(entry->time_ms).text);
 	if (entry->type == RAFT_ENTRY_NOOP)
 		(void)fputs("- leader", stdout);
 	else if (entry->type == RAFT_ENTRY_CONFIG)
 		printf("- members %" PRIu32, entry->size);
+	else if (view->is_of_other_program && untagged.type == RAFT_ENTRY_COMMAND)
+		print_opaque(view, entry, &untagged);
 	else if (entry->type != RAFT_ENTRY_COMMAND || kv_command_decode(entry->data, entry->size, &command) != KV_DECODE_OK)
 		print_unreadable(view, entry);
 	else
@@ -281,7 +305,8 @@ static int log_by_directory(struct ctl *ctl, struct log_view *view)
 		ctl_note("the last write was never completed: %" PRIu64 " bytes at the end are skipped (%s)", state.torn_bytes,
 			 state.torn_where);
 	const struct extent log = {.first = state.base_index + 1, .last = state.last_index, .term_before = state.base_term};
-	if (choose_range(view, &ctl->options, &log))
+	code = other_program_detect(storage, &state, &view->is_of_other_program);
+	if (code == CTL_OK && choose_range(view, &ctl->options, &log))
 		code = ctl_data_walk(storage, view->next, view->last, print_entry, view);
 	storage_free(storage);
 	return code;

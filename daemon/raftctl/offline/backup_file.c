@@ -4,6 +4,7 @@
 #include "common/base/hash.h"
 #include "common/json/json.h"
 #include "daemon/raftctl/raftctl.h"
+#include "daemon/replicator/recovery/backup_format.h"
 #include "kv/store/snapshots/snapshot_stream.h"
 
 #include <errno.h>
@@ -52,6 +53,9 @@ static int reject_header(const struct backup_file *backup, const uint8_t *bytes,
 			return ctl_fail(backup->invalid, "%s is compressed with %s. Pipe it through %s, and give '-' as the file",
 					backup->name, compressions[k].format, compressions[k].program);
 	}
+	if (size >= strlen(BACKUP_MAGIC) && memcmp(bytes, BACKUP_MAGIC, strlen(BACKUP_MAGIC)) == 0)
+		return ctl_fail(CTL_FAILED, "%s is the backup of another program that uses libreplicator; see replicator-recovery(7)",
+				backup->name);
 	if (size == 0)
 		return ctl_fail(backup->invalid, "%s is empty; copy the backup again", backup->name);
 	if (result == KV_BACKUP_SHORT && memcmp(bytes, "RKVB", size < 4 ? size : 4) == 0)

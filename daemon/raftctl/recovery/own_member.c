@@ -109,7 +109,7 @@ static int read_directory(const struct ctl *ctl, struct own_member *own)
 	int code = finish_interrupted(directory);
 	own->has_files = replace_has_old_files(directory);
 	own->is_unreadable = code == CTL_OK && own->has_files && ctl_data_summarise(ctl, directory, own->member->id, &own->data) != CTL_OK;
-	return code;
+	return own->data.is_of_other_program ? CTL_FAILED : code;
 }
 
 int own_member_open(struct ctl *ctl, struct own_member *ret)

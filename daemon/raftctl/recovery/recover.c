@@ -121,13 +121,15 @@ static int read_directory(const struct ctl *ctl, const char *directory, struct r
 {
 	struct storage *storage = NULL;
 	struct storage_state state;
-	int code = ctl_data_open(ctl, directory, recovered->data.id, &storage, &state);
+	int code = ctl_data_summarise(ctl, directory, recovered->data.id, &recovered->source);
+	if (code == CTL_OK)
+		code = ctl_data_open(ctl, directory, recovered->data.id, &storage, &state);
 	if (code == CTL_OK)
 		code = read_state(storage, &state, recovered);
 	storage_free(storage);
 	if (code == CTL_OK && recovered->data.index == 0)
 		code = ctl_fail(CTL_FAILED, "%s contains no member's data, so there is nothing to recover", directory);
-	return code == CTL_OK ? ctl_data_summarise(ctl, directory, recovered->data.id, &recovered->source) : code;
+	return code;
 }
 
 /* `used_index` is the highest index that the old cluster is known to have used. */

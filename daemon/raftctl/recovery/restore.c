@@ -83,12 +83,23 @@ static const struct neighbour_advice advice = {
 		"backup\" in raft-kv-recovery(7). If you need only some keys from the backup, run 'raftctl dump FILE'. A second cluster "
 		"needs its own configuration file (--config) with another cluster name. --force skips this check"};
 
+/* ctl_data_create rejects all data too, but it opens the directory for writing first. */
+static int check_program(const struct ctl *ctl, uint64_t id)
+{
+	struct ctl_data_summary summary = {0};
+	int code = replace_has_old_files(ctl->options.data) ? ctl_data_summarise(ctl, ctl->options.data, id, &summary) : CTL_OK;
+	(void)keyring_free(summary.keys);
+	return code;
+}
+
 static int fill_directory(const struct ctl *ctl, struct loaded_backup *backup)
 {
 	uint64_t id = ctl_data_owner(ctl);
 	if (id == 0)
 		return CTL_USAGE;
 	int code = ctl_check_neighbours(ctl, id, &advice);
+	if (code == CTL_OK)
+		code = check_program(ctl, id);
 	if (code == CTL_OK)
 		code = restore_files_check(ctl);
 	if (code == CTL_OK)
