@@ -1,0 +1,279 @@
+"""Backs up, restores and recovers clusters of the sample bank, as replicator-recovery(7) says, and checks that raftctl leaves their data alone."""
+
+import os
+import pathlib
+import re
+import shlex
+import subprocess
+import sys
+
+import pytest
+import manual
+from cluster import Process, Skip, free_ports, wait_for
+from deadline import DEADLINE_S
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+PAGE = "library-recovery"
+OPENING = 1000000
+# The variants of the bank replace these patterns in its source. Requests never time out, so that a stall cannot make an outcome unknown.
+PATIENT = (r"int r = serve\(", "replicator_set_submit_timeout(replicator, 0); int r = serve(")
+NO_CALLBACKS = (r"\t\.(snapshot|restore)_\w+ = .*\n", "")
+PROPOSING = (r"replicator_submit\(", "replicator_propose(")
+SNAPSHOTS = "snapshot_log_size = 64KiB"
+
+
+class Bank(Process):
+    """One member. The replies to its input lines go to a file."""
+
+    def __init__(self, site, k, command):
+        super().__init__(f"bank {k}", command, f"{site.dir}/{k}.log", None)
+        self.out, self.n_lines = pathlib.Path(f"{site.dir}/{k}.out"), 0
+        with open(self.log_path, "wb") as log, open(self.out, "wb") as out:
+            self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=out, stderr=log, bufsize=0, cwd=site.dir, env=site.environ)
+        site.banks.append(self)
+
+    def has_logged(self, words):
+        assert self.running(), pathlib.Path(self.log_path).read_text(encoding="utf-8")
+        return words in pathlib.Path(self.log_path).read_text(encoding="utf-8")
+
+    def send(self, line, times=1):
+        self.process.stdin.write(f"{line}\n".encode() * times)
+        self.n_lines += times
+
+    def reply(self):
+        """Returns the reply to the last line, or None if there is none yet."""
+        assert self.running(), pathlib.Path(self.log_path).read_text(encoding="utf-8")
+        found = re.search(rf"^{self.n_lines} (.*)\n", self.out.read_text(encoding="utf-8"), re.M)
+        return found and found[1]
+
+    def ask(self, line, times=1):
+        self.send(line, times)
+        return wait_for(self.reply, f"{self.name} to reply to {line}")
+
+    def pay(self, times=1):
+        """Moves 1 from account 0 to account 1, so many times."""
+        assert self.ask("move 0 1 1", times).startswith(("ok", "applied"))
+
+    def paid(self):
+        return int(self.ask("balance 1").removeprefix("balance ")) - OPENING
+
+
+class Site:
+    """A directory with the bank's program, and the data of its members."""
+
+    def __init__(self, env, directory):
+        self.bin, self.dir, self.banks = pathlib.Path(env.bin).resolve(), directory, []
+        self.peers = {k: f"tcp://127.0.0.1:{port}" for k, port in enumerate(free_ports(4), 1)}
+        self.environ = os.environ | {"LD_LIBRARY_PATH": str(self.bin), "PATH": f"{self.bin}:{os.environ['PATH']}", "BANK_SETTINGS": "segment_size = 4MiB"}
+
+    def compile(self, *replacements):
+        source = (ROOT / "packaging/examples/bank/bank.c").read_text(encoding="utf-8")
+        for pattern, replacement in (PATIENT, *replacements):
+            source, n_replaced = re.subn(pattern, replacement, source)
+            assert n_replaced > 0, pattern
+        sanitizers = [f"-fsanitize={self.bin.name[4:].replace('-', ',')}"] if self.bin.name.startswith("san-") else []
+        subprocess.run(["cc", *sanitizers, f"-I{ROOT}/daemon", "-o", self.dir / "bank", "-x", "c", "-", "-x", "none", self.bin / "libreplicator.so.0"],
+                       input=source, text=True, check=True)
+
+    def arguments(self, k, directory, listed):
+        (self.dir / directory).mkdir(exist_ok=True)
+        return [str(k), directory, *(f"{n}={self.peers[n]}" for n in listed)]
+
+    def start(self, k, directory, listed):
+        return Bank(self, k, ["./bank", *self.arguments(k, directory, listed)])
+
+    def run(self, *command):
+        return subprocess.run(command, cwd=self.dir, env=self.environ, capture_output=True, text=True, timeout=DEADLINE_S, check=False)
+
+    def block(self, heading, word):
+        """Returns a code block of the manual, with this site's ports."""
+        return re.sub(r"tcp://127.0.0.1:740(\d)", lambda port: self.peers[int(port[1])], manual.block(PAGE, heading, word))
+
+    def follow(self, heading, word):
+        result = self.run("sh", "-ec", self.block(heading, word))
+        assert result.returncode == 0, result.stderr
+        return result.stdout
+
+    def start_as_documented(self, k, word):
+        *preparation, line = self.block("Start the new cluster", word).splitlines()
+        assert self.run("sh", "-ec", "\n".join(preparation)).returncode == 0
+        return Bank(self, k, ["env", *shlex.split(line)])
+
+    def start_cluster(self):
+        """Starts three voters. Member 1 has the directory that the manual uses."""
+        banks = [self.start(k, directory, (1, 2, 3)) for k, directory in enumerate(("data", "2", "3"), 1)]
+        wait_for(lambda: all(bank.has_logged("became a voter") for bank in banks[1:]), "three voters")
+        return banks
+
+    def kill_all(self):
+        for bank in self.banks:
+            if bank.running():
+                bank.kill()
+
+    def files(self):
+        return {path: path.is_file() and path.read_bytes() for path in self.dir.rglob("*")}
+
+
+@pytest.fixture(name="site")
+def site_fixture(env, tmp_path):
+    site = Site(env, tmp_path)
+    yield site
+    site.kill_all()
+
+
+def add(banks, line):
+    """Offers a membership change to each member, until the leader takes it."""
+    wait_for(lambda: any(bank.ask(line).startswith("begun") for bank in banks), f"a leader to take '{line}'")
+
+
+def pay_until_snapshot(bank):
+    n_paid = 0
+    while not bank.has_logged("snapshot-durable"):
+        bank.pay(500)
+        n_paid += 500
+    return n_paid
+
+
+def fill(site, state):
+    """Starts a cluster with payments, and with member 4 in some of its configurations. Returns the members and the number of payments."""
+    site.compile(*[NO_CALLBACKS] * (state == "no-callbacks"))
+    site.environ["BANK_SETTINGS"] += f"\n{SNAPSHOTS}" * (state != "no-snapshot-yet")
+    banks = site.start_cluster()
+    n_paid = pay_until_snapshot(banks[0]) if state == "snapshot" else 0
+    for bank, line in zip(banks, (f"add 4 {site.peers[4]}", "remove 4", None)):
+        bank.pay(7)
+        if line is not None:
+            add(banks, line)
+    return banks, n_paid + 21
+
+
+def check_new_cluster(site, n_paid):
+    """Starts member 1 beside the old members 2 and 3, replaces these by empty members, and then loses member 1."""
+    old = [site.start(k, str(k), (1, 2, 3)) for k in (2, 3)]
+    old[0].pay()  # The old members have a quorum, and their logs go beyond the new one.
+    first = site.start_as_documented(1, "./bank 1")
+    wait_for(lambda: all(bank.has_logged("was recovered without this member") for bank in old), "the old members to be fenced")
+    old[0].send("move 0 1 1")
+    first.pay()
+    assert first.paid() == n_paid + 1
+    add([first], site.block("Start the new cluster", "add 2"))
+    first.pay()
+    assert not (old[0].reply() or "").startswith("ok")
+    for bank in old:
+        bank.kill()
+
+    second = site.start_as_documented(2, "new-data")
+    wait_for(lambda: second.has_logged("became a voter"), "member 2 to vote")
+    add([first, second], f"add 3 {site.peers[3]}")
+    third = site.start(3, "new-3", (1, 2, 3))
+    wait_for(lambda: third.has_logged("became a voter"), "member 3 to vote")
+    assert second.paid() == third.paid() == n_paid + 2
+    first.kill()
+    third.pay()
+    assert second.paid() == n_paid + 3
+
+
+STATES = ["no-callbacks", "no-snapshot-yet", "snapshot"]
+
+
+@pytest.mark.parametrize("state", STATES)
+def test_a_survivor_is_recovered(site, state):
+    """The survivor keeps every payment, fences the old members when they return, and grows into a cluster that outlives it."""
+    banks, n_paid = fill(site, state)
+    banks[2].kill()
+    banks[0].pay()  # The quorum needs member 1 now, so every payment is on its disk.
+    site.kill_all()
+    assert "old-1" in site.follow("Recover from quorum loss", "--recover")
+    check_new_cluster(site, n_paid + 1)
+
+
+@pytest.mark.parametrize("state", STATES)
+def test_a_backup_is_restored(site, state):
+    """The backup of any member has every acknowledged payment. The restored member fences the old members, and grows into a cluster."""
+    banks, n_paid = fill(site, state)
+    assert banks[1].ask(site.block("Back up", "bank.backup")) == "saved"
+    banks[0].pay(5)
+    site.kill_all()
+    (site.dir / "data").rename(site.dir / "lost")
+    site.follow("Restore", "--restore")
+    check_new_cluster(site, n_paid)
+
+
+def test_a_working_cluster_is_not_replaced(site):
+    """A restore or recovery is rejected while other members run. A drill at another address works, and leaves them alone."""
+    banks, n_paid = fill(site, "no-snapshot-yet")
+    assert banks[1].ask("backup bank.backup") == "saved"
+    banks[0].kill()
+    for repair, directory in ((["--recover"], "data"), (["--restore", "bank.backup"], "empty")):
+        for listed in ([1], [1, 2, 3]):
+            result = site.run("./bank", *repair, *site.arguments(1, directory, listed))
+            assert result.returncode == 1 and "member 2 seems to be running" in result.stderr, result
+    site.peers[1] = site.peers[4]
+    assert site.run("./bank", "--restore", "bank.backup", *site.arguments(1, "empty", [1])).returncode == 0
+    drill = site.start(1, "empty", [1])
+    banks[1].pay()
+    assert (drill.paid(), banks[2].paid()) == (n_paid, n_paid + 1)
+
+
+def test_the_bank_in_python(site):
+    """bank.py backs up, restores and recovers as bank.c does."""
+    python = next((p for p in (sys.executable, "/usr/bin/python3") if os.path.exists(p) and site.run(p, "-c", "import cffi").returncode == 0), None)
+    if python is None or "san-" in site.bin.name:
+        raise Skip("this needs Python's cffi, and a library without sanitizers")
+    program = [python, ROOT / "packaging/examples/bank/bank.py"]
+    site.compile()
+    bank = site.start(1, "data", [1])
+    bank.pay(3)
+    bank.kill()
+    assert site.run(*program, "--recover", *site.arguments(1, "data", [1])).returncode == 0
+    bank = Bank(site, 1, [*program, *site.arguments(1, "data", [1])])
+    wait_for(lambda: bank.ask("backup bank.backup") == "saved", "a backup")
+    bank.kill()
+    assert site.run(*program, "--restore", "bank.backup", *site.arguments(1, "empty", [1])).returncode == 0
+    assert site.start(1, "empty", [1]).paid() == 3
+
+
+# The bank gives its members no client endpoint, which alone would show that they are not raftd.
+WITH_CLIENT = (r"member->peer = ", 'member->client = "ipc:///client"; member->peer = ')
+
+
+@pytest.mark.parametrize("state", ["no-command", "submitted", "proposed", "snapshot"])
+def test_raftctl_leaves_the_data_of_a_program_alone(site, state):
+    """Every command of raftctl that would interpret or replace a bank's directory or backup fails, names the manual, and changes no file."""
+    site.compile(*[WITH_CLIENT] * (state != "no-command"), *[PROPOSING] * (state == "proposed"))
+    site.environ["BANK_SETTINGS"] += f"\n{SNAPSHOTS}"
+    bank = site.start(1, "1", [1])
+    assert bank.paid() == 0
+    if state == "snapshot":
+        pay_until_snapshot(bank)
+    elif state != "no-command":
+        bank.pay()
+    assert bank.ask("backup bank.backup") == "saved"
+    bank.kill()
+    client = site.peers[2]
+    (site.dir / "raft.conf").write_text(f"[cluster]\nname = bank\n[member 1]\npeer = {site.peers[1]}\nclient = {client}\n[raft]\ndata_root = {site.dir}\n")
+    backup = ROOT / "tests/data/0.6/backup"
+    before = site.files()
+    for command in (["recover", "--data", "1", "--yes"], ["recover", "--yes"], ["restore", "--data", "1", backup], ["restore", "--yes", "--force", backup],
+                    ["rejoin", "--yes"], ["restore", "--data", "empty", "bank.backup"], ["check", "bank.backup"], ["dump", "bank.backup"]):
+        member = ["--id", "1"] * (command[0] not in ("check", "dump"))
+        result = site.run("raftctl", "--config", "raft.conf", *command, *member)
+        assert result.returncode == 4 and "replicator-recovery(7)" in result.stderr, result
+        assert site.files() == before, command
+
+
+@pytest.mark.parametrize("how", ["submitted", "proposed"])
+def test_raftctl_prints_the_commands_of_a_program(site, how):
+    """`raftctl log` shows each command's size and bytes, even if the key-value store could decode it."""
+    # The first bytes of this command are those of the store's "register", and 24 zeros complete it.
+    site.compile(*[PROPOSING] * (how == "proposed"), (r"bytes\[3\] = \{htole64\(a\)", "bytes[6] = {htole64(a == 9 ? 257 : a)"),
+                 (r"size != sizeof words", "size < sizeof words"))
+    bank = site.start(1, "data", [1])
+    assert bank.paid() == 0
+    assert bank.ask("move 9 0 0").startswith("poor") and bank.ask("move 0 10 34").startswith("ok")
+    bank.kill()
+    lines = site.follow("Print a member's log", "raftctl").splitlines()
+    words = [line.split(" ", 3)[3] for line in lines if how in line]
+    tags = [r"[0-9a-f]{16}:1", r"[0-9a-f]{16}:2"] if how == "submitted" else ["-", "-"]
+    beginnings = [r'"\x01\x01\x00', '"' + r"\x00" * 8 + r"\n" + r"\x00" * 7 + r"\""]
+    assert len(words) == 2 and all(re.match(f"{tag} {how} 48 {re.escape(bytes_)}", line) for tag, bytes_, line in zip(tags, beginnings, words)), lines
