@@ -11,6 +11,7 @@ import pytest
 import manual
 from cluster import Process, Skip, free_ports, wait_for
 from deadline import DEADLINE_S
+from environment import SLOW_ELECTIONS
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 PAGE = "library-recovery"
@@ -19,6 +20,8 @@ OPENING = 1000000
 PATIENT = (r"int r = serve\(", "replicator_set_submit_timeout(replicator, 0); int r = serve(")
 NO_CALLBACKS = (r"\t\.(snapshot|restore)_\w+ = .*\n", "")
 PROPOSING = (r"replicator_submit\(", "replicator_propose(")
+# No stall causes an election, which could undo a membership change that has begun.
+SETTINGS = "\n".join(["segment_size = 4MiB", *(f"{name} = {value}" for name, value in SLOW_ELECTIONS.items())])
 SNAPSHOTS = "snapshot_log_size = 64KiB"
 
 
@@ -64,7 +67,7 @@ class Site:
     def __init__(self, env, directory):
         self.bin, self.dir, self.banks = pathlib.Path(env.bin).resolve(), directory, []
         self.peers = {k: f"tcp://127.0.0.1:{port}" for k, port in enumerate(free_ports(4), 1)}
-        self.environ = os.environ | {"LD_LIBRARY_PATH": str(self.bin), "PATH": f"{self.bin}:{os.environ['PATH']}", "BANK_SETTINGS": "segment_size = 4MiB"}
+        self.environ = os.environ | {"LD_LIBRARY_PATH": str(self.bin), "PATH": f"{self.bin}:{os.environ['PATH']}", "BANK_SETTINGS": SETTINGS}
 
     def compile(self, *replacements):
         source = (ROOT / "packaging/examples/bank/bank.c").read_text(encoding="utf-8")
@@ -97,7 +100,7 @@ class Site:
     def start_as_documented(self, k, word):
         *preparation, line = self.block("Start the new cluster", word).splitlines()
         assert self.run("sh", "-ec", "\n".join(preparation)).returncode == 0
-        return Bank(self, k, ["env", *shlex.split(line)])
+        return Bank(self, k, ["env", *shlex.split(line.replace("BANK_SETTINGS='", f"BANK_SETTINGS='{SETTINGS}\n"))])
 
     def start_cluster(self):
         """Starts three voters. Member 1 has the directory that the manual uses."""
