@@ -224,8 +224,8 @@ static int refuse_no_file(struct recovery *recovery)
 {
 	if (strcmp(recovery->files.no_file, STORAGE_CLOSED_NAME) == 0)
 		return recovery_refuse(recovery, STORAGE_E_CORRUPT, recovery->files.no_file, 0,
-				       "is from a restore, recovery or rejoin that was interrupted. Run the same "
-				       "command again: it will finish. Nothing was changed");
+				       "is from an interrupted 'raftctl recover', 'restore' or 'rejoin', or from a program's own restore "
+				       "or recovery. Run the same command again: it will finish. Nothing was changed");
 	return recovery_refuse(recovery, STORAGE_E_CORRUPT, recovery->files.no_file, 0,
 			       "is not a regular file; the real file may have been moved. Put it back under this name, then start again. "
 			       "Nothing was changed");
