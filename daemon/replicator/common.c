@@ -184,7 +184,8 @@ static bool is_incomplete(const struct replicator *replica)
 
 bool replica_is_suspended(const struct replicator *replica)
 {
-	return replica->is_fenced || (replica_believes(replica, &replica->other_leader) && is_incomplete(replica));
+	return replica->is_fenced || replica_believes(replica, &replica->claiming_leader) ||
+	       (replica_believes(replica, &replica->other_leader) && is_incomplete(replica));
 }
 
 /* Peers, and frames to them --------------------------------------------------------------------------- */

@@ -57,7 +57,7 @@ const char *replicator_result_name(int result)
 		[REPLICATOR_E_DISK_FULL] = "disk full",
 		[REPLICATOR_E_UNKNOWN] = "outcome unknown",
 		[REPLICATOR_E_LOST] = "leadership lost",
-		[REPLICATOR_E_TARGET] = "no such voter",
+		[REPLICATOR_E_TARGET] = "no such voter or member",
 		[REPLICATOR_E_CONFIG] = "invalid configuration",
 		[REPLICATOR_E_DAMAGED] = "corrupt data",
 		[REPLICATOR_E_CLUSTER] = "wrong cluster",
@@ -73,6 +73,8 @@ const char *replicator_result_name(int result)
 
 	if (result == -EDEADLK)
 		return "called from a function of the state machine";
+	if (result == -ECANCELED)
+		return "the state machine has failed";
 	if (result < 0)
 		return strerror(-result);
 	return (size_t)result < sizeof names / sizeof *names ? names[result] : "unknown result";
@@ -537,10 +539,12 @@ int replicator_process(struct replicator *replica)
 	if (r != 0)
 		return r;
 	uint64_t now = replica->now_us;
-	if (replica->port_keys != NULL && key_guard_take_refused(replica->port_keys->guard, now, &refused))
+	if (replica->port_keys != NULL && key_guard_take_refused(replica->port_keys->guard, now, &refused)) {
+		replica->membership.has_rejected_key = true;
 		replica_log(replica, LOG_WARNING, "refused-key", "rejected a connection from %s to the peer port: key %s %s",
 			    refused.address, key_format(&refused.key, text),
 			    refused.has_line ? "does not belong to a member" : "is not an authorized credential");
+	}
 	r = replica_process(replica, now, replica->wall_ms);
 	if (r != 0)
 		return r;
@@ -618,6 +622,8 @@ int replicator_set_keys(struct replicator *replica, const struct replicator_keys
 	r = member_keys_read(port_keys, &source, &ring, message);
 	if (r != 0)
 		return r == -ENOKEY ? REPLICATOR_E_CONFIG : r;
+	replica->membership.has_rejected_key = false;
+	replica->membership.n_listened = 0; /* The new keys may let a cluster reach this member. */
 	replica_wake(replica);
 	return set_keys(replica, ring);
 }

@@ -146,7 +146,7 @@ struct replicator_machine {
 	 * endpoints are "" while this member's log does not name it yet. A new leader's state may still be incomplete. May be NULL. */
 	void (*leader_changed)(void *arg, const struct replicator_member *leader);
 	/* true: this member leads, and its state has every command that was acknowledged before its election. false: that leadership has
-	 * ended. The calls alternate, beginning with true. May be NULL. */
+	 * ended, which is not reported if the member stops. The calls alternate, beginning with true. May be NULL. */
 	void (*leading)(void *arg, bool is_leading);
 	/* Member `from` has sent this message with replicator_send. data lives until the return. Only some members get a message, so it must
 	 * not change the replicated state. NULL: messages are discarded. */
@@ -236,7 +236,7 @@ struct replicator_status {
 	uint64_t round_trip_us;	 /* leader: to the farthest member and back; 0: not known */
 	uint64_t leased_reads;	 /* confirmed by a lease since start */
 	uint64_t other_founding; /* a member that belongs to another founding of this cluster; 0: none is known */
-	bool yields; /* this member is fenced, or its cluster is incomplete and hears another leader: it takes no proposals and reads */
+	bool yields; /* this member is fenced, or gives way to the leader of another cluster: it takes no proposals and reads */
 	uint64_t missing;   /* while there is no cluster: a configured member that was not heard; 0: none */
 	uint64_t duplicate; /* another member as which two processes run; 0: none */
 	bool former; /* this member is fenced: its cluster was recovered without it, or it has bootstrapped beside its real cluster */
@@ -382,7 +382,7 @@ int replicator_fd(const struct replicator *replicator);
 int replicator_process(struct replicator *replicator) __attribute__((warn_unused_result));
 
 /* Stops the member, because its state can no longer be trusted. Called from apply, it leaves that command unapplied. Nothing more is
- * applied, read or written to a snapshot, and the data directory stays intact, so the next start applies the command again. */
+ * applied or written to a snapshot, and the data directory stays intact, so the next start applies the command again. */
 void replicator_fail(struct replicator *replicator);
 
 /* On any member: has n commands replicated. The library passes them on to the leader, and again to the next leader. Each takes effect at
@@ -400,10 +400,10 @@ void replicator_set_submit_timeout(struct replicator *replicator, uint32_t timeo
 
 /* Sends a message to another member, or to all others, outside the log. The data are copied. A message arrives at most once, and may be
  * lost. Returns 0: it was sent; with REPLICATOR_TO_ALL, to those members for which the result would not be _E_BUSY. Otherwise nothing was
- * sent. _E_BUSY: the member is not connected, or has not yet received the last 256 KiB; _E_TARGET: it is no other member; _E_NOT_READY:
+ * sent. _E_BUSY: the member is not connected, or more than 16 KiB would be in flight to it; _E_TARGET: it is no other member; _E_NOT_READY:
  * this member belongs to no cluster yet; _E_LEVEL: the cluster is below feature level 11; -EINVAL: the message is too large. */
 #define REPLICATOR_TO_ALL 0u
-#define REPLICATOR_SEND_SIZE_MAX 65536u
+#define REPLICATOR_SEND_SIZE_MAX 16384u
 int replicator_send(struct replicator *replicator, uint64_t to, const uint8_t *data, uint32_t size) __attribute__((warn_unused_result));
 
 /* For tests of a program: from now on this member compares its state after every entry with the members that do so, too. A member that

@@ -22,7 +22,7 @@
 #define WIRE_KEYS_LIST_MAX (128u * 1024u)
 #define WIRE_ENDPOINT_MAX 200u		    /* characters */
 #define WIRE_HASHES_MAX 8192u		    /* in one frame */
-#define WIRE_MESSAGE_SIZE_MAX 65536u
+#define WIRE_MESSAGE_SIZE_MAX 16384u
 #define WIRE_CHUNK_BYTES_MAX (256u * 1024u) /* of a snapshot in one frame: delays a heartbeat behind it by little */
 
 enum wire_type {

@@ -20,13 +20,17 @@
 #define QUERY_US 250000U
 #define SAVE_RETRY_US 10000000U
 
-/* True for an embedded member that is the only voter of a cluster which was neither restored nor recovered. */
-static bool is_lone_founder(const struct replicator *replica)
+bool replica_may_be_second_founding(const struct replicator *replica)
 {
 	const struct raft_config *config = replica_config(replica);
 
-	return replica->options.is_embedded && config != NULL && replica->status.self_voter && replica->status.n_voters == 1 &&
-	       config->origin.recovered_incarnation == 0 && config->origin.recovered_identity == 0;
+	return replica->options.is_embedded && config != NULL && config->origin.recovered_incarnation == 0 &&
+	       config->origin.recovered_identity == 0;
+}
+
+static bool is_lone_founder(const struct replicator *replica)
+{
+	return replica_may_be_second_founding(replica) && replica->status.self_voter && replica->status.n_voters == 1;
 }
 
 static void report(struct replicator *replica, uint64_t other_id)
@@ -49,17 +53,10 @@ static void fence(struct replicator *replica, uint64_t other_id)
 	report(replica, other_id);
 }
 
-/* A cluster sends these frames only to its own members, and never in reply. So a founder cannot fence the cluster that contacts it. */
-static bool treats_as_member(const struct wire_message *wire)
+void replica_fence_founder(struct replicator *replica, uint64_t other_id)
 {
-	return wire->type == WIRE_APPEND || wire->type == WIRE_SNAPSHOT_OFFER || wire->type == WIRE_VOTE_REQUEST ||
-	       wire->type == WIRE_ENDPOINT;
-}
-
-void replica_fence_founder(struct replicator *replica, const struct replica_frame *frame)
-{
-	if (!replica->is_fenced && !frame->is_inferred && treats_as_member(&frame->wire) && is_lone_founder(replica))
-		fence(replica, frame->wire.from);
+	if (!replica->is_fenced && is_lone_founder(replica))
+		fence(replica, other_id);
 }
 
 int replica_fence_start(struct replicator *replica, char *message)

@@ -3,9 +3,10 @@
 
 #include <errno.h>
 
-#define WINDOW_BYTES (UINT64_C(256) * 1024)
-/* Each message counts with this many bytes more, so that small ones take at most a quarter of the transport's queue of frames. */
-#define OVERHEAD_BYTES 256U
+#define OVERHEAD_BYTES 128U /* Each message counts with this many bytes more, for the headers of its frame. */
+/* Both connections to a member share the queue of a slow link, so the window holds only one full message. It takes 66 ms at 2 Mbit/s. */
+#define WINDOW_BYTES (WIRE_MESSAGE_SIZE_MAX + OVERHEAD_BYTES)
+#define TURN_US 1000U /* After this time in the program's callback, further frames wait for the next event loop iteration. */
 
 _Static_assert(REPLICATOR_SEND_SIZE_MAX == WIRE_MESSAGE_SIZE_MAX, "a message goes into one frame");
 
@@ -68,8 +69,10 @@ void replica_on_message(struct replicator *replica, const struct replica_frame *
 		frame->peer->messages.receipt_due = wire->message.position;
 		replica->owes_receipts = true;
 	}
-	if (!wire->message.is_probe && replica->machine.received != NULL)
-		replica->machine.received(replica->machine_arg, wire->from, wire->message.data, wire->message.size);
+	if (wire->message.is_probe || replica->machine.received == NULL)
+		return;
+	replica->machine.received(replica->machine_arg, wire->from, wire->message.data, wire->message.size);
+	replica->has_received_enough = replica_read_clock_us(replica, CLOCK_BOOTTIME) >= replica->now_us + TURN_US;
 }
 
 void replica_send_receipts(struct replicator *replica)

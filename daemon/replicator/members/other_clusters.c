@@ -1,6 +1,7 @@
 /*
  * Detects split brain: other clusters with this name that were restored, recovered or bootstrapped beside this one. ../README.md, "Several
- * clusters with one name", has the rules. Their frames raise an alarm, and suspend this cluster only while it is incomplete.
+ * clusters with one name", has the rules. Their frames raise an alarm, and suspend this cluster only if it is incomplete, or if they claim
+ * an embedded member.
  */
 #include "common/base/minmax.h"
 #include "daemon/replicator/members/members.h"
@@ -79,6 +80,32 @@ static bool is_from_origin(const struct replicator *replica, const struct wire_m
 	return was_recovered(replica) && wire->identity == replica_config(replica)->origin.recovered_identity;
 }
 
+/* A cluster sends these frames only to its own members, and never in reply. So a cluster does not yield to the founder that it contacts. */
+static bool treats_as_member(const struct wire_message *wire)
+{
+	return wire->type == WIRE_APPEND || wire->type == WIRE_SNAPSHOT_OFFER || wire->type == WIRE_VOTE_REQUEST ||
+	       wire->type == WIRE_ENDPOINT;
+}
+
+/* Several voters yield only to a leader, and only while they hear it, so that one outdated member cannot stop them. */
+static void yield_to_claim(struct replicator *replica, const struct wire_message *wire)
+{
+	replica_fence_founder(replica, wire->from);
+	if (is_from_leader(wire))
+		(void)replica_record_claim(replica, &replica->claiming_leader, wire->from, 0, KEPT_US);
+}
+
+static const char *describe_reaction(const struct replicator *replica)
+{
+	if (replica_believes(replica, &replica->claiming_leader))
+		return "That cluster counts this member as its own, so this member rejects writes and reads while it hears from that "
+		       "leader";
+	if (replica_is_suspended(replica))
+		return "This cluster has never had a quorum of its configured members, so it rejects writes and reads while it hears from "
+		       "the other leader";
+	return "This member ignores it";
+}
+
 /* No message says which data to discard, because only the operator knows which cluster is the right one. */
 static void report(struct replicator *replica, const struct replica_frame *frame)
 {
@@ -95,10 +122,7 @@ static void report(struct replicator *replica, const struct replica_frame *frame
 		replica_log_about(replica, ABOUT_PEER(wire->from), LOG_CRIT, "other-founding",
 				  "member %ju at %s belongs to another cluster with the same name and different data. %s. If the other "
 				  "cluster is a test, stop it. Otherwise see %s",
-				  wire->from, address,
-				  replica_is_suspended(replica) ? "This cluster has never had a quorum of its configured members, so it "
-								  "rejects writes and reads while it hears from the other leader"
-								: "This member ignores it",
+				  wire->from, address, describe_reaction(replica),
 				  replica_advice(replica, "\"Recover from split brain\" in raft-kv-recovery(7)",
 						 "\"A fenced member\" in replicator(3)"));
 }
@@ -113,7 +137,8 @@ void replica_on_other_cluster(struct replicator *replica, const struct replica_f
 	bool is_new = replica_record_claim(replica, &replica->other_cluster, wire->from, certain_us, KEPT_US);
 	if (is_from_leader(wire) && !is_from_origin(replica, wire))
 		(void)replica_record_claim(replica, &replica->other_leader, wire->from, certain_us, KEPT_US);
-	replica_fence_founder(replica, frame);
+	if (!frame->is_inferred && treats_as_member(wire) && replica_may_be_second_founding(replica))
+		yield_to_claim(replica, wire);
 	if (!replica->is_fenced && (is_new || was_suspended != replica_is_suspended(replica)))
 		report(replica, frame);
 	if (wire->type == WIRE_ENDPOINT)
@@ -133,4 +158,6 @@ void replica_forget_other_cluster(struct replicator *replica, uint64_t id)
 		replica->other_cluster.until_us = 0;
 	if (replica->other_leader.from == id)
 		replica->other_leader.until_us = 0;
+	if (replica->claiming_leader.from == id)
+		replica->claiming_leader.until_us = 0;
 }

@@ -187,6 +187,7 @@ static void machine_received(void *arg, uint64_t from, const uint8_t *data, uint
 	for (uint32_t k = 0; k < size; k++)
 		assert_int_equal(data[k], (uint8_t)k);
 	node->n_received++;
+	node->cluster->now_us += node->receiving_ms * 1000u;
 	node->last_sender = from;
 	node->last_received_size = size;
 	if (node->echoes)

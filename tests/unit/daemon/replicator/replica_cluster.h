@@ -74,6 +74,7 @@ struct node {
 	unsigned n_received;	 /* messages */
 	uint64_t last_sender;
 	uint32_t last_received_size;
+	unsigned receiving_ms;	 /* that each message takes */
 	bool echoes;		 /* it sends each message back */
 	uint64_t fails_at;	 /* it calls replicator_fail instead of applying this entry */
 	enum { READS, READ_FAILS, READ_STOPS } reading; /* how snapshot_read behaves after its first bytes */

@@ -93,6 +93,68 @@ static void a_member_that_is_started_too_early_is_fenced(void **state)
 	cluster_free(cluster);
 }
 
+/* Both logs begin with an entry of index 1 and term 1, so the founder would take the other cluster's log for its own. */
+static void a_founder_rejects_appends_before_its_first_commit(void **state)
+{
+	(void)state;
+	for (unsigned embedded = 0; embedded <= 1; embedded++) {
+		struct replica_cluster *cluster = grown(3, 0);
+		cluster->options.is_embedded = embedded;
+		cluster_kill(cluster, 1);
+		cluster_run_ms(cluster, 2000);
+		cluster_start_empty(cluster, 1);
+		cluster_node(cluster, 1)->log_step_ms = 100;
+		assert_int_equal(replicator_bootstrap(cluster_node(cluster, 1)->replica), 0);
+		cluster_run_ms(cluster, 5000);
+		assert_false(cluster_journal_has(cluster, 1, "follows member"));
+		assert_int_not_equal(cluster_status(cluster, 1).other_founding, 0);
+		assert_int_equal(cluster_status(cluster, 1).former, embedded);
+		cluster_free(cluster);
+	}
+}
+
+static void a_listed_member_with_data_prevents_a_forced_bootstrap(void **state)
+{
+	struct replica_cluster *cluster = grown(2, 0);
+	(void)state;
+	cluster_node(cluster, 1)->file = cluster_node(cluster, 2)->file = 0;
+	cluster_start_empty(cluster, 1);
+	cluster_run_ms(cluster, 3000);
+	assert_int_equal(replicator_bootstrap(cluster_node(cluster, 1)->replica), REPLICATOR_E_MEMBERSHIP);
+	cluster_start_empty(cluster, 2);
+	cluster_run_ms(cluster, 5000);
+	assert_int_equal(cluster_status(cluster, 2).n_voters, 2); /* No member has data any more, so they begin again. */
+	cluster_free(cluster);
+}
+
+static void two_founders_are_suspended_by_their_leader(void **state)
+{
+	struct replica_cluster *cluster = grown(5, 0);
+	(void)state;
+	for (unsigned id = 1; id <= 5; id++)
+		cluster_kill(cluster, id);
+	for (unsigned id = 1; id <= 2; id++) {
+		cluster_node(cluster, id)->file = 1U << 1 | 1U << 2;
+		cluster_start_empty(cluster, id);
+	}
+	cluster_run_ms(cluster, 5000);
+	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
+	for (unsigned id = 3; id <= 5; id++)
+		assert_int_equal(cluster_start(cluster, id), 0);
+	cluster_run_ms(cluster, 3000);
+	for (unsigned k = 0; k < 60; k++) {
+		unsigned n_serving = 0;
+		for (unsigned id = 1; id <= 5; id++) {
+			assert_int_equal(cluster_status(cluster, id).yields, id <= 2);
+			n_serving += cluster_propose(cluster, id, 1, 10) == 0;
+		}
+		assert_int_equal(n_serving, 1);
+		cluster_run_ms(cluster, 1000);
+	}
+	assert_true(cluster_journal_has(cluster, 1, "counts this member as its own"));
+	cluster_free(cluster);
+}
+
 /* A member loses its disk during a partition of any length, which may also cost the cluster its quorum. */
 static void only_the_established_cluster_serves_after_a_partition(void **state)
 {
@@ -127,6 +189,9 @@ int main(void)
 		cmocka_unit_test(a_member_with_a_new_disk_rejoins),
 		cmocka_unit_test(a_cluster_without_a_quorum_keeps_its_member_waiting),
 		cmocka_unit_test(a_member_that_is_started_too_early_is_fenced),
+		cmocka_unit_test(a_founder_rejects_appends_before_its_first_commit),
+		cmocka_unit_test(a_listed_member_with_data_prevents_a_forced_bootstrap),
+		cmocka_unit_test(two_founders_are_suspended_by_their_leader),
 		cmocka_unit_test(only_the_established_cluster_serves_after_a_partition),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

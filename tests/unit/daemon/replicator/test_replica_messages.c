@@ -65,7 +65,7 @@ static void a_hung_member_gets_a_bounded_amount(void **state)
 	struct replica_cluster *cluster = cluster_led_by_first(3);
 	(void)state;
 	cluster_node(cluster, 3)->deaf = true;
-	assert_int_equal(fill_window(cluster, 2, 3, 0), 1024);
+	assert_int_equal(fill_window(cluster, 2, 3, 0), 129);
 	for (unsigned k = 0; k < 100; k++) {
 		assert_int_equal(send_bytes(cluster, 2, REPLICATOR_TO_ALL, REPLICATOR_SEND_SIZE_MAX), 0);
 		cluster_run_ms(cluster, 50);
@@ -73,8 +73,8 @@ static void a_hung_member_gets_a_bounded_amount(void **state)
 	assert_int_equal(cluster_node(cluster, 1)->n_received, 100);
 	cluster_node(cluster, 3)->deaf = false;
 	cluster_run_ms(cluster, 100);
-	assert_int_equal(cluster_node(cluster, 3)->n_received, 1024);
-	assert_int_equal(fill_window(cluster, 2, 3, REPLICATOR_SEND_SIZE_MAX), 3);
+	assert_int_equal(cluster_node(cluster, 3)->n_received, 129);
+	assert_int_equal(fill_window(cluster, 2, 3, REPLICATOR_SEND_SIZE_MAX), 1);
 	cluster_free(cluster);
 }
 
@@ -110,7 +110,22 @@ static void heartbeats_overtake_messages(void **state)
 		assert_in_range(cluster_status(cluster, 2).peers[0].silent_us, 0, cluster->options.raft.heartbeat_us + 2000);
 	}
 	assert_int_equal(cluster_status(cluster, 1).term, term);
-	assert_true(cluster_node(cluster, 2)->n_received > 300);
+	assert_true(cluster_node(cluster, 2)->n_received > 50);
+	cluster_free(cluster);
+}
+
+static void a_slow_callback_ends_the_turn(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	struct node *leader = cluster_node(cluster, 1);
+	(void)state;
+	cluster->turn_by_turn = true;
+	leader->receiving_ms = 10;
+	unsigned n = fill_window(cluster, 2, 1, 8);
+	cluster_run_ms(cluster, 1);
+	assert_int_equal(leader->n_received, 1);
+	cluster_run_ms(cluster, 1000);
+	assert_int_equal(leader->n_received, n);
 	cluster_free(cluster);
 }
 
@@ -161,13 +176,10 @@ static void no_message_is_sent_while_a_member_is_older(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(messages_reach_one_member_or_all),
-		cmocka_unit_test(impossible_messages_are_rejected),
-		cmocka_unit_test(a_hung_member_gets_a_bounded_amount),
-		cmocka_unit_test(lost_messages_do_not_block_later_ones),
-		cmocka_unit_test(heartbeats_overtake_messages),
-		cmocka_unit_test(only_members_are_heard),
-		cmocka_unit_test(no_message_is_sent_while_a_member_is_older),
+		cmocka_unit_test(messages_reach_one_member_or_all),    cmocka_unit_test(impossible_messages_are_rejected),
+		cmocka_unit_test(a_hung_member_gets_a_bounded_amount), cmocka_unit_test(lost_messages_do_not_block_later_ones),
+		cmocka_unit_test(heartbeats_overtake_messages),	       cmocka_unit_test(only_members_are_heard),
+		cmocka_unit_test(a_slow_callback_ends_the_turn),       cmocka_unit_test(no_message_is_sent_while_a_member_is_older),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

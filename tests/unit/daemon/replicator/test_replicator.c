@@ -590,6 +590,47 @@ static void settings_without_effect_are_rejected(void **state)
 	expect_mistake(config, "[bridge] socket: the library has no such setting");
 }
 
+/* Member 1 has its first list of members and keys again. The other process stands for the cluster that has grown since. */
+static void a_rejected_key_prevents_the_bootstrap_of_a_lone_member(void **state)
+{
+	const struct place *place = *state;
+	char private[3][REPLICATOR_KEY_SIZE], public[3][REPLICATOR_KEY_SIZE], lines[2][256], peers[2][32], second[128];
+	char message[REPLICATOR_MESSAGE_MAX];
+	struct program programs[2] = {0};
+	struct pollfd polled[2];
+	struct replicator_machine table = machine;
+	table.log = program_log;
+	for (unsigned k = 0; k < 3; k++)
+		assert_int_equal(replicator_make_key(private[k], public[k]), 0);
+	(void)snprintf(lines[0], sizeof lines[0], "cluster %s\nmember 1 %s\n", public[0], public[1]);
+	(void)snprintf(lines[1], sizeof lines[1], "cluster %s\nmember 1 %s\nmember 2 %s\n", public[0], public[1], public[2]);
+	(void)snprintf(second, sizeof second, "%s/2", place->directory);
+	assert_int_equal(mkdir(second, 0700), 0);
+	/* Keys need TCP. The process id chooses loopback addresses that no other test uses. */
+	for (unsigned k = 0, pid = (unsigned)getpid(); k < 2; k++)
+		(void)snprintf(peers[k], sizeof peers[k], "tcp://127.%u.%u.%u:%u", 1 + (pid >> 16 & 127), pid >> 8 & 255, pid & 255, 7391 + k);
+	const struct replicator_address members[] = {{.id = 1, .peer = peers[0]}, {.id = 2, .peer = peers[1]}};
+	for (unsigned k = 0; k < 2; k++) {
+		const struct replicator_config config = {.size = sizeof config,
+							 .cluster = "test",
+							 .id = k + 1,
+							 .directory = k == 0 ? place->data : second,
+							 .members = members,
+							 .n_members = k + 1,
+							 .keys = &(struct replicator_keys){private[0], private[k + 1], lines[k]}};
+		assert_int_equal(replicator_open(&config, &table, &programs[k], &programs[k].replicator, message), 0);
+		polled[k] = (struct pollfd){.fd = replicator_fd(programs[k].replicator), .events = POLLIN};
+	}
+	while (strstr(programs[0].journal, "creates no cluster") == NULL) {
+		assert_null(strstr(programs[0].journal, "bootstrapping"));
+		assert_true(poll(polled, 2, 20000) > 0);
+		for (unsigned k = 0; k < 2; k++)
+			assert_int_equal(replicator_process(programs[k].replicator), 0);
+	}
+	replicator_free(programs[0].replicator);
+	replicator_free(programs[1].replicator);
+}
+
 static void keys_must_fit_their_lines(void **state)
 {
 	const struct place *place = *state;
@@ -641,6 +682,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(messages_pass_between_two_members, setup, teardown),
 		cmocka_unit_test_setup_teardown(mistakes_in_a_struct_are_named, setup, teardown),
 		cmocka_unit_test_setup_teardown(settings_without_effect_are_rejected, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_rejected_key_prevents_the_bootstrap_of_a_lone_member, setup, teardown),
 		cmocka_unit_test_setup_teardown(keys_must_fit_their_lines, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
