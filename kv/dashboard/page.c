@@ -65,7 +65,7 @@ static void advise_start(uint64_t id, char *text, size_t size)
 			       "\". If it is running, check the network and the firewalls between the hosts.",
 			       id, id);
 	else if (getenv("RAFT_RUN_LOCAL") != NULL)
-		(void)snprintf(text, size, "Press Ctrl-C in the terminal of \"make run\", and run it again. The data are kept.");
+		(void)snprintf(text, size, "Restart it with the command that \"make run\" has printed. The data are kept.");
 	else
 		(void)snprintf(text, size,
 			       "Start its container or its process (raftd --id %" PRIu64
