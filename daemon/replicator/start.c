@@ -3,6 +3,7 @@
 #include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
+#include "daemon/replicator/recovery/message.h"
 #include "daemon/replicator/snapshots/snapshots.h"
 #include "daemon/replicator/turn.h"
 #include "daemon/storage/promise.h"
@@ -66,22 +67,6 @@ static bool may_give_up(void *arg, const uint8_t *bytes, uint32_t size, bool in_
 	return false;
 }
 
-static int result_from_storage(int r)
-{
-	switch (r) {
-	case STORAGE_E_CORRUPT:
-		return REPLICATOR_E_DAMAGED;
-	case STORAGE_E_WRONG_CLUSTER:
-		return REPLICATOR_E_CLUSTER;
-	case STORAGE_E_VERSION:
-		return REPLICATOR_E_LEVEL;
-	case STORAGE_E_FULL:
-		return REPLICATOR_E_DISK_FULL;
-	default:
-		return r;
-	}
-}
-
 /* Returns 0, -ENOMEM, STORAGE_E_VERSION, or another positive result: the log is damaged. */
 static int recover_entry(struct replicator *replica, uint64_t index, const struct raft_entry *entry)
 {
@@ -109,7 +94,7 @@ static int recover_entries(struct replicator *replica, const struct storage_stat
 				       r == STORAGE_E_VERSION ? "a newer version wrote it; install that version again"
 				       : r > 0		      ? "it is corrupt"
 							      : strerror(-r));
-			return r > 0 && r != STORAGE_E_VERSION ? REPLICATOR_E_DAMAGED : result_from_storage(r);
+			return r > 0 && r != STORAGE_E_VERSION ? REPLICATOR_E_DAMAGED : replica_result_from_storage(r);
 		}
 		raft_assert(n > 0);
 		replica_follow_core(replica);
@@ -158,7 +143,7 @@ static int recover_snapshot(struct replicator *replica, struct storage_state *st
 {
 	if (state->snapshot_index == 0)
 		return 0;
-	int r = result_from_storage(replica_load_snapshot(replica, state->snapshot_index, recovered, message));
+	int r = replica_result_from_storage(replica_load_snapshot(replica, state->snapshot_index, recovered, message));
 	/* If the log does not contain the snapshot's last entry, reset the log to begin after the snapshot. */
 	if (r == 0 && state->snapshot_beyond_log) {
 		if (state->term < state->snapshot_term) {
@@ -197,7 +182,7 @@ static int recover_state(struct replicator *replica, struct storage_state *ret_s
 		int r = storage_open(replica->disk, &options, &replica->storage, ret_state, message);
 		if (r != 0) {
 			log_healed(replica, ret_state); /* a full disk, perhaps: the next start finds nothing to heal */
-			return result_from_storage(r);
+			return replica_result_from_storage(r);
 		}
 		r = recover_snapshot(replica, ret_state, ret_recovered, message);
 		if (r == 0 || (r != REPLICA_E_REJECTED && !options.verifies_newest))
