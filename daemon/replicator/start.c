@@ -281,6 +281,9 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 	replica->requests.reads.element_size = sizeof(struct pending_read);
 	replica_submitted_start(replica);
 	int r = start(replica, message);
+	char *page = options->is_embedded ? strstr(message, "raft-kv-recovery(7)") : NULL;
+	if (page != NULL) /* The storage ends its advice with this name. */
+		(void)snprintf(page, REPLICATOR_MESSAGE_MAX - (size_t)(page - message), "replicator-recovery(7)");
 	if (r == 0)
 		*ret_replica = replica;
 	else

@@ -15,7 +15,7 @@ static int check_owner(struct recovery *recovery, const struct file *file, const
 	if (segment->identity.cluster_id != options->cluster_id)
 		return recovery_refuse(
 			recovery, STORAGE_E_WRONG_CLUSTER, file->name, 0,
-			"belongs to a cluster with another name. Check `name` in raft.conf, and the data directory");
+			"belongs to a cluster with another name. Check the cluster's name in the configuration, and the data directory");
 	if (segment->identity.member_id != options->member_id)
 		return recovery_refuse(recovery, STORAGE_E_WRONG_CLUSTER, file->name, 0,
 				       "belongs to member %" PRIu64 ", this is member %" PRIu64

@@ -61,7 +61,7 @@ static int read_snapshot(struct recovery *recovery, struct file *file)
 	if (verdict.result == 0 && header->cluster_id != storage->options.cluster_id)
 		return recovery_refuse(
 			recovery, STORAGE_E_WRONG_CLUSTER, file->name, 0,
-			"belongs to a cluster with another name. Check `name` in raft.conf, and the data directory");
+			"belongs to a cluster with another name. Check the cluster's name in the configuration, and the data directory");
 	if (verdict.result == 0) {
 		int r = recovery_check_level(recovery, file->name, 0, header->level);
 		if (r != 0)
