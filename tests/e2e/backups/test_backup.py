@@ -197,7 +197,9 @@ def test_single_keys_are_read_from_a_backup(env):
         assert cluster.raftctl("--id", 1, "dump", file).returncode == 2
         with open(file, "r+b") as damaged:
             damaged.seek(-1, os.SEEK_END)
-            damaged.write(b"?")
+            last = damaged.read(1)[0]
+            damaged.seek(-1, os.SEEK_END)
+            damaged.write(bytes([last ^ 1]))
         result = dump(file)
         assert result.returncode == 4 and b"put" not in result.stdout and b"is corrupt" in result.stderr, result
 
