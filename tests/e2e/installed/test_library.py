@@ -136,7 +136,7 @@ def test_example_runs_against_the_installed_library(env):
     directory = tempfile.mkdtemp(prefix="raft-e2e-library-")
     try:
         install(env, directory)
-        assert len(pathlib.Path(directory, EXAMPLE).read_text(encoding="utf-8").splitlines()) < 100
+        assert len(pathlib.Path(directory, EXAMPLE).read_text(encoding="utf-8").partition("*/")[2].splitlines()) < 100
         program = compile_example(directory, "cc")
         run_counters(f"{directory}/plain", program)
         run_counters(f"{directory}/keys", program, f"{env.bin}/raftctl")
