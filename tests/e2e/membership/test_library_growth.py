@@ -4,70 +4,76 @@ import shutil
 
 import manual
 import pytest
-from operating.bank import Banks
+from cluster import wait_for
+from operating.bank import Site
 
 ALONE = manual.block("library", "Grow a cluster", "./bank")
 ADD, JOIN = manual.blocks(manual.section("library", "Add a member"))
 REPLACE = manual.block("library", "Replace a disk", "./bank")
 VOTER = "became a voter"
+FENCED = 'rejects writes and reads. See "A fenced member" in replicator(3)'
 
 
-@pytest.fixture
-def banks(env, tmp_path):
-    with Banks(env, tmp_path) as started:
-        # A stall may leave the outcome unknown. The repetition is harmless, because the account can pay this amount only once.
-        first = started.start(ALONE)
-        while first.insist("move 0 1 1000000") == "unknown":
-            pass
-        yield started
+@pytest.fixture(name="site")
+def site_fixture(env, tmp_path):
+    """Starts a cluster of one member, which has made one payment."""
+    site = Site(env, tmp_path)
+    site.compile()
+    try:
+        site.start_script(1, ALONE).pay()
+        yield site
+    finally:
+        site.kill_all()
 
 
-def grow(banks):
-    banks.add(ADD)
-    banks.start(JOIN).wait_logged(VOTER)
-    banks.add("add 3 tcp://127.0.0.1:7403")
-    banks.start(REPLACE.replace("data1", "data3").replace("bank 1", "bank 3")).wait_logged(VOTER)
+def add(site, leader, request):
+    wait_for(lambda: leader.ask(site.with_ports(request)).startswith("begun"), f"the leader to take {request!r}")
 
 
-def lose_disk(banks, k):
-    banks.members[k].kill()
-    shutil.rmtree(banks.directory / f"data{k}")
+def grow_and_lose_first_disk(site):
+    """Returns the two members that have joined."""
+    first = site.banks[0]
+    add(site, first, ADD)
+    site.start_script(2, JOIN).wait_logged(VOTER)
+    add(site, first, "add 3 tcp://127.0.0.1:7403")
+    site.start_script(3, REPLACE.replace("data1", "data3").replace("bank 1", "bank 3")).wait_logged(VOTER)
+    first.kill()
+    shutil.rmtree(site.dir / "data1")
+    return site.banks[1:]
 
 
-def test_the_procedures_keep_one_cluster(banks):
+def expect_fenced(member):
+    member.wait_logged(FENCED)
+    assert member.ask("remove 1") == "refused: not the leader"
+
+
+def test_the_procedures_keep_one_cluster(site):
     """A cluster grows from one member to three, and the first member gets a new disk. All have the one state, and no message names raftctl."""
-    grow(banks)
-    lose_disk(banks, 1)
-    banks.start(REPLACE).wait_logged(VOTER)
-    for member in banks.members.values():
-        assert member.insist("balance 0") == "balance 0"
-        assert "raftctl" not in member.log_since_start()
+    others = grow_and_lose_first_disk(site)
+    first = site.start_script(1, REPLACE)
+    first.wait_logged(VOTER)
+    for member in first, *others:
+        assert member.paid() == 1 and not member.has_logged("raftctl")
 
 
-def test_a_founder_beside_its_cluster_is_fenced(banks):
+def test_a_founder_beside_its_cluster_is_fenced(site):
     """A member that lists only itself loses its disk while the others are down. Their return fences it, and the manual's steps repair it."""
-    grow(banks)
-    lose_disk(banks, 1)
-    for k in 2, 3:
-        banks.members[k].kill()
-    assert banks.start(ALONE).insist("balance 0") == "balance 1000000"
-    for k in 2, 3:
-        banks.start(f"./bank {k} data{k} {k}=tcp://127.0.0.1:740{k}")
-    banks.members[1].wait_logged('rejects writes and reads. See "A fenced member" in replicator(3)')
-    assert banks.members[1].ask("move 0 2 1000000").startswith("refused")
-    assert banks.members[2].insist("balance 0") == "balance 0"
-    banks.members[1].kill()
-    (banks.directory / "data1").rename(banks.directory / "fenced1")
-    assert banks.start(REPLACE).insist("balance 0") == "balance 0"
-
-
-def test_a_fence_by_mistake_can_be_lifted(banks):
-    """If a stray cluster has added the real member, deleting the file `fenced` lets that member serve its data again."""
-    stray = banks.start("mkdir data2 && ./bank 2 data2 2=tcp://127.0.0.1:7402")
-    stray.insist(banks.with_ports("add 1 tcp://127.0.0.1:7401"))
-    banks.members[1].wait_logged("A fenced member")
-    assert banks.members[1].ask("balance 0").startswith("refused")
-    for member in banks.members.values():
+    for member in grow_and_lose_first_disk(site):
         member.kill()
-    (banks.directory / "data1/fenced").unlink()
-    assert banks.start(ALONE.removeprefix("mkdir data1 && ")).insist("balance 0") == "balance 0"
+    founder = site.start_script(1, ALONE)
+    assert founder.paid() == 0
+    others = [site.start(k, f"data{k}", [k]) for k in (2, 3)]
+    expect_fenced(founder)
+    assert others[0].paid() == 1
+    founder.kill()
+    (site.dir / "data1").rename(site.dir / "fenced1")
+    assert site.start_script(1, REPLACE).paid() == 1
+
+
+def test_a_fence_by_mistake_can_be_lifted(site):
+    """If a stray cluster has added the real member, deleting the file `fenced` lets that member serve its data again."""
+    add(site, site.start(2, "data2", [2]), "add 1 tcp://127.0.0.1:7401")
+    expect_fenced(site.banks[0])
+    site.kill_all()
+    (site.dir / "data1/fenced").unlink()
+    assert site.start(1, "data1", [1]).paid() == 1
