@@ -7,7 +7,7 @@ from booted.booted_hosts import is_healthy, on_each
 from booted.connected_services import eventually
 from booted.installed_package import install, package
 from booted.service_hosts import ServiceHosts, form_cluster
-from operating.releases import release_debs
+from operating.releases import NEWEST_LEVEL, release_debs
 
 pytestmark = [pytest.mark.expensive, pytest.mark.long]
 # A slow stop makes the hosts check the quorum while the others' members still run.
@@ -32,7 +32,7 @@ def test_upgrade_on_all_hosts_at_once():
             set_drop_in(host, SLOW_STOP)
         for said in install_everywhere(hosts):
             assert "feature_level_max = 9" in said and "did not finish" not in said, said
-        eventually(lambda: json.loads(hosts[0].raftctl("status", "--json", check=False))["feature_level"] == 10, "the level to rise")
+        eventually(lambda: json.loads(hosts[0].raftctl("status", "--json", check=False))["feature_level"] == NEWEST_LEVEL, "the level to rise")
         # The hosts share the monotonic clock of the machine.
         spans = sorted([int(host.show(f"raft@{k}", f"Active{edge}TimestampMonotonic")) for edge in ("Exit", "Enter")] for k, host in enumerate(hosts, 1))
         assert all(0 < earlier[0] < earlier[1] < later[0] for earlier, later in zip(spans, spans[1:])), spans

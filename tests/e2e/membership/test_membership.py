@@ -13,6 +13,7 @@ from deadline import DEADLINE_S
 from kvclient import ask_all, join
 from load import Counting
 from operating.membership_commands import CTL_NEGATIVE, EXIT_REMOVED, Unstarted, add, done, fill, refused, remove, verify
+from operating.releases import NEWEST_LEVEL
 
 
 # Founding
@@ -105,7 +106,7 @@ def test_status_names_the_missing_member_that_holds_the_level(env):
         done(cluster.raftctl("reload", "--id", 2))
         assert b"feature level 1; to raise it, start member 1\n" in cluster.raftctl("status").stdout
         cluster.members[1].start()
-        wait_for(lambda: b"feature level 10" in cluster.raftctl("status").stdout, "the feature level to rise")
+        cluster.wait_feature_level(NEWEST_LEVEL)
 
 
 def test_bootstrap_is_refused_beside_a_member_with_data(env):

@@ -10,13 +10,13 @@ from cluster import Cluster, wait_for, words_ok
 from deadline import DEADLINE_S
 from operating.fake_systemctl import Systemd
 from operating.full_store import fill_with_pages
-from operating.releases import release
+from operating.releases import NEWEST_LEVEL, release
 
 NEGATIVE = 1
 FAILED = 4
 TURN = ".raft-http/sync/restart"
 WAITING = "waiting for the restart of member"
-RISE = "the feature level rises from 9 to 10"
+RISE = f"the feature level rises from 9 to {NEWEST_LEVEL}"
 
 
 def make_hosts(cluster):

@@ -21,6 +21,7 @@ def numbers(version):
 
 
 RELEASES = read_releases()
+NEWEST_LEVEL = RELEASES[-1].level
 RELEASED = [row for row in RELEASES if row.commit]
 # The tests of upgrades and rollbacks install the packages of these releases.
 PACKAGED = [row for row in RELEASED if numbers(row.version) >= (0, 8)]
