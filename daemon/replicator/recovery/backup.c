@@ -129,7 +129,9 @@ static int advance(struct replicator *replica, struct running_backup *backup, ch
 		return REPLICATOR_E_PENDING;
 	if (output->result != 0)
 		return recovery_report(message, output->result, "cannot write the backup %s: %s", output->path.text,
-				       output->result == -EINVAL ? "it is not a regular file" : strerror(-output->result));
+				       output->result == -EINVAL   ? "it is not a regular file"
+				       : output->result == -EEXIST ? "that is the name of a file of a member"
+								   : strerror(-output->result));
 	if (backup->reader.has_ended)
 		return recovery_report(message, 0, "%s has the commands up to entry %ju", output->path.text, backup->history.last_index);
 	int r = backup->has_begun ? 0 : begin(replica, backup, message);

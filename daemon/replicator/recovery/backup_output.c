@@ -3,11 +3,13 @@
 
 #include "common/base/thread.h"
 #include "common/files/atomic_file.h"
+#include "daemon/storage/offline/directory.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,7 +18,14 @@ void backup_output_init(struct backup_output *ret, const char *path, uint64_t me
 	*ret = (struct backup_output){.path = string_format("%s", path), .member_id = member_id, .fd = -1};
 }
 
-/* A symbolic link stays, and its target is replaced. The rename must never replace a device such as /dev/null. */
+/* A data directory is recognised by its lock file, so the files of other members on this host are protected too. */
+static bool is_member_file(const char *path)
+{
+	const char *slash = strrchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
+	return directory_is_member_file(name) && access(string_format("%.*slock", (int)(name - path), path).text, F_OK) == 0;
+}
+
+/* A symbolic link stays, and its target is replaced, if it has one. The rename must never replace a device such as /dev/null. */
 static int create(struct backup_output *output)
 {
 	struct stat existing;
@@ -26,6 +35,8 @@ static int create(struct backup_output *output)
 	free(real);
 	if (stat(output->path.text, &existing) == 0 && !S_ISREG(existing.st_mode))
 		return S_ISDIR(existing.st_mode) ? -EISDIR : -EINVAL;
+	if (is_member_file(output->path.text))
+		return -EEXIST;
 	output->temporary = string_format("%s.%ju.tmp", output->path.text, output->member_id);
 	(void)unlink(output->temporary.text); /* A killed process may have left the file. If it stays, creating it fails. */
 	output->fd = open(output->temporary.text, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);

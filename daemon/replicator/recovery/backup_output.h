@@ -16,7 +16,7 @@ struct backup_output {
 	struct fixed_string path, temporary;
 	uint64_t member_id;
 	int fd;
-	int result; /* 0 or a negative errno, which is -EINVAL if the path is no regular file */
+	int result; /* 0 or a negative errno, which is -EINVAL if the path is no regular file, and -EEXIST if it is a member's file */
 	const uint8_t *bytes;
 	size_t size;
 	bool is_last;

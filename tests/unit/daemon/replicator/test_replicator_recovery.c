@@ -544,6 +544,9 @@ static void test_a_backup_is_private_and_leaves_no_other_file(void **unused)
 	shell("test $(stat -c %a backup) = 600 && mkfifo pipe && ln -s backup link && touch backup.1.tmp");
 	expect_error(back_up(string_format("%s/none/backup", world.root).text), -ENOENT, "cannot write");
 	expect_error(back_up(string_format("%s/pipe", world.root).text), -EINVAL, "not a regular file");
+	expect_error(back_up(string_format("%s/1/lock", world.root).text), -EEXIST, "a file of a member");
+	expect_error(back_up(string_format("%s/1/segment-0000000000000001", world.root).text), -EEXIST, "a file of a member");
+	assert_int_equal(back_up(string_format("%s/snapshot-1", world.root).text), 0);
 	assert_int_equal(back_up(string_format("%s/link", world.root).text), 0);
 	shell("test -L link && test -p pipe && cp backup copy");
 	write_commands(1, 10);
