@@ -59,6 +59,7 @@ struct storage_options {
 	 * does not load, the owner opens the directory again without this. */
 	bool verifies_newest;
 	bool read_only;			 /* inspect a stopped member: repairs nothing, prepares nothing */
+	bool accepts_any_owner;		 /* with read_only: cluster_id and member_id are not checked */
 	const struct storage_heal *heal; /* NULL: damage is refused, and nothing is changed */
 };
 

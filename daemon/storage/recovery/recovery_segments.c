@@ -12,6 +12,8 @@
 static int check_owner(struct recovery *recovery, const struct file *file, const struct format_segment *segment)
 {
 	const struct storage_options *options = &recovery->storage->options;
+	if (options->accepts_any_owner)
+		return 0;
 	if (segment->identity.cluster_id != options->cluster_id)
 		return recovery_refuse(
 			recovery, STORAGE_E_WRONG_CLUSTER, file->name, 0,

@@ -58,7 +58,7 @@ static int read_snapshot(struct recovery *recovery, struct file *file)
 	if (verdict.result == -ENOMEM || verdict.result == STORAGE_E_VERSION)
 		return recovery_refuse(recovery, verdict.result, file->name, verdict.parser.chain.offset, "%s",
 				       verdict.what);
-	if (verdict.result == 0 && header->cluster_id != storage->options.cluster_id)
+	if (verdict.result == 0 && header->cluster_id != storage->options.cluster_id && !storage->options.accepts_any_owner)
 		return recovery_refuse(
 			recovery, STORAGE_E_WRONG_CLUSTER, file->name, 0,
 			"belongs to a cluster with another name. Check the cluster's name in the configuration, and the data directory");

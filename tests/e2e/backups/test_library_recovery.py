@@ -178,6 +178,12 @@ def test_raftctl_leaves_the_data_of_a_program_alone(site, state):
         result = site.run("raftctl", "--config", "raft.conf", *command, *member)
         assert result.returncode == 4 and "replicator-recovery(7)" in result.stderr, result
         assert site.files() == before, command
+    # The directory is also recognised if the file gives its member another id, or its cluster another name.
+    for name, k in ("bank", 2), ("other", 1):
+        (site.dir / "raft.conf").write_text(f"[cluster]\nname = {name}\n[member {k}]\npeer = {site.peers[1]}\nclient = {client}\ndata = {site.dir}/1\n")
+        before = site.files()
+        result = site.run("raftctl", "--config", "raft.conf", "restore", "--yes", "--force", backup, "--id", str(k))
+        assert result.returncode == 4 and "replicator-recovery(7)" in result.stderr and site.files() == before, result
 
 
 @pytest.mark.parametrize("how", ["submitted", "proposed"])
