@@ -130,6 +130,7 @@ void replica_on_origin_query(struct replicator *replica, const struct replica_fr
 	reply.origin.nonce = frame->wire.origin.nonce;
 	reply.origin.recovered_incarnation = config->origin.recovered_incarnation;
 	replica_send_wire(replica, &reply);
+	replica_release_temporary_peer(replica, frame->wire.from); /* Other old members may be waiting to be fenced. */
 }
 
 void replica_on_origin_reply(struct replicator *replica, const struct replica_frame *frame)
