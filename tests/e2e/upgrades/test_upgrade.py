@@ -25,7 +25,7 @@ from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
 from operating.applications import app, fails, listed
 from operating.release_cases import cheap_cases, costly_cases
-from operating.releases import LATER_VERSION, RELEASED, level_of, release
+from operating.releases import LATER_VERSION, NEWEST_LEVEL, RELEASED, level_of, release
 from resp import CLOSED, Connection as RedisConnection
 from operating.config_keys import keys_of
 from namespaces.terminal import in_seconds
@@ -414,7 +414,7 @@ class ShortTtls(Worker):
 
 
 def test_short_ttls_while_1_0_0_is_upgraded(env):
-    """Members of both releases agree on overdue keys, whoever leads. At level 10, the bridge, the gateway and raftctl of 1.0 keep working, and
+    """Members of both releases agree on overdue keys, whoever leads. At the new level, the bridge, the gateway and raftctl of 1.0 keep working, and
     get the new rules for expired keys and size limits."""
     with Mixed(env, release("1.0.0"), env.bin, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
@@ -426,7 +426,7 @@ def test_short_ttls_while_1_0_0_is_upgraded(env):
                 cluster.compare_copies()
                 cluster.replace(k, cluster.new)
                 cluster.make_leader(k)
-            cluster.wait_level(10)
+            cluster.wait_level(NEWEST_LEVEL)
             for client in 50 * (redis, http):
                 redis.call("SET", "token", "1", "PX", 1)
                 time.sleep(0.002)
@@ -464,7 +464,7 @@ def test_applications_while_1_0_0_is_upgraded(env):
         expect_no_level_10(cluster)
         for k in (2, 3):
             cluster.replace(k, cluster.new)
-        cluster.wait_level(10)
+        cluster.wait_level(NEWEST_LEVEL)
 
         old_backup, new_backup = f"{cluster.dir}/old.backup", f"{cluster.dir}/new.backup"
         assert cluster.raftctl("backup", old_backup).returncode == 0
@@ -489,7 +489,7 @@ def test_databases_wait_for_upgrade_redis(env):
     with Mixed(env, release("1.0.0"), env.bin, n_members=1) as cluster:
         cluster.wait_level(9)
         cluster.replace(1, cluster.new)
-        cluster.wait_level(10)
+        cluster.wait_level(NEWEST_LEVEL)
         cluster.use(cluster.bridge, cluster.new)
         cluster.settings["bridge"]["redis_timeout_ms"] = GENEROUS_TIMEOUT_MS
         cluster.write_config()
