@@ -11,7 +11,6 @@ import subprocess
 import time
 
 from cluster import Cluster, Process, Skip, free_ports, member_ready, wait_for, words_ok
-from deadline import DEADLINE_S
 from scrape import get
 from operating.managed_cluster import ManagedCluster
 
@@ -79,7 +78,7 @@ def test_a_stop_between_two_attempts_is_clean(env):
         time.sleep(1.1)  # The pause lasts one second.
         member.process.terminate()
         member.process.send_signal(signal.SIGCONT)
-        assert member.process.wait(DEADLINE_S) == 0
+        member.wait_exit(0)
 
 
 def test_the_data_directory_is_waited_for(env):
