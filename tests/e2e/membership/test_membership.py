@@ -104,7 +104,7 @@ def test_status_names_the_missing_member_that_holds_the_level(env):
         del cluster.settings["raft"]["feature_level_max"]
         cluster.write_config()
         done(cluster.raftctl("reload", "--id", 2))
-        assert b"feature level 1; to raise it, start member 1\n" in cluster.raftctl("status").stdout
+        wait_for(lambda: b"feature level 1; to raise it, start member 1\n" in cluster.raftctl("status").stdout, "status to name member 1")
         cluster.members[1].start()
         cluster.wait_feature_level(NEWEST_LEVEL)
 
