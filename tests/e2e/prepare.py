@@ -18,7 +18,7 @@ import typing
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "lib"))
 
 from cluster import Skip  # noqa: E402
-from operating.releases import PACKAGED, RELEASED, RELEASES, runs_in_ci  # noqa: E402
+from operating.releases import NEWEST_LEVEL, PREVIOUS  # noqa: E402
 from preparing import builds, downloads  # noqa: E402
 from prerequisites import CACHE, PREPARED, is_current, product_hash, stamp  # noqa: E402
 from third_party.conda_programs import PACKAGES as CONDA_PACKAGES  # noqa: E402
@@ -36,8 +36,6 @@ class Prerequisite:
     after: str = ""  # The recipe uses this prerequisite, which stands earlier in the table.
 
 
-COMMITS = {row.version: row.commit for row in RELEASED}
-LEVEL = RELEASES[-1].level
 PREREQUISITES = {
     "debs": Prerequisite(builds.debs, from_tree=True),
     "services-system": Prerequisite(downloads.services_system),
@@ -47,14 +45,14 @@ PREREQUISITES = {
     "npm-clients": Prerequisite(downloads.npm_clients),
     "arm64": Prerequisite(builds.arm64, from_tree=True, in_ci=False),
     "rpms": Prerequisite(builds.rpms, ("--unoptimised",), from_tree=True, in_ci=False),
-    **{f"{row.version}-debs": Prerequisite(builds.release_debs, (row.commit,), in_ci=False) for row in PACKAGED},
-    "0.11.0-rpms": Prerequisite(builds.release_rpms, (COMMITS["0.11.0"],), in_ci=False),
+    f"{PREVIOUS.version}-debs": Prerequisite(builds.release_debs, (PREVIOUS.commit,), in_ci=False),
+    f"{PREVIOUS.version}-rpms": Prerequisite(builds.release_rpms, (PREVIOUS.commit,), in_ci=False),
     "base-system": Prerequisite(downloads.base_system, after="debs"),
     "debian-13-system": Prerequisite(downloads.debian_13_system, after="debs", in_ci=False),
-    **{version: Prerequisite(builds.release_programs, (commit,), in_ci=runs_in_ci(version)) for version, commit in COMMITS.items()},
+    PREVIOUS.version: Prerequisite(builds.release_programs, (PREVIOUS.commit,)),
     "thread-sanitizer": Prerequisite(builds.thread_sanitizer, from_tree=True, in_ci=False),
-    "later-version": Prerequisite(builds.later_release, (LEVEL,), from_tree=True, in_ci=False),
-    "later-level": Prerequisite(builds.later_release, (LEVEL + 1,), from_tree=True, in_ci=False),
+    "later-version": Prerequisite(builds.later_release, (NEWEST_LEVEL,), from_tree=True, in_ci=False),
+    "later-level": Prerequisite(builds.later_release, (NEWEST_LEVEL + 1,), from_tree=True, in_ci=False),
     "debs-elsewhere": Prerequisite(builds.debs_elsewhere, from_tree=True, in_ci=False),
     "optimised-rpms": Prerequisite(builds.rpms, from_tree=True, in_ci=False),
     "release": Prerequisite(builds.release, from_tree=True, in_ci=False),

@@ -23,17 +23,15 @@ def numbers(version):
 RELEASES = read_releases()
 NEWEST_LEVEL = RELEASES[-1].level
 RELEASED = [row for row in RELEASES if row.commit]
-# The tests of upgrades and rollbacks install the packages of these releases.
-PACKAGED = [row for row in RELEASED if numbers(row.version) >= (0, 8)]
-# CI runs the programs of the last release, those of 0.10, which the tests of revocations need, and those of 1.0, which the tests of feature
-# level 10 need. Tests with others have the marker expensive.
-VERSIONS_IN_CI = ("0.10.0", "1.0.0", RELEASED[-1].version)
+# This tree shares a cluster only with this release, so the tests build no other one. tests/data has the stored data of all releases.
+PREVIOUS = RELEASED[-1]
+PACKAGED = [PREVIOUS]
 # The tests build this tree under this version too, which stands for a later release.
 LATER_VERSION = "99.0.0"
 
 
 def runs_in_ci(version):
-    return version in VERSIONS_IN_CI
+    return version == PREVIOUS.version
 
 
 def level_of(version):

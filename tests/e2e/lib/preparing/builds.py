@@ -1,4 +1,4 @@
-"""Builds this tree in other ways than `make` does, and builds earlier releases from git's history."""
+"""Builds this tree in other ways than `make` does, and builds the previous release from git's history."""
 
 import os
 import pathlib
