@@ -58,7 +58,7 @@ def test_pages_are_well_formed():
     markup = re.findall(r".*(?:`|\w\*\*|\]\(|\| ---|^ *##|MANTAG|MANBODY).*", shown, re.M)
     assert not markup, markup
     lines = {line.strip() for line in shown.splitlines()}
-    for name in ("line-protocol", "installation", "special-setups", "recovery", "older-installations", "security", "redis", "web-site", "http", "library",
+    for name in ("line-protocol", "installation", "special-setups", "recovery", "security", "redis", "web-site", "http", "library",
                  "raftctl"):
         lost = [line for block in manual.blocks(manual.page(name)) for line in block.splitlines() if line.strip() not in lines]
         assert not lost, f"{name}: {lost}"

@@ -89,7 +89,7 @@ def test_a_member_joins_and_another_leaves(env):
         assert "First remove it from the cluster" in world[1].attempt("raftctl key remove host3").stderr
         assert "is not on this host" in world[1].attempt("raftctl key new member 2").stderr
         world[2].member.stop()
-        carry_out(world, procedure("older-installations", "Add a member without a token"), [1, 1, 1, 4, 4, 1, [1, 3, 4], None])
+        carry_out(world, procedure("special-setups", "Add a member without a token"), [1, 1, 1, 4, 4, 1, [1, 3, 4], None])
         wait_for(lambda: world[4].attempt("raftctl health --id 4").returncode == 0, "member 4 to vote")
         wait_for(lambda: world[1].attempt("raftctl transfer 4").returncode == 0, "member 4 to lead")
         world[2].member.start()
@@ -163,7 +163,7 @@ def test_files_that_differ_wait_for_the_operator(env):
         for k in (1, 2, 3):
             world[k].run(f"raftctl reload --id {k}")
         wait_for(lambda: any("cannot move into the log" in world[k].member.log_since_start() for k in (1, 2, 3)), "the leader to compare")
-        shown, _ = carry_out(world, procedure("older-installations", "Move the list of credentials into the log"), [1, 1])
+        shown, _ = carry_out(world, procedure("security", "Move the list of credentials into the log"), [1, 1])
         assert re.search(r"Member 2 accepts other keys.*\n  only there  client +\S+  host9\n", shown) and "Member 3" not in shown, shown
         assert world[3].keys()["in_log"] and "[!]differ" not in world[1].run("raftctl health")
         expect_access(world, FOUNDERS | {("host9", "bridge")})
