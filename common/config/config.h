@@ -90,7 +90,6 @@ struct config {
 	uint32_t heartbeat_ms;
 	uint32_t election_timeout_min_ms;
 	uint32_t election_timeout_max_ms;
-	uint32_t old_heartbeat_ms; /* no setting: the heartbeat interval while release 0.5 may be in the cluster */
 	uint32_t read_lease_ms;	   /* no setting: how long a member promises not to vote with read_mode = lease */
 	bool has_implied_timeout;  /* The file lacks an election timeout, which another setting has made shorter than its default. */
 	enum config_read_mode read_mode;

@@ -37,7 +37,6 @@ void config_complete_timing(struct config *config)
 	struct intervals timing = keeps_old ? old : fill(config, &defaults);
 
 	config->has_implied_timeout = keeps_old && (config->election_timeout_min_ms == 0 || config->election_timeout_max_ms == 0);
-	config->old_heartbeat_ms = old.heartbeat_ms;
 	/* A failover takes as long as the read lease, so the lease does not follow the longer default timeout. Heartbeats renew it. */
 	config->read_lease_ms = sets_any ? timing.min_ms : old.min_ms;
 	config->heartbeat_ms = !sets_any && config->read_mode == CONFIG_READ_LEASE ? old.heartbeat_ms : timing.heartbeat_ms;

@@ -8,7 +8,7 @@
 static void check_options(const struct raft_options *options)
 {
 	raft_assert(options->id != RAFT_NO_MEMBER);
-	raft_assert(options->heartbeat_us > 0 && options->old_heartbeat_us <= options->heartbeat_us);
+	raft_assert(options->heartbeat_us > 0);
 	raft_assert(options->election_timeout_min_us > options->heartbeat_us);
 	raft_assert(options->election_timeout_max_us > options->election_timeout_min_us);
 	raft_assert(options->election_timeout_max_us < UINT64_MAX / 4);

@@ -1,5 +1,4 @@
-/* The bodies of Raft's messages, which the core and the frames between members share. The core ignores time_ms, lost_clients
- * and patience_us. */
+/* The bodies of Raft's messages, which the core and the frames between members share. The core ignores time_ms and lost_clients. */
 #ifndef RAFT_KV_DAEMON_RAFT_MESSAGE_H
 #define RAFT_KV_DAEMON_RAFT_MESSAGE_H
 
@@ -27,7 +26,7 @@ struct raft_append {
 	uint64_t round;	    /* the heartbeat sequence number, which is never reused within a term */
 	uint64_t time_ms;   /* the cluster's time at the leader, or 0 if it is not stated */
 	uint32_t n_entries; /* entries prev_index + 1 .. prev_index + n_entries */
-	bool is_distant; /* the receiver campaigns after nearer voters; below RAFT_LEVEL_CONTROL, release 0.5's flag for idle heartbeats */
+	bool is_distant; /* the receiver campaigns after nearer voters */
 	/* The message does not own the entries. In the core's update this is NULL, and the caller reads them from its log. */
 	const struct raft_entry *entries;
 };
@@ -42,7 +41,6 @@ struct raft_append_reply {
 	/* On success, the length of the follower's lease grant, or 0. It counts from the arrival of a request with this sequence number.
 	 * Until it ends, the follower votes only for a candidate that the leader has chosen. */
 	uint64_t promise_us;
-	uint64_t patience_us;  /* only release 0.5 reports this timeout extension; 0 makes its leaders send every heartbeat */
 	uint64_t lost_clients; /* on success, the number of clients that have told the follower that they cannot reach the leader */
 };
 

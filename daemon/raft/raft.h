@@ -80,7 +80,6 @@ struct raft_options {
 	uint64_t incarnation;  /* of this member's data directory; 0: unknown, every configuration's is right */
 	uint64_t seed;	       /* for election timeouts; differ per member and start */
 	uint64_t heartbeat_us; /* a leader's silence lasts at most this long */
-	uint64_t old_heartbeat_us; /* replaces heartbeat_us below RAFT_LEVEL_CONTROL, where followers may expect more heartbeats; 0: none */
 	uint64_t election_timeout_min_us; /* > heartbeat_us; also the window of leader stickiness */
 	uint64_t election_timeout_max_us; /* > election_timeout_min_us */
 	uint64_t backoff_max_us;	  /* slowness doubles both timeouts until the longer one reaches this (timing.c); 0: never */
@@ -101,8 +100,6 @@ struct raft_options {
 	uint32_t clock_drift_ppm; /* this member's clock runs faster or slower by at most so much */
 };
 #define RAFT_CLOCK_DRIFT_PPM_MAX 500000u
-#define RAFT_LEVEL_LEASES 2u /* the first feature level whose programs keep promises over a restart */
-#define RAFT_LEVEL_CONTROL 6u /* the first feature level whose programs expect control connections and the longer default timeouts */
 
 /* What recovery found.  The log begins after base_index, whose term is base_term (both 0 for a new log). */
 struct raft_recovered {

@@ -23,20 +23,13 @@ bool raft_has_succession(const struct raft *core)
 	return core->options.near_us != 0;
 }
 
-/* Release 0.5 used the AppendEntries flag is_distant for idle heartbeats, so the flag counts only at feature levels that 0.5 cannot join.
- */
-static bool uses_marks(const struct raft *core)
-{
-	return raft_has_succession(core) && raft_level(core) >= RAFT_LEVEL_CONTROL;
-}
-
 /* The leader ------------------------------------------------------------------------------------------- */
 
 /* Starts a new heartbeat sequence number under steady writes, which suppress heartbeats. Only a new number yields a sample of the
  * round-trip time. */
 void raft_succession_on_propose(struct raft *core)
 {
-	if (uses_marks(core) && core->now_us - core->lease.began_us[core->reads.round % RAFT_ROUNDS_KEPT] > raft_heartbeat_us(core))
+	if (raft_has_succession(core) && core->now_us - core->lease.began_us[core->reads.round % RAFT_ROUNDS_KEPT] > core->options.heartbeat_us)
 		(void)raft_number_appends(core);
 }
 
@@ -48,7 +41,7 @@ void raft_succession_mark(struct raft *core)
 	for (const struct raft_peer *peer = core->peers; peer < core->peers + core->n_peers; peer++)
 		if (peer->voter && peer->rtt.us != 0 && raft_takes_entries(core, peer))
 			nearest_us = min_u64(nearest_us, peer->rtt.us);
-	const bool can_compare = uses_marks(core) && nearest_us != UINT64_MAX;
+	const bool can_compare = raft_has_succession(core) && nearest_us != UINT64_MAX;
 
 	for (struct raft_peer *peer = core->peers; peer < core->peers + core->n_peers; peer++)
 		peer->is_distant = can_compare && (peer->rtt.us == 0 || peer->rtt.us > nearest_us + core->options.near_us);
@@ -83,7 +76,7 @@ static uint64_t turn_us(const struct raft *core)
 	const uint64_t step_us = (raft_timeout_max_us(core) - raft_timeout_min_us(core)) / STEPS;
 	/* ReadIndex heartbeats go only to the nearest quorum, so a distant follower's election timer may have started a heartbeat interval
 	 * earlier than a near one's. */
-	const uint64_t lag_us = core->following.is_distant ? raft_heartbeat_us(core) : 0;
+	const uint64_t lag_us = core->following.is_distant ? core->options.heartbeat_us : 0;
 
 	/* Even the first voter waits half a step, because its request would otherwise arrive just as the others' stickiness ends. */
 	return (step_us / 2) + (count_steps(core) * step_us) + lag_us;
@@ -93,7 +86,7 @@ static uint64_t turn_us(const struct raft *core)
  */
 void raft_succession_leader_heard(struct raft *core, bool is_marked)
 {
-	core->following.is_distant = is_marked && uses_marks(core);
+	core->following.is_distant = is_marked && raft_has_succession(core);
 	core->following.gives_way_until_us = 0;
 	if (raft_takes_turns(core))
 		core->election_deadline_us = core->now_us + min_u64(raft_timeout_min_us(core) + turn_us(core), raft_timeout_max_us(core));

@@ -14,16 +14,6 @@
 #define QUICK_US 50000U
 #define HOLD_TIMEOUTS 15U /* a doubling lasts for this many of the configured longest timeouts */
 
-/* Returns the heartbeat interval in effect. */
-uint64_t raft_heartbeat_us(const struct raft *core)
-{
-	const struct raft_options *options = &core->options;
-
-	if (options->old_heartbeat_us != 0 && raft_level(core) < RAFT_LEVEL_CONTROL)
-		return options->old_heartbeat_us;
-	return options->heartbeat_us;
-}
-
 /* Returns the unit of the short random delays that keep members from acting at the same moment. It does not grow with the timeouts,
  * because these delays are all that a failover costs when the leader's connections close. */
 uint64_t raft_quick_us(const struct raft *core)

@@ -161,25 +161,25 @@ unsigned replica_agreed_level(const struct replicator *replica)
 	return (unsigned)max_u64(limit, max_u64(replica->level, replica->heard_level));
 }
 
+bool replica_is_too_low(const struct replicator *replica, unsigned level)
+{
+	return level < RAFT_LEVEL_SERVED && replica_agreed_level(replica) >= RAFT_LEVEL_SERVED;
+}
+
+bool replica_is_too_old(const struct replicator *replica, const struct replica_peer *peer)
+{
+	return peer != NULL && peer->level != 0 && replica_is_too_low(replica, peer->level);
+}
+
 bool replica_is_fenced(const struct replicator *replica)
 {
 	return replica->is_fenced;
 }
 
-/* Below RAFT_LEVEL_ORIGIN the log does not record this state, so the present voters are compared with the present file. */
 static bool is_incomplete(const struct replicator *replica)
 {
 	const struct raft_config *config = replica_config(replica);
-	unsigned n_expected = replica->options.file_config.n_members;
-
-	if (config == NULL)
-		return false;
-	if (config->level >= RAFT_LEVEL_ORIGIN)
-		return config->origin.voters_needed != 0;
-	for (unsigned k = 0; k < config->n_members; k++)
-		n_expected -= config->members[k].role == RAFT_MEMBER_LEARNER &&
-			      raft_config_find(&replica->options.file_config, config->members[k].id) != NULL;
-	return 2 * replica->status.n_voters <= n_expected;
+	return config != NULL && config->origin.voters_needed != 0;
 }
 
 bool replica_is_suspended(const struct replicator *replica)
@@ -203,33 +203,18 @@ bool replica_knows_level(const struct replicator *replica, uint64_t id)
 	const struct replica_peer *peer = replica_find_peer(replica, id);
 
 	if (peer != NULL && peer->level != 0)
-		return peer->level >= replica->level;
+		return peer->level >= replica->level && !replica_is_too_old(replica, peer);
 	/* Without a hello the configuration decides. Each voter, and each recorded data directory, has confirmed the level. */
 	const struct raft_config_member *member = replica_find_member(replica, id);
 	return replica->level == RAFT_LEVEL_MIN || (member != NULL && (member->incarnation != 0 || member->role == RAFT_MEMBER_VOTER));
 }
 
-/*
- * A program below RAFT_LEVEL_IDENTITY drops frames with an identity. Announcements and "not a member" frames also go to processes that have
- * never sent a hello. They carry the identity unless a hello has shown such an old program, because a member of another cluster must
- * recognise them.
- */
-static bool reads_identity(const struct replicator *replica, uint8_t type, uint64_t to)
-{
-	if (type != WIRE_ENDPOINT && type != WIRE_NOT_A_MEMBER)
-		return type != WIRE_HELLO && replica_knows_level(replica, to);
-	const struct replica_peer *peer = replica_find_peer(replica, to);
-	return peer == NULL || peer->level == 0 || peer->level >= RAFT_LEVEL_IDENTITY;
-}
-
 struct wire_message replica_wire_message(const struct replicator *replica, uint8_t type, uint64_t to)
 {
-	bool has_identity = replica->identity != 0 && reads_identity(replica, type, to);
-
 	return (struct wire_message){
 		.type = type,
 		.cluster = replica->options.storage.cluster_id,
-		.identity = has_identity ? replica->identity : 0,
+		.identity = type != WIRE_HELLO ? replica->identity : 0,
 		.from = replica->options.raft.id,
 		.from_incarnation = replica->incarnation,
 		.to = to,
@@ -267,11 +252,9 @@ static void send_frame(struct replicator *replica, const struct wire_message *wi
 	(void)(is_control ? ops->send_control : ops->send)(replica->transport, wire->to);
 }
 
-/* The control connection is used only from feature level 6 on. A member of release 0.5 expects one connection from each peer, and would
- * report a second one as a duplicate member id. */
 void replica_send_control(struct replicator *replica, const struct wire_message *wire)
 {
-	send_frame(replica, wire, replica->level >= RAFT_LEVEL_CONTROL && replica_knows_level(replica, wire->to));
+	send_frame(replica, wire, true);
 }
 
 void replica_send_wire(struct replicator *replica, const struct wire_message *wire)
@@ -339,10 +322,6 @@ void replica_log_event(struct replicator *replica, struct replica_about about, b
 	va_end(arguments);
 	bool was_in_call = replica->is_in_call;
 	replica->is_in_call = true;
-	if (replica->machine.size == REPLICA_MACHINE_SIZE_0_1)
-		((void (*)(void *, int, const char *, const char *))(void (*)(void))replica->machine.log)(replica->machine_arg, level, name,
-													  text);
-	else
-		replica->machine.log(replica->machine_arg, &event);
+	replica->machine.log(replica->machine_arg, &event);
 	replica->is_in_call = was_in_call;
 }

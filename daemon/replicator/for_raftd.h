@@ -11,4 +11,7 @@ int replica_new_for_raftd(uint64_t id, const char *config_path, const struct rep
 /* Returns the log index of the latest configuration, which may be uncommitted. It is cheaper than copying the membership. */
 uint64_t replica_config_index(const struct replicator *replica);
 
+/* Returns a member that keeps this leader from raising the feature level to RAFT_LEVEL_SERVED, or 0. That member is down or too old. */
+uint64_t replica_level_holder(const struct replicator *replica);
+
 #endif

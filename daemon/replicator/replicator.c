@@ -234,7 +234,6 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 		.id = id,
 		.seed = random_u64(),
 		.heartbeat_us = (uint64_t)config->heartbeat_ms * 1000u,
-		.old_heartbeat_us = (uint64_t)config->old_heartbeat_ms * 1000u,
 		.election_timeout_min_us = (uint64_t)config->election_timeout_min_ms * 1000u,
 		.election_timeout_max_us = (uint64_t)config->election_timeout_max_ms * 1000u,
 		.backoff_max_us = BACKOFF_MAX_US,
@@ -309,13 +308,16 @@ static int open_descriptors(struct replicator *replica)
 	return 0;
 }
 
+/* Every table has the functions up to `ahead`. Programs with a smaller one expect another layout of struct replicator_status. */
+#define MACHINE_SIZE_MIN offsetof(struct replicator_machine, leader_changed)
+
 /* Copies the table. Returns what is wrong with it, or NULL.
  *
  * A program that was compiled with an older header has a smaller table. A larger table is refused, because the program would expect its
  * unknown functions to be called. A machine may load snapshots without writing any. */
 static const char *copy_machine(struct replicator_machine *machine, const struct replicator_machine *given)
 {
-	if (given->size < REPLICA_MACHINE_SIZE_0_1 || given->size > sizeof *machine)
+	if (given->size < MACHINE_SIZE_MIN || given->size > sizeof *machine)
 		return "the state machine's size is unknown to this library: set it to sizeof(struct replicator_machine), and use a "
 		       "library that is not older than the header";
 	memcpy(machine, given, given->size);

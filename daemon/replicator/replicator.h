@@ -388,7 +388,8 @@ void replicator_fail(struct replicator *replicator);
 /* On any member: has n commands replicated. The library passes them on to the leader, and again to the next leader. Each takes effect at
  * most once, in the order of their submission on this member. The k-th has ticket first_ticket + k; tickets are the caller's, never 0.
  * Returns 0: every one ends in apply or dropped, in this order. Otherwise none was taken: _E_BUSY, _E_DISK_FULL, -ENOMEM; -EINVAL: a
- * command is too large, there are too many, or a ticket is 0. Needs feature level 5, and waits for it as for a leader. */
+ * command is too large, there are too many, or a ticket is 0. With the data of a release before 1.1, it waits for feature
+ * level 10 as for a leader. */
 int replicator_submit(struct replicator *replicator, const struct replicator_command *commands, uint32_t n,
 		      uint64_t first_ticket) __attribute__((warn_unused_result));
 
@@ -411,7 +412,7 @@ int replicator_send(struct replicator *replicator, uint64_t to, const uint8_t *d
 int replicator_compare_every_entry(struct replicator *replicator) __attribute__((warn_unused_result));
 
 /* On the leader only: proposes n commands in this order, all or none. The k-th has ticket first_ticket + k; tickets are the caller's,
- * never 0. Returns 0: every one ends in apply or dropped. Otherwise _E_NOT_LEADER, _E_BUSY, _E_DISK_FULL: nothing
+ * never 0. Returns 0: every one ends in apply or dropped. Otherwise _E_NOT_LEADER, _E_NOT_READY, _E_BUSY, _E_DISK_FULL: nothing
  * was appended; -EINVAL: a command is too large, there are too many, or a ticket is 0; -ENOMEM. */
 int replicator_propose(struct replicator *replicator, const struct replicator_command *commands, uint32_t n,
 		       uint64_t first_ticket) __attribute__((warn_unused_result));
@@ -421,8 +422,8 @@ int replicator_propose(struct replicator *replicator, const struct replicator_co
 uint64_t replicator_time_ms(struct replicator *replicator);
 
 /* Steps the cluster's time, forward or back, and proposes the first command with the new time: the machine can move its deadlines there. The
- * library itself never sets the time back from feature level 3 on. To correct the time, step by majority_ahead_ms of the status. Results as
- * replicator_propose; _E_LEVEL: the cluster is below feature level 5; -EINVAL also: the new time is not between 1970 and the year 10000. */
+ * library itself never sets the time back. To correct the time, step by majority_ahead_ms of the status. Results as
+ * replicator_propose; -EINVAL also: the new time is not between 1970 and the year 10000. */
 int replicator_step_time(struct replicator *replicator, int64_t step_ms, const struct replicator_command *command,
 			 uint64_t ticket) __attribute__((warn_unused_result));
 
@@ -458,7 +459,8 @@ int replicator_reload_keys(struct replicator *replicator, char *message) __attri
 /* From now on, instead of snapshot_log_size and snapshot_log_percent of the configuration. */
 void replicator_set_snapshot_limits(struct replicator *replicator, uint64_t log_bytes, uint32_t log_percent);
 
-/* From now on, instead of feature_level_max of the configuration; 0: nothing holds the cluster back any more. */
+/* From now on, instead of feature_level_max of the configuration; 0: nothing holds the cluster back any more. A level below 10
+ * counts as 10. */
 void replicator_set_feature_level_max(struct replicator *replicator, unsigned level);
 
 /* How many clients the program counts: those that reach this member, and those that ask it for the leader again and again because they cannot

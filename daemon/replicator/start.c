@@ -23,12 +23,9 @@ _Static_assert(STORAGE_MESSAGE_MAX <= REPLICATOR_MESSAGE_MAX, "the storage write
 	"Remove the file when the member has been stopped for longer than the longest election_timeout_min_ms that "   \
 	"it ever had"
 
-/* A program that knows no leases ignores the file. That is safe, because no leader counts on its promises (../raft/lease.c). */
 static int begin_promises(struct replicator *replica, char *message)
 {
 	struct raft_options *options = &replica->options.raft;
-	if (replica->options.level_max < RAFT_LEVEL_LEASES)
-		return 0;
 	int r = promise_begin(replica->disk, options->promise_us, &options->promised_us);
 	if (r == -EBADMSG)
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,

@@ -12,12 +12,6 @@
 
 #define DISK_ALIVE_US 8000000u /* a write that waits longer says that the disk hangs; it may wait for two syncs of 3 s */
 
-/* In all releases the fields before `blank` are the same. */
-#define COMMON_SIZE offsetof(struct replicator_status, blank)
-
-/* Release 0.2 has leased_reads, its last field, where late_vote_us is today. */
-#define LEASED_READS_0_2 offsetof(struct replicator_status, late_vote_us)
-
 static uint64_t silence_us(const struct raft_progress *progress, uint64_t now_us)
 {
 	return progress->last_contact_us != 0 ? span_us(progress->last_contact_us, now_us) : UINT64_MAX;
@@ -121,35 +115,11 @@ static void copy_known(void *to, size_t to_size, const void *from, size_t from_s
 	memset((char *)to + known, 0, to_size - known);
 }
 
-/* Fields were inserted twice where they should have been appended, and programs of releases 0.1 and 0.2 still run with this library. */
-struct status_0_1 {
-	uint64_t common[COMMON_SIZE / sizeof(uint64_t)];
-	bool blank;
-	unsigned n_peers;
-	uint64_t peers[RAFT_MEMBERS_MAX][offsetof(struct replicator_peer_status, silent_us) / sizeof(uint64_t)];
-};
-
-static void fill_0_1(const struct replicator_status *status, void *ret_old)
-{
-	struct status_0_1 old;
-	memset(&old, 0, sizeof old);
-	memcpy(&old, status, COMMON_SIZE);
-	old.blank = status->blank;
-	old.n_peers = status->n_peers;
-	for (unsigned k = 0; k < status->n_peers; k++)
-		memcpy(old.peers[k], &status->peers[k], sizeof old.peers[k]);
-	memcpy(ret_old, &old, sizeof old);
-}
-
 void replicator_get_status(const struct replicator *replica, struct replicator_status *ret_status, size_t size)
 {
 	struct replicator_status status;
 	describe(replica, size == sizeof status ? ret_status : &status); /* raftd asks in every turn, so it gets no copy */
-	if (size == LEASED_READS_0_2 + sizeof status.leased_reads)
-		status.late_vote_us = status.leased_reads;
-	if (size == sizeof(struct status_0_1))
-		fill_0_1(&status, ret_status);
-	else if (size != sizeof status)
+	if (size != sizeof status)
 		copy_known(ret_status, size, &status, sizeof status);
 }
 

@@ -326,13 +326,13 @@ INLINE void code_append_reply(struct codec *codec, struct raft_append_reply *rep
 	code_u64(codec, &reply->round);
 	uint64_t first = code_number(codec, reply->rejected ? reply->prev_index : reply->promise_us, 8);
 	uint64_t second = code_number(codec, reply->rejected ? reply->conflict_index : reply->lost_clients, 8);
-	uint64_t third = code_number(codec, reply->rejected ? reply->conflict_term : reply->patience_us, 8);
+	uint64_t third = code_number(codec, reply->rejected ? reply->conflict_term : 0, 8);
 	code_flags(codec, 8, &reply->rejected, NULL);
 	if (codec->mode != READ)
 		return;
 	*(reply->rejected ? &reply->prev_index : &reply->promise_us) = first;
 	*(reply->rejected ? &reply->conflict_index : &reply->lost_clients) = second;
-	*(reply->rejected ? &reply->conflict_term : &reply->patience_us) = third;
+	reply->conflict_term = reply->rejected ? third : 0;
 }
 
 INLINE void code_endpoint(struct codec *codec, char *text)

@@ -74,7 +74,7 @@ struct wire_message {
 		struct {
 			uint64_t index, term; /* of the last entry it covers: names the snapshot */
 			uint64_t size;	      /* bytes of the whole file */
-			uint64_t term_start;  /* the first entry of the sender's term; 0 below RAFT_LEVEL_TERM_START */
+			uint64_t term_start;  /* the first entry of the sender's term; 0: the sender did not state it */
 		} snapshot_offer;
 		struct {
 			uint64_t index, term;

@@ -53,6 +53,7 @@ static const struct {
 	{"former-data", SHARED},
 	{"member-far", SHARED},
 	{"member-too-old", SHARED},
+	{"level-held", OWN},
 	{"far-term", SHARED},
 	{"lost-entries", SHARED},
 	{"log-conflict", OWN},

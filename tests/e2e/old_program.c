@@ -1,6 +1,5 @@
 /*
- * A program that uses libreplicator as it was in an earlier release. test_library.py compiles it with that release's replicator.h, and
- * with -DRELEASE=1 for 0.1.
+ * A program that uses libreplicator. test_library.py compiles it with the replicator.h of the previous release.
  * It runs a single-member cluster, reads 18 times, adds two learners, takes a snapshot, and prints the library's events and status.
  */
 #include "daemon/replicator/replicator.h"
@@ -30,18 +29,6 @@ static void readable(void *arg, uint64_t ticket)
 	n_reads++;
 }
 
-#if defined(RELEASE) && RELEASE == 1
-static void say(void *arg, int level, const char *name, const char *text)
-{
-	printf("%s %d %s: %s\n", (const char *)arg, level, name, text);
-}
-
-static int restore_begin(void *arg)
-{
-	(void)arg;
-	return 0;
-}
-#else
 static void say(void *arg, const struct replicator_event *event)
 {
 	printf("%s %d %s: %s\n", (const char *)arg, event->level, event->name, event->text);
@@ -52,7 +39,6 @@ static int restore_begin(void *arg, uint64_t index)
 	(void)arg, (void)index;
 	return 0;
 }
-#endif
 
 static void *snapshot_take(void *arg)
 {
@@ -126,12 +112,10 @@ static void work(struct replicator *replicator)
 		turn(replicator);
 	printf("status: id %" PRIu64 " role %u blank %d peers %u: %" PRIu64 " %" PRIu64 " guard %s\n", seen.status.id, seen.status.role,
 	       seen.status.blank, seen.status.n_peers, seen.status.peers[0].id, seen.status.peers[1].id, seen.guard);
-#if !defined(RELEASE) || RELEASE > 1
 	struct replicator_metrics metrics;
 	replicator_get_metrics(replicator, &metrics, sizeof metrics);
-	printf("since 0.2: voters %u leased_reads %" PRIu64 " last peer %" PRIu64 "\n", seen.status.n_voters, seen.status.leased_reads,
+	printf("voters %u leased_reads %" PRIu64 " last peer %" PRIu64 "\n", seen.status.n_voters, seen.status.leased_reads,
 	       metrics.peers[1].id);
-#endif
 }
 
 int main(int argc, char **argv)

@@ -261,7 +261,7 @@ int replicator_compare_every_entry(struct replicator *replica)
 void replica_send_hashes(struct replicator *replica)
 {
 	struct replica_every_entry *kept = replica->every_entry;
-	if (kept == NULL || replica->level < RAFT_LEVEL_SUBMIT)
+	if (kept == NULL)
 		return;
 	const struct raft_config *config = replica_config(replica);
 	kept->unsent = max_u64(kept->unsent, kept->first);

@@ -59,7 +59,7 @@ int replica_admit(const struct replicator *replica)
 		return REPLICATOR_E_DISK_FULL;
 	if (replica->log_size != REPLICA_LOG_FITS)
 		return REPLICATOR_E_BUSY;
-	if (replica_is_suspended(replica))
+	if (replica_is_suspended(replica) || replica_awaits_level(replica))
 		return REPLICATOR_E_NOT_READY;
 	if (replica_clock_is_waiting(replica))
 		return REPLICATOR_E_BUSY;
@@ -121,8 +121,6 @@ int replicator_step_time(struct replicator *replica, int64_t step_ms, const stru
 	if (r != 0)
 		return r;
 	uint64_t time_ms = replica_clock_now_ms(replica) + (uint64_t)step_ms;
-	if (replica_leads(replica) && replica->level < RAFT_LEVEL_MAJORITY_TIME)
-		return REPLICATOR_E_LEVEL;
 	if (replica_leads(replica) && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
 		return -EINVAL;
 	/* publish_index is set first, so that the append with this proposal does not carry the old time. */
@@ -148,6 +146,8 @@ int replica_start_read(struct replicator *replica, struct pending_read read)
 	struct replica_requests *requests = &replica->requests;
 	if (replica_is_suspended(replica))
 		return replica_is_fenced(replica) ? REPLICATOR_E_NOT_LEADER : REPLICATOR_E_NOT_READY;
+	if (replica_leads(replica) && replica_awaits_level(replica))
+		return REPLICATOR_E_NOT_READY;
 	read.read_index = UINT64_MAX;
 	if (pending_push(&requests->reads, &read) != 0)
 		return -ENOMEM;
@@ -337,7 +337,8 @@ void replica_notify_leading(struct replicator *replica)
 	uint64_t *reported = &replica->requests.leading_term;
 	if (replica->machine.leading == NULL)
 		return;
-	bool is_leading = replica_leads(replica) && replica->applied >= replica->status.term_start && !replica_is_suspended(replica);
+	bool is_leading = replica_leads(replica) && replica->applied >= replica->status.term_start && !replica_is_suspended(replica) &&
+			  !replica_awaits_level(replica);
 	uint64_t term = is_leading ? replica_term(replica) : 0, before = *reported;
 	*reported = term;
 	if (before != term && before != 0)

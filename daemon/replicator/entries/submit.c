@@ -266,11 +266,11 @@ void replica_complete_submitted(struct replicator *replica)
 			break;
 		}
 	}
-	if (timed_out && replica->status.leader != RAFT_NO_MEMBER && replica->level < RAFT_LEVEL_SUBMIT)
+	if (timed_out && replica->status.leader != RAFT_NO_MEMBER && replica_awaits_level(replica))
 		replica_log_lasting(replica, ABOUT_NOTHING, LOG_WARNING, "submit-level",
 				    "submitted requests time out: they need feature level %u, and the cluster is at "
 				    "level %u. Upgrade and start all members, and remove feature_level_max",
-				    RAFT_LEVEL_SUBMIT, replica->level);
+				    RAFT_LEVEL_SERVED, replica->level);
 	/* Unsent requests may be sendable now, because the send window has space again or an entry of the new leader's term was applied. */
 	if ((timed_out || replica->requests.n_applied_in_turn > 0) &&
 	    (submitted->commands.n_sent < submitted->commands.requests.count || submitted->reads.n_sent < submitted->reads.requests.count))
@@ -398,8 +398,6 @@ static int append_submitted(struct replicator *replica, const struct wire_messag
 /* Serves a WIRE_SUBMIT, whose entries are in replica->entries, or a WIRE_READ_REQUEST. Returns 0 if it was accepted now or earlier. */
 static int serve(struct replicator *replica, const struct wire_message *wire)
 {
-	if (replica->level < RAFT_LEVEL_SUBMIT)
-		return REPLICATOR_E_NOT_READY;
 	if (wire->type == WIRE_SUBMIT)
 		return append_submitted(replica, wire);
 	const struct pending_read read = {.ticket = wire->read.number, .asker = wire->from, .run = wire->read.run};
@@ -468,7 +466,7 @@ void replica_notify_submitters(struct replicator *replica)
 /* Returns the member to send requests to, or RAFT_NO_MEMBER if the requests must wait. */
 static uint64_t find_leader(const struct replicator *replica)
 {
-	if (replica_term(replica) != replica->submitted.term || replica->level < RAFT_LEVEL_SUBMIT)
+	if (replica_term(replica) != replica->submitted.term || replica_awaits_level(replica))
 		return RAFT_NO_MEMBER;
 	/* A member that lacks committed entries may catch up by a snapshot, and would never learn the indexes of its commands. */
 	if (!replica_leads(replica) && replica->status.last_index < replica->leader_commit)

@@ -212,7 +212,7 @@ static bool has_list_in_log(const struct replicator *replica, uint64_t id)
 /* Sends the committed key list to a peer that was away. The peer may lack the leader's key, and then cannot get the list from the log. */
 void replica_offer_keys(struct replicator *replica, struct replica_peer *peer)
 {
-	bool reads_lists = peer->level != 0 ? peer->level >= RAFT_LEVEL_KEYS : replica_knows_level(replica, peer->id);
+	bool reads_lists = replica_knows_level(replica, peer->id);
 	if (replica->keys.file == NULL || !reads_lists || replica->now_us < peer->next_keys_offer_us || replica_is_fenced(replica))
 		return;
 	if (has_list_in_log(replica, peer->id))

@@ -110,10 +110,7 @@ void replica_query_origin(struct replicator *replica, const struct replica_frame
 	if (replica->is_fenced || frame->by_config != SENDER_OTHER_DIRECTORY || peer == NULL || replica->is_displaced ||
 	    strcmp(peer->endpoints[peer->source], peer->endpoints[ENDPOINT_LOG]) != 0)
 		return;
-	if (peer->level == 0)
-		replica_greet(replica, peer); /* The reply says whether the peer's program knows the query. */
-	if (peer->level < RAFT_LEVEL_ORIGIN || replica->options.level_max < RAFT_LEVEL_ORIGIN ||
-	    !replica_is_due(replica, &peer->origin_asked_us, QUERY_US))
+	if (!replica_is_due(replica, &peer->origin_asked_us, QUERY_US))
 		return;
 	struct wire_message query = replica_wire_message(replica, WIRE_ORIGIN_QUERY, peer->id);
 	query.origin.nonce = nonce_for(replica, peer->id);

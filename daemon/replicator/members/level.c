@@ -1,6 +1,7 @@
 /* Tracks and raises the feature level that all members support. ../README.md, "The feature level", has the rules. */
 #include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
+#include "daemon/replicator/for_raftd.h"
 #include "daemon/replicator/members/members.h"
 
 #include <stdio.h>
@@ -9,6 +10,7 @@
 /* The interval at which followers report their highest supported feature level, while the cluster's level can still rise. */
 #define CHECK_US 1000000u
 #define LOG_US 10000000u
+#define HELD_LOG_US 3000000u /* a leader reports a member that holds the level below RAFT_LEVEL_SERVED for this long */
 #define HELLO_VALID_US 5000000u /* how long a leader believes, without confirmation, that a member is too old */
 #define ANY_SENDER UINT64_MAX	/* All members repeat a claim of a newer level, so none of them may restart its count. */
 
@@ -30,6 +32,8 @@ static void report_limit(struct replicator *replica, unsigned level)
 
 void replicator_set_feature_level_max(struct replicator *replica, unsigned level)
 {
+	if (level != 0 && level < RAFT_LEVEL_SERVED)
+		level = RAFT_LEVEL_SERVED;
 	if (replica->options.level_limit == level)
 		return;
 	replica->options.level_limit = level;
@@ -103,6 +107,26 @@ bool replica_may_accept(struct replicator *replica, const struct replica_frame *
 	return false;
 }
 
+static void report_too_old(struct replicator *replica, const struct replica_frame *hello)
+{
+	uint64_t from = hello->wire.from;
+	unsigned level = hello->wire.hello.version_max;
+	uint64_t *logged_us = hello->peer != NULL ? &hello->peer->too_old_logged_us : &replica->membership.too_old_logged_us;
+
+	if (!replica_is_due(replica, logged_us, LOG_US))
+		return;
+	if (replica_is_too_low(replica, level))
+		replica_log_lasting(replica, ABOUT_PEER(from), LOG_WARNING, "member-too-old",
+				    "ignoring member %ju, which is too old: it supports feature levels up to %u, and raft-kv " RAFT_KV_VERSION
+				    " needs %u. Upgrade it, and remove feature_level_max if it sets that",
+				    from, level, RAFT_LEVEL_SERVED);
+	else
+		replica_log_lasting(replica, ABOUT_PEER(from), LOG_WARNING, "member-too-old",
+				    "sending nothing to member %ju: it supports feature levels up to %u, and the cluster is at "
+				    "%u. Install the version of the other members there; this one runs raft-kv " RAFT_KV_VERSION,
+				    from, level, replica->level);
+}
+
 bool replica_record_level(struct replicator *replica, const struct replica_frame *hello)
 {
 	const struct wire_message *wire = &hello->wire;
@@ -120,32 +144,58 @@ bool replica_record_level(struct replicator *replica, const struct replica_frame
 		replica_send_hello(replica, wire->from);
 	}
 	replica->level_check_us = replica->now_us; /* check at once whether this hello allows the feature level to rise */
-	if (wire->hello.version_max >= replica->level)
+	if (wire->hello.version_max >= replica->level && !replica_is_too_low(replica, wire->hello.version_max))
 		return true;
-	if (replica_is_due(replica, &replica->membership.too_old_logged_us, LOG_US))
-		replica_log_lasting(replica, ABOUT_PEER(wire->from), LOG_WARNING, "member-too-old",
-				    "sending nothing to member %ju: it supports feature levels up to %u, and the cluster is at "
-				    "%u. Install the version of the other members there; this one runs raft-kv " RAFT_KV_VERSION,
-				    wire->from, (unsigned)wire->hello.version_max, replica->level);
+	report_too_old(replica, hello);
 	return false;
 }
 
 /* Raising --------------------------------------------------------------------------------------------- */
 
-unsigned replica_level_of_all(const struct replicator *replica, const struct raft_config *config)
+/* Only a hello from the configured data directory counts. Without one, the member may support only the lowest level. */
+static unsigned level_of_member(const struct replicator *replica, const struct raft_config_member *member)
+{
+	if (member->id == replica->options.raft.id)
+		return replica_agreed_level(replica);
+	const struct replica_peer *peer = replica_find_peer(replica, member->id);
+	if (peer == NULL || peer->level == 0 || member->incarnation == 0 || peer->hello.incarnation != member->incarnation)
+		return RAFT_LEVEL_MIN;
+	return peer->level;
+}
+
+static unsigned level_of_all(const struct replicator *replica, const struct raft_config *config)
 {
 	unsigned lowest = replica_agreed_level(replica);
-	for (unsigned k = 0; k < config->n_members; k++) {
-		const struct raft_config_member *member = &config->members[k];
-		if (member->id == replica->options.raft.id)
-			continue;
-		const struct replica_peer *peer = replica_find_peer(replica, member->id);
-		if (peer == NULL || peer->level == 0 || member->incarnation == 0 || peer->hello.incarnation != member->incarnation)
-			return RAFT_LEVEL_MIN; /* assume the lowest level for a member that has sent no hello */
-		if (peer->level < lowest)
-			lowest = peer->level;
-	}
+	for (unsigned k = 0; k < config->n_members; k++)
+		lowest = (unsigned)min_u64(lowest, level_of_member(replica, &config->members[k]));
 	return lowest;
+}
+
+uint64_t replica_level_holder(const struct replicator *replica)
+{
+	const struct raft_config *config = replica_config(replica);
+
+	if (!replica_leads(replica) || !replica_awaits_level(replica))
+		return RAFT_NO_MEMBER;
+	for (unsigned k = 0; k < config->n_members; k++)
+		if (level_of_member(replica, &config->members[k]) < RAFT_LEVEL_SERVED)
+			return config->members[k].id;
+	return RAFT_NO_MEMBER;
+}
+
+static void report_holder(struct replicator *replica)
+{
+	uint64_t holder = replica_level_holder(replica), *since_us = &replica->membership.held_since_us;
+	bool begins_to_wait = *since_us == 0;
+
+	if (holder == RAFT_NO_MEMBER)
+		*since_us = 0;
+	else if (replica_is_due(replica, since_us, HELD_LOG_US) && !begins_to_wait)
+		replica_log_lasting(replica, ABOUT_PEER(holder), LOG_ERR, "level-held",
+				    "the cluster serves no client, because member %ju holds it at feature level %u, below %u. Start or "
+				    "upgrade that member, without feature_level_max. If it is lost, remove it with %s",
+				    holder, replica->level, RAFT_LEVEL_SERVED,
+				    replica_advice(replica, "'raftctl member remove'", "replicator_change()"));
 }
 
 static unsigned count_expected_voters(const struct raft_config *config)
@@ -160,8 +210,9 @@ static void raise_level(struct replicator *replica)
 {
 	struct raft_config raised = *replica_config(replica);
 
-	raised.level = replica_level_of_all(replica, &raised);
-	if (replica->status.config_pending || raised.level <= replica->level || !replica_poll_allows_level(replica, raised.level))
+	raised.level = level_of_all(replica, &raised);
+	if (replica->status.config_pending || raised.level <= replica->level || replica_is_too_low(replica, raised.level) ||
+	    !replica_poll_allows_rise(replica))
 		return;
 	/* A cluster that was bootstrapped below RAFT_LEVEL_ORIGIN has no origin yet, and may still be incomplete. */
 	if (replica->level < RAFT_LEVEL_ORIGIN)
@@ -203,6 +254,7 @@ void replica_tick_level(struct replicator *replica)
 	bool can_rise = replica->status.config_index > 0 && replica->level < replica->options.level_max;
 	bool has_outdated = query_outdated_members(replica);
 	replica->level_check_us = can_rise || has_outdated ? replica->now_us + CHECK_US : UINT64_MAX;
+	report_holder(replica);
 	if (can_rise && replica_leads(replica))
 		raise_level(replica);
 	else if (can_rise && replica->status.leader != RAFT_NO_MEMBER)

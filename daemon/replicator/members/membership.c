@@ -176,8 +176,6 @@ void replica_notify_non_member(struct replicator *replica, const struct replica_
 
 	if (frame->peer == NULL || !replica_is_due(replica, &frame->peer->notified_us, NOTIFY_US))
 		return;
-	if (frame->wire.identity != 0)
-		wire.identity = replica->identity; /* the sender supports identities, even if it has sent no hello */
 	wire.term = replica_leader_directory(replica);
 	wire.not_a_member.config_index = config_index;
 	replica_send_wire(replica, &wire);

@@ -160,10 +160,6 @@ static int make_config(const struct repair *repair, const struct member_history 
 	const struct replica_options *options = repair->options;
 	const unsigned limit = options->level_limit != 0 ? (unsigned)min_u64(options->level_limit, RAFT_LEVEL_MAX) : RAFT_LEVEL_MAX;
 	*ret = (struct raft_config){.level = (unsigned)max_u64(limit, history->config.level), .n_members = 1};
-	if (ret->level < RAFT_LEVEL_ORIGIN)
-		return recovery_report(repair->message, REPLICATOR_E_CONFIG,
-				       "feature_level_max: a restored or recovered cluster needs feature level %u. Remove the setting",
-				       RAFT_LEVEL_ORIGIN);
 	ret->members[0] = *raft_config_find(&options->file_config, options->raft.id);
 	ret->members[0].role = RAFT_MEMBER_VOTER;
 	ret->members[0].incarnation = options->storage.incarnation;

@@ -184,7 +184,7 @@ static int restoring_end(struct replicator *replica)
 	int r = machine_result(replica->machine.restore_end(replica->machine_arg, true));
 	replica->installing.load.index = 0;
 	if (r == 0) {
-		replica_clock_restore(replica, restoring->time_ms, restoring->config.level);
+		replica_clock_restore(replica, restoring->time_ms);
 		replica->applied_ms = restoring->time_ms;
 		replica->submitted.applied_runs = restoring->runs;
 		replica->taking.known_index = restoring->info.index;

@@ -12,7 +12,7 @@ import pytest
 import manual
 from cluster import Process, Skip, free_ports, wait_for
 from deadline import DEADLINE_S
-from operating.releases import RELEASED
+from operating.releases import PREVIOUS, RELEASED
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 HEADER = "daemon/replicator/replicator.h"
@@ -183,22 +183,20 @@ def compile_with_release(directory, commit, source, *options):
     return program
 
 
-def test_programs_of_every_release_run(env):
-    """Programs that were compiled with the header of each release get their log, status, snapshots and "not the leader" from this library."""
-    assert len(RELEASED) >= 4
+def test_programs_of_the_previous_release_run(env):
+    """Programs that were compiled with the previous release's header get their log, status, snapshots and "not the leader" from this library."""
     with tempfile.TemporaryDirectory(prefix="raft-e2e-library-") as directory:
         install(env, directory)
-        for number, (version, _, commit) in enumerate(RELEASED, 1):
-            program = compile_with_release(directory, commit, str(ROOT / "tests/e2e/old_program.c"), f"-DRELEASE={number}")
-            place = pathlib.Path(directory, version)
-            (place / "1").mkdir(parents=True)
-            lines = ["[cluster]", "name = old", "[member 1]", f"peer = ipc://{place}/p", f"client = ipc://{place}/c"]
-            (place / "raft.conf").write_text("\n".join([*lines, "[raft]", f"data_root = {place}", "read_mode = lease", ""]), encoding="ascii")
-            result = subprocess.run([program, place / "raft.conf"], capture_output=True, text=True, timeout=DEADLINE_S, check=False)
-            wanted = {"log 5 blank: starting with an empty log", "status: id 1 role 3 blank 0 peers 2: 2 3 guard intact", "restored 1"}
-            wanted |= {"since 0.2: voters 1 leased_reads 18 last peer 3"} if number > 1 else set()
-            assert result.returncode == 0 and wanted <= set(result.stdout.splitlines()), (version, result)
-            run_counters(place / "counters", compile_with_release(directory, commit, "packaging/examples/counter/counter.c"))
+        program = compile_with_release(directory, PREVIOUS.commit, str(ROOT / "tests/e2e/old_program.c"))
+        place = pathlib.Path(directory, PREVIOUS.version)
+        (place / "1").mkdir(parents=True)
+        lines = ["[cluster]", "name = old", "[member 1]", f"peer = ipc://{place}/p", f"client = ipc://{place}/c"]
+        (place / "raft.conf").write_text("\n".join([*lines, "[raft]", f"data_root = {place}", "read_mode = lease", ""]), encoding="ascii")
+        result = subprocess.run([program, place / "raft.conf"], capture_output=True, text=True, timeout=DEADLINE_S, check=False)
+        wanted = {"log 5 blank: starting with an empty log", "status: id 1 role 3 blank 0 peers 2: 2 3 guard intact", "restored 1"}
+        wanted.add("voters 1 leased_reads 18 last peer 3")
+        assert result.returncode == 0 and wanted <= set(result.stdout.splitlines()), result
+        run_counters(place / "counters", compile_with_release(directory, PREVIOUS.commit, "packaging/examples/counter/counter.c"))
 
 
 def test_symbols_name_their_first_release():

@@ -155,8 +155,7 @@ static void test_shipped_sample_is_valid_and_shows_the_defaults(void **state)
 	*out = '\0';
 	assert_non_null(strstr(changed, "\nconnections_max = "));
 	expect_valid(fixture, changed);
-	/* These two are no settings, and follow the timing values only if the file sets them. */
-	commented.old_heartbeat_ms = commented.heartbeat_ms;
+	/* This is no setting, and follows the timing values only if the file sets them. */
 	commented.read_lease_ms = commented.election_timeout_min_ms;
 	/* The sample must not set redis_flush, because an explicit "no" also keeps applications from clearing their own keys. */
 	assert_int_equal(commented.redis_flush, CONFIG_FLUSH_OWN_KEYS);
@@ -456,21 +455,21 @@ static void expect_timing(struct config_text *fixture, const char *text, const c
 	char got[64];
 
 	expect_valid(fixture, text);
-	snprintf(got, sizeof(got), "%u %u %u, old %u, lease %u", config->heartbeat_ms, config->election_timeout_min_ms,
-		 config->election_timeout_max_ms, config->old_heartbeat_ms, config->read_lease_ms);
+	snprintf(got, sizeof(got), "%u %u %u, lease %u", config->heartbeat_ms, config->election_timeout_min_ms,
+		 config->election_timeout_max_ms, config->read_lease_ms);
 	assert_string_equal(got, expected);
 }
 
 static void test_a_file_that_sets_some_timeouts_keeps_its_timing(void **state)
 {
-	expect_timing(*state, BASE, "100 1000 2000, old 50, lease 150");
-	expect_timing(*state, BASE "[raft]\nread_mode = lease\n", "50 1000 2000, old 50, lease 150");
-	expect_timing(*state, BASE "[raft]\nheartbeat_ms = 70\n", "70 150 300, old 70, lease 150");
-	expect_timing(*state, BASE "[raft]\nelection_timeout_max_ms = 400\n", "50 150 400, old 50, lease 150");
-	expect_timing(*state, BASE "[raft]\nelection_timeout_min_ms = 200\n", "50 200 300, old 50, lease 200");
+	expect_timing(*state, BASE, "100 1000 2000, lease 150");
+	expect_timing(*state, BASE "[raft]\nread_mode = lease\n", "50 1000 2000, lease 150");
+	expect_timing(*state, BASE "[raft]\nheartbeat_ms = 70\n", "70 150 300, lease 150");
+	expect_timing(*state, BASE "[raft]\nelection_timeout_max_ms = 400\n", "50 150 400, lease 150");
+	expect_timing(*state, BASE "[raft]\nelection_timeout_min_ms = 200\n", "50 200 300, lease 200");
 	/* Release 0.5 rejected these. */
-	expect_timing(*state, BASE "[raft]\nelection_timeout_min_ms = 1500\n", "100 1500 2000, old 50, lease 1500");
-	expect_timing(*state, BASE "[raft]\nheartbeat_ms = 200\n", "200 1000 2000, old 200, lease 1000");
+	expect_timing(*state, BASE "[raft]\nelection_timeout_min_ms = 1500\n", "100 1500 2000, lease 1500");
+	expect_timing(*state, BASE "[raft]\nheartbeat_ms = 200\n", "200 1000 2000, lease 1000");
 }
 
 static void test_a_lease_must_outlast_the_heartbeat(void **state)

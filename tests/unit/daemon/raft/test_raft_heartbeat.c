@@ -9,9 +9,9 @@
 static struct rc_cluster c;
 
 /* Member 1 leads, and has sent entry 2, which is large and does not arrive. */
-static void begin(unsigned level)
+static void begin(void)
 {
-	rc_init(&c, &(struct rc_options){.n_nodes = 3, .seed = 1, .bulk_bytes = 200, .level = level});
+	rc_init(&c, &(struct rc_options){.n_nodes = 3, .seed = 1, .bulk_bytes = 200});
 	rc_elect(&c, 1);
 	assert_int_equal(rc_propose(&c, 1, 1, 1000), RAFT_OK);
 	rc_lose(&c, 1, 0, 0);
@@ -36,7 +36,7 @@ static void expect_empty_append(uint64_t prev_index, bool overtakes)
 static void test_one_loss_check_follows_bulk_data_in_each_election_timeout(void **state)
 {
 	(void)state;
-	begin(RAFT_LEVEL_CONTROL);
+	begin();
 	for (unsigned beat = 1; beat <= 5; beat++) {
 		assert_int_equal(rc_timeout(&c, 1), RAFT_OK);
 		if (beat * RC_HEARTBEAT_US == RC_TIMEOUT_MIN_US)
@@ -49,19 +49,10 @@ static void test_one_loss_check_follows_bulk_data_in_each_election_timeout(void 
 static void test_a_reconnect_brings_the_loss_check_forward(void **state)
 {
 	(void)state;
-	begin(RAFT_LEVEL_CONTROL);
+	begin();
 	assert_int_equal(rc_step(&c, 1, &(struct raft_event){.type = RAFT_EVENT_PEER_UP, .peer = 2}), RAFT_OK);
 	assert_int_equal(rc_timeout(&c, 1), RAFT_OK);
 	expect_empty_append(2, false);
-}
-
-static void test_older_members_get_heartbeats_in_order(void **state)
-{
-	(void)state;
-	begin(RAFT_LEVEL_CONTROL - 1);
-	assert_int_equal(rc_timeout(&c, 1), RAFT_OK);
-	expect_empty_append(2, false);
-	assert_int_equal(rc_count(&c, 1, 2, 0), 0);
 }
 
 /* Member 2 has an empty log, so it rejects an AppendEntries with prevLogIndex 1. The reply must wait until the new term is synced. */
@@ -118,7 +109,6 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(test_one_loss_check_follows_bulk_data_in_each_election_timeout, end),
 		cmocka_unit_test_teardown(test_a_reconnect_brings_the_loss_check_forward, end),
-		cmocka_unit_test_teardown(test_older_members_get_heartbeats_in_order, end),
 		cmocka_unit_test_teardown(test_a_heartbeat_does_not_replace_a_rejection_that_waits_for_the_disk, end),
 		cmocka_unit_test_teardown(test_the_missing_entry_replaces_a_rejection_that_waits_for_the_disk, end),
 	};

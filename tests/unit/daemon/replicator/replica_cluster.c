@@ -264,8 +264,6 @@ static int deliver(struct transport *transport, uint64_t peer, unsigned delay_ms
 	    (from->told_moved >> peer & 1) != to->moved || from->mute ||
 	    (to->frame_size_max != 0 && from->outgoing->len > to->frame_size_max))
 		return -EAGAIN;
-	if (to->level_max != 0 && to->level_max < RAFT_LEVEL_IDENTITY && from->outgoing->bytes[4] != 1)
-		return 0; /* such a program drops newer versions of the header */
 	while (*end && (delay_ms > 0 || !(*end)->is_slow || (*end)->due_us <= from->cluster->now_us))
 		end = &(*end)->next;
 	from->outgoing->next = *end;

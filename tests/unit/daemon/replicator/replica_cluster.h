@@ -49,7 +49,7 @@ struct node {
 	unsigned background_step_ms; /* the same for the other jobs */
 	unsigned peer_up;	 /* it is yet to be told that its connection to this member has opened; 0: none */
 	int64_t wall_offset_ms;	 /* its wall clock is ahead of cluster_right_ms by this */
-	unsigned level_max;	 /* feature levels that its program knows; 0: all */
+	unsigned level_max;	 /* feature levels that its program knows; 0: all. Below 10 it writes the data of an old release */
 	unsigned level_limit;	 /* it holds the cluster at that level; 0: it does not */
 	unsigned file;		 /* bit k: member k stands in its configuration file; 0: all do */
 	unsigned connected;	 /* bit k: it was told where member k is */

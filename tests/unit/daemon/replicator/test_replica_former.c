@@ -77,8 +77,10 @@ static void recover(struct replica_cluster *cluster, unsigned id)
 static struct replica_cluster *recovered_while_others_were_away(void)
 {
 	struct replica_cluster *cluster = cluster_new(3);
-	cluster_node(cluster, 2)->level_limit = old_level;
+	for (unsigned id = 1; id <= 3; id++)
+		cluster_node(cluster, id)->level_limit = old_level;
 	cluster_start_all(cluster);
+	cluster_node(cluster, 1)->level_limit = 0; /* It is upgraded for its recovery. */
 	assert_int_equal(cluster_elect(cluster), 1);
 	cluster_run_ms(cluster, 2000);
 	cluster_write(cluster, 1, 20, 100);

@@ -85,19 +85,19 @@ static void equally_long_logs_do_not_merge(void **state)
 	cluster_free(cluster);
 }
 
-/* Member 2 is missing, which does not lower the feature level. The limit of member 1 or member 3 does. */
-static void bootstrap_respects_announced_levels(void **state)
+/* Member 2 is missing, and may run 1.1. */
+static void forced_bootstrap_begins_at_level_10(void **state)
 {
 	(void)state;
 	for (unsigned limited = 1; limited <= 3; limited++) {
 		struct replica_cluster *cluster = cluster_new(3);
-		cluster_node(cluster, limited)->level_limit = 4;
+		cluster_node(cluster, limited)->level_limit = RAFT_LEVEL_SERVED;
 		assert_int_equal(cluster_start(cluster, 1), 0);
 		assert_int_equal(cluster_start(cluster, 3), 0);
 		cluster_run_ms(cluster, 1000);
 		assert_int_equal(replicator_bootstrap(cluster_node(cluster, 1)->replica), 0);
 		assert_int_equal(cluster_elect(cluster), 1);
-		assert_int_equal(cluster_status(cluster, 1).level, limited == 2 ? 10 : 4);
+		assert_int_equal(cluster_status(cluster, 1).level, RAFT_LEVEL_SERVED);
 		assert_int_equal(cluster_start(cluster, 2), 0);
 		cluster_run_ms(cluster, 5000);
 		for (unsigned id = 2; id <= 3; id++)
@@ -149,25 +149,6 @@ static void complete_cluster_never_yields(void **state)
 	assert_int_equal(cluster_status(cluster, 1).other_founding, 3);
 	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
 	assert_true(cluster_status(cluster, 3).yields);
-	cluster_free(cluster);
-}
-
-/* Each member's configuration lists only itself, as after `raftctl recover`, so no entries are sent between them. */
-static void recovered_on_two_members(void **state)
-{
-	struct replica_cluster *cluster = cluster_new(2);
-	(void)state;
-	for (unsigned id = 1; id <= 2; id++) {
-		cluster_node(cluster, id)->file = 1u << id;
-		cluster_node(cluster, id)->level_limit = RAFT_LEVEL_IDENTITY; /* At this level only the present file counts. */
-		bootstrap_separately(cluster, id, id);
-		cluster_kill(cluster, id);
-		cluster_node(cluster, id)->file = 0;
-		assert_int_equal(cluster_start(cluster, id), 0);
-	}
-	connect_all(cluster);
-	cluster_run_ms(cluster, 30000);
-	expect_all_yield(cluster);
 	cluster_free(cluster);
 }
 
@@ -234,19 +215,20 @@ static void another_identity_changes_no_term(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(restored_on_every_member),
-		cmocka_unit_test(bootstrapped_again_on_one_member),
-		cmocka_unit_test(recovered_on_two_members),
 		cmocka_unit_test(one_contradiction_is_no_split_brain),
 		cmocka_unit_test(contradictions_count_only_without_an_identity),
 		cmocka_unit_test(another_identity_changes_no_term),
 	};
 	int n_failed = cmocka_run_group_tests_name("with identities", tests, NULL, NULL);
-	const struct CMUnitTest with_origins[] = {cmocka_unit_test(complete_cluster_never_yields)};
+	const struct CMUnitTest with_origins[] = {
+		cmocka_unit_test(restored_on_every_member),
+		cmocka_unit_test(bootstrapped_again_on_one_member),
+		cmocka_unit_test(complete_cluster_never_yields),
+	};
 	n_failed += cmocka_run_group_tests_name("with origins", with_origins, NULL, NULL);
 	const struct CMUnitTest with_missing_members[] = {
 		cmocka_unit_test(equally_long_logs_do_not_merge),
-		cmocka_unit_test(bootstrap_respects_announced_levels),
+		cmocka_unit_test(forced_bootstrap_begins_at_level_10),
 	};
 	n_failed += cmocka_run_group_tests_name("with missing members", with_missing_members, NULL, NULL);
 	cluster_level_max = RAFT_LEVEL_IDENTITY - 1;

@@ -357,14 +357,22 @@ static void requests_wait_for_the_feature_level(void **state)
 	struct replica_cluster *cluster = cluster_new(3);
 	struct node *node = cluster_node(cluster, 2);
 	(void)state;
-	node->level_limit = RAFT_LEVEL_SUBMIT - 1;
+	for (unsigned id = 1; id <= 3; id++)
+		cluster_node(cluster, id)->level_max = RAFT_LEVEL_SERVED - 1;
 	cluster_start_all(cluster);
+	cluster_run_ms(cluster, 2000);
+	for (unsigned id = 1; id <= 3; id++) {
+		cluster_kill(cluster, id);
+		cluster_node(cluster, id)->level_max = 0;
+	}
+	assert_int_equal(cluster_start(cluster, 1), 0);
+	assert_int_equal(cluster_start(cluster, 2), 0);
 	submit(cluster, 2);
 	cluster_run_ms(cluster, 6000);
 	assert_int_equal(node->last_dropped, REPLICATOR_E_TIMEOUT);
 	assert_true(cluster_journal_has(cluster, 2, "submit-level"));
 	uint64_t ticket = submit(cluster, 2);
-	replicator_set_feature_level_max(node->replica, 0);
+	assert_int_equal(cluster_start(cluster, 3), 0);
 	cluster_run_ms(cluster, 4000);
 	assert_int_equal(node->last_ticket, ticket);
 	expect_applied(cluster, 1);

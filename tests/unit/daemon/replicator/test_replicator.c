@@ -93,14 +93,14 @@ static void a_machine_of_an_older_header_is_taken(void **state)
 	char message[REPLICATOR_MESSAGE_MAX];
 	struct replicator *replicator;
 	struct replicator_machine older = machine;
-	older.size = offsetof(struct replicator_machine, starting) + sizeof(void *); /* 0.2.0 */
+	older.size = offsetof(struct replicator_machine, leading); /* 1.1.0 */
 	assert_int_equal(open_with(*state, &older, &replicator, message), 0);
 	replicator_free(replicator);
 }
 
 static void a_machine_of_no_known_size_is_refused(void **state)
 {
-	static const size_t sizes[] = {0, 8, offsetof(struct replicator_machine, state_hash), sizeof machine + 1,
+	static const size_t sizes[] = {0, 8, offsetof(struct replicator_machine, ahead), sizeof machine + 1,
 				       SIZE_MAX};
 	for (size_t k = 0; k < sizeof sizes / sizeof sizes[0]; k++) {
 		char message[REPLICATOR_MESSAGE_MAX];

@@ -244,17 +244,12 @@ static void test_append_reply_promises_only_with_an_acceptance(void **state)
 	assert_int_equal(wire_decode(frame, 64 + 48, NULL, 0, &got), WIRE_OK);
 	assert_true(!got.append_reply.rejected && got.append_reply.promise_us == 136363);
 	assert_int_equal(got.append_reply.prev_index, 0);
-	message.append_reply.patience_us = 50000;
-	wire_encode(&message, frame);
-	assert_int_equal(frame[64 + 32] | frame[64 + 33] << 8, 50000);
-	assert_int_equal(wire_decode(frame, 64 + 48, NULL, 0, &got), WIRE_OK);
-	assert_true(got.append_reply.patience_us == 50000 && got.append_reply.conflict_term == 0);
 	message.append_reply.rejected = true;
 	message.append_reply.prev_index = 33;
 	wire_encode(&message, frame);
 	assert_int_equal(wire_decode(frame, 64 + 48, NULL, 0, &got), WIRE_OK);
 	assert_true(got.append_reply.rejected && got.append_reply.prev_index == 33);
-	assert_true(got.append_reply.promise_us == 0 && got.append_reply.patience_us == 0);
+	assert_true(got.append_reply.promise_us == 0);
 }
 
 static void test_timeout_now_and_hello_have_their_documented_bytes(void **state)
