@@ -26,7 +26,7 @@ struct raft_append {
 	uint64_t round;	    /* the heartbeat sequence number, which is never reused within a term */
 	uint64_t time_ms;   /* the cluster's time at the leader, or 0 if it is not stated */
 	uint32_t n_entries; /* entries prev_index + 1 .. prev_index + n_entries */
-	bool is_distant; /* the receiver campaigns after nearer voters */
+	bool is_distant;    /* the receiver campaigns after nearer voters */
 	/* The message does not own the entries. In the core's update this is NULL, and the caller reads them from its log. */
 	const struct raft_entry *entries;
 };

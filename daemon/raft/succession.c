@@ -29,7 +29,8 @@ bool raft_has_succession(const struct raft *core)
  * round-trip time. */
 void raft_succession_on_propose(struct raft *core)
 {
-	if (raft_has_succession(core) && core->now_us - core->lease.began_us[core->reads.round % RAFT_ROUNDS_KEPT] > core->options.heartbeat_us)
+	if (raft_has_succession(core) &&
+	    core->now_us - core->lease.began_us[core->reads.round % RAFT_ROUNDS_KEPT] > core->options.heartbeat_us)
 		(void)raft_number_appends(core);
 }
 

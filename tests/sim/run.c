@@ -237,8 +237,7 @@ static void run_time(struct sim *sim, size_t *fault)
 		if (leader == sim_members(sim))
 			return; /* other checks say so */
 		replicator_get_status(sim->members[leader].replica, &status, sizeof status);
-		if (status.level < RAFT_LEVEL_MAJORITY_TIME ||
-		    (!status.majority_heard && !is_majority_of_any_file(sim, leader)))
+		if (!status.majority_heard && !is_majority_of_any_file(sim, leader))
 			return;
 		if (status.majority_heard &&
 		    llabs((int64_t)(status.time_ms - sim_clock_true_ms(sim))) <= KV_TIME_TOLERANCE_MS + TIME_DELAY_MS)

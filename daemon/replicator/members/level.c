@@ -10,7 +10,7 @@
 /* The interval at which followers report their highest supported feature level, while the cluster's level can still rise. */
 #define CHECK_US 1000000u
 #define LOG_US 10000000u
-#define HELD_LOG_US 3000000u /* a leader reports a member that holds the level below RAFT_LEVEL_SERVED for this long */
+#define HELD_LOG_US 3000000u	/* a leader reports a member that holds the level below RAFT_LEVEL_SERVED for this long */
 #define HELLO_VALID_US 5000000u /* how long a leader believes, without confirmation, that a member is too old */
 #define ANY_SENDER UINT64_MAX	/* All members repeat a claim of a newer level, so none of them may restart its count. */
 
@@ -116,10 +116,11 @@ static void report_too_old(struct replicator *replica, const struct replica_fram
 	if (!replica_is_due(replica, logged_us, LOG_US))
 		return;
 	if (replica_is_too_low(replica, level))
-		replica_log_lasting(replica, ABOUT_PEER(from), LOG_WARNING, "member-too-old",
-				    "ignoring member %ju, which is too old: it supports feature levels up to %u, and raft-kv " RAFT_KV_VERSION
-				    " needs %u. Upgrade it, and remove feature_level_max if it sets that",
-				    from, level, RAFT_LEVEL_SERVED);
+		replica_log_lasting(
+			replica, ABOUT_PEER(from), LOG_WARNING, "member-too-old",
+			"ignoring member %ju, which is too old: it supports feature levels up to %u, and raft-kv " RAFT_KV_VERSION
+			" needs %u. Upgrade it, and remove feature_level_max if it sets that",
+			from, level, RAFT_LEVEL_SERVED);
 	else
 		replica_log_lasting(replica, ABOUT_PEER(from), LOG_WARNING, "member-too-old",
 				    "sending nothing to member %ju: it supports feature levels up to %u, and the cluster is at "

@@ -91,7 +91,7 @@ uint32_t sim_entry_note(struct sim *sim, uint32_t before, const struct raft_entr
 		uint32_t config = previous->config;
 		if (entry->type == RAFT_ENTRY_CONFIG)
 			config = sim_config_note(sim, config, index, entry, where);
-		const struct sim_timed_entry timed = sim_timed_entry(checks, previous, entry, config);
+		const struct sim_timed_entry timed = sim_timed_entry(checks, previous, entry);
 		int64_t stepped_ahead_ms = sim_check_time(sim, where, &timed);
 		return entry_add(checks, before, entry, hash, config, stepped_ahead_ms, sim_check_ttls_entry(sim, where, &timed));
 	}

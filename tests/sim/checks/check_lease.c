@@ -77,33 +77,17 @@ static void end_now(const struct sim *sim, struct holder *holder, unsigned numbe
 	}
 }
 
-/* The directory that it starts with is bound to nothing any more, whatever it has promised. What another one promised, which it has lost, holds:
- * that one votes for nobody. */
-static void forget_promises(struct sim *sim, unsigned number)
-{
-	for (unsigned leader = 0; leader < SIM_MEMBERS_MAX; leader++)
-		for (unsigned k = 0; k < DIRECTORIES; k++) {
-			struct given *given = &sim->leases->holders[leader].given[number][k];
-			if (given->incarnation == sim->members[number].incarnation)
-				given->end_us = min_u64(given->end_us, sim->now_us);
-		}
-}
-
-/* A directory that is gone binds nobody to anything: it cannot vote. Nor does a promise once a program runs that knows none: no leader
- * may have relied on it then. */
+/* A directory that is gone binds nobody to anything: it cannot vote. */
 void sim_leases_started(struct sim *sim, unsigned number)
 {
 	if (sim->leases == NULL)
 		return;
 	struct lender *lender = &sim->leases->lenders[number];
-	bool forgets = sim_level_of_program(sim, number) < RAFT_LEVEL_LEASES;
-	if (forgets || lender->incarnation != sim->members[number].incarnation)
+	if (lender->incarnation != sim->members[number].incarnation)
 		*lender =
 			(struct lender){.incarnation = sim->members[number].incarnation,
 					.campaign_term = lender->campaign_term, /* requests may still be on their way */
 					.campaign_transfer = lender->campaign_transfer};
-	if (forgets)
-		forget_promises(sim, number);
 }
 
 static struct holder *holder_of(struct sim *sim, unsigned leader, uint64_t term)

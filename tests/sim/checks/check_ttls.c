@@ -45,31 +45,20 @@ static unsigned count_wrong_clocks(const struct sim *sim)
 	return n;
 }
 
-/* True if the cluster may have taken its time from a single clock, as it does after `bootstrap` and at feature levels 3 and 4. */
-static bool may_follow_one_clock(const struct sim_checks *checks)
-{
-	for (uint32_t k = 1; k <= checks->n_configs; k++)
-		if (sim_level_of(checks, k) >= RAFT_LEVEL_CLOCK && sim_level_of(checks, k) < RAFT_LEVEL_MAJORITY_TIME)
-			return true;
-	return checks->has_bootstrapped;
-}
-
 bool sim_quorum_was_right(const struct sim *sim)
 {
 	unsigned n_wrong = count_wrong_clocks(sim);
 	if (sim->checks->pace_was_wrong || sim->checks->was_slewed)
 		return false;
-	return n_wrong == 0 || (2 * n_wrong < sim_fewest_clocks(sim) && !may_follow_one_clock(sim->checks));
+	/* After a forced bootstrap, the cluster may have taken its time from a single clock. */
+	return n_wrong == 0 || (2 * n_wrong < sim_fewest_clocks(sim) && !sim->checks->has_bootstrapped);
 }
 
 /* True if slews were the only fault of the clocks, and cannot excuse an early expiry. They can if a leader had to take its time from the
- * wall clocks, or at a feature level at which steps age leases. */
+ * wall clocks. */
 static bool must_withstand_slews(const struct sim *sim)
 {
 	const struct sim_checks *checks = sim->checks;
-	for (uint32_t k = 1; k <= checks->n_configs; k++)
-		if (sim_level_of(checks, k) >= RAFT_LEVEL_CLOCK && sim_level_of(checks, k) < KV_COMMAND_LEVEL_MARK)
-			return false;
 	return !checks->pace_was_wrong && !checks->time_was_started && count_wrong_clocks(sim) == 0;
 }
 
@@ -123,11 +112,9 @@ static void check_ahead(struct sim *sim, const char *where, const struct sim_tim
 	struct sim_checks *checks = sim->checks;
 	int64_t ahead_ms = (int64_t)(timed->entry->time_ms - sim_clock_true_ms(sim));
 	int64_t unexplained_ms = ahead_ms - (int64_t)checks->overshoot_ms;
-	bool is_shared = timed->level >= RAFT_LEVEL_CLOCK || timed->starts_clock;
 	bool is_excused = false;
 
-	if (unexplained_ms <= checks->believed_ahead_ms + ROUNDING_MS || !sim_quorum_was_right(sim) ||
-	    (!is_shared && count_wrong_clocks(sim) > 0))
+	if (unexplained_ms <= checks->believed_ahead_ms + ROUNDING_MS || !sim_quorum_was_right(sim))
 		return;
 	for (unsigned k = 0; k < sim_members(sim); k++)
 		is_excused |= may_believe_own_clock(sim, k, timed, unexplained_ms);
@@ -155,7 +142,7 @@ static uint64_t check_lease_step(struct sim *sim, const char *where, const struc
 	uint64_t aged_ms = min_u64(elapsed_ms(previous->time_ms, timed->entry->time_ms), KV_LEASE_STEP_MAX_MS);
 	uint64_t passed_ms = (sim->now_us - previous->aging.seen_us) / 1000;
 
-	if (!timed->is_step || command->is_stalled || timed->level < KV_COMMAND_LEVEL_MARK || aged_ms <= passed_ms + MARGIN_MS)
+	if (!timed->is_step || command->is_stalled || aged_ms <= passed_ms + MARGIN_MS)
 		return 0;
 	record_time_error(sim, "steps of the time age leases", previous->aging.lease_gained_ms + aged_ms - passed_ms);
 	sim_miss(sim, "%s: the step of entry %" PRIu64 " ages leases by %" PRIu64 " ms, and only %" PRIu64 " have passed", where,
@@ -187,7 +174,7 @@ static struct sim_aging check_aging(struct sim *sim, const char *where, const st
 	struct sim_aging aging = {.seen_us = sim->now_us};
 	int64_t passed_us = (int64_t)(sim->now_us - previous->aging.seen_us);
 
-	if (timed->level < RAFT_LEVEL_CLOCK) {
+	if (timed->starts_clock) {
 		int64_t ahead_ms = (int64_t)(timed->entry->time_ms - sim_clock_true_ms(sim));
 		aging.gained_us = (ahead_ms < 0 ? ahead_ms * 1000 : 0) - stamp_age_us(sim, timed->leader);
 		return aging;
@@ -214,13 +201,12 @@ struct sim_aging sim_check_ttls_entry(struct sim *sim, const char *where, const 
 	uint64_t lease_gained_ms = is_command ? check_lease_step(sim, where, timed, &command) : 0;
 	if (timed->leader != 0) {
 		struct sim_time *time = &sim->members[timed->leader - 1].time;
-		bool begins_term = shown.type == RAFT_ENTRY_NOOP && timed->level >= RAFT_LEVEL_MAJORITY_TIME;
-		if (begins_term || (timed->starts_by_quorum && count_wrong_clocks(sim) == 0))
+		if (shown.type == RAFT_ENTRY_NOOP)
 			time->exact_term = shown.term;
 		if (timed->is_step)
 			time->settled_term = shown.term;
 		record_starts(sim, timed->leader - 1);
-	} else if (timed->level >= RAFT_LEVEL_CLOCK) {
+	} else if (!timed->starts_clock) {
 		sim->checks->time_was_started = true; /* a sole voter has elected itself and written this entry in its first iteration */
 	}
 	struct sim_aging aging = check_aging(sim, where, timed, moves_deadlines ? (int64_t)command.expected : 0);
@@ -297,8 +283,8 @@ static struct evidence collect_evidence(const struct sim *sim, unsigned number)
 
 /*
  * Returns by how much the time of a write may lag, or UINT64_MAX. A leader can correct its time only by the clocks of a quorum. It has none
- * if it was elected below RAFT_LEVEL_MAJORITY_TIME, or while members are joining and no quorum of all members runs. A clock that is behind
- * hides a lag until a quorum of right clocks has replied, and then a lag that is smaller than the delay of those replies.
+ * while members are joining and no quorum of all members runs. A clock that is behind hides a lag until a quorum of right clocks has
+ * replied, and then a lag that is smaller than the delay of those replies.
  */
 static uint64_t allowed_lag_ms(const struct sim *sim, unsigned number, const struct replicator_status *status, uint64_t lag_ms)
 {
@@ -309,7 +295,7 @@ static uint64_t allowed_lag_ms(const struct sim *sim, unsigned number, const str
 		return must_compare ? 0 : UINT64_MAX;
 	struct evidence evidence = collect_evidence(sim, number);
 	bool calls_operator = lag_ms > KV_TIME_ALARM_MS;
-	if (evidence.has_right_quorum && status->level >= RAFT_LEVEL_MAJORITY_TIME && !calls_operator)
+	if (evidence.has_right_quorum && !calls_operator)
 		return evidence.delay_ms;
 	return must_compare && !evidence.has_heard_quorum ? 0 : UINT64_MAX;
 }

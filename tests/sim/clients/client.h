@@ -36,7 +36,7 @@ struct request {
 	uint64_t value; /* unique; the first bytes of what is written */
 	uint32_t value_size;
 	uint64_t expected; /* of a cas; the lease that a transaction uses, 0: none */
-	unsigned level;	   /* of a transaction: the cluster's feature level when it was drawn */
+	unsigned level;	   /* of a transaction: sim_level_of_entries() when it was drawn */
 	bool greedy;	   /* of a transaction: the run charges for work or limits memory, so it may be expensive */
 	bool is_large;	   /* The transaction comes from large_values.h. */
 	uint64_t history;  /* its operation there */

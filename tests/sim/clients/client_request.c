@@ -58,7 +58,7 @@ static struct request *add_request(struct sim *sim, struct sim_client *client, e
 void client_begin_register(struct sim *sim, unsigned number)
 {
 	struct sim_client *client = &sim->clients[number];
-	client->nonce = sim->committed.level >= KV_COMMAND_LEVEL_NONCE ? sim_random_u64(&sim->random_client) | 1 : 0;
+	client->nonce = sim_random_u64(&sim->random_client) | 1;
 	(void)add_request(sim, client, REQUEST_REGISTER);
 }
 
@@ -131,9 +131,9 @@ void client_begin_request(struct sim *sim, unsigned number)
 {
 	struct sim_client *client = &sim->clients[number];
 	enum request_kind kind = draw_kind(sim);
-	if (sim->committed.level >= KV_COMMAND_LEVEL_NONCE && below(sim, 4) == 0)
+	if (below(sim, 4) == 0)
 		kind = below(sim, 2) == 0 ? REQUEST_TRANSACTION : REQUEST_TRANSFER;
-	if (sim->committed.level >= KV_COMMAND_LEVEL_LEASE && below(sim, 16) == 0)
+	if (below(sim, 16) == 0)
 		kind = REQUEST_LEASE;
 	struct request *request = add_request(sim, client, kind);
 	request->key = (unsigned)below(sim, sim->plan.keys);
@@ -146,7 +146,7 @@ void client_begin_request(struct sim *sim, unsigned number)
 	if (kind == REQUEST_TRANSACTION) {
 		request->value = sim_random_u64(&sim->random_client);
 		request->expected = sim->lease;
-		request->level = sim->committed.level;
+		request->level = sim_level_of_entries(sim);
 		request->greedy = sim->plan.effort_us != 0 || sim->plan.store_bytes != 0;
 		bool allows_large = sim->plan.large_values != 0 && request->level >= KV_COMMAND_LEVEL_STRICT && !request->greedy;
 		request->is_large = allows_large && request->value % 4 == 0;

@@ -105,7 +105,7 @@ void host_lessee_step(struct host *host)
 		host_check_timeout(host, socket, 0);
 		return;
 	}
-	if (sim->silent || sim->committed.level < KV_COMMAND_LEVEL_ATTRIBUTES || host->exit_us != 0 || lessee->next_us > sim->now_us)
+	if (sim->silent || host->exit_us != 0 || lessee->next_us > sim->now_us)
 		return;
 	if (socket->client == NULL)
 		host_connect(host, socket);

@@ -61,8 +61,7 @@ enum host_read_verdict host_overdue_decide(struct host *host, unsigned member, s
 	read->time_ms = overdue_time_ms(server->overdue, &status, read->time_ms);
 	if (!overdue_collect(server->overdue, server->store, read->time_ms, read->type, read->bytes + KV_GET_BODY_SIZE(0),
 			     read->size - KV_GET_BODY_SIZE(0))) {
-		if (status.level >= KV_COMMAND_LEVEL_STRICT)
-			check_served(sim, member, &status, read);
+		check_served(sim, member, &status, read);
 		return HOST_READ_SERVE;
 	}
 	sim->counts.overdue_reads++;
@@ -90,7 +89,7 @@ struct host_moment host_overdue_moment(const struct sim *sim)
 		if (status.role != RAFT_LEADER || status.term < term)
 			continue;
 		term = status.term;
-		moment.time_ms = status.level >= KV_COMMAND_LEVEL_STRICT ? status.time_ms : 0;
+		moment.time_ms = status.time_ms;
 	}
 	return moment;
 }

@@ -58,9 +58,7 @@ void host_check_retries(struct host *host, unsigned member, const uint8_t *frame
 	struct kv_command command;
 	if (!next_write(&reader, &command))
 		return;
-	/* With older members the bridge also needs a timer. */
-	if (sim_level_of_program(host->sim, member) >= HOST_LEVEL_ORDERS_READS)
-		check_first_copy(host, &host->links[member], &command);
+	check_first_copy(host, &host->links[member], &command);
 	if (command.operation == KV_PUT)
 		check_age(host, &command);
 }

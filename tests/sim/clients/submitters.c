@@ -148,20 +148,13 @@ int sim_fault_submit(struct sim *sim, const struct sim_fault *fault)
 	bool is_read = sim_random_below(&random, 3) == 0;
 	if (process->n_open[is_read] >= OPEN_MAX)
 		return 0;
-	if (!is_read && process->n_open[0] == 0 && sim_random_below(&random, 30) == 0 && get_status(sim, member).role == RAFT_FOLLOWER &&
-	    get_status(sim, member).level >= RAFT_LEVEL_SUBMIT)
+	if (!is_read && process->n_open[0] == 0 && sim_random_below(&random, 30) == 0 && get_status(sim, member).role == RAFT_FOLLOWER)
 		cut_off(sim, member, &random);
 	sim_member_go_on(sim, member, is_read ? submit_read(sim, member) : submit_commands(sim, member, &random));
 	return 1;
 }
 
 /* Checks ----------------------------------------------------------------------------------------------- */
-
-void sim_submitters_sent(struct sim *sim, unsigned member)
-{
-	if (get_status(sim, member).level < RAFT_LEVEL_SUBMIT)
-		sim_fail(sim, "member %u forwards a request, which its feature level does not allow", member + 1);
-}
 
 /* Marks the request with this id as complete and returns it. Returns NULL if the id does not belong to a submitted request. */
 static struct request *complete_request(struct sim *sim, unsigned member, uint64_t ticket)
@@ -282,8 +275,7 @@ void sim_submitters_check_calm(struct sim *sim)
 		const struct process *process = &sim->submitters->processes[k];
 		if (!sim->members[k].up || process->life != sim->members[k].life)
 			continue;
-		bool is_served = sim_member_belongs(sim, k) && get_status(sim, k).level >= RAFT_LEVEL_SUBMIT;
-		if (process->n_open[0] + process->n_open[1] > 0 && (is_served || process->timeout_us != 0))
+		if (process->n_open[0] + process->n_open[1] > 0 && (sim_member_belongs(sim, k) || process->timeout_us != 0))
 			sim_fail(sim, "liveness: member %u has %u submitted commands and %u reads without an answer", k + 1,
 				 process->n_open[0], process->n_open[1]);
 	}

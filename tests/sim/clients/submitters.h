@@ -6,8 +6,6 @@
 
 void sim_submitters_new(struct sim *sim);
 void sim_submitters_free(struct sim *sim);
-/* Called when the member sends a frame for a submitted request. Checks that the cluster's feature level allows such frames. */
-void sim_submitters_sent(struct sim *sim, unsigned member);
 /* Hooks for the state machine's callbacks. Each returns true if the request id belongs to a submitted request. */
 bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, const uint8_t *data, uint32_t size, uint64_t ticket);
 bool sim_submitters_dropped(struct sim *sim, unsigned member, uint64_t ticket, int why);

@@ -126,11 +126,11 @@ static void draw_lease_condition(struct sim_random *random, struct parts *parts,
 static void draw_condition(struct sim_random *random, const struct situation *situation, struct parts *parts, struct kv_step *step)
 {
 	bool is_lease_operation = kv_step_type(step->operation)->level >= KV_COMMAND_LEVEL_ATTRIBUTES;
-	if (situation->level >= KV_COMMAND_LEVEL_ATTRIBUTES && below(random, 5) == 0) {
+	if (below(random, 5) == 0) {
 		draw_lease_condition(random, parts, step);
 	} else if (is_lease_operation && below(random, 4) > 0) {
 		return; /* Taking a lock needs several lease operations to succeed, which random conditions would mostly prevent. */
-	} else if (situation->level >= KV_COMMAND_LEVEL_MESSAGE && below(random, 12) == 0) {
+	} else if (below(random, 12) == 0) {
 		step->condition = KV_IF_ABOVE;
 		step->revision = below(random, 200) - 100;
 	} else if (situation->lease != 0 && below(random, 6) == 0) {
@@ -149,7 +149,7 @@ static uint8_t draw_operation(struct sim_random *random, unsigned level)
 	uint8_t chosen = 0;
 	for (unsigned operation = KV_STEP_CHECK + 1; operation <= kv_operation_count; operation++) {
 		uint64_t weight = preferences[operation].weight != 0 ? preferences[operation].weight : DEFAULT_WEIGHT;
-		if (kv_step_type((uint8_t)operation)->level > max_u64(level, KV_COMMAND_VERSION_TRANSACTION))
+		if (kv_step_type((uint8_t)operation)->level > level)
 			continue;
 		total += weight;
 		if (below(random, total) < weight)
@@ -176,7 +176,7 @@ static void draw_flags(struct sim_random *random, const struct situation *situat
 		step->flags &= (uint8_t)~KV_STEP_LEASE;
 	if ((step->flags & KV_STEP_LEASE) != 0)
 		step->lease = situation->lease;
-	if (step->operation != KV_STEP_CHECK && situation->level >= KV_COMMAND_LEVEL_MESSAGE && below(random, 8) == 0)
+	if (step->operation != KV_STEP_CHECK && below(random, 8) == 0)
 		step->flags |= KV_STEP_THEN;
 }
 
@@ -302,7 +302,7 @@ static struct kv_step draw_fields(struct sim_random *random, const struct situat
 	draw_argument(random, parts, &step);
 	if (type->attachments != 0)
 		draw_attributes(random, parts, &step);
-	if (type->may_have_anchor && situation->level >= KV_COMMAND_LEVEL_ATTRIBUTES && below(random, 2) == 0)
+	if (type->may_have_anchor && below(random, 2) == 0)
 		draw_anchor(random, parts, &step);
 	return step;
 }

@@ -12,8 +12,8 @@
 #define SIM_STEPS_SIZE_MAX 2048u
 #define SIM_DEADLINE_NEVER (KV_TIME_MAX / 2) /* an expiry time that no run ever reaches */
 /* Generates a transaction from the seed `number`, and returns its encoded size. Conditions use revisions just below `recent`. Some keys
- * are attached to `lease`, unless it is 0. `level` is the cluster's feature level. With `greedy`, some transactions cost as much memory
- * and work as is possible for their size. */
+ * are attached to `lease`, unless it is 0. `level` is the feature level whose rules apply, at least 7. With `greedy`, some transactions
+ * cost as much memory and work as is possible for their size. */
 uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, unsigned level, bool greedy,
 			      uint8_t ret_steps[SIM_STEPS_SIZE_MAX]);
 

@@ -284,9 +284,7 @@ int sim_watchers_ask(struct sim *sim, unsigned number, uint64_t seed)
 	struct sim_member *member = &sim->members[number];
 	bool waits = watcher->waits_at != 0 && sim->members[watcher->waits_at - 1].life == watcher->life &&
 		     sim->members[watcher->waits_at - 1].up;
-	/* Skip members whose version is too old to support watches. */
-	if (!sim_member_listens(sim, number) || sim_level_of_program(sim, number) < KV_READ_LEVEL || sim->checks->members[number].retired ||
-	    (waits && sim_random_below(&random, 8) > 0))
+	if (!sim_member_listens(sim, number) || sim->checks->members[number].retired || (waits && sim_random_below(&random, 8) > 0))
 		return 0;
 	watcher->waits_at = 0;
 	if (!watcher->started || watcher->rejections > REJECTIONS_MAX || sim_random_below(&random, 100) == 0)
@@ -294,11 +292,9 @@ int sim_watchers_ask(struct sim *sim, unsigned number, uint64_t seed)
 	if (watcher->watch.flags != KV_WATCH_NOW)
 		watcher->watch.flags = leads(member) && sim_random_below(&random, 2) == 0 ? KV_WATCH_WAIT : KV_WATCH_STALE;
 	/* Half of the watchers also ask for published messages. */
-	if (watcher->watch.flags != KV_WATCH_NOW && (watcher - sim->watchers->watchers) % 2 == 1 &&
-	    sim_level_of_program(sim, number) >= KV_COMMAND_LEVEL_MESSAGE)
+	if (watcher->watch.flags != KV_WATCH_NOW && (watcher - sim->watchers->watchers) % 2 == 1)
 		watcher->watch.flags |= KV_WATCH_MESSAGES;
-	if (watcher->watch.flags != KV_WATCH_NOW && watcher != sim->watchers->watchers &&
-	    sim_level_of_program(sim, number) >= KV_COMMAND_LEVEL_ATTRIBUTES)
+	if (watcher->watch.flags != KV_WATCH_NOW && watcher != sim->watchers->watchers)
 		watcher->watch.flags |= KV_WATCH_DETAILS;
 	raft_assert(kv_watch_size(&watcher->watch) <= BODY_MAX);
 	if ((watcher->watch.flags & KV_WATCH_WAIT) != 0) {

@@ -65,7 +65,7 @@ static void leave_bare_quorum(struct sim *sim, unsigned leader)
 void sim_black_hole(struct sim *sim)
 {
 	uint64_t kind = sim->plan.black_hole;
-	if (kind == SIM_BLACK_HOLE_NONE || !ending_can_begin(sim) || ending_leader(sim)->level < RAFT_LEVEL_CONTROL)
+	if (kind == SIM_BLACK_HOLE_NONE || !ending_can_begin(sim))
 		return;
 	unsigned leader = sim_fault_leader(sim);
 	uint64_t leader_bit = 1U << leader, follower_bit = 1U << draw_follower(sim, leader);

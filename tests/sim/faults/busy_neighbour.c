@@ -46,7 +46,7 @@ static void kill_leader(struct sim *sim)
 void sim_busy_neighbour(struct sim *sim)
 {
 	uint64_t kind = sim->plan.neighbour;
-	if (kind == SIM_NEIGHBOUR_NONE || sim->plan.hosts == 0 || !ending_is_settled(sim) || ending_leader(sim)->level < KV_READ_LEVEL)
+	if (kind == SIM_NEIGHBOUR_NONE || sim->plan.hosts == 0 || !ending_is_settled(sim))
 		return;
 	bool has_spare = ending_can_begin(sim);
 	sim_note(sim, "a neighbour writes steadily");

@@ -281,8 +281,7 @@ static void clean_up(struct sim *sim)
 void sim_full_cache(struct sim *sim)
 {
 	struct site site = {.sim = sim, .random = &sim->random_client, .size_of_a = CACHE_SIZE};
-	if (sim->plan.full_cache == 0 || sim->plan.disk_bytes < DISK_BYTES_MIN || !ending_is_settled(sim) ||
-	    ending_leader(sim)->level < KV_COMMAND_LEVEL_DATABASES)
+	if (sim->plan.full_cache == 0 || sim->plan.disk_bytes < DISK_BYTES_MIN || !ending_is_settled(sim))
 		return;
 	const bool has_spare = ending_can_begin(sim);
 	sim_note(sim, "a site overflows its caches");

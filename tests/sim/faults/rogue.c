@@ -116,7 +116,7 @@ static void draw_steps(struct sim_random *random, const struct sim *sim, struct 
 	command->value = steps;
 	do
 		command->value_size = sim_transaction_draw(sim_random_u64(random), sim->acknowledged, sim->lease,
-							   sim->committed.level, false, steps);
+							   sim_level_of_entries(sim), false, steps);
 	while (kv_command_size(command) > COMMAND_MAX);
 }
 
@@ -172,7 +172,7 @@ static void draw_command(struct sim *sim, struct sim_random *random, struct prop
 	uint8_t value[SIM_STEPS_SIZE_MAX];
 	if (session->id != 0) {
 		command.expected = 0;
-		if (sim->committed.level >= KV_COMMAND_LEVEL_NONCE && sim_random_below(random, 3) == 0)
+		if (sim_random_below(random, 3) == 0)
 			draw_steps(random, sim, &command, value);
 		else
 			draw_parts(sim, random, &command, key, value);

@@ -188,7 +188,7 @@ static void await_expiry(struct sim *sim, const struct holder holders[HOLDERS])
 void sim_sick_disks(struct sim *sim)
 {
 	struct holder holders[HOLDERS];
-	if (sim->plan.sick_disks == SICKNESS_NONE || !ending_can_begin(sim) || ending_leader(sim)->level < KV_COMMAND_LEVEL_MARK)
+	if (sim->plan.sick_disks == SICKNESS_NONE || !ending_can_begin(sim))
 		return;
 	if (grant(sim, holders)) {
 		sim_note(sim, "sick disks %u", (unsigned)sim->plan.sick_disks);

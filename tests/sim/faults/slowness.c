@@ -114,8 +114,6 @@ void sim_slowness(struct sim *sim)
 {
 	if (sim->plan.slowness == SIM_SLOWNESS_NONE || !ending_can_begin(sim))
 		return;
-	if (sim->plan.slowness != SIM_SLOWNESS_DISKS && ending_leader(sim)->level < RAFT_LEVEL_CONTROL)
-		return;
 	unsigned leader = sim_fault_leader(sim);
 	uint64_t term = ending_leader(sim)->hard_state.term;
 	sim_note(sim, "slowness %" PRIu64, sim->plan.slowness);

@@ -2,8 +2,8 @@
  * A near member succeeds the leader, and does so within a client's timeout.
  *
  * In most trials one follower is made distant. The leader then hangs, is killed or hands over, while the cluster is idle, reads or writes.
- * In some trials the near voter whose turn comes first cannot take over. If a member runs a release without the order of succession, or
- * only some members grant read leases, any member may win, and the only limit is that of random timeouts.
+ * In some trials the near voter whose turn comes first cannot take over. If only some members grant read leases, any member may win,
+ * and the only limit is that of random timeouts.
  *
  * No seed draws this test, because it needs the product's default timeouts and a fast network. replays/succession-*.replay have such
  * parameters.
@@ -71,9 +71,8 @@ static struct succession_trial draw_trial(struct sim *sim)
 	trial.load = (enum succession_load)draw(sim, LOADS);
 	/* Three voters have no quorum without two of them, and a full disk cannot store the new leader's first entry. */
 	trial.handicap = (enum handicap)draw(sim, trial.n_voters >= 5 ? HANDICAPS : HANDICAP_IS_FULL);
-	/* An older leader keeps asking a target that cannot take over, until raftd gives the transfer up and exits. A deaf target of any
-	 * leader collects the votes of its term, so the next election has a random timeout. */
-	if (trial.fault == LEADER_HANDS_OVER && (sim_raft_options(sim, trial.leader).near_us == 0 || trial.handicap == HANDICAP_IS_DEAF))
+	/* A deaf target collects the votes of its term, so the next election has a random timeout. */
+	if (trial.fault == LEADER_HANDS_OVER && trial.handicap == HANDICAP_IS_DEAF)
 		trial.handicap = HANDICAP_NONE;
 	return trial;
 }
@@ -159,14 +158,6 @@ static void strike(struct sim *sim, const struct succession_trial *trial)
 					       draw(sim, NOTICE_US) + ((distant_members(trial) >> k & 1) * trial->one_way_us));
 }
 
-static bool has_old_release(const struct sim *sim)
-{
-	for (unsigned k = 0; k < sim_members(sim); k++)
-		if (sim_member_belongs(sim, k) && sim_raft_options(sim, k).near_us == 0)
-			return true;
-	return ending_leader(sim)->level < RAFT_LEVEL_CONTROL;
-}
-
 static uint64_t time_limit_us(const struct sim *sim, const struct succession_trial *trial)
 {
 	const bool waits_for_timeout = trial->fault == LEADER_HANGS || (trial->fault == LEADER_IS_KILLED && sim->plan.lease_drift_ppm != 0);
@@ -210,11 +201,10 @@ static void heal(struct sim *sim, const struct succession_trial *trial)
 static void run_trial(struct sim *sim)
 {
 	const struct succession_trial trial = draw_trial(sim);
-	const bool is_mixed = has_old_release(sim) || (sim->plan.lease_drift_ppm != 0 && sim->plan.lease_mixed != 0);
+	const bool is_mixed = sim->plan.lease_drift_ppm != 0 && sim->plan.lease_mixed != 0;
 
 	sim_note(sim, "succession: fault %d, load %d, handicap %d of member %u; member %u is distant", trial.fault, trial.load,
 		 trial.handicap, trial.first + 1, trial.distant + 1);
-	sim->counts.mixed_successions += has_old_release(sim);
 	sim_network_slow(sim, sim_fault_between(sim, distant_members(&trial), ~distant_members(&trial), 2), trial.one_way_us);
 	run_load(sim, &trial, MEASURING_HEARTBEATS * sim->plan.heartbeat_us);
 	apply_handicap(sim, &trial);

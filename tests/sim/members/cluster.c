@@ -18,7 +18,6 @@
 
 #define APPLY_PAUSE_US 3000u
 #define WAIT_MAX_MS 3600000u
-#define SUCCESSION_LEVEL 10u /* Programs that know only lower levels draw all their election timeouts at random. */
 #define NEAR_US 5000u
 
 unsigned sim_members(const struct sim *sim)
@@ -43,7 +42,7 @@ struct raft_options sim_raft_options(const struct sim *sim, unsigned member)
 					     sim->plan.election_min_us + sim->plan.election_spread_us,
 				     .backoff_max_us = sim_backoff_max_us(sim),
 				     .stall_us = sim_blocked_us(sim) / 2,
-				     .near_us = sim_level_of_program(sim, member) >= SUCCESSION_LEVEL ? NEAR_US : 0,
+				     .near_us = NEAR_US,
 				     .batch_bytes_max = (uint32_t)sim->plan.batch_bytes,
 				     .window_bytes_max = (uint32_t)sim->plan.window_bytes,
 				     .bulk_bytes = SIM_SMALL_BYTES,
@@ -313,7 +312,7 @@ static bool step_time(struct sim *sim, unsigned number)
 	struct replicator_status status;
 	struct raft_status core;
 	raft_get_own_status(member->replica->core, &core);
-	if (core.role != RAFT_LEADER || core.level < RAFT_LEVEL_MAJORITY_TIME)
+	if (core.role != RAFT_LEADER)
 		return false;
 	replicator_get_status(member->replica, &status, sizeof status);
 	int64_t step_ms = expiry_step_ms(&member->expiry, &status, member->store);

@@ -18,11 +18,8 @@
 
 /* Programs --------------------------------------------------------------------------------------------- */
 
-/* Hosts can do most at the newest level. Where there are many, all members know it from the start. */
 unsigned sim_level_at_first(const struct sim_plan *plan, unsigned number)
 {
-	if (plan->hosts == SIM_HOSTS_MAX)
-		return (unsigned)plan->level_max;
 	uint64_t more = plan->level_spread > 0 ? (plan->seed + number) % (plan->level_spread + 1) : 0;
 	return (unsigned)(plan->level + more < plan->level_max ? plan->level + more : plan->level_max);
 }
@@ -33,12 +30,18 @@ unsigned sim_level_of_program(const struct sim *sim, unsigned number)
 	return member->older_level > 0 ? member->older_level : member->level;
 }
 
+unsigned sim_level_of_entries(const struct sim *sim)
+{
+	bool is_old = sim->plan.old_entries >= KV_COMMAND_LEVEL_ATTRIBUTES && sim->plan.hosts == 0 && !sim->calm;
+	return is_old ? (unsigned)sim->plan.old_entries : SIM_LEVEL_MAX;
+}
+
 /* Every second member. In half of the runs the operator lets the level rise in the calm. */
 unsigned sim_level_held(const struct sim *sim, unsigned number)
 {
 	bool holds = (sim->plan.seed / 2 + number) % 2 == 0;
 	bool released = sim->calm && sim->plan.seed % 2 == 0;
-	return holds && !released ? (unsigned)sim->plan.level_held : 0;
+	return sim->plan.level_held != 0 && holds && !released ? SIM_LEVEL_MIN : 0;
 }
 
 /* Some programs were built from somebody's working tree, and have no version. */
@@ -86,13 +89,13 @@ int sim_fault_downgrade(struct sim *sim, const struct sim_fault *fault)
 	unsigned number = sim_fault_which(sim, fault);
 	struct sim_member *member = &sim->members[number];
 	unsigned level = durable_level(sim, number);
-	unsigned older = level > RAFT_LEVEL_MIN ? level - 1 : RAFT_LEVEL_MIN;
+	unsigned older = level > SIM_LEVEL_MIN ? level - 1 : SIM_LEVEL_MIN;
 	if (!member->up || member->expendable || member->level == older || sim->checks->members[number].retired)
 		return 0;
 	sim_note(sim, "%u gets an older program, of level %u", number + 1, older);
 	sim_member_crash(sim, number, SIM_KILL);
 	member->older_level = older;
-	/* What the newer one promised may last still: nobody may have relied on it. */
+	/* The lease grants of the newer program may still last, and the older one must keep them. */
 	bool quick = sim->plan.lease_drift_ppm > 0 && fault->b % 2 == 0;
 	sim_fault_restart(sim, number, quick ? 1 + fault->c % QUICK_US : sim_fault_down_time(fault->c));
 	return 1;
@@ -143,7 +146,9 @@ void sim_level_noted(struct sim *sim, const struct raft_config *before, const st
 	struct sim_checks *checks = sim->checks;
 	if (config->level > checks->level_highest)
 		checks->level_highest = config->level;
-	if (config->level >= RAFT_LEVEL_IDENTITY && config->identity == 0)
+	if (config->level < SIM_LEVEL_MIN)
+		sim_fail(sim, "entry %" PRIu64 " is a configuration of level %u, at which nobody is served", index, config->level);
+	if (config->identity == 0)
 		sim_fail(sim, "entry %" PRIu64 " is a configuration of level %u without an identity", index, config->level);
 	if (before != NULL && config->level < before->level)
 		sim_fail(sim, "entry %" PRIu64 " takes the cluster back from level %u to %u", index, before->level,

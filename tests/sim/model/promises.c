@@ -9,19 +9,13 @@
 #include <errno.h>
 #include <inttypes.h>
 
-/* A program without leases gives no promise, and looks at none of an earlier one. */
-static bool knows_promises(const struct sim *sim, unsigned number)
-{
-	return sim_level_of_program(sim, number) >= RAFT_LEVEL_LEASES;
-}
-
 /* Reads by lease, by each member's own file: all alike, or some that promise less, or nothing. */
 void sim_promises_choose(struct sim *sim, unsigned number, struct raft_options *options)
 {
 	struct sim_member *member = &sim->members[number];
 	uint64_t share = 100;
 	member->promising_us = 0;
-	if (sim->plan.lease_drift_ppm == 0 || !knows_promises(sim, number))
+	if (sim->plan.lease_drift_ppm == 0)
 		return;
 	if (sim->plan.lease_mixed != 0)
 		share = sim_random_below(&sim->random_member, 4) * 25 + 25;
@@ -36,8 +30,6 @@ void sim_promises_started(struct sim *sim, unsigned number)
 {
 	struct sim_member *member = &sim->members[number];
 	struct raft_status status;
-	if (!knows_promises(sim, number))
-		return;
 	if (sim_platter_promise_rotten(member->disk_files))
 		sim_fail(sim, "member %u starts, and cannot know what it has promised", number + 1);
 	raft_get_status(member->replica->core, &status);
@@ -56,7 +48,7 @@ void sim_promises_end(struct sim *sim, unsigned number)
 {
 	struct sim_member *member = &sim->members[number];
 	uint64_t now_us = sim_clock_us(sim, number);
-	if (!member->up || member->paused || member->doom.armed || !knows_promises(sim, number))
+	if (!member->up || member->paused || member->doom.armed)
 		return;
 	replica_end_promises(member->replica, now_us);
 	if (now_us >= member->started_us + member->promised_before_us)

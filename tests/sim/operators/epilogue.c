@@ -164,7 +164,6 @@ static void expect_rejections(struct world *world)
 static void return_unfenced(struct process *survivor, struct world_bridge *bridge)
 {
 	struct world *world = survivor->world;
-	bool has_origin = process_status(survivor).level >= RAFT_LEVEL_ORIGIN;
 	process_stop(survivor);
 	for (struct process *process = world->processes; process < world->processes + world->n_processes; process++)
 		if (process->is_former)
@@ -175,7 +174,7 @@ static void return_unfenced(struct process *survivor, struct world_bridge *bridg
 		(void)world_bridge_read(bridge);
 	process_start(survivor);
 	/* The recovered member usually fences the old leader within milliseconds. It must also serve while it only hears that leader. */
-	survivor->is_mute = has_origin && flip_coin(world);
+	survivor->is_mute = flip_coin(world);
 	if (survivor->is_mute)
 		world_run(world, SECOND);
 	(void)world_await_leader(world, 0, "after a recovered member has restarted");
@@ -270,13 +269,9 @@ static void recover(struct world *world)
 			return_unfenced(survivor, &bridge);
 	}
 	world_bridge_stop(&bridge);
-	/* Below this level the recovered cluster does not know its origin, and rejects requests while the old one has a leader. */
-	bool has_origin = process_status(survivor).level >= RAFT_LEVEL_ORIGIN;
-	if (has_origin) {
-		world_start_all(world);
-		serve_beside(survivor);
-	}
-	bool is_fenced = has_origin && !moves;
+	world_start_all(world);
+	serve_beside(survivor);
+	bool is_fenced = !moves;
 	if (is_fenced) {
 		expect_rejections(world);
 		restart_fenced(survivor);

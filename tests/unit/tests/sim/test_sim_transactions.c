@@ -18,12 +18,11 @@ struct drawn {
 
 static void draw_transactions(unsigned level, struct drawn *drawn)
 {
-	uint64_t lease = level >= KV_COMMAND_LEVEL_LEASE ? LEASE : 0;
 	uint8_t bytes[SIM_STEPS_SIZE_MAX], needed_level;
 	struct kv_step step;
 
 	for (uint64_t number = 1; number <= N_TRANSACTIONS; number++) {
-		struct kv_steps steps = {.cursor = bytes, .size = sim_transaction_draw(number, RECENT_REVISION, lease, level, true, bytes)};
+		struct kv_steps steps = {.cursor = bytes, .size = sim_transaction_draw(number, RECENT_REVISION, LEASE, level, true, bytes)};
 
 		assert_true(kv_steps_check(bytes, steps.size, &needed_level) > 0);
 		assert_true(needed_level <= level);
@@ -39,7 +38,7 @@ static void draw_transactions(unsigned level, struct drawn *drawn)
 static void each_level_draws_exactly_its_operations(void **state)
 {
 	(void)state;
-	for (unsigned level = KV_COMMAND_VERSION_TRANSACTION; level <= RAFT_LEVEL_MAX; level++) {
+	for (unsigned level = KV_COMMAND_LEVEL_ATTRIBUTES; level <= RAFT_LEVEL_MAX; level++) {
 		struct drawn drawn[UINT8_MAX + 1] = {{0}};
 
 		draw_transactions(level, drawn);

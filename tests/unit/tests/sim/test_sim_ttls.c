@@ -53,13 +53,6 @@ unsigned sim_fewest_clocks(const struct sim *sim)
 	return sim_members(sim);
 }
 
-unsigned sim_level_of(const struct sim_checks *checks, uint32_t config)
-{
-	(void)checks;
-	(void)config;
-	return RAFT_LEVEL_MAX;
-}
-
 uint64_t sim_clock_us(const struct sim *sim, unsigned member)
 {
 	(void)member;
@@ -103,8 +96,7 @@ static enum verdict append(uint64_t advance_ms, bool is_step, bool is_stalled)
 					 .time_ms = run.last.time_ms + advance_ms,
 					 .data = data,
 					 .size = (uint32_t)kv_command_size(&command)};
-	const struct sim_timed_entry timed = {
-		.previous = &run.last, .entry = &entry, .leader = 1, .level = RAFT_LEVEL_MAX, .is_step = is_step};
+	const struct sim_timed_entry timed = {.previous = &run.last, .entry = &entry, .leader = 1, .is_step = is_step};
 	if (setjmp(run.end_of_run) == 0) {
 		run.last.aging = sim_check_ttls_entry(&run.sim, "test", &timed);
 		run.last.time_ms = entry.time_ms;
