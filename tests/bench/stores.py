@@ -24,7 +24,7 @@ LOADS = [
     ("get 50x16", 50, 16, 100),
     ("mix 50x16", 50, 16, 50),
 ]
-# Only bench.py runs these loads by default, because Redis and raft-kv before 0.3 do not support them.
+# Only bench.py runs these loads by default, because Redis does not support them.
 MORE_LOADS = [("txn 50x16", 50, 16, 0), ("scan 64", 64, 1, 100)]
 LOAD_OPTIONS = {"txn 50x16": ["--transactions"], "scan 64": ["--page", "100"]}
 READY_SECONDS = 30
@@ -53,8 +53,6 @@ class RaftKv(Cluster):
         keys = options.access_keys if keys is None else keys
         super().__init__(Env(programs or options.bin, elections=True), options.members, {"log_level": "warning", **(settings or {})},
                          name=self.name, keys=keys, directory=directory, patient=False)
-        if keys and b"--key" not in self.raftctl("--help").stdout:
-            raise Failure(f"{self.program('raftctl')} knows no credentials; revisions before 0.3 need --no-keys")
         for k, member in self.members.items():
             member.command[:0] = [*enter(network, k), *wrapper]
         self.bridge.command[:0] = wrapper

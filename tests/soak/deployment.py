@@ -1,7 +1,6 @@
 """A cluster that is set up as the README's installation is: `raftctl init`, a copy of the files for each host, and default settings."""
 
 import json
-import os
 import pathlib
 import subprocess
 
@@ -86,9 +85,8 @@ class Deployment(Launcher):
             socket = self.app_socket(host) if host == APP_GATEWAY else self.socket(host)
             # The gateway listens on a Unix socket, because the clients run outside the host's network namespace.
             self.gateways[host] = Gateway(self, f"gateway-{host}", socket, self.http_socket(host), self.network[host].inside()).process
-        if os.path.exists(self.program("raft-agent")):  # Releases before 0.8 have none.
-            for host in self.bridges:
-                self.agents[host] = Agent(self, f"host{host}", address(host), self.socket(host), self.network[host])
+        for host in self.bridges:
+            self.agents[host] = Agent(self, f"host{host}", address(host), self.socket(host), self.network[host])
 
     def install(self, host):
         """Moves the files that `raftctl init` made for a host to that host, and points data and socket into its folder."""
@@ -138,13 +136,6 @@ class Deployment(Launcher):
         """Returns the leader and its term."""
         status = wait_for(lambda: (found := self.status()).get("leader") and found, "a leader", interval=0.2)
         return status["leader"], status["term"]
-
-    def wait_feature_level(self):
-        """Returns the feature level once the new cluster has reached the one that its programs know, or 0 if they report none."""
-        members = wait_for(lambda: [member for member in self.status().get("members", []) if member.get("reachable")], "a status", interval=0.2)
-        level = min(member.get("feature_level_known", 0) for member in members)
-        wait_for(lambda: (self.status().get("feature_level") or 0) >= level, f"feature level {level}", interval=0.2)
-        return level
 
     def check_running(self):
         super().check_running()

@@ -44,7 +44,7 @@ class Soak:
         self.options = options
         self.began = time.monotonic()
         self.deployment = Deployment(options.bin, options.tools, directory, network)
-        self.workload = Workload(self.deployment, options.seed, self.clock, self.say, options.contenders, not options.no_site)
+        self.workload = Workload(self.deployment, options.seed, self.clock, self.say, options.contenders)
         self.round = 0
         self.stage = "the start"
 
@@ -94,7 +94,7 @@ class Soak:
         hosts = rng.sample(BRIDGES, rng.choice([0, 1, 1, 2])) if fault.imports else []
         imports = [(host, rng.choice(SHAPES)) for host in hosts]
         floods = fault.floods or (fault.imports and not self.options.short and rng.random() < FLOOD_CHANCE)
-        return faults, seconds, imports, floods and not self.options.no_site
+        return faults, seconds, imports, floods
 
     def run_round(self, fault, rng):
         faults, seconds, imports, floods = self.plan_round(fault, rng)
@@ -172,14 +172,13 @@ def report_failure(soak, error):
 
 def parse_options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", type=os.path.abspath, default=TESTS.parent / "build", help="the folder with raftd, raft-bridge, raft-http and raftctl")
+    parser.add_argument("--bin", type=os.path.abspath, default=TESTS.parent / "build", help="the folder with raftd, raft-bridge, raft-http, raft-agent and raftctl")
     parser.add_argument("--tools", type=os.path.abspath, help="the folder with raft-delay, raft-linearizability and libslow-disk.so; default: --bin")
     parser.add_argument("--dir", type=os.path.abspath, help="where logs and data go; default: the folder for temporary files")
     parser.add_argument("--minutes", type=float, default=10, help="no new fault starts after this time; default: %(default)s")
     parser.add_argument("--seed", type=int, default=random.randrange(1, 10**6), help="chooses faults and load; default: a new one")
     parser.add_argument("--faults", help="only these, separated by commas: " + ", ".join(FAULTS))
     parser.add_argument("--contenders", nargs="+", choices=CONTENDERS, default=CONTENDERS, help="who uses the contested locks; default: all")
-    parser.add_argument("--no-site", action="store_true", help="leave out the neighbour, quiet tenants, web site and sync, as releases before 0.10 need")
     parser.add_argument("--first-round", type=int, default=1, metavar="N", help="skip the rounds before this one")
     parser.add_argument("--short", action="store_true", help="the run for CI: some brief faults, once each; skipped without root")
     parser.add_argument("--keep", action="store_true", help="keep logs and data after a success, too")
@@ -194,10 +193,7 @@ def parse_options():
         if name not in FAULTS:
             parser.error(f"there is no fault {name}; the faults are {', '.join(FAULTS)}")
     options.faults = [FAULTS[name] for name in names] or [fault for fault in FAULTS.values() if fault.short or not options.short]
-    options.faults = [fault for fault in options.faults if not (fault.site and options.no_site)]
-    if not options.faults:
-        parser.error("--no-site leaves none of these faults")
-    for folder, files in ((options.bin, "raftd raft-bridge raft-http raftctl"), (options.tools, "raft-delay raft-linearizability libslow-disk.so")):
+    for folder, files in ((options.bin, "raftd raft-bridge raft-http raft-agent raftctl"), (options.tools, "raft-delay raft-linearizability libslow-disk.so")):
         for name in files.split():
             if not os.path.exists(os.path.join(folder, name)):
                 parser.error(f"{folder} has no {name}; run make first")

@@ -65,9 +65,7 @@ class Tenants:
             yield Subscriber(f"__keyspace@0__:{tenant}/events/*", r"/(\d+) set$", self.deployment.socket(host), *bridge[1:])
 
     def start(self):
-        """Without a site, only the witnesses run. The watchers of the ledger need them."""
-        if self.workload.has_site:
-            self.start_site()
+        self.start_site()
         self.workload.repeat("compactions", 0.2, self.compactions.check)
         streams = [*self.witnesses, *self.clients, *self.agent_queries]
         self.workload.threads.append(self.workload.spawn("observer", lambda: observe(streams, self.workload.stopping, self.check_logs)))
@@ -161,8 +159,6 @@ class Tenants:
 
     def check_service(self):
         """Runs the checks that follow every fault, and starts the next rolling change if the last one is complete."""
-        if not self.workload.has_site:
-            return
         self.check_delivery()
         with LineClient(self.deployment.tenant_socket(WATCHER_HOST, QUOTA_TENANT)) as client:
             self.workload.retry("the quota rejected no write", lambda: expect_quota(client))
@@ -185,15 +181,12 @@ class Tenants:
                 time.sleep(0.5)
                 raise Failed(f"the members {members} have written none")
 
-        if self.workload.has_site:
-            with self.neighbour.flooding():
-                self.workload.retry("the neighbour caused no snapshot", expect_snapshots, FINISH_TIMEOUT_S)
-            self.workload.retry("no rolling change finished", self.rolling.expect_one_complete, FINISH_TIMEOUT_S)
-            self.check_delivery()
+        with self.neighbour.flooding():
+            self.workload.retry("the neighbour caused no snapshot", expect_snapshots, FINISH_TIMEOUT_S)
+        self.workload.retry("no rolling change finished", self.rolling.expect_one_complete, FINISH_TIMEOUT_S)
+        self.check_delivery()
 
     def summary(self):
-        if not self.workload.has_site:
-            return "none"
         silence, delay = max(client.longest_silence for client in self.clients), max(client.longest_delay for client in self.clients)
         judged = self.bridges[WATCHER_HOST].served
         return (f"{len(self.clients)} quiet clients got {self.changes.acknowledged} changes beside {self.neighbour.small.n_acknowledged} small and "

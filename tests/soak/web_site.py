@@ -9,7 +9,6 @@ from deployment import BRIDGES, CLIENT_HOST, WEB_SITE
 from protocols import Failed, RedisClient
 from registers import FILLER
 
-CACHE_LEVEL = 10  # Caches evict from this feature level on.
 CACHE_DATABASE, SESSION_DATABASES = 1, (0, 2)
 CACHE_BYTES, PAGE_SIZE, PAGES_PER_VISIT = 128 << 10, 2000, 4
 VISIT_PAUSE_S = 0.5
@@ -74,7 +73,6 @@ class Server:
 class WebSite:
     def __init__(self, workload, clock):
         self.workload, self.deployment, self.clock = workload, workload.deployment, clock
-        self.is_running = False
         self.numbers = itertools.count()
         # These lists have only what was acknowledged.
         self.pages, self.locks, self.sessions = [], [], {database: [] for database in SESSION_DATABASES}
@@ -85,8 +83,6 @@ class WebSite:
 
     def start(self):
         workload = self.workload
-        if not workload.has_site or self.deployment.wait_feature_level() < CACHE_LEVEL:
-            return
         self.deployment.must(1, "app", "add", WEB_SITE, "--cache", f"{CACHE_BYTES >> 10}KiB")
         with workload.client(CLIENT_HOST) as client:
             workload.retry("the site got no lease", lambda: client.expect("OK MISMATCH", "lease", "grant", LEASE, "never"))
@@ -95,7 +91,6 @@ class WebSite:
             workload.retry("the site got no lock in its cache", lambda: client.expect("OK", "lease", "lock", LEASE, key, "held"))
         for host in BRIDGES:
             workload.repeat(f"web-site-{host}", VISIT_PAUSE_S, Server(self, host).visit)
-        self.is_running = True
 
     def cache_pages(self, client, with_ttl):
         keys = [f"page/{next(self.numbers)}" for _ in range(PAGES_PER_VISIT)]
@@ -107,8 +102,6 @@ class WebSite:
 
     def check(self):
         """Checks the sessions and the leased key. Nothing else reads them, so they are the least recently used keys of the application."""
-        if not self.is_running:
-            return
         for number, sessions in self.sessions.items():
             with self.database(CLIENT_HOST, number) as client:
                 for first in range(0, len(sessions), KEYS_PER_READ):
@@ -129,8 +122,6 @@ class WebSite:
 
     def finish(self):
         """Checks the cache after the servers have stopped. A very short run has not overflowed it yet."""
-        if not self.is_running:
-            return
         with self.database(CLIENT_HOST, CACHE_DATABASE) as client:
             while len(self.pages) * PAGE_SIZE < 2 * CACHE_BYTES:
                 self.workload.retry("the site's cache accepted no pages", lambda: self.cache_pages(client, with_ttl=False))
@@ -139,8 +130,6 @@ class WebSite:
         self.check()
 
     def summary(self):
-        if not self.is_running:
-            return "none"
         n_sessions = sum(map(len, self.sessions.values()))
         return f"the cache has kept {self.n_cached} of {len(self.pages)} pages, beside {n_sessions} sessions and {len(self.locks)} locks"
 

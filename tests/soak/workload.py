@@ -30,8 +30,8 @@ CONTENDERS = Hold.kind, Lease.kind, Session.kind, Editor.kind
 
 
 class Workload:
-    def __init__(self, deployment, seed, clock, say, contenders, has_site):
-        self.deployment, self.seed, self.say, self.contenders, self.has_site = deployment, seed, say, contenders, has_site
+    def __init__(self, deployment, seed, clock, say, contenders):
+        self.deployment, self.seed, self.say, self.contenders = deployment, seed, say, contenders
         self.stopping = threading.Event()
         self.history = History()
         self.ledger = ledger.Ledger(clock)

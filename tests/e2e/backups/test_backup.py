@@ -24,6 +24,8 @@ from namespaces.hosts import unshare
 from load import Counting
 from steps import Steps
 from operating.membership_commands import CTL_FAILED, Unstarted, done, fill, refused, verify
+from operating.releases import NEWEST_LEVEL, PREVIOUS
+from prerequisites import ROOT
 from store_clients.watcher import Watcher
 
 CTL_UNREACHABLE, CTL_TIMEOUT = 3, 5
@@ -220,28 +222,21 @@ def test_the_manual_brings_a_deleted_key_back(env):
         assert [client.ask("get", key)[-1] for key in ("shop/price", "shop/newer", "other")] == [b"12 EUR", b"NOT_FOUND", b"yes"]
 
 
-def test_a_restored_cluster_takes_all_requests_before_the_others_start(env):
-    """Only the first member of three runs after a restore, and clients lock keys. feature_level_max still holds the level back."""
-    with Cluster(env, n_members=1, raft={"feature_level_max": 3}) as cluster:
-        fill(cluster, 10)
-        file = f"{cluster.dir}/backup"
-        done(cluster.raftctl("backup", file))
-        with Unstarted(env, n_members=3) as restored:
-            done(restored.raftctl("restore", "--no-wait", "--data", restored.data(1), file))
-            restored.members[1].start()
-            restored.bridge.start()
-            restored.wait_leader()
-            with restored.connect() as client:
-                words_ok(client.ask("hold", b"lock", b"1"))
-            for k in (2, 3):
-                restored.members[k].start()
-            restored.wait_voters([1, 2, 3])
-            restored.wait_agreement()
-        with Unstarted(env, n_members=3, raft={"feature_level_max": 3}) as held:
-            done(held.raftctl("restore", "--no-wait", "--data", held.data(1), file))
-            held.members[1].start()
-            held.wait_leader()
-            assert b"\nfeature level 3" in b"\n" + held.raftctl("status").stdout
+@pytest.mark.parametrize("raft", [{}, {"feature_level_max": PREVIOUS.level}], ids=["free", "pinned"])
+def test_a_restored_cluster_takes_all_requests_before_the_others_start(env, raft):
+    """Only the first member of three runs after the restore of a backup of 0.3, and clients lock keys. feature_level_max still holds the level back."""
+    with Unstarted(env, n_members=3, name="stored", raft=raft) as restored:
+        done(restored.raftctl("restore", "--no-wait", "--data", restored.data(1), ROOT / "tests/data/0.3/backup"))
+        restored.members[1].start()
+        restored.bridge.start()
+        restored.wait_leader()
+        with restored.connect() as client:
+            words_ok(client.ask("hold", b"lock", b"1"))
+        for k in (2, 3):
+            restored.members[k].start()
+        restored.wait_voters([1, 2, 3])
+        restored.wait_agreement()
+        wait_for(lambda: restored.status()["feature_level"] == raft.get("feature_level_max", NEWEST_LEVEL), "the feature level")
 
 
 def restore_only_member_1(cluster):
@@ -336,15 +331,16 @@ def test_backup_keeps_the_newest_files(env):
 
 
 def test_backups_without_an_identity_are_kept(env):
-    """Below feature level 5 a backup may be another cluster's: --keep deletes none and says so. Earlier versions can read it."""
-    with Cluster(env, n_members=1, raft={"feature_level_max": 4}) as cluster:
+    """A backup of 0.4 may be another cluster's, so --keep deletes none and says so."""
+    with Cluster(env, n_members=1, name="stored") as cluster:
         directory = f"{cluster.dir}/backups"
         os.mkdir(directory)
-        old = [dated_backup(cluster, directory, date) for date in ("20250101", "20250102")]
+        for date in "20250101", "20250102":
+            shutil.copy(ROOT / "tests/data/0.4/backup", f"{directory}/stored-{date}-000000.backup")
+        done(cluster.raftctl("put", "a", "1"))
         result = cluster.raftctl("backup", "--keep", 1, directory)
         assert result.returncode == 0 and b"kept 2 backups" in result.stderr, result
         assert len(os.listdir(directory)) == 3
-        assert pathlib.Path(directory, old[0]).read_bytes().startswith(b"RKVB\1")
 
 
 def test_backup_into_a_pipe(env):

@@ -10,6 +10,7 @@ import time
 import pytest
 import zmtp
 from operating.applications import UID, AppCluster, app, fails, listed
+from operating.mixed_cluster import previous_environment, upgrade_with_downtime
 from operating.exports import state
 from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for, words_error, words_ok, words_value
 from deadline import DEADLINE_S
@@ -69,14 +70,8 @@ def test_an_application_outlives_its_leader_and_its_cluster(env):
 
 
 def test_app_commands_can_be_repeated_and_run_in_parallel(env):
-    """Only an operator changes applications, only at feature level 7, and wrong input changes nothing."""
-    with Cluster(env, n_members=1, raft={"feature_level_max": 6}) as cluster:
-        fails(cluster, 4, "below feature level 7", "app", "add", "billing")
-        cluster.members[1].stop()
-        cluster.settings["raft"].clear()
-        cluster.write_config()
-        cluster.members[1].start()
-        cluster.wait("the feature level to rise", lambda: (cluster.status().get("feature_level") or 0) >= 7)
+    """Only an operator changes applications, and wrong input changes nothing."""
+    with Cluster(env, n_members=1) as cluster:
         for words in (("add", "billing", "--quota", "1MiB"), ("set", "billing", "--access", "read", "--connections", 5), ("add", "gone"), ("remove", "gone")):
             assert [app(cluster, *words)["changed"] for _ in range(2)] == [True, False]
         assert b"set-applications billing gone\n" in cluster.raftctl("log", "--id", 1).stdout
@@ -179,14 +174,10 @@ def test_an_application_clears_only_its_own_keys(env, command):
 
 def test_a_prefix_above_the_databases_can_be_flushed_until_there_are_any(env):
     """An upgrade alone takes no right away. The databases of a first password lie below the prefix ".", so its flush is then rejected."""
-    with AppCluster(env, n_members=1, raft={"feature_level_max": 9}) as cluster:
+    with AppCluster(previous_environment(env), n_members=1, raft={"feature_level_max": 9}) as cluster:
         app(cluster, "add", "dot", "--prefix", ".")
         app(cluster, "add", "shop")
-        del cluster.settings["raft"]["feature_level_max"]
-        cluster.write_config()
-        cluster.members[1].stop()
-        cluster.members[1].start()
-        cluster.wait_feature_level(10)
+        upgrade_with_downtime(cluster, env.bin)
         with cluster.connect_as("dot") as dot:
             assert redis(dot, b"SET page 1") == redis(dot, b"FLUSHDB") == b"+OK" and state(cluster) == {}
             app(cluster, "password", "shop", f"{cluster.dir}/shop.password")

@@ -6,10 +6,8 @@ import threading
 
 import pytest
 from cluster import wait_for, words_ok
-from kvclient import Connection
 from operating.app_port import PortCluster, ask, error_of
 from operating.applications import app, fails, listed
-from operating.releases import release
 from resp import encode
 from scrape import Metrics
 
@@ -35,16 +33,6 @@ def write(connection, total_bytes, value_size=1000, options=(), name="k"):
 
 def info(connection, *sections):
     return dict(line.split(":", 1) for line in ask(connection, "INFO", *sections).decode().splitlines() if ":" in line)
-
-
-def start_old_bridge(cluster):
-    """Starts a bridge of 1.0 beside the current one, and returns its socket."""
-    del cluster.settings["bridge"]["app_listen"]
-    cluster.write_config(f"{cluster.dir}/old.conf")
-    old = cluster.supervise(cluster.bridge_process("old bridge", f"{cluster.dir}/old.conf", f"{cluster.dir}/old.sock"))
-    old.command[0] = f"{release('1.0.0')}/raft-bridge"
-    old.start()
-    return f"{cluster.dir}/old.sock"
 
 
 def wait_size(cluster, size):
@@ -185,17 +173,15 @@ def test_a_store_is_not_full_while_caches_give_way(env):
 
 
 def test_a_cache_full_of_held_keys_says_so(env):
-    """The advice of the error works. A bridge of 1.0 reports a full quota instead, and continues with the next write."""
+    """The advice of the error works. The line protocol reports a full quota."""
     with PortCluster(env, n_members=1, raft=METRICS) as cluster:
         shop = cluster.add_application("shop", "--cache", "64KiB")
-        old_socket = start_old_bridge(cluster)
-        with shop.connect(1) as holder, shop.connect(1) as cache, Connection(old_socket) as client:
+        with shop.connect(1) as holder, shop.connect(1) as cache, cluster.connect() as client:
             for number in range(17):
                 assert ask(holder, "RAFT.HOLD", f"lock{number}", "v" * 3900)[0].number() == 1
             error = error_of(cache, "SET", "page", "1")
             assert error.startswith("QUOTA the cache is full of locks") and "app set NAME --cache SIZE" in error
             assert Metrics(f"{cluster.dir}/1.metrics").value("raftkv_cache_rejected_total", socket="shop") >= 1
-            wait_for(lambda: client.ask("put", "shop/a", "1")[0] == b"OK", "the old bridge to find the leader")
             assert client.ask("put", FOLDER + "page", "1")[:2] == [b"ERR", b"quota"]
             app(cluster, "set", "shop", "--cache", "128KiB")
             ask(cache, "SET", "page", "1")
@@ -232,12 +218,10 @@ def test_the_statistics_agree_everywhere(env):
 
 
 def test_watchers_learn_of_an_eviction(env):
-    """Redis clients get "evicted". Watches, a bridge of 1.0 and the history see a delete."""
+    """Redis clients get "evicted". Watches and the history see a delete."""
     with PortCluster(env, n_members=1) as cluster:
         shop = cluster.add_application("shop", "--cache", "64KiB")
-        old_socket = start_old_bridge(cluster)
-        with shop.connect(1) as cache, shop.connect(1) as subscriber, Connection(old_socket) as watch:
-            wait_for(lambda: watch.ask("put", "a", "1")[0] == b"OK", "the old bridge to find the leader")
+        with shop.connect(1) as cache, shop.connect(1) as subscriber, cluster.connect() as watch:
             ask(cache, "SET", "first", "v" * 40_000)
             ask(subscriber, "SUBSCRIBE", "__keyevent@1__:evicted")
             assert watch.ask("watch", FOLDER + "first")[0] == b"AT"

@@ -1,7 +1,6 @@
 """Follows the advice for requests that hit a limit or fail halfway, and checks which keys and leases the store has afterwards."""
 
 import concurrent.futures
-import json
 import os
 import re
 import subprocess
@@ -13,7 +12,7 @@ from deadline import DEADLINE_S
 from gateway import Gateway
 from injection.slow_disk import SlowDisks
 from kvclient import ask_all
-from operating.exports import FAILED, NEGATIVE, b64, ctl, load, put, snapshot, start, state
+from operating.exports import NEGATIVE, ctl, load, put, snapshot, start, state
 
 pytestmark = pytest.mark.expensive
 LEASES_MAX = 32768
@@ -21,13 +20,6 @@ LEASES_MAX = 32768
 
 def write_many(cluster, request, count):
     assert b"ERR" not in {reply[0] for reply in ask_all(cluster.socket, [request % k + b"\n" for k in range(count)])}
-
-
-def raise_level(cluster):
-    del cluster.settings["raft"]["feature_level_max"]
-    cluster.write_config()
-    ctl(cluster, "reload", "--id", 1)
-    cluster.wait_feature_level(7)
 
 
 @pytest.mark.elections
@@ -56,53 +48,14 @@ def test_a_delete_that_fails_halfway(env, protocol, advice):
         assert state(cluster) == {b"q": b"1"}
 
 
-@pytest.mark.cluster(n_members=1, raft={"feature_level_max": 8})
-def test_prefixes_that_are_too_large_for_a_transaction(cluster):
-    """The advised request deletes the keys that the transaction has left. At higher feature levels, the whole transaction would be rejected."""
-    with start(cluster) as client:
-        write_many(cluster, b"put o/%d 1", 750)
-        write_many(cluster, b"put p/%d 1", 750)
-        said = b" ".join(client.ask("txn", "put", "q", "1", "clear", "o/", "clear", "p/"))
-        client.ask(*re.search(rb"'(.*)' for the rest", said)[1].split(), "p/")
-    assert state(cluster) == {b"q": b"1"}
-
-
 @pytest.mark.cluster(n_members=1)
 def test_too_many_leases(cluster, client):
     """The manual's command ends a listed lease, which makes room for another."""
-    cluster.wait_feature_level(7)
     write_many(cluster, b"lease grant l/%d 1h", LEASES_MAX)
     assert client.ask("lease", "grant", "new", "1h")[0] == b"ERR"
     name = re.search(r"l/\d+", ctl(cluster, "lease", "list").stdout.decode())[0]
     ctl(cluster, *re.search(r"`raftctl (lease \w+) NAME`", manual.section("locks", "Find and break a lock"))[1].split(), name)
     assert client.ask("lease", "grant", "new", "1h")[0] != b"ERR"
-
-
-@pytest.mark.cluster(n_members=1, raft={"feature_level_max": 6})
-def test_too_many_leases_for_the_conversion(cluster, gateway):
-    """The conversion keeps the session after a lease has been ended."""
-    cluster.wait_feature_level(6)
-    session = gateway.session(TTL="1h")
-    raise_level(cluster)
-    write_many(cluster, b"lease grant l/%d 1h", LEASES_MAX)
-    assert b"End some of them" in ctl(cluster, "upgrade-http", "--yes", code=FAILED).stderr
-    ctl(cluster, "lease", "revoke", "l/0")
-    ctl(cluster, "upgrade-http", "--yes")
-    ctl(cluster, "lease", "show", f".raft-http/session/{session}")
-
-
-@pytest.mark.cluster(n_members=1, raft={"feature_level_max": 6}, sockets={f"s{n}": {"prefix": "k/" * n, "path": f"{{dir}}/s{n}.sock"} for n in (1, 2, 3)})
-def test_a_value_that_is_too_large_for_its_flags(cluster, gateway):
-    """The import succeeds after the conversion, which needs a higher feature level first. Until then, the flags take a key for each socket."""
-    cluster.wait_feature_level(6)
-    key, value = "k/" * 490, b"x" * (1 << 20)
-    text = json.dumps([{"key": key, "flags": 7, "value": b64(value)}]).encode()
-    command = re.search(r"'raftctl (.*)'", load(cluster, text, "--format", "consul", code=FAILED).stderr.decode())[1]
-    assert b"remove feature_level_max" in ctl(cluster, command, "--yes", code=FAILED).stderr
-    raise_level(cluster)
-    ctl(cluster, command, "--yes")
-    load(cluster, text, "--format", "consul")
-    assert state(cluster) == {key.encode(): value} and gateway.get(key)["Flags"] == 7
 
 
 @pytest.mark.cluster(n_members=1)

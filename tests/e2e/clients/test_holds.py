@@ -26,8 +26,6 @@ class Hosts:
         cluster.__enter__()
         try:
             self.other, self.other_path = cluster.add_bridge("other")
-            with Connection(cluster.socket) as client:
-                wait_for(lambda: client.ask("release", b"nothing") == [b"NOT_FOUND"], "the feature level to rise")
         except BaseException:
             cluster.__exit__(AssertionError, None, None)
             raise
@@ -302,14 +300,6 @@ def test_a_lock_survives_a_silent_leader(env):
         leader.pause()
         wait_for(lambda: holder.ask("get", b"k") == [b"VALUE", b"%d" % token, b"mine"], "a read to find the key")
         leader.resume()
-
-
-def test_holds_are_refused_before_all_members_know_them(env):
-    """At feature level 3, hold and release fail with an error that names feature_level_max."""
-    with Cluster(env, n_members=1, raft={"feature_level_max": 3}) as cluster, cluster.connect() as client:
-        assert "feature_level_max" in words_error(client.ask("hold", b"k", b"v"), "unknown_command")
-        assert "feature_level_max" in words_error(client.ask("release", b"k"), "unknown_command")
-        words_ok(client.ask("put", b"k", b"v"))
 
 
 class Locker:

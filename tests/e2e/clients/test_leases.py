@@ -10,12 +10,14 @@ import pytest
 import manual
 from cluster import Cluster, wait_for, words_ok
 from deadline import DEADLINE_S
-from gateway import SIDE_KEYS, Gateway
+from gateway import Gateway
 from kvclient import Connection, ask_all
 from operating.membership_commands import done
+from operating.mixed_cluster import previous_environment, stop_for_upgrade
 from operating.unprivileged_user import User
 
 SOCKETS = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}, "reader": {"prefix": "app/", "access": "read", "path": "{dir}/reader.sock"}}
+SIDE_KEYS = {"feature_level_max": 6}  # With this pin, the previous release stores HTTP sessions as 0.6 did.
 
 
 def expect(client, request, *patterns):
@@ -35,7 +37,7 @@ def expect(client, request, *patterns):
 
 @contextlib.contextmanager
 def with_leases(env, n_members=1, **options):
-    """Yields a cluster whose feature level allows leases, and a connection to it."""
+    """Yields a cluster and a connection to it."""
     with Cluster(env, n_members=n_members, **options) as cluster, cluster.connect() as client:
         wait_for(lambda: client.ask("lease renew none") == [b"NOT_FOUND"], "the feature level to rise")
         yield cluster, client
@@ -299,34 +301,41 @@ def test_a_new_cluster_inherits_only_endless_leases(env, command):
 
 
 @pytest.mark.parametrize("command", ["restore", "recover"])
-@pytest.mark.cluster(n_members=1, raft=SIDE_KEYS)
-def test_a_new_cluster_inherits_no_unconverted_sessions(cluster, client, gateway, command):
+def test_a_new_cluster_inherits_no_unconverted_sessions(env, command):
     """Sessions in side keys end too, and their locks are free. A key that another protocol has overwritten stays."""
-    releasing, deleting = (gateway.session(TTL="1h", LockDelay="60s", Behavior=behavior) for behavior in ("release", "delete"))
-    for key, session in ("released", releasing), ("deleted", deleting), ("overwritten", deleting):
-        assert gateway.put(f"{key}?flags=7&acquire={session}", b"1")
-    expect(client, "put overwritten 2", "OK #")
-    messages = start_anew(cluster, command)
-    assert "ending 2 leases or sessions" in messages
-    wait_for(lambda: gateway.renew(releasing).status == 404, "the session to be unknown")
-    with cluster.connect() as restored:
-        expect(restored, "get deleted", "NOT_FOUND")
-        assert restored.ask("get overwritten")[2] == b"2"
-    entry = gateway.get("released")
-    assert entry["Flags"] == 7 and "Session" not in entry
-    rival = gateway.session(TTL="1h")
-    assert all(gateway.put(f"{key}?acquire={rival}") for key in ("released", "deleted", "overwritten"))
+    with Cluster(previous_environment(env), n_members=1, raft=SIDE_KEYS) as cluster:
+        gateway, backup = Gateway(cluster), f"{cluster.dir}/backup"
+        releasing, deleting = (gateway.session(TTL="1h", LockDelay="60s", Behavior=behavior) for behavior in ("release", "delete"))
+        for key, session in ("released", releasing), ("deleted", deleting), ("overwritten", deleting):
+            assert gateway.put(f"{key}?flags=7&acquire={session}", b"1")
+        done(cluster.raftctl("put", "overwritten", "2"))
+        done(cluster.raftctl("backup", backup))
+        processes = stop_for_upgrade(cluster, env.bin)
+        if command == "restore":
+            cluster.wipe(1)
+        result = cluster.raftctl(command, "--data", cluster.data(1), "--no-wait", backup if command == "restore" else "--yes")
+        assert result.returncode == 0 and b"ending 2 leases or sessions" in result.stderr, result
+        for process in processes:
+            process.start()
+        wait_for(lambda: gateway.renew(releasing).status == 404, "the session to be unknown")
+        with cluster.connect() as restored:
+            expect(restored, "get deleted", "NOT_FOUND")
+            assert restored.ask("get overwritten")[2] == b"2"
+        entry = gateway.get("released")
+        assert entry["Flags"] == 7 and "Session" not in entry
+        rival = gateway.session(TTL="1h")
+        assert all(gateway.put(f"{key}?acquire={rival}") for key in ("released", "deleted", "overwritten"))
 
 
-@pytest.mark.cluster(n_members=1, raft=SIDE_KEYS)
-def test_a_restore_waits_for_unconverted_sessions(cluster, gateway):
+def test_a_restore_waits_for_unconverted_sessions(env):
     """As after the conversion, a session counts with twice its TTL plus its lock-delay."""
-    session = gateway.session(TTL="5m", LockDelay="17s")
-    done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
-    cluster.members[1].stop()
-    cluster.wipe(1)
-    messages = interrupt_wait(cluster, "restore", "--data", cluster.data(1), f"{cluster.dir}/backup")
-    assert ["10m17s", f".raft-http/id/{session}"] in map(str.split, messages.splitlines()), messages
+    with Cluster(previous_environment(env), n_members=1, raft=SIDE_KEYS) as cluster:
+        session = Gateway(cluster).session(TTL="5m", LockDelay="17s")
+        done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
+        stop_for_upgrade(cluster, env.bin)
+        cluster.wipe(1)
+        messages = interrupt_wait(cluster, "restore", "--data", cluster.data(1), f"{cluster.dir}/backup")
+        assert ["10m17s", f".raft-http/id/{session}"] in map(str.split, messages.splitlines()), messages
 
 
 def test_a_restore_names_the_leases_that_outlast_its_wait(env):
@@ -403,14 +412,3 @@ def test_raftctl_shows_leases_and_breaks_locks(env):
         assert (lock["kind"], lock["holder"], lock["lease"]) == ("session", session, f".raft-http/session/{session}")
         done(cluster.raftctl("lease", "revoke", lock["lease"]))
         assert read(cluster.raftctl, "locks") == []
-
-
-def test_leases_below_their_feature_level(env):
-    """At level 6 the new writes fail with the cause and write nothing, and raftctl locks says which locks it cannot list."""
-    with Cluster(env, n_members=1, raft={"feature_level_max": 6}) as cluster, cluster.connect() as client:
-        wait_for(lambda: client.ask("hold held me")[0] == b"OK", "the feature level to rise")
-        for request in "lease grant k 5", "put -f 1 k v", "txn put k v clear x":
-            expect(client, request, "ERR unknown_command .*feature_level_max.*")
-        expect(client, "get k", "NOT_FOUND")
-        result = cluster.raftctl("locks")
-        assert b"held" in done(result) and b"upgrade-http" in result.stderr

@@ -126,17 +126,15 @@ def test_end_of_input_without_newline(env):
             words_value(client.ask("get", b"a"))
 
 
-def test_commands_need_the_level_that_their_table_names(env):
-    """Each command, asked as its help shows it, is refused by a cluster below its feature level, and only there."""
+def test_commands_work_as_their_help_shows_them(env):
+    """No command of the table is rejected when it is sent in the form of its help."""
     table = (pathlib.Path(__file__).resolve().parents[3] / "kv/client/line/commands.def").read_text()
-    commands = re.findall(r'^COMMAND\("[a-z]+", (\d),.*\n.*\n\t"# (.*?)(?:  |\[)', table, re.M)
-    assert len(commands) == table.count("\nCOMMAND(")
+    usages = re.findall(r'^COMMAND\("[a-z]+",.*\n(?:.*\n)??\t"# (.*?)(?:  |\[)', table, re.M)
+    assert len(usages) == table.count("\nCOMMAND(")
     samples = {"REVISION": "0", "TTL": "60", "STEP...": "get KEY"}
-    for level in 2, 3, 4:
-        with Cluster(env, n_members=1, raft={"feature_level_max": level}) as cluster:
-            for needed, usage in commands:
-                with cluster.connect() as client:
-                    client.send(" ".join(samples.get(word, word) for word in usage.split()).encode() + b"\n")
-                    line = client.receive_line()
-                wanted = b"ERR unknown_command not all members" if int(needed) > level else None
-                assert line.startswith(wanted) if wanted else not line.startswith(b"ERR"), f"level {level}: {usage}: {line!r}"
+    with Cluster(env, n_members=1) as cluster:
+        for usage in usages:
+            with cluster.connect() as client:
+                client.send(" ".join(samples.get(word, word) for word in usage.split()).encode() + b"\n")
+                line = client.receive_line()
+            assert not line.startswith(b"ERR"), f"{usage}: {line!r}"

@@ -47,23 +47,6 @@ def test_requests_of_several_keys(env):
         cluster.wait_agreement()
 
 
-def test_requests_are_refused_while_the_level_is_held(env):
-    """While feature_level_max is set on any member, requests of higher levels fail with an error that names this setting.
-    They work once the setting is removed and all members have reloaded."""
-    with Cluster(env, n_members=3, raft={"feature_level_max": 2}) as cluster, Connection(cluster.socket) as client:
-        cluster.wait_voters(cluster.ids)
-        for words in (("count", b""), ("txn", "put", b"a", b"b"), ("put", "-t", "1h", b"a", b"b"), ("watch", "-i", b"a")):
-            assert b"feature_level_max" in client.ask(*words)[2], f"{words}"
-        assert client.ask("get", b"a") == [b"NOT_FOUND"]
-        assert b"held by feature_level_max in raft.conf of member 1, 2, 3\n" in cluster.raftctl("status").stdout
-        del cluster.settings["raft"]["feature_level_max"]
-        cluster.write_config()
-        for k in cluster.ids:
-            assert client.ask("count", b"")[0] == b"ERR"
-            assert b"reloaded [raft] feature_level_max" in cluster.raftctl("reload", "--id", k).stdout
-        wait_for(lambda: client.ask("count", b"")[0] == b"COUNT", "the level to rise")
-
-
 def turns(cluster, k):
     """Returns, for each histogram bucket bound, how many of the member's event loop iterations took longer."""
     samples = Metrics(f"{cluster.dir}/{k}.metrics").samples

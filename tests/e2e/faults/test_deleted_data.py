@@ -107,3 +107,20 @@ def test_files_without_data_deleted(env):
         delete("newest-*")
         (marker,) = wait_for(lambda: list(data.glob("newest-*")), "an idle member to create the marker")
         assert marker.name[-16:] == max(data.glob("segment-*")).name[-16:]
+
+
+@pytest.mark.cluster(n_members=1, raft={"segment_size": "4MiB"})
+@pytest.mark.parametrize("incarnation, segment", [(None, 1), (f"{7:016x}", 9)], ids=["behind", "of-an-earlier-log"])
+def test_an_outdated_marker_is_updated(cluster, client, incarnation, segment):
+    """A directory can come from a release that did not maintain the marker of the newest segment. An outdated marker is not taken for a loss."""
+    member, data = cluster.members[1], pathlib.Path(cluster.data(1))
+    for _ in range(5):
+        words_ok(client.ask("put", "key", "x" * 1000000))
+    member.stop()
+    (marker,) = data.glob("newest-*")
+    assert int(marker.name[-16:], 16) > 1
+    marker.rename(data / f"newest-{incarnation or marker.name.split('-')[1]}-{segment:016x}")
+    member.start()
+    assert words_value(client.ask("get", "key"))[1] == b"x" * 1000000
+    member.stop()
+    assert [file.name[-16:] for file in data.glob("newest-*")] == [max(data.glob("segment-*")).name[-16:]]

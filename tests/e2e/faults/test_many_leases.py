@@ -2,11 +2,13 @@
 
 import pytest
 
-from cluster import Cluster, cpu_seconds, wait_for
+from cluster import Cluster, wait_for
 from kvclient import ask_all
+from operating.mixed_cluster import previous_environment, stop_for_upgrade, upgrade_with_downtime
 
 LEASES = 30000
 BATCH = 100
+SIDE_KEYS = {"feature_level_max": 6}  # With this pin, the previous release leaves the side keys of 0.6 unconverted.
 
 
 def write_all(cluster, count, steps_of):
@@ -21,44 +23,36 @@ def old_session(k):
             f"put .raft-http/lock/k/{k} {session} put .raft-http/wait/k/{k} {session}")
 
 
-def raise_level(cluster):
-    del cluster.settings["raft"]["feature_level_max"]
-    cluster.write_config()
-    for k in cluster.ids:
-        assert cluster.raftctl("reload", "--id", k).returncode == 0
-    cluster.wait_feature_level(7)
-
-
 @pytest.mark.alone
 def test_converting_and_ending_30000_leases_causes_no_election(env):
     """The conversion gives all sessions the same life, so they also end in the same instant."""
-    with Cluster(env, n_members=3, raft={"feature_level_max": 6}) as cluster, cluster.connect() as client:
+    with Cluster(previous_environment(env), n_members=3, raft=SIDE_KEYS) as cluster:
         write_all(cluster, LEASES, old_session)
-        early = cluster.raftctl("upgrade-http", "--yes")
-        assert early.returncode != 0 and b"below feature level 7" in early.stderr, early
-        raise_level(cluster)
         cluster.wait_agreement()
-        leader = cluster.wait_leader()
-        term, pid = cluster.member_status()[leader]["term"], cluster.members[leader].pid
-        began = cpu_seconds(pid)
-        assert cluster.raftctl("upgrade-http", "--yes").returncode == 0
-        converted = cpu_seconds(pid)
-        wait_for(lambda: client.ask("count", ".raft-http/")[2] == b"0", "all leases and lock-delays to end", interval=0.2)
-        env.note(f"CPU time of the leader: conversion {converted - began:.3f} s, end of the leases {cpu_seconds(pid) - converted:.3f} s")
+        stop_for_upgrade(cluster, env.bin)
+        for k in 1, 2:
+            cluster.members[k].start()
+        leader = cluster.wait_followed_leader()
+        term = cluster.member_status()[leader]["term"]
+        cluster.members[3].start()  # Only now can the feature level rise, which the conversion needs.
+        cluster.bridge.start()
+        with cluster.connect() as client:
+            wait_for(lambda: client.ask("count", ".raft-http/")[2] == b"0", "all leases and lock-delays to end", interval=0.2)
         for member in cluster.wait_agreement():
             assert [member[name] for name in ("term", "keys", "leased_keys", "expired_keys")] == [term, LEASES, 0, 2 * LEASES], member
 
 
 def test_a_full_store_is_converted_and_releases_its_locks(env):
-    """The conversion, a renewal, a release and a revocation all pass while a new lease is rejected."""
-    with Cluster(env, n_members=1, raft={"feature_level_max": 6}) as cluster, cluster.connect() as client:
+    """The conversion, a renewal, a release and a revocation all pass while a new key is rejected."""
+    with Cluster(previous_environment(env), n_members=1, raft=SIDE_KEYS) as cluster:
         write_all(cluster, BATCH, lambda k: old_session(k).replace('"3000 ', '"3000000 ') + f" put filler/{k} " + "x" * 9000)
-        assert client.ask("put", "filler", b"x" * 500000)[0] == b"OK"
+        with cluster.connect() as client:
+            assert client.ask("put", "filler", b"x" * 500000)[0] == b"OK"
         cluster.settings["raft"]["store_max"] = "1MiB"
-        raise_level(cluster)
-        assert cluster.raftctl("upgrade-http", "--yes").returncode == 0
+        upgrade_with_downtime(cluster, env.bin)
         session = f".raft-http/session/{0:036}"
-        assert client.ask("lease", "grant", "new", "1h")[:2] == [b"ERR", b"store_full"]
-        assert client.ask("lease", "renew", session)[0] == b"TTL"
-        assert client.ask("txn", "owned", "k/0", session, "put", "-i", 1, "k/0", "value")[0] == b"OK"
-        assert client.ask("lease", "revoke", session)[0] == b"OK"
+        with cluster.connect() as client:
+            wait_for(lambda: client.ask("lease", "renew", session)[0] == b"TTL", "the conversion")
+            assert client.ask("put", "new", "1")[:2] == [b"ERR", b"store_full"]
+            assert client.ask("txn", "owned", "k/0", session, "put", "-i", 1, "k/0", "value")[0] == b"OK"
+            assert client.ask("lease", "revoke", session)[0] == b"OK"

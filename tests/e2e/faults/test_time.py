@@ -1,6 +1,7 @@
 """Tests the cluster time on hosts with wrong clocks: a minority cannot change it, and operators can see and correct errors."""
 
 import pathlib
+import re
 import time
 
 import pytest
@@ -8,6 +9,7 @@ from cluster import wait_for, words_error, words_ok
 from injection.wall_clocks import WallClocks
 from scrape import Metrics
 from operating.membership_commands import done, refused
+from prerequisites import ROOT
 from shown_output import expect_shown
 
 HOUR_S = 3600
@@ -242,27 +244,24 @@ def test_without_deadlines_the_time_steps_forward_by_itself(env):
 
 
 def restore_without_time(cluster):
-    """Restores member 1 alone from a backup that has the key "week". The backup is below feature level 5, so it has no cluster time."""
-    cluster.wait_voters([1, 2, 3])
-    with cluster.connect() as connection:
-        wait_for(lambda: connection.ask("put", "-t", "7d", "week", "1")[0] == b"OK", "the feature level to rise")
-    done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
-    assert pathlib.Path(cluster.dir, "backup").read_bytes()[48:56] == bytes(8)
+    """Restores member 1 alone from the backup of 0.4, which has no cluster time. Returns the Unix time at which its key "before/late" expires."""
+    stored = ROOT / "tests/data/0.4"
+    assert (stored / "backup").read_bytes()[48:56] == bytes(8)
     cluster.stop_all()
     for k in cluster.ids:
         cluster.wipe(k)
-    del cluster.settings["raft"]["feature_level_max"]
-    cluster.write_config()
-    done(cluster.raftctl("--id", 1, "restore", "--no-wait", "--data", cluster.data(1), f"{cluster.dir}/backup"))
+    done(cluster.raftctl("--id", 1, "restore", "--no-wait", "--data", cluster.data(1), stored / "backup"))
     cluster.members[1].start()
     cluster.wait_leader()
+    cluster.restart_bridge()
+    return int(re.search(rb"@(\d+) before/late ", (stored / "dump").read_bytes())[1]) / 1000
 
 
 def test_time_to_live_needs_a_majority_of_clocks(env):
     """After a restore, writes with a TTL are rejected until a quorum's clocks are known, because the time could still jump.
     Other writes succeed."""
-    with Hosts(env, raft={"feature_level_max": 4}) as cluster:
-        restore_without_time(cluster)
+    with Hosts(env, name="stored") as cluster:
+        expiry = restore_without_time(cluster)
         with cluster.connect() as connection:
             wait_for(lambda: connection.ask("put", "plain", "1")[0] == b"OK", "a write")
             for request in (("put", "-t", "1h", "early", "1"), ("expire", "plain", "1h")):
@@ -272,22 +271,22 @@ def test_time_to_live_needs_a_majority_of_clocks(env):
             words_ok(connection.ask("hold", "held", "1"))
             cluster.members[2].start()
             wait_for(lambda: connection.ask("put", "-t", "1h", "hour", "1")[0] == b"OK", "a time to live", interval=0.1)
-            for key, left_s in (("hour", HOUR_S), ("date", HOUR_S), ("week", 7 * DAY_S)):
+            for key, left_s in (("hour", HOUR_S), ("date", HOUR_S), ("before/late", expiry - time.time())):
                 assert abs(cluster.left_s(key) - left_s) < 120, key
             assert cluster.left_s("early") is None
 
 
 def test_restored_cluster_that_stays_small_finds_the_time(env):
     """A single member that is restored from a backup without a cluster time sets the time once raft.conf lists no other members."""
-    with Hosts(env, raft={"feature_level_max": 4}) as cluster:
-        restore_without_time(cluster)
+    with Hosts(env, name="stored") as cluster:
+        expiry = restore_without_time(cluster)
         with cluster.connect() as connection:
             for value in "123":
                 wait_for(lambda v=value: connection.ask("put", "plain", v)[0] == b"OK", "a write")
         cluster.members[1].stop()
         cluster.write_config(ids=[1])
         cluster.members[1].start()
-        wait_for(lambda: abs((cluster.left_s("week") or 0) - 7 * DAY_S) < 120, "the time to step", interval=0.1)
+        wait_for(lambda: abs((cluster.left_s("before/late") or 0) + time.time() - expiry) < 120, "the time to step", interval=0.1)
 
 
 def test_restored_member_waits_for_the_clocks_of_others(env):

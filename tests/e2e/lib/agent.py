@@ -20,7 +20,8 @@ class Agent:
 
     `socket` is that of a bridge, and `host` a network namespace. With the address None, the agent finds its own."""
 
-    def __init__(self, cluster, node="host1", address="127.0.0.1", socket=None, host=None, wrapper=(), options=(), name=None, start=True):
+    def __init__(self, cluster, node="host1", address="127.0.0.1", socket=None, host=None, wrapper=(), options=(), name=None, start=True,
+                 program=None):
         self.node, self.address, self.host, self.port = node, address, host, free_ports(1)[0]
         is_first = not any(pathlib.Path(cluster.dir).glob("agent-*/services"))
         self.dir = pathlib.Path(cluster.dir, f"agent-{name or node}")
@@ -29,7 +30,7 @@ class Agent:
         self.socket = f"{cluster.dir if is_first else self.dir}/agent.sock"
         self.metrics_socket = f"{self.dir}/metrics.sock"
         self.bus = f"unix:path={self.dir}/bus"  # No agent may reach the systemd of the machine that runs the tests.
-        command = [*(host.inside() if host else ()), "env", f"DBUS_SYSTEM_BUS_ADDRESS={self.bus}", *wrapper, cluster.program("raft-agent"),
+        command = [*(host.inside() if host else ()), "env", f"DBUS_SYSTEM_BUS_ADDRESS={self.bus}", *wrapper, program or cluster.program("raft-agent"),
                    "--node", node, *(["--address", address] if address else ["--config", cluster.config]),
                    "--socket", socket or cluster.socket, "--dns", f"127.0.0.1:{self.port}", "--api", self.socket, "--metrics", self.metrics_socket,
                    "--services", self.services, "--state", self.dir / "state", "--runtime", self.dir / "run", *options]

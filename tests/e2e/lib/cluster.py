@@ -479,10 +479,8 @@ class Cluster(Launcher):
             member.wait_ready()
         self.bridge.start()
         self.wait_leader()
-        # A new cluster tolerates no failure until it has promoted its members to voters, so the test waits for that. The raftctl of
-        # older releases has no "voters" in its status, and their tests do not wait here.
-        if "voters" in self.status(patient=False):
-            self.wait_voters(self.ids)
+        # A new cluster tolerates no failure until it has promoted its members to voters, so the test waits for that.
+        self.wait_voters(self.ids)
 
     def abandon(self):
         """Ends whatever is left, and keeps the tails of the logs for the report."""

@@ -13,7 +13,7 @@ from deadline import DEADLINE_S
 from kvclient import ask_all, join
 from load import Counting
 from operating.membership_commands import CTL_NEGATIVE, EXIT_REMOVED, Unstarted, add, done, fill, refused, remove, verify
-from operating.releases import NEWEST_LEVEL
+from operating.releases import NEWEST_LEVEL, PREVIOUS
 
 
 # Founding
@@ -96,7 +96,7 @@ def test_bootstrap_serves_ttls_and_leases_before_the_others_start(env, running):
 
 def test_status_names_the_missing_member_that_holds_the_level(env):
     """A cluster was bootstrapped at a lower feature level, and cannot raise it until the missing member has joined."""
-    with Unstarted(env, n_members=2, raft={"feature_level_max": 1}) as cluster:
+    with Unstarted(env, n_members=2, raft={"feature_level_max": PREVIOUS.level}) as cluster:
         cluster.bridge.start()
         cluster.members[2].start()
         done(cluster.raftctl("bootstrap", "--id", 2))
@@ -104,7 +104,7 @@ def test_status_names_the_missing_member_that_holds_the_level(env):
         del cluster.settings["raft"]["feature_level_max"]
         cluster.write_config()
         done(cluster.raftctl("reload", "--id", 2))
-        wait_for(lambda: b"feature level 1; to raise it, start member 1\n" in cluster.raftctl("status").stdout, "status to name member 1")
+        wait_for(lambda: b"feature level %d; to raise it, start member 1\n" % PREVIOUS.level in cluster.raftctl("status").stdout, "status to name member 1")
         cluster.members[1].start()
         cluster.wait_feature_level(NEWEST_LEVEL)
 

@@ -192,18 +192,6 @@ def test_a_token_for_several_client_hosts(env):
         assert [entry["uses_left"] for entry in first.invite("--list")["invitations"]] == [0]
 
 
-def test_several_uses_need_level_7(env):
-    """A member of release 0.6 could not decode an invitation with several uses."""
-    with FreshHosts(env) as hosts:
-        first = hosts[1]
-        first.expect("init", "--name", "shop", first.address)
-        text = first.path(CONFIG).read_text(encoding="utf-8")
-        first.path(CONFIG).write_text(text.replace("\n[raft]\n", "\n[raft]\nfeature_level_max = 6\n"), encoding="utf-8")
-        first.run("systemctl", "start", "raft@1")
-        wait_for(lambda: first.raftctl("invite", "--client", "--uses", 1).returncode == 0, "an invitation", interval=0.2)
-        first.fails(4, "needs feature level 7", "invite", "--client", "--uses", 2)
-
-
 def test_a_failed_systemctl_is_named_with_its_verb(env):
     """The error says which action has failed, also if an option precedes the verb."""
     with FreshHosts(env) as hosts:

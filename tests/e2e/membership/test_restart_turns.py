@@ -1,6 +1,5 @@
 """`raftctl restart --rolling` on several hosts at once, as parallel package upgrades run it. Each member has a systemd of its own."""
 
-import dataclasses
 import os
 import signal
 import threading
@@ -10,13 +9,14 @@ from cluster import Cluster, wait_for, words_ok
 from deadline import DEADLINE_S
 from operating.fake_systemctl import Systemd
 from operating.full_store import fill_with_pages
-from operating.releases import NEWEST_LEVEL, release
+from operating.mixed_cluster import previous_environment
+from operating.releases import NEWEST_LEVEL, PREVIOUS
 
 NEGATIVE = 1
 FAILED = 4
 TURN = ".raft-http/sync/restart"
 WAITING = "waiting for the restart of member"
-RISE = f"the feature level rises from 9 to {NEWEST_LEVEL}"
+RISE = f"the feature level rises from {PREVIOUS.level} to {NEWEST_LEVEL}"
 
 
 def make_hosts(cluster):
@@ -59,10 +59,9 @@ def restart_together(hosts, restart):
 
 
 def test_upgrade_on_all_hosts_at_once(env):
-    """The members of 1.0, with their leader, are restarted one at a time without a bridge. Each host warns that the level will rise."""
-    with Cluster(dataclasses.replace(env, bin=release("1.0.0")), n_members=3) as cluster:
+    """The members of the previous release are restarted one at a time without a bridge. Each host warns that the level will rise."""
+    with Cluster(previous_environment(env), n_members=3) as cluster:
         hosts, overlaps, restarting = make_hosts(cluster), [], set()
-        cluster.wait_feature_level(9)
         cluster.bin = env.bin
 
         def upgrade(host, unit):
@@ -74,7 +73,7 @@ def test_upgrade_on_all_hosts_at_once(env):
             restarting.remove(unit)
             return 0
 
-        cluster.settings["raft"]["feature_level_max"] = 9
+        cluster.settings["raft"]["feature_level_max"] = PREVIOUS.level
         cluster.write_config()
         pinned = hosts[1].raftctl("restart", "--rolling", "--dry-run")
         assert pinned.returncode == 0 and RISE not in pinned.stderr, pinned
@@ -88,8 +87,8 @@ def test_upgrade_on_all_hosts_at_once(env):
         cluster.bridge.stop()
         statuses, outputs = restart_together(hosts, upgrade)
         assert statuses == [0, 0, 0] and overlaps == [] and sorted(restarted(hosts)) == cluster.ids, outputs
-        assert all(RISE in output and "feature_level_max = 9" in output for output in outputs), outputs
-        cluster.wait_feature_level(10)
+        assert all(RISE in output and f"feature_level_max = {PREVIOUS.level}" in output for output in outputs), outputs
+        cluster.wait_feature_level(NEWEST_LEVEL)
         assert cluster.raftctl("count", "").stdout == b"0\n"
         cluster.wait_agreement()
         assert RISE not in hosts[1].raftctl("restart", "--rolling", "--dry-run").stderr
@@ -158,12 +157,10 @@ def test_a_killed_raftctl(cluster):
     assert result.returncode == 0 and WAITING not in result.stderr and cluster.raftctl("get", TURN).returncode == NEGATIVE, result
 
 
-@pytest.mark.parametrize("level", [9, 10])
-def test_a_full_store(env, level):
-    """The reserve has space for the turn. Below its feature level, the member is restarted without the turn."""
-    with Cluster(env, n_members=2, raft={"store_max": "2MiB", "feature_level_max": level}) as cluster:
+def test_a_full_store(env):
+    """The reserve has space for the turn."""
+    with Cluster(env, n_members=2, raft={"store_max": "2MiB"}) as cluster:
         host, turns = make_hosts(cluster)[1], []
-        cluster.wait_feature_level(level)
         fill_with_pages(cluster)
 
         def restart(unit):
@@ -172,4 +169,4 @@ def test_a_full_store(env, level):
 
         host.restart = restart
         result = host.raftctl("restart", "--rolling")
-        assert result.returncode == 0 and turns == [b"1" if level == 10 else b""], result
+        assert result.returncode == 0 and turns == [b"1"], result

@@ -2,13 +2,9 @@
 
 import json
 import pathlib
-import subprocess
 import time
 
 import pytest
-from cluster import Cluster
-from deadline import DEADLINE_S
-from operating.releases import release
 
 NO_BACKUP = ("backups: [!]none: ", "backup_missing")
 LIMITS_DIFFER = ("cluster: [!]store_max differs: ", "store_max_differs")
@@ -58,25 +54,21 @@ def test_health_warns_until_a_backup_is_taken(cluster):
     assert [member["lacks_backup"] for member in cluster.status()["members"]] == [1, 0, 0]
 
 
-def test_members_that_cannot_tell_cause_no_warning(env):
-    """Release 1.0 saves no time of a backup. So a member is silent while it runs that release, and for eight days after its upgrade."""
-    with Cluster(env, n_members=1, raft={"feature_level_max": 9}) as cluster:
-        member, program = cluster.members[1], cluster.members[1].command[0]
-        assert cluster.raftctl("put", "a", "1").returncode == 0
-        member.stop()
-        record_of(cluster, 1).unlink()
-        for member.command[0] in f"{release('1.0.0')}/raftd", program:
-            member.start()
-            assert not warning(cluster, *NO_BACKUP)
-            member.stop()
-        last, complete_from = map(int, record_of(cluster, 1).read_text(encoding="ascii").split())
-        assert last == 0 and round((complete_from - time.time()) / 86400) == 8
-        record_of(cluster, 1).write_text(f"0 {complete_from - 8 * 86400}\n", encoding="ascii")
-        member.start()
-        assert warning(cluster, *NO_BACKUP)
-        old_backup = [f"{release('1.0.0')}/raftctl", "--config", cluster.config, "--timeout", "60000", "backup", f"{cluster.dir}/backup"]
-        subprocess.run(old_backup, capture_output=True, timeout=DEADLINE_S, check=True)
-        assert not warning(cluster, *NO_BACKUP)
+@pytest.mark.cluster(n_members=1)
+def test_members_that_cannot_tell_cause_no_warning(cluster):
+    """The directories of 1.0 have no time of a backup. So a member that finds none is silent for eight days."""
+    member = cluster.members[1]
+    assert cluster.raftctl("put", "a", "1").returncode == 0
+    member.stop()
+    record_of(cluster, 1).unlink()
+    member.start()
+    assert not warning(cluster, *NO_BACKUP)
+    member.stop()
+    last, complete_from = map(int, record_of(cluster, 1).read_text(encoding="ascii").split())
+    assert last == 0 and round((complete_from - time.time()) / 86400) == 8
+    record_of(cluster, 1).write_text(f"0 {complete_from - 8 * 86400}\n", encoding="ascii")
+    member.start()
+    assert warning(cluster, *NO_BACKUP)
 
 
 @pytest.mark.cluster(n_members=2)

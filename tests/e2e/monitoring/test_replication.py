@@ -8,11 +8,12 @@ import shutil
 import subprocess
 
 import pytest
+from access_keys import write_private_key
 from cluster import wait_for, words_ok
 from deadline import DEADLINE_S
 from environment import SLOW_ELECTIONS
 from scrape import Metrics, get
-from operating.keyed_cluster import FILES, WithKeys, public_key
+from operating.keyed_cluster import WithKeys, public_key
 from operating.fake_systemctl import Systemd
 
 NEGATIVE = 1
@@ -21,24 +22,19 @@ REMOVED = 69
 SOCKETS = {"metrics_listen": "{dir}/%i.metrics"}
 
 
-def use_unknown_key(cluster, k):
-    """Gives member k a key that the running members do not accept. After a restart it hears the leader, but its replies are rejected."""
-    cluster.expect("key", "new", "member", k)
-    os.rename(f"{cluster.dir}/private/member-{k}.key.new", f"{cluster.dir}/private/member-{k}.key")
-
-
 @pytest.mark.elections
 def test_a_member_whose_answers_are_lost(env):
     """A follower whose replies do not reach the leader is reported as unhealthy everywhere, and blocks rolling restarts.
     The warnings end once the leader hears it again."""
-    with WithKeys(env, n_members=3, raft=SOCKETS | FILES | SLOW_ELECTIONS) as cluster:
+    with WithKeys(env, n_members=3, raft=SOCKETS | SLOW_ELECTIONS) as cluster:
         cluster.wait_voters(cluster.ids)
         leader = cluster.wait_leader()
         lost, other = cluster.followers(leader)
-        systemd = Systemd(cluster)
+        systemd, new_keys = Systemd(cluster), []
 
         def restart_with_unknown_key(unit):
-            use_unknown_key(cluster, lost)
+            """The member then hears the leader, but its replies are rejected."""
+            new_keys.append(write_private_key(pathlib.Path(cluster.dir, f"private/member-{lost}.key")))
             return systemd.restart_member(unit)
 
         systemd.restart = restart_with_unknown_key
@@ -71,8 +67,7 @@ def test_a_member_whose_answers_are_lost(env):
         log = cluster.members[leader].log_since_start
         wait_for(lambda: f"member {lost} has not replied to the leader" in log(), "the warning")
 
-        for k in (leader, other):
-            cluster.expect("reload", "--id", k)
+        cluster.expect("key", "add", "--force", "member", lost, *new_keys)
         wait_for(lambda: f"member {lost} replies and is up to date again" in log(), "the end of the warning")
         wait_for(lambda: cluster.raftctl("health").returncode == 0, "a healthy cluster")
         wait_for(lambda: get(f"{cluster.dir}/{lost}.metrics", "/readyz")[0] == 200, "/readyz to pass")

@@ -20,7 +20,7 @@ from cluster import Cluster, Process, Skip, wait_for
 from namespaces.hosts import CLIENT_PORT, PEER_PORT, HostsCluster
 from operating.applications import app
 from operating.full_store import expect_full, fill_with_pages
-from operating.http_upgrade import convert, old_environment, upgrade_hosts
+from operating.mixed_cluster import previous_environment, upgrade_hosts
 from shown_output import expect_shown
 from third_party.other_products import isolated, must, run, running
 
@@ -248,13 +248,12 @@ def test_patroni(env):
 
 @pytest.mark.expensive
 def test_patroni_through_the_upgrade(env):
-    """The primary keeps its lock through a rolling upgrade from 0.6, and for longer than its TTL after the conversion."""
+    """The primary keeps its lock through a rolling upgrade from the previous release, and for longer than its TTL afterwards."""
     programs = postgres_programs()
-    with HostsCluster(old_environment(env), patient=False) as cluster, contextlib.ExitStack() as stack:
+    with HostsCluster(previous_environment(env), patient=False) as cluster, contextlib.ExitStack() as stack:
         first, second = hosts = start_databases(cluster, stack, programs)
         lock = cluster.raftctl("get", "--json", "service/shop/leader").stdout
-        upgrade_hosts(env, cluster, {host.k: [host.bridge, host.gateway] for host in hosts}, lambda: first.wait_leader_cycles(1))
-        convert(cluster)
+        upgrade_hosts(cluster, env.bin, {host.k: [host.bridge, host.gateway] for host in hosts}, lambda: first.wait_leader_cycles(1))
         first.wait_leader_cycles(TIMING["ttl"] // TIMING["loop_wait"] + 2)
         second.wait_replica_of(first)
         assert first.count_in_log("demot") == 0

@@ -19,9 +19,9 @@ from agent import Agent
 from cluster import Cluster, Skip, free_ports, wait_for, words_ok, words_value
 from deadline import DEADLINE_S
 from third_party.conda_programs import conda_program
-from gateway import Gateway, value_of
+from gateway import RESERVED, Gateway, value_of
 from injection.held_socket import held_bridge, hold_port
-from operating.http_upgrade import convert, old_environment, upgrade_hosts, wait_renewal
+from operating.mixed_cluster import previous_environment, upgrade_hosts
 from shown_output import expect_shown
 from third_party.other_products import fetch, isolated, must, real_consul, run, running
 
@@ -189,11 +189,22 @@ def test_vault(env):
             assert second.call("LIST", "secret", token=token)["data"]["keys"] == ["after"]
 
 
+def wait_renewal(cluster, session):
+    """Waits until the session's client has renewed its lease."""
+    seen = []
+
+    def has_grown():
+        seen.append(json.loads(cluster.raftctl("lease", "show", "--json", f"{RESERVED}session/{session}").stdout)["left_ms"])
+        return seen[-1] > min(seen)
+
+    wait_for(has_grown, "a renewal", interval=0.5)
+
+
 @pytest.mark.expensive
 def test_vault_through_the_upgrade(env):
-    """Vault's active node keeps its session through a rolling upgrade from 0.6 and the conversion. It can then hand over to the standby."""
+    """Vault's active node keeps its session through a rolling upgrade from the previous release. It can then hand over to the standby."""
     program = conda_program("vault")
-    with Cluster(old_environment(env), n_members=3) as cluster:
+    with Cluster(previous_environment(env), n_members=3) as cluster:
         first, second = (Vault(cluster, name, program) for name in ("vault-1", "vault-2"))
         with running(cluster, "vault-1", first.command) as active, running(cluster, "vault-2", second.command):
             token = initialise_vault(first, second)
@@ -203,9 +214,7 @@ def test_vault_through_the_upgrade(env):
                 first.call("PUT", "secret/a", {"password": "one"}, token)
                 assert second.gateway.get("vault/core/lock") == lock and "leadership lost" not in active.log_since_start()
 
-            upgrade_hosts(env, cluster, {k: [node.bridge, node.gateway.process] for k, node in ((1, first), (2, second))}, check_still_active)
-            convert(cluster)
-            check_still_active()
+            upgrade_hosts(cluster, env.bin, {k: [node.bridge, node.gateway.process] for k, node in ((1, first), (2, second))}, check_still_active)
             wait_renewal(cluster, lock["Session"])
             check_still_active()
             active.stop()

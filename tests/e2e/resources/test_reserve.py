@@ -2,31 +2,26 @@
 
 products/test_patroni.py has the cases with the real Patroni."""
 
-import dataclasses
-import json
 import os
 import pathlib
 
 import pytest
 import resp
 from agent import Agent
-from cluster import Cluster, Skip, bridge_serves, wait_for, words_error, words_ok
+from cluster import Cluster, Skip, wait_for, words_error, words_ok
 from gateway import Gateway
 from operating.app_port import PortCluster, ask
 from operating.applications import app
 from operating.fake_systemd_bus import FakeBus
 from operating.full_store import expect_full, expect_oom, fill_with_pages, leader_status, leak_lease, use_up_reserve
-from operating.releases import release
 from scrape import Metrics
 
 MIB = 1 << 20
-RESERVE_LEVEL = 10
 SMALL = {"store_max": "2MiB", "metrics_listen": "{dir}/%i.metrics"}
 pytestmark = pytest.mark.cluster(n_members=1, raft=SMALL)
 
 
 def fill(cluster, prefix="cache/"):
-    cluster.wait_feature_level(RESERVE_LEVEL)
     fill_with_pages(cluster, prefix)
 
 
@@ -39,7 +34,6 @@ def leak_until_the_alarm(cluster, client):
 def full(cluster, request):
     """A cluster whose store is full, and stays full during the test."""
     if request.param:
-        cluster.wait_feature_level(RESERVE_LEVEL)
         for name in "cache", "other":
             app(cluster, "add", name)
     fill(cluster)
@@ -102,7 +96,6 @@ def test_keys_beside_a_lock(full):
 def test_only_a_small_application_gets_a_share(env):
     """SET NX works in a small application, up to that application's share. The application that has filled the store gets nothing."""
     with PortCluster(env, n_members=1, raft=SMALL) as cluster:
-        cluster.wait_feature_level(RESERVE_LEVEL)
         shop, jobs, billing = map(cluster.add_application, ("shop", "jobs", "billing"))
         fill(cluster, "shop/")
         lock = "SET", "lock", "token", "NX", "PX", 600_000
@@ -140,19 +133,16 @@ def test_leaked_leases_raise_the_alarm(cluster, client):
     assert leak_lease(client)
 
 
-@pytest.mark.parametrize("version", ["1.0.0", "current"])
-def test_writes_that_a_full_store_has_always_accepted(env, version):
-    """A used-up reserve rejects none of the writes that a full store of 1.0 accepts. The case with 1.0 shows that it does accept them."""
-    programs = env if version == "current" else dataclasses.replace(env, bin=release(version))
-    with Cluster(programs, n_members=1, raft=SMALL) as cluster, cluster.connect() as client, resp.Connection(cluster.socket) as redis:
-        cluster.wait_feature_level(RESERVE_LEVEL if version == "current" else RESERVE_LEVEL - 1)
+def test_writes_that_a_full_store_has_always_accepted(env):
+    """A used-up reserve rejects none of the writes that a full store accepts anyway, such as increments, renewals and deletions."""
+    with Cluster(env, n_members=1, raft=SMALL) as cluster, cluster.connect() as client, resp.Connection(cluster.socket) as redis:
         counters = [f"counter{k}" for k in range(100)]
         ask(redis, "MSET", "same", "old", "shrinks", "x" * 100, "goes", "x", *(word for key in counters for word in (key, 9)))
         ask(redis, "SET", "session", "old", "EX", 3600)
         words_ok(client.ask("lease", "grant", "lease", "1h"))
         words_ok(client.ask("lease", "lock", "lease", "lock", "old"))
         fill_below_the_limit(client)
-        assert (use_up_reserve(client) > 0) == (version == "current")
+        assert use_up_reserve(client) > 0
 
         for key in counters:
             assert ask(redis, "INCR", key) == b"10" and ask(redis, "INCRBY", key, 10**18) == b"%d" % (10**18 + 10)
@@ -165,7 +155,7 @@ def test_writes_that_a_full_store_has_always_accepted(env, version):
 
 
 def fill_below_the_limit(client):
-    """Leaves most of the margin below store_max free, because 1.0 has no other space for increments."""
+    """Leaves most of the margin below store_max free, because increments use it."""
     for number in range(1000):
         if (reply := client.ask("put", f"cache/{number}", b"x" * 20_000))[0] != b"OK":
             break
@@ -209,36 +199,3 @@ def test_the_reserve_stops_no_member(env, n_members, memory, reserve):
                 member.start()
             expect_full(cluster)
         assert all("reserve_low" in status["alarms"] for status in cluster.wait_agreement())
-
-
-@pytest.mark.cluster(n_members=1, raft=SMALL | {"feature_level_max": RESERVE_LEVEL - 1})
-def test_no_reserve_below_its_feature_level(cluster, client):
-    """While the cluster can be rolled back to members that could stop above store_max, a full store rejects leases."""
-    cluster.wait_feature_level(RESERVE_LEVEL - 1)
-    fill_with_pages(cluster)
-    assert not leak_lease(client)
-    del cluster.settings["raft"]["feature_level_max"]
-    cluster.write_config()
-    assert cluster.raftctl("reload", "--id", 1).returncode == 0
-    cluster.wait_feature_level(RESERVE_LEVEL)
-    assert leak_lease(client)
-
-
-def test_clients_of_the_last_release(cluster, client):
-    """The bridge and raftctl of 1.0 get locks from the reserve, and report a full store although they do not know the new alarm."""
-    programs, socket = release("1.0.0"), f"{cluster.dir}/old.sock"
-    cluster.launch("old bridge", [f"{programs}/raft-bridge", "--config", cluster.config, "--socket", socket], lambda _process: bridge_serves(socket))
-    fill(cluster)
-    leak_until_the_alarm(cluster, client)
-
-    cluster.bin = programs  # From here on, cluster.raftctl runs the old program.
-    result = cluster.raftctl("--socket", socket, "lock", "locks/job", "--", "echo", "done")
-    assert (result.returncode, result.stdout) == (0, b"done\n"), result
-    assert "store_full" in leader_status(cluster)["alarms"] and b"ALARM store_full" in cluster.raftctl("status").stdout
-    health = cluster.raftctl("health")
-    assert health.returncode == 1 and b"[!]store_full" in health.stdout, health
-    assert json.loads(cluster.raftctl("health", "--json").stdout)["writes_rejected"] == "store_full"
-    with cluster.connect_to(socket) as old:
-        assert use_up_reserve(old) > 0
-        words_ok(old.ask("delete", "cache/page/last"))
-        words_ok(old.ask("put", "key", "value"))

@@ -76,7 +76,7 @@ class Service:
         return self.host.show(self.name, name)
 
     def connect(self, *options, program="raftctl", trial="5s"):
-        """Connects the service with --format env, to a prefix that has MODE=good. Older programs need trial=None."""
+        """Connects the service with --format env, to a prefix that has MODE=good. With trial=None, it passes no --trial."""
         self.put("good")
         with CONNECTING:
             self.host.run(program, "connect", self.name, self.prefix, "--format", "env", *(["--trial", trial] if trial else []), *options)

@@ -16,7 +16,7 @@ FRAME_HEADER, ITEM_HEADER, COMMAND_HEADER, REPLY_HEADER, STEP_HEADER = 32, 16, 4
 VALUE_MAX = 1 << 20
 STEPS_SIZE_MAX = VALUE_MAX + 4096 - COMMAND_HEADER
 KEYS = [b"full/%03d" % k for k in range(4)]  # Their 8 bytes need no padding.
-# Up to 0.5, a bridge fills a frame to the limit, and a member counts the 33 bytes of encryption against it.
+# Encryption adds 33 bytes to a frame, so a sender that fills it above FRAME_FILL_MAX exceeds the limit of the receiver.
 CRITICAL_SIZES = (FRAME_FILL_MAX, FRAME_FILL_MAX + 8, FRAME_MAX, FRAME_MAX + 8)
 
 _serials = itertools.count()

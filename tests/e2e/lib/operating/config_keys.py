@@ -13,10 +13,10 @@ def ask(*command, **options):
 
 
 def keys_of(env, section):
-    """Returns the settings of a section, which raftd lists for an unknown one. Releases before 0.6 word that message differently."""
+    """Returns the settings of a section, which raftd lists for an unknown one."""
     with tempfile.NamedTemporaryFile("w", suffix=".conf") as file:
         file.write(f"[{section}]\nno_such_key = 1\n")
         file.flush()
         said = ask(f"{env.bin}/raftd", "--check-config", "--config", file.name)
     line = next(line for line in (said.stdout + said.stderr).splitlines() if "no_such_key" in line)
-    return set(re.findall(r"[a-z_]+", re.split(" are | accepts ", line)[-1]))
+    return set(re.findall(r"[a-z_]+", line.rpartition(" accepts ")[2]))
