@@ -74,7 +74,6 @@ def test_the_examples_of_the_manual(env):
     assert requests - shown == WITHOUT_EXAMPLE, f"no example: {sorted(requests - shown)}"
     revisions = Revisions()
     with Cluster(env, n_members=3) as cluster, Connection(cluster.socket) as client:
-        wait_for(lambda: client.ask("release", b"nothing") == [b"NOT_FOUND"], "the level to rise")
         n = 0
         for dialogue in dialogues:
             for request, answer in dialogue:

@@ -25,10 +25,6 @@ def expect_error(reply, code, *words):
     assert reply[:2] == [b"ERR", code.encode()] and all(word.encode() in reply[2] for word in words), f"{reply}"
 
 
-def wait_level(client):
-    wait_for(lambda: client.ask("release", b"nothing") == [b"NOT_FOUND"], "the level to rise")
-
-
 def check_own_keys(application, everything):
     """Tries every request type on an application's socket, while other keys exist that sort before and after its prefix."""
     for key in (b"aaa", b"billing", b"billing0", b"zzz"):
@@ -68,7 +64,6 @@ def check_own_keys(application, everything):
 def test_an_application_sees_only_its_keys(env):
     """An application uses key names without its prefix, and cannot see, change or delete keys outside the prefix."""
     with Cluster(env, n_members=3, sockets=SOCKETS) as cluster, Connection(cluster.socket) as everything:
-        wait_level(everything)
         with Connection(f"{cluster.dir}/billing.sock") as application, Connection(f"{cluster.dir}/reports.sock") as reports:
             check_own_keys(application, everything)
             assert answers(reports, "scan", b"b") == ["KEY b 2", "OK"]
@@ -151,7 +146,6 @@ class RedisClient(Connection):
 def test_a_redis_client_sees_only_its_keys(env):
     """A Redis client on an application's socket uses key names without the prefix. KEYS, SCAN and DBSIZE find only its own keys."""
     with Cluster(env, n_members=3, sockets=SOCKETS) as cluster, Connection(cluster.socket) as everything:
-        wait_level(everything)
         for key in (b"aaa", b"billing", b"billing0", b"zzz"):
             assert everything.ask("put", key, b"other")[0] == b"OK"
         with RedisClient(f"{cluster.dir}/billing.sock") as client, RedisClient(f"{cluster.dir}/reports.sock") as reports:
@@ -172,7 +166,6 @@ def test_flush_is_allowed_for_each_socket(env):
         ("cache", {"redis_flush": "yes"}), ("billing", {"redis_flush": "no"}), ("other", {}))}
     for everywhere in ("no", "yes"):
         with Cluster(env, n_members=1, sockets=sockets, bridge={"redis_flush": everywhere}) as cluster, Connection(cluster.socket) as everything:
-            wait_level(everything)
             for key in (b"a", b"billing/a", b"cache/a", b"cache/b", b"other/a"):
                 assert everything.ask("put", key, b"1")[0] == b"OK"
             with RedisClient(f"{cluster.dir}/cache.sock") as cache, RedisClient(f"{cluster.dir}/billing.sock") as billing:

@@ -39,7 +39,6 @@ def expect(client, request, *patterns):
 def with_leases(env, n_members=1, **options):
     """Yields a cluster and a connection to it."""
     with Cluster(env, n_members=n_members, **options) as cluster, cluster.connect() as client:
-        wait_for(lambda: client.ask("lease renew none") == [b"NOT_FOUND"], "the feature level to rise")
         yield cluster, client
 
 

@@ -39,7 +39,6 @@ class Locks:
         cluster.bridge.command = ["env", f"STATE_DIRECTORY={cluster.dir}", *cluster.bridge.command]
         cluster.__enter__()
         self.client = cluster.connect()
-        wait_for(lambda: self.client.ask("release", b"nothing") == [b"NOT_FOUND"], "the feature level to rise")
         return self
 
     def __exit__(self, *error):

@@ -68,7 +68,6 @@ def redis(path, *commands):
 def test_the_quota_error_says_that_deletions_need_a_separate_write(env):
     """The deletions of a transaction make no space for its writes. The error says so, and its advice works."""
     with Cluster(env, n_members=1, sockets=SOCKETS) as cluster, Connection(f"{cluster.dir}/shop.sock") as shop:
-        wait_for(lambda: shop.ask("lease renew none") == [b"NOT_FOUND"], "the feature level to rise")
         words_ok(shop.ask("put", "q/old", b"v" * (QUOTA * 3 // 4)))
         value = b"v" * (QUOTA // 2)
         text = words_error(shop.ask("txn", "clear", "q/", "put", "q/new", value), "quota")
@@ -93,7 +92,7 @@ def test_counters_go_on_in_a_full_quota(env):
         path = f"{cluster.dir}/shop.sock"
         words_ok(shop.ask("put", b"n", b"0"))
         fill(shop, b"a")
-        wait_for(lambda: redis(path, b"INCR n") == [b":1"], "the level to rise")
+        assert redis(path, b"INCR n") == [b":1"]
         wait_for(lambda: redis(path, b"APPEND a0 x")[0].startswith(b"-QUOTA "), "the last byte to be taken", interval=0)
         assert redis(path, *[b"INCR n"] * 1000) == [b":%d" % k for k in range(2, 1002)]
 
@@ -102,7 +101,7 @@ def test_counters_stay_within_their_margin(env):
     """Neither one transaction nor a pipeline of increments takes an application more than 5 % above its quota."""
     with Cluster(env, n_members=1, sockets=SOCKETS) as cluster, Connection(f"{cluster.dir}/shop.sock") as shop:
         path = f"{cluster.dir}/shop.sock"
-        wait_for(lambda: redis(path, b"INCR n") == [b":1"], "the level to rise")
+        assert redis(path, b"INCR n") == [b":1"]
         assert set(redis(path, *[b"SET %d 1" % k for k in range(1000)])) == {b"+OK"}
         fill(shop, b"a")
         increments = [b"INCRBY %d 1000000000000000000" % k for k in range(1000)]
@@ -150,7 +149,7 @@ def test_writes_at_the_edge_of_a_quota_make_way(env):
     """A pipeline that is slowed down by a nearly full quota does not make another application's write wait until it ends.
     The quota has capacity for only one of the pipeline's SETRANGE commands at a time, and slow syncs make each of them wait."""
     with SlowDisks(env, sockets=SOCKETS) as cluster:
-        wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], "the level to rise")
+        assert redis(cluster.socket, b"INCR n") == [b":1"]
         cluster.set_sync_ms(60)
         assert length_behind(cluster, f"{cluster.dir}/shop.sock", [b"SETRANGE log %d x" % (150000 + k) for k in range(40)]) < 150010
 
@@ -159,7 +158,7 @@ def test_writes_that_rewrite_large_values_make_way(env):
     """Another client's write does not wait for a whole pipeline of SETRANGE commands on a 1 MB value.
     Such a pipeline is executed even if its client disconnects."""
     with Cluster(env, n_members=1) as cluster:
-        wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], "the level to rise")
+        assert redis(cluster.socket, b"INCR n") == [b":1"]
         assert length_behind(cluster, cluster.socket, [b"SETRANGE shop/log %d x" % (1000000 + k) for k in range(400)]) < 1000200
         with Connection(cluster.socket) as leaver:
             leaver.send(b"".join(b"SETRANGE shop/log %d x\r\n" % (1000400 + k) for k in range(200)))

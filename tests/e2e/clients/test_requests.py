@@ -25,7 +25,6 @@ def lines(client, *words):
 def test_requests_of_several_keys(env):
     """scan, range, count, txn, put -t, expire, ttl and delete -p work through the bridge and a cluster of three members."""
     with Cluster(env, n_members=3) as cluster, Connection(cluster.socket) as client:
-        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", "the level to rise")
         assert lines(client, "txn", "put", b"a/1", b"x", "put", b"a/2", b"y z", "get", b"a/1") == ["KEY a/1 x", "OK"]
         assert lines(client, "scan", b"a/", 1) == ["KEY a/1 x", "MORE a/1"]
         assert lines(client, "scan", "-a", b"a/1", b"a/") == ["KEY a/2 y z", "OK"]
@@ -60,7 +59,6 @@ def test_many_keys_due_in_one_second(env):
     keys, step, ahead_s = 1_000_000 if env.full else 200_000, 200, 40 if env.full else 15
     window = 16 * step
     with Cluster(env, n_members=3, raft={"metrics_listen": "{dir}/%i.metrics"}) as cluster, Connection(cluster.socket) as client:
-        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", "the level to rise")
         due = time.time() + ahead_s
         for first in range(0, keys + window, step):
             if first < keys:
@@ -131,8 +129,6 @@ def test_transactions_and_ranges_are_linearizable_while_members_die(env):
     """Transactions, scans, counts and TTLs on a few keys stay linearizable while members are killed and paused."""
     history = History()
     with Cluster(env, bridge={"request_timeout_ms": 1000}) as cluster:
-        with Connection(cluster.socket) as client:
-            wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", "the level to rise")
         with Load(Client, CLIENTS, cluster.socket, history) as load:
             load.wait_progress(500)
             for fault in (kill_leader, pause_leader, restart_follower, lose_majority, kill_all):

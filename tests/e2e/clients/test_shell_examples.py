@@ -7,7 +7,7 @@ import pytest
 from cluster import words_ok
 from gateway import Gateway
 from shown_output import expect_shown
-from store_clients.example_shell import run_example, wait_for_leases
+from store_clients.example_shell import run_example
 
 pytestmark = pytest.mark.cluster(n_members=1)
 
@@ -20,7 +20,6 @@ def test_first_requests(cluster):
 
 def test_a_job_writes_with_its_fencing_token(cluster, client):
     """The script of the manual writes its key while `raftctl lock` runs it, and the lock is free afterwards."""
-    wait_for_leases(cluster)
     script, command = manual.blocks(manual.section("locks", "Run a command under a lock"))
     job = pathlib.Path(cluster.dir, "make-report")
     job.write_text(script + "\n", encoding="utf-8")
@@ -31,7 +30,6 @@ def test_a_job_writes_with_its_fencing_token(cluster, client):
 
 def test_find_and_break_a_lock(cluster, client):
     """The list shows a lock of each kind. The command that breaks a lock works once, and fails when the token is out of date."""
-    wait_for_leases(cluster)
     listing, breaking = manual.blocks(manual.section("locks", "Find and break a lock"))
     gateway = Gateway(cluster)
     assert gateway.put(f"service/db/leader?acquire={gateway.session(TTL='25s')}")

@@ -17,15 +17,10 @@ from store_clients.watcher import Watcher
 SPACES = {"billing": {"prefix": "billing/", "path": "{dir}/billing.sock"}}
 
 
-def wait_level(client):
-    wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", "the level to rise")
-
-
 @pytest.mark.quick
 def test_changes_of_a_prefix_arrive_in_order(env):
     """Every change of the prefix is told once and in order: puts, deletes, computed values, keys that expire; no others."""
     with Cluster(env, n_members=3) as cluster, Connection(cluster.socket) as client:
-        wait_level(client)
         client.ask("put", b"jobs/0", b"before")
         with Watcher(cluster.socket, "watch", b"jobs/") as watcher:
             assert watcher.line()[0] == b"AT"
@@ -65,7 +60,6 @@ def test_a_watch_ends_with_the_next_request(env):
 def test_the_present_keys_come_first(env):
     """watch -i tells the present keys in order, page by page, then AT, then changes, also of keys that changed meanwhile."""
     with Cluster(env, n_members=3) as cluster, Connection(cluster.socket) as client:
-        wait_level(client)
         keys = [b"user:%04d" % k for k in range(3000)]
         for key in keys:
             client.send(join("put", key, b"v" * 400))

@@ -32,7 +32,6 @@ def test_the_reference_has_every_metric(env):
     with Cluster(env, n_members=2, raft={"metrics_listen": "{dir}/%i.metrics"}, bridge={"metrics_listen": "{dir}/bridge.metrics"},
                  sockets=sockets) as cluster, cluster.connect() as client:
         assert redis(client, "LPUSH", "list", "item").startswith(b"-UNSUPPORTED")  # The metric of rejections appears with the first one.
-        cluster.wait_feature_level(10)
         app(cluster, "add", "shop", "--cache", "1MiB")
         programs = {"Members": Metrics(f"{cluster.dir}/{cluster.wait_leader()}.metrics"), "Bridges": Metrics(f"{cluster.dir}/bridge.metrics"),
                     "HTTP gateways": Metrics(("127.0.0.1", Gateway(cluster).port))}

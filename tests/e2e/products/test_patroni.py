@@ -280,7 +280,6 @@ def test_patroni_in_a_full_store(env, application):
     sync_key = f"{application}/service/shop/sync" if application else "service/shop/sync"
     with HostsCluster(env, raft={"store_max": "8MiB"}) as cluster, contextlib.ExitStack() as stack:
         os.chmod(cluster.dir, 0o711)
-        cluster.wait_feature_level(10)
         for name in (application, "cache") if application else ():
             app(cluster, "add", name)
         first, second = (DatabaseHost(cluster, k, programs, settings={"synchronous_mode": True}, application=application) for k in (1, 2))

@@ -11,11 +11,6 @@ pytestmark = pytest.mark.cluster(n_members=1)
 MIB = 1 << 20
 
 
-@pytest.fixture(autouse=True)
-def level_10(cluster):
-    cluster.wait_feature_level(10)
-
-
 def put_large(client, count):
     for k in range(count):
         words_ok(client.ask("put", f"big/{k}", b"x" * MIB))

@@ -45,7 +45,6 @@ def test_behind_a_mass_expiry_after_a_restart(env):
     """All members are down while 200,000 cache entries expire, and then some sessions. No request sees a session or waits for the cache, and
     watchers get one expiry for each. The INCR shows that a rate limiter's window begins anew."""
     with WallClocks(env, offsets=(0,), raft={"snapshot_log_size": "1GiB"}) as cluster, contextlib.ExitStack() as stack:
-        cluster.wait_feature_level(10)
         line, redis = stack.enter_context(Line(cluster.socket)), stack.enter_context(Redis(cluster.socket))
         gateway = Gateway(cluster)
         write_cache(cluster, 200_000)
@@ -89,7 +88,6 @@ def test_with_full_disks(env, n_members, cause):
         cluster.on(k, f"mount -t tmpfs -o size=100m none {cluster.data(k)}")
     with cluster, Redis(cluster.socket) as redis, Line(cluster.socket) as line:
         cluster.wait_voters(cluster.ids)
-        cluster.wait_feature_level(10)
         http = Http(Gateway(cluster))
         line.call("put -t 1h live 1")
         full = cluster.followers(cluster.wait_leader()) or cluster.ids
@@ -113,7 +111,6 @@ def test_with_slow_disks(env):
     expired lock, although the bridge's watch has not reported the expiry yet."""
     with SlowDisks(env) as cluster, Line(cluster.socket) as first, Line(cluster.socket) as second:
         cluster.wait_voters(cluster.ids)
-        cluster.wait_feature_level(10)
         assert first.hold("lock", "first", ttl_s=1)
         second.call("put -t 1 token 1")
         cluster.set_sync_ms(800)
@@ -130,7 +127,6 @@ def test_a_pipeline_does_not_chase_its_keys(env):
     """Its keys expire one after another, faster than the cluster commits. The pipeline still needs only a few removals."""
     with SlowDisks(env) as cluster, Redis(cluster.socket) as redis:
         cluster.wait_voters(cluster.ids)
-        cluster.wait_feature_level(10)
         cluster.set_sync_ms(50)
         redis.pipeline(*(["SET", k, 1, "PX", 1 + 10 * k] for k in range(800)))
         assert redis.pipeline(*(["GET", k] for k in range(800)))[0].content is None

@@ -17,10 +17,6 @@ from operating.membership_commands import add, done, remove
 SHOP = {"prefix": "shop/", "path": "{dir}/shop.sock"}
 
 
-def wait_level_8(cluster):
-    cluster.wait("feature level 8", lambda: (cluster.status().get("feature_level") or 0) >= 8)
-
-
 def left_ms(client, name):
     reply = client.ask("lease", "ttl", name.encode())
     assert reply[0] == b"TTL", reply
@@ -67,7 +63,6 @@ def test_hanging_disks_hardly_age_a_lease(env):
     """The leader appends writes for longer than the TTL, and cannot commit them. The lease is alive afterwards, and then expires."""
     with SlowDisks(env) as cluster, cluster.connect() as client:
         cluster.wait_voters(cluster.ids)
-        wait_level_8(cluster)
         followers = cluster.followers(cluster.wait_leader())
         words_ok(client.ask("lease", "grant", "l", "8"))
         cluster.set_sync_ms(12000, followers)
@@ -86,7 +81,6 @@ def test_hanging_disks_hardly_age_a_lease(env):
 @pytest.mark.cluster(n_members=1)
 def test_keep_alive_follows_the_members(cluster, client):
     """With a credential, it renews through a new leader without waiting for a timeout, and after its first member is gone."""
-    wait_level_8(cluster)
     words_ok(client.ask("lease", "grant", "l", "9"))
     with keeping_alive(cluster, "l", "--timeout", 600000):
         wait_renewal(client, "l")
@@ -100,7 +94,6 @@ def test_keep_alive_follows_the_members(cluster, client):
 @pytest.mark.cluster(n_members=1, sockets={"shop": {**SHOP, "connections_max": 1}})
 def test_keep_alive_needs_one_connection(cluster, client):
     """It is never turned away at its application's limit, and reconnects to a restarted bridge."""
-    wait_level_8(cluster)
     words_ok(client.ask("lease", "grant", "shop/l", "9"))
     with keeping_alive(cluster, "l", "--socket", f"{cluster.dir}/shop.sock") as keeper:
         wait_renewal(client, "shop/l")
@@ -137,7 +130,6 @@ def test_keep_alive_outlasts_temporary_errors(env, tmp_path, code):
 @pytest.mark.cluster(n_members=1)
 def test_putting_values_back_keeps_only_live_leases(cluster, client, gateway, query):
     """An unchanged HTTP put leaves anchors, locks and held keys alone, but takes a key out of a lease that has ended."""
-    wait_level_8(cluster)
     words_ok(client.ask("txn lease grant -v 1 -d 60 l 1h put -l l lock 1 put -l l -m linger last 1"))
     words_ok(client.ask("hold held 1"))
 
@@ -159,7 +151,6 @@ def test_an_application_cannot_use_up_the_leases(cluster, gateway):
     def grant(path, numbers):
         assert {reply[0] for reply in ask_all(path, [b"lease grant %d never\n" % n for n in numbers])} == {b"OK"}
 
-    wait_level_8(cluster)
     assert b"[!]leases" not in cluster.raftctl("health").stdout
     grant(shop, range(7000))
     assert b"[!]leases: shop has 7000 of at most 8192" in cluster.raftctl("health").stdout
@@ -181,7 +172,6 @@ def test_an_application_cannot_use_up_the_leases(cluster, gateway):
 def test_the_largest_transaction_keeps_the_limit_of_leases(cluster, application):
     """A transaction that leaves no space in its entry for the application's name grants no lease beyond the limit."""
     path = f"{cluster.dir}/{application}.sock"
-    wait_level_8(cluster)
     assert {reply[0] for reply in ask_all(path, [b"lease grant %d never\n" % n for n in range(8192)])} == {b"OK"}
     with Connection(path) as client:
         request = "txn lease grant more never put a " + "x" * (1 << 20) + " put b "

@@ -31,7 +31,6 @@ LONG_ARGUMENTS = {
 
 @pytest.fixture
 def redis(cluster):
-    cluster.wait_feature_level(10)
     with Redis(cluster.socket) as connection:
         connection.pipeline(*(["SETRANGE", key, MIB - 1, "x"] for key in LARGE))
         yield connection

@@ -26,11 +26,6 @@ def redis(client, commands):
     return replies
 
 
-def wait_level(cluster):
-    with cluster.connect() as client:
-        wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", "the level to rise")
-
-
 def metric(cluster, k, name, **labels):
     return Metrics(f"{cluster.dir}/{k}.metrics").value(name, **labels)
 
@@ -38,8 +33,6 @@ def metric(cluster, k, name, **labels):
 def test_small_writes_of_large_values_stay_within_the_limit(env):
     """Pipelines of SETRANGE, COPY and RENAME fill the store up to store_max and no further. Writes that fit are accepted."""
     with Cluster(env, n_members=3, raft={"store_max": "16MiB"}) as cluster, cluster.connect() as client:
-        wait_level(cluster)
-
         def taken(commands):
             replies = redis(client, commands)
             assert all(not reply.startswith(b"-") or reply.startswith(b"-OOM") for reply in replies), f"{set(replies)}"
@@ -74,7 +67,6 @@ def test_member_without_memory_for_its_log_says_how_much_it_needs(env):
     if env.sanitized(env.bin):
         raise Skip("sanitizers need all address space")
     with Cluster(env, n_members=1, raft={"store_max": "1GiB"}) as cluster, cluster.connect() as client:
-        wait_level(cluster)
         assert set(redis(client, [("SETRANGE", f"k{k}", 1_000_000, "x") for k in range(400)])) == {b":1000001"}
         cluster.members[1].stop()
         cluster.settings["raft"]["store_max"] = "16MiB"
@@ -87,7 +79,6 @@ def test_member_without_memory_for_its_snapshot_says_how_much_it_needs(env):
     if env.sanitized(env.bin):
         raise Skip("sanitizers need all address space")
     with Cluster(env, n_members=1, raft={"store_max": "1GiB"}) as cluster, cluster.connect() as client:
-        wait_level(cluster)
         assert set(redis(client, [("SETRANGE", f"k{k}", 1_000_000, "x") for k in range(200)])) == {b":1000001"}
         assert cluster.raftctl("snapshot", "--id", 1).returncode == 0
         wait_for(lambda: cluster.member_status()[1]["snapshot_index"] > 200, "the snapshot")
@@ -98,7 +89,6 @@ def test_member_without_memory_for_its_snapshot_says_how_much_it_needs(env):
 @pytest.mark.cluster(n_members=1, raft=METRICS)
 def test_turns_keep_their_shares_of_work(env, cluster, client):
     """Under expensive pipelines and several watchers, the work per event loop iteration stays within its budget."""
-    wait_level(cluster)
     watchers = [cluster.connect_to(cluster.add_bridge(f"watcher-{k}")[1]) for k in range(4)]
     for watcher in watchers:
         watcher.send(b"watch n/\n")
@@ -127,7 +117,6 @@ def test_turns_keep_their_shares_of_work(env, cluster, client):
 def test_rewrites_of_large_values_are_taken_some_at_a_time(env):
     """The leader throttles small requests that each copy a large value, so that they do not delay other hosts. All of them take effect."""
     with Cluster(env, n_members=1, raft={**METRICS, "store_max": "64GiB"}) as cluster, cluster.connect() as client:
-        wait_level(cluster)
         assert redis(client, [("SETRANGE", "large", 999_999, "x")]) == [b":1000000"]
         busy = metric(cluster, 1, "raftkv_proposals_total", outcome="busy")
         assert redis(client, [("APPEND", "large", "x")] * 1000) == [b":%d" % (1_000_001 + k) for k in range(1000)]

@@ -22,9 +22,9 @@ def put(cluster, *words):
 
 
 def start(cluster):
-    """Waits until the feature level allows transactions, and returns a connection."""
+    """Waits until the bridge serves locks, and returns a connection."""
     client = cluster.connect()
-    wait_for(lambda: client.ask("hold", b"probe", b"x")[0] == b"OK", "the level to rise")
+    wait_for(lambda: client.ask("hold", b"probe", b"x")[0] == b"OK", "a first lock")
     words_ok(client.ask("release", b"probe"))
     return client
 
