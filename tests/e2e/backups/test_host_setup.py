@@ -146,6 +146,15 @@ def test_the_redis_port_is_never_advised_without_its_password(pair, line):
     assert task.index("password") < task.index('"Connect over TCP"') < task.index("Add this"), task
 
 
+@pytest.mark.parametrize("line, is_advised", [("Local_Sockets=off", False), ("feature_level_max = 9", False), ("feature_level_max = 10", True)])
+def test_an_obsolete_setting_is_not_advised(pair, line, is_advised):
+    """The setup of an earlier release can have a setting with which no program would start."""
+    lost, new = pair
+    succeed(lost, f"printf '[raft]\\n{line}\\n' >>/etc/raft/raft.conf")
+    carry_over(lost, new)
+    assert ("Add this" in host_setup(new, 0, "apply", "/run/setup")) == is_advised
+
+
 def test_wrong_files_are_rejected(pair):
     """apply changes nothing for a foreign or truncated file, or one with other paths or groups. save replaces only this host's own file."""
     lost, new = pair
