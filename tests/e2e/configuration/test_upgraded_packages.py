@@ -5,7 +5,7 @@ from booted.connected_services import eventually, wait_status
 from booted.installed_package import install, package
 from booted.scripted_services import CRASHES, FAILS_AT_STOP, RUNS, Service
 from booted.service_hosts import ServiceHosts, form_cluster
-from operating.releases import PACKAGED, numbers, release_debs
+from operating.releases import PREVIOUS, release_debs
 
 pytestmark = [pytest.mark.expensive, pytest.mark.long]
 
@@ -33,14 +33,13 @@ def check_change(running, stopped, mode):
     assert (running.starts()[:-1], stopped.starts()) == starts
 
 
-@pytest.mark.parametrize("old", PACKAGED, ids=lambda row: row.version)
-def test_connections_through_an_upgrade_and_a_rollback(old):
+def test_connections_through_an_upgrade_and_a_rollback():
     """No step restarts a service, a stopped service stays stopped, and a failed one gets its correction."""
-    old_deb = next(deb for deb in release_debs(old.version) if deb.name.startswith("raft-kv_"))
+    old_deb = next(deb for deb in release_debs(PREVIOUS.version) if deb.name.startswith("raft-kv_"))
     with ServiceHosts() as hosts:
         (host,) = hosts.add(1, debs=[old_deb])
         form_cluster([host])
-        host.write_config(host.read_config().replace("[raft]\n", f"[raft]\nfeature_level_max = {old.level}\n"))
+        host.write_config(host.read_config().replace("[raft]\n", f"[raft]\nfeature_level_max = {PREVIOUS.level}\n"))
         scripts = {"running": RUNS, "stopped": RUNS, "failed": CRASHES, "java": FAILS_AT_STOP}
         running, stopped, failed, java = services = [Service(host, *item).connect(trial=None).start() for item in scripts.items()]
         stopped.systemctl("stop")
@@ -49,12 +48,12 @@ def test_connections_through_an_upgrade_and_a_rollback(old):
             failed.change("bad")
             failed.wait_state("failed")
             replace_package(host, deb, services)
-            assert ("raft-wanted" in running.show("DropInPaths")) == (step == "upgraded" or numbers(old.version) >= (0, 11))
+            assert "raft-wanted" in running.show("DropInPaths")
             check_change(running, stopped, step)
             failed.change(step)
             failed.wait_start(step)
 
-        # The target of this service is left over from before the rollback, and misses the stop.
+        # The stop leaves this service failed, and the next release must still know that it was stopped.
         java.systemctl("stop")
         replace_package(host, package(), services)
         check_change(running, java, "again")

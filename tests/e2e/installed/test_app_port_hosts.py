@@ -5,7 +5,6 @@ import contextlib
 import json
 import re
 import shutil
-import subprocess
 import threading
 import urllib.parse
 
@@ -20,7 +19,6 @@ from cluster import wait_for
 from machine import Machine
 from namespaces.hosts import NetworkNamespace
 from operating.app_port import ask
-from operating.releases import release, release_debs
 from prerequisites import prepared
 
 pytestmark = [pytest.mark.expensive, pytest.mark.xdist_group("app-port")]
@@ -138,30 +136,12 @@ def test_no_other_user_takes_the_port_of_a_crashed_bridge(host):
 
 
 def test_a_stored_port_follows_the_setting(host):
-    """A restart after an edit drops the old address. A bridge of 1.0 that inherits the port serves no key there."""
+    """A restart after an edit drops the old address. A restart without the setting closes the port."""
     host.shell(f"sed -i 's/:6381$/:6383/' /etc/raft/raft.conf; systemctl restart {BRIDGE}")
     log_in(host, 6383).close()
     assert is_refused(host)
-    shutil.copy(f"{release('1.0.0')}/raft-bridge", host.path("/usr/sbin/raft-bridge.old"))
-    host.shell(f"cd /usr/sbin; mv raft-bridge raft-bridge.new; mv raft-bridge.old raft-bridge; sed -i /^app_listen/d /etc/raft/raft.conf; systemctl restart {BRIDGE}")
-    with dial(host, 6383) as connection:
-        assert connection.socket.recv(100).startswith(b"ERR denied")
-    host.shell("mv /usr/sbin/raft-bridge.new /usr/sbin/raft-bridge")
-    host.shell(re.search(r"older than release 1.1.*: (systemctl .*)", host.terminal("raftctl app listen", status=4))[1])
+    host.shell(f"sed -i /^app_listen/d /etc/raft/raft.conf; systemctl restart {BRIDGE}")
     assert is_refused(host, 6383) and host.show(BRIDGE, "NFileDescriptorStore") == "0"
-
-
-def test_app_listen_spares_an_old_agent(host, tmp_path):
-    """An agent of 1.0 rejects a raft.conf with app_listen at its next start."""
-    host.raftctl("app", "listen", "off")
-    [old_package] = [path for path in release_debs("1.0.0") if path.name.startswith("raft-kv-agent_")]
-    subprocess.run(["dpkg-deb", "--extract", old_package, tmp_path], check=True)
-    agent = shutil.copy(tmp_path / "usr/sbin/raft-agent", host.path("/usr/sbin/raft-agent"))
-    try:
-        host.shell("raft-agent --version")
-        assert "Upgrade the package raft-kv-agent" in host.terminal("raftctl app listen", status=4) and is_refused(host)
-    finally:
-        agent.unlink()
 
 
 def test_the_advice_for_a_closed_port(host):
@@ -193,18 +173,6 @@ def test_the_port_of_a_client_host_survives_a_reboot(host):
 
     wait_for(is_accepted, "the bridge to reach the cluster", interval=0.2)
     booted().destroy(client)
-
-
-def test_health_names_the_unit_that_ignores_a_rejected_select():
-    """The bridge's sandbox hides the client's process, but raftctl finds its program and its unit."""
-    [old] = booted().add(3, debs=[package()])
-    old.shell(r"sed -i 's/^\[raft\]$/&\nfeature_level_max = 9/' /etc/raft/raft.conf")
-    old.raftctl("init", "--force", "--name", "old", "--start", "--ignore-peers", old.address)
-    old.path("/run/requests").write_bytes(b"SELECT 1\r\nSET a 1\r\n")
-    old.run("systemd-run", "--unit=shop", "--uid=nobody", "--gid=raft-client", "-pStandardInput=file:/run/requests", "nc", "-U", SOCKET)
-    expected = f"nc (process {old.show('shop', 'MainPID')}, user nobody, unit shop.service) used database 0 instead of 1 at the main socket"
-    wait_for(lambda: expected in old.raftctl("health", check=False), "the warning", interval=0.2)
-    booted().destroy(old)
 
 
 def test_a_container_reaches_the_port(host):

@@ -7,10 +7,10 @@ import pytest
 from booted.installed_package import install, package, upload
 from booted.service_hosts import ServiceHosts, form_cluster
 from cluster import wait_for
-from prerequisites import prepared
+from operating.releases import NEWEST_LEVEL, PREVIOUS, release_debs
 
 pytestmark = pytest.mark.expensive
-APT = "DEBIAN_FRONTEND=noninteractive apt-get --yes --allow-downgrades -o Dpkg::Options::=--force-confold"
+APT = "DEBIAN_FRONTEND=noninteractive apt-get --yes --allow-downgrades"
 
 
 @pytest.fixture
@@ -47,12 +47,12 @@ def test_the_token_after_a_revoked_grant(host):
 
 def test_a_rollback_with_a_backup(host):
     """After a rejected downgrade, the old release and its gateway serve the backup's data."""
-    old = [prepared("0.8.0-debs") / f"{name}_0.8.0_{package().name.rpartition('_')[2]}" for name in ("raft-kv", "raft-kv-http")]
+    old = [deb for deb in release_debs(PREVIOUS.version) if "agent" not in deb.name]
     new = [package(), package("raft-kv-http")]
     downgrade, upgrade = (f"{APT} install " + " ".join(f"/root/{deb.name}" for deb in debs) for debs in (old, new))
     upload(host, *old, *new)
     host.shell(f"{downgrade}; raftctl init --name shop --start 10.0.0.1; raftctl put k v; raftctl backup /root/backup; {upgrade}; raftctl put k later")
-    wait_for(lambda: "feature level 8" not in host.raftctl("status"), "the feature level to rise")
+    wait_for(lambda: f"feature level {NEWEST_LEVEL}" in host.raftctl("status", check=False), "the feature level to rise")
     heading = re.search(r'"(.*)" in raft-kv-upgrading', host.terminal(downgrade, status=100))[1]
     host.shell("\n".join([upgrade, manual.block("upgrading", heading, "apt").replace("apt", APT), downgrade]))
     host.shell("install -d -o raft -g raft /var/lib/raft/1; raftctl --id 1 restore --no-wait --data /var/lib/raft/1 /root/backup")

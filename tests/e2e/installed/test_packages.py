@@ -17,7 +17,7 @@ import pytest
 from cluster import Skip
 from booted.maintainer_scripts import Scripts, packed_scripts
 from booted.package_builds import BUILD_TIMEOUT_S, needs, run, scratch
-from operating.releases import LATER_VERSION, RELEASES, level_of, numbers
+from operating.releases import LATER_VERSION, PREVIOUS, RELEASES, level_of, numbers
 from prerequisites import ROOT, prepared
 
 CONTENTS = pathlib.Path(__file__).resolve().parents[1] / "contents"
@@ -73,12 +73,9 @@ def package_release_date():
 def test_the_manual_has_the_table_of_releases():
     """Versions rise and feature levels never fall. The manual gives the same levels, and the changelog the same commits."""
     assert all(numbers(a.version) < numbers(b.version) and a.level <= b.level and a.commit for a, b in zip(RELEASES, RELEASES[1:]))
-    listed = []
-    for page, heading in (("older-installations", "The feature level of each release"), ("upgrading", "Releases and feature levels")):
-        rows = re.findall(r"^\|(.*)\|$", manual.section(page, heading), re.M)
-        versions, _, levels = ([cell.strip() for cell in row.split("|")[1:]] for row in rows)
-        listed += [(f"{version}.0", int(level)) for version, level in zip(versions, levels)]
-    assert listed == [(row.version, row.level) for row in RELEASES]
+    rows = re.findall(r"^\|(.*)\|$", manual.section("upgrading", "Releases and feature levels"), re.M)
+    versions, _, levels = ([cell.strip() for cell in row.split("|")[1:]] for row in rows)
+    assert [(f"{version}.0", int(level)) for version, level in zip(versions, levels)] == [(row.version, row.level) for row in RELEASES[-2:]]
     changelogs = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "CHANGELOG.md", ROOT / "docs/changelog/0.x.md"))
     headings = dict(re.findall(r"^## (\S+) \(([\w-]+)", changelogs, re.M))
     for row in RELEASES:
@@ -166,10 +163,9 @@ def test_debian_scripts(env):
         assert not any(call.startswith("raftctl") for call in calls), f"{calls}"
 
         status, calls, left, _ = scripts.run(script["preinst"], "upgrade", "0.2.0")
-        assert status == 0 and calls == [] and left == DATA, f"{calls} {left}"
+        assert status == 0 and set(calls) <= {"raftctl --version"} and left == DATA, f"{calls} {left}"
         status, calls, left, _ = scripts.run(script["prerm"], "upgrade", "9.0.0")
         assert status == 0 and calls == [] and left == DATA, f"{calls} {left}"
-        check_monitoring_port_after_a_downgrade(scripts, *(f"{script['postrm']} {words}" for words in ("upgrade 1.0.0", "upgrade 1.1.0", "remove")))
         status, calls, left, _ = scripts.run(script["postrm"], "upgrade", "9.0.0")
         assert status == 0 and calls == [] and left == DATA, f"{calls} {left}"
         status, calls, left, _ = scripts.run(script["postinst"], "configure", "0.2.0")
@@ -224,7 +220,7 @@ def test_debian_scripts_in_another_root(env):
             f"set -e\n{fill('')}touch /run/raft-kv.keys /run/raft-kv.install /etc/systemd/system/a.service.d/raft-sync.conf\n"
             f"ln -s /dev/null /etc/systemd/system/raft-sync@.service\n{state} >{directory}/before\nexport DPKG_ROOT={root}\n"
             f"install -D /dev/null {root}/usr/share/raft-kv/raft.conf\n"
-            + steps(("preinst", "install"), ("postinst", "configure"), ("prerm", "upgrade 0.8.0"))
+            + steps(("preinst", "install"), ("postinst", "configure"), ("preinst", "upgrade 1.1.0"), ("prerm", "upgrade 1.1.0"))
             + f"rm {root}/usr/share/raft-kv/raft.conf {root}/etc/raft/raft.conf\n[ -z \"$(find {root} -type f)\" ]\n{fill(root)}"
             + steps(("prerm", "remove"), ("postrm", "remove"), ("postrm", "purge"))
             + f"{state} | diff {directory}/before -\n", encoding="utf-8")
@@ -269,7 +265,7 @@ def test_debian_downgrade(env):
         prerm = packed_scripts(directory)["prerm"]
         own = makefile_version()
         assert scripts.run(prerm, "upgrade", own)[:2] == (0, [])
-        for old, level, _ in (row for row in RELEASES if row.level < level_of(own)):
+        for old, level, _ in (row for row in RELEASES[-3:] if row.level < level_of(own)):
 
             def refuses(answer, old=old):
                 scripts.answers["raftctl"] = answer
@@ -292,22 +288,15 @@ def test_debian_downgrade(env):
             assert scripts.run(prerm, "upgrade", old)[0] == 0
             scripts.answers["raftctl"] = "mv /var/lib/raft /var/lib/disk; ln -s disk /var/lib/raft\n" + none
             assert scripts.run(prerm, "upgrade", old)[0] == 1, "a symbolic link has hidden the data"
-        # The last line of each file is new in that release: the one before it is refused, also where no member has data.
+        # A setting that the older version rejects stops the downgrade, also where no member has data.
         scripts.answers["raftd"] = f'exec {os.path.abspath(env.bin)}/raftd "$@"'
-        for before, first, text in (
-            ("0.1.0", "0.2.0", "[raft]\n#store_max = 4GiB\nRead_Mode=lease"),
-            ("0.2.0", "0.3.0", "[ bridge ] # x\nsocket = /x\n[socket shop]"),
-            ("0.3.0", "0.4.0", "[bridge]\nredis_flush = no\n[socket shop]\nredis_flush = no"),
-            ("0.3.0", "0.4.0", "[raft]\n#local_sockets = off\nstore_max = 4GiB\nLocal_Sockets = off"),
-            ("0.3.0", "0.4.0", "[raft]\nfeature_level_max = 4"),
-        ):
-            for status_answer in ("""echo '{"feature_level":1}'""", "rm -rf /var/lib/raft/*; exit 3"):
-                scripts.answers["raftctl"] = f"echo '{text}' >/etc/raft/raft.conf\n{status_answer}"
-                status, _, _, said = scripts.run(prerm, "upgrade", before)
-                assert status == 1 and re.findall(r"raft.conf:(\d+):", said) == [str(len(text.splitlines()))], f"{status} {said}"
-                assert scripts.run(prerm, "upgrade", first)[0] == 0
-        assert scripts.run(prerm, "failed-upgrade", own, "0.2.0")[0] == 1, "the older version must not insist"
-        assert scripts.run(prerm, "failed-upgrade", "0.2.0", own)[0] == 0
+        for status_answer in (f"""echo '{{"feature_level":{PREVIOUS.level}}}'""", "rm -rf /var/lib/raft/*; exit 3"):
+            for pin, named in ((PREVIOUS.level, []), (PREVIOUS.level + 1, ["2"])):
+                scripts.answers["raftctl"] = f"echo '[raft]\nfeature_level_max = {pin}' >/etc/raft/raft.conf\n{status_answer}"
+                status, _, _, said = scripts.run(prerm, "upgrade", PREVIOUS.version)
+                assert (status, re.findall(r"raft.conf:(\d+):", said)) == (len(named), named), said
+        assert scripts.run(prerm, "failed-upgrade", own, PREVIOUS.version)[0] == 1, "the older version must not insist"
+        assert scripts.run(prerm, "failed-upgrade", PREVIOUS.version, own)[0] == 0
 
 
 def test_debian_downgrade_at_the_same_feature_level(env):
@@ -328,54 +317,6 @@ def test_debian_downgrade_at_the_same_feature_level(env):
         with_setting.write_text(f"echo '[raft]\nfeature_level_max = 200' >/etc/raft/raft.conf\nsh {prerm} upgrade {own}\n", encoding="utf-8")
         status, _, _, said = scripts.run(with_setting)
         assert status == 1 and "raft.conf:2:" in said, said
-
-
-def test_debian_downgrade_with_connections(env):
-    """A downgrade names each connection with an option that the older sync lacks. Words in values and in the command are no options."""
-    needs("dpkg", "unshare")
-    connections = {
-        "trial": '--restart "trial.service" --trial "10s" "a/" "/a"',
-        "rolls@1": r'--check "echo \\" --owner "x" --mode "600" --rolling "a/" "/a"',
-        "quoted": r'--check "echo \" --trial \" --rolling" "a/" "/a"',
-        "command": '"a/" "/a" -- "echo" --trial "--mode"',
-    }
-    with scratch(env) as directory:
-        scripts, prerm = Scripts(directory), packed_scripts(directory)["prerm"]
-        scripts.answers["raftctl"] = """echo '{"feature_level":8}'"""
-        for name, words in connections.items():
-            drop_in = directory / "units" / f"raft-sync@{name}.service.d" / "raft-sync.conf"
-            drop_in.parent.mkdir(parents=True)
-            drop_in.write_text(f'# --trial\n[Service]\nExecStart="/usr/bin/raftctl" sync {words}\n', encoding="ascii")
-        (directory / "downgrade").write_text(f'cp -r {directory}/units/* /etc/systemd/system; sh {prerm} upgrade "$1"', encoding="utf-8")
-        trial, rolls = "trial.service: --trial", "rolls@1.service: --rolling --owner --mode"
-        for version, named in ((makefile_version(), []), ("0.9.1", [trial]), ("0.8.0", [rolls, trial])):
-            status, _, _, said = scripts.run(directory / "downgrade", version)
-            assert (status, re.findall(r"^    (.*)$", said, re.M)) == (1 if named else 0, named), said
-
-
-def test_debian_downgrade_to_the_first_version(env):
-    """0.1.0 does not know that it may refuse, so that dpkg installs it all the same: the operator is told what that means."""
-    needs("dpkg", "dpkg-deb")
-    with scratch(env) as directory:
-        scripts = {"0.1.0": "#!/bin/sh\n", "0.2.0": packed_scripts(directory)["prerm"].read_text(encoding="utf-8")}
-        for version, prerm in scripts.items():
-            control = directory / version / "DEBIAN"
-            control.mkdir(parents=True)
-            text = f"Package: raft-kv\nVersion: {version}\nArchitecture: all\nMaintainer: x <x@raft-kv.invalid>\nDescription: x\n"
-            (control / "control").write_text(text, encoding="ascii")
-            (control / "prerm").write_text(prerm, encoding="utf-8")
-            (control / "prerm").chmod(0o755)
-            run("dpkg-deb", "--root-owner-group", "--build", directory / version, directory / f"{version}.deb")
-        for name in ("host/var/lib/raft/1/log", "admin/info", "admin/updates", "admin/triggers"):
-            (directory / name).mkdir(parents=True)
-        (directory / "admin/status").touch()
-        dpkg = ["dpkg", f"--instdir={directory}/host", f"--admindir={directory}/admin", f"--log={directory}/log"]
-        dpkg += ["--force-script-chrootless", "--force-not-root", "--install"]
-        environ = os.environ | {"PATH": f"{os.environ['PATH']}:/usr/sbin:/sbin", "LC_ALL": "C.UTF-8"}
-        run(*dpkg, directory / "0.2.0.deb", env=environ)
-        said = run(*dpkg, directory / "0.1.0.deb", env=environ).stderr
-        assert "version 0.1.0 cannot read" in said and "It is not installed" not in said, said
-        assert "reinstall the newer version" in " ".join(said.split()), said
 
 
 # A copy of this host's file system, in memory, where packages are installed: no service manager runs in it.
@@ -496,7 +437,7 @@ def check_rpm_scripts(directory, package):
     status, calls, left, said = scripts.run(name["POSTIN"], "1")
     assert status == 0 and left == DATA and stops_or_restarts(calls) == [], f"{calls} {left} {said}"
     preset = "systemctl preset --preset-mode=enable-only raft.target raft-bridge.socket raft-bridge.service raft-backup.timer"
-    assert calls == ["systemctl daemon-reload", preset, "systemctl start raft-sync-start.service"], "0.8 leaves only its members enabled"
+    assert calls == ["systemctl daemon-reload", preset, "systemctl start raft-sync-start.service"], "only a member is enabled"
     (directory / "first").write_text(f"rm -r /etc/systemd/system/raft.target.wants; sh {name['POSTIN']} 1", encoding="utf-8")
     assert scripts.run(directory / "first")[:2] == (0, ["systemctl daemon-reload", preset])
     keys = "/run/raft-kv.keys"
@@ -510,26 +451,13 @@ def check_rpm_scripts(directory, package):
     assert scripts.run(name["POSTIN"], "2")[1] == ["systemctl daemon-reload"]
     assert scripts.run(name["PREUN"], "1")[:3] == (0, [], DATA)
     status, calls, left, said = scripts.run(name["POSTUN"], "1")
-    close_port = "systemctl stop raft-monitor.socket raft-monitor.service"  # This system lacks the units, as it would after a downgrade.
-    assert (status, calls, left) == (0, [close_port, RESTART_SYNC, "raftctl restart --rolling --bridge"], DATA), f"{status} {calls} {left} {said}"
-    check_monitoring_port_after_a_downgrade(scripts, f"{name['POSTUN']} 1", f"{name['POSTUN']} 0")
+    assert (status, calls, left) == (0, [RESTART_SYNC, "raftctl restart --rolling --bridge"], DATA), f"{status} {calls} {left} {said}"
     scripts.answers["raftctl"] = "exit 4"
     status, calls, left, said = scripts.run(name["POSTUN"], "1")
     assert status == 0 and "the rolling restart did not finish" in said, said
     status, calls, left, said = scripts.run(name["PREUN"], "0")
     assert status == 0 and left == DATA and calls == stops_or_restarts(calls) and "raft@*.service" in calls[0], f"{calls} {left} {said}"
     assert scripts.run(name["POSTUN"], "0")[:3] == (0, ["systemctl daemon-reload"], DATA)
-
-
-def check_monitoring_port_after_a_downgrade(scripts, downgrade, *others):
-    """The script and arguments in `downgrade` delete the files of `raftctl monitor`, and say so. The other ones keep these files."""
-    monitor = ("cd /etc/systemd/system; mkdir sockets.target.wants; ln -s nowhere sockets.target.wants/raft-monitor.socket\n"
-               "for unit in raft-monitor raft-http@; do mkdir $unit.socket.d; touch $unit.socket.d/raft-monitor.conf; done\n")
-    for command in downgrade, *others:
-        (scripts.directory / "monitored").write_text(f"{monitor}sh {command}", encoding="utf-8")
-        status, _, left, said = scripts.run(scripts.directory / "monitored")
-        n_left = sum("raft-monitor" in path for path in left)
-        assert (status, n_left, 'repeat "raftctl monitor"' in said) == ((0, 0, True) if command == downgrade else (0, 4, False)), f"{command}: {left} {said}"
 
 
 def check_taken_port_after_a_removal(scripts, post, socket):
@@ -574,7 +502,6 @@ def check_rpm_scripts_of_the_agent(directory, package):
     assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-agent.service"]
     assert scripts.run(preun, "0")[:2] == (0, ["raftctl service resolver --off", "systemctl kill --signal=USR1 raft-agent.service",
                                                "systemctl stop raft-agent.socket raft-agent.service", "systemctl reset-failed raft-agent.service"])
-    assert scripts.run(rpm_script(package, "TRIGGERSCRIPTS", directory / "trigger"), "1", "1")[1][-1] == "raftctl service resolver"
     link = "/etc/systemd/system/systemd-resolved.service.wants/raft-agent-resolver.service"
     connect = f"mkdir /etc/dnsmasq.d $(dirname {link}); touch /etc/dnsmasq.d/raft-agent.conf; ln -s nowhere {link}"
     (directory / "connected").write_text(f'{connect}; sh {postun} "$1"', encoding="utf-8")

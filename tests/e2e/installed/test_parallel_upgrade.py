@@ -7,7 +7,7 @@ from booted.booted_hosts import is_healthy, on_each
 from booted.connected_services import eventually
 from booted.installed_package import install, package
 from booted.service_hosts import ServiceHosts, form_cluster
-from operating.releases import NEWEST_LEVEL, release_debs
+from operating.releases import NEWEST_LEVEL, PREVIOUS, release_debs
 
 pytestmark = [pytest.mark.expensive, pytest.mark.long]
 # A slow stop makes the hosts check the quorum while the others' members still run.
@@ -24,14 +24,14 @@ def install_everywhere(hosts):
 
 
 def test_upgrade_on_all_hosts_at_once():
-    """From 1.0, the members are down one after another, and each host warns of the new level. A raftd that cannot start stops one member."""
+    """The members are down one after another, and each host warns of the new level. A raftd that cannot start stops one member."""
     with ServiceHosts() as world:
-        hosts = world.add(1, 2, 3, debs=[deb for deb in release_debs("1.0.0") if deb.name.startswith("raft-kv_")])
+        hosts = world.add(1, 2, 3, debs=[deb for deb in release_debs(PREVIOUS.version) if deb.name.startswith("raft-kv_")])
         form_cluster(hosts)
         for host in hosts:
             set_drop_in(host, SLOW_STOP)
         for said in install_everywhere(hosts):
-            assert "feature_level_max = 9" in said and "did not finish" not in said, said
+            assert f"feature_level_max = {PREVIOUS.level}" in said and "did not finish" not in said, said
         eventually(lambda: json.loads(hosts[0].raftctl("status", "--json", check=False))["feature_level"] == NEWEST_LEVEL, "the level to rise")
         # The hosts share the monotonic clock of the machine.
         spans = sorted([int(host.show(f"raft@{k}", f"Active{edge}TimestampMonotonic")) for edge in ("Exit", "Enter")] for k, host in enumerate(hosts, 1))

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -15,7 +14,7 @@ from booted.installed_package import SOCKET
 from booted.package_builds import needs, run
 from cluster import wait_for
 from machine import Machine, check_host
-from operating.releases import RELEASES, release_debs
+from operating.releases import PREVIOUS, RELEASES, release_debs
 from prerequisites import ROOT, prepared
 from third_party.signing import generate_key, keyring
 
@@ -120,7 +119,7 @@ def test_a_rollback_and_a_renewed_key(folder):
             run("sh", "-ec", commands.replace("KEY", key), cwd=ROOT)
 
         *add_source, update, install = installation_lines()
-        for deb in release_debs("0.11.0"):
+        for deb in release_debs(PREVIOUS.version):
             shutil.copy(deb, folder / "bookworm")
         key = generate_key("expiring", "ed25519", "--faked-system-time=20200101T000000", expiry="2021-01-01")
         run("gpg", "--armor", "--output", host.path("/root/raft-kv.asc"), "--export", key)
@@ -131,7 +130,5 @@ def test_a_rollback_and_a_renewed_key(folder):
         host.terminal("\n".join(["cd /root", add_source[0], update, install]))
         assert VERSION in host.shell("raftd --version")
         rollback = manual.block("upgrading", "Roll back (downgrade)", "raft-kv=")
-        # This host was first installed with 1.0 or later, so a downgrade to 0.x prompts about raft.conf unless apt gets the manual's option.
-        keep_file = re.search(r"`(-o Dpkg\S+)`", manual.section("older-installations", "Roll back to 0.x"))[1]
-        host.terminal(rollback.partition(" raft-kv-http")[0].replace("VERSION", "0.11.0").replace("apt install", f"apt install --yes {keep_file}"))
-        assert "0.11.0" in host.shell("raftd --version")
+        host.terminal(rollback.partition(" raft-kv-http")[0].replace("VERSION", PREVIOUS.version).replace("apt install", "apt install --yes"))
+        assert PREVIOUS.version in host.shell("raftd --version")

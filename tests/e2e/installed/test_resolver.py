@@ -13,10 +13,8 @@ from booted.installed_package import install, package
 from booted.interruptions import interrupt
 from booted.service_hosts import ServiceHosts, form_cluster
 from booted.shared_hosts import discard, lifetime, shared
-from cluster import Skip, wait_for
-from machine import repack
-from operating.releases import RELEASED
-from prerequisites import ROOT, prepared
+from cluster import wait_for
+from prerequisites import prepared
 from shown_output import expect_shown
 from third_party.conda_programs import conda_program
 
@@ -322,50 +320,8 @@ def test_network_manager_leaves_the_link_alone(host):
     assert all("unmanaged" in state(link) for link in ("raft-dns", "raft-dns-peer", "eth0")) and resolves_both(host)
 
 
-def connect_as_0_8(host, folder):
-    """Gives the host the unit and the version number of 0.8, which had no files for network managers."""
-    commit = next(row.commit for row in RELEASED if row.version == "0.8.0")
-    unit = subprocess.run(["git", "-C", ROOT, "show", f"{commit}:systemd/{UNIT}"], capture_output=True, text=True, check=False)
-    if unit.returncode != 0:
-        raise Skip("git's history does not have release 0.8.0")
-    install(host, repack(package("raft-kv-agent"), "0.8.0", folder))
-    write(host, f"/usr/lib/systemd/system/{UNIT}", unit.stdout)
-    host.shell(f"rm {NETWORK_FILE} {MANAGER_FILE}; systemctl enable --now {UNIT}")
-
-
-@pytest.mark.parametrize("has_networkd", [False, True])
-def test_an_upgrade_corrects_a_connected_host(host, tmp_path, has_networkd):
-    """A link that works is kept, so that no lookup fails. One that networkd has taken is replaced."""
-    use_resolved(host)
-    connect_as_0_8(host, tmp_path)
-    link = host.show(UNIT, "InvocationID")
-    if has_networkd:
-        start_networkd(host)
-        wait_for(lambda: networkd_states(host) == ["configuring"] * 2, "networkd to take the link", interval=0.1)
-    assert "raftctl" not in install(host, package("raft-kv-agent")).stderr
-    assert resolves_both(host) and "network-online.target" not in host.show(UNIT, "Before")
-    if has_networkd:
-        assert networkd_states(host) == ["unmanaged"] * 2
-    else:
-        assert host.show(UNIT, "InvocationID") == link
-
-
-def test_an_upgrade_corrects_a_link_that_is_being_replaced(host, tmp_path):
-    """The host counts as connected although the link does not exist at that moment, as after a restart of systemd-resolved in 0.8."""
-    drop_in = f"/run/systemd/system/{UNIT}.d/hold.conf"
-    use_resolved(host)
-    connect_as_0_8(host, tmp_path)
-    start_networkd(host)
-    write(host, drop_in, "[Service]\nExecStartPre=\nExecStartPre=sleep infinity\n")
-    host.shell(f"systemctl daemon-reload; systemctl stop {UNIT}; systemctl start --no-block {UNIT}")
-    wait_for(lambda: host.show(UNIT, "SubState") == "start-pre", "the start to begin", interval=0.1)
-    host.path(drop_in).unlink()  # Only this start is held, because the upgrade reloads the units.
-    assert "raftctl" not in install(host, package("raft-kv-agent")).stderr
-    assert resolves_both(host) and networkd_states(host) == ["unmanaged"] * 2
-
-
 @pytest.mark.expensive
-def test_an_old_resolved_reaches_the_agent(host, tmp_path):
+def test_an_old_resolved_reaches_the_agent(host):
     """The systemd-resolved of Debian 11 sends queries through the link, as that of Ubuntu 22.04 does. The agent still listens only on loopback."""
     subprocess.run(["cp", "-a", f"{prepared('debian-11-systemd')}/.", host.path("/opt/old")], check=True)
     libraries = next(host.path("/opt/old/lib").glob("*-linux-gnu")).name
@@ -374,9 +330,7 @@ def test_an_old_resolved_reaches_the_agent(host, tmp_path):
           f"--library-path /opt/old/lib/systemd:/opt/old/lib/{libraries}:/opt/old/usr/lib/{libraries} /opt/old/lib/systemd/systemd-resolved\n")
     host.systemctl("daemon-reload")
     use_resolved(host)
-    connect_as_0_8(host, tmp_path)
-    assert getent(host, WEB, "timeout 2") == "" and resolves_other_names(host)
-    install(host, package("raft-kv-agent"))
+    host.raftctl("service", "resolver")
     assert resolves_both(host)
     check_restart_keeps_the_link(host)
     assert {line.split()[4] for line in host.shell("ss -Hlntu sport 8600").splitlines()} == {"127.0.0.1:8600"}

@@ -1,6 +1,6 @@
-"""Upgrades booted hosts from the packages of 1.0.0 with apt, and rolls them back, while Patroni, connected services and Redis clients work.
+"""Upgrades booted hosts from the previous release with apt, and rolls them back, while Patroni, connected services and Redis clients work.
 
-Hosts 1 to 3 have the members. Host 4 is a client host that stays on 1.0. Host 1 has the primary of PostgreSQL, and host 4 its replica."""
+Hosts 1 to 3 have the members. Host 4 is a client host, and is upgraded last. Host 1 has the primary of PostgreSQL, and host 4 its replica."""
 
 import collections
 import itertools
@@ -12,16 +12,14 @@ import resp
 from booted.booted_site import Site, replace_packages, upgrade
 from booted.connected_services import eventually
 from booted.installed_package import SOCKET
-from booted.service_hosts import ServiceHosts, form_cluster
+from booted.service_hosts import CURL, GATEWAY, ServiceHosts, form_cluster
 from load import Load, Worker
 from manual import block
-from operating.app_port import ask, error_of
-from operating.releases import RELEASES, release_debs
-from store_clients.watcher import Watcher
+from operating.app_port import ask
+from operating.releases import NEWEST_LEVEL, PREVIOUS, release_debs
 
-OLD = "1.0.0"
-PIN = "feature_level_max = 9"
-CACHE_FOLDER = ".raft-http/db/site/@1/"
+OLD = PREVIOUS.version
+PIN = f"feature_level_max = {PREVIOUS.level}"
 
 
 def redis_on(host):
@@ -88,6 +86,27 @@ def is_monitored(host):
     return host.run("curl", "-fs", "http://127.0.0.1:7700/targets", check=False).returncode == 0
 
 
+class Locks:
+    """A connection of the client host, a lease and an HTTP session hold one lock each. A connection's lock ends with its bridge's restart."""
+
+    def __init__(self, member_host, client_host):
+        self.host = member_host
+        client_host.shell("systemd-run --unit=holder raftctl lock locks/held -- sleep infinity")
+        member_host.shell("raftctl lease grant job 1h; raftctl lease lock job locks/leased mine")
+        self.session = json.loads(member_host.shell(f"""{CURL} -X PUT -d '{{"TTL": "1h"}}' {GATEWAY}/session/create"""))["ID"]
+        assert member_host.shell(f"{CURL} -X PUT -d mine '{GATEWAY}/kv/locks/session?acquire={self.session}'").strip() == "true"
+        eventually(lambda: len(self.read()) == 3, "three locks")
+        self.expected = self.read()
+
+    def read(self):
+        """A lock that was lost and taken again would have another revision."""
+        entries = json.loads(self.host.shell(f"{CURL} '{GATEWAY}/kv/locks/?recurse'"))
+        return {entry["Key"]: (entry["ModifyIndex"], entry["Value"], entry.get("Session")) for entry in entries}
+
+    def check(self):
+        assert self.read() == self.expected and self.expected["locks/session"][2] == self.session
+
+
 class Upgrade(Site):
     """Each stage is a method."""
 
@@ -97,7 +116,7 @@ class Upgrade(Site):
         form_cluster(self.members)
         self.client_host.shell(hosts[0].raftctl("invite", "--client"))
         super().__init__(hosts, [hosts[0], self.client_host])
-        self.writers = Writers(hosts)
+        self.writers, self.locks = Writers(hosts), Locks(hosts[0], self.client_host)
 
     def wait_level(self, level):
         """Waits until all members run the installed release, at this feature level."""
@@ -110,21 +129,22 @@ class Upgrade(Site):
         eventually(is_reached, f"all members to run {version} at level {level}")
 
     def replace_on_each_member(self, replace):
-        """The services must get a change, and the Redis clients must write, in each mix of releases."""
+        """The services must get a change, the Redis clients must write, and the locks must stay, in each mix of releases."""
         for host in self.members:
             said = replace(host)
             assert "did not finish" not in said, said
             self.shop.change()
             self.writers.wait_each()
+            self.locks.check()
 
     def pinned_upgrade(self):
-        """The hosts also take a backup and open the monitoring port, so that the rollback meets files and units that 1.0 does not know."""
+        """The hosts also take a backup and open the monitoring port, which the rollback must keep working."""
         def pin_and_upgrade(host):
             host.shell(rf"sed -i '/^\[raft\]/a {PIN}' /etc/raft/raft.conf")
             return upgrade(host)
 
         self.replace_on_each_member(pin_and_upgrade)
-        self.wait_level(9)
+        self.wait_level(PREVIOUS.level)
         self.hosts[0].shell(block("backup", "Back up", "raftctl backup"))
         for host in self.members:
             host.raftctl("monitor")
@@ -136,37 +156,17 @@ class Upgrade(Site):
             return replace_packages(host, release_debs(OLD), block("upgrading", "Roll back (downgrade)", "./raft-kv_"))
 
         self.replace_on_each_member(roll_back)
-        self.wait_level(9)
+        self.wait_level(PREVIOUS.level)
         for host in self.members:
             assert version_of(host, "raftctl") == OLD and not host.systemctl("list-units", "--failed", "--no-legend", "raft*").stdout
-            assert not is_monitored(host) and not host.shell("find /etc/systemd/system -name 'raft-monitor*'")
+            eventually(lambda: is_monitored(host), "the monitoring port")
 
     def final_upgrade(self):
         self.replace_on_each_member(upgrade)
-        self.wait_level(9)
+        self.wait_level(PREVIOUS.level)
         for host in self.members:
             host.shell(f"sed -i '/^{PIN}$/d' /etc/raft/raft.conf; systemctl reload 'raft@*'")
-        self.wait_level(RELEASES[-1].level)
-        self.shop.change()
-
-    def new_features(self):
-        """The cache overflows, and a watcher on the host of 1.0 sees an eviction as a plain delete."""
-        first = self.hosts[0]
-        first.shell("raftctl app add site --cache 1MiB; raftctl app password site /root/site.password; raftctl app listen")
-        first.shell(block("upgrading", "Switch on Redis databases", "upgrade-redis"))
-        with first.namespace.entered():
-            site = resp.Connection(("127.0.0.1", 6381))
-        with site, Watcher(str(self.client_host.path(SOCKET)), "watch", CACHE_FOLDER) as watcher:
-            watcher.wait_at()
-            ask(site, "AUTH", "site", first.path("/root/site.password").read_text(encoding="ascii").strip())
-            ask(site, "SET", "session", "alice")
-            ask(site, "SELECT", 1)
-            for page in range(30):
-                ask(site, "SET", page, 50_000 * "x")
-            assert {change[0] for change in watcher.changes(31)} == {b"PUT", b"DELETE"}
-        with redis_on(first) as client:
-            eventually(lambda: client.ask("SELECT", 2).kind == b"+", "the bridge to offer databases")
-            ask(client, "SET", "only-in-2", "1")
+        self.wait_level(NEWEST_LEVEL)
         self.shop.change()
 
     def work_on_the_old_host(self):
@@ -174,27 +174,34 @@ class Upgrade(Site):
         old = self.client_host
         for program in "raftctl", "raft-bridge", "raft-http", "raft-agent":
             assert version_of(old, program) == OLD
+        self.hosts[0].shell("raftctl app add site; raftctl put site/session alice")
         with redis_on(old) as client:
-            error_of(client, "SELECT", 2)
-            assert ask(client, "MGET", "site/session", "only-in-2") == [resp.Tree(b"$", b"alice"), resp.Tree(b"$", None)]
+            assert ask(client, "GET", "site/session") == b"alice"
         assert "site/" in old.raftctl("app", "list") and "alice" in old.raftctl("export", "site/")
         assert old.shell("raftctl status >/dev/null; raftctl put greeting hello >/dev/null; raftctl lock job -- raftctl get greeting") == "hello"
         old.shell("raftctl app grant site carol")
         assert old.shell("runuser -u carol -- raftctl --socket /run/raft/app/kv.sock get session") == "alice"
         self.switch_over()
         self.shop.change()
+        self.locks.check()
+
+    def client_host_upgrade(self):
+        assert "did not finish" not in upgrade(self.client_host)
+        self.shop.change()
+        del self.locks.expected["locks/held"]
+        eventually(lambda: self.locks.read() == self.locks.expected, "only the connection's lock to end")
 
 
 @pytest.mark.expensive
 @pytest.mark.long
 @pytest.mark.timeout(1500)
-def test_upgrade_from_1_0_and_rollback_under_load(env):
-    """No stage loses an acknowledged write or insert, demotes Patroni's primary unasked, or keeps a change from a connected service.
-    With the level pinned, the members return to 1.0. At level 10, the programs of 1.0 keep working on a client host."""
+def test_upgrade_and_rollback_under_load(env):
+    """No stage loses an acknowledged write, an insert or a lock, demotes Patroni's primary unasked, or keeps a change from a connected service.
+    With the level pinned, the members return to the previous release. At the new level, that release keeps working on a client host."""
     with ServiceHosts() as world:
         site = Upgrade(world)
         with site.inserts, site.writers as writers:
-            for stage in site.pinned_upgrade, site.rollback, site.final_upgrade, site.new_features, site.work_on_the_old_host:
+            for stage in site.pinned_upgrade, site.rollback, site.final_upgrade, site.work_on_the_old_host, site.client_host_upgrade:
                 writers.wait_each()
                 began = time.monotonic()
                 insert_pause = site.check(stage)

@@ -9,6 +9,8 @@ from booted.installed_package import install, package
 from machine import check_host
 from prerequisites import prepared
 
+CURL = 'curl -fsS -m 60 -H "X-Consul-Token: $(cat /etc/raft/private/http.token)"'
+GATEWAY = "127.0.0.1:8500/v1"
 NOISE = re.compile(r"patroni\[\d+\]: (  |.*(no action|INSERT))")  # Patroni's tracebacks and idle cycles, and inserts on a replica
 
 
