@@ -25,7 +25,6 @@ NEWEST_LEVEL = RELEASES[-1].level
 RELEASED = [row for row in RELEASES if row.commit]
 # This tree shares a cluster only with this release, so the tests build no other one. tests/data has the stored data of all releases.
 PREVIOUS = RELEASED[-1]
-PACKAGED = [PREVIOUS]
 # The tests build this tree under this version too, which stands for a later release.
 LATER_VERSION = "99.0.0"
 
