@@ -152,6 +152,11 @@ static void check_key(struct reading *reading, size_t index)
 	if ((section == SCHEMA_MEMBER || section == SCHEMA_SOCKET) &&
 	    find_part(&reading->config, item->section) == NULL)
 		return; /* one too many, likewise */
+	if (section == SCHEMA_RAFT && strcmp(item->key, "local_sockets") == 0) {
+		config_mistake(&reading->mistakes, item->line, item->section, quoted,
+			       "this setting had no effect, and no longer exists. Delete the line");
+		return;
+	}
 	if (find_field(reading, section, item->key) == NULL) {
 		const char *keys = reading->is_for_library ? config_library_keys(section, reading->is_file) : NULL;
 		config_mistake(&reading->mistakes, item->line, item->section, quoted, "%s no such setting; this section accepts %s",

@@ -101,7 +101,6 @@ struct config {
 	uint64_t store_max;	       /* bytes; 0: a share of the memory */
 	uint32_t feature_level_max;    /* the cluster is held at this feature level; 0: it is not */
 	enum config_log_level log_level;
-	char local_sockets[CONFIG_SOCKET_PATH_MAX + 1]; /* without effect; files of 0.4 may have it */
 	char bridge_socket[CONFIG_PATH_MAX + 1];
 	uint32_t bridge_socket_mode;
 	uint32_t request_timeout_ms;

@@ -115,21 +115,3 @@ const char *config_parse_listen(const char *text, uint64_t id, struct config_lis
 		*ret = listen;
 	return why;
 }
-
-const char *config_parse_local_sockets(const char *text, char ret[CONFIG_SOCKET_PATH_MAX + 1])
-{
-	char expanded[TEXT_MAX];
-
-	if (strcmp(text, "off") == 0) {
-		ret[0] = '\0';
-		return NULL;
-	}
-	if (text[0] != '/')
-		return "expected off, or the absolute path of a directory";
-	const char *why = config_check_path(text, CONFIG_SOCKET_PATH_MAX);
-	if (why == NULL)
-		why = expand(text, 1, expanded);
-	if (why == NULL)
-		memcpy(ret, text, strlen(text) + 1);
-	return why;
-}

@@ -28,9 +28,6 @@ const char *config_check_socket_path(const char *text);
 const char *config_parse_listen(const char *text, uint64_t id, struct config_listen *ret);
 extern const char config_not_loopback[]; /* config_parse_listen returns this text if an address lacks the word open-to-network. */
 
-/* "off", which gives ""; or an absolute path, in which %i stands for the id. */
-const char *config_parse_local_sockets(const char *text, char ret[CONFIG_SOCKET_PATH_MAX + 1]);
-
 /* "*" for all keys, else the bytes that keys begin with. */
 const char *config_parse_prefix(const char *text, char ret[CONFIG_PREFIX_MAX + 1]);
 

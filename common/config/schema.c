@@ -29,7 +29,6 @@ enum field_kind {
 	FIELD_PREFIX,
 	FIELD_ACCESS,
 	FIELD_SWITCH, /* uint32_t: 0 or 1 */
-	FIELD_LOCAL_SOCKETS,
 	FIELD_ADDRESS,
 };
 
@@ -248,11 +247,9 @@ static const char *set_field(const struct schema_field *field, const char *value
 	case FIELD_PORTS:
 		return config_parse_ports(value, target);
 	case FIELD_PREFIX:
-		return config_parse_prefix(value, target);
-	case FIELD_LOCAL_SOCKETS:
 		break;
 	}
-	return config_parse_local_sockets(value, target);
+	return config_parse_prefix(value, target);
 }
 
 bool schema_set(const struct schema_field *field, const char *value, struct config *config, void *part,
@@ -311,7 +308,6 @@ static bool is_same(const struct schema_field *field, const void *a, const void 
 	case FIELD_PATH:
 	case FIELD_SOCKET_PATH:
 	case FIELD_PREFIX:
-	case FIELD_LOCAL_SOCKETS:
 	case FIELD_ADDRESS:
 		break;
 	}

@@ -99,7 +99,7 @@ static void test_every_key_is_read(void **state)
 		     "[raft]\ndata_root = /d\nheartbeat_ms = 1\nelection_timeout_min_ms = 2\n"
 		     "election_timeout_max_ms = 3\nsegment_size = 4MiB\nlog_cache_size = 64GiB\nlog_level = debug\n"
 		     "snapshot_log_size = 64KiB\nsnapshot_log_percent = 10000\nread_mode = index\nstore_max = 4GiB\n"
-		     "clock_drift_percent = 25\nfeature_level_max = 2\n"
+		     "clock_drift_percent = 25\nfeature_level_max = 10\n"
 		     "[member 9223372036854775807]\npeer = ipc:///p\nclient = tcp://[::1]:65535\n"
 		     "[member 2]\npeer = tcp://a.example:1\nclient = tcp://b-2:2\ndata = /other\n"
 		     "[cluster]\nname = A-b_c.9\n");
@@ -122,7 +122,7 @@ static void test_every_key_is_read(void **state)
 	assert_int_equal(config->snapshot_log_size, 64 << 10);
 	assert_int_equal(config->snapshot_log_percent, 10000);
 	assert_true(config->store_max == UINT64_C(4) << 30);
-	assert_int_equal(config->feature_level_max, 2);
+	assert_int_equal(config->feature_level_max, 10);
 	assert_int_equal(config->log_level, CONFIG_LOG_DEBUG);
 	assert_string_equal(config->bridge_socket, "/s");
 	assert_int_equal(config->bridge_socket_mode, 0600);
@@ -411,7 +411,7 @@ static void test_every_limit_is_the_documented_one(void **state)
 		{"raft", "log_cache_size", "1MiB", "1023KiB", "64GiB", "65GiB"},
 		{"raft", "snapshot_log_size", "64KiB", "63KiB", "64GiB", "65GiB"},
 		{"raft", "store_max", "1MiB", "1023KiB", "65536GiB", "65537GiB"},
-		{"raft", "feature_level_max", "1", "0", "3", "256"},
+		{"raft", "feature_level_max", "10", "9", "11", "256"},
 		{"raft", "snapshot_log_percent", "10", "9", "10000", "10001"},
 		{"raft", "heartbeat_ms", "1", "0", "149", "10001"},
 		{"raft", "clock_drift_percent", "1", "0", "25", "26"},
@@ -430,6 +430,7 @@ static void test_every_limit_is_the_documented_one(void **state)
 	}
 	expect_only(fixture, BASE "[raft]\nsegment_size = 4194305\n", 7, "[raft] segment_size:", "multiple of 4096");
 	expect_only(fixture, BASE "[raft]\nsegment_size = 16MB\n", 7, "[raft] segment_size:", "16MiB");
+	expect_only(fixture, BASE "[raft]\nfeature_level_max = 9\n", 7, "[raft] feature_level_max:", "Delete a lower limit on all hosts");
 	expect_only(fixture, BASE "[raft]\nlog_level = loud\n", 7, "[raft] log_level:", "warning, notice, info");
 	expect_only(fixture, BASE "[bridge]\nsocket_mode = 0668\n", 7, "[bridge] socket_mode:", "octal");
 }

@@ -212,22 +212,13 @@ static void test_the_applications_port_must_be_free(void **state)
 	}
 }
 
-static void test_local_sockets_stays_valid(void **state)
+static void test_local_sockets_must_be_deleted(void **state)
 {
 	struct config_text *file = *state;
 
-	assert_int_equal(config_text_read(file, BASE "[raft]\nlocal_sockets = /run/raft/%i\n"), 0);
-	assert_int_equal(config_text_read(file, BASE "[raft]\nlocal_sockets = off\n"), 0);
-
-	static const char *const refused[][2] = {
-		{"here", "expected off, or"}, {"/a/%j", "only 'i'"}, {"/a/", "must not end in '/'"}};
-	for (size_t k = 0; k < sizeof refused / sizeof refused[0]; k++) {
-		char text[200];
-		(void)snprintf(text, sizeof text, BASE "[raft]\nlocal_sockets = %s\n", refused[k][0]);
-		assert_int_equal(config_text_read(file, text), 1);
-		assert_non_null(strstr(file->lines[0], ":10: [raft] local_sockets: "));
-		assert_non_null(strstr(file->lines[0], refused[k][1]));
-	}
+	assert_int_equal(config_text_read(file, BASE "[raft]\nLocal_Sockets = off\n"), 1);
+	assert_non_null(strstr(file->lines[0], ":10: [raft] local_sockets: "));
+	assert_non_null(strstr(file->lines[0], "Delete the line"));
 }
 
 int main(void)
@@ -243,7 +234,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_the_redis_port_follows_the_same_rules, config_text_set_up, config_text_tear_down),
 		cmocka_unit_test_setup_teardown(test_the_applications_port_is_a_tcp_address, config_text_set_up, config_text_tear_down),
 		cmocka_unit_test_setup_teardown(test_the_applications_port_must_be_free, config_text_set_up, config_text_tear_down),
-		cmocka_unit_test_setup_teardown(test_local_sockets_stays_valid, config_text_set_up, config_text_tear_down),
+		cmocka_unit_test_setup_teardown(test_local_sockets_must_be_deleted, config_text_set_up, config_text_tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
