@@ -21,7 +21,6 @@ struct option_row {
 	const char *preset;	/* This value applies if the option is not given. */
 	const char *must_be;	/* This describes the valid numbers, for the error message. */
 	const char *help;	/* This applies to commands that have no text of their own for the option. */
-	const char *since;	/* This release has added the option. It is NULL for 0.8 and all earlier ones. */
 	uint64_t max;
 	size_t offset; /* The value is stored at this offset in struct ctl_options. */
 	enum option_type type;

@@ -21,10 +21,11 @@ enum command_flag {
 	COMMAND_HAS_TIME_BUDGET = 1U << 10, /* All steps of the command share --timeout; see time_budget.h. */
 	COMMAND_IS_REPAIR = 1U << 11,	    /* The command starts from the members in raft.conf, because the cluster is probably down. */
 	COMMAND_FEEDS_IMPORT = 1U << 12,    /* Any failure marks the output, because `import --delete` takes an empty one for no keys. */
+	COMMAND_IGNORES_ID = 1U << 13,	    /* The command concerns no single member, so --id gets a warning. */
+	COMMAND_IGNORES_KEY = 1U << 14,	    /* The command uses no credential, so --key gets a warning. */
 };
 
 #define COMMAND_OPTIONS_MAX 16U
-#define COMMAND_IGNORED_MAX 2U
 #define COMMAND_COMPLETIONS_MAX 3U
 
 struct command_option {
@@ -41,7 +42,6 @@ struct ctl_command {
 	int arguments_min, arguments_max;
 	unsigned flags;
 	struct command_option options[COMMAND_OPTIONS_MAX];
-	enum option_id ignored[COMMAND_IGNORED_MAX]; /* Earlier releases accepted these options, so they get only a warning. */
 	/* The candidates for each argument: words with spaces between them, or one of the kinds that complete.c lists. */
 	const char *completions[COMMAND_COMPLETIONS_MAX];
 	/* If the arguments have a grammar of their own, this function returns how many of the words belong to it. */
@@ -59,10 +59,9 @@ const struct ctl_command *command_find(const struct ctl_command *parent, const c
 const char *command_last_word(const struct ctl_command *command);
 bool command_has_flag(const struct ctl_command *command, unsigned flags); /* Returns true if it has any of them. */
 bool command_lists(const struct ctl_command *command, enum option_id id); /* Returns true if the option is in .options. */
-bool command_ignores(const struct ctl_command *command, enum option_id id);
 /* Returns true if the command or one of its subcommands lists the option. */
 bool command_family_lists(const struct ctl_command *command, enum option_id id);
-/* Returns true if the command lists or ignores the option, or if all commands accept it. */
+/* Returns true if the command lists the option, or if all commands accept it. */
 bool command_accepts(const struct ctl_command *command, enum option_id id);
 
 #endif

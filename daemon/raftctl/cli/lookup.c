@@ -46,14 +46,6 @@ bool command_lists(const struct ctl_command *command, enum option_id id)
 	return false;
 }
 
-bool command_ignores(const struct ctl_command *command, enum option_id id)
-{
-	for (unsigned k = 0; command != NULL && k < COMMAND_IGNORED_MAX; k++)
-		if (command->ignored[k] == id)
-			return true;
-	return false;
-}
-
 bool command_family_lists(const struct ctl_command *command, enum option_id id)
 {
 	if (command == NULL)
@@ -66,5 +58,5 @@ bool command_family_lists(const struct ctl_command *command, enum option_id id)
 
 bool command_accepts(const struct ctl_command *command, enum option_id id)
 {
-	return option_rows[id].everywhere || command_lists(command, id) || command_ignores(command, id);
+	return option_rows[id].everywhere || command_lists(command, id);
 }

@@ -36,40 +36,11 @@ static enum match match_name(const struct ctl_command *command, enum option_id i
 	return is_in_family ? MATCH_FAMILY : MATCH_FOREIGN;
 }
 
-static const char *release_of(enum option_id id)
-{
-	return option_rows[id].since != NULL ? option_rows[id].since : "";
-}
-
-/*
- * A name means what it meant in the first release in which it fitted an option of the command, so later options cannot change an
- * abbreviation. Returns that release, or NULL if all options count, as they do for the whole name of one of the command's options.
- */
-static const char *find_deciding_release(const struct ctl_command *command, const char *name, size_t size)
-{
-	const char *first = NULL;
-	for (enum option_id id = OPTION_NONE + 1; id < OPTION_END; id++) {
-		if (match_name(command, id, name, size) == MATCH_NONE)
-			continue;
-		if (command != NULL && !command_family_lists(command, id) && !command_accepts(command, id))
-			continue;
-		if (option_rows[id].name[size] == '\0')
-			return NULL;
-		if (first == NULL || strverscmp(release_of(id), first) < 0)
-			first = release_of(id);
-	}
-	return first;
-}
-
-/* Among equal matches the oldest option wins, so that a new option never changes a line of another command. */
 static enum parse_result find_by_name(struct command_line *line, const char *name, size_t size)
 {
-	const char *release = find_deciding_release(line->command, name, size);
 	enum match best = MATCH_NONE;
 	bool is_unique = true;
 	for (enum option_id id = OPTION_NONE + 1; id < OPTION_END; id++) {
-		if (release != NULL && strverscmp(release_of(id), release) > 0)
-			continue;
 		enum match match = match_name(line->command, id, name, size);
 		if (match >= best)
 			is_unique = match > best;
@@ -116,7 +87,6 @@ static enum parse_result store_value(struct ctl_options *options, const struct o
 /* The words that remain to be read. */
 struct cursor {
 	char **at, **end;
-	bool precedes_command; /* Here an abbreviation stays valid even if the command has gained another option that it fits. */
 };
 
 /* Sets line->option. `value` is the text that was attached to the option, or NULL. */
@@ -141,8 +111,6 @@ static enum parse_result read_option(struct command_line *line, struct cursor *c
 	if (word[1] == '-') {
 		const char *name = word + 2, *end = strchrnul(name, '=');
 		result = find_by_name(line, name, (size_t)(end - name));
-		if (result == PARSE_AMBIGUOUS_OPTION && cursor->precedes_command)
-			result = PARSE_OK;
 		return result == PARSE_OK ? set_option(line, cursor, *end == '=' ? end + 1 : NULL) : result;
 	}
 	for (const char *letter = word + 1; result == PARSE_OK && *letter != '\0'; letter++) {
@@ -243,7 +211,7 @@ static void select_subcommand(struct command_line *line, struct cursor *cursor, 
 {
 	struct command_line trial = {.command = line->command};
 	struct cursor ahead = *cursor;
-	*ret_options = (struct cursor){.at = cursor->at, .end = cursor->at, .precedes_command = line->command == NULL};
+	*ret_options = (struct cursor){.at = cursor->at, .end = cursor->at};
 	if (read_options(&trial, &ahead) != PARSE_OK)
 		return;
 	bool is_argument = skip_separator(&ahead) && line->command != NULL && line->command->arguments_max > 0;

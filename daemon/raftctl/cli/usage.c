@@ -154,9 +154,11 @@ static int check_arguments(const struct command_line *line)
 
 static void print_warnings(const struct command_line *line)
 {
-	for (enum option_id id = OPTION_NONE + 1; id < OPTION_END; id++)
-		if (line->given[id] && command_ignores(line->command, id))
-			ctl_warn_ignored(line->command->name, option_rows[id].name);
+	const unsigned asks_no_member = COMMAND_ASKS_BRIDGE | COMMAND_ASKS_AGENT;
+	if (line->given[OPTION_id] && command_has_flag(line->command, asks_no_member | COMMAND_IGNORES_ID))
+		ctl_warn_ignored(line->command->name, "id");
+	if (line->given[OPTION_key_path] && command_has_flag(line->command, asks_no_member | COMMAND_IGNORES_KEY))
+		ctl_warn_ignored(line->command->name, "key");
 	/* A script may store any value, and should get no warning for that. */
 	bool is_value_of_script = command_has_flag(line->command, COMMAND_TAKES_KEY) && isatty(STDERR_FILENO) != 1;
 	if (line->doubtful_argument != NULL && !is_value_of_script)
