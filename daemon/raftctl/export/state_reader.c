@@ -9,13 +9,11 @@
 struct confirmation {
 	uint64_t revision;
 	bool replied;
-	bool is_unsupported;
 };
 
 static void receive_revision(void *arg, const struct answer *answer)
 {
-	const bool is_unsupported = answer->kind == ANSWER_PROBLEM && answer->problem->error == LINE_E_UNKNOWN_COMMAND;
-	*(struct confirmation *)arg = (struct confirmation){answer->number, answer->kind == ANSWER_PAGE, is_unsupported};
+	*(struct confirmation *)arg = (struct confirmation){answer->number, answer->kind == ANSWER_PAGE};
 }
 
 int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revision)
@@ -28,8 +26,6 @@ int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revis
 	/* A member may believe that it leads after it was replaced. Only a read is confirmed by a quorum. */
 	if (code == CTL_OK)
 		code = ctl_submit(ctl, &count, receive_revision, &confirmation);
-	if (code == CTL_OK && confirmation.is_unsupported)
-		code = ctl_fail(CTL_TIMEOUT, "the cluster's feature level is too low for this command. See 'raftctl status'");
 	if (code == CTL_OK && !confirmation.replied)
 		code = ctl_fail(CTL_TIMEOUT,
 				"no leader replied in time. Run 'raftctl status'. With --id N, export and history read the copy of one "
@@ -46,11 +42,11 @@ static int fetch_page(struct state_reader *reader, struct line_word key, bool af
 {
 	uint8_t body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX)];
 	const struct kv_answer_body *answer = &reader->ctl->answer;
-	kv_dump_encode(body, &(struct kv_dump_request){.flags = (after ? KV_DUMP_AFTER : 0) | KV_DUMP_DEADLINES | KV_DUMP_LEASES |
-								(reader->source.has_details ? KV_DUMP_DETAILS : 0),
-						       .applied = reader->source.revision,
-						       .key = key.data,
-						       .key_size = key.size});
+	kv_dump_encode(
+		body, &(struct kv_dump_request){.flags = (after ? KV_DUMP_AFTER : 0) | KV_DUMP_DEADLINES | KV_DUMP_LEASES | KV_DUMP_DETAILS,
+						.applied = reader->source.revision,
+						.key = key.data,
+						.key_size = key.size});
 	reader->item.key = NULL;
 	int code = ctl_ask(reader->ctl, &(struct ctl_query){.member = reader->source.member,
 							    .type = KV_REQUEST_DUMP,
@@ -59,9 +55,6 @@ static int fetch_page(struct state_reader *reader, struct line_word key, bool af
 							    .handles_rejection = true});
 	if (code != CTL_OK)
 		return code;
-	if (answer->answer == KV_ANSWER_BAD_REQUEST)
-		return ctl_fail(CTL_FAILED, "member %llu is too old for this command. Upgrade it to version 0.4 or newer",
-				(unsigned long long)reader->source.member);
 	if (answer->answer != KV_ANSWER_OK && answer->answer != KV_ANSWER_NOT_FOUND)
 		return ctl_rejected(reader->ctl);
 	if (answer->answer == KV_ANSWER_OK && !kv_dump_page_decode(answer->data, answer->size, &reader->page))
@@ -129,7 +122,7 @@ static int release_state(struct state_reader *reader)
 	return reader->state_dropped ? CTL_OK : code;
 }
 
-/* The conversion may happen right afterwards. The reader then finds no side keys, and the store rejects a write to one. */
+/* The conversion may happen right afterwards. The reader then finds no side keys, but the attributes that have replaced them. */
 static int describe_source(struct ctl *ctl, struct state_source *source)
 {
 	struct kv_member_status status;
@@ -140,12 +133,12 @@ static int describe_source(struct ctl *ctl, struct state_source *source)
 		return ctl_unreadable_answer();
 	source->cluster = status.identity;
 	source->level = status.feature_level;
-	source->has_details = kv_status_has(&status, KV_FACT_http_converted);
-	source->has_side_keys = !source->has_details || status.http_converted == 0;
+	source->has_side_keys = status.http_converted == 0;
 	return CTL_OK;
 }
 
-/* The read is a stale one, because an export with --id must work without a quorum. */
+/* The read is a stale one, because an export with --id must work without a quorum. It must also work while the feature level is held back,
+ * when the leader serves no table. */
 static int fetch_apps(struct state_reader *reader)
 {
 	struct ctl *ctl = reader->ctl;
@@ -183,7 +176,7 @@ int state_read(struct ctl *ctl, struct line_word from, int (*attempt)(void *arg,
 		int code = reader.source.member == 0 ? state_find_leader(ctl, &reader.source.member, &confirmed) : CTL_OK;
 		if (code == CTL_OK)
 			code = describe_source(ctl, &reader.source);
-		if (code == CTL_OK && reader.source.level >= KV_COMMAND_LEVEL_DATABASES)
+		if (code == CTL_OK && reader.source.level >= RAFT_LEVEL_SERVED)
 			code = fetch_apps(&reader);
 		if (code == CTL_OK)
 			code = fetch_page(&reader, from, false);

@@ -14,8 +14,7 @@ struct state_source {
 	uint64_t revision;
 	uint64_t cluster;   /* The cluster ID is 0 if it is not known. */
 	uint64_t level;	    /* The feature level is known only for a member. */
-	bool has_details;   /* The member is new enough to send the attributes of keys. */
-	bool has_side_keys; /* `raftctl upgrade-http` has not run yet. */
+	bool has_side_keys; /* No leader has converted the side keys of this state yet (side_keys.h). */
 };
 
 struct state_reader {

@@ -87,19 +87,3 @@ def test_an_undo_after_a_corrupt_record(cluster):
     said = ctl(cluster, "export", "--id", 1, "--at", revision, "key", code=NEGATIVE).stderr.decode()
     load(cluster, ctl(cluster, "export", re.search(r"add (\S+) N", said)[1], 2, "--at", revision, "key").stdout)
     assert state(cluster) == {b"key": b"the-old-value"}
-
-
-@pytest.mark.cluster(n_members=1, raft={"feature_level_max": 2})
-def test_an_import_at_a_low_feature_level(cluster):
-    """The messages blame neither the leader nor the members' release, and lead to the setting that holds the level down."""
-    text = b'[{"key": "a", "flags": 7}]'
-    for next_level in (4, 7):
-        said = load(cluster, text, "--format", "consul", code=None).stderr
-        assert re.search(rb"feature level is too low.*'raftctl status'", said), said
-        assert b"feature_level_max" in ctl(cluster, "status").stdout
-        cluster.settings["raft"]["feature_level_max"] = next_level
-        cluster.write_config()
-        ctl(cluster, "reload", "--id", 1)
-        cluster.wait_feature_level(next_level)
-    load(cluster, text, "--format", "consul")
-    assert state(cluster, "a") == {b"a": b""}

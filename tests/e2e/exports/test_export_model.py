@@ -2,20 +2,26 @@
 
 EXPORT_SEEDS="7 8 9" selects other seeds."""
 
+import concurrent.futures
 import contextlib
 import dataclasses
 import json
 import os
 import random
+import subprocess
 import urllib.parse
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
+from deadline import DEADLINE_S
 from operating.exports import b64, ctl, load, put, redis, start, state
-from gateway import RESERVED, SIDE_KEYS, Gateway
+from gateway import RESERVED, Gateway
 from kvclient import ask_all, split
 from operating.membership_commands import Unstarted
+from operating.releases import PREVIOUS, release
 
+TIMEOUT = 5
+SEEDS = os.environ.get("EXPORT_SEEDS", "5").split()
 APPLICATION = b"app:"
 SOCKETS = {"app": {"prefix": APPLICATION.decode(), "path": "{dir}/app.sock"}}
 PREFIXES = ["", "a", "app:", "app:x/", "cfg/", "-"]
@@ -99,7 +105,7 @@ class World:
         for name, key in self.keys.items():
             if key.holder == "hold":
                 words_ok(self.line.ask("release", "--", name))
-            elif key.holder in self.sessions:  # With side keys, the next read completes the release, and would remove a later TTL.
+            elif key.holder in self.sessions:
                 http, path = self.route(name)
                 assert "Session" not in (http.get(path) or {})
         if self.has_leases:
@@ -130,7 +136,7 @@ def parse(text):
 
 
 def outlasts_restore(line, durable):
-    """Judges a line of `dump --revisions`. Leases and sessions end, and the keys that end with an unconverted session have a TTL."""
+    """Judges a line of `dump --revisions`. Leases and sessions end."""
     ((name, key),) = parse(line.split(b" ", 1)[1]).items()
     return not key.holder and (not key.expiry or name in durable)
 
@@ -178,39 +184,25 @@ def check_other_formats(world, saved):
         world.check()
 
 
-def raise_level(cluster):
-    del cluster.settings["raft"]["feature_level_max"]
-    cluster.write_config()
-    cluster.members[1].stop()
-    cluster.members[1].start()
-    wait_for(lambda: cluster.raftctl("put", "--flags", 1, "probe", "x").returncode == 0, "feature level 7", interval=0.1)
-    ctl(cluster, "delete", "probe")
-
-
-@pytest.mark.parametrize("seed", os.environ.get("EXPORT_SEEDS", "5").split())
-@pytest.mark.parametrize("encoding", ["side_keys", "leases"])
-def test_nothing_is_lost_on_the_way(env, encoding, seed):
-    """Exports, dumps and backups show the model's keys, imports restore them without touching a lock, and files survive the conversion."""
-    converted = encoding == "leases"
-    with Cluster(env, n_members=1, sockets=SOCKETS, raft={} if converted else SIDE_KEYS) as cluster, contextlib.ExitStack() as stack:
-        world, backup = World(cluster, stack, encoding + seed, converted), f"{cluster.dir}/backup"
+@pytest.mark.parametrize("seed", SEEDS)
+def test_nothing_is_lost_on_the_way(env, seed):
+    """Exports, dumps and backups show the model's keys, and imports restore them without touching a lock."""
+    with Cluster(env, n_members=1, sockets=SOCKETS) as cluster, contextlib.ExitStack() as stack:
+        world, backup = World(cluster, stack, "leases" + seed, has_leases=True), f"{cluster.dir}/backup"
         world.write_randomly(120)
         revision, world.keys[b"last"] = put(cluster, "last", "x"), Key(b"x")
         world.check()
         saved, dump = {prefix: world.durable(prefix) for prefix in PREFIXES}, cluster.dump(1)
         files = [(prefix, export(cluster, prefix)) for prefix in PREFIXES]
         assert {prefix: parse(text) for prefix, text in files} == saved
-        assert not converted or {name: key for name, key in parse(dump).items() if RESERVED.encode() not in name} == world.keys
+        assert {name: key for name, key in parse(dump).items() if RESERVED.encode() not in name} == world.keys
         files += [("", export(cluster, "", "--json")), ("app:", export(cluster, "app:").decode().encode("utf-16"))]
-        old_export = b'# raftctl export of "" at revision %d\n' % revision + dump  # Version 0.6 exported the side keys as they are.
+        old_export = b'# raftctl export of "" at revision %d\n' % revision + dump  # Version 0.6 exported all keys as they are.
         check_unedited_files(world, [*files, ("", dump), ("", old_export), ("", ctl(cluster, "scan", "--json", "").stdout)])
         ctl(cluster, "backup", backup)
         at_backup = exact_state(cluster)
 
         for number, (prefix, data) in enumerate(files):
-            if number == 5 and not converted:
-                world.end_all_locks()
-                raise_level(cluster)
             check_undo(world, saved[prefix], prefix, data, force=number % 2)
         for prefix in world.random.sample(PREFIXES, 3):
             for text in (export(cluster, prefix, "--at", revision), export(cluster, prefix, "--backup", backup), ctl(cluster, "dump", backup, prefix).stdout):
@@ -218,14 +210,11 @@ def test_nothing_is_lost_on_the_way(env, encoding, seed):
         world.end_all_locks()
         check_other_formats(world, saved[""])
         check_undo(world, saved[""], *files[0], force=True)
-        ctl(cluster, "upgrade-http", "--yes")
-        check_undo(world, saved[""], *files[0], force=True)
 
         world.end_all_locks()
         ctl(cluster, "delete", "-p", "--yes", "")
         load(cluster, old_export)
-        flagged = {name: key for name, key in saved[""].items() if key.flags or converted}
-        assert state(cluster) == {name: key.value for name, key in saved[""].items()} and flagged.items() <= parse(export(cluster, "")).items()
+        assert state(cluster) == {name: key.value for name, key in saved[""].items()} and saved[""].items() <= parse(export(cluster, "")).items()
         ctl(cluster, "delete", "-p", "--yes", "")
         ask_all(cluster.socket, ctl(cluster, "dump", backup).stdout.splitlines(keepends=True))
         world.keys = saved[""]
@@ -239,3 +228,47 @@ def test_nothing_is_lost_on_the_way(env, encoding, seed):
             assert parse(export(restored, "")) == saved[""]
             lasting = {line for line in at_backup.splitlines() if outlasts_restore(line, saved[""])}
             assert lasting <= set(exact_state(restored).splitlines())
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_side_keys_are_read_but_never_written(env, seed):
+    """The previous release writes side keys. Exports, backups and the history have their flags, and an import waits for their conversion."""
+    old = dataclasses.replace(env, bin=release(PREVIOUS.version))
+    with Cluster(old, n_members=1, sockets=SOCKETS, raft={"feature_level_max": 6}) as cluster, contextlib.ExitStack() as stack:
+        world, backup = World(cluster, stack, "side_keys" + seed, has_leases=False), f"{cluster.dir}/backup"
+        world.write_randomly(120)
+        revision, world.keys[b"last"] = put(cluster, "last", "x"), Key(b"x")
+        saved = {prefix: world.durable(prefix) for prefix in PREFIXES}
+        del cluster.settings["raft"]["feature_level_max"]
+        cluster.write_config()
+        ctl(cluster, "reload", "--id", 1)
+        cluster.wait_feature_level(PREVIOUS.level)
+        convert = cluster.raftctl_command("upgrade-http", "--yes")
+
+        cluster.bin = env.bin  # The member keeps running the previous release, which converts side keys only on command.
+        assert {prefix: parse(export(cluster, prefix)) for prefix in PREFIXES} == saved
+        old_export = b'# raftctl export of "" at revision %d\n' % revision + cluster.dump(1)  # Version 0.6 exported the side keys as they are.
+        ctl(cluster, "backup", backup)
+        change = b"put -f 7 last y\n"
+        wait_for(lambda: b"has not converted" in load(cluster, change, "--timeout", 2000, code=TIMEOUT).stderr, "the import to give up")
+        assert b"[!]unfinished" in ctl(cluster, "health", code=None).stdout and state(cluster, "last") == {b"last": b"x"}
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            waiting = pool.submit(load, cluster, change)
+            assert parse(export(cluster, "")) == saved[""]
+            subprocess.run(convert, capture_output=True, timeout=DEADLINE_S, check=True)
+            waiting.result()
+        assert parse(export(cluster, "")) == saved[""] | {b"last": Key(b"y", 7)}
+        for prefix in PREFIXES:
+            for text in (export(cluster, prefix, "--at", revision), export(cluster, prefix, "--backup", backup), ctl(cluster, "dump", backup, prefix).stdout):
+                assert parse(text) == saved[prefix]
+
+        with Unstarted(env, n_members=1) as restored:
+            ctl(restored, "restore", "--no-wait", "--data", restored.data(1), backup)
+            restored.members[1].start()
+            load(restored, change)
+            assert parse(export(restored, "")) == saved[""] | {b"last": Key(b"y", 7)}
+            ctl(restored, "delete", "-p", "--yes", "")
+            load(restored, old_export)
+            flagged = {name: key for name, key in saved[""].items() if key.flags}
+            assert flagged and flagged.items() <= parse(export(restored, "")).items()
+            assert state(restored) == {name: key.value for name, key in saved[""].items()}
