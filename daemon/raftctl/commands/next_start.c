@@ -102,45 +102,8 @@ static bool check_key_file(const struct ctl *ctl, char why[KEY_WHY_SIZE])
 	return is_valid;
 }
 
-/* Checks that members before version 0.5 accept the credential of member `id`. They do not send their list of keys, so raftctl tests the
- * key by connecting with it. Also checks that this host's authorized_keys lists the key for member `id`. */
-static void check_old_members(const struct ctl *ctl, uint64_t id, const struct keyring *own_list, const struct transport_keys *keys,
-			      char why[KEY_WHY_SIZE])
+static void check_accepted(struct ctl *ctl, uint64_t id, const struct key *own, char why[KEY_WHY_SIZE])
 {
-	struct client_credentials access = ctl->access;
-	struct survey survey;
-	char text[KEY_TEXT_SIZE];
-	(void)key_format(&keys->own_public, text);
-	if (!keyring_has(own_list, &keys->own_public, KEY_MEMBER, id)) {
-		(void)snprintf(why, KEY_WHY_SIZE, "authorized_keys has no line 'member %" PRIu64 "' with its key %s", id, text);
-		return;
-	}
-	access.keys.own_private = keys->own_private;
-	access.keys.own_public = keys->own_public;
-	(void)survey_others(&access, &ctl->config, &survey);
-	for (unsigned k = 0; k < survey.n; k++)
-		if (survey.refuses[k] && survey.refusals[k] == TRANSPORT_REFUSAL_KEY && survey.members[k].id != id)
-			(void)snprintf(why, KEY_WHY_SIZE,
-				       "member %" PRIu64 " does not accept the member's key %s of this host. Copy "
-				       "authorized_keys to its host, and reload it",
-				       survey.members[k].id, text);
-	explicit_bzero(&access, sizeof access);
-}
-
-/* Returns true if some connected members are probably too old to send their list of keys: they sent none, and no other member says that
- * the cluster can keep the list in its log. */
-static bool has_old_members(const struct links *links, const struct key_views *members)
-{
-	for (unsigned k = 0; k < members->n; k++)
-		if (members->views[k].can_use_log)
-			return false;
-	return links_count_up(links) > members->n;
-}
-
-static void check_accepted(struct ctl *ctl, uint64_t id, const struct keyring *own_list, const struct transport_keys *keys,
-			   char why[KEY_WHY_SIZE])
-{
-	const struct key *own = &keys->own_public;
 	struct key_views members = {.stop_at_first_log_list = true};
 	struct key cluster;
 	char text[KEY_TEXT_SIZE];
@@ -158,8 +121,6 @@ static void check_accepted(struct ctl *ctl, uint64_t id, const struct keyring *o
 				       members.ids[k], has_own ? "the cluster key" : "the member's key",
 				       key_format(has_own ? &cluster : own, text));
 	}
-	if (why[0] == '\0' && has_old_members(&ctl->links, &members))
-		check_old_members(ctl, id, own_list, keys, why);
 	key_views_forget(&members);
 }
 
@@ -178,7 +139,7 @@ static bool check_keys(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 	if (keyring_read(path_beside(config_path, "authorized_keys").text, &ring, keep_error, why) == 0 &&
 	    curve_load(config_path, ring, name.text, true, &keys, why) == 0 && member != NULL &&
 	    config_is_keyed(&ctl->config, member->peer))
-		check_accepted(ctl, id, ring, &keys, why);
+		check_accepted(ctl, id, &keys.own_public, why);
 	explicit_bzero(&keys, sizeof keys);
 	(void)keyring_free(ring);
 	return why[0] == '\0';

@@ -61,61 +61,9 @@ int key_parse_names(const struct ctl *ctl, int at, struct key_line *line)
 
 /* Printing the next steps ----------------------------------------------------------------------------- */
 
-/* Returns true if this host's operator.key is listed in authorized_keys and in the list of every member that replied. */
-static bool has_operator_key(const struct key_list *list)
-{
-	struct key key;
-	bool found = false;
-	if (keyfiles_read_public(list->ctl->options.config_path, "operator.key", &key, &found) != CTL_OK || !found)
-		return false;
-	/* Members of version 0.4 do not send their list, so only a refusal shows that they lack operator.key. After such a refusal,
-	 * key_list_open has set key_path to a member's key. */
-	bool has = keyring_has(list->file, &key, KEY_OPERATOR, 0) && !list->members.refused &&
-		   (list->has_key_option || list->ctl->options.key_path == NULL);
-	for (unsigned k = 0; k < list->members.n; k++)
-		has = has && keyring_has(list->members.views[k].list, &key, KEY_OPERATOR, 0);
-	return has;
-}
-
-static void print_copy(const struct host_entry *host_entry, const char *folder)
-{
-	if (!host_entry->here)
-		printf("     scp -p %sauthorized_keys %s:%s\n", folder, hosts_target(host_entry->host).text, folder);
-}
-
-static unsigned print_spread_as_operator(const struct host_list *host_list, const char *folder, const char *raftctl, unsigned step)
-{
-	if (host_list->n > 1 || !host_list->entries[0].here) /* hosts_find lists this host at most once. */
-		printf("%u. Copy the file to the other hosts of the members:\n", step++);
-	for (unsigned k = 0; k < host_list->n; k++)
-		print_copy(&host_list->entries[k], folder);
-	printf("%u. Make the members read it:\n     for id in", step);
-	for (unsigned k = 0; k < host_list->n; k++)
-		for (unsigned j = 0; j < host_list->entries[k].n_members; j++)
-			printf(" %" PRIu64, host_list->entries[k].member_ids[j]);
-	printf("; do %s reload --id $id; done\n", raftctl);
-	return step + 1;
-}
-
-/* Prints the steps that distribute authorized_keys from a host without an operator key. Each reload must then be requested with the
- * member's own key, which exists only on that member's host. */
-static unsigned print_spread_by_host(const struct host_list *host_list, const char *folder, const char *raftctl, unsigned step)
-{
-	printf("%u. Bring the file to all hosts with members, and make each member read it:\n", step);
-	for (const struct host_entry *host_entry = host_list->entries; host_entry < host_list->entries + host_list->n; host_entry++) {
-		print_copy(host_entry, folder);
-		for (unsigned j = 0; j < host_entry->n_members; j++)
-			printf("     %s%s --key %sprivate/member-%" PRIu64 ".key reload --id %" PRIu64 "\n",
-			       host_entry->here ? "" : string_format("ssh root@%s ", host_entry->host).text, raftctl, folder,
-			       host_entry->member_ids[j], host_entry->member_ids[j]);
-	}
-	return step + 1;
-}
-
 unsigned key_print_spread(const struct key_list *list, unsigned step)
 {
 	static struct host_list host_list;
-	const char *config_path = list->ctl->options.config_path;
 	if (list->in_log)
 		return step;
 	if (!list->is_member_host) {
@@ -123,10 +71,14 @@ unsigned key_print_spread(const struct key_list *list, unsigned step)
 		return step + 1;
 	}
 	hosts_find(&list->ctl->config, &host_list);
-	const struct fixed_string folder = path_folder(config_path);
-	const struct fixed_string raftctl = string_format(hosts_is_usual(config_path) ? "raftctl" : "raftctl --config %s", config_path);
-	return has_operator_key(list) ? print_spread_as_operator(&host_list, folder.text, raftctl.text, step)
-				      : print_spread_by_host(&host_list, folder.text, raftctl.text, step);
+	if (host_list.n > 1 || !host_list.entries[0].here) /* hosts_find lists this host at most once. */
+		printf("%u. Copy the file to the other hosts of the members:\n", step++);
+	for (const struct host_entry *entry = host_list.entries; entry < host_list.entries + host_list.n; entry++)
+		if (!entry->here)
+			printf("     scp -p %s %s:%s\n", list->file_path, hosts_target(entry->host).text,
+			       path_folder(list->file_path).text);
+	printf("%u. On each host with a member that already runs:\n     systemctl reload 'raft@*'\n", step);
+	return step + 1;
 }
 
 unsigned key_print_reload_bridges(const struct key_list *list, unsigned step)
@@ -346,20 +298,12 @@ static struct keyring *fetch_invitations(const struct key_list *list)
 	return NULL;
 }
 
-static bool may_have_invitations(const struct key_list *list)
-{
-	struct links *links = &list->ctl->links;
-	struct kv_member_status status;
-	const struct kv_answer_body *answer = links_ask_one(links, list->members.ids[0], KV_REQUEST_STATUS, links->connect_us);
-	return answer == NULL || !kv_status_decode(answer->data, answer->size, &status) || status.feature_level >= INVITATION_LEVEL;
-}
-
 /* The list does not record which hosts have seen a token, so every open invitation is named. */
 static void note_open_invitations(const struct key_list *list)
 {
 	struct keyring *ring = fetch_invitations(list);
 	(void)fflush(stdout); /* The notes follow the result, also if both go to one file. */
-	if (ring == NULL && may_have_invitations(list))
+	if (ring == NULL)
 		ctl_note("could not check for open invitations, with which a revoked host could join again. Run 'raftctl invite --list' "
 			 "with the key of an operator");
 	for (size_t k = 0; ring != NULL && k < keyring_size(ring); k++) {

@@ -1,6 +1,7 @@
 /*
- * Finds and changes the list of credentials that a cluster uses. The list is in the cluster's log, or else in authorized_keys of each
- * member. This module hides that difference from the commands. All functions print their errors.
+ * Finds and changes the list of credentials that a cluster uses. The list is in the cluster's log. Before the first start, and until the
+ * leader has adopted a list, it is in authorized_keys of each member. This module hides that difference from the commands. All functions
+ * print their errors.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SETUP_KEY_LIST_H
 #define RAFT_KV_DAEMON_RAFTCTL_SETUP_KEY_LIST_H
@@ -78,8 +79,7 @@ enum key_lists key_lists_compare(struct ctl *ctl);
 /* Works like key_lists_compare, but first brings this host's authorized_keys up to date if this user may write it. */
 enum key_lists key_lists_update_copy(struct ctl *ctl);
 
-/* Asks the members of ctl->links for their lists. connect_us limits the wait for members that are not connected yet. Members of version 0.4
- * send no list. */
+/* Asks the members of ctl->links for their lists. connect_us limits the wait for members that are not connected yet. */
 void key_views_ask(struct ctl *ctl, uint64_t connect_us, struct key_views *members);
 void key_views_forget(struct key_views *members);
 

@@ -17,8 +17,7 @@ struct fresh {
 	struct fixed_string name;	/* for example "member-1.key" */
 	struct fixed_string path;	/* The new key is written to this file. */
 	struct fixed_string final_path; /* The programs read the key from this file. */
-	bool has_old_key;		/* This host already has a key for the role. */
-	bool is_pending;		/* The key stays in a ".new" file until the members know it. */
+	bool has_old_key;		/* This host already has a key for the role, so the new key waits in a ".new" file. */
 	/* This host can add the new key itself, or has done so: to the key list in the log, or to a member's authorized_keys. */
 	bool is_listed;
 	bool is_encrypted; /* The old key is stored encrypted, and systemd decrypts it for the member. */
@@ -101,7 +100,7 @@ static int check_encrypted(struct fresh *fresh)
 /* Prints the commands that put the new key in the place of the old key. */
 static void print_install(const struct fresh *fresh)
 {
-	if (fresh->is_pending)
+	if (fresh->has_old_key)
 		printf("     mv %s %s\n", fresh->path.text, fresh->final_path.text);
 	if (fresh->is_encrypted)
 		printf("     systemd-creds encrypt --name=%s %s %s.encrypted\n", fresh->name.text, fresh->final_path.text,
@@ -112,22 +111,18 @@ static int write_key(const struct key_list *list, struct fresh *fresh)
 {
 	struct key_pair pair;
 	const struct ctl *ctl = list->ctl;
-	/* A new key waits in a ".new" file until the members know it, even if it is this host's first operator key. Otherwise raftctl
-	 * would use that key at once. The members would reject its connections, so raftctl could not tell them to reload
-	 * authorized_keys. */
-	fresh->is_pending = fresh->has_old_key || (fresh->line.role == KEY_OPERATOR && list->is_member_host && !list->in_log);
-	fresh->path = string_format("%s%s", fresh->final_path.text, fresh->is_pending ? ".new" : "");
+	fresh->path = string_format("%s%s", fresh->final_path.text, fresh->has_old_key ? ".new" : "");
 	int code = name_key(list, fresh);
 	if (code == CTL_OK)
 		code = keyfiles_make_pair(&pair);
 	if (code != CTL_OK)
 		return code;
 	fresh->line.key = pair.public_key;
-	const struct fixed_string file = string_format("%s%s", fresh->name.text, fresh->is_pending ? ".new" : "");
+	const struct fixed_string file = string_format("%s%s", fresh->name.text, fresh->has_old_key ? ".new" : "");
 	const struct fixed_string about =
 		string_format("%.*s of cluster %s", (int)strcspn(file.text, "."), file.text, ctl->config.cluster_name);
 	/* The new key may replace a placeholder file that holds no key. */
-	code = keyfiles_write_private(path_folder(ctl->options.config_path).text, file.text, about.text, &pair, !fresh->is_pending);
+	code = keyfiles_write_private(path_folder(ctl->options.config_path).text, file.text, about.text, &pair, !fresh->has_old_key);
 	explicit_bzero(&pair, sizeof pair);
 	return code;
 }
@@ -169,14 +164,13 @@ static unsigned print_allow(const struct key_list *list, const struct fresh *fre
 	return 2;
 }
 
-/* A rolling restart rejects a member that is down. A member that has sent no list of keys counts as down. While the list is not in the log,
- * the member may just be too old to send one, so its key file must be missing as well. */
+/* A rolling restart rejects a member that is down. A member that has sent no list of keys counts as down. */
 static bool is_member_down(const struct key_list *list, const struct fresh *fresh)
 {
 	for (unsigned k = 0; k < list->members.n; k++)
 		if (list->members.ids[k] == fresh->line.member)
 			return false;
-	return list->in_log || !fresh->has_old_key;
+	return true;
 }
 
 static unsigned print_use(const struct key_list *list, const struct fresh *fresh, unsigned step)
@@ -268,7 +262,7 @@ static void print_pending(const struct key_list *list, struct fresh *fresh)
 {
 	const struct fixed_string name = string_format("%s.new", fresh->name.text);
 	bool found = false;
-	if (!fresh->is_pending || keyfiles_read_public(list->ctl->options.config_path, name.text, &fresh->line.key, &found) != CTL_OK ||
+	if (!fresh->has_old_key || keyfiles_read_public(list->ctl->options.config_path, name.text, &fresh->line.key, &found) != CTL_OK ||
 	    !found)
 		return;
 	fresh->is_listed = keyring_find(list->ring, &fresh->line.key) != NULL;
@@ -306,7 +300,7 @@ int key_new(struct key_list *list)
 	if (fresh.is_listed)
 		code = key_list_change(list, &change);
 	/* A key that the leader has rejected is of no use, and would keep the same command from being run again. */
-	if (code == CTL_FAILED && list->in_log && fresh.is_pending && !list->ctl->wrote && unlink(fresh.path.text) == 0)
+	if (code == CTL_FAILED && list->in_log && fresh.has_old_key && !list->ctl->wrote && unlink(fresh.path.text) == 0)
 		return code;
 	if (code != CTL_OK)
 		return ctl_fail((enum ctl_exit)code,

@@ -9,10 +9,10 @@ import pytest
 from cluster import wait_for
 from environment import SLOW_ELECTIONS
 from namespaces.manual_hosts import MOVE_ASIDE, RECOVER, RESTORE, World, carry_out, procedure
+from operating.keyed_cluster import PADDING, RELOAD_MEMBERS, pad_list
 
 UNREACHABLE, FAILED = 3, 4
 FOUNDERS = {(f"host{k}", name) for k in (1, 2, 3) for name in ("bridge", "operator", f"member-{k}")}
-HELD = "feature_level_max = 4\n"
 UNHURRIED = "".join(f"{name} = {value}\n" for name, value in SLOW_ELECTIONS.items())
 
 
@@ -144,25 +144,34 @@ def test_each_key_is_replaced(env):
             wait_for(host.writes, f"a write from {host.name}")
 
 
+class WorldWithKeysInFiles(World):
+    """The list of credentials stays out of the log."""
+
+    def configure(self, settings):
+        super().configure(settings)
+        for host in self.hosts.values():
+            pad_list(host.path("/etc/raft/authorized_keys"))
+
+
 def test_files_that_differ_wait_for_the_operator(env):
-    """Below feature level 5, health warns if the members' key files differ, and raftctl refuses to edit an outdated file.
-    When the level rises, the operator is shown the differences, and chooses which list of keys goes into the log."""
-    with World(env, HELD) as world:
+    """While the list of credentials is not in the log, health warns if the members' files differ, and raftctl refuses to edit an outdated file.
+    The operator is shown the differences, and chooses which list goes into the log."""
+    with WorldWithKeysInFiles(env) as world:
         assert "[!]differ" not in world[1].run("raftctl health")
         for k in (1, 2, 3):
+            path = world[k].path("/etc/raft/authorized_keys")
+            path.write_text(path.read_text(encoding="ascii").replace(PADDING, ""), encoding="ascii")
+        for k in (1, 3):
             os.utime(world[k].path("/etc/raft/authorized_keys"), (1, 1))
             world[k].run(f"raftctl reload --id {k}")
-        assert "scp -p /etc/raft/authorized_keys" in world[2].run("raftctl init --add host9")
+        said = world[2].run("raftctl init --add host9")
+        assert "scp -p /etc/raft/authorized_keys root@host1:/etc/raft/\n" in said and RELOAD_MEMBERS in said, said
         world[2].run("scp -rp /etc/raft/hosts/host9/* root@host9:/etc/raft/ && raftctl reload --id 2")
         assert "access keys: [!]differ" in world[1].run("raftctl health")
         outdated = world[3].attempt("raftctl key new bridge")
         assert outdated.returncode == FAILED and "member 2 has a newer one" in outdated.stderr, outdated
         assert not world[3].path("/etc/raft/private/bridge.key.new").exists()
 
-        world.configure("")
-        for k in (1, 2, 3):
-            world[k].run(f"raftctl reload --id {k}")
-        wait_for(lambda: any("cannot move into the log" in world[k].member.log_since_start() for k in (1, 2, 3)), "the leader to compare")
         shown, _ = carry_out(world, procedure("security", "Move the list of credentials into the log"), [1, 1])
         assert re.search(r"Member 2 accepts other keys.*\n  only there  client +\S+  host9\n", shown) and "Member 3" not in shown, shown
         assert world[3].keys()["in_log"] and "[!]differ" not in world[1].run("raftctl health")

@@ -108,7 +108,7 @@ def test_large_unfinished_handshakes_without_keys_cost_little(env):
 
 
 def test_a_large_first_frame_gets_through_among_strangers(env):
-    """A large first frame is accepted during a flood, because version 0.4 sends such frames.
+    """A large first frame is accepted during a flood, because a client's first request may be large.
     After its first frame, a connection is never evicted in favour of new handshakes."""
     need_descriptors(env)
     xxh3 = zmtp.load_xxh3()

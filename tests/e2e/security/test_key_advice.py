@@ -1,7 +1,6 @@
 """Follows the advice with which `raftctl key` and `init` reject a change of credentials, or comment on one."""
 
 import json
-import pathlib
 import shutil
 
 import manual
@@ -10,7 +9,7 @@ from cluster import wait_for
 from namespaces.advice import advice, copy_files, join, public_key, wait_reading, wait_ready
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.terminal import terminal
-from operating.releases import release
+from operating.keyed_cluster import pad_list
 
 pytestmark = pytest.mark.expensive
 CONFIG, AUTHORIZED, PRIVATE = "/etc/raft/raft.conf", "/etc/raft/authorized_keys", "/etc/raft/private"
@@ -102,13 +101,14 @@ def test_files_that_can_be_deleted(hosts):
 
 @pytest.mark.elections
 def test_a_list_that_is_not_in_the_log(hosts):
-    """Below feature level 5, a change from a host with outdated files loses no other key."""
+    """While each member uses its own authorized_keys, a change from a host with outdated files loses no other key."""
     first, second = hosts[1], hosts[2]
     first.expect("init", "--name", "shop", *(hosts[k].address for k in (1, 2, 3)))
     for k in (2, 3):
         copy_files(first, hosts[k])
     for k in (1, 2, 3):
-        terminal(hosts[k], rf"sed -i '/^\[raft\]/a feature_level_max = 4' {CONFIG}; touch -d yesterday {AUTHORIZED}; systemctl start raft@{k}")
+        pad_list(hosts[k].path(AUTHORIZED))
+        terminal(hosts[k], f"touch -d yesterday {AUTHORIZED}; systemctl start raft@{k}")
     wait_for(lambda: first.raftctl("health").returncode == 0, "three members", interval=0.2)
     keys = [public_key(hosts[9], name) for name in ("bridge.key", "operator.key")]
     terminal(first, f"raftctl key add client {keys[0]} one; raftctl reload --id 1")
@@ -137,23 +137,3 @@ def test_an_open_port_is_secured(hosts):
     terminal(first, f"sed -i /^keyed_ports/d {CONFIG}; systemctl restart raft@1; systemctl restart raft-bridge")
     wait_reading(first, "k", "v")
     terminal(stranger, "raftctl get k", status=3)
-
-
-def test_credentials_and_backups_of_release_0_4(hosts):
-    """As the upgrade notes say, an old credential is revoked by its name, and an old backup stays until the operator deletes it."""
-    first, client = hosts[1], hosts[9]
-    old = f"PATH={pathlib.Path(release('0.4.0')).resolve()}:$PATH"
-    terminal(first, f"{old}; rm -r /etc/raft/*; raftctl init --name shop 10.0.0.1; raftctl init --add 10.0.0.9")
-    copy_files(first, client)
-    terminal(client, f"rm {PRIVATE}/operator.key")
-    terminal(first, f"{old}; raftctl key add operator {public_key(client, 'member-1.key')} alice; systemctl start raft@1")
-    wait_ready(first, 1)
-    terminal(first, "raftctl put k v; mkdir backups; raftctl backup --keep 1 backups; systemctl restart raft@1")
-    (backup,) = first.path("/run/backups").iterdir()
-    wait_for(lambda: '"in_log":true' in first.raftctl("key", "show", "--json").stdout, "the list to enter the log")
-    read = f"raftctl --key {PRIVATE}/member-1.key get k"
-    first.expect("key", "remove", client.address)
-    terminal(client, read)
-    first.expect("key", "remove", advice(first, "raftctl key show", "alice"))
-    advice(client, read, "does not accept")
-    terminal(first, f"raftctl backup --keep 1 backups; rm backups/{backup.name}; raftctl export --backup backups/* k | grep 'put k v'")

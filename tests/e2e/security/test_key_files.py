@@ -66,7 +66,7 @@ def test_further_hosts_get_their_files(env):
         before = here.authorized.read_text(encoding="ascii")
         said = here.expect("init", "--add", "web1")
         web = here.path / "hosts/web1"
-        assert "for id in 1 2; do raftctl" in said and f"scp -p {here.authorized} root@10.0.0.2:" in said, said
+        assert "systemctl reload 'raft@*'" in said and f"scp -p {here.authorized} root@10.0.0.2:" in said, said
         private = {path.name: KEY.findall(path.read_text(encoding="ascii")) for path in (web / "private").iterdir()}
         assert sorted(private) == ["bridge.key", "operator.key"], "it replaces the one that the package has made"
         assert private["operator.key"] == [] and len(private["bridge.key"]) == 2, private
@@ -133,7 +133,7 @@ def test_keys_are_shown_added_and_removed(env):
         text = "\ufeff# ours\r\n" + here.authorized.read_text(encoding="ascii") + "# the end"
         here.authorized.write_text(text, encoding="utf-8", newline="")
         said = here.expect("key", "add", "client", OTHER_KEY, "web 1")
-        assert "for id in 1 2 3; do raftctl" in said, said
+        assert "systemctl reload 'raft@*'" in said and "scp" not in said, said
         lines = here.authorized.read_bytes().decode().splitlines(keepends=True)
         added = f"client     {OTHER_KEY}  web 1\n"
         assert added in lines and lines[lines.index(added) - 1].startswith("client ")

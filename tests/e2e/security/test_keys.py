@@ -18,7 +18,7 @@ from environment import SLOW_ELECTIONS
 from namespaces.hosts import HostsCluster
 from load import Counting
 from operating.key_folder import folder as host_folder
-from operating.keyed_cluster import FILES, HostsWithKeys, WithKeys, public_key
+from operating.keyed_cluster import HostsWithKeys, WithKeys, WithKeysInFiles, public_key
 
 NEGATIVE = 1
 UNREACHABLE = 3
@@ -197,9 +197,9 @@ def test_the_keys_of_bridge_and_operator_are_replaced_under_load(env):
 
 
 @pytest.mark.expensive
-def test_all_keys_are_replaced_below_level_5(env):
-    """The steps for replacing keys also work below feature level 5, where each member uses its own authorized_keys."""
-    with WithKeys(env, n_members=3, raft=FILES) as cluster:
+def test_all_keys_are_replaced_in_files(env):
+    """The steps for replacing keys also work while each member uses its own authorized_keys."""
+    with WithKeysInFiles(env, n_members=3) as cluster:
         for name, *words in (("operator", "operator"), ("bridge", "bridge"), ("member-2", "member", "2"), ("cluster", "cluster")):
             rotate(cluster, name, *words)
 
@@ -230,30 +230,21 @@ def test_no_removal_locks_the_operators_out(env):
         cluster.expect("transfer")
 
 
-def test_a_new_cluster_below_level_5_serves_with_a_copied_list(env):
-    """A new cluster works with an authorized_keys that was saved from a former cluster's log.
-    The cluster is bootstrapped at feature level 4, and stays there until its last member starts."""
+def test_a_new_cluster_serves_with_a_copied_list(env):
+    """A new cluster works with an authorized_keys that was saved from a former cluster's log, also while a member is missing."""
     with WithKeys(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         cluster.expect("key", "save")
         for k in cluster.ids:
             cluster.members[k].stop()
             cluster.wipe(k)
-        cluster.settings["raft"]["feature_level_max"] = 4
-        cluster.write_config()
         for k in (1, 2):
             cluster.members[k].start(wait=False)
         wait_for(lambda: cluster.raftctl("bootstrap", "--id", 1).returncode == 0, "the founding")
         wait_for(lambda: cluster.raftctl("--timeout", 1000, "put", "a", "b").returncode == 0, "a write")
-        del cluster.settings["raft"]["feature_level_max"]
-        cluster.write_config()
-        for k in (1, 2):
-            cluster.expect("reload", "--id", k)
-        assert cluster.status()["feature_level"] < 5
-        assert "authorized_keys was read again" in cluster.expect("reload", "--id", 1)
-        assert not json.loads(cluster.expect("key", "show", "--json"))["in_log"]
-        cluster.members[3].start()
         wait_for(lambda: json.loads(cluster.expect("key", "show", "--json"))["in_log"], "the list to move into the log")
+        cluster.members[3].start()
+        cluster.wait_voters(cluster.ids)
 
 
 class WithManyKeys(WithKeys):
@@ -298,8 +289,8 @@ def test_a_long_list(env):
 
 
 def test_a_host_gets_its_first_operator_key(env):
-    """raftctl does not use a new operator key before the members know it, so every printed step works, including the reloads."""
-    with WithKeys(env, n_members=3, raft=FILES) as cluster:
+    """While the list of credentials is not in the log, the printed steps work without an operator key that the members know."""
+    with WithKeysInFiles(env, n_members=3) as cluster:
         key = public_key(cluster, "operator.key")
         for words in (["remove", key], ["add", "operator", key], ["remove", key]):
             said = cluster.expect("key", *words)
@@ -314,26 +305,6 @@ def test_a_host_gets_its_first_operator_key(env):
         cluster.follow(cluster.expect("key", "new", "operator"))
         cluster.expect("transfer")
         assert "key remove" not in cluster.expect("key", "new", "member", "4")
-
-
-def test_a_host_without_an_operator_key_changes_keys(env):
-    """Without an operator key, raftctl cannot reload members on other hosts, so the printed steps do that over ssh."""
-    with HostsWithKeys(env, n_members=3, raft=FILES) as cluster:
-        private = f"{cluster.dir}/private"
-        own = f"{cluster.dir}/private-1"
-        os.mkdir(own, 0o700)
-        for name in ("bridge", "cluster", "member-1"):
-            shutil.copy(f"{private}/{name}.key", own)
-        cluster.on(1, f"mount --bind {own} {private}")
-        assert b"may not reload" in cluster.raftctl("reload", "--id", "2").stderr
-        said = cluster.expect("key", "new", "operator")
-        commands = re.findall(r"^ {5}(\S.*)$", said, re.M)
-        assert len([command for command in commands if command.startswith("scp ")]) == 2, said
-        for command in commands:
-            remote = re.fullmatch(r"ssh root@kv(\d) (.*)", command)
-            if not command.startswith("scp "):  # The scp steps are skipped, because the simulated hosts share their files.
-                cluster.shell(remote[2] if remote else command, int(remote[1]) if remote else 1)
-        cluster.expect("transfer")
 
 
 def test_the_key_of_a_member_is_replaced_under_load(env):

@@ -10,7 +10,6 @@ from namespaces.advice import copy_files, follow_key_steps, printed_commands, re
 from namespaces.fresh_hosts import FreshHosts
 from namespaces.hosts import need_programs
 from namespaces.terminal import terminal
-from operating.releases import release
 from variants import variants
 
 FAILED = 4
@@ -40,22 +39,23 @@ def retired(hosts):
     hosts[1].expect("member", "remove", 2)
 
 
-def rotation(hosts, raftctl="raftctl"):
-    follow_key_steps(hosts, hosts[9], terminal(hosts[9], f"{raftctl} key new bridge"))
+def rotation(hosts, names=""):
+    follow_key_steps(hosts, hosts[9], terminal(hosts[9], f"raftctl key new bridge {names}"))
 
 
 def operator(hosts):
     follow_key_steps(hosts, hosts[9], hosts[9].expect("key", "new", "operator", "alice"))
 
 
-def lost_key(hosts, raftctl="raftctl"):
+def lost_key(hosts, names=""):
     """The lost key stays on the host under another name, so that the test tries it, too."""
     terminal(hosts[9], "mv /etc/raft/private/bridge.key /etc/raft/lost.key")
-    rotation(hosts, raftctl)
+    rotation(hosts, names)
 
 
-def lost_key_with_0_10(hosts):
-    lost_key(hosts, f"{release('0.10.0')}/raftctl")
+def lost_key_under_the_host_name(hosts):
+    """The new key is recorded under the host's name instead of its address, as in the lists of older clusters."""
+    lost_key(hosts, "$(uname -n) on $(uname -n)")
 
 
 def revoked(hosts):
@@ -127,11 +127,11 @@ WAYS = [
     (FAILS, member, retired, new_address),
     (FAILS, token_with_a_name, lost_key),
     (FAILS, token, revoked, added_without_a_name),
-    (FAILS, token, lost_key_with_0_10),
+    (FAILS, token, lost_key_under_the_host_name),
     (WARNS, token, lost_key, switched_off),
     (WARNS, token, operator, new_address, revoked_bridge_key, rotation),
-    (WARNS, token_behind_nat, lost_key_with_0_10, restart),
-    (WARNS, token, lost_key_with_0_10, switched_off),
+    (WARNS, token_behind_nat, lost_key_under_the_host_name, restart),
+    (WARNS, token, lost_key_under_the_host_name, switched_off),
 ]
 
 
@@ -211,7 +211,7 @@ def test_an_unconfirmed_host_is_no_plain_ok(env):
 def test_a_host_with_the_same_name_keeps_its_access(env):
     """All hosts of this test have one host name, as hosts from one image may."""
     with FreshHosts(env) as hosts:
-        prepare(hosts, (token, lost_key_with_0_10))
+        prepare(hosts, (token, lost_key_under_the_host_name))
         follow_key_steps(hosts, hosts[8], terminal(hosts[8], "rm /etc/raft/private/bridge.key; raftctl key new bridge"))
         assert revoke(hosts, hosts[9].address) == FAILS
         expect_locked_out(hosts)
@@ -221,7 +221,7 @@ def test_a_host_with_the_same_name_keeps_its_access(env):
 def test_a_replaced_host_reads_nothing(env):
     """`invite --replace` names the remaining keys, too."""
     with FreshHosts(env) as hosts:
-        prepare(hosts, (member, lost_key_with_0_10))
+        prepare(hosts, (member, lost_key_under_the_host_name))
         hosts[9].kill("raft@2")
         follow_warning(hosts, terminal(hosts[1], "raftctl invite --replace 2"))
         expect_locked_out(hosts)

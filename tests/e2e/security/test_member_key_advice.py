@@ -1,13 +1,10 @@
 """Follows the advice about members' keys and the cluster's list of keys, and checks who may connect afterwards."""
 
 import base64
-import dataclasses
 import json
 import os
-import pathlib
 import re
 import shutil
-import signal
 
 import manual
 import pytest
@@ -18,7 +15,6 @@ from namespaces.fresh_hosts import FreshHosts
 from namespaces.repairs import expect_complete, form
 from namespaces.terminal import terminal
 from operating.exports import ctl
-from operating.releases import release
 
 pytestmark = pytest.mark.expensive
 
@@ -62,17 +58,3 @@ def test_a_full_list_of_keys(env, tmp_path):
         ctl(cluster, "key", "remove", f"n{k - 1:059}")
         ctl(cluster, *add)
         ctl(cluster, "--key", tmp_path / "key", "put", "a", "1")
-
-
-def test_a_new_key_among_old_members(env):
-    """The member can restart with its new key once the others have reloaded authorized_keys, which they share here."""
-    with Cluster(dataclasses.replace(env, bin=release("0.4.0")), n_members=3, patient=False) as cluster:
-        cluster.bin = env.bin
-        with open(f"{cluster.dir}/authorized_keys", "a", encoding="ascii") as file:
-            file.write(f"member 1 {write_private_key(pathlib.Path(cluster.dir, 'private/member-1.key'))}\n")
-        wait_for(lambda: b"Copy authorized_keys to its host, and reload it" in cluster.raftctl("health").stdout, "the advice")
-        for k in (2, 3):
-            cluster.members[k].signal(signal.SIGHUP)
-        cluster.members[1].stop()
-        cluster.members[1].start()
-        wait_for(lambda: cluster.raftctl("health").returncode == 0, "a healthy cluster", interval=0.2)

@@ -9,7 +9,7 @@ import curve
 import pytest
 import zmtp
 from cluster import Skip, wait_for, words_ok
-from operating.keyed_cluster import FILES, WithKeys, public_key
+from operating.keyed_cluster import WithKeys, WithKeysInFiles, public_key
 from store_clients.watcher import Watcher
 
 GET, LEADER, WATCH = 2, 7, 17  # The request types are from kv/protocol/request.h.
@@ -65,8 +65,8 @@ def test_a_revocation_ends_a_waiting_watch(env):
 
 
 def test_a_revocation_by_reload_ends_a_waiting_watch(env):
-    """Below feature level 5, the reload of authorized_keys has the same effect."""
-    with WithKeys(env, n_members=1, raft=FILES) as cluster:
+    """While the list of credentials is not in the log, the reload of authorized_keys has the same effect."""
+    with WithKeysInFiles(env, n_members=1) as cluster:
         check_silent_watch(cluster)
 
 

@@ -171,18 +171,3 @@ def test_an_invitation_can_only_trade(env):
         assert member.ask(CLUSTER_KEY) == (OK, access_keys.read_private_key(cluster.dir, "cluster"))
         for other in (client, new_operator, Caller(cluster, access_keys.read_private_key(cluster.dir, "member-2"))):
             assert other.ask(CLUSTER_KEY)[0] == REFUSED and other.ask(TRADE, keys + b"host")[0] == REFUSED
-
-
-def test_invitations_need_level_6(env):
-    """Below feature level 6 an invitation is rejected, because a member of release 0.5 could not read the list."""
-    with Cluster(env, n_members=1, raft={"feature_level_max": 5}) as cluster:
-        result = cluster.raftctl("invite")
-        assert result.returncode == 4 and b"need feature level 6" in result.stderr, result
-        operator = Caller(cluster, access_keys.read_private_key(cluster.dir, "operator"))
-        view = wait_for(lambda: (view := operator.ask(KEYS)[1])[104:112] != bytes(8) and view, "the list to enter the log")
-        listed = view[96 : 96 + struct.unpack_from("<Q", view, 88)[0]]
-        line = bytes([CLIENT_INVITATION, 0, 0]) + curve.new_pair()[0] + struct.pack("<QQ", 0, 2**40)
-        answer, text = operator.ask(CHANGE_INVITATIONS, listed + line)
-        assert answer == REFUSED and b"needs level 6" in text, text
-        result = cluster.raftctl("key", "remove", "bridge")
-        assert result.returncode == 0 and b"invitation" not in result.stderr, result

@@ -62,7 +62,6 @@ INSPECTION = [
     # The clocks agree and the cluster is new, so these four only have to find out that nothing is to be done. See also POINTERS.
     Row("raftctl time passed --yes", "$HAD_QUORUM", holds_before=True),
     Row("raftctl time was-wrong --yes", "$HAD_QUORUM", holds_before=True),
-    Row("raftctl upgrade-http --yes", "printed 'already use leases'"),
     Row("raftctl upgrade-redis --yes", "$HAD_QUORUM && printed 'have Redis databases'"),
     Row("raftctl help", "printed rejoin"),
     Row("raftctl help commands", "printed ^rejoin"),
@@ -309,16 +308,15 @@ MEMBERS = [
     Row("raftctl transfer $(cat $DIR/follower)",
         prepare="new_cluster\nmark_journal\neventually choose_follower",
         check="eventually has_logged raft@$(cat $DIR/follower) 'became leader'"),
-    # The list of credentials stays out of the log, because member 1 has one more key than the others when the feature level rises.
+    # The list of credentials stays out of the log, because it is too long at first, and then only member 1 reads a shorter one.
     Row("raftctl key adopt 1",
         prepare="""write_configuration && make_credential
-                   configure feature_level_max 4
+                   cp /etc/raft/authorized_keys $DIR/short
+                   for k in $(seq 900); do echo "client $(printf %032d $k | base64) $(printf %0100d 0)"; done >>/etc/raft/authorized_keys
                    start_cluster
-                   sed -i /^feature_level_max/d /etc/raft/raft.conf
-                   raftctl reload --id 2 && raftctl reload --id 3
+                   cat $DIR/short >/etc/raft/authorized_keys
                    echo "client $(public_key) $NAME" >>/etc/raft/authorized_keys
-                   raftctl reload --id 1
-                   eventually ask_once "lease grant $NAME 1h" """,
+                   raftctl reload --id 1""",
         check=f"""raftctl key show --json | grep '"in_log":true'
                   eventually raftctl --key {CREDENTIAL} health --live --id 2"""),
     Row("raftctl bootstrap --id 1",
@@ -357,7 +355,6 @@ POINTERS = [
     Pointer("raftctl time passed", "faults/test_time.py::test_time_has_passed"),
     Pointer("raftctl time was-wrong", "faults/test_time.py::test_date_was_wrong"),
     # This needs a cluster that an old release has created.
-    Pointer("raftctl upgrade-http", "http_api/test_http_upgrade.py::test_http_upgrade_with_old_and_new_gateways"),
     Pointer("raftctl upgrade-redis", "upgrades/test_upgrade.py::test_databases_wait_for_upgrade_redis"),
     # This needs a socket from systemd, and never exits by itself.
     Pointer("raftctl serve-metrics", "monitoring/test_monitoring_port.py::test_one_port_serves_all_programs"),

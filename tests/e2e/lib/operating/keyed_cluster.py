@@ -1,5 +1,6 @@
 """Clusters for tests of credentials: raftctl makes their keys, and they follow the steps that it prints."""
 
+import base64
 import os
 import pathlib
 import re
@@ -10,7 +11,14 @@ from cluster import GENEROUS_TIMEOUT_MS, Cluster, wait_for
 from deadline import DEADLINE_S
 from namespaces.hosts import HostsCluster
 
-FILES = {"feature_level_max": 4}  # At this feature level, each member uses its own authorized_keys instead of a list in the log.
+RELOAD_MEMBERS = "systemctl reload 'raft@*'"
+# With these lines, a list of credentials is too long for the log, so each member keeps using its own authorized_keys.
+PADDING = "".join(f"client {base64.b64encode(b'%032d' % k).decode()} {'p' * 100}\n" for k in range(900))
+
+
+def pad_list(path):
+    with open(path, "a", encoding="ascii") as file:
+        file.write(PADDING)
 
 
 class WithKeys(Cluster):
@@ -37,10 +45,14 @@ class WithKeys(Cluster):
         target = max(member.get("commit", 0) for member in self.member_status().values())
         wait_for(lambda: self.member_status()[k]["applied"] >= target, f"member {k} to catch up", interval=0.05)
 
+    @staticmethod
+    def reload(process):
+        count = process.log_since_start().count("raft.conf: ")
+        process.signal(signal.SIGHUP)
+        wait_for(lambda: process.log_since_start().count("raft.conf: ") > count, f"{process.name} to reload")
+
     def reload_bridge(self):
-        count = self.bridge.log_since_start().count("raft.conf: ")
-        self.bridge.signal(signal.SIGHUP)
-        wait_for(lambda: self.bridge.log_since_start().count("raft.conf: ") > count, "the bridge to reload")
+        self.reload(self.bridge)
 
     def inside(self, _k, command):
         return command
@@ -57,8 +69,9 @@ class WithKeys(Cluster):
         return result.stdout.decode()
 
     def reload_members(self, said):
-        for line in re.findall(r"^ {5}(for id in .*)$", said, re.M):
-            self.shell(line)
+        for member in self.members.values():
+            if RELOAD_MEMBERS in said and member.running():
+                self.reload(member)
 
     def follow(self, said):
         """Runs the steps that a command printed, and emulates the systemctl commands among them."""
@@ -69,6 +82,8 @@ class WithKeys(Cluster):
             if restart:
                 for k in [int(restart[1])] if restart[1] else self.ids:
                     self.restart(k)
+            elif command == RELOAD_MEMBERS:
+                self.reload_members(command)
             elif command in ("systemctl restart raft-bridge", "systemctl try-reload-or-restart raft-bridge"):
                 self.reload_bridge()
             elif command.startswith("raftctl key save && "):
@@ -79,6 +94,15 @@ class WithKeys(Cluster):
             # The step that reloads the bridges on other hosts is skipped.
             elif "&& systemctl try-reload-or-restart raft-bridge" not in command:
                 self.shell(command)
+
+
+class WithKeysInFiles(WithKeys):
+    """A cluster whose list of credentials stays out of the log."""
+
+    def start(self):
+        self.expect("init", "--keys")
+        pad_list(f"{self.dir}/authorized_keys")
+        Cluster.start(self)
 
 
 def public_key(cluster, name):
