@@ -274,7 +274,7 @@ static int revoke_service(struct app_command *command)
 
 /* The subcommands -------------------------------------------------------------------------------------- */
 
-/* After an upgrade from 0.6, the socket stays closed until the bridge starts again. systemd refuses to open it for a running bridge. */
+/* The socket's unit may be stopped. systemd refuses to open the socket for a running bridge. */
 static int open_socket(struct app_command *command)
 {
 	if (path_exists(string_format(APP_SOCKET_PATH)) || !app_has_systemd())

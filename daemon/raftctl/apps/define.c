@@ -66,7 +66,7 @@ static int check_new_cache(struct ctl *ctl, const struct kv_app *app)
 {
 	uint64_t keys = 0;
 	int code = app_check_has_databases(app, "a cache");
-	if (code == CTL_OK && !ctl->options.confirms_cache)
+	if (code == CTL_OK && !ctl->options.yes)
 		code = app_count_database(ctl, app, KV_CACHE_DATABASE, &keys);
 	if (code != CTL_OK || keys == 0)
 		return code;
@@ -127,7 +127,7 @@ static int change_row(struct row_change *change, int (*edit)(void *arg, struct k
 	struct ctl *ctl = change->command->ctl;
 	int code = apply_options(&ctl->options, &(struct kv_app){0}); /* A wrong option is reported even if the cluster is down. */
 	if (code == CTL_OK)
-		code = ctl->options.cache != NULL ? app_table_open_extended(ctl, "--cache", table) : app_table_open(ctl, table);
+		code = app_table_open(ctl, table);
 	return code == CTL_OK ? app_table_change(change->command, edit, change, table) : code;
 }
 

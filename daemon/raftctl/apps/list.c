@@ -60,7 +60,7 @@ static void print_row(const struct app_listing *listing, unsigned row, bool show
 	print_grants(app, &listing->grants);
 }
 
-/* The column "passwords" appears only if an application has a password, so that scripts which parse the table of 1.0 keep working. */
+/* The column "passwords" appears only if an application has a password, because most clusters have none. */
 static void print_table(const struct app_listing *listing)
 {
 	const struct kv_app_table *table = &listing->table;
@@ -151,7 +151,6 @@ static int ask_cluster(struct ctl *ctl, struct app_listing *listing)
 		code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_APPLICATIONS});
 	if (code == CTL_OK && !kv_applications_decode(ctl->answer.data, ctl->answer.size, &listing->usage))
 		code = ctl_unreadable_answer();
-	/* Only a leader of feature level 10 knows the request for caches, and only its table can have one. */
 	bool has_caches = false;
 	for (unsigned row = 0; code == CTL_OK && row < table->n; row++)
 		has_caches |= table->rows[row].cache != 0;

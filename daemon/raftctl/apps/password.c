@@ -186,7 +186,7 @@ int app_password(struct app_command *command)
 	if (code == CTL_OK && password.path != NULL)
 		code = password_file_read(password.path, &file_exists, &password.hash);
 	if (code == CTL_OK)
-		code = app_table_open_extended(command->ctl, "app password", &table);
+		code = app_table_open(command->ctl, &table);
 	if (code == CTL_OK && !file_exists)
 		code = create_file(&password, &table);
 	if (code == CTL_OK)

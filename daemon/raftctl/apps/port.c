@@ -2,7 +2,7 @@
  * `raftctl app listen` opens, moves or closes the applications' port on this host. It edits raft.conf, makes the bridge load it, and asks
  * the bridge where it listens, because a reply at the port could come from any program. After a failure it restores raft.conf.
  */
-#include "daemon/raftctl/apps/table.h"
+#include "daemon/raftctl/apps/apps.h"
 
 #include "common/config/scan.h"
 #include "common/json/json.h"
@@ -12,7 +12,6 @@
 #include "daemon/raftctl/setup/init.h"
 #include "daemon/raftctl/systemd/query.h"
 #include "daemon/raftctl/units.h"
-#include "install_paths.inc"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -24,7 +23,6 @@
 #include <unistd.h>
 
 #define BRIDGE_UNIT "raft-bridge.service"
-#define AGENT_PROGRAM INSTALL_SBIN_FOLDER "raft-agent"
 #define BOOT_LINK UNITS_FOLDER "multi-user.target.wants/" BRIDGE_UNIT
 
 struct port_change {
@@ -34,7 +32,7 @@ struct port_change {
 	bool is_off;		      /* The command closes the port. */
 	struct config_listen address; /* The port is 0 if the command closes the port. */
 	struct file_text old_text, new_text;
-	bool is_running; /* The bridge runs, and knows app_listen. */
+	bool is_running; /* The bridge runs. */
 	struct diagnosis bridge;
 };
 
@@ -67,10 +65,7 @@ static int inspect_bridge(struct port_change *change)
 	change->is_running = result == DIAGNOSIS_OK;
 	if (change->is_running || (change->is_off && result != DIAGNOSIS_FAILED))
 		return CTL_OK;
-	if (result != DIAGNOSIS_OLD_BRIDGE)
-		return report_silence(change);
-	return ctl_fail(CTL_FAILED, "the running bridge is older than release 1.1, so nothing was changed. Restart it first%s",
-			change->has_unit ? ", which disconnects its clients: systemctl restart raft-bridge" : "");
+	return report_silence(change);
 }
 
 /* Sends SIGHUP to the bridge. The process name is checked first, because SO_PEERCRED returns systemd's pid for an activated socket. */
@@ -134,26 +129,6 @@ static bool changes_file(const struct port_change *change)
 	return old->len != fresh->len || memcmp(old->bytes, fresh->bytes, old->len) != 0;
 }
 
-/* The agent reads raft.conf too, and its package can be older than that of the bridge. */
-static int check_agent(const struct port_change *change)
-{
-	char version[64] = "";
-	const bool may_be_old = change->has_unit && !change->is_off && access(AGENT_PROGRAM, X_OK) == 0;
-	FILE *output = may_be_old ? popen(AGENT_PROGRAM " --version", "re") : NULL;
-	if (output == NULL)
-		return CTL_OK;
-	const bool is_old = fscanf(output, "raft-agent %63s", version) == 1 &&
-			    (strncmp(version, "0.", strlen("0.")) == 0 || strncmp(version, "1.0.", strlen("1.0.")) == 0);
-	(void)pclose(output);
-	if (!is_old)
-		return CTL_OK;
-	return ctl_fail(CTL_FAILED,
-			"raft-agent %s could not start with app_listen in raft.conf, so nothing was changed. Upgrade the package "
-			"raft-kv-agent first",
-			version);
-}
-
-/* Closing the port removes the setting, because release 1.0 would reject even the value "off". */
 static int edit_config(struct port_change *change)
 {
 	struct ctl *ctl = change->ctl;
@@ -208,7 +183,6 @@ static int choose_address(struct port_change *change)
 {
 	struct ctl *ctl = change->ctl;
 	const char *argument = ctl->n_arguments > 0 ? ctl->arguments[0] : NULL;
-	struct kv_app_table table;
 	change->is_off = argument != NULL && strcasecmp(argument, "off") == 0;
 	if (ctl->options.open_to_network && (argument == NULL || change->is_off))
 		return ctl_fail(CTL_USAGE, "--open-to-network needs an address, such as 172.17.0.1:6381");
@@ -216,10 +190,10 @@ static int choose_address(struct port_change *change)
 		return CTL_OK;
 	int code = argument != NULL ? port_address_parse(&port_for_applications, argument, ctl->options.open_to_network, &change->address)
 				    : CTL_OK;
-	if (code == CTL_OK)
-		code = app_table_open_extended(ctl, "app listen", &table);
 	if (code != CTL_OK)
 		return code;
+	if (ctl_read_config(ctl) != CTL_OK)
+		return CTL_USAGE;
 	if (argument == NULL)
 		change->address = port_address_or_default(&ctl->config);
 	if (diagnosis_host_lacks(&change->address))
@@ -275,8 +249,6 @@ int app_listen(struct app_command *command)
 	if (lock < 0)
 		return CTL_FAILED;
 	int code = choose_address(&change);
-	if (code == CTL_OK)
-		code = check_agent(&change);
 	if (code == CTL_OK)
 		code = edit_config(&change);
 	if (code == CTL_OK)

@@ -4,42 +4,17 @@
 #include "common/base/bytes.h"
 #include "kv/format/extended_app_table.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 /* Reading ---------------------------------------------------------------------------------------------- */
-
-static int find_cluster(struct ctl *ctl)
-{
-	if (ctl_read_config(ctl) != CTL_OK)
-		return CTL_USAGE;
-	ctl_discover(ctl, CTL_LIST_FIRST);
-	ctl->deadline_us = ctl_deadline_us(ctl);
-	return CTL_OK;
-}
-
-static int fetch_plain_table(struct ctl *ctl, struct kv_app_table *ret_table)
-{
-	static const uint8_t version[sizeof ret_table->version]; /* This is the version of the empty table. */
-	const struct ctl_query query = {.type = KV_REQUEST_APP_TABLE, .body = version, .size = sizeof version, .handles_rejection = true};
-	int code = ctl_ask(ctl, &query);
-	if (code != CTL_OK)
-		return code;
-	if (ctl->answer.answer != KV_ANSWER_OK) /* Every credential may ask, so only an older release rejects the query. */
-		return ctl_fail(CTL_FAILED, "the cluster is below feature level 7; upgrade all members first. See 'raftctl status'");
-	return kv_app_table_decode(ctl->answer.data, ctl->answer.size, ret_table) ? CTL_OK : ctl_unreadable_answer();
-}
 
 static int fetch_table(struct ctl *ctl, struct kv_app_table *ret_table)
 {
 	uint8_t body[KV_APP_TABLE_EXTENDED_BODY_SIZE] = {0}; /* The body begins with the version of the empty table, which is 0. */
 	put_le64(body + sizeof ret_table->extended_version, KV_APP_TABLE_EXTENDED);
-	int code = ctl_ask(ctl,
-			   &(struct ctl_query){.type = KV_REQUEST_APP_TABLE, .body = body, .size = sizeof body, .handles_rejection = true});
+	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_APP_TABLE, .body = body, .size = sizeof body});
 	if (code != CTL_OK)
 		return code;
-	if (ctl->answer.answer != KV_ANSWER_OK) /* The leader is older than 1.1. */
-		return fetch_plain_table(ctl, ret_table);
 	*ret_table = (struct kv_app_table){0};
 	const bool is_empty = ctl->answer.size == 0;
 	return is_empty || kv_extended_apps_decode(ctl->answer.data, ctl->answer.size, ret_table) ? CTL_OK : ctl_unreadable_answer();
@@ -47,22 +22,11 @@ static int fetch_table(struct ctl *ctl, struct kv_app_table *ret_table)
 
 int app_table_open(struct ctl *ctl, struct kv_app_table *ret_table)
 {
-	int code = find_cluster(ctl);
-	return code == CTL_OK ? fetch_table(ctl, ret_table) : code;
-}
-
-int app_table_open_extended(struct ctl *ctl, const char *feature, struct kv_app_table *ret_table)
-{
-	struct kv_member_status leader = {0};
-	int code = find_cluster(ctl);
-	if (code == CTL_OK)
-		code = ctl_ask_status(ctl, &leader);
-	if (code == CTL_OK && leader.feature_level < KV_COMMAND_LEVEL_DATABASES)
-		return ctl_fail(CTL_FAILED,
-				"%s needs feature level %u, but the cluster is at level %" PRIu64 ". Upgrade all members, remove "
-				"feature_level_max from their raft.conf, and reload them; see 'raftctl status'",
-				feature, KV_COMMAND_LEVEL_DATABASES, leader.feature_level);
-	return code == CTL_OK ? fetch_table(ctl, ret_table) : code;
+	if (ctl_read_config(ctl) != CTL_OK)
+		return CTL_USAGE;
+	ctl_discover(ctl, CTL_LIST_FIRST);
+	ctl->deadline_us = ctl_deadline_us(ctl);
+	return fetch_table(ctl, ret_table);
 }
 
 int app_report_missing(const char *name)
@@ -89,21 +53,15 @@ const char *app_prefix_text(const struct kv_app *app)
 
 /* Changing --------------------------------------------------------------------------------------------- */
 
-/* The plain command works at every feature level, but can neither add nor remove an extension. After a conflict, the result is CTL_OK, and
- * ctl->answer.status is not KV_OK. */
-static int store_table(struct ctl *ctl, const struct kv_app_table *table, bool is_extended)
+/* After a conflict, the result is CTL_OK, and ctl->answer.status is not KV_OK. */
+static int store_table(struct ctl *ctl, const struct kv_app_table *table)
 {
 	static uint8_t rows[KV_EXTENDED_APPS_SIZE_MAX], body[KV_COMMAND_HEADER_SIZE + KV_EXTENDED_APPS_SIZE_MAX];
-	struct kv_command set = {
-		.operation = KV_SET_APPS, .expected = table->version, .value = rows, .value_size = kv_app_table_size(table)};
-	if (is_extended) {
-		set.operation = KV_SET_EXTENDED_APPS;
-		set.expected = table->extended_version;
-		set.value_size = kv_extended_apps_size(table);
-		kv_extended_apps_encode(table, rows);
-	} else {
-		kv_app_table_encode(table, rows);
-	}
+	const struct kv_command set = {.operation = KV_SET_EXTENDED_APPS,
+				       .expected = table->extended_version,
+				       .value = rows,
+				       .value_size = kv_extended_apps_size(table)};
+	kv_extended_apps_encode(table, rows);
 	kv_command_encode(&set, body);
 	return ctl_ask(ctl, &(struct ctl_query){
 				    .type = KV_REQUEST_SET_APPS, .body = body, .size = (uint32_t)kv_command_size(&set), .write = true});
@@ -111,7 +69,7 @@ static int store_table(struct ctl *ctl, const struct kv_app_table *table, bool i
 
 int app_table_check_permission(struct ctl *ctl, const struct kv_app_table *table)
 {
-	return store_table(ctl, table, false);
+	return store_table(ctl, table);
 }
 
 bool app_rows_are_equal(const struct kv_app *a, const struct kv_app *b)
@@ -140,7 +98,7 @@ int app_table_change(struct app_command *command, int (*edit)(void *arg, struct 
 		code = edit(arg, table);
 		if (code != CTL_OK || tables_are_equal(&before, table))
 			break;
-		code = store_table(ctl, table, kv_app_table_has_extensions(&before) || kv_app_table_has_extensions(table));
+		code = store_table(ctl, table);
 		/* A request that was sent twice can conflict with itself. */
 		if (code == CTL_OK && (ctl->answer.status == KV_OK || ctl->repeated))
 			command->changed = ctl->wrote = true;

@@ -4,11 +4,8 @@
 
 #include "daemon/raftctl/apps/apps.h"
 
-/* Reads raft.conf, finds the cluster, and fetches its table. The table has its extensions, unless the leader is too old to have any. */
+/* Reads raft.conf, finds the cluster, and fetches its table. */
 int app_table_open(struct ctl *ctl, struct kv_app_table *ret_table) __attribute__((warn_unused_result));
-/* Works like app_table_open, but fails if the feature level is too low for extensions. `feature` is the command or option that needs them.
- */
-int app_table_open_extended(struct ctl *ctl, const char *feature, struct kv_app_table *ret_table) __attribute__((warn_unused_result));
 
 /* Fails unless this user may change the table. It finds out by writing the table back unchanged. */
 int app_table_check_permission(struct ctl *ctl, const struct kv_app_table *table) __attribute__((warn_unused_result));

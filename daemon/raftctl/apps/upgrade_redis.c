@@ -24,7 +24,7 @@ int ctl_upgrade_redis(struct ctl *ctl)
 	struct kv_app_table table = {0};
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "upgrade-redis changes the whole cluster, and takes no --id");
-	int code = app_table_open_extended(ctl, "upgrade-redis", &table);
+	int code = app_table_open(ctl, &table);
 	if (code != CTL_OK)
 		return code;
 	if (!table.has_databases && !ctl->options.yes)

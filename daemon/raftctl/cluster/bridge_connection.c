@@ -17,7 +17,6 @@
 #include <unistd.h>
 
 #define READ_SIZE 65536u
-#define PROBE_MS 5000u
 #define LINE_BUFFER_SIZE (LINE_SIZE_MAX + READ_SIZE)
 
 const char *connection_path(const struct ctl_options *options)
@@ -146,27 +145,4 @@ bool connection_is_temporary_error(const struct reply_line *line)
 {
 	return reply_line_is_error(line, LINE_E_NO_QUORUM) || reply_line_is_error(line, LINE_E_UNKNOWN) ||
 	       reply_line_is_error(line, LINE_E_BUSY);
-}
-
-/* A bridge that knows the request rejects this one for its missing prefix, without asking the members. */
-static bool lacks_watches(struct bridge_connection *connection)
-{
-	static const char probe[] = "watch\n";
-	connection_limit(connection, PROBE_MS);
-	const struct reply_line *reply = connection_write(connection, probe, strlen(probe)) ? connection_read(connection) : NULL;
-	return reply != NULL && reply_line_is_error(reply, LINE_E_UNKNOWN_COMMAND);
-}
-
-bool connection_explain(struct bridge_connection *connection, const struct reply_line *error, struct fixed_string *ret)
-{
-	/* Old members also cause unknown_command. An old bridge may also reply bad_request, because it counts the words before it looks up
-	 * the command. So the code alone does not show the cause. */
-	bool may_be_old = reply_line_is_error(error, LINE_E_UNKNOWN_COMMAND) || reply_line_is_error(error, LINE_E_BAD_REQUEST);
-	*ret = string_format("%s", connection->last_line);
-	if (!may_be_old || !lacks_watches(connection))
-		return false;
-	*ret = string_format(
-		"the bridge of this host is too old. This command needs version 0.3 or newer. After an upgrade, run 'systemctl "
-		"restart raft-bridge'");
-	return true;
 }

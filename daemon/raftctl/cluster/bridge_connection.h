@@ -49,9 +49,6 @@ bool connection_is_unread(const struct bridge_connection *connection);
 
 /* Returns true if a retry may succeed: the cluster has no leader, the bridge is busy, or the bridge is stopping. */
 bool connection_is_temporary_error(const struct reply_line *line);
-/* Sets *ret to the text to show for the error of a `hold` or `watch`. Returns true if the cause is a bridge before version 0.3, which lacks
- * these requests. The function may send another request to find that out, so the error's line is invalid afterwards. */
-bool connection_explain(struct bridge_connection *connection, const struct reply_line *error, struct fixed_string *ret);
 
 #define CONNECTION_RETRY_US 200000u
 

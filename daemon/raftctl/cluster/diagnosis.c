@@ -65,7 +65,7 @@ static enum diagnosis_result read_reply(struct bridge_connection *connection, st
 			return DIAGNOSIS_OK;
 		if (reply->kind == REPLY_ERROR) {
 			diagnosis->error = string_format("the bridge has replied: %s", connection->last_line);
-			return reply_line_is_error(reply, LINE_E_UNKNOWN_COMMAND) ? DIAGNOSIS_OLD_BRIDGE : DIAGNOSIS_FAILED;
+			return DIAGNOSIS_FAILED;
 		}
 		read_line(connection->last_line, diagnosis);
 	}

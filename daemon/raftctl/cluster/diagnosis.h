@@ -44,8 +44,7 @@ struct diagnosis {
 enum diagnosis_result {
 	DIAGNOSIS_OK,
 	DIAGNOSIS_NO_BRIDGE, /* Nobody listens at the socket. */
-	DIAGNOSIS_OLD_BRIDGE,
-	DIAGNOSIS_FAILED, /* This user may not ask, or the bridge does not reply. */
+	DIAGNOSIS_FAILED,    /* This user may not ask, or the bridge does not reply. */
 };
 
 enum diagnosis_result diagnosis_fetch(const struct ctl *ctl, struct diagnosis *ret);

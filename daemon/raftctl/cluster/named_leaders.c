@@ -1,7 +1,7 @@
 /* See named_leaders.h. */
 #include "daemon/raftctl/cluster/named_leaders.h"
 
-/* A member without data, or of an old release, has no cluster ID. */
+/* A member without data, or with old data whose feature level has not risen yet, has no cluster ID. */
 static bool may_share_cluster(const struct kv_member_status *a, const struct kv_member_status *b)
 {
 	return a->identity == 0 || b->identity == 0 || a->identity == b->identity;

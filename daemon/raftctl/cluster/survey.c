@@ -44,8 +44,6 @@ int survey_others(const struct client_credentials *access, const struct config *
 	return code;
 }
 
-/* Reads the leader's status first, to see whether the leader knows KV_REQUEST_REPLICATION. An older leader is not sent that request,
- * because it would complain in its journal. */
 void survey_ask_replication(struct links *links, uint64_t leader, struct ctl_replication *ret)
 {
 	struct kv_member_status status;
@@ -53,9 +51,8 @@ void survey_ask_replication(struct links *links, uint64_t leader, struct ctl_rep
 	const struct kv_answer_body *answer = links_ask_one(links, leader, KV_REQUEST_STATUS, links->connect_us);
 	if (answer != NULL && kv_status_decode(answer->data, answer->size, &status) && status.id == leader) {
 		ret->leader = status;
-		ret->leader_is_old = !kv_status_has(&status, KV_FACT_missing_followers);
 		ret->asked_us = clock_us(CLOCK_MONOTONIC);
-		answer = ret->leader_is_old ? NULL : links_ask_one(links, leader, KV_REQUEST_REPLICATION, links->connect_us);
+		answer = links_ask_one(links, leader, KV_REQUEST_REPLICATION, links->connect_us);
 		if (answer != NULL)
 			(void)kv_replication_decode(answer->data, answer->size, &ret->table);
 	}

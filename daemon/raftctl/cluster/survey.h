@@ -12,7 +12,6 @@
 
 struct ctl_replication {
 	struct kv_replication table; /* The leader's table of followers. It is empty if the leader did not send it. */
-	bool leader_is_old;	     /* The leader is older than version 0.5, so it cannot send its table of followers. */
 	uint64_t asked_us;
 	struct kv_member_status leader; /* The status of the member that was asked. Its id is 0 if that member did not reply. */
 };

@@ -149,15 +149,9 @@ static void report_to_all(struct ctl *ctl, const uint8_t body[KV_BACKUP_BODY_SIZ
 static void report_stored(struct ctl *ctl, const struct kv_backup_header *header)
 {
 	uint8_t body[KV_BACKUP_BODY_SIZE];
-	struct kv_member_status status;
 	const struct ctl_query query = {.member = ctl->options.id, .type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body};
 	kv_backup_encode(body, &(struct kv_backup_request){.pin = header->applied, .offset = KV_BACKUP_OFFSET_STORED, .size = 1});
-	int code = ctl_ask_status(ctl, &status);
-	if (code == CTL_OK && status.version < kv_version_number("0.6.0"))
-		return;
-	if (code == CTL_OK)
-		code = ctl_ask(ctl, &query);
-	if (code == CTL_OK)
+	if (ctl_ask(ctl, &query) == CTL_OK)
 		report_to_all(ctl, body);
 	else
 		ctl_note("the backup is complete, but the member's metrics do not show it");
@@ -435,7 +429,7 @@ static int backups_prune(const char *directory, const char *new_path, const char
 	if (code == CTL_OK)
 		code = delete_oldest(&old, directory, keep - 1);
 	if (code == CTL_OK && old.n_without_identity > 0)
-		ctl_note("kept %zu backups in %s that were made below feature level 5, because they may belong to another cluster with "
+		ctl_note("kept %zu backups in %s that have no cluster ID, because they may belong to another cluster with "
 			 "this name. Delete them when you no longer need them",
 			 old.n_without_identity, directory);
 	free(old.items);

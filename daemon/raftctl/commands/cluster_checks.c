@@ -6,7 +6,7 @@
 
 #include <inttypes.h>
 
-/* A member that does not reply, or that runs release 1.0, may be the one that has served the backups. */
+/* A member that does not reply may be the one that has served the backups. */
 static bool lacks_backup(const struct survey *survey)
 {
 	bool is_lacking = survey->leader != NULL && survey->leader->keys > 0;

@@ -20,14 +20,10 @@
 /* A dump gets at least five attempts, and further attempts until --timeout has passed. */
 #define TRIES_MIN 5u
 
-static const uint8_t dump_flags[] = {KV_DUMP_DEADLINES | KV_DUMP_LEASES | KV_DUMP_DETAILS, KV_DUMP_DEADLINES | KV_DUMP_LEASES,
-				     KV_DUMP_DEADLINES, 0};
-
 struct dump_command {
 	struct ctl *ctl;
-	const char *prefix;    /* selects the keys of a backup */
-	FILE *file;	       /* A member's dump goes to a temporary file, and a backup's dump to stdout. */
-	unsigned n_rejections; /* An older member has rejected this many rows of dump_flags. */
+	const char *prefix; /* selects the keys of a backup */
+	FILE *file;	    /* A member's dump goes to a temporary file, and a backup's dump to stdout. */
 	bool begun;
 	bool more;
 	/* The store's applied index and hash, as the dump's first page reported them. Every later page must report the same values. */
@@ -83,7 +79,8 @@ static bool write_page(struct dump_command *dump, struct kv_dump_page *page)
 static int fetch_page(struct dump_command *dump, bool *ret_changed)
 {
 	uint8_t body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX)];
-	const struct kv_dump_request request = {.flags = (uint8_t)((dump->begun ? KV_DUMP_AFTER : 0) | dump_flags[dump->n_rejections]),
+	const struct kv_dump_request request = {.flags = (dump->begun ? KV_DUMP_AFTER : 0) | KV_DUMP_DEADLINES | KV_DUMP_LEASES |
+							 KV_DUMP_DETAILS,
 						.applied = dump->begun ? dump->applied : 0,
 						.key = dump->last_key,
 						.key_size = dump->last_key_size};
@@ -101,10 +98,6 @@ static int fetch_page(struct dump_command *dump, bool *ret_changed)
 	*ret_changed = dump->begun && answer->answer == KV_ANSWER_NOT_FOUND;
 	if (*ret_changed)
 		return CTL_OK;
-	if (answer->answer == KV_ANSWER_BAD_REQUEST && dump_flags[dump->n_rejections] != 0) {
-		dump->n_rejections++;
-		return fetch_page(dump, ret_changed);
-	}
 	if (answer->answer != KV_ANSWER_OK)
 		return ctl_rejected(dump->ctl);
 	if (!kv_dump_page_decode(answer->data, answer->size, &page))

@@ -372,7 +372,7 @@ static void print_key(struct key_value_client *client, const char *tag, const st
 	client->n_printed++;
 }
 
-/* The reply to ttl is only about the key's own TTL, but a lease can end the key, too. An older bridge rejects the request. */
+/* The reply to ttl is only about the key's own TTL, but a lease can end the key, too. */
 static void mention_lease(struct key_value_client *client)
 {
 	struct file_text request;

@@ -115,11 +115,9 @@ static int try_acquire(struct lock *lock, const char *wait, const struct reply_l
 	return connection_is_temporary_error(reply) ? CTL_UNREACHABLE : CTL_FAILED;
 }
 
-static int report_rejection(struct lock *lock, const struct reply_line *error)
+static int report_rejection(const struct lock *lock)
 {
-	struct fixed_string cause;
-	(void)connection_explain(&lock->connection, error, &cause);
-	return ctl_fail(CTL_FAILED, "cannot acquire the lock %s: %s", lock->key, cause.text);
+	return ctl_fail(CTL_FAILED, "cannot acquire the lock %s: %s", lock->key, lock->connection.last_line);
 }
 
 static int acquire(struct lock *lock)
@@ -140,7 +138,7 @@ static int acquire(struct lock *lock)
 	while ((code = try_acquire(lock, waits ? WAIT_LONG : wait, &reply)) != CTL_OK) {
 		const char *text = lock->connection.last_line;
 		if (code == CTL_FAILED)
-			return report_rejection(lock, reply);
+			return report_rejection(lock);
 		if (code == CTL_HELD && !waits)
 			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, text + strlen("HELD "));
 		bool is_denied = lock->connection.fd < 0 && lock->connection.last_errno == EACCES;

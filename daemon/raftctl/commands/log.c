@@ -121,7 +121,7 @@ static void print_applications(const struct kv_command *command)
 		(void)kv_extended_apps_decode(command->value, command->value_size, &table);
 	else
 		(void)kv_app_table_decode(command->value, command->value_size, &table);
-	printf("- %s", kv_operation_name(command->operation));
+	printf("- %s", kv_operation_name(KV_SET_APPS)); /* The encoding of the table does not concern the reader. */
 	for (unsigned k = 0; k < table.n; k++)
 		printf(" %s", table.rows[k].name);
 }

@@ -34,7 +34,7 @@ static uint64_t replicated_quota(const struct sources *sources, const char *name
 
 static void fetch_table(struct ctl *ctl, const struct survey *survey, struct sources *sources)
 {
-	if (survey->leader == NULL || survey->leader->feature_level < KV_COMMAND_LEVEL_APPS)
+	if (survey->leader == NULL || survey->leader->feature_level < RAFT_LEVEL_SERVED)
 		return;
 	const struct kv_answer_body *answer =
 		links_ask_one(&ctl->links, survey->leader->id, KV_REQUEST_APP_TABLE, ctl->options.timeout_ms * UINT64_C(1000));
@@ -55,14 +55,11 @@ static void gather(struct ctl *ctl, const struct survey *survey, struct sources 
 		if (!member->has_status)
 			continue;
 		source->id = member->id;
-		source->applications.n = 0; /* a member older than 0.5 enforces no quota */
-		if (kv_status_has(&member->status, KV_FACT_identity)) {
-			const struct kv_answer_body *answer =
-				links_ask_one(&ctl->links, member->id, KV_REQUEST_APPLICATIONS, ctl->options.timeout_ms * UINT64_C(1000));
-			if (answer == NULL || !kv_applications_decode(answer->data, answer->size, &source->applications)) {
-				ctl_warn_unread(member->id, "quotas");
-				continue;
-			}
+		const struct kv_answer_body *answer =
+			links_ask_one(&ctl->links, member->id, KV_REQUEST_APPLICATIONS, ctl->options.timeout_ms * UINT64_C(1000));
+		if (answer == NULL || !kv_applications_decode(answer->data, answer->size, &source->applications)) {
+			ctl_warn_unread(member->id, "quotas");
+			continue;
 		}
 		if (survey->leader != NULL && survey->leader->id == member->id)
 			sources->leader = source;

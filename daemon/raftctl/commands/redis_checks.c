@@ -40,10 +40,6 @@ static struct fixed_string find_port_problem(const struct ctl *ctl, enum diagnos
 		return (struct fixed_string){""};
 	if (result == DIAGNOSIS_NO_BRIDGE)
 		return advise(ctl, "the bridge is not running, so", "start");
-	if (result == DIAGNOSIS_OLD_BRIDGE && check->address == &ctl->config.app_listen)
-		return advise(ctl, "the running bridge is older than release 1.1, so", "restart");
-	if (result == DIAGNOSIS_OLD_BRIDGE)
-		return (struct fixed_string){""};
 	if (strcmp(check->port->wanted, address.text) != 0)
 		return advise(ctl, "the bridge has not loaded this setting, so", check->action);
 	if (diagnosis_host_lacks(check->address))

@@ -113,13 +113,12 @@ static struct rolling_member describe(const struct ctl *ctl, const struct status
 				       .applied = status->applied};
 }
 
-/* Marks the members from which the leader gets no replies. A leader before version 0.5 cannot report them. In that case no member is
- * marked, because otherwise such a cluster could never be restarted for an upgrade. */
+/* Marks the members from which the leader gets no replies. */
 static void ask_leader(struct restart *restart, uint64_t leader)
 {
 	struct ctl_replication replication;
 	survey_ask_replication(&restart->ctl->links, leader, &replication);
-	for (unsigned k = 0; k < restart->view.n && !replication.leader_is_old; k++) {
+	for (unsigned k = 0; k < restart->view.n; k++) {
 		struct rolling_member *member = &restart->view.members[k];
 		const struct kv_follower *heard = ctl_heard_since(&replication, member->id, restart->wait_began_us);
 		member->unheard = member->id != leader && (heard == NULL || heard->match < restart->target);
@@ -403,7 +402,7 @@ static void warn_of_last_rollback(const struct restart *restart)
 		for (unsigned j = 0; j < restart->n; j++)
 			n_upgraded += restart->remaining_ids[j] == status->id && status_level_known(status) >= RAFT_LEVEL_MAX;
 	}
-	if (n_upgraded < restart->n && level != 0 && level < limit)
+	if (n_upgraded < restart->n && level >= RAFT_LEVEL_SERVED && level < limit)
 		ctl_note("warning: when all members run " RAFT_KV_VERSION ", the feature level rises from %" PRIu64 " to %" PRIu64
 			 ", and a rollback is possible only with an earlier backup. To keep the level, set feature_level_max = %" PRIu64
 			 " in section [raft] of the last member's raft.conf before you upgrade its host. See \"Pin the feature level\" in "

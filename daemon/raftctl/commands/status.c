@@ -46,12 +46,11 @@ static void print_level(const struct survey *survey, uint64_t level)
 	printf("\n");
 }
 
-/* Asks the leader for the applications, because the leader's quotas apply. The list stays empty if there is no leader, or if the leader is
- * older than version 0.5. */
+/* Asks the leader for the applications, because the leader's quotas apply. The list stays empty if there is no leader. */
 static void ask_applications(struct ctl *ctl, const struct kv_member_status *leader, struct kv_applications *ret)
 {
 	ret->n = 0;
-	if (leader == NULL || !kv_status_has(leader, KV_FACT_identity))
+	if (leader == NULL)
 		return;
 	const struct kv_answer_body *answer =
 		links_ask_one(&ctl->links, leader->id, KV_REQUEST_APPLICATIONS, ctl->options.timeout_ms * 1000u);
@@ -112,8 +111,6 @@ static void print_replication(const struct survey *survey, int width)
 		printf("  %-19s %8s %*s %10s %8s %8s ago\n", follower, kv_follower_state_name(seen->state), width, confirmed, lag,
 		       ctl_span(seen->lag_us / 1000u).text, ctl_span(seen->silence_us / 1000u).text);
 	}
-	if (survey->replication.leader_is_old && survey->n_members > 1)
-		printf("\nthe leader is older than version 0.5, so it does not report whether all members reply to it\n");
 }
 
 /* Prints the problems of all members. Every set bit is visited, so that checks and alarms of newer members are shown too. */
@@ -258,29 +255,25 @@ static void print_history(struct history_point oldest, uint64_t now_ms)
 		       date_format(oldest.time_ms).text);
 }
 
-/* Finds the oldest revision after which every watch can start. A watch reads from any member, so another member's history extends the
- * leader's if the two overlap. Returns false if a member is too old to report its reach. */
-static bool find_watch_reach(const struct survey *survey, uint64_t *ret_revision)
+/* Returns the oldest revision after which every watch can start. A watch reads from any member, so another member's history extends the
+ * leader's if the two overlap. */
+static uint64_t find_watch_reach(const struct survey *survey)
 {
-	*ret_revision = survey->leader->watch_reach;
+	uint64_t revision = survey->leader->watch_reach;
 	for (unsigned k = 0; k < survey->n_members; k++) {
 		const struct kv_member_status *status = &survey->members[k].status;
-		if (!survey->members[k].has_status)
-			continue;
-		if (!kv_status_has(status, KV_FACT_watch_reach))
-			return false;
-		if (status->applied >= survey->leader->watch_reach && status->watch_reach < *ret_revision)
-			*ret_revision = status->watch_reach;
+		if (survey->members[k].has_status && status->applied >= survey->leader->watch_reach && status->watch_reach < revision)
+			revision = status->watch_reach;
 	}
-	return true;
+	return revision;
 }
 
 static void print_reach(struct ctl *ctl, const struct survey *survey)
 {
 	const struct history_point oldest = replay_find_base(ctl, survey);
-	uint64_t watch_reach;
+	const uint64_t watch_reach = find_watch_reach(survey);
 	print_history(oldest, survey->leader->time_ms);
-	if (find_watch_reach(survey, &watch_reach) && watch_reach > oldest.revision)
+	if (watch_reach > oldest.revision)
 		printf("watches and 'import --if-unchanged' reach back only to revision %" PRIu64
 		       "; see raft-kv-export(7), \"How far the history reaches\"\n",
 		       watch_reach);
@@ -289,13 +282,11 @@ static void print_reach(struct ctl *ctl, const struct survey *survey)
 static void write_reach(struct ctl *ctl, const struct survey *survey, struct json *json)
 {
 	const struct history_point oldest = replay_find_base(ctl, survey);
-	uint64_t watch_reach;
-	bool is_known = find_watch_reach(survey, &watch_reach);
 	json_begin_object(json, "history");
 	json_u64(json, "oldest_revision", oldest.revision);
 	json_u64_or_null(json, "oldest_time_ms", oldest.time_ms != 0, oldest.time_ms);
 	json_end_object(json);
-	json_u64_or_null(json, "oldest_watch_revision", is_known, watch_reach);
+	json_u64(json, "oldest_watch_revision", find_watch_reach(survey));
 }
 
 static void print_table(struct ctl *ctl, const struct survey *survey, const struct kv_applications *applications)

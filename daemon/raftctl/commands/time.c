@@ -69,8 +69,6 @@ static void print_effect(const struct kv_member_status *leader, bool moves_deadl
 /* Returns the reason why the leader does not know the quorum's time, or NULL if the leader knows it. */
 static const char *find_obstacle(const struct kv_member_status *leader)
 {
-	if (status_level(leader) < RAFT_LEVEL_MAJORITY_TIME)
-		return "the cluster time follows the clocks of a quorum only from feature level 5 on; see 'raftctl status'";
 	if (leader->majority_heard == 0)
 		return "the leader does not know the clocks of a quorum of the members. After a restore, see \"What differs in the new "
 		       "cluster\" in raft-kv-recovery(7)";
@@ -99,8 +97,7 @@ static bool print_advice(const struct kv_member_status *leader)
 static int show(const struct survey *survey, const struct kv_member_status *leader)
 {
 	const char *obstacle = find_obstacle(leader);
-	if (kv_status_has(leader, KV_FACT_time_ms))
-		print_date(leader->time_ms);
+	print_date(leader->time_ms);
 	bool are_right = print_clocks(survey);
 	if (obstacle != NULL)
 		printf("Not compared with a quorum: %s.\n", obstacle);

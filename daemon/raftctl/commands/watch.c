@@ -84,10 +84,8 @@ static bool print_end(const struct watch_command *changes, const struct reply_li
 
 static int report_error(struct watch_command *changes, const char *prefix, const struct reply_line *error)
 {
-	struct fixed_string cause;
 	bool is_bad_request = reply_line_is_error(error, LINE_E_BAD_REQUEST);
-	bool has_old_bridge = connection_explain(&changes->connection, error, &cause);
-	return ctl_fail(is_bad_request && !has_old_bridge ? CTL_USAGE : CTL_FAILED, "cannot watch %s: %s", prefix, cause.text);
+	return ctl_fail(is_bad_request ? CTL_USAGE : CTL_FAILED, "cannot watch %s: %s", prefix, changes->connection.last_line);
 }
 
 /* Prints the lines of the watch. Returns CTL_OK when --count is reached, and CTL_UNREACHABLE if the caller should reconnect. */

@@ -38,10 +38,7 @@ struct watched_member {
 	uint64_t role, term;
 	uint64_t last_heartbeat_number;
 	bool asked_for_events; /* The query in flight asks for events and not for heartbeats. */
-	bool lacks_events;     /* Members before version 0.3 keep no events. */
-	/* The member is older than version 0.2, so it keeps no record of heartbeats. raftctl has already told the user so. */
-	bool lacks_heartbeats;
-	bool is_unreadable; /* raftctl has warned of a reply that it cannot decode. */
+	bool is_unreadable;    /* raftctl has warned of a reply that it cannot decode. */
 	uint64_t events_asked_us;
 	uint64_t last_event_number;
 	uint8_t query[KV_BEATS_BODY_SIZE];
@@ -311,7 +308,6 @@ static void receive_events(struct cluster_watch *watch, unsigned k, const struct
 	uint64_t id = watch->links->links[k].member->id;
 	member->asked_for_events = false;
 	member->sent_history = true;
-	member->lacks_events = answer->answer == KV_ANSWER_BAD_REQUEST;
 	if (answer->answer == KV_ANSWER_OK &&
 	    !kv_event_log_merge(&watch->event_log, id, answer->data, answer->size, clock_ms(CLOCK_MONOTONIC), &member->last_event_number))
 		warn_once(watch, k, "events");
@@ -321,11 +317,6 @@ static void receive_heartbeats(struct cluster_watch *watch, unsigned k, const st
 {
 	static struct kv_beats beats; /* The struct is too large for the stack. */
 	struct watched_member *member = &watch->members[k];
-	if (answer->answer == KV_ANSWER_BAD_REQUEST && !member->lacks_heartbeats) {
-		member->lacks_heartbeats = true;
-		ctl_note("member %llu is too old to be watched: it runs version 0.1, and 0.2 is needed",
-			 (unsigned long long)watch->links->links[k].member->id);
-	}
 	if (answer->answer != KV_ANSWER_OK)
 		return;
 	if (!kv_beats_decode(answer->data, answer->size, &beats)) {
@@ -377,8 +368,7 @@ static void ask_all(struct cluster_watch *watch)
 			continue;
 		if (!watch->history_shown && (member->sent_history || member->asked_for_events))
 			continue;
-		member->asked_for_events = !watch->history_shown ||
-					   (member->has_replied && !member->lacks_events && now_us >= member->events_asked_us + EVENTS_US);
+		member->asked_for_events = !watch->history_shown || (member->has_replied && now_us >= member->events_asked_us + EVENTS_US);
 		if (member->asked_for_events) {
 			member->events_asked_us = now_us;
 			kv_event_log_request_encode(member->query, member->last_event_number);
@@ -405,7 +395,7 @@ static int run(struct cluster_watch *watch, uint64_t give_up_us)
 {
 	uint64_t next_us = 0, history_end_us = clock_us(CLOCK_MONOTONIC) + HISTORY_US;
 	while (!is_done(watch)) {
-		unsigned n = watch->links->n, n_replied = 0, n_too_old = 0, n_histories = 0, n_asked_for_events = 0;
+		unsigned n = watch->links->n, n_replied = 0, n_histories = 0, n_asked_for_events = 0;
 		if (clock_us(CLOCK_MONOTONIC) >= next_us) {
 			ask_all(watch);
 			next_us = clock_us(CLOCK_MONOTONIC) + min_u64(max_u64(watch->heartbeat_us, POLL_US_MIN), POLL_US_MAX);
@@ -414,7 +404,6 @@ static int run(struct cluster_watch *watch, uint64_t give_up_us)
 		for (unsigned k = 0; k < n; k++) {
 			poll_member(watch, k);
 			n_replied += watch->members[k].has_replied;
-			n_too_old += watch->members[k].lacks_heartbeats;
 			n_histories += watch->members[k].sent_history;
 			n_asked_for_events += watch->members[k].asked_for_events;
 		}
@@ -430,13 +419,9 @@ static int run(struct cluster_watch *watch, uint64_t give_up_us)
 		/* Waiting for all replies makes the events of all members appear in order. */
 		if (n_asked_for_events == 0)
 			show_events(watch);
-		bool gives_up = n_replied == 0 && (clock_us(CLOCK_MONOTONIC) >= give_up_us || n_too_old == n);
-		if (gives_up && n_too_old > 0)
-			return CTL_FAILED; /* receive_heartbeats has printed the error. */
-		if (gives_up)
+		if (n_replied == 0 && clock_us(CLOCK_MONOTONIC) >= give_up_us)
 			return ctl_fail(CTL_UNREACHABLE, "cannot connect to any member. " CTL_ARE_THEY_RUNNING);
-		/* Silence is not reported if a member is too old to show its heartbeats, because that member may be the leader. */
-		if (n_replied > 0 && n_too_old == 0)
+		if (n_replied > 0)
 			report_silence(watch);
 		if (fflush(stdout) != 0 || ferror(stdout) != 0)
 			return CTL_FAILED; /* The program that reads stdout has exited. */

@@ -39,13 +39,9 @@ static int fetch_list(struct invite *invite)
 {
 	struct ctl *ctl = invite->ctl;
 	invite->list = keyring_free(invite->list);
-	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_INVITATIONS, .handles_rejection = true});
+	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_INVITATIONS});
 	if (code != CTL_OK)
 		return code;
-	if (ctl->answer.answer == KV_ANSWER_BAD_REQUEST)
-		return ctl_fail(CTL_FAILED, "invitations need feature level %u, and the leader runs an older release", INVITATION_LEVEL);
-	if (ctl->answer.answer != KV_ANSWER_OK)
-		return ctl_rejected(ctl);
 	return keyring_decode(ctl->answer.data, ctl->answer.size, &invite->list) == 0 ? CTL_OK : ctl_unreadable_answer();
 }
 
@@ -240,16 +236,6 @@ static int check_members(const struct ctl *ctl)
 	return CTL_OK;
 }
 
-/* A leader of an older release could not decode the list, and would give no reason. */
-static int check_level_for_uses(struct ctl *ctl)
-{
-	struct kv_member_status status;
-	int code = ctl_ask_status(ctl, &status);
-	if (code == CTL_OK && status.feature_level < INVITATION_USES_LEVEL)
-		return ctl_fail(CTL_FAILED, "--uses needs feature level %u. See 'raftctl status'", INVITATION_USES_LEVEL);
-	return code;
-}
-
 static struct fixed_string describe_invited(const struct key_line *line)
 {
 	if (line->member != 0)
@@ -321,8 +307,6 @@ static int add_invitation(struct invite *invite, uint64_t ttl_ms)
 	int code = ctl_ask_membership(ctl, &ctl->membership);
 	if (code == CTL_OK)
 		code = check_members(ctl);
-	if (code == CTL_OK && ctl->options.uses > 1)
-		code = check_level_for_uses(ctl);
 	if (code == CTL_OK && !ctl->options.client)
 		code = choose_id(invite); /* A wrong --id is reported before a member is removed. */
 	if (code == CTL_OK && ctl->options.replace != 0)

@@ -71,8 +71,7 @@ static bool port_serves(const struct config_listen *address, const char *path)
 static void check_target(void *address, const struct monitor_target *target)
 {
 	if (!port_serves(address, string_format("/%s/metrics", target->name.text).text))
-		ctl_note("%s serves no metrics, so Prometheus will count it as down. It is stopped, hangs, or runs a release before 1.1",
-			 target->name.text);
+		ctl_note("%s serves no metrics, so Prometheus will count it as down. It is stopped, or hangs", target->name.text);
 }
 
 /* Without an argument, an open port stays where it is, so that a repetition does not cut Prometheus off. */

@@ -196,7 +196,7 @@ static void print_text(const struct ctl *ctl, const char *name, const struct kv_
 	if (header->identity != 0)
 		printf(", id %016" PRIx64, header->identity);
 	printf("\ntime      %s\nrevision  %" PRIu64 "\nkeys      %" PRIu64 "\nthe backup is intact\n",
-	       has_date ? date : "not recorded, because the cluster was below feature level 5", header->applied, n_keys);
+	       has_date ? date : "not recorded in this old format", header->applied, n_keys);
 }
 
 int ctl_check_backup(struct ctl *ctl)

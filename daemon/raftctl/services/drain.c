@@ -20,7 +20,7 @@ static int read_maintenance(const struct ctl *ctl, const char *id, json_t **ret)
 }
 
 /* Sets *ret to a pair of the drain's check and its entry in the agent's status. Only that entry shows the drain of an ID that is not
- * registered, and says who has set it. An agent of 0.8 has no such entry. */
+ * registered, and says who has set it. */
 static int read_drain(const struct ctl *ctl, const char *id, json_t **ret)
 {
 	json_t *check = NULL, *status = NULL;
@@ -88,9 +88,6 @@ int ctl_service_drain(struct ctl *ctl)
 		code = read_maintenance(ctl, NULL, &of_host);
 	if (ctl->options.off && json_is_object(of_host))
 		ctl_note("the whole host is still drained; end that with 'raftctl service drain --host --off'");
-	bool is_old_agent = code == CTL_OK && !ctl->options.off && json_is_null(json_array_get(after, 1));
-	if (is_old_agent && id != NULL)
-		ctl_note("this raft-agent is older than 0.9, so the drain also ends if the instance deregisters");
 	ctl->changed = !json_equal(before, after);
 	json_decref(before);
 	json_decref(after);

@@ -50,9 +50,8 @@ static int receive(struct prefix_watch *watch, const struct reply_line *line, st
 				 "reading all keys again, because the cluster was restored or sync has missed changes");
 	if (line->kind == REPLY_ERROR) {
 		bool is_temporary = connection_is_temporary_error(line);
-		struct fixed_string cause;
-		(void)connection_explain(&watch->connection, line, &cause);
-		return sync_fail(problem, is_temporary ? CTL_UNREACHABLE : CTL_FAILED, "cannot read the keys: %s", cause.text);
+		return sync_fail(problem, is_temporary ? CTL_UNREACHABLE : CTL_FAILED, "cannot read the keys: %s",
+				 watch->connection.last_line);
 	}
 	if (watch->state == PREFIX_WATCH_ENDING) {
 		if (line->kind == REPLY_OK)

@@ -1,4 +1,4 @@
-"""Connections that the raftctl of an earlier release has made, on a booted host whose member and bridge are from this tree."""
+"""Connections that the raftctl of the previous release has made, on a booted host whose member and bridge are from this tree."""
 
 import shutil
 
@@ -6,7 +6,7 @@ import pytest
 from booted.connected_services import eventually, wait_status
 from booted.overlapping import MARKS, NATIVE, overlapping
 from booted.scripted_services import CRASHES, FAILS_AT_STOP, RUNS, Service, pair
-from operating.releases import numbers, release
+from operating.releases import PREVIOUS, release
 from variants import variants
 
 pytestmark = MARKS
@@ -17,11 +17,11 @@ def program_of(service):
     return f"/opt/{service.name}/raftctl"
 
 
-def connect_with(version, service, *options):
+def connect_with_previous(service, *options):
     """The drop-in names the program that wrote it, so each service has a copy of its own, which can be upgraded alone."""
     service.host.path(program_of(service)).parent.mkdir(parents=True)
-    shutil.copy(f"{release(version)}/raftctl", service.host.path(program_of(service)))
-    return service.connect(*options, program=program_of(service), trial="5s" if numbers(version) >= (0, 10) else None)
+    shutil.copy(f"{release(PREVIOUS.version)}/raftctl", service.host.path(program_of(service)))
+    return service.connect(*options, program=program_of(service), trial="5s")
 
 
 def upgrade(service):
@@ -31,14 +31,12 @@ def upgrade(service):
     assert service.host.path(f"/proc/{service.host.show(service.sync, 'MainPID')}/exe").readlink().parent.name == "bin"
 
 
-@pytest.mark.parametrize("version, kind", [*(pytest.param("0.8.0", kind, marks=pytest.mark.expensive) for kind in ("plain", "command")),
-                                           *(pytest.param("0.9.0", kind, marks=pytest.mark.expensive) for kind in ("plain", "rolling")),
-                                           ("0.10.0", "rolling"), ("1.0.0", "plain"), ("1.0.0", "rolling")])
+@pytest.mark.parametrize("kind", variants(["plain", "command", "rolling"], in_ci=["plain", "rolling"]))
 @overlapping("upgraded", SYSTEMS)
-def test_an_upgrade(host, name, version, kind):
+def test_an_upgrade(host, name, kind):
     """The upgrade does not restart a connected service, and the next change reaches it."""
     options = {"plain": [], "command": ["--", "systemctl", "try-restart", name], "rolling": ["--rolling"]}[kind]
-    service = connect_with(version, Service(host, name, RUNS), *options).start()
+    service = connect_with_previous(Service(host, name, RUNS), *options).start()
     service.change("second")
     service.wait_start("second")
     wait_status(host, name, "up to date")
@@ -50,15 +48,13 @@ def test_an_upgrade(host, name, version, kind):
     assert service.starts() == ["good", "second", "third"]
 
 
-@pytest.mark.parametrize("version", variants(["0.9.0", "0.10.0"], in_ci=["0.10.0"]))
 @overlapping("marked", SYSTEMS)
-def test_an_upgrade_beside_a_failed_service(host, name, version):
-    """A service that has exited after a change has a marker, which is empty in 0.9. It stays behind, and the correction starts it."""
-    service = connect_with(version, Service(host, name, f"test $MODE = bad || {RUNS}")).start()
+def test_an_upgrade_beside_a_failed_service(host, name):
+    """A service that has exited after a change has a marker. It stays behind, and the correction starts it."""
+    service = connect_with_previous(Service(host, name, f"test $MODE = bad || {RUNS}")).start()
     service.change("bad")
     eventually((service.directory / "start-pending").exists, "the marker")
     service.wait_behind("has failed")
-    assert ((service.directory / "start-pending").read_text() == "") == (version == "0.9.0")
     upgrade(service)
     wait_status(host, name, "has failed")
     assert service.starts() == ["good", "bad"]
@@ -66,11 +62,10 @@ def test_an_upgrade_beside_a_failed_service(host, name, version):
     service.wait_start("corrected")
 
 
-@pytest.mark.parametrize("version", variants(["0.9.0", "0.10.0"], in_ci=["0.10.0"]))
 @overlapping("resting", SYSTEMS)
-def test_an_upgrade_beside_a_stopped_service(host, name, version):
+def test_an_upgrade_beside_a_stopped_service(host, name):
     """A service that a stop has left failed before the upgrade stays down."""
-    service = connect_with(version, Service(host, name, FAILS_AT_STOP)).start()
+    service = connect_with_previous(Service(host, name, FAILS_AT_STOP)).start()
     eventually(service.file("ready").exists, "the service")
     service.systemctl("stop")
     upgrade(service)
@@ -79,13 +74,12 @@ def test_an_upgrade_beside_a_stopped_service(host, name, version):
     assert service.show("ActiveState") == "failed" and service.starts() == ["good"]
 
 
-@pytest.mark.parametrize("version", variants(["0.9.0", "0.10.0"], in_ci=["0.10.0"]))
 @pytest.mark.parametrize("role", ["holder", "waiter"])
 @overlapping("mixed", SYSTEMS)
-def test_a_rolling_change_with_an_older_host(host, name, role, version):
-    """Sync of an earlier release and that of this tree respect each other's turn, and a correction reaches both."""
+def test_a_rolling_change_with_an_older_host(host, name, role):
+    """Sync of the previous release and that of this tree respect each other's turn, and a correction reaches both."""
     old, new = pair(host, name, CRASHES)
-    connect_with(version, old, "--rolling").start()
+    connect_with_previous(old, "--rolling").start()
     new.connect("--rolling").start()
     holder, waiter = (old, new) if role == "holder" else (new, old)
     host.systemctl("stop", waiter.sync)

@@ -219,19 +219,17 @@ def test_a_request_that_a_stopping_bridge_has_not_read(env):
 
 @pytest.mark.parametrize("command", ["watch", "lock"])
 @pytest.mark.parametrize("code", ["unknown_command", "bad_request"])
-@pytest.mark.parametrize("is_old", [True, False])
-def test_only_a_bridge_without_watches_is_called_too_old(env, tmp_path, command, code, is_old):
-    """A stand-in for the bridge rejects the request with a text that says nothing. Its reply to a bare `watch` shows whether it is old."""
+def test_the_error_of_a_bridge_is_shown(env, tmp_path, command, code):
+    """A stand-in for the bridge rejects the request. Only a malformed watch is the user's error."""
     with socket.create_server(f"{tmp_path}/s", family=socket.AF_UNIX) as listener:
         listener.settimeout(DEADLINE_S)
         with subprocess.Popen([f"{env.bin}/raftctl", "--socket", f"{tmp_path}/s", command, "k"], stderr=subprocess.PIPE) as process:
             with listener.accept()[0] as connection, connection.makefile() as requests:
-                for reply in f"ERR {code} first", f"ERR {'unknown_command' if is_old else 'bad_request'} second":
-                    assert requests.readline()
-                    connection.sendall(reply.encode() + b"\n")
+                assert requests.readline()
+                connection.sendall(f"ERR {code} first\n".encode())
             error = process.communicate(timeout=DEADLINE_S)[1].decode()
-    assert ("is too old" if is_old else f"ERR {code} first") in error, error
-    assert process.returncode == (USAGE if (command, code, is_old) == ("watch", "bad_request", False) else FAILED)
+    assert f"ERR {code} first" in error, error
+    assert process.returncode == (USAGE if (command, code) == ("watch", "bad_request") else FAILED)
 
 
 def test_a_bridge_that_hangs(env):

@@ -10,7 +10,7 @@
 #include "daemon/raftctl/sync/problem.h"
 #include "daemon/raftctl/sync/settings.h"
 
-/* Sync of 1.0 does not record whether it runs with --rolling. */
+/* A stored record from release 1.0 does not say whether its sync ran with --rolling. */
 enum sync_rolling { SYNC_ROLLING_UNKNOWN, SYNC_ROLLING_NO, SYNC_ROLLING_YES };
 
 struct sync_record {
