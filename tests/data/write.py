@@ -1,221 +1,41 @@
 #!/usr/bin/env python3
-"""Writes sample data with one release into tests/data/VERSION. Tests check that every later version can open these data.
+"""Writes sample files with the programs of one release. README.md describes them.
 
-    python3 tests/data/write.py VERSION PROGRAMS
+    python3 tests/data/write.py VERSION PROGRAMS [KIND ...]
 
-PROGRAMS is a folder with raftd, raft-bridge and raftctl of that release (`make prepare` builds it). Run this once per release.
-A VERSION such as 0.6-http also has the sessions, locks and flags of that release's raft-http.
+Without a kind, it writes all kinds that the release has. It needs root.
 """
 
-import json
+import os
 import pathlib
-import random
-import subprocess
+import socket
 import sys
-import tarfile
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "e2e/lib"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/lib"))
 
-from operating.applications import app  # noqa: E402
-from operating.releases import level_of  # noqa: E402
-from cluster import Cluster, wait_for  # noqa: E402
 from environment import Env  # noqa: E402
-from gateway import Gateway  # noqa: E402
-from kvclient import Connection  # noqa: E402
+from operating.releases import numbers  # noqa: E402
+from stored.archives import FIRST_RELEASE  # noqa: E402
+from writers import agents, clusters, directories, exports, setups, syncs  # noqa: E402
 
-SMALL = {"segment_size": "4MiB"}
-SOCKETS = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}}
-PASSWORD_DIGITS = {"before": "12", "after": "3"}  # A password repeats its digit 48 times.
-
-
-def ask(client, *words):
-    replies = client.ask_lines(*words)
-    assert replies[-1][0] not in (b"ERR", b"MISMATCH"), f"{words}: {replies}"
-    return replies
-
-
-def write_keys(client, name):
-    """Writes, overwrites, compares and deletes keys, using only requests that every version supports."""
-    for k in range(60):
-        ask(client, "put", b"%s/%02d" % (name, k), b"%d" % k)
-    for k in range(0, 60, 3):
-        ask(client, "delete", b"%s/%02d" % (name, k))
-    for k in range(1, 60, 3):
-        ask(client, "put", b"%s/%02d" % (name, k), b"again")
-    revision = ask(client, "get", b"%s/02" % name)[0][1]
-    ask(client, "cas", b"%s/02" % name, int(revision), b"compared")
-    ask(client, "put", name + b" \x00\xff\"'\n", bytes(range(256)))
-    ask(client, "put", name + b"/empty", b"")
-    ask(client, "put", name + b"/large", random.Random(1).randbytes(3000))
-
-
-def write_requests_of_0_3(client, name):
-    """Writes keys with deadlines. The key "soon" expires before any test opens the data.
-    Also runs transactions, so that the data contain a session with the cached results of the last transaction."""
-    ask(client, "put", "-t", "876000h", name + b"/late", b"a hundred years")
-    ask(client, "put", "-t", "30s", name + b"/soon", b"half a minute")
-    ask(client, "expire", name + b"/01", "876000h")
-    ask(client, "txn", "put", name + b"/a", b"1", "put", name + b"/b", b"2", "get", name + b"/a")
-    ask(client, "txn", "get", name + b"/large", "get", name + b"/a", "put", name + b"/a", b"3")
-
-
-def write_http(cluster, name, socket, level):
-    """Writes flags, a lock of each behaviour, and a running lock-delay through a gateway on that socket."""
-    gateway = Gateway(cluster, f"{name}-{pathlib.Path(socket).stem}", socket)
-    assert gateway.put(f"{name}/http/flags?flags={2**64 - 1}", "flagged")
-    for key, behaviour in (("release", "release"), ("delete", "delete"), ("ended", "release")):
-        session = gateway.session(Name=key, Behavior=behaviour, TTL="24h", LockDelay="60s")
-        assert gateway.put(f"{name}/http/{key}?acquire={session}&flags=7", session)
-    assert gateway.request("PUT", f"/v1/session/destroy/{session}").json()
-    gateway.process.stop()
-    if level == 6:
-        # These sessions expire by the date, so they would not outlast their time in the repository. A new TTL changes no revision.
-        with Connection(socket) as client:
-            for key in [f"{name}/http/delete", *(line[2] for line in ask(client, "scan", "-k", ".raft-http/")[:-1])]:
-                if client.ask("ttl", key)[2] != b"never":
-                    ask(client, "expire", key, "876000h")
-
-
-def write_leases(client, name):
-    for lease, ttl in ((name + b"/lease/long", "49h"), (name + b"/lease/endless", "never")):
-        ask(client, "lease", "grant", "-d", "5s", lease, ttl)
-        for mode in (b"delete", b"detach", b"linger"):
-            ask(client, "put", "-l", lease, "-m", mode, "-o", "holder", "-f", 3, lease + b"/" + mode, mode)
-    ask(client, "txn", "inspect", name + b"/lease/long", "lease", "renew", name + b"/lease/long")
-
-
-def write_holder_rules(client, name):
-    """Makes the writes whose effect differs between the feature levels 7 and 8."""
-    anchor, ended = name + b"/rules/endless", name + b"/rules/gone"
-    ask(client, "lease", "grant", "-d", "5s", anchor, "never")
-    ask(client, "put", "-l", anchor, "-m", "linger", anchor + b"/linger", "1")
-    ask(client, "update", anchor + b"/linger", "2")
-    ask(client, "update", anchor, b"")
-    ask(client, "txn", "lease", "grant", ended, "1h", "put", "-l", ended, ended + b"/a", "1", "put", "-l", ended, ended + b"/b", "1")
-    ask(client, "txn", "delete", ended, "update", ended + b"/a", "2", "put", "-t", "keep", ended + b"/b", "2")
-
-
-def write_rules_of_level_9(cluster, client, name):
-    """Makes the writes whose effect differs between the feature levels 8 and 9. Returns the connection that holds a lock."""
-    folder = name + b"/atomic/"
-    reply = client.ask("txn", "put", folder + b"from", "90", "expire", name + b"/rules/endless", "10", "put", folder + b"to", "110")
-    assert reply[0] == b"ERR", reply
-    holder = Connection(cluster.socket)
-    ask(holder, "hold", "-t", "876000h", folder + b"soon", "same")
-    ask(client, "update", folder + b"soon", "same")
-    with Connection(cluster.socket) as redis:  # The copy outlives the lock, and shows whether it has kept its TTL.
-        redis.send(b"COPY %ssoon %scopy\r\n" % (folder, folder))
-        assert redis.receive_line().startswith(b":1")
-    return holder
-
-
-def write_eviction(cluster, client, name):
-    """Overfills the application's cache, and deletes only the keys that were not evicted. So a replay that skips an eviction leaves keys."""
-    folder = f".raft-http/db/{name}/@1/"
-    app(cluster, "set", name, "--cache", "1MiB")
-    for k in range(30):
-        ask(client, "put", f"{folder}{k}", 50_000 * "x")
-    wait_for(lambda: int(ask(client, "count", folder)[0][2]) < 30, "an eviction")
-    app(cluster, "set", name, "--cache", "2GiB")
-    for line in ask(client, "scan", "-k", folder)[:-1]:
-        client.ask("delete", line[2])
-    ask(client, "put", f"{folder}page", name)
-
-
-def write_databases(cluster, name):
-    """Gives the application its passwords, and writes a key into the databases 1 and 15 of the main socket."""
-    for digit in PASSWORD_DIGITS[name]:
-        password = pathlib.Path(cluster.dir, f"{digit}.password")
-        password.write_text(48 * digit + "\n", encoding="ascii")
-        password.chmod(0o600)
-        app(cluster, "password", name, password)
-    with Connection(cluster.socket) as redis:
-        for command in (f"SELECT 1\r\nSET {name} 1\r\n", f"SELECT 15\r\nSET {name} 15\r\n"):
-            redis.send(command.encode())
-            assert [redis.receive_line().strip() for _ in range(2)] == [b"+OK"] * 2
-
-
-def write_rules_of_level_10(cluster, client, name):
-    """Writes a transaction whose results are too large, which below level 10 would keep its put. Also makes a read remove an expired key."""
-    large = name + b"/strict/large"
-    ask(client, "put", large, 500_000 * "x")
-    reply = client.ask_lines("txn", "put", name + b"/strict/partial", "1", *3 * ("get", large))
-    assert client.ask("get", name + b"/strict/partial")[0] == b"NOT_FOUND", reply
-    ask(client, "delete", large)
-
-    def has_read_an_overdue_key():
-        ask(client, "put", "-t", "1ms", name + b"/strict/brief", "1")
-        while ask(client, "get", name + b"/strict/brief")[0][0] == b"VALUE":
-            pass
-        return b"expire-keys" in cluster.raftctl("log", "--id", 1, "--from", first).stdout
-
-    first = cluster.member_status()[1]["applied"]
-    wait_for(has_read_an_overdue_key, "a read to come before the periodic removal")
-
-
-def write(cluster, version):
-    level = level_of(version.removesuffix("-http") + ".0")
-    new = level >= 3
-    holders = []
-    if new:
-        cluster.wait_feature_level(level)
-    for name in (b"before", b"after"):
-        with Connection(cluster.socket) as client:
-            write_keys(client, name)
-            if version.endswith("-http"):
-                for socket in (cluster.socket, f"{cluster.dir}/app.sock"):
-                    write_http(cluster, name.decode(), socket, level)
-            if level >= 7:
-                access = "read" if name == b"before" else "write"
-                app(cluster, "add", name.decode(), "--quota", "1GiB", "--access", access, "--connections", 7)
-            if level >= 10:
-                write_eviction(cluster, client, name.decode())
-                write_databases(cluster, name.decode())
-                write_rules_of_level_10(cluster, client, name)
-            if new and level >= 5:
-                with Connection(cluster.socket) as redis:
-                    redis.send(b"PUBLISH news hello\r\n")
-                    assert redis.receive_line().startswith(b":")
-            if new:
-                write_requests_of_0_3(client, name)
-            if new and level >= 4:
-                # The connection stays open until the bridge is killed, so that the saved data contain its lease.
-                holder = Connection(cluster.socket)
-                ask(holder, "hold", name + b"/held/soon", b"by a client")
-                holders.append(holder)
-            if level >= 7:
-                write_holder_rules(client, name)
-            if level >= 8:
-                holders.append(write_rules_of_level_9(cluster, client, name))
-            if level >= 7:
-                write_leases(client, name)
-        if name == b"before":
-            assert cluster.raftctl("snapshot", "--id", 1).returncode == 0
-            wait_for(lambda: "snapshot" in " ".join(p.name for p in pathlib.Path(cluster.data(1)).iterdir()), "a snapshot")
-    # The bridge is killed before it can acknowledge the last results, so that they stay cached in the members' saved data.
-    cluster.bridge.kill()
+WRITERS = {"directories": directories, "clusters": clusters, "exports": exports, "agents": agents, "syncs": syncs, "setups": setups}
+HOST_NAME = "host1"
 
 
 def main():
-    version, programs = sys.argv[1:]
-    folder = HERE / version
-    folder.mkdir(exist_ok=True)
-    env = Env(programs, elections=True)
-    with Cluster(env, n_members=1, raft=SMALL, name="stored", keys=False, sockets=SOCKETS if version.endswith("-http") else None,
-                 patient=False) as cluster:
-        cluster.wait_voters([1])
-        write(cluster, version)
-        (folder / "backup").unlink(missing_ok=True)
-        made = cluster.raftctl("backup", folder / "backup")
-        assert made.returncode == 0, f"{made}"
-        member = cluster.member_status()[1]
-        (folder / "dump").write_bytes(cluster.dump(1))
-        (folder / "state.json").write_text(json.dumps({key: member[key] for key in ("applied", "state_hash", "keys")}) + "\n", encoding="ascii")
-        cluster.members[1].kill()
-        with tarfile.open(folder / "directory.tar.xz", "w:xz") as archive:
-            archive.add(cluster.data(1), ".")
-    print(subprocess.run(["ls", "-l", folder], capture_output=True, text=True, check=True).stdout)
+    if len(sys.argv) < 3 or not set(sys.argv[3:]) <= set(WRITERS):
+        sys.exit(__doc__)
+    # Credentials and HTTP sessions record the host's name, which should not be that of this machine.
+    if socket.gethostname() != HOST_NAME:
+        os.execvp("unshare", ["unshare", "--uts", "sh", "-ec", 'hostname "$0"; exec "$@"', HOST_NAME, sys.executable, *sys.argv])
+    version, programs, *kinds = sys.argv[1:]
+    for kind in kinds or [kind for kind in WRITERS if numbers(version) >= FIRST_RELEASE.get(kind, ())]:
+        env = Env(os.path.abspath(programs), elections=True)
+        try:
+            WRITERS[kind].write(env, version)
+        finally:
+            print(*env.logs, sep="\n", end="", file=sys.stderr)
+        print(f"wrote the {kind} of {version}")
 
 
 main()

@@ -1,0 +1,44 @@
+"""Tests that raft-agent reads the folders of earlier releases (tests/data/agents)."""
+
+import json
+
+import pytest
+from agent import Agent
+from cluster import Launcher
+from operating.releases import numbers
+from stored import archives, views
+
+
+@pytest.fixture(name="host")
+def host_without_a_bridge(env, tmp_path):
+    """The agent can reach no cluster, so all that it knows comes from its files."""
+    host = Launcher(env.bin, str(tmp_path), env)
+    yield host
+    host.kill_all()
+
+
+def drains(agent):
+    return {check["ServiceID"]: check["Notes"] for check in views.own_services(agent)[1] if check["Type"] == "maintenance"}
+
+
+@pytest.mark.parametrize("version", archives.versions("agents"))
+def test_an_agent_reads_old_files(host, version):
+    """After an upgrade, it has the same registrations, checks, drains and copy of the catalog. The drains also outlast a reboot,
+    after which the agent knows which registrations it has lost."""
+    agent = Agent(host, "host1", "10.0.0.1", socket=f"{host.dir}/missing.sock", start=False)
+    report = archives.unpack("agents", version, agent.dir)
+    agent.start()
+    assert views.as_reported(views.own_services(agent), report["own"]) == report["own"]
+    assert views.as_reported(views.catalog(agent), report["catalog"]) == report["catalog"]
+
+    # A drain by raftctl outlasts the removal of its instance, but 0.8 did not record who had set a drain.
+    for name in "cache", "queue":
+        assert agent.request("PUT", f"/v1/agent/service/deregister/{name}").status == 200
+    agent.process.stop()
+    agent.boot()
+    if numbers(version) >= (1, 1):
+        assert list(json.loads((agent.dir / "run/lost.json").read_text(encoding="ascii"))) == ["db"]
+    for name in "cache", "queue":
+        assert agent.request("PUT", "/v1/agent/service/register", {"Name": name}).status == 200
+    assert drains(agent) == dict.fromkeys(["mail"] if version == "0.8" else ["mail", "queue"], "by raftctl")
+    host.finish()
