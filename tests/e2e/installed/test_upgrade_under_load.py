@@ -92,7 +92,7 @@ class Locks:
     def __init__(self, member_host, client_host):
         self.host = member_host
         client_host.shell("systemd-run --unit=holder raftctl lock locks/held -- sleep infinity")
-        member_host.shell("raftctl lease grant job 1h; raftctl lease lock job locks/leased mine")
+        member_host.shell("raftctl lease grant owner 1h; raftctl lease lock owner locks/leased mine")
         self.session = json.loads(member_host.shell(f"""{CURL} -X PUT -d '{{"TTL": "1h"}}' {GATEWAY}/session/create"""))["ID"]
         assert member_host.shell(f"{CURL} -X PUT -d mine '{GATEWAY}/kv/locks/session?acquire={self.session}'").strip() == "true"
         eventually(lambda: len(self.read()) == 3, "three locks")
