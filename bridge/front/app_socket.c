@@ -22,6 +22,8 @@ static const struct client_rejection not_defined =
 	DENIED("the cluster has no application for the group of this process; see 'raftctl app list'");
 static const struct client_rejection no_table = {"ERR no_quorum the bridge cannot get the applications from a leader; try again\n",
 						 "-NOMAJORITY the bridge cannot get the applications from a leader; try again\r\n"};
+static const struct client_rejection level_is_held = {"ERR no_quorum " LINE_LEVEL_TEXT "; see 'raftctl health'\n",
+						      "-NOMAJORITY " LINE_LEVEL_TEXT "; see 'raftctl health'\r\n"};
 static const struct client_rejection not_identified = {"ERR busy the bridge cannot check the groups of this process; see its journal\n",
 						       "-ERR the bridge cannot check the groups of this process; see its journal\r\n"};
 
@@ -58,10 +60,16 @@ void app_socket_free(struct app_socket *apps)
 	memory_free(apps);
 }
 
+static const char *explain_failed_lookup(void *arg, const char *usual)
+{
+	return engine_explain_level(app_socket_of(arg)->clients->options.engine, usual);
+}
+
 const struct resp_applications app_socket_lookups = {.log_in = app_log_in,
 						     .has_databases = app_table_has_databases,
 						     .has_cache = app_table_has_cache,
-						     .describe_cache = app_table_describe_cache};
+						     .describe_cache = app_table_describe_cache,
+						     .explain = explain_failed_lookup};
 
 struct local_app *app_socket_first(const struct app_socket *apps)
 {
@@ -134,7 +142,8 @@ static uint64_t decide_waiting(struct app_socket *apps, uint64_t now_ms)
 		STAILQ_REMOVE_HEAD(&apps->waiting, next);
 		apps->clients->n_undecided--;
 		if (!is_decided || stopping)
-			client_turn_away(apps->clients, client->fd, &no_table);
+			client_turn_away(apps->clients, client->fd,
+					 engine_explain_level(apps->clients->options.engine, NULL) != NULL ? &level_is_held : &no_table);
 		else if (row != NULL)
 			admit(apps, client->fd, row);
 		else

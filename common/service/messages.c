@@ -140,6 +140,7 @@ static const struct {
 	{"time-stepped", "5c1e7b0a94d3461fb82a6e3d07c9f215"},
 	{"too-old", "047174d81dcf444a96d5a2f4de447225"},
 	{"member-too-old", "31ecaf377bb6418cb3110c5dd4b09e59"},
+	{"http-conversion", "4b86f2d17a0c4e3591d8c6e25fa9073b"},
 	{"level-held", "7c1e5a90b3d24f6e8a47d05c92e6b1f3"},
 	{"lost-entries", "f9ba8b507c1f46ccac11be87f0bb0cf7"},
 	{"diverged", "23cae26861244f7d9594e69cc596ff69"},

@@ -13,7 +13,7 @@
 #define CONFIG_VERSION_IDENTITY 3u
 #define CONFIG_VERSION_ORIGIN 4u /* the origin precedes the members */
 
-/* Release 0.5 reads the low bits of an identity as a generation, and gives up its data for a higher one. So they stay 0. */
+/* This number cannot change, because a recovery recognises the founder of stored data by deriving the identity again. */
 #define IDENTITY_ZERO_BITS 24u
 
 /* The header. Version and level keep their places in every version to come. */

@@ -478,7 +478,7 @@ static int parse_options(int argc, char **argv, struct options *options)
 			break;
 		case 'r':
 			if (config_release_level(optarg) == 0) {
-				fprintf(stderr, "raftd: --check-release %s: expected a version such as 0.4\n", optarg);
+				fprintf(stderr, "raftd: --check-release %s: expected a version such as 1.1\n", optarg);
 				return EXIT_CODE_USAGE;
 			}
 			options->release = optarg;

@@ -34,7 +34,6 @@ struct member {
 	bool has_joined;		   /* member_has_data has found this member in the membership */
 	uint64_t data_index;		   /* the commit index at that moment */
 	bool transfers_leadership;	   /* the process is stopping, and exits once it has transferred the leadership */
-	bool starts_cluster;		   /* as the leader, this member proposes or has proposed KV_START_CLUSTER (new_cluster.h) */
 	uint64_t work;			   /* work done in this event loop iteration that kv_store_effort does not count */
 	uint64_t effort_before;		   /* value of kv_store_effort when this event loop iteration began */
 	uint64_t next_blocked_transfer_us; /* KV_REQUEST_BLOCKED causes no leadership transfer before this time */

@@ -529,6 +529,7 @@ enum replicator_check {
 	REPLICATOR_CHECK_ROOM = 64,	/* fails: its disk is full, and it takes no new entries */
 	REPLICATOR_CHECK_HEARD = 128,	/* fails: its leader gets no answers from it */
 	REPLICATOR_CHECK_LOG = 256,	/* fails: its leader lacks entries that it has committed; keep its data */
+	REPLICATOR_CHECK_LEVEL = 512,	/* fails: its data are from a release before 1.1, and the feature level has not risen to 10 yet */
 };
 /* The checks that fail; 0: the member is ready. */
 uint64_t replicator_failed_checks(const struct replicator *replicator);

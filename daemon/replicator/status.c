@@ -144,6 +144,8 @@ uint64_t replicator_failed_checks(const struct replicator *replica)
 		failed |= REPLICATOR_CHECK_RECOVERED;
 	if (replica_config(replica) == NULL)
 		failed |= REPLICATOR_CHECK_MEMBER;
+	else if (replica_awaits_level(replica))
+		failed |= REPLICATOR_CHECK_LEVEL;
 	if (replica->status.leader == RAFT_NO_MEMBER)
 		failed |= REPLICATOR_CHECK_LEADER;
 	if (replica_conflict_index(replica) != 0)

@@ -55,7 +55,8 @@ uint64_t kv_version_number(const char *text);
 	      "founding: another cluster has the same name (split brain); the journal says what to do")                                    \
 	CHECK(ROOM, "disk space: enough for the log", "disk space: none, or the data was deleted; this member accepts no new entries")     \
 	CHECK(HEARD, "replication: the leader receives its replies", "replication: its replies do not reach the leader")                   \
-	CHECK(LOG, "log: consistent with the leader's", "log: the leader contradicts entries that this member has committed")
+	CHECK(LOG, "log: consistent with the leader's", "log: the leader contradicts entries that this member has committed")              \
+	CHECK(LEVEL, "upgrade: finished", "upgrade: no requests are served until every member has agreed to the new feature level")
 
 /* The alarms that need an operator's action, each with a name for programs and a text for people. Add new alarms at the end, because a
  * row's position is its bit in kv_member_status.alarms. */
@@ -92,6 +93,11 @@ enum { KV_CHECKS(KV_CHECK_POSITION) KV_N_CHECKS };
 enum kv_check { KV_CHECKS(KV_CHECK_BIT) };
 #define KV_CHECKS_LIVE ((uint64_t)KV_CHECK_DISK) /* the checks whose failure a restart may fix */
 #define KV_CHECKS_READY ((UINT64_C(1) << KV_N_CHECKS) - 1)
+/* Returns those of `checks` that people are shown. KV_CHECK_LEVEL concerns only old data, so it is shown only if it fails. */
+static inline uint64_t kv_checks_shown(uint64_t checks, uint64_t failed)
+{
+	return checks & (failed | ~(uint64_t)KV_CHECK_LEVEL);
+}
 const char *kv_check_text(uint64_t check, bool failed);
 /* kv_status_failed_checks() returns the health checks that a member fails. kv_status_unknown_checks() returns the health checks that the
  * member's version lacks, which do not count as passed. */

@@ -8,6 +8,7 @@
 #include "common/service/service.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <syslog.h>
 
 #define TICK_MS 100
@@ -23,7 +24,8 @@ static struct {
 	uint64_t monitored_ms; /* Silence before this time proves nothing, because nobody asked. */
 	uint64_t outage_ms;    /* This is the time of the last reply before the outage, or 0 if there is no outage. */
 	uint64_t n_outages;
-	uint64_t failed_ms; /* This is the last time at which the bridge gave up a probe, or was found to be down or hung. */
+	uint64_t failed_ms;   /* This is the last time at which the bridge gave up a probe, or was found to be down or hung. */
+	char level_text[256]; /* This is the error of the last probe if it began with LINE_LEVEL_TEXT, and otherwise empty. */
 } quorum;
 
 uint64_t quorum_silence_ms(void)
@@ -46,12 +48,21 @@ uint64_t quorum_outages_count(void)
 	return quorum.n_outages;
 }
 
+const char *quorum_level_text(void)
+{
+	return quorum.level_text[0] != '\0' && !quorum_is_recent() ? quorum.level_text : NULL;
+}
+
 static void on_probe_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	(void)call;
 	(void)context;
 	if (line->kind == REPLY_ERROR || line->kind == REPLY_CLOSED)
 		quorum.failed_ms = clock_ms(CLOCK_BOOTTIME);
+	if (line->kind == REPLY_ERROR)
+		(void)snprintf(quorum.level_text, sizeof quorum.level_text, "%.*s",
+			       word_begins(line->value, word_of(LINE_LEVEL_TEXT)) ? (int)line->value.size : 0,
+			       (const char *)line->value.data);
 }
 
 /* While the bridge still waits for a probe, the cluster may only be slow, and the operator has allowed for that with request_timeout_ms.
@@ -93,6 +104,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 		end_waiting_requests();
 	lane_expire(LANE_MAY_BE_STALE, STALE_AFTER_MS);
 	if (quorum_is_recent()) {
+		quorum.level_text[0] = '\0';
 		if (quorum.n_calls == 0)
 			event_del(quorum.tick);
 	} else if (lane_is_idle(LANE_PROBES)) {

@@ -37,7 +37,7 @@ static void log_in_application(struct resp_call *call, const struct line_word *n
 		call->waits = true;
 		break;
 	case RESP_LOOKUP_NO_LEADER:
-		resp_fail(call, "NOMAJORITY no leader replied in time, so the password could not be checked; connect again");
+		resp_fail_without_leader(call, "no leader replied in time, so the password could not be checked; connect again");
 		call->last = true;
 		break;
 	case RESP_LOOKUP_FULL:

@@ -132,7 +132,7 @@ static bool learn_of_databases(struct resp_call *call)
 {
 	enum resp_lookup result = resp_find_databases(call, true);
 	if (result == RESP_LOOKUP_NO_LEADER) {
-		resp_fail(call, "NOMAJORITY no leader replied in time, so the database was not selected; connect again");
+		resp_fail_without_leader(call, "no leader replied in time, so the database was not selected; connect again");
 		call->last = true;
 	}
 	return result == RESP_LOOKUP_YES || result == RESP_LOOKUP_NO;
@@ -232,7 +232,7 @@ void resp_select_for_script(struct resp_call *call, const struct line_word *word
 	if (result != RESP_LOOKUP_NO && call->in_exec)
 		resp_fail(call, "UNSUPPORTED this script cannot use another database between MULTI and EXEC");
 	else if (result == RESP_LOOKUP_NO_LEADER)
-		resp_fail(call, "NOMAJORITY no leader with a quorum replied in time; nothing was written");
+		resp_fail_without_leader(call, "no leader with a quorum replied in time; nothing was written");
 	else if (result == RESP_LOOKUP_YES)
 		call->request.space = database == 0 ? resp_home(call->client) : find_space(call, (unsigned)database);
 	else if (result == RESP_LOOKUP_NO)

@@ -110,7 +110,7 @@ void resp_flushall(struct resp_call *call)
 	if (has_parts == RESP_LOOKUP_YES) {
 		(void)resp_sequence_begin(call, &flush_type, sizeof(struct flush));
 	} else if (has_parts == RESP_LOOKUP_NO_LEADER) {
-		resp_fail(call, "NOMAJORITY no leader with a quorum replied in time; nothing was written");
+		resp_fail_without_leader(call, "no leader with a quorum replied in time; nothing was written");
 	} else if (has_parts == RESP_LOOKUP_NO) {
 		add_clear(call, &all_keys);
 		call->request.space = home;

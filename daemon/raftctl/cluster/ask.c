@@ -251,9 +251,12 @@ static int report_no_reply(struct ctl *ctl, const struct ctl_query *query, const
 	bool writes = query->write, to_leader = query->member == 0;
 	const char *unchanged = writes && !ctl->wrote ? " Nothing was changed." : "";
 	const char *refusal = outcome->refusal != 0 ? kv_answer_text(outcome->refusal) : "";
+	const char *held = engine_explain_level(ctl->links.engine, NULL);
 	const char *colon = outcome->refusal != 0 ? ": " : "";
 	if (query->former_leader != 0 && links_ask_one(&ctl->links, query->former_leader, KV_REQUEST_LEADER, CONNECT_US_MIN / 2) != NULL)
 		return ctl_fail(CTL_TIMEOUT, "no other member became leader in time: member %" PRIu64 " still leads", query->former_leader);
+	if (held != NULL && outcome->refusal == KV_ANSWER_NOT_READY)
+		return ctl_fail(CTL_TIMEOUT, "%s", held);
 	if (!to_leader && outcome->refusal == KV_ANSWER_NOT_READY)
 		return ctl_fail(CTL_TIMEOUT, "the member has not received the data of the cluster yet. Try again "
 					     "later, or ask another member");

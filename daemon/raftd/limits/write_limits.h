@@ -24,7 +24,7 @@ struct write_offer {
 	const struct kv_store *store;
 	const struct kv_command *command;
 	const struct admission_limit *store_limit;
-	uint64_t reserve; /* the size of the reserve, or 0 below feature level 10 */
+	uint64_t reserve; /* the size of the reserve */
 	uint64_t applied;
 	uint64_t now_us; /* This time must be the same for all writes of a frame. */
 	bool waits;	 /* The write must wait anyway, so it reserves no memory. */

@@ -1,16 +1,20 @@
 /*
- * A new cluster cannot have clients that rely on the behaviour of an earlier release, so its leader switches on at once what other clusters
- * get from `raftctl upgrade-http` and `raftctl upgrade-redis`. Those must wait for the operator, because an idle client cannot be detected.
- *
- * After a bootstrap at feature level 10 or later, the command for that is KV_START_CLUSTER. From level 7 to 9 it is KV_CONVERT_HTTP.
+ * A new cluster cannot have clients that rely on the behaviour of an earlier release, so its leader proposes KV_START_CLUSTER at once. That
+ * switches Redis databases on. Any other cluster must wait for `raftctl upgrade-redis`, because an idle client cannot be detected.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_REQUESTS_NEW_CLUSTER_H
 #define RAFT_KV_DAEMON_RAFTD_REQUESTS_NEW_CLUSTER_H
 
 #include "daemon/raftd/member.h"
 
-/* Returns the operation of the command that the cluster needs, or 0 if the cluster is not new or its log has that command. The function
- * may read from disk, so call it only once in a term. */
-uint8_t new_cluster_first_command(const struct member *member);
+enum new_cluster_state {
+	NEW_CLUSTER_UNKNOWN, /* The log cannot be read now. */
+	NEW_CLUSTER_NO,	     /* The cluster was restored, recovered, or bootstrapped below feature level 10. */
+	NEW_CLUSTER_NEEDS_START,
+	NEW_CLUSTER_HAS_START, /* The log has KV_START_CLUSTER. */
+};
+
+/* This function may read from disk, so call it only once in a term unless it fails. */
+enum new_cluster_state new_cluster_check(const struct member *member);
 
 #endif

@@ -37,7 +37,7 @@ struct overdue {
 	uint8_t keys[KV_STEPS_SIZE_MAX];
 };
 
-/* Returns the time by which a read must check its keys, or 0 if the feature level has no such check. `earlier_ms` is 0, or an earlier
+/* Returns the time by which a read must check its keys. `earlier_ms` is 0, or an earlier
  * result from when the read already existed. A read keeps that time, so that keys which expire one after another cannot starve it. */
 uint64_t overdue_time_ms(struct overdue *overdue, const struct replicator_status *status, uint64_t earlier_ms);
 /* Returns true if the read names a key that is overdue at `time_ms`, and collects such keys as far as the next removal has space. `type` is

@@ -80,6 +80,12 @@ enum line_error {
 #define LINE_ABORTED_TEXT "no operation was executed"
 /* An error begins with this text if a read has failed because the cluster cannot remove an expired key. Codecs pass such a text on. */
 #define LINE_OVERDUE_TEXT "a key of this read has expired, but "
+/* An error begins with this text if the cluster has old data and cannot raise its feature level. Codecs pass such a text on, too. */
+#define LINE_LEVEL_TEXT "the cluster serves no requests below feature level 10"
+/* The whole text. Both arguments are the member's id. */
+#define LINE_LEVEL_FORMAT                                                                                                                  \
+	LINE_LEVEL_TEXT ", and member %llu holds the level back; start or upgrade that member, or run 'raftctl member remove %llu' if it " \
+			"is lost"
 const char *line_error_name(enum line_error error);
 
 struct line_problem {

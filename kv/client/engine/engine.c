@@ -99,6 +99,8 @@ static void handle_reply(struct engine *engine, unsigned member, const struct kv
 	if (!kv_reply_decode(item->body, item->size, &answer))
 		return; /* a malformed reply is ignored, as if it had never arrived */
 	answer.pace = (item->type & KV_REPLY_PACE) != 0;
+	if (answer.answer == KV_ANSWER_NOT_READY && answer.number != 0)
+		timeouts_record_level_holder(engine, answer.number);
 	if (type == ID_WRITE || type == ID_REGISTER)
 		session_reply(engine, member, item->id, &answer);
 	else if (type == ID_READ)

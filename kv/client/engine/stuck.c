@@ -56,7 +56,7 @@ static void describe(struct engine *engine, const struct request *request, const
 	if (stuck->cause == ENGINE_STUCK_NO_LEADER)
 		members_explain(engine, members);
 	(void)snprintf(stuck->text, sizeof stuck->text, "%s have failed for %" PRIu64 " s, because %s%s", kinds[request->kind],
-		       (engine->now_ms - retry->failing_since_ms) / 1000, causes[stuck->cause], members);
+		       (engine->now_ms - retry->failing_since_ms) / 1000, engine_explain_level(engine, causes[stuck->cause]), members);
 }
 
 void stuck_record_failure(struct engine *engine, const struct request *request, struct retry_state *retry)

@@ -95,7 +95,7 @@ static void test_identity_is_set_once_at_its_level(void **state)
 	raised.level = RAFT_LEVEL_IDENTITY;
 	raft_config_identify(&raised, 0x0102030405060708u);
 	raft_config_identify(&raised, 77);
-	assert_int_equal(raised.identity & 0xffffff, 0); /* Release 0.5 would take these bits for a generation. */
+	assert_int_equal(raised.identity & 0xffffff, 0);
 	assert_null(raft_config_step_problem(&before, &raised));
 	size_t len = raft_config_encode(&raised, bytes);
 	assert_memory_equal(bytes, "\x03\x03\x05\x00\x00\x00\x00\x08\x07\x06\x05\x84\x01", 13);
