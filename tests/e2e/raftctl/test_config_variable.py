@@ -7,7 +7,6 @@ import subprocess
 import manual
 import pytest
 from deadline import DEADLINE_S
-from store_clients.example_shell import wait_for_leases
 
 ONE_MEMBER = pytest.mark.cluster(n_members=1)
 CALLS_RAFTCTL = re.compile(r"""(?:^|[\s(])raftctl [a-z]""", re.M)
@@ -28,7 +27,6 @@ def test_commands_find_the_cluster_without_options(env, cluster):
         assert result.returncode == 0, result
         return result.stdout
 
-    wait_for_leases(cluster)
     assert output("put", "colour", "blue").startswith("OK ")
     assert output("status").startswith("cluster e2e: leader 1")
     assert "put colour blue" in output("log", "--id", 1, "--values")

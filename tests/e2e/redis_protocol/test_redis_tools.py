@@ -8,7 +8,7 @@ import pytest
 from cluster import Cluster, free_ports, wait_for
 from deadline import DEADLINE_S
 from shown_output import expect_shown
-from store_clients.example_shell import run_example, wait_for_leases
+from store_clients.example_shell import run_example
 
 AS_IN_A_TERMINAL = {"redis-cli": "redis-cli --no-raw"}
 
@@ -87,7 +87,6 @@ def test_the_redis_cli_examples_of_the_manual(env):
     """The examples of raft-redis(7) that use redis-cli print what the manual shows, on the Unix socket and on a TCP port with a password."""
     port = free_ports(1)[0]
     with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster:
-        wait_for_leases(cluster)
         expect_shown("redis-greeting", run_example(cluster, manual.block("redis", "Connecting", "SET greeting"), AS_IN_A_TERMINAL))
         expect_shown("redis-unsupported", run_example(cluster, manual.block("redis", "Which programs can move", "redis-cli"), AS_IN_A_TERMINAL))
         expect_shown("redis-guarded-write", type_guarded_write(cluster.socket))

@@ -29,10 +29,6 @@ PREVIOUS = RELEASED[-1]
 LATER_VERSION = "99.0.0"
 
 
-def runs_in_ci(version):
-    return version == PREVIOUS.version
-
-
 def level_of(version):
     """Returns the feature level of the last release that is not newer than this version."""
     return [row.level for row in RELEASES if numbers(row.version) <= numbers(version)][-1]

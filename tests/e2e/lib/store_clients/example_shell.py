@@ -10,11 +10,6 @@ from deadline import DEADLINE_S
 SOCKET = "/run/raft/kv.sock"
 
 
-def wait_for_leases(cluster):
-    """Waits until a new cluster has raised its feature level, which the examples with locks and leases need."""
-    cluster.wait("feature level 8", lambda: (cluster.status().get("feature_level") or 0) >= 8)
-
-
 def run_example(cluster, script, replacements=None, status=0):
     """Runs the script in the cluster's directory, checks its exit status, and returns standard output and standard error together.
 
