@@ -591,6 +591,23 @@ static void old_data_are_served_after_the_last_member_is_upgraded(void **state)
 	}
 }
 
+/* The entry that gives old data their cluster ID can be truncated, and the next leader then chooses another ID. */
+static void cluster_id_of_old_data_counts_only_after_its_commit(void **state)
+{
+	struct replica_cluster *cluster = start_at(3, RAFT_LEVEL_IDENTITY - 1);
+	(void)state;
+	cluster->distance_ms = 5;
+	for (unsigned id = 1; id <= 3; id++)
+		assert_int_equal(replace(cluster, id, 0), 0);
+	for (unsigned ms = 0; ms < 10000 && level(cluster, 1) < RAFT_LEVEL_MAX; ms++)
+		cluster_run_ms(cluster, 1);
+	assert_int_equal(level(cluster, 1), RAFT_LEVEL_MAX);
+	assert_int_equal(cluster_status(cluster, 1).identity, 0);
+	settle(cluster);
+	assert_int_not_equal(cluster_status(cluster, 1).identity, 0);
+	cluster_free(cluster);
+}
+
 /* As their leader, the upgraded member would stop a cluster that still works. */
 static void member_takes_no_part_among_programs_that_are_too_old(void **state)
 {
@@ -668,6 +685,7 @@ int main(void)
 		cmocka_unit_test(old_hello_does_not_keep_a_member_from_a_leader_that_moved),
 		cmocka_unit_test(old_data_are_served_after_a_dead_member_is_removed),
 		cmocka_unit_test(old_data_are_served_after_the_last_member_is_upgraded),
+		cmocka_unit_test(cluster_id_of_old_data_counts_only_after_its_commit),
 		cmocka_unit_test(member_takes_no_part_among_programs_that_are_too_old),
 		cmocka_unit_test(new_cluster_waits_for_a_member_that_is_too_old),
 		cmocka_unit_test(new_cluster_begins_at_a_served_level_after_a_disconnect),

@@ -657,6 +657,29 @@ static void clone_stays_away_after_its_new_addresses_are_truncated(void **state)
 	cluster_free(cluster);
 }
 
+/* The entry that moves member 3 is replaced by one that moves member 2. Member 3 may be a clone again, so it does not connect to member 2
+ * then, but as soon as its own move returns. */
+static void moved_member_connects_to_one_that_moved_before(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	struct replicator_status before = cluster_status(cluster, 3);
+	struct raft_config first = *replica_config(cluster_node(cluster, 3)->replica), second = first;
+	(void)state;
+	for (unsigned id = 1; id <= 3; id++)
+		cluster_kill(cluster, id);
+	start_at_new_address(cluster, 3);
+	(void)snprintf(first.members[2].peer_endpoint, RAFT_ENDPOINT_MAX, "moved:3");
+	append_arrives(cluster, 1, before.term + 1, before.last_index, &first);
+	(void)snprintf(second.members[1].peer_endpoint, RAFT_ENDPOINT_MAX, "moved:2");
+	append_arrives(cluster, 1, before.term + 2, before.last_index, NULL);
+	append_arrives(cluster, 1, before.term + 2, before.last_index + 1, &second);
+	assert_int_equal(cluster_node(cluster, 3)->told_moved, 0);
+	second.members[2] = first.members[2];
+	append_arrives(cluster, 1, before.term + 3, before.last_index + 3, &second);
+	assert_int_equal(cluster_node(cluster, 3)->told_moved, 1u << 2);
+	cluster_free(cluster);
+}
+
 static void count_clients(struct replica_cluster *cluster, const unsigned *n_served, const unsigned *n_lost,
 			  unsigned ms)
 {
@@ -717,6 +740,7 @@ int main(void)
 		cmocka_unit_test(possible_clone_stays_away_from_its_cluster),
 		cmocka_unit_test(moved_member_contacts_one_that_missed_the_move),
 		cmocka_unit_test(member_that_learns_of_its_move_contacts_the_others),
+		cmocka_unit_test(moved_member_connects_to_one_that_moved_before),
 		cmocka_unit_test(clone_stays_away_after_its_new_addresses_are_truncated),
 		cmocka_unit_test(moved_candidate_is_found_by_the_file),
 		cmocka_unit_test(strangers_do_not_part_a_wiped_member_from_its_leader),

@@ -404,7 +404,8 @@ static int64_t memory_read(struct disk *base, const char *name, uint64_t offset,
 			memory_disk_fail_reads_at(disk, name, offset, 1);
 		return -EIO;
 	}
-	if (strcmp(name, disk->unreadable) == 0 && offset < disk->unreadable_until &&
+	bool is_named = strcmp(name, disk->unreadable) == 0 || strcmp("*", disk->unreadable) == 0;
+	if (is_named && offset < disk->unreadable_until &&
 	    offset + len > disk->unreadable_from && disk->unreadable_times > 0) {
 		disk->unreadable_times--;
 		return -EIO;

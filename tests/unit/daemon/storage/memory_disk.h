@@ -65,7 +65,7 @@ void memory_disk_break_read_at(struct memory_disk *disk, uint64_t n);
 void memory_disk_fail_reads(struct memory_disk *disk, int error);
 /* Every read of the file fails with -EIO, until it is called for another. */
 void memory_disk_fail_reads_of(struct memory_disk *disk, const char *name);
-/* The same for reads of these bytes. */
+/* The same for reads of these bytes. The name "*" stands for all files. */
 void memory_disk_fail_reads_at(struct memory_disk *disk, const char *name, uint64_t offset, uint64_t size);
 /* The same for the first reads of this byte, so many of them. */
 void memory_disk_fail_some_reads_at(struct memory_disk *disk, const char *name, uint64_t offset, unsigned times);

@@ -328,6 +328,20 @@ static void file_that_cannot_be_read_is_damage(void **state)
 	assert_int_equal(asked, 0);
 }
 
+/* The snapshot has only one page. The later pages of the segments show that the disk is still connected. */
+static void unreadable_first_pages_are_damage(void **state)
+{
+	struct fixture *f = *state;
+	unsigned asked = 0;
+	const struct storage_heal heal = {.may_give_up = answer_yes, .arg = &asked};
+	assert_int_equal(log_fixture_snapshot(f->storage, f->disk, 50, 1), 0);
+	close_log(f);
+	f->options.heal = &heal;
+	memory_disk_fail_reads_at(f->disk, "*", 0, FORMAT_PAGE);
+	assert_int_equal(open_log(f), 0);
+	assert_int_equal(asked, 1);
+}
+
 /* Opens a copy of the disk, of which a page cannot be read any more from read number n on, and then the same when it can be read
  * again. Returns false when n was beyond the last read. */
 static bool open_while_a_page_breaks(struct fixture *f, uint64_t n)
@@ -691,6 +705,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(healed_on_a_full_disk_is_told, setup_log, teardown),
 		cmocka_unit_test_setup_teardown(page_that_cannot_be_read_is_damage, setup_log, teardown),
 		cmocka_unit_test_setup_teardown(file_that_cannot_be_read_is_damage, setup_log, teardown),
+		cmocka_unit_test_setup_teardown(unreadable_first_pages_are_damage, setup_log, teardown),
 		cmocka_unit_test_setup_teardown(page_that_breaks_while_it_is_read_is_not_overwritten, setup_log,
 						teardown),
 		cmocka_unit_test_setup_teardown(damage_before_a_page_that_cannot_be_read_is_no_torn_tail, setup_log,
