@@ -127,7 +127,7 @@ def test_the_conversion_is_repeated_until_the_leases_fit(env):
         assert all(reply[0] == b"OK" for reply in ask_all(cluster.socket, [join("put", key, b"0 0") for key in surplus]))
         cluster.upgrade([1])
         new = Gateway(cluster)
-        wait_for(lambda: cluster.raftctl("log", "--last", 100).stdout.count(b"convert-http") >= 2, "the leader to try twice")
+        wait_for(lambda: cluster.raftctl("log", "--id", 1, "--from", LEASES_MAX).stdout.count(b"convert-http") >= 2, "the leader to try twice")
         assert cluster.journal().count("exceed the limit of 32768 leases") == 1
         assert b"has not converted" in cluster.raftctl("health").stdout
         assert new.read("lock").status == 500 and old.get("lock")["Session"] == session
