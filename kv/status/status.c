@@ -114,23 +114,10 @@ struct status_quorum status_count_quorum(const struct status_member *members, un
 	return quorum;
 }
 
-uint64_t status_level(const struct kv_member_status *status)
-{
-	return status->feature_level != 0 ? status->feature_level : RAFT_LEVEL_MIN;
-}
-
-uint64_t status_level_known(const struct kv_member_status *status)
-{
-	return status->feature_level_known != 0 ? status->feature_level_known : RAFT_LEVEL_MIN;
-}
-
 void status_format_version(char text[STATUS_VERSION_SIZE], uint64_t version)
 {
-	if (version == 0)
-		(void)snprintf(text, STATUS_VERSION_SIZE, "0.1");
-	else
-		(void)snprintf(text, STATUS_VERSION_SIZE, "%u.%u.%u", (unsigned)(version >> 32 & UINT16_MAX),
-			       (unsigned)(version >> 16 & UINT16_MAX), (unsigned)(version & UINT16_MAX));
+	(void)snprintf(text, STATUS_VERSION_SIZE, "%u.%u.%u", (unsigned)(version >> 32 & UINT16_MAX),
+		       (unsigned)(version >> 16 & UINT16_MAX), (unsigned)(version & UINT16_MAX));
 }
 
 /* JSON output ----------------------------------------------------------------------------------------- */
@@ -187,8 +174,8 @@ static void write_status(struct json *json, const struct status_member *member, 
 	json_u64_or_null(json, "follows", status->leader != 0, status->leader);
 	json_u64_or_null(json, "lag", leader != NULL, leader != NULL ? status_lag(status, leader) : 0);
 	json_string(json, "read_mode", status->lease != 0 ? "lease" : "index");
-	json_u64(json, "feature_level", status_level(status));
-	json_u64(json, "feature_level_known", status_level_known(status));
+	json_u64(json, "feature_level", status->feature_level);
+	json_u64(json, "feature_level_known", status->feature_level_known);
 	write_status_fields(json, status);
 	json_milli(json, "uptime_seconds", status->uptime_ms);
 	status_write_verdict(json, "ready", status_evaluate(member, UINT64_MAX));
@@ -223,7 +210,7 @@ void status_write_members(struct json *json, const char *cluster, const struct s
 	json_string(json, "cluster", cluster);
 	json_u64_or_null(json, "leader", leader != NULL, leader != NULL ? leader->id : 0);
 	json_u64(json, "term", status_term(members, n));
-	json_u64_or_null(json, "feature_level", leader != NULL, leader != NULL ? status_level(leader) : 0);
+	json_u64_or_null(json, "feature_level", leader != NULL, leader != NULL ? leader->feature_level : 0);
 	json_u64_or_null(json, "voters", quorum.voters > 0, quorum.voters);
 	json_u64_or_null(json, "failures_tolerated", quorum.tolerated >= 0, (uint64_t)quorum.tolerated);
 	if (copies == STATUS_COPIES_INCOMPARABLE)

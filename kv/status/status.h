@@ -52,9 +52,6 @@ struct status_quorum status_count_quorum(const struct status_member *members, un
 /* Returns the status of the current leader. If that is missing, returns the status of one of its followers, or else NULL. */
 const struct kv_member_status *status_find_informed(const struct status_member *members, unsigned n);
 
-/* status_level() and status_level_known() return 1 for members before version 0.2, because those members report no feature levels. */
-uint64_t status_level(const struct kv_member_status *status);
-uint64_t status_level_known(const struct kv_member_status *status);
 #define STATUS_VERSION_SIZE 32u
 void status_format_version(char text[STATUS_VERSION_SIZE], uint64_t version);
 

@@ -397,10 +397,10 @@ static void warn_of_last_rollback(const struct restart *restart)
 		const struct kv_member_status *status = &survey.members[k].status;
 		if (!survey.members[k].has_status)
 			continue;
-		level = max_u64(level, status_level(status));
+		level = max_u64(level, status->feature_level);
 		limit = status->feature_level_held != 0 ? min_u64(limit, status->feature_level_held) : limit;
 		for (unsigned j = 0; j < restart->n; j++)
-			n_upgraded += restart->remaining_ids[j] == status->id && status_level_known(status) >= RAFT_LEVEL_MAX;
+			n_upgraded += restart->remaining_ids[j] == status->id && status->feature_level_known >= RAFT_LEVEL_MAX;
 	}
 	if (n_upgraded < restart->n && level >= RAFT_LEVEL_SERVED && level < limit)
 		ctl_note("warning: when all members run " RAFT_KV_VERSION ", the feature level rises from %" PRIu64 " to %" PRIu64

@@ -33,7 +33,7 @@ static void print_level(const struct survey *survey, uint64_t level)
 	for (unsigned k = 0; k < survey->n_members; k++) {
 		const struct status_member *member = &survey->members[k];
 		is_missing[k] = !member->has_status;
-		is_old[k] = member->has_status && status_level_known(&member->status) <= level;
+		is_old[k] = member->has_status && member->status.feature_level_known <= level;
 		holds[k] = member->has_status && member->status.feature_level_held != 0 && member->status.feature_level_held <= level;
 		could_rise |= member->has_status && !is_old[k];
 	}
@@ -297,7 +297,7 @@ static void print_table(struct ctl *ctl, const struct survey *survey, const stru
 	print_headline(config, survey);
 	print_tolerance(survey);
 	if (leader != NULL)
-		print_level(survey, status_level(leader));
+		print_level(survey, leader->feature_level);
 	print_clocks(survey);
 	print_timeouts(survey, config->election_timeout_min_ms);
 	if (leader != NULL)
