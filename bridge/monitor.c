@@ -24,7 +24,6 @@
 #define ASK_MS 2000u
 
 #define OVERVIEW_WAIT_MS 500u /* for the answers of one round */
-#define USAGE_SKIP_MS 60000u
 
 /* For the page in a browser, every member is asked for its status and its recent events. Nothing runs while nobody looks at the page. */
 struct overview {
@@ -45,9 +44,6 @@ struct usage {
 	uint64_t due_ms;
 	uint64_t wake_ms; /* This is due_ms, or UINT64_MAX while the bridge has no applications. */
 	uint64_t counted_ms;
-	/* A member whose release does not support usage reports gets no report until this time. The bridge then tries again, because the
-	 * member may have been upgraded. */
-	uint64_t skip_until_ms[RAFT_MEMBERS_MAX];
 };
 
 struct monitor {
@@ -280,12 +276,6 @@ static void render(void *arg, struct metrics_text *text)
 
 /* The page ------------------------------------------------------------------------------------------------ */
 
-/* A member with access keys writes a warning about a request that it does not know. */
-static bool may_know_applications(const struct overview_member *member)
-{
-	return member->status.n_fields == 0 || kv_status_has(&member->status, KV_FACT_identity);
-}
-
 /* The id of a question is the number of its round, from 1 on, and then one byte with the type of the request. */
 static void overview_ask(struct monitor *monitor, unsigned k, uint8_t type, const uint8_t *body, uint32_t size,
 			 uint64_t now_ms)
@@ -314,7 +304,7 @@ static void overview_begin(struct monitor *monitor, uint64_t now_ms)
 		kv_event_log_request_encode(story, member->newest);
 		overview_ask(monitor, k, KV_REQUEST_STATUS, NULL, 0, now_ms);
 		overview_ask(monitor, k, KV_REQUEST_STORY, story, sizeof story, now_ms);
-		if (known.leads && may_know_applications(member))
+		if (known.leads)
 			overview_ask(monitor, k, KV_REQUEST_APPLICATIONS, NULL, 0, now_ms);
 	}
 }
@@ -325,7 +315,7 @@ static void overview_take(struct overview *overview, unsigned k, uint8_t type, c
 	struct overview_member *member = &overview->all[k];
 	member->n_unanswered--;
 	if (answer->answer != KV_ANSWER_OK)
-		return; /* members before 0.3 have no story */
+		return;
 	if (type == KV_REQUEST_STATUS)
 		member->has_status = kv_status_decode(answer->data, answer->size, &member->status);
 	else if (type == KV_REQUEST_APPLICATIONS)
@@ -400,7 +390,7 @@ static void report_usage(struct monitor *monitor, uint64_t now_ms)
 	kv_applications_encode(body, &applications);
 	for (unsigned k = 0; used && k < RAFT_MEMBERS_MAX; k++)
 		/* A failure is ignored, because the next report follows soon. */
-		if (now_ms >= usage->skip_until_ms[k] && engine_get_member(monitor->sources.engine, k, now_ms).up)
+		if (engine_get_member(monitor->sources.engine, k, now_ms).up)
 			(void)engine_ask(monitor->sources.engine, k, KV_REQUEST_USAGE, KV_REQUEST_USAGE, body,
 					 applications.n * KV_APPLICATION_SIZE, now_ms);
 }
@@ -410,9 +400,7 @@ static void report_usage(struct monitor *monitor, uint64_t now_ms)
 void monitor_reply(struct monitor *monitor, unsigned member, uint64_t id, const struct kv_answer_body *answer,
 		   uint64_t now_ms)
 {
-	if (id == KV_REQUEST_USAGE && (answer->answer == KV_ANSWER_BAD_REQUEST || answer->answer == KV_ANSWER_REFUSED))
-		monitor->usage.skip_until_ms[member] = now_ms + USAGE_SKIP_MS;
-	else if (id != KV_REQUEST_USAGE && id >> 8 == monitor->overview.round)
+	if (id != KV_REQUEST_USAGE && id >> 8 == monitor->overview.round)
 		overview_take(&monitor->overview, member, (uint8_t)id, answer, now_ms);
 }
 

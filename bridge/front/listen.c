@@ -18,8 +18,7 @@
 
 #define MAIN_UNIT "raft-bridge.socket"
 #define APP_SOCKET_NAME "@applications" /* FileDescriptorName= of raft-app.socket */
-/* The name of the applications' port in systemd's descriptor store. No section [socket NAME] can have it, and it does not end in ".socket",
- * so a bridge of release 1.0 that inherits the port rejects its clients. */
+/* The name of the applications' port in systemd's descriptor store. No section [socket NAME] can have it. */
 #define APP_PORT_NAME "@app_listen"
 #define N_TCP_PORTS 2u
 #define ACCEPTS_PER_ITERATION 64u

@@ -92,7 +92,7 @@ static void write_answer(const struct resp_reply_type *type, struct resp_respons
 		type->write_reply(response);
 }
 
-/* If the request published messages that the cluster is too old to replicate, they go to this bridge's subscribers before the reply. */
+/* If the request published messages on a read-only socket, they go to that socket's subscribers before the reply. */
 void resp_write_answer(struct codec_state *codec_state, const struct answer *answer, struct output *output)
 {
 	const struct resp_reply_type *type = answer->reply_type != NULL ? answer->reply_type : &resp_ok_reply;

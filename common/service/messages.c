@@ -14,7 +14,7 @@ static const struct {
 	/* A member's life */
 	{"bridge-recovered", "31440bae39674273b1f775a20113e8db"},
 	{"bridge-stuck", "6716f2f8903743b7aaf153fb88f94f8e"},
-	{"old-gateway", "e9c6a770c7b646bdaaded64b0fae9670"},
+	{"leader-too-old", "3f6d1c84b9a2475e8d07c5e21ab49f63"},
 	{"ready", "468ecf76996e4c5d857d7ad5d2543d7b"},
 	{"stopping", "7734f63b31634bf6a7a593bdfef0bf96"},
 	{"stopped", "c0d65d690469483a81b8ab90a1460755"},

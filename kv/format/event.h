@@ -16,7 +16,7 @@ enum kv_event_kind {
 	KV_EVENT_MESSAGE = 6,  /* a message was published with KV_STEP_PUBLISH; no key changed */
 };
 
-/* A KV_EVENT_DELETE with this cause is an eviction. Programs of 1.0 treat every cause that they do not know like a plain delete. */
+/* A KV_EVENT_DELETE with this cause is an eviction. */
 #define KV_CAUSE_EVICTION 255U
 
 struct kv_event {

@@ -1,6 +1,6 @@
 /*
  * The encoding of the table of applications (app_table.h) together with the extensions of feature level 10: caches, passwords, and the
- * switch for databases. Programs before 1.1 cannot decode it, so they keep getting and sending the plain table.
+ * switch for databases.
  *
  * The encoding is a u64 of flags, in which 1 stands for has_databases, and then one of these rows for each application:
  *

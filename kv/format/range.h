@@ -37,12 +37,11 @@ bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *r
 
 /* Flags that are valid for all read requests: GET, READ and RANGE. */
 #define KV_GET_STALE 1u	   /* any member may reply from its local, possibly outdated state */
-#define KV_GET_ORDERED 16u /* reply only after all earlier commands are applied; members of version 0.4 reject this flag */
+#define KV_GET_ORDERED 16u /* reply only after all earlier commands are applied */
 /* Flags that are valid only for RANGE requests. */
-#define KV_RANGE_AFTER 2u /* exclude the key `from` itself */
-#define KV_RANGE_KEYS 4u  /* return only the keys, without their values */
-#define KV_RANGE_COUNT 8u /* return only the number of keys, and ignore `limit` */
-/* Members before 0.7 reject the next two flags. */
+#define KV_RANGE_AFTER 2u    /* exclude the key `from` itself */
+#define KV_RANGE_KEYS 4u     /* return only the keys, without their values */
+#define KV_RANGE_COUNT 8u    /* return only the number of keys, and ignore `limit` */
 #define KV_RANGE_DETAILS 32u /* return deadlines, leases with their remaining time at the last entry, and attributes */
 /* Skips keys without a lease. To bound its work, a page may end with one such key, without its value, which only serves as the cursor. */
 #define KV_RANGE_LEASED 64u

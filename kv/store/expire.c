@@ -14,7 +14,7 @@ void kv_store_expire_key(struct kv_store *store, struct kv_path *path, const uin
 	store->expired++;
 }
 
-/* Watchers see a put, because older bridges reject new kinds of events. */
+/* Watchers see a put. */
 static void detach_key(struct kv_store *store, struct kv_path *path, const struct kv_due_key *key)
 {
 	struct kv_content content = kv_store_content(store, kv_path_record(path));

@@ -4,11 +4,11 @@
  */
 #include "bridge/http/kv/decode.h"
 #include "bridge/http/kv/encode.h"
+#include "bridge/http/model/leases.h"
 #include "bridge/http/model/read_options.h"
 #include "bridge/http/model/validation.h"
 #include "bridge/http/server/preview.h"
 #include "bridge/http/session/codec.h"
-#include "bridge/http/side_keys/side_keys.h"
 #include "common/base/assert.h"
 #include "common/base/duration.h"
 #include "common/json/buffer.h"
@@ -37,28 +37,17 @@ static void check_request(struct evbuffer *out)
 	evbuffer_drain(out, size);
 }
 
-static void add_key(struct arena *arena, struct http_entry *entry, const char *folder, uint64_t revision, struct line_word value)
+/* Every key of the plan exists, and is locked unless `holder` is empty. */
+static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan *plan, struct line_word holder)
 {
-	struct reply_line line = {.kind = REPLY_KEY, .revision = revision, .key = arena_join(arena, folder, entry->key), .value = value};
-	side_key_encoding.add_line(arena, entry, &line);
-}
-
-/* Every key of the plan exists, and has `meta` as its meta record. */
-static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan *plan, struct line_word meta)
-{
-	plan->held_max = side_key_encoding.held_max;
 	plan_begin_entries(arena, plan);
 	plan_list_entries(plan);
 	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++) {
-		add_key(arena, entry, "", 1, word_of(""));
-		add_key(arena, entry, KV_RESERVED_FOLDER "meta/", 1, meta);
-		add_key(arena, entry, KV_RESERVED_FOLDER "lock/", meta.size % 2, word_of(""));
-		side_key_encoding.add_line(arena, entry, &(struct reply_line){.kind = REPLY_OK});
+		leases_add_line(arena, entry, &(struct reply_line){.kind = REPLY_KEY, .revision = 1, .value = word_of("")});
+		entry->holder = holder;
+		entry->leased = entry->was_leased = entry->is_lock = holder.size > 0;
 	}
-	bool writes = plan_evaluate(arena, plan);
-	lease_encoding.write_commit(out, plan, writes);
-	check_request(out);
-	side_key_encoding.write_commit(out, plan, writes);
+	leases_write_commit(out, plan, plan_evaluate(arena, plan));
 	check_request(out);
 	struct json json = json_to_buffer(out);
 	encode_transaction(&json, plan, 2);
@@ -103,7 +92,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct http_plan plan = {0};
 	if (decode_transaction(&arena, input, &plan).status == 0) {
 		raft_assert(session_parse(&arena, plan.session.id, word_of("20000 1 delete 0 10s node name key"), 1, &plan.session));
-		run_plan(&arena, out, &plan, word_of("1 1 01234567-89ab-cdef-0123-456789abcdef 1"));
+		run_plan(&arena, out, &plan, id);
 	}
 
 	plan = (struct http_plan){.action = PLAN_SESSION_CREATE, .session.id = id};

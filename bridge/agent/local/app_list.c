@@ -47,9 +47,6 @@ static void on_reply(void *context, const struct reply_line *line)
 	}
 	if (line->kind == REPLY_REPORTED)
 		replace_names(list, json_copy(list->received));
-	/* After a rollback of the bridge, the last list would keep every new application out. */
-	if (reply_line_is_error(line, LINE_E_UNKNOWN_COMMAND))
-		replace_names(list, NULL);
 	json_object_clear(list->received);
 	list->n_ended++;
 }
@@ -104,7 +101,7 @@ struct app_list_wait app_list_begin_wait(const struct app_list *list, uint64_t n
 	return (struct app_list_wait){.query = list->n_sent + 1, .deadline_ms = now_ms + APP_LIST_WAIT_MS};
 }
 
-/* Callers wait only for the agent's first query, so that an outage or an older bridge does not delay every heartbeat. */
+/* Callers wait only for the agent's first query, so that an outage does not delay every heartbeat. */
 static enum app_list_verdict decide_without_list(struct app_list *list, uint64_t now_ms)
 {
 	if (list->n_sent == 0)

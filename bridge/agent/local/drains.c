@@ -15,7 +15,7 @@
 
 #define FILE_NAME "maintenance.json"
 #define QUARANTINED_PREFIX FILE_NAME ".damaged-"
-#define DETAILS_KEY "\tdetails" /* No ID has a control character, so 0.8 never takes this key for a drain. */
+#define DETAILS_KEY "\tdetails" /* No ID has a control character, so this key cannot be that of a drain. */
 
 struct drains {
 	json_t *details; /* This object has the form that drains_describe returns. */
@@ -108,7 +108,7 @@ static json_t *encode_drain(struct drain drain)
 		json_pack("{ss ss sb}", "reason", drain.reason, "application", drain.application, "raftctl", drain.is_from_raftctl));
 }
 
-/* 0.8 changes the reasons, but leaves the details as they were. So details count only while their reason is still that of the drain. */
+/* A file that 0.8 has written last can have outdated details. So details count only while their reason is still that of the drain. */
 static void read_drains(struct drains *drains, json_t *file)
 {
 	const char *id;

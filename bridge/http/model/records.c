@@ -34,12 +34,19 @@ void entry_read_details(struct arena *arena, struct http_entry *entry, const str
 		entry->holder = arena_copy(arena, (struct line_word){attributes->holder, attributes->holder_size});
 }
 
-struct record_reader read_record(struct arena *arena, struct line_word value)
+/* A record is a sequence of words in the quoting of the line protocol. */
+struct record_reader {
+	uint8_t *text;
+	size_t size, at;
+	bool failed;
+};
+
+static struct record_reader read_record(struct arena *arena, struct line_word value)
 {
 	return (struct record_reader){.text = (uint8_t *)arena_copy(arena, value).data, .size = value.size};
 }
 
-struct line_word read_word(struct record_reader *reader)
+static struct line_word read_word(struct record_reader *reader)
 {
 	struct line_word word = {0};
 	if (reader->failed || line_next_word(reader->text, reader->size, &reader->at, &word) != LINE_OK || word.data == NULL)
@@ -47,7 +54,7 @@ struct line_word read_word(struct record_reader *reader)
 	return word;
 }
 
-uint64_t read_number(struct record_reader *reader)
+static uint64_t read_number(struct record_reader *reader)
 {
 	struct line_word word = read_word(reader);
 	uint64_t number = 0;
@@ -55,8 +62,8 @@ uint64_t read_number(struct record_reader *reader)
 	return number;
 }
 
-/* A session record is LIFE_MS DELAY_MS BEHAVIOUR CREATE_INDEX TTL NODE NAME KEY... The first record of a session cannot know its own
- * revision, and has 0 as CREATE_INDEX. */
+/* A session record is LIFE_MS DELAY_MS BEHAVIOUR CREATE_INDEX TTL NODE NAME. The first record of a session cannot know its own
+ * revision, and has 0 as CREATE_INDEX. A record that was converted from side keys has further words, which are ignored. */
 void write_session(struct evbuffer *out, const struct http_session *session)
 {
 	struct evbuffer *record = evbuffer_new();
@@ -66,8 +73,6 @@ void write_session(struct evbuffer *out, const struct http_session *session)
 	write_word(record, session->ttl);
 	write_word(record, session->node);
 	write_word(record, session->name);
-	for (unsigned k = 0; k < session->n_keys; k++)
-		write_word(record, session->keys[k]);
 	write_word(out, (struct line_word){evbuffer_pullup(record, -1), evbuffer_get_length(record)});
 	evbuffer_free(record);
 }
@@ -84,12 +89,6 @@ bool session_parse(struct arena *arena, struct line_word id, struct line_word va
 	session.ttl = read_word(&reader);
 	session.node = read_word(&reader);
 	session.name = read_word(&reader);
-	session.keys = arena_get(arena, SESSION_KEYS_MAX * sizeof *session.keys);
-	while (!reader.failed && reader.at < reader.size && session.n_keys < SESSION_KEYS_MAX) {
-		struct line_word key = read_word(&reader);
-		reader.failed |= key.size == 0 || !key_fits_companions(key);
-		session.keys[session.n_keys++] = key;
-	}
 	if (!reader.failed)
 		*ret = session;
 	return !reader.failed;

@@ -33,10 +33,9 @@ static bool is_confirmed(void)
 	return tokens.generation == NULL || clock_ms(CLOCK_BOOTTIME) < tokens.confirmed_until_ms;
 }
 
-/* A bridge before 0.10 does not know the request. That counts like an application that was never removed. */
 static bool is_result(const struct reply_line *line)
 {
-	return line->kind == REPLY_VALUE || line->kind == REPLY_NOT_FOUND || reply_line_is_error(line, LINE_E_UNKNOWN_COMMAND);
+	return line->kind == REPLY_VALUE || line->kind == REPLY_NOT_FOUND;
 }
 
 static bool shows_other_generation(const struct reply_line *line)

@@ -3,7 +3,7 @@
 
 #include "common/json/json.h"
 
-/* An older bridge cannot tell, and then the names are empty. The page's other requests report any other error. */
+/* After an error the names are empty, because the page's other requests report that error. */
 static void on_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	const struct reply_line unknown = {.key = word_of(""), .value = word_of(""), .prefix = word_of("")};

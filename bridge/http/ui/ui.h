@@ -41,8 +41,7 @@ void ui_get_identity(struct store_call *call);
 
 /* key.c */
 void ui_get_key(struct store_call *call);
-/* Reads the keys of the plan's operations into its entries, and finds their leases in either encoding. It replies by itself if that fails.
- */
+/* Reads the keys of the plan's operations into its entries. It replies by itself if that fails. */
 void ui_read_entries(struct store_call *call, store_step done);
 void ui_read_entry(struct store_call *call, store_step done); /* Works alike for the one key of the request. */
 

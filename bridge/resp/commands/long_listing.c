@@ -24,14 +24,12 @@
 #define LIMIT_CODE "LIMIT "
 #define TOO_MANY_NAMES LIMIT_CODE "KEYS returns at most 100000 names of 8 MiB together; use SCAN"
 #define TOO_MANY_EXAMINED LIMIT_CODE "KEYS examines at most 5000000 keys; begin the pattern with a longer prefix, or use SCAN"
-#define NO_HISTORY LIMIT_CODE "there are too many keys for KEYS until all members are upgraded; use SCAN"
 
 enum phase { PHASE_COUNT, PHASE_PAGES, PHASE_CHANGES };
 
 struct resp_listing {
 	enum phase phase;
-	bool matches_all;    /* The pattern matches every key that begins with the prefix. */
-	uint8_t prefix_kind; /* This enum kv_prefix_kind says whether the changes are fetched with their values. */
+	bool matches_all; /* The pattern matches every key that begins with the prefix. */
 	const char *error;
 	size_t accounted_bytes;
 	struct name_set names;
@@ -125,7 +123,7 @@ static void ask(struct resp_listing *listing, const struct resp_response *respon
 	struct kv_range *range = &listing->range;
 	response->client->codec_state->follow_up = request;
 	if (listing->phase == PHASE_CHANGES) {
-		const struct kv_watch_prefix prefix = {listing->prefix.data, (uint16_t)listing->prefix.size, listing->prefix_kind};
+		const struct kv_watch_prefix prefix = {listing->prefix.data, (uint16_t)listing->prefix.size, KV_PREFIX_NAMES};
 		request->range = NULL;
 		resp_catch_up_ask(&listing->catch_up, response->space, prefix, request);
 		return;
@@ -201,19 +199,10 @@ static void handle_answer(const struct resp_response *response)
 	advance(listing, response);
 }
 
-/* A member before 0.10 sends changes only with their values, and the oldest members send none. */
 static void handle_problem(const struct resp_response *response)
 {
-	struct resp_listing *listing = response->client->listing;
-	if (listing->phase != PHASE_CHANGES || response->answer->problem->error != LINE_E_UNKNOWN_COMMAND) {
-		resp_write_problem(response->answer, response->writer);
-		resp_listing_free(response->resp, response->client);
-		return;
-	}
-	if (listing->prefix_kind == KV_PREFIX_KEYS)
-		listing->error = NO_HISTORY;
-	listing->prefix_kind = KV_PREFIX_KEYS;
-	advance(listing, response);
+	resp_write_problem(response->answer, response->writer);
+	resp_listing_free(response->resp, response->client);
 }
 
 static const struct resp_reply_type part_reply = {.write_reply = handle_answer, .write_problem = handle_problem};
@@ -243,7 +232,6 @@ void resp_listing_begin(const struct resp_response *response)
 		return;
 	}
 	response->client->listing = listing;
-	listing->prefix_kind = KV_PREFIX_NAMES;
 	listing->names.pool = response->resp->options.pool;
 	listing->last_key.data = listing->last_key_bytes;
 	listing->request = (struct request_call){.kind = answer->request_kind,

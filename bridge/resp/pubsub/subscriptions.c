@@ -301,8 +301,7 @@ static void begin_subscriptions(const struct resp_response *response, bool is_pa
 	}
 }
 
-/* Asks the leader for its position. This is a watch request, because every leader that can serve the subscription accepts one, whatever the
- * feature level is. Until the reply, the request keeps the channel names, each as a u32 size followed by the bytes. */
+/* Asks the leader for its position. Until the reply, the request keeps the channel names, each as a u32 size followed by the bytes. */
 static void subscribe(struct resp_call *call, bool is_pattern)
 {
 	static const struct kv_watch now = {.flags = KV_WATCH_NOW, .n_prefixes = 1};

@@ -21,7 +21,7 @@ struct cluster_ids {
 /* A member reports this about its cluster in the reply to a leader query. */
 struct cluster_claim {
 	uint64_t id;
-	bool has_id; /* Members before release 0.6 do not name their cluster. */
+	bool has_id; /* The reply has the field for the id, which may still be 0. */
 	bool serves; /* The member knows a leader, and its cluster accepts reads and writes. */
 };
 

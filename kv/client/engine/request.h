@@ -72,10 +72,9 @@ struct request {
 	bool repeats;
 	uint8_t answer; /* enum answer_kind */
 	uint16_t key_size;
-	uint8_t cause;	/* why a member last rejected the request (enum kv_answer), or 0 if none has */
-	bool returns;	/* The reply to this write contains stored values. The members keep them until the bridge acknowledges the reply. */
-	bool is_atomic; /* the transaction is sent with KV_STEP_ATOMIC if the leader knows that flag */
-	bool urgent;	/* the write renews a lease, so it gets a session of its own on the control connection */
+	uint8_t cause; /* why a member last rejected the request (enum kv_answer), or 0 if none has */
+	bool returns;  /* The reply to this write contains stored values. The members keep them until the bridge acknowledges the reply. */
+	bool urgent;   /* the write renews a lease, so it gets a session of its own on the control connection */
 	uint8_t session; /* the slot of the write's session */
 	bool throttled;	 /* the write was held back by backpressure, because the writes of its stream are expensive */
 	bool in_session;

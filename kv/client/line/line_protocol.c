@@ -343,7 +343,7 @@ static void answer_text(struct parser *parser, const char *text)
 static void parse_help(struct parser *parser)
 {
 	answer_text(parser,
-#define COMMAND(name, level, parse, usage, help) help
+#define COMMAND(name, parse, usage, help) help
 #include "kv/client/line/commands.def"
 #undef COMMAND
 		    "# put words with spaces \"in double quotes\"; the escapes are \\\" \\\\ \\n \\r \\t \\xHH\n"
@@ -413,7 +413,7 @@ static void parse_command(struct parser *parser, const struct line_word *name)
 		void (*parse)(struct parser *parser);
 		const char *usage;
 	} commands[] = {
-#define COMMAND(name, level, parse, usage, help) {{(const uint8_t *)(name), sizeof(name) - 1}, parse, usage},
+#define COMMAND(name, parse, usage, help) {{(const uint8_t *)(name), sizeof(name) - 1}, parse, usage},
 #include "kv/client/line/commands.def"
 #undef COMMAND
 	};

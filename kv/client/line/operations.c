@@ -46,7 +46,7 @@ void line_read_put_option(struct parser *parser, struct kv_step *step, struct li
 		} else {
 			reject_if(parser, line_read_ttl(&argument, &step->deadline, &step->time));
 		}
-		return; /* A TTL alone needs no KV_STEP_SET, which older members lack. */
+		return; /* A TTL alone needs no KV_STEP_SET. */
 	case 'f':
 		if (!line_read_u64(&argument, &attributes->flags))
 			reject_if(parser, "the flags must be a decimal number from 0 to 2^64-1");

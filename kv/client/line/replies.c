@@ -143,35 +143,21 @@ static struct line_guards guards_of(const struct answer *answer)
 	return guards;
 }
 
-/* Returns why an operation of a `txn` has not had its whole effect, or NULL if it has. */
-static const char *why_skipped(const struct kv_step *step, const struct kv_result *result)
-{
-	if (result->status == KV_STEP_LIMIT)
-		return " not executed; all other operations were. A transaction changes at most 64 MiB of values, old and new, and "
-		       "returns at most 1 MiB; use several transactions\n";
-	if (kv_result_is_leased(result))
-		return " not executed, unlike all other operations: " KV_KEY_IS_LEASED_TEXT "\n";
-	if (result->status == KV_STEP_NO_LEASE || result->status == KV_STEP_MISMATCH)
-		return " not executed; all other operations were. It depends on an operation that exceeded the size limits\n";
-	if (result->more && step->operation == KV_STEP_CLEAR)
-		return " not completed; all other operations were. A transaction removes at most 1000 keys and 16 MiB by prefix or by "
-		       "lease; use 'delete -p' for the rest\n";
-	return NULL;
-}
-
-/* Writes "ERR partial step 65, 66: …", which lists the operations of a transaction that the store skipped while it executed the others. */
+/* Writes "ERR partial step 65, 66: …", which lists the reads that the store skipped while it executed the others. A transaction
+ * that writes is atomic, so it gets no such reply. */
 static void put_skipped(struct output *output, const struct answer *answer, struct kv_results results, unsigned n_skipped)
 {
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
-	const char *text = "ERR partial step ", *why;
+	const char *text = "ERR partial step ";
 	struct kv_step step;
 	struct kv_result result;
 	for (unsigned number = 1; kv_steps_next(&steps, &step); number++) {
-		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) || (why = why_skipped(&step, &result)) == NULL)
+		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) || !kv_result_is_incomplete(&step, &result))
 			continue;
 		put_number(output, text, number - guards_of(answer).n, --n_skipped > 0 ? ',' : ':');
 		if (n_skipped == 0)
-			put_text(output, why);
+			put_text(output, " not executed; all other operations were. A transaction returns at most 1 MiB; use several "
+					 "transactions\n");
 		text = " ";
 	}
 }
@@ -202,7 +188,7 @@ static void put_steps(const struct codec_state *codec_state, struct output *outp
 	while (kv_steps_next(&steps, &step)) {
 		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result))
 			continue;
-		if (why_skipped(&step, &result) != NULL)
+		if (kv_result_is_incomplete(&step, &result))
 			n_skipped++;
 		else if (step.operation == KV_STEP_GET || step.operation == KV_STEP_INSPECT)
 			put_read(codec_state, output, step, &result);
@@ -218,13 +204,9 @@ static void put_no_lease(struct output *output)
 	put_error(output, LINE_E_NO_LEASE, "the lease has expired, was revoked, or never existed; nothing was written. Grant a new lease");
 }
 
-/* The HTTP gateway of 0.8 recognises these texts by the word "leases", and passes them on. */
 static const char *lease_limit_text(uint64_t limit)
 {
 	switch (limit) {
-	case KV_LIMIT_LEASES:
-		return "the cluster has 32768 client leases and sessions, which is the limit; nothing was written. End those that are no "
-		       "longer needed";
 	case KV_LIMIT_DELAYS:
 		return "the cluster has 65536 lock-delays of leases and sessions, which is the limit; nothing was written. Try again in a "
 		       "minute, or use no delay";
@@ -235,8 +217,8 @@ static const char *lease_limit_text(uint64_t limit)
 		return "the application has 8192 ended leases and sessions that await their lock-delay or removal, which is the limit; "
 		       "nothing was written. Try again in a minute";
 	default:
-		return "the cluster has 32768 client leases or the application has 8192, which are the limits; nothing was written. "
-		       "Revoke some, or let keys share a lease";
+		return "the cluster has 32768 client leases and sessions, which is the limit; nothing was written. End those that are no "
+		       "longer needed";
 	}
 }
 

@@ -6,8 +6,7 @@
 #define GUARD_BYTES_PER_WORK 4096U /* Comparing two names costs as much as GUARD_OVERHEAD further bytes. */
 #define GUARD_OVERHEAD 128U
 
-/* A condition that the codec adds, so that the client gets a mismatch instead of a skipped operation. Below RAFT_LEVEL_ATOMIC, the
- * other operations would even take effect. */
+/* A condition that the codec adds, so that the client gets a mismatch that names the key, instead of a general error. */
 struct guard {
 	struct line_word key;
 	enum kv_condition condition;

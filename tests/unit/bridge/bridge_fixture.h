@@ -52,15 +52,16 @@ struct fixture {
 	pid_t bridge;
 	struct zmq_context *context;
 	struct kv_store *store;
-	bool is_old;	 /* the members refuse transactions and ranges, and do not know KV_GET_ORDERED */
+	bool rejects_steps; /* the members reject transactions and ranges, as they do with requests above their feature level */
+	uint8_t known_level; /* the feature level of the members' release; that of 1.1 by default */
 	bool disk_full;	 /* the leader refuses all writes */
 	bool store_full; /* the leader refuses what adds to the store */
 	uint64_t index;
 	uint64_t time_ms; /* of the entries, and of the store for reads */
 	uint64_t cluster;
-	uint64_t cluster_id; /* With 0, the fake members omit the cluster ID from their replies, as releases before 0.6 do. */
+	uint64_t cluster_id;
 	struct kv_frame frame;
-	struct kv_membership membership; /* what every member says it is; count 0: they do not know the question */
+	struct kv_membership membership; /* what every member says it is; with index 0, the bridge keeps the members of its file */
 	uint64_t founding;		 /* part of the members' incarnations */
 	struct fake_member members[FAKE_MEMBERS];
 };

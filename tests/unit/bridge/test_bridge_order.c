@@ -344,26 +344,12 @@ static void a_read_that_failed_does_not_see_a_later_write(void **state)
 	close(fd);
 }
 
-static void a_leader_that_does_not_order_reads_gets_them_after_the_writes(void **state)
-{
-	struct fixture *f = *state;
-	f->is_old = true;
-	int fd = connect_with_small_values(f);
-	uint64_t n_reads = f->members[0].n_reads;
-	fixture_say(f, fd, "put a 2\nget a\n");
-	fixture_expect(f, fd, "OK 3");
-	fixture_expect(f, fd, "VALUE 3 2");
-	assert_int_equal(f->members[0].n_reads, n_reads + 1);
-	assert_int_equal(f->members[0].n_ordered, 0);
-	close(fd);
-}
-
 /* The first attempt of the write gets no reply. The retry is rejected because the cluster's feature level is too low. */
 static void a_rejected_write_with_a_copy_in_doubt_blocks_no_other(void **state)
 {
 	struct fixture *f = *state;
 	int fd = connect_with_small_values(f);
-	f->is_old = f->members[0].withholds_writes = true;
+	f->rejects_steps = f->members[0].withholds_writes = true;
 	uint64_t n_writes = f->members[0].n_writes;
 	fixture_say(f, fd, "put -t 60 a 2\n");
 	fixture_await_write(f, n_writes);
@@ -404,7 +390,6 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_read_that_is_answered_does_not_count_as_unknown, start_with_metrics, fixture_stop),
 		cmocka_unit_test_setup_teardown(reads_among_writes_that_fail_are_answered, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_that_failed_does_not_see_a_later_write, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(a_leader_that_does_not_order_reads_gets_them_after_the_writes, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(locks_that_wait_for_each_other_fail_together, start_impatient, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_rejected_write_with_a_copy_in_doubt_blocks_no_other, start_patient, fixture_stop),
 	};

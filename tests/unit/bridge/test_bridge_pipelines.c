@@ -477,7 +477,6 @@ static void every_request_has_its_reply_in_order(void **state)
 	const char *wish = getenv("KV_TEST_SEED");
 	seed = wish != NULL ? strtoull(wish, NULL, 10) : (unsigned long long)time(NULL);
 	chance = seed;
-	f->is_old = pick(4) == 0;
 	print_message("KV_TEST_SEED=%llu\n", seed);
 	for (unsigned k = 0; k < CLIENTS; k++) {
 		clients[k].out = malloc(OUT_MAX);

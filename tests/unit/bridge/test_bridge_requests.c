@@ -88,9 +88,8 @@ static void transactions_do_all_or_nothing(void **state)
 
 #define N_LARGE 66u /* 66 values of 1 MiB exceed what a transaction may change */
 
-/* The fixture's leader does not announce that it knows atomic transactions. If some operations then exceed the size limit, the reply has
- * the values that were read, and an error that lists the skipped ones. */
-static void operations_that_were_skipped_are_an_error(void **state)
+/* A transaction that writes fails as a whole. One that only reads returns the values that fit, and an error that lists the others. */
+static void operations_beyond_the_size_limits_are_an_error(void **state)
 {
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
@@ -107,10 +106,11 @@ static void operations_that_were_skipped_are_an_error(void **state)
 	}
 	(void)snprintf(steps + size, sizeof steps - size, " put last x\n");
 	fixture_say(f, fd, steps);
+	fixture_expect_start(f, fd, "ERR too_big step 2: ");
+	fixture_say(f, fd, "txn get 11 get 10 get last get 12\n");
 	fixture_expect_start(f, fd, "KEY 3 11 vvv");
 	fixture_expect(f, fd, "KEY 0 last");
-	fixture_expect_start(f, fd, "ERR partial step 2, 67, 68, 69: not executed; all other operations were. ");
-	CONVERSE(f, fd, "> txn get 72 get last", "KEY 68 72 x", "KEY 68 last x", "OK 68");
+	fixture_expect_start(f, fd, "ERR partial step 2, 4: not executed; all other operations were. ");
 	free(text);
 	close(fd);
 }
@@ -166,13 +166,13 @@ static void invalid_requests_get_specific_errors(void **state)
 	close(fd);
 }
 
-static void old_members_are_named_as_the_reason(void **state)
+static void an_unsupported_request_fails_alone(void **state)
 {
 	struct fixture *f = *state;
 	static const char *const lines[] = {"scan a\n",	     "count -s a\n",   "ttl a\n",      "txn get a\n",
 					    "txn put a 1\n", "put -t 5 a 1\n", "expire a 5\n", "delete -p a\n"};
 	int fd = fixture_connect(f);
-	f->is_old = true;
+	f->rejects_steps = true;
 	for (size_t k = 0; k < sizeof lines / sizeof lines[0]; k++) {
 		fixture_say(f, fd, lines[k]);
 		fixture_expect_start(f, fd, "ERR unknown_command not all members support this request");
@@ -180,6 +180,17 @@ static void old_members_are_named_as_the_reason(void **state)
 	fixture_say(f, fd, "put a 1\nget a\n");
 	fixture_expect_start(f, fd, "OK ");
 	fixture_expect_start(f, fd, "VALUE ");
+	close(fd);
+}
+
+static void a_leader_before_1_1_is_named_as_the_reason(void **state)
+{
+	struct fixture *f = *state;
+	f->known_level = RAFT_LEVEL_SERVED - 1;
+	f->members[0].refuse_reads = KV_ANSWER_BAD_REQUEST;
+	int fd = fixture_connect(f);
+	fixture_say(f, fd, "get a\n");
+	fixture_expect_start(f, fd, "ERR unknown_command the leader is too old");
 	close(fd);
 }
 
@@ -195,7 +206,7 @@ static void a_transaction_that_an_earlier_leader_accepted_is_not_rejected_but_un
 	uint64_t writes = f->members[0].n_writes;
 	fixture_say(f, fd, "put -t 1h a 1\n");
 	fixture_await_write(f, writes);
-	f->is_old = true;
+	f->rejects_steps = true;
 	fixture_elect(f, 1);
 	fixture_expect_start(f, fd, "ERR unknown ");
 	close(fd);
@@ -323,10 +334,11 @@ int main(void)
 		cmocka_unit_test_setup_teardown(ranges_are_read_page_by_page, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(keys_have_ttls, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(transactions_do_all_or_nothing, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(operations_that_were_skipped_are_an_error, start, fixture_stop),
+		cmocka_unit_test_setup_teardown(operations_beyond_the_size_limits_are_an_error, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_prefix_is_deleted_before_what_follows, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(invalid_requests_get_specific_errors, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(old_members_are_named_as_the_reason, start, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_leader_before_1_1_is_named_as_the_reason, start, fixture_stop),
+		cmocka_unit_test_setup_teardown(an_unsupported_request_fails_alone, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_transaction_that_an_earlier_leader_accepted_is_not_rejected_but_unknown, start,
 						fixture_stop),
 		cmocka_unit_test_setup_teardown(large_pages_wait_for_their_reader, start, fixture_stop),

@@ -5,7 +5,7 @@ import { setText } from "./dom.js";
 const UNKNOWN = { cluster: "", application: "", prefix: "" };
 let identity = UNKNOWN;
 
-// Returns null if the bridge has not told, as one of 0.7 cannot.
+// Returns null if the bridge has not replied.
 export const storePrefix = () => (identity.cluster ? atob(identity.prefix) : null);
 export const readIdentity = () => read("identity", { stale: "1" });
 

@@ -8,7 +8,7 @@
  *     at 8 s       holders are notified that they have lost their keys
  *     from 10 s    the members may remove the keys
  *
- * The last two seconds allow for clock drift, and for a leader of release 0.9 or earlier, whose step of the time takes up to a second.
+ * The last two seconds allow for clock drift.
  * chrony can slow this host's clock by a twelfth, so that it shows only 9.1 s when the lease ends. That leaves `raftctl lock` the 6.5 s
  * that it takes from the last answered read to killing its job.
  */

@@ -297,7 +297,6 @@ static void each_corrupt_file_is_kept_and_reported_until_it_is_deleted(void **st
 
 /* The list of applications ----------------------------------------------------------------------------- */
 
-#define OLD_BRIDGE "ERR unknown_command try 'help'"
 #define NO_QUORUM "ERR no_quorum try again"
 
 struct fake_bridge {
@@ -360,7 +359,7 @@ static void only_a_current_list_removes_an_instance(void **state)
 	app_list_tick(bridge.app_list, now_ms);
 	assert_null(bridge.handler);
 	assert_int_equal(add(world, "shop", PASSING_WEB), 0);
-	static const char *const harmless[] = {OLD_BRIDGE, NO_QUORUM, "OK", "APP blog\nAPP shop\nOK", NO_QUORUM, ("APP blog\n" NO_QUORUM)};
+	static const char *const harmless[] = {NO_QUORUM, "OK", "APP blog\nAPP shop\nOK", NO_QUORUM, ("APP blog\n" NO_QUORUM)};
 	for (size_t k = 0; k < sizeof harmless / sizeof *harmless; k++) {
 		poll_once(&bridge, &now_ms, harmless[k]);
 		assert_true(is_in_dns(world));
@@ -400,8 +399,7 @@ static void without_a_list_every_application_is_accepted(void **state)
 	connect_bridge(&bridge, *state);
 	assert_int_equal(call(&bridge, "shop", now_ms), APP_LIST_UNDECIDED);
 	assert_int_equal(call(&bridge, "shop", now_ms + 1000), APP_LIST_ACCEPTED);
-	reply(&bridge, "OK");
-	poll_once(&bridge, &now_ms, OLD_BRIDGE);
+	reply(&bridge, NO_QUORUM);
 	assert_int_equal(call(&bridge, "shop", now_ms), APP_LIST_ACCEPTED);
 	app_list_free(bridge.app_list);
 }

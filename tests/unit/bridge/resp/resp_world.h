@@ -35,10 +35,7 @@ struct resp_world {
 	unsigned n_calls; /* counts the codec's requests to the cluster */
 	/* If this function is set, it is called before each of these requests, so that a test can interfere with a long command. */
 	void (*before_call)(struct resp_world *world, const struct request_call *call);
-	bool has_old_watches; /* the member rejects every kind of prefix but KV_PREFIX_KEYS, as releases before 0.10 do */
 	bool fails;
-	bool rejects_reads; /* the cluster is below KV_READ_LEVEL, so it serves no read transactions and no ranges */
-	bool mutes;	    /* PUBLISH is not replicated, as in a cluster of an older version */
 };
 
 void resp_world_init(struct resp_world *world, const struct key_space *space);

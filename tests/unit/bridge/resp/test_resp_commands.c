@@ -542,10 +542,9 @@ static void a_subscription_needs_no_leader(void **state)
 }
 
 /* Without a start index, the bridge's watch would begin whenever the leader confirms it, and miss the events until then. */
-static void a_subscription_knows_its_start_at_every_feature_level(void **state)
+static void a_subscription_knows_its_start(void **state)
 {
 	struct resp_world *world = *state;
-	world->rejects_reads = true;
 	expect(world, "SET a 1\r\nSET a 2\r\nSUBSCRIBE a\r\n", "+OK\r\n+OK\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
 	assert_int_equal(resp_get_demand(world->resp).after, 2);
 }
@@ -754,13 +753,6 @@ static void a_transaction_that_is_too_long_has_one_error(void **state)
 	       "-LIMIT the transaction is too big; it can have at most 4096 commands and 1 MiB. Nothing was written. " RESP_MULTI_ADVICE
 	       "\r\n");
 	expect(world, "SET a 1\r\nEXEC\r\nGET a\r\n", "+QUEUED\r\n-EXECABORT Transaction discarded because of previous errors.\r\n$-1\r\n");
-}
-
-static void an_older_cluster_keeps_messages_on_this_host(void **state)
-{
-	((struct resp_world *)*state)->mutes = true;
-	exec_publishes_what_it_did(state);
-	expect(*state, "PUBLISH a x\r\n", ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n:1\r\n");
 }
 
 static void channels_and_patterns_have_limits(void **state)
@@ -1156,7 +1148,7 @@ int main(void)
 		TEST(a_line_that_waits_keeps_its_words),
 		TEST(a_subscription_gets_the_events_after_its_revision),
 		TEST(a_subscription_needs_no_leader),
-		TEST(a_subscription_knows_its_start_at_every_feature_level),
+		TEST(a_subscription_knows_its_start),
 		TEST(changes_have_revision_and_value),
 		TEST(a_rename_is_reported_for_either_name_alone),
 		TEST(a_topic_asks_only_for_what_it_can_match),
@@ -1165,7 +1157,6 @@ int main(void)
 		TEST(a_paused_message_reaches_each_subscription_once),
 		TEST(patterns_of_a_closed_connection_do_not_count),
 		TEST(patterns_end_in_the_order_of_their_subscription),
-		TEST(an_older_cluster_keeps_messages_on_this_host),
 		TEST(exec_publishes_what_it_did),
 		TEST(replies_of_a_transaction_have_a_limit),
 		TEST(only_the_replies_count_against_their_limit),

@@ -134,7 +134,6 @@ static void the_reply_is_the_state_at_the_last_page(void **state)
 	memset(churn.exists, true, sizeof churn.exists);
 	world->before_call = write_randomly;
 	for (unsigned round = 0; round < 12; round++) {
-		world->has_old_watches = round % 3 == 2;
 		long_send(world, round % 2 == 0 ? "READWRITE\r\n" : "READONLY\r\n");
 		long_expect(world, "+OK\r\n");
 		list_during_writes(world);
@@ -201,11 +200,6 @@ static void a_failure_of_any_read_is_the_only_reply(void **state)
 		long_expect(world, "-NOMAJORITY no leader with a quorum replied in time\r\n+PONG\r\n");
 		assert_int_equal(resp_total_memory(world->resp), 0);
 	}
-	world->n_calls = 0;
-	world->problem = LINE_E_UNKNOWN_COMMAND;
-	failing_call = n_reads;
-	long_send(world, "KEYS *\r\n");
-	long_expect_line(world, "-LIMIT there are too many keys for KEYS until all members are upgraded");
 }
 
 static void keys_inside_multi_has_one_page(void **state)

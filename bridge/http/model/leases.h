@@ -1,11 +1,12 @@
 /* Says how flags, locks and sessions are kept in the store. No function here does I/O. */
-#ifndef RAFT_KV_BRIDGE_HTTP_MODEL_ENCODING_H
-#define RAFT_KV_BRIDGE_HTTP_MODEL_ENCODING_H
+#ifndef RAFT_KV_BRIDGE_HTTP_MODEL_LEASES_H
+#define RAFT_KV_BRIDGE_HTTP_MODEL_LEASES_H
 
-#include "bridge/shared/problem.h"
 #include "bridge/http/model/plan.h"
 
 #define ANCHOR_PREFIX KV_RESERVED_FOLDER "session/"
+/* This condition of a `txn` is true, but a store whose side keys are not converted yet rejects it (store/README.md). */
+#define LEASES_FENCE " unleased " ANCHOR_PREFIX
 
 /* Writes the operations that read the entry. */
 void leases_write_read(struct evbuffer *out, const struct http_entry *entry);
