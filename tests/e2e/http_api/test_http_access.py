@@ -14,7 +14,7 @@ import pytest
 import manual
 from cluster import Cluster, Process, Skip, free_ports, wait_for, words_ok
 from deadline import DEADLINE_S
-from gateway import ENCODINGS, SIDE_KEYS, Gateway, operation
+from gateway import Gateway, operation
 
 TOKEN = "0123456789abcdef"
 LAZY_LINKS = 3  # The gateway opens its links for blocking reads, quorum probes and pings when it first needs them, and keeps them.
@@ -104,10 +104,9 @@ def test_http_start(env):
         expect(74, "Address already in use", "--token-file", token)
 
 
-@pytest.mark.parametrize(**ENCODINGS)
-def test_http_size_limits(env, raft):
-    """Values, keys, bodies, headers, JSON, transactions and the locks of a session work up to their limits, and are rejected beyond them."""
-    with Cluster(env, n_members=1, raft=raft) as cluster:
+def test_http_size_limits(env):
+    """Values, keys, bodies, headers, JSON and transactions work up to their limits, and are rejected beyond them."""
+    with Cluster(env, n_members=1) as cluster:
         http = Gateway(cluster)
 
         def expect(status, text, path, body=None):
@@ -131,31 +130,28 @@ def test_http_size_limits(env, raft):
         session = http.session(Behavior="delete")
         for at in (0, 64):
             assert http.txn(*(operation("lock", f"{k:03}" + "k" * 500, Session=session) for k in range(at, at + 64))).status == 200
-        if raft == SIDE_KEYS:
-            expect(400, b"128 keys", f"kv/b?acquire={session}")
         assert http.put("000" + "k" * 500 + f"?release={session}") and http.put("k" * 1008 + f"?acquire={session}")
         assert http.request("PUT", f"/v1/session/renew/{session}").status == 200
 
 
 def test_http_connection_limits(env):
     """Beyond the limits of connections and watches, clients get 429. Clients that leave during a blocking query free both."""
-    with Cluster(env, n_members=1, raft=SIDE_KEYS) as cluster:
+    with Cluster(env, n_members=1) as cluster:
         http = Gateway(cluster, wrapper=["prlimit", "--nofile=92"])  # This allows 40 connections and 20 watches.
-        session = http.session()
-        assert all(http.put(f"{k}?acquire={session}") for k in range(11))
-        indexes = [http.read(str(k)).index for k in range(11)]
+        assert all(http.put(str(k)) for k in range(21))
+        indexes = [http.read(str(k)).index for k in range(21)]
         at_rest = descriptors(http.process)
-        waiting = [http.send("GET", f"/v1/kv/{k}?index={indexes[k]}") for k in range(10)]  # A locked key needs two watches.
+        waiting = [http.send("GET", f"/v1/kv/{k}?index={indexes[k]}") for k in range(20)]
         wait_for(lambda: http.gauge("watches") == 20, "the watches")
-        reply = http.read(f"10?index={indexes[10]}")
+        reply = http.read(f"20?index={indexes[20]}")
         assert reply.status == 429 and b"blocking queries" in reply.body, reply
-        idle = [socket.create_connection(("127.0.0.1", http.port), timeout=DEADLINE_S) for _ in range(32)]
-        assert idle[-1].recv(4096).startswith(b"HTTP/1.1 429") and not select.select(idle[:28] + waiting, [], [], 0)[0]
+        idle = [socket.create_connection(("127.0.0.1", http.port), timeout=DEADLINE_S) for _ in range(22)]
+        assert idle[-1].recv(4096).startswith(b"HTTP/1.1 429") and not select.select(idle[:18] + waiting, [], [], 0)[0]
         for connection in idle + [pending.connection for pending in waiting]:
             connection.close()
         wait_for(lambda: descriptors(http.process) <= at_rest + LAZY_LINKS, "connections and watches to end")
         wait_for(lambda: http.gauge("watches") == 0 and http.gauge("connections") == 1, "the gateway to forget them")
-        assert http.read(f"10?index={indexes[10]}&wait=1ms").status == 200
+        assert http.read(f"20?index={indexes[20]}&wait=1ms").status == 200
 
 
 @pytest.mark.alone

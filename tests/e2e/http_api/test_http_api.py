@@ -6,31 +6,12 @@ import socket
 
 import pytest
 from cluster import Cluster, wait_for, words_ok, words_value
-from gateway import ENCODINGS, RESERVED, SIDE_KEYS, Gateway, operation, reserved_keys, value_of
+from gateway import RESERVED, Gateway, operation, reserved_keys, value_of
 
 NO_SESSION = "00000000-0000-0000-0000-000000000000"
 
 
-def remaining_ms(client, key):
-    return int(client.ask("ttl", key.encode())[2])
-
-
-def shorten(client, session):
-    """Makes the session expire 200 ms after its next renewal, which the API does not allow."""
-    key = f"{RESERVED}id/{session}".encode()
-    words_ok(client.ask("put", "-t", "1h", key, b"200 " + words_value(client.ask("get", key))[1].partition(b" ")[2]))
-
-
-def check_renewal_of_side_keys(gateway, client, session):
-    keys = [f"{RESERVED}id/{session}", *(f"{part}{key}" for key in "ab" for part in ("", *(f"{RESERVED}{side}/" for side in ("lock", "meta", "wait"))))]
-    for key in keys:
-        assert remaining_ms(client, key) > 15 * 60000, "a session lasts twice its TTL"
-        words_ok(client.ask("expire", key.encode(), "5m"))
-    assert gateway.renew(session).status == 200
-    assert all(remaining_ms(client, key) > 15 * 60000 for key in keys)
-
-
-def check_renewal_of_lease(gateway, client, session):
+def check_renewal(gateway, client, session):
     def left_ms():
         return int(client.ask("lease", "ttl", f"{RESERVED}session/{session}".encode())[2])
 
@@ -40,10 +21,9 @@ def check_renewal_of_lease(gateway, client, session):
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize(**ENCODINGS)
-def test_http_keys(env, raft):
+def test_http_keys(env):
     """Put, get, raw, flags, cas and delete work on the keys and values that the line protocol sees."""
-    with Cluster(env, n_members=1, raft=raft) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         http = Gateway(cluster)
         missing = http.read("a")
         assert (missing.status, missing.body, missing.headers["X-Consul-LastContact"]) == (404, b"", "0") and missing.index > 0
@@ -83,10 +63,9 @@ def test_http_keys(env, raft):
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize(**ENCODINGS)
-def test_http_lists(env, raft):
+def test_http_lists(env):
     """recurse, keys and recursive deletes cover lists of many pages, and neither show nor delete the reserved keys."""
-    with Cluster(env, n_members=1, raft=raft) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         http = Gateway(cluster)
         assert http.read("?keys").json() == [] and http.read("?recurse").status == http.read("a?keys").status == 404
         session = http.session()
@@ -104,14 +83,13 @@ def test_http_lists(env, raft):
         assert len(http.read("?recurse").json()) == len(http.read("?keys").json()) == 389
         assert http.delete("a/?recurse") and http.read("a?keys").json() == ["a"]
         assert http.delete("?recurse") and http.read("?keys").json() == []
-        assert reserved_keys(client) == [f"id/{session}" if raft == SIDE_KEYS else f"session/{session}"]
+        assert reserved_keys(client) == [f"session/{session}"]
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize(**ENCODINGS)
-def test_http_transactions(env, raft):
+def test_http_transactions(env):
     """A transaction applies all its operations at one revision or none, and its checks see its earlier writes."""
-    with Cluster(env, n_members=1, raft=raft) as cluster:
+    with Cluster(env, n_members=1) as cluster:
         http = Gateway(cluster)
         session = http.session()
         reply = http.txn(operation("set", "a", b"1", Flags=2**64 - 1), operation("get", "a"), operation("lock", "l", Session=session),
@@ -134,10 +112,9 @@ def test_http_transactions(env, raft):
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize(**ENCODINGS)
-def test_http_sessions_and_locks(env, raft):
+def test_http_sessions_and_locks(env):
     """Any gateway serves any session, also after a kill. A renewal extends all locks, and destroying a session starts the lock-delay."""
-    with Cluster(env, n_members=1, raft=raft) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         first, second = Gateway(cluster), Gateway(cluster, "second", cluster.add_bridge("other")[1])
         mine, other = first.session(name="mine", lockdelay="60.0s", behavior="delete", checks=[]), second.session(LockDelay="0s")
         assert first.put(f"a?acquire={mine}&flags=3", "1") and first.put(f"b?acquire={mine}") and first.put(f"c?acquire={other}", "kept")
@@ -150,7 +127,7 @@ def test_http_sessions_and_locks(env, raft):
         invalid = second.request("PUT", f"/v1/kv/d?acquire={NO_SESSION}")
         assert invalid.status == 500 and invalid.body.startswith(b"invalid session")
 
-        (check_renewal_of_side_keys if raft == SIDE_KEYS else check_renewal_of_lease)(second, client, mine)
+        check_renewal(second, client, mine)
         renewed, = second.renew(mine).json()
         assert (renewed["ID"], renewed["Name"], renewed["TTL"], renewed["LockDelay"], renewed["Behavior"]) == (mine, "mine", "10m", 60 * 10**9, "delete")
         assert second.request("GET", f"/v1/session/info/{mine}").json() == [renewed]
@@ -162,7 +139,6 @@ def test_http_sessions_and_locks(env, raft):
         assert second.request("PUT", f"/v1/session/destroy/{mine}").json() is True
         assert client.ask("get", b"a") == [b"NOT_FOUND"] and second.get("b")["Session"] == other
         assert second.put(f"a?acquire={other}") is False
-        assert raft != SIDE_KEYS or remaining_ms(client, f"{RESERVED}wait/a") <= 60000
         assert second.request("PUT", f"/v1/session/renew/{mine}").status == 404
         assert second.request("GET", f"/v1/session/info/{mine}").json() == [] and second.request("PUT", f"/v1/session/destroy/{mine}").json()
 
@@ -175,38 +151,26 @@ def test_http_sessions_and_locks(env, raft):
         words_ok(client.ask("put", b"c", b"from nc"))
         assert second.request("PUT", f"/v1/session/renew/{last}").status == 200
         assert "Session" not in second.get("c") and client.ask("ttl", b"c")[2] == b"never", "another protocol's write ends the lock"
-        assert not {"lock/c", "wait/c"} & set(reserved_keys(client)), "these would cause a lock-delay later"
 
         for body, status, text in (({"TTL": "9s"}, 500, b"Invalid Session TTL"), ({"TTL": "15s", "Checks": ["web"]}, 400, b"checks")):
             reply = second.request("PUT", "/v1/session/create", json.dumps(body))
             assert reply.status == status and text in reply.body, reply
 
 
-@pytest.mark.parametrize(**ENCODINGS)
-def test_http_session_expiry(env, raft):
+def test_http_session_expiry(env):
     """When a session expires, its keys are released or deleted, blocking queries return, and the lock-delay runs and ends."""
     sockets = {"reader": {"prefix": "*", "access": "read", "path": "{dir}/reader.sock"}}
-    with Cluster(env, n_members=1, raft=raft, sockets=sockets) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=1, sockets=sockets) as cluster, cluster.connect() as client:
         http, reader = Gateway(cluster), Gateway(cluster, "reader", f"{cluster.dir}/reader.sock")
-        ttl = "10m" if raft == SIDE_KEYS else "10s"  # Nothing can shorten a lease, so the test waits for its end.
+        ttl = "10s"  # Nothing can shorten a lease, so the test waits for its end.
         releases, deletes = http.session(TTL=ttl, LockDelay="60s"), http.session(TTL=ttl, Behavior="delete", LockDelay="1s")
         unwatched, next_holder = http.session(TTL=ttl), http.session()
         assert http.put(f"r/a?acquire={releases}&flags=5", "kept") and http.put(f"d/a?acquire={deletes}") and http.put(f"u?acquire={unwatched}")
-        if raft == SIDE_KEYS:
-            for session in (releases, deletes, unwatched):
-                shorten(client, session)
-
-        def expire(session):
-            if raft == SIDE_KEYS:
-                assert http.renew(session).status == 200
-
         index = reader.read("u").index
         paths = ("/v1/kv/r/a?", "/v1/kv/r/?recurse&", "/v1/kv/d/a?", f"/v1/session/info/{releases}?")
         before = [http.request("GET", path).index for path in paths]
         waiting = [http.send("GET", f"{path}index={index}") for path, index in zip(paths, before)]
         assert http.get("u") and not select.select(waiting, [], [], 0.2)[0]
-        expire(releases)
-        expire(deletes)
         replies = [pending.reply() for pending in waiting]
         assert all(reply.index > index for reply, index in zip(replies, before))
         released, = replies[0].json()
@@ -215,8 +179,7 @@ def test_http_session_expiry(env, raft):
         assert http.put(f"r/a?acquire={next_holder}") is False
         wait_for(lambda: http.put(f"d/a?acquire={next_holder}"), "the lock-delay to end", interval=0.1)
 
-        expire(unwatched)
-        wait_for(lambda: client.ask("get", f"{RESERVED}lock/u".encode()) == [b"NOT_FOUND"], "the lock to expire")
+        wait_for(lambda: "Session" not in http.get("u"), "the lock to expire")
         reply = reader.read(f"u?index={index}")
         assert "Session" not in reply.json()[0] and reply.index > index, "a read-only gateway sees the release too"
         assert reader.request("PUT", "/v1/kv/u").status == 403

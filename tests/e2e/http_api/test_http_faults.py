@@ -7,15 +7,14 @@ import threading
 import pytest
 
 from cluster import Cluster, wait_for, words_ok, words_value
-from gateway import ENCODINGS, Gateway, operation, value_of
+from gateway import Gateway, operation, value_of
 from injection.interceptor import COMMIT, Interceptor
 
 
 @pytest.mark.elections
-@pytest.mark.parametrize(**ENCODINGS)
-def test_http_lock_has_one_holder(env, raft):
+def test_http_lock_has_one_holder(env):
     """Clients of two gateways on two bridges increment a counter under a lock, while the leader is killed. No increment is lost."""
-    with Cluster(env, n_members=3, raft=raft) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
         gateways = [Gateway(cluster), Gateway(cluster, "second", cluster.add_bridge("other")[1])]
         holders = []
 
@@ -112,11 +111,10 @@ def test_http_blocking_queries_survive_faults(cluster, client):
         expect_deletion(name, waiting)
 
 
-@pytest.mark.parametrize(**ENCODINGS)
 @pytest.mark.quick
-def test_http_changes_between_read_and_commit(env, raft):
+def test_http_changes_between_read_and_commit(env):
     """A request takes account of what another gateway writes between its reads, or between its reads and its commit."""
-    with Cluster(env, n_members=1, raft=raft) as cluster:
+    with Cluster(env, n_members=1) as cluster:
         interceptor = Interceptor(cluster)
         http, other = Gateway(cluster, socket=interceptor.path), Gateway(cluster, "other")
         mine, theirs = other.session(LockDelay="0s"), other.session(LockDelay="0s")

@@ -12,7 +12,7 @@ from gateway import Gateway, brief_session, operation, value_of
 from injection.interceptor import Relay
 from operating.applications import AppCluster, app
 from operating.membership_commands import done
-from operating.releases import release
+from operating.mixed_cluster import previous_environment
 from variants import variants
 
 pytestmark = pytest.mark.cluster(n_members=1)
@@ -47,13 +47,11 @@ def http(cluster, relay):
     return Gateway(cluster, socket=relay.path)
 
 
-@pytest.mark.parametrize("version", ["current", "1.0.0"])
+@pytest.mark.parametrize("version", ["current", "previous"])
 def test_a_repeated_list_reads_only_changes(env, version):
-    """A repeated list has the latest change without a scan, also with the bridge and the members of 1.0."""
-    cluster = Cluster(env, n_members=1)
-    for process in cluster.processes if version != "current" else ():
-        process.command[0] = process.command[0].replace(env.bin, release(version))
-    with cluster, cluster.connect() as client:
+    """A repeated list has the latest change without a scan, also with the bridge and the members of the previous release."""
+    with Cluster(env if version == "current" else previous_environment(env), n_members=1) as cluster, cluster.connect() as client:
+        cluster.bin = env.bin
         fill(client, b"old")
         relay = Relay(cluster)
         http, names = Gateway(cluster, socket=relay.path), list(NAMES)
@@ -229,13 +227,15 @@ class RandomChanges:
 
 @pytest.mark.parametrize("seed", variants(range(10), in_ci=[0]))
 def test_kept_lists_equal_scanned_lists(cluster, client, relay, http, seed):
-    """Under random changes and expiries, a kept list equals the list that the gateway of 1.0 scans."""
-    reference = Gateway(cluster, "reference", program=f"{release('1.0.0')}/raft-http")
+    """Under random changes and expiries, a kept list equals the list that a restarted gateway scans."""
+    reference = Gateway(cluster, "reference")
     changes, n_kept = RandomChanges(seed, client, reference), 0
     for step in range(150):
         for _ in range(changes.rng.randrange(8)):
             changes.make_one()
         query, pages = changes.rng.choice((LIST, LIST, "p/?keys", "?recurse", "?keys")), relay.pages
+        reference.process.stop()
+        reference.process.start()
         before, kept, after = (gateway.read(query) for gateway in (reference, http, reference))
         assert before.index <= kept.index <= after.index
         if before.body == after.body:  # Nothing has expired meanwhile.

@@ -6,8 +6,8 @@ import random
 import urllib.parse
 
 import pytest
-from cluster import Cluster, wait_for, words_ok
-from gateway import ENCODINGS, SIDE_KEYS, Gateway, operation, value_of
+from cluster import Cluster, words_ok
+from gateway import Gateway, operation, value_of
 from injection.interceptor import Relay
 
 
@@ -62,10 +62,9 @@ def test_http_folder_of_vault_leases(cluster, client):
     assert is_complete
 
 
-@pytest.mark.parametrize(**ENCODINGS)
-def test_http_lists_under_writes(env, raft):
+def test_http_lists_under_writes(env):
     """Keys, flags and locks change before every page. Each list is exactly the state at its index."""
-    with Cluster(env, n_members=1, raft=raft) as cluster:
+    with Cluster(env, n_members=1) as cluster:
         relay = Relay(cluster)
         http, writer = Gateway(cluster, socket=relay.path), Gateway(cluster, "writer")
         session, rng, state, history = writer.session(LockDelay="0s"), random.Random(1), {}, {}
@@ -99,27 +98,8 @@ def test_http_list_with_a_late_change(cluster, client, changed):
     state = {f"p/{k:04}": json.dumps({"id": k, "hosts": ["a\\b", "web"] * k}).encode() for k in range(400)}
     for key, value in state.items():
         words_ok(client.ask("put", key.encode(), value))
-    assert http.get("none") is None, "the gateway learns the encoding"
     requests = itertools.count()
-    relay.before_page = lambda: next(requests) == 4 and client.ask("put", changed.encode(), b"late")
+    relay.before_page = lambda: next(requests) == 6 and client.ask("put", changed.encode(), b"late")
     listed = [(entry["Key"], value_of(entry)) for entry in http.read("p/?recurse").json()]
     is_exact = listed == sorted(item for item in (state | {changed: b"late"}).items() if item[0].startswith("p/"))
-    assert is_exact and next(requests) > 6
-
-
-def test_http_list_during_the_conversion(env):
-    """A list shows a lock as held, although the side keys are converted between its pages."""
-    with Cluster(env, n_members=1, raft=SIDE_KEYS) as cluster:
-        relay = Relay(cluster)
-        http = Gateway(cluster, socket=relay.path)
-        session = http.session()
-        assert all(http.put(f"p/{k}?acquire={session}", b"x" * 300000) for k in range(8))
-        cluster.members[1].stop()
-        del cluster.settings["raft"]["feature_level_max"]
-        cluster.write_config()
-        cluster.members[1].start()
-        wait_for(lambda: http.read("none").status == 404, "the member")
-        pages = itertools.count()
-        relay.before_page = lambda: next(pages) == 7 and wait_for(lambda: cluster.raftctl("upgrade-http", "--yes").returncode == 0, "the conversion")
-        assert [entry.get("Session") for entry in http.read("p/?recurse").json()] == [session] * 8
-        assert next(pages) > 7
+    assert is_exact and next(requests) > 9

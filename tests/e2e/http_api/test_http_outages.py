@@ -5,7 +5,7 @@ import time
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
-from gateway import ENCODINGS, Gateway, operation
+from gateway import Gateway, operation
 from injection.interceptor import Relay
 
 
@@ -110,10 +110,9 @@ def test_http_put_to_a_silent_cluster_is_not_executed(env):
 
 
 @pytest.mark.faults
-@pytest.mark.parametrize(**ENCODINGS)
-def test_http_without_a_quorum(env, raft):
+def test_http_without_a_quorum(env):
     """Blocking queries fail without a quorum. Stale reads succeed, say that they are stale, and can wait for the next change."""
-    with Cluster(env, n_members=2, raft=raft, patient=False) as cluster:
+    with Cluster(env, n_members=2, patient=False) as cluster:
         cluster.wait_voters(cluster.ids)
         http = Gateway(cluster)
         session = http.session()

@@ -14,7 +14,6 @@ from third_party.browser import CONTROL, ENTER, ESCAPE, TAB, Browser
 from cluster import Cluster, wait_for, words_ok
 from gateway import Gateway, Reply, operation, value_of
 from operating.membership_commands import fill
-from operating.releases import release
 
 pytestmark = pytest.mark.xdist_group("browser")
 MARKUP = "<img src=x onerror=alert(1)>&amp;\"'#?%41+ü"
@@ -293,21 +292,6 @@ def test_undo_of_a_deletion(cluster, page, ending, deleted):
     script = f'raftctl() {{ {shlex.join(cluster.raftctl_command())} "$@"; }}\n' + page.texts("#undo-commands")[0]
     subprocess.run(["bash", "-ec", script], cwd=cluster.dir, check=True)
     assert int(cluster.raftctl("count", "shop/").stdout) == 100
-
-
-@pytest.mark.expensive
-@pytest.mark.cluster(n_members=1)
-def test_undo_through_an_older_bridge(env, cluster, gateway, page):
-    """A bridge of 0.7 cannot tell its prefix, so the page prints no command that might revert other keys."""
-    cluster.bridge.command[0] = f"{release('0.7.0')}/raft-bridge"
-    cluster.restart_bridge()
-    assert gateway.put("key")
-    visit(page, gateway, "key=key")
-    page.press("Delete")
-    page.press("Delete")
-    page.expect("#undo-commands", "prefix is unknown")
-    [script] = page.texts("#undo-commands")
-    assert all(line.startswith("#") for line in script.splitlines()) and "raftctl" not in script, script
 
 
 @pytest.mark.cluster(n_members=1)

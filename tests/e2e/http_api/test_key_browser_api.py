@@ -6,8 +6,7 @@ import urllib.parse
 
 import pytest
 from cluster import Cluster, wait_for, words_error, words_ok
-from gateway import ENCODINGS, RESERVED, SIDE_KEYS, Gateway
-from operating.http_upgrade import convert
+from gateway import RESERVED, Gateway
 
 
 def api(http, method, name, body=None, **options):
@@ -64,11 +63,10 @@ def test_admission(env):
             assert api(http, method, name, key="k", **{"from": "k" * 3000}).status == 400
 
 
-@pytest.mark.parametrize(**ENCODINGS)
 @pytest.mark.quick
-def test_writes(env, raft):
+def test_writes(env):
     """Saving compares the revision, and keeps flags and TTL. No write touches a locked key, or one that changed after the count."""
-    with Cluster(env, n_members=1, raft=raft) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         http = Gateway(cluster)
         assert api(http, "PUT", "key", "", key="-t").json() and not api(http, "PUT", "key", "", key="-t").json()
         assert http.put("a/conf?flags=7", "old") and api(http, "PUT", "access").json()
@@ -95,24 +93,16 @@ def test_writes(env, raft):
         assert decoded(api(http, "GET", "folder").json()["names"]) == ["-t", "a/", "broken"]
 
 
-@pytest.mark.cluster(n_members=1, raft=SIDE_KEYS)
-def test_other_protocols(cluster, client, gateway):
-    """Leases, held keys and flags of the line protocol are respected before and after the conversion from side keys."""
+@pytest.mark.cluster(n_members=1)
+def test_other_protocols(client, gateway):
+    """Leases, held keys and flags of the line protocol are respected."""
     assert gateway.put(f"a/lock?acquire={gateway.session()}")
-    cluster.members[1].stop()
-    cluster.settings["raft"].clear()
-    cluster.write_config()
-    cluster.members[1].start()
-    wait_for(lambda: client.ask("put", "-f", 9, b"conf", b"v")[0] == b"OK", "feature level 7", interval=0.1)
-    for request in ("lease grant a/lease 1h", "put -l a/lease a/leased v", "hold -t 60 a/held v"):
+    for request in ("put -f 9 conf v", "lease grant a/lease 1h", "put -l a/lease a/leased v", "hold -t 60 a/held v"):
         words_ok(client.ask(request))
-    for is_converted in (False, True):
-        if is_converted:
-            convert(cluster)
-        assert api(gateway, "PUT", "delete-batch", key="a/", index=2**60).json()["deleted"] == 0
-        for key in ("a/lock", "a/lease", "a/leased", "a/held"):
-            assert_locked(gateway, key)
-        assert api(gateway, "PUT", "key", "new", key="conf", cas=entry_of(gateway, "conf")["revision"]).json() and entry_of(gateway, "conf")["flags"] == "9"
+    assert api(gateway, "PUT", "delete-batch", key="a/", index=2**60).json()["deleted"] == 0
+    for key in ("a/lock", "a/lease", "a/leased", "a/held"):
+        assert_locked(gateway, key)
+    assert api(gateway, "PUT", "key", "new", key="conf", cas=entry_of(gateway, "conf")["revision"]).json() and entry_of(gateway, "conf")["flags"] == "9"
 
 
 def bytes_read(process):

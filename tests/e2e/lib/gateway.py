@@ -13,8 +13,7 @@ from cluster import Process, free_ports, words_ok
 from deadline import DEADLINE_S
 
 RESERVED = ".raft-http/"
-SIDE_KEYS = {"feature_level_max": 6}  # With these settings, a new cluster keeps the encoding of 0.6.
-ENCODINGS = {"argnames": "raft", "argvalues": [{}, SIDE_KEYS], "ids": ["leases", "side_keys"]}  # These are arguments for pytest.mark.parametrize.
+SIDE_KEYS = {"feature_level_max": 6}  # With this pin, the previous release stores HTTP sessions as 0.6 did.
 
 
 @dataclasses.dataclass

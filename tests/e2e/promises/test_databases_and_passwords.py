@@ -22,7 +22,7 @@ from gateway import Gateway
 from operating.app_port import Login, PortCluster, ask, error_of, read_databases, write_databases
 from operating.applications import app, listed
 from operating.exports import ctl, load, put, state
-from operating.releases import release
+from operating.without_databases import cluster_without_databases
 from store_clients.watcher import Watcher
 from third_party.redis_server import RedisServer, copy_from_redis
 
@@ -53,12 +53,6 @@ class Site(PortCluster):
 
     def gateway_of(self, name):
         return Gateway(self, f"{name}-http", socket=self.app_socket, wrapper=["env", "RAFT_TOKEN_GENERATION=", *self.in_group(name)])
-
-    def write_old_config(self):
-        """Returns the path of a raft.conf without the settings that 1.0 rejects."""
-        path = pathlib.Path(self.dir, "old.conf")
-        path.write_text(re.sub(r"app_listen = .*\n", "", pathlib.Path(self.config).read_text(encoding="ascii")), encoding="ascii")
-        return str(path)
 
     def fill_cache(self, count):
         app(self, "set", "shop", "--cache", "64MiB")
@@ -273,12 +267,7 @@ def test_backup_and_restore(env, site):
 
 def test_backup_of_an_upgraded_cluster(env):
     """A restore does not switch databases on for the old addresses of a cluster that had none there."""
-    with PortCluster(env, n_members=1, raft={"feature_level_max": 9}) as upgraded:
-        del upgraded.settings["raft"]["feature_level_max"]
-        upgraded.write_config()
-        upgraded.members[1].stop()
-        upgraded.members[1].start()
-        upgraded.wait_feature_level(10)
+    with cluster_without_databases(env, PortCluster) as upgraded:
         shop = upgraded.add_application("shop")
         shop.write(SHOP)
         ctl(upgraded, "backup", f"{upgraded.dir}/backup")
@@ -289,10 +278,10 @@ def test_backup_of_an_upgraded_cluster(env):
             error_of(main, "SELECT", 1)
 
 
-def check_sync(site, raftctl):
+def check_sync(site):
     for prefix, files in (("", {"blog/key", "shop/key"}), ("shop/", {"key"})):
         folder = pathlib.Path(site.dir, f"sync-{len(files)}")
-        command = [raftctl, "--config", site.write_old_config(), "sync", "--once", "--timeout", "60000", prefix, folder]
+        command = [site.program("raftctl"), "--config", site.config, "sync", "--once", "--timeout", "60000", prefix, folder]
         subprocess.run(command, timeout=DEADLINE_S, check=True)
         current = (folder / "current").resolve()
         assert {str(path.relative_to(current)) for path in current.rglob("*") if path.is_file()} == files
@@ -300,7 +289,7 @@ def check_sync(site, raftctl):
 
 def test_sync(site):
     """Sync writes no key of a database above 0 to a file, not even for the empty prefix."""
-    check_sync(site, site.program("raftctl"))
+    check_sync(site)
 
 
 def test_copy_from_redis(site):
@@ -414,68 +403,3 @@ def test_agent(site):
     agent.define("mail", port=25)
     agent.wait_resolves("mail", ["127.0.0.1"])
     assert agent.resolve("web") == ["127.0.0.1"] and catalog and catalog.items() <= state(site, ".raft-http/catalog/").items()
-
-
-# The programs of 1.0
-
-
-def old_program(name):
-    return f"{release('1.0.0')}/{name}"
-
-
-def old_raftctl(site, *words, data=b""):
-    command = [old_program("raftctl"), "--config", site.write_old_config(), "--timeout", "60000", *words]
-    result = subprocess.run(command, input=data, capture_output=True, timeout=DEADLINE_S, check=False)
-    assert result.returncode == 0, result
-    return result.stdout
-
-
-def test_bridge_of_1_0(site):
-    """An old bridge serves database 0 of the applications, rejects SELECT, reports a full cache, and follows changes of the table."""
-    replacements = {site.program("raft-bridge"): old_program("raft-bridge"), site.config: site.write_old_config()}
-    site.bridge.stop()
-    old = site.launch("old bridge", [replacements.get(word, word) for word in site.bridge.command], site.bridge.ready)
-    with site.connect_as("shop") as shop, site.connect() as main, resp.Connection(site.socket) as redis:
-        assert [line[2:] for line in shop.ask_lines("scan", b"")[:-1]] == [[b"key", b"shop 0"]]
-        words_ok(shop.ask("put", b"key", b"old bridge"))
-        error_of(redis, "SELECT", 1)
-        words_error(main.ask("put", f"{FOLDER}shop/@2/large".encode(), b"v" * LIMIT), "quota")
-    site.add_application("mail", "--cache", "1MiB")
-    words_ok(site.ask_as("mail", "put", b"key", b"1"))
-    with site.connect_as("shop", kind=resp.Connection) as client:
-        ask(client, "FLUSHALL")
-    old.stop()
-    site.bridge.start()
-    assert site.shop.read() == without(SHOP, 0)
-
-
-def test_gateway_of_1_0(site):
-    """An old gateway neither shows nor deletes a database."""
-    check_gateway(site, Gateway(site, program=old_program("raft-http")), ["blog/key", "shop/key"])
-
-
-def test_raftctl_of_1_0_edits_the_applications(site):
-    """An old raftctl keeps the passwords, the caches and the switch when it rewrites the table. Its `app remove` ends a password."""
-    old_raftctl(site, "app", "add", "mail")
-    old_raftctl(site, "app", "set", "shop", "--quota", "1MiB")
-    assert [row["name"] for row in json.loads(old_raftctl(site, "app", "list", "--json"))["applications"]] == ["blog", "mail", "shop"]
-    with site.shop.connect(1) as cache, resp.Connection(site.socket) as main:
-        overflow(cache)
-        ask(main, "SELECT", 1)
-        old_raftctl(site, "app", "remove", "shop")
-        wait_closed(cache)
-    old_raftctl(site, "app", "add", "shop")
-    assert not site.shop.is_accepted()
-
-
-def test_raftctl_of_1_0_reads_the_data(site):
-    """An old raftctl shows the status, syncs, and exchanges exports with this release."""
-    for words in (["status"], ["health"], ["verify"]):
-        old_raftctl(site, *words)
-    check_sync(site, old_program("raftctl"))
-    old_export, new_export = old_raftctl(site, "export", ""), ctl(site, "export", "--json", FOLDER + "shop/").stdout
-    site.shop.write(keys_of("later"))
-    old_raftctl(site, "import", "-", data=new_export)
-    assert site.shop.read() == SHOP | keys_of("later", [0, 1])
-    load(site, old_export, "--yes", "--delete", "")
-    assert site.shop.read() == SHOP | keys_of("later", [1])

@@ -67,7 +67,6 @@ def test_reads_succeed_while_the_writes_fail(env):
 
 def test_a_read_in_the_log_sees_no_expired_key(env):
     with Cluster(env, n_members=1) as cluster, resp.Connection(cluster.socket) as connection:
-        cluster.wait_feature_level(10)
         past = b"%d" % (time.time() - 10)
         ask(connection, "SET", "a", 0)
         reads, _writes = run_pairs(connection, [b"GET", b"a"], lambda k: [*set_number(k), b"EXAT", past])

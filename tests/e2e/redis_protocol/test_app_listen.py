@@ -7,7 +7,6 @@ import pytest
 from cluster import Cluster, free_ports
 from operating.app_port import PortCluster, ask
 from operating.applications import app
-from operating.releases import release
 
 
 def is_open(port):
@@ -86,18 +85,3 @@ def test_app_listen_off_repairs_a_conflict(env):
         assert cluster.raftctl("status").returncode == 2
         app(cluster, "listen", "off")
         assert cluster.raftctl("status").returncode == 0
-
-
-def test_app_listen_needs_level_10(env):
-    """While the level is pinned for a rollback, raft.conf gets no setting that release 1.0 would reject."""
-    with Cluster(env, n_members=1, raft={"feature_level_max": 9}) as cluster:
-        assert "needs feature level 10" in rejected(cluster, 4, *free_ports(1))
-
-
-def test_app_listen_rejects_an_old_bridge(env):
-    """A bridge of 1.0 could not load the setting, nor start again."""
-    with Cluster(env, n_members=1) as cluster:
-        cluster.bridge.stop()
-        cluster.bridge.command[0] = f"{release('1.0.0')}/raft-bridge"
-        cluster.bridge.start()
-        assert "older than release 1.1" in rejected(cluster, 4, *free_ports(1))

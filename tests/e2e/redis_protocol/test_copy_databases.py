@@ -7,6 +7,7 @@ import resp
 from cluster import Cluster
 from operating.app_port import PortCluster, ask, read_databases, write_databases
 from operating.exports import USAGE, state
+from operating.without_databases import cluster_without_databases
 from third_party.redis_server import RedisServer, copy_from_redis
 
 SOURCE = {0: {"session": "0"}, 1: {"page": "1"}, 5: {"flag": "5"}}
@@ -43,16 +44,16 @@ def test_addresses_that_name_a_database(env, redis):
                 ask(client, "FLUSHALL")
 
 
-@pytest.mark.cluster(n_members=1, raft={"feature_level_max": 9})
-def test_a_target_without_databases(cluster, redis):
+def test_a_target_without_databases(env, redis):
     """Nothing is copied if a database would be left out. Naming database 0, or matching only its keys, works."""
-    for words in ([redis.socket, "--to", cluster.socket], [f"unix://{redis.socket}?db=1", "--to", f"unix://{cluster.socket}?db=1"]):
-        result = copy_from_redis(*words)
-        assert result.returncode == USAGE and "has only database 0" in result.stderr and state(cluster) == {}, result
-    assert "select: programs use database 1, 5, but" in copy_from_redis(redis.socket, "--to", cluster.socket, "--check").stdout
-    for words in ([f"unix://{redis.socket}?db=0"], [redis.socket, "--match", "session", "--delete"]):
-        assert copy_from_redis(*words, "--to", cluster.socket).stdout == "1 keys copied, 0 deleted\n"
-    assert state(cluster) == {b"session": b"0"}
+    with cluster_without_databases(env) as cluster:
+        for words in ([redis.socket, "--to", cluster.socket], [f"unix://{redis.socket}?db=1", "--to", f"unix://{cluster.socket}?db=1"]):
+            result = copy_from_redis(*words)
+            assert result.returncode == USAGE and "has only database 0" in result.stderr and state(cluster) == {}, result
+        assert "select: programs use database 1, 5, but" in copy_from_redis(redis.socket, "--to", cluster.socket, "--check").stdout
+        for words in ([f"unix://{redis.socket}?db=0"], [redis.socket, "--match", "session", "--delete"]):
+            assert copy_from_redis(*words, "--to", cluster.socket).stdout == "1 keys copied, 0 deleted\n"
+        assert state(cluster) == {b"session": b"0"}
 
 
 @pytest.mark.cluster(n_members=1)

@@ -38,7 +38,6 @@ def test_keys_up_to_the_limit(env):
     """KEYS returns 100,000 names, keeps its place in a pipeline, and rejects one more name, unless the pattern leaves it out."""
     names = [f"page:{k:075}" for k in range(100000)]
     with Cluster(env, n_members=1) as cluster:
-        cluster.wait_feature_level(10)
         with Redis(cluster.socket) as redis:
             fill(redis, names[1:])
             replies = redis.pipeline(["SET", names[0], "x"], ["KEYS", "page:*"], ["SET", "page:last", "x"], ["KEYS", "page:*"],
@@ -59,7 +58,6 @@ def test_keys_sees_one_moment(env):
     """While a token moves between the first and the last page, KEYS finds it once, in a state between those of its neighbours in the pipeline."""
     names = [f"k:{k:0200}" for k in range(8000)]
     with Cluster(env, n_members=3, sockets=APP_SOCKET) as cluster:
-        cluster.wait_feature_level(10)
         with Redis(f"{cluster.dir}/app.sock") as redis, Redis(f"{cluster.dir}/app.sock") as mover:
             fill(redis, names)
             redis.call("MSET", token_name(0), "x", "moves", 0)
@@ -81,18 +79,6 @@ def test_keys_sees_one_moment(env):
             finally:
                 done.set()
                 thread.join()
-
-
-def test_keys_at_an_old_feature_level(env):
-    """A KEYS of several pages works from the first feature level that has range reads, also while keys are written."""
-    names = [f"k:{k:0200}" for k in range(4000)]
-    with Cluster(env, n_members=1, raft={"feature_level_max": 3}) as cluster:
-        cluster.wait_feature_level(3)
-        with Redis(cluster.socket) as redis, Redis(cluster.socket) as writer:
-            fill(redis, names)
-            writes = [["SET", name, "y"] for name in names]
-            writer.send_commands(writes)
-            assert names_of(redis.ask("KEYS", "*")) == names
 
 
 def test_a_cache_splits_deletions(env):

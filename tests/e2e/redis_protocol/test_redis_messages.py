@@ -94,25 +94,6 @@ def test_a_transaction_publishes_without_its_client(env):
         assert words(listener) == [b"message", b"news", b"written"] and other.ask("GET", "key").content == b"1"
 
 
-def test_messages_stay_on_their_host_below_level_5(env):
-    """Below feature level 5, messages are not replicated.
-    PUBLISH and EXEC still deliver them in order to subscribers of the same bridge."""
-    with Cluster(env, n_members=3, raft={"feature_level_max": 4}) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as writer:
-        listener.ask("SUBSCRIBE", "news")
-        writer.send(pipeline("INCR n", "PUBLISH news 1", "MULTI", "INCR n", "PUBLISH news 2", "EXEC", "INCR n"))
-        assert b"".join(writer.receive() for _ in range(7)) == b":1\r\n:1\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:2\r\n:1\r\n:3\r\n"
-        assert [words(listener)[2], words(listener)[2]] == [b"1", b"2"]
-
-
-def test_publish_needs_no_transactions(env):
-    """At feature level 2, which has no transactions, PUBLISH delivers its messages in order to subscribers of the same bridge."""
-    with Cluster(env, n_members=1, raft={"feature_level_max": 2}) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as writer:
-        listener.ask("SUBSCRIBE", "news")
-        writer.send(pipeline("SET a 1", "PUBLISH news 1", "PUBLISH other 2", "PUBLISH news 3", "SET a 2"))
-        assert b"".join(writer.receive() for _ in range(5)) == b"+OK\r\n:1\r\n:0\r\n:1\r\n+OK\r\n"
-        assert [words(listener)[2], words(listener)[2]] == [b"1", b"3"]
-
-
 def test_subscribers_notice_that_messages_are_missing(env):
     """After the cluster is recreated, the bridge disconnects its subscribers, and a new subscription works."""
     with Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as listener, Connection(cluster.socket) as writer:

@@ -6,8 +6,9 @@ import pathlib
 import threading
 
 from cluster import Cluster, wait_for
+from operating.without_databases import cluster_without_databases
 from third_party.redis_server import RedisServer
-from resp import Connection, encode, parse
+from resp import CLOSED, Connection, encode, parse
 from scrape import Metrics
 
 
@@ -77,23 +78,21 @@ def test_a_long_mget_sees_one_moment(env):
 
 
 def test_after_a_rejected_select(env):
-    """In a cluster without databases, a flush after a rejected SELECT is rejected, and so are the writes of a connection that has used another database."""
-    with Cluster(env, n_members=1, raft={"feature_level_max": 9}, bridge={"redis_flush": "yes"}) as cluster, connect(cluster.socket) as switching:
-        with Connection(cluster.socket) as ignoring:
-            assert ignoring.ask("SELECT", 1).kind == b"-"
-            assert ignoring.ask("SET", "k", "1").content == b"OK"
-            assert all(b"would empty database 0" in ignoring.ask(command).content for command in ("FLUSHDB", "FLUSHALL"))
-            assert ignoring.ask("INCR", "k").number() == 2
-        switching.ask("SELECT", 1)
-        for words in (["SET", "k", "x"], ["DEL", "k"], ["EVAL", "return redis.call('INCRBY', KEYS[1], ARGV[1])", 1, "k", 1], ["RAFT.HOLD", "l", "v"]):
-            assert b"would write to database 0" in switching.ask(*words).content, words
-        assert switching.ask("GET", "k").content == b"2" and switching.ask("PUBLISH", "channel", "hello").number() == 0
-        for words in (["SELECT", 0], ["MULTI"], ["INCR", "k"], ["SELECT", 2], ["INCR", "k"], ["SELECT", 0]):
-            switching.ask(*words)
-        assert [reply.kind for reply in switching.ask("EXEC").content] == [b":", b"-", b"-", b"+"]
-        assert switching.ask("FLUSHDB").content == b"OK"
-        wait_for(lambda: "rejected flushall" in str(cluster.bridge.log_since_start()), "the log")
-        assert str(cluster.bridge.log_since_start()).count("rejected select") == 1
+    """Without databases, a connection can use no key after a rejected SELECT, also in one pipeline with it. The advised command cures that."""
+    commands = (["GET", "k"], ["SET", "k", "x"], ["DEL", "k"], ["FLUSHDB"], ["FLUSHALL"], ["KEYS", "*"], ["SCAN", 0], ["WATCH", "k"],
+                ["EVAL", "return redis.call('INCRBY', KEYS[1], ARGV[1])", 1, "k", 1], ["RAFT.HOLD", "l", "v"], ["RAFT.WATCH", "k"])
+    with cluster_without_databases(env, bridge={"redis_flush": "yes"}) as cluster, Connection(cluster.socket) as careful:
+        assert careful.ask("SET", "k", "1").content == b"OK"
+        with Connection(cluster.socket) as careless:
+            careless.send(b"".join(encode([str(word).encode() for word in words]) for words in (["SELECT", 1], *commands)))
+            errors = [careless.receive() for _ in range(1 + len(commands))]
+            assert all(error.startswith(b"-UNSUPPORTED") and b"'raftctl upgrade-redis'" in error for error in errors), errors
+            assert careless.ask("PUBLISH", "channel", "hello").number() == 0
+            assert [careful.ask(*words).kind for words in (["SELECT", 2], ["GET", "k"], ["SELECT", 0])] == [b"-", b"-", b"+"]
+            cluster.wait("health to report the rejections", lambda: b"rejected commands: select, get" in cluster.raftctl("health").stdout)
+            assert cluster.raftctl("upgrade-redis", "--yes").returncode == 0
+            assert careless.receive() == CLOSED
+        assert careful.ask("GET", "k").content == b"1" and careful.ask("SELECT", 1).content == b"OK"
 
 
 def test_rejections_are_logged_once_and_counted(env):
