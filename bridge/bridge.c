@@ -433,7 +433,7 @@ static int bridge_start(struct bridge *bridge)
 					  .engine = bridge->engine,
 					  .sockets = &bridge->sockets,
 					  .applications = app_socket_lookups,
-					  .diagnosis = diagnosis_functions,
+					  .diagnose = diagnosis_write_reply,
 					  .connections_max = connections_max,
 					  .work_budget = CLIENTS_WORK_BUDGET,
 					  .random = random[1]};

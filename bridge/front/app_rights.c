@@ -144,7 +144,7 @@ static void enforce_table(struct app_socket *apps, uint64_t now_ms)
 		enforce_row(apps, app, now_ms);
 	TAILQ_FOREACH (client, &apps->clients->all, all)
 		client_copy_rights(client);
-	/* A client that has ignored the rejection of its SELECT would stay in database 0, while its new connections use another one. */
+	/* A client that has ignored the rejection of its SELECT can use no keys, and sends SELECT again only on a new connection. */
 	unsigned n = apps->table.has_databases ? disconnect_clients(apps, NULL, awaits_databases, now_ms) : 0;
 	if (n > 0)
 		service_log(LOG_NOTICE, "databases-enabled",

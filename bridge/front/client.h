@@ -91,12 +91,6 @@ void sockets_close(struct sockets *sockets); /* Closes the listening sockets. Ca
  * per 128 bytes. */
 #define CLIENTS_WORK_BUDGET 16384u
 
-/* The functions of diagnosis.h, which make system calls. The simulator leaves them NULL. */
-struct clients_diagnosis {
-	void (*record_ignored_select)(struct codec_state *codec_state, int64_t database);
-	const char *(*write_reply)(void *clients);
-};
-
 struct clients_options {
 	struct event_base *base;
 	struct pool *pool;
@@ -104,7 +98,7 @@ struct clients_options {
 	const struct config *config;
 	struct sockets *sockets; /* the listening sockets, at least one; clients_free does not close them */
 	struct resp_applications applications;
-	struct clients_diagnosis diagnosis;
+	const char *(*diagnose)(void *clients); /* This is diagnosis_write_reply, which makes system calls. The simulator leaves it NULL. */
 	uint32_t connections_max;
 	uint32_t work_budget; /* after this much work in an event loop iteration, further requests wait for the next event loop iteration */
 	uint64_t random;

@@ -82,14 +82,13 @@ bool codecs_start(struct bridge_clients *clients)
 				       .subscribe = client_notify_subscribe,
 				       .describe = describe,
 				       .warn = warn,
-				       .record_ignored_select = clients->options.diagnosis.record_ignored_select,
 				       .applications = clients->options.applications,
 				       .arg = clients,
 				       .password = clients->options.sockets->redis_password};
 	line_protocol_init(&clients->line);
 	clients->line.is_redis_name = resp_is_command;
 	clients->line.cluster_name = clients->options.config->cluster_name;
-	clients->line.diagnose = clients->options.diagnosis.write_reply;
+	clients->line.diagnose = clients->options.diagnose;
 	clients->line.diagnose_arg = clients;
 	clients->resp = resp_new(&options);
 	return clients->resp != NULL;

@@ -1,19 +1,13 @@
-/* Reads facts about another process from /proc. The functions print nothing, and return "" or false if the process is gone or hidden. */
+/* Reads facts about another process from /proc. The functions print nothing, and return "" if the process is gone or hidden. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_PROCESSES_H
 #define RAFT_KV_DAEMON_RAFTCTL_PROCESSES_H
 
 #include "daemon/raftctl/fixed_string.h"
 
-#include <stdbool.h>
-#include <stdint.h>
 #include <sys/types.h>
 
 struct fixed_string process_name(pid_t pid);
-/* Returns the systemd service that the process belongs to. */
-struct fixed_string process_service(pid_t pid);
 /* Returns the path of a program or library that the process runs, although the file was since replaced or deleted. */
 struct fixed_string process_replaced_file(pid_t pid);
-/* Returns true if the process already existed this many seconds ago. Otherwise its id may have belonged to another process then. */
-bool process_is_older(pid_t pid, uint64_t seconds);
 
 #endif

@@ -1,12 +1,8 @@
 /*
  * Implements SELECT, which replaces the connection's key space by that of a database (kv/format/database.h).
  *
- * Some clients, such as ioredis and redis-cli, continue after a rejected SELECT, and their commands would reach the wrong database. Where
- * databases are offered, such a connection can use no keys until a SELECT succeeds.
- *
- * An address without databases must keep serving a client that has all its keys in one other database, because earlier releases did. Only
- * two things that would silently destroy data of database 0 are rejected there: a flush that is meant for another database, and the writes
- * of a connection that relies on databases to keep its keys apart.
+ * Some clients, such as ioredis and redis-cli, continue after a rejected SELECT, and their commands would reach the wrong database. So such
+ * a connection can use no keys until a SELECT succeeds.
  */
 #include "bridge/resp/internal.h"
 
@@ -81,6 +77,12 @@ static bool can_have_databases(const struct resp_client *client)
 	return kv_prefix_has_databases(home->prefix, home->prefix_size);
 }
 
+/* Returns true if `raftctl upgrade-redis` would give databases to a connection whose SELECT was rejected. */
+static bool lacks_upgrade(const struct resp_client *client)
+{
+	return !client->databases.are_offered && can_have_databases(client);
+}
+
 enum resp_lookup resp_find_databases(struct resp_call *call, bool may_wait)
 {
 	const struct resp_options *options = &call->resp->options;
@@ -109,7 +111,7 @@ bool resp_in_cache(const struct resp_call *call)
 bool resp_awaits_databases(const struct resp *resp, const struct codec_state *codec_state)
 {
 	const struct resp_client *client = codec_state->codec == &resp->codec ? codec_state->data : NULL;
-	return client != NULL && client->databases.was_turned_down && can_have_databases(client);
+	return client != NULL && client->databases.selected != client->databases.current && lacks_upgrade(client);
 }
 
 /* SELECT --------------------------------------------------------------------------------------------------- */
@@ -182,10 +184,8 @@ void resp_select(struct resp_call *call)
 		select_offered(call, database);
 		return;
 	}
-	if (database >= 0) {
+	if (database >= 0)
 		databases->selected = database;
-		databases->was_turned_down = database != 0;
-	}
 	if (database != 0)
 		reject_without_databases(call);
 }
@@ -199,30 +199,17 @@ bool resp_may_enqueue_select(struct resp_call *call)
 		return true;
 	if (!learn_of_databases(call))
 		return false;
-	client->databases.was_turned_down |= !client->databases.are_offered;
-	if (!client->databases.are_offered)
-		return true;
-	resp_fail(call, "UNSUPPORTED the database cannot change during MULTI; send SELECT before MULTI");
+	if (client->databases.are_offered)
+		resp_fail(call, "UNSUPPORTED the database cannot change during MULTI; send SELECT before MULTI");
+	else
+		reject_without_databases(call);
 	resp_record_error(call);
 	client->multi_failed = true;
 	return false;
 }
 
-/* Identifying a client takes a system call, so a busy connection is recorded only once a second. */
-static void record_ignored_select(const struct resp_call *call, int64_t database)
-{
-	const struct resp_options *options = &call->resp->options;
-	struct resp_client *client = call->client;
-	if (options->record_ignored_select == NULL || !can_have_databases(client))
-		return;
-	const uint64_t now_us = options->time_us();
-	if (now_us - client->databases.recorded_us < 1000000)
-		return;
-	client->databases.recorded_us = now_us;
-	options->record_ignored_select(client->codec_state, database);
-}
-
-/* The original scripts ignore a failed SELECT, and then use the connection's database. */
+/* The original scripts ignore a failed SELECT, and then use the connection's database. So does this function for an invalid number, but
+ * not for lack of databases, because `raftctl upgrade-redis` would then hide the script's locks from it. */
 void resp_select_for_script(struct resp_call *call, const struct line_word *word)
 {
 	int64_t database;
@@ -236,7 +223,7 @@ void resp_select_for_script(struct resp_call *call, const struct line_word *word
 	else if (result == RESP_LOOKUP_YES)
 		call->request.space = database == 0 ? resp_home(call->client) : find_space(call, (unsigned)database);
 	else if (result == RESP_LOOKUP_NO)
-		record_ignored_select(call, database);
+		reject_without_databases(call);
 }
 
 void resp_check_database(struct resp_call *call, const struct line_word *word)
@@ -252,42 +239,22 @@ void resp_check_database(struct resp_call *call, const struct line_word *word)
 
 /* After a rejected SELECT ---------------------------------------------------------------------------------- */
 
-bool resp_is_in_wrong_database(struct resp_call *call)
+bool resp_rejects_keys(struct resp_call *call)
 {
 	const struct resp_databases *databases = &call->client->databases;
-	const struct resp_command *command = call->command;
-	if (databases->selected == databases->current || !databases->are_offered)
+	if (databases->selected == databases->current)
 		return false;
-	bool is_script = command->run == resp_eval || command->run == resp_evalsha;
-	if ((command->flags & (RESP_READ | RESP_WRITE)) == 0 && !is_script && command->run != resp_watch)
-		return false;
-	resp_fail(call, "UNSUPPORTED this would use database %u, because SELECT %lld was rejected; nothing was done. Send SELECT again",
-		  databases->current, (long long)databases->selected);
+	const char *advice = databases->are_offered ? "Send SELECT again" : "Configure the client for database 0";
+	resp_fail(call, "UNSUPPORTED this would use database %u, because SELECT %lld was rejected; nothing was done. %s%s",
+		  databases->current, (long long)databases->selected, advice,
+		  lacks_upgrade(call->client) && is_database(databases->selected) ? ", or run 'raftctl upgrade-redis'" : "");
 	return true;
 }
 
-void resp_guard_database(struct resp_call *call, size_t first_step)
+bool resp_is_in_wrong_database(struct resp_call *call)
 {
-	const struct resp *resp = call->resp;
-	struct resp_databases *databases = &call->client->databases;
-	bool writes = call->request.kind == REQUEST_HOLD, flushes = false;
-	bool uses_keys = resp->n_steps > first_step || (call->command->flags & (RESP_READ | RESP_WRITE)) != 0;
-	if (!uses_keys || (call->command->flags & RESP_PUBSUB) != 0) /* Channels belong to no database. */
-		return;
-	databases->has_used_several |= databases->has_used_any && databases->last_used != databases->selected;
-	databases->has_used_any = true;
-	databases->last_used = databases->selected;
-	if (databases->selected == databases->current)
-		return;
-	if (databases->was_turned_down)
-		record_ignored_select(call, databases->selected);
-	for (const struct kv_step *step = resp->steps + first_step; step < resp->steps + resp->n_steps; step++) {
-		writes |= resp_step_writes(step);
-		flushes |= kv_writes_prefix(kv_step_type(step->operation)) && step->key_size == 0;
-	}
-	if (flushes || (writes && databases->has_used_several))
-		resp_fail(call,
-			  "UNSUPPORTED this would %s database 0, because SELECT %lld was rejected; nothing was written. Send SELECT 0, or "
-			  "see DATABASES in raft-redis(7)",
-			  flushes ? "empty" : "write to", (long long)databases->selected);
+	const struct resp_command *command = call->command;
+	bool is_script = command->run == resp_eval || command->run == resp_evalsha;
+	bool uses_keys = (command->flags & (RESP_READ | RESP_WRITE)) != 0 || is_script || command->run == resp_watch;
+	return uses_keys && resp_rejects_keys(call);
 }

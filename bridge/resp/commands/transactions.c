@@ -322,6 +322,8 @@ static void add_commands(struct resp_call *call)
 	struct output context = {.pool = resp->options.pool, .buffer = &resp->context};
 	struct exceeded_limit exceeded = {.number = 0};
 	size_t at = 0;
+	if (call->client->has_held && resp_rejects_keys(call))
+		return;
 	add_checks(call);
 	output_add(&context, &call->client->n_queued, sizeof call->client->n_queued);
 	for (size_t n_records = 0; at < call->client->queue.len && !resp->overflow; n_records++) {

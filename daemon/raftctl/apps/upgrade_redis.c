@@ -11,9 +11,8 @@ static int enable_databases(void *arg, struct kv_app_table *table)
 static int explain(void)
 {
 	printf("This gives the Unix sockets and redis_listen the Redis databases 1 to 15, and cannot be undone.\n"
-	       "Until now they reject SELECT. A client that ignores the error, as ioredis does, has its keys in database 0,\n"
-	       "and would no longer see them. Configure such clients for database 0 first; 'raftctl health' on their host names them.\n"
-	       "Every bridge must already run 1.1 or later, because an older one would keep such clients in database 0.\n");
+	       "Until now they reject SELECT. Under release 1.1 or earlier, a client that ignored the error, as ioredis does,\n"
+	       "wrote its keys to database 0, and would no longer see them. Configure such clients for database 0 first.\n");
 	(void)fflush(stdout); /* The explanation must appear before the message on stderr. */
 	return ctl_fail(CTL_USAGE, "nothing was changed. Add --yes to do it");
 }

@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define WORDS_MAX 7U
+#define WORDS_MAX 5U
 
 static void copy_word(char text[DIAGNOSIS_WORD_SIZE], const struct line_word *word)
 {
@@ -22,21 +22,13 @@ static void read_port(const struct line_word words[WORDS_MAX], struct diagnosed_
 	copy_word(port->error, &words[4]);
 }
 
-static bool read_client(const struct line_word words[WORDS_MAX], struct diagnosed_client *client)
-{
-	copy_word(client->socket, &words[1]);
-	copy_word(client->host, &words[2]);
-	return line_read_u64(&words[3], &client->uid) && line_read_u64(&words[4], &client->pid) &&
-	       line_read_u64(&words[5], &client->database) && line_read_u64(&words[6], &client->idle_s);
-}
-
 static bool read_rejection(const struct line_word words[WORDS_MAX], struct diagnosed_rejection *rejection)
 {
 	copy_word(rejection->command, &words[1]);
 	return line_read_u64(&words[2], &rejection->age_s);
 }
 
-/* Unknown lines and further words are ignored, because a newer bridge may send them. */
+/* Unknown lines and further words are ignored, because a bridge of another release may send them. */
 static void read_line(const char *line, struct diagnosis *diagnosis)
 {
 	struct fixed_string copy = string_format("%s", line);
@@ -46,14 +38,11 @@ static void read_line(const char *line, struct diagnosis *diagnosis)
 	while (n < WORDS_MAX && line_next_word((uint8_t *)copy.text, size, &at, &words[n]) == LINE_OK && words[n].data != NULL)
 		n++;
 	const bool is_port = n >= 5 && line_word_is(&words[0], "PORT");
-	const bool is_client = n >= 7 && line_word_is(&words[0], "IGNORED_SELECT");
 	const bool is_rejection = n >= 3 && line_word_is(&words[0], "REJECTED");
 	if (is_port && line_word_is(&words[1], "redis_listen"))
 		read_port(words, &diagnosis->redis_port);
 	else if (is_port && line_word_is(&words[1], "app_listen"))
 		read_port(words, &diagnosis->app_port);
-	else if (is_client && diagnosis->n_clients < DIAGNOSIS_CLIENTS_MAX)
-		diagnosis->n_clients += read_client(words, &diagnosis->clients[diagnosis->n_clients]);
 	else if (is_rejection && diagnosis->n_rejections < DIAGNOSIS_REJECTIONS_MAX)
 		diagnosis->n_rejections += read_rejection(words, &diagnosis->rejections[diagnosis->n_rejections]);
 }

@@ -1,5 +1,4 @@
-/* Asks the bridge on this host about its TCP ports, rejected Redis commands, and clients that ignore a rejected SELECT. The functions print
- * nothing. */
+/* Asks the bridge on this host about its TCP ports and rejected Redis commands. The functions print nothing. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_DIAGNOSIS_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_DIAGNOSIS_H
 
@@ -9,7 +8,6 @@
 #include <sys/types.h>
 
 #define DIAGNOSIS_WORD_SIZE 96U
-#define DIAGNOSIS_CLIENTS_MAX 64U
 #define DIAGNOSIS_REJECTIONS_MAX 128U
 
 /* An address is HOST:PORT, or "off". */
@@ -17,13 +15,6 @@ struct diagnosed_port {
 	char wanted[DIAGNOSIS_WORD_SIZE]; /* the setting that the bridge has loaded */
 	char open[DIAGNOSIS_WORD_SIZE];	  /* the address at which it listens */
 	char error[DIAGNOSIS_WORD_SIZE];  /* why these two differ */
-};
-
-struct diagnosed_client {
-	char socket[DIAGNOSIS_WORD_SIZE]; /* the name of an application or of a section [socket NAME], or "" */
-	char host[DIAGNOSIS_WORD_SIZE];	  /* the address of a TCP client, which has no uid and pid; otherwise "" */
-	uint64_t uid, pid, database;
-	uint64_t idle_s; /* the time since the client has last used a key */
 };
 
 struct diagnosed_rejection {
@@ -34,8 +25,6 @@ struct diagnosed_rejection {
 struct diagnosis {
 	pid_t listener_pid; /* the process that has opened the bridge's socket, which may be systemd; 0 if unknown */
 	struct diagnosed_port redis_port, app_port;
-	unsigned n_clients;
-	struct diagnosed_client clients[DIAGNOSIS_CLIENTS_MAX];
 	unsigned n_rejections;
 	struct diagnosed_rejection rejections[DIAGNOSIS_REJECTIONS_MAX];
 	struct fixed_string error; /* This says why the result is not DIAGNOSIS_OK. */

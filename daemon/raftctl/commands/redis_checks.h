@@ -3,10 +3,10 @@
 #define RAFT_KV_DAEMON_RAFTCTL_COMMANDS_REDIS_CHECKS_H
 
 #include "common/json/json.h"
-#include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/raftctl.h"
 
-/* Warns of a closed TCP port, of rejected commands, and of clients that use keys after a rejected SELECT. Prints text if `json` is NULL.
+/* Warns of a closed TCP port, and of rejected commands. Prints text if `json` is NULL.
  * Returns true if it has warned of redis_listen. */
-bool redis_report_health(const struct ctl *ctl, const struct survey *survey, struct json *json);
+bool redis_report_health(const struct ctl *ctl, struct json *json);
 
 #endif

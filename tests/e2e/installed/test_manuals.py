@@ -199,7 +199,7 @@ def test_alarms_page():
                                                    "[-]vote", "[-]next start", "cluster: [-]writes", "bridge on this host: [-]stuck",
                                                    "slow_cpu", "slow_disk", "slow_link", "quotas: [!]differ", "quotas: [!]full", "quotas: [!]leases",
                                                    "upgrade: [!]unfinished", "units on this host: [-]", "bridge on this host: [!]closed port",
-                                                   "bridge on this host: [!]ignored SELECT", "bridge on this host: [!]rejected commands",
+                                                   "bridge on this host: [!]rejected commands",
                                                    "backups: [!]none", "cluster: [!]store_max differs", "units on this host: [!]", "leader: [!]distant"}, checks | alarms)
 
 

@@ -129,13 +129,59 @@ static void a_database_follows_the_rights_of_its_connection(void **state)
 	expect(*state, "GET a\r\n", "$1\r\n1\r\n");
 }
 
+static void expect_no_keys(struct resp_world *world, const char *error)
+{
+	static const char *const requests[] = {"GET a\r\n",
+					       "SET a 1\r\n",
+					       "FLUSHDB\r\n",
+					       "FLUSHALL\r\n",
+					       "WATCH a\r\n",
+					       "KEYS *\r\n",
+					       "SCAN 0\r\n",
+					       "DBSIZE\r\n",
+					       "RAFT.HOLD a 1\r\n",
+					       "RAFT.WATCH a\r\n",
+					       "EVAL \"return 1\" 0\r\n",
+					       "MULTI\r\nDEL a\r\nEXEC\r\n",
+					       "MULTI\r\nRAFT.HELD a 1\r\nEXEC\r\n"};
+	world->codec_state.may_flush = true;
+	world->n_calls = 0;
+	for (unsigned k = 0; k < sizeof requests / sizeof requests[0]; k++)
+		expect_part(world, requests[k], error);
+	assert_int_equal(world->n_calls, 0);
+	expect(world, "PUBLISH a x\r\nSELECT 0\r\nMULTI\r\nGET a\r\nEXEC\r\n", ":0\r\n" OK OK QUEUED "*1\r\n$1\r\n0\r\n");
+}
+
 static void no_key_is_used_after_a_rejected_select(void **state)
 {
-	const char *const requests[] = {"GET a\r\n", "SET a 1\r\n", "FLUSHALL\r\n", "WATCH a\r\n", "KEYS *\r\n", "EVAL \"return 1\" 0\r\n"};
 	expect(*state, "SET a 0\r\nSELECT 16\r\nPING\r\n", OK "-ERR DB index is out of range\r\n+PONG\r\n");
-	for (unsigned k = 0; k < sizeof requests / sizeof requests[0]; k++)
-		expect_part(*state, requests[k], "-UNSUPPORTED this would use database 0, because SELECT 16 was rejected");
-	expect(*state, "SELECT 0\r\nMULTI\r\nGET a\r\nEXEC\r\n", OK OK QUEUED "*1\r\n$1\r\n0\r\n");
+	expect_no_keys(*state, "-UNSUPPORTED this would use database 0, because SELECT 16 was rejected");
+}
+
+static void no_key_is_used_after_a_select_without_databases(void **state)
+{
+	struct resp_world *world = *state;
+	world->databases = RESP_LOOKUP_NO;
+	expect_part(world, "SET a 0\r\nSELECT 1\r\n", "upgrade-redis");
+	expect_no_keys(world,
+		       "SELECT 1 was rejected; nothing was done. Configure the client for database 0, or run 'raftctl upgrade-redis'");
+	key_space_init(&shop, "shop", (const uint8_t *)"me@shop/", strlen("me@shop/"), true);
+	expect_part(world, "SET a 0\r\nSELECT 1\r\n", "contains '@'");
+	expect_no_keys(world, "SELECT 1 was rejected; nothing was done. Configure the client for database 0\r\n");
+}
+
+static void a_select_without_databases_fails_its_transaction_or_script(void **state)
+{
+	struct resp_world *world = *state;
+	world->databases = RESP_LOOKUP_NO;
+	expect_part(world, "MULTI\r\nSET a 0\r\nSELECT 1\r\n", "upgrade-redis");
+	expect_part(world, "SET a 1\r\nEXEC\r\n", "-EXECABORT");
+	assert_false(is_stored(world, "shop/a"));
+#define RELEASE_LOCK                                                                                                                       \
+	"EVAL 'redis.pcall(\"SELECT\", tonumber(ARGV[1])) local count = 0 for i, key in ipairs(KEYS) do if redis.call(\"get\", key) == "   \
+	"ARGV[2] then redis.pcall(\"del\", key) count = count + 1 end end return count' 1 lock "
+	expect_part(world, "SET lock token\r\n" RELEASE_LOCK "2 token\r\n", "upgrade-redis");
+	expect(world, RELEASE_LOCK "0 token\r\n", ":1\r\n");
 }
 
 static void the_database_cannot_change_under_a_transaction_or_a_lock(void **state)
@@ -183,8 +229,8 @@ static void only_a_client_that_the_switch_would_help_awaits_it(void **state)
 {
 	struct resp_world *world = *state;
 	world->databases = RESP_LOOKUP_NO;
-	expect_part(world, "SELECT 1\r\nSET a 1\r\n", "upgrade-redis");
-	assert_true(is_stored(world, "shop/a") && resp_awaits_databases(world->resp, &world->codec_state));
+	expect_part(world, "SELECT 1\r\n", "upgrade-redis");
+	assert_true(resp_awaits_databases(world->resp, &world->codec_state));
 	expect(world, "SELECT 0\r\n", OK);
 	assert_false(resp_awaits_databases(world->resp, &world->codec_state));
 	world->databases = RESP_LOOKUP_YES;
@@ -205,6 +251,8 @@ int main(void)
 		TEST(an_explicit_prohibition_exempts_only_a_cache),
 		TEST(a_database_follows_the_rights_of_its_connection),
 		TEST(no_key_is_used_after_a_rejected_select),
+		TEST(no_key_is_used_after_a_select_without_databases),
+		TEST(a_select_without_databases_fails_its_transaction_or_script),
 		TEST(the_database_cannot_change_under_a_transaction_or_a_lock),
 		TEST(channels_belong_to_no_database),
 		TEST(notifications_need_the_number_of_their_database),
