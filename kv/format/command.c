@@ -125,24 +125,18 @@ bool kv_command_takes_author(const struct kv_command *command, size_t author_siz
 	return is_write(command->operation) && author_offset(command) + author_size <= KV_COMMAND_SIZE_MAX;
 }
 
-size_t kv_command_make_entry(const struct kv_command *command, const uint8_t *request, unsigned level,
-			     const uint8_t fingerprint[KV_FINGERPRINT_SIZE], uint8_t *entry)
+size_t kv_command_make_entry(const struct kv_command *command, const uint8_t *request, const uint8_t fingerprint[KV_FINGERPRINT_SIZE],
+			     uint8_t *entry)
 {
 	struct kv_command logged = *command;
 	uint8_t *author = entry + author_offset(command);
 
 	memcpy(entry, request, kv_command_size(command));
-	if (level < KV_COMMAND_LEVEL_AUTHOR)
-		logged.author_size = 0;
-	else if (logged.author_size == 0 && kv_command_takes_author(command, KV_AUTHOR_HEADER_SIZE))
+	if (logged.author_size == 0 && kv_command_takes_author(command, KV_AUTHOR_HEADER_SIZE))
 		logged.author_size = kv_author_encode(&(struct kv_user){.has_uid = false}, author);
 	if (logged.author_size > 0)
 		memcpy(author, fingerprint, KV_FINGERPRINT_SIZE);
-	if (command->is_atomic && level < RAFT_LEVEL_ATOMIC) {
-		kv_steps_set_atomic(entry + KV_COMMAND_HEADER_SIZE, false);
-		logged.is_atomic = logged.is_marked = logged.keeps_lock_ttl = false;
-	}
-	if (logged.author_size != command->author_size || logged.is_atomic != command->is_atomic)
+	if (logged.author_size != command->author_size)
 		entry[OFFSET_VERSION] = version_of(&logged);
 	return kv_command_size(&logged);
 }

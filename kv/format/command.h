@@ -149,11 +149,10 @@ int kv_command_decode_fields(const uint8_t *buf, size_t len, struct kv_command *
 
 /* Returns true if the command's operation can have an author, and an entry has space for one of this size. */
 bool kv_command_takes_author(const struct kv_command *command, size_t author_size);
-/* Turns a client's request, which was decoded into `command`, into the entry for a log of this feature level. The entry's author has this
- * fingerprint, or is removed if the level has none. KV_STEP_ATOMIC is removed likewise. Returns the size, which exceeds the request's by
- * at most KV_AUTHOR_HEADER_SIZE. */
-size_t kv_command_make_entry(const struct kv_command *command, const uint8_t *request, unsigned level,
-			     const uint8_t fingerprint[KV_FINGERPRINT_SIZE], uint8_t *entry);
+/* Turns a client's request, which was decoded into `command`, into an entry whose author has this fingerprint. Returns the size,
+ * which exceeds the request's by at most KV_AUTHOR_HEADER_SIZE. */
+size_t kv_command_make_entry(const struct kv_command *command, const uint8_t *request, const uint8_t fingerprint[KV_FINGERPRINT_SIZE],
+			     uint8_t *entry);
 
 /*
  * Marks a valid entry for a log of this feature level, because the store does not know the level. A marked transaction follows the rules

@@ -26,7 +26,7 @@ struct kv_member {
 
 /* Reply to KV_REQUEST_MEMBERS: index u64, committed u8, number of cluster keys u8, 2 zero, count u32; then for each member: id u64, incarnation u64,
  * role u8, 3 zero, peer size u16, client size u16, peer, client (unpadded); then the cluster keys. Only a request with the body
- * KV_MEMBERS_WITH_KEYS gets keys, because older clients refuse them. Older members ignore the body. */
+ * KV_MEMBERS_WITH_KEYS gets keys. */
 #define KV_MEMBERS_WITH_KEYS 1u
 #define KV_CLUSTER_KEYS_MAX 2u
 #define KV_CLUSTER_KEY_SIZE 32u
@@ -68,8 +68,7 @@ bool kv_change_decode(const uint8_t *body, size_t size, struct kv_change *ret_ch
  * pin is gone, begin anew. A pin is the applied index of the state. */
 #define KV_BACKUP_BODY_SIZE 24u
 #define KV_BACKUP_DATA_HEADER_SIZE 8u
-/* A request with this offset reads nothing. It reports that the backup of `pin` is stored, and gets KV_ANSWER_OK without data. Members
- * know it from release 0.6 on. */
+/* A request with this offset reads nothing. It reports that the backup of `pin` is stored, and gets KV_ANSWER_OK without data. */
 #define KV_BACKUP_OFFSET_STORED UINT64_MAX
 struct kv_backup_request {
 	uint64_t pin;

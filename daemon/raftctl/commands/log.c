@@ -24,7 +24,6 @@
 #include "kv/format/extended_app_table.h"
 #include "kv/format/key_list.h"
 #include "kv/format/operation_numbers.h"
-#include "kv/protocol/log_reader.h"
 #include "kv/format/transaction.h"
 
 #include <inttypes.h>

@@ -4,7 +4,6 @@
 #include "daemon/raftctl/disk_read.h"
 #include "daemon/raftctl/export/state_reader.h"
 #include "daemon/raftctl/progress.h"
-#include "kv/protocol/log_reader.h"
 
 #include <inttypes.h>
 #include <unistd.h>

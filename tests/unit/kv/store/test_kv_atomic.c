@@ -267,7 +267,7 @@ static void the_flag_is_valid_only_on_the_first_step_of_a_write(void **state)
 	bench_free(&bench);
 }
 
-static void a_leader_logs_the_flag_only_from_level_9_on(void **state)
+static void the_flag_is_logged_from_level_9_on(void **state)
 {
 	const uint8_t fingerprint[KV_FINGERPRINT_SIZE] = {1};
 	uint8_t request[128], entry[128];
@@ -280,16 +280,15 @@ static void a_leader_logs_the_flag_only_from_level_9_on(void **state)
 	kv_command_encode(&command, request);
 	assert_int_equal(kv_command_decode(request, kv_command_size(&command), &decoded), KV_DECODE_OK);
 	assert_false(kv_command_has_leaders_mark(&decoded));
-	for (unsigned level = kv_command_request_level(&decoded); level <= RAFT_LEVEL_ATOMIC + 1; level++)
+	for (unsigned level = RAFT_LEVEL_ATOMIC; level <= RAFT_LEVEL_ATOMIC + 1; level++)
 		for (unsigned stalls = 0; stalls <= 1; stalls++) {
-			size = kv_command_make_entry(&decoded, request, level, fingerprint, entry);
+			size = kv_command_make_entry(&decoded, request, fingerprint, entry);
 			kv_command_mark(entry, level, stalls);
 			assert_int_equal(kv_command_decode(entry, size, &logged), KV_DECODE_OK);
 			assert_true(kv_command_level(&logged) <= level);
-			assert_true(logged.is_atomic == (level >= RAFT_LEVEL_ATOMIC));
-			assert_true(logged.is_stalled == (stalls && level >= KV_COMMAND_LEVEL_MARK));
-			assert_true(kv_command_has_leaders_mark(&logged) ==
-				    (logged.is_stalled || level == KV_COMMAND_LEVEL_MARK || level >= KV_COMMAND_LEVEL_STRICT));
+			assert_true(logged.is_atomic);
+			assert_true(logged.is_stalled == (stalls != 0));
+			assert_true(kv_command_has_leaders_mark(&logged) == (logged.is_stalled || level >= KV_COMMAND_LEVEL_STRICT));
 		}
 	request[0] = KV_COMMAND_LEVEL_MARK; /* A log of an older level cannot have the flag. */
 	assert_int_equal(kv_command_decode(request, kv_command_size(&command), &decoded), KV_DECODE_FORMAT);
@@ -306,7 +305,7 @@ int main(void)
 		cmocka_unit_test(the_usual_transactions_need_no_trial),
 		cmocka_unit_test(random_transactions_fail_exactly_if_they_were_partial),
 		cmocka_unit_test(the_flag_is_valid_only_on_the_first_step_of_a_write),
-		cmocka_unit_test(a_leader_logs_the_flag_only_from_level_9_on),
+		cmocka_unit_test(the_flag_is_logged_from_level_9_on),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Tests how the leader adds the author to a command, or removes it (kv_command_make_entry). */
+/* Tests how the leader adds the author to a command (kv_command_make_entry). */
 #include "tests/unit/kv/store/kv_steps.h"
 
 static const uint8_t fingerprint[KV_FINGERPRINT_SIZE] = {1, 2, 3, 4, 5, 6, 7, 8, 9};
@@ -17,19 +17,19 @@ static size_t encode_request(struct kv_command command, const struct kv_user *us
 	return kv_command_size(&command);
 }
 
-static struct kv_command make_entry(struct kv_command command, const struct kv_user *user, unsigned level)
+static struct kv_command make_entry(struct kv_command command, const struct kv_user *user)
 {
 	assert_int_equal(kv_command_decode(request, encode_request(command, user), &command), KV_DECODE_OK);
-	size_t size = kv_command_make_entry(&command, request, level, fingerprint, entry);
+	size_t size = kv_command_make_entry(&command, request, fingerprint, entry);
 	assert_int_equal(kv_command_decode(entry, size, &command), KV_DECODE_OK);
-	assert_true(kv_command_level(&command) <= level);
+	assert_true(kv_command_level(&command) <= KV_COMMAND_LEVEL_AUTHOR);
 	return command;
 }
 
 static void the_leader_replaces_the_senders_fingerprint(void **state)
 {
 	(void)state;
-	struct kv_command logged = make_entry(plain_put, &billing, KV_COMMAND_LEVEL_AUTHOR);
+	struct kv_command logged = make_entry(plain_put, &billing);
 	assert_int_equal(entry[0], 7);
 	assert_int_equal(logged.author_size, 21);
 	assert_memory_equal(logged.author, "\1\2\3\4\5\6\7\10\11\350\3\0\0\7billing", 21);
@@ -39,19 +39,10 @@ static void the_leader_replaces_the_senders_fingerprint(void **state)
 static void a_sender_cannot_omit_its_fingerprint(void **state)
 {
 	(void)state;
-	struct kv_command logged = make_entry(plain_put, NULL, KV_COMMAND_LEVEL_AUTHOR);
+	struct kv_command logged = make_entry(plain_put, NULL);
 	assert_int_equal(logged.author_size, KV_AUTHOR_HEADER_SIZE);
 	assert_memory_equal(logged.author, fingerprint, sizeof fingerprint);
 	assert_false(kv_author_user(logged.author).has_uid);
-}
-
-static void older_levels_get_the_old_bytes(void **state)
-{
-	(void)state;
-	struct kv_command logged = make_entry(plain_put, &billing, KV_COMMAND_LEVEL_AUTHOR - 1);
-	size_t size = encode_request(plain_put, NULL);
-	assert_int_equal(kv_command_size(&logged), size);
-	assert_memory_equal(entry, request, size);
 }
 
 static void a_transaction_of_full_size_has_no_author(void **state)
@@ -65,8 +56,7 @@ static void a_transaction_of_full_size_has_no_author(void **state)
 		steps[1].argument_size = (uint32_t)(KV_STEPS_SIZE_MAX - spare - kv_step_size(&steps[0]) - kv_step_size(&steps[1]));
 		uint8_t *bytes = encode_steps(steps, 2, &size);
 		struct kv_command command = {.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size};
-		assert_int_equal(make_entry(command, NULL, KV_COMMAND_LEVEL_AUTHOR).author_size,
-				 spare == KV_AUTHOR_HEADER_SIZE ? spare : 0);
+		assert_int_equal(make_entry(command, NULL).author_size, spare == KV_AUTHOR_HEADER_SIZE ? spare : 0);
 		assert_int_not_equal(kv_command_decode(request, encode_request(command, &billing), &command), KV_DECODE_OK);
 		free(bytes);
 	}
@@ -90,7 +80,6 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_leader_replaces_the_senders_fingerprint),
 		cmocka_unit_test(a_sender_cannot_omit_its_fingerprint),
-		cmocka_unit_test(older_levels_get_the_old_bytes),
 		cmocka_unit_test(a_transaction_of_full_size_has_no_author),
 		cmocka_unit_test(malformed_authors_are_rejected),
 	};
