@@ -5,7 +5,7 @@ import time
 import urllib.parse
 
 import pytest
-from cluster import Cluster, wait_for, words_error, words_ok
+from cluster import Cluster, words_error, words_ok
 from gateway import RESERVED, Gateway
 
 

@@ -5,7 +5,6 @@ every row, blog's password must still work, and its databases above 0 must be un
 """
 
 import base64
-import json
 import pathlib
 import re
 import shlex
@@ -16,7 +15,7 @@ import manual
 import pytest
 import resp
 from agent import Agent
-from cluster import wait_for, words_error, words_ok
+from cluster import wait_for
 from deadline import DEADLINE_S
 from gateway import Gateway
 from operating.app_port import Login, PortCluster, ask, error_of, read_databases, write_databases
