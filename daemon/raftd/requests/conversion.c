@@ -16,14 +16,14 @@ static bool is_converted(const struct kv_store *store)
 	return stats.http_converted != 0;
 }
 
-uint8_t conversion_due(struct conversion *conversion, const struct member *member, uint64_t now_us, uint64_t *ret_wait_us)
+uint8_t conversion_due(struct conversion_state *conversion, const struct member *member, uint64_t now_us, uint64_t *ret_wait_us)
 {
 	const struct replicator_status *status = &member->status;
 	const uint64_t term = status->role == RAFT_LEADER ? status->term : 0;
 
 	*ret_wait_us = NO_TIMER;
 	if (term != conversion->term)
-		*conversion = (struct conversion){.term = term, .index = status->last_index};
+		*conversion = (struct conversion_state){.term = term, .index = status->last_index};
 	conversion->is_done = conversion->is_done || (term != 0 && is_converted(member->store));
 	if (term == 0 || conversion->is_done || conversion->is_proposed)
 		return 0;
@@ -37,7 +37,7 @@ uint8_t conversion_due(struct conversion *conversion, const struct member *membe
 	return status->applied >= conversion->index ? KV_CONVERT_HTTP : 0;
 }
 
-void conversion_proposed(struct conversion *conversion, int result)
+void conversion_proposed(struct conversion_state *conversion, int result)
 {
 	conversion->is_proposed = result == 0;
 	if (result != REPLICATOR_E_DISK_FULL || conversion->has_logged_full_disk)
@@ -46,7 +46,7 @@ void conversion_proposed(struct conversion *conversion, int result)
 	service_log(LOG_WARNING, "http-conversion", WAITS_TEXT "It tries again when its disk has free space");
 }
 
-void conversion_finished(struct conversion *conversion, const struct kv_reply *reply, uint64_t now_us)
+void conversion_finished(struct conversion_state *conversion, const struct kv_reply *reply, uint64_t now_us)
 {
 	conversion->is_proposed = false;
 	if (reply == NULL)

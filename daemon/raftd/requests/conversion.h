@@ -14,7 +14,7 @@
 /* Each attempt makes all members survey the whole store, so the pause doubles up to this limit. */
 #define CONVERSION_PAUSE_MAX_US 32000000U
 
-struct conversion {
+struct conversion_state {
 	uint64_t term;	/* the term in which this member leads, or 0; the other fields belong to that term */
 	uint64_t index; /* the last entry at the beginning of the term; an entry up to this one may convert the store */
 	enum new_cluster_state cluster;
@@ -24,20 +24,20 @@ struct conversion {
 };
 
 /* Returns the operation that the leader must propose now, or 0. Reports in *ret_wait_us when to call again at the latest. */
-uint8_t conversion_due(struct conversion *conversion, const struct member *member, uint64_t now_us, uint64_t *ret_wait_us);
+uint8_t conversion_due(struct conversion_state *conversion, const struct member *member, uint64_t now_us, uint64_t *ret_wait_us);
 /* `result` is that of replicator_propose. */
-void conversion_proposed(struct conversion *conversion, int result);
+void conversion_proposed(struct conversion_state *conversion, int result);
 /* `reply` is NULL if the proposal was dropped. */
-void conversion_finished(struct conversion *conversion, const struct kv_reply *reply, uint64_t now_us);
+void conversion_finished(struct conversion_state *conversion, const struct kv_reply *reply, uint64_t now_us);
 
 /* True while the leader of a new cluster waits for KV_START_CLUSTER to be applied. */
-static inline bool conversion_starts_cluster(const struct conversion *conversion)
+static inline bool conversion_starts_cluster(const struct conversion_state *conversion)
 {
 	return !conversion->is_done && (conversion->cluster == NEW_CLUSTER_NEEDS_START || conversion->cluster == NEW_CLUSTER_HAS_START);
 }
 
 /* True while the leader has no reason to doubt that the store will be converted in a moment. Reads of gateways then wait for that. */
-static inline bool conversion_is_imminent(const struct conversion *conversion)
+static inline bool conversion_is_imminent(const struct conversion_state *conversion)
 {
 	return conversion->term != 0 && !conversion->is_done && conversion->pause_us == 0 && !conversion->has_logged_full_disk;
 }
