@@ -275,15 +275,14 @@ static void test_a_removed_key_is_out_after_a_reload(void **state)
 	struct host *host = *state;
 	struct caller client, operator;
 	char text[256];
-	FILE *config = fopen(host->config, "a"); /* limit the feature level to 4, because higher levels take keys from the Raft log */
-	assert_true(config != NULL && fputs("feature_level_max = 4\n", config) >= 0 && fclose(config) == 0);
+	FILE *config = fopen(host->config, "a"); /* a member of a cluster would take its keys from the Raft log */
+	assert_true(config != NULL && fputs("bootstrap = no\n", config) >= 0 && fclose(config) == 0);
 	start_raftd(host);
 	caller_open(host, CLIENT, true, &client);
 	caller_open(host, OPERATOR, true, &operator);
-	wait_leader(&client);
-	wait_leader(&operator);
+	assert_int_equal(ask(&client, KV_REQUEST_LEADER, text), KV_ANSWER_NOT_LEADER);
 	write_keys(host, CLIENT);
-	wait_leader(&client); /* the removed key works until the reload */
+	assert_int_equal(ask(&client, KV_REQUEST_LEADER, text), KV_ANSWER_NOT_LEADER); /* the removed key works until the reload */
 	assert_int_equal(ask(&operator, KV_REQUEST_RELOAD, text), KV_ANSWER_OK);
 	while (zmq_socket_link_event(client.socket) != ZMQ_LINK_NONE)
 		;

@@ -558,8 +558,7 @@ static void mistakes_in_a_struct_are_named(void **state)
 
 static void settings_without_effect_are_rejected(void **state)
 {
-	static const char *const settings[] = {"metrics_listen = 127.0.0.1:9000", "log_level = debug", "store_max = 1GiB",
-					       "local_sockets = off"};
+	static const char *const settings[] = {"metrics_listen = 127.0.0.1:9000", "log_level = debug", "store_max = 1GiB"};
 	const struct place *place = *state;
 	char message[REPLICATOR_MESSAGE_MAX];
 	struct replicator *replicator;

@@ -2,6 +2,7 @@
 #include "common/base/bytes.h"
 #include "common/base/fixed_string.h"
 #include "common/base/hash.h"
+#include "daemon/replicator/common.h"
 #include "daemon/replicator/recovery/backup_format.h"
 #include "daemon/replicator/replicator.h"
 
@@ -375,12 +376,12 @@ static void test_a_snapshot_and_later_entries_are_kept(void **unused)
 static void test_a_cluster_of_an_old_feature_level_gets_an_identity(void **unused)
 {
 	(void)unused;
-	world.config.settings = "segment_size = 4MiB\nfeature_level_max = 2";
-	open_member();
+	assert_int_equal(try_open(), 0);
+	world.replicator->options.level_limit = 2; /* No setting allows this, so the test plays an old release. */
+	assert_int_equal(replicator_bootstrap(world.replicator), 0);
+	assert_int_equal(status().level, 2);
 	write_commands(1, 10);
 	stop();
-	expect_error(recover(), REPLICATOR_E_CONFIG, "feature_level_max");
-	world.config.settings = "segment_size = 4MiB";
 	assert_int_equal(recover(), 0);
 	expect_state(state);
 	assert_int_not_equal(status().identity, 0);
