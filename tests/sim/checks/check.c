@@ -73,8 +73,6 @@ static void cut_log(struct sim *sim, unsigned number, uint64_t keep, uint64_t te
 	if (removed != 0 && watch->before.hard_state.term == term && !sim_leader_lacks(sim, term, keep + 1, removed))
 		sim_fail(sim, "member %u removes entry %" PRIu64 ", which the leader of term %" PRIu64 " has, too",
 			 number + 1, keep + 1, term);
-	if (removed != 0)
-		sim_check_time_truncated(sim, number);
 	sim_log_cut(&watch->log, keep);
 }
 

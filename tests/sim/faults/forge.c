@@ -18,8 +18,8 @@
 #define GARBLED_MAX 64u
 #define STRANGERS 40u /* more than a member keeps in mind */
 
-/* An append that contradicts committed entries looks like one from another cluster's leader. A cluster whose voters are no quorum of its
- * configured members then rejects all requests for this long. */
+/* An append that contradicts committed entries looks like one from another cluster's leader. A new cluster that still lacks voters then
+ * rejects all requests for this long. */
 #define SUSPENSION_US 15000000u
 
 /* Whom it goes to, and what is known of it. */

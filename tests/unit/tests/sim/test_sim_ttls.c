@@ -195,6 +195,18 @@ static void only_the_unexcused_part_of_a_time_that_is_ahead_counts(void **state)
 	assert_int_equal(step_ahead(1), VERDICT_BROKEN);
 }
 
+/* The leader's time slews by 0.1 % while it is paused between measuring a lag and stepping by it. */
+static void a_paused_leader_may_step_too_far_by_its_slew(void **state)
+{
+	(void)state;
+	start_run(0);
+	run.sim.now_us = 20000000;
+	run.last.time_ms = sim_clock_true_ms(&run.sim);
+	sim_check_step_measured(&run.sim, 0, 50);
+	assert_int_equal(step_ahead(20), VERDICT_FINE);
+	assert_int_equal(step_ahead(10), VERDICT_MISSED);
+}
+
 /* The manual allows a lag while the leader cannot compare its time with a quorum's clocks. */
 static void clients_tolerate_an_allowed_lag_but_not_a_missed_one(void **state)
 {
@@ -216,6 +228,7 @@ int main(void)
 		cmocka_unit_test(a_ttl_that_is_shortened_by_over_100_ms_breaks_a_promise),
 		cmocka_unit_test(a_write_that_lags_by_over_100_ms_breaks_a_promise),
 		cmocka_unit_test(only_the_unexcused_part_of_a_time_that_is_ahead_counts),
+		cmocka_unit_test(a_paused_leader_may_step_too_far_by_its_slew),
 		cmocka_unit_test(clients_tolerate_an_allowed_lag_but_not_a_missed_one),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
