@@ -275,8 +275,10 @@ static void test_a_removed_key_is_out_after_a_reload(void **state)
 	struct host *host = *state;
 	struct caller client, operator;
 	char text[256];
-	FILE *config = fopen(host->config, "a"); /* a member of a cluster would take its keys from the Raft log */
-	assert_true(config != NULL && fputs("bootstrap = no\n", config) >= 0 && fclose(config) == 0);
+	FILE *config = fopen(host->config, "a"); /* a member that has bootstrapped would take its keys from the Raft log */
+	assert_true(config != NULL &&
+		    fprintf(config, "[member 2]\npeer = ipc://%s.peer\nclient = ipc://%s.client\n", host->config, host->config) > 0 &&
+		    fclose(config) == 0);
 	start_raftd(host);
 	caller_open(host, CLIENT, true, &client);
 	caller_open(host, OPERATOR, true, &operator);
