@@ -10,14 +10,13 @@ import pytest
 import manual
 from cluster import Cluster, wait_for, words_ok
 from deadline import DEADLINE_S
-from gateway import Gateway
+from gateway import SIDE_KEYS, Gateway
 from kvclient import Connection, ask_all
 from operating.membership_commands import done
 from operating.mixed_cluster import previous_environment, stop_for_upgrade
 from operating.unprivileged_user import User
 
 SOCKETS = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}, "reader": {"prefix": "app/", "access": "read", "path": "{dir}/reader.sock"}}
-SIDE_KEYS = {"feature_level_max": 6}  # With this pin, the previous release stores HTTP sessions as 0.6 did.
 
 
 def expect(client, request, *patterns):

@@ -3,12 +3,12 @@
 import pytest
 
 from cluster import Cluster, wait_for
+from gateway import SIDE_KEYS
 from kvclient import ask_all
 from operating.mixed_cluster import previous_environment, stop_for_upgrade, upgrade_with_downtime
 
 LEASES = 30000
 BATCH = 100
-SIDE_KEYS = {"feature_level_max": 6}  # With this pin, the previous release leaves the side keys of 0.6 unconverted.
 
 
 def write_all(cluster, count, steps_of):
