@@ -31,7 +31,7 @@ class ConnectionState:
             self.is_in_multi = True
         elif name in (b"WATCH", b"UNWATCH") and reply == b"+OK\r\n":
             self.is_watching = name == b"WATCH"
-        self.has_failed_select |= name in (b"SELECT", b"EXEC") and b"DB index is out of range" in reply
+        self.has_failed_select |= name == b"SELECT" and reply.startswith(b"-")
 
     def explains(self, words, actual):
         """Returns False if the bridge has given one of its documented rejections in a state to which that does not apply."""

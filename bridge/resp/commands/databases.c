@@ -6,6 +6,8 @@
  */
 #include "bridge/resp/internal.h"
 
+#include <stdio.h>
+
 #define ALL_DATABASES 0u /* the index in resp_database_spaces.spaces of the space that contains the other fifteen */
 #define OUT_OF_RANGE "ERR DB index is out of range"
 
@@ -157,54 +159,43 @@ void resp_enter_database(struct resp_call *call, unsigned database)
 	client->databases.current = (uint8_t)database;
 }
 
-static void select_offered(struct resp_call *call, int64_t database)
+/* Fails the command if the connection lacks that database. Returns false if the command waits or has failed. */
+static bool check_offered(struct resp_call *call, int64_t database)
+{
+	if (database != 0 && !learn_of_databases(call))
+		return false;
+	if (database > 0 && !call->client->databases.are_offered)
+		reject_without_databases(call);
+	else if (!is_database(database))
+		resp_fail(call, OUT_OF_RANGE);
+	return !resp_has_failed(call);
+}
+
+/* In a transaction, the database is always the current one, because resp_may_enqueue_select rejects all others. */
+void resp_select(struct resp_call *call)
 {
 	struct resp_client *client = call->client;
-	const bool is_change = database != client->databases.current;
-	call->waits = is_change && client->codec_state->busy && !call->in_exec;
-	if (call->waits)
+	int64_t database = resp_integer(call, &call->words[1]);
+	if (resp_has_failed(call) || !check_offered(call, database))
 		return;
-	if (!is_database(database))
-		resp_fail(call, OUT_OF_RANGE);
-	else if (is_change && (call->in_exec || client->n_watched > 0))
+	if (database != client->databases.current && client->n_watched > 0)
 		resp_fail(call, "UNSUPPORTED the database cannot change during MULTI or WATCH; use a connection for each database");
 	else
 		resp_enter_database(call, (unsigned)database);
-	if (database >= 0)
-		client->databases.selected = database;
-}
-
-void resp_select(struct resp_call *call)
-{
-	struct resp_databases *databases = &call->client->databases;
-	int64_t database = resp_integer(call, &call->words[1]);
-	if (resp_has_failed(call) || (database != 0 && !call->in_exec && !learn_of_databases(call)))
-		return;
-	if (databases->are_offered) {
-		select_offered(call, database);
-		return;
-	}
-	if (database >= 0)
-		databases->selected = database;
-	if (database != 0)
-		reject_without_databases(call);
 }
 
 /* Rejecting the change at once discards the transaction, whose later commands would otherwise run in the wrong database. */
 bool resp_may_enqueue_select(struct resp_call *call)
 {
-	struct resp_client *client = call->client;
-	int64_t database;
-	if (!kv_integer_parse(call->words[1].data, call->words[1].size, &database) || database < 0 || database == client->databases.current)
+	int64_t database = resp_integer(call, &call->words[1]);
+	if (!resp_has_failed(call) && database == call->client->databases.current)
 		return true;
-	if (!learn_of_databases(call))
-		return false;
-	if (client->databases.are_offered)
+	if (!resp_has_failed(call) && check_offered(call, database))
 		resp_fail(call, "UNSUPPORTED the database cannot change during MULTI; send SELECT before MULTI");
-	else
-		reject_without_databases(call);
+	if (call->waits)
+		return false;
 	resp_record_error(call);
-	client->multi_failed = true;
+	call->client->multi_failed = true;
 	return false;
 }
 
@@ -239,14 +230,24 @@ void resp_check_database(struct resp_call *call, const struct line_word *word)
 
 /* After a rejected SELECT ---------------------------------------------------------------------------------- */
 
+void resp_record_rejected_select(struct resp_call *call)
+{
+	int64_t *selected = &call->client->databases.selected;
+	if (call->n != 2 || !kv_integer_parse(call->words[1].data, call->words[1].size, selected))
+		*selected = -1;
+}
+
 bool resp_rejects_keys(struct resp_call *call)
 {
 	const struct resp_databases *databases = &call->client->databases;
+	char number[sizeof " 9223372036854775807"] = "";
 	if (databases->selected == databases->current)
 		return false;
+	if (databases->selected >= 0)
+		(void)snprintf(number, sizeof number, " %lld", (long long)databases->selected);
 	const char *advice = databases->are_offered ? "Send SELECT again" : "Configure the client for database 0";
-	resp_fail(call, "UNSUPPORTED this would use database %u, because SELECT %lld was rejected; nothing was done. %s%s",
-		  databases->current, (long long)databases->selected, advice,
+	resp_fail(call, "UNSUPPORTED this would use database %u, because SELECT%s was rejected; nothing was done. %s%s", databases->current,
+		  number, advice,
 		  lacks_upgrade(call->client) && is_database(databases->selected) ? ", or run 'raftctl upgrade-redis'" : "");
 	return true;
 }

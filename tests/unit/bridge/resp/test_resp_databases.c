@@ -158,6 +158,22 @@ static void no_key_is_used_after_a_rejected_select(void **state)
 	expect_no_keys(*state, "-UNSUPPORTED this would use database 0, because SELECT 16 was rejected");
 }
 
+static void every_kind_of_rejection_counts(void **state)
+{
+	static const char *const invalid[] = {"SELECT -1\r\n", "SELECT one\r\n", "SELECT\r\n", "SELECT 1 2\r\n",
+					      "MULTI\r\nSELECT -1\r\nDEL a\r\nEXEC\r\n"};
+	struct resp_world *world = *state;
+	expect(world, "SET a 0\r\n", OK);
+	for (unsigned k = 0; k < sizeof invalid / sizeof invalid[0]; k++) {
+		expect_part(world, invalid[k], "-ERR ");
+		expect_no_keys(world, "because SELECT was rejected");
+	}
+	expect_part(world, "MULTI\r\nSELECT 1\r\nEXEC\r\n", "-EXECABORT");
+	expect_no_keys(world, "because SELECT 1 was rejected");
+	expect_part(world, "SUBSCRIBE news\r\nSELECT 2\r\nUNSUBSCRIBE\r\n", "-ERR Can't execute");
+	expect_no_keys(world, "because SELECT 2 was rejected");
+}
+
 static void no_key_is_used_after_a_select_without_databases(void **state)
 {
 	struct resp_world *world = *state;
@@ -180,7 +196,7 @@ static void a_select_without_databases_fails_its_transaction_or_script(void **st
 #define RELEASE_LOCK                                                                                                                       \
 	"EVAL 'redis.pcall(\"SELECT\", tonumber(ARGV[1])) local count = 0 for i, key in ipairs(KEYS) do if redis.call(\"get\", key) == "   \
 	"ARGV[2] then redis.pcall(\"del\", key) count = count + 1 end end return count' 1 lock "
-	expect_part(world, "SET lock token\r\n" RELEASE_LOCK "2 token\r\n", "upgrade-redis");
+	expect_part(world, "SELECT 0\r\nSET lock token\r\n" RELEASE_LOCK "2 token\r\n", "upgrade-redis");
 	expect(world, RELEASE_LOCK "0 token\r\n", ":1\r\n");
 }
 
@@ -189,7 +205,7 @@ static void the_database_cannot_change_under_a_transaction_or_a_lock(void **stat
 	struct resp_world *world = *state;
 	expect(world, "SELECT 1\r\nMULTI\r\nSELECT 1\r\nSET a 1\r\nEXEC\r\n", OK OK QUEUED QUEUED "*2\r\n" OK OK);
 	expect_part(world, "MULTI\r\nSELECT 0\r\nDEL a\r\nEXEC\r\n", "-EXECABORT");
-	expect_part(world, "WATCH a\r\nSELECT 0\r\nDEL a\r\n", "because SELECT 0 was rejected");
+	expect_part(world, "SELECT 1\r\nWATCH a\r\nSELECT 0\r\nDEL a\r\n", "because SELECT 0 was rejected");
 	world->codec_state.holds = true;
 	expect_part(world, "UNWATCH\r\nSELECT 2\r\n", "-UNSUPPORTED the database cannot change");
 	expect_part(world, "RESET\r\nDEL a\r\n", "because SELECT 0 was rejected");
@@ -251,6 +267,7 @@ int main(void)
 		TEST(an_explicit_prohibition_exempts_only_a_cache),
 		TEST(a_database_follows_the_rights_of_its_connection),
 		TEST(no_key_is_used_after_a_rejected_select),
+		TEST(every_kind_of_rejection_counts),
 		TEST(no_key_is_used_after_a_select_without_databases),
 		TEST(a_select_without_databases_fails_its_transaction_or_script),
 		TEST(the_database_cannot_change_under_a_transaction_or_a_lock),
