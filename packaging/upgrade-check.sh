@@ -91,15 +91,15 @@ check_side_keys() {
 	MESSAGE
 }
 
-# A bridge may still report such clients after the switch. Without --yes, upgrade-redis changes nothing, and exits with 2 before the switch.
-check_redis_clients() {
-	is_running raft-bridge.service && ask health --json | grep -q '"ignored_selects"' || return 0
+# Nobody can tell whether a client that is idle now ignores a rejected SELECT, so only the operator's consent counts. Without --yes,
+# upgrade-redis changes nothing, and exits with 2 before the switch.
+check_redis_databases() {
 	code=0
 	ask upgrade-redis >/dev/null || code=$?
 	[ "$code" -eq 2 ] || return 0
 	reject <<-MESSAGE
-	raft-kv: Redis clients of this host use database 0 after a rejected SELECT, and 2.0 would give them no access to any key.
-	"raftctl health" names them. Configure them for database 0, where their keys are, and do the same on the other hosts.
+	raft-kv: the cluster has no Redis databases yet. A client that goes on after a rejected SELECT uses database 0, and 2.0 would give it no key.
+	"raftctl health" names such clients of its own host. Configure them for database 0, where their keys are.
 	When all hosts run 1.1 or later, run "raftctl upgrade-redis --yes" on one member's host.
 	MESSAGE
 }
@@ -122,8 +122,8 @@ check_upgrade() {
 	if has_old_leader; then
 		check_level
 		check_side_keys
+		check_redis_databases
 	fi
-	[ "$level" -lt 10 ] || check_redis_clients
 	echo "$PPID accepted" >"$verdict" || true
 }
 

@@ -37,8 +37,7 @@ class State:
     leader: str | None = "1.1.0"
     level: int = 10
     converted: int = 1
-    ignores_select: bool = False
-    has_databases: bool = False
+    has_databases: bool = True
     setting: str = ""
     preparation: str = ""  # These commands run before the check.
 
@@ -53,7 +52,6 @@ class State:
         scripts.answers["raftctl"] = f"""case $1 in
             --version) echo raftctl {self.installed} ;;
             status) [ ! -e /run/election ] || {{ rm /run/election; exit 1; }}; echo '{self.status()}'; exit {0 if self.leader else 3} ;;
-            health) echo '{{{'"ignored_selects":[]' if self.ignores_select else ""}}}'; exit 1 ;;
             upgrade-redis) [ $# = 1 ] && exit {0 if self.has_databases else 2} ;;
             esac"""
         scripts.answers["systemctl"] = f"""case '{self.running}' in *"$4"*) echo "$4 loaded active" ;; esac"""
@@ -73,7 +71,7 @@ def scripts(tmp_path):
     return made
 
 
-BAD = {"level": 9, "converted": 0, "ignores_select": True}
+BAD = {"level": 9, "converted": 0, "has_databases": False}
 WORST = BAD | {"installed": "1.0.0", "setting": "local_sockets = on"}
 CASES = {
     "ready": (State(setting="feature_level_max = 10\n#local_sockets = on\n# feature_level_max = 9"), None),
@@ -91,9 +89,9 @@ CASES = {
     "low level in an election": (State(level=9, preparation="touch /run/election"), LEVEL),
     "side keys": (State(converted=0), SIDE_KEYS),
     "side keys that the new leader converts": (State(converted=0, leader=NEW), None),
-    "ignored SELECT": (State(ignores_select=True), REDIS),
-    "ignored SELECT on the last host": (State(ignores_select=True, leader=NEW, level=NEWEST_LEVEL), REDIS),
-    "ignored SELECT before the switch": (State(ignores_select=True, has_databases=True), None),
+    "no databases": (State(has_databases=False), REDIS),
+    "no databases on a client host": (State(has_databases=False, running=""), REDIS),
+    "no databases after an outage": (State(has_databases=False, leader=NEW, level=NEWEST_LEVEL), None),
     "unreachable cluster": (State(leader=None, **BAD), None),
     "raftctl hangs": (State(preparation="touch /run/hangs", **BAD), None),
     "reinstallation": (State(**WORST | {"installed": NEW}), None),
@@ -214,6 +212,7 @@ def test_each_rejection_leads_to_the_upgrade():
         with resp.Connection(str(second.path(SOCKET))) as careless:
             assert careless.ask("SELECT", 3).kind == b"-"
             ask(careless, "SET", "cart", "full")
+        expect_rejection(client, REDIS)
         said = expect_rejection(second, REDIS)
         assert "ignored SELECT" in second.raftctl("health", check=False)
         follow_advice(first, said, "raftctl upgrade-redis")
@@ -267,6 +266,7 @@ def test_the_rpms_have_the_check():
         result = install_with_rpm("rpms")
         assert result.returncode != 0 and causes_in(result.stdout) == [SIDE_KEYS] and versions(host) == {PREVIOUS.version}, result
         follow_advice(host, result.stdout, "raftctl upgrade-http")
+        follow_advice(host, install_with_rpm("rpms").stdout, "raftctl upgrade-redis")
         result = install_with_rpm("rpms")
         assert result.returncode == 0 and versions(host) == {NEW}, result
         wait_level(host, NEWEST_LEVEL)
