@@ -14,6 +14,7 @@ static const struct {
 	/* A member's life */
 	{"bridge-recovered", "31440bae39674273b1f775a20113e8db"},
 	{"bridge-stuck", "6716f2f8903743b7aaf153fb88f94f8e"},
+	{"client-too-old", "a5d20e7b6c3f4918b7e41c09d8f3526a"},
 	{"leader-too-old", "3f6d1c84b9a2475e8d07c5e21ab49f63"},
 	{"ready", "468ecf76996e4c5d857d7ad5d2543d7b"},
 	{"stopping", "7734f63b31634bf6a7a593bdfef0bf96"},

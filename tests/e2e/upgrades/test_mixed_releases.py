@@ -82,6 +82,7 @@ def test_bridges_and_gateways(site):
             client.call("SELECT", 1)
         redis.put("key", "selected")
         assert peer.get("key") == b"selected" and line.get("key") == b"4"
+    assert not any("too old" in process.log_since_start() for process in (*cluster.members.values(), cluster.bridge))
 
 
 def test_agents(site):

@@ -112,7 +112,7 @@ static void receive_gets(const char *keys)
 	kv_frame_finish(&frame, KV_FRAME_REQUESTS, 1);
 	assert_int_equal(kv_frame_read(frame.buf, frame.len, KV_FRAME_REQUESTS, 1, &first), KV_FRAME_OK);
 	for (struct kv_frame_reader reader = first; kv_frame_next(&reader, &item);)
-		reads_receive(&leader.reads, client, &item);
+		reads_receive(&leader.reads, client, "10.0.0.9", &item);
 	reads_end_frame(&leader.reads, client, &first);
 	kv_frame_free(&frame);
 }
@@ -285,6 +285,36 @@ static void a_full_disk_and_a_lost_leadership_end_the_wait(void **state)
 	assert_int_equal(leader.n_replies[KV_ANSWER_LOST], 1);
 }
 
+static void count_old_clients(void *arg, int level, const char *event, const struct service_fields *fields, const char *text)
+{
+	(void)level;
+	(void)fields;
+	*(unsigned *)arg += strcmp(event, "client-too-old") == 0 && strstr(text, "10.0.0.1") != NULL;
+}
+
+static void only_a_plain_read_without_a_cutoff_is_logged_as_too_old(void **state)
+{
+	const uint8_t present_flags[] = {KV_GET_TIMED, KV_GET_ORDERED, KV_GET_STALE};
+	uint8_t body[KV_GET_BODY_SIZE(1)];
+	const struct kv_frame_item item = {.type = KV_REQUEST_GET, .body = body, .size = sizeof body};
+	struct client *client = clients_find(&leader.clients, 1);
+	unsigned n_lines = 0;
+
+	(void)state;
+	service_set_observer(count_old_clients, &n_lines);
+	for (size_t k = 0; k < sizeof present_flags; k++) {
+		kv_get_encode(body, present_flags[k] & (uint8_t)~KV_GET_TIMED, (const uint8_t *)"l", 1);
+		if (present_flags[k] == KV_GET_TIMED)
+			kv_get_set_time(body, 0);
+		reads_receive(&leader.reads, client, "10.0.0.1", &item);
+	}
+	assert_int_equal(n_lines, 0);
+	kv_get_encode(body, 0, (const uint8_t *)"l", 1);
+	reads_receive(&leader.reads, client, "10.0.0.1", &item);
+	service_set_observer(NULL, NULL);
+	assert_int_equal(n_lines, 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -298,6 +328,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_step_back_in_flight_revives_no_key, start, stop),
 		cmocka_unit_test_setup_teardown(a_read_keeps_no_time_from_before_a_step, start, stop),
 		cmocka_unit_test_setup_teardown(a_full_disk_and_a_lost_leadership_end_the_wait, start, stop),
+		cmocka_unit_test_setup_teardown(only_a_plain_read_without_a_cutoff_is_logged_as_too_old, start, stop),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
