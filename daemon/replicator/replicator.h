@@ -241,7 +241,7 @@ struct replicator_status {
 	uint64_t duplicate; /* another member as which two processes run; 0: none */
 	bool former; /* this member is fenced: its cluster was recovered without it, or it has bootstrapped beside its real cluster */
 	unsigned level_held; /* this member holds the cluster at that feature level (feature_level_max); 0: it does not */
-	uint64_t identity; /* random number that tells the cluster from others with its name; 0 below feature level 5 */
+	uint64_t identity; /* random number that tells the cluster from others with its name; 0 until the cluster has one */
 	uint64_t time_ms;	   /* the cluster's time, as of the last call; 0: this member does not know it */
 	uint64_t time_steps;	   /* how often this member has started or stepped it as leader */
 	bool time_provisional;	   /* it goes on from the log's time, because too few members have shown their clocks */

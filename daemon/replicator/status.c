@@ -245,6 +245,11 @@ int replicator_read_log(struct replicator *replica, uint64_t first_index, struct
 	return r > 0 ? -EIO : r;
 }
 
+uint64_t replica_level_holder(const struct replicator *replica)
+{
+	return replica_find_level_holder(replica);
+}
+
 uint64_t replica_config_index(const struct replicator *replica)
 {
 	return replica->status.config_index;

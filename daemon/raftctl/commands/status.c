@@ -38,7 +38,9 @@ static void print_level(const struct survey *survey, uint64_t level)
 		could_rise |= member->has_status && !is_old[k];
 	}
 	printf("feature level %" PRIu64, level);
-	if (could_rise) {
+	if (level < RAFT_LEVEL_SERVED) {
+		fputs("; this release cannot serve clients at that level, see \"Come from 1.0 or 0.x\" in raft-kv-upgrading(7)", stdout);
+	} else if (could_rise) {
 		print_ids(survey, "; to raise it, install the newest version on member", is_old);
 		print_ids(survey, "; to raise it, start member", is_missing);
 	}

@@ -27,9 +27,8 @@ int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revis
 	if (code == CTL_OK)
 		code = ctl_submit(ctl, &count, receive_revision, &confirmation);
 	if (code == CTL_OK && !confirmation.replied)
-		code = ctl_fail(CTL_TIMEOUT,
-				"no leader replied in time. Run 'raftctl status'. With --id N, export and history read the copy of one "
-				"member, which may be stale");
+		code = ctl_fail(CTL_TIMEOUT, "%s. With --id N, export and history read the copy of one member, which may be stale",
+				engine_explain_level(ctl->links.engine, "no leader replied in time. Run 'raftctl status'"));
 	if (code == CTL_OK)
 		code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
 	*ret_leader = ctl->answerer_id;

@@ -233,8 +233,8 @@ static void watch_leader(struct manager *manager)
 	else
 		service_log_fields(
 			LOG_WARNING, "no-leader", &fields,
-			"no leader for %u s, although enough voters are connected. Run 'raftctl health'. A member "
-			"that lost its data cannot vote until it has copied them again; if most members lost "
+			"no leader for %u s, although enough voters are connected. Run 'raftctl health'. A member that is too old "
+			"cannot vote until it is upgraded. A member that lost its data cannot vote until it has copied them again; if most members lost "
 			"theirs, see \"Recover from quorum loss\" in raft-kv-recovery(7). If this machine is a clone, the "
 			"replies go to the original, so stop this member",
 			NO_LEADER_US / 1000000u);

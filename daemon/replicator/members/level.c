@@ -1,7 +1,6 @@
 /* Tracks and raises the feature level that all members support. ../README.md, "The feature level", has the rules. */
 #include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
-#include "daemon/replicator/for_raftd.h"
 #include "daemon/replicator/members/members.h"
 
 #include <stdio.h>
@@ -119,7 +118,7 @@ static void report_too_old(struct replicator *replica, const struct replica_fram
 		replica_log_lasting(
 			replica, ABOUT_PEER(from), LOG_WARNING, "member-too-old",
 			"ignoring member %ju, which is too old: it supports feature levels up to %u, and raft-kv " RAFT_KV_VERSION
-			" needs %u. Upgrade it, and remove feature_level_max if it sets that",
+			" needs %u. See \"Come from 1.0 or 0.x\" in raft-kv-upgrading(7)",
 			from, level, RAFT_LEVEL_SERVED);
 	else
 		replica_log_lasting(replica, ABOUT_PEER(from), LOG_WARNING, "member-too-old",
@@ -172,7 +171,7 @@ static unsigned level_of_all(const struct replicator *replica, const struct raft
 	return lowest;
 }
 
-uint64_t replica_level_holder(const struct replicator *replica)
+uint64_t replica_find_level_holder(const struct replicator *replica)
 {
 	const struct raft_config *config = replica_config(replica);
 
@@ -186,7 +185,7 @@ uint64_t replica_level_holder(const struct replicator *replica)
 
 static void report_holder(struct replicator *replica)
 {
-	uint64_t holder = replica_level_holder(replica), *since_us = &replica->membership.held_since_us;
+	uint64_t holder = replica_find_level_holder(replica), *since_us = &replica->membership.held_since_us;
 	bool begins_to_wait = *since_us == 0;
 
 	if (holder == RAFT_NO_MEMBER)

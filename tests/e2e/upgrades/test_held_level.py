@@ -68,7 +68,8 @@ def expect_advice(cluster):
                 ("get key", "get -s key", "put other 1", "hold lock 1", "watch key")]
     requests += [lambda words=words: ask_redis(path, *words.split()).content for words in ("GET key", "SET other 1", "SELECT 1")]
     requests += [lambda: gateway.read("key").body, lambda: gateway.request("PUT", "/v1/kv/other", b"1").body]
-    requests += [lambda words=words: cluster.raftctl("--timeout", 500, *words.split()).stderr for words in ("get key", "put other 1", "app list")]
+    requests += [lambda words=words: cluster.raftctl("--timeout", 500, *words.split()).stderr for words in
+                 ("get key", "put other 1", "app list", "export key")]
     for k, request in enumerate(requests):
         wait_for(lambda request=request: ADVICE.encode() in request(), f"request {k} to name the member")
 
