@@ -193,7 +193,7 @@ def test_alarms_page():
     alarms = {f"[!]{name}" for name in re.findall(r'\bALARM\(\w+, "(\w+)"', facts)}
     assert checks and alarms
     documented = set(manual.terms(manual.section("troubleshooting", "Alarms")))
-    expect_same("checks and alarms", documented - {"unreachable", "gateway on this host: [!]too old", "sessions: [!]no TTL",
+    expect_same("checks and alarms", documented - {"unreachable", "sessions: [!]no TTL",
                                                    "backups: [-]unknown", "[?]leader", "configuration on this host: [!]", "agent on this host: [!]address",
                                                    "agent on this host: [-]", "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
                                                    "[-]vote", "[-]next start", "cluster: [-]writes", "bridge on this host: [-]stuck",
