@@ -79,22 +79,21 @@ static bool can_have_databases(const struct resp_client *client)
 	return kv_prefix_has_databases(home->prefix, home->prefix_size);
 }
 
-/* Returns true if `raftctl upgrade-redis` would give databases to a connection whose SELECT was rejected. */
-static bool lacks_upgrade(const struct resp_client *client)
+static enum resp_lookup look_up_databases(const struct resp_call *call, bool may_wait)
 {
-	return !client->databases.are_offered && can_have_databases(client);
+	const struct resp_options *options = &call->resp->options;
+	const struct resp_client *client = call->client;
+	if (client->databases.are_offered || client->codec_state->by_password)
+		return RESP_LOOKUP_YES;
+	if (!can_have_databases(client) || options->applications.has_databases == NULL)
+		return RESP_LOOKUP_NO;
+	return options->applications.has_databases(options->arg, client->codec_state, may_wait);
 }
 
 enum resp_lookup resp_find_databases(struct resp_call *call, bool may_wait)
 {
-	const struct resp_options *options = &call->resp->options;
-	struct resp_client *client = call->client;
-	enum resp_lookup result = RESP_LOOKUP_NO;
-	if (client->databases.are_offered || client->codec_state->by_password)
-		result = RESP_LOOKUP_YES;
-	else if (can_have_databases(client) && options->applications.has_databases != NULL)
-		result = options->applications.has_databases(options->arg, client->codec_state, may_wait && !call->in_exec);
-	client->databases.are_offered = result == RESP_LOOKUP_YES;
+	const enum resp_lookup result = look_up_databases(call, may_wait && !call->in_exec);
+	call->client->databases.are_offered = result == RESP_LOOKUP_YES;
 	call->waits = result == RESP_LOOKUP_WAITS;
 	return result;
 }
@@ -113,7 +112,8 @@ bool resp_in_cache(const struct resp_call *call)
 bool resp_awaits_databases(const struct resp *resp, const struct codec_state *codec_state)
 {
 	const struct resp_client *client = codec_state->codec == &resp->codec ? codec_state->data : NULL;
-	return client != NULL && client->databases.selected != client->databases.current && lacks_upgrade(client);
+	return client != NULL && client->databases.selected != client->databases.current && !client->databases.are_offered &&
+	       can_have_databases(client);
 }
 
 /* SELECT --------------------------------------------------------------------------------------------------- */
@@ -245,10 +245,11 @@ bool resp_rejects_keys(struct resp_call *call)
 		return false;
 	if (databases->selected >= 0)
 		(void)snprintf(number, sizeof number, " %lld", (long long)databases->selected);
-	const char *advice = databases->are_offered ? "Send SELECT again" : "Configure the client for database 0";
+	const bool has_databases = look_up_databases(call, false) == RESP_LOOKUP_YES;
+	const bool lacks_upgrade = !has_databases && can_have_databases(call->client) && is_database(databases->selected);
 	resp_fail(call, "UNSUPPORTED this would use database %u, because SELECT%s was rejected; nothing was done. %s%s", databases->current,
-		  number, advice,
-		  lacks_upgrade(call->client) && is_database(databases->selected) ? ", or run 'raftctl upgrade-redis'" : "");
+		  number, has_databases ? "Send SELECT again" : "Configure the client for database 0",
+		  lacks_upgrade ? ", or run 'raftctl upgrade-redis'" : "");
 	return true;
 }
 

@@ -35,6 +35,8 @@ def test_a_password_opens_exactly_one_application(env):
                     assert error_of(client, "AUTH", *words).startswith("WRONGPASS"), words
                 assert error_of(client, "HELLO", 3, "AUTH", "shop", UNKNOWN, "AUTH", "shop", UNKNOWN[::-1]).startswith("WRONGPASS")
                 ask(client, *login)
+                assert error_of(client, "GET", "name").endswith("SELECT 1 was rejected; nothing was done. Send SELECT again")
+                ask(client, "SELECT", 0)
                 assert ask(client, "GET", "name") == b"shop" and b" user=shop " in ask(client, "CLIENT", "INFO")
                 assert error_of(client, "AUTH", blog.password).startswith("WRONGPASS")
                 ask(client, "SELECT", 1)
