@@ -53,15 +53,16 @@ class Fault:
     imports: bool  # Bulk imports may run during the fault.
     short: bool  # The fault is part of the short run in CI.
     floods: bool  # The neighbour writes 10 MB a second throughout the round. Otherwise it does so in some rounds that allow imports.
+    site: bool  # The round exists for the quiet tenants, and decides itself when their keys change.
 
 
 FAULTS = {}
 
 
-def fault(seconds, layer="", imports=True, short=False, floods=False):
+def fault(seconds, layer="", imports=True, short=False, floods=False, site=False):
     def register(function):
         name = function.__name__.replace("_", "-")
-        FAULTS[name] = Fault(name, contextlib.contextmanager(function), seconds, layer, imports, short, floods)
+        FAULTS[name] = Fault(name, contextlib.contextmanager(function), seconds, layer, imports, short, floods, site)
         return function
 
     return register
@@ -219,20 +220,20 @@ def without_a_fault(scene):
         yield
 
 
-@fault((11, 25), imports=False, short=True)
+@fault((11, 25), imports=False, short=True, site=True)
 def calm(scene):
     """Nothing fails, and nothing changes for the quiet tenants, for longer than a watch may be silent."""
     with without_a_fault(scene):
         yield "no fault"
 
 
-@fault((11, 40), imports=False, floods=True)
+@fault((11, 40), imports=False, floods=True, site=True)
 def flood(scene):
     with without_a_fault(scene):
         yield "no fault"
 
 
-@fault((12, 25), imports=False, short=True)
+@fault((12, 25), imports=False, short=True, site=True)
 def full_speed(scene):
     """The neighbour writes without pauses. A change must reach the quiet tenants before it stops."""
     tenants = scene.workload.tenants
@@ -243,7 +244,7 @@ def full_speed(scene):
         tenants.check_expiry()
 
 
-@fault((0.1, 1), imports=False)
+@fault((0.1, 1), imports=False, site=True)
 def mass_expiry(scene):
     """The names of the keys that expire together are several times as large as the change history."""
     workload = scene.workload
@@ -255,7 +256,7 @@ def mass_expiry(scene):
         workload.retry("the neighbour's cache did not expire", lambda: expect_fewer(client, CACHE_PREFIX, 1))
 
 
-@fault((2, 4), imports=False, short=True, floods=True)
+@fault((2, 4), imports=False, short=True, floods=True, site=True)
 def restart_quiet_bridges(scene):
     """Hundreds of watches resume together, as after an upgrade. They must find a change that they have missed, and then catch up."""
     tenants = scene.workload.tenants
@@ -264,7 +265,7 @@ def restart_quiet_bridges(scene):
         yield "all"
 
 
-@fault((0.5, 3), imports=False, short=True, floods=True)
+@fault((0.5, 3), imports=False, short=True, floods=True, site=True)
 def restart_quiet_gateways(scene):
     """Hundreds of blocking queries resume together, with indexes that the neighbour has left far behind. They must not search the log."""
     with scene.workload.tenants.measuring(scene.leader):
