@@ -312,6 +312,7 @@ static void subscribe(struct resp_call *call, bool is_pattern)
 		resp_add_cost(call, 400);
 		resp_announce_topic(call->resp, resp_home(call->client), &call->words[k], is_pattern, false);
 	}
+	resp_add_cost(call, 2000); /* A new channel makes the bridge send its request for changes again, with all prefixes. */
 	uint8_t *body = resp_scratch(call, kv_watch_size(&now));
 	if (body != NULL)
 		kv_watch_encode(body, &now);

@@ -346,6 +346,9 @@ static struct kv_answer_body largest_app_table(uint8_t *data)
 	return (struct kv_answer_body){.data = data, .size = kv_app_table_size(&table)};
 }
 
+static const struct kv_membership membership = {
+	.committed = true, .count = 1, .members = {{.id = 1, .role = KV_MEMBER_VOTER, .peer = "peer", .client = "test"}}};
+
 /* Executes a request as a member would. */
 static struct kv_answer_body execute(const struct kv_frame_item *item)
 {
@@ -355,8 +358,14 @@ static struct kv_answer_body execute(const struct kv_frame_item *item)
 	struct kv_value value = {0};
 	struct kv_range range;
 	struct kv_range_page page;
-	if (item->type == KV_REQUEST_LEADER)
-		return (struct kv_answer_body){.status = KV_LEADER_ORDERS_READS, .term = 1};
+	if (item->type == KV_REQUEST_LEADER) {
+		static const uint8_t claim[KV_LEADER_DATA_SIZE] = {1, [KV_LEADER_AT_KNOWN_LEVEL] = RAFT_LEVEL_MAX};
+		return (struct kv_answer_body){.term = 1, .data = claim, .size = sizeof claim};
+	}
+	if (item->type == KV_REQUEST_MEMBERS) {
+		kv_membership_encode(data, &membership);
+		return (struct kv_answer_body){.data = data, .size = (uint32_t)kv_membership_size(&membership)};
+	}
 	if (item->type == KV_REQUEST_STATUS) {
 		kv_status_encode(data, &(struct kv_member_status){.id = 1, .keys = UINT64_MAX, .applied = UINT64_MAX});
 		return (struct kv_answer_body){.data = data, .size = KV_STATUS_SIZE};
@@ -409,6 +418,8 @@ static void serve(void)
 		memcpy(&size, world.frame.bytes + at, sizeof size);
 		raft_assert(kv_frame_read(world.frame.bytes + at + sizeof size, size, KV_FRAME_REQUESTS, 0, &reader) == 0);
 		while (kv_frame_next(&reader, &item)) {
+			if (item.type == KV_REQUEST_REPLY_LIMIT)
+				continue;
 			if (item.type != KV_REQUEST_WATCH || !kv_watch_waits(item.body, item.size)) {
 				add_reply(item.id, execute(&item));
 				continue;
@@ -698,7 +709,7 @@ static void start(void)
 	const struct engine_options engine = {.links = {.connect = on_connect, .send = on_send},
 					      .streams = clients_stream_events,
 					      .pool = &world.pool,
-					      .configured = &(struct kv_membership){.count = 1, .members = {{.id = 1, .client = "test"}}},
+					      .configured = &membership,
 					      .timeout_ms = 5000,
 					      .silence_ms = 1000};
 	(void)mallopt(M_MXFAST, 0); /* as in bridge.c */
