@@ -119,7 +119,8 @@ def test_a_deletion_that_loses_the_quorum(env):
                 cluster.members[1].pause()
                 reply = resp.parse(deleter.receive())
                 cluster.members[1].resume()
-                return reply if reply.kind == b"-" else None
+                # The other bridge can see the first part before the deleter's bridge has its reply. The pause then comes too early.
+                return reply if reply.kind == b"-" and not reply.content.startswith(b"UNKNOWN no reply in time") else None
 
             assert wait_for(interrupt_deletion, "a deletion that has not finished").content.startswith(b"UNKNOWN the cluster failed during")
             wait_for(lambda: redis.ask("DEL", *names).kind == b":", "the repeated deletion")
