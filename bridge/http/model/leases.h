@@ -10,7 +10,7 @@
 
 /* Writes the operations that read the entry. */
 void leases_write_read(struct evbuffer *out, const struct http_entry *entry);
-/* Stores a line of their reply in the entry, which then points to the line's value. */
+/* Stores a line of the reply to leases_write_read in the entry. The entry points into the line's value, and does not copy it. */
 void leases_add_line(struct arena *arena, struct http_entry *entry, const struct reply_line *line);
 /* Fills in the session from its key, unless it has ended. Returns false if something else has overwritten the key. */
 bool leases_read_session(struct arena *arena, struct http_session *session, const struct reply_line *line);

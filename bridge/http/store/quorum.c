@@ -25,7 +25,7 @@ static struct {
 	uint64_t outage_ms;    /* This is the time of the last reply before the outage, or 0 if there is no outage. */
 	uint64_t n_outages;
 	uint64_t failed_ms;   /* This is the last time at which the bridge gave up a probe, or was found to be down or hung. */
-	char level_text[256]; /* This is the error of the last probe if it began with LINE_LEVEL_TEXT, and otherwise empty. */
+	char level_text[256]; /* This is the last probe's error if a member holds the feature level back, and otherwise empty. */
 } quorum;
 
 uint64_t quorum_silence_ms(void)

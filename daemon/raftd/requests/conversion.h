@@ -36,7 +36,7 @@ static inline bool conversion_starts_cluster(const struct conversion_state *conv
 	return !conversion->is_done && (conversion->cluster == NEW_CLUSTER_NEEDS_START || conversion->cluster == NEW_CLUSTER_HAS_START);
 }
 
-/* True while the leader has no reason to doubt that the store will be converted in a moment. Reads of gateways then wait for that. */
+/* True while the conversion is pending and no attempt has failed. Reads of gateways then wait for it, instead of failing. */
 static inline bool conversion_is_imminent(const struct conversion_state *conversion)
 {
 	return conversion->term != 0 && !conversion->is_done && conversion->pause_us == 0 && !conversion->has_logged_full_disk;
