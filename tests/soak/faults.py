@@ -470,4 +470,4 @@ def cloned_cluster(scene):
         with beside_the_cluster(scene, [*clones, deployment.new_bridge("clone-bridge", SPARE_HOST, folder)]):
             yield "on the spare host"
             with LineClient(str(folder / "kv.sock")) as client, contextlib.suppress(Failed):
-                client.ask("delete", "-p", b"")
+                client.ask("delete", "-p", "--yes", b"")

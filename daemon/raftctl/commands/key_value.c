@@ -313,6 +313,8 @@ static void format_request(const struct key_value_client *client, struct file_te
 	FILE *file = file_text_open(ret);
 	(void)fprintf(file, "%s%s%s%s", ctl->command, options->stale ? " -s" : "", options->keys ? " -k" : "",
 		      options->prefix ? " -p" : "");
+	if (options->prefix && options->yes && ctl->arguments[0][0] == '\0')
+		(void)fputs(" --yes", file);
 	add_option(file, " -t", options->ttl);
 	add_option(file, " -l", options->lease);
 	add_option(file, " -f", options->flags);

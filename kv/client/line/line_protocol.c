@@ -104,13 +104,18 @@ static void parse_get(struct parser *parser)
 static void parse_delete(struct parser *parser)
 {
 	struct line_word words[LINE_WORDS_MAX];
-	const struct line_word *key = read_arguments(parser, words, 1, "-p");
-	if (key == words) {
-		make_write(parser, KV_DELETE, *key, (struct line_word){0});
-	} else if (key != NULL) {
+	const unsigned n = read_words(parser, words, LINE_WORDS_MAX);
+	const bool is_confirmed = n == 3 && line_word_is(&words[1], "--yes");
+	if (n == 1) {
+		make_write(parser, KV_DELETE, words[0], (struct line_word){0});
+	} else if ((n != 2 && !is_confirmed) || !line_word_is(&words[0], "-p")) {
+		reject_if(parser, parser->usage);
+	} else if (words[n - 1].size == 0 && !is_confirmed) {
+		reject_if(parser, LINE_EMPTY_PREFIX_TEXT);
+	} else {
 		parser->call->repeats = true;
-		line_add_step(parser, (struct kv_step){.operation = KV_STEP_CLEAR, .first = KV_REMOVED_KEYS_MAX}, as_bound(parser, *key),
-			      FORM_DELETED);
+		line_add_step(parser, (struct kv_step){.operation = KV_STEP_CLEAR, .first = KV_REMOVED_KEYS_MAX},
+			      as_bound(parser, words[n - 1]), FORM_DELETED);
 	}
 }
 

@@ -80,6 +80,9 @@ static inline struct line_word after_options(struct parser *parser, struct line_
 	return word;
 }
 
+/* An empty prefix usually comes from an unset variable, so a deletion rejects it. */
+#define LINE_EMPTY_PREFIX_TEXT "an empty prefix means all keys; nothing was deleted. To delete them all, send delete -p --yes \"\""
+
 /* Checks the length of a prefix or of a range's bound, and returns the word. Unlike a key, the word may be empty. */
 static inline struct line_word as_bound(struct parser *parser, struct line_word word)
 {

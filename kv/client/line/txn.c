@@ -89,7 +89,10 @@ static void read_key(struct txn_parser *txn, uint8_t operation)
 static void read_clear(struct txn_parser *txn, uint8_t operation)
 {
 	const struct kv_step step = {.operation = operation, .first = KV_REMOVED_KEYS_MAX};
-	line_add_step(txn->parser, step, as_bound(txn->parser, need(txn->parser)), FORM_STEPS);
+	const struct line_word prefix = need(txn->parser);
+	if (prefix.size == 0)
+		reject_if(txn->parser, LINE_EMPTY_PREFIX_TEXT);
+	line_add_step(txn->parser, step, as_bound(txn->parser, prefix), FORM_STEPS);
 }
 
 static void read_expire(struct txn_parser *txn, uint8_t variant)

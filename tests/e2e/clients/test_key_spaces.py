@@ -67,9 +67,10 @@ def test_an_application_sees_only_its_keys(env):
         with Connection(f"{cluster.dir}/billing.sock") as application, Connection(f"{cluster.dir}/reports.sock") as reports:
             check_own_keys(application, everything)
             assert answers(reports, "scan", b"b") == ["KEY b 2", "OK"]
-            for words in (("put", b"a", b"9"), ("delete", b"a"), ("cas", b"a", 0, b"9"), ("delete", "-p", b""), ("txn", "delete", b"a")):
+            for words in (("put", b"a", b"9"), ("delete", b"a"), ("cas", b"a", 0, b"9"), ("delete", "-p", "--yes", b""), ("txn", "delete", b"a")):
                 expect_error(reports.ask(*words), "denied", "read-only")
-            assert answers(application, "delete", "-p", b"") == ["COUNT 3"]
+            assert application.ask("delete", "-p", b"")[:2] == [b"ERR", b"bad_request"]
+            assert answers(application, "delete", "-p", "--yes", b"") == ["COUNT 3"]
         with Connection(f"{cluster.dir}/monitor.sock") as monitor:
             assert answers(monitor, "scan", "-k", b"") == ["KEY aaa", "KEY billing", "KEY billing0", "KEY zzz", "OK"]
             expect_error(monitor.ask("delete", b"aaa"), "denied", "read-only")

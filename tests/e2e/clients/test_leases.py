@@ -118,7 +118,7 @@ def test_transactions_with_leases_are_atomic(env):
         expect(client, "delete tree/0", "OK #")
         expect(client, "txn owned get l available none l unleased tree/1 clear tree/ put tree/new 1", "OK #")
         expect(client, "count tree/", "COUNT # 1")
-        for end in "lease revoke l", "delete l", "put l 1", "update l 1", 'clear ""':
+        for end in "lease revoke l", "delete l", "put l 1", "update l 1", "clear l":
             for use in "put -l l k v", "lease renew l", "lease revoke l":
                 expect(client, f"txn if none 0 {end} {use} put trace 1", "ERR bad_request step 3: .*ends this lease.*")
         for request in "put n 1 lease grant n 5", "lease grant n 5 lease grant n 5", "lease renew l lease grant l 5", "lease grant n 5 expire n 1":

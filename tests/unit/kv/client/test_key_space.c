@@ -125,7 +125,7 @@ static void every_request_has_whole_keys(void **state)
 	EXPECT_STEPS(world, "expire k 5", "app/k");
 	EXPECT_STEPS(world, "ttl k", "app/k");
 	EXPECT_STEPS(world, "delete -p k", "app/k");
-	EXPECT_STEPS(world, "delete -p \"\"", "app/");
+	EXPECT_STEPS(world, "delete -p --yes \"\"", "app/");
 	EXPECT_STEPS(world, "txn if a 1 equal b x put c y delete d get e", "app/a", "app/b", "app/c", "app/d", "app/e");
 }
 

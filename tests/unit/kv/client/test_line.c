@@ -341,7 +341,7 @@ static void options_are_understood(void **state)
 	assert_int_equal(call->range->limit, 7);
 	assert_int_equal(parse("scan \"\""), CODEC_CALL);
 	assert_int_equal(call->range->from_size, 0);
-	assert_int_equal(parse("delete -p \"\""), CODEC_CALL);
+	assert_int_equal(parse("delete -p --yes \"\""), CODEC_CALL);
 	assert_true(call->repeats);
 	static const struct {
 		const char *text;
@@ -398,6 +398,8 @@ static void wrong_requests_say_what_to_do(void **state)
 		{"count -k k", LINE_E_BAD_REQUEST, 0, "only option is -s"},
 		{"range a", LINE_E_BAD_REQUEST, 0, "FROM TO"},
 		{"delete -p a b", LINE_E_BAD_REQUEST, 0, "delete -p PREFIX"},
+		{"delete -p \"\"", LINE_E_BAD_REQUEST, 0, "delete -p --yes \"\""},
+		{"txn get k clear \"\"", LINE_E_BAD_REQUEST, 2, "delete -p --yes \"\""},
 		{"txn", LINE_E_BAD_REQUEST, 0, "txn STEP"},
 		{"txn get k put k", LINE_E_BAD_REQUEST, 2, "put KEY VALUE"},
 		{"txn put k v w", LINE_E_BAD_REQUEST, 2, "an operation begins with"},
