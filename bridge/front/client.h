@@ -57,7 +57,7 @@ struct socket_listener {
 
 struct sockets {
 	unsigned n;
-	char redis_password[REDIS_PASSWORD_MAX + 1]; /* This is "" if no password is set. */
+	char redis_password[REDIS_PASSWORD_MAX + 1]; /* This is never "" while the port of redis_listen is open. */
 	const struct config *config;
 	const char *config_path;
 	struct app_socket *apps; /* sockets_serve creates this */

@@ -64,8 +64,14 @@ static bool find_file(const char *config_path, char path[KEY_PATH_SIZE], bool *r
 	return *ret_guarded || key_path(config_path, "private/" PASSWORD_FILE, path) != NULL;
 }
 
-/* Reads the password from the first line of its file. An empty line is an error, because an operator who created the file does not
- * expect the port to be open without a password. */
+static int report_no_password(const char *path)
+{
+	service_log_lasting(LOG_ERR, "redis-password", NULL, "redis_listen needs a password; write one to %s, and restart the bridge",
+			    path);
+	return -ENOENT;
+}
+
+/* Reads the password from the first line of its file. Returns 0 only if that password is not empty. */
 static int read_password(const char *config_path, char password[REDIS_PASSWORD_MAX + 1])
 {
 	char path[KEY_PATH_SIZE], text[REDIS_PASSWORD_MAX + 2];
@@ -76,7 +82,7 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 		return -ENAMETOOLONG;
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
 	if (fd < 0 && errno == ENOENT)
-		return 0;
+		return report_no_password(path);
 	/* Error messages should name the password file in private/, and not systemd's copy of that file (the credential). */
 	if (guarded && key_path(config_path, "private/" PASSWORD_FILE, path) == NULL)
 		path[0] = '\0';
@@ -112,7 +118,7 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 		return -EINVAL;
 	}
 	if (guarded && strcmp(text, NO_PASSWORD) == 0)
-		return 0;
+		return report_no_password(path);
 	memcpy(password, line, length);
 	password[length] = '\0';
 	return 0;
@@ -120,30 +126,13 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 
 /* The address of redis_listen ------------------------------------------------------------------------- */
 
-static bool is_loopback(const union config_socket_address *address)
-{
-	if (address->any.sa_family == AF_INET)
-		return ntohl(address->v4.sin_addr.s_addr) >> 24 == 127;
-	return IN6_IS_ADDR_LOOPBACK(&address->v6.sin6_addr);
-}
-
-/* Without a password, only a loopback address is allowed. */
 int redis_listen_open(struct sockets *sockets)
 {
 	const struct config_listen *listen_at = &sockets->config->redis_listen;
-	union config_socket_address address;
-	socklen_t size = config_address_convert(listen_at, &address);
 	sockets->redis_port_error = "it has no usable password in private/" PASSWORD_FILE;
 	int r = read_password(sockets->config_path, sockets->redis_password);
 	if (r < 0)
 		return r;
-	if (size > 0 && sockets->redis_password[0] == '\0' && !is_loopback(&address)) {
-		service_log_lasting(LOG_ERR, "redis-password", NULL,
-				    "redis_listen = %s would let other hosts connect without a password; write one to private/%s next to "
-				    "%s, and restart the bridge",
-				    listen_at->host, PASSWORD_FILE, sockets->config_path);
-		return -EPERM;
-	}
 	r = open_port(listen_at, 0);
 	sockets->redis_port_error = r < 0 ? strerror(-r) : "";
 	if (r < 0)

@@ -88,7 +88,7 @@ def parse_at(data, position):
 class Connection:
     """A connection that returns each reply as raw bytes. After the server has closed it, receive() keeps returning CLOSED."""
 
-    def __init__(self, address, timeout=90.0):
+    def __init__(self, address, timeout=90.0, password=None):
         self.timeout = timeout
         self.buffer = b""
         self.closed = False
@@ -98,6 +98,8 @@ class Connection:
         else:
             self.socket = socket.socket(socket.AF_UNIX)
             self.socket.connect(address)
+        if password is not None:
+            assert self.ask("AUTH", password).content == b"OK"
 
     def __enter__(self):
         return self

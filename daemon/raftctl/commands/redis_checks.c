@@ -47,19 +47,16 @@ static struct fixed_string find_port_problem(const struct ctl *ctl, enum diagnos
 	return advise(ctl, string_format("%s; correct that, and", check->port->error).text, "restart");
 }
 
-/* Returns true if redis_listen is closed. */
-static bool report_ports(const struct ctl *ctl, enum diagnosis_result result, const struct diagnosis *diagnosis, struct json *json)
+static void report_ports(const struct ctl *ctl, enum diagnosis_result result, const struct diagnosis *diagnosis, struct json *json)
 {
 	const struct port_check checks[] = {{"redis_listen", &ctl->config.redis_listen, &diagnosis->redis_port, "restart"},
 					    {"app_listen", &ctl->config.app_listen, &diagnosis->app_port, "reload"}};
 	unsigned n = 0;
-	bool is_redis_port_closed = false;
 	for (const struct port_check *check = checks; check < checks + sizeof checks / sizeof *checks; check++) {
 		const struct fixed_string problem = find_port_problem(ctl, result, check);
 		const struct fixed_string address = diagnosis_format_address(check->address);
 		if (problem.text[0] == '\0')
 			continue;
-		is_redis_port_closed |= check->port == &diagnosis->redis_port;
 		if (json == NULL) {
 			ctl_print_text(stdout, WARNING "closed port: %s at %s: %s\n", check->setting, address.text, problem.text);
 			continue;
@@ -74,7 +71,6 @@ static bool report_ports(const struct ctl *ctl, enum diagnosis_result result, co
 	}
 	if (n > 0)
 		json_end_array(json);
-	return is_redis_port_closed;
 }
 
 /* Rejected commands ------------------------------------------------------------------------------------ */
@@ -105,14 +101,13 @@ static void write_rejections(const struct diagnosis *diagnosis, struct json *jso
 	json_end_array(json);
 }
 
-bool redis_report_health(const struct ctl *ctl, struct json *json)
+void redis_report_health(const struct ctl *ctl, struct json *json)
 {
 	static struct diagnosis diagnosis;
 	const enum diagnosis_result result = diagnosis_fetch(ctl, &diagnosis);
-	const bool is_redis_port_closed = report_ports(ctl, result, &diagnosis, json);
+	report_ports(ctl, result, &diagnosis, json);
 	if (diagnosis.n_rejections > 0 && json != NULL)
 		write_rejections(&diagnosis, json);
 	else if (diagnosis.n_rejections > 0)
 		print_rejections(ctl, &diagnosis);
-	return is_redis_port_closed;
 }

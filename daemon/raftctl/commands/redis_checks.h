@@ -5,8 +5,7 @@
 #include "common/json/json.h"
 #include "daemon/raftctl/raftctl.h"
 
-/* Warns of a closed TCP port, and of rejected commands. Prints text if `json` is NULL.
- * Returns true if it has warned of redis_listen. */
-bool redis_report_health(const struct ctl *ctl, struct json *json);
+/* Warns of a closed TCP port, and of rejected commands. Prints text if `json` is NULL. */
+void redis_report_health(const struct ctl *ctl, struct json *json);
 
 #endif

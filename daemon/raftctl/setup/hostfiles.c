@@ -71,8 +71,8 @@ static int write_key(const struct host_files *files, const struct host *host, en
 	return keyfiles_write_private(host->folder.text, keyfiles_name(role, member).text, about.text, pair, files->replace);
 }
 
-/* Another member's host gets a copy of this host's raft.conf, including redis_listen. It needs the password file too, or any user of that
- * host could use the Redis port. */
+/* Another member's host gets a copy of this host's raft.conf, including redis_listen. It needs the password file too, or that host's Redis
+ * port would stay closed. */
 static int copy_redis_password(const struct host_files *files, const struct host *host)
 {
 	const struct fixed_string source = path_beside(files->config_path, REDIS_PASSWORD_FILE);

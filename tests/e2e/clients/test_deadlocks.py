@@ -10,7 +10,7 @@ import select
 import socket
 
 import pytest
-from cluster import DEADLINE_S, Cluster, free_ports, wait_for, words_ok, words_value
+from cluster import REDIS_PASSWORD, DEADLINE_S, Cluster, free_ports, wait_for, words_ok, words_value
 from resp import encode
 
 pytestmark = pytest.mark.long
@@ -32,6 +32,9 @@ class Client:
         # A fixed size keeps the amount that TCP must read to open its window independent of the machine's settings.
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
         self.socket.connect(address)
+        if isinstance(address, tuple):
+            self.socket.sendall(encode([b"AUTH", REDIS_PASSWORD.encode()]))
+            assert self.socket.recv(5, socket.MSG_WAITALL) == b"+OK\r\n"
         self.request = request
         self.sent = 0
         self.thread = concurrent.futures.ThreadPoolExecutor(1)

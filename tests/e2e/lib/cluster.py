@@ -30,6 +30,7 @@ from kvclient import Connection
 # A busy machine must not make a request time out. This timeout ends before the deadline of a test, so that a failure shows the product's error.
 GENEROUS_TIMEOUT_MS = 60000
 BRIDGE_TIMEOUTS = ("request_timeout_ms", "redis_timeout_ms")
+REDIS_PASSWORD = "secret"  # A cluster that is created with redis_listen gets this password for that port.
 # The harness adds no --timeout to a raftctl command with one of these words. These commands give the option another meaning.
 OWN_TIMEOUT = {"--timeout", "connect", "lock", "restart"}
 # These raftctl commands need replies only from the leader, so a minority of stopped or paused members does not make them wait.
@@ -366,10 +367,13 @@ class Cluster(Launcher):
             self.settings["bridge"] |= dict.fromkeys(BRIDGE_TIMEOUTS, GENEROUS_TIMEOUT_MS)
         self.sockets = {name: dict(settings) for name, settings in (sockets or {}).items()}
         self.kind = endpoints
+        self.has_open_ports = keys is False  # With keys=None, the caller provides the credentials.
         self.endpoints = self.make_endpoints(self.ids)
         self.write_config()
         if keys:
             access_keys.write_keys(self.dir)
+        if "redis_listen" in self.settings["bridge"]:
+            self.write_redis_password()
         self.members = {k: self.make_member(k) for k in self.ids}
         self.bridge = self.make_bridge("bridge", self.config, self.socket)
         self.processes = [*self.members.values(), self.bridge]
@@ -383,6 +387,9 @@ class Cluster(Launcher):
     def write_config(self, path=None, ids=None):
         """Writes the configuration; with ids, one that names only these members."""
         lines = ["[cluster]", f"name = {self.name}"]
+        is_on_network = any(not end.startswith(("ipc://", "tcp://127.")) for ends in self.endpoints.values() for end in ends)
+        if is_on_network and self.has_open_ports:
+            lines += ["keyed_ports = none"]
         for k in ids or self.ids:
             peer, client = self.endpoints[k]
             lines += [f"[member {k}]", f"peer = {peer}", f"client = {client}"]
@@ -394,6 +401,12 @@ class Cluster(Launcher):
             lines += [f"[socket {name}]", *(self.setting(key, value) for key, value in settings.items())]
         with open(path or self.config, "w", encoding="ascii") as file:
             file.write("\n".join(lines) + "\n")
+
+    def write_redis_password(self, text=f"{REDIS_PASSWORD}\n", mode=0o600):
+        os.makedirs(f"{self.dir}/private", 0o700, exist_ok=True)
+        with open(f"{self.dir}/private/redis.password", "w", encoding="utf-8") as file:
+            os.fchmod(file.fileno(), mode)
+            file.write(text)
 
     def setting(self, key, value):
         """A line of the configuration; {dir} in a value is the cluster's directory."""

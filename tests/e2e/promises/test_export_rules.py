@@ -6,7 +6,7 @@ import os
 import resource
 
 from operating.applications import app
-from cluster import Cluster, free_ports, wait_for
+from cluster import REDIS_PASSWORD, Cluster, free_ports, wait_for
 from operating.exports import FAILED, USAGE, ctl, load, named_keys, put, start, state
 from gateway import Gateway
 from store_clients.protocol_clients import Line, Redis
@@ -109,7 +109,7 @@ def test_what_the_history_knows(env):
     """TCP clients and disconnects have no uid, a lease's end is an expiry, times are local, and a restore begins a new history."""
     (port,) = free_ports(1)
     with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster, start(cluster) as client:
-        with Redis(("127.0.0.1", port)) as redis, Line(cluster.socket) as holder:
+        with Redis(("127.0.0.1", port), password=REDIS_PASSWORD) as redis, Line(cluster.socket) as holder:
             redis.put("tcp", "v")
             assert holder.hold("held", "v")
         client.ask("txn lease grant anchor 100ms put -l anchor leased v")

@@ -3,11 +3,12 @@
 import contextlib
 import pathlib
 import re
+import signal
 import socket
 import subprocess
 
 import pytest
-from cluster import Cluster, free_ports, wait_for
+from cluster import REDIS_PASSWORD, Cluster, free_ports, wait_for
 from third_party.redis_server import RedisServer
 from comparison import Comparison, report
 from notifications import NotificationsComparison
@@ -130,6 +131,10 @@ def test_messages_follow_writes(env):
             assert reply == (Tree(b"*", [Tree(b"+", b"OK"), Tree(b":", b"1")]) if number % 2 == 1 else Tree(b":", b"1"))
 
 
+def log_in(port):
+    return Connection(("127.0.0.1", port), password=REDIS_PASSWORD)
+
+
 def timers(port):
     """Returns the output of `ss` with the kernel's timers, such as keepalive, for the connections to this port."""
     return subprocess.run(["ss", "-tnoH", "sport", "=", str(port)], capture_output=True, text=True, check=True).stdout
@@ -142,7 +147,7 @@ def test_locks_end_with_tcp_connections(env):
         assert other.ask("RAFT.HOLD", "busy", "other").is_list()
         for waits in ([b"RAFT.HOLD", b"busy", b"me", b"WAIT", b"3600000"], [b"RAFT.WATCH", b"w"]):
             for behind in (b"", encode([b"GET", b"x"]) * 2000):
-                with Connection(("127.0.0.1", port)) as client:
+                with log_in(port) as client:
                     assert client.ask("RAFT.HOLD", "mine", "me").content[0].content == b"1"
                     if waits[0] == b"RAFT.HOLD" or not behind:  # Nothing is pipelined after RAFT.WATCH, because any request ends a watch.
                         client.send(encode(waits) + behind)
@@ -159,7 +164,7 @@ def test_a_key_that_was_given_back_leaves_no_time_limit(env):
     port = free_ports(1)[0]
     with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster, Connection(cluster.socket) as other:
         other.ask("SET", "page", "x" * 900000)
-        with Connection(("127.0.0.1", port)) as former, Connection(("127.0.0.1", port)) as holder:
+        with log_in(port) as former, log_in(port) as holder:
             former.ask("RAFT.HOLD", "first", "me")
             former.ask("RAFT.RELEASE", "first")
             former.send(encode([b"GET", b"page"]) * 12)
@@ -218,39 +223,15 @@ def test_a_taken_tcp_port(env):
             wait_for(lambda: f"port {port}: Address already in use" in cluster.bridge.log_since_start(), "the log to name the taken port")
             other.close()
             wait_for(lambda: "listening for Redis clients" in cluster.bridge.log_since_start(), "the bridge to take the port")
-            with Connection(("127.0.0.1", port)) as remote:
+            with log_in(port) as remote:
                 assert remote.ask("GET", "a").content == b"1"
-
-
-def write_password(cluster, mode=0o600, text="secret\n"):
-    path = pathlib.Path(cluster.dir, "private", "redis.password")
-    path.parent.mkdir(exist_ok=True)
-    path.write_text(text, encoding="utf-8")
-    path.chmod(mode)
 
 
 def restart_with_password(cluster, **file):
     cluster.bridge.stop()
-    write_password(cluster, **file)
+    cluster.write_redis_password(**file)
     cluster.bridge.start()
     wait_for(lambda: "serving clients" in cluster.bridge.log_since_start(), "the bridge to serve clients")
-
-
-def test_health_warns_of_a_port_without_a_password(env):
-    """The warning leaves the exit status at 0, and lasts until the running bridge requires the password."""
-    def is_warned():
-        text, structured = cluster.raftctl("health"), cluster.raftctl("health", "--json")
-        has_line = b"bridge on this host: [!]no password" in text.stdout
-        assert text.returncode == structured.returncode == 0 and has_line == (b"redis_without_password" in structured.stdout), (text, structured)
-        return has_line
-
-    with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{free_ports(1)[0]}"}) as cluster:
-        cluster.wait("a healthy cluster", lambda: cluster.raftctl("health").returncode == 0)
-        assert is_warned()
-        write_password(cluster)
-        assert is_warned()
-        restart_with_password(cluster)
-        assert not is_warned()
 
 
 def exchange(address, pieces):
@@ -281,7 +262,7 @@ def test_a_password_guards_the_tcp_port(env):
             client.ask("CONFIG", "SET", "requirepass", "secret")
         restart_with_password(cluster, mode=0o644)
         assert "chmod 600" in cluster.bridge.log_since_start() and not listens(port)
-        write_password(cluster)
+        cluster.write_redis_password()
         wait_for(lambda: listens(port), "the TCP port")
         for pieces in [[encode([word.encode() for word in words]) for words in requests], *([raw] for raw in malformed)]:
             # Only the bridge gets the requests as a pipeline, because Redis 8 drops its reply to a wrong password in a pipeline.
@@ -308,30 +289,36 @@ def test_a_password_file_never_means_no_password(env):
                 assert client.ask("AUTH", password).content == b"OK"
 
 
-def test_other_hosts_always_need_a_password(env):
-    """Without a password, an address that other hosts can reach stays closed, even with open-to-network."""
+@pytest.mark.parametrize("address", ["tcp://127.0.0.1", "open-to-network tcp://0.0.0.0"], ids=["loopback", "network"])
+def test_the_tcp_port_always_needs_a_password(env, address):
+    """Without a password file, the port stays closed on every address, also after a reload. The Unix socket is served meanwhile."""
     port = free_ports(1)[0]
-    with Cluster(env, n_members=1, bridge={"redis_listen": f"open-to-network tcp://0.0.0.0:{port}"}) as cluster:
-        wait_for(lambda: "would let other hosts connect without a password" in cluster.bridge.log_since_start(), "the error")
-        assert not listens(port)
+    with Cluster(env, n_members=1, bridge={"redis_listen": f"{address}:{port}"}) as cluster:
+        pathlib.Path(cluster.dir, "private/redis.password").unlink()
+        cluster.restart_bridge()
+        wait_for(lambda: "redis_listen needs a password" in cluster.bridge.log_since_start(), "the error")
+        cluster.bridge.signal(signal.SIGHUP)
+        with Connection(cluster.socket) as client:
+            assert client.ask("SET", "a", "1").content == b"OK" and not listens(port)
 
 
 def test_a_password_from_systemd(env):
-    """If the password file is missing, systemd passes a placeholder. Only that placeholder turns off the password check.
+    """If the password file is missing, systemd passes a placeholder. That placeholder is no password.
     Error messages name the operator's file, not systemd's copy."""
     port = free_ports(1)[0]
     unit = pathlib.Path(__file__, "../../../../systemd/raft-bridge.service").resolve().read_text(encoding="utf-8")
     with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster:
         cluster.bridge.command = ["env", f"CREDENTIALS_DIRECTORY={cluster.dir}", *cluster.bridge.command]
-        for text, answer in (("", None), ("#", b"NOAUTH"), (re.search(r"SetCredential=redis.password:(.*)", unit)[1], b"PONG")):
+        placeholder = re.search(r"SetCredential=redis.password:(.*)", unit)[1]
+        for text, error in (("", "{} is empty"), (placeholder, "needs a password; write one to {}"), ("#", None)):
             pathlib.Path(cluster.dir, "redis.password").write_text(text, encoding="ascii")
             restart_with_password(cluster)
-            if answer is None:
-                assert f"{cluster.dir}/private/redis.password is empty" in cluster.bridge.log_since_start() and not listens(port)
+            if error is not None:
+                assert error.format(f"{cluster.dir}/private/redis.password") in cluster.bridge.log_since_start() and not listens(port)
                 continue
             wait_for(lambda: listens(port), "the TCP port")
             with Connection(("127.0.0.1", port)) as client:
-                assert client.ask("PING").content.startswith(answer)
+                assert client.ask("PING").content.startswith(b"NOAUTH")
 
 
 def test_clients_that_do_not_read_share_a_limit(env):
@@ -407,7 +394,7 @@ def test_client_list_shows_addresses_and_idle_time(env):
     """CLIENT LIST shows both addresses of a TCP connection, and an idle time that grows while the client sends nothing."""
     port = free_ports(1)[0]
     with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}):
-        with Connection(("127.0.0.1", port)) as quiet, Connection(("127.0.0.1", port)) as asker:
+        with log_in(port) as quiet, log_in(port) as asker:
             number, own = quiet.ask("CLIENT", "ID").number(), quiet.socket.getsockname()[1]
             assert f" addr=127.0.0.1:{own} laddr=127.0.0.1:{port} ".encode() in asker.ask("CLIENT", "LIST", "ID", 99, number, 50).content
             wait_for(lambda: b" idle=0 " not in asker.ask("CLIENT", "LIST", "ID", number).content, "the idle time to grow", interval=0.1)

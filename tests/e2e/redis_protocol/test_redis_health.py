@@ -20,7 +20,7 @@ def warnings(cluster, key):
     def passed(*words):
         return cluster.wait("health to pass", lambda: (result := cluster.raftctl("health", *words)).returncode == 0 and result).stdout.decode()
 
-    return "\n".join(re.findall(r"(?m)^bridge on this host: (?!\[!\]no password).*", passed())), json.loads(passed("--json")).get(key, [])
+    return "\n".join(re.findall(r"(?m)^bridge on this host: .*", passed())), json.loads(passed("--json")).get(key, [])
 
 
 def closed_port(cluster, setting):

@@ -25,7 +25,7 @@ class WithKeys(Cluster):
     """A cluster whose members, bridge and raftctl use the keys that `raftctl init` creates."""
 
     def __init__(self, env, **options):
-        super().__init__(env, keys=False, **options)  # start() makes the keys.
+        super().__init__(env, keys=None, **options)  # start() makes the keys.
 
     def start(self):
         self.expect("init", "--keys")

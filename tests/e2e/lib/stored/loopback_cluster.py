@@ -19,7 +19,7 @@ class LoopbackCluster(Cluster):
         self.keeper = subprocess.Popen([*unshare("--net"), "sh", "-ec", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert self.keeper.stdout.readline(), "the namespace could not be created"
         self.enter = ["nsenter", f"--target={self.keeper.pid}", "--net", *([] if os.geteuid() == 0 else ["--user", "--preserve-credentials"])]
-        super().__init__(env, n_members=3, name="stored", keys=False, **options)
+        super().__init__(env, n_members=3, name="stored", keys=None, **options)
         os.mkdir(f"{self.dir}/bridge")
 
     def start(self):
