@@ -1,6 +1,7 @@
 #include "common/transport/member_keys.h"
 
 #include "common/transport/curve.h"
+#include "common/transport/endpoint.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -83,6 +84,29 @@ static int check_not_lost(const char *config_path, const struct config *config, 
 		       "[cluster]",
 		       config_path);
 	return -ENOKEY;
+}
+
+/* A host name is not resolved, so that the result depends only on the files, and packaging/upgrade-check.sh can predict it. */
+bool member_keys_check_ports(const struct config *config, uint64_t id, bool is_embedded, char *message)
+{
+	const struct config_member *member = config_find_member(config, id);
+	const char *const endpoints[] = {member->peer, member->also_peer, is_embedded ? "" : member->client, member->also_client};
+	char buffer[CONFIG_ENDPOINT_MAX + 1], host[ENDPOINT_TEXT_SIZE];
+
+	for (size_t k = 0; k < sizeof(endpoints) / sizeof(endpoints[0]) && !config->keyed_ports.is_given; k++) {
+		const char *bound = config_bound_endpoint(member, endpoints[k], buffer);
+		if (config_port_of(bound) == 0 || config_is_keyed(config, bound))
+			continue;
+		endpoint_get_host(bound, host);
+		if (endpoint_host_is_loopback(host))
+			continue;
+		(void)snprintf(message, CONFIG_MESSAGE_SIZE,
+			       "%s is not a loopback address, so it needs credentials, but there is no file authorized_keys beside the "
+			       "configuration. See \"Ports without credentials\" in raft-kv-security(7)",
+			       bound);
+		return false;
+	}
+	return true;
 }
 
 static int load(struct member_keys *keys, const struct member_key_source *source, unsigned roles, char *message)

@@ -31,6 +31,10 @@ struct member_keys {
 	struct transport_keys zmq;
 };
 
+/* Returns false if the member would listen without credentials at an address outside loopback, although keyed_ports does not ask for that.
+ * `message` (CONFIG_MESSAGE_SIZE bytes) then has the error. A member that embeds the library does not listen at its client endpoint. */
+bool member_keys_check_ports(const struct config *config, uint64_t id, bool is_embedded, char *message) __attribute__((warn_unused_result));
+
 /*
  * Loads a member's keys. `roles` has the bit 1 << enum key_role for each accepted role. *ret is NULL if no port uses keys. Returns 0 or a
  * negative errno. With -ENOKEY, `message` (CONFIG_MESSAGE_SIZE bytes) has the errors, one per line.

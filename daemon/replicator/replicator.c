@@ -412,6 +412,8 @@ static int create(uint64_t id, const char *config_path, const struct replicator_
 		r = member_keys_new(&source, config, id, 1u << KEY_MEMBER, &keys, message);
 		r = r == -ENOKEY ? REPLICATOR_E_CONFIG : r;
 	}
+	if (r == 0 && !member_keys_check_ports(config, id, is_embedded, message))
+		r = REPLICATOR_E_CONFIG;
 	if (r == 0)
 		r = open_replica(config, id, is_embedded, keys, &machine, arg, &replica, message);
 	if (r == -EACCES || r == -EPERM)

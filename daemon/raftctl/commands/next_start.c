@@ -7,6 +7,7 @@
 #include "daemon/raftctl/disk_read.h"
 #include "common/transport/curve.h"
 #include "common/transport/endpoint.h"
+#include "common/transport/member_keys.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -88,13 +89,18 @@ static bool lacks_key_file(const struct ctl *ctl)
 }
 
 /* Checks that authorized_keys is present and valid. The check reads no member's private key, so it also works with encrypted keys. */
-static bool check_key_file(const struct ctl *ctl, char why[KEY_WHY_SIZE])
+static bool check_key_file(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 {
 	const struct fixed_string path = path_beside(ctl->options.config_path, "authorized_keys");
 	struct keyring *ring = NULL;
 	if (lacks_key_file(ctl)) {
 		(void)snprintf(why, KEY_WHY_SIZE, "%.1000s is missing; see \"Replace a lost credential\" in raft-kv-security(7)",
 			       path.text);
+		return false;
+	}
+	char message[CONFIG_MESSAGE_SIZE];
+	if (!member_keys_check_ports(&file, id, false, message)) {
+		(void)snprintf(why, KEY_WHY_SIZE, "%.1000s", message);
 		return false;
 	}
 	bool is_valid = file.keyed_ports.n_ranges == 0 || keyring_read(path.text, &ring, keep_error, why) == 0;
@@ -161,7 +167,7 @@ static bool check_endpoints(const struct config_member *member, char why[KEY_WHY
 bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 {
 	const struct config_member *member = read_section(ctl, id, why);
-	return member != NULL && check_endpoints(member, why) && check_data_directory(ctl, member, why) && check_key_file(ctl, why) &&
+	return member != NULL && check_endpoints(member, why) && check_data_directory(ctl, member, why) && check_key_file(ctl, id, why) &&
 	       check_keys(ctl, id, why);
 }
 
@@ -173,8 +179,8 @@ static bool check_local_member(struct ctl *ctl, const struct status_member *memb
 	if (section == NULL)
 		return false;
 	if (!member->has_status)
-		return check_key_file(ctl, why);
-	return check_endpoints(section, why) && check_key_file(ctl, why) && check_keys(ctl, member->id, why);
+		return check_key_file(ctl, member->id, why);
+	return check_endpoints(section, why) && check_key_file(ctl, member->id, why) && check_keys(ctl, member->id, why);
 }
 
 /* The directories are tested all at once, because several of them may be on the disk that hangs. */

@@ -34,14 +34,27 @@ static int save_credentials(struct previous_setup *previous)
 	return path_exists(path_beside(previous->config_path, "authorized_keys")) ? previous_save(previous) : CTL_OK;
 }
 
-/* Gives keys to a stopped cluster. All ports use keys from the next start on, so raft.conf stays unchanged. */
+static int read_without_keyed_ports(const struct ctl *ctl, struct file_text *ret)
+{
+	struct kv_membership membership;
+	membership_from_config(&ctl->config, &membership);
+	return conf_edit_file(ctl->options.config_path, &(struct conf_edit){.membership = &membership, .drop_keyed_ports = true}, ret,
+			      NULL);
+}
+
+/* Gives keys to a stopped cluster. All ports use keys from the next start on, unless raft.conf lists some. The line keyed_ports = none
+ * goes first, so that an interruption leaves no cluster that seems to have credentials, but does not use them. */
 static int add_keys(const struct ctl *ctl, struct host_files *files, struct previous_setup *previous)
 {
 	const struct host_list *host_list = &files->host_list;
+	const char *path = ctl->options.config_path;
+	const bool says_none = ctl->config.keyed_ports.is_given && ctl->config.keyed_ports.n_ranges == 0;
 	hosts_find(&ctl->config, &files->host_list);
-	int code = file_read(ctl->options.config_path, CONFIG_FILE_SIZE_MAX, &files->conf);
+	int code = says_none ? read_without_keyed_ports(ctl, &files->conf) : file_read(path, CONFIG_FILE_SIZE_MAX, &files->conf);
 	if (code == CTL_OK)
 		code = save_credentials(previous);
+	if (code == CTL_OK && says_none)
+		code = conf_write(path, &files->conf, &files->config);
 	if (code == CTL_OK)
 		code = host_files_write_cluster(files);
 	if (code != CTL_OK)
@@ -102,13 +115,11 @@ static void print_stages(const struct host_files *files, unsigned shift)
 /* Prepares a running cluster for credentials. Its members then move to the authenticated ports one after another. */
 static int add_keys_rolling(const struct ctl *ctl, struct host_files *files, struct previous_setup *previous)
 {
-	struct kv_membership membership;
 	struct file_text present = {0};
 	unsigned shift = conf_edit_find_shift(&ctl->config);
 	if (shift == 0)
 		return ctl_fail(CTL_FAILED, "there are no free ports above those of the members");
-	membership_from_config(&ctl->config, &membership);
-	int code = conf_edit_file(ctl->options.config_path, &(struct conf_edit){.membership = &membership}, &present, NULL);
+	int code = read_without_keyed_ports(ctl, &present);
 	if (code == CTL_OK)
 		code = conf_edit_second_ports(&present, &ctl->config, shift, &files->conf);
 	if (code == CTL_OK)

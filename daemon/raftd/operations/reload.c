@@ -241,7 +241,7 @@ static bool can_start(const struct reload *reload, struct attempt *attempt)
 	const struct member_key_source files = {.config_path = reload->member->config_path};
 	int r = member_keys_new(&files, &attempt->config, reload->member->own->id, 1u << KEY_MEMBER, &keys, attempt->why);
 	member_keys_free(keys);
-	return r == 0;
+	return r == 0 && member_keys_check_ports(&attempt->config, reload->member->own->id, false, attempt->why);
 }
 
 bool reload_could_start_again(struct reload *reload)

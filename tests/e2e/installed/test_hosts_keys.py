@@ -60,7 +60,7 @@ def test_encrypted_private_keys():
 
 @shows_journals
 def test_a_cluster_without_keys_gets_them_under_load(env):
-    """A cluster configured by version 0.2 gets credentials as the manual describes. No request fails, and the old ports close."""
+    """A cluster with open ports gets credentials as the manual describes. No request fails, and the old ports close."""
     hosts = healthy()
     addresses = [host.address for host in hosts]
     for host in hosts:
@@ -71,7 +71,7 @@ def test_a_cluster_without_keys_gets_them_under_load(env):
         sections = [
             f"[member {k}]\npeer = tcp://{address}:{7400 + k}\nclient = tcp://{address}:{7500 + k}\n" for k, address in enumerate(addresses, 1)
         ]
-        host.write_config("[cluster]\nname = shop\n" + "".join(sections))
+        host.write_config("[cluster]\nname = shop\nkeyed_ports = none\n" + "".join(sections))
         host.systemctl("daemon-reload")
     on_each(hosts, lambda host: host.systemctl("start", f"raft@{host.k}"))
     healthy()

@@ -95,7 +95,7 @@ def test_a_cluster_without_credentials(hosts):
     """The manual's other step 2 adds a member."""
     first, host = hosts[1], hosts[4]
     _, enable, add, _, delete = manual.blocks(manual.section("special-setups", "Add a member without a token"))
-    terminal(first, f"raftctl init --name shop 10.0.0.1; {delete}; systemctl start raft@1")
+    terminal(first, rf"raftctl init --name shop 10.0.0.1; {delete}; sed -i '/^\[cluster\]/a keyed_ports = none' {CONFIG}; systemctl start raft@1")
     wait_ready(first, 1)
     shutil.copy(first.path(CONFIG), host.path(CONFIG))
     terminal(host, rf"printf '[member 4]\npeer = tcp://10.0.0.4:7401\nclient = tcp://10.0.0.4:7501\n' >>{CONFIG}; {delete}; {enable}")

@@ -72,6 +72,8 @@ def test_a_killed_cluster_starts(env, version):
     """Every member ends up with exactly the acknowledged writes, at the newest feature level, and without a command of the operator."""
     with LoopbackCluster(env, raft=SLOW_ELECTIONS, sockets=views.SOCKETS) as cluster:
         report = archives.unpack("clusters", version, cluster.dir)
+        cluster.has_open_ports = "credentials" not in report
+        cluster.write_config()
         start(cluster)
         expect_keys(cluster, report)
         assert cluster.wait_voters(cluster.ids) == dict(report["voters"])

@@ -589,6 +589,24 @@ static void settings_without_effect_are_rejected(void **state)
 	expect_mistake(config, "[bridge] socket: the library has no such setting");
 }
 
+/* The library does not listen at the client endpoint, so that one may have any address. */
+static void a_file_needs_credentials_outside_loopback(void **state)
+{
+	const struct place *place = *state;
+	char message[REPLICATOR_MESSAGE_MAX];
+	struct replicator *replicator = NULL;
+	for (unsigned k = 0; k < 2; k++) {
+		FILE *file = fopen(place->config, "w");
+		assert_non_null(file);
+		(void)fprintf(file, "[cluster]\nname = test\n[member 1]\npeer = ipc://%s/p\n%s = tcp://192.0.2.1:7401\n[raft]\ndata_root = %s\n",
+			      place->directory, k == 0 ? "also_peer" : "client", place->directory);
+		assert_int_equal(fclose(file), 0);
+		assert_int_equal(open_with(place, &machine, &replicator, message), k == 0 ? REPLICATOR_E_CONFIG : 0);
+		assert_true(k == 1 || strstr(message, "needs credentials") != NULL);
+	}
+	replicator_free(replicator);
+}
+
 /* Member 1 has its first list of members and keys again. The other process stands for the cluster that has grown since. */
 static void a_rejected_key_prevents_the_bootstrap_of_a_lone_member(void **state)
 {
@@ -681,6 +699,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(messages_pass_between_two_members, setup, teardown),
 		cmocka_unit_test_setup_teardown(mistakes_in_a_struct_are_named, setup, teardown),
 		cmocka_unit_test_setup_teardown(settings_without_effect_are_rejected, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_file_needs_credentials_outside_loopback, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_rejected_key_prevents_the_bootstrap_of_a_lone_member, setup, teardown),
 		cmocka_unit_test_setup_teardown(keys_must_fit_their_lines, setup, teardown),
 	};
