@@ -74,6 +74,33 @@ check_settings() {
 	} | reject || exit 1
 }
 
+# values_of NAMES prints the values of the settings in raft.conf that match this regular expression, without quotes and comments.
+values_of() {
+	sed -nE "s/^[[:blank:]]*($1)[[:blank:]]*=[[:blank:]]*\"?([^\"#;]*).*/\2/Ip" /etc/raft/raft.conf 2>/dev/null
+}
+
+# A drop-in may give the bridge its password from another source.
+check_redis_password() {
+	values_of redis_listen | grep -q tcp:// || return 0
+	[ ! -s /etc/raft/private/redis.password ] || return 0
+	! grep -qs '^[^#;]*redis\.password' /etc/systemd/system/raft-bridge.service.d/*.conf || return 0
+	reject <<-MESSAGE
+	raft-kv: /etc/raft/raft.conf sets redis_listen, and 2.0 keeps that port closed until /etc/raft/private/redis.password has a password.
+	Create one as "Connect over TCP" in raft-redis(7) shows, and give it to the clients before you restart the bridge. Or delete the setting.
+	MESSAGE
+}
+
+# This is the rule of member_keys_check_ports. It is applied to all members, because the files do not say which of them run on this host.
+check_member_ports() {
+	[ ! -e /etc/raft/authorized_keys ] && [ -z "$(values_of keyed_ports)" ] || return 0
+	values_of 'peer|client|also_peer|also_client|listen' | grep -qvE '^(ipc://|(tcp://)?(127\.[0-9.]+|localhost|\[?::1]?)(:[0-9]+)?[[:space:]]*$)' || return 0
+	reject <<-MESSAGE
+	raft-kv: /etc/raft/raft.conf has members outside loopback, and 2.0 does not start them without credentials.
+	To close their ports, see "Ports without credentials" in raft-kv-security(7).
+	If no host has credentials, and everybody who reaches the ports may use all data, write "keyed_ports = none" into [cluster] on all hosts instead.
+	MESSAGE
+}
+
 check_level() {
 	[ "$level" -lt 10 ] || return 0
 	reject <<-MESSAGE
@@ -119,6 +146,8 @@ check_upgrade() {
 	level=${level:-1} # The status of 0.1 has no level.
 	check_release
 	check_settings
+	check_redis_password
+	check_member_ports
 	if has_old_leader; then
 		check_level
 		check_side_keys

@@ -21,7 +21,8 @@ from prerequisites import ROOT, prepared
 CHECK = ROOT / "packaging/upgrade-check.sh"
 NEW = RELEASES[-1].version
 OLD_PROGRAMS, SETTINGS, LEVEL, SIDE_KEYS, REDIS = "only with 1.1", "these lines", "only from level 10", "upgrade-http", "upgrade-redis"
-CAUSES = (OLD_PROGRAMS, SETTINGS, LEVEL, SIDE_KEYS, REDIS)
+PASSWORD, OPEN_PORTS = "keeps that port closed", "outside loopback"
+CAUSES = (OLD_PROGRAMS, SETTINGS, LEVEL, SIDE_KEYS, REDIS, PASSWORD, OPEN_PORTS)
 
 
 def causes_in(said):
@@ -73,6 +74,9 @@ def scripts(tmp_path):
 
 BAD = {"level": 9, "converted": 0, "has_databases": False}
 WORST = BAD | {"installed": "1.0.0", "setting": "local_sockets = on"}
+REDIS_PORT, MEMBER = "redis_listen = tcp://127.0.0.1:6380", "peer = tcp://10.0.0.1:7401"
+PASSWORD_FILE, DROP_IN = "/etc/raft/private/redis.password", "/etc/systemd/system/raft-bridge.service.d/own.conf"
+LOOPBACK = 'peer = tcp://127.0.0.2:1 # ours\nclient = "tcp://[::1]:2"\nalso_peer = tcp://localhost:3\nalso_client = ipc:///run/c\nlisten = ::1'
 CASES = {
     "ready": (State(setting="feature_level_max = 10\n#local_sockets = on\n# feature_level_max = 9"), None),
     "old member": (State(installed="1.0.0", leader="1.0.0", level=9), OLD_PROGRAMS),
@@ -84,6 +88,16 @@ CASES = {
     "pin": (State(setting=' Feature_Level_Max="9" # until May', level=9), SETTINGS),
     "pin of a stopped cluster": (State(setting="feature_level_max = 2", running="", leader=None), SETTINGS),
     "local_sockets": (State(setting="local_sockets = off"), SETTINGS),
+    "Redis port of a stopped bridge": (State(setting=REDIS_PORT, running="", leader=None), PASSWORD),
+    "empty password": (State(setting=' Redis_Listen="tcp://[::1]:6380"', preparation=f"install -D /dev/null {PASSWORD_FILE}"), PASSWORD),
+    "password": (State(setting=REDIS_PORT, preparation=f"install -D /dev/null {PASSWORD_FILE}; echo secret >{PASSWORD_FILE}"), None),
+    "password from a drop-in": (State(setting=REDIS_PORT, preparation=f"install -D /dev/null {DROP_IN}; echo LoadCredential=redis.password >{DROP_IN}"), None),
+    "no Redis port": (State(setting=f"redis_listen = off # tcp://127.0.0.1:6380\n#{REDIS_PORT}"), None),
+    "open ports of a stopped cluster": (State(setting=f"{MEMBER}\n#keyed_ports = none", running="", leader=None), OPEN_PORTS),
+    "open ports through listen": (State(setting="peer = tcp://127.0.0.1:1\nlisten = ::"), OPEN_PORTS),
+    "open ports on request": (State(setting=f"{MEMBER}\nkeyed_ports = none"), None),
+    "credentials": (State(setting=MEMBER, preparation="touch /etc/raft/authorized_keys"), None),
+    "loopback": (State(setting=f"{LOOPBACK}\nmetrics_listen = open-to-network tcp://0.0.0.0:7601"), None),
     "low level": (State(level=9), LEVEL),
     "low level on a client host": (State(level=9, running=""), LEVEL),
     "low level in an election": (State(level=9, preparation="touch /run/election"), LEVEL),
