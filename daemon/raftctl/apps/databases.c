@@ -51,6 +51,19 @@ static int count_folder(struct ctl *ctl, const char *folder, uint64_t *ret_keys)
 	return code;
 }
 
+int app_count_keys(struct ctl *ctl, const struct kv_app *app, uint64_t *ret_keys)
+{
+	char folder[KV_DATABASE_FOLDER_SIZE];
+	uint64_t in_databases = 0;
+	int code = count_folder(ctl, app->prefix, ret_keys);
+	if (code != CTL_OK || !app_has_databases(app))
+		return code;
+	(void)kv_all_databases_folder((const uint8_t *)app->prefix, strlen(app->prefix), folder);
+	code = count_folder(ctl, folder, &in_databases);
+	*ret_keys += in_databases;
+	return code;
+}
+
 int app_count_database(struct ctl *ctl, const struct kv_app *app, unsigned database, uint64_t *ret_keys)
 {
 	char folder[KV_DATABASE_FOLDER_SIZE];

@@ -11,6 +11,8 @@ bool app_has_cache(const struct kv_app_table *table, const struct kv_app *app);
 /* Prints an error unless the application has databases. `feature` is what needs them, such as "a cache". */
 int app_check_has_databases(const struct kv_app *app, const char *feature) __attribute__((warn_unused_result));
 
+/* Counts the keys of the prefix and of all its databases. Prints any error, and returns an exit status. */
+int app_count_keys(struct ctl *ctl, const struct kv_app *app, uint64_t *ret_keys) __attribute__((warn_unused_result));
 /* Counts the keys of one database above 0. The application must have databases. Prints any error, and returns an exit status. */
 int app_count_database(struct ctl *ctl, const struct kv_app *app, unsigned database, uint64_t *ret_keys)
 	__attribute__((warn_unused_result));

@@ -3,8 +3,8 @@
 
 #include "common/config/parse.h"
 #include "daemon/raftctl/apps/databases.h"
+#include "daemon/raftctl/apps/sharing.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 #include <string.h>
 
@@ -56,9 +56,8 @@ static int apply_options(const struct ctl_options *options, struct kv_app *app)
 
 struct row_change {
 	struct app_command *command;
-	struct fixed_string used_databases; /* This describes the keys that a new application finds above database 0. */
-	uint64_t former_cache_keys;	    /* These keys are in database 1 of a row that has lost its cache. */
-	bool declares_cache;		    /* This command turns database 1 into a cache. */
+	uint64_t former_cache_keys; /* These keys are in database 1 of a row that has lost its cache. */
+	bool declares_cache;	    /* This command turns database 1 into a cache. */
 };
 
 /* Clients may lose any key of a cache, so the operator must confirm that for the keys which are there already. */
@@ -80,14 +79,13 @@ static int check_new_cache(struct ctl *ctl, const struct kv_app *app)
 static int put_row(struct row_change *change, struct kv_app_table *table, const struct kv_app *app)
 {
 	struct ctl *ctl = change->command->ctl;
-	const bool is_new = kv_app_table_find(table, app->name) == NULL;
 	const bool had_cache = app_has_cache(table, app);
-	int code = app_table_put(table, app);
+	int code = app_check_sharing(ctl, table, app);
+	if (code == CTL_OK)
+		code = app_table_put(table, app);
 	change->declares_cache = app->cache != 0 && !had_cache;
 	if (code == CTL_OK && change->declares_cache)
 		code = check_new_cache(ctl, app);
-	if (code == CTL_OK && is_new)
-		code = app_describe_databases(ctl, app, &change->used_databases);
 	if (code == CTL_OK && had_cache && !app_has_cache(table, app))
 		code = app_count_database(ctl, app, KV_CACHE_DATABASE, &change->former_cache_keys);
 	return code;
@@ -172,16 +170,13 @@ static void explain_cache(const struct row_change *change, const struct kv_app_t
 			 change->former_cache_keys == 1 ? "" : "s", app->name);
 }
 
-static void warn_of_overlaps(const struct kv_app_table *table, const struct kv_app *app)
+static void warn_of_missing_separator(const struct kv_app *app)
 {
 	/* raftctl warns even if the prefix covers no foreign key yet, because an application's prefix cannot be changed later. */
-	if (app->prefix[0] != '\0' && !ispunct((unsigned char)app->prefix[strlen(app->prefix) - 1]))
+	if (!app_prefix_is_delimited(app))
 		ctl_note("warning: the prefix %s does not end with a separator such as '/', so %s also has access to keys such as "
 			 "%s2/secret",
 			 app->prefix, app->name, app->prefix);
-	for (const struct kv_app *other = table->rows; other < table->rows + table->n; other++)
-		if (other != app && strncmp(app->prefix, other->prefix, strnlen(app->prefix, strlen(other->prefix))) == 0)
-			ctl_note("%s shares keys with %s, which has the prefix %s", app->name, other->name, app_prefix_text(other));
 }
 
 static void explain_databases(const struct row_change *change, const struct kv_app_table *table, const struct kv_app *app)
@@ -189,9 +184,6 @@ static void explain_databases(const struct row_change *change, const struct kv_a
 	if (!app_has_databases(app))
 		ctl_note("the prefix %s contains '@', so %s has only Redis database 0, and can have neither a cache nor a password",
 			 app->prefix, app->name);
-	if (change->used_databases.text[0] != '\0')
-		ctl_note("Redis databases belong to the prefix, so %s has access to the existing keys in %s", app->name,
-			 change->used_databases.text);
 	explain_cache(change, table, app);
 }
 
@@ -210,7 +202,7 @@ int app_add(struct app_command *command)
 	if (code != CTL_OK)
 		return code;
 	const struct kv_app *app = kv_app_table_find(&table, command->name);
-	warn_of_overlaps(&table, app);
+	warn_of_missing_separator(app);
 	explain_databases(&change, &table, app);
 	(void)report_row(command, app);
 	if (command->changed && !command->ctl->options.json)

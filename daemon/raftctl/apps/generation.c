@@ -30,7 +30,7 @@ int app_read_generation(const struct app_command *command, struct fixed_string *
 	if (ret->text[strspn(ret->text, "0123456789ABCDEF")] != '\0')
 		return ctl_fail(CTL_FAILED,
 				"the key " KV_HTTP_APPS_FOLDER
-				"%s was overwritten. Remove the application, and add it again with the same options",
+				"%s was overwritten. Remove the application, and add it again with its options and its --prefix",
 				command->name);
 	return code;
 }

@@ -126,6 +126,25 @@ int sync_directory_refresh(struct sync_directory *directory, struct sync_problem
 	return sync_directory_open(directory, settings, problem);
 }
 
+/* The prefix ------------------------------------------------------------------------------------------- */
+
+bool sync_directory_has_prefix(const struct sync_directory *directory)
+{
+	struct fixed_string recorded = {""};
+	const ssize_t size = pread(directory->lock, recorded.text, sizeof recorded.text - 1, 0);
+	const bool fits = size == 0 || strcmp(recorded.text, string_format("%s\n", directory->settings->prefix).text) == 0;
+	return fits && sync_directory_has_files(directory);
+}
+
+/* A failure is ignored, because a full disk must not prevent a start. */
+void sync_directory_record_prefix(const struct sync_directory *directory)
+{
+	const struct fixed_string line = string_format("%s\n", directory->settings->prefix);
+	const ssize_t size = pwrite(directory->lock, line.text, strlen(line.text), 0);
+	int r = ftruncate(directory->lock, size == (ssize_t)strlen(line.text) ? size : 0);
+	(void)r;
+}
+
 /* Permissions ------------------------------------------------------------------------------------------ */
 
 /* The files get the group of the directory, which the operator may have changed. The group of a connection applies only if the directory

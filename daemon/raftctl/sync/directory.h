@@ -22,6 +22,10 @@ int sync_directory_open(struct sync_directory *ret, const struct sync_settings *
 int sync_directory_refresh(struct sync_directory *directory, struct sync_problem *problem) __attribute__((warn_unused_result));
 void sync_directory_close(struct sync_directory *directory);
 
+/* Returns true if the directory has files, and they are from this prefix. Releases up to 1.1 have recorded none, so any prefix fits. */
+bool sync_directory_has_prefix(const struct sync_directory *directory);
+void sync_directory_record_prefix(const struct sync_directory *directory);
+
 /* These functions describe the current version. */
 bool sync_directory_has_files(const struct sync_directory *directory);
 bool sync_directory_equals(const struct sync_directory *directory, const struct sync_contents *contents);

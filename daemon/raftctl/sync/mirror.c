@@ -4,6 +4,7 @@
 #include "common/base/clock.h"
 #include "daemon/raftctl/export/formats/key_file.h"
 #include "daemon/raftctl/sync/hooks.h"
+#include "daemon/raftctl/sync/sharing.h"
 
 #define DELETION_CONFIRMATIONS 5U
 
@@ -64,6 +65,19 @@ static int stage(struct sync_mirror *mirror, const struct sync_contents *content
 	return code == CTL_OK && has_check ? check(mirror, problem) : code;
 }
 
+/* Only the first delivery of a prefix is checked, so a sync that has run before survives an upgrade, a restart and a new application.
+ * `connect` does not rely on the directory, which outlasts a connection. */
+static int accept_prefix(struct sync_mirror *mirror, struct sync_problem *problem)
+{
+	const struct sync_settings *settings = mirror->settings;
+	const bool continues = !settings->rewrites && sync_directory_has_prefix(&mirror->directory);
+	int code = settings->may_share || continues ? CTL_OK : sync_check_sharing(settings, problem);
+	mirror->has_accepted_prefix = code == CTL_OK;
+	if (code == CTL_OK)
+		sync_directory_record_prefix(&mirror->directory);
+	return code;
+}
+
 int sync_mirror_stage(struct sync_mirror *mirror, bool will_switch, bool *ret_has_change, struct sync_problem *problem)
 {
 	const struct sync_settings *settings = mirror->settings;
@@ -72,6 +86,8 @@ int sync_mirror_stage(struct sync_mirror *mirror, bool will_switch, bool *ret_ha
 	keys->changed = false;
 	*ret_has_change = false;
 	int code = sync_directory_refresh(&mirror->directory, problem);
+	if (code == CTL_OK && !mirror->has_accepted_prefix)
+		code = accept_prefix(mirror, problem);
 	if (code != CTL_OK)
 		return code;
 	if (keys->n == 0 && !settings->allow_empty) {

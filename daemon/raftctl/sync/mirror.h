@@ -20,6 +20,7 @@ struct sync_mirror {
 	struct sync_directory directory;
 	struct sync_deletion deletion;
 	bool check_is_blind; /* The last check has opened none of the new files. */
+	bool has_accepted_prefix;
 };
 
 /* Prints what is wrong. The caller closes the mirror in any case. */

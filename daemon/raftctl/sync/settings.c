@@ -53,6 +53,7 @@ int sync_settings_read(const struct ctl *ctl, const char *prefix, struct sync_se
 				      .prefix = prefix,
 				      .allow_empty = options->allow_empty,
 				      .is_rolling = options->rolling_change,
+				      .may_share = options->force || !sync_has_main_socket(options),
 				      .check = options->check_command,
 				      .command = ctl->program,
 				      .command_ms = COMMAND_MS_DEFAULT,

@@ -15,6 +15,7 @@ struct sync_settings {
 	struct sync_permissions permissions;
 	bool allow_empty;
 	bool is_rolling;
+	bool may_share;	   /* An application may write the keys, because the operator has said so, now or earlier. */
 	bool is_connected; /* `raftctl connect` has set this sync up for the unit. */
 	bool rewrites;	   /* A candidate is written and checked even if the files equal the keys. Equal files are not replaced. */
 	bool keeps_files;  /* The keys are only checked, unless there are no files yet. */

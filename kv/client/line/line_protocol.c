@@ -320,6 +320,9 @@ static bool is_main_socket(const struct parser *parser)
 
 static void parse_apps(struct parser *parser)
 {
+	struct line_word words[LINE_WORDS_MAX];
+	if (read_arguments(parser, words, 0, "-x") != words)
+		parser->call->form = FORM_INSPECT;
 	if (!is_main_socket(parser))
 		reject(parser, LINE_E_DENIED,
 		       "only the main socket lists the applications; 'whoami' shows the application of this connection");

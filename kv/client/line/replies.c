@@ -356,12 +356,18 @@ static void put_results(const struct codec_state *codec_state, struct output *ou
 
 static void put_apps(struct output *output, const struct answer *answer)
 {
+	const bool has_details = answer->form == FORM_INSPECT;
 	struct kv_app_table table;
 	bool valid = kv_app_table_decode(answer->data, answer->size, &table);
 	raft_assert(valid);
 	for (unsigned k = 0; k < table.n; k++) {
+		const struct kv_app *app = &table.rows[k];
 		put_text(output, "APP ");
-		put_word(output, (const uint8_t *)table.rows[k].name, strlen(table.rows[k].name), '\n');
+		put_word(output, (const uint8_t *)app->name, strlen(app->name), has_details ? ' ' : '\n');
+		if (has_details) {
+			put_text(output, app->read_only ? "read " : "write ");
+			put_word(output, (const uint8_t *)app->prefix, strlen(app->prefix), '\n');
+		}
 	}
 	put_text(output, "OK\n");
 }

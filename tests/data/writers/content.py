@@ -152,7 +152,7 @@ def write_content(cluster, name, level, has_http):
             write_gateways(cluster, name, level)
         if level >= 7:
             access = "read" if name == b"before" else "write"
-            app(cluster, "add", name.decode(), "--quota", "1GiB", "--access", access, "--connections", 7)
+            app(cluster, "add", name.decode(), "--prefix", f"{name.decode()}/", "--quota", "1GiB", "--access", access, "--connections", 7)
         if level >= 10:
             write_eviction(cluster, client, name.decode())
             write_databases(cluster, name.decode())

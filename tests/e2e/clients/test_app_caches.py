@@ -15,7 +15,7 @@ def put(cluster, *keys):
 def test_a_database_with_keys_becomes_a_cache_only_with_yes(env):
     with Cluster(env, n_members=1) as cluster:
         put(cluster, "shop/a", ".raft-http/db/shop/@10/a", ".raft-http/db/shop/nested/@1/a")
-        added = cluster.raftctl("app", "add", "shop", "--quota", "1MiB", "--cache", "2MiB")
+        added = cluster.raftctl("app", "add", "shop", "--prefix", "shop/", "--quota", "1MiB", "--cache", "2MiB")
         assert b"a cache of 2.0 MiB in database 1" in added.stdout and b"app password shop" in added.stdout and b"app grant shop" in added.stdout
         assert b"shorten the history" in added.stderr
         put(cluster, ".raft-http/db/shop/@1/a", ".raft-http/db/shop/@1/b")
@@ -75,7 +75,7 @@ def test_a_removal_names_the_databases_that_stay(env, prefix):
         put(cluster, *own, *others)
         databases = "database 1 (2 keys), database 15 (1 key)"
         fails(cluster, 0, databases, "app", "remove", "shop")
-        fails(cluster, 0, f"existing keys in {databases}", "app", "add", "shop", "--prefix", prefix)
+        app(cluster, "add", "shop", "--prefix", prefix)
         follow_advice(cluster, fails(cluster, 0, databases, "app", "remove", "shop").stderr)
         assert [key for key in own + others if client.ask("get", key.encode())[0] == b"VALUE"] == others
         for words in ("add", "shop", "--prefix", prefix), ("remove", "shop"):

@@ -94,7 +94,7 @@ def test_app_commands_can_be_repeated_and_run_in_parallel(env):
                     "cache": None, **dict.fromkeys(f"cache_{name}" for name in ("keys", "bytes", "hits", "misses", "evictions")), "passwords": 0}
         assert listed(cluster) == {"billing": expected}
 
-        fails(cluster, 0, "shares keys with billing", "app", "add", "everything", "--prefix", "*")
+        app(cluster, "add", "everything", "--prefix", "*")
         for prefix, warns in (("pay", True), ("pay2", True), ("caf\u00e9", True), ("pay/", False), ("pay:", False), ("*", False)):
             added = cluster.raftctl("app", "add", "pay", "--prefix", prefix)
             assert added.returncode == 0 and (b"does not end with a separator" in added.stderr) == warns, added
@@ -288,6 +288,7 @@ def test_only_the_main_socket_lists_the_applications(env):
         written, *rows, end, pong = replies(b"put a 1\napps\nping\n", len(names) + 3)
         words_ok(written)
         assert (rows, end, pong) == ([[b"APP", name.encode()] for name in names], [b"OK"], [b"PONG"])
+        assert replies(b"apps -x\n", len(names) + 1)[0] == [b"APP", b"app00", b"write", b""]
         words_error(cluster.ask_as(names[0], "apps"), "denied")
         cluster.members[1].stop()
         words_error(client.ask("apps"), "no_quorum")
@@ -385,7 +386,7 @@ def test_a_removal_ends_the_tokens_of_gateways(env):
         running, other = start("running", ""), start("other", "", "mail")
         assert statuses(running) == {200}
         app(cluster, "remove", "billing")
-        app(cluster, "add", "billing")
+        app(cluster, "add", "billing", "--prefix", "billing/")
         # Neither a cleanup of the application's keys nor an import that deletes all other keys brings the token back.
         assert cluster.raftctl("delete", "-p", "billing/").returncode == 0
         pathlib.Path(cluster.dir, "keys.json").write_text('[{"key": "a", "flags": 0, "value": "MQ=="}]', encoding="ascii")
@@ -425,8 +426,8 @@ def test_a_stale_reply_does_not_confirm_a_token(env):
         words_ok(cluster.ask_as("billing", "put", b"b", b"1"))
         cluster.wait_agreement()
         cluster.members[3].stop()
-        for verb in ("remove", "add"):
-            app(cluster, verb, "billing")
+        app(cluster, "remove", "billing")
+        app(cluster, "add", "billing", "--prefix", "billing/")
         words_ok(cluster.ask_as("billing", "put", b"a", b"current"))
         for k in (1, 2):
             cluster.members[k].kill()

@@ -362,6 +362,19 @@ def test_the_socket_of_an_application(hosts, host):
     host.raftctl("disconnect", "billed")
 
 
+def test_the_keys_of_an_application(hosts, host):
+    """Only the first `connect` to an application's keys needs --force. The drop-in lacks that option, so release 1.1 can run it too."""
+    add_service(host, "shared")
+    hosts[0].raftctl("app", "add", "shared")
+    put(host, "shared/", {"a": "1"})
+    connect = "raftctl connect shared shared/"
+    rejected = host.run("sh", "-c", connect, check=False)
+    assert rejected.returncode == 2 and "add --force" in rejected.stderr and host.show("shared", "DropInPaths") == ""
+    assert "--force" not in host.shell(f"{connect} --force; {connect} --mode 600; systemctl cat raft-sync@shared")
+    host.shell("systemctl stop raft-sync@shared; rm -r /var/lib/raft-sync/shared; systemctl start raft-sync@shared; raftctl disconnect shared")
+    assert host.run("sh", "-c", connect, check=False).returncode == 2
+
+
 def test_local_damage_is_repaired(host):
     """A repeated connect repairs edited and deleted files, and the next start of sync a deleted directory, with their group or owner."""
     add_service(host, "damaged", "ExecStartPre=grep -x good ${RAFT_SYNC_DIR}/a ${RAFT_SYNC_DIR}/b")

@@ -22,7 +22,7 @@ ALL = PLAIN | DATABASES | CACHE
 
 def fill(cluster, value="old"):
     """Writes all keys, and returns the revision."""
-    app(cluster, "add", "shop", "--cache", "1MiB")
+    app(cluster, "add", "shop", "--prefix", "shop/", "--cache", "1MiB")
     return int(ctl(cluster, "txn", *(word for key in ALL for word in ("put", key, value))).stdout.split()[-1])
 
 

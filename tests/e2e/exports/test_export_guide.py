@@ -49,9 +49,9 @@ def test_loading_settings_as_the_manual_shows(host):
     host.path("/run/conf.d").mkdir()
     host.path("/run/conf.d/site.conf").write_text("server {}")
     expect_shown("settings-imported", terminal(host, variables))
-    assert values(host, "shop/") == {"PORT": "8080", "MODE": "live"}
+    assert values(host, "config/shop/") == {"PORT": "8080", "MODE": "live"}
     terminal(host, others)
-    assert values(host, "shop/") == {"db/port": "5432", "db/hosts/0": "a"} and values(host, "nginx/") == {"site.conf": "server {}"}
+    assert values(host, "config/shop/") == {"db/port": "5432", "db/hosts/0": "a"} and values(host, "nginx/") == {"site.conf": "server {}"}
 
 
 def test_undoing_as_the_manual_shows(host):

@@ -343,7 +343,7 @@ def test_a_removed_application_loses_its_names(env):
             app(cluster, "remove", "shop")
             agent.wait_resolves("shop", [])
             assert "no application 'shop'" in register(shop, "shop", 403) and get(shop, "catalog/services").status == 403
-            app(cluster, "add", "shop")
+            app(cluster, "add", "shop", "--prefix", "shop/")
             is_accepted = shop.request("PUT", "/v1/agent/service/register", {"Name": "shop"}).status == 200
             wait_for(lambda: shop.request("PUT", "/v1/agent/service/register", {"Name": "shop"}).status == 200, "the new list", interval=0.1)
             return is_accepted

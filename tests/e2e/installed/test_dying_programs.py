@@ -90,7 +90,7 @@ def test_a_gateway_that_rejects_its_token(host):
     def write():
         return host.shell('curl -s -H "X-Consul-Token: $(cat /etc/raft/tokens/billing.token)" -X PUT http://127.0.0.1:8510/v1/kv/a')
 
-    host.shell("raftctl app remove billing; raftctl app add billing")
+    host.shell("raftctl app remove billing; raftctl app add billing --prefix billing/")
     wait_for(lambda: "the token is from before" in write() and unit_lines(host), "a warning", interval=0.2)
     heading = re.search(r'\[!\]raft-http@billing.service: .*"(.*)"', host.raftctl("health"))[1]
     host.shell(re.search(r"run `(raftctl .*?)`", manual.section("applications", heading))[1].replace("NAME", "billing"))

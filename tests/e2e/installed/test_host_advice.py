@@ -53,7 +53,7 @@ def test_the_tokens_of_an_application(hosts):
     """Each repair leaves a new token that works, and an old one that does not."""
     (host,) = hosts.add(1)
     form_cluster([host])
-    add, remove, http = "raftctl app add billing --quota 64KiB", "raftctl app remove billing", "raftctl app http billing 8510"
+    add, remove, http = "raftctl app add billing --prefix billing/ --quota 64KiB", "raftctl app remove billing", "raftctl app http billing 8510"
 
     def expect_new_token():
         wait_status(host, TOKEN, 200)
@@ -78,7 +78,7 @@ def test_a_host_takes_the_place_of_another(hosts):
     form_cluster([old])
     for host in (old, new):
         host.shell(r"printf '[Service]\nExecStart=sleep infinity\n' >/etc/systemd/system/shop.service; systemctl start shop")
-    old.shell("raftctl app add billing; raftctl put billing/k v; raftctl app http billing 8510; raftctl connect shop billing/ --format env --restart")
+    old.shell("raftctl app add billing; raftctl put billing/k v; raftctl app http billing 8510; raftctl connect shop billing/ --format env --restart --force")
     wait_for(lambda: old.name in old.shell("raftctl connect --list || true"), "the status of the service")
     old.shell("raft-host-setup save /root/setup")
     new.path("/root/setup").write_bytes(old.path("/root/setup").read_bytes())

@@ -353,7 +353,7 @@ def test_an_application_is_set_up_as_the_manual_says():
         machine.systemctl("stop", "raft-bridge.service")
         assert app("grant", "billing", "carol") is True and run_as("carol", put).returncode == 0
         app("http", "billing", "8502")
-        machine.run("sh", "-ec", f"cp {token} /root/old.token; {remove}; {add}")
+        machine.run("sh", "-ec", f"cp {token} /root/old.token; {remove}; {add} --prefix billing/")
         wait_for(lambda: "before the application was removed" in curl(token, "8502"), "the end of the token", interval=0.2)
         assert [app("http", "billing") for _ in range(2)] == [True, False] and run_as("carol", f"cat {token}").returncode == 0
         assert curl(token, "8502") == "hello" and "the token is wrong" in curl("/root/old.token", "8502")

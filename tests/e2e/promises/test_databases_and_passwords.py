@@ -217,7 +217,7 @@ def test_app_remove(site):
     with site.shop.connect(2) as client:
         advice = re.search(r"run: raftctl (.*)", ctl(site, "app", "remove", "shop").stderr.decode())[1]
         wait_closed(client)
-    app(site, "add", "shop")
+    app(site, "add", "shop", "--prefix", "shop/")
     assert not site.shop.is_accepted()
     renewed = site.add_password("shop", "new.password")
     assert without(renewed.read(), 0) == without(SHOP, 0)
@@ -280,7 +280,7 @@ def test_backup_of_an_upgraded_cluster(env):
 def check_sync(site):
     for prefix, files in (("", {"blog/key", "shop/key"}), ("shop/", {"key"})):
         folder = pathlib.Path(site.dir, f"sync-{len(files)}")
-        command = [site.program("raftctl"), "--config", site.config, "sync", "--once", "--timeout", "60000", prefix, folder]
+        command = [site.program("raftctl"), "--config", site.config, "sync", "--once", "--force", "--timeout", "60000", prefix, folder]
         subprocess.run(command, timeout=DEADLINE_S, check=True)
         current = (folder / "current").resolve()
         assert {str(path.relative_to(current)) for path in current.rglob("*") if path.is_file()} == files

@@ -135,7 +135,7 @@ def test_no_command_prints_a_control_character(env):
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         wait_for(lambda: client.ask("hold", text.encode(), text.encode())[0] == b"OK", "the lock")
         assert client.ask("put", b".raft-http/sync/hosts/host/1/web.service", f'prefix "{text}" hash 1 status "{text}"'.encode())[0] == b"OK"
-        for words in (["lock", "--wait", 0, text, "--", "true"], ["app", "add", "odd", "--prefix", text], ["app", "list"], ["scan", ""], ["locks"],
+        for words in (["lock", "--wait", 0, text, "--", "true"], ["app", "add", "odd", "--prefix", text, "--force"], ["app", "list"], ["scan", ""], ["locks"],
                       ["history", text], ["scan", "--json", ""], ["key", "add", "client", base64.b64encode(b"k" * 32).decode(), text], ["key", "show"],
                       ["key", "remove", text], ["connect", "--list"], ["import", text], [text]):
             result = cluster.raftctl(*words)

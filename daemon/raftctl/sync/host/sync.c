@@ -114,6 +114,7 @@ static void adopt_connection(struct sync_settings *settings, struct sync_names *
 	if (settings->unit == NULL && settings->command != NULL)
 		settings->unit = ret_names->service.text;
 	settings->is_connected = settings->unit != NULL;
+	settings->may_share = true; /* `connect` has decided that, and passes no --force on. */
 }
 
 static int check_rolling(const struct sync_settings *settings)

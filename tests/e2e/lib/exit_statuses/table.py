@@ -135,6 +135,7 @@ PASSWORD = f"{APPLICATION}\nraftctl app password $NAME $DIR/old"
 GATEWAY = f"{APPLICATION}\n{KEY}\nraftctl app http $NAME $PORT\neventually gateway_serves"
 APPLICATIONS = [
     Row("raftctl app add $NAME", "raftctl app list | grep ^$NAME"),
+    Row("raftctl app add $NAME", NEVER, status=2, case="the prefix has keys", prepare=KEY),
     Row("raftctl app set $NAME --quota 1MiB", "raftctl app list | grep \"^$NAME.*1.0 MiB\"", prepare=APPLICATION),
     Row("raftctl app add $NAME --cache 1MiB", "is_listed_with cache 1048576"),
     Row("raftctl app set $NAME --cache 1MiB --yes", "is_listed_with cache 1048576", prepare=f"{APPLICATION}\nask put .raft-http/db/$NAME/@1/a old"),
@@ -280,6 +281,7 @@ HOST = [
     Row("raft-host-setup apply $DIR/setup",
         prepare=f"""reset_host
                     {CONNECTED}
+                    {APPLICATION} --force
                     {GATEWAY}
                     useradd $NAME && raftctl app grant $NAME $NAME
                     publish

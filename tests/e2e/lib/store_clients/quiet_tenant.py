@@ -53,7 +53,7 @@ class QuietTenant:
         return watch
 
     def start_sync(self, prefix, name):
-        return self.cluster.launch(name, self.cluster.raftctl_command("--socket", self.cluster.socket, "sync", prefix, f"{self.cluster.dir}/{name}"))
+        return self.cluster.launch(name, self.cluster.raftctl_command("--socket", self.cluster.socket, "sync", "--force", prefix, f"{self.cluster.dir}/{name}"))
 
     def change(self, key):
         return int(self.writer.call("put", key, next(self.numbers))[1])
