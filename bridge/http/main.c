@@ -60,7 +60,7 @@ static const char usage[] = "Usage: raft-http [OPTION...]\n"
 			    "  --agent PATH       the socket of raft-agent (without --socket: /run/raft/agent.sock)\n"
 			    "  --listen ADDRESS   a loopback address and a port, or unix:PATH (default 127.0.0.1:8500)\n"
 			    "  --token-file FILE  the tokens that clients may send, one a line; required on TCP\n"
-			    "  --datacenter NAME  the name that clients may give as dc; others are then rejected\n"
+			    "  --datacenter NAME  the only name that clients may give as dc (default dc1)\n"
 			    "  --node NAME        this host's name, as raft-agent has it (default: the host name)\n"
 			    "  --help, --version\n\n"
 			    "See raft-http(8).\n";

@@ -1,13 +1,14 @@
 #include "bridge/http/server/identity.h"
 
 #include <limits.h>
+#include <strings.h>
 #include <unistd.h>
 
-#define DATACENTER_DEFAULT "dc1"
 #define DATACENTER_SIZE_MAX 64u
 #define NODE_SIZE_MAX 253u
 
-static const char *datacenter, *node; /* Each is NULL unless the operator has configured a name. */
+static const char *datacenter = "dc1";
+static const char *node; /* It is NULL unless the operator has configured a name. */
 
 bool identity_set_datacenter(const char *name)
 {
@@ -18,16 +19,17 @@ bool identity_set_datacenter(const char *name)
 
 const char *identity_datacenter(void)
 {
-	return datacenter != NULL ? datacenter : DATACENTER_DEFAULT;
+	return datacenter;
 }
 
 struct http_problem identity_check_datacenter(struct http_call *call)
 {
 	char text[128 + DATACENTER_SIZE_MAX];
 	struct line_word wanted = target_option(&call->target, "dc");
-	if (datacenter == NULL || wanted.size == 0 || line_word_is(&wanted, datacenter))
+	/* The case of the name does not matter, as in raft-agent and in DNS. */
+	if (wanted.size == 0 || (wanted.size == strlen(datacenter) && strncasecmp((const char *)wanted.data, datacenter, wanted.size) == 0))
 		return NO_PROBLEM;
-	(void)snprintf(text, sizeof text, "No path to datacenter: this gateway serves only dc=%s", datacenter);
+	(void)snprintf(text, sizeof text, "No path to datacenter: this gateway serves only dc=%s; see its option --datacenter", datacenter);
 	return (struct http_problem){500, (const char *)arena_copy(&call->arena, word_of(text)).data};
 }
 

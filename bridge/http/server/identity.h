@@ -4,7 +4,7 @@
 
 #include "bridge/http/server/call.h"
 
-/* Names the datacenter. Requests for any other one are then rejected. Returns false if the name is not valid. */
+/* Names the datacenter, which is otherwise dc1. Requests for any other one are rejected. Returns false if the name is not valid. */
 bool identity_set_datacenter(const char *name);
 const char *identity_datacenter(void);
 struct http_problem identity_check_datacenter(struct http_call *call);

@@ -234,9 +234,12 @@ def test_http_names_as_clients_send_them(env):
     with Cluster(env, n_members=1) as cluster:
         http, named = Gateway(cluster), Gateway(cluster, "named", options=["--datacenter", "west"])
         assert [each.request("GET", "/v1/agent/self").json()["Config"]["Datacenter"] for each in (http, named)] == ["dc1", "west"]
-        assert http.put("a/b%20c?dc=any") and named.put("a/b%20c?dc=") and named.put("a/b%20c?dc=west", "clean")
-        reply = named.request("PUT", "/v1/kv/a/b%20c?dc=east", "other")
-        assert reply.status == 500 and b"dc=west" in reply.body
+        assert http.put("a/b%20c?dc=dc1") and http.put("a/b%20c?dc=DC1") and named.put("a/b%20c?dc=") and named.put("a/b%20c?dc=west", "clean")
+        for gateway, own, other in (http, b"dc=dc1", "staging"), (http, b"dc=dc1", "dc1%00"), (named, b"dc=west", "dc1"):
+            for method, path in (("PUT", "kv/a/b%20c"), ("DELETE", "kv/a/b%20c"), ("GET", "kv/a/b%20c"), ("PUT", "txn"), ("PUT", "session/create"),
+                                 ("PUT", "agent/service/deregister/web")):
+                reply = gateway.request(method, f"/v1/{path}?dc={other}")
+                assert reply.status == 500 and own in reply.body, (path, reply)
 
         for path, clean in (("/v1/kv//a///b%20c?raw", "/v1/kv/a/b%20c?raw"), ("/v1/kv//?recurse", "/v1/kv/?recurse"), ("//v1/kv/a", "/v1/kv/a")):
             reply = http.request("GET", path)

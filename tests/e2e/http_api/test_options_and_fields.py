@@ -166,7 +166,7 @@ def find_treatment(probe, gateway, name, value):
 
 def test_table(cluster, agent):
     """Each option, header and field is honoured, ignored or rejected by its name, as the table says."""
-    gateway = Gateway(cluster, agent=agent, options=["--datacenter", "dc1"])
+    gateway = Gateway(cluster, agent=agent)
     gateway.put("tree/a/b", b"1")
     send(gateway, "PUT", "agent/service/register", body={"Name": "fixed", "Check": {"TTL": "1h"}})
     entries = list(table())
