@@ -83,7 +83,7 @@ static void on_tick(EVENT_ARGUMENTS)
 	service_watchdog_ping();
 	registry_tick(agent->registry, now.monotonic_ms);
 	app_list_tick(agent->app_list, now.monotonic_ms);
-	drains_tick(agent->drains);
+	state_file_tick(drains_file(agent->drains));
 	lost_services_tick(&agent->lost);
 	saved_copy_tick(&agent->saved_copy, now.monotonic_ms);
 	agent_monitor_tick(&agent->monitor, now);

@@ -33,7 +33,8 @@ struct api_call {
 	struct http_target target;
 	const char *subject; /* This is the rest of the path after the route: a name, an ID or a state. */
 	uint64_t index, wait_ms;
-	uint64_t drains_version; /* The reply to a drain waits until this version is saved. */
+	struct state_file *file; /* The reply to a change waits until `file_version` of this file is saved. */
+	uint64_t file_version;
 };
 
 struct api_call *api_call_new(const struct api_parts *agent, struct api_callers *callers, struct evhttp_request *request,

@@ -94,6 +94,24 @@ static void reply_outcome(struct api_call *call, int r, const struct error_messa
 		api_reject(call, r == -EINVAL || r == -EDQUOT ? 400 : 500, "%s", problem->text);
 }
 
+static void poll_file(EVENT_ARGUMENTS)
+{
+	struct api_call *call = arg;
+	struct error_message problem;
+	int r = state_file_result(call->file, call->file_version, &problem);
+	if (r == -EINPROGRESS)
+		event_base_once(call->agent->base, -1, EV_TIMEOUT, poll_file, call, &(struct timeval){.tv_usec = SAVE_POLL_US});
+	else
+		reply_outcome(call, r, &problem);
+}
+
+static void reply_when_saved(struct api_call *call, struct state_file *file)
+{
+	call->file = file;
+	call->file_version = state_file_version(file);
+	poll_file(-1, 0, call);
+}
+
 static int load_body(const struct api_call *call, json_t **ret_json, struct error_message *problem)
 {
 	struct evbuffer *body = evhttp_request_get_input_buffer(call->request);
@@ -233,17 +251,6 @@ void host_fail_check(struct api_call *call)
 	set_check_status(call, CHECK_CRITICAL);
 }
 
-static void reply_when_saved(EVENT_ARGUMENTS)
-{
-	struct api_call *call = arg;
-	struct error_message problem;
-	int r = drains_save_result(call->agent->drains, call->drains_version, &problem);
-	if (r == -EINPROGRESS)
-		event_base_once(call->agent->base, -1, EV_TIMEOUT, reply_when_saved, call, &(struct timeval){.tv_usec = SAVE_POLL_US});
-	else
-		reply_outcome(call, r, &problem);
-}
-
 /* A gateway forwards no header, so its clients cannot pose as raftctl. */
 static bool is_from_raftctl(const struct api_call *call)
 {
@@ -262,9 +269,8 @@ void host_set_maintenance(struct api_call *call)
 	const char *reason = api_flag(call, "enable") ? api_option(call, "reason") : NULL;
 	int r = is_from_raftctl(call) ? registry_set_raftctl_drain(call->agent->registry, call->subject, reason, &problem)
 				      : registry_set_drain(call->agent->registry, call->caller->name, call->subject, reason, &problem);
-	call->drains_version = drains_version(call->agent->drains);
 	if (r == 0)
-		reply_when_saved(-1, 0, call);
+		reply_when_saved(call, drains_file(call->agent->drains));
 	else if (r == -ENOENT)
 		api_reject(call, 404, "%s", problem.text);
 	else

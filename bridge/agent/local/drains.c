@@ -3,7 +3,6 @@
 #include "bridge/agent/base/path.h"
 #include "bridge/agent/copy/instance.h"
 #include "common/json/parse_error.h"
-#include "common/files/background_file.h"
 #include "common/service/service.h"
 #include "kv/catalog/fields.h"
 
@@ -20,12 +19,9 @@
 struct drains {
 	json_t *details; /* This object has the form that drains_describe returns. */
 	const char *folder;
-	char path[PATH_MAX];
-	struct error_message damage; /* It is set while the file at `path` is one that could not be read. */
+	struct state_file file;
+	struct error_message damage; /* It is set while the file is one that could not be read. */
 	bool may_have_quarantined;   /* While this is false, a request for the status need not wait for the disk. */
-	uint64_t version, started_version, finished_version, durable_version;
-	struct error_message failure;
-	struct background_file writer;
 };
 
 /* Files that cannot be read ---------------------------------------------------------------------------- */
@@ -64,7 +60,7 @@ static int quarantine(struct drains *drains)
 	do
 		(void)snprintf(name, sizeof name, QUARANTINED_PREFIX "%u", ++number);
 	while (lstat(path_join(path, drains->folder, name), &status) == 0);
-	if (rename(drains->path, path) < 0 && errno != ENOENT)
+	if (rename(drains->file.path, path) < 0 && errno != ENOENT)
 		return -errno;
 	error_clear(&drains->damage);
 	drains->may_have_quarantined = true;
@@ -75,7 +71,7 @@ struct error_message drains_problem(struct drains *drains)
 {
 	char path[PATH_MAX];
 	struct error_message problem = {""};
-	if (error_is_set(&drains->damage) && is_missing(drains->path))
+	if (error_is_set(&drains->damage) && is_missing(drains->file.path))
 		error_clear(&drains->damage);
 	drains->may_have_quarantined = drains->may_have_quarantined && find_quarantined(drains->folder, path);
 	if (error_is_set(&drains->damage))
@@ -83,7 +79,7 @@ struct error_message drains_problem(struct drains *drains)
 			&problem, 0,
 			"drains may be lost, because %s is unreadable or corrupt (%s); repair it and restart raft-agent, or delete it and "
 			"repeat 'raftctl service drain' where it is needed",
-			drains->path, drains->damage.text);
+			drains->file.path, drains->damage.text);
 	else if (drains->may_have_quarantined)
 		error_set(&problem, 0,
 			  "drains may be lost, because their file was unreadable or corrupt; repeat 'raftctl service drain' where it is "
@@ -131,7 +127,7 @@ static void read_drains(struct drains *drains, json_t *file)
 static void read_file(struct drains *drains)
 {
 	json_error_t error;
-	json_t *file = json_load_file(drains->path, 0, &error);
+	json_t *file = json_load_file(drains->file.path, 0, &error);
 	if (json_is_object(file))
 		read_drains(drains, file);
 	else if (file != NULL)
@@ -143,13 +139,29 @@ static void read_file(struct drains *drains)
 	json_decref(file);
 }
 
+static int prepare_write(void *arg, json_t **ret_contents)
+{
+	struct drains *drains = arg;
+	int r = error_is_set(&drains->damage) ? quarantine(drains) : 0;
+	if (r < 0)
+		return r;
+	const char *id;
+	json_t *file = json_object(), *drain;
+	json_object_foreach (drains->details, id, drain)
+		json_object_set(file, id, json_object_get(drain, "reason"));
+	json_object_set(file, DETAILS_KEY, drains->details);
+	*ret_contents = file;
+	return 0;
+}
+
 struct drains *drains_load(const char *state_folder)
 {
 	struct drains *drains = must_have(calloc(1, sizeof *drains));
 	drains->details = json_object();
 	drains->may_have_quarantined = true;
 	drains->folder = state_folder;
-	if (!is_missing(path_join(drains->path, state_folder, FILE_NAME)))
+	drains->file = (struct state_file){.thread_name = "save-drains", .prepare = prepare_write, .arg = drains};
+	if (!is_missing(path_join(drains->file.path, state_folder, FILE_NAME)))
 		read_file(drains);
 	const struct error_message problem = drains_problem(drains);
 	if (error_is_set(&problem))
@@ -157,56 +169,9 @@ struct drains *drains_load(const char *state_folder)
 	return drains;
 }
 
-/* The caller frees the result. */
-static char *encode_file(const struct drains *drains)
-{
-	const char *id;
-	json_t *file = json_object(), *drain;
-	json_object_foreach (drains->details, id, drain)
-		json_object_set(file, id, json_object_get(drain, "reason"));
-	json_object_set(file, DETAILS_KEY, drains->details);
-	char *text = must_have(json_dumps(file, JSON_COMPACT));
-	json_decref(file);
-	return text;
-}
-
-static void finish_writing(struct drains *drains, int result)
-{
-	drains->finished_version = drains->started_version;
-	if (result == 0) {
-		drains->durable_version = drains->started_version;
-		return;
-	}
-	error_set(&drains->failure, 0, "cannot write %s: %s; the change applies, but a restart of raft-agent may undo it", drains->path,
-		  strerror(-result));
-	service_log(LOG_WARNING, "agent-state", "%s", drains->failure.text);
-}
-
-void drains_tick(struct drains *drains)
-{
-	int result;
-	if (background_file_poll(&drains->writer, &result))
-		finish_writing(drains, result);
-	if (drains->writer.is_writing || drains->started_version == drains->version)
-		return;
-	drains->started_version = drains->version;
-	result = error_is_set(&drains->damage) ? quarantine(drains) : 0;
-	if (result < 0) {
-		finish_writing(drains, result);
-		return;
-	}
-	char *text = encode_file(drains);
-	background_file_start(&drains->writer, "save-drains", drains->path,
-			      (struct atomic_file){.bytes = text, .size = strlen(text), .mode = 0600, .durable = true});
-}
-
 void drains_free(struct drains *drains)
 {
-	int result;
-	while (background_file_wait(&drains->writer, &result)) {
-		finish_writing(drains, result);
-		drains_tick(drains);
-	}
+	state_file_flush(&drains->file);
 	json_decref(drains->details);
 	free(drains);
 }
@@ -223,22 +188,16 @@ const char *drains_reason(const struct drains *drains, const char *id)
 	return drains_get(drains, id).reason;
 }
 
-static void save(struct drains *drains)
-{
-	drains->version++;
-	drains_tick(drains);
-}
-
 void drains_set(struct drains *drains, const char *id, struct drain drain)
 {
 	json_object_set_new(drains->details, id, encode_drain(drain));
-	save(drains);
+	state_file_save(&drains->file);
 }
 
 void drains_end(struct drains *drains, const char *id)
 {
 	json_object_del(drains->details, id);
-	save(drains);
+	state_file_save(&drains->file);
 }
 
 json_t *drains_describe(const struct drains *drains)
@@ -246,15 +205,7 @@ json_t *drains_describe(const struct drains *drains)
 	return must_have(json_deep_copy(drains->details));
 }
 
-uint64_t drains_version(const struct drains *drains)
+struct state_file *drains_file(struct drains *drains)
 {
-	return drains->version;
-}
-
-int drains_save_result(struct drains *drains, uint64_t version, struct error_message *problem)
-{
-	drains_tick(drains);
-	if (version > drains->finished_version)
-		return -EINPROGRESS;
-	return version <= drains->durable_version ? 0 : error_set(problem, -EIO, "%s", drains->failure.text);
+	return &drains->file;
 }

@@ -1,15 +1,11 @@
 /*
  * The drained instances of this host, which Consul's API calls "in maintenance". They are saved in the state folder, so a drain outlasts a
- * reboot. A change applies at once and is saved in the background, so that a slow disk delays no DNS answer. The agent's README describes
- * the file, and the registry decides when a drain ends.
+ * reboot. The agent's README describes the file, and the registry decides when a drain ends.
  */
 #ifndef RAFT_KV_BRIDGE_AGENT_LOCAL_DRAINS_H
 #define RAFT_KV_BRIDGE_AGENT_LOCAL_DRAINS_H
 
-#include "common/base/error_message.h"
-
-#include <jansson.h>
-#include <stdint.h>
+#include "bridge/agent/local/state_file.h"
 
 struct drain {
 	const char *reason;	 /* The reason is NULL if the ID is not drained. */
@@ -19,7 +15,6 @@ struct drain {
 
 struct drains *drains_load(const char *state_folder); /* The folder's name must outlive the result. */
 void drains_free(struct drains *drains);	      /* Waits until the last change is saved. */
-void drains_tick(struct drains *drains);	      /* Collects the result of a write, and starts the next one if necessary. */
 /* Returns what the operator must do about a file that could not be read, or an empty message. A restart does not end this report. */
 struct error_message drains_problem(struct drains *drains);
 
@@ -30,9 +25,6 @@ void drains_end(struct drains *drains, const char *id);
 /* Returns a new object, which has the form {ID: {"reason", "application", "raftctl"}}. */
 json_t *drains_describe(const struct drains *drains);
 
-/* Each change creates a new version. A caller that must know whether its change is durable polls for the result. */
-uint64_t drains_version(const struct drains *drains);
-/* Returns 0 if this version or a later one is on the disk, -EINPROGRESS, or -EIO with a problem. */
-int drains_save_result(struct drains *drains, uint64_t version, struct error_message *problem);
+struct state_file *drains_file(struct drains *drains);
 
 #endif
