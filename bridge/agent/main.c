@@ -34,7 +34,6 @@ struct agent {
 	struct catalog_watch *watch;
 	struct check_environment checks;
 	struct drains *drains;
-	struct lost_services lost;
 	struct registry *registry;
 	struct link_queue app_list_link;
 	struct app_list *app_list;
@@ -84,7 +83,6 @@ static void on_tick(EVENT_ARGUMENTS)
 	registry_tick(agent->registry, now.monotonic_ms);
 	app_list_tick(agent->app_list, now.monotonic_ms);
 	state_file_tick(drains_file(agent->drains));
-	lost_services_tick(&agent->lost);
 	saved_copy_tick(&agent->saved_copy, now.monotonic_ms);
 	agent_monitor_tick(&agent->monitor, now);
 }
@@ -178,14 +176,13 @@ static void create_registry(struct agent *agent, uint64_t now_ms)
 		.copy = agent->copy,
 		.publisher = agent->publisher.publisher,
 		.runtime_folder = agent->options.runtime_folder,
+		.state_folder = agent->options.state_folder,
 	};
 	agent->registry = registry_new(parts, now_ms);
 	link_queue_init(&agent->app_list_link, &agent->bridge);
 	agent->app_list = app_list_new(agent->registry, (struct app_list_port){link_queue_request, &agent->app_list_link});
 	agent->files = (struct service_files){.folder = agent->options.services_folder, .registry = agent->registry};
 	reload(agent, now_ms);
-	lost_services_load(&agent->lost, agent->registry, agent->options.state_folder, agent->options.runtime_folder,
-			   agent->token.is_first_start);
 }
 
 static void create_monitor(struct agent *agent, struct agent_time now)
@@ -200,7 +197,6 @@ static void create_monitor(struct agent *agent, struct agent_time now)
 		.units = agent->checks.units,
 		.files = &agent->files,
 		.drains = agent->drains,
-		.lost = &agent->lost,
 		.dns = agent->sockets.dns,
 	};
 	agent_monitor_start(&agent->monitor, now);
@@ -243,7 +239,7 @@ static int start(struct agent *agent, struct error_message *problem)
 	return open_api(agent, problem);
 }
 
-/* A soft reboot of systemd keeps /run, but ends all services like any other reboot. */
+/* A soft reboot of systemd keeps /run, but ends all services like any other reboot, so no check may keep its status. */
 static void clear_runtime_folder(const struct agent *agent)
 {
 	struct error_message problem;
@@ -264,7 +260,7 @@ static int run(struct agent *agent)
 	if (agent->stop.is_shutdown)
 		clear_runtime_folder(agent);
 	drains_free(agent->drains);
-	lost_services_flush(&agent->lost);
+	state_file_flush(registry_file(agent->registry));
 	saved_copy_flush(&agent->saved_copy);
 	if (r < 0)
 		return EX_IOERR;

@@ -182,7 +182,6 @@ static const struct {
 	{"agent-copy-old", "898a73d2a6b64e089c4a7842294f5a8a"},
 	{"agent-unpublished", "98e97312daf6400cb69a044ed850ddf6"},
 	{"agent-no-systemd", "30446ea8ce23415b8e3e469ffb154dab"},
-	{"agent-lost-services", "29b54d2533394fddb1641b6f9ba4238f"},
 	{"agent-state", "badba92f324e4887a9d6249bf68b6acc"},
 	{"sync-updated", "f1aafbedd0ca48f7bf14de23f1a7a7be"},
 	{"sync-kept", "6f682c4cdeb747e0bf9d83f4900e0a6f"},

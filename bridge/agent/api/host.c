@@ -4,13 +4,16 @@
 #include "bridge/agent/api/name_hash.h"
 #include "bridge/agent/local/allow_list.h"
 #include "common/base/hash.h"
+#include "common/base/minmax.h"
 #include "common/service/service.h"
 #include "kv/catalog/fields.h"
 
 #include <errno.h>
 #include <syslog.h>
 
-#define SAVE_POLL_US 10000
+/* The pauses between the polls of a write grow, so that a fast disk gives a fast reply, and a hung one costs little. */
+#define SAVE_POLL_MIN_US 500u
+#define SAVE_POLL_MAX_US 100000u
 
 /* Reading ---------------------------------------------------------------------------------------------- */
 
@@ -99,10 +102,15 @@ static void poll_file(EVENT_ARGUMENTS)
 	struct api_call *call = arg;
 	struct error_message problem;
 	int r = state_file_result(call->file, call->file_version, &problem);
-	if (r == -EINPROGRESS)
-		event_base_once(call->agent->base, -1, EV_TIMEOUT, poll_file, call, &(struct timeval){.tv_usec = SAVE_POLL_US});
-	else
-		reply_outcome(call, r, &problem);
+	if (r == -EINPROGRESS) {
+		const uint64_t waited_us = (clock_ms(CLOCK_MONOTONIC) - call->arrival.monotonic_ms) * 1000;
+		const struct timeval pause = {.tv_usec = (suseconds_t)min_u64(SAVE_POLL_MIN_US + waited_us / 4, SAVE_POLL_MAX_US)};
+		event_base_once(call->agent->base, -1, EV_TIMEOUT, poll_file, call, &pause);
+		return;
+	}
+	if (r < 0) /* The change has taken effect, so the gateway must not report that it was not executed. */
+		api_add_header(call, "X-Raft-Outcome", "unknown");
+	reply_outcome(call, r, &problem);
 }
 
 static void reply_when_saved(struct api_call *call, struct state_file *file)
@@ -110,6 +118,15 @@ static void reply_when_saved(struct api_call *call, struct state_file *file)
 	call->file = file;
 	call->file_version = state_file_version(file);
 	poll_file(-1, 0, call);
+}
+
+/* A request that has changed nothing waits too, because it may repeat one whose change is not saved yet. */
+static void reply_registry_change(struct api_call *call, int r, const struct error_message *problem)
+{
+	if (r == 0)
+		reply_when_saved(call, registry_file(call->agent->registry));
+	else
+		reply_outcome(call, r, problem);
 }
 
 static int load_body(const struct api_call *call, json_t **ret_json, struct error_message *problem)
@@ -145,7 +162,7 @@ static void serve_registration(struct api_call *call, const char *kind,
 	if (r < 0)
 		log_rejected_registration(kind, json, &problem);
 	json_decref(json);
-	reply_outcome(call, r, &problem);
+	reply_registry_change(call, r, &problem);
 }
 
 static int register_service(const struct api_call *call, json_t *json, struct error_message *problem)
@@ -172,7 +189,7 @@ void host_deregister_service(struct api_call *call)
 {
 	struct error_message problem;
 	int r = registry_deregister(call->agent->registry, call->caller->name, call->subject, &problem);
-	reply_outcome(call, r == -ENOENT ? 0 : r, &problem);
+	reply_registry_change(call, r == -ENOENT ? 0 : r, &problem);
 }
 
 static int register_check(const struct api_call *call, json_t *json, struct error_message *problem)
@@ -198,7 +215,7 @@ void host_deregister_check(struct api_call *call)
 	if (r == -ENOENT &&
 	    (strcmp(call->subject, NODE_MAINTENANCE_ID) == 0 || word_begins(word_of(call->subject), word_of(SERVICE_MAINTENANCE_PREFIX))))
 		r = error_set(&problem, -EINVAL, "maintenance cannot be deregistered; see \"Register services\" in raft-http(8)");
-	reply_outcome(call, r == -ENOENT ? 0 : r, &problem);
+	reply_registry_change(call, r == -ENOENT ? 0 : r, &problem);
 }
 
 static int update_check(const struct api_call *call, json_t *json, struct error_message *problem)

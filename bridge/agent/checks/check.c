@@ -48,6 +48,12 @@ struct local_check *check_new(const struct check_definition *definition, const s
 	return check;
 }
 
+void check_mark_booted(struct local_check *check, uint64_t now_ms)
+{
+	check->has_expired = check->definition.ttl_ms > 0;
+	set_status(check, CHECK_CRITICAL, check->has_expired ? "no heartbeat since the host has booted" : CATALOG_NOT_CHECKED, now_ms);
+}
+
 void check_start(struct local_check *check, const struct check_environment *environment, const char *address,
 		 struct check_observer observer, uint64_t now_ms)
 {

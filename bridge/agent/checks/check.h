@@ -65,6 +65,9 @@ int check_validate(const struct check_environment *environment, const struct che
 /* `before` is the check that the new one replaces, or NULL. If both check the same target, the new one continues with the old status, so
  * that a changed definition does not take a healthy service out of DNS. */
 struct local_check *check_new(const struct check_definition *definition, const struct local_check *before, uint64_t now_ms);
+/* Makes a new check critical, whatever its initial status is, because the host has booted since its registration. A TTL counts as expired,
+ * so that a service which registers again gets its initial status. */
+void check_mark_booted(struct local_check *check, uint64_t now_ms);
 void check_start(struct local_check *check, const struct check_environment *environment, const char *address,
 		 struct check_observer observer, uint64_t now_ms);
 void check_free(struct local_check *check);

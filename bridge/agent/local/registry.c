@@ -1,5 +1,6 @@
 #include "bridge/agent/local/registry.h"
 
+#include "bridge/agent/base/path.h"
 #include "bridge/agent/local/announce.h"
 #include "bridge/agent/local/saved_registry.h"
 #include "common/base/minmax.h"
@@ -17,6 +18,7 @@ struct registry {
 	struct announcer announcer;
 	TAILQ_HEAD(, local_service) services;
 	uint64_t next_number;
+	struct state_file registrations;
 };
 
 struct local_service *registry_first(const struct registry *registry)
@@ -145,6 +147,8 @@ static void discard(struct local_service *service)
 	service_log(LOG_INFO, "agent-service", "removed the instance '%s' of the service %s", id, service->definition.name);
 	announce_removal(&registry->announcer, service);
 	TAILQ_REMOVE(&registry->services, service, entry);
+	if (service->file[0] == '\0')
+		state_file_save(&registry->registrations);
 	free_service(service);
 }
 
@@ -239,8 +243,11 @@ static int install(struct registry *registry, const char *owner, const char *fil
 	}
 	if (before == NULL)
 		service_log(LOG_INFO, "agent-service", "registered the instance '%s' of the service %s", wanted->id, wanted->name);
+	const bool changes_registration = file[0] == '\0' || (before != NULL && before->file[0] == '\0');
 	commit(registry, &draft, now_ms);
 	displace_rivals(registry_find(registry, wanted->id));
+	if (changes_registration)
+		state_file_save(&registry->registrations);
 	return 0;
 }
 
@@ -281,6 +288,7 @@ static void end_long_wait(struct local_service *service, uint64_t now_ms)
 void registry_tick(struct registry *registry, uint64_t now_ms)
 {
 	struct error_message problem;
+	state_file_tick(&registry->registrations);
 	for (struct local_service *service = registry_first(registry), *next; service != NULL; service = next) {
 		next = TAILQ_NEXT(service, entry);
 		for (unsigned k = 0; k < service->n_checks; k++)
@@ -296,6 +304,54 @@ void registry_tick(struct registry *registry, uint64_t now_ms)
 	}
 }
 
+/* Saving and restoring --------------------------------------------------------------------------------- */
+
+static int encode_registrations(void *registry, json_t **ret_contents)
+{
+	*ret_contents = saved_registrations_encode(registry_first(registry));
+	return 0;
+}
+
+struct state_file *registry_file(struct registry *registry)
+{
+	return &registry->registrations;
+}
+
+/* The runtime folder is written first, so a service from there is newer than a registration with its ID or one of its check IDs. After a
+ * boot that folder is empty, and all registrations return. */
+static void restore_registration(struct registry *registry, const struct local_service *saved, uint64_t now_ms)
+{
+	struct error_message problem;
+	struct local_service draft = *saved;
+	const struct local_service *present = registry_find(registry, draft.definition.id);
+	bool is_outdated = present != NULL && !local_service_is_empty_host(present);
+	for (unsigned k = 0; k < draft.n_checks; k++)
+		is_outdated |= find_check(registry, draft.checks[k]->definition.id) != NULL;
+	if (is_outdated) {
+		free_checks(&draft);
+		return;
+	}
+	draft.number = present != NULL ? present->number : registry->next_number;
+	(void)saved_service_write(registry->parts.runtime_folder, &draft,
+				  &problem); /* After a failure, the next start restores it again. */
+	commit(registry, &draft, now_ms);
+}
+
+static void restore_services(struct registry *registry, uint64_t now_ms)
+{
+	saved_services_read(registry->parts.runtime_folder, commit, registry, now_ms);
+	json_t *saved = saved_registrations_read(registry->registrations.path, restore_registration, registry, now_ms);
+	/* The last run may have ended after it saved a service, but before it deleted the files of that service's rivals. */
+	for (const struct local_service *service = registry_first(registry); service != NULL; service = TAILQ_NEXT(service, entry))
+		displace_rivals(service);
+	/* The file is out of date if the last run has crashed, or was that of a release before 2.0. */
+	json_t *present = saved_registrations_encode(registry_first(registry));
+	if (!json_equal(saved, present))
+		state_file_save(&registry->registrations);
+	json_decref(present);
+	json_decref(saved);
+}
+
 struct registry *registry_new(struct registry_parts parts, uint64_t now_ms)
 {
 	char none[] = "";
@@ -303,19 +359,19 @@ struct registry *registry_new(struct registry_parts parts, uint64_t now_ms)
 	*registry = (struct registry){
 		.parts = parts,
 		.announcer = {.host = parts.checks->host, .drains = parts.drains, .copy = parts.copy, .publisher = parts.publisher},
+		.registrations = {.thread_name = "save-services", .prepare = encode_registrations, .arg = registry},
 	};
+	path_join(registry->registrations.path, parts.state_folder, "registered.json");
 	TAILQ_INIT(&registry->services);
 	commit(registry, &(struct local_service){.definition = HOST_ENTRY_DEFINITION, .owner = none, .file = none}, now_ms);
 	registry->announcer.host_entry = registry_first(registry);
-	saved_services_read(parts.runtime_folder, commit, registry, now_ms);
-	/* The last run may have ended after it saved a service, but before it deleted the files of that service's rivals. */
-	for (const struct local_service *service = registry_first(registry); service != NULL; service = TAILQ_NEXT(service, entry))
-		displace_rivals(service);
+	restore_services(registry, now_ms);
 	return registry;
 }
 
 void registry_free(struct registry *registry)
 {
+	state_file_flush(&registry->registrations);
 	for (struct local_service *service = registry_first(registry), *next; service != NULL; service = next) {
 		next = TAILQ_NEXT(service, entry);
 		free_service(service);

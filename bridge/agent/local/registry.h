@@ -1,5 +1,6 @@
 /*
- * This host's services and their checks. When a change returns 0, it is saved and in the copy, and will be published.
+ * This host's services and their checks. When a change returns 0, it is in the runtime folder and in the copy, and will be published.
+ * A registration outlasts a power failure as soon as registry_file is saved.
  *
  * `caller` is the name of an application, which may change only what it has registered, or "" for the operator. The registry does not check
  * whether an application may use a service's name; allow_list.h does. A failure changes nothing, and is described in *problem:
@@ -25,12 +26,13 @@ struct registry_parts {
 	struct drains *drains;
 	struct catalog_copy *copy;
 	struct publisher *publisher;
-	const char *runtime_folder;
+	const char *runtime_folder, *state_folder;
 };
 
 /* The new registry has the services that an earlier run of the agent has saved. `now_ms` is always a time of the monotonic clock. */
 struct registry *registry_new(struct registry_parts parts, uint64_t now_ms);
 void registry_free(struct registry *registry); /* Stops the checks, but withdraws nothing. */
+struct state_file *registry_file(struct registry *registry);
 
 /* Returns the first entry of the list, which holds the checks of the whole host. TAILQ_NEXT(service, entry) then yields the services. */
 struct local_service *registry_first(const struct registry *registry);

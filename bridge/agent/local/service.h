@@ -30,4 +30,9 @@ static inline bool local_service_is_host(const struct local_service *service)
 	return service->definition.id[0] == '\0';
 }
 
+static inline bool local_service_is_empty_host(const struct local_service *service)
+{
+	return local_service_is_host(service) && service->n_checks == 0;
+}
+
 #endif

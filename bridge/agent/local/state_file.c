@@ -16,10 +16,11 @@ static void finish_writing(struct state_file *file, int result)
 	}
 	error_set(&file->failure, 0, "cannot write %s: %s; the change applies, but a restart of raft-agent may undo it", file->path,
 		  strerror(-result));
-	service_log(LOG_WARNING, "agent-state", "%s", file->failure.text);
+	service_log_about(LOG_WARNING, "agent-state", file->thread_name, "%s", file->failure.text);
 }
 
-void state_file_tick(struct state_file *file)
+/* Collects the result of a write, and starts the next one if there was a change meanwhile. */
+static void advance(struct state_file *file)
 {
 	int result;
 	json_t *contents = NULL;
@@ -42,26 +43,35 @@ void state_file_tick(struct state_file *file)
 void state_file_save(struct state_file *file)
 {
 	file->version++;
-	state_file_tick(file);
+	advance(file);
+}
+
+void state_file_tick(struct state_file *file)
+{
+	advance(file);
+	if (file->finished_version == file->version && file->durable_version < file->version)
+		state_file_save(file);
 }
 
 void state_file_flush(struct state_file *file)
 {
 	int result;
+	state_file_tick(file);
 	while (background_file_wait(&file->writer, &result)) {
 		finish_writing(file, result);
-		state_file_tick(file);
+		advance(file);
 	}
 }
 
 uint64_t state_file_version(struct state_file *file)
 {
+	state_file_tick(file);
 	return file->version;
 }
 
 int state_file_result(struct state_file *file, uint64_t version, struct error_message *problem)
 {
-	state_file_tick(file);
+	advance(file);
 	if (version > file->finished_version)
 		return -EINPROGRESS;
 	return version <= file->durable_version ? 0 : error_set(problem, -EIO, "%s", file->failure.text);

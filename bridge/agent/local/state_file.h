@@ -25,9 +25,9 @@ struct state_file {
 };
 
 void state_file_save(struct state_file *file);	/* The owner calls this function after each change. */
-void state_file_tick(struct state_file *file);	/* Collects the result of a write, and starts the next one if necessary. */
+void state_file_tick(struct state_file *file);	/* Starts the write that is due, which may repeat a failed one. */
 void state_file_flush(struct state_file *file); /* Waits until the last change is saved. */
-/* Returns the version that has all changes up to now. */
+/* Returns the version that has all changes up to now. If their write has failed, it is repeated. */
 uint64_t state_file_version(struct state_file *file);
 /* Returns 0 if this version or a later one is on the disk, -EINPROGRESS, or -EIO with a problem. */
 int state_file_result(struct state_file *file, uint64_t version, struct error_message *problem);

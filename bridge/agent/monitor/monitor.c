@@ -16,7 +16,6 @@ json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now)
 	const struct agent_host *host = monitor->host;
 	const struct error_message copy_problem = catalog_watch_problem(monitor->watch, now);
 	const struct error_message lost_drains = drains_problem(monitor->drains);
-	const struct error_message lost_services = lost_services_problem(monitor->lost);
 	json_t *status = json_object();
 	json_object_set_new(status, "version", json_string(RAFT_KV_VERSION));
 	json_object_set_new(status, "node", json_string(host->node));
@@ -33,7 +32,6 @@ json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now)
 	json_object_set(status, "rejected_files", monitor->files->problems);
 	json_object_set_new(status, "drains_problem", json_pack("s?", error_is_set(&lost_drains) ? lost_drains.text : NULL));
 	json_object_set_new(status, "drains", registry_describe_drains(monitor->files->registry));
-	json_object_set_new(status, "lost_services", json_pack("s?", error_is_set(&lost_services) ? lost_services.text : NULL));
 	return status;
 }
 

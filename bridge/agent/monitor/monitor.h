@@ -5,7 +5,6 @@
 #include "bridge/agent/checks/units.h"
 #include "bridge/agent/dns/server.h"
 #include "bridge/agent/local/files.h"
-#include "bridge/agent/local/lost_services.h"
 #include "bridge/agent/store/publisher_link.h"
 #include "bridge/agent/store/watch.h"
 #include "common/config/config.h"
@@ -21,7 +20,6 @@ struct agent_monitor {
 	const struct unit_watcher *units;
 	const struct service_files *files;
 	struct drains *drains;
-	struct lost_services *lost;
 	const struct dns_server *dns;
 
 	struct metrics_endpoint *endpoint, *local;
@@ -33,7 +31,7 @@ struct agent_monitor {
  *
  *   {"version", "node", "address", "datacenter", "local_instances", "instances", "unconfirmed", "copy_age_ms",
  *    "copy_problem", "publish_problem", "publishing", "units_problem", "rejected_files": {FILE: REASON},
- *    "drains_problem", "drains": {ID: {"reason", "application", "raftctl", "registered"}}, "lost_services"}
+ *    "drains_problem", "drains": {ID: {"reason", "application", "raftctl", "registered"}}}
  */
 json_t *agent_status(const struct agent_monitor *monitor, struct agent_time now);
 

@@ -61,6 +61,7 @@ static bool pass_reply(struct http_call *call, struct evbuffer *input)
 		const char *name = strsep(&line, ":");
 		if (line != NULL && (word_begins(word_of(name), word_of("X-Consul-")) || strcmp(name, "Allow") == 0))
 			http_add_header(call, name, line + strspn(line, " "));
+		call->in_doubt |= strcmp(name, "X-Raft-Outcome") == 0; /* The agent sends this header only if the outcome is unknown. */
 	}
 	if (status == 200) {
 		evbuffer_add_buffer(http_output(call), input);

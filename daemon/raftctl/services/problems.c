@@ -33,7 +33,6 @@ static json_t *find_problems(const struct ctl *ctl, json_t *warnings)
 	json_object_foreach (json_object_get(status, "rejected_files"), file, reason)
 		add_problem(problems, "definition", string_format("%s%s: %s", folder.text, file, json_string_value(reason)).text);
 	add_problem(warnings, "address", agent_address_warning(ctl, status).text);
-	add_problem(warnings, "lost", agent_text(status, "lost_services"));
 	json_decref(status);
 	return problems;
 }

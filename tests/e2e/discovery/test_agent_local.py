@@ -16,6 +16,7 @@ import scrape
 from agent import CATALOG, Agent
 from cluster import built, free_ports, wait_for
 from deadline import DEADLINE_S
+from gateway import Gateway
 from injection.slow_disk import SlowDisk
 from manual import blocks, section
 from namespaces.hosts import Host
@@ -193,7 +194,7 @@ def test_addresses_of_the_host(cluster):
 
 
 def test_what_survives_a_reboot(agent):
-    """A registration over HTTP survives only a restart. A drain also survives a reboot, and ends with its service."""
+    """The status of a check survives only a restart. Registrations and drains also survive a power cut, and a drain ends with its service."""
     agent.define("web")
     agent.wait_resolves("web", HERE)
     assert agent.request("PUT", "/v1/agent/service/register", {"Name": "job", "Check": {"TTL": "1h"}}).status == 200
@@ -204,30 +205,36 @@ def test_what_survives_a_reboot(agent):
     agent.start()
     assert agent.resolve("job") == HERE and agent.resolve("web") == []
     assert agent.request("PUT", "/v1/agent/check/fail/host").status == 200 and agent.resolve("job") == []
-    agent.process.stop()
+    for path, body in ("register", {"Name": "gone"}), ("deregister/gone", None):
+        assert agent.request("PUT", f"/v1/agent/service/{path}", body).status == 200
+    agent.process.kill()
     agent.boot()
-    assert agent.resolve("web") == [] and agent.metric("instances") == 1
+    assert sorted(agent.request("GET", "/v1/agent/services").json()) == ["job", "web"]
+    for check in "service:job", "host":
+        assert agent.resolve("job") == [] and agent.request("GET", "/v1/agent/checks").json()[check]["Status"] == "critical"
+        assert agent.request("PUT", f"/v1/agent/check/pass/{check}").status == 200
+    assert agent.resolve("job") == HERE and agent.resolve("web") == []
     agent.write("web", None)
     agent.wait_log("removed the instance 'web'")
     agent.define("web")
     agent.wait_resolves("web", HERE)
 
 
-def test_drain_on_a_slow_disk(env, cluster):
-    """DNS answers while a drain waits for the disk, and the drain is not acknowledged before it is saved."""
+@pytest.mark.parametrize("path, file", [("maintenance?enable=true", "maintenance"), ("service/deregister/web", "registered")], ids=["drain", "deregistration"])
+def test_change_on_a_slow_disk(env, cluster, path, file):
+    """DNS answers while a change waits for the disk, and the change is not acknowledged before it is saved."""
     disk = SlowDisk(built(env.bin, "libslow-disk.so"), f"{cluster.dir}/delay")
     agent = Agent(cluster, wrapper=disk.wrapper)
-    agent.define("web")
-    agent.wait_resolves("web", HERE)
+    assert agent.request("PUT", "/v1/agent/service/register", {"Name": "web"}).status == 200
     disk.set_sync_ms(600_000)
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        drain = pool.submit(agent.request, "PUT", "/v1/agent/maintenance?enable=true")
+        change = pool.submit(agent.request, "PUT", f"/v1/agent/{path}")
         try:
-            wait_for((agent.dir / "state/maintenance.json.new").exists, "the write to begin")
+            wait_for((agent.dir / f"state/{file}.json.new").exists, "the write to begin")
             assert agent.resolve("web") == []
         finally:
             agent.process.kill()
-        assert isinstance(drain.exception(), ConnectionError)
+        assert isinstance(change.exception(), ConnectionError)
 
 
 def test_drains_are_saved_or_reported(agent):
@@ -248,9 +255,20 @@ def test_drains_are_saved_or_reported(agent):
     assert agent.metric('local_instances{status="critical"}') == len(names)
 
 
-def test_registration_that_cannot_be_saved(agent):
-    """A registration that a restart would lose is rejected, and the earlier one stays."""
-    assert agent.request("PUT", "/v1/agent/service/register", {"Name": "web", "Tags": ["old"]}).status == 200
+def test_registration_that_cannot_be_saved(cluster, agent):
+    """A registration that a reboot would lose fails until it is saved. One that a restart would lose is rejected, and the earlier one stays."""
+    gateway = Gateway(cluster, agent=agent)
+
+    def register():
+        return gateway.request("PUT", "/v1/agent/service/register", {"Name": "web", "Tags": ["old"]})
+
+    (agent.dir / "state/registered.json.new").mkdir()
+    for reply in register(), register():
+        assert (reply.status, reply.headers["X-Raft-Outcome"]) == (500, "unknown") and b"cannot write" in reply.body, reply
+    (agent.dir / "state/registered.json.new").rmdir()
+    wait_for(lambda: register().status == 200, "the registration to be saved")
+    agent.process.kill()
+    agent.boot()
     (agent.dir / "run").rename(agent.dir / "away")
     reply = agent.request("PUT", "/v1/agent/service/register", {"Name": "web", "Tags": ["new"], "Check": {"TTL": "1h"}})
     assert reply.status >= 500 and b"cannot write" in reply.body and agent.resolve("old.web") == HERE

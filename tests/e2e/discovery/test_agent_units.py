@@ -95,9 +95,9 @@ def test_stop(cluster, client, agent, host, state, n_keys):
 
 
 def test_shutdown(cluster, agent, host):
-    """The agent withdraws at once, but answers until no other unit is stopping. It leaves no registration for a soft reboot."""
+    """The agent withdraws at once, but answers until no other unit is stopping. After a soft reboot, its checks are critical."""
     agent.define("db")
-    assert host.request("PUT", "/v1/agent/service/register", {"Name": "web"}).status == 200
+    assert host.request("PUT", "/v1/agent/service/register", {"Name": "web", "Check": {"TTL": "1h", "Status": "passing"}}).status == 200
     agent.wait_resolves("web", THERE)
     with mock_systemd(cluster, host) as systemd:
         systemd("SetSystem", "stopping")
@@ -112,4 +112,5 @@ def test_shutdown(cluster, agent, host):
         # The agent would also exit after 90 s, but only after many more polls.
         assert int(systemd("CountPolls").split()[-1]) - n_polls < 10
     host.start()
-    assert host.resolve("web") == []
+    assert host.resolve("web") == [] and host.request("PUT", "/v1/agent/check/pass/service:web").status == 200
+    agent.wait_resolves("web", THERE)

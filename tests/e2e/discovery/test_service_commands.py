@@ -3,7 +3,6 @@
 import json
 import os
 import pathlib
-import re
 import signal
 import socket
 import subprocess
@@ -216,37 +215,6 @@ def test_health_names_a_corrupt_file_of_drains(cluster, agent, service):
     assert f"delete {kept}" in problems(cluster)["drains"] and kept.read_text() == '{"web": "upgr'
     kept.unlink()
     assert "drains" not in problems(cluster) and agent.resolve("web") == []
-
-
-def test_health_names_registrations_that_a_reboot_has_ended(cluster, agent, service):
-    """The warning outlasts a restart of the agent. It ends when the name has an instance again, or when its file is deleted."""
-
-    def register(name, instance):
-        assert agent.request("PUT", "/v1/agent/service/register", {"Name": name, "ID": instance}).status == 200
-
-    def warning():
-        result = cluster.raftctl("health", "--json")
-        assert "agent_problems" not in json.loads(result.stdout), result
-        return "".join(found["text"] for found in json.loads(result.stdout).get("agent_warnings", []) if found["check"] == "lost")
-
-    service.text("add", "defined", "80", "--no-tcp")
-    for name in "web", "job", "ended":
-        register(name, f"{name}-1")
-    saved = agent.dir / "state/registered.json"
-    wait_for(lambda: saved.exists() and "ended" in saved.read_text(encoding="ascii"), "the agent to save the names while it runs")
-    assert agent.request("PUT", "/v1/agent/service/deregister/ended-1").status == 200
-    agent.process.stop()
-    agent.start()
-    assert warning() == ""
-    agent.process.stop()
-    agent.boot()
-    agent.wait_log("the reboot has ended the HTTP registration of the service web and 1 more;")
-    register("web", "web-2")
-    agent.process.stop()
-    agent.start()
-    assert "of the service job;" in warning()
-    pathlib.Path(re.search(r"(\S+) has the names", warning())[1]).unlink()
-    assert warning() == ""
 
 
 def test_allowed_names_accumulate(agent, service):

@@ -98,6 +98,24 @@ def test_agents(site):
     near.wait_resolves("web", [near.address])
 
 
+@pytest.mark.cluster(n_members=1)
+def test_registrations_through_an_upgrade_and_a_rollback(env, cluster):
+    """Registrations over HTTP pass from either agent to the other one. What the old agent has removed does not return at a later boot."""
+    old, new = previous_programs(), env.bin
+    agent = Agent(cluster, program=f"{old}/raft-agent")
+
+    def switch(programs, start):
+        agent.process.stop()
+        use(agent.process, programs)
+        start()
+        return list(agent.request("GET", "/v1/agent/services").json())
+
+    assert agent.request("PUT", "/v1/agent/service/register", {"Name": "web"}).status == 200
+    assert switch(new, agent.start) == switch(new, agent.boot) == switch(old, agent.start) == ["web"]
+    assert agent.request("PUT", "/v1/agent/service/deregister/web").status == 200
+    assert switch(new, agent.boot) == []
+
+
 def test_applications_passwords_and_caches(site):
     """Each raftctl keeps what the other one has set. The client host's port accepts the password, and its writes cause evictions."""
     cluster = site.cluster

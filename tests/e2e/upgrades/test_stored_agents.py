@@ -1,11 +1,8 @@
 """Tests that raft-agent reads the folders of earlier releases (tests/data/agents)."""
 
-import json
-
 import pytest
 from agent import Agent
 from cluster import Launcher
-from operating.releases import numbers
 from stored import archives, views
 
 
@@ -23,21 +20,23 @@ def drains(agent):
 
 @pytest.mark.parametrize("version", archives.versions("agents"))
 def test_an_agent_reads_old_files(host, version):
-    """After an upgrade, it has the same registrations, checks, drains and copy of the catalog. The drains also outlast a reboot,
-    after which the agent knows which registrations it has lost."""
+    """After an upgrade, it has the same registrations, checks, drains and copy of the catalog. The registrations and drains also outlast a
+    reboot."""
     agent = Agent(host, "host1", "10.0.0.1", socket=f"{host.dir}/missing.sock", start=False)
     report = archives.unpack("agents", version, agent.dir)
     agent.start()
     assert views.as_reported(views.own_services(agent), report["own"]) == report["own"]
     assert views.as_reported(views.catalog(agent), report["catalog"]) == report["catalog"]
+    before = views.own_services(agent)[0]
 
     # A drain by raftctl outlasts the removal of its instance, but 0.8 did not record who had set a drain.
     for name in "cache", "queue":
         assert agent.request("PUT", f"/v1/agent/service/deregister/{name}").status == 200
     agent.process.stop()
     agent.boot()
-    if numbers(version) >= (1, 1):
-        assert list(json.loads((agent.dir / "run/lost.json").read_text(encoding="ascii"))) == ["db"]
+    services, checks = views.own_services(agent)
+    assert services == [service for service in before if service["ID"] not in ("cache", "queue")]
+    assert [check["Status"] for check in checks if check["Type"] == "ttl"] == ["critical"] * 3
     for name in "cache", "queue":
         assert agent.request("PUT", "/v1/agent/service/register", {"Name": name}).status == 200
     assert drains(agent) == dict.fromkeys(["mail"] if version == "0.8" else ["mail", "queue"], "by raftctl")

@@ -1,6 +1,8 @@
 #include "tests/unit/bridge/agent/agent_world.h"
 
 #include <ftw.h>
+#include <glob.h>
+#include <unistd.h>
 
 /* Runners that only count their restarts --------------------------------------------------------------- */
 
@@ -68,6 +70,7 @@ void start_agent(struct world *world, uint64_t now_ms)
 		.publisher = publisher_new(host, "token",
 					   (struct publisher_port){.request = request, .schedule = ignore_schedule, .arg = world}),
 		.runtime_folder = world->folder,
+		.state_folder = world->folder,
 	};
 	world->registry = registry_new(world->parts, now_ms);
 }
@@ -78,6 +81,24 @@ void stop_agent(struct world *world)
 	publisher_free(world->parts.publisher);
 	copy_free(world->parts.copy);
 	drains_free(world->parts.drains);
+}
+
+void delete_files(const struct world *world, const char *pattern)
+{
+	char path[PATH_MAX];
+	glob_t found = {0};
+	(void)snprintf(path, sizeof path, "%s/%s", world->folder, pattern);
+	(void)glob(path, 0, NULL, &found);
+	for (size_t k = 0; k < found.gl_pathc; k++)
+		assert_int_equal(unlink(found.gl_pathv[k]), 0);
+	globfree(&found);
+}
+
+void reboot(struct world *world)
+{
+	stop_agent(world);
+	delete_files(world, "*.service.json");
+	start_agent(world, START_MS);
 }
 
 int create_world(void **state)

@@ -30,6 +30,8 @@ int create_world(void **state);
 int free_world(void **state);
 void start_agent(struct world *world, uint64_t now_ms);
 void stop_agent(struct world *world);
+void delete_files(const struct world *world, const char *pattern);
+void reboot(struct world *world);
 /* Runs one batch of the publisher, and returns true if it writes the record with KEY. */
 bool is_sent(struct world *world);
 /* In the JSON, single quotes stand for double ones. The caller releases the result. */

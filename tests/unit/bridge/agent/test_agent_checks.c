@@ -145,6 +145,24 @@ static void a_ttl_counts_from_the_last_heartbeat_or_a_restart_of_the_agent(void 
 	assert_int_equal(served_status(world), CHECK_PASSING);
 }
 
+static void a_check_begins_critical_after_a_boot_whatever_its_initial_status(void **state)
+{
+	static const char probe[] = "{'tcp':'localhost:80','interval':'10s','status':'passing'}", ttl[] = "{'ttl':'1h','status':'passing'}";
+	struct world *world = *state;
+	check_report(register_web(world, probe, START_MS)[0], CHECK_PASSING, "connected", START_MS);
+	reboot(world);
+	assert_int_equal(served_status(world), CHECK_CRITICAL);
+	check_report(registry_find(world->registry, "web")->checks[0], CHECK_PASSING, "connected", START_MS);
+	assert_int_equal(served_status(world), CHECK_PASSING);
+
+	register_web(world, ttl, START_MS);
+	reboot(world);
+	assert_int_equal(served_status(world), CHECK_CRITICAL);
+	assert_true(is_sent(world));
+	register_web(world, ttl, START_MS);
+	assert_int_equal(served_status(world), CHECK_PASSING);
+}
+
 static void only_a_check_with_a_ttl_accepts_heartbeats(void **state)
 {
 	struct world *world = *state;
@@ -305,6 +323,7 @@ int main(void)
 		WORLD_TEST(a_changing_note_is_published_once_a_minute),
 		WORLD_TEST(a_reason_that_the_agent_finds_itself_is_published_at_once),
 		WORLD_TEST(a_ttl_counts_from_the_last_heartbeat_or_a_restart_of_the_agent),
+		WORLD_TEST(a_check_begins_critical_after_a_boot_whatever_its_initial_status),
 		WORLD_TEST(only_a_check_with_a_ttl_accepts_heartbeats),
 		WORLD_TEST(a_service_is_removed_after_it_was_critical_without_a_break),
 		WORLD_TEST(registering_again_restarts_the_ttl_and_the_time_until_removal),

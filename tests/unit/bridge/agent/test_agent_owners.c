@@ -4,7 +4,6 @@
 #include "tests/unit/bridge/agent/agent_world.h"
 
 #include <errno.h>
-#include <glob.h>
 #include <limits.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -64,15 +63,11 @@ static const char *path_of(const struct world *world, const char *name, char ret
 
 static void delete_registrations(const struct world *world)
 {
-	char pattern[PATH_MAX];
-	glob_t found = {0};
-	(void)glob(path_of(world, "*.service.json", pattern), 0, NULL, &found);
-	for (size_t k = 0; k < found.gl_pathc; k++)
-		assert_int_equal(unlink(found.gl_pathv[k]), 0);
-	globfree(&found);
+	delete_files(world, "*.service.json");
+	delete_files(world, "registered.json");
 }
 
-static void reboot(struct world *world)
+static void reboot_without_registrations(struct world *world)
 {
 	stop_agent(world);
 	delete_registrations(world);
@@ -90,7 +85,7 @@ static void the_operator_wins_a_check_id(void **state)
 		assert_null(copy_instance(world->parts.copy, "shop/host/shop"));
 		assert_false(is_in_dns(world));
 		assert_int_equal(add(world, "shop", SQUATTER), -EINVAL);
-		reboot(world);
+		reboot_without_registrations(world);
 	}
 }
 
@@ -99,7 +94,7 @@ static void only_the_operator_wins_and_only_against_applications(void **state)
 	struct world *world = *state;
 	assert_int_equal(add(world, "shop", SQUATTER), 0);
 	assert_int_equal(add(world, "blog", NEW_WEB), -EINVAL);
-	reboot(world);
+	reboot_without_registrations(world);
 	assert_int_equal(add(world, OPERATOR, SQUATTER), 0);
 	assert_int_equal(add(world, OPERATOR, NEW_WEB), -EINVAL);
 }
@@ -150,10 +145,10 @@ static void the_drain_of_an_application_passes_to_no_other_owner(void **state)
 		assert_int_equal(add(world, "shop", PASSING_WEB), 0);
 		assert_int_equal(drain(world, "shop", "mine"), 0);
 		if (reboots)
-			reboot(world);
+			reboot_without_registrations(world);
 		assert_int_equal(add_from_file(world, PASSING_WEB), 0);
 		assert_true(is_in_dns(world));
-		reboot(world);
+		reboot_without_registrations(world);
 	}
 }
 
@@ -219,6 +214,65 @@ static void the_operator_ends_a_drain_of_raftctl(void **state)
 	assert_int_equal(service_files_reload(&no_files, START_MS, &problem), 0);
 	json_decref(no_files.problems);
 	assert_null(drains_reason(world->parts.drains, "web"));
+}
+
+/* Registrations on the disk ---------------------------------------------------------------------------- */
+
+static void a_registration_keeps_its_owner_through_a_reboot(void **state)
+{
+	struct world *world = *state;
+	assert_int_equal(add(world, "shop", PASSING_WEB), 0);
+	reboot(world);
+	assert_int_equal(add(world, "blog", PASSING_WEB), -EPERM);
+	deregister(world, "shop");
+	reboot(world);
+	assert_null(registry_find(world->registry, "web"));
+}
+
+static void a_registration_that_a_file_has_replaced_does_not_return(void **state)
+{
+	struct world *world = *state;
+	assert_int_equal(add(world, OPERATOR, PASSING_WEB), 0);
+	assert_int_equal(add_from_file(world, PASSING_WEB), 0);
+	reboot(world);
+	assert_null(registry_find(world->registry, "web"));
+}
+
+/* The agent has crashed before the file of registrations had the last change. */
+static void the_runtime_folder_wins_against_an_outdated_registration(void **state)
+{
+	static const char *const outdated[] = {"{'name':'web','port':1}", SQUATTER};
+	char saved[PATH_MAX], kept[PATH_MAX];
+	struct error_message problem;
+	struct world *world = *state;
+	for (size_t k = 0; k < sizeof outdated / sizeof *outdated; k++) {
+		assert_int_equal(add(world, OPERATOR, outdated[k]), 0);
+		reboot(world);
+		assert_int_equal(link(path_of(world, "registered.json", saved), path_of(world, "kept", kept)), 0);
+		assert_int_equal(registry_deregister(world->registry, OPERATOR, k == 0 ? "web" : "shop", &problem), 0);
+		assert_int_equal(add(world, OPERATOR, PASSING_WEB), 0);
+		stop_agent(world);
+		assert_int_equal(rename(kept, saved), 0);
+		start_agent(world, START_MS);
+		assert_true(is_in_dns(world));
+		reboot(world);
+		assert_int_equal(registry_find(world->registry, "web")->definition.port, 0);
+		assert_null(registry_find(world->registry, "shop"));
+		deregister(world, OPERATOR);
+	}
+}
+
+static void a_corrupt_file_of_registrations_is_moved_aside(void **state)
+{
+	char path[PATH_MAX];
+	struct world *world = *state;
+	assert_int_equal(add(world, OPERATOR, PASSING_WEB), 0);
+	stop_agent(world);
+	assert_int_equal(truncate(path_of(world, "registered.json", path), 20), 0);
+	start_agent(world, START_MS);
+	assert_int_equal(access(path_of(world, "registered.json.damaged", path), F_OK), 0);
+	reboot(world);
+	assert_non_null(registry_find(world->registry, "web"));
 }
 
 /* The file of drains ----------------------------------------------------------------------------------- */
@@ -417,6 +471,10 @@ int main(void)
 		WORLD_TEST(a_drain_over_http_outlasts_a_reboot_but_not_its_instance),
 		WORLD_TEST(a_drain_of_raftctl_outlasts_its_instance),
 		WORLD_TEST(the_operator_ends_a_drain_of_raftctl),
+		WORLD_TEST(a_registration_keeps_its_owner_through_a_reboot),
+		WORLD_TEST(a_registration_that_a_file_has_replaced_does_not_return),
+		WORLD_TEST(the_runtime_folder_wins_against_an_outdated_registration),
+		WORLD_TEST(a_corrupt_file_of_registrations_is_moved_aside),
 		WORLD_TEST(a_drain_that_0_8_has_saved_keeps_its_meaning),
 		WORLD_TEST(the_file_has_the_reason_where_0_8_reads_it),
 		WORLD_TEST(each_corrupt_file_is_kept_and_reported_until_it_is_deleted),
