@@ -33,6 +33,7 @@ struct api_call {
 	struct http_target target;
 	const char *subject; /* This is the rest of the path after the route: a name, an ID or a state. */
 	uint64_t index, wait_ms;
+	uint64_t max_stale_ms;	 /* This is the option max_stale, or 0. */
 	struct state_file *file; /* The reply to a change waits until `file_version` of this file is saved. */
 	uint64_t file_version;
 };

@@ -17,12 +17,21 @@
 #define IDLE_QUERIES_MAX 8192u
 /* A view of all services is expensive, and every change may concern it. So it is evaluated only once for all changes within this time. */
 #define GATHER_ALL_MS 100u
+#define DEFERRED_POLL_US 50000
+#define OUTAGE_POLL_MS 1000u
 
 struct catalog_waiter {
 	LIST_ENTRY(catalog_waiter) in_query;
 	struct catalog_query *query;
 	struct api_call *call;
-	struct event *end; /* This event fires when the wait is over, or when the client closes its side of the connection. */
+	struct event *end; /* This event fires when the wait may be over, or when the client closes its side of the connection. */
+};
+
+/* A call whose reply waits for a current copy. It refers to no query, because a query without waiters may be reused. */
+struct deferred_call {
+	struct catalog_queries *queries;
+	const struct api_view *view;
+	struct api_call *call;
 };
 
 /* All calls for the same result share a query. */
@@ -125,18 +134,65 @@ static void send_hashed_result(struct api_call *call, const struct catalog_query
 	api_reply(call);
 }
 
+/* Returns true if the copy is recent enough for the call. The options have Consul's meaning, where `stale` and `cached` ignore values. */
+static bool accepts_copy(const struct api_call *call, const struct api_view *view, struct agent_time now)
+{
+	if (view->scope == VIEW_OF_HOST || view->is_constant)
+		return true;
+	if (api_flag(call, "consistent"))
+		return catalog_watch_is_within(call->agent->watch, 0, now);
+	if (call->max_stale_ms == 0 && (target_has(&call->target, "stale") || target_has(&call->target, "cached")))
+		return true;
+	return catalog_watch_is_within(call->agent->watch, call->max_stale_ms, now);
+}
+
+/* Waiting calls may take only half of a caller's connections, so that it can still register and send heartbeats. */
+static bool admit_waiting_call(struct api_call *call)
+{
+	if (call->caller->quota.n_connections <= call->caller->quota.connections_max / 2)
+		return true;
+	api_reject(call, 429, "there are too many blocking queries; try again later");
+	return false;
+}
+
+static void poll_deferred(EVENT_ARGUMENTS)
+{
+	struct deferred_call *deferred = arg;
+	struct api_call *call = deferred->call;
+	const struct agent_time now = agent_time_now();
+	/* The descriptor of a closed connection may already belong to another client. */
+	if (evhttp_request_get_connection(call->request) == NULL)
+		api_reject(call, 400, "the client has closed its connection");
+	else if (accepts_copy(call, deferred->view, now) || catalog_watch_ms_until_outage(call->agent->watch, now) == 0)
+		queries_serve(deferred->queries, call, deferred->view, now);
+	else
+		event_base_once(call->agent->base, -1, EV_TIMEOUT, poll_deferred, deferred, &(struct timeval){.tv_usec = DEFERRED_POLL_US});
+}
+
+/* A call that does not accept the copy fails only in an outage. Until then it waits, so that an election or a restart causes no error. */
+static void defer_or_reject(struct api_call *call, const struct catalog_query *query, struct agent_time now)
+{
+	if (catalog_watch_ms_until_outage(call->agent->watch, now) == 0) {
+		api_reject(call, 500, "this host's copy of the catalog is out of date, and the query does not allow such stale data: %s",
+			   catalog_watch_cause(call->agent->watch));
+	} else if (admit_waiting_call(call)) {
+		struct deferred_call *deferred = arena_get(&call->arena, sizeof *deferred);
+		*deferred = (struct deferred_call){.queries = query->queries, .view = query->view, .call = call};
+		event_base_once(call->agent->base, -1, EV_TIMEOUT, poll_deferred, deferred, NULL);
+	}
+}
+
 static void send_result(struct api_call *call, const struct catalog_query *query, struct evbuffer *result, struct agent_time now)
 {
 	if (waits_by_hash(query->view)) {
 		send_hashed_result(call, query, result);
 		return;
 	}
-	const struct error_message problem = catalog_watch_problem(call->agent->watch, now);
-	bool is_old = error_is_set(&problem);
-	if (is_old && api_flag(call, "consistent")) {
-		api_reject(call, 500, "the option consistent needs a current copy of the catalog, but %s", problem.text);
+	if (!accepts_copy(call, query->view, now)) {
+		defer_or_reject(call, query, now);
 		return;
 	}
+	const bool is_old = !catalog_watch_is_within(call->agent->watch, 0, now);
 	api_add_number_header(call, "X-Consul-Index", query->index);
 	api_add_number_header(call, "X-Consul-LastContact", is_old ? catalog_watch_age_ms(call->agent->watch, now) : 0);
 	api_add_header(call, "X-Consul-KnownLeader", is_old ? "false" : "true");
@@ -196,23 +252,37 @@ static void on_refresh(EVENT_ARGUMENTS)
 	evbuffer_free(evaluate(query, LIST_FIRST(&query->waiters)->call, agent_time_now()));
 }
 
+/* Returns the time after which the waiter must be checked again, or 0 if its wait is over. An outage ends the wait of a call that does not
+ * accept the old copy, because its client would otherwise take the silence to mean that the result is still valid. */
+static uint64_t next_check_ms(const struct catalog_waiter *waiter, struct agent_time now)
+{
+	const struct api_call *call = waiter->call;
+	const uint64_t end_ms = call->arrival.monotonic_ms + call->wait_ms;
+	uint64_t delay_ms = catalog_watch_ms_until_outage(call->agent->watch, now);
+	if (delay_ms == 0 && accepts_copy(call, waiter->query->view, now))
+		delay_ms = OUTAGE_POLL_MS;
+	return min_u64(delay_ms, max_u64(end_ms, now.monotonic_ms) - now.monotonic_ms);
+}
+
 static void on_wait_end(EVENT_ARGUMENTS)
 {
 	struct catalog_waiter *waiter = arg;
-	struct api_call *call = end_wait(waiter);
 	const struct agent_time now = agent_time_now();
+	const uint64_t delay_ms = (what & EV_READ) != 0 ? 0 : next_check_ms(waiter, now);
+	if (delay_ms > 0) {
+		timer_set(waiter->end, delay_ms);
+		return;
+	}
+	struct api_call *call = end_wait(waiter);
 	struct evbuffer *result = evaluate(waiter->query, call, now);
 	send_result(call, waiter->query, result, now);
 	evbuffer_free(result);
 }
 
-static void begin_wait(struct api_call *call, struct catalog_query *query)
+static void begin_wait(struct api_call *call, struct catalog_query *query, struct agent_time now)
 {
-	/* Blocking queries may take only half of a caller's connections, so that it can still register and send heartbeats. */
-	if (call->caller->quota.n_connections > call->caller->quota.connections_max / 2) {
-		api_reject(call, 429, "there are too many blocking queries; try again later");
+	if (!admit_waiting_call(call))
 		return;
-	}
 	if (LIST_EMPTY(&query->waiters)) {
 		leave_idle(query);
 		query->refresh = evtimer_new(call->agent->base, on_refresh, query);
@@ -222,10 +292,10 @@ static void begin_wait(struct api_call *call, struct catalog_query *query)
 		.query = query, .call = call, .end = event_new(call->agent->base, call->fd, EV_READ, on_wait_end, waiter)};
 	raft_assert(query->refresh != NULL && waiter->end != NULL);
 	LIST_INSERT_HEAD(&query->waiters, waiter, in_query);
-	timer_set(waiter->end, call->wait_ms);
+	timer_set(waiter->end, next_check_ms(waiter, now));
 }
 
-void queries_serve(struct catalog_queries *queries, struct api_call *call, const struct api_view *view)
+void queries_serve(struct catalog_queries *queries, struct api_call *call, const struct api_view *view, struct agent_time now)
 {
 	if (view->scope != VIEW_OF_HOST && !copy_is_known(call->agent->copy)) {
 		api_reject(call, 503, "raft-agent has not been able to read the catalog yet; run 'raftctl health'");
@@ -234,14 +304,14 @@ void queries_serve(struct catalog_queries *queries, struct api_call *call, const
 	struct catalog_query *query = get_query(queries, call, view);
 	/* A query with waiters is evaluated after every change, so its index is current without another evaluation. */
 	if (has_current_result(call, query) && !LIST_EMPTY(&query->waiters)) {
-		begin_wait(call, query);
+		begin_wait(call, query, now);
 		return;
 	}
-	struct evbuffer *result = evaluate(query, call, call->arrival);
+	struct evbuffer *result = evaluate(query, call, now);
 	if (has_current_result(call, query))
-		begin_wait(call, query);
+		begin_wait(call, query, now);
 	else
-		send_result(call, query, result, call->arrival);
+		send_result(call, query, result, now);
 	evbuffer_free(result);
 }
 

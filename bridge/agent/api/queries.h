@@ -7,6 +7,6 @@
 
 struct catalog_queries *queries_new(struct catalog_copy *copy); /* The result becomes the observer of the copy. */
 /* Replies to the call, now or when its wait ends. */
-void queries_serve(struct catalog_queries *queries, struct api_call *call, const struct api_view *view);
+void queries_serve(struct catalog_queries *queries, struct api_call *call, const struct api_view *view, struct agent_time now);
 
 #endif

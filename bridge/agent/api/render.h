@@ -32,6 +32,7 @@ struct view_input {
 /* A view produces the reply to one kind of catalog read. */
 struct api_view {
 	enum view_scope scope;
+	bool is_constant; /* The result does not depend on the copy, so it cannot be out of date. */
 	void (*write)(struct json *json, const struct view_input *input);
 	/* This function is optional. It hashes details that the result does not show, but whose change must move its index. */
 	uint64_t (*hash_details)(const struct view_input *input);

@@ -73,20 +73,22 @@ static const char *read_option(struct api_call *call, const struct route *route,
 	bool flag;
 	if (is_listed(name, "passing enable replace-existing-checks consistent") && !api_parse_flag(value, &flag))
 		return "must be true or false";
-	/* The gateway has checked `token`, and `dc` and `consistent` are checked later. */
-	if (is_listed(name, route->options) || is_listed(name, "token dc consistent"))
+	/* The gateway has checked `token`, and the other options are read later. */
+	if (is_listed(name, route->options) || is_listed(name, "token dc consistent stale cached"))
 		return NULL;
 	/* These options are accepted and ignored, because they cannot change which instances the reply contains. */
-	if (is_listed(name, "stale cached near pretty merge-central-config"))
+	if (is_listed(name, "leader near pretty merge-central-config"))
 		return NULL;
-	if (is_listed(name, "index wait ns partition peer sameness-group filter node-meta hash tag") && value.size == 0)
+	if (is_listed(name, "index wait max_stale ns partition peer sameness-group filter node-meta hash tag") && value.size == 0)
 		return NULL;
 	if (is_listed(name, "ns partition") && line_word_is(&value, "default"))
 		return NULL;
 	if (line_word_is(&name, "index"))
 		return line_read_u64(&value, &call->index) ? NULL : "must be a number; use the X-Consul-Index of the previous reply";
-	if (line_word_is(&name, "wait"))
-		return duration_parse(value.data, value.size, &call->wait_ms) ? NULL : "must be a duration with a unit, such as 30s or 5m";
+	if (is_listed(name, "wait max_stale")) {
+		uint64_t *duration_ms = line_word_is(&name, "wait") ? &call->wait_ms : &call->max_stale_ms;
+		return duration_parse(value.data, value.size, duration_ms) ? NULL : "must be a duration with a unit, such as 30s or 5m";
+	}
 	return "is not supported for this request";
 }
 
@@ -112,7 +114,7 @@ static void serve(struct catalog_queries *queries, struct api_call *call, const 
 	} else if (has_subject(route) && call->subject[0] == '\0') {
 		api_reject(call, 400, "a name or an ID must follow %s", route->path);
 	} else if (route->view != NULL) {
-		queries_serve(queries, call, route->view);
+		queries_serve(queries, call, route->view, call->arrival);
 	} else {
 		(is_put ? route->put : route->get)(call);
 	}

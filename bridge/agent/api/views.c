@@ -28,7 +28,7 @@ static void write_datacenters(struct json *json, const struct view_input *input)
 	json_end_array(json);
 }
 
-const struct api_view view_datacenters = {.scope = VIEW_OF_CATALOG, .write = write_datacenters};
+const struct api_view view_datacenters = {.scope = VIEW_OF_CATALOG, .is_constant = true, .write = write_datacenters};
 
 static void write_nodes(struct json *json, const struct view_input *input)
 {

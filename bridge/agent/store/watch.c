@@ -1,8 +1,13 @@
 #include "bridge/agent/store/watch.h"
 
+#include "common/base/minmax.h"
+
 #define RECONNECT_MS 200u
 #define PROBE_MS 500u
 #define OLD_AFTER_MS 10000u /* With a quorum, a watch reports its progress every five seconds. */
+/* The last report may be six seconds old when the leader fails. An election then gets eight more seconds, as with the gateway's keys. */
+#define OUTAGE_AFTER_MS 14000u
+#define FIRST_LISTING_MS 7000u /* A query waits this long for an agent that has just started. The gateway gives up after ten seconds. */
 
 enum watch_phase { WATCH_REQUESTED, WATCH_LISTING, WATCH_FOLLOWING };
 
@@ -15,6 +20,7 @@ struct catalog_watch {
 	struct link_queue probes;
 	struct event *reconnect, *probe;
 	uint64_t current_ms; /* when the bridge last reported that the watch has all changes, by the boot time clock */
+	bool was_current;    /* Until the first such report, `current_ms` is the start of the agent. */
 	struct error_message failure;
 };
 
@@ -23,11 +29,27 @@ uint64_t catalog_watch_age_ms(const struct catalog_watch *watch, struct agent_ti
 	return now.boottime_ms - watch->current_ms;
 }
 
+bool catalog_watch_is_within(const struct catalog_watch *watch, uint64_t age_max_ms, struct agent_time now)
+{
+	return watch->was_current && catalog_watch_age_ms(watch, now) <= max_u64(age_max_ms, OLD_AFTER_MS);
+}
+
+uint64_t catalog_watch_ms_until_outage(const struct catalog_watch *watch, struct agent_time now)
+{
+	const uint64_t limit_ms = watch->was_current ? OUTAGE_AFTER_MS : FIRST_LISTING_MS;
+	return limit_ms - min_u64(catalog_watch_age_ms(watch, now), limit_ms);
+}
+
+const char *catalog_watch_cause(const struct catalog_watch *watch)
+{
+	return error_is_set(&watch->failure) ? watch->failure.text : "no quorum has replied through raft-bridge";
+}
+
 struct error_message catalog_watch_problem(const struct catalog_watch *watch, struct agent_time now)
 {
 	struct error_message problem = {""};
 	uint64_t age_ms = catalog_watch_age_ms(watch, now);
-	const char *cause = error_is_set(&watch->failure) ? watch->failure.text : "no quorum has replied through raft-bridge";
+	const char *cause = catalog_watch_cause(watch);
 	if (!copy_is_known(watch->copy))
 		error_set(&problem, 0, "this host has no copy of the catalog yet: %s", cause);
 	else if (age_ms > OLD_AFTER_MS)
@@ -120,6 +142,7 @@ static void on_watch_line(struct bridge_link *link, const struct reply_line *lin
 		publisher_repeat(watch->publisher);
 	}
 	watch->current_ms = now.boottime_ms;
+	watch->was_current = true;
 	schedule_probe(watch);
 }
 

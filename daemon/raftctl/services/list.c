@@ -76,7 +76,7 @@ int ctl_service_list(struct ctl *ctl)
 {
 	const char *name = ctl->n_arguments > 0 ? ctl->arguments[0] : NULL;
 	json_t *all = NULL;
-	int code = agent_ask(ctl, "GET /v1/raft/services", &all);
+	int code = agent_ask(ctl, "GET /v1/raft/services?stale", &all);
 	if (code != CTL_OK)
 		return code;
 	services_warn(ctl);

@@ -209,14 +209,29 @@ def test_restarts(cluster):
 @pytest.mark.faults
 @pytest.mark.cluster(n_members=1, patient=False)
 def test_outages(cluster, agent, gateway):
-    """Without a quorum, reads and registrations go on. Without a copy or an agent, the reply is an error, and never an empty list."""
+    """Without a quorum, registrations go on, but only reads that allow stale data do. Without a copy or an agent, the reply is an error, and
+    never an empty list."""
+    path = "health/service/web"
+    strict, limited, lenient = (park(gateway, f"health/service/db?{option}") for option in ("passing", "max_stale=1s", "stale"))
     cluster.members[1].kill()
     register(gateway, "web")
-    path = "health/service/web"
-    wait_for(lambda: get(gateway, path).headers["X-Consul-KnownLeader"] == "false", "the copy to count as old", interval=0.3)
-    reply = get(gateway, path)
-    assert ids(reply) == ["web"] and int(reply.headers["X-Consul-LastContact"]) > 0
-    assert get(gateway, f"{path}?consistent").status == 500
+    assert strict.reply().status == limited.reply().status == 500
+    for read in (*(f"{path}?{options}" for options in ("", "leader", "consistent&stale", "stale&max_stale=11s")), "catalog/services", "catalog/nodes",
+                 "catalog/node/host1", "catalog/service/web", "health/checks/web", "health/node/host1", "health/state/any", "raft/services"):
+        reply = get(gateway, read)
+        assert reply.status == 500 and b"stale data" in reply.body, (read, reply)
+    for option in ("stale", "cached", "max_stale=1h"):
+        reply = get(gateway, f"{path}?{option}")
+        assert ids(reply) == ["web"] and reply.headers["X-Consul-KnownLeader"] == "false" and int(reply.headers["X-Consul-LastContact"]) > 0
+    assert {get(gateway, read).status for read in ("catalog/datacenters", "agent/services", "agent/service/web", "agent/checks")} == {200}
+    register(gateway, "db")
+    assert ids(lenient.reply()) == ["db"]
+
+    # A saved copy can be of any age. The gateway may give up first on a slow machine, so the test asks the agent.
+    agent.process.stop()
+    agent.process.start()
+    assert get(agent, f"{path}?stale").headers["X-Consul-KnownLeader"] == "false"
+    assert get(agent, f"{path}?max_stale=1h").status == get(agent, path).status == 500
 
     new = Agent(cluster, "host2", start=False)
     new_gateway = Gateway(cluster, "new", agent=new)
@@ -225,6 +240,23 @@ def test_outages(cluster, agent, gateway):
     assert get(new_gateway, path).status == 503
     new.process.kill()
     assert "systemctl status raft-agent" in register(new_gateway, "web", 503)
+
+
+def test_a_query_waits_for_a_current_copy(cluster, agent):
+    """A query that arrives before a restarted agent has read the store gets neither an error nor the saved copy."""
+    other = Agent(cluster, "host2")
+    register(other, "web", ID="old")
+    agent.wait_resolves("web", ["127.0.0.1"])
+    agent.process.stop()
+    register(other, "web", ID="new")
+    wait_for(lambda: not get(other, "raft/agent").json()["publishing"], "the new instance to be in the store")
+    cluster.bridge.pause()
+    agent.process.start()
+    connection = connect_unix(agent.socket, DEADLINE_S)
+    connection.request("GET", "/v1/health/service/web")
+    assert ids(get(agent, "health/service/web?stale")) == ["old"]
+    cluster.bridge.resume()
+    assert ids(Pending(connection).reply()) == ["new", "old"]
 
 
 def test_truncated_reply(cluster):
@@ -243,7 +275,7 @@ def test_truncated_reply(cluster):
 def test_rejections(gateway):
     """What is wrong or not supported is rejected by its name, and changes nothing."""
     cases = [
-        *(("GET", f"health/service/web?{option}=x", None, 400, option) for option in "filter node-meta ns peer passing index wait pasing".split()),
+        *(("GET", f"health/service/web?{option}=x", None, 400, option) for option in "filter node-meta ns peer passing index wait max_stale pasing".split()),
         ("GET", "catalog/services?tag=a", None, 400, "tag"),
         ("GET", "agent/services?filter=x", None, 400, "filter"),
         ("GET", "catalog/nodes?dc=other", None, 500, "dc=dc1"),

@@ -24,7 +24,7 @@ NAMES_WITH_WRONG_VALUES = {"token": 403, "dc": 500, "acquire": 500,
 # A name that is missing here gets the value "x".
 VALUES = {
     "dc": "other", "flags": 7, "cas": 1, "acquire": UNKNOWN_SESSION, "release": UNKNOWN_SESSION, "separator": "/",
-    "consistent": "", "stale": "", "cached": "", "recurse": "", "keys": "", "raw": "", "passing": "", "replace-existing-checks": "", "enable": "false",
+    "consistent": "", "stale": "", "cached": "", "max_stale": "1m", "recurse": "", "keys": "", "raw": "", "passing": "", "replace-existing-checks": "", "enable": "false",
     "Behavior": "delete", "LockDelay": "1s", "Status": "passing", "TCP": "localhost:1", "HTTP": "http://localhost:1/", "Method": "not a method",
     "Address": "127.0.0.9", "Port": 1, "Tags": ["x"], "Meta": {"x": "y"}, "Weights": {"Passing": 2}, "TaggedAddresses": {"grpc": {"Address": "grpc://x:1"}},
     "Check": {"TTL": "1h"}, "Checks": [{"TTL": "1h"}], "Locality": {"Region": "x"}, "Proxy": {"DestinationServiceName": "x"}, "Connect": {"Native": True},
@@ -133,7 +133,7 @@ PROBES = {
     "An update of a check": [update_check],
 }
 # These options show their effect only without a quorum, which test_http_outages.py and test_catalog.py cover. With a quorum they must change nothing.
-CONSISTENCY = ("consistent", "stale")
+CONSISTENCY = ("consistent", "stale", "cached", "max_stale")
 
 
 def table():

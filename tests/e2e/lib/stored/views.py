@@ -87,8 +87,8 @@ def without_indexes(value):
 
 def catalog(agent):
     """Returns the instances of all hosts with their checks, and the addresses in DNS, for each service."""
-    names = sorted(agent.request("GET", "/v1/catalog/services").json())
-    return [[name, without_indexes(agent.request("GET", f"/v1/health/service/{name}").json()), agent.resolve(name)] for name in names]
+    names = sorted(agent.request("GET", "/v1/catalog/services?stale").json())
+    return [[name, without_indexes(agent.request("GET", f"/v1/health/service/{name}?stale").json()), agent.resolve(name)] for name in names]
 
 
 def own_services(agent):
