@@ -149,5 +149,5 @@ class Editor:
         self.raftctl(host, "put", f"{APP_PREFIX}setting", "unedited")
         path.write_text(self.raftctl(host, "export", APP_PREFIX).replace("unedited", "edited"), encoding="utf-8")
         self.stopping.wait(rng.uniform(0, 2))
-        self.raftctl(host, "import", *rng.choice([[], ["--delete", APP_PREFIX]]), path)
+        self.raftctl(host, "import", "--revert", *rng.choice([[], ["--delete", APP_PREFIX]]), path)
         self.n_imports += 1

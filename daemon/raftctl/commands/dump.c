@@ -22,16 +22,15 @@
 
 struct dump_command {
 	struct ctl *ctl;
-	const char *prefix; /* selects the keys of a backup */
-	FILE *file;	    /* A member's dump goes to a temporary file, and a backup's dump to stdout. */
+	struct key_ranges ranges; /* selects the keys of a backup */
+	FILE *file;		  /* A member's dump goes to a temporary file, and a backup's dump to stdout. */
 	bool begun;
 	bool more;
 	/* The store's applied index and hash, as the dump's first page reported them. Every later page must report the same values. */
 	uint64_t applied, hash;
 	uint8_t last_key[KV_KEY_SIZE_MAX];
 	size_t last_key_size;
-	uint64_t n_locks;		  /* the number of locks that were left out */
-	struct omitted_databases omitted; /* Only the dump of a backup has a prefix, and thus leaves out databases. */
+	uint64_t n_locks; /* the number of locks that were left out */
 };
 
 static void write_item(struct dump_command *dump, const struct kv_item *item)
@@ -145,12 +144,10 @@ static int try_dump(struct ctl *ctl, bool *ret_changed)
 /* Dumping a backup ------------------------------------------------------------------------------------ */
 
 /* Lines without revisions can be sent to a bridge, so they must not bring back the lock or session of a client that may be long gone. */
-static int write_selected(void *arg, struct state_reader *reader)
+static int write_range(struct dump_command *dump, struct state_reader *reader, struct line_word prefix)
 {
-	struct dump_command *dump = arg;
-	const struct line_word prefix = word_of(dump->prefix);
 	struct side_keys side_keys = {0};
-	int code = omitted_databases_find(&dump->omitted, reader);
+	int code = state_reader_seek(reader, prefix);
 	if (code == CTL_OK)
 		code = side_keys_read(&side_keys, reader, prefix);
 	for (; code == CTL_OK && key_has_prefix(reader->item.key, reader->item.key_size, prefix); code = state_reader_next(reader)) {
@@ -166,23 +163,29 @@ static int write_selected(void *arg, struct state_reader *reader)
 	return code;
 }
 
+static int write_selected(void *arg, struct state_reader *reader)
+{
+	struct dump_command *dump = arg;
+	int code = CTL_OK;
+	for (size_t k = 0; code == CTL_OK && k < dump->ranges.n; k++)
+		code = write_range(dump, reader, dump->ranges.prefixes[k]);
+	return code;
+}
+
 /* The arguments are FILE and an optional PREFIX. */
 static int dump_backup(struct ctl *ctl)
 {
 	struct kv_backup_header header;
 	struct kv_store *store = NULL;
-	struct dump_command dump = {.ctl = ctl, .file = stdout, .prefix = ctl->n_arguments > 1 ? ctl->arguments[1] : ""};
+	struct dump_command dump = {.ctl = ctl, .file = stdout};
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "the dump of a member takes no prefix and no backup. Use 'raftctl export PREFIX', or leave out "
 					   "--id to dump a backup");
 	int code = ctl_read_backup(ctl->arguments[0], &header, &store);
 	if (code != CTL_OK)
 		return code;
-	omitted_databases_init(&dump.omitted, dump.prefix);
-	code = state_read_store(store, (struct state_source){0}, omitted_databases_start(&dump.omitted), write_selected, &dump);
-	if (code == CTL_OK)
-		omitted_databases_report(&dump.omitted, string_format("raftctl dump %s", shell_quote(ctl->arguments[0]).text).text);
-	omitted_databases_free(&dump.omitted);
+	key_ranges_init(&dump.ranges, ctl->n_arguments > 1 ? ctl->arguments[1] : "");
+	code = state_read_store(store, (struct state_source){0}, dump.ranges.prefixes[0], write_selected, &dump);
 	if (dump.n_locks > 0)
 		ctl_note("left out locks, which belong to the clients that held them: %llu. --revisions shows them",
 			 (unsigned long long)dump.n_locks);

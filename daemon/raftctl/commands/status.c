@@ -276,7 +276,7 @@ static void print_reach(struct ctl *ctl, const struct survey *survey)
 	const uint64_t watch_reach = find_watch_reach(survey);
 	print_history(oldest, survey->leader->time_ms);
 	if (watch_reach > oldest.revision)
-		printf("watches and 'import --if-unchanged' reach back only to revision %" PRIu64
+		printf("watches and the checks of imports reach back only to revision %" PRIu64
 		       "; see raft-kv-export(7), \"How far the history reaches\"\n",
 		       watch_reach);
 }

@@ -40,7 +40,8 @@ static int read_original(void *arg, struct state_reader *reader)
 	struct edit_command *edit = arg;
 	key_file_free(&edit->original);
 	edit->original.name = "the store";
-	edit->original.origin = (struct export_origin){edit->difference.prefix, reader->source.revision, reader->source.cluster};
+	edit->original.origin = (struct export_origin){
+		.prefix = edit->difference.prefix, .revision = reader->source.revision, .cluster = reader->source.cluster};
 	return stored_keys_export(reader, edit->difference.prefix, NULL, keep_key, &edit->original);
 }
 
@@ -200,8 +201,9 @@ static int edit_and_write(struct edit_command *edit)
 		return CTL_OK;
 	}
 	difference_print(difference);
-	if (asks)
-		difference_warn_if_large(difference);
+	code = asks ? difference_check_size(difference) : CTL_OK;
+	if (code != CTL_OK)
+		return code;
 	if (asks && !confirm(edit, "Write these changes?"))
 		return ctl_fail(CTL_NEGATIVE, "the changes were not confirmed; a script needs --yes. Nothing was changed");
 	code = difference_apply(difference);

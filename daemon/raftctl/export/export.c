@@ -1,6 +1,6 @@
 /*
  * raftctl export: prints the keys of a prefix as of one revision, in a format that `raftctl import` reads. Holders and ephemeral keys are
- * left out, because they belong to running clients. databases.h says which Redis databases are left out.
+ * left out, because they belong to running clients. databases.h has the rules for Redis databases.
  *
  * The output is collected in a temporary file first, because the export begins again if the member drops its state. Only its first bytes,
  * which are always the same, are printed at once. An export that is killed therefore leaves a truncated file, which the import rejects,
@@ -25,7 +25,8 @@ struct export_command {
 	FILE *file;
 	uint64_t n_keys;
 	struct history_point point; /* --at names this point. */
-	struct omitted_databases omitted;
+	struct key_ranges ranges;
+	struct omitted_caches omitted;
 };
 
 static int fail_temporary_file(void)
@@ -48,17 +49,23 @@ void ctl_export_begin(const struct ctl *ctl)
 
 static int begin_output(struct export_command *command, const struct state_source *source)
 {
+	const struct ctl_options *options = &command->ctl->options;
 	FILE *file = command->file;
 	command->n_keys = 0;
-	command->origin = (struct export_origin){command->prefix, source->revision, source->cluster};
+	command->origin = (struct export_origin){.prefix = command->prefix,
+						 .revision = source->revision,
+						 .cluster = source->cluster,
+						 .reverts = options->at != NULL || options->backup != NULL};
 	if (fseek(file, 0, SEEK_SET) != 0 || ftruncate(fileno(file), 0) < 0)
 		return fail_temporary_file();
-	if (command->ctl->options.json) {
+	if (options->json) {
 		struct json json = {.file = file};
 		json_begin_object(&json, NULL);
 		json_u64(&json, "revision", source->revision);
 		json_hex(&json, "cluster", source->cluster);
 		json_bytes(&json, "prefix", command->prefix.data, command->prefix.size);
+		if (command->origin.reverts)
+			json_bool(&json, "revert", true);
 		json_begin_array(&json, "keys");
 	} else {
 		key_file_write_header(file, &command->origin);
@@ -100,12 +107,13 @@ static int export_state(void *arg, struct state_reader *reader)
 {
 	struct export_command *command = arg;
 	int code = begin_output(command, &reader->source);
-	if (code == CTL_OK)
-		code = omitted_databases_find(&command->omitted, reader);
-	return code == CTL_OK ? stored_keys_export(reader, command->prefix, &command->omitted, write_key, command) : code;
+	command->omitted.n = 0;
+	for (size_t k = 0; code == CTL_OK && k < command->ranges.n; k++)
+		code = stored_keys_export(reader, command->ranges.prefixes[k], &command->omitted, write_key, command);
+	return code;
 }
 
-/* Prints the command that exports the omitted databases from the same member or backup. It names the revision, because a relative time
+/* Prints the command that exports an omitted cache from the same member or backup. It names the revision, because a relative time
  * such as '10m ago' would select another one. */
 static void report_omitted(const struct export_command *command)
 {
@@ -117,13 +125,13 @@ static void report_omitted(const struct export_command *command)
 		words = string_format("%s --backup %s", words.text, shell_quote(options->backup).text);
 	if (options->at != NULL)
 		words = string_format("%s --at %" PRIu64, words.text, command->origin.revision);
-	omitted_databases_report(&command->omitted, words.text);
+	omitted_caches_report(&command->omitted, words.text);
 }
 
 static int export_store(struct export_command *command, const struct replay *replay, uint64_t revision)
 {
 	const struct state_source source = {.revision = revision, .cluster = replay->status.identity};
-	return state_read_store(replay->store, source, omitted_databases_start(&command->omitted), export_state, command);
+	return state_read_store(replay->store, source, command->ranges.prefixes[0], export_state, command);
 }
 
 static int check_reach(const struct replay *replay, struct history_point point)
@@ -181,18 +189,17 @@ int ctl_export(struct ctl *ctl)
 	command.file = tmpfile();
 	if (command.file == NULL)
 		return fail_temporary_file();
-	omitted_databases_init(&command.omitted, ctl->arguments[0]);
+	key_ranges_init(&command.ranges, ctl->arguments[0]);
 	if (ctl->options.at != NULL)
 		code = export_past(&command);
 	else if (ctl->options.backup != NULL)
 		code = export_backup(&command);
 	else
-		code = state_read(ctl, omitted_databases_start(&command.omitted), export_state, &command);
+		code = state_read(ctl, command.ranges.prefixes[0], export_state, &command);
 	if (code == CTL_OK)
 		code = print_output(&command);
 	if (code == CTL_OK)
 		report_omitted(&command);
-	omitted_databases_free(&command.omitted);
 	(void)fclose(command.file);
 	return code;
 }

@@ -23,14 +23,6 @@ static bool needs_log(const struct change *change)
 	return change->kind == CHANGE_WRITE && (change->old.revision == 0 || change->old.time != change->wanted.time);
 }
 
-bool later_changes_leave_edit(const struct difference *difference, bool is_complete)
-{
-	for (size_t k = 0; k < difference->n_changes; k++)
-		if (difference->changes[k].kind == CHANGE_WRITE && (is_complete || !needs_log(&difference->changes[k])))
-			return true;
-	return false;
-}
-
 /* Marks the keys that the page shows as changed, and moves the search past it. Returns false if its member lacks the next changes. */
 static bool use_page(struct log_search *search, struct kv_watch_page page)
 {
@@ -99,12 +91,15 @@ int later_changes_mark(struct difference *difference, uint64_t revision, bool *r
 				    .watch = {.position.after = revision, .n_prefixes = 1, .prefixes = {prefix}},
 				    .is_complete = true};
 	int code = CTL_OK;
+	const bool is_copy = difference->file->added_prefix.size > 0;
 	bool reads_log = false;
 	for (size_t k = 0; k < difference->n_changes; k++) {
 		struct change *change = &difference->changes[k];
-		if (change->kind == CHANGE_WRITE && change->old.revision > revision)
+		/* The pages of a scan are read at different revisions, so the revision of a line is more exact than that of its file. */
+		const uint64_t seen = change->wanted.revision != 0 && !is_copy ? change->wanted.revision : revision;
+		if (change->kind == CHANGE_WRITE && change->old.revision > seen)
 			change->kind = CHANGE_REVERT;
-		reads_log |= needs_log(change);
+		reads_log |= !is_copy && needs_log(change);
 	}
 	while (code == CTL_OK && reads_log && search.is_complete && search.watch.position.after < difference->source.revision)
 		code = read_page(&search);

@@ -7,10 +7,8 @@
 #include "daemon/raftctl/export/difference.h"
 
 /* Turns CHANGE_WRITE into CHANGE_REVERT for those keys. A key's revision shows a later write, but only the change history shows a deletion
- * or a new TTL. *ret_is_complete is false if the history was needed, and no member has it back to `revision`. */
+ * or a new TTL. *ret_is_complete is false if the history was needed, and no member has it back to `revision`. With --prefix,
+ * the missing keys were never exported, so only the revisions are compared. */
 int later_changes_mark(struct difference *difference, uint64_t revision, bool *ret_is_complete) __attribute__((warn_unused_result));
-/* Returns true if no later change can explain one of the differences, so that somebody must have edited the file. Call this after
- * later_changes_mark, with its result. */
-bool later_changes_leave_edit(const struct difference *difference, bool is_complete);
 
 #endif

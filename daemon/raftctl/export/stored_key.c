@@ -18,15 +18,17 @@ struct stored_key stored_key_of(const struct kv_item *item, const struct side_ke
 				   .is_ephemeral = is_reserved || side.is_ephemeral || ends_with_lease};
 }
 
-int stored_keys_export(struct state_reader *reader, struct line_word prefix, struct omitted_databases *omitted,
+int stored_keys_export(struct state_reader *reader, struct line_word prefix, struct omitted_caches *omitted,
 		       int (*visit)(void *arg, const struct file_key *key), void *arg)
 {
 	struct side_keys side_keys = {0};
-	int code = side_keys_read(&side_keys, reader, prefix);
+	int code = state_reader_seek(reader, prefix);
+	if (code == CTL_OK)
+		code = side_keys_read(&side_keys, reader, prefix);
 	while (code == CTL_OK && key_has_prefix(reader->item.key, reader->item.key_size, prefix)) {
 		const struct stored_key key = stored_key_of(&reader->item, &side_keys);
 		if (omitted != NULL && databases_skips_cache(&reader->apps, prefix, key.content.key)) {
-			code = omitted_databases_skip(omitted, reader);
+			code = omitted_caches_skip(omitted, reader);
 			continue;
 		}
 		code = key.is_ephemeral ? CTL_OK : visit(arg, &key.content);

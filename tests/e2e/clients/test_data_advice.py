@@ -3,16 +3,14 @@
 import concurrent.futures
 import os
 import re
-import subprocess
 
 import manual
 import pytest
 from cluster import wait_for
-from deadline import DEADLINE_S
 from gateway import Gateway
 from injection.slow_disk import SlowDisks
 from kvclient import ask_all
-from operating.exports import NEGATIVE, ctl, load, put, snapshot, start, state
+from operating.exports import NEGATIVE, USAGE, ctl, load, put, snapshot, start, state
 
 pytestmark = pytest.mark.expensive
 LEASES_MAX = 32768
@@ -66,25 +64,20 @@ def test_an_export_that_is_older_than_the_history(cluster):
     old = ctl(cluster, "export", "p/").stdout
     revision = put(cluster, "filler", "")
     wait_for(lambda: snapshot(cluster) and cluster.member_status()[1]["first"] > revision, "the compaction")
-    said = load(cluster, old + b"put p/b 2\n", "--if-unchanged", code=NEGATIVE).stderr.decode()
+    said = load(cluster, old + b"put p/b 2\n", code=NEGATIVE).stderr.decode()
     command = re.search(r"no longer shows.*Export again, or use 'raftctl (\w+)'", said)[1]
-    load(cluster, ctl(cluster, "export", "p/").stdout + b"put p/b 2\n", "--if-unchanged")
+    load(cluster, ctl(cluster, "export", "p/").stdout + b"put p/b 2\n")
     ctl(cluster, command, "--yes", "p/", env=dict(os.environ, VISUAL="sed -i '1a put p/c 3'"))
     assert state(cluster, "p/") == {b"p/a": b"1", b"p/b": b"2", b"p/c": b"3"}
 
 
 @pytest.mark.cluster(n_members=1)
-def test_a_declined_delete_beyond_the_prefix(cluster, tmp_path):
+def test_a_rejected_delete_beyond_the_prefix(cluster, tmp_path):
     """With the same prefix in both options, the import keeps the keys outside it."""
     start(cluster).close()
     load(cluster, b"put p-dev/a 1\nput p/old 1\n")
     (tmp_path / "a").write_text("2")
     words = ("import", tmp_path, "--prefix", "p/", "--delete")
-    master, slave = os.openpty()
-    with open(master, "rb") as screen, open(slave, "rb") as terminal:
-        os.write(master, b"n\n")
-        subprocess.run(["setsid", "--ctty", "--wait", *cluster.raftctl_command(*words, "p")], stdin=terminal, stderr=terminal, timeout=DEADLINE_S, check=False)
-        os.write(slave, b"END\n")
-        assert b"give --delete the same prefix" in b"".join(iter(screen.readline, b"END\r\n"))
+    assert b"Give --delete that whole prefix" in ctl(cluster, *words, "p", code=USAGE).stderr
     ctl(cluster, *words, "p/")
     assert state(cluster) == {b"p-dev/a": b"1", b"p/a": b"2"}

@@ -33,7 +33,7 @@ def test_export_and_import_round_trip(env):
             assert b"0 added, 0 changed, 0 deleted, 6 unchanged" in ctl(cluster, "import", "--delete", "cfg/", "-", data=text).stdout
             assert b"5 deleted" in ctl(cluster, "import", "--delete", "cfg/", "--yes", "--force", "-").stdout
             assert state(cluster, "cfg/") == {b"cfg/lock": b"me"}
-            ctl(cluster, "import", "--force", "-", data=text)
+            ctl(cluster, "import", "--force", "--revert", "-", data=text)
             assert state(cluster) == before
             assert ctl(cluster, "export", *form, "").stdout.splitlines()[1:-1] == text.splitlines()[1:-1]
         assert ctl(cluster, "export", "-").stdout.splitlines()[1:-1] == [b"put -t -t"]

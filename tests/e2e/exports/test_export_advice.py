@@ -29,7 +29,8 @@ ADVICE = [
     (": >f; raftctl import --delete p/a f", "--yes", "raftctl import {} --delete p/a f", {"a": None}),
     ("echo put p/b 2 >f; raftctl import --delete p/a f", "--yes", "raftctl import {} --delete p/a f", {"a": None, "b": "2"}),
     ("echo put p/a 1 >f; raftctl import --delete '' f", "--yes", "raftctl import {} --delete '' f", {"list/0": None, "list/1": None}),
-    ("raftctl export p/ >f; raftctl put p/a 2; raftctl import --if-unchanged f", "raftctl edit", "EDITOR='sed -i /^put/s/2/3/' {} --yes p/a", {"a": "3"}),
+    ("raftctl export p/ >f; raftctl put p/a 2; raftctl import f", "raftctl edit", "EDITOR='sed -i /^put/s/2/3/' {} --yes p/a", {"a": "3"}),
+    ("raftctl export p/ >f; raftctl put p/a 2; raftctl import f", "--revert", "raftctl import {} f", {}),
     ("EDITOR='sed -i d' raftctl edit p/a", "keep its first and last line", "EDITOR='sed -i 2,/^put/d' raftctl edit --yes p/a", {"a": None}),
     ("EDITOR='sed -i /^put/d' raftctl edit p/a", "--yes", "EDITOR='sed -i /^put/d' raftctl edit {} p/a", {"a": None}),
 ]
@@ -64,10 +65,10 @@ def test_changes_that_fill_the_store(cluster):
     old, new = (b"".join(b"put p/%s%d %s\n" % (name, k, b"x" * 600000) for k in range(9)) for name in (b"old", b"new"))
     load(cluster, old)
     pathlib.Path(cluster.dir, "new").write_bytes(new)
-    said = shell(cluster, "EDITOR='cp new' raftctl edit --yes p/new").stderr
+    said = shell(cluster, "EDITOR='cp new' raftctl edit --yes --allow-parts p/new").stderr
     assert "changes were written\n" in said, said
     ctl(cluster, "delete", "-p", "p/new")
-    said = load(cluster, new, "--delete", "p/", code=FAILED).stderr
+    said = load(cluster, new, "--allow-parts", "--delete", "p/", code=FAILED).stderr
     assert b"Delete those keys first" in said and b"Run the same command again" in said, said
     ctl(cluster, "delete", "-p", "p/old")
     load(cluster, new, "--delete", "p/")

@@ -7,7 +7,7 @@ import shlex
 import pytest
 from cluster import GENEROUS_TIMEOUT_MS, Cluster
 from operating.applications import app
-from operating.exports import USAGE, b64, ctl, load, named_keys, put, state
+from operating.exports import NEGATIVE, USAGE, b64, ctl, load, named_keys, put, state
 from shown_output import expect_shown
 
 pytestmark = pytest.mark.cluster(n_members=1)
@@ -42,40 +42,37 @@ def follow_advice(cluster, result):
 
 
 @pytest.mark.parametrize("source", ["leader", "json", "at", "backup", "dump"])
-def test_an_export_names_the_databases_that_it_leaves_out(cluster, source):
-    """The advised commands print the databases from the same source, and their output can be imported."""
+def test_an_export_has_the_databases_of_its_prefix(cluster, source):
+    """Its import restores them, and --delete covers them. The advised command prints the cache from the same source."""
     revision, backup = fill(cluster), f"{cluster.dir}/a backup"
     ctl(cluster, "backup", backup)
     if source not in ("leader", "json"):
-        ctl(cluster, "delete", "-p", FOLDER)
+        ctl(cluster, "delete", "-p", FOLDER + "shop/")
     words = {"leader": ["export"], "json": ["export", "--json"], "at": ["export", "--at", revision], "backup": ["export", "--backup", backup],
              "dump": ["dump", backup]}[source]
     result = ctl(cluster, *words, "shop/")
-    assert keys_of(result) == {"shop/a"}
-    assert named_keys(result) == ["databases 2, 15 of shop/", "database 1 of shop/admin/"]
+    assert keys_of(result) == {"shop/a"} | SHOP_DATABASES | (CACHE if source == "dump" else set())
     if source == "leader":
-        expect_shown("databases-left-out", result.stderr.decode())
-    databases, cache = follow_advice(cluster, result)
-    assert keys_of(databases) == SHOP_DATABASES | (CACHE if source == "dump" else set())
-    assert (keys_of(cache), cache.stderr) == (CACHE, b"")
-    ctl(cluster, "delete", "-p", FOLDER)
-    load(cluster, databases.stdout)
-    assert stored(cluster) == PLAIN | SHOP_DATABASES
-    load(cluster, cache.stdout)
-    assert stored(cluster) == PLAIN | SHOP_DATABASES | CACHE
+        expect_shown("cache-left-out", result.stderr.decode())
+    assert [(keys_of(cache), cache.stderr) for cache in follow_advice(cluster, result)] == [(CACHE, b"")] * (source != "dump")
+    ctl(cluster, "delete", "-p", FOLDER + "shop/")
+    put(cluster, FOLDER + "shop/@7/later", "new")
+    if source in ("leader", "json"):
+        assert set(named_keys(load(cluster, result.stdout, "--delete", "shop/", code=NEGATIVE))) == SHOP_DATABASES | {FOLDER + "shop/@7/later"}
+    load(cluster, result.stdout, "--revert", "--delete", "shop/")
+    assert stored(cluster) == PLAIN | DATABASES
 
 
-def test_only_the_databases_of_the_prefix_are_named(cluster):
-    """Any prefix gets the note for its own databases, wherever it sorts, and a prefix without databases gets none."""
+def test_an_export_has_no_other_databases(cluster):
+    """Any prefix gets its own databases, wherever it sorts. `--delete s` takes no database of a longer name."""
     fill(cluster)
-    for key in ("#it's/a", FOLDER + "#it's/@4/a", FOLDER + "#it's/no database", "shop/@2/a"):
+    for key in ("#it's/a", FOLDER + "#it's/@4/a", "s/a", FOLDER + "s/@2/a"):
         put(cluster, key, "old")
-    result = ctl(cluster, "export", "#it's/")
-    assert keys_of(ctl(cluster, "export", "--json", "#it's/")) == {"#it's/a"} and named_keys(result) == ["database 4 of #it's/"]
-    assert b"@4/a" in follow_advice(cluster, result)[0].stdout
-    assert named_keys(ctl(cluster, "export", "b")) == ["database 1 of blog/"]
-    for prefix in ("other/", "shop/b", "shop/@", FOLDER + "blog/", FOLDER + "shop/@2/", "k" * 1024):
-        assert ctl(cluster, "export", prefix).stderr == b"", prefix
+    assert keys_of(ctl(cluster, "export", "--json", "#it's/")) == {"#it's/a", FOLDER + "#it's/@4/a"}
+    assert keys_of(ctl(cluster, "export", "b")) == {"blog/a", FOLDER + "blog/@1/a"}
+    for prefix in ("other/", "shop/b", "shop/@", "k" * 1024):
+        assert not keys_of(ctl(cluster, "export", prefix)), prefix
+    assert set(named_keys(load(cluster, ctl(cluster, "export", "s/").stdout, "--delete", "s", code=USAGE))) == {"shop/a"} | SHOP_DATABASES
 
 
 @pytest.mark.parametrize("options", [[], ["--json"]], ids=["text", "json"])
@@ -87,7 +84,7 @@ def test_an_export_of_everything_and_its_import_leave_caches_alone(cluster, opti
     assert [keys_of(advised) for advised in follow_advice(cluster, result)] == [CACHE]
     fill(cluster, "new")
     put(cluster, FOLDER + "shop/@7/later", "new")
-    assert b"--delete leaves the caches alone" in load(cluster, result.stdout, "--yes", "--delete", "").stderr
+    assert b"--delete leaves the caches alone" in load(cluster, result.stdout, "--revert", "--yes", "--delete", "").stderr
     assert (stored(cluster, "old"), stored(cluster, "new")) == (PLAIN | DATABASES, CACHE)
 
 
@@ -100,7 +97,7 @@ def test_an_import_changes_a_cache_only_if_it_covers_nothing_else(cluster):
     assert b"skipping the keys of caches: 2." in result.stderr and result.stdout.endswith(b"7 changed, 0 deleted, 0 unchanged\n")
     assert stored(cluster, "new") == CACHE
     put(cluster, FOLDER + "shop/@1/later", "new")
-    load(cluster, cache, "--delete", FOLDER + "shop/@1/")
+    load(cluster, cache, "--revert", "--delete", FOLDER + "shop/@1/")
     assert stored(cluster) == stored(cluster, "old") == ALL
 
 
@@ -112,9 +109,9 @@ def test_a_file_without_databases_deletes_none(cluster, kind):
                      "consul": (json.dumps([{"key": "shop/a", "flags": 0, "value": b64(b"old")}]).encode(), []),
                      "env": (b"a=old\n", ["--format", "env", "--prefix", "shop/"])}[kind]
     fill(cluster)
-    result = load(cluster, data, *options, "--yes", "--delete", "")
+    result = load(cluster, data, *options, "--revert", "--yes", "--delete", "")
     assert stored(cluster) == {"shop/a"} | DATABASES | CACHE
-    load(cluster, data, *options, *re.search(r"import it again with (.*)", result.stderr.decode())[1].split())
+    load(cluster, data, *options, "--revert", *re.search(r"import it again with (.*)", result.stderr.decode())[1].split())
     assert stored(cluster) == {"shop/a"} | CACHE
 
 
@@ -126,7 +123,7 @@ def test_keys_with_a_ttl_follow_the_rule_for_locks(env, cluster):
     line = exported.stdout.splitlines()[1]
     ctl(cluster, "delete", session)
     assert named_keys(load(cluster, exported.stdout)) == [session] and stored(cluster) == set()
-    load(cluster, exported.stdout, "--force")
+    load(cluster, exported.stdout, "--force", "--revert")
     with Cluster(env, n_members=1) as other:
         load(other, exported.stdout)
         assert line.startswith(b"put -t @") and line in cluster.dump(1) and line in other.dump(1)

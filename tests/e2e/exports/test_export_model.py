@@ -162,7 +162,7 @@ def check_undo(world, saved, prefix, data, force):
     """The locks pass to other holders, and other keys change. An import must then restore all keys except for the locks."""
     world.end_all_locks()
     world.write_randomly(35)
-    load(world.cluster, data, "--delete", prefix, "--yes", *["--force"] * force)
+    load(world.cluster, data, "--delete", prefix, "--yes", "--revert", *["--force"] * force)
 
     def stays(name, key):
         return key.holder or not name.startswith(prefix.encode()) or (key.expiry and not force)
@@ -179,7 +179,7 @@ def check_other_formats(world, saved):
                            (plain, {"header": {}, "kvs": [{"key": b64(name), "value": b64(key.value)} for name, key in plain.items()]}), (plain, None)):
         data = json.dumps(document).encode() if document else ctl(world.cluster, "scan", "--json", "").stdout
         ctl(world.cluster, "delete", "-p", "--yes", "")
-        load(world.cluster, data)
+        load(world.cluster, data, "--revert")
         world.keys = dict(keys)
         world.check()
 
@@ -213,7 +213,7 @@ def test_nothing_is_lost_on_the_way(env, seed):
 
         world.end_all_locks()
         ctl(cluster, "delete", "-p", "--yes", "")
-        load(cluster, old_export)
+        load(cluster, old_export, "--revert")
         assert state(cluster) == {name: key.value for name, key in saved[""].items()} and saved[""].items() <= parse(export(cluster, "")).items()
         ctl(cluster, "delete", "-p", "--yes", "")
         ask_all(cluster.socket, ctl(cluster, "dump", backup).stdout.splitlines(keepends=True))
@@ -268,7 +268,7 @@ def test_side_keys_are_read_but_never_written(env, seed):
             load(restored, change)
             assert parse(export(restored, "")) == saved[""] | {b"last": Key(b"y", 7)}
             ctl(restored, "delete", "-p", "--yes", "")
-            load(restored, old_export)
+            load(restored, old_export, "--revert")
             flagged = {name: key for name, key in saved[""].items() if key.flags}
             assert flagged and flagged.items() <= parse(export(restored, "")).items()
             assert state(restored) == {name: key.value for name, key in saved[""].items()}

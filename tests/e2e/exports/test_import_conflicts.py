@@ -30,7 +30,9 @@ def test_import_spares_redis_locks_and_semaphores(env):
         for data in (*files, foreign):
             assert b"0 added, 0 changed, 0 deleted" in load(cluster, data, "--delete", "s").stdout, data
         result = load(cluster, re.sub(rb".*s/removed 1\n", b"", text.replace(b"sale 10", b"sale 20")), "--delete", "s/", code=NEGATIVE)
-        assert named_keys(result) == ["s/.lock", "s/new", "s/passed", "s/removed", "s/renewed", "s/sale"]
+        assert named_keys(result) == ["s/sale"]
+        result = load(cluster, re.sub(rb".*s/removed 1\n", b"", text), "--delete", "s/")
+        assert named_keys(result) == ["s/.lock", "s/new", "s/passed", "s/removed", "s/renewed"]
         for line in b"put s/new mine", b"put -t 1h s/new mine", b"put s/new second":
             assert named_keys(load(cluster, line, code=NEGATIVE)) == ["s/new"]
         assert b"0 deleted" in load(cluster, b"", "--delete", "s/new", "--yes").stdout
@@ -38,18 +40,18 @@ def test_import_spares_redis_locks_and_semaphores(env):
         assert redis(client, "DEL", "s/passed") == b":1"
         for data in text, files[5]:
             assert "s/passed" in named_keys(load(cluster, data)) and not state(cluster, "s/passed")
-        load(cluster, text, "--delete", "s/", "--force")
+        load(cluster, text, "--delete", "s/", "--force", "--revert")
         assert ctl(cluster, "export", "s/").stdout.splitlines()[1:-1] == text.splitlines()[1:-1]
 
 
 def test_import_does_not_overwrite_a_lock_that_is_taken_meanwhile(env):
-    """A client takes and releases a lock as fast as it can, while small and large imports try to create its key."""
+    """A client takes and releases a lock as fast as it can, while small and large imports try to create its key. Each writes all keys or none."""
     def import_repeatedly():
         for number in range(24):
             filler = b"".join(b"put k/%d %d\n" % (k, number) for k in range(2100 if number % 2 else 1))
             result = load(cluster, filler + (b"put lock imported" if number % 3 else b"put -t @4000000000000 lock imported"), code=None)
-            assert result.returncode == 0 or (result.returncode == NEGATIVE and named_keys(result) == ["lock"]), result
-            assert state(cluster, "k/0") == {b"k/0": b"%d" % number}
+            assert result.returncode in (0, NEGATIVE), result
+            assert (state(cluster, "k/0") == {b"k/0": b"%d" % number}) == (result.returncode == 0), result
 
     with Cluster(env, n_members=1) as cluster, start(cluster), cluster.connect() as client, concurrent.futures.ThreadPoolExecutor() as pool:
         imports = pool.submit(import_repeatedly)
@@ -59,21 +61,25 @@ def test_import_does_not_overwrite_a_lock_that_is_taken_meanwhile(env):
         imports.result()
 
 
-def test_import_names_later_changes(env):
-    """Import names the writes, deletions and TTLs that it reverts, but not the user's edits. --if-unchanged then writes nothing."""
+def test_import_loses_no_later_change(env):
+    """An export in any format reverts no write, deletion or TTL without --revert. Beyond the history, only newer and missing keys prevent it."""
     with Cluster(env, n_members=1) as cluster, start(cluster):
-        for form in ([], ["--json"]):
-            load(cluster, b"put c/colour red\nput c/deleted 1\nput c/password old\nput c/timed 1\nput c/first 1", "--delete", "c/")
-            text = ctl(cluster, "export", *form, "c/").stdout.replace(b"red", b"blue").replace(b"first", b"renamed")
+        for source in (["export"], ["export", "--json"], ["scan", "--json"]):
+            load(cluster, b"put c/colour red\nput c/deleted 1\nput c/password old\nput c/timed 1\nput c/first 1", "--delete", "c/", "--force")
+            text = ctl(cluster, *source, "c/").stdout.replace(b"red", b"blue").replace(b"first", b"renamed")
             put(cluster, "unrelated", "1")
-            assert b"1 to add, 1 to change, 1 to delete" in load(cluster, text, "--if-unchanged", "--delete", "c/", "--dry-run").stderr
+            assert b"1 to add, 1 to change, 1 to delete" in load(cluster, text, "--delete", "c/", "--dry-run").stderr
             ctl(cluster, "txn", "put", "c/password", "new", "put", "c/added", "1", "delete", "c/deleted", "expire", "c/timed", "1h")
-            before, later = state(cluster), ["c/added", "c/deleted", "c/password", "c/timed"]
-            assert named_keys(load(cluster, text, "--if-unchanged", "--force", "--delete", "c/", code=NEGATIVE)) == later and state(cluster) == before
-            assert named_keys(load(cluster, text, "--force", "--delete", "c/")) == later and state(cluster)[b"c/password"] == b"old"
+            before, later = state(cluster), ["c/added", "c/deleted", "c/password"] + ["c/timed"] * (source[0] == "export")
+            for options in [], ["--dry-run"]:
+                assert named_keys(load(cluster, text, *options, "--force", "--yes", "--delete", "c/", code=NEGATIVE)) == later
+            assert state(cluster) == before
+            assert named_keys(load(cluster, text, "--revert", "--force", "--delete", "c/")) == later and state(cluster)[b"c/password"] == b"old"
         assert b"needs an export" in load(cluster, b"put c/colour green", "--if-unchanged", code=USAGE).stderr
 
         text = ctl(cluster, "export", "c/").stdout
+        put(cluster, "copy/c/colour", "newer")
+        assert named_keys(load(cluster, text, "--prefix", "copy/", code=NEGATIVE)) == ["copy/c/colour"]
         ctl(cluster, "delete", "c/deleted")
         deleted = put(cluster, "unrelated", "2")
 
@@ -82,23 +88,28 @@ def test_import_names_later_changes(env):
             cluster.raftctl("snapshot", "--id", 1)
             return cluster.member_status()[1]["first"] > deleted
         wait_for(is_compacted, "the compaction", interval=0.2)
-        assert b"history no longer shows" in load(cluster, text, "--if-unchanged", code=NEGATIVE).stderr
-        assert b"history no longer shows" in load(cluster, text.replace(b"blue", b"green"), "--dry-run").stderr
-        assert not load(cluster, text).stderr and b"c/deleted" in state(cluster)
+        assert b"history no longer shows" in load(cluster, text, code=NEGATIVE).stderr
+        load(cluster, text, "--prefix", "other/")
+        edited = text.replace(b"put c/deleted 1\n", b"").replace(b"put c/colour blue", b"put -t 1h c/colour green")
+        assert b"history no longer shows" in load(cluster, edited, "--if-unchanged", code=NEGATIVE).stderr
+        assert b"1 changed" in load(cluster, edited).stdout
+        load(cluster, text, "--revert", "--force")
+        assert b"c/deleted" in state(cluster)
 
 
-def test_import_warns_of_reverts_only_beside_edits(env):
-    """A file without edits is imported in order to revert keys, so the import names them without a warning."""
+def test_an_export_of_a_past_state_reverts(env):
+    """A file from --at or --backup needs no option to revert keys, unless it is joined with a plain export."""
     with Cluster(env, n_members=1) as cluster, start(cluster):
         load(cluster, b"put c/colour red\nput c/deleted 1\nput c/password old\n")
         ctl(cluster, "backup", backup := f"{cluster.dir}/backup")
         revision = put(cluster, "unrelated", "1")
-        ctl(cluster, "txn", "put", "c/password", "new", "put", "c/added", "1", "delete", "c/deleted")
-        for source in ["--at", revision], ["--backup", backup, "--json"]:
+        for source in ["--backup", backup, "--json"], ["--at", revision]:
+            ctl(cluster, "txn", "put", "c/password", "new", "put", "c/added", "1", "delete", "c/deleted")
             text = ctl(cluster, "export", *source, "c/").stdout
-            for data, warns in (text, False), (text.replace(b"red", b"blue"), True):
-                result = load(cluster, data, "--dry-run", "--delete", "c/")
-                assert named_keys(result) == ["c/added", "c/deleted", "c/password"] and (b"--if-unchanged" in result.stderr) == warns
+            load(cluster, text, "--if-unchanged", code=NEGATIVE)
+            assert named_keys(load(cluster, text, "--delete", "c/")) == ["c/added", "c/deleted", "c/password"]
+        put(cluster, "c/password", "new")
+        load(cluster, text + ctl(cluster, "export", "unrelated").stdout, code=NEGATIVE)
 
 
 def test_import_resets_a_busy_counter(env):
@@ -118,5 +129,5 @@ def test_import_spares_a_lock_outside_the_exported_prefix(env):
         for options in ((), ("--json",)):
             renamed = ctl(cluster, "export", *options, "test/").stdout.replace(b"test/", b"live/")
             result = load(cluster, renamed, code=NEGATIVE)
-            assert state(cluster, "live/") == {b"live/lock": b"holder", b"live/size": b"1"}
+            assert state(cluster, "live/") == {b"live/lock": b"holder"}
             assert named_keys(result) == ["live/lock"]

@@ -97,11 +97,11 @@ def test_import_rejects_a_truncated_export(env):
         for kept in sorted(lines), lines[::-1], *([line for line in lines if word in line] for word in (b"a/", b"2", b"revision", b"put")):
             assert b"0 added, 0 changed" in load(cluster, b"".join(kept)).stdout
         assert b"truncated" in load(cluster, b"".join(sorted(lines[:-1])), code=USAGE).stderr
-        assert b"1 changed" in load(cluster, b'# raftctl export of a/ at revision 1\nput a/1 7\n# a note').stdout
-        load(cluster, text.rstrip())
+        assert b"1 changed" in load(cluster, b'# raftctl export of a/ at revision 1\nput a/1 7\n# a note', "--revert").stdout
+        load(cluster, text.rstrip(), "--revert")
         assert b"1 added, 0 changed, 0 deleted, 3 unchanged" in load(cluster, text + other + b"put c 1").stdout
-        assert b"1 changed" in load(cluster, b"# raftctl export of c at revision 1\nput c 2\n").stdout
-        assert b"1 changed" in load(cluster, b'{"revision":1,"keys":[\n{"key":"c","value":"3","expires_ms":null}\n]}\n').stdout
+        assert b"1 changed" in load(cluster, b"# raftctl export of c at revision 1\nput c 2\n", "--revert").stdout
+        assert b"1 changed" in load(cluster, b'{"revision":1,"keys":[\n{"key":"c","value":"3","expires_ms":null}\n]}\n', "--revert").stdout
 
 
 def test_a_failed_export_deletes_nothing(env):

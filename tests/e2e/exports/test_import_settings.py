@@ -9,6 +9,7 @@ import manual
 import pytest
 from cluster import Skip
 from deadline import DEADLINE_S
+from operating.applications import app
 from operating.exports import FAILED, NEGATIVE, USAGE, ctl, load, named_keys, put, start, state
 
 pytestmark = pytest.mark.cluster(n_members=1)
@@ -129,43 +130,35 @@ def test_array_becomes_a_plain_value(cluster, value):
 
 
 def test_delete_beyond_the_prefix(cluster):
-    """In a script, --delete removes keys outside --prefix as in 0.7, but names them. A dry run names them, too."""
+    """`--delete s` removes the keys of s-dev/ only with --yes, whatever the format of the file."""
     assert not load_settings(cluster, "env", "A=1\nB=1", "--delete", "s").stderr
     put(cluster, "s-dev/A", "1")
-    assert named_keys(load_settings(cluster, "env", "A=2", "--delete", "s", "--dry-run")) == ["s-dev/A"]
-    result = load_settings(cluster, "env", "A=2", "--delete", "s")
-    assert named_keys(result) == ["s-dev/A"] and b" 2 deleted" in result.stdout
+    assert named_keys(load_settings(cluster, "env", "A=2", "--delete", "s", code=USAGE)) == ["s-dev/A"]
+    for data in b"put s/A 2", ctl(cluster, "export", "s/").stdout:
+        assert named_keys(load(cluster, data, "--delete", "s", code=USAGE)) == ["s-dev/A"]
+    assert b" 2 deleted" in load_settings(cluster, "env", "A=2", "--delete", "s", "--yes").stdout
     assert state(cluster) == {b"s/A": b"2"}
 
 
-@pytest.mark.parametrize("options, answer, code", [([], b"y\n", 0), ([], b"\n", NEGATIVE), (["--yes"], b"", 0)])
-def test_delete_beyond_the_prefix_in_a_terminal(cluster, tmp_path, options, answer, code):
-    """A person is asked before keys outside --prefix are deleted."""
-    put(cluster, "s-dev/A", "1")
-    (tmp_path / "A").write_text("2")
-    command = ["setsid", "--ctty", "--wait", *cluster.raftctl_command("import", "--prefix", "s/", "--delete", "s", *options, tmp_path)]
-    master, slave = os.openpty()
-    with open(master, "wb", buffering=0) as keyboard, open(slave, "rb") as terminal:
-        keyboard.write(answer)
-        assert subprocess.run(command, stdin=terminal, stderr=terminal, timeout=DEADLINE_S, check=False).returncode == code
-        os.write(slave, b"END")
-        screen = b""
-        while not screen.endswith(b"END"):
-            screen += os.read(master, 4096)
-    explanation, question, _ = screen.partition(b"Delete them, too? [y/N]")
-    assert (question and b"s-dev/A" in explanation) if answer else not question, screen
-    assert state(cluster) == ({b"s/A": b"2"} if code == 0 else {b"s-dev/A": b"1"})
+def test_settings_delete_no_key_of_an_application(cluster):
+    """Only --force lets --delete remove keys that an application may have written. A read-only application has written none."""
+    app(cluster, "add", "orders", "--prefix", "s/orders/")
+    app(cluster, "add", "reader", "--prefix", "s/read/", "--access", "read")
+    load(cluster, b"put s/orders/1 paid\nput s/read/old 1")
+    assert named_keys(load_settings(cluster, "env", "A=1", "--delete", "s/", "--yes", code=USAGE)) == ["s/orders/1"]
+    assert sorted(settings(cluster)) == ["orders/1", "read/old"]
+    load_settings(cluster, "env", "A=1", "--delete", "s/", "--force")
+    assert settings(cluster) == {"A": "1"}
 
 
-def test_skipped_setting(cluster, client):
-    """A setting that is skipped or will expire is named, and a skipped one never counts as unchanged."""
+def test_a_setting_that_may_be_a_lock(cluster, client):
+    """A setting that will expire is named. One that cannot be written prevents the whole import."""
     put(cluster, "-t", "1h", "s/A", "debug")
     assert b"will expire" in load_settings(cluster, "env", "A=debug").stderr
     result = load_settings(cluster, "env", "A=info\nB=1", code=NEGATIVE)
-    assert named_keys(result) == ["s/A"] and not result.stdout and settings(cluster) == {"A": "debug", "B": "1"}
+    assert named_keys(result) == ["s/A"] and not result.stdout and settings(cluster) == {"A": "debug"}
     assert client.ask("hold", b"s/C", b"mine")[0] == b"OK"
-    result = load_settings(cluster, "env", "B=1\nC=1")
-    assert named_keys(result) == ["s/C"] and result.stdout.endswith(b" 1 unchanged\n")
+    assert b"holds this key" in load_settings(cluster, "env", "B=1\nC=1", code=USAGE).stderr and "B" not in settings(cluster)
 
 
 def test_directory(cluster, tmp_path):

@@ -216,7 +216,7 @@ def test_the_versions_of_a_prefix_survive_a_busy_cache(host):
         host.raftctl("txn", "put", "config/mode", "bad", "put", "config/extra", "1")
         wait_for(has_lost_history, "the end of the history")
         wait_for(lambda: saved_with("config/mode bad"), "the second version")
-        host.raftctl("import", "--delete", "config/", f"/var/lib/config-versions/{saved_with('config/mode good')[0].name}")
+        host.raftctl("import", "--revert", "--delete", "config/", f"/var/lib/config-versions/{saved_with('config/mode good')[0].name}")
         assert host.raftctl("get", "config/mode") == "good" and "extra" not in host.raftctl("scan", "config/")
     finally:
         host.systemctl("disable", "--now", "config-versions")

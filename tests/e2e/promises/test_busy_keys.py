@@ -45,7 +45,7 @@ def before_each_write(cluster, action):
             listener.shutdown(socket.SHUT_RDWR)
 
 
-def test_edit_and_if_unchanged_give_up_on_a_busy_key(env):
+def test_edit_and_the_import_of_an_export_give_up_on_a_busy_key(env):
     """Neither command overwrites a key that keeps changing, and neither writes the other keys without it."""
     with Cluster(env, n_members=1, endpoints="ipc") as cluster, start(cluster) as client:
         load(cluster, b"put -t 1h c/busy old\nput c/quiet old")
@@ -58,17 +58,18 @@ def test_edit_and_if_unchanged_give_up_on_a_busy_key(env):
         words_ok(client.ask("put", "c/busy", "old"))
         text = ctl(cluster, "export", "c/").stdout.replace(b" old\n", b" %s\n" % WANTED)
         with before_each_write(cluster, lambda _: words_ok(client.ask("put", "c/busy", "theirs"))):
-            assert named_keys(load(cluster, text, "--if-unchanged", code=NEGATIVE)) == ["c/busy"]
+            assert named_keys(load(cluster, text, code=NEGATIVE)) == ["c/busy"]
         assert state(cluster) == {b"c/busy": b"theirs", b"c/quiet": b"old"}
 
 
 def test_import_overwrites_a_busy_key_unless_it_becomes_a_lock(env):
-    """The last attempt of an import overwrites a key that keeps changing. If the key has got a TTL by then, it is left out and named."""
+    """The last attempt of an import overwrites a key that keeps changing. If the key has got a TTL by then, nothing is written."""
     text = b"put c/busy %s\nput c/quiet %s" % (WANTED, WANTED)
     with Cluster(env, n_members=1, endpoints="ipc") as cluster, start(cluster) as client:
-        def lock_at_last(request):
-            # Every attempt but the last names the key twice, because it checks the key before it writes.
-            words_ok(client.ask("put", *(["-t", "1h"] if request.count(b"c/busy") == 1 else []), "c/busy", "theirs"))
+        attempts = itertools.count(1)
+
+        def lock_at_last(_request):
+            words_ok(client.ask("put", *(["-t", "1h"] if next(attempts) >= 5 else []), "c/busy", "theirs"))
 
         with before_each_write(cluster, lambda _: words_ok(client.ask("put", "c/busy", "theirs"))):
             load(cluster, text)
@@ -76,5 +77,5 @@ def test_import_overwrites_a_busy_key_unless_it_becomes_a_lock(env):
 
         load(cluster, b"put c/busy old\nput c/quiet old")
         with before_each_write(cluster, lock_at_last):
-            assert named_keys(load(cluster, text, code=NEGATIVE)) == ["c/busy"]
-        assert state(cluster) == {b"c/busy": b"theirs", b"c/quiet": WANTED}
+            load(cluster, text, code=NEGATIVE)
+        assert state(cluster) == {b"c/busy": b"theirs", b"c/quiet": b"old"}

@@ -236,7 +236,7 @@ def test_export_and_import_of_an_application(site):
         ask(client, "FLUSHALL")
     assert site.shop.read() == {}
     for result in (first, *others):
-        load(site, result.stdout)
+        load(site, result.stdout, "--revert")
     assert site.shop.read() == SHOP
 
 
@@ -244,7 +244,7 @@ def test_export_and_import_of_everything(site):
     """The import undoes the changes in all databases but the caches. The export contains no password."""
     exported = ctl(site, "export", "").stdout
     site.shop.write(keys_of("later", [0, 1, 2, 3]))
-    load(site, exported, "--yes", "--delete", "")
+    load(site, exported, "--revert", "--yes", "--delete", "")
     assert site.shop.read() == SHOP | keys_of("later", [1]) and site.shop.password.encode() not in exported
 
 

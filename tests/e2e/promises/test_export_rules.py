@@ -3,6 +3,7 @@
 import datetime
 import json
 import os
+import pathlib
 import resource
 
 from operating.applications import app
@@ -22,18 +23,23 @@ def puts(prefix, count, value=b"v"):
 
 
 def test_the_limits_of_an_import(env):
-    """4,096 keys are one transaction, and a larger import deletes last. It names 100 reverted keys, and rejects a file above 1 GiB."""
+    """4,096 keys are one transaction, and a larger import needs --allow-parts and deletes last. It names 100 reverted keys, and rejects a file above 1 GiB."""
     with Cluster(env, n_members=1) as cluster, start(cluster):
         assert b"not atomic" not in load(cluster, puts(b"a", 4096)).stderr
         assert len({change["revision"] for change in history(cluster, "a/")}) == 1
         put(cluster, "b/!first", "v")
-        assert b"not atomic" in load(cluster, puts(b"b", 4096), "--delete", "b/").stderr
+        editor = os.environ | {"EDITOR": f"cp {cluster.dir}/edited", "TMPDIR": cluster.dir}
+        pathlib.Path(cluster.dir, "edited").write_bytes(puts(b"b", 4096))
+        for words in ["import", "--force", "--delete", "b/", f"{cluster.dir}/edited"], ["edit", "b/"]:
+            result = ctl(cluster, *words, "--yes", env=editor, code=USAGE)
+            assert b"--allow-parts" in result.stderr and state(cluster, "b/") == {b"b/!first": b"v"}
+        assert b"not atomic" in load(cluster, puts(b"b", 4096), "--allow-parts", "--delete", "b/").stderr
         assert history(cluster, "b/")[-1]["event"] == "delete"
 
         text = ctl(cluster, "export", "a/0").stdout
         load(cluster, puts(b"a", 150, b"later"))
         for options, count in (["--dry-run"], 150), ([], 100):
-            assert sum(key.startswith("a/") for key in named_keys(load(cluster, text, *options))) == count
+            assert sum(key.startswith("a/") for key in named_keys(load(cluster, text, "--revert", *options))) == count
 
         with open(f"{cluster.dir}/sparse", "wb") as file:
             file.truncate(2**30 + 1)
@@ -76,7 +82,7 @@ def test_an_import_leaves_a_free_lock_free(env):
         for data in files:
             for before in "delete lock", "put -i 2 lock second":
                 client.ask(before)
-                load(cluster, data)
+                load(cluster, data, "--revert")
                 check_free(b"first")
         load(cluster, b"put lock data")
         assert client.ask("hold lock mine")[0] == b"HELD"
@@ -88,10 +94,10 @@ def test_an_import_that_fails_halfway_can_be_repeated(env):
     with Cluster(env, n_members=1) as cluster, start(cluster):
         app(cluster, "add", "shop", "--quota", "700KiB")
         put(cluster, "shop/old", "v")
-        stderr = load(cluster, data, "--delete", "shop/", code=FAILED).stderr
+        stderr = load(cluster, data, "--allow-parts", "--delete", "shop/", code=FAILED).stderr
         assert b"quota" in stderr and b"4096 of 9001 changes were written" in stderr and state(cluster, "shop/old")
         app(cluster, "set", "shop", "--quota", "7MiB")
-        assert b"4904 added, 0 changed, 1 deleted, 4096 unchanged" in load(cluster, data, "--delete", "shop/").stdout
+        assert b"4904 added, 0 changed, 1 deleted, 4096 unchanged" in load(cluster, data, "--allow-parts", "--delete", "shop/").stdout
 
 
 def test_exports_need_a_credential(env):

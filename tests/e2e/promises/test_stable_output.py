@@ -25,7 +25,7 @@ CASES = {
     "watch": ("after=$(raftctl put b 1); { raftctl delete a/1; raftctl put -t 1ms a/2 'x y'; } >&2; raftctl watch --count 3 a/ ${after#OK }",
               r'(AT \d+\n)*DELETE \d+ a/1\n(AT \d+\n)*PUT \d+ a/2 "x y"\n(AT \d+\n)*EXPIRE \d+ a/2\n(AT \d+\n)*'),
     "dump": ("raftctl dump --id 1 >saved; raftctl delete -p a/ >&2; raftctl import saved >&2; raftctl scan a/; grep a/ saved", PAIRS + LINES),
-    "export": ("raftctl export a/ >saved; raftctl delete -p a/ >&2; raftctl import saved >&2; raftctl scan a/; grep ^put saved", PAIRS + LINES),
+    "export": ("raftctl export a/ >saved; raftctl delete -p a/ >&2; raftctl import --revert saved >&2; raftctl scan a/; grep ^put saved", PAIRS + LINES),
     "invite": ("raftctl invite", r"raftctl join \S+\n"),
     "--version": ("raftctl --version", r"raftctl \d+\.\d+\.\d+\n"),
 }

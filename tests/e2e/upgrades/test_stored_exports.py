@@ -24,7 +24,7 @@ def test_old_exports_are_imported(env, version):
         files = [file for file in sorted(folder.iterdir()) if file.name != "report.json"]
         assert files
         for file in files:
-            views.output(cluster, "import", file)
+            views.output(cluster, "import", "--revert", file)
             assert views.keys(cluster, gateways) == expected_keys(report["keys"], version, file), file.name
             assert [gateway.request("GET", "/v1/session/list").json() for gateway in gateways.values()] == [[], []], file.name
             views.output(cluster, "delete", "--yes", "-p", "")

@@ -12,7 +12,7 @@
 struct file_key {
 	struct line_word key, value;
 	uint64_t flags;
-	uint64_t revision; /* Only a key that was read from the store has a revision. */
+	uint64_t revision; /* Only a key from the store or from `scan --json` has a revision. */
 	uint64_t time;	   /* The time and the kind of the TTL, as in struct kv_step. */
 	uint32_t line;	   /* 0: the line is not known. */
 	uint32_t entry;	   /* The position in a JSON array, from 1, because JSON often is a single line. 0: the file has no entries. */
@@ -27,6 +27,7 @@ struct export_origin {
 	struct line_word prefix; /* The data are NULL if the prefix is not known. */
 	uint64_t revision;
 	uint64_t cluster; /* The cluster ID is 0 if it is not known. */
+	bool reverts;	  /* The export shows a past state, so its import is meant to revert later changes. */
 };
 
 enum key_file_format { KEY_FILE_DETECT, KEY_FILE_CONSUL, KEY_FILE_ENV, KEY_FILE_NESTED_JSON, KEY_FILE_DIRECTORY };
@@ -48,7 +49,7 @@ struct key_file {
 	bool is_blank;		       /* The file has only white space, or the directory has no files. */
 	bool has_ttls;		       /* The format can express a TTL. */
 	bool is_export;		       /* The file names its origin. */
-	struct export_origin origin;
+	struct export_origin origin;   /* Of `scan --json`, only the revision is known, which is that of its newest key. */
 };
 
 /* Reads and checks the whole file, or standard input for "-". Prints the first error with its line. The caller frees *file in any case. */

@@ -2,7 +2,7 @@
  * Parses the JSON formats that list keys, and writes the entries of the first one:
  *
  *     raftctl export --json   {"revision", "cluster", "prefix", "keys": [{"key", "value", "expires_ms", "flags", "lock_index"}]}, with
- *                             "key_base64" or "value_base64" for bytes that are not UTF-8
+ *                             "key_base64" or "value_base64" for bytes that are not UTF-8, and "revert": true for a past state
  *     raftctl scan --json     [{"key", "revision", "value"}], likewise
  *     consul kv export        [{"key", "flags", "value"}], with the value in base64; a reply of the HTTP API has more fields
  *     etcdctl get -w json     {"header", "kvs": [{"key", "value", "lease"}], "count"}, with key and value in base64
@@ -10,6 +10,7 @@
  * Field names are case-insensitive, as in Consul. Unknown fields are rejected, because a misspelt name must not drop a value or a TTL.
  */
 #include "common/base/base64.h"
+#include "common/base/minmax.h"
 #include "common/base/utf8.h"
 #include "common/json/writer.h"
 #include "daemon/raftctl/export/formats/json_document.h"
@@ -135,6 +136,10 @@ static int read_own_entry(struct key_file *file, json_t *entry, struct file_key 
 		code = read_exact_bytes(file, key, entry, "value", &key->value);
 	if (code == CTL_OK)
 		code = read_number(file, key, entry, "lock_index", &(uint64_t){0});
+	if (code == CTL_OK)
+		code = read_number(file, key, entry, "revision", &key->revision);
+	if (!file->is_export)
+		file->origin.revision = max_u64(file->origin.revision, key->revision);
 	key->is_lock = field(entry, "lock_index") != NULL;
 	return code == CTL_OK && expiry != NULL ? read_expiry(file, expiry, key) : code;
 }
@@ -219,7 +224,8 @@ static int open_export(struct json_parser *parser, json_t *root)
 	file->has_ttls = true;
 	file->is_export = field(root, "revision") != NULL;
 	file->origin.cluster = strtoull((const char *)json_document_text(file, field(root, "cluster")).data, NULL, 16);
-	int code = check_fields(file, NULL, root, NAMES("keys", "revision", "cluster", "prefix", "prefix_base64"));
+	file->origin.reverts = json_is_true(field(root, "revert"));
+	int code = check_fields(file, NULL, root, NAMES("keys", "revision", "cluster", "prefix", "prefix_base64", "revert"));
 	if (code == CTL_OK && field(root, "prefix") != NULL)
 		code = read_exact_bytes(file, NULL, root, "prefix", &file->origin.prefix);
 	if (code == CTL_OK && file->origin.prefix.size > 0 && !parser->lists_flags)

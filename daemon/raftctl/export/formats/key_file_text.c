@@ -17,10 +17,12 @@
 #include <strings.h>
 
 #define CLOSING_WORD "(end)"
+#define REVERT_WORD "(revert)" /* Only the header has this word. */
 
 struct text_parser {
 	struct key_file *file;
 	bool lists_flags; /* A line without -f has the flags 0. */
+	bool has_plain_header, has_revert_header;
 	size_t n_locks;
 };
 
@@ -33,7 +35,7 @@ static void write_origin(FILE *out, const struct export_origin *origin, const ch
 
 void key_file_write_header(FILE *out, const struct export_origin *origin)
 {
-	write_origin(out, origin, "");
+	write_origin(out, origin, origin->reverts ? " " REVERT_WORD : "");
 }
 
 void key_file_write_end(FILE *out, const struct export_origin *origin)
@@ -161,6 +163,7 @@ static enum marker read_marker(const uint8_t *line, size_t len, struct export_or
 	if (!skip_phrase(text, &at, "of cluster"))
 		return MARKER_OLD_HEADER;
 	ret_origin->cluster = strtoull((const char *)text + at, &end, 16);
+	ret_origin->reverts = skip_phrase((const uint8_t *)end, &(size_t){0}, REVERT_WORD);
 	return skip_phrase((const uint8_t *)end, &(size_t){0}, CLOSING_WORD) ? MARKER_CLOSING : MARKER_HEADER;
 }
 
@@ -194,7 +197,7 @@ static int check_complete(const struct key_file *file)
 	return CTL_OK;
 }
 
-/* Concatenated exports count as being as old as the oldest one. */
+/* Concatenated exports count as being as old as the oldest one, and revert only if each of them is meant to. */
 static void parse_comment(struct text_parser *parser, const uint8_t *text, size_t len)
 {
 	struct key_file *file = parser->file;
@@ -205,6 +208,9 @@ static void parse_comment(struct text_parser *parser, const uint8_t *text, size_
 	parser->lists_flags = marker != MARKER_OLD_HEADER;
 	if (!file->is_export || origin.revision < file->origin.revision)
 		file->origin = origin;
+	parser->has_revert_header |= origin.reverts;
+	parser->has_plain_header |= !origin.reverts && marker != MARKER_CLOSING;
+	file->origin.reverts = parser->has_revert_header && !parser->has_plain_header;
 	file->is_export = true;
 }
 
