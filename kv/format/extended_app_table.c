@@ -1,6 +1,7 @@
 #include "kv/format/extended_app_table.h"
 
 #include "common/base/bytes.h"
+#include "kv/format/app_password.h"
 #include "kv/format/database.h"
 
 #include <string.h>
@@ -55,16 +56,36 @@ static void update_versions(struct kv_app_table *table)
 	table->extended_version = kv_app_table_version(bytes, kv_extended_apps_size(table));
 }
 
+/* Returns the row with the name and the prefix of `app`, or NULL. */
+static const struct kv_app *find_same(const struct kv_app_table *table, const struct kv_app *app)
+{
+	const struct kv_app *found = kv_app_table_find(table, app->name);
+	return found != NULL && strcmp(found->prefix, app->prefix) == 0 ? found : NULL;
+}
+
 void kv_app_table_inherit(struct kv_app_table *table, const struct kv_app_table *old)
 {
 	table->has_databases = old->has_databases;
 	for (struct kv_app *app = table->rows; app < table->rows + table->n; app++) {
-		const struct kv_app *before = kv_app_table_find(old, app->name);
-		if (before == NULL || strcmp(before->prefix, app->prefix) != 0)
+		const struct kv_app *before = find_same(old, app);
+		if (before == NULL)
 			continue;
 		app->cache = before->cache;
 		app->n_passwords = before->n_passwords;
 		memcpy(app->passwords, before->passwords, sizeof app->passwords);
+	}
+	update_versions(table);
+}
+
+void kv_app_table_keep_passwords(struct kv_app_table *table, const struct kv_app_table *confirming)
+{
+	for (struct kv_app *app = table->rows; app < table->rows + table->n; app++) {
+		const struct kv_app *same = find_same(confirming, app);
+		unsigned n_kept = 0;
+		for (unsigned k = 0; same != NULL && k < app->n_passwords; k++)
+			if (kv_app_has_password(same, &app->passwords[k]))
+				app->passwords[n_kept++] = app->passwords[k];
+		app->n_passwords = n_kept;
 	}
 	update_versions(table);
 }

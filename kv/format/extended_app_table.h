@@ -34,6 +34,8 @@ bool kv_extended_apps_decode(const uint8_t *bytes, size_t size, struct kv_app_ta
 bool kv_app_table_has_extensions(const struct kv_app_table *table);
 /* Gives a decoded plain table the extensions of `old`. An application keeps them only if its name and its prefix are unchanged. */
 void kv_app_table_inherit(struct kv_app_table *table, const struct kv_app_table *old);
+/* Removes each password unless `confirming` has it for an application with the same name and prefix. */
+void kv_app_table_keep_passwords(struct kv_app_table *table, const struct kv_app_table *confirming);
 void kv_app_table_enable_databases(struct kv_app_table *table);
 
 /* Returns true if an application with exactly this prefix has declared database 1 as its cache. */

@@ -92,6 +92,12 @@ void kv_apps_enable_databases(struct kv_store *store)
 	apply_table(store, &table);
 }
 
+void kv_store_keep_passwords(struct kv_store *store, const struct kv_app_table *confirming)
+{
+	if (store->apps != NULL)
+		kv_app_table_keep_passwords(&store->apps->table, confirming);
+}
+
 void kv_apps_count(struct kv_apps *apps, const struct kv_record *record, int change)
 {
 	if (apps != NULL && kv_record_attributes(record).attachment == KV_ATTACH_ANCHOR)

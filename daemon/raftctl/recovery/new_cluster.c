@@ -5,7 +5,6 @@
 #include "common/base/role.h"
 #include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/offline/end_leases.h"
-#include "daemon/raftctl/offline/old_passwords.h"
 #include "daemon/raftctl/recovery/ports.h"
 #include "daemon/raftctl/setup/hosts.h"
 #include "daemon/raftctl/setup/key_list.h"
@@ -225,7 +224,6 @@ int new_cluster_create(struct ctl *ctl, struct own_member *own, const struct new
 	bool is_started = false;
 	warn_of_old_keys(ctl, own, cluster);
 	ctl_data_warn_of_sync();
-	warn_of_old_passwords(cluster->store);
 	warn_of_lock_holders(cluster->store);
 	int code = own_member_confirm(ctl, cluster->question);
 	if (code == CTL_OK)

@@ -5,7 +5,7 @@
  * writes may be missing, because other members may have had more entries. Entries that were never committed may be included. raftctl cannot
  * detect either case, so the operator must confirm. With --data, the command only rewrites that directory.
  */
-#include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/recovery/recover.h"
 
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/offline/end_leases.h"
@@ -129,6 +129,17 @@ static int read_directory(const struct ctl *ctl, const char *directory, struct r
 	storage_free(storage);
 	if (code == CTL_OK && recovered->data.index == 0)
 		code = ctl_fail(CTL_FAILED, "%s contains no member's data, so there is nothing to recover", directory);
+	return code;
+}
+
+int recover_read_apps(const struct ctl *ctl, const char *directory, uint64_t id, struct kv_app_table *ret_table)
+{
+	struct recovered recovered = {.data.id = id};
+	int code = read_directory(ctl, directory, &recovered);
+	if (code == CTL_OK)
+		*ret_table = *kv_store_apps(recovered.store);
+	(void)keyring_free(recovered.source.keys);
+	kv_store_free(recovered.store);
 	return code;
 }
 

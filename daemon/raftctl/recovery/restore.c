@@ -12,6 +12,7 @@
 #include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/recovery/new_cluster.h"
 #include "daemon/raftctl/recovery/restore_files.h"
+#include "daemon/raftctl/recovery/restore_passwords.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -111,6 +112,7 @@ static int fill_directory(const struct ctl *ctl, struct loaded_backup *backup)
 	/* A drill has a name of its own, and --no-wait says that it has no clients. */
 	const bool is_drill = has_other_name(ctl, backup) && ctl->options.no_wait;
 	data.warns = !is_drill;
+	restore_passwords_end(backup->store, &(const struct kv_app_table){.n = 0}, !is_drill);
 	code = ctl_data_create(ctl, ctl->options.data, &data, backup->store);
 	if (code != CTL_OK)
 		return code;
@@ -137,6 +139,8 @@ static void print_summary(const struct ctl *ctl, const struct own_member *own, c
 
 static int restore_member(struct ctl *ctl, struct own_member *own, struct loaded_backup *backup)
 {
+	struct kv_app_table present;
+	restore_passwords_read(ctl, own, &present);
 	int code = read_backup(ctl, backup);
 	if (code == CTL_OK && has_other_name(ctl, backup) && !ctl->options.force)
 		return ctl_fail(CTL_FAILED,
@@ -148,6 +152,9 @@ static int restore_member(struct ctl *ctl, struct own_member *own, struct loaded
 	if (code != CTL_OK)
 		return code;
 	print_summary(ctl, own, backup);
+	if (own->data.last_index < backup->header.applied)
+		present.n = 0; /* Data from before the backup cannot show that a password is still valid. */
+	restore_passwords_end(backup->store, &present, true);
 	const struct new_cluster cluster = {
 		.data = describe_data(ctl, backup, own->member->id, new_cluster_highest_index(own, backup->header.applied)),
 		.store = backup->store,

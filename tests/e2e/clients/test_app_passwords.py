@@ -14,7 +14,7 @@ import resp
 from cluster import GENEROUS_TIMEOUT_MS, Cluster, words_value
 from deadline import DEADLINE_S
 from operating.app_port import PortCluster, ask
-from operating.applications import app, fails, follow_advice
+from operating.applications import app, fails, follow_advice, listed
 
 PASSWORD = b"0123456789abcdef" * 3
 
@@ -84,30 +84,65 @@ def test_the_printed_address_follows_app_listen(cluster):
         assert re.findall(r"redis://\S+", output) == [f"redis://shop:PASSWORD@{address}"] and "app listen" not in output
 
 
-@pytest.mark.parametrize("repair", ["restore", "recover"])
-def test_old_data_revive_a_password_until_the_advice_is_followed(cluster, repair):
-    old, new, backup, copy = (f"{cluster.dir}/{name}" for name in ("old", "new", "backup", "copy"))
-    app(cluster, "add", "without-password")
-    app(cluster, "password", "shop", old)
-    assert cluster.raftctl("backup", backup).returncode == 0
+def advised_commands(result):
+    """Returns {application: line} for the commands that a successful restore or recovery has printed."""
+    assert result.returncode == 0, result
+    return {name.decode(): line for line, name in re.findall(rb"^(  for (\S+): raftctl app password .*)$", result.stderr, re.M)}
+
+
+def test_a_restore_keeps_only_the_passwords_that_the_hosts_data_confirm(env):
+    """The printed commands let the other applications' clients in again, and all members get the same state."""
+    with Cluster(env, n_members=3) as cluster:
+        for name in "kept", "leaked", "rotating", "closed", "without":
+            app(cluster, "add", name)
+        for name in "kept", "leaked", "rotating", "closed":
+            app(cluster, "password", name, f"{cluster.dir}/{name}.old")
+        assert cluster.raftctl("backup", f"{cluster.dir}/backup").returncode == 0
+        for name in "leaked", "rotating":
+            app(cluster, "password", name, f"{cluster.dir}/{name}.new")
+        app(cluster, "password", "leaked", f"{cluster.dir}/leaked.new", "--only")
+        app(cluster, "password", "closed", "--off")
+        cluster.wait_agreement()
+        for member in cluster.members.values():
+            member.stop()
+        advice = advised_commands(cluster.raftctl("restore", "--yes", "--no-wait", "--id", 1, f"{cluster.dir}/backup"))
+        assert set(advice) == {"leaked", "rotating", "closed"}
+        for k in 2, 3:
+            cluster.wipe(k)
+        for member in cluster.members.values():
+            member.start()
+        cluster.wait_voters([1, 2, 3])
+        assert {name for name, row in listed(cluster).items() if row["passwords"] > 0} == {"kept", "rotating"}
+        assert is_registered(cluster, "kept", f"{cluster.dir}/kept.old")
+        for name in "leaked", "rotating":
+            follow_advice(cluster, advice[name].replace(b"FILE_IN_USE", f"{cluster.dir}/{name}.new".encode()))
+            assert is_registered(cluster, name, f"{cluster.dir}/{name}.new")
+        assert not is_registered(cluster, "leaked", f"{cluster.dir}/leaked.old")
+        cluster.wait_agreement()
+
+
+@pytest.mark.parametrize("case", ["no data", "--data", "data from before the backup", "recover"])
+def test_passwords_after_a_repair_without_newer_data(cluster, case):
+    """A restore ends all passwords then, and its command registers one again. A recovery keeps them."""
+    path, backup, copy = (f"{cluster.dir}/{name}" for name in ("password", "backup", "copy"))
+    app(cluster, "password", "shop", path)
     cluster.members[1].stop()
     shutil.copytree(cluster.data(1), copy)
     cluster.members[1].start()
-    app(cluster, "password", "shop", new)
-    app(cluster, "password", "shop", new, "--only")
-
+    app(cluster, "add", "without-password")
+    assert cluster.raftctl("backup", backup).returncode == 0
     cluster.members[1].stop()
-    shutil.rmtree(cluster.data(1))
-    os.rename(copy, cluster.data(1))
-    if repair == "restore":
-        cluster.wipe(1)
-    words = ["--data", cluster.data(1), backup] if repair == "restore" else ["--yes", "--id", 1]
-    repaired = fails(cluster, 0, "ended later works again", repair, "--no-wait", *words)
-    assert b"without-password" not in repaired.stderr
+    cluster.wipe(1)
+    if case in ("data from before the backup", "recover"):
+        shutil.copytree(copy, cluster.data(1), dirs_exist_ok=True)
+    target = ["--data", cluster.data(1)] if case == "--data" else ["--yes", "--id", 1]
+    advice = advised_commands(cluster.raftctl(*(["recover"] if case == "recover" else ["restore", backup]), "--no-wait", *target))
     cluster.members[1].start()
-    assert is_registered(cluster, "shop", old) and not is_registered(cluster, "shop", new)
-    follow_advice(cluster, re.search(rb".*FILE_IN_USE.*", repaired.stderr)[0].replace(b"FILE_IN_USE", new.encode()))
-    assert is_registered(cluster, "shop", new) and not is_registered(cluster, "shop", old)
+    assert list(advice) == ([] if case == "recover" else ["shop"])
+    if advice:
+        assert not is_registered(cluster, "shop", path)
+        follow_advice(cluster, advice["shop"].replace(b"FILE_IN_USE", path.encode()))
+    assert is_registered(cluster, "shop", path)
     assert b"nothing was changed" in cluster.raftctl("upgrade-redis").stdout
 
 

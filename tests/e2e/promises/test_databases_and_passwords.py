@@ -249,7 +249,7 @@ def test_export_and_import_of_everything(site):
 
 
 def test_backup_and_restore(env, site):
-    """The restored cluster has the keys, the caches and the passwords of the backup, and databases on its Unix sockets."""
+    """The restored cluster has the keys and the caches of the backup, and databases on its Unix sockets. Passwords must be registered again."""
     backup = pathlib.Path(site.dir, "backup")
     ctl(site, "backup", backup)
     assert site.shop.password.encode() not in backup.read_bytes()
@@ -258,6 +258,8 @@ def test_backup_and_restore(env, site):
     ctl(restored, "restore", "--no-wait", "--data", restored.data(1), backup)
     with restored, resp.Connection(restored.socket) as main:
         shop = Login("shop", site.shop.password_file, restored.app_port)
+        assert not shop.is_accepted()
+        app(restored, "password", "shop", shop.password_file)
         assert shop.read() == SHOP and not Login("shop", newer.password_file, restored.app_port).is_accepted()
         with shop.connect(1) as cache:
             overflow(cache)
@@ -273,6 +275,7 @@ def test_backup_of_an_upgraded_cluster(env):
         restored = PortCluster(env, n_members=1)
         ctl(restored, "restore", "--no-wait", "--data", restored.data(1), f"{upgraded.dir}/backup")
         with restored, resp.Connection(restored.socket) as main:
+            app(restored, "password", "shop", shop.password_file)
             assert Login("shop", shop.password_file, restored.app_port).read() == SHOP
             error_of(main, "SELECT", 1)
 
