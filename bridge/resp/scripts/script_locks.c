@@ -70,6 +70,16 @@ static void write_problem_as_loading(const struct resp_response *response)
 static const struct resp_reply_type django_incr_reply = {
 	.write_result = resp_write_number, .if_missing = RESP_NULL, .if_mismatch = RESP_NULL, .write_problem = write_problem_as_loading};
 
+/* Symfony turns the exceptions of Predis off, and then takes the object for an error reply as true, which means that it holds the lock.
+ * A closed connection raises an exception in Predis and in phpredis, and neither sends the script again. */
+static void close_connection(const struct resp_response *response)
+{
+	response->writer->output->failed = true;
+}
+
+static const struct resp_reply_type symfony_reply = {
+	.if_done = ":1", .if_missing = RESP_NULL, .if_mismatch = RESP_NULL, .write_problem = close_connection};
+
 /* Steps --------------------------------------------------------------------------------------------------- */
 
 /* Describes how each script translates into transaction steps. */
@@ -103,9 +113,9 @@ static const struct plan {
 	[SCRIPT_SELECT_ACQUIRE_ALL] = {&resp_count_reply, KV_STEP_PUT, KV_IF_ABSENT, 2, true, true, 1},
 	[SCRIPT_SELECT_RENEW_ALL] = {&resp_count_reply, KV_STEP_PUT, KV_IF_EQUAL, 2, true, true, 1},
 	[SCRIPT_SELECT_RELEASE_EACH] = {&resp_count_reply, KV_STEP_DELETE, KV_IF_EQUAL, 1, true, false, 1},
-	[SCRIPT_SYMFONY_ACQUIRE] = {&lua_boolean_reply, KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, 2, false, false, 1},
-	[SCRIPT_SYMFONY_EXTEND] = {&lua_boolean_reply, KV_STEP_EXPIRE, KV_IF_EQUAL, 2, false, false, 1},
-	[SCRIPT_SYMFONY_TEST] = {&lua_boolean_reply, KV_STEP_GET, KV_IF_EQUAL, 1, false, false, 1},
+	[SCRIPT_SYMFONY_ACQUIRE] = {&symfony_reply, KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, 2, false, false, 1},
+	[SCRIPT_SYMFONY_EXTEND] = {&symfony_reply, KV_STEP_EXPIRE, KV_IF_EQUAL, 2, false, false, 1},
+	[SCRIPT_SYMFONY_TEST] = {&symfony_reply, KV_STEP_GET, KV_IF_EQUAL, 1, false, false, 1},
 	[SCRIPT_ACQUIRE_TRUE] = {&lua_boolean_reply, KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, 2, false, false, 0},
 	[SCRIPT_EXTEND_TRUE] = {&lua_boolean_reply, KV_STEP_EXPIRE, KV_IF_EQUAL, 2, false, false, 0},
 	[SCRIPT_RELEASE_TRUE] = {&lua_boolean_reply, KV_STEP_DELETE, KV_IF_EQUAL, 1, false, false, 0},
@@ -261,6 +271,7 @@ void resp_run_lock_script(struct resp_call *call, enum script script, const stru
 	const struct plan *plan = &plans[script];
 	const struct line_word *keys = words->keys;
 	call->reply_type = plan->reply_type;
+	call->closes_on_error = plan->reply_type == &symfony_reply;
 	if (script == SCRIPT_SYMFONY_TIME)
 		resp_put_integer(&call->reply, 1);
 	else if (script == SCRIPT_WARLOCK_TOUCH && words->n_keys >= 3)

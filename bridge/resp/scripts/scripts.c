@@ -278,12 +278,21 @@ static void evaluate(struct resp_call *call, const struct resp_script *known_scr
 	}
 }
 
+/* Recognises also the unsupported scripts of Symfony Lock, such as the one for a shared lock, by their name for the exclusive holder. */
+static bool is_symfony_lock(const struct line_word *text)
+{
+	static const char holder[] = "\"__write__\"";
+	return text->size <= SCRIPT_SIZE_MAX && memmem(text->data, text->size, holder, strlen(holder)) != NULL;
+}
+
 void resp_eval(struct resp_call *call)
 {
 	struct resp_script script;
 	uint32_t n_keys = read_n_keys(call);
 	if (!resp_has_failed(call) && learn(call, &call->words[1], &script))
 		evaluate(call, &script, n_keys);
+	else
+		call->closes_on_error = is_symfony_lock(&call->words[1]);
 }
 
 void resp_evalsha(struct resp_call *call)

@@ -105,6 +105,18 @@ def test_libraries_with_scripts(env):
         run(["php", CLIENTS / "symfony_lock.php", cluster.socket])
 
 
+@pytest.mark.parametrize("library", ["Predis", "phpredis"])
+def test_symfony_takes_no_error_for_a_lock(env, library):
+    """Without a leader, Symfony's lock raises an exception, although Symfony turns the exceptions of Predis off."""
+    if not pathlib.Path("/usr/share/php/Symfony/Component/Lock").exists():
+        raise Skip("only Debian has Symfony as a package")
+    if library == "Predis" and subprocess.run(["php", "-r", "require 'Predis/autoload.php';"], capture_output=True, check=False).returncode:
+        raise Skip("php-predis is not installed")
+    with Cluster(env, n_members=1, bridge={"redis_timeout_ms": 200}) as cluster:
+        cluster.members[1].stop()
+        run(["php", CLIENTS / "symfony_errors.php", cluster.socket, library])
+
+
 @pytest.mark.elections
 @pytest.mark.long
 def test_other_languages(env, folder):

@@ -28,6 +28,8 @@ check($mine->isAcquired(), 'a lock was released by somebody else');
 $mine->release();
 check($other->acquire(), 'a released lock was not acquired');
 $other->release();
+// The bridge closes the connection now, which phpredis 5 may notice only at its read timeout.
+$redis->setOption(Redis::OPT_READ_TIMEOUT, 1);
 try {
     $locks->createLock('shared', 30)->acquireRead();
     check(false, 'a shared lock was acquired: all are exclusive here');
