@@ -2,6 +2,7 @@
 #include "bridge/front/internal.h"
 
 #include "common/base/assert.h"
+#include "common/base/minmax.h"
 #include "kv/client/base/memory.h"
 
 #include <errno.h>
@@ -71,10 +72,31 @@ struct clients_stats clients_get_stats(const struct bridge_clients *clients)
 
 /* Event loop iterations -------------------------------------------------------------------------------- */
 
+/* Returns the arrival time of the client's oldest unanswered request, or UINT64_MAX if it has none. */
+static uint64_t waits_since_ms(const struct bridge_client *client)
+{
+	const bool has_input = client->in.len > 0 || client->late;
+	return min_u64(stream_waits_since_ms(client->stream), has_input ? client->read_ms : UINT64_MAX);
+}
+
+/* A Redis library that times out during a failover closes its connection, and sends the command again on a new one. So the writes of a
+ * client that has left must not reach the new leader, which would apply them twice. The socket itself is asked, because the bridge does not
+ * poll every waiting client, and the end of the input can follow requests that are still unread. */
+static void drop_abandoned_writes(struct bridge_clients *clients)
+{
+	const uint64_t outage_ms = engine_take_failover(clients->options.engine);
+	if (outage_ms == 0)
+		return;
+	for (struct bridge_client *client = TAILQ_FIRST(&clients->all); client != NULL; client = TAILQ_NEXT(client, all))
+		if (client->codec_state.codec->resends && waits_since_ms(client) <= outage_ms && client_socket_has_left(client))
+			stream_drop_writes(client->stream);
+}
+
 void clients_resume(struct bridge_clients *clients, uint64_t now_ms)
 {
 	struct client_queue ready = TAILQ_HEAD_INITIALIZER(ready);
 	struct bridge_client *client;
+	drop_abandoned_writes(clients);
 	uint32_t input_work = clients->work;
 	/* Only the connections that are ready now are resumed, so that no connection can monopolise an event loop iteration. They get a
 	 * fresh work budget, because they would starve if new input used up the budget in every iteration. */

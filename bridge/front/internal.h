@@ -90,7 +90,7 @@ enum client_input {
 /* What the bridge knows about the other end of a connection. This state only advances, too. */
 enum client_peer {
 	PEER_CONNECTED,
-	PEER_GONE,	  /* The client has disconnected. The requests that it sent before are still executed. */
+	PEER_GONE,	  /* The client has disconnected. Its requests are still executed, except as drop_abandoned_writes says. */
 	PEER_UNREACHABLE, /* A send has failed as well, so replies are discarded, and reads are not executed. */
 };
 
@@ -245,6 +245,8 @@ bool client_socket_watch(struct bridge_client *client, short what);
 /* client_socket_receive and client_socket_send work like recv and send, and never block. */
 ssize_t client_socket_receive(struct bridge_client *client, uint8_t *bytes, size_t size);
 ssize_t client_socket_send(struct bridge_client *client, const uint8_t *bytes, size_t size);
+/* Returns true if the client has disconnected, even if some of its input is unread. */
+bool client_socket_has_left(const struct bridge_client *client);
 /* Formats a TCP address as Redis does. Leaves the text unchanged for other sockets. */
 void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE]);
 void client_socket_close(struct bridge_client *client);

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <syslog.h>
@@ -76,6 +77,13 @@ ssize_t client_socket_receive(struct bridge_client *client, uint8_t *bytes, size
 ssize_t client_socket_send(struct bridge_client *client, const uint8_t *bytes, size_t size)
 {
 	return send(client->fd, bytes, size, MSG_NOSIGNAL | MSG_DONTWAIT);
+}
+
+bool client_socket_has_left(const struct bridge_client *client)
+{
+	/* A client that has closed only its sending side can still read, so its connection normally stays open. */
+	struct pollfd closed = {.fd = client->fd, .events = client_leaves_at_end(client) ? POLLRDHUP : 0};
+	return poll(&closed, 1, 0) > 0;
 }
 
 void client_drop_input(struct bridge_clients *clients, int fd)

@@ -4,7 +4,6 @@
 #include "common/base/assert.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <sys/socket.h>
 
 /* Discards input of a closing client, and notices when the client has closed the connection. */
@@ -24,9 +23,7 @@ void client_on_socket_event(evutil_socket_t fd, short what, void *arg)
 		return;
 	}
 	if (client->watched == WATCH_GONE) {
-		/* A client that has closed only its sending side can still read, so its connection normally stays open. */
-		struct pollfd closed = {.fd = fd, .events = client_leaves_at_end(client) ? POLLRDHUP : 0};
-		if (poll(&closed, 1, 0) > 0)
+		if (client_socket_has_left(client))
 			client_disconnected(client);
 		return;
 	}

@@ -76,6 +76,7 @@ struct client_codec {
 	/* Called when the connection ends. May be NULL. */
 	void (*end)(struct codec_state *codec_state);
 	bool writes_first;	/* clients may write a whole pipeline before they read a reply */
+	bool resends;		/* A client that gives up waiting may send its request again on a new connection. */
 	bool ends_quietly;	/* a stopping bridge closes the connection only when no request is unanswered or partly read */
 	bool ends_with_watch;	/* When a watch ends, its connection is closed. The watch's final ANSWER_OK produces no output. */
 	const char *unfinished; /* the error message for a request that is still incomplete when the input ends; may be NULL */

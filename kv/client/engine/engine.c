@@ -101,6 +101,8 @@ static void handle_reply(struct engine *engine, unsigned member, const struct kv
 	answer.pace = (item->type & KV_REPLY_PACE) != 0;
 	if (answer.answer == KV_ANSWER_NOT_READY && answer.number != 0)
 		timeouts_record_level_holder(engine, answer.number);
+	if ((answer.answer == KV_ANSWER_UNKNOWN || answer.answer == KV_ANSWER_LOST) && engine->members.leader == (int)member)
+		engine->members.outage_ms = engine->now_ms; /* The leader was deposed while the request waited. */
 	if (type == ID_WRITE || type == ID_REGISTER)
 		session_reply(engine, member, item->id, &answer);
 	else if (type == ID_READ)

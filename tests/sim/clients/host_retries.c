@@ -1,10 +1,14 @@
-/* Checks that a bridge's retries do not repeat the load that made it slow (docs/maintainers/invariants.md, rule 14). */
+/* Checks that a bridge's retries do not repeat the load that made it slow (docs/maintainers/invariants.md, rule 14), and that it
+ * sends no write to a new leader for a Redis program that has given up. */
 #include "tests/sim/clients/hosts_internal.h"
 
+#include "bridge/front/internal.h"
 #include "common/base/assert.h"
 #include "common/base/hash.h"
 
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 /* A write gets its reply within this many request timeouts after it was first sent, even if it had to make way for others. */
 #define TIMEOUTS_MAX 3U
@@ -52,12 +56,45 @@ static void check_age(struct host *host, const struct kv_command *put)
 			 put->sequence);
 }
 
+void host_record_abandoned(struct host *host)
+{
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		const struct engine_member member = engine_get_member(host->engine, k, host_now_ms(host));
+		for (unsigned n = 0; member.leads && n < HOST_PROGRAMS; n++) {
+			struct host_program *program = &host->programs[n];
+			const struct host_socket *socket = &host->sockets[n];
+			const bool has_left = !socket->open && socket->client != NULL && !stream_is_idle(socket->client->stream);
+			if (program->redis && has_left && member.silent && program->abandoned_at == 0)
+				program->abandoned_at = member.id;
+			else if (!member.silent && program->abandoned_at == member.id)
+				program->abandoned_at = 0; /* The same leader works again. */
+		}
+	}
+}
+
+static void check_not_abandoned(const struct host *host, const struct host_program *program, const uint8_t *frame, size_t size)
+{
+	for (unsigned k = program->first; k != program->end; k++) {
+		const uint32_t number = program->ops[k % HOST_OPS_MAX].value;
+		char text[32];
+		if (number == 0)
+			continue;
+		const int len = snprintf(text, sizeof text, "<%u:%u>", host->sim->hosts->values[number].key, number);
+		if (memmem(frame, size, text, (size_t)len) != NULL)
+			sim_miss(host->sim, "host %u sends value %u to a new leader, although its Redis program has left", host->number,
+				 number);
+	}
+}
+
 void host_check_retries(struct host *host, unsigned member, const uint8_t *frame, size_t size)
 {
 	struct kv_frame_reader reader = read_frame(frame, size);
 	struct kv_command command;
 	if (!next_write(&reader, &command))
 		return;
+	for (const struct host_program *program = host->programs; program < host->programs + HOST_PROGRAMS; program++)
+		if (program->abandoned_at != 0 && program->abandoned_at != engine_leader_id(host->engine))
+			check_not_abandoned(host, program, frame, size);
 	check_first_copy(host, &host->links[member], &command);
 	if (command.operation == KV_PUT)
 		check_age(host, &command);

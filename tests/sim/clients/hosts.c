@@ -98,6 +98,11 @@ ssize_t client_socket_send(struct bridge_client *client, const uint8_t *bytes, s
 	return (ssize_t)n;
 }
 
+bool client_socket_has_left(const struct bridge_client *client)
+{
+	return !current->sockets[client->fd].open;
+}
+
 void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
 {
 	(void)is_peer;
@@ -331,6 +336,7 @@ static bool run_iteration(struct host *host)
 	engine_tick(host->engine, now_ms);
 	again |= clients_pending(host->clients);
 	clients_flush(host->clients);
+	host_record_abandoned(host);
 	if (host->pool.used_bytes > POOL_MAX)
 		sim_fail(host->sim, "host %u takes %zu bytes for its programs", host->number, host->pool.used_bytes);
 	for (unsigned k = 0; k < HOST_PROGRAMS; k++)

@@ -277,6 +277,12 @@ void client_limit_silence(const struct bridge_client *client)
 	(void)client;
 }
 
+bool client_socket_has_left(const struct bridge_client *client)
+{
+	(void)client;
+	return false;
+}
+
 void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
 {
 	(void)fd, (void)is_peer, (void)text;
