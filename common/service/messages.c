@@ -190,6 +190,7 @@ static const struct {
 	{"sync-blind-check", "e8ba01ad50f14208a02b7c14e67ef4db"},
 	{"sync-unit-failed", "d9d169dc861d4e79a6404b47e961f54f"},
 	{"sync-dependent", "3c1f7b52e6a94d0c8b27f4d19a60e5b3"},
+	{"sync-edited", "5d0c7e1a9b3f4c62a8e47f1d2b96c035"},
 	{"sync-paced", "b04a48f35a4841d1963b739235bed9b2"},
 	{"sync-turn", "2aaec70db39843329add1405c969fe8a"},
 	{"sync-turn-failed", "dc8365a7ab304e089f564b668779c1c5"},

@@ -87,9 +87,16 @@ static int check_place(const struct sync_directory *directory, struct sync_probl
 	return CTL_OK;
 }
 
-int sync_directory_open(struct sync_directory *ret, const struct sync_settings *settings, struct sync_problem *problem)
+static void read_link(struct sync_directory *directory)
 {
 	struct fixed_string target = {""};
+	/* After a deletion of the link the numbers go on, because the service may still be in the last version. */
+	if (readlink(inside(directory, SYNC_CURRENT).text, target.text, sizeof target.text - 1) > 0 || errno != ENOENT)
+		directory->version = version_of(target.text);
+}
+
+int sync_directory_open(struct sync_directory *ret, const struct sync_settings *settings, struct sync_problem *problem)
+{
 	*ret = (struct sync_directory){.settings = settings, .lock = -1};
 	int code = sync_place_open(&ret->place, settings->directory, problem);
 	if (code == CTL_OK)
@@ -98,8 +105,8 @@ int sync_directory_open(struct sync_directory *ret, const struct sync_settings *
 		code = lock(ret, problem);
 	if (code != CTL_OK)
 		sync_directory_close(ret); /* This keeps sync_directory_prune from deleting in a rejected directory. */
-	else if (readlink(inside(ret, SYNC_CURRENT).text, target.text, sizeof target.text - 1) > 0)
-		ret->version = version_of(target.text);
+	else
+		read_link(ret);
 	return code;
 }
 
@@ -116,6 +123,7 @@ int sync_directory_refresh(struct sync_directory *directory, struct sync_problem
 {
 	const struct sync_settings *settings = directory->settings;
 	if (directory->lock >= 0 && sync_place_is_at(&directory->place, settings->directory)) {
+		read_link(directory);
 		if (path_exists(inside(directory, LOCK_FILE)))
 			return CTL_OK;
 		(void)close(directory->lock);
@@ -194,6 +202,16 @@ bool sync_directory_equals(const struct sync_directory *directory, const struct 
 	const struct sync_permissions permissions = permissions_for(directory);
 	return sync_directory_has_files(directory) && !needs_permissions(directory, &permissions) &&
 	       sync_tree_equals(in_version(directory, directory->version, SYNC_CURRENT), &contents->files, &permissions);
+}
+
+bool sync_directory_contains(const struct sync_directory *directory, const struct sync_contents *contents)
+{
+	return sync_tree_contains(in_version(directory, directory->version, SYNC_CURRENT), &contents->files);
+}
+
+uint64_t sync_directory_stamp(const struct sync_directory *directory)
+{
+	return sync_tree_stamp(in_version(directory, directory->version, SYNC_CURRENT));
 }
 
 size_t sync_directory_count_lost(const struct sync_directory *directory, const struct sync_keys *keys)

@@ -18,7 +18,7 @@ struct sync_directory {
 /* Creates the directory if necessary, and locks it. The caller closes it in any case. */
 int sync_directory_open(struct sync_directory *ret, const struct sync_settings *settings, struct sync_problem *problem)
 	__attribute__((warn_unused_result));
-/* Opens the directory anew if it was deleted, emptied or replaced. */
+/* Opens the directory anew if it was deleted, emptied or replaced, and follows a link that somebody has changed. */
 int sync_directory_refresh(struct sync_directory *directory, struct sync_problem *problem) __attribute__((warn_unused_result));
 void sync_directory_close(struct sync_directory *directory);
 
@@ -29,6 +29,8 @@ void sync_directory_record_prefix(const struct sync_directory *directory);
 /* These functions describe the current version. */
 bool sync_directory_has_files(const struct sync_directory *directory);
 bool sync_directory_equals(const struct sync_directory *directory, const struct sync_contents *contents);
+bool sync_directory_contains(const struct sync_directory *directory, const struct sync_contents *contents);
+uint64_t sync_directory_stamp(const struct sync_directory *directory);
 size_t sync_directory_count_lost(const struct sync_directory *directory, const struct sync_keys *keys);
 bool sync_directory_needs_reload(const struct sync_directory *directory);
 

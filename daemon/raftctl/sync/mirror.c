@@ -107,6 +107,24 @@ int sync_mirror_stage(struct sync_mirror *mirror, bool will_switch, bool *ret_ha
 	return code;
 }
 
+bool sync_mirror_is_edited(struct sync_mirror *mirror)
+{
+	const struct sync_settings *settings = mirror->settings;
+	struct sync_contents contents;
+	struct sync_problem ignored; /* The repair meets the same problem, and reports it. */
+	if (sync_directory_refresh(&mirror->directory, &ignored) != CTL_OK)
+		return true;
+	const uint64_t stamp = sync_directory_stamp(&mirror->directory);
+	if (stamp == mirror->intact_stamp)
+		return false;
+	const bool is_intact = sync_contents_make(&contents, settings->format, &mirror->watch.keys, settings->prefix, &ignored) == CTL_OK &&
+			       sync_directory_contains(&mirror->directory, &contents);
+	sync_contents_free(&contents);
+	if (is_intact)
+		mirror->intact_stamp = stamp;
+	return !is_intact;
+}
+
 int sync_mirror_switch(struct sync_mirror *mirror, bool *ret_has_switched, struct sync_problem *problem)
 {
 	const uint64_t version = mirror->directory.version;

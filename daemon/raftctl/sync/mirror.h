@@ -21,6 +21,7 @@ struct sync_mirror {
 	struct sync_deletion deletion;
 	bool check_is_blind; /* The last check has opened none of the new files. */
 	bool has_accepted_prefix;
+	uint64_t intact_stamp; /* The files had this stamp when they were last found intact. */
 };
 
 /* Prints what is wrong. The caller closes the mirror in any case. */
@@ -32,6 +33,9 @@ int sync_mirror_wait(struct sync_mirror *mirror, struct sync_problem *problem);
 /* Compares the state that has just arrived with the files. If they differ, it writes the candidate and checks it. A candidate that no
  * check needs is written only with will_switch, or if there are no files yet. */
 int sync_mirror_stage(struct sync_mirror *mirror, bool will_switch, bool *ret_has_change, struct sync_problem *problem);
+/* Returns true if a file of the state was edited or deleted since the state was delivered. Further files and other permissions do not
+ * count, because an editor's swap file or a program's cache must not restart the service. */
+bool sync_mirror_is_edited(struct sync_mirror *mirror);
 /* Makes the candidate the current version. *ret_has_switched can be true after a failure to make that durable. */
 int sync_mirror_switch(struct sync_mirror *mirror, bool *ret_has_switched, struct sync_problem *problem);
 

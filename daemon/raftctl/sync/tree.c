@@ -1,6 +1,7 @@
 /* See tree.h. */
 #include "daemon/raftctl/sync/tree.h"
 
+#include "common/base/hash.h"
 #include "common/files/atomic_file.h"
 
 #include <errno.h>
@@ -133,17 +134,46 @@ static bool has_permissions(const struct stat *status, const struct sync_permiss
 	return status->st_uid == owner && status->st_gid == permissions->group && (status->st_mode & ALLPERMS) == permissions->file_mode;
 }
 
-bool sync_tree_equals(struct fixed_string root, const struct sync_list *files, const struct sync_permissions *permissions)
+/* The permissions are ignored if they are NULL. */
+static bool has_files(struct fixed_string root, const struct sync_list *files, const struct sync_permissions *permissions)
 {
-	size_t n = 0;
 	for (size_t k = 0; k < files->n; k++) {
 		const struct fixed_string path = string_format("%s/%s", root.text, (const char *)files->entries[k].name.data);
 		struct stat status;
 		if (!file_equals(path.text, files->entries[k].value, &status) ||
-		    (permissions->is_strict && !has_permissions(&status, permissions)))
+		    (permissions != NULL && !has_permissions(&status, permissions)))
 			return false;
 	}
-	return walk(root, count_file, &n) == 0 && n == files->n;
+	return true;
+}
+
+bool sync_tree_equals(struct fixed_string root, const struct sync_list *files, const struct sync_permissions *permissions)
+{
+	size_t n = 0;
+	return has_files(root, files, permissions->is_strict ? permissions : NULL) && walk(root, count_file, &n) == 0 && n == files->n;
+}
+
+bool sync_tree_contains(struct fixed_string root, const struct sync_list *files)
+{
+	return has_files(root, files, NULL);
+}
+
+/* Unlike the modification time, the change time cannot be set back by an editor or by `cp -p`. */
+static int stamp_entry(const FTSENT *entry, void *arg)
+{
+	struct stat status = {0};
+	(void)lstat(entry->fts_path, &status);
+	const uint64_t fields[] = {status.st_ino, (uint64_t)status.st_size, (uint64_t)status.st_ctim.tv_sec,
+				   (uint64_t)status.st_ctim.tv_nsec};
+	*(uint64_t *)arg += hash_bytes(fields, sizeof fields);
+	return 0;
+}
+
+uint64_t sync_tree_stamp(struct fixed_string root)
+{
+	uint64_t stamp = 0;
+	(void)walk(root, stamp_entry, &stamp);
+	return stamp;
 }
 
 struct access_comparison {

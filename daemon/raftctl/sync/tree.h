@@ -14,6 +14,10 @@ int sync_tree_write(struct fixed_string root, struct fixed_string previous, cons
 		    const struct sync_permissions *permissions) __attribute__((warn_unused_result));
 /* Returns true if the folder has exactly these files, and if they have the permissions, provided that those are strict. */
 bool sync_tree_equals(struct fixed_string root, const struct sync_list *files, const struct sync_permissions *permissions);
+/* Returns true if each of the files has its content, whatever else the folder has. */
+bool sync_tree_contains(struct fixed_string root, const struct sync_list *files);
+/* Returns a number that changes with each change in the tree. It reads no file. */
+uint64_t sync_tree_stamp(struct fixed_string root);
 /* Returns true if all in `root` has the owner, group and mode of its counterpart in `model`. A file without one needs the permissions. */
 bool sync_tree_has_same_access(struct fixed_string root, struct fixed_string model, const struct sync_permissions *permissions);
 /* Removes as much as it can, without following links or entering other file systems. */

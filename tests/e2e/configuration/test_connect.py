@@ -382,7 +382,8 @@ def test_local_damage_is_repaired(host):
     connect, show = "raftctl connect damaged damaged/", "cd /var/lib/raft-sync/damaged/current; cat a b; stat -c ' %U:%G %a' a"
     host.shell(connect)
     for damage in "rm current/a; echo edited >current/b", "chown root: current/a", "chmod 600 current/a", "rm current; mkdir -p current/a":
-        assert "nothing was changed" not in host.shell(f"cd /var/lib/raft-sync/damaged; {damage}; {connect}")
+        said = host.shell(f"cd /var/lib/raft-sync/damaged; {damage}; {connect}")
+        assert "nothing was changed" not in said or damage.startswith("rm"), "only a file's content is also repaired by the running sync"
         assert host.shell(show) == "goodgood root:raft-sync-damaged 640\n"
     host.shell("systemctl stop raft-sync@damaged; rm -r /var/lib/raft-sync/damaged; systemctl start damaged; systemctl stop damaged")
     host.shell(f"{connect} --owner nobody; systemctl stop raft-sync@damaged; rm -r /var/lib/raft-sync/damaged; systemctl start raft-sync@damaged")

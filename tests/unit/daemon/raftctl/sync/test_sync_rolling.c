@@ -31,6 +31,27 @@ static void test_a_wrong_value_stops_at_one_host_and_its_correction_repairs_that
 	}
 }
 
+static void test_edited_files_are_repaired_but_not_for_ever(void **state)
+{
+	(void)state;
+	struct site *site = begin("crash", 2);
+	struct site_host *host = &site->hosts[0];
+	change(site, GOOD, SETTLE_MS);
+	for (unsigned n_edits = 1; n_edits <= 4; n_edits++) {
+		host->files.value = GOOD + 10;
+		site_run(site, SETTLE_MS);
+		assert_int_equal(count_files(site, GOOD), n_edits <= 3 ? 2 : 1);
+		assert_int_equal(count_up_to_date(site), n_edits <= 3 ? 2 : 1);
+	}
+	assert_true(says(host, "edited again"));
+	change(site, GOOD + 1, SETTLE_MS);
+	host->files.value = GOOD;
+	site_run(site, SETTLE_MS);
+	assert_int_equal(count_files(site, GOOD + 1), 2);
+	assert_int_equal(count_up_to_date(site), 2);
+	end(site);
+}
+
 static void test_only_the_first_host_is_a_canary(void **state)
 {
 	(void)state;
@@ -432,6 +453,7 @@ int main(void)
 		cmocka_unit_test(test_a_pausing_worker_recovers_without_a_long_trial),
 		cmocka_unit_test(test_a_start_that_hangs_is_behind_and_gets_the_correction),
 		cmocka_unit_test(test_a_wrong_value_stops_at_one_host_and_its_correction_repairs_that),
+		cmocka_unit_test(test_edited_files_are_repaired_but_not_for_ever),
 		cmocka_unit_test(test_only_the_first_host_is_a_canary),
 		cmocka_unit_test(test_writes_grow_in_proportion_to_the_hosts),
 		cmocka_unit_test(test_a_host_reads_the_prefix_again_after_taking_the_turn),
