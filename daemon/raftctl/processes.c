@@ -1,8 +1,8 @@
 /* See processes.h. */
 #include "daemon/raftctl/processes.h"
 
-#include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define DELETED_SUFFIX " (deleted)\n"
@@ -22,6 +22,44 @@ struct fixed_string process_name(pid_t pid)
 {
 	const struct fixed_string name = read_file(pid, "comm");
 	return string_format("%.*s", (int)strcspn(name.text, "\n"), name.text);
+}
+
+/* Returns the text after the name if the line of /proc/PID/status has this name, and otherwise NULL. */
+static const char *field_of(const char *line, const char *name)
+{
+	return strncmp(line, name, strlen(name)) == 0 ? line + strlen(name) : NULL;
+}
+
+static bool lists_number(const char *list, unsigned long number)
+{
+	for (char *end = NULL; list != NULL; list = end) {
+		const unsigned long listed = strtoul(list, &end, 10);
+		if (end == list || listed == number)
+			return end != list;
+	}
+	return false;
+}
+
+/* The file is read by lines, because a process can have 65,536 groups. A zombie still runs if it has further threads. */
+bool process_has_group(pid_t pid, gid_t group, uid_t *ret_user)
+{
+	bool has_group = false, is_zombie = false, has_one_thread = false;
+	char *line = NULL;
+	size_t size = 0;
+	FILE *file = fopen(string_format("/proc/%d/status", pid).text, "re");
+	if (file == NULL)
+		return false;
+	while (getline(&line, &size, file) > 0) {
+		const char *users = field_of(line, "Uid:");
+		if (users != NULL)
+			*ret_user = (uid_t)strtoul(users, NULL, 10);
+		has_group |= lists_number(field_of(line, "Gid:"), group) || lists_number(field_of(line, "Groups:"), group);
+		is_zombie |= field_of(line, "State:\tZ") != NULL;
+		has_one_thread |= lists_number(field_of(line, "Threads:"), 1);
+	}
+	free(line);
+	(void)fclose(file);
+	return has_group && !(is_zombie && has_one_thread);
 }
 
 /* Returns the path in a line of /proc/PID/maps if the line maps the code of a deleted file, and otherwise "". */

@@ -123,9 +123,6 @@ static int note_service_of_user(void *arg, const struct app_unit *unit)
 	if (access.own.source != APP_SOURCE_NONE)
 		ctl_note("%s runs as %s and keeps its own access, because %s", unit->id.text, access.user.text,
 			 app_explain(&access, &access.own, unit).text);
-	if (command->changed && app_unit_is_instance_of(unit, "user@.service"))
-		ctl_note("the user's service manager passes its old groups on to new jobs. To end it, run: loginctl terminate-user %s",
-			 shell_quote(access.user.text).text);
 	return CTL_OK;
 }
 
@@ -139,7 +136,9 @@ static int revoke_user(struct app_command *command)
 		code = read_user(command, &access);
 	if (code == CTL_OK)
 		code = check_revoked(command, &access, NULL);
-	return code == CTL_OK ? app_units_visit(note_service_of_user, command) : code;
+	if (code == CTL_OK)
+		code = app_units_visit(note_service_of_user, command);
+	return code == CTL_OK ? app_end_leftovers(command, NULL) : code;
 }
 
 /* Services --------------------------------------------------------------------------------------------- */
@@ -269,7 +268,9 @@ static int revoke_service(struct app_command *command)
 			code = app_write_drop_in(command, name.text, "");
 	if (code == CTL_OK && !command->changed) /* A grant can outlast its unit. */
 		code = check_exists(&unit);
-	return code == CTL_OK ? check_service(command, check_revoked, check_revoked) : code;
+	if (code == CTL_OK)
+		code = check_service(command, check_revoked, check_revoked);
+	return code == CTL_OK ? app_end_leftovers(command, unit.id.text) : code;
 }
 
 /* The subcommands -------------------------------------------------------------------------------------- */
@@ -317,6 +318,5 @@ int app_revoke(struct app_command *command)
 		ctl_note("a copy of the gateway's token stays valid. See \"Replace a token\" in raft-kv-http(7)");
 	if (code != CTL_OK)
 		return code;
-	return app_report(command, "%s has no grant for %s%s", who, command->name,
-			  command->changed ? "; running processes keep their access until they end" : "");
+	return app_report(command, "%s has no grant for %s", who, command->name);
 }

@@ -42,6 +42,10 @@ int app_read_generation(const struct app_command *command, struct fixed_string *
 /* Stores a new generation, which invalidates the application's tokens on all hosts. */
 int app_end_generation(const struct app_command *command) __attribute__((warn_unused_result));
 
+/* leftovers.c. Ends the processes that still have the application's group, although their user or service has lost its grant. `service` is
+ * the id of a unit or a template, or NULL if the command names a user. Prints any error, and returns an exit status. */
+int app_end_leftovers(struct app_command *command, const char *service) __attribute__((warn_unused_result));
+
 /* host.c. These functions print their errors, return an exit status, and set command->changed if they change a file. */
 
 struct fixed_string app_group(const char *name);

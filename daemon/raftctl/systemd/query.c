@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <systemd/sd-login.h>
 #include <unistd.h>
 
 #define SYSTEMD "org.freedesktop.systemd1"
@@ -206,4 +207,12 @@ int systemd_list_units(const char *pattern, uint64_t deadline_us, struct systemd
 		qsort(ret->units, ret->n, sizeof ret->units[0], compare_ids);
 	int code = finish(&query, r, pattern, &error);
 	return code == CTL_OK ? code : ctl_fail((enum ctl_exit)code, "%s", error.text);
+}
+
+struct fixed_string systemd_unit_of_process(pid_t pid)
+{
+	char *unit = NULL;
+	const struct fixed_string name = string_format("%s", sd_pid_get_unit(pid, &unit) >= 0 ? unit : "");
+	free(unit);
+	return name;
 }

@@ -11,6 +11,7 @@
 #include "daemon/raftctl/systemd/unit.h"
 
 #include <stddef.h>
+#include <sys/types.h>
 
 /* Returns the deadline for a query whose command has no time limit of its own. */
 uint64_t systemd_default_deadline_us(void);
@@ -21,6 +22,9 @@ int systemd_read_unit(const char *name, uint64_t deadline_us, struct systemd_uni
 /* Does the same, but prints nothing, and stores the error message instead. */
 int systemd_read_unit_quietly(const char *name, uint64_t deadline_us, struct systemd_unit *ret, struct fixed_string *ret_error)
 	__attribute__((warn_unused_result));
+
+/* Returns the system unit to which the process belongs, or "". It reads only /proc. */
+struct fixed_string systemd_unit_of_process(pid_t pid);
 
 struct systemd_listed_unit {
 	char id[SYSTEMD_NAME_SIZE];

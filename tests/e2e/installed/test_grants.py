@@ -85,6 +85,32 @@ def test_a_revoke_names_other_groups(host):
     assert host.shell("id -Gn erin") == "erin\n"
 
 
+def test_a_revoke_ends_the_access_of_running_processes(host):
+    """Services are restarted without the group, and a session is killed only on request. A service with its own grant is left alone."""
+    def has_group(unit):
+        pid = host.show(unit, "MainPID")
+        return pid != "0" and gid in host.shell(f"grep ^Groups: /proc/{pid}/status").split()
+
+    gid = host.shell("useradd grace; getent group raft-app-billing | cut -d: -f3").strip()
+    units = {"by-user.service": "User=grace", "own.service": "User=grace", "pool@.service": "User=nobody"}
+    for unit, user in units.items():
+        host.path(f"{UNITS}/{unit}").write_text(f"[Service]\nType=exec\n{user}\nExecStart=sleep infinity\n", encoding="ascii")
+    for who in "grace", "own.service", "pool@.service":
+        app(host, "grant", "billing", who)
+    host.systemctl("start", "by-user", "own", "pool@1")
+    host.run("systemd-run", "--unit=session", "setpriv", "--reuid=grace", "--regid=grace", "--init-groups", "sleep", "infinity")
+    wait_for(lambda: host.shell(f"cat /proc/{host.show('session', 'MainPID')}/comm") == "sleep\n", "the session")
+    own = host.show("own", "MainPID")
+
+    assert f"{host.show('session', 'MainPID')} (sleep)" in app(host, "revoke", "billing", "grace", status=4)
+    assert [has_group(unit) for unit in ("by-user", "session", "pool@1")] == [False, True, True]
+    app(host, "revoke", "billing", "grace", "--force")
+    wait_for(lambda: host.show("session", "MainPID") == "0", "the end of the session")
+    app(host, "revoke", "billing", "pool@.service")
+    assert not has_group("pool@1") and host.show("own", "MainPID") == own
+    host.shell("systemctl is-active by-user; systemctl is-active pool@1; systemctl stop by-user own pool@1; systemctl reset-failed session")
+
+
 def test_aliases(host):
     """Either name of a unit revokes its grant, also one that release 0.7 saved under the alias."""
     add_unit(host, "real.service")
