@@ -179,14 +179,21 @@ static bool is_chosen(const struct choice *choice, const struct key_line *line)
 	       (strcmp(line->comment, choice->word) == 0 || (line->role != KEY_CLUSTER && strcmp(key_host(line), choice->word) == 0));
 }
 
-static void find_host(const struct keyring *ring, struct choice *choice)
+/* A key of a member outside the cluster is left from a removal, unless its higher id shows that the member is about to be added. */
+static bool is_other_member(const struct config *config, const struct choice *choice, const struct key_line *line)
+{
+	const bool is_in_cluster = config_find_member(config, line->member) != NULL;
+	return line->role == KEY_MEMBER && line->member != choice->member && (is_in_cluster || line->member > choice->member);
+}
+
+static void find_host(const struct config *config, const struct keyring *ring, struct choice *choice)
 {
 	for (size_t k = 0; k < keyring_size(ring); k++)
 		if (keyring_at(ring, k)->member == choice->member)
 			(void)snprintf(choice->host, sizeof choice->host, "%s", key_host(keyring_at(ring, k)));
 	for (size_t k = 0; k < keyring_size(ring); k++) {
 		const struct key_line *line = keyring_at(ring, k);
-		if (line->role == KEY_MEMBER && line->member != choice->member && strcmp(key_host(line), choice->host) == 0)
+		if (is_other_member(config, choice, line) && strcmp(key_host(line), choice->host) == 0)
 			choice->is_shared = true;
 	}
 }
@@ -337,8 +344,8 @@ static int remove_chosen(struct key_list *list, const struct choice *choice, str
 	}
 	const char *where = list->in_log ? "the cluster" : list->file_path;
 	if (code == CTL_OK && change.n_removed == 0) {
-		ctl_note("%s has no key %s%s", where, choice->word == NULL ? "of member " : "",
-			 list->ctl->arguments[list->ctl->n_arguments - 1]);
+		ctl_note("%s has no key %s", where,
+			 choice->word != NULL ? choice->word : string_format("of member %" PRIu64, choice->member).text);
 		return revoked_host_check(&host, list) == CTL_OK ? CTL_NEGATIVE : CTL_FAILED;
 	}
 	if (code == CTL_OK)
@@ -359,6 +366,18 @@ static int remove_chosen(struct key_list *list, const struct choice *choice, str
 	return revoked_host_check(&host, list);
 }
 
+static int remove_choice(struct key_list *list, struct choice *choice)
+{
+	if (choice->word == NULL)
+		find_host(&list->ctl->config, list->ring, choice);
+	struct key_line *lines = calloc(keyring_size(list->ring), sizeof *lines);
+	struct key *keys = calloc(keyring_size(list->ring), sizeof *keys);
+	int code = lines != NULL && keys != NULL ? remove_chosen(list, choice, lines, keys) : ctl_out_of_memory();
+	free(lines);
+	free(keys);
+	return code;
+}
+
 static int key_remove(struct key_list *list)
 {
 	struct choice choice = {0};
@@ -368,13 +387,55 @@ static int key_remove(struct key_list *list)
 	/* On a host without a member, remove the cluster key only from this host's authorized_keys. */
 	if (!list->is_member_host && choice.is_key && keyring_find(list->file, &choice.key) != NULL)
 		key_list_use_file(list);
-	if (choice.word == NULL)
-		find_host(list->ring, &choice);
-	struct key_line *lines = calloc(keyring_size(list->ring), sizeof *lines);
-	struct key *keys = calloc(keyring_size(list->ring), sizeof *keys);
-	code = lines != NULL && keys != NULL ? remove_chosen(list, &choice, lines, keys) : ctl_out_of_memory();
-	free(lines);
-	free(keys);
+	return remove_choice(list, &choice);
+}
+
+/* The credentials of a removed member ----------------------------------------------------------------- */
+
+/* raftctl does not choose, because the host may take the backups, or be about to rejoin. */
+static int check_operator_keys(const struct ctl *ctl, const struct keyring *ring, uint64_t id)
+{
+	struct choice choice = {.member = id};
+	bool has_operator_key = false;
+	find_host(&ctl->config, ring, &choice);
+	for (size_t k = 0; k < keyring_size(ring); k++)
+		has_operator_key |= keyring_at(ring, k)->role == KEY_OPERATOR && is_chosen(&choice, keyring_at(ring, k));
+	const struct key_line *own = keyring_find(ring, &ctl->access.keys.own_public);
+	const bool revokes_own_key = own != NULL && is_chosen(&choice, own);
+	if (!has_operator_key || (ctl->options.revoke_credentials && !revokes_own_key))
+		return CTL_OK;
+	return ctl_fail(CTL_USAGE,
+			"%s, the host of member %" PRIu64
+			", has an operator key, with which it could still change the cluster. Nothing was "
+			"changed. To revoke that key, %s --revoke-credentials; the host's clients keep working. If the host is to "
+			"remain an operator, for example to take backups or to rejoin, use --keep-credentials",
+			choice.host, id, revokes_own_key ? "run the command on another member's host with" : "add");
+}
+
+int key_check_member_removal(struct ctl *ctl, uint64_t id)
+{
+	struct key_view view = {0};
+	if (ctl->options.keep_credentials && ctl->options.revoke_credentials)
+		return ctl_fail(CTL_USAGE, "give either --revoke-credentials or --keep-credentials");
+	if (ctl->options.keep_credentials || ctl->config.keyed_ports.n_ranges == 0 || config_find_member(&ctl->config, id) == NULL)
+		return CTL_OK;
+	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_KEYS, .handles_rejection = true});
+	if (code != CTL_OK || ctl->answer.answer != KV_ANSWER_OK) /* A leader without credentials rejects the query. */
+		return code;
+	if (!key_view_decode(ctl->answer.data, ctl->answer.size, &view))
+		return ctl_unreadable_answer();
+	code = check_operator_keys(ctl, view.list, id);
+	key_view_fini(&view);
+	return code;
+}
+
+int key_remove_member(struct ctl *ctl, uint64_t id)
+{
+	static struct key_list list;
+	int code = key_list_open(ctl, &list);
+	if (code == CTL_OK)
+		code = remove_choice(&list, &(struct choice){.member = id});
+	key_list_close(&list);
 	return code;
 }
 

@@ -106,6 +106,12 @@ unsigned key_print_spread(const struct key_list *list, unsigned step);
 /* Prints the step that makes the bridges load the current cluster keys. Returns the number of the next step. */
 unsigned key_print_reload_bridges(const struct key_list *list, unsigned step);
 
+/* Call this before member `id` is removed. It fails if the member's host would remain an operator without the operator's request, or if
+ * --revoke-credentials would revoke the key that raftctl uses. So an operator key always remains. */
+int key_check_member_removal(struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
+/* Does what `key remove member ID` does. */
+int key_remove_member(struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
+
 int key_new(struct key_list *list);
 int key_show(struct key_list *list);
 

@@ -83,7 +83,7 @@ def test_another_cluster_at_a_former_address(env):
     """raft.conf still lists a removed member, whose host now rejects this cluster's credentials. That does not concern `rejoin`."""
     with FreshHosts(env) as world:
         first, second, third = form(world)
-        second.expect("member", "remove", 1)
+        second.expect("member", "remove", 1, "--keep-credentials")
         first.kill()
         first.install()
         first.expect("init", "--name", "staging", "--start", "--ignore-peers", first.address)
@@ -205,7 +205,7 @@ def test_the_wrong_member_was_recovered(env, stage):
         if stage == "invited":
             add_again(second, world[4], "--id 5")
             assert second.roles()[5] == "voter"
-            second.expect("member", "remove", 5)
+            second.expect("member", "remove", 5, "--keep-credentials")
         expect_complete(hosts, "newest")
         for host in hosts:
             wait_reading(host, "k", "newest")
@@ -216,7 +216,7 @@ def test_a_member_whose_key_was_revoked(env):
     with FreshHosts(env) as world:
         first, _, third = form(world)
         stop(third)
-        first.expect("member", "remove", 3)
+        first.expect("member", "remove", 3, "--keep-credentials")
         first.expect("key", "remove", next(key["key"] for key in first.keys() if key["role"] == "member" and key["host"] == third.address))
         refuses(third, FAILED, LOCKED_OUT, "rejoin")
         add_again(first, third)
@@ -236,7 +236,7 @@ def test_the_cluster_has_other_addresses(env):
         expect_complete(hosts, "new")
 
         stop(third)
-        first.expect("member", "remove", 3)
+        first.expect("member", "remove", 3, "--keep-credentials")
         first.expect("member", "add", 4, *here)
         invitation = follow(first, quoted(refuses(third, FAILED, "with --force", "rejoin"), "invite"))
         third.expect("join", "--force", invitation.split()[-1])

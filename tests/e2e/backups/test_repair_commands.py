@@ -217,11 +217,11 @@ def test_a_removed_member(env):
     with FreshHosts(env) as world:
         hosts = first, _, third = form(world)
         stop(third)
-        first.expect("member", "remove", 3)
+        first.expect("member", "remove", 3, "--keep-credentials")
         assert "does not have member 3, which will be added" in agree(third, "rejoin")
         expect_complete(hosts, "new")
         stop(third)
-        first.expect("member", "remove", 3)
+        first.expect("member", "remove", 3, "--keep-credentials")
         first.expect("key", "remove", next(key["key"] for key in first.keys() if key["role"] == "member" and key["host"] == third.address))
         refuses(third, FAILED, "does not have the key of member 3", "rejoin")
         third.ask("put", "through", "the bridge")

@@ -88,7 +88,7 @@ def test_a_host_takes_the_place_of_another(hosts):
     wait_for(lambda: is_healthy(old, 2), "two voters", interval=0.2)
     old.shell("dpkg --remove raft-kv-http")
     remove = advice(old, "echo n | DEBIAN_FRONTEND= script -qc 'dpkg --remove raft-kv' /dev/null", "raftctl member remove")
-    assert "quorum" not in old.shell(f"{remove} 1; dpkg --remove raft-kv 2>&1")
+    assert "quorum" not in old.shell(f"{remove} 1 --keep-credentials; dpkg --remove raft-kv 2>&1")
     new.shell(advice(new, "cat /root/said", "raftctl delete -p .*"))
     listed = new.raftctl("connect", "--list")
     assert new.name in listed and old.name not in listed, listed

@@ -235,7 +235,7 @@ def test_a_host_that_is_in_use(env):
         assert "To undo this command" in new.expect("join", "--force", token)
         assert "# Ours.\n[socket billing]\n" in new.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
 
-        first.expect("member", "remove", 2)
+        first.expect("member", "remove", 2, "--keep-credentials")
         new.fails(4, "has been removed since", "join", token)
         new.kill()
         assert "undo" not in new.expect("join", first.invite()["token"]) and "disable raft@2" in new.log("systemctl")

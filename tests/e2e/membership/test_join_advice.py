@@ -82,7 +82,7 @@ def test_a_host_that_has_joined_before(hosts):
     host.expect("join", "-", text=terminal(first, replace))
     wait_ready(first, 5)
 
-    first.expect("member", "remove", 5)
+    first.expect("member", "remove", 5, "--keep-credentials")
     host.kill()
     terminal(host, f"sed -i s/10.0.0.1:7501/10.0.0.1:7502/ {CONFIG}; rm -f /var/lib/raft-bridge/members")
     command = first.expect("invite").strip()
@@ -111,6 +111,6 @@ def test_a_replacement_after_a_restore(hosts):
     command = first.expect("invite", "--replace", 2).strip()
     advice(hosts[4], f"{command} --timeout 15000", "member 3 is down. Start that member or remove it")
     advice(first, "raftctl expire k 1h", "needs the clocks of a quorum")
-    first.expect("member", "remove", 3)
+    first.expect("member", "remove", 3, "--keep-credentials")
     terminal(hosts[4], command)
     wait_for(lambda: first.raftctl("expire", "k", "1h").returncode == 0, "a write with a TTL")

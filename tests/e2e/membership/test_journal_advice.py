@@ -110,7 +110,7 @@ def test_an_empty_member_that_knows_no_other(env):
     with FreshHosts(env, timing=SLOW_ELECTIONS) as hosts:
         first, host = form(hosts, 4)
         host.wait_saved_members(4)
-        terminal(hosts[3], "raftctl transfer 3; raftctl member remove 1")
+        terminal(hosts[3], "raftctl transfer 3; raftctl member remove 1 --keep-credentials")
         first.kill()
         terminal(host, "systemctl stop raft@2; rm /var/lib/raft/2/*; systemctl start raft@2")
         terminal(host, "systemctl stop raft@2; " + logged(host, r"bootstrap = no.*'(raftctl .*)'"), typed="y\n")
@@ -122,7 +122,7 @@ def test_the_host_of_a_removed_member(env):
     """The host runs a voter again."""
     with FreshHosts(env) as hosts:
         first, host = form(hosts, 3)
-        first.expect("member", "remove", 2)
+        first.expect("member", "remove", 2, "--keep-credentials")
         invite, join, *_ = manual.commands("installation", logged(host, r'was removed.*"(.*)" in raft-kv-installation'))
         host.kill("raft@2")
         terminal(host, explained("removed", r'Run "(.*?)"').replace("@RAFT_NODE@", "2"))
@@ -135,7 +135,7 @@ def test_corruption_in_a_cluster_of_two(env):
     """The member cannot repair itself, because the other one is no quorum. The procedure that the catalogue names loses no write."""
     with FreshHosts(env) as hosts:
         first, host = form(hosts, 3)
-        first.expect("member", "remove", 3)
+        first.expect("member", "remove", 3, "--keep-credentials")
         hosts[3].kill()
         assert first.roles() == {1: "voter", 2: "voter"}
         corrupt_log(host)
@@ -150,7 +150,7 @@ def test_connected_voters_without_data(env):
     """The procedure that the remaining member names brings back the quorum and the data."""
     with FreshHosts(env) as hosts:
         first, host = form(hosts, 3)
-        first.expect("member", "remove", 3)
+        first.expect("member", "remove", 3, "--keep-credentials")
         hosts[3].kill()
         terminal(first, "systemctl stop raft@1")
         terminal(host, "systemctl stop raft@2; rm /var/lib/raft/2/*; systemctl start raft@2")
@@ -163,7 +163,7 @@ def test_corruption_of_the_only_voter(env):
     """A learner has the writes that a restore would lose, so the member leaves the choice of the procedure to the manual."""
     with FreshHosts(env) as hosts:
         first, host = form(hosts, 2)
-        first.expect("member", "remove", 2)
+        first.expect("member", "remove", 2, "--keep-credentials")
         host.kill("raft@2")
         first.expect("member", "add", "--learner", 2, f"tcp://{host.address}:7401", f"tcp://{host.address}:7501")
         host.expect("rejoin", "--yes")

@@ -17,7 +17,7 @@ def test_a_member_gets_other_ports(env):
     """`member add` and `member replace` both advise a move, and the move says what the member's host needs."""
     with FreshHosts(env) as world:
         hosts = first, _, third = form(world)
-        for mistake, new in ((("add", 3), endpoints(3, 2)), (("replace", 2, 3), (endpoints(3, 3)[0], endpoints(3, 2)[1]))):
+        for mistake, new in ((("add", 3), endpoints(3, 2)), (("replace", "--keep-credentials", 2, 3), (endpoints(3, 3)[0], endpoints(3, 2)[1]))):
             first.expect("transfer", 1)
             move = quoted(refuses(first, FAILED, "already", "member", *mistake, *new), "move")
             assert "'raftctl init --from-cluster'" in follow(first, " ".join((move, "3", *new)))
@@ -30,10 +30,10 @@ def test_a_replacement_that_is_a_learner(env):
     with FreshHosts(env) as world:
         first, _, third = form(world)
         stop(third)
-        first.expect("member", "remove", 3)
+        first.expect("member", "remove", 3, "--keep-credentials")
         first.expect("member", "add", "--learner", 3, *endpoints(3))
         assert "is a learner" in agree(third, "rejoin")
-        replace = ("--timeout", 30000, "member", "replace", 2, 3, *endpoints(3))
+        replace = ("--timeout", 30000, "member", "replace", 2, 3, *endpoints(3), "--keep-credentials")
         follow(first, quoted(refuses(first, FAILED, "is a learner", *replace), "promote") + " 3")
         first.expect(*replace)
         assert first.roles() == {1: "voter", 3: "voter"}

@@ -16,13 +16,16 @@ def wait_healthy(host):
 
 def test_a_member_is_removed(env):
     """After the steps of "Remove a member", the cluster has the other three voters, and the member's host still serves clients."""
-    remove, disable, revoke, members = manual.commands("operations", "Remove a member")
+    remove, disable, members = manual.commands("operations", "Remove a member")
     with FreshHosts(env) as hosts:
         first = hosts.form(4)
-        expect_shown("operations-member-removed", terminal(first, remove))
-        terminal(hosts[3], disable)
+        first.fails(2, "add --revoke-credentials", "member", "remove", 3)
+        hosts[3].fails(2, "on another member's host", *remove.split()[1:])
+        assert 3 in first.roles()
         # Standard error is left out, because it names any member that is slow to get the new list.
-        expect_shown("operations-member-revoked", terminal(first, f"{revoke} 2>/dev/null"))
+        expect_shown("operations-member-removed", terminal(first, f"{remove} 2>/dev/null"))
+        terminal(hosts[3], disable)
+        assert [key["role"] for key in first.keys() if key["host"] == hosts[3].address] == ["client"]
         wait_shown("operations-member-list", lambda: terminal(first, members))
         assert first.roles() == dict.fromkeys((1, 2, 4), "voter")
         assert hosts[3].ask("put", "still", "served")[0] == b"OK"

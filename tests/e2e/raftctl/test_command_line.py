@@ -70,7 +70,7 @@ def test_overview(offline, rows):
     assert max(map(len, overview)) <= 80
     table = [line.split("\t") for line in offline("help", "commands").stdout.splitlines()]
     assert [[name, summary] for name, _, _, summary in table] == [["", ""], *commands]
-    assert ["member", "--json --learner", "list add remove promote replace move"] in [line[:3] for line in table]
+    assert ["member", "--json --learner --revoke-credentials --keep-credentials", "list add remove promote replace move"] in [line[:3] for line in table]
 
 
 @pytest.mark.parametrize("line, message", [

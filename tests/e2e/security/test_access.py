@@ -96,7 +96,7 @@ def test_a_member_joins_and_another_leaves(env):
         world.wait_healthy()
         assert "version 2 of the list" in world[2].member.log_since_start()
 
-        said = carry_out(world, procedure("operations", "Remove a member"), [1, 3, 1, None])[-1]
+        said = carry_out(world, procedure("operations", "Remove a member"), [1, 3, None])[0]
         world[3].member.wait_exit(69)
         remains = re.findall(r"^  (/etc/\S+)$", said, re.M)
         assert sorted(map(os.path.basename, remains)) == ["cluster.key", "member-3.key", "operator.key"] and "/var/lib/raft/3" in said, said
@@ -114,7 +114,7 @@ def test_keys_of_a_reinstalled_host_are_named(env):
     with World(env) as world:
         old = [key["key"] for key in world[1].keys()["authorized"] if key["name"] == "host3" and key["role"] != "member"]
         world[3].member.kill()
-        world[1].run("raftctl member remove 3 && raftctl init --add --id 4 host3")
+        world[1].run("raftctl member remove 3 --keep-credentials && raftctl init --add --id 4 host3")
         _, _, still_valid = world[1].run("raftctl key remove member 3").partition("stay valid")
         assert len(old) == 2 and all(key in still_valid for key in old), still_valid
 

@@ -57,7 +57,7 @@ def test_a_corrupt_key(env):
 def test_a_revoked_operator_on_a_former_members_host(env):
     """raftctl works again with the host's client key."""
     with FreshHosts(env) as hosts:
-        terminal(hosts.form(2), "raftctl put where production; raftctl member remove 2; raftctl key remove member 2")
+        terminal(hosts.form(2), "raftctl put where production; raftctl member remove 2 --keep-credentials; raftctl key remove member 2")
         hosts[2].kill("raft@2")
         terminal(hosts[2], re.search(r"'(rm .*?)'", hosts[2].raftctl("get", "where").stderr)[1])
         assert hosts[2].expect("get", "where") == "production"
@@ -67,7 +67,7 @@ def test_a_revoked_operator_on_a_former_members_host(env):
 def test_a_lost_bridge_key_on_a_former_members_host(env):
     """The host still has a member's authorized_keys, but gets the steps for a client host."""
     with FreshHosts(env) as hosts:
-        terminal(hosts.form(2), "raftctl put where production; raftctl member remove 2; raftctl key remove member 2")
+        terminal(hosts.form(2), "raftctl put where production; raftctl member remove 2 --keep-credentials; raftctl key remove member 2")
         hosts[2].kill("raft@2")
         for lost in ("bridge", "*"):
             follow_key_steps(hosts, hosts[2], terminal(hosts[2], f"rm /etc/raft/private/{lost}.key; raftctl key new bridge"))
@@ -154,7 +154,7 @@ def test_an_undo_after_the_members_have_changed(env):
         for k in (2, 3):
             hosts[k].expect("join", first.invite()["token"])
         host.wait_saved_members(3)
-        hosts[2].expect("member", "remove", 1)
+        hosts[2].expect("member", "remove", 1, "--keep-credentials")
         first.kill()
         hosts[5].expect("init", "--name", "staging", "--start", "--ignore-peers", hosts[5].address)
         for words in (("init", "--name", "trial", host.address), ("join", hosts[5].invite("--client")["token"])):

@@ -74,7 +74,7 @@ def test_commands_on_the_wrong_host(hosts):
     copy_files(first, hosts[3])
     terminal(hosts[3], "systemctl start raft@3; raftctl member add 3 tcp://10.0.0.3:7401 tcp://10.0.0.3:7501")
     wait_ready(first, 3)
-    remove = advice(first, "raftctl member remove 2 2>&-; raftctl key new member 2", "(?<=first run: ).*")
+    remove = advice(first, "raftctl member remove 2 --keep-credentials 2>&-; raftctl key new member 2", "(?<=first run: ).*")
     terminal(first, f"{remove}; raftctl key new member 2")
     assert roles_of(first, public_key(first, "member-2.key")) == ["member"] and not roles_of(first, public_key(second, "member-2.key"))
 
@@ -118,7 +118,7 @@ def test_a_list_that_is_not_in_the_log(hosts):
     shutil.copy(first.path(AUTHORIZED), second.path(AUTHORIZED))
     terminal(second, add)
     remove = "raftctl key remove member 3"
-    second.expect("member", "remove", 3)
+    second.expect("member", "remove", 3, "--keep-credentials")
     for k in (1, 2, 3):
         hosts[k].kill()  # A running member would tell raftctl that member 3 has left.
     terminal(second, "raftctl init --from-cluster", status=3)

@@ -36,7 +36,7 @@ def member(hosts):
 
 
 def retired(hosts):
-    hosts[1].expect("member", "remove", 2)
+    hosts[1].expect("member", "remove", 2, "--keep-credentials")
 
 
 def rotation(hosts, names=""):

@@ -101,7 +101,7 @@ def test_a_learner_that_missed_a_rotation(hosts):
 def test_a_revoked_host_is_sent_to_a_member(hosts):
     """The host can change only its own file, so it is advised neither --force nor a reload."""
     first, former = hosts[1], join(hosts, 2)
-    terminal(first, "raftctl member remove 2; raftctl key remove 10.0.0.2; raftctl key remove 10.0.0.9")
+    terminal(first, "raftctl member remove 2 --keep-credentials; raftctl key remove 10.0.0.2; raftctl key remove 10.0.0.9")
     former.kill("raft@2")
     assert "--force" not in terminal(former, "raftctl key remove 10.0.0.9", status=3)
     follow_key_steps(hosts, former, former.expect("key", "new", "bridge").partition("unless it is revoked already")[0])
@@ -116,7 +116,7 @@ def test_a_revoked_host_is_sent_to_a_member(hosts):
 def test_force_does_not_fake_a_revocation(hosts):
     """The members would ignore a change of the file, so --force helps neither in a stopped cluster nor on a revoked host."""
     first, former = hosts[1], join(hosts, 2)
-    terminal(first, "raftctl member remove 2; raftctl key remove 10.0.0.2")
+    terminal(first, "raftctl member remove 2 --keep-credentials; raftctl key remove 10.0.0.2")
     former.kill("raft@2")
     former.fails(3, "the members reject the keys of this host", "key", "remove", "--force", "10.0.0.9")
     terminal(first, "systemctl stop raft@1")
@@ -170,5 +170,5 @@ def test_a_member_that_was_removed_by_somebody_else(hosts):
     """Its host returns with a new id, as "After a credential was stolen" says."""
     host = join(hosts, 2)
     invite = re.search(r"`(raftctl invite --replace) N`", manual.section("security", "After a credential was stolen"))[1]
-    host.expect("join", "-", text=terminal(hosts[1], f"raftctl member remove 2; {invite} 2"))
+    host.expect("join", "-", text=terminal(hosts[1], f"raftctl member remove 2 --keep-credentials; {invite} 2"))
     wait_ready(host, 3)
