@@ -209,6 +209,7 @@ def test_what_survives_a_reboot(agent):
         assert agent.request("PUT", f"/v1/agent/service/{path}", body).status == 200
     agent.process.kill()
     agent.boot()
+    wait_for(lambda: agent.query("none.node.consul").code == "NXDOMAIN", "a copy of the catalog")
     assert sorted(agent.request("GET", "/v1/agent/services").json()) == ["job", "web"]
     for check in "service:job", "host":
         assert agent.resolve("job") == [] and agent.request("GET", "/v1/agent/checks").json()[check]["Status"] == "critical"
