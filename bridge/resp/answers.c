@@ -1,6 +1,8 @@
 /* Turns the engine's answers into Redis replies, by the type that the command's handler has chosen (reply.h). */
 #include "bridge/resp/internal.h"
 
+#include "kv/client/base/lock_text.h"
+
 static void write_constant(struct resp_writer *writer, const char *constant)
 {
 	if (constant[0] == RESP_NULL[0]) {
@@ -77,10 +79,19 @@ static void write_plain(const struct resp_reply_type *type, const struct resp_re
 	write_result(type, response, &result);
 }
 
+/* This function is not inlined, so that its texts do not enlarge the stack frame of every reply. */
+static __attribute__((noinline)) void write_locked(const struct resp_response *response)
+{
+	const struct fixed_string text = lock_text(response->answer, response->space, LOCK_TEXT_REDIS);
+	resp_put_error(response->writer, "LOCKED %s", text.text);
+}
+
 static void write_answer(const struct resp_reply_type *type, struct resp_response *response)
 {
 	enum answer_kind kind = response->answer->kind;
-	if (kind == ANSWER_PROBLEM && type->write_problem != NULL)
+	if (kind == ANSWER_PROBLEM && response->answer->problem->error == LINE_E_LOCKED && response->client->sequence == NULL)
+		write_locked(response);
+	else if (kind == ANSWER_PROBLEM && type->write_problem != NULL)
 		type->write_problem(response);
 	else if (kind == ANSWER_PROBLEM)
 		resp_write_problem(response->answer, response->writer);

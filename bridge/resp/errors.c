@@ -19,6 +19,7 @@ static const struct {
 	[LINE_E_DENIED] = {"NOPERM", NULL},
 	[LINE_E_COMPACTED] = {"COMPACTED", NULL},
 	[LINE_E_LOST] = {"LOST", NULL},
+	[LINE_E_LOCKED] = {"LOCKED", NULL},
 	[LINE_E_TOO_BIG] = {"LIMIT", NULL},
 	[LINE_E_PARTIAL] = {"LIMIT", NULL},
 };

@@ -74,6 +74,8 @@ bool kv_command_has_leaders_mark(const struct kv_command *command)
 
 unsigned kv_command_level(const struct kv_command *command)
 {
+	if (command->protects_locks)
+		return KV_COMMAND_LEVEL_LOCKS;
 	if (command->is_strict)
 		return KV_COMMAND_LEVEL_STRICT;
 	if (command->is_atomic)
@@ -150,6 +152,8 @@ void kv_command_mark(uint8_t *entry, unsigned level, bool is_stalled)
 		return;
 	if (level >= KV_COMMAND_LEVEL_STRICT)
 		mark = KV_COMMAND_LEVEL_STRICT;
+	if (level >= KV_COMMAND_LEVEL_LOCKS && is_write(entry[OFFSET_OPERATION]))
+		mark = KV_COMMAND_LEVEL_LOCKS;
 	if (is_stalled)
 		entry[OFFSET_VERSION] = (uint8_t)(mark + VERSION_STALLED);
 	else if (level >= KV_COMMAND_LEVEL_STRICT ? is_write(entry[OFFSET_OPERATION]) : is_transaction)
@@ -280,6 +284,7 @@ int kv_command_decode_fields(const uint8_t *buf, size_t len, struct kv_command *
 		.is_stalled = is_stalled,
 		.keeps_lock_ttl = level >= KV_COMMAND_LEVEL_LOCK_TTL,
 		.is_strict = level >= KV_COMMAND_LEVEL_STRICT,
+		.protects_locks = level >= KV_COMMAND_LEVEL_LOCKS,
 	};
 	if (kv_operation_name(command.operation) == NULL || command.key_size > KV_KEY_SIZE_MAX ||
 	    command.value_size > value_size_max(command.operation))
@@ -300,6 +305,8 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 
 	if (r != KV_DECODE_OK)
 		return r;
+	if (command.protects_locks && !is_write(command.operation))
+		return KV_DECODE_FORMAT;
 	if (!parts_fit_operation(&command) || !value_fits_operation(&command) || version_of(&command) != buf[OFFSET_VERSION])
 		return KV_DECODE_FORMAT;
 	*ret_command = command;

@@ -5,7 +5,7 @@
  *
  *   offset size field
  *   0      1    version: 1, 2 if the command has a nonce, 3 for KV_TRANSACTION and KV_EXPIRE; from 4 on the feature level that it needs
- *               Versions 8 to 10 are the marks of kv_command_mark, which adds 128 for a stalled entry. A client's request has
+ *               Versions 8 to 11 are the marks of kv_command_mark, which adds 128 for a stalled entry. A client's request has
  *               version 9 only if it is an atomic transaction.
  *   1      1    operation (enum kv_operation)
  *   2      2    key size
@@ -14,6 +14,7 @@
  *   16     8    sequence number in the session, from 1
  *   24     8    acknowledged: the client has the replies of all sequence numbers below this
  *   32     8    expected revision (KV_CAS; 0: the key must not exist); KV_LEASE: the lease; KV_REGISTER, version 1: any number
+ *               KV_PUT, KV_DELETE: the fencing token, if the sender holds the key as a lock
  *   40     8    version 2: nonce of the session, never 0. From version 3 on: nonce of the session, or 0. Version 1: reserved, zero
  *
  * The entry itself is protected by the checksum of its log record.
@@ -33,7 +34,7 @@
 #define KV_COMMAND_VERSION 1u
 #define KV_COMMAND_VERSION_NONCE 2u
 #define KV_COMMAND_VERSION_TRANSACTION 3u
-#define KV_COMMAND_VERSION_MAX 10u
+#define KV_COMMAND_VERSION_MAX 11u
 #define KV_COMMAND_LEVEL_NONCE 3u      /* minimum feature level for commands with a nonce */
 #define KV_COMMAND_LEVEL_LEASE 4u      /* minimum feature level for KV_LEASE and for steps that use leases */
 #define KV_COMMAND_LEVEL_MESSAGE 5u    /* minimum feature level for KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN */
@@ -44,6 +45,7 @@
 #define KV_COMMAND_LEVEL_LOCK_TTL 9u   /* minimum feature level for the mark that sets kv_command.keeps_lock_ttl */
 #define KV_COMMAND_LEVEL_STRICT 10u    /* minimum feature level for KV_EXPIRE_KEYS, and for the mark that sets kv_command.is_strict */
 #define KV_COMMAND_LEVEL_DATABASES 10u /* minimum feature level for KV_SET_EXTENDED_APPS, KV_START_CLUSTER and KV_EVICT */
+#define KV_COMMAND_LEVEL_LOCKS 11u     /* minimum feature level for the mark that sets kv_command.protects_locks */
 #define KV_COMMAND_HEADER_SIZE 48u
 #define KV_COMMAND_SIZE_MAX RAFT_ENTRY_SIZE_MAX
 
@@ -95,7 +97,7 @@ struct kv_command {
 	uint64_t session;
 	uint64_t sequence;
 	uint64_t acknowledged;
-	uint64_t expected; /* the expected revision for KV_CAS, or the lease id for KV_LEASE */
+	uint64_t expected; /* the expected revision for KV_CAS, the lease id for KV_LEASE, or the fencing token of a holder's own write */
 	/* A random number that the client chose for its session, or 0. It tells clients apart when a session id is reused after the
 	 * cluster was re-created or restored. */
 	uint64_t nonce;
@@ -110,6 +112,7 @@ struct kv_command {
 	/* The mark is that of level 10. The entry first expires the overdue keys that it names, and a transaction that would exceed a size
 	 * limit writes nothing. */
 	bool is_strict;
+	bool protects_locks; /* The mark is that of level 11, so the entry is rejected if it would end a lock that it does not name. */
 	/* The decoder sets these fields for a transaction, and the encoder ignores them. */
 	uint8_t steps_level;  /* the feature level that the steps need */
 	uint8_t http_layouts; /* the union of kv_http_layout_of() over all keys */
@@ -157,7 +160,7 @@ size_t kv_command_make_entry(const struct kv_command *command, const uint8_t *re
 /*
  * Marks a valid entry for a log of this feature level, because the store does not know the level. A marked transaction follows the rules
  * of level 8 or 9 for leases (kv/README.md), and an unmarked one keeps those of level 7 for ever. A stalled entry does not advance lease
- * time. From level 10 on, every write gets the mark of a strict entry.
+ * time. From level 10 on, every write gets the mark of a strict entry, and from level 11 on the mark that also protects locks.
  */
 void kv_command_mark(uint8_t *entry, unsigned level, bool is_stalled);
 

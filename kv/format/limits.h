@@ -23,6 +23,8 @@
  * KV_REMOVED_SIZE_MAX limits the bytes of their values for the same reason. */
 #define KV_REMOVED_KEYS_MAX 1000u
 #define KV_REMOVED_SIZE_MAX (16u * 1024u * 1024u)
+/* The deletions by prefix of one log entry skip at most this many locks, for the same reason. */
+#define KV_SPARED_KEYS_MAX 100000u
 /* Memory limit, shared by all sessions, for the results that are cached for retried transactions. */
 #define KV_RESULT_CACHE_SIZE_MAX (64u * 1024u * 1024u)
 

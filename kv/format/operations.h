@@ -69,7 +69,15 @@ struct kv_step_type {
 	int64_t number_min, number_max; /* the range of those numbers, inclusive */
 };
 
+/* What a condition shows about a write to a lock. */
+enum kv_condition_on_lock {
+	KV_CONDITION_IGNORES_LOCK,  /* The condition can hold for a lock of which the client knows nothing. */
+	KV_CONDITION_NAMES_LOCK,    /* It holds for a lock only if the client has named its revision, its value or its lease. */
+	KV_CONDITION_EXCLUDES_LOCK, /* It never holds for a lock. */
+};
+
 struct kv_condition_type {
+	enum kv_condition_on_lock on_lock;
 	uint8_t level;
 	bool has_revision, has_deadline, has_wanted; /* The condition uses `revision`, `wanted_deadline` or `wanted`. */
 	bool hashes;				     /* The condition reads the whole value. */

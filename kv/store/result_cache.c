@@ -2,6 +2,7 @@
 #include "kv/store/result_cache.h"
 
 #include "common/base/assert.h"
+#include "kv/format/lock_conflict.h"
 
 #include <string.h>
 
@@ -68,6 +69,18 @@ void kv_result_cache_remove(struct kv_result_cache *cache, uint64_t index)
 	kv_tree_seek(cache->tree.root, key, sizeof(key), &path);
 	if (path.found)
 		remove_at(cache, &path);
+}
+
+bool kv_result_cache_has_lock_conflict(const struct kv_result_cache *cache)
+{
+	struct kv_lock_conflict conflict;
+	struct kv_path path;
+
+	kv_tree_seek(cache->tree.root, NULL, 0, &path);
+	for (bool more = kv_path_settle(&path); more; more = kv_path_next(&path))
+		if (kv_lock_conflict_decode(kv_record_value(kv_path_record(&path)), kv_record_value_size(kv_path_record(&path)), &conflict))
+			return true;
+	return false;
 }
 
 void kv_result_cache_fini(struct kv_result_cache *cache)

@@ -26,6 +26,8 @@ bool kv_result_cache_find(const struct kv_result_cache *cache, uint64_t index, c
 void kv_result_cache_remove(struct kv_result_cache *cache, uint64_t index); /* Does nothing if no results are stored for `index`. */
 /* Returns true if `count` results with a total size of `bytes` stay within KV_RESULT_CACHE_SIZE_MAX. */
 bool kv_result_cache_fits(uint64_t count, uint64_t bytes);
+/* Returns true if a result reports a lock conflict, which only programs of feature level 11 can load. */
+bool kv_result_cache_has_lock_conflict(const struct kv_result_cache *cache);
 void kv_result_cache_fini(struct kv_result_cache *cache);
 
 /* The tree key of a result is its log index in big-endian order. The snapshot code uses this key too. */

@@ -26,7 +26,8 @@ void entry_read_details(struct arena *arena, struct http_entry *entry, const str
 	entry->value = line->value;
 	entry->exists = line->revision != 0;
 	entry->leased = entry->was_leased = line->details.lease != 0;
-	entry->is_held = line->details.lease_left_ms > 0 && attributes->attachment == KV_ATTACH_NONE;
+	const enum kv_lock_kind kind = line->details.lease_left_ms > 0 ? kv_lock_kind_of(attributes) : KV_LOCK_NONE;
+	entry->foreign_lock = kind != KV_LOCK_SESSION ? kind : KV_LOCK_NONE;
 	entry->flags = attributes->flags;
 	entry->lock_index = kv_lock_index(attributes);
 	entry->is_lock = attributes->lock_index != 0;

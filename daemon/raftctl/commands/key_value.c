@@ -6,11 +6,11 @@
 
 #include "common/base/printable.h"
 #include "daemon/raftctl/cluster/line_client.h"
-#include "daemon/raftctl/commands/write_warnings.h"
 #include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/files.h"
 #include "daemon/raftctl/terminal.h"
 #include "common/json/json.h"
+#include "kv/format/lock_conflict.h"
 #include "kv/store/store.h"
 
 #include <errno.h>
@@ -29,7 +29,7 @@ struct key_value_client {
 	size_t last_key_size;		   /* 0: the scan starts at the beginning */
 	struct json json;
 	uint64_t n_printed;
-	uint64_t count; /* This is the number of keys that the reply has reported. */
+	uint64_t n_spared; /* the locks and anchors that a dry run has left out */
 };
 
 static bool is(const struct key_value_client *client, const char *command)
@@ -315,6 +315,8 @@ static void format_request(const struct key_value_client *client, struct file_te
 		      options->prefix ? " -p" : "");
 	if (options->prefix && options->yes && ctl->arguments[0][0] == '\0')
 		(void)fputs(" --yes", file);
+	if (options->dry_run)
+		(void)fputs(" -x", file);
 	add_option(file, " -t", options->ttl);
 	add_option(file, " -l", options->lease);
 	add_option(file, " -f", options->flags);
@@ -367,7 +369,14 @@ static struct kv_item item_of(const struct reply_line *line)
 
 static void print_key(struct key_value_client *client, const char *tag, const struct reply_line *line)
 {
-	const struct kv_item item = item_of(line);
+	struct kv_item item = item_of(line);
+	if (client->ctl->options.dry_run) {
+		if (item.lease_left_ms > 0 && kv_lock_kind_of(&item.attributes) != KV_LOCK_NONE) {
+			client->n_spared++;
+			return;
+		}
+		item = (struct kv_item){.key = item.key, .key_size = item.key_size, .revision = item.revision};
+	}
 	print_item(client, tag, &item);
 	if (client->ctl->options.json && is(client, "inspect"))
 		(void)putchar('\n');
@@ -397,6 +406,17 @@ static void mention_lease(struct key_value_client *client)
 			 ctl_span(details->lease_left_ms).text);
 }
 
+static void mention_spared(uint64_t n_spared)
+{
+	if (n_spared == 0)
+		return;
+	(void)fflush(stdout); /* The note follows the result also in a pipe. raftctl checks stdout before it exits. */
+	ctl_note("%" PRIu64
+		 " of the keys %s spared, because a deletion by prefix ends no lock or lease. To list those, run 'raftctl locks' "
+		 "and 'raftctl lease list'",
+		 n_spared, n_spared == 1 ? "is" : "are");
+}
+
 static int print_single(struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
@@ -413,8 +433,8 @@ static int print_single(struct key_value_client *client)
 		item.key_size = (uint16_t)strlen(ctl->arguments[0]);
 		print_value(client, &item);
 	} else if (line->kind == REPLY_COUNT) {
-		client->count = line->number;
 		printf(ctl->options.json ? "{\"count\":%" PRIu64 "}\n" : "%" PRIu64 "\n", line->number);
+		mention_spared(line->n_spared);
 	} else if (line->kind == REPLY_TTL) {
 		print_ttl(ctl, line->revision, line->number != KV_LEASE_ENDLESS, line->number);
 		mention_lease(client);
@@ -426,15 +446,43 @@ static int print_single(struct key_value_client *client)
 	return CTL_OK;
 }
 
-static int print_write(struct key_value_client *client)
+static int count_keys(struct key_value_client *client, const char *prefix, uint64_t *ret_count)
 {
-	struct write_warnings warnings = {0};
-	int code = write_warnings_prepare(&client->line, &warnings);
-	if (code == CTL_OK)
-		code = print_single(client);
-	if (code == CTL_OK)
-		write_warnings_print(&client->line, &warnings, client->count);
-	return code;
+	struct file_text request;
+	FILE *file = file_text_open(&request);
+	add_option(file, "count --", prefix);
+	(void)fputc('\n', file);
+	file_text_close(file);
+	client->line.may_write = false;
+	const struct reply_line *line = line_client_ask(&client->line, &request);
+	free(request.bytes);
+	if (line == NULL)
+		return client->line.exit_code;
+	if (line->kind != REPLY_COUNT)
+		return line_client_report(&client->line, line);
+	client->line.may_write = true;
+	*ret_count = line->number;
+	return CTL_OK;
+}
+
+/* `delete -p web` was probably meant for the folder web/ if that has keys, and must then not take website/ with it. */
+static int check_neighbours(struct key_value_client *client)
+{
+	const char *prefix = client->ctl->arguments[0];
+	const size_t size = strlen(prefix);
+	uint64_t n_all = 0, n_in_folder = 0;
+	if (client->ctl->options.yes || size == 0 || size == KV_KEY_SIZE_MAX || prefix[size - 1] == '/')
+		return CTL_OK;
+	const struct fixed_string folder = string_format("%s/", prefix);
+	int code = count_keys(client, folder.text, &n_in_folder);
+	if (code == CTL_OK && n_in_folder > 0)
+		code = count_keys(client, prefix, &n_all);
+	if (code != CTL_OK || n_all <= n_in_folder)
+		return code;
+	return ctl_fail(CTL_USAGE,
+			"the prefix has no slash at its end, so it also matches %" PRIu64 " %s outside the folder %s. Add the slash, or "
+			"add --yes to delete all of them. Nothing was changed",
+			n_all - n_in_folder, n_all - n_in_folder == 1 ? "key" : "keys", shell_quote(folder.text).text);
 }
 
 /* Prints the keys of a reply that begins with this line. Returns the first line after them, or NULL as line_client_read_next does. */
@@ -476,7 +524,7 @@ static int print_range(struct key_value_client *client)
 	return code;
 }
 
-/* `delete -p --dry-run` is a `scan -k` of the prefix. */
+/* `delete -p --dry-run` is a scan of the prefix that leaves out the locks and anchors. */
 static int print_deletable(struct key_value_client *client)
 {
 	struct ctl *ctl = client->ctl;
@@ -487,6 +535,7 @@ static int print_deletable(struct key_value_client *client)
 	(void)fflush(stdout); /* The summary follows the keys also in a pipe. raftctl checks stdout before it exits. */
 	if (code == CTL_OK)
 		ctl_note("dry run: %" PRIu64 " to delete. Nothing was changed", client->n_printed);
+	mention_spared(client->n_spared);
 	return code;
 }
 
@@ -554,6 +603,7 @@ static int print_end(struct key_value_client *client, const struct reply_line *l
 	} else if (done) {
 		printf("OK %" PRIu64 "\n", revision);
 	}
+	mention_spared(line->n_spared);
 	return done ? CTL_OK : fail_with(CTL_FAILED, line);
 }
 
@@ -590,8 +640,8 @@ static int run(struct key_value_client *client)
 		return print_status(client);
 	if (is(client, "txn"))
 		return print_transaction(client);
-	if (is(client, "put") || is(client, "delete"))
-		return print_write(client);
+	if (is(client, "delete") && ctl->options.prefix && (code = check_neighbours(client)) != CTL_OK)
+		return code;
 	return is(client, "scan") || is(client, "range") ? print_range(client) : print_single(client);
 }
 

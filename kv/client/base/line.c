@@ -23,6 +23,7 @@ const char *line_error_name(enum line_error error)
 					    [LINE_E_COMPACTED] = "compacted",
 					    [LINE_E_LOST] = "lost",
 					    [LINE_E_NO_LEASE] = "no_lease",
+					    [LINE_E_LOCKED] = "locked",
 					    [LINE_E_PARTIAL] = "partial"};
 	_Static_assert(sizeof names / sizeof *names == LINE_ERRORS, "every error has a name");
 	return names[error];

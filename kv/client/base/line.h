@@ -73,6 +73,7 @@ enum line_error {
 	LINE_E_COMPACTED, /* changes are missing */
 	LINE_E_LOST,	  /* the client does not hold its key any more */
 	LINE_E_NO_LEASE,  /* the client lease that a write names does not exist */
+	LINE_E_LOCKED,	  /* The write would end a lock. The answer's data have the conflict (lock_text.h). */
 	LINE_E_PARTIAL,	  /* some steps of a transaction were not executed */
 };
 #define LINE_ERRORS (LINE_E_PARTIAL + 1)

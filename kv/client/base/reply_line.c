@@ -87,6 +87,18 @@ static bool read_number(const struct line_word *word, struct reply_line *line)
 	return true;
 }
 
+/* Removes the words "spared N" from the end of an OK or COUNT line. Returns the remaining size. */
+static size_t read_spared(const uint8_t *text, size_t size, struct reply_line *line)
+{
+	const struct line_word lead = word_of(" spared ");
+	const uint8_t *found = memmem(text, size, lead.data, lead.size);
+	if (found == NULL)
+		return size;
+	const size_t at = (size_t)(found - text);
+	const struct line_word number = word_after((struct line_word){text, size}, at + lead.size);
+	return line_read_u64(&number, &line->n_spared) ? at : size;
+}
+
 static bool read_fields(const struct reply_form *form, uint8_t *text, size_t size, struct reply_line *line)
 {
 	size_t at = form->name.size;
@@ -98,6 +110,8 @@ static bool read_fields(const struct reply_form *form, uint8_t *text, size_t siz
 	if (form->layout == LAYOUT_MEMBER)
 		return read_word(text, size, &at, &id) && line_read_u64(&id, &line->number) && read_word(text, size, &at, &line->value);
 
+	if (form->kind == REPLY_OK || form->kind == REPLY_COUNT)
+		size = read_spared(text, size, line);
 	struct line split;
 	const struct line_word *words = split.words;
 	if (!line_split_details(text, size, &split, &line->details) || split.n_words < form->n_words_min)

@@ -51,7 +51,8 @@ struct request {
 	};
 	uint64_t arrived_ms;
 	uint64_t sent_ms;  /* when the latest copy was sent */
-	uint64_t expected; /* for cas, the expected revision; for a hold, the time to wait for the key, in ms */
+	uint64_t expected; /* for cas, the expected revision; for a holder's put or delete, its token; for a hold, the time to wait for the
+			      key, in ms */
 	/* the number that the reply to this request carries, usually a revision; its meaning depends on the kind of reply */
 	uint64_t number;
 	uint64_t total; /* the number of keys that a delete by prefix has removed so far */

@@ -2,6 +2,7 @@
 
 #include "kv/client/base/key_space.h"
 #include "kv/client/base/line_details.h"
+#include "kv/client/base/lock_text.h"
 #include "kv/client/line/line_protocol.h"
 #include "kv/format/app_table.h"
 #include "common/base/bytes.h"
@@ -93,10 +94,18 @@ static void put_error(struct output *output, enum line_error error, const char *
 	put_problem(output, &(struct line_problem){.error = error, .text = text});
 }
 
-static void put_count(struct output *output, uint64_t revision, uint64_t count)
+/* Writes the last number of a reply, and then how many locks and anchors its deletions have spared, if any. */
+static void put_end(struct output *output, const char *text, uint64_t number, uint64_t n_spared)
+{
+	put_number(output, text, number, n_spared > 0 ? ' ' : '\n');
+	if (n_spared > 0)
+		put_number(output, "spared ", n_spared, '\n');
+}
+
+static void put_count(struct output *output, uint64_t revision, uint64_t count, uint64_t n_spared)
 {
 	put_number(output, "COUNT ", revision, ' ');
-	put_number(output, "", count, '\n');
+	put_end(output, "", count, n_spared);
 }
 
 /* A page of leased keys may end with an unleased key, which only says where the next page begins. */
@@ -116,7 +125,7 @@ static void put_page(const struct codec_state *codec_state, struct output *outpu
 	bool valid = kv_range_page_decode(answer->data, answer->size, &page), more = page.more;
 	raft_assert(valid); /* the engine has already validated this page */
 	if ((answer->form & KV_RANGE_COUNT) != 0) {
-		put_count(output, answer->number, page.count);
+		put_count(output, answer->number, page.count, 0);
 		return;
 	}
 	/* The lines take about as many bytes as the items. Reserving them at once saves copying the buffer each time it doubles. */
@@ -185,6 +194,7 @@ static void put_steps(const struct codec_state *codec_state, struct output *outp
 	struct kv_step step;
 	struct kv_result result;
 	unsigned n_skipped = 0;
+	uint64_t n_spared = 0;
 	while (kv_steps_next(&steps, &step)) {
 		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result))
 			continue;
@@ -192,11 +202,13 @@ static void put_steps(const struct codec_state *codec_state, struct output *outp
 			n_skipped++;
 		else if (step.operation == KV_STEP_GET || step.operation == KV_STEP_INSPECT)
 			put_read(codec_state, output, step, &result);
+		else if (step.operation == KV_STEP_CLEAR)
+			n_spared += result.revision;
 	}
 	if (n_skipped > 0)
 		put_skipped(output, answer, all_results, n_skipped);
 	else
-		put_number(output, "OK ", answer->number, '\n');
+		put_end(output, "OK ", answer->number, n_spared);
 }
 
 static void put_no_lease(struct output *output)
@@ -324,7 +336,7 @@ static void put_results(const struct codec_state *codec_state, struct output *ou
 		put_steps(codec_state, output, answer, all_results);
 		break;
 	case FORM_DELETED:
-		put_count(output, answer->number, answer->total);
+		put_count(output, answer->number, answer->total, result.revision);
 		break;
 	case FORM_WRITE:
 	case FORM_LOCK:
@@ -372,6 +384,13 @@ static void put_apps(struct output *output, const struct answer *answer)
 	put_text(output, "OK\n");
 }
 
+/* This function is not inlined, so that its texts do not enlarge the stack frame of every reply. */
+static __attribute__((noinline)) void put_locked(const struct codec_state *codec_state, struct output *output, const struct answer *answer)
+{
+	const struct fixed_string text = lock_text(answer, codec_state->space, LOCK_TEXT_LINE);
+	put_error(output, LINE_E_LOCKED, text.text);
+}
+
 void line_write_answer(struct codec_state *codec_state, const struct answer *answer, struct output *output)
 {
 	switch (answer->kind) {
@@ -399,7 +418,10 @@ void line_write_answer(struct codec_state *codec_state, const struct answer *ans
 		put_page(codec_state, output, answer);
 		break;
 	case ANSWER_PROBLEM:
-		put_problem(output, answer->problem);
+		if (answer->problem->error == LINE_E_LOCKED)
+			put_locked(codec_state, output, answer);
+		else
+			put_problem(output, answer->problem);
 		break;
 	case ANSWER_TEXT:
 		output_add(output, answer->data, answer->size);

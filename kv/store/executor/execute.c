@@ -18,6 +18,8 @@
 #include "kv/store/range_read.h"
 #include "kv/store/trial.h"
 
+#include <stdlib.h>
+
 /* Tests the step's condition. Returns KV_STEP_OK, KV_STEP_MISMATCH, or KV_STEP_LIMIT if hashing the value would exceed
  * KV_TOUCHED_SIZE_MAX. */
 static uint8_t test_condition(struct step_execution *operation)
@@ -50,12 +52,13 @@ static uint8_t dispatch(struct step_execution *operation)
 
 static uint8_t execute_operation(struct step_execution *operation)
 {
+	struct execution *execution = operation->execution;
 	const struct kv_step *step = operation->step;
-	struct kv_node *root = operation->execution->store->tree.root;
+	struct kv_node *root = execution->store->tree.root;
 	const struct kv_step_type *type = kv_step_type(step->operation);
 	uint8_t status;
 
-	if ((step->flags & KV_STEP_THEN) != 0 && operation->execution->mismatched)
+	if ((step->flags & KV_STEP_THEN) != 0 && execution->mismatched)
 		return KV_STEP_MISMATCH;
 	if (type->argument == KV_ARGUMENT_SOURCE) {
 		operation->source = kv_tree_find(root, step->argument, step->argument_size);
@@ -67,6 +70,11 @@ static uint8_t execute_operation(struct step_execution *operation)
 	kv_tree_seek(root, step->key, step->key_size, &operation->path);
 	operation->record = operation->path.found ? kv_path_record(&operation->path) : NULL;
 	operation->result.revision = operation->record != NULL ? kv_record_revision(operation->record) : 0;
+	if (execution->step_checks_lock &&
+	    kv_step_breaks_lock(execution->store, execution->command, step, operation->record, &execution->named)) {
+		execution->broken_lock = operation->record;
+		return KV_STEP_LOCKED;
+	}
 	status = test_condition(operation);
 	if (status == KV_STEP_OK)
 		return dispatch(operation);
@@ -193,6 +201,22 @@ static bool skip_operations(const struct execution *execution, struct kv_steps s
 	return true;
 }
 
+/* Returns false if one of the operations would end a lock. `first` is the first of them. The usual transaction has one operation on one
+ * key, and that operation makes the test itself, which saves a second lookup. */
+static bool spares_locks(struct execution *execution, const struct kv_step *first, struct kv_steps operations, bool is_last)
+{
+	const struct kv_command *command = execution->command;
+
+	if (!command->protects_locks || (execution->store->leases.count == 0 && command->n_grants == 0))
+		return true;
+	const struct kv_step_type *type = kv_step_type(first->operation);
+	execution->step_checks_lock =
+		is_last && !command->is_atomic && type->target == KV_TARGET_KEY && type->argument != KV_ARGUMENT_SOURCE;
+	if (!execution->step_checks_lock)
+		execution->broken_lock = kv_find_broken_lock(execution->store, command, operations, &execution->named);
+	return execution->broken_lock == NULL;
+}
+
 /* Returns false if a check fails, or if an atomic transaction cannot be completed. Nothing has been written then. */
 static bool execute_steps(struct execution *execution, struct kv_steps steps)
 {
@@ -202,6 +226,8 @@ static bool execute_steps(struct execution *execution, struct kv_steps steps)
 
 	for (unsigned number = 0; kv_steps_next(&steps, &step); number++, rest = steps) {
 		if (is_undecided && step.operation != KV_STEP_CHECK) {
+			if (!spares_locks(execution, &step, rest, steps.size == 0))
+				return false;
 			if (is_atomic && !will_complete(execution, rest, number))
 				return false;
 			if (!is_atomic && is_oversized(execution, rest, number))
@@ -248,8 +274,12 @@ struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64
 
 	store->results.size = 0;
 	put_le64(kv_buffer_extend(&store->results, KV_RESULTS_HEADER_SIZE), time_ms);
-	if (execute_transaction(&execution, steps))
+	bool is_done = execute_transaction(&execution, steps);
+	if (execution.broken_lock != NULL)
+		kv_report_lock(store, time_ms, execution.broken_lock);
+	else if (is_done)
 		reply.status = KV_DONE;
+	free(execution.named.keys);
 	reply.results = store->results.bytes;
 	reply.results_size = (uint32_t)store->results.size;
 	return reply;

@@ -168,18 +168,41 @@ void step_write_value(struct step_execution *operation, const uint8_t *value, ui
 	step_write_key(operation, &content);
 }
 
-bool step_has_value(const struct step_execution *operation, const uint8_t *value, uint32_t size)
+static bool has_value(const struct kv_record *record, const uint8_t *value, uint32_t size)
 {
-	return operation->record != NULL && step_old_size(operation) == size &&
-	       memcmp(kv_record_value(operation->record), value, size) == 0;
+	return record != NULL && kv_record_value_size(record) == size && memcmp(kv_record_value(record), value, size) == 0;
+}
+
+bool kv_set_puts_back(const struct kv_step *step, const struct kv_record *record)
+{
+	const struct kv_attributes old = kv_record_attributes(record);
+
+	return step->deadline == KV_DEADLINE_NONE && step->attributes.flags == old.flags &&
+	       kv_lock_index(&step->attributes) == kv_lock_index(&old) && has_value(record, step->argument, step->argument_size);
+}
+
+/* Returns true if the step makes the key a lock without changing the lock index that clients see. */
+static bool only_marks_lock(const struct step_execution *operation, const struct kv_content *content)
+{
+	return operation->marks_lock && step_old_attributes(operation).lock_index == 0 &&
+	       content->attributes.lock_index == KV_LOCK_INDEX_ZERO;
 }
 
 static bool is_stored(const struct step_execution *operation, const struct kv_content *content)
 {
 	struct kv_attributes attributes = step_old_attributes(operation);
 
+	if (only_marks_lock(operation, content))
+		attributes.lock_index = KV_LOCK_INDEX_ZERO;
 	return step_old_lease(operation) == content->lease && kv_attributes_equal(&attributes, &content->attributes) &&
-	       step_has_value(operation, content->value, content->value_size);
+	       has_value(operation->record, content->value, content->value_size);
+}
+
+/* The key keeps its revision, which is the holder's fencing token, so watchers see no change. */
+static void write_lock_mark(struct step_execution *operation, struct kv_content *content)
+{
+	content->revision = kv_record_revision(operation->record);
+	kv_store_write(operation->execution->store, &operation->path, operation->step->key, operation->step->key_size, content);
 }
 
 uint8_t step_store_argument(struct step_execution *operation, struct kv_content *content)
@@ -202,6 +225,8 @@ uint8_t step_store_argument(struct step_execution *operation, struct kv_content 
 	content->deadline = deadline;
 	if ((step->flags & KV_SET_IF_CHANGED) == 0 || !is_stored(operation, content))
 		step_write_key(operation, content);
+	else if (only_marks_lock(operation, content))
+		write_lock_mark(operation, content);
 	else if (old != deadline)
 		step_write_deadline(operation, deadline);
 	return KV_STEP_OK;

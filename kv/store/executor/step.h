@@ -9,6 +9,7 @@
 
 #include "kv/format/operation_numbers.h"
 #include "kv/format/transaction.h"
+#include "kv/store/executor/lock_protection.h"
 #include "kv/store/state.h"
 
 /* The state of a transaction while it executes. */
@@ -20,7 +21,11 @@ struct execution {
 	uint64_t returned;	   /* value bytes returned so far, limited by KV_RETURNED_SIZE_MAX */
 	uint64_t touched;	   /* value bytes read, written or removed so far, limited by KV_TOUCHED_SIZE_MAX */
 	struct kv_removal removed; /* what the transaction's CLEAR and REVOKE steps have removed so far */
-	bool mismatched;	   /* the previous step ended with KV_STEP_MISMATCH */
+	uint64_t spared;	   /* the keys that its CLEAR steps have skipped so far, limited by KV_SPARED_KEYS_MAX */
+	struct kv_named_keys named;
+	const struct kv_record *broken_lock; /* the lock that the transaction would end, or NULL */
+	bool step_checks_lock;		     /* The transaction's only operation tests by itself whether it would end a lock. */
+	bool mismatched;		     /* the previous step ended with KV_STEP_MISMATCH */
 };
 
 /* The state of one step while it executes. */
@@ -32,6 +37,7 @@ struct step_execution {
 	const struct kv_record *source; /* the record that a KV_ARGUMENT_SOURCE names */
 	uint64_t unlocked_lease;	/* the ended client lease whose lock the step's write releases, or 0 */
 	bool keeps_ttl;			/* The step writes an unchanged value to a held key, which keeps its TTL. */
+	bool marks_lock;		/* The step makes its key a lock, or keeps it one. */
 	struct kv_result result;
 };
 
@@ -65,7 +71,8 @@ static inline struct kv_attributes step_old_attributes(const struct step_executi
 	return operation->record != NULL ? kv_record_attributes(operation->record) : (struct kv_attributes){.flags = 0};
 }
 
-bool step_has_value(const struct step_execution *operation, const uint8_t *value, uint32_t size);
+/* Returns true if a SET stores the value, the flags and the lock index that the record has, and no TTL. */
+bool kv_set_puts_back(const struct kv_step *step, const struct kv_record *record);
 
 /* Limits. These functions return false if the step would exceed a limit. -------------------------------------- */
 

@@ -225,12 +225,12 @@ def test_a_loss_is_told_before_any_answer(env):
 
 
 def test_a_client_is_told_at_once_when_its_key_is_changed(env):
-    """A put or delete of a held key ends the hold, and the holder is notified at once."""
+    """A put or delete that names the held key's value ends the hold, and the holder is notified at once."""
     with Hosts(env) as hosts, hosts.there() as other:
         for change in (["put", b"k", b"theirs"], ["delete", b"k"]):
             with hosts.here() as client:
                 words_ok(client.ask("hold", "-w", "1m", b"k", b"mine"))
-                words_ok(other.ask(*change))
+                words_ok(other.ask("txn", "equal", b"k", b"mine", *change))
                 words_error(client.receive(), "lost")
                 assert client.receive_line() is None
             other.ask("delete", b"k")
@@ -251,7 +251,7 @@ def test_a_lock_with_a_ttl_must_be_renewed(env):
         assert holder.receive_line() is None
         with hosts.here() as other:
             words_ok(rival.ask("hold", "-t", "1h", b"k", b"theirs"))
-            words_ok(other.ask("delete", b"k"))
+            words_ok(other.ask("txn equal k theirs delete k"))
             assert "deleted" in words_error(rival.receive(), "lost")
             for wrong in "0", "soon", "@1900000000000":
                 words_error(other.ask("hold", "-t", wrong, b"k", b"v"), "bad_request")

@@ -147,7 +147,7 @@ def test_a_leased_key_has_one_holder(env):
     with with_leases(env) as (cluster, client), Connection(cluster.add_bridge("second")[1]) as rival, cluster.connect() as redis:
         expect(client, "lease grant other 1h", "OK #")
         as_session = "put -l l -m detach -i 1 k mine"
-        for acquire, release in [("lease lock l k mine", "lease revoke l"), (as_session, "lease revoke l"), (as_session, "delete l"),
+        for acquire, release in [("lease lock l k mine", "lease revoke l"), (as_session, "lease revoke l"), (as_session, "txn alive l delete l"),
                                  (as_session, "txn put -i 1 k mine lease revoke l")]:
             expect(client, "lease grant l 1h", "OK #")
             (token,) = expect(client, acquire, "OK #")
@@ -175,12 +175,12 @@ def test_a_leased_key_has_one_holder(env):
             expect(client, "put -l other -f 9 n 1", "OK #")
             expect(redis, command, "[+:].*")
             expect(client, f"inspect {key}", f"KEY # {key} #{details}")
-        expect(redis, "DEL other", ":1")
+        expect(redis, 'DELEX other IFEQ ""', ":1")
         wait_gone(client, "k")
 
 
 def test_only_its_lease_limits_the_life_of_a_key(env):
-    """No request gives an anchor or a leased key a TTL, or renames it. After any write that replaces an anchor, a renewal fails."""
+    """No request gives an anchor or a leased key a TTL, or renames it. Neither does a write that would replace the anchor."""
     with with_leases(env, bridge={"redis_flush": "yes"}) as (cluster, client), cluster.connect() as redis:
         expect(client, "txn lease grant -v 1 -d 1 l 1h put -l l a 1 put -l l -m detach b 1 put -l l -m linger c 1", "OK #")
         for key in "labc":
@@ -196,12 +196,13 @@ def test_only_its_lease_limits_the_life_of_a_key(env):
             expect(client, f"ttl {key}", "TTL # never")
         expect(client, 'count ""', "COUNT # 4")
         expect(client, "put -t 600 timed 1", "OK #")
-        for command in "SET l 1 EX 600", "SETEX l 600 1", "COPY timed l REPLACE", "RENAME timed l", "UNLINK l", "FLUSHDB":
-            expect(redis, command, "[+:].*")
-            expect(client, "lease renew l", "NOT_FOUND")
-            wait_gone(client, "a")
-            client.ask("delete l")
-            expect(client, "txn lease grant l 1h put -l l a 1", "OK #")
+        for command in "SET l 1 EX 600", "SETEX l 600 1", "COPY timed l REPLACE", "RENAME timed l", "UNLINK l":
+            expect(redis, command, "-LOCKED .*")
+        expect(redis, "FLUSHDB", r"\+OK")
+        expect(client, 'count ""', "COUNT # 1")
+        expect(client, "lease renew l", "TTL # #")
+        expect(redis, "SET l 2 IFEQ 1 EX 600", r"\+OK")
+        expect(client, "lease renew l", "NOT_FOUND")
 
 
 @pytest.mark.elections
@@ -239,7 +240,7 @@ def test_keep_alive_follows_one_lease(env):
         with subprocess.Popen(cluster.raftctl_command("lease", "keep-alive", "l"), stderr=subprocess.PIPE) as keeper:
             try:
                 wait_renewal()
-                expect(client, "put -t keep l note", "OK #")
+                expect(client, "txn alive l put -t keep l note", "OK #")
                 wait_renewal()
                 wait_renewal()
                 expect(client, "txn lease revoke l lease grant l 1h", "OK #")

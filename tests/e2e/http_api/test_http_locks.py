@@ -95,7 +95,7 @@ def test_http_lock_delay_follows_only_the_end_of_a_holder(client, gateway):
     first, second = gateway.session(LockDelay="60s"), gateway.session(LockDelay="0s")
     assert all(gateway.put(f"{key}?acquire={first}") for key in ("released", "deleted", "tree/a", "broken", "removed", "replaced", "kept"))
     assert gateway.put(f"released?release={first}") and gateway.delete("deleted") and gateway.delete("tree/?recurse")
-    words_ok(client.ask("txn delete broken delete removed put replaced 1"))
+    words_ok(client.ask("txn", "alive", f".raft-http/session/{first}", *"delete broken delete removed put replaced 1".split()))
     assert gateway.put(f"broken?acquire={second}") and gateway.destroy(first)
     assert all(gateway.put(f"{key}?acquire={second}") for key in ("released", "deleted", "tree/a", "removed", "replaced"))
     assert gateway.put("kept", "1") and gateway.delete("kept") and gateway.put("kept") and gateway.delete("?recurse")

@@ -65,10 +65,7 @@ def test_a_changed_key_ends_all_locks_of_its_connection(env, protocol):
                 with protocol(cluster.socket) as holder:
                     token = holder.hold("lock", "mine")
                     assert holder.hold("other", "mine") and writer.put_fenced("lock", token, ["data"])
-                    if value:
-                        writer.put("lock", value)
-                    else:
-                        writer.delete("lock")
+                    line.call("txn if lock", token, *(["put", "lock", value] if value else ["delete", "lock"]))
                     holder.expect_lost()
                     wait_for(lambda: line.get("other") is None, "the other lock to be freed")
                 assert not writer.put_fenced("lock", token, ["data"])

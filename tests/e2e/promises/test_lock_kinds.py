@@ -36,7 +36,7 @@ class Contender(contextlib.ExitStack):
 
 @pytest.mark.elections
 def test_locks_exclude_each_other_through_an_election(env):
-    """Every lock survives an election, and excludes every kind on another bridge and socket. Only a session overwrites a Redis lock."""
+    """Every lock survives an election, and excludes every kind on another bridge and socket."""
     with Cluster(env, n_members=3, sockets={"app": {"prefix": "app/", "path": "{dir}/app.sock"}}) as cluster:
         cluster.sockets = {}
         with Contender(cluster, "holder", f"{cluster.dir}/app.sock") as holder, Contender(cluster, "rival", cluster.add_bridge("other")[1]) as rival:
@@ -44,7 +44,7 @@ def test_locks_exclude_each_other_through_an_election(env):
             assert all(holder.acquire(first, key) for key, (first, _) in pairs.items())
             cluster.members[cluster.wait_leader()].kill()
             rival.line.put("elected", "yes")
-            assert [key for key, (_, second) in pairs.items() if rival.acquire(second, f"app/{key}")] == ["SET-NX/session"]
+            assert [key for key, (_, second) in pairs.items() if rival.acquire(second, f"app/{key}")] == []
             assert holder.line.get("hold/hold") == holder.redis.get("RAFT.HOLD/hold") == b"holder"
 
 
@@ -82,18 +82,16 @@ def test_released_locks(env):
         wait_for(lambda: not any(map(former.line.get, kinds)), "the locks to be deleted")
 
 
-def test_plain_writes_break_locks(env):
-    """A put or a delete breaks the lock of a lease or session, except for a put through HTTP. The old token is rejected in any case."""
+def test_a_broken_lock_rejects_its_token(env):
+    """After a lock was broken and acquired again, every protocol rejects the old token. `raftctl locks` lists all but Redis locks."""
     with Cluster(env, n_members=1) as cluster, Contender(cluster, "holder", cluster.socket) as holder:
-        writers = {"line": holder.line, "redis": holder.redis, "http": Http(holder.http)}
-        for kind, (name, writer) in itertools.product(["lease", "session"], writers.items()):
-            key = f"{kind}/{name}"
-            assert holder.acquire(kind, key)
-            writer.delete(key)
-            assert holder.line.get(key) is None and holder.acquire(kind, key)
-            token = holder.line.revision(key)
-            assert writer.put_fenced(key, token, ["data"])
-            writer.put(key, "overwritten")
-            assert not writer.put_fenced(key, token, ["data"])
+        for kind in "lease", "session":
+            assert holder.acquire(kind, kind)
+            token = holder.line.revision(kind)
+            writers = holder.line, holder.redis, Http(holder.http)
+            assert all(writer.put_fenced(kind, token, ["data"]) for writer in writers)
+            holder.line.call("txn if", kind, str(token), "delete", kind)
+            assert holder.line.get(kind) is None and holder.acquire(kind, kind)
+            assert not any(writer.put_fenced(kind, token, ["data"]) for writer in writers)
         assert holder.acquire("SET-NX", "unlisted")
-        assert [line.split()[0] for line in cluster.raftctl("locks").stdout.splitlines()[1:]] == [b"lease/http", b"session/http"]
+        assert [line.split()[0] for line in cluster.raftctl("locks").stdout.splitlines()[1:]] == [b"lease", b"session"]

@@ -18,7 +18,7 @@ from operating.applications import listed
 from operating.mixed_cluster import MixedCluster, previous_programs, restart_with, use
 from operating.releases import NEWEST_LEVEL, PREVIOUS
 from resp import encode
-from store_clients.protocol_clients import Http, Line, Redis
+from store_clients.protocol_clients import Http, Line, Redis, Rejected
 
 
 @dataclasses.dataclass
@@ -85,6 +85,20 @@ def test_bridges_and_gateways(site):
     assert not any("too old" in process.log_since_start() for process in (*cluster.members.values(), cluster.bridge))
 
 
+def test_writes_to_locks(site):
+    """Locks are protected from level 11 on, whichever bridge has taken them. No bridge reports a rejected write as a success."""
+    with Line(site.cluster.socket) as line, Redis(site.cluster.socket) as redis:
+        line.call("lease grant owner 1h")
+        for number, write in enumerate([line.delete, redis.delete, lambda key: redis.put(key, "v"), lambda key: redis.call("MSET", key, "v", "a", "v")]):
+            line.call("lease lock owner", f"lock{number}", "holder")
+            if site.cluster.level() == NEWEST_LEVEL:
+                with pytest.raises(Rejected):
+                    write(f"lock{number}")
+            else:
+                write(f"lock{number}")
+            assert (line.get(f"lock{number}") == b"holder") == (site.cluster.level() == NEWEST_LEVEL)
+
+
 def test_agents(site):
     """Each host resolves the instances of the other one, and notices when they leave."""
     near = Agent(site.cluster, "near", "127.0.0.2", site.own_socket, program=f"{site.own}/raft-agent")
@@ -146,7 +160,8 @@ def test_raftctl(site):
     export.write_bytes(run("export", "app/").replace(b"first", b"second"))
     run("import", export)
     assert run("get", "app/key") == b"second"
-    assert len(json.loads(run("history", "--json", "app/key"))["changes"]) == 2
+    if cluster.level() == PREVIOUS.level:  # The previous raftctl cannot replay the entries of a newer level.
+        assert len(json.loads(run("history", "--json", "app/key"))["changes"]) == 2
     assert run("lock", "job", "--", "echo", "done") == b"done\n"
     run("backup", backup)
     assert b"second" in run("dump", backup)

@@ -349,6 +349,8 @@ static void model_operate(struct model *model, uint64_t index, uint64_t time_ms,
 			  struct model_effect *effect)
 {
 	model_expire_named(model, time_ms, command);
+	if (model_rejects_for_lock(model, time_ms, command, effect))
+		return;
 	struct model_key *key = command->key_size > 0 ? model_find(model, command->key, command->key_size) : NULL;
 	switch ((enum kv_operation)command->operation) {
 	case KV_REGISTER:

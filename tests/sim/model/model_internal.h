@@ -1,11 +1,12 @@
 /*
  * The state of the reference model of the store. Only model.c (commands, sessions), model_steps.c (transactions, expiry),
- * model_overdue.c, model_caches.c and model_leases.c include this header.
+ * model_overdue.c, model_caches.c, model_leases.c and model_locks.c include this header.
  */
 #ifndef RAFT_KV_TESTS_SIM_MODEL_MODEL_INTERNAL_H
 #define RAFT_KV_TESTS_SIM_MODEL_MODEL_INTERNAL_H
 
 #include "kv/format/database.h"
+#include "kv/format/transaction.h"
 #include "tests/sim/model/model.h"
 
 struct model_key {
@@ -18,6 +19,7 @@ struct model_key {
 	uint64_t deadline;		 /* 0: none */
 	uint64_t lease;			 /* 0: none */
 	struct kv_attributes attributes; /* the holder's bytes follow those of the value */
+	uint64_t named_at;		 /* the last entry whose conditions have named the key's revision, value or lease */
 	bool borrows_bytes;		 /* `bytes` belongs to the model of which this one is a copy */
 };
 
@@ -64,12 +66,19 @@ void model_set_deadline(struct model *model, struct model_key *key, uint64_t dea
 
 /* model_steps.c */
 void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command, struct model_effect *effect);
+bool model_condition_holds(struct model *model, const struct model_key *key, const struct kv_step *step);
 void model_expire(struct model *model, uint64_t time_ms);
 void model_move_deadlines(struct model *model, int64_t step_ms);
 
 /* model_overdue.c */
 /* Expires the overdue keys that a strict command names. */
 void model_expire_named(struct model *model, uint64_t time_ms, const struct kv_command *command);
+
+/* model_locks.c */
+/* Returns true, and sets the effect, if the command would end a lock that it does not name. */
+bool model_rejects_for_lock(struct model *model, uint64_t time_ms, const struct kv_command *command, struct model_effect *effect);
+/* Returns true if the key is a lock or an anchor that the present entry does not name. */
+bool model_is_protected(struct model *model, const struct model_key *key);
 
 /* model_caches.c */
 void model_set_apps(struct model *model, uint64_t index, const struct kv_command *command, struct model_effect *effect);

@@ -24,7 +24,7 @@ struct run {
 	size_t size;
 	uint64_t removed, touched, returned;
 	uint8_t last_status;
-	bool is_marked, keeps_lock_ttl;
+	bool is_marked, keeps_lock_ttl, protects_locks;
 };
 
 static bool equals(const struct model_key *key, const uint8_t *bytes, uint32_t size)
@@ -67,7 +67,7 @@ static bool is_owned(struct model *model, const struct model_key *key, const str
 	return model_details(key).lease != 0 && key->lease == model_named_lease(model, step->anchor, step->anchor_size);
 }
 
-static bool holds(struct model *model, const struct model_key *key, const struct kv_step *step)
+bool model_condition_holds(struct model *model, const struct model_key *key, const struct kv_step *step)
 {
 	bool there = key->revision > 0;
 	if (!there && (step->condition & KV_OR_ABSENT) != 0)
@@ -182,6 +182,9 @@ static bool details_after(const struct run *run, const struct kv_step *step, con
 	if (step->attributes.attachment == KV_ATTACH_NONE)
 		return true;
 	ret->lease = model_named_lease(model, step->anchor, step->anchor_size);
+	bool is_lock = step->condition == KV_IF_LOCKABLE || (ret->lease == model_details(key).lease && old.attributes.lock_index != 0);
+	if (run->protects_locks && is_lock && ret->attributes.lock_index == 0)
+		ret->attributes.lock_index = KV_LOCK_INDEX_ZERO;
 	if (ret->lease == 0 || step->attributes.attachment != KV_ATTACH_LINGER)
 		return ret->lease != 0;
 	if (model_delay_of(model, ret->lease) != NULL)
@@ -213,11 +216,16 @@ static uint8_t run_put(struct run *run, const struct kv_step *step, struct model
 		return KV_STEP_OK;
 	}
 	result->number = (int64_t)deadline;
+	if (run->protects_locks && step->condition == KV_IF_LOCKABLE && old.attributes.lock_index == 0 && old.lease != 0 &&
+	    details.attributes.lock_index == KV_LOCK_INDEX_ZERO)
+		old.attributes.lock_index = KV_LOCK_INDEX_ZERO; /* Becoming a lock is no change of the key. */
 	if ((step->flags & KV_SET_IF_CHANGED) != 0 && key->revision > 0 && equals(key, step->argument, step->argument_size) &&
-	    model_details_hash(&old) == model_details_hash(&details))
+	    model_details_hash(&old) == model_details_hash(&details)) {
+		key->attributes.lock_index = old.attributes.lock_index;
 		model_set_deadline(run->model, key, deadline);
-	else
+	} else {
 		model_set(run->model, key, run->index, step->argument, step->argument_size, deadline, details);
+	}
 	return KV_STEP_OK;
 }
 
@@ -503,8 +511,14 @@ static struct model_key *first_with(struct model *model, const struct kv_step *s
 
 static void run_clear(struct run *run, const struct kv_step *step, struct kv_result *result)
 {
-	struct model_key *key;
-	while ((key = first_with(run->model, step, NULL)) != NULL && result->number < step->first && run->removed < KV_REMOVED_KEYS_MAX) {
+	struct model_key *key = NULL;
+	while ((key = first_with(run->model, step, key)) != NULL) {
+		if (run->protects_locks && model_is_protected(run->model, key)) {
+			result->revision++;
+			continue;
+		}
+		if (result->number == step->first || run->removed == KV_REMOVED_KEYS_MAX)
+			break;
 		model_remove(run->model, key, KV_EVENT_DELETE);
 		run->removed++;
 		result->number++;
@@ -577,7 +591,7 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, struct kv_r
 	if ((step->flags & KV_STEP_VALUE) != 0 && key->revision > 0)
 		copy_to_result(run, result, key->bytes, key->value_size);
 	uint8_t status = KV_STEP_MISMATCH;
-	if (holds(run->model, key, step))
+	if (model_condition_holds(run->model, key, step))
 		status = run_condition_held(run, step, key, result);
 	else if ((step->flags & KV_STEP_LEASE) != 0)
 		result->number = is_released(key) ? KV_LOCK_RELEASED : (int64_t)model_details(key).lease;
@@ -660,6 +674,7 @@ void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const
 			  .time_ms = time_ms,
 			  .is_marked = command->is_marked,
 			  .keeps_lock_ttl = command->keeps_lock_ttl,
+			  .protects_locks = command->protects_locks,
 			  .results = malloc(KV_RESULTS_SIZE_MAX)};
 	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
 	struct kv_step step;

@@ -1,6 +1,8 @@
 /* The operations that check, delete, expire, copy or rename whole keys, whatever their values are. */
 #include "kv/store/executor/step.h"
 
+#include "common/base/bytes.h"
+
 uint8_t kv_execute_check(struct step_execution *operation)
 {
 	(void)operation; /* The caller has already tested the condition. */
@@ -100,35 +102,77 @@ uint8_t kv_execute_copy(struct step_execution *operation)
 	return KV_STEP_OK;
 }
 
-/* Seeks the first key that has the step's key as its prefix. Returns false if there is no such key. */
-static bool find_next(struct step_execution *operation)
+/* A CLEAR seeks each key anew, because a removal invalidates its path. The search begins at the prefix, or at the last spared key. */
+struct clear_cursor {
+	uint8_t key[KV_KEY_SIZE_MAX];
+	size_t size;
+	bool is_spared;
+};
+
+/* Takes the key at the step's path as its record. Returns false if that key lacks the prefix. */
+static bool take_key(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 
-	kv_tree_seek_guessed(operation->execution->store->tree.root, &operation->execution->store->guesses, step->key, step->key_size,
-			     &operation->path);
-	if (!kv_path_settle(&operation->path))
-		return false;
 	operation->path.found = true;
 	operation->record = kv_path_record(&operation->path);
 	return kv_record_key_size(operation->record) >= step->key_size &&
 	       memcmp(kv_record_key(operation->record), step->key, step->key_size) == 0;
 }
 
+static bool seek_next(struct step_execution *operation, const struct clear_cursor *cursor)
+{
+	struct kv_store *store = operation->execution->store;
+
+	kv_tree_seek_guessed(store->tree.root, &store->guesses, cursor->key, cursor->size, &operation->path);
+	return (cursor->is_spared ? kv_path_next(&operation->path) : kv_path_settle(&operation->path)) && take_key(operation);
+}
+
+/* Returns true if the CLEAR must skip its present key, and counts that key. */
+static bool spare_key(struct step_execution *operation, struct clear_cursor *cursor)
+{
+	struct execution *execution = operation->execution;
+	const struct kv_record *record = operation->record;
+	const enum kv_sparing sparing =
+		execution->command->protects_locks ? kv_clear_spares(execution->store, record, &execution->named) : KV_SPARING_NONE;
+
+	if (sparing == KV_SPARING_NONE)
+		return false;
+	kv_store_count_effort(execution->store, kv_record_key_size(record));
+	execution->spared++;
+	operation->result.revision += sparing == KV_SPARING_LOCK;
+	cursor->size = kv_record_key_size(record);
+	cursor->is_spared = true;
+	put_bytes(cursor->key, kv_record_key(record), cursor->size);
+	return true;
+}
+
 uint8_t kv_execute_clear(struct step_execution *operation)
 {
 	struct execution *execution = operation->execution;
-	bool more = find_next(operation);
+	struct clear_cursor cursor;
 
-	while (more && operation->result.number < operation->step->first && kv_removal_has_capacity(&execution->removed)) {
+	cursor.size = operation->step->key_size;
+	cursor.is_spared = false;
+	put_bytes(cursor.key, operation->step->key, cursor.size);
+	bool more = seek_next(operation, &cursor);
+	while (more && execution->spared <= KV_SPARED_KEYS_MAX) {
+		if (spare_key(operation, &cursor)) {
+			more = kv_path_next(&operation->path) && take_key(operation);
+			continue;
+		}
+		if (operation->result.number == operation->step->first || !kv_removal_has_capacity(&execution->removed))
+			break;
 		execution->removed.keys++;
 		execution->removed.bytes += step_old_size(operation);
 		kv_store_count_effort(execution->store, KV_EFFORT_KEY_WEIGHT * kv_record_key_size(operation->record));
 		operation->result.number++;
 		remove_other(execution, operation->step, &operation->path);
-		more = find_next(operation);
+		more = seek_next(operation, &cursor);
 	}
+	/* A client repeats a CLEAR that was cut short, so one that cannot get further must fail. */
+	if (more && operation->result.number == 0 && execution->spared > KV_SPARED_KEYS_MAX)
+		return KV_STEP_LIMIT;
 	operation->result.more = more;
-	operation->result.revision = 0;
 	return KV_STEP_OK;
 }

@@ -51,16 +51,6 @@ uint8_t kv_execute_revoke(struct step_execution *operation)
 	return KV_STEP_OK;
 }
 
-/* Returns true if a SET stores the value, the flags and the lock index that the key has, and no TTL. */
-static bool puts_back(const struct step_execution *operation)
-{
-	const struct kv_step *step = operation->step;
-	const struct kv_attributes old = step_old_attributes(operation);
-
-	return step->deadline == KV_DEADLINE_NONE && step->attributes.flags == old.flags &&
-	       kv_lock_index(&step->attributes) == kv_lock_index(&old) && step_has_value(operation, step->argument, step->argument_size);
-}
-
 static bool set_keeps_holder(const struct step_execution *operation)
 {
 	uint8_t attachment = step_old_attributes(operation).attachment;
@@ -69,7 +59,16 @@ static bool set_keeps_holder(const struct step_execution *operation)
 		return false;
 	if (attachment == KV_ATTACH_DELETE || attachment == KV_ATTACH_DETACH)
 		return true;
-	return operation->execution->command->is_marked && (attachment == KV_ATTACH_LINGER || puts_back(operation));
+	return operation->execution->command->is_marked &&
+	       (attachment == KV_ATTACH_LINGER || kv_set_puts_back(operation->step, operation->record));
+}
+
+/* Returns true for `lease lock`, and for a holder's write to its own lock. */
+static bool set_marks_lock(const struct step_execution *operation, uint64_t lease)
+{
+	bool is_own_lock = step_old_lease(operation) == lease && step_old_attributes(operation).lock_index != 0;
+
+	return operation->execution->command->protects_locks && (operation->step->condition == KV_IF_LOCKABLE || is_own_lock);
 }
 
 uint8_t kv_execute_set(struct step_execution *operation)
@@ -85,6 +84,7 @@ uint8_t kv_execute_set(struct step_execution *operation)
 		if (lease == 0)
 			return KV_STEP_NO_LEASE;
 		kv_anchor_attach(store, lease, &content);
+		operation->marks_lock = set_marks_lock(operation, lease);
 	} else if (set_keeps_holder(operation)) {
 		step_keep_holder(operation, &content);
 		content.attributes.flags = step->attributes.flags;
@@ -93,7 +93,7 @@ uint8_t kv_execute_set(struct step_execution *operation)
 	}
 	if (content.lease != 0 && step->deadline != KV_DEADLINE_NONE)
 		return step_fail_as_leased(operation, KV_STEP_MISMATCH);
-	if ((step->flags & KV_SET_KEEP_HOLDER) != 0 && old.lock_index != 0)
+	if (operation->marks_lock || ((step->flags & KV_SET_KEEP_HOLDER) != 0 && old.lock_index != 0))
 		kv_set_lock_index(&content.attributes, step->attributes.lock_index);
 	return step_store_argument(operation, &content);
 }
