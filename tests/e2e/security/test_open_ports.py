@@ -1,5 +1,6 @@
 """A member listens outside loopback only with credentials, or if keyed_ports asks for open ports."""
 
+import manual
 import pytest
 from cluster import wait_for
 from namespaces.advice import wait_ready
@@ -47,7 +48,9 @@ def test_open_ports_are_closed_by_new_credentials(hosts):
     wait_for(lambda: REJECTION in first.raftctl("health").stdout, "health to warn of the next start", interval=0.2)
     wait_for(lambda: REJECTION in first.log("raft@1"), "the member to warn of its next start")
 
-    terminal(first, f"sed -i 's/^#keyed_ports/keyed_ports/' {CONFIG}; systemctl stop raft@1; raftctl init --keys --force; systemctl start raft@1")
+    terminal(first, f"sed -i 's/^#keyed_ports/keyed_ports/' {CONFIG}; systemctl stop raft@1")
+    terminal(first, manual.block("security", "Ports without credentials", "init"))
+    terminal(first, "systemctl start raft@1")
     wait_ready(first, 1)
     assert first.expect("get", "k") == "v"
     terminal(stranger, "raftctl --timeout 500 get k", status=3)
