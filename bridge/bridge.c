@@ -9,6 +9,7 @@
 #include "bridge/front/app_socket.h"
 #include "bridge/front/client.h"
 #include "bridge/front/diagnosis.h"
+#include "bridge/front/tcp_listen.h"
 #include "kv/client/links/membership.h"
 #include "kv/client/links/member_connections.h"
 #include "bridge/monitor.h"
@@ -48,6 +49,7 @@ struct bridge {
 	const char *socket_path; /* NULL: the one in the configuration */
 	const char *app_socket_path; /* NULL: only systemd can provide the socket for applications */
 	bool checks_config;
+	bool reserves_ports;
 	struct sockets sockets;
 	struct event_base *base;
 	struct client_credentials access; /* the keys for the members */
@@ -73,6 +75,7 @@ static void print_usage(FILE *file)
 {
 	fputs("usage: raft-bridge --config FILE [--socket PATH] [--app-socket PATH]\n"
 	      "       raft-bridge --check-config --config FILE\n"
+	      "       raft-bridge --reserve-ports --config FILE\n"
 	      "\n"
 	      "The local proxy of raft-kv. It serves the line protocol and the Redis protocol; see raft-bridge(8).\n"
 	      "\n"
@@ -81,6 +84,8 @@ static void print_usage(FILE *file)
 	      "      --app-socket PATH\n"
 	      "                      without systemd, listen here for the applications of 'raftctl app'\n"
 	      "      --check-config  report every error in the configuration, and exit\n"
+	      "      --reserve-ports\n"
+	      "                      let systemd keep other users from the TCP ports, and exit\n"
 	      "  -h, --help          show these options\n"
 	      "      --version       show the version\n",
 	      file);
@@ -93,7 +98,7 @@ static int parse_options(int argc, char **argv, struct bridge *bridge)
 		{"config", required_argument, NULL, 'c'}, {"socket", required_argument, NULL, 's'},
 		{"check-config", no_argument, NULL, 'k'}, {"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'v'},	  {"app-socket", required_argument, NULL, 'a'},
-		{NULL, 0, NULL, 0},
+		{"reserve-ports", no_argument, NULL, 'r'}, {NULL, 0, NULL, 0},
 	};
 	int c;
 	while ((c = getopt_long(argc, argv, "c:s:h", longs, NULL)) != -1) {
@@ -109,6 +114,9 @@ static int parse_options(int argc, char **argv, struct bridge *bridge)
 			break;
 		case 'k':
 			bridge->checks_config = true;
+			break;
+		case 'r':
+			bridge->reserves_ports = true;
 			break;
 		case 'h':
 			print_usage(stdout);
@@ -554,8 +562,12 @@ int main(int argc, char **argv)
 	int r = parse_options(argc, argv, &bridge);
 	if (r >= 0)
 		return r;
-	if (bridge.checks_config)
-		return config_read(bridge.config_path, &bridge.config, print_mistake, NULL) == 0 ? 0 : EXIT_CONFIG;
+	if (bridge.checks_config || bridge.reserves_ports) {
+		r = config_read(bridge.config_path, &bridge.config, print_mistake, NULL) == 0 ? 0 : EXIT_CONFIG;
+		if (r == 0 && bridge.reserves_ports)
+			tcp_listen_reserve(&bridge.config);
+		return r;
+	}
 	service_init("raft-bridge", 0, CONFIG_LOG_INFO);
 	config_watch_begin(&bridge.file, bridge.config_path);
 	if (config_read(bridge.config_path, &bridge.config, report_mistake, NULL) != 0)

@@ -65,6 +65,7 @@ struct sockets {
 	 * it, and because its connections outlive its descriptor. */
 	struct socket_listener *redis_port; /* NULL if redis_listen is off */
 	struct socket_listener *app_port;
+	bool has_reservations;	      /* The bridge runs under systemd, so the TCP ports may be reserved; see tcp_listen_reserve. */
 	const char *redis_port_error; /* why the last attempt to open redis_listen has failed, or "" */
 	int app_port_error;	      /* the errno of the last attempt to open app_listen, or 0 */
 	struct event accept_retry;

@@ -183,6 +183,9 @@ int sockets_open(struct sockets *sockets, const struct config *config, const cha
 	if (n < 0)
 		return n;
 	const int stored_fd = extract_stored_port(passed, &n);
+	sockets->has_reservations = n > 0;
+	if (stored_fd >= 0)
+		tcp_listen_share(stored_fd, true); /* The bridge of 1.1 has stored its socket without this option. */
 	if (n > 0)
 		adopt_passed(sockets, config, passed, (unsigned)n);
 	int r = n == 0 ? open_own(sockets, config, path, app_path) : 0;
@@ -280,7 +283,7 @@ static void replace_app_port(struct bridge_clients *clients, int fd)
 		(void)close(listener->fd);
 	}
 	listener->fd = fd;
-	service_store_socket(APP_PORT_NAME, fd);
+	service_store_socket(APP_PORT_NAME, fd, true);
 	if (!serve(clients, listener))
 		service_log(LOG_ERR, "app-listen", "cannot listen for applications: out of memory");
 	else if (tcp_listen_get_address(fd, &address))
@@ -297,7 +300,7 @@ static void update_app_port(struct bridge_clients *clients)
 	sockets->app_port_error = 0;
 	if (is_off ? old_fd < 0 : tcp_listen_is_at(old_fd, wanted))
 		return;
-	const int fd = is_off ? -1 : app_listen_open(wanted, old_fd);
+	const int fd = is_off ? -1 : app_listen_open(sockets);
 	if (is_off || fd >= 0)
 		replace_app_port(clients, fd);
 	else

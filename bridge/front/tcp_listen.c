@@ -19,7 +19,8 @@
 
 enum open_flags {
 	OPEN_MISSING_ADDRESS = 1, /* The host need not have the address yet. A container network appears late during boot. */
-	OPEN_SHARED = 2,	  /* Another socket of this user may be listening on the port. */
+	OPEN_SHARED = 2,	  /* Another socket of this user may have the port. */
+	OPEN_RESERVATION = 4,	  /* The socket does not listen, and only keeps the sockets of other users from listening. */
 };
 
 static bool set_option(int fd, int level, int name, bool on)
@@ -28,7 +29,19 @@ static bool set_option(int fd, int level, int name, bool on)
 	return setsockopt(fd, level, name, &value, sizeof value) == 0;
 }
 
-/* Returns the listening descriptor, or a negative errno. */
+static bool bind_reusing(int fd, const struct sockaddr *address, socklen_t size)
+{
+	return set_option(fd, SOL_SOCKET, SO_REUSEADDR, true) && bind(fd, address, size) == 0;
+}
+
+/* SO_REUSEADDR lets every user share the port of a socket that does not listen, and the kernel remembers it from a port's first socket. So
+ * the option is set only if the connections of an earlier listener are in the way, and only for the bind. */
+static bool bind_exclusively(int fd, const struct sockaddr *address, socklen_t size)
+{
+	return bind(fd, address, size) == 0 || (bind_reusing(fd, address, size) && set_option(fd, SOL_SOCKET, SO_REUSEADDR, false));
+}
+
+/* Returns the descriptor, or a negative errno. */
 static int open_port(const struct config_listen *listen_at, unsigned flags)
 {
 	union config_socket_address address;
@@ -43,11 +56,35 @@ static int open_port(const struct config_listen *listen_at, unsigned flags)
 		(void)set_option(fd, IPPROTO_IP, IP_FREEBIND, true);
 	if (flags & OPEN_SHARED)
 		(void)set_option(fd, SOL_SOCKET, SO_REUSEPORT, true);
-	if (set_option(fd, SOL_SOCKET, SO_REUSEADDR, true) && bind(fd, &address.any, size) == 0 && listen(fd, SOMAXCONN) == 0)
+	if (flags & OPEN_RESERVATION ? bind_exclusively(fd, &address.any, size)
+				     : bind_reusing(fd, &address.any, size) && listen(fd, SOMAXCONN) == 0)
 		return fd;
 	const int error = errno;
 	(void)close(fd);
 	return -error;
+}
+
+/* Reservations ---------------------------------------------------------------------------------------- */
+
+static void reserve(const char *setting, const struct config_listen *listen_at)
+{
+	const int fd = listen_at->port != 0 ? open_port(listen_at, OPEN_MISSING_ADDRESS | OPEN_SHARED | OPEN_RESERVATION) : -1;
+	if (listen_at->port != 0 && fd < 0)
+		fprintf(stderr, "cannot reserve %s for %s: %s\n", config_address_format(listen_at).text, setting, strerror(-fd));
+	service_store_socket(setting, fd, false);
+	if (fd >= 0)
+		(void)close(fd);
+}
+
+void tcp_listen_reserve(const struct config *config)
+{
+	reserve("redis_listen", &config->redis_listen);
+	reserve("app_listen", &config->app_listen);
+}
+
+void tcp_listen_share(int fd, bool on)
+{
+	(void)set_option(fd, SOL_SOCKET, SO_REUSEPORT, on); /* After a failure, the next bind reports the collision. */
 }
 
 /* The password of redis_listen ------------------------------------------------------------------------ */
@@ -133,7 +170,7 @@ int redis_listen_open(struct sockets *sockets)
 	int r = read_password(sockets->config_path, sockets->redis_password);
 	if (r < 0)
 		return r;
-	r = open_port(listen_at, 0);
+	r = open_port(listen_at, sockets->has_reservations ? OPEN_SHARED : 0);
 	sockets->redis_port_error = r < 0 ? strerror(-r) : "";
 	if (r < 0)
 		service_log_lasting(LOG_ERR, "redis-listen", NULL, "cannot listen for Redis clients at %s, port %u: %s%s", listen_at->host,
@@ -165,17 +202,19 @@ bool tcp_listen_is_at(int fd, const struct config_listen *listen_at)
 	return tcp_listen_get_address(fd, &bound) && config_address_is_same(&bound, listen_at);
 }
 
-int app_listen_open(const struct config_listen *listen_at, int old_fd)
+int app_listen_open(const struct sockets *sockets)
 {
+	const struct config_listen *listen_at = &sockets->config->app_listen;
+	const int old_fd = sockets->app_port->fd;
 	struct config_listen old;
 	/* A move such as from 127.0.0.1 to 0.0.0.0 collides with the old socket. Closing that first would free the port for a moment, so
 	 * both sockets share it instead, which the kernel allows only to the same user. */
 	const bool overlaps = tcp_listen_get_address(old_fd, &old) && config_address_overlaps(&old, listen_at);
 	if (overlaps)
-		(void)set_option(old_fd, SOL_SOCKET, SO_REUSEPORT, true); /* After a failure, bind reports the collision. */
-	const int fd = open_port(listen_at, OPEN_MISSING_ADDRESS | (overlaps ? OPEN_SHARED : 0));
+		tcp_listen_share(old_fd, true);
+	const int fd = open_port(listen_at, OPEN_MISSING_ADDRESS | (overlaps || sockets->has_reservations ? OPEN_SHARED : 0));
 	if (overlaps)
-		(void)set_option(fd >= 0 ? fd : old_fd, SOL_SOCKET, SO_REUSEPORT, false);
+		tcp_listen_share(fd >= 0 ? fd : old_fd, sockets->has_reservations);
 	if (fd < 0)
 		service_log_lasting(LOG_ERR, "app-listen", NULL, "cannot listen for applications at %s: %s%s",
 				    config_address_format(listen_at).text, strerror(-fd),

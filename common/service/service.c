@@ -515,7 +515,7 @@ static int invalid_sockets(char **names, const char *why, const char *detail)
 	return -EINVAL;
 }
 
-void service_store_socket(const char *name, int fd)
+void service_store_socket(const char *name, int fd, bool is_listening)
 {
 	char text[128];
 
@@ -523,7 +523,8 @@ void service_store_socket(const char *name, int fd)
 	notify(text);
 	if (fd < 0)
 		return;
-	(void)snprintf(text, sizeof(text), "FDSTORE=1\nFDNAME=%s", name);
+	/* A socket that does not listen reports POLLHUP, for which systemd would drop it. */
+	(void)snprintf(text, sizeof(text), "FDSTORE=1\nFDNAME=%s%s", name, is_listening ? "" : "\nFDPOLL=0");
 	(void)sd_pid_notify_with_fds(0, 0, text, &fd, 1); /* The socket works even if systemd does not keep it. */
 }
 

@@ -78,8 +78,8 @@ struct service_socket {
 };
 /* Returns how many sockets were passed; -EINVAL, with a log line, when one of them is something else or there are more than max. */
 int service_listen_sockets(struct service_socket *sockets, unsigned max);
-/* Puts a listening socket into systemd's file descriptor store, in place of any descriptor with this name. After a restart,
+/* Puts a socket into systemd's file descriptor store, in place of any descriptor with this name. After a restart,
  * service_listen_sockets returns it under that name. A negative `fd` only removes the name. Without systemd, nothing happens. */
-void service_store_socket(const char *name, int fd);
+void service_store_socket(const char *name, int fd, bool is_listening);
 
 #endif

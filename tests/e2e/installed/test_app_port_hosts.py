@@ -22,7 +22,7 @@ from operating.app_port import ask
 from prerequisites import prepared
 
 pytestmark = [pytest.mark.expensive, pytest.mark.xdist_group("app-port")]
-BRIDGE = "raft-bridge.service"
+BRIDGE, PORTS = "raft-bridge.service", "raft-bridge-ports.service"
 DROP_IN = f"/run/systemd/system/{BRIDGE}.d"
 
 
@@ -123,13 +123,44 @@ def test_a_restart_of_the_bridge_refuses_no_connection(host):
             log_in(host).close()
 
 
+def free_for_others(host, *ports):
+    """Returns those of the ports at which the user nobody can listen."""
+    listen = "timeout 2 setpriv --reuid=nobody --regid=nogroup --clear-groups nc -l 127.0.0.1"
+    return [port for port in ports if "Address already in use" not in host.terminal(f"{listen} {port} || true")]
+
+
+def test_no_other_user_takes_the_ports_of_a_stopped_bridge(host):
+    """The reservations follow a restart and a reload, outlast an error in raft.conf, and begin and end with the bridge's socket unit."""
+    config = host.read_config()
+    host.write_config(config.replace("[bridge]\n", "[bridge]\nredis_listen = tcp://127.0.0.1:6380\n"))
+    host.shell(f"(umask 077; echo sesame >/etc/raft/private/redis.password); systemctl restart {BRIDGE}")
+    with dial(host, 6380) as redis, log_in(host):
+        ask(redis, "AUTH", "sesame")
+        host.systemctl("stop", BRIDGE)
+    assert free_for_others(host, 6380, 6381, 6382) == [6382] and is_refused(host)
+
+    host.shell(f"systemctl start {BRIDGE}; raftctl app listen 6382; systemctl stop {BRIDGE}")
+    assert free_for_others(host, 6380, 6381, 6382) == [6381]
+    host.shell("echo nonsense >>/etc/raft/raft.conf; systemctl restart raft-bridge-ports; sed -i '$d' /etc/raft/raft.conf")
+    assert free_for_others(host, 6380, 6382) == []
+    host.systemctl("stop", "raft-bridge.socket")
+    wait_for(lambda: host.show(PORTS, "ActiveState") == "inactive", "the end of the reservations")
+    assert free_for_others(host, 6380, 6382) == [6380, 6382]
+    host.systemctl("start", "raft-bridge.socket")
+    wait_for(lambda: host.show(PORTS, "ActiveState") == "active", "the reservations")
+    assert free_for_others(host, 6380, 6382) == []
+
+    host.write_config(config)
+    host.systemctl("restart", BRIDGE)
+    log_in(host).close()
+    assert free_for_others(host, 6380, 6381, 6382) == [6380, 6382]
+
+
 def test_no_other_user_takes_the_port_of_a_crashed_bridge(host):
     """A client that connects while the bridge is down is served by its successor."""
-    listen = "timeout 1 setpriv --reuid=nobody --regid=nogroup --clear-groups nc -l 127.0.0.1 {}"
-    host.terminal(listen.format(6390), status=124)
     host.shell(f"mkdir {DROP_IN}; printf '[Service]\\nRestartSec=1h\\n' >{DROP_IN}/pause.conf; systemctl daemon-reload; systemctl kill --signal=KILL {BRIDGE}")
     wait_for(lambda: host.show(BRIDGE, "SubState") == "auto-restart", "the bridge to be down")
-    assert "Address already in use" in host.terminal(listen.format(6381), status=1)
+    assert free_for_others(host, 6381, 6390) == [6390]
     with dial(host) as waiting:
         host.shell(f"rm -r {DROP_IN}; systemctl daemon-reload; systemctl restart {BRIDGE}")
         ask(waiting, "AUTH", password())

@@ -138,7 +138,7 @@ def test_installing_starts_no_member(env):
     assert sorted(found) == sorted(wanted), found
     assert machine.run("getent", "passwd", "raft").returncode == 0
     assert machine.show("raft-backup.timer", "UnitFileState") == "disabled"
-    units = ["raft@1.service", "raft.target", "raft-bridge.socket", "raft-bridge.service", "raft-socket@a.socket"]
+    units = ["raft@1.service", "raft.target", "raft-bridge.socket", "raft-bridge.service", "raft-bridge-ports.service", "raft-socket@a.socket"]
     units += ["raft-backup.service", "raft-backup.timer", "raft-backup-retry.timer", "raft-clock.service", "raft-monitor.socket", "raft-monitor.service"]
     units += ["raft-sync-metrics.service", "raft-sync-metrics.timer", "raft-sync-start.service", "raft-wanted@raft-bridge.service.target"]
     verify = machine.run("systemd-analyze", "verify", "--man=no", *units, check=False)

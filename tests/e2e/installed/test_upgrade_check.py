@@ -1,5 +1,6 @@
 """packaging/upgrade-check.sh rejects an upgrade that would stop the service. The first tests give it stand-ins, and the others booted hosts."""
 
+import contextlib
 import dataclasses
 import json
 import re
@@ -259,6 +260,38 @@ def test_a_stopped_cluster_is_upgraded():
         for host in hosts:
             eventually(host.writes, "a write")
             expect_lock(host, session)
+
+
+@pytest.mark.expensive
+@pytest.mark.long
+def test_ports_without_secrets():
+    """Both advised steps work on 1.1. The Redis port then serves its password after the upgrade, and again after a rollback."""
+    def accepts_password():
+        with contextlib.suppress(ConnectionError), host.namespace.entered(), resp.Connection(("127.0.0.1", 6380)) as client:
+            return client.ask("PING").kind == b"-" and client.ask("AUTH", host.shell(f"cat {PASSWORD_FILE}").strip()).kind == b"+"
+        return False
+
+    with ServiceHosts() as world:
+        (host,) = world.add(1, debs=release_debs(PREVIOUS.version))
+        host.shell(f"raftctl init --name shop {host.address}; rm /etc/raft/authorized_keys /etc/raft/private/*.key")
+        host.write_config(host.read_config().replace("[raft]\n", "[raft]\nfeature_level_max = 10\n").replace("[bridge]\n", f"[bridge]\n{REDIS_PORT}\n"))
+        host.shell("systemctl enable --now raft@1; systemctl restart raft-bridge raft-agent")
+        eventually(host.writes, "a write")
+        heading = re.search(r'"(.*)" in raft-redis', expect_rejection(host, PASSWORD))[1]
+        host.shell(block("redis", heading, "umask"))
+        setting = re.search(r'write "(.*)" into', expect_rejection(host, OPEN_PORTS))[1]
+        host.write_config(host.read_config().replace("[cluster]\n", f"[cluster]\n{setting}\n"))
+        host.systemctl("restart", "raft@1", "raft-bridge")
+        eventually(lambda: is_healthy(host, 1), "the member")
+
+        assert "did not finish" not in install_with_apt(host) and versions(host) == {NEW}
+        eventually(lambda: host.writes() and accepts_password(), "the Redis port")
+        assert host.show("raft-bridge-ports", "NFileDescriptorStore") == "1"
+        host.shell("rm /root/*.deb")
+        upload(host, *release_debs(PREVIOUS.version))
+        host.shell("dpkg --install /root/*.deb")
+        assert versions(host) == {PREVIOUS.version}
+        eventually(lambda: host.writes() and accepts_password(), "the Redis port of 1.1")
 
 
 @pytest.mark.expensive
