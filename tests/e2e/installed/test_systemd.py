@@ -227,6 +227,7 @@ def test_an_application_has_a_socket_of_its_own(env):
         assert re.fullmatch(r"OK (\d+)\nNOT_FOUND\nKEY \1 a 1\nOK \d+\n", result.stdout), f"{result}"
         with connect(machine) as client:
             assert client.ask("get", b"billing/a")[2] == b"1"
+            assert client.ask("delete", b"billing/a")[0] == b"OK"  # A later test adds an application with this prefix.
         assert "Permission denied" in as_user(machine, "billing", f"printf 'get other\\n' | nc -N -U {SOCKET}").stderr
         assert "Permission denied" in as_user(machine, "nobody", line).stderr
     finally:
