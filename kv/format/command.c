@@ -48,6 +48,7 @@ static const struct {
 	[KV_SET_EXTENDED_APPS] = {"set-extended-applications", KV_COMMAND_LEVEL_DATABASES, false},
 	[KV_START_CLUSTER] = {"start-cluster", KV_COMMAND_LEVEL_DATABASES, false},
 	[KV_EVICT] = {"evict", KV_COMMAND_LEVEL_DATABASES, false},
+	[KV_RECORD_LAG] = {"record-lag", KV_COMMAND_LEVEL_LAG, false},
 };
 
 const char *kv_operation_name(uint8_t operation)
@@ -76,6 +77,8 @@ unsigned kv_command_level(const struct kv_command *command)
 {
 	if (command->protects_locks)
 		return KV_COMMAND_LEVEL_LOCKS;
+	if (command->operation == KV_RECORD_LAG)
+		return KV_COMMAND_LEVEL_LAG;
 	if (command->is_strict)
 		return KV_COMMAND_LEVEL_STRICT;
 	if (command->is_atomic)
@@ -217,6 +220,8 @@ static bool parts_fit_operation(const struct kv_command *command)
 	case KV_START_CLUSTER:
 		return command->is_strict && command->key_size == 0 && command->value_size == 0 && command->expected == 0 &&
 		       has_no_session(command);
+	case KV_RECORD_LAG:
+		return command->key_size == 0 && command->value_size == 0 && command->expected <= INT64_MAX && has_no_session(command);
 	case KV_SET_APPS:
 		return command->key_size == 0 && has_no_session(command) && kv_app_table_is_valid(command->value, command->value_size);
 	case KV_SET_EXTENDED_APPS:
@@ -305,7 +310,7 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 
 	if (r != KV_DECODE_OK)
 		return r;
-	if (command.protects_locks && !is_write(command.operation))
+	if (command.protects_locks && !is_write(command.operation) && command.operation != KV_RECORD_LAG)
 		return KV_DECODE_FORMAT;
 	if (!parts_fit_operation(&command) || !value_fits_operation(&command) || version_of(&command) != buf[OFFSET_VERSION])
 		return KV_DECODE_FORMAT;

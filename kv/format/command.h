@@ -46,6 +46,7 @@
 #define KV_COMMAND_LEVEL_STRICT 10u    /* minimum feature level for KV_EXPIRE_KEYS, and for the mark that sets kv_command.is_strict */
 #define KV_COMMAND_LEVEL_DATABASES 10u /* minimum feature level for KV_SET_EXTENDED_APPS, KV_START_CLUSTER and KV_EVICT */
 #define KV_COMMAND_LEVEL_LOCKS 11u     /* minimum feature level for the mark that sets kv_command.protects_locks */
+#define KV_COMMAND_LEVEL_LAG 11u       /* minimum feature level for KV_RECORD_LAG */
 #define KV_COMMAND_HEADER_SIZE 48u
 #define KV_COMMAND_SIZE_MAX RAFT_ENTRY_SIZE_MAX
 
@@ -88,6 +89,9 @@ enum kv_operation {
 	 * revision `expected`. It stops at KV_REMOVED_KEYS_MAX keys or KV_REMOVED_SIZE_MAX bytes of values. The reply's revision is the
 	 * number of deleted keys. Only the leader proposes this command. */
 	KV_EVICT = 15,
+	/* Records that the entry's timestamp lags behind the hosts' clocks by `expected` ms, which may be 0 (kv_store_lag_ms). Only the
+	 * leader proposes this command. */
+	KV_RECORD_LAG = 16,
 };
 const char *kv_operation_name(uint8_t operation); /* returns NULL for an unknown operation */
 bool kv_clients_may_send(uint8_t operation);

@@ -2,9 +2,11 @@
 #include "kv/store/state.h"
 
 #include "common/base/assert.h"
+#include "common/base/minmax.h"
 #include "kv/store/http/lock_delay.h"
 
 #define LEASES_PER_EFFORT 64u /* scanning and compacting this number of leases is one unit of work */
+#define LAG_SLEW_DIVISOR 1000u
 
 void kv_store_expire_key(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size)
 {
@@ -116,6 +118,13 @@ uint64_t kv_store_lease_due(const struct kv_store *store)
 uint64_t kv_store_next_deadline(const struct kv_store *store)
 {
 	return kv_deadlines_next(&store->deadlines);
+}
+
+uint64_t kv_store_lag_ms(const struct kv_store *store, uint64_t time_ms)
+{
+	uint64_t slewed_ms = (max_u64(time_ms, store->lag.time_ms) - store->lag.time_ms) / LAG_SLEW_DIVISOR;
+
+	return store->lag.ms - min_u64(store->lag.ms, slewed_ms);
 }
 
 struct kv_expiry_outcome kv_store_last_expiry(const struct kv_store *store)

@@ -18,11 +18,18 @@ struct kv_buffer {
 	size_t size, capacity;
 };
 
+/* What the last KV_RECORD_LAG has recorded. Both numbers are 0 if there is no lag. */
+struct kv_lag {
+	uint64_t ms;
+	uint64_t time_ms; /* the timestamp of that entry */
+};
+
 struct kv_store {
 	struct kv_tree tree;
 	struct kv_sessions sessions;
 	struct kv_deadlines deadlines;
 	struct kv_leases leases;
+	struct kv_lag lag;
 	struct kv_apps *apps;	  /* NULL until the first application is defined */
 	struct kv_buffer results; /* encoded results of the last transaction */
 	struct kv_buffer value;	  /* scratch space in which APPEND and OVERWRITE build the new value */
@@ -57,6 +64,7 @@ struct kv_snapshot {
 	uint64_t kept_replies; /* number of replies that all sessions cache for retries */
 	uint64_t deadlines;    /* number of keys with a TTL */
 	struct kv_shift shift;
+	struct kv_lag lag;
 	struct kv_leases leases; /* a copy of the lease table, without the index of keys by lease */
 	uint8_t *apps;		 /* the encoded table of applications, or NULL if it is empty */
 	uint32_t apps_size;

@@ -147,6 +147,8 @@ static void print_command(struct log_view *view, const struct kv_command *comman
 		print_key_list(command);
 	else if (command->operation == KV_MOVE_DEADLINES)
 		printf("- move-deadlines %+" PRId64 "ms", (int64_t)command->expected);
+	else if (command->operation == KV_RECORD_LAG)
+		printf("- record-lag %" PRIu64 "ms", command->expected);
 	else
 		printf("%" PRIu64 ":%" PRIu64 " %s", command->session, command->sequence, kv_operation_name(command->operation));
 	if (command->key_size > 0) {

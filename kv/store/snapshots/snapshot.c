@@ -28,7 +28,7 @@ static bool copy_leases(const struct kv_leases *leases, struct kv_leases *ret_co
 /* Returns false if out of memory. */
 static bool copy_apps(const struct kv_app_table *table, struct kv_snapshot *snapshot)
 {
-	snapshot->has_extended_apps = kv_app_table_has_extensions(table);
+	snapshot->has_extended_apps = kv_app_table_has_extensions(table) || snapshot->lag.ms != 0; /* version 9 has no plain encoding */
 	snapshot->apps_size = snapshot->has_extended_apps ? kv_extended_apps_size(table) : kv_app_table_size(table);
 	snapshot->apps = snapshot->apps_size > 0 ? malloc(snapshot->apps_size) : NULL;
 	if (snapshot->apps == NULL)
@@ -47,6 +47,7 @@ struct kv_snapshot *kv_store_snapshot(struct kv_store *store)
 
 	if (snapshot == NULL)
 		return NULL;
+	snapshot->lag = store->lag;
 	if (!copy_apps(kv_store_apps(store), snapshot) || !copy_leases(&store->leases, &snapshot->leases)) {
 		free(snapshot->apps);
 		free(snapshot);

@@ -16,6 +16,7 @@
 #define KV_SNAPSHOT_VERSION_ATTRIBUTES 6u    /* adds client leases, attributes, applications and the HTTP layout */
 #define KV_SNAPSHOT_VERSION_OWNERS 7u	     /* adds the owners of leases */
 #define KV_SNAPSHOT_VERSION_EXTENDED_APPS 8u /* adds caches, passwords and the switch for Redis databases */
+#define KV_SNAPSHOT_VERSION_LAG 9u	     /* adds the recorded lag of the cluster time */
 
 enum {
 	KV_SNAPSHOT_OFFSET_MAGIC = 0,
@@ -53,6 +54,9 @@ enum {
 	KV_SNAPSHOT_LEASES_OFFSET_FLAGS = 40,
 	KV_SNAPSHOT_LEASES_OFFSET_APPS_SIZE = 44, /* the size of the table of applications, which follows the leases */
 	KV_SNAPSHOT_LEASES_SIZE_ATTRIBUTES = 48,
+	KV_SNAPSHOT_LEASES_OFFSET_LAG = 48, /* present from version 9 on, like the next one */
+	KV_SNAPSHOT_LEASES_OFFSET_LAG_TIME = 56,
+	KV_SNAPSHOT_LEASES_SIZE_LAG = 64,
 	KV_SNAPSHOT_FLAG_SHIFT = 1,
 	KV_SNAPSHOT_FLAG_HTTP_CONVERTED = 2,
 	KV_SNAPSHOT_LEASE_OFFSET_ID = 0,
@@ -72,6 +76,8 @@ enum {
 /* Returns the size of the lease table's header, or 0 if this version has no lease table. */
 static inline size_t kv_snapshot_leases_size(uint16_t version)
 {
+	if (version >= KV_SNAPSHOT_VERSION_LAG)
+		return KV_SNAPSHOT_LEASES_SIZE_LAG;
 	if (version >= KV_SNAPSHOT_VERSION_ATTRIBUTES)
 		return KV_SNAPSHOT_LEASES_SIZE_ATTRIBUTES;
 	if (version == KV_SNAPSHOT_VERSION_SHIFT)

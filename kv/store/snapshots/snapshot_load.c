@@ -146,7 +146,7 @@ static int load_header(struct kv_store_loader *loader)
 	if (memcmp(bytes + KV_SNAPSHOT_OFFSET_MAGIC, KV_SNAPSHOT_MAGIC, strlen(KV_SNAPSHOT_MAGIC)) != 0)
 		return KV_LOAD_MAGIC;
 	uint16_t version = get_le16(bytes + KV_SNAPSHOT_OFFSET_VERSION);
-	if (version < KV_SNAPSHOT_VERSION || version > KV_SNAPSHOT_VERSION_EXTENDED_APPS)
+	if (version < KV_SNAPSHOT_VERSION || version > KV_SNAPSHOT_VERSION_LAG)
 		return KV_LOAD_VERSION;
 	if (get_le16(bytes + KV_SNAPSHOT_OFFSET_RESERVED) != 0 || (version < KV_SNAPSHOT_VERSION_TRANSACTIONS && results != 0))
 		return KV_LOAD_RESERVED;
@@ -293,7 +293,7 @@ static int load_results_bytes(struct kv_store_loader *loader)
 	return KV_LOAD_OK;
 }
 
-/* Loads the fields that version 6 appends to the header of the lease table. */
+/* Loads the fields that versions 6 and 9 append to the header of the lease table. */
 static int load_extension(struct kv_store_loader *loader)
 {
 	struct kv_store *store = loader->store;
@@ -309,6 +309,12 @@ static int load_extension(struct kv_store_loader *loader)
 	if (flags > (KV_SNAPSHOT_FLAG_SHIFT | KV_SNAPSHOT_FLAG_HTTP_CONVERTED) ||
 	    (!store->deadlines.shift.exists && get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_SHIFT) != 0))
 		return KV_LOAD_RESERVED;
+	if (loader->version >= KV_SNAPSHOT_VERSION_LAG) {
+		store->lag.ms = get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_LAG);
+		store->lag.time_ms = get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_LAG_TIME);
+		if (store->lag.ms == 0 || store->lag.ms > INT64_MAX)
+			return KV_LOAD_RESERVED;
+	}
 	return store->leases.granted <= KV_REVISION_MAX ? KV_LOAD_OK : KV_LOAD_LEASE;
 }
 

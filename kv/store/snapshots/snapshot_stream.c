@@ -60,6 +60,8 @@ struct kv_snapshot_stream *kv_snapshot_stream_free(struct kv_snapshot_stream *st
 
 static uint16_t version_of(const struct kv_snapshot *snapshot)
 {
+	if (snapshot->lag.ms != 0)
+		return KV_SNAPSHOT_VERSION_LAG;
 	if (snapshot->has_extended_apps)
 		return KV_SNAPSHOT_VERSION_EXTENDED_APPS;
 	if (snapshot->has_lease_owners)
@@ -211,6 +213,8 @@ static void write_leases(struct kv_snapshot_stream *stream)
 		 (stream->snapshot->shift.exists ? KV_SNAPSHOT_FLAG_SHIFT : 0) |
 			 (stream->snapshot->http_converted ? KV_SNAPSHOT_FLAG_HTTP_CONVERTED : 0));
 	put_le32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_APPS_SIZE, stream->snapshot->apps_size);
+	put_le64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_LAG, stream->snapshot->lag.ms);
+	put_le64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_LAG_TIME, stream->snapshot->lag.time_ms);
 	span_from_buf(stream, leases_header_size(stream->snapshot));
 	stream->next = leases->count > 0 ? KV_SNAPSHOT_LEASE : KV_SNAPSHOT_APPS;
 }

@@ -389,6 +389,9 @@ static void model_operate(struct model *model, uint64_t index, uint64_t time_ms,
 		model_move_deadlines(model, (int64_t)command->expected);
 		effect->reply = (struct kv_reply){.status = KV_OK};
 		return;
+	case KV_RECORD_LAG: /* check_ttls.c checks its effect. */
+		effect->reply = (struct kv_reply){.status = KV_OK};
+		return;
 	case KV_LEASE:
 		model_lease(model, index, command, effect);
 		return;

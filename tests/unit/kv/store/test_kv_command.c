@@ -213,7 +213,8 @@ static void names_exist_for_every_operation_only(void **state)
 	assert_string_equal(kv_operation_name(KV_MOVE_DEADLINES), "move-deadlines");
 	assert_string_equal(kv_operation_name(KV_START_CLUSTER), "start-cluster");
 	assert_string_equal(kv_operation_name(KV_EVICT), "evict");
-	assert_null(kv_operation_name(KV_EVICT + 1));
+	assert_string_equal(kv_operation_name(KV_RECORD_LAG), "record-lag");
+	assert_null(kv_operation_name(KV_RECORD_LAG + 1));
 }
 
 int main(void)

@@ -481,6 +481,33 @@ static void deadlines_after_a_move_are_exact_and_survive_a_snapshot(void **state
 	bench_free(&bench);
 }
 
+static void a_recorded_lag_shrinks_and_survives_a_snapshot(void **state)
+{
+	struct bench bench = bench_new();
+	struct kv_store_loader *loader = kv_store_load_new();
+	size_t size;
+
+	(void)state;
+	(void)bench_apply(&bench, &(struct kv_command){.operation = KV_RECORD_LAG, .expected = 100000});
+	uint8_t *bytes = write_snapshot(bench.store, &size);
+	assert_int_equal(get_le16(bytes + 4), 9);
+	assert_true(get_le64(bytes + 80) == 100000 && get_le64(bytes + 88) == NOW);
+	kv_store_free(bench.store);
+	assert_int_equal(kv_store_load_feed(loader, bytes, size), KV_LOAD_OK);
+	assert_int_equal(kv_store_load_finish(loader, &bench.store), KV_LOAD_OK);
+	assert_int_equal(kv_store_level(bench.store), 11);
+	assert_int_equal(kv_store_lag_ms(bench.store, NOW - 5000), 100000);
+	assert_int_equal(kv_store_lag_ms(bench.store, NOW + 5000), 99995);
+	assert_int_equal(kv_store_lag_ms(bench.store, NOW + 200000000), 0);
+
+	uint64_t hash = kv_store_hash(bench.store);
+	(void)bench_apply(&bench, &(struct kv_command){.operation = KV_RECORD_LAG});
+	assert_true(kv_store_hash(bench.store) != hash && kv_store_level(bench.store) < 11);
+	kv_store_load_free(loader);
+	free(bytes);
+	bench_free(&bench);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -498,6 +525,7 @@ int main(void)
 		cmocka_unit_test(unused_features_leave_no_trace),
 		cmocka_unit_test(moving_changes_every_deadline_once_and_nothing_else),
 		cmocka_unit_test(deadlines_after_a_move_are_exact_and_survive_a_snapshot),
+		cmocka_unit_test(a_recorded_lag_shrinks_and_survives_a_snapshot),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

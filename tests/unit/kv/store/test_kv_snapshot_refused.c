@@ -157,7 +157,7 @@ static void what_cannot_be_is_refused_where_it_stands(void **state)
 		uint64_t offset;
 	} forgeries[] = {
 		{0, 4, 0x12345678, KV_LOAD_MAGIC, 0},
-		{4, 2, 9, KV_LOAD_VERSION, 0},
+		{4, 2, 10, KV_LOAD_VERSION, 0},
 		{4, 2, 0, KV_LOAD_VERSION, 0},
 		{6, 2, 1, KV_LOAD_RESERVED, 0},
 		{28, 4, 1, KV_LOAD_RESERVED, 0},
