@@ -19,9 +19,12 @@
 struct stall {
 	uint64_t term, index; /* the entry that is being timed */
 	uint64_t since_us;    /* when that entry was proposed */
+	bool was_provisional;
+	uint64_t jump_ends_us;
 };
 
-/* Call this before each proposal. Returns true if the entry that is being timed has been pending for STALL_AFTER_US. */
+/* Call this before each proposal. Returns true if the entry that is being timed has been pending for STALL_AFTER_US. It also returns
+ * true for that long after a provisional cluster time has jumped to the clocks, because the jump would age the leases. */
 bool stall_check(struct stall *stall, const struct replicator_status *status, uint64_t now_us);
 
 #endif

@@ -70,6 +70,22 @@ static void leases_age_slowly_but_steadily_behind_a_backlog(void **state)
 	bench_free(&leader.bench);
 }
 
+/* A restored cluster continues from its backup's time, and jumps to the clocks when a quorum of its members runs. */
+static void the_jump_from_a_provisional_time_ages_no_lease(void **state)
+{
+	struct leader leader = {.bench = bench_new(), .status = {.commit = UINT64_MAX, .time_provisional = true}};
+
+	(void)state;
+	succeed(&leader.bench, GRANT("l", TTL_MS, 0));
+	propose_after(&leader, 100);
+	leader.status.time_provisional = false;
+	propose_after(&leader, 3600000);
+	assert_int_equal(inspect(&leader.bench, "l").details.lease_left_ms, TTL_MS - 100);
+	propose_after(&leader, 1000);
+	assert_int_equal(inspect(&leader.bench, "l").details.lease_left_ms, TTL_MS - 1100);
+	bench_free(&leader.bench);
+}
+
 /* The entry that was being timed is lost, and the log of the member's next term is shorter. */
 static void a_stall_ends_with_its_term(void **state)
 {
@@ -86,6 +102,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_outage_costs_a_lease_at_most_three_seconds),
 		cmocka_unit_test(leases_age_slowly_but_steadily_behind_a_backlog),
+		cmocka_unit_test(the_jump_from_a_provisional_time_ages_no_lease),
 		cmocka_unit_test(a_stall_ends_with_its_term),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
