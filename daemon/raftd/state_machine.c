@@ -187,6 +187,11 @@ static int restore_end(void *arg, bool success)
 	return r;
 }
 
+uint64_t machine_lag_ms(void *arg, uint64_t time_ms)
+{
+	return kv_store_lag_ms(((struct machine *)arg)->member->store, time_ms);
+}
+
 const struct replicator_machine machine_functions = {
 	.size = sizeof(struct replicator_machine),
 	.apply = apply,

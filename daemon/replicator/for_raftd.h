@@ -8,6 +8,13 @@
 int replica_new_for_raftd(uint64_t id, const char *config_path, const struct replicator_machine *machine, void *arg,
 			  struct replicator **ret_replicator, char *message) __attribute__((warn_unused_result));
 
+/*
+ * `lag_ms` returns by how much the cluster time `time_ms` is known to lag behind the hosts' clocks, according to the replicated state.
+ * Its `arg` is the state machine's. After all members were down, the cluster time then keeps that lag, and so advances only by the
+ * downtime. Call this before the first replicator_process.
+ */
+void replica_set_lag_source(struct replicator *replica, uint64_t (*lag_ms)(void *arg, uint64_t time_ms));
+
 /* Returns the log index of the latest configuration, which may be uncommitted. It is cheaper than copying the membership. */
 uint64_t replica_config_index(const struct replicator *replica);
 

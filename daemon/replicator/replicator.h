@@ -246,8 +246,9 @@ struct replicator_status {
 	uint64_t time_steps;	   /* how often this member has started or stepped it as leader */
 	bool time_provisional;	   /* it goes on from the log's time, because too few members have shown their clocks */
 	bool majority_heard;	   /* the leader has lately heard the wall clocks of a majority */
-	/* This new leader has not yet compared the time with those clocks, so a timer that is set now might end early. That risk remains
-	 * while majority_ahead_ms is above 2, until the program removes the lag with replicator_step_time(). */
+	/* This leader has not compared the time with those clocks since its election, or since its own clock was set forward. So a timer
+	 * that is set now might end early. That risk remains while majority_ahead_ms is above 2, until the program removes the lag with
+	 * replicator_step_time(). */
 	bool time_may_lag;
 	int64_t majority_ahead_ms; /* they are ahead of the cluster's time by so much; 0 if they were not heard */
 	int64_t clock_ahead_ms;	   /* the wall clock of this host is ahead of the cluster's time by so much */

@@ -250,6 +250,11 @@ uint64_t replica_level_holder(const struct replicator *replica)
 	return replica_find_level_holder(replica);
 }
 
+void replica_set_lag_source(struct replicator *replica, uint64_t (*lag_ms)(void *arg, uint64_t time_ms))
+{
+	replica->clock.recorded_lag_ms = lag_ms;
+}
+
 uint64_t replica_config_index(const struct replicator *replica)
 {
 	return replica->status.config_index;

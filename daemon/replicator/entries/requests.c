@@ -112,6 +112,8 @@ int replicator_propose(struct replicator *replica, const struct replicator_comma
 	if (n == 0)
 		return 0;
 	int r = replica_enter(replica, true);
+	if (r == 0 && replica_clock_hides_lag(replica) && replica_admit(replica) == 0)
+		return REPLICATOR_E_BUSY;
 	return r != 0 ? r : propose_at(replica, commands, n, first_ticket, replica_clock_now_ms(replica));
 }
 

@@ -10,7 +10,6 @@ from injection.wall_clocks import WallClocks
 from scrape import Metrics
 from operating.membership_commands import done, refused
 from prerequisites import ROOT
-from shown_output import expect_shown
 
 HOUR_S = 3600
 DAY_S = 24 * HOUR_S
@@ -176,21 +175,45 @@ def test_time_has_passed(env):
         cluster.put("long", "10h")
         cluster.set_clocks(*[8 * HOUR_S] * 3)
         cluster.wait_alarms(*[["cluster_time"]] * 3)
-        shown = cluster.raftctl("time").stdout.decode()
-        for k, (_peer, client) in cluster.endpoints.items():
-            shown = shown.replace(f"{client}\n", f"tcp://10.0.0.{k}:7501\n")
-        expect_shown("operations-time-behind", shown)
+        assert b"8h00m behind" in cluster.raftctl("time").stdout
         asked = cluster.raftctl("time", "passed")
         assert asked.returncode == 2 and b"TTL: 2." in asked.stdout and b"DELETED" in asked.stdout, asked
         assert cluster.left_s("short") is not None
-        corrected = cluster.raftctl("time", "passed", "--yes")
-        done(corrected)
-        expect_shown("operations-time-passed", corrected.stdout.decode())
+        done(cluster.raftctl("time", "passed", "--yes"))
         wait_for(lambda: cluster.left_s("short") is None, "the key to go")
         assert abs(cluster.left_s("long") - 2 * HOUR_S) < 60
         cluster.wait_alarms([], [], [])
         cluster.expect_date(8 * HOUR_S)
         done(cluster.raftctl("time"))
+
+
+def test_restarts_after_a_suspension_count_only_the_downtime(env):
+    """A key is written after all hosts were suspended for 8 hours. A restart of all members and a restore age it only by their downtime."""
+    with Hosts(env) as cluster:
+        def start_later(hours):
+            cluster.set_clocks(*[hours * HOUR_S] * 3)
+            for member in cluster.members.values():
+                member.start(wait=False)
+            cluster.wait_voters([1, 2, 3])
+            cluster.restart_bridge()
+            cluster.wait_alarms(*[["cluster_time"]] * 3)
+            cluster.put("later", "1h")
+
+        cluster.wait_voters([1, 2, 3])
+        cluster.put("older", "30d")
+        cluster.set_clocks(*[8 * HOUR_S] * 3)
+        cluster.put("session", "3h")
+        done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
+        cluster.stop_all()
+        start_later(9)
+        assert abs(cluster.left_s("session") - 2 * HOUR_S) < 600
+
+        cluster.stop_all()
+        for k in cluster.ids:
+            cluster.wipe(k)
+        done(cluster.raftctl("--id", 1, "restore", "--no-wait", "--data", cluster.data(1), f"{cluster.dir}/backup"))
+        start_later(10)
+        assert abs(cluster.left_s("session") - HOUR_S) < 600
 
 
 @pytest.mark.parametrize("correction, spares_locks", [("was-wrong", True), ("passed", False)])

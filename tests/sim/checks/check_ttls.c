@@ -7,12 +7,16 @@
  * However the wall clocks are set, keys age at most 0.1 % faster than the true time, until a leader has to take its time from those clocks.
  * If NTP slews clocks, that bound is 0.5 %. A step of the time never ages a lease.
  *
+ * Suspensions of hosts let the time lag by any amount. If all wall clocks are right, no key may then age faster than the true time from its
+ * write on, whatever members restart.
+ *
  * These bounds are expectations, but an error of more than EARLY_MAX_MS is a broken promise. A miss never widens a bound, so several small
  * errors that add up break the promise, too.
  */
 #include "tests/sim/checks/check.h"
 
 #include "common/base/minmax.h"
+#include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/untagged.h"
 #include "kv/store/lease.h"
 
@@ -48,7 +52,7 @@ static unsigned count_wrong_clocks(const struct sim *sim)
 bool sim_quorum_was_right(const struct sim *sim)
 {
 	unsigned n_wrong = count_wrong_clocks(sim);
-	if (sim->checks->pace_was_wrong || sim->checks->was_slewed)
+	if (sim->checks->pace_was_wrong || sim->checks->was_slewed || sim->checks->was_suspended)
 		return false;
 	/* After a forced bootstrap, the cluster may have taken its time from a single clock. */
 	return n_wrong == 0 || (2 * n_wrong < sim_fewest_clocks(sim) && !sim->checks->has_bootstrapped);
@@ -59,7 +63,7 @@ bool sim_quorum_was_right(const struct sim *sim)
 static bool must_withstand_slews(const struct sim *sim)
 {
 	const struct sim_checks *checks = sim->checks;
-	return !checks->pace_was_wrong && !checks->time_was_started && count_wrong_clocks(sim) == 0;
+	return !checks->pace_was_wrong && !checks->was_suspended && !checks->time_was_started && count_wrong_clocks(sim) == 0;
 }
 
 /* The margin is added only now, because the write that sets a TTL can meet a lag that was unknown when its request was sent. */
@@ -135,12 +139,17 @@ static void record_starts(struct sim *sim, unsigned number)
 	sim->checks->time_was_started |= member->replica == NULL || member->replica->counted.time_steps != member->time.n_stepped;
 }
 
+static int64_t true_us_since(const struct sim *sim, const struct sim_entry *entry)
+{
+	return (int64_t)(sim->now_us - entry->aging.seen_us + ((sim->skipped_ms - entry->aging.skipped_ms) * 1000));
+}
+
 /* Returns by how much this entry ages leases too fast. One entry can age them by at most KV_LEASE_STEP_MAX_MS. */
 static uint64_t check_lease_step(struct sim *sim, const char *where, const struct sim_timed_entry *timed, const struct kv_command *command)
 {
 	const struct sim_entry *previous = timed->previous;
 	uint64_t aged_ms = min_u64(elapsed_ms(previous->time_ms, timed->entry->time_ms), KV_LEASE_STEP_MAX_MS);
-	uint64_t passed_ms = (sim->now_us - previous->aging.seen_us) / 1000;
+	uint64_t passed_ms = (uint64_t)true_us_since(sim, previous) / 1000;
 
 	if (!timed->is_step || command->is_stalled || aged_ms <= passed_ms + MARGIN_MS)
 		return 0;
@@ -171,8 +180,8 @@ void sim_check_step_measured(struct sim *sim, unsigned number, int64_t step_ms)
 static struct sim_aging check_aging(struct sim *sim, const char *where, const struct sim_timed_entry *timed, int64_t moved_ms)
 {
 	const struct sim_entry *previous = timed->previous;
-	struct sim_aging aging = {.seen_us = sim->now_us};
-	int64_t passed_us = (int64_t)(sim->now_us - previous->aging.seen_us);
+	struct sim_aging aging = {.seen_us = sim->now_us, .skipped_ms = sim->skipped_ms};
+	int64_t passed_us = true_us_since(sim, previous);
 
 	if (timed->starts_clock) {
 		int64_t ahead_ms = (int64_t)(timed->entry->time_ms - sim_clock_true_ms(sim));
@@ -188,6 +197,29 @@ static struct sim_aging check_aging(struct sim *sim, const char *where, const st
 			 previous->index + 1, aging.gained_us / 1000);
 	}
 	return aging;
+}
+
+/* True if the manual promises that a TTL which this entry sets survives suspensions. Below feature level 11, it excludes a large lag. */
+static bool may_set_safe_ttl(const struct sim *sim, const struct sim_timed_entry *timed, const struct kv_command *command)
+{
+	const struct replicator *replica = timed->leader != 0 ? sim->members[timed->leader - 1].replica : NULL;
+	if (command->operation != KV_TRANSACTION || replica == NULL || replica->clock.state == REPLICA_TIME_PROVISIONAL)
+		return false;
+	bool has_small_lag = elapsed_ms(timed->entry->time_ms, sim_clock_true_ms(sim)) <= KV_TIME_ALARM_MS;
+	return replica->level >= KV_COMMAND_LEVEL_LAG || (has_small_lag && replica_poll_majority_ms(replica) != 0);
+}
+
+/* Checks that no key has aged faster than the true time since any earlier write. `aging` already has the gain up to this entry. */
+static void check_since_writes(struct sim *sim, const char *where, const struct sim_entry *previous, const struct sim_aging *aging)
+{
+	const struct sim_checks *checks = sim->checks;
+	int64_t early_ms = (aging->gained_us - previous->aging.least_gained_us) / 1000;
+	bool are_right = !checks->pace_was_wrong && !checks->was_slewed && count_wrong_clocks(sim) == 0;
+
+	if (!checks->was_suspended || !are_right || !previous->aging.has_write || early_ms <= TTL_ROUNDING_MS)
+		return;
+	record_time_error(sim, "all clocks are right, but after a suspension the cluster time shortens TTLs", (uint64_t)early_ms);
+	sim_miss(sim, "%s: after a suspension, entry %" PRIu64 " shortens a TTL by %" PRId64 " ms", where, previous->index + 1, early_ms);
 }
 
 struct sim_aging sim_check_ttls_entry(struct sim *sim, const char *where, const struct sim_timed_entry *timed)
@@ -211,6 +243,13 @@ struct sim_aging sim_check_ttls_entry(struct sim *sim, const char *where, const 
 	}
 	struct sim_aging aging = check_aging(sim, where, timed, moves_deadlines ? (int64_t)command.expected : 0);
 	aging.lease_gained_ms = timed->previous->aging.lease_gained_ms + lease_gained_ms;
+	check_since_writes(sim, where, timed->previous, &aging);
+	aging.has_write = timed->previous->aging.has_write;
+	aging.least_gained_us = timed->previous->aging.least_gained_us;
+	if (is_command && may_set_safe_ttl(sim, timed, &command) && (!aging.has_write || aging.gained_us < aging.least_gained_us)) {
+		aging.has_write = true;
+		aging.least_gained_us = aging.gained_us;
+	}
 	return aging;
 }
 

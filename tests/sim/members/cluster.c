@@ -9,6 +9,7 @@
 #include "tests/sim/clients/watchers.h"
 
 #include "common/base/assert.h"
+#include "daemon/replicator/for_raftd.h"
 #include "kv/store/pack.h"
 #include "kv/store/snapshots/snapshot_stream.h"
 
@@ -305,6 +306,22 @@ static int propose_removal(struct sim *sim, unsigned number, uint64_t time_ms)
 	return r;
 }
 
+/* As in raftd. Returns true if the member has had another turn. */
+static bool record_lag(struct sim *sim, unsigned number, const struct replicator_status *status)
+{
+	struct sim_member *member = &sim->members[number];
+	uint8_t bytes[EXPIRY_COMMAND_SIZE];
+	if (!expiry_encode_lag(&member->expiry, status, member->store, bytes))
+		return false;
+	int r = replicator_propose(member->replica, &(struct replicator_command){bytes, sizeof bytes}, 1, sim_ticket_expiry());
+	sim_note(sim, "%u records the lag of the time: %s", number + 1, replicator_result_name(r));
+	expiry_lag_proposed(&member->expiry, r, status);
+	if (r == 0)
+		sim_check_write_taken(sim, number);
+	sim_member_go_on(sim, number, r);
+	return true;
+}
+
 /* As in raftd. True: the member has had another turn. */
 static bool step_time(struct sim *sim, unsigned number)
 {
@@ -317,7 +334,7 @@ static bool step_time(struct sim *sim, unsigned number)
 	replicator_get_status(member->replica, &status, sizeof status);
 	int64_t step_ms = expiry_step_ms(&member->expiry, &status, member->store);
 	if (step_ms == 0)
-		return false;
+		return record_lag(sim, number, &status);
 	sim_check_step_measured(sim, number, step_ms);
 	int r = propose_removal(sim, number, replicator_time_ms(member->replica));
 	if (r != 0 || member->dying)
@@ -475,6 +492,12 @@ static uint64_t read_clock_us(void *arg, clockid_t clock)
 	return sim_clock_read_us(machine->sim, machine->member, clock);
 }
 
+static uint64_t recorded_lag_ms(void *arg, uint64_t time_ms)
+{
+	const struct machine *machine = arg;
+	return kv_store_lag_ms(machine->sim->members[machine->member].store, time_ms);
+}
+
 static int open_replica(struct sim *sim, unsigned number, char *message)
 {
 	struct sim_member *member = &sim->members[number];
@@ -520,6 +543,7 @@ void sim_member_start(struct sim *sim, unsigned number)
 		refuse_start(sim, number, r, message);
 		return;
 	}
+	replica_set_lag_source(member->replica, recorded_lag_ms);
 	struct replicator_status status;
 	if (sim_platter_set_aside(member->disk_files)) {
 		sim->counts.set_aside++;
