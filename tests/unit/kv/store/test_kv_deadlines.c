@@ -349,11 +349,11 @@ static void what_no_store_writes_is_rejected(void **state)
 		{REPLY + 1, 3, KV_LOAD_RESULTS},
 		{RESULTS, 5, KV_LOAD_RESULTS}, /* the transaction results have a log index beyond the snapshot's last entry */
 		{RESULTS, 0, KV_LOAD_RESULTS},
-		{RESULTS + 8, 31, KV_LOAD_RESULTS}, /* a truncated result */
-		{RESULTS + 11, 1, KV_LOAD_RESULTS}, /* oversized results */
+		{RESULTS + 8, 31, KV_LOAD_RESULTS},  /* a truncated result */
+		{RESULTS + 11, 1, KV_LOAD_RESULTS},  /* oversized results */
 		{RESULTS + 20, 99, KV_LOAD_RESULTS}, /* an unknown status */
-		{A + 13, 0x40, KV_LOAD_RECORD},	    /* the reserved bit */
-		{B + 23, 0x80, KV_LOAD_RECORD},	    /* a deadline out of range */
+		{A + 13, 0x40, KV_LOAD_RECORD},	     /* the reserved bit */
+		{B + 23, 0x80, KV_LOAD_RECORD},	     /* a deadline out of range */
 		{B + 23, 2, KV_LOAD_HASH},
 	};
 	struct bench bench = known_state();
