@@ -79,13 +79,25 @@ static uint64_t waits_since_ms(const struct bridge_client *client)
 	return min_u64(stream_waits_since_ms(client->stream), has_input ? client->read_ms : UINT64_MAX);
 }
 
+/* No client library times out this early by default, so a shorter interruption, such as a leadership transfer, makes none of them resend. A
+ * client that has left by then has only sent its requests without waiting for the replies. */
+#define RESEND_AFTER_MS 500U
+
+static bool has_waited_long(const struct bridge_clients *clients, uint64_t now_ms)
+{
+	for (const struct bridge_client *client = TAILQ_FIRST(&clients->all); client != NULL; client = TAILQ_NEXT(client, all))
+		if (client->codec_state.codec->resends && now_ms - min_u64(waits_since_ms(client), now_ms) >= RESEND_AFTER_MS)
+			return true;
+	return false;
+}
+
 /* A Redis library that times out during a failover closes its connection, and sends the command again on a new one. So the writes of a
  * client that has left must not reach the new leader, which would apply them twice. The socket itself is asked, because the bridge does not
  * poll every waiting client, and the end of the input can follow requests that are still unread. */
-static void drop_abandoned_writes(struct bridge_clients *clients)
+static void drop_abandoned_writes(struct bridge_clients *clients, uint64_t now_ms)
 {
 	const uint64_t outage_ms = engine_take_failover(clients->options.engine);
-	if (outage_ms == 0)
+	if (outage_ms == 0 || !has_waited_long(clients, now_ms))
 		return;
 	for (struct bridge_client *client = TAILQ_FIRST(&clients->all); client != NULL; client = TAILQ_NEXT(client, all))
 		if (client->codec_state.codec->resends && waits_since_ms(client) <= outage_ms && client_socket_has_left(client))
@@ -96,7 +108,7 @@ void clients_resume(struct bridge_clients *clients, uint64_t now_ms)
 {
 	struct client_queue ready = TAILQ_HEAD_INITIALIZER(ready);
 	struct bridge_client *client;
-	drop_abandoned_writes(clients);
+	drop_abandoned_writes(clients, now_ms);
 	uint32_t input_work = clients->work;
 	/* Only the connections that are ready now are resumed, so that no connection can monopolise an event loop iteration. They get a
 	 * fresh work budget, because they would starve if new input used up the budget in every iteration. */

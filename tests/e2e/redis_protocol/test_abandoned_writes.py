@@ -1,6 +1,7 @@
 """Tests the writes of Redis clients that disconnect before their reply. test_bridge_abandoned.c has the kinds of failovers."""
 
 import socket
+import time
 
 import resp
 from cluster import wait_for
@@ -24,6 +25,7 @@ def test_a_new_leader_gets_no_write_of_a_client_that_has_left(env):
             half_closed.socket.shutdown(socket.SHUT_WR)
             ask(waiting, "PING")  # After this reply, the bridge has read the other requests.
             waiting.send(INCREMENT)
+            time.sleep(0.5)  # A shorter interruption drops nothing.
             cluster.members[1].start()
             assert waiting.receive() == b":1\r\n"
             assert all(half_closed.receive().startswith((b"-NOMAJORITY ", b"-UNKNOWN ")) for _ in range(2))

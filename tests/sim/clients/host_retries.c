@@ -12,6 +12,7 @@
 
 /* A write gets its reply within this many request timeouts after it was first sent, even if it had to make way for others. */
 #define TIMEOUTS_MAX 3U
+#define RESEND_AFTER_MS 500U /* A shorter interruption need not drop a write. */
 
 static struct kv_frame_reader read_frame(const uint8_t *frame, size_t size)
 {
@@ -63,7 +64,8 @@ void host_record_abandoned(struct host *host)
 		for (unsigned n = 0; member.leads && n < HOST_PROGRAMS; n++) {
 			struct host_program *program = &host->programs[n];
 			const struct host_socket *socket = &host->sockets[n];
-			const bool has_left = !socket->open && socket->client != NULL && !stream_is_idle(socket->client->stream);
+			const bool has_left = !socket->open && socket->client != NULL &&
+					      stream_waits_since_ms(socket->client->stream) <= host_now_ms(host) - RESEND_AFTER_MS;
 			if (program->redis && has_left && member.silent && program->abandoned_at == 0)
 				program->abandoned_at = member.id;
 			else if (!member.silent && program->abandoned_at == member.id)

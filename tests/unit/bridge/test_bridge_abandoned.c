@@ -14,6 +14,7 @@
 #define INCR "INCR n\r\n"
 /* This pipeline fits into a Unix socket, but the bridge does not read all of it while the first requests are unanswered. */
 #define PIPELINE 10000U
+#define RESEND_AFTER_MS 500 /* as in bridge/front/clients.c */
 
 static int start(void **state)
 {
@@ -71,6 +72,13 @@ static void await_polls(struct fixture *f)
 		assert_true(fixture_now_ms() < end_ms);
 }
 
+/* Lets a client that has sent its requests wait for as long as the most impatient library does. */
+static void await_timeout(struct fixture *f)
+{
+	for (const int64_t end_ms = fixture_now_ms() + RESEND_AFTER_MS + 1; fixture_now_ms() <= end_ms;)
+		fixture_pump(f, 1);
+}
+
 static void a_working_leader_gets_the_whole_pipeline(void **state)
 {
 	close(send_pipeline(*state));
@@ -99,6 +107,7 @@ static void a_leader_that_works_again_gets_the_whole_pipeline(void **state)
 	f->members[0].leads = false;
 	close(send_pipeline(f));
 	await_polls(f);
+	await_timeout(f);
 	f->members[0].leads = true;
 	expect_count(f, PIPELINE);
 }
@@ -107,8 +116,10 @@ static void the_successor_of_a_hung_leader_gets_nothing(void **state)
 {
 	struct fixture *f = *state;
 	f->members[0].silent = true;
-	fixture_elect(f, 1);
 	close(send_pipeline(f));
+	await_polls(f);
+	await_timeout(f);
+	fixture_elect(f, 1);
 	expect_count(f, 0);
 }
 
@@ -119,9 +130,26 @@ static void the_successor_of_a_dead_leader_gets_nothing(void **state)
 	const uint64_t n_writes = f->members[0].n_writes;
 	close(send_pipeline(f));
 	fixture_await_write(f, n_writes);
+	await_timeout(f);
 	fixture_elect(f, 1);
 	fixture_close_member(f, 0);
 	expect_count(f, 0);
+}
+
+static void the_successor_after_a_brief_interruption_gets_the_whole_pipeline(void **state)
+{
+	struct fixture *f = *state;
+	const int64_t began_ms = fixture_now_ms();
+	f->members[0].withholds_writes = true;
+	const uint64_t n_writes = f->members[0].n_writes;
+	close(send_pipeline(f));
+	fixture_await_write(f, n_writes);
+	fixture_elect(f, 1);
+	fixture_close_member(f, 0);
+	for (const int64_t end_ms = began_ms + WAIT_MS; f->members[1].n_writes == 0; fixture_pump(f, 1))
+		assert_true(fixture_now_ms() < end_ms);
+	if (fixture_now_ms() - began_ms < RESEND_AFTER_MS) /* A busy machine can make the interruption a long one. */
+		expect_count(f, PIPELINE);
 }
 
 static void a_leader_that_is_elected_later_gets_nothing(void **state)
@@ -130,6 +158,7 @@ static void a_leader_that_is_elected_later_gets_nothing(void **state)
 	fixture_depose_all(f);
 	close(send_pipeline(f));
 	await_polls(f);
+	await_timeout(f);
 	fixture_elect(f, 1);
 	expect_count(f, 0);
 }
@@ -164,6 +193,7 @@ int main(void)
 		TEST(a_leader_that_works_again_gets_the_whole_pipeline),
 		TEST(the_successor_of_a_hung_leader_gets_nothing),
 		TEST(the_successor_of_a_dead_leader_gets_nothing),
+		TEST(the_successor_after_a_brief_interruption_gets_the_whole_pipeline),
 		TEST(a_leader_that_is_elected_later_gets_nothing),
 		TEST(a_new_leader_gets_the_writes_of_waiting_clients_and_of_the_line_protocol),
 	};
