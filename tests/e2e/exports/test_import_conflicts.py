@@ -131,3 +131,31 @@ def test_import_spares_a_lock_outside_the_exported_prefix(env):
             result = load(cluster, renamed, code=NEGATIVE)
             assert state(cluster, "live/") == {b"live/lock": b"holder"}
             assert named_keys(result) == ["live/lock"]
+
+
+def test_an_export_from_before_a_restore(env, tmp_path):
+    """The restored cluster has another ID, but the import still reverts none of its changes unasked."""
+    with Cluster(env, n_members=1) as cluster:
+        start(cluster).close()
+        put(cluster, "c/password", "old")
+        ctl(cluster, "backup", tmp_path / "backup")
+        text = ctl(cluster, "export", "c/").stdout
+        cluster.members[1].stop()
+        cluster.wipe(1)
+        ctl(cluster, "restore", "--no-wait", "--data", cluster.data(1), tmp_path / "backup")
+        cluster.members[1].start()
+        cluster.wait_leader()
+        put(cluster, "c/password", "new")
+        assert named_keys(load(cluster, text, code=NEGATIVE)) == ["c/password"]
+        load(cluster, text, "--revert")
+        assert state(cluster) == {b"c/password": b"old"}
+
+
+def test_a_shortened_export_keeps_its_revision(env):
+    """After the advice for a missing closing line, the import still notices a later change."""
+    with Cluster(env, n_members=1) as cluster, start(cluster):
+        put(cluster, "c/password", "old")
+        header, line, _ = ctl(cluster, "export", "c/").stdout.splitlines(keepends=True)
+        put(cluster, "c/password", "new")
+        assert b"a copy of its first line, and append (end)" in load(cluster, header + line, code=USAGE).stderr
+        assert named_keys(load(cluster, header + line + header.strip() + b" (end)", code=NEGATIVE)) == ["c/password"]

@@ -134,8 +134,10 @@ def test_delete_beyond_the_prefix(cluster):
     assert not load_settings(cluster, "env", "A=1\nB=1", "--delete", "s").stderr
     put(cluster, "s-dev/A", "1")
     assert named_keys(load_settings(cluster, "env", "A=2", "--delete", "s", code=USAGE)) == ["s-dev/A"]
-    for data in b"put s/A 2", ctl(cluster, "export", "s/").stdout:
+    for data in b"put s/A 2", b"put s/A 2\nput s_port 80", ctl(cluster, "export", "s/").stdout:
         assert named_keys(load(cluster, data, "--delete", "s", code=USAGE)) == ["s-dev/A"]
+    assert named_keys(load(cluster, b"put s/A 2\nput sA 1", "--delete", "s", code=USAGE)) == ["s-dev/A"]
+    assert named_keys(load(cluster, ctl(cluster, "export", "s/A").stdout, "--delete", "s/", code=USAGE)) == ["s/B"]
     assert b" 2 deleted" in load_settings(cluster, "env", "A=2", "--delete", "s", "--yes").stdout
     assert state(cluster) == {b"s/A": b"2"}
 
@@ -144,9 +146,9 @@ def test_settings_delete_no_key_of_an_application(cluster):
     """Only --force lets --delete remove keys that an application may have written. A read-only application has written none."""
     app(cluster, "add", "orders", "--prefix", "s/orders/")
     app(cluster, "add", "reader", "--prefix", "s/read/", "--access", "read")
-    load(cluster, b"put s/orders/1 paid\nput s/read/old 1")
-    assert named_keys(load_settings(cluster, "env", "A=1", "--delete", "s/", "--yes", code=USAGE)) == ["s/orders/1"]
-    assert sorted(settings(cluster)) == ["orders/1", "read/old"]
+    load(cluster, b"put s/orders/1 paid\nput -t 1h s/orders/lock 1\nput s/read/old 1")
+    assert named_keys(load_settings(cluster, "env", "A=1", "--delete", "s/", "--yes", code=USAGE)) == ["s/orders/1", "s/orders/lock"]
+    assert sorted(settings(cluster)) == ["orders/1", "orders/lock", "read/old"]
     load_settings(cluster, "env", "A=1", "--delete", "s/", "--force")
     assert settings(cluster) == {"A": "1"}
 

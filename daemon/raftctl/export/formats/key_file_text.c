@@ -17,7 +17,7 @@
 #include <strings.h>
 
 #define CLOSING_WORD "(end)"
-#define REVERT_WORD "(revert)" /* Only the header has this word. */
+#define REVERT_WORD "(revert)" /* This word counts only in a header. */
 
 struct text_parser {
 	struct key_file *file;
@@ -163,8 +163,9 @@ static enum marker read_marker(const uint8_t *line, size_t len, struct export_or
 	if (!skip_phrase(text, &at, "of cluster"))
 		return MARKER_OLD_HEADER;
 	ret_origin->cluster = strtoull((const char *)text + at, &end, 16);
-	ret_origin->reverts = skip_phrase((const uint8_t *)end, &(size_t){0}, REVERT_WORD);
-	return skip_phrase((const uint8_t *)end, &(size_t){0}, CLOSING_WORD) ? MARKER_CLOSING : MARKER_HEADER;
+	at = (size_t)((uint8_t *)end - text);
+	ret_origin->reverts = skip_phrase(text, &at, REVERT_WORD);
+	return skip_phrase(text, &at, CLOSING_WORD) ? MARKER_CLOSING : MARKER_HEADER;
 }
 
 /* Returns true if the line has only the words that an export prints at once, perhaps followed by the header of another export. */
@@ -187,9 +188,11 @@ static int check_complete(const struct key_file *file)
 	}
 	bool ends_in_header = len == file->size && memcmp(file->text, KEY_FILE_HEADER, min_u64(len, strlen(KEY_FILE_HEADER))) == 0;
 	if (ends_in_header || has_killed_export || counts[MARKER_HEADER] > counts[MARKER_CLOSING])
-		return key_file_reject(file, NULL,
-				       "the export is truncated: its closing line, which ends with " CLOSING_WORD
-				       ", is missing. Export or copy it again. If you shortened it on purpose, remove its first line too");
+		return key_file_reject(
+			file, NULL,
+			"the export is truncated: its closing line, which ends with " CLOSING_WORD
+			", is missing. Export or copy it again. If you shortened it on purpose, end it with a copy of its first "
+			"line, and append " CLOSING_WORD " to that copy");
 	/* Version 0.6 began each further line with "put", so any other last line is the user's. */
 	if (counts[MARKER_OLD_HEADER] > 0 && last + len == file->size && file->text[last] == 'p')
 		return key_file_reject(file, NULL,
@@ -197,18 +200,29 @@ static int check_complete(const struct key_file *file)
 	return CTL_OK;
 }
 
+/* Decodes the prefix of a header or a closing line in place. */
+static struct line_word read_prefix(uint8_t *text, size_t len)
+{
+	struct line_word prefix = {0};
+	size_t at = skip_indentation(text, len);
+	replace_tabs_outside_quotes(text, len);
+	return skip_phrase(text, &at, KEY_FILE_HEADER) && line_next_word(text, len, &at, &prefix) == LINE_OK ? prefix
+													     : (struct line_word){0};
+}
+
 /* Concatenated exports count as being as old as the oldest one, and revert only if each of them is meant to. */
-static void parse_comment(struct text_parser *parser, const uint8_t *text, size_t len)
+static void parse_comment(struct text_parser *parser, uint8_t *text, size_t len)
 {
 	struct key_file *file = parser->file;
 	struct export_origin origin = {0};
 	enum marker marker = read_marker(text, len, &origin);
 	if (marker == MARKER_NONE)
 		return;
+	origin.prefix = read_prefix(text, len);
 	parser->lists_flags = marker != MARKER_OLD_HEADER;
 	if (!file->is_export || origin.revision < file->origin.revision)
 		file->origin = origin;
-	parser->has_revert_header |= origin.reverts;
+	parser->has_revert_header |= origin.reverts && marker != MARKER_CLOSING;
 	parser->has_plain_header |= !origin.reverts && marker != MARKER_CLOSING;
 	file->origin.reverts = parser->has_revert_header && !parser->has_plain_header;
 	file->is_export = true;
