@@ -6,6 +6,7 @@
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/config/release.h"
+#include "common/transport/member_keys.h"
 #include "daemon/raftd/operations/members_file.h"
 #include "daemon/raftd/operations/monitor.h"
 #include "daemon/raftd/requests/requests.h"
@@ -524,6 +525,11 @@ static int read_config(const struct options *options, struct config *config, con
 	if (options->id != 0 && *ret_member == NULL) {
 		service_log(LOG_ERR, "config", "%s has no section [member %llu]", options->config,
 			    (unsigned long long)options->id);
+		return EXIT_CODE_CONFIG;
+	}
+	char message[CONFIG_MESSAGE_SIZE];
+	if (options->check_config && options->id != 0 && !member_keys_check_ports(config, options->id, false, message)) {
+		service_log(LOG_ERR, "config", "%s", message);
 		return EXIT_CODE_CONFIG;
 	}
 	if (config->has_implied_timeout)

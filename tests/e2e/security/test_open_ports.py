@@ -32,6 +32,7 @@ def test_a_member_does_not_open_its_ports_unasked(hosts):
                    f"{ON_LOOPBACK}\nlisten = 0.0.0.0", f"{ON_LOOPBACK}\nalso_client = tcp://10.0.0.1:7511"):
         write_by_hand(host, member)
         assert REJECTION in terminal(host, RAFTD, status=78)
+    assert REJECTION in terminal(host, f"{RAFTD} --check-config", status=78)
     assert not list(host.path("/var/lib/raft/1").iterdir())
 
 
