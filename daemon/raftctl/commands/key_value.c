@@ -411,10 +411,9 @@ static void mention_spared(uint64_t n_spared)
 	if (n_spared == 0)
 		return;
 	(void)fflush(stdout); /* The note follows the result also in a pipe. raftctl checks stdout before it exits. */
-	ctl_note("%" PRIu64
-		 " of the keys %s spared, because a deletion by prefix ends no lock or lease. To list those, run 'raftctl locks' "
-		 "and 'raftctl lease list'",
-		 n_spared, n_spared == 1 ? "is" : "are");
+	ctl_note("at feature level 11, a deletion by prefix spares locks and leases: %" PRIu64 ". To list them, run 'raftctl locks' and "
+		 "'raftctl lease list'",
+		 n_spared);
 }
 
 static int print_single(struct key_value_client *client)

@@ -64,7 +64,7 @@ struct fixed_string lock_text(const struct answer *answer, const struct key_spac
 	const struct fixed_string request =
 		syntax == LOCK_TEXT_REDIS ? string_format("RAFT.TXN IF %s %" PRIu64 " DELETE %s", name.text, conflict.token, name.text)
 					  : string_format("txn if %s %" PRIu64 " delete %s", name.text, conflict.token, name.text);
-	return string_format("%s %s, so nothing was written. To %s, stop its holder, and then run: %s", lock_text_quote(key).text,
+	return string_format("%s %s, so nothing was written. To %s" LOCK_TEXT_ADVICE "%s", lock_text_quote(key).text,
 			     describe_lock(&conflict, space).text, conflict.kind == KV_LOCK_ANCHOR ? "end the lease" : "break the lock",
 			     request.text);
 }

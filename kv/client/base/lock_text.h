@@ -7,6 +7,7 @@
 
 /* The engine gives LINE_E_LOCKED this text, because only the codec knows the client's prefix and its commands. */
 #define LOCK_TEXT_GENERAL "the request would end a lock or a lease, so nothing was written"
+#define LOCK_TEXT_ADVICE ", stop its holder, and then run: " /* The request that breaks the lock follows these words. */
 
 enum lock_text_syntax { LOCK_TEXT_LINE, LOCK_TEXT_REDIS };
 

@@ -148,9 +148,9 @@ def test_http_sessions_and_locks(env):
         assert "Session" not in after and value_of(after) == b"kept" and after["ModifyIndex"] > before["ModifyIndex"]
         last = second.session(Behavior="delete")
         assert second.put(f"c?acquire={last}")
-        words_ok(client.ask("put", b"c", b"from nc"))
+        words_ok(client.ask("cas", b"c", second.get("c")["ModifyIndex"], b"from nc"))
         assert second.request("PUT", f"/v1/session/renew/{last}").status == 200
-        assert "Session" not in second.get("c") and client.ask("ttl", b"c")[2] == b"never", "another protocol's write ends the lock"
+        assert "Session" not in second.get("c") and client.ask("ttl", b"c")[2] == b"never", "another protocol's cas ends the lock"
 
         for body, status, text in (({"TTL": "9s"}, 500, b"Invalid Session TTL"), ({"TTL": "15s", "Checks": ["web"]}, 400, b"checks")):
             reply = second.request("PUT", "/v1/session/create", json.dumps(body))

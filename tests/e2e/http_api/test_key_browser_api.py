@@ -80,7 +80,7 @@ def test_writes(env):
 
         sessions = [http.session() for _ in range(27)]
         assert all(http.put(f"{key}?acquire={sessions[0]}") for key in ("a/lock", "broken"))
-        words_ok(client.ask("put", b"broken", b"v"))
+        words_ok(client.ask("cas", b"broken", http.get("broken")["ModifyIndex"], b"v"))
         assert_locked(http, "a/lock")
         listed = [(row["session"]["ID"], decoded(row["locks"])) for page in pages(http, "GET", "sessions") for row in page["sessions"]]
         assert listed == [(session, ["a/lock"] if session == sessions[0] else []) for session in sorted(sessions)]

@@ -1,7 +1,5 @@
 """No write of any protocol ends somebody else's lock by accident. docs/guides/locks.md has the rule."""
 
-import json
-
 import pytest
 from cluster import words_ok
 from shown_output import expect_shown
@@ -81,11 +79,11 @@ def test_deletions_by_prefix(cluster, holders, line, gateway):
     """They spare locks and anchors, and say so. Over HTTP, a session's lock is deleted as in Consul."""
     before = tokens(line)
     dry_run = cluster.raftctl("delete", "-p", "--dry-run", "locks/")
-    assert dry_run.stdout == b"locks/plain\n" and b"4 of the keys are spared" in dry_run.stderr
+    assert dry_run.stdout == b"locks/plain\n" and b"spares locks and leases: 4." in dry_run.stderr
     assert line.call("delete -p locks/")[2:] == [b"1", b"spared", b"4"]
     assert line.call("txn clear locks/")[2:] == [b"spared", b"4"]
     result = cluster.raftctl("delete", "-p", "--yes", "")
-    assert result.returncode == 0 and b"5 of the keys are spared" in result.stderr
+    assert result.returncode == 0 and b"spares locks and leases: 5." in result.stderr
     assert tokens(line) == before
 
     for n_keys in 1, 1001:  # The larger tree is deleted in batches.
@@ -100,9 +98,10 @@ def test_http(holders, line, gateway):
     for method, key in ("PUT", HELD), ("PUT", ANCHOR), ("DELETE", HELD), ("DELETE", LEASED), ("DELETE", ANCHOR):
         reply = gateway.request(method, f"/v1/kv/{key}", b"v")
         assert reply.status == 409 and f"index {line.revision(key)} ".encode() in reply.body, reply.body
-    reply = gateway.request("PUT", "/v1/txn", json.dumps([{"KV": {"Verb": verb, "Key": HELD}} for verb in ("get", "delete")]))
+    reply = gateway.txn(*({"KV": {"Verb": verb, "Key": HELD}} for verb in ("get", "delete")))
     assert reply.status == 409 and "held by 7," in reply.json()["Errors"][0]["What"]
-    reply = gateway.request("PUT", "/v1/txn", json.dumps([{"KV": {"Verb": "get", "Key": HELD}}, {"KV": {"Verb": "delete-tree", "Key": "locks/h"}}]))
+    assert gateway.txn({"KV": {"Verb": "delete", "Key": HELD}}, {"KV": {"Verb": "cas", "Key": HELD, "Index": 0}}).status == 409
+    reply = gateway.txn({"KV": {"Verb": "get", "Key": HELD}}, {"KV": {"Verb": "delete-tree", "Key": "locks/h"}})
     assert reply.status == 200 and gateway.put(HELD, "7") and tokens(line) == before
 
     Http(gateway).put(LEASED, "kept under its lease")
@@ -116,6 +115,7 @@ def test_the_holders_own_writes(cluster, holders, client, line):
     line.call("put -l", ANCHOR, LEASED, "8")
     result = cluster.raftctl("put", LEASED, "9")
     assert result.returncode > 1 and holders[LEASED].encode() in result.stderr and line.get(LEASED) == b"8"
+    assert b"run: raftctl txn if " in result.stderr
     line.call("txn owned", LEASED, ANCHOR, "delete", LEASED)
     words_ok(client.ask("delete", HELD))
     assert line.get(LEASED) is line.get(HELD) is None
