@@ -373,6 +373,14 @@ void copy_delete_anchor(struct catalog_copy *copy, const char *name)
 	copy_apply_anchor(copy, name, 0);
 }
 
+void copy_delete_record(struct catalog_copy *copy, const char *key)
+{
+	struct instance *known = table_find(&copy->instances, key);
+	if (known != NULL && known->is_confirmed)
+		known->grace_ms = COPY_REPUBLISH_MS;
+	copy_apply_record(copy, key, 0, "", 0);
+}
+
 void copy_apply_record(struct catalog_copy *copy, const char *key, uint64_t lease, const char *record, size_t size)
 {
 	const struct catalog_node *node = node_of_key(copy, key);

@@ -14,8 +14,8 @@
  * An unconfirmed instance is dropped by the first of three rules. All times count only while this host is in contact with a leader.
  *
  * 1. Its grace has ended, and a confirmed healthy instance has its name and tags, so that clients have somewhere else to go. The grace is
- *    COPY_SILENT_GRACE_MS after the host's lease has expired. It is COPY_REPUBLISH_MS if the store has lost a lease that may still have
- * been renewed, and 0 for the saved instances of a host that has booted.
+ *    COPY_SILENT_GRACE_MS after the host's lease has expired. It is COPY_REPUBLISH_MS if the store has lost the record or the lease of a
+ *    host that may still be running, and 0 for the saved instances of a host that has booted.
  * 2. Its host has held one lease for COPY_REPUBLISH_MS without publishing it. The host has then withdrawn it while this agent was away.
  * 3. It has been unconfirmed for COPY_ABANDONED_MS.
  *
@@ -88,12 +88,14 @@ void copy_mark_booted(struct catalog_copy *copy);
 void copy_begin_listing(struct catalog_copy *copy);
 void copy_end_listing(struct catalog_copy *copy);
 
-/* The following four functions apply a line of the watch. */
+/* The following five functions apply a line of the watch. */
 void copy_apply_anchor(struct catalog_copy *copy, const char *name, uint64_t lease);
 void copy_expire_anchor(struct catalog_copy *copy, const char *name);
-/* The anchor has lost its lease without expiring, for example through FLUSHDB. Its host gets the same time as after a restore. */
+/* The anchor has lost its lease without expiring, for example through `lease revoke`. Its host gets the same time as after a restore. */
 void copy_delete_anchor(struct catalog_copy *copy, const char *name);
-/* The lease is 0 if the key was deleted or has none. */
+/* The record was deleted without expiring, for example by FLUSHDB, which spares the anchor. Its host gets that same time. */
+void copy_delete_record(struct catalog_copy *copy, const char *key);
+/* The lease is 0 if the key has expired or has none. */
 void copy_apply_record(struct catalog_copy *copy, const char *key, uint64_t lease, const char *record, size_t size);
 /* Counts time in contact with a leader, which may be 0, and drops the unconfirmed instances that are due. The listing must be complete. */
 void copy_age(struct catalog_copy *copy, uint64_t contact_ms);

@@ -109,7 +109,10 @@ static void apply_change(struct catalog_watch *watch, const struct reply_line *l
 			publisher_repeat(watch->publisher);
 	} else if (word_begins(line->key, word_of(CATALOG_SERVICES))) {
 		const char *name = key + strlen(CATALOG_SERVICES), *record = (const char *)line->value.data;
-		copy_apply_record(watch->copy, name, lease, record, line->value.size);
+		if (line->kind == REPLY_DELETE && !line->has_expired)
+			copy_delete_record(watch->copy, name);
+		else
+			copy_apply_record(watch->copy, name, lease, record, line->value.size);
 		if (copy_is_local_key(watch->copy, name))
 			show_own_record(watch, name, record, lease != 0 ? line->value.size : 0, now_ms);
 	}
