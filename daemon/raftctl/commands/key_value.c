@@ -452,14 +452,12 @@ static int count_keys(struct key_value_client *client, const char *prefix, uint6
 	add_option(file, "count --", prefix);
 	(void)fputc('\n', file);
 	file_text_close(file);
-	client->line.may_write = false;
 	const struct reply_line *line = line_client_ask(&client->line, &request);
 	free(request.bytes);
 	if (line == NULL)
 		return client->line.exit_code;
 	if (line->kind != REPLY_COUNT)
 		return line_client_report(&client->line, line);
-	client->line.may_write = true;
 	*ret_count = line->number;
 	return CTL_OK;
 }

@@ -402,7 +402,8 @@ static int check_operator_keys(const struct ctl *ctl, const struct keyring *ring
 		has_operator_key |= keyring_at(ring, k)->role == KEY_OPERATOR && is_chosen(&choice, keyring_at(ring, k));
 	const struct key_line *own = keyring_find(ring, &ctl->access.keys.own_public);
 	const bool revokes_own_key = own != NULL && is_chosen(&choice, own);
-	if (!has_operator_key || (ctl->options.revoke_credentials && !revokes_own_key))
+	const bool may_remove = own == NULL || own->role == KEY_OPERATOR; /* Otherwise the leader's rejection is the better error. */
+	if (!may_remove || !has_operator_key || (ctl->options.revoke_credentials && !revokes_own_key))
 		return CTL_OK;
 	return ctl_fail(CTL_USAGE,
 			"%s, the host of member %" PRIu64
