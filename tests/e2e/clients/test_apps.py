@@ -152,7 +152,7 @@ def redis(client, command):
 
 @pytest.mark.parametrize("command", [b"FLUSHDB", b"FLUSHALL"])
 def test_an_application_clears_only_its_own_keys(env, command):
-    """Its locks and HTTP sessions end too, and its gateway goes on. The keys, locks and sessions of others stay."""
+    """Its locks and HTTP sessions stay, and so do all keys of others."""
     with AppCluster(env, n_members=1) as cluster, cluster.connect() as root, contextlib.ExitStack() as stack:
         words_ok(root.ask("put", b".raft-http/apps/cache", b"1"))
         holders, gateways, sessions = {}, {}, {}
@@ -165,11 +165,10 @@ def test_an_application_clears_only_its_own_keys(env, command):
             assert gateways[name].put("page", b"1") and gateways[name].put(f"lock?acquire={sessions[name]}", b"1")
         before = state(cluster)
         assert redis(stack.enter_context(cluster.connect_as("cache")), command) == b"+OK"
-        assert state(cluster) == {key: value for key, value in before.items() if not key.startswith(b"cache/")}
-        assert holders["cache"].receive_line().startswith(b"ERR lost")
-        assert [gateways[name].request("PUT", f"/v1/session/renew/{sessions[name]}").status for name in ("cache", "cache2")] == [404, 200]
-        assert gateways["cache"].put(f"lock?acquire={gateways['cache'].session()}", b"2")
-        words_ok(holders["cache2"].ask("release", b"held"))
+        assert state(cluster) == {key: value for key, value in before.items() if key != b"cache/page"}
+        for name, gateway in gateways.items():
+            assert gateway.renew(sessions[name]).status == 200 and gateway.put(f"lock?acquire={gateway.session()}") is False
+            words_ok(holders[name].ask("release", b"held"))
 
 
 def test_a_prefix_above_the_databases_can_be_flushed_until_there_are_any(env):

@@ -352,7 +352,7 @@ def test_a_command_is_ended_when_its_lock_is_lost(env):
             ready = pathlib.Path(locks.cluster.dir, f"ready-{status}")
             process = locks.start("--timeout", "1000", "job", "--value", "me", "--", "sh", "-c", f"{trap}; : >{ready}; while :; do sleep 0.1; done")
             wait_for(ready.exists, "the command to run")
-            words_ok(locks.client.ask("delete", b"job"))
+            words_ok(locks.client.ask("txn equal job me delete job"))
             _, error = process.communicate(timeout=DEADLINE_S)
             assert process.returncode == status and "lost job" in error, (process.returncode, error)
 
@@ -390,7 +390,7 @@ def test_no_command_begins_with_an_old_answer(env):
         process.send_signal(signal.SIGSTOP)
         words_ok(locks.client.ask("release", b"job"))
         locks.wait_held(b"job", b"me")
-        words_ok(locks.client.ask("put", b"job", b"taken away"))
+        words_ok(locks.client.ask("txn equal job me put job", b"taken away"))
         process.send_signal(signal.SIGCONT)
         assert process.wait(DEADLINE_S) == 4 and not begun.exists()
 

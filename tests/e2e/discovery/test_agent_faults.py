@@ -109,7 +109,7 @@ def deleted_records(cluster, _hosts):
 def import_of_old_keys(cluster, _hosts):
     with cluster.connect() as client:
         for key, (_, value) in reversed(stored(cluster).items()):
-            words_ok(client.ask("put", key, value.replace(b"127.0.0.", b"127.0.9.")))
+            words_ok(client.ask("txn", *(["alive", key] if b"/node/" in key else []), "put", key, value.replace(b"127.0.0.", b"127.0.9.")))
 
 
 def import_that_deletes(cluster, _hosts):

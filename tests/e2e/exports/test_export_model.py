@@ -60,6 +60,7 @@ class World:
         session = http.session(Behavior=behaviour, LockDelay="0s") if behaviour else ""
         if session:
             self.sessions[session] = http
+            redis(self.redis, "PERSIST", name)  # A session cannot acquire a key with a TTL.
         assert http.put(f"{path}?flags={flags}" + (f"&acquire={session}" if session else ""), value)
         return Key(value, flags, 0, session, behaviour == "delete")
 
@@ -267,6 +268,8 @@ def test_side_keys_are_read_but_never_written(env, seed):
             restored.members[1].start()
             load(restored, change)
             assert parse(export(restored, "")) == saved[""] | {b"last": Key(b"y", 7)}
+            for anchor in (name for name in state(restored) if b".raft-http/session/" in name):
+                ctl(restored, "lease", "revoke", anchor.decode())
             ctl(restored, "delete", "-p", "--yes", "")
             load(restored, old_export, "--revert")
             flagged = {name: key for name, key in saved[""].items() if key.flags}

@@ -216,7 +216,7 @@ def documented_routes():
     for cell in re.findall(r"^\| (.*?) \|", manual.page("raft-http"), re.M):
         if heading := re.fullmatch(r"`[A-Z]+ (/v1/[a-z/]*)…`", cell):
             prefix = heading[1]
-        elif prefix and cell != "Request":
+        elif prefix and cell not in ("Request", "Option"):
             routes.update(prefix + path for path in re.findall(r"`([a-z/]+)", cell))
         else:
             prefix = ""

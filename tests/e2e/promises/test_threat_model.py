@@ -57,7 +57,7 @@ def test_monitoring_shows_no_keys_or_values(env):
         stack.enter_context(Watcher(cluster.socket, "watch", "secret")).wait_at()
         line.call("lease grant secret-lease 1h")
         assert http.put("secret-key", "secret-value") and holder.hold("secret-lock", "secret-holder")
-        line.delete("secret-lock")
+        line.call("txn equal secret-lock secret-holder delete secret-lock")
         holder.expect_lost()
         redis.call("PUBLISH", "secret-channel", "secret-message")
         line.put("secret-first", b"secret" * 170000)  # This fills the store.

@@ -423,7 +423,7 @@ def test_a_host_for_programs_follows_the_membership(env):
         revision = words_ok(cluster.connect_to(socket).ask("put", "a", "b"))
         for old in (1, 2, 3):
             cluster.join(old + 3)
-            cluster.expect("member", "remove", old)
+            cluster.expect("member", "remove", old, "--keep-credentials")
             cluster.members[old].wait_exit(69)
             cluster.forget_member(old)
         saved = pathlib.Path(state, "members")

@@ -218,7 +218,7 @@ static uint8_t run_put(struct run *run, const struct kv_step *step, struct model
 	result->number = (int64_t)deadline;
 	if (run->protects_locks && step->condition == KV_IF_LOCKABLE && old.attributes.lock_index == 0 && old.lease != 0 &&
 	    details.attributes.lock_index == KV_LOCK_INDEX_ZERO)
-		old.attributes.lock_index = KV_LOCK_INDEX_ZERO; /* Becoming a lock is no change of the key. */
+		old.attributes.lock_index = KV_LOCK_INDEX_ZERO; /* A key that only becomes a lock keeps its revision. */
 	if ((step->flags & KV_SET_IF_CHANGED) != 0 && key->revision > 0 && equals(key, step->argument, step->argument_size) &&
 	    model_details_hash(&old) == model_details_hash(&details)) {
 		key->attributes.lock_index = old.attributes.lock_index;

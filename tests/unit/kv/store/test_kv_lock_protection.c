@@ -154,7 +154,7 @@ static void no_operation_ends_a_lock_that_it_does_not_name(void **state)
 		const struct kv_step_type *type = kv_step_type((uint8_t)operation);
 		unsigned n_ended = 0;
 
-		if (operation == KV_STEP_REVOKE) /* Its key is the name of the lease. */
+		if (operation == KV_STEP_REVOKE) /* A REVOKE names the lease that it ends. */
 			continue;
 		for (enum kv_lock_kind kind = KV_LOCK_HELD; kind <= KV_LOCK_ANCHOR; kind++) {
 			for (unsigned variant = 0; variant < N_VARIANTS; variant++) {
