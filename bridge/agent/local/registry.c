@@ -3,6 +3,7 @@
 #include "bridge/agent/base/path.h"
 #include "bridge/agent/local/announce.h"
 #include "bridge/agent/local/saved_registry.h"
+#include "common/base/assert.h"
 #include "common/base/minmax.h"
 #include "common/service/service.h"
 
@@ -406,6 +407,7 @@ static int keep_checks(struct service_definition *wanted, const struct local_ser
 		       struct error_message *problem)
 {
 	for (unsigned k = 0; k < service->n_checks; k++) {
+		raft_assert(service->checks[k] != NULL);
 		bool is_kept = service->checks[k] != removed;
 		for (unsigned w = 0; w < wanted->n_checks; w++)
 			is_kept &= strcmp(wanted->checks[w].id, service->checks[k]->definition.id) != 0;
