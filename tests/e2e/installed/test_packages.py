@@ -450,8 +450,11 @@ def check_rpm_scripts(directory, package):
     assert status != 0 and calls == [] and "raft.conf again" not in said, f"no member may start with the package's raft.conf: {calls} {said}"
     assert scripts.run(name["POSTIN"], "2")[1] == ["systemctl daemon-reload"]
     assert scripts.run(name["PREUN"], "1")[:3] == (0, [], DATA)
-    status, calls, left, said = scripts.run(name["POSTUN"], "1")
-    assert (status, calls, left) == (0, [RESTART_SYNC, "raftctl restart --rolling --bridge"], DATA), f"{status} {calls} {left} {said}"
+    units, restarts = "/usr/lib/systemd/system", [RESTART_SYNC, "raftctl restart --rolling --bridge"]
+    for unit, stops in (("raft-bridge-ports.service", []), ("of-1.1.service", ["systemctl stop raft-bridge-ports.service"])):
+        (directory / "upgrade").write_text(f"mount -t tmpfs units {units}; touch {units}/{unit}; sh {name['POSTUN']} 1", encoding="utf-8")
+        status, calls, left, said = scripts.run(directory / "upgrade")
+        assert (status, calls, left) == (0, stops + restarts, DATA), f"{status} {calls} {left} {said}"
     scripts.answers["raftctl"] = "exit 4"
     status, calls, left, said = scripts.run(name["POSTUN"], "1")
     assert status == 0 and "the rolling restart did not finish" in said, said

@@ -25,6 +25,7 @@ N_APPLICATIONS = 64
 REFUSALS = {2: "not leader", 4: "busy", 5: "not ready", 6: "bad request", 7: "full"}
 # A single member cannot transfer its leadership, and a client without a credential cannot redeem an invitation.
 EXPECTED_REFUSALS = {"transfer": {"bad request"}, "blocked": {"bad request"}, "trade": {"bad request"}, "too many steps in a frame": {"busy"}}
+EXPECTED_REFUSALS["convert"] = {"bad request"}  # Only the leader proposes a conversion.
 STALE = 1
 DEADLINE_AFTER = 3
 IF_OTHER_DIGEST = 9
@@ -135,7 +136,7 @@ def cases():
     yield "echo", "echo", [[bytes(16384)] * 5] * 10
     yield "bootstrap", "bootstrap", [[b""] * 20] * 10
     yield "step time", "step_time", [[struct.pack("<q8x", 1)] * 20] * 10
-    yield "convert again", "convert_http", [[b""] * 20] * 10
+    yield "convert", "convert_http", [[b""] * 20] * 10
     yield "remove a member", "change", [[struct.pack("<B7xQ8x", 2, 9)] * 20] * 10
     yield "usage", "usage", [[usage_report()]] * 20
     table = b"".join(struct.pack("<16x24s256s", b"%020d" % k, b"%0255d" % k) for k in range(N_APPLICATIONS))
