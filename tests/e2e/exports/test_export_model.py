@@ -271,6 +271,7 @@ def test_side_keys_are_read_but_never_written(env, seed):
             for anchor in (name for name in state(restored) if b".raft-http/session/" in name):
                 ctl(restored, "lease", "revoke", anchor.decode())
             ctl(restored, "delete", "-p", "--yes", "")
+            wait_for(lambda: not state(restored), "the held keys of the backup to expire")
             load(restored, old_export, "--revert")
             flagged = {name: key for name, key in saved[""].items() if key.flags}
             assert flagged and flagged.items() <= parse(export(restored, "")).items()
