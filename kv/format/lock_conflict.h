@@ -19,7 +19,7 @@ struct kv_lock_conflict {
 	enum kv_lock_kind kind;
 	uint64_t token;
 	const uint8_t *key, *holder;  /* The bytes are not owned. */
-	size_t key_size, holder_size; /* Each is at most KV_KEY_SIZE_MAX, so the end of a long value is missing. */
+	size_t key_size, holder_size; /* At most KV_KEY_SIZE_MAX each. A longer holder is truncated. */
 };
 
 /* The result has the token as its revision, and the kind as its number. Its value is the key's size (u16), the key, and the holder. */

@@ -72,7 +72,7 @@ struct kv_step_type {
 /* What a condition shows about a write to a lock. */
 enum kv_condition_on_lock {
 	KV_CONDITION_IGNORES_LOCK,  /* The condition can hold for a lock of which the client knows nothing. */
-	KV_CONDITION_NAMES_LOCK,    /* It holds for a lock only if the client has named its revision, its value or its lease. */
+	KV_CONDITION_NAMES_LOCK,    /* The condition compares the lock's revision, value or lease, so the client means this lock. */
 	KV_CONDITION_EXCLUDES_LOCK, /* It never holds for a lock. */
 };
 

@@ -118,7 +118,7 @@ static bool ends_lock(const struct kv_store *store, const struct kv_step *step, 
 	case KV_STEP_PUBLISH:
 	case KV_STEP_GRANT: /* It needs a missing key. */
 	case KV_STEP_RENEW:
-	case KV_STEP_REVOKE: /* It names its lease. */
+	case KV_STEP_REVOKE: /* The client has chosen this lease explicitly. */
 	case KV_STEP_CLEAR:  /* It spares locks. */
 		break;
 	}

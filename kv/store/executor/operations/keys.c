@@ -109,7 +109,7 @@ struct clear_cursor {
 	bool is_spared;
 };
 
-/* Takes the key at the step's path as its record. Returns false if that key lacks the prefix. */
+/* Makes the key at the tree cursor the current record. Returns false if that key lacks the prefix. */
 static bool take_key(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
