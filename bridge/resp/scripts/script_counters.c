@@ -261,8 +261,47 @@ static const struct resp_reply_type limiter_reply = {.write_reply = write_limite
 
 /* The scripts --------------------------------------------------------------------------------------------- */
 
+static void write_sum_or_initial(const struct resp_response *response)
+{
+	struct kv_results results = response->results;
+	struct kv_result sum = {0};
+	(void)kv_results_next(&results, &sum);
+	if (sum.status == KV_STEP_MISMATCH)
+		memcpy(&sum.number, response->answer->context, sizeof sum.number);
+	if (!resp_write_failure(response->writer, &sum))
+		resp_put_integer(response->writer, sum.number);
+}
+
+static const struct resp_reply_type sum_or_initial_reply = {.write_reply = write_sum_or_initial};
+
+/* The arguments are the TTL in seconds, the increment and the initial value. A TTL of 0 means that a new key never expires. */
+static void increment_or_initialise(struct resp_call *call, const struct script_words *words)
+{
+	int64_t ttl_ms = has_text(words, 1, "0") ? 0 : read_ms(call, words, 1, RESP_EX);
+	int64_t amount = read_number(call, words, 2, 0), initial = read_number(call, words, 3, 0);
+	if (words->n_keys == 0)
+		resp_fail(call, SCRIPT_TOO_FEW_WORDS);
+	if (resp_has_failed(call))
+		return;
+	/* The increment comes first, so that it does not apply to a key that this transaction creates. */
+	struct kv_step *step = resp_step(call, KV_STEP_ADD, words->keys);
+	step->condition = KV_IF_PRESENT;
+	step->first = amount;
+	step = resp_step(call, KV_STEP_PUT, words->keys);
+	step->condition = KV_IF_ABSENT;
+	step->deadline = ttl_ms > 0 ? KV_DEADLINE_AFTER : KV_DEADLINE_NONE;
+	step->time = (uint64_t)ttl_ms;
+	resp_set_value(call, step, &words->arguments[2]);
+	resp_add_context(call, &initial, sizeof initial);
+	call->reply_type = &sum_or_initial_reply;
+}
+
 void resp_run_counter_script(struct resp_call *call, enum script script, const struct script_words *words)
 {
+	if (script == SCRIPT_INCR_OR_INIT) {
+		increment_or_initialise(call, words);
+		return;
+	}
 	const struct counter handwritten = {.start = START_AT_ONE,
 					    .reply = words->details.returns_count ? REPLY_COUNT : REPLY_NULL,
 					    .in_seconds = words->details.in_seconds,

@@ -113,6 +113,8 @@ static const struct {
 	/* the Redis storage of the NestJS throttler */
 	{0x3ba32f087df4f9e3, SCRIPT_NEST_COUNT},
 	{0x664da7333313c8a2, SCRIPT_NEST_BLOCK},
+	/* MediaWiki counts wrong passwords and edits with this script. */
+	{0xb088b3aad54b07b7, SCRIPT_INCR_OR_INIT},
 	/* WordPress's Redis Object Cache; the digest excludes the script's MATCH pattern */
 	{0xadba30c87d45490c, SCRIPT_CLEAR_QUOTED},
 };

@@ -69,7 +69,8 @@ enum script {
 	SCRIPT_FASTIFY_REFUND,
 	SCRIPT_NEST_COUNT,
 	SCRIPT_NEST_BLOCK,
-	SCRIPT_INCR_EXPIRE, /* This is the hand-written limiter of incr_expire.c. */
+	SCRIPT_INCR_EXPIRE,  /* This is the hand-written limiter of incr_expire.c. */
+	SCRIPT_INCR_OR_INIT, /* This script increments an existing key, or creates the key with an initial value and an optional TTL. */
 
 	SCRIPT_CLEAR_KEY,    /* deletes all keys that match the pattern in KEYS[1] */
 	SCRIPT_CLEAR_QUOTED, /* deletes all keys that match a pattern quoted in the script's text */

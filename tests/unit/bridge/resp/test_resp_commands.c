@@ -983,6 +983,24 @@ static void limiters_count_within_a_window(void **state)
 	expect_script(*state, SCRIPT_FLEXIBLE, "1 f 3", "-ERR the script needs more keys or arguments\r\n");
 }
 
+static void a_counter_of_mediawiki_keeps_its_first_ttl(void **state)
+{
+	expect_script(*state, SCRIPT_INCR_OR_INIT, "1 a 300 2 7", ":7\r\n");
+	expect_script(*state, SCRIPT_INCR_OR_INIT, "1 a 900 2 7", ":9\r\n");
+	expect_script(*state, SCRIPT_INCR_OR_INIT, "1 a 0 -10 7", ":-1\r\n");
+	expect(*state, "GET a\r\nTTL a\r\n", "$2\r\n-1\r\n:300\r\n");
+	expect_script(*state, SCRIPT_INCR_OR_INIT, "1 b 0 1 0", ":0\r\n");
+	expect_script(*state, SCRIPT_INCR_OR_INIT, "1 b 300 1 0", ":1\r\n");
+	expect(*state, "TTL b\r\nSET text x\r\nMULTI\r\n", ":-1\r\n+OK\r\n+OK\r\n");
+	expect_script(*state, SCRIPT_INCR_OR_INIT, "1 text 300 1 1", "+QUEUED\r\n");
+	expect_script(*state, SCRIPT_INCR_OR_INIT, "1 c 300 1 5", "+QUEUED\r\n");
+	expect_script(*state, SCRIPT_INCR_OR_INIT, "1 c 300 1 5", "+QUEUED\r\n");
+	expect(*state, "EXEC\r\nTTL text\r\n", "*3\r\n-ERR value is not an integer or out of range\r\n:5\r\n:6\r\n:-1\r\n");
+	expect_script(*state, SCRIPT_INCR_OR_INIT, "1 d -1 1 1", "-ERR invalid expire time in script\r\n");
+	expect_script(*state, SCRIPT_INCR_OR_INIT, "1 d 300 1", "-ERR the script needs more keys or arguments\r\n");
+	expect_script(*state, SCRIPT_INCR_OR_INIT, "0 300 1 1", "-ERR the script needs more keys or arguments\r\n");
+}
+
 static void limiters_punish_above_the_limit(void **state)
 {
 	expect_script(*state, SCRIPT_FASTIFY_10_3, "1 a 100 1 false true", "*2\r\n:1\r\n:100\r\n");
@@ -1171,6 +1189,7 @@ int main(void)
 		TEST(locks_of_redislock_and_laravel_are_extended),
 		TEST(a_long_read_ends_with_one_reply),
 		TEST(limiters_count_within_a_window),
+		TEST(a_counter_of_mediawiki_keeps_its_first_ttl),
 		TEST(limiters_punish_above_the_limit),
 		TEST(locks_reply_as_their_libraries_expect),
 		TEST(caches_compare_and_clear),
