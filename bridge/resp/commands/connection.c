@@ -25,6 +25,12 @@ static void set_name(struct resp_client *client, enum resp_name kind, const stru
 		memcpy(client->names[kind], word->data, size);
 }
 
+void resp_forget_names(struct resp_client *client)
+{
+	for (enum resp_name kind = NAME_CLIENT; kind <= NAME_LIBRARY_VERSION; kind++)
+		set_name(client, kind, &(struct line_word){0});
+}
+
 static const char *name_of(const struct resp_client *client, enum resp_name kind)
 {
 	return client->names[kind] != NULL ? client->names[kind] : "";

@@ -1,6 +1,7 @@
 """Tests the authentication at the applications' port with real processes."""
 
 import contextlib
+import re
 import socket
 import threading
 
@@ -21,7 +22,7 @@ def is_closed(connection):
 
 @pytest.mark.quick
 def test_a_password_opens_exactly_one_application(env):
-    """Every form of AUTH and HELLO selects the password's application, nothing works before that, and the connection never changes it."""
+    """Every form of AUTH and HELLO selects the password's application, and nothing works before that."""
     with PortCluster(env, n_members=1) as cluster:
         shop, blog = cluster.add_application("shop"), cluster.add_application("blog")
         shop.write({0: {"name": "shop"}, 1: {"name": "cache"}})
@@ -38,13 +39,82 @@ def test_a_password_opens_exactly_one_application(env):
                 assert error_of(client, "GET", "name").endswith("SELECT 1 was rejected; nothing was done. Send SELECT again")
                 ask(client, "SELECT", 0)
                 assert ask(client, "GET", "name") == b"shop" and b" user=shop " in ask(client, "CLIENT", "INFO")
-                assert error_of(client, "AUTH", blog.password).startswith("WRONGPASS")
                 ask(client, "SELECT", 1)
                 ask(client, "RESET")
                 assert error_of(client, "GET", "name").startswith("NOAUTH")
-                assert error_of(client, "AUTH", "blog", blog.password).startswith("WRONGPASS")
-                ask(client, "AUTH", shop.password)
-                assert ask(client, "GET", "name") == b"shop"
+                ask(client, "AUTH", "blog", blog.password)
+                assert ask(client, "GET", "name") == b"blog"
+
+
+def describe(connection):
+    """Returns the fields of CLIENT INFO."""
+    return dict(field.split("=") for field in ask(connection, "CLIENT", "INFO").decode().split())
+
+
+@pytest.mark.quick
+def test_a_password_can_name_a_database(env):
+    """PASSWORD/N always selects database N, and the plain password then selects database 0. Otherwise AUTH keeps the database."""
+    with PortCluster(env, n_members=1) as cluster:
+        shop = cluster.add_application("shop")
+        shop.write({number: {"number": str(number)} for number in (0, 1, 15)})
+        plain, sessions, cache = (["AUTH", shop.password + suffix] for suffix in ("", "/0", "/1"))
+        steps = [(cache, 1), (cache, 1), (plain, 0), (["SELECT", 1], 1), (plain, 1), (sessions, 0), (cache, 1), (["SELECT", 0], 0), (cache, 1),
+                 (["SELECT", 15], 15), (plain, 0), (["HELLO", 3, "AUTH", "shop", shop.password + "/15"], 15)]
+        with shop.dial() as client:
+            # In one pipeline, each AUTH arrives while the read before it is unanswered.
+            client.send(b"".join(resp.encode([str(word).encode() for word in words]) + b"GET number\r\n" for words, _ in steps))
+            replies = [client.receive() for _ in range(2 * len(steps))]
+            assert [int(reply.split()[1]) for reply in replies[1::2]] == [number for _, number in steps], replies
+            for wrong in (shop.password + "/", shop.password + "/16", shop.password + "/-1", shop.password + "/1/1", UNKNOWN + "/1", "/1"):
+                assert error_of(client, "AUTH", wrong).startswith("WRONGPASS"), wrong
+
+
+@pytest.mark.quick
+def test_a_pooled_connection_carries_nothing_over(env):
+    """A connection that logs in as another application has only that one's keys, rights, limits and password. A wrong password leaves it none."""
+    with PortCluster(env, n_members=1) as cluster:
+        shop, blog = cluster.add_application("shop", "--connections", "2"), cluster.add_application("blog")
+        report = cluster.add_application("report", "--prefix", "blog/", "--access", "read")
+        with shop.connect(database=1) as pooled, shop.connect() as other:
+            for words in (["MSET", "a", 1, "b", 2], ["CLIENT", "SETNAME", "till"], ["CLIENT", "SETINFO", "lib-name", "till"], ["READONLY"]):
+                ask(pooled, *words)
+            cursor = ask(pooled, "SCAN", 0, "COUNT", 1)[0].content
+            error_of(pooled, "SELECT", 16)
+            ask(pooled, "AUTH", blog.password)
+            assert describe(pooled).items() >= {"user": "blog", "db": "0", "name": "", "lib-name": ""}.items()
+            ask(pooled, "SET", "name", "blog")
+            ask(pooled, "SELECT", 1)
+            assert error_of(pooled, "SCAN", cursor).startswith("LIMIT invalid cursor")
+            assert blog.read() == {0: {"name": "blog"}} and len(ask(other, "CLIENT", "LIST").splitlines()) == 1
+            assert shop.is_accepted(), "the pooled connection still counts against the limit of shop"
+            ask(other, "SET", "name", "shop")
+            sessions = {key: session for session, key in re.findall(rb" (\d+):\d+ put (\S+)", cluster.raftctl("log", "--id", 1).stdout)}
+            assert sessions[b"blog/name"] != sessions[b"shop/name"], "a backlog of shop's writes would delay those of blog"
+
+            app(cluster, "password", "shop", "--off")
+            assert other.receive() == resp.CLOSED
+            assert error_of(pooled, "AUTH", shop.password).startswith("WRONGPASS") and error_of(pooled, "GET", "name").startswith("NOAUTH")
+            ask(pooled, "AUTH", report.password)
+            assert ask(pooled, "GET", "name") == b"blog"
+            for words in (["SET", "name", "report"], ["FLUSHDB"]):
+                error_of(pooled, *words)
+            app(cluster, "password", "report", "--off")
+            assert pooled.receive() == resp.CLOSED
+
+
+def test_a_connection_in_use_keeps_its_application_and_database(env):
+    """An AUTH that would carry a lock, a subscription, MONITOR, WATCH or MULTI elsewhere ends the connection, so that a pool discards it."""
+    with PortCluster(env, n_members=1) as cluster:
+        shop, blog = cluster.add_application("shop"), cluster.add_application("blog")
+        for words in (["RAFT.HOLD", "lock", "mine"], ["SUBSCRIBE", "news"], ["MONITOR"], ["WATCH", "key"], ["MULTI"]):
+            for password in (blog.password, shop.password + "/1"):
+                with shop.connect() as client:
+                    ask(client, "HELLO", 3)
+                    client.send(resp.encode([word.encode() for word in words]))
+                    assert not client.receive().startswith(b"-"), words
+                    if words != ["MULTI"]:
+                        ask(client, "AUTH", shop.password)
+                    assert error_of(client, "AUTH", password).startswith("UNSUPPORTED") and client.receive() == resp.CLOSED, words
 
 
 @pytest.mark.parametrize("first_login, reason", [
@@ -61,7 +131,7 @@ def test_no_password_is_shown(env, first_login, reason):
             # The bridge logs only the first failed login of an address, so each kind of failure needs a case of its own.
             assert error_of(client, "AUTH", *(word.format(password=shop.password) for word in first_login)).startswith("WRONGPASS")
             for words in ([shop.password], ["AUTH", shop.password, "shop"], ["AUTH", UNKNOWN], ["AUTH", shop.password], [shop.password],
-                          ["HELLO", 2, "AUTH", "shop", shop.password], ["MULTI"], ["AUTH", shop.password], ["EXEC"], ["SELECT", 1],
+                          ["HELLO", 2, "AUTH", "shop", shop.password], ["AUTH", shop.password + "/1"],
                           ["SET", "key", "last-write"], ["ECHO", "end"]):
                 client.ask(*words)
             shown = b""
