@@ -84,12 +84,12 @@ def monitoring_system(path):
 
 
 def redis_libraries(path):
-    """Makes a Debian 13 with the Redis libraries and web frameworks for Python, Ruby and PHP."""
+    """Makes a Debian 13 with the Redis libraries and web frameworks for Python, Ruby and PHP, and with MediaWiki."""
     check_host()
     if platform.freedesktop_os_release()["ID"] != "debian":
         raise Skip("this is not Debian")
     packages = ["python3-django-redis", "python3-flask-caching", "ruby", "ruby-redis", "ruby-activesupport", "php-cli", "php-redis", "php-laravel-framework"]
-    bootstrap(path, "trixie", packages)
+    bootstrap(path, "trixie", [*packages, "mediawiki", "php-sqlite3"])
 
 
 def conda_program(path):
