@@ -86,10 +86,25 @@ const struct client_rejection *client_check_listener_limit(const struct socket_l
 	return listener->by_group ? &too_many_of_application : &client_too_many;
 }
 
-/* Returns NULL if the connection is within the limits, and otherwise logs its rejection. */
-static const struct client_rejection *check_limits(const struct bridge_clients *clients, const struct socket_listener *listener)
+/* The oldest unauthenticated client makes way, so that idle connections cannot keep out the clients that have a password. That happens only
+ * at the limit, because all clients of a burst are unauthenticated until the bridge has read their AUTH and fetched the passwords. */
+bool clients_make_space(struct bridge_clients *clients)
 {
-	if (clients->n + clients->n_undecided >= clients->options.connections_max) {
+	if (clients->n + clients->n_undecided < clients->options.connections_max)
+		return true;
+	if (clients->login_waits.n == 0)
+		return false;
+	struct bridge_client *oldest = TAILQ_FIRST(&clients->login_waits.queue)->client;
+	(void)client_socket_send(oldest, (const uint8_t *)client_too_many.redis, strlen(client_too_many.redis));
+	client_quit(oldest); /* This lets the client read the error, even if some of its input is unread. */
+	client_free(oldest);
+	return true;
+}
+
+/* Returns NULL if the connection is within the limits, and otherwise logs its rejection. */
+static const struct client_rejection *check_limits(struct bridge_clients *clients, const struct socket_listener *listener)
+{
+	if (!clients_make_space(clients)) {
 		bool lacks_descriptors = clients->options.connections_max < clients->options.config->connections_max;
 		service_log_lasting(LOG_WARNING, "too-many-connections", NULL, "rejected a connection: %u are open, which is %s",
 				    clients->options.connections_max,

@@ -96,8 +96,7 @@ static void admit(struct app_socket *apps, int fd, const struct kv_app *row)
 static void await_table(struct app_socket *apps, int fd, const char *name)
 {
 	struct bridge_clients *clients = apps->clients;
-	uint32_t max = clients->options.connections_max;
-	bool fits = clients->n_undecided <= max / WAITING_SHARE && clients->n + clients->n_undecided < max;
+	bool fits = clients->n_undecided <= clients->options.connections_max / WAITING_SHARE && clients_make_space(clients);
 	struct waiting_client *client = fits ? memory_get(sizeof *client) : NULL;
 	if (client == NULL) {
 		client_turn_away(clients, fd, &client_too_many);

@@ -157,14 +157,9 @@ void client_copy_rights(struct bridge_client *client)
 	client->codec_state.flush_advice = client->listener->flush_advice;
 }
 
-/* The oldest client makes way for a new one, so that idle connections cannot keep out the clients that have a password. It is
- * freed at once, because a burst of connections would otherwise fill connections_max within one event loop iteration. */
 static void await_login(struct bridge_client *client)
 {
-	struct client_waits *waits = &client->clients->login_waits;
-	if (waits->n > 0 && waits->n >= client->clients->options.connections_max / LOGIN_SHARE)
-		client_free(TAILQ_FIRST(&waits->queue)->client);
-	client->login_wait = client_wait_begin(waits, client, clock_now_ms() + LOGIN_TIMEOUT_MS);
+	client->login_wait = client_wait_begin(&client->clients->login_waits, client, clock_now_ms() + LOGIN_TIMEOUT_MS);
 	if (client->login_wait == NULL)
 		client_kill(client);
 }

@@ -60,11 +60,9 @@
 /* An event mask that polls a socket only for the client's disconnection. A disconnection releases the keys that the client holds, and
  * ends its watch. */
 #define WATCH_GONE EV_ET
-/* A client of the applications' port must authenticate within this time, and within this many bytes of requests. Such clients may use a
- * quarter of the connections, beyond which the oldest of them is closed. */
+/* A client of the applications' port must authenticate within this time, and within this many bytes of requests. */
 #define LOGIN_TIMEOUT_MS 10000u
 #define LOGIN_BYTES_MAX 4096u
-#define LOGIN_SHARE 4u
 #define CHECK_INTERVAL_S 2u /* the interval between checks for deleted socket files and for deadlocked clients */
 
 /* The life of a connection. The state only advances, and may skip steps. */
@@ -270,6 +268,8 @@ void client_admit(struct bridge_clients *clients, struct socket_listener *listen
 /* Rejects a connection on a Unix socket. `rejection` must be static. */
 void client_turn_away(struct bridge_clients *clients, int fd, const struct client_rejection *rejection);
 extern const struct client_rejection client_too_many;
+/* Returns true if connections_max allows another connection. To that end, it may close one that has not authenticated. */
+bool clients_make_space(struct bridge_clients *clients);
 /* Returns NULL if the socket or the application may have another connection, and otherwise logs the rejection. */
 const struct client_rejection *client_check_listener_limit(const struct socket_listener *listener);
 

@@ -255,9 +255,22 @@ def test_unauthenticated_connections_are_limited(env):
         with shop.connect() as first, shop.connect(), shop.dial() as third, cluster.connect() as local:
             assert local.ask("ping") == [b"PONG"]
             assert error_of(third, "AUTH", shop.password) == "ERR max number of clients reached"
-            assert sum(not is_closed(connection) for connection in idle) <= 10
+            assert idle[0].receive() == b"-ERR max number of clients reached\r\n"
+            assert sum(connection.ask("PING").content.startswith(b"NOAUTH") for connection in idle) <= 40
             assert all(connection.receive() == resp.CLOSED for connection in idle)
             assert first.ask("STRLEN", "key").number() == 100000
+
+
+def test_a_burst_of_logins_is_served(env):
+    """As many clients as connections_max allows arrive at once, before the bridge has fetched any password."""
+    with PortCluster(env, n_members=1, bridge={"connections_max": 120}) as cluster, contextlib.ExitStack() as stack:
+        shop = cluster.add_application("shop")
+        cluster.bridge.pause()
+        clients = [stack.enter_context(shop.dial()) for _ in range(120)]
+        for client in clients:
+            client.send(resp.encode([b"AUTH", shop.password.encode()]))
+        cluster.bridge.resume()
+        assert [client.receive() for client in clients] == [b"+OK\r\n"] * len(clients)
 
 
 def test_a_login_after_a_long_pipeline_is_checked_at_once(env):
