@@ -35,12 +35,15 @@ int app_check_exists(const struct app_command *command) __attribute__((warn_unus
 /* Prints the result of a successful change: the text, or with --json the name and whether anything has changed. Returns CTL_OK. */
 int app_report(const struct app_command *command, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* generation.c. These functions print their errors, and return an exit status. */
+/* records.c. These functions print their errors, and return an exit status. */
 
 /* Returns the application's generation in the cluster, or "" if it was never removed. */
 int app_read_generation(const struct app_command *command, struct fixed_string *ret) __attribute__((warn_unused_result));
 /* Stores a new generation, which invalidates the application's tokens on all hosts. */
 int app_end_generation(const struct app_command *command) __attribute__((warn_unused_result));
+int app_read_password_end(const struct app_command *command, const struct kv_password_hash *hash, bool *ret_has_ended)
+	__attribute__((warn_unused_result));
+int app_record_password_end(const struct app_command *command, const struct kv_password_hash *hash) __attribute__((warn_unused_result));
 
 /* leftovers.c. Ends the processes that still have the application's group, although their user or service has lost its grant. `service` is
  * the id of a unit or a template, or NULL if the command names a user. Prints any error, and returns an exit status. */

@@ -16,6 +16,11 @@ struct password_command {
 	bool has_created_file;
 };
 
+static const char *name_source(const struct password_command *password)
+{
+	return strcmp(password->path, "-") == 0 ? "standard input" : password->path;
+}
+
 /* Changing the table ----------------------------------------------------------------------------------- */
 
 static int find_application(const struct kv_app_table *table, const char *name, struct kv_app *ret_app)
@@ -37,6 +42,19 @@ static int check_capacity(const struct kv_app *app)
 			app->name, app->n_passwords, app->name);
 }
 
+static int check_not_ended(const struct password_command *password)
+{
+	bool has_ended = false;
+	const int code = app_read_password_end(password->command, &password->hash, &has_ended);
+	if (code != CTL_OK || !has_ended)
+		return code;
+	return ctl_fail(
+		CTL_FAILED,
+		"%s has a password that was ended, so nothing was changed. Name the file that the clients use now, or a file that does "
+		"not exist yet. If the ended password has not leaked, and must work again, add --force",
+		name_source(password));
+}
+
 static int add_password(const struct password_command *password, const struct kv_app_table *table, struct kv_app *app)
 {
 	const struct kv_app *owner = kv_app_table_find_password(table, &password->hash);
@@ -50,6 +68,8 @@ static int add_password(const struct password_command *password, const struct kv
 	if (kv_app_has_password(app, &password->hash))
 		return CTL_OK;
 	int code = app_check_has_databases(app, "a password");
+	if (code == CTL_OK && owner == NULL && !password->has_created_file && !password->command->ctl->options.force)
+		code = check_not_ended(password);
 	if (code == CTL_OK)
 		code = check_capacity(app);
 	if (code == CTL_OK)
@@ -137,10 +157,8 @@ static void print_text(const struct password_command *password, const struct kv_
 {
 	const struct app_command *command = password->command;
 	const struct fixed_string address = format_address(command);
-	const bool is_piped = strcmp(password->path, "-") == 0;
-	const char *source = is_piped ? "standard input" : password->path;
 	(void)app_report(command, "%s accepts %sthe password in %s%s", app->name, app->n_passwords == 1 ? "only " : "",
-			 password->has_created_file ? "the new file " : "", source);
+			 password->has_created_file ? "the new file " : "", name_source(password));
 	printf("Put it in place of PASSWORD in this address:\n  %s\n", address.text);
 	if (app_has_cache(table, app))
 		printf("The cache has this address, but Laravel needs only the first one:\n  %s/%u\n", address.text, KV_CACHE_DATABASE);
@@ -193,5 +211,12 @@ int app_password(struct app_command *command)
 		code = app_table_change(command, edit_passwords, &password, &table);
 	if (code != CTL_OK && password.has_created_file)
 		ctl_note("%s was created, but its password may not work yet. It is safe to repeat the command", password.path);
+	/* The file may be left from an earlier rotation, and then contains the very password that the operator wants to end. */
+	if (code == CTL_OK && command->ctl->options.only && !command->changed)
+		return ctl_fail(
+			CTL_NEGATIVE,
+			"no password was ended, because %s has only the one in %s, which still works. To replace it, first get a new "
+			"password in a file that does not exist yet: raftctl app password %s NEW_FILE",
+			command->name, name_source(&password), command->name);
 	return code == CTL_OK ? report(&password, &table) : code;
 }

@@ -2,6 +2,7 @@
 #include "daemon/raftctl/apps/table.h"
 
 #include "common/base/bytes.h"
+#include "kv/format/app_password.h"
 #include "kv/format/extended_app_table.h"
 
 #include <string.h>
@@ -89,6 +90,21 @@ static bool tables_are_equal(const struct kv_app_table *a, const struct kv_app_t
 	return are_equal;
 }
 
+/* This must precede the change, because a repeated command would no longer find the passwords in the table. */
+static int record_ended_passwords(const struct app_command *command, const struct kv_app_table *before, const struct kv_app_table *after)
+{
+	const struct kv_app *app = command->name != NULL ? kv_app_table_find(before, command->name) : NULL;
+	int code = CTL_OK;
+	for (unsigned k = 0; code == CTL_OK && app != NULL && k < app->n_passwords; k++) {
+		if (kv_app_table_find_password(after, &app->passwords[k]) != NULL)
+			continue;
+		code = app_table_check_permission(command->ctl, before);
+		if (code == CTL_OK)
+			code = app_record_password_end(command, &app->passwords[k]);
+	}
+	return code;
+}
+
 int app_table_change(struct app_command *command, int (*edit)(void *arg, struct kv_app_table *table), void *arg, struct kv_app_table *table)
 {
 	struct ctl *ctl = command->ctl;
@@ -98,7 +114,9 @@ int app_table_change(struct app_command *command, int (*edit)(void *arg, struct 
 		code = edit(arg, table);
 		if (code != CTL_OK || tables_are_equal(&before, table))
 			break;
-		code = store_table(ctl, table);
+		code = record_ended_passwords(command, &before, table);
+		if (code == CTL_OK)
+			code = store_table(ctl, table);
 		/* A request that was sent twice can conflict with itself. */
 		if (code == CTL_OK && (ctl->answer.status == KV_OK || ctl->repeated))
 			command->changed = ctl->wrote = true;

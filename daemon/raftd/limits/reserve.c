@@ -73,6 +73,16 @@ static uint64_t sync_ceiling(const struct claim *claim, const uint8_t *key, size
 	return tenant_ceiling(claim, kv_prefix_usage(claim->store, key, (size_t)(folder - key) + sizeof KV_HTTP_SYNC_FOLDER - 1));
 }
 
+/* `raftctl app` records there that it has ended a password or removed an application, which must last even if that one has filled the
+ * store. */
+static uint64_t app_records_ceiling(const struct claim *claim, const uint8_t *key, size_t key_size)
+{
+	const size_t size = strlen(KV_HTTP_APPS_FOLDER);
+	if (key_size < size || memcmp(key, KV_HTTP_APPS_FOLDER, size) != 0)
+		return 0;
+	return tenant_ceiling(claim, kv_prefix_usage(claim->store, key, size));
+}
+
 static uint64_t folder_ceiling(const struct claim *claim, const uint8_t *key, size_t key_size)
 {
 	const uint8_t *slash = memrchr(key, '/', key_size);
@@ -95,6 +105,7 @@ static uint64_t key_ceiling(const struct claim *claim, const uint8_t *key, size_
 	if (caches_find(&applications->caches, key, key_size) != NULL)
 		return 0;
 	uint64_t ceiling = max_u64(folder_ceiling(claim, key, key_size), sync_ceiling(claim, key, key_size));
+	ceiling = max_u64(ceiling, app_records_ceiling(claim, key, key_size));
 	(void)kv_database_of_key(key, key_size, &parts); /* A key outside the databases is compared with the prefixes itself. */
 	for (unsigned k = 0; k < applications->table.n; k++)
 		ceiling = max_u64(ceiling, application_ceiling(claim, applications->table.rows[k].prefix, parts.owner, parts.owner_size));

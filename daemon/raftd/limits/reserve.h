@@ -4,8 +4,8 @@
  *
  * - Small writes that attach keys to leases may fill it. So may the keys of a small folder that holds a leased key, because programs such
  * as Patroni keep plain keys beside their lock.
- * - The applications and the records of `raftctl sync` each get an equal share of the first half, from which their present keys are
- *   subtracted. So an application that has filled the store gets no share, and only its leases work.
+ * - The applications and the records of `raftctl sync` and `raftctl app` each get an equal share of the first half, from which their
+ *   present keys are subtracted. So an application that has filled the store gets no share, and only its leases work.
  *
  * The keys of a declared cache get the reserve only with a lease. Increments of stored numbers may exceed the reserve by the margin that
  * they have in a full store without a reserve (admission_full_from), so that a used reserve rejects none of them.

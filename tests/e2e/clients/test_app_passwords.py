@@ -9,12 +9,14 @@ import stat
 import subprocess
 import urllib.parse
 
+import manual
 import pytest
 import resp
 from cluster import GENEROUS_TIMEOUT_MS, Cluster, words_value
 from deadline import DEADLINE_S
 from operating.app_port import PortCluster, ask
 from operating.applications import app, fails, follow_advice, listed
+from store_clients.example_shell import run_example
 
 PASSWORD = b"0123456789abcdef" * 3
 
@@ -27,12 +29,13 @@ def cluster_with_shop(env):
 
 
 def is_registered(cluster, name, path):
-    """Another application can take a password only if none has it."""
-    app(cluster, "add", "probe")
+    """The probe's prefix allows no password, but the error names the password's application if it has one."""
+    app(cluster, "add", "probe", "--prefix", "probe@/")
     result = cluster.raftctl("app", "password", "probe", path)
     app(cluster, "remove", "probe")
-    assert result.returncode == 0 or f"a password of the application {name},".encode() in result.stderr, result
-    return result.returncode != 0
+    is_owned = f"a password of the application {name},".encode() in result.stderr
+    assert is_owned or b"contains '@'" in result.stderr, result
+    return is_owned
 
 
 @pytest.mark.quick
@@ -156,10 +159,10 @@ def test_passwords_are_rotated_by_the_advice(cluster):
     assert not is_registered(cluster, "shop", old) and is_registered(cluster, "shop", new)
 
     added = cluster.raftctl("app", "password", "shop", third)
-    fails(cluster, 4, "which is the limit", "app", "password", "shop", old)
+    fails(cluster, 4, "which is the limit", "app", "password", "shop", old, "--force")
     follow_advice(cluster, added.stdout)
     assert not is_registered(cluster, "shop", new) and is_registered(cluster, "shop", third)
-    assert not app(cluster, "password", "shop", third, "--only")["changed"]
+    fails(cluster, 1, "no password was ended", "app", "password", "shop", third, "--only")
 
     typo = pathlib.Path(cluster.dir, "thrid")
     rejected = fails(cluster, 4, "would lock out", "app", "password", "shop", typo, "--only")
@@ -167,6 +170,36 @@ def test_passwords_are_rotated_by_the_advice(cluster):
     follow_advice(cluster, rejected.stderr)
     assert app(cluster, "password", "shop", "--off") == {"name": "shop", "changed": False, "passwords": 0}
     assert app(cluster, "password", "shop", typo, "--only")["created"] and not is_registered(cluster, "shop", third)
+
+
+def test_the_manuals_rotation_can_be_repeated(cluster):
+    """Each rotation ends the password before it, and the setup's command then changes nothing."""
+    path, before = pathlib.Path(cluster.dir, "shop.password"), pathlib.Path(cluster.dir, "before")
+    app(cluster, "password", "shop", path)
+    for _ in range(2):
+        shutil.copy(path, before)
+        for commands in manual.blocks(manual.section("web-site", "Rotate a password")):
+            run_example(cluster, commands, {"raftctl ": f"raftctl --timeout {GENEROUS_TIMEOUT_MS} "})
+        assert not is_registered(cluster, "shop", before) and not app(cluster, "password", "shop", path)["changed"]
+
+
+@pytest.mark.parametrize("ending", ["--only", "--off", "remove"])
+def test_an_ended_password_returns_only_by_force(cluster, ending):
+    """No application gets it from a repeated command. An attempt to end it without the right to do so leaves no record."""
+    old, new = f"{cluster.dir}/old", f"{cluster.dir}/new"
+    for path in old, new:
+        app(cluster, "password", "shop", path)
+    words = {"--only": ["password", "shop", new, "--only"], "--off": ["password", "shop", "--off"], "remove": ["remove", "shop"]}[ending]
+    fails(cluster, 4, "change the applications", "--key", f"{cluster.dir}/private/bridge.key", "app", *words)
+    with cluster.connect() as root:
+        assert root.ask("count", b".raft-http/apps/")[-1] == b"0"
+    app(cluster, *words)
+    for name in "shop", "blog":
+        app(cluster, "add", name)
+        for options in [], ["--only"]:
+            fails(cluster, 4, "a password that was ended", "app", "password", name, old, *options)
+    assert not is_registered(cluster, "shop", old) and is_registered(cluster, "shop", new) == (ending == "--only")
+    assert app(cluster, "password", "shop", old, "--force")["changed"] and not app(cluster, "password", "shop", old)["changed"]
 
 
 def test_parallel_commands_register_at_most_two_passwords(cluster):

@@ -86,6 +86,8 @@ static void each_small_application_has_a_share(void **state)
 	assert_in_range(n_mail * KIB, RESERVE / 32, RESERVE / 8);
 	assert_int_equal(fill("mail/", KIB), 0);
 	assert_in_range(fill("wiki/", KIB), n_mail, n_mail + 3);
+	assert_int_equal(offer_value(KV_HTTP_APPS_FOLDER "ended/0123456789abcdef", 4), ADMISSION_ACCEPT);
+	apply_all();
 	assert_true(fill(KV_HTTP_SYNC_FOLDER "hosts/", KIB) > 0);
 	assert_true(fill("shop/" KV_HTTP_SYNC_FOLDER "hosts/", KIB) > 0);
 }
