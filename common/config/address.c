@@ -48,11 +48,14 @@ static bool wildcard_includes(const struct config_listen *wildcard, const char *
 	return address.v4.sin_addr.s_addr == htonl(INADDR_ANY) && strchr(host, ':') == NULL;
 }
 
+bool config_address_includes(const struct config_listen *a, const struct config_listen *b)
+{
+	return a->port != 0 && a->port == b->port && (config_address_is_same(a, b) || wildcard_includes(a, b->host));
+}
+
 bool config_address_overlaps(const struct config_listen *a, const struct config_listen *b)
 {
-	if (a->port == 0 || a->port != b->port)
-		return false;
-	return config_address_is_same(a, b) || wildcard_includes(a, b->host) || wildcard_includes(b, a->host);
+	return config_address_includes(a, b) || config_address_includes(b, a);
 }
 
 bool config_address_overlaps_endpoint(const struct config_listen *listen, const char *endpoint)

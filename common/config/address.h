@@ -21,6 +21,8 @@ socklen_t config_address_convert(const struct config_listen *listen, union confi
 /* Returns HOST:PORT, with an IPv6 host in brackets. All spellings of an address give the same text. */
 struct config_address_text config_address_format(const struct config_listen *listen);
 bool config_address_is_same(const struct config_listen *a, const struct config_listen *b);
+/* Returns true if a socket at `a` also accepts the connections to `b`. */
+bool config_address_includes(const struct config_listen *a, const struct config_listen *b);
 /* Returns true if one host cannot listen at both addresses. */
 bool config_address_overlaps(const struct config_listen *a, const struct config_listen *b);
 /* Like config_address_overlaps, for a member's endpoint. A host name is not resolved, so it overlaps only with a wildcard address. */

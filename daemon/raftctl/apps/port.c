@@ -4,6 +4,7 @@
  */
 #include "daemon/raftctl/apps/apps.h"
 
+#include "common/config/address.h"
 #include "common/config/scan.h"
 #include "common/json/json.h"
 #include "daemon/raftctl/apps/port_address.h"
@@ -31,6 +32,8 @@ struct port_change {
 	bool has_unit;		      /* systemd runs the bridge that reads this raft.conf. */
 	bool is_off;		      /* The command closes the port. */
 	struct config_listen address; /* The port is 0 if the command closes the port. */
+	struct config_listen
+		old_setting; /* app_listen before the command. The port is 0 if it was off, or if the command closes the port. */
 	struct file_text old_text, new_text;
 	bool is_running; /* The bridge runs. */
 	struct diagnosis bridge;
@@ -194,12 +197,38 @@ static int choose_address(struct port_change *change)
 		return code;
 	if (ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
+	change->old_setting = ctl->config.app_listen;
 	if (argument == NULL)
 		change->address = port_address_or_default(&ctl->config);
 	if (diagnosis_host_lacks(&change->address))
 		return ctl_fail(CTL_FAILED, "this host has no address %s, so nothing was changed. 'ip -brief address' lists its addresses",
 				change->address.host);
 	return CTL_OK;
+}
+
+/* Established connections survive a move, so the clients of the old address would fail only later, when they connect again. */
+static int check_move(const struct port_change *change)
+{
+	const struct ctl *ctl = change->ctl;
+	const struct config_listen *address = &change->address;
+	const char *open = change->bridge.app_port.open;
+	struct config_listen old = change->old_setting;
+	if (change->is_off || ctl->n_arguments == 0 || ctl->options.force ||
+	    (change->is_running ? strcmp(open, "off") == 0 : old.port == 0))
+		return CTL_OK;
+	const int code = change->is_running ? port_address_parse(&port_for_applications, open, true, &old) : CTL_OK;
+	if (code != CTL_OK || config_address_includes(address, &old))
+		return code;
+	struct fixed_string alternative = {""};
+	if (address->port == old.port && !(port_address_is_loopback(address) && port_address_is_loopback(&old)))
+		alternative =
+			string_format(" To serve all addresses of this host instead, run: raftctl app listen %s:%u --open-to-network",
+				      strchr(old.host, ':') != NULL || strchr(address->host, ':') != NULL ? "'[::]'" : "0.0.0.0", old.port);
+	return ctl_fail(
+		CTL_USAGE,
+		"this would shut out the clients of %s, because a host has only one applications' port. Nothing was changed. If you "
+		"give all clients the new address, add --force.%s",
+		config_address_format(&old).text, alternative.text);
 }
 
 static int report(const struct port_change *change)
@@ -253,6 +282,8 @@ int app_listen(struct app_command *command)
 		code = edit_config(&change);
 	if (code == CTL_OK)
 		code = inspect_bridge(&change);
+	if (code == CTL_OK)
+		code = check_move(&change);
 	if (code == CTL_OK)
 		code = apply(&change);
 	free(change.old_text.bytes);

@@ -477,6 +477,7 @@ const struct ctl_command ctl_commands[] = {
 	 .summary = "Opens this host's TCP port for applications with a password.",
 	 .details = "The default is the present address, or else 127.0.0.1:6381. No client is disconnected.",
 	 .options = {{OPTION_open_to_network, "Allows an address that other hosts can reach, although nothing is encrypted."},
+		     {OPTION_force, "Moves the port, although that closes its present address."},
 		     {OPTION_json, "Prints as JSON whether anything was changed."}},
 	 .completions = {"off"},
 	 .example = "app listen",

@@ -38,7 +38,7 @@ def booted():
 @pytest.fixture
 def host():
     first = booted().all[0]
-    first.raftctl("app", "listen", "127.0.0.1:6381")
+    first.raftctl("app", "listen", "127.0.0.1:6381", "--force")
     return first
 
 
@@ -96,10 +96,10 @@ def test_app_listen_under_systemd_disconnects_nobody(host):
     """The bridge keeps its process and its clients while the port moves, fails to move, closes and opens. systemd stores only an open port."""
     pid = host.show(BRIDGE, "MainPID")
     with log_in(host) as remote, resp.Connection(str(host.path(SOCKET))) as local:
-        host.raftctl("app", "listen", "6382")
+        host.raftctl("app", "listen", "6382", "--force")
         assert is_refused(host) and not is_refused(host, 6382)
         before = host.read_config()
-        assert "Permission denied" in host.terminal("raftctl app listen 81", status=4)
+        assert "Permission denied" in host.terminal("raftctl app listen 81 --force", status=4)
         assert host.read_config() == before and not is_refused(host, 6382) and host.show(BRIDGE, "NFileDescriptorStore") == "1"
         host.raftctl("app", "listen", "off")
         assert is_refused(host, 6382) and host.show(BRIDGE, "NFileDescriptorStore") == "0"
@@ -139,7 +139,7 @@ def test_no_other_user_takes_the_ports_of_a_stopped_bridge(host):
         host.systemctl("stop", BRIDGE)
     assert free_for_others(host, 6380, 6381, 6382) == [6382] and is_refused(host)
 
-    host.shell(f"systemctl start {BRIDGE}; raftctl app listen 6382; systemctl stop {BRIDGE}")
+    host.shell(f"systemctl start {BRIDGE}; raftctl app listen 6382 --force; systemctl stop {BRIDGE}")
     assert free_for_others(host, 6380, 6381, 6382) == [6381]
     host.shell("echo nonsense >>/etc/raft/raft.conf; systemctl restart raft-bridge-ports; sed -i '$d' /etc/raft/raft.conf")
     assert free_for_others(host, 6380, 6382) == []
@@ -213,6 +213,10 @@ def test_a_container_reaches_the_port(host):
     add_network = "ip link add docker0 type bridge; ip address add 172.17.0.1/16 dev docker0; ip link set docker0 up"
     host.namespace.shell(add_network)
     recipe = manual.block("applications", "Run an application in a container", "app listen")
+    refusal = host.terminal(recipe.splitlines()[0], status=2)
+    host.shell(re.search(r"run: (.*)", refusal)[1].strip())
+    log_in(host).close()
+    host.raftctl("app", "listen", "off")
     said = host.shell(f'cd /root; docker() {{ echo "$@"; printenv REDIS_URL; }}\n{recipe}')
     name, url = re.search(r"^run --add-host (\S+):host-gateway --env REDIS_URL IMAGE\n(.*)$", said, re.M).groups()
     host.power_off()

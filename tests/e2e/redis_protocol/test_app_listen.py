@@ -30,7 +30,7 @@ def test_app_listen_moves_and_closes_the_port_and_disconnects_nobody(env):
         with login.connect() as client:
             old, [login.port] = login.port, free_ports(1)
             address = f"127.0.0.1:{login.port}"
-            assert app(cluster, "listen", login.port) == {"address": address, "changed": True}
+            assert app(cluster, "listen", login.port, "--force") == {"address": address, "changed": True}
             assert login.is_accepted() and not is_open(old)
             for words in ([], [address], [f"tcp://LocalHost:{login.port}"], [address, "--open-to-network"]):
                 assert app(cluster, "listen", *words) == {"address": address, "changed": False}
@@ -38,6 +38,18 @@ def test_app_listen_moves_and_closes_the_port_and_disconnects_nobody(env):
             assert [app(cluster, "listen", word)["changed"] for word in ("off", "OFF")] == [True, False]
             assert not is_open(login.port) and "app_listen" not in pathlib.Path(cluster.config).read_text(encoding="utf-8")
             assert ask(client, "SET", "a", "1") == b"OK"
+
+
+def test_app_listen_shuts_out_no_client_unasked(env):
+    """Another host address or port number is rejected while the port is open."""
+    with Cluster(env, n_members=1) as cluster:
+        port, other_port = free_ports(2)
+        app(cluster, "listen", port)
+        for address in (other_port, f"127.0.0.2:{port}"):
+            error = rejected(cluster, 2, address)
+            assert f"clients of 127.0.0.1:{port}," in error and "--open-to-network" not in error
+        assert f"clients of 127.0.0.1:{port}," in rejected(cluster, 2, f"0.0.0.0:{other_port}", "--open-to-network")
+        assert is_open(port) and not is_open(other_port)
 
 
 def test_app_listen_keeps_the_rest_of_the_file(env):
@@ -62,7 +74,7 @@ def test_app_listen_fails_without_a_change(env):
     """After each error, raft.conf is as it was, and the port is open at its old address."""
     with PortCluster(env, n_members=1) as cluster, socket.create_server(("127.0.0.1", 0)) as other:
         login = cluster.add_application("shop")
-        assert "Address already in use" in rejected(cluster, 4, other.getsockname()[1])
+        assert "Address already in use" in rejected(cluster, 4, other.getsockname()[1], "--force")
         other.close()
         assert "already used by client of [member 1]" in rejected(cluster, 2, cluster.endpoints[1][1])
         for address in ("0.0.0.0", "::", "[::]:6381"):

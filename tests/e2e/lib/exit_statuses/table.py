@@ -246,12 +246,12 @@ HOST = [
     Row("raftctl health", r"printed '\[!\].*bridge|bridge.*\[!\]'", case="the bridge is stopped",
         prepare="reset_host\neventually try_stop raft-agent.{socket,service} raft-bridge.{socket,service} raft-app.socket"),
     Row("raftctl app listen $PORT",
-        prepare=f"reset_host\n{APPLICATION}\nraftctl app password $NAME $DIR/password\nrm -f {BRIDGE_AT_BOOT}",
+        prepare=f"reset_host\n{APPLICATION}\nraftctl app password $NAME $DIR/password\nraftctl app listen off\nrm -f {BRIDGE_AT_BOOT}",
         check=f"""grep -x "app_listen = tcp://127.0.0.1:$PORT" /etc/raft/raft.conf
                   test -L {BRIDGE_AT_BOOT}
                   eventually port_accepts_password"""),
     Row("raftctl app listen off",
-        prepare="reset_host\nraftctl app listen $PORT",
+        prepare="reset_host\nraftctl app listen $PORT --force",
         check="""! grep ^app_listen /etc/raft/raft.conf
                  ! nc -z 127.0.0.1 $PORT"""),
     Row("raftctl monitor $PORT",
