@@ -2,7 +2,6 @@
 
 import rules
 from comparison import Comparison, Difference
-from databases import USED
 from resp import encode, parse
 from sequences import LAST, Step
 
@@ -20,12 +19,11 @@ def is_compared(step):
 
 
 class Subscriber:
-    """Subscribes to the channels of a server that match the patterns."""
+    """Subscribes to all channels of a server."""
 
-    def __init__(self, side, patterns):
+    def __init__(self, side):
         self.connection = side.connect()
-        for pattern in patterns:
-            self.connection.ask("PSUBSCRIBE", pattern)
+        self.connection.ask("PSUBSCRIBE", "*")
 
     def messages_until(self, key):
         """Reads notifications until one says that `key` was set, or until the connection ends. Returns them as (channel, message) pairs."""
@@ -44,11 +42,9 @@ class NotificationsComparison(Comparison):
         Timing has no effect, because every expiry time is either in the past or far in the future."""
         steps = list(filter(is_compared, steps))
         found, replies = [], []
-        # Only a pattern that names a database above 0 gets its notifications.
-        patterns = [b"__key*@%s__:*" % database for database in USED] if self.uses_databases else [b"*"]
         for side in self.sides:
             side.begin()
-            subscriber = Subscriber(side, patterns)
+            subscriber = Subscriber(side)
             side.control.ask("SET", BEGIN, "")
             subscriber.messages_until(BEGIN)
             for step in steps:

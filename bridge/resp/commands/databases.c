@@ -180,6 +180,9 @@ void resp_select(struct resp_call *call)
 		return;
 	if (database != client->databases.current && client->n_watched > 0)
 		resp_fail(call, "UNSUPPORTED the database cannot change during MULTI or WATCH; use a connection for each database");
+	else if (database != client->databases.current && client->n_change_topics > 0)
+		resp_fail(call, "UNSUPPORTED the database cannot change during a subscription to " RESP_CHANGES_CHANNEL
+				"KEY; use a connection for each database");
 	else
 		resp_enter_database(call, (unsigned)database);
 }

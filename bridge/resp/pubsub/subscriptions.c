@@ -75,7 +75,6 @@ static struct resp_topic *add_topic(struct resp_topics *topics, const struct key
 				     .audience = audience,
 				     .size = (uint32_t)name->size,
 				     .source = (uint8_t)resp_source_of(name->data, name->size, false),
-				     .database = (uint8_t)resp_database_of_topic(name),
 				     .is_pattern = is_pattern};
 	TAILQ_INIT(&topic->subscriptions);
 	put_bytes(topic->name, name->data, name->size);
@@ -149,6 +148,7 @@ static void drop(struct resp *resp, struct resp_subscription *subscription)
 	LIST_REMOVE(subscription, of_pair);
 	client->n_subscriptions--;
 	client->n_patterns -= topic->is_pattern;
+	client->n_change_topics -= topic->source == RESP_FROM_CHANGES;
 	resp->topics.n_subscriptions -= !client->is_leaving;
 	resp->cost_ns += RESP_NS_PER_WORK;
 	resp_track_memory(resp, client, -(int64_t)size_of(subscription));
@@ -268,6 +268,7 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 	resp->topics.n_subscriptions += !client->is_leaving;
 	client->n_subscriptions++;
 	client->n_patterns += is_pattern;
+	client->n_change_topics += topic->source == RESP_FROM_CHANGES;
 	resp_track_memory(resp, client, (int64_t)size_of(subscription));
 	return true;
 }
@@ -301,10 +302,27 @@ static void begin_subscriptions(const struct resp_response *response, bool is_pa
 	}
 }
 
+/* The channels of changes name no database, so a client in another one would take the values of database 0 for its own. */
+static bool check_database(struct resp_call *call, bool is_pattern)
+{
+	const struct resp_databases *databases = &call->client->databases;
+	for (uint32_t k = 1; k < call->n && (databases->selected != 0 || databases->current != 0); k++) {
+		resp_add_cost(call, 100);
+		if (!resp_topic_has_values(&call->words[k], is_pattern))
+			continue;
+		resp_fail(call, "UNSUPPORTED the channels " RESP_CHANGES_CHANNEL "KEY exist only in database 0; in another database, use "
+				"RAFT.WATCH or keyspace notifications");
+		return false;
+	}
+	return true;
+}
+
 /* Asks the leader for its position. Until the reply, the request keeps the channel names, each as a u32 size followed by the bytes. */
 static void subscribe(struct resp_call *call, bool is_pattern)
 {
 	static const struct kv_watch now = {.flags = KV_WATCH_NOW, .n_prefixes = 1};
+	if (!check_database(call, is_pattern))
+		return;
 	for (uint32_t k = 1; k < call->n; k++) {
 		uint32_t size = (uint32_t)call->words[k].size;
 		resp_add_context(call, &size, sizeof size);

@@ -57,8 +57,7 @@ struct resp_topic {
 	uint32_t size;
 	uint64_t start_hash; /* patterns only: hash of the literal prefix */
 	uint8_t start_size;
-	uint8_t source;	  /* enum resp_source */
-	uint8_t database; /* see resp_database_of_topic */
+	uint8_t source; /* enum resp_source */
 	bool is_pattern;
 	uint8_t name[];
 };
@@ -112,8 +111,6 @@ struct resp;
 void resp_announce_topic(struct resp *resp, const struct key_space *space, const struct line_word *name, bool is_pattern, bool begins);
 /* `start` is a channel's whole name, or a pattern's literal prefix. */
 enum resp_source resp_source_of(const uint8_t *start, size_t size, bool is_pattern);
-/* Returns N if the topic's first '@' begins the text "@N__" of a database, and otherwise 0. Only such a topic gets the notifications of a
- * database above 0, so that a pattern for all databases does not make the host fetch every change of a busy cache. */
-unsigned resp_database_of_topic(const struct line_word *name);
+bool resp_topic_has_values(const struct line_word *name, bool is_pattern); /* Returns true if the source is RESP_FROM_CHANGES. */
 
 #endif

@@ -90,24 +90,24 @@ def test_redis_flush_yes_lets_an_outer_application_flush(env):
 
 
 def test_a_database_notifies_other_hosts(env):
-    """An expiry in database 1 reaches a subscriber that names the database. Channels are shared by all databases of one application."""
+    """An expiry in database 1 reaches the subscribers of its own application. Channels are shared by all databases of one application."""
     with PortCluster(env, n_members=1) as cluster:
         shop, blog = cluster.add_application("shop"), cluster.add_application("blog")
         port = cluster.add_port_bridge("other")
         # The subscribers use the other bridge, where no client selects database 1 or writes anything.
         with dataclasses.replace(shop, port=port).connect(database=3) as own, dataclasses.replace(blog, port=port).connect(database=3) as foreign:
             for subscriber in (own, foreign):
-                for words in (["SUBSCRIBE", "__keyevent@1__:expired"], ["PSUBSCRIBE", "__keyevent@*__:set"], ["SUBSCRIBE", "news"]):
+                for words in (["PSUBSCRIBE", "__keyevent@*__:expired"], ["SUBSCRIBE", "__keyevent@0__:set"], ["SUBSCRIBE", "news"]):
                     ask(subscriber, *words)
             # Each message arrives before the next one is caused, so one that reached the wrong subscriber would precede an expected one.
             for login, subscriber in ((blog, foreign), (shop, own), (blog, foreign)):
                 with login.connect(database=1) as writer:
                     ask(writer, "SET", login.name, "x", "PX", 1)
-                    assert next_message(subscriber) == ["message", "__keyevent@1__:expired", login.name]
+                    assert next_message(subscriber) == ["pmessage", "__keyevent@*__:expired", "__keyevent@1__:expired", login.name]
                     ask(writer, "PUBLISH", "news", login.name)
                     assert next_message(subscriber) == ["message", "news", login.name]
                 login.write({0: {"home": "x"}})
-                assert next_message(subscriber) == ["pmessage", "__keyevent@*__:set", "__keyevent@0__:set", "home"]
+                assert next_message(subscriber) == ["message", "__keyevent@0__:set", "home"]
 
 
 @pytest.mark.faults

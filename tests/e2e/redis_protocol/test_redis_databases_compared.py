@@ -33,7 +33,7 @@ def test_replies_in_several_databases(env):
 
 
 def test_notifications_of_several_databases(env):
-    """A subscriber that names the databases gets the same keyspace notifications as from Redis, in the same order."""
+    """A subscriber to all channels gets the same keyspace notifications as from Redis, in the same order."""
     with both_servers(env, "--notify-keyspace-events", "AKE") as servers:
         comparison = NotificationsComparison(*servers)
         for seed in range(1000 if env.full else 30):
@@ -44,7 +44,8 @@ def test_notifications_of_several_databases(env):
 def converse(side):
     """Returns the replies and messages of a conversation between connections that are in different databases."""
     with side.connect() as first, side.connect() as second, side.connect() as subscriber:
-        seen = [subscriber.ask("SELECT", 3), subscriber.ask("SUBSCRIBE", "news"), subscriber.ask("SUBSCRIBE", "__keyspace@2__:k")]
+        seen = [subscriber.ask("SELECT", 3), subscriber.ask("SUBSCRIBE", "news"), subscriber.ask("SUBSCRIBE", "__keyspace@2__:k"),
+                subscriber.ask("PSUBSCRIBE", "__keyevent@1*__:set")]
         for connection, command in (
             (first, "SELECT 1"), (second, "SELECT 2"), (first, "PUBLISH news one"), (second, "PUBSUB NUMSUB news"),
             # A change of the same name in another database does not abort a transaction, and neither does a flush there.

@@ -3,6 +3,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -60,8 +61,7 @@ static void each_database_has_its_own_keys(void **state)
 	expect(*state, "KEYS *\r\nSELECT 1\r\nDBSIZE\r\nSELECT 0\r\nGET a\r\n", "*1\r\n$1\r\na\r\n" OK ":2\r\n" OK "$1\r\n0\r\n");
 	assert_true(is_stored(*state, "shop/a") && is_stored(*state, ".raft-http/db/shop/@1/b") &&
 		    is_stored(*state, ".raft-http/db/shop/@15/a"));
-	expect_part(*state, "SELECT 2\r\nINFO keyspace\r\n",
-		    "db0:keys=1,subexpiry=0\r\ndb1:keys=2,subexpiry=0\r\ndb15:keys=1,subexpiry=0\r\n");
+	expect_part(*state, "SELECT 2\r\nINFO keyspace\r\n", "db0:keys=1,subexpiry=0\r\ndb1:keys=2,subexpiry=0\r\ndb15:keys=1,subexpiry=0\r\n");
 	expect_part(*state, "CLIENT INFO\r\n", " db=2 ");
 	expect(*state, "CONFIG GET databases\r\nRESET\r\nGET a\r\n", "*2\r\n$9\r\ndatabases\r\n$2\r\n16\r\n+RESET\r\n$1\r\n0\r\n");
 }
@@ -221,13 +221,51 @@ static void channels_belong_to_no_database(void **state)
 	assert_true(is_stored(*state, ".raft-http/db/shop/@1/a"));
 }
 
-static void notifications_need_the_number_of_their_database(void **state)
+static void a_pattern_gets_the_notifications_of_every_database_that_it_matches(void **state)
 {
-	(void)ask(*state, "HELLO 3\r\nPSUBSCRIBE __keyevent@*__:set __key*@1__:del\r\nSUBSCRIBE __keyspace@12__:a\r\n");
-	expect(*state, "SELECT 1\r\nSET a 1\r\n", OK OK);
-	expect(*state, "DEL a\r\n", ">4\r\n$8\r\npmessage\r\n$14\r\n__key*@1__:del\r\n$18\r\n__keyevent@1__:del\r\n$1\r\na\r\n:1\r\n");
-	expect(*state, "SELECT 12\r\nSET a 1\r\n", OK ">3\r\n$7\r\nmessage\r\n$17\r\n__keyspace@12__:a\r\n$3\r\nset\r\n" OK);
-	expect_part(*state, "SELECT 0\r\nSET a 1\r\n", "__keyevent@0__:set");
+	static const struct {
+		const char *pattern;
+		unsigned databases; /* This has a bit for each database in which the pattern gets the notification of SET a. */
+	} cases[] = {
+		{"*", 0xffff},
+		{"__keyevent@*__:set", 0xffff},
+		{"__key*__:a", 0xffff},
+		{"__keyspace@?__:*", 0x03ff},
+		{"__keyspace@1*", 0xfc02},
+		{"__keyevent@[03]__:*", 0x0009},
+		{"__key*@1__:set", 0x0002},
+		{"__keyspace@12__:a", 0x1000},
+		{"__keyevent@*__:del", 0},
+	};
+	struct resp_world *world = *state;
+	char request[64], folder[32];
+	(void)ask(world, "HELLO 3\r\n");
+	for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
+		world->subscribed.n = 0;
+		(void)snprintf(request, sizeof request, "PUNSUBSCRIBE\r\nPSUBSCRIBE %s\r\n", cases[k].pattern);
+		(void)ask(world, request);
+		for (unsigned database = 0; database < 16; database++) {
+			const bool is_expected = (cases[k].databases >> database & 1) != 0;
+			(void)snprintf(request, sizeof request, "SELECT %u\r\nSET a 1\r\n", database);
+			assert_int_equal(strstr(ask(world, request), "pmessage") != NULL, is_expected);
+			const int size = snprintf(folder, sizeof folder, ".raft-http/db/shop/@%u/a", database);
+			const struct kv_watch_prefix key = {
+				.bytes = (const uint8_t *)folder, .size = (uint16_t)size, .kind = KV_PREFIX_NAMES};
+			assert_true(!is_expected || database == 0 || cover_has(&world->subscribed, key));
+		}
+	}
+}
+
+static void only_a_connection_in_database_0_gets_its_values(void **state)
+{
+	(void)ask(*state, "HELLO 3\r\nSELECT 3\r\n");
+	expect_part(*state, "SUBSCRIBE news __changes__:a\r\n", "-UNSUPPORTED the channels __changes__:KEY exist only in database 0");
+	expect_part(*state, "PSUBSCRIBE \\__changes__:*\r\n", "-UNSUPPORTED");
+	expect_part(*state, "SELECT 0\r\nSELECT 16\r\nPSUBSCRIBE __changes__:*\r\n", "-UNSUPPORTED the channels");
+	expect(*state, "SELECT 0\r\nSET a 1\r\n", OK OK);
+	expect_part(*state, "PSUBSCRIBE __changes__:*\r\nSELECT 0\r\nSET a zero\r\n", " zero\r\n");
+	expect_part(*state, "SELECT 3\r\n", "-UNSUPPORTED the database cannot change during a subscription to __changes__:KEY");
+	expect_part(*state, "PUNSUBSCRIBE\r\nSELECT 3\r\n", ":0\r\n" OK);
 }
 
 static void without_a_leader_select_ends_the_connection(void **state)
@@ -272,7 +310,8 @@ int main(void)
 		TEST(a_select_without_databases_fails_its_transaction_or_script),
 		TEST(the_database_cannot_change_under_a_transaction_or_a_lock),
 		TEST(channels_belong_to_no_database),
-		TEST(notifications_need_the_number_of_their_database),
+		TEST(a_pattern_gets_the_notifications_of_every_database_that_it_matches),
+		TEST(only_a_connection_in_database_0_gets_its_values),
 		TEST(without_a_leader_select_ends_the_connection),
 		TEST(only_a_client_that_the_switch_would_help_awaits_it),
 	};
