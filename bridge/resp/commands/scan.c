@@ -1,41 +1,120 @@
 /*
  * Commands that iterate over keys: SCAN, KEYS, DBSIZE, RANDOMKEY. A SCAN cursor is a number that maps to the last returned key. All
- * connections share the cursor table, because a client with a connection pool may continue on any connection.
+ * connections of an application share its cursors, because a client with a connection pool may continue on any connection.
  */
 #include "bridge/resp/internal.h"
 
 #define SCAN_COUNT 10u /* default for SCAN's COUNT */
 #define PATTERN_SIZE_MAX 16384u
 #define SCAN_COUNT_MAX 100000u
+#define CURSORS_MAX 1024u
 #define RANDOM_KEYS 1000u /* RANDOMKEY picks among the first 1000 keys */
 
 /* Cursors -------------------------------------------------------------------------------------------------- */
 
+struct scan_cursor {
+	TAILQ_ENTRY(scan_cursor) entry;
+	uint64_t number;
+	const struct key_space *space;
+	uint16_t key_size;
+	uint8_t key[]; /* the last key that SCAN returned */
+};
+
+/* A queue keeps its CURSORS_MAX newest cursors, and the newest comes first. */
+struct cursor_queue {
+	TAILQ_HEAD(cursor_list, scan_cursor) list;
+	uint32_t n;
+};
+
+/* Each application has its own cursors, so that no neighbour can displace them. A cursor from which a SCAN has continued is needed only
+ * if the client repeats that SCAN. It moves to a second queue, so that the pages of a long scan do not displace a scan that pauses. */
+struct resp_cursors {
+	struct resp_cursors *next;
+	const struct key_space *home;
+	struct cursor_queue open, continued;
+};
+
+/* Returns the cursors of the application to which the space belongs, or NULL if out of memory. */
+static struct resp_cursors *cursors_of(struct resp *resp, const struct key_space *space)
+{
+	const struct key_space *home = key_space_home(space);
+	struct resp_cursors *found = resp->cursors;
+	while (found != NULL && (!key_space_is_same(found->home, home) || strcmp(found->home->name, home->name) != 0))
+		found = found->next;
+	if (found != NULL || (found = memory_get(sizeof *found)) == NULL)
+		return found;
+	*found = (struct resp_cursors){.next = resp->cursors, .home = home};
+	TAILQ_INIT(&found->open.list);
+	TAILQ_INIT(&found->continued.list);
+	resp->cursors = found;
+	return found;
+}
+
+static struct scan_cursor *dequeue(struct cursor_queue *queue, struct scan_cursor *cursor)
+{
+	TAILQ_REMOVE(&queue->list, cursor, entry);
+	queue->n--;
+	return cursor;
+}
+
+static void keep_newest(struct cursor_queue *queue, uint32_t n)
+{
+	while (queue->n > n)
+		memory_free(dequeue(queue, TAILQ_LAST(&queue->list, cursor_list)));
+}
+
+static void enqueue(struct cursor_queue *queue, struct scan_cursor *cursor)
+{
+	keep_newest(queue, CURSORS_MAX - 1);
+	TAILQ_INSERT_HEAD(&queue->list, cursor, entry);
+	queue->n++;
+}
+
 /* Saves the key and returns a new cursor for it, or 0 if out of memory. */
 static uint64_t add_cursor(struct resp *resp, const struct key_space *space, const uint8_t *key, size_t key_size)
 {
-	uint8_t *copy = memory_get(key_size + 1);
-	if (copy == NULL)
+	struct resp_cursors *cursors = cursors_of(resp, space);
+	struct scan_cursor *cursor = cursors != NULL ? memory_get(sizeof *cursor + key_size) : NULL;
+	if (cursor == NULL)
 		return 0;
-	memcpy(copy, key, key_size);
-	resp->last_cursor++;
-	struct resp_cursor *cursor = &resp->cursors[resp->last_cursor % RESP_CURSORS];
-	memory_free(cursor->key);
-	*cursor = (struct resp_cursor){.number = resp->last_cursor, .space = space, .key = copy, .key_size = (uint16_t)key_size};
+	*cursor = (struct scan_cursor){.number = ++resp->last_cursor, .space = space, .key_size = (uint16_t)key_size};
+	memcpy(cursor->key, key, key_size);
+	enqueue(&cursors->open, cursor);
 	return cursor->number;
 }
 
-static const struct resp_cursor *find_cursor(const struct resp_call *call, uint64_t number)
+/* Removes the cursor with this number from the queue, and returns it. Returns NULL if the connection's database has no such cursor. */
+static struct scan_cursor *remove_cursor(struct resp_call *call, struct cursor_queue *queue, uint64_t number)
 {
-	const struct resp_cursor *cursor = &call->resp->cursors[number % RESP_CURSORS];
-	bool found = cursor->number == number && key_space_is_same(cursor->space, call->client->codec_state->space);
-	return found ? cursor : NULL;
+	struct scan_cursor *cursor = TAILQ_FIRST(&queue->list);
+	uint64_t n_skipped = 0;
+	for (; cursor != NULL && cursor->number != number; n_skipped++)
+		cursor = TAILQ_NEXT(cursor, entry);
+	resp_add_cost(call, 5 * n_skipped);
+	return cursor != NULL && key_space_is_same(cursor->space, call->client->codec_state->space) ? dequeue(queue, cursor) : NULL;
+}
+
+/* Returns NULL if the cursor is unknown. The result may be freed by the next call. */
+static const struct scan_cursor *continue_cursor(struct resp_call *call, uint64_t number)
+{
+	struct resp_cursors *cursors = cursors_of(call->resp, call->client->codec_state->space);
+	if (cursors == NULL)
+		return NULL;
+	struct scan_cursor *cursor = remove_cursor(call, &cursors->open, number);
+	if (cursor == NULL)
+		cursor = remove_cursor(call, &cursors->continued, number);
+	if (cursor != NULL)
+		enqueue(&cursors->continued, cursor);
+	return cursor;
 }
 
 void resp_free_cursors(struct resp *resp)
 {
-	for (size_t k = 0; k < RESP_CURSORS; k++)
-		memory_free(resp->cursors[k].key);
+	for (struct resp_cursors *cursors; (cursors = resp->cursors) != NULL; memory_free(cursors)) {
+		resp->cursors = cursors->next;
+		keep_newest(&cursors->open, 0);
+		keep_newest(&cursors->continued, 0);
+	}
 }
 
 /* Patterns and listings ----------------------------------------------------------------------------------- */
@@ -86,8 +165,10 @@ static void list_keys(struct resp_call *call, uint8_t mode, const struct line_wo
 		return;
 	step->flags = KV_STEP_VALUE;
 	step->first = limit > 0 ? limit : KV_LIST_ALL;
-	if ((range->flags & KV_RANGE_AFTER) != 0)
-		resp_set_value(call, step, after);
+	/* The operation needs a copy of the cursor's key, because the later commands of the transaction may displace the cursor. */
+	uint8_t *copy = after != NULL && (range->flags & KV_RANGE_AFTER) != 0 ? resp_scratch(call, after->size) : NULL;
+	if (copy != NULL)
+		resp_set_value(call, step, &(struct line_word){memcpy(copy, after->data, after->size), after->size});
 }
 
 /* An iterator over the keys of a range page or of a KV_STEP_KEYS result. */
@@ -193,7 +274,7 @@ void resp_scan(struct resp_call *call)
 		else if ((count = resp_integer(call, value)) < 1)
 			resp_syntax_error(call);
 	}
-	const struct resp_cursor *cursor = number != 0 ? find_cursor(call, (uint64_t)number) : NULL;
+	const struct scan_cursor *cursor = number != 0 ? continue_cursor(call, (uint64_t)number) : NULL;
 	if (number != 0 && cursor == NULL)
 		resp_fail(call, RESP_UNKNOWN_CURSOR);
 	if (other_type) {

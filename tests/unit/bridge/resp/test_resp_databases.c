@@ -268,6 +268,54 @@ static void only_a_connection_in_database_0_gets_its_values(void **state)
 	expect_part(*state, "PUNSUBSCRIBE\r\nSELECT 3\r\n", ":0\r\n" OK);
 }
 
+/* Asks for one key after the cursor. Returns the next cursor, or 0 after an error. */
+static unsigned long long scan(struct resp_world *world, unsigned long long cursor)
+{
+	char request[64];
+	(void)snprintf(request, sizeof request, "SCAN %llu COUNT 1\r\n", cursor);
+	const char *reply = ask(world, request);
+	return reply[0] == '*' ? strtoull(strchr(reply + strlen("*2\r\n"), '\n') + 1, NULL, 10) : 0;
+}
+
+static void a_neighbour_cannot_displace_a_cursor(void **state)
+{
+	static struct key_space neighbours[2];
+	struct resp_world *world = *state;
+	key_space_init(&neighbours[0], "reports", shop.prefix, shop.prefix_size, false);
+	key_space_init(&neighbours[1], "", NULL, 0, true);
+	expect(world, "MSET a 1 b 1 c 1\r\n", OK);
+	const unsigned long long paused = scan(world, 0);
+	for (unsigned k = 0; k < 2; k++) {
+		world->codec_state.space = &neighbours[k];
+		assert_int_equal(scan(world, paused), 0);
+		const unsigned long long abandoned = scan(world, 0);
+		for (unsigned n = 0; n < 3000; n++)
+			assert_int_not_equal(scan(world, 0), 0);
+		assert_int_equal(scan(world, abandoned), 0); /* The number of cursors is bounded. */
+	}
+	world->codec_state.space = &shop;
+	assert_int_not_equal(scan(world, paused), 0);
+}
+
+static void a_long_scan_does_not_displace_one_that_pauses(void **state)
+{
+	char request[32];
+	for (unsigned k = 0; k < 3000; k++) {
+		(void)snprintf(request, sizeof request, "SET k%u 1\r\n", k);
+		expect(*state, request, OK);
+	}
+	const unsigned long long paused = scan(*state, 0), first = scan(*state, 0);
+	unsigned n_pages = 1;
+	for (unsigned long long cursor = first; cursor != 0; n_pages++)
+		cursor = scan(*state, cursor);
+	assert_int_equal(n_pages, 3000);
+	assert_int_equal(scan(*state, first), 0); /* The number of continued cursors is bounded too. */
+	assert_int_not_equal(scan(*state, paused), 0);
+	assert_int_not_equal(scan(*state, paused), 0); /* A client may repeat a SCAN whose reply was lost. */
+	expect(*state, "SELECT 1\r\nMSET l 1 m 1\r\n", OK OK);
+	assert_int_equal(scan(*state, paused), 0);
+}
+
 static void without_a_leader_select_ends_the_connection(void **state)
 {
 	struct resp_world *world = *state;
@@ -312,6 +360,8 @@ int main(void)
 		TEST(channels_belong_to_no_database),
 		TEST(a_pattern_gets_the_notifications_of_every_database_that_it_matches),
 		TEST(only_a_connection_in_database_0_gets_its_values),
+		TEST(a_neighbour_cannot_displace_a_cursor),
+		TEST(a_long_scan_does_not_displace_one_that_pauses),
 		TEST(without_a_leader_select_ends_the_connection),
 		TEST(only_a_client_that_the_switch_would_help_awaits_it),
 	};
