@@ -285,10 +285,8 @@ struct kv_sum kv_node_sum(const struct kv_node *node, unsigned begin, unsigned e
 {
 	struct kv_sum sum = {.keys = 0};
 
-	for (unsigned i = begin; i < end; i++) {
-		sum.keys += node->level > 0 ? node->children[i]->sum.keys : 1;
-		sum.bytes += node->level > 0 ? node->children[i]->sum.bytes : kv_record_memory(node->records[i]);
-	}
+	for (unsigned i = begin; i < end; i++)
+		sum = kv_sum_plus(sum, node->level > 0 ? node->children[i]->sum : kv_record_sum(node->records[i]));
 	return sum;
 }
 
@@ -363,10 +361,8 @@ void kv_node_close_slot(struct kv_node *node, unsigned slot)
 
 void kv_node_move_sum(struct kv_node *to, struct kv_node *from, struct kv_sum sum)
 {
-	from->sum.keys -= sum.keys;
-	from->sum.bytes -= sum.bytes;
-	to->sum.keys += sum.keys;
-	to->sum.bytes += sum.bytes;
+	from->sum = kv_sum_minus(from->sum, sum);
+	to->sum = kv_sum_plus(to->sum, sum);
 }
 
 void kv_node_shift_right(struct kv_node *left, struct kv_node *right, unsigned n)
@@ -375,8 +371,8 @@ void kv_node_shift_right(struct kv_node *left, struct kv_node *right, unsigned n
 	kv_node_move_sum(right, left, kv_node_sum(left, left->count - n, left->count));
 	move_slots(right, n, right, 0, right->count);
 	move_slots(right, 0, left, left->count - n, n);
-	left->count = (uint16_t)(left->count - n);
-	right->count = (uint16_t)(right->count + n);
+	left->count = (uint8_t)(left->count - n);
+	right->count = (uint8_t)(right->count + n);
 }
 
 void kv_node_shift_left(struct kv_node *left, struct kv_node *right, unsigned n)
@@ -385,6 +381,6 @@ void kv_node_shift_left(struct kv_node *left, struct kv_node *right, unsigned n)
 	kv_node_move_sum(left, right, kv_node_sum(right, 0, n));
 	move_slots(left, left->count, right, 0, n);
 	move_slots(right, 0, right, n, right->count - n);
-	left->count = (uint16_t)(left->count + n);
-	right->count = (uint16_t)(right->count - n);
+	left->count = (uint8_t)(left->count + n);
+	right->count = (uint8_t)(right->count - n);
 }

@@ -27,6 +27,7 @@
 /* Every node but the root has at least this many slots in use. A higher minimum lowers KV_SLOT_MEMORY, but needs more merges. */
 #define KV_NODE_SLOTS_MIN (KV_NODE_SLOTS * 3 / 8)
 _Static_assert(KV_NODE_SLOTS % 8 == 0, "the fractions of a node are exact");
+_Static_assert(KV_NODE_SLOTS <= UINT8_MAX, "a node counts its slots in one byte");
 
 /* More levels than a tree of KV_NODE_SLOTS_MIN = 24 can have keys in an address space. */
 #define KV_LEVELS_MAX 24u
@@ -129,7 +130,24 @@ int kv_record_compare(const struct kv_record *record, const uint8_t *key, size_t
 struct kv_sum {
 	uint64_t keys;
 	uint64_t bytes;
+	uint64_t expiring; /* the number of those records that have a deadline */
 };
+
+static inline struct kv_sum kv_sum_plus(struct kv_sum a, struct kv_sum b)
+{
+	return (struct kv_sum){.keys = a.keys + b.keys, .bytes = a.bytes + b.bytes, .expiring = a.expiring + b.expiring};
+}
+
+/* Negative differences wrap around, so kv_sum_plus can add them. */
+static inline struct kv_sum kv_sum_minus(struct kv_sum a, struct kv_sum b)
+{
+	return (struct kv_sum){.keys = a.keys - b.keys, .bytes = a.bytes - b.bytes, .expiring = a.expiring - b.expiring};
+}
+
+static inline struct kv_sum kv_record_sum(const struct kv_record *record)
+{
+	return (struct kv_sum){.keys = 1, .bytes = kv_record_memory(record), .expiring = kv_record_has_deadline(record)};
+}
 
 /* A leaf (level 0) holds a reference to a record in each slot. An inner node holds a reference to a child in each slot, and
  * records[i] points to the first record below children[i]. That record is the separator of children[i - 1] and children[i],
@@ -140,8 +158,8 @@ struct kv_sum {
  * after `skip` bytes, which all of the node's records have in common. A search must compare the skipped bytes with one record. */
 struct kv_node {
 	_Atomic uint32_t references;
-	uint16_t count; /* slots in use */
 	uint16_t skip;
+	uint8_t count;	   /* slots in use */
 	uint8_t level;	   /* 0: leaf */
 	struct kv_sum sum; /* of the records in this leaf, or in all leaves below this node */
 	uint64_t prefixes[KV_NODE_SLOTS];

@@ -208,12 +208,8 @@ struct kv_sum kv_path_sum_before(const struct kv_path *path)
 {
 	struct kv_sum before = {.keys = 0};
 
-	for (unsigned depth = 0; depth < path->height; depth++) {
-		struct kv_sum sum = kv_node_sum(path->steps[depth].node, 0, path->steps[depth].slot);
-
-		before.keys += sum.keys;
-		before.bytes += sum.bytes;
-	}
+	for (unsigned depth = 0; depth < path->height; depth++)
+		before = kv_sum_plus(before, kv_node_sum(path->steps[depth].node, 0, path->steps[depth].slot));
 	return before;
 }
 
@@ -234,12 +230,10 @@ static void own_path(struct kv_tree *tree, struct kv_path *path)
 }
 
 /* Changes the sum of every node of the path. Negative amounts wrap around. */
-static void add_to_sums(const struct kv_path *path, uint64_t keys, uint64_t bytes)
+static void add_to_sums(const struct kv_path *path, struct kv_sum change)
 {
-	for (unsigned i = 0; i < path->height; i++) {
-		path->steps[i].node->sum.keys += keys;
-		path->steps[i].node->sum.bytes += bytes;
-	}
+	for (unsigned i = 0; i < path->height; i++)
+		path->steps[i].node->sum = kv_sum_plus(path->steps[i].node->sum, change);
 }
 
 static struct kv_node *node_new(struct kv_tree *tree, uint8_t level, uint16_t skip)
@@ -391,21 +385,25 @@ const struct kv_record *kv_tree_put(struct kv_tree *tree, struct kv_path *path, 
 	raft_assert(path->height == 0 ? tree->root == NULL : path->steps[0].node == tree->root);
 	own_path(tree, path);
 	old = path->found ? kv_path_record(path) : NULL;
-	if (old != NULL && kv_record_overwrite(old, content))
+	const bool had_deadline = old != NULL && kv_record_has_deadline(old);
+	if (old != NULL && kv_record_overwrite(old, content)) {
+		if (kv_record_has_deadline(old) != had_deadline)
+			add_to_sums(path, (struct kv_sum){.expiring = had_deadline ? -UINT64_C(1) : 1});
 		return old; /* the record takes as much memory as before */
+	}
 	if (old == NULL && fill_neighbour(path))
 		kv_tree_seek(tree->root, key, key_size, path);
 	record = kv_record_new(key, key_size, content);
 	kv_path_update_separators(path, record);
 	if (old == NULL) {
-		add_to_sums(path, 1, kv_record_memory(record));
+		add_to_sums(path, kv_record_sum(record));
 		insert(tree, path, record);
 		return record;
 	}
 	raft_assert(kv_record_compare(old, key, key_size, 0) == 0);
 	leaf = path->steps[path->height - 1].node;
 	leaf->records[path->steps[path->height - 1].slot] = record;
-	add_to_sums(path, 0, (uint64_t)kv_record_memory(record) - kv_record_memory(old));
+	add_to_sums(path, kv_sum_minus(kv_record_sum(record), kv_record_sum(old)));
 	kv_record_unref(old);
 	return record;
 }
@@ -443,7 +441,7 @@ void kv_tree_remove(struct kv_tree *tree, struct kv_path *path)
 	own_path(tree, path);
 	leaf = path->steps[path->height - 1].node;
 	slot = path->steps[path->height - 1].slot;
-	add_to_sums(path, -UINT64_C(1), -(uint64_t)kv_record_memory(leaf->records[slot]));
+	add_to_sums(path, kv_sum_minus((struct kv_sum){.keys = 0}, kv_record_sum(leaf->records[slot])));
 	if (slot == 0 && path->height > 1)
 		kv_path_update_separators(path, leaf->records[1]);
 	kv_record_unref(leaf->records[slot]);

@@ -45,7 +45,7 @@ static void check_node(const struct kv_path *path, unsigned depth)
 	const struct kv_node *node = path->steps[depth].node;
 	struct kv_sum sum = kv_node_sum(node, 0, node->count);
 
-	raft_assert(sum.keys == node->sum.keys && sum.bytes == node->sum.bytes);
+	raft_assert(sum.keys == node->sum.keys && sum.bytes == node->sum.bytes && sum.expiring == node->sum.expiring);
 	raft_assert(atomic_load(&node->references) > 0);
 	raft_assert(node->count <= KV_NODE_SLOTS);
 	if (depth > 0) {
