@@ -44,6 +44,7 @@ uint64_t app_table_request(struct app_socket *apps);
 enum resp_lookup app_table_confirm_absence(struct app_socket *apps, struct bridge_client *client);
 enum resp_lookup app_table_has_databases(void *arg, struct codec_state *codec_state, bool may_wait);
 bool app_table_has_cache(void *arg, const struct key_space *space);
+uint64_t app_table_get_quota(void *arg, const struct key_space *space);
 enum resp_lookup app_table_describe_cache(void *arg, struct codec_state *codec_state, bool may_wait, const struct kv_cache **ret_cache);
 
 /* `arg` is that of struct resp_options. */

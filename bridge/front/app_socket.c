@@ -68,6 +68,7 @@ static const char *explain_failed_lookup(void *arg, const char *usual)
 const struct resp_applications app_socket_lookups = {.log_in = app_log_in,
 						     .has_databases = app_table_has_databases,
 						     .has_cache = app_table_has_cache,
+						     .get_quota = app_table_get_quota,
 						     .describe_cache = app_table_describe_cache,
 						     .explain = explain_failed_lookup};
 

@@ -16,6 +16,9 @@ enum {
 	PAGE_OFFSET_ITEMS = 16,
 	PAGE_FLAG_MORE = 1,
 	PAGE_FLAG_COUNT = 2, /* the reply to a range read holds only the number of keys, and no items */
+	USAGE_OFFSET_BYTES = 0,
+	USAGE_OFFSET_EXPIRING = 8,
+	USAGE_SIZE = 16,
 	ITEM_OFFSET_REVISION = 0,
 	ITEM_OFFSET_VALUE_SIZE = 8,
 	ITEM_OFFSET_KEY_SIZE = 12,
@@ -209,10 +212,26 @@ bool kv_range_page_decode(const uint8_t *data, size_t size, struct kv_range_page
 	if (flags > PAGE_FLAG_COUNT || (page.more && page.count == 0))
 		return false;
 	rest = page;
-	while (kv_range_item_decode(&rest, &item))
+	while (flags != PAGE_FLAG_COUNT && kv_range_item_decode(&rest, &item))
 		;
-	if (rest.items_size != 0 || (flags == PAGE_FLAG_COUNT ? page.items_size != 0 : rest.count != 0))
+	if (flags == PAGE_FLAG_COUNT ? page.items_size != 0 && page.items_size != USAGE_SIZE : rest.items_size != 0 || rest.count != 0)
 		return false;
 	*ret_page = page;
+	return true;
+}
+
+size_t kv_range_usage_encode(uint8_t *data, struct kv_range_usage usage)
+{
+	put_le64(data + PAGE_OFFSET_ITEMS + USAGE_OFFSET_BYTES, usage.bytes);
+	put_le64(data + PAGE_OFFSET_ITEMS + USAGE_OFFSET_EXPIRING, usage.expiring);
+	return PAGE_OFFSET_ITEMS + USAGE_SIZE;
+}
+
+bool kv_range_usage_decode(const struct kv_range_page *page, struct kv_range_usage *ret_usage)
+{
+	if (page->items_size != USAGE_SIZE)
+		return false;
+	ret_usage->bytes = get_le64(page->items + USAGE_OFFSET_BYTES);
+	ret_usage->expiring = get_le64(page->items + USAGE_OFFSET_EXPIRING);
 	return true;
 }

@@ -41,10 +41,14 @@ bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *r
 /* Flags that are valid only for RANGE requests. */
 #define KV_RANGE_AFTER 2u    /* exclude the key `from` itself */
 #define KV_RANGE_KEYS 4u     /* return only the keys, without their values */
-#define KV_RANGE_COUNT 8u    /* return only the number of keys, and ignore `limit` */
+#define KV_RANGE_COUNT 8u    /* return only the number of keys; see KV_RANGE_WITH_USAGE for `limit` */
 #define KV_RANGE_DETAILS 32u /* return deadlines, leases with their remaining time at the last entry, and attributes */
 /* Skips keys without a lease. To bound its work, a page may end with one such key, without its value, which only serves as the cursor. */
 #define KV_RANGE_LEASED 64u
+
+/* A count ignores its `limit`, except that this one also asks for struct kv_range_usage. A member of 1.1 would reject an unknown flag,
+ * whereas it answers this request with the number of keys alone. */
+#define KV_RANGE_WITH_USAGE UINT32_MAX
 
 struct kv_range {
 	uint8_t flags;
@@ -84,5 +88,14 @@ struct kv_range_page {
 void kv_range_page_encode_header(uint8_t *data, const struct kv_range_page *page, bool only_counts);
 bool kv_range_page_decode(const uint8_t *data, size_t size, struct kv_range_page *ret_page); /* validates all items of the page */
 bool kv_range_item_decode(struct kv_range_page *page, struct kv_item *ret_item);	     /* returns false after the last item */
+
+/* The reply to a count with KV_RANGE_WITH_USAGE has these numbers as u64, in the place of a page's items. */
+struct kv_range_usage {
+	uint64_t bytes;	   /* counted as in struct kv_usage */
+	uint64_t expiring; /* the number of keys with a TTL */
+};
+size_t kv_range_usage_encode(uint8_t *data, struct kv_range_usage usage); /* writes after the header, and returns the size of the page */
+/* `page` must be the decoded reply to a count. Returns false if it has only the number of keys. */
+bool kv_range_usage_decode(const struct kv_range_page *page, struct kv_range_usage *ret_usage);
 
 #endif

@@ -23,20 +23,20 @@ static bool begin(struct kv_node *root, const struct kv_range *range, struct kv_
 	return more && is_inside(kv_path_record(ret_path), range);
 }
 
-static struct kv_usage range_usage(struct kv_node *root, const struct kv_range *range)
+static struct kv_sum range_sum(struct kv_node *root, const struct kv_range *range)
 {
 	struct kv_sum before, until;
 	struct kv_path path;
 
 	if (!begin(root, range, &path))
-		return (struct kv_usage){.keys = 0};
+		return (struct kv_sum){.keys = 0};
 	before = kv_path_sum_before(&path);
 	until = root->sum;
 	if (range->end_size > 0) {
 		kv_tree_seek(root, range->end, range->end_size, &path);
 		until = kv_path_sum_before(&path);
 	}
-	return (struct kv_usage){.keys = until.keys - before.keys, .bytes = until.bytes - before.bytes};
+	return kv_sum_minus(until, before);
 }
 
 struct kv_usage kv_tree_usage(struct kv_node *root, const uint8_t *prefix, size_t prefix_size)
@@ -46,7 +46,8 @@ struct kv_usage kv_tree_usage(struct kv_node *root, const uint8_t *prefix, size_
 
 	raft_assert(prefix_size <= sizeof end);
 	range.end_size = kv_prefix_end(prefix, prefix_size, end);
-	return range_usage(root, &range);
+	const struct kv_sum sum = range_sum(root, &range);
+	return (struct kv_usage){.keys = sum.keys, .bytes = sum.bytes};
 }
 
 struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *prefix, size_t prefix_size)
@@ -140,16 +141,22 @@ static size_t read_items(const struct kv_store *store, const struct kv_range *ra
 	return size;
 }
 
+static size_t count_keys(const struct kv_store *store, const struct kv_range *range, uint8_t *data, struct kv_range_page *page)
+{
+	const struct kv_sum sum = range_sum(store->tree.root, range);
+
+	page->count = sum.keys;
+	if (range->limit != KV_RANGE_WITH_USAGE)
+		return KV_RANGE_PAGE_HEADER_SIZE;
+	return kv_range_usage_encode(data, (struct kv_range_usage){.bytes = sum.bytes, .expiring = sum.expiring});
+}
+
 size_t kv_range_read(const struct kv_store *store, const struct kv_range *range, uint8_t *data, struct kv_range_page *ret_page)
 {
 	struct kv_range_page page = {.applied = store->applied};
 	bool only_counts = (range->flags & KV_RANGE_COUNT) != 0;
-	size_t size = KV_RANGE_PAGE_HEADER_SIZE;
+	size_t size = only_counts ? count_keys(store, range, data, &page) : read_items(store, range, data, &page);
 
-	if (only_counts)
-		page.count = range_usage(store->tree.root, range).keys;
-	else
-		size = read_items(store, range, data, &page);
 	raft_assert(size <= KV_RANGE_DATA_SIZE_MAX);
 	kv_range_page_encode_header(data, &page, only_counts);
 	*ret_page = page;

@@ -97,7 +97,7 @@ SUBCOMMAND_RULES = {
     (b"PUBSUB", b"CHANNELS"): ("order", any_order),
     (b"CLIENT", b"ID"): ("identity", same_kind),
     (b"CLIENT", b"INFO"): ("identity", same_fields(rb" (?:name|db)=\S*")),
-    (b"INFO", b"KEYSPACE"): ("INFO", same_fields(rb"db\d+:keys=\d+")),
+    (b"INFO", b"KEYSPACE"): ("INFO", same_fields(rb"db\d+:keys=\d+,expires=\d+")),
     (b"OBJECT", b"IDLETIME"): ("clock", same_kind),
     (b"OBJECT", b"ENCODING"): ("OBJECT ENCODING", same_kind),
 }

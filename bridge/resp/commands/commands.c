@@ -54,7 +54,7 @@ static const struct {
 	{" client|reply ", "read the reply to each command; several commands can be sent before their replies are read"},
 	{" command|docs command|getkeysandflags ", "raft-redis(7) describes the commands"},
 	{" config|rewrite ", "settings are in raft.conf, see raft.conf(5)"},
-	{" latency|doctor latency|graph latency|histogram ", "metrics show how long requests take, see raft.conf(5)"},
+	{" latency|doctor latency|graph ", "metrics show how long requests take, see raft.conf(5)"},
 	{" memory|doctor memory|malloc-stats memory|purge memory|stats ", "INFO shows how much memory the data take"},
 	{" object|refcount ", "raft-kv does not count references; MEMORY USAGE shows the size of a key"},
 	{" pubsub|shardchannels pubsub|shardnumsub ", "use PUBSUB CHANNELS and PUBSUB NUMSUB"},
@@ -211,10 +211,13 @@ static void reject_unknown(struct resp_call *call)
 		  (const char *)call->words->data, words);
 }
 
-/* Clients send these subcommands when they connect, to learn what the server offers, and work without them. */
-static bool is_handshake_probe(const struct resp_call *call)
+/* Clients send these subcommands when they connect, to learn what the server offers, and work without them. redis_exporter likewise tries
+ * PFCOUNT on each string that it measures. A program that really uses HyperLogLogs is recorded for its PFADD. */
+static bool is_probe(const struct resp_call *call)
 {
 	char name[WHOLE_NAME_SIZE_MAX];
+	if (call->n == 2 && resp_is(call->words, "pfcount"))
+		return true;
 	return call->n > 1 && whole_name(call->words, &call->words[1], name) &&
 	       is_among(" client|capa client|maint_notifications command|docs sentinel|masters ", name);
 }
@@ -250,7 +253,7 @@ void resp_answer_unknown(struct resp_call *call)
 		resp_fail(call, "UNSUPPORTED '%s' is not supported: %s", name, advice);
 	else
 		reject_unknown(call);
-	if (resp_has_failed(call) && !is_handshake_probe(call))
+	if (resp_has_failed(call) && !is_probe(call))
 		record_unknown(call, container != NULL, advice);
 }
 

@@ -5,23 +5,68 @@
 
 #define INFO_SIZE_MAX 3072u
 
-/* Statistics of the store. A socket with a key prefix gets only the number of its own keys. */
+struct database {
+	uint64_t keys;
+	struct kv_range_usage usage;
+	bool has_usage; /* A member of 1.1 reports only the number of keys. */
+};
+
+/* The figures that INFO and CONFIG GET report. */
 struct store {
-	struct kv_member_status status;
-	bool is_whole;			      /* the status comes from a member, so it has more than the number of keys */
-	uint64_t database_keys[KV_DATABASES]; /* the number of keys in each database above 0 */
-	struct kv_cache cache;		      /* cache.size is 0 if there is no cache, or if the leader has sent no statistics. */
+	struct database databases[KV_DATABASES];
+	/* `used` and `max` describe the limit on the connection's database, which is a cache's size, a quota, or store_max. */
+	uint64_t used, max; /* `max` is 0 if no limit is known. */
+	bool has_used;
+	struct kv_cache cache; /* cache.size is 0 if there is no cache, or if the leader has sent no statistics. */
 	bool has_cache;
 	bool in_cache; /* The connection has selected its cache. */
 };
 
-/* The answer is a member's status, a count of keys, or a problem, which leaves the statistics unknown. */
-static void decode_statistics(const struct answer *answer, struct store *store)
+/* Returns true if the client may see statistics of the whole store, which requires that its socket has no key prefix. */
+static bool shows_all(const struct resp_call *call)
 {
-	struct kv_range_page page;
-	store->is_whole = answer->kind == ANSWER_TEXT && kv_status_decode(answer->data, answer->size, &store->status);
-	if (answer->kind == ANSWER_PAGE && kv_range_page_decode(answer->data, answer->size, &page))
-		store->status.keys = page.count;
+	return resp_home(call->client)->prefix_size == 0;
+}
+
+static void ask_status(struct resp_call *call)
+{
+	call->request = (struct request_call){.kind = REQUEST_STATUS, .type = STATUS_CALL_ENCODED, .space = resp_home(call->client)};
+}
+
+/* Returns false if the answer is no member's status. */
+static bool decode_status(const struct answer *answer, struct store *store)
+{
+	struct kv_member_status status;
+	if (answer->kind != ANSWER_TEXT || !kv_status_decode(answer->data, answer->size, &status))
+		return false;
+	store->databases[0] = (struct database){.keys = status.keys, .usage.expiring = status.deadline_keys, .has_usage = true};
+	if (store->in_cache)
+		return true;
+	store->used = status.store_bytes;
+	store->max = status.store_max_bytes;
+	store->has_used = true;
+	return true;
+}
+
+/* Fills in the statistics of the cache, and the connection's limit unless that is store_max. The command may have to wait. */
+static void fetch_limits(struct resp_call *call, bool wants_cache, struct store *store)
+{
+	const struct resp_options *options = &call->resp->options;
+	const struct kv_cache *cache = NULL;
+	store->has_cache = options->applications.describe_cache != NULL && resp_has_cache(call);
+	store->in_cache = store->has_cache && resp_in_cache(call);
+	if (store->in_cache || (store->has_cache && wants_cache))
+		call->waits = options->applications.describe_cache(options->arg, call->client->codec_state, !call->in_exec, &cache) ==
+			      RESP_LOOKUP_WAITS;
+	if (cache != NULL)
+		store->cache = *cache;
+	if (store->in_cache) {
+		store->used = store->cache.bytes;
+		store->max = store->cache.size;
+		store->has_used = cache != NULL;
+	} else if (!shows_all(call) && options->applications.get_quota != NULL) {
+		store->max = options->applications.get_quota(options->arg, resp_home(call->client));
+	}
 }
 
 /* INFO ----------------------------------------------------------------------------------------------------- */
@@ -73,14 +118,26 @@ static void add_number(struct text *text, const char *name, uint64_t number)
 	add_text(text, "%s:%llu\r\n", name, (unsigned long long)number);
 }
 
-/* If the client has selected its cache database, used_memory and maxmemory describe that cache instead of the whole store. */
 static void add_memory(struct text *text, const struct store *store)
 {
-	if (store->in_cache ? store->cache.size != 0 : store->is_whole) {
-		add_number(text, "used_memory", store->in_cache ? store->cache.bytes : store->status.store_bytes);
-		add_number(text, "maxmemory", store->in_cache ? store->cache.size : store->status.store_max_bytes);
-	}
+	begin_section(text, MEMORY, "Memory");
+	if (store->has_used)
+		add_number(text, "used_memory", store->used);
+	if (store->max != 0)
+		add_number(text, "maxmemory", store->max);
 	add_text(text, "maxmemory_policy:%s\r\n", store->in_cache ? "allkeys-lru" : "noeviction");
+}
+
+/* If the number of expiring keys is unknown, a line has subexpiry=0 in its place, because clients expect at least two fields. */
+static void add_keyspace(struct text *text, const struct store *store)
+{
+	begin_section(text, KEYSPACE, "Keyspace");
+	for (unsigned k = 0; k < KV_DATABASES; k++) {
+		const struct database *database = &store->databases[k];
+		if (database->keys > 0)
+			add_text(text, "db%u:keys=%llu,%s=%llu\r\n", k, (unsigned long long)database->keys,
+				 database->has_usage ? "expires" : "subexpiry", (unsigned long long)database->usage.expiring);
+	}
 }
 
 static void add_cache(struct text *text, const struct kv_cache *cache)
@@ -99,7 +156,6 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t s
 {
 	struct text text = {.sections = sections};
 	struct resp_server_stats stats = {0};
-	unsigned long long keys = store->status.keys;
 	resp->options.get_server_stats(resp->options.arg, &stats);
 	begin_section(&text, SERVER, "Server");
 	add_text(&text, "redis_version:" RESP_VERSION "\r\nredis_mode:standalone\r\narch_bits:64\r\n"
@@ -109,7 +165,6 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t s
 	add_number(&text, "connected_clients", stats.connections);
 	add_number(&text, "maxclients", stats.connections_max);
 	add_number(&text, "blocked_clients", stats.waiting);
-	begin_section(&text, MEMORY, "Memory");
 	add_memory(&text, store);
 	begin_section(&text, PERSISTENCE, "Persistence");
 	add_number(&text, "loading", 0);
@@ -128,54 +183,36 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t s
 	add_text(&text, "%s", stats.has_leader ? "role:master\r\n" : "");
 	begin_section(&text, CLUSTER, "Cluster");
 	add_number(&text, "cluster_enabled", 0);
-	/* The number of expiring keys is known only for the whole store. The other lines have subexpiry=0 instead of that number,
-	 * because clients expect at least two fields. */
-	begin_section(&text, KEYSPACE, "Keyspace");
-	if (keys > 0)
-		add_text(&text, "db0:keys=%llu,%s=%llu\r\n", keys, store->is_whole ? "expires" : "subexpiry",
-			 (unsigned long long)store->status.deadline_keys);
-	for (unsigned k = 1; k < KV_DATABASES; k++)
-		if (store->database_keys[k] > 0)
-			add_text(&text, "db%u:keys=%llu,subexpiry=0\r\n", k, (unsigned long long)store->database_keys[k]);
+	add_keyspace(&text, store);
 	resp->cost_ns += 10 * text.size;
 	resp_put_verbatim(writer, text.bytes, text.size);
 }
 
-/* Returns true if the client may see statistics of the whole store, which requires that its socket has no key prefix. */
-static bool shows_all(const struct resp_call *call)
-{
-	return resp_home(call->client)->prefix_size == 0;
-}
-
-static void ask_status(struct resp_call *call)
-{
-	call->request = (struct request_call){.kind = REQUEST_STATUS, .type = STATUS_CALL_ENCODED, .space = resp_home(call->client)};
-}
-
-/* INFO asks for database 0 or the whole store, and then for the other databases. If a part fails, the reply lacks its fields. */
+/* INFO asks for database 0 or the whole store, then counts the keys of the other databases in one request, and then asks for the usage of
+ * each one that has keys. If a part fails, INFO replies with the figures that it has. */
 struct info {
 	struct resp_sequence sequence;
-	enum { INFO_HOME, INFO_DATABASES, INFO_DONE } stage;
+	enum { INFO_HOME, INFO_COUNTS, INFO_USAGE, INFO_DONE } stage;
+	unsigned database; /* the database whose usage is asked for */
 	bool counts_databases;
 	uint32_t sections;
 	struct store store;
 };
 
-static void ask_for_home(struct resp_call *call)
+static const char folders[KV_DATABASES][4] = {"",   "1/", "2/",	 "3/",	"4/",  "5/",  "6/",  "7/",
+					      "8/", "9/", "10/", "11/", "12/", "13/", "14/", "15/"};
+
+static void ask_for_usage(struct resp_call *call, unsigned database)
 {
-	if (shows_all(call)) {
-		ask_status(call);
-		return;
-	}
-	resp_range(call, NULL, 0)->flags = KV_RANGE_COUNT;
+	struct kv_range *range = resp_range(call, (const uint8_t *)folders[database], strlen(folders[database]));
+	range->flags = KV_RANGE_COUNT;
+	range->limit = KV_RANGE_WITH_USAGE;
 	call->request.kind = REQUEST_STALE;
-	call->request.space = resp_home(call->client);
+	call->request.space = database == 0 ? resp_home(call->client) : resp_all_databases(call);
 }
 
-static void ask_for_databases(struct resp_call *call)
+static void ask_for_counts(struct resp_call *call)
 {
-	static const char folders[KV_DATABASES][4] = {"",   "1/", "2/",	 "3/",	"4/",  "5/",  "6/",  "7/",
-						      "8/", "9/", "10/", "11/", "12/", "13/", "14/", "15/"};
 	for (unsigned k = 1; k < KV_DATABASES; k++)
 		(void)resp_prefix_step(call, KV_STEP_KEYS, &(struct line_word){(const uint8_t *)folders[k], strlen(folders[k])});
 	call->request.kind = REQUEST_STALE;
@@ -185,57 +222,86 @@ static void ask_for_databases(struct resp_call *call)
 static bool advance_info(struct resp_sequence *sequence, struct resp_call *call)
 {
 	const struct info *info = (const struct info *)sequence;
-	if (info->stage == INFO_HOME)
-		ask_for_home(call);
-	else if (info->stage == INFO_DATABASES)
-		ask_for_databases(call);
-	else
+	if (info->stage == INFO_DONE)
 		write_info(call->resp, &call->reply, info->sections, &info->store);
+	else if (info->stage == INFO_COUNTS)
+		ask_for_counts(call);
+	else if (info->stage == INFO_HOME && shows_all(call))
+		ask_status(call);
+	else
+		ask_for_usage(call, info->database);
 	return info->stage != INFO_DONE;
+}
+
+/* Returns false if the answer is no count. */
+static bool decode_usage(const struct answer *answer, struct database *database)
+{
+	struct kv_range_page page;
+	if (answer->kind != ANSWER_PAGE || !kv_range_page_decode(answer->data, answer->size, &page))
+		return false;
+	database->keys = page.count;
+	database->has_usage = kv_range_usage_decode(&page, &database->usage);
+	return true;
+}
+
+/* Returns false if the answer is a problem. */
+static bool decode_counts(struct kv_results results, struct store *store)
+{
+	struct kv_result result;
+	unsigned k = 1;
+	for (; k < KV_DATABASES && kv_results_next(&results, &result); k++)
+		store->databases[k].keys = (uint64_t)result.number;
+	return k == KV_DATABASES;
+}
+
+/* Adds up what counts against an application's quota, which is all of its databases except a cache. */
+static void sum_memory(struct store *store)
+{
+	store->has_used = true;
+	for (unsigned k = 0; k < KV_DATABASES; k++) {
+		if (k == KV_CACHE_DATABASE && store->has_cache)
+			continue;
+		store->used += store->databases[k].usage.bytes;
+		store->has_used &= store->databases[k].has_usage || store->databases[k].keys == 0;
+	}
 }
 
 static void handle_statistics(struct resp_sequence *sequence, const struct resp_response *response)
 {
 	struct info *info = (struct info *)sequence;
-	struct kv_results results = response->results;
-	struct kv_result result;
-	if (info->stage == INFO_HOME)
-		decode_statistics(response->answer, &info->store);
-	for (unsigned k = 1; k < KV_DATABASES && kv_results_next(&results, &result); k++)
-		info->store.database_keys[k] = (uint64_t)result.number;
-	bool has_more =
-		info->stage == INFO_HOME && info->counts_databases && (info->store.is_whole || response->answer->kind == ANSWER_PAGE);
-	info->stage = has_more ? INFO_DATABASES : INFO_DONE;
+	struct store *store = &info->store;
+	const bool is_answered = info->stage == INFO_COUNTS ? decode_counts(response->results, store)
+							    : decode_status(response->answer, store) ||
+								      decode_usage(response->answer, &store->databases[info->database]);
+	if (!is_answered) {
+		info->stage = INFO_DONE;
+		return;
+	}
+	if (info->stage == INFO_HOME && info->counts_databases) {
+		info->stage = INFO_COUNTS;
+		return;
+	}
+	while (++info->database < KV_DATABASES && store->databases[info->database].keys == 0)
+		;
+	info->stage = info->database < KV_DATABASES ? INFO_USAGE : INFO_DONE;
+	if (info->stage == INFO_DONE && !store->has_used && !store->in_cache)
+		sum_memory(store);
 }
 
 static const struct resp_sequence_type info_type = {.advance = advance_info, .handle_answer = handle_statistics, .handles_problems = true};
 
-/* The command may have to wait. */
-static void fetch_cache(struct resp_call *call, struct store *store)
-{
-	const struct resp_options *options = &call->resp->options;
-	const struct kv_cache *cache = NULL;
-	if (options->applications.describe_cache == NULL || !resp_has_cache(call))
-		return;
-	call->waits =
-		options->applications.describe_cache(options->arg, call->client->codec_state, !call->in_exec, &cache) == RESP_LOOKUP_WAITS;
-	store->has_cache = true;
-	store->in_cache = resp_in_cache(call);
-	if (cache != NULL)
-		store->cache = *cache;
-}
-
-/* Only the sections about memory and keys need the cluster. INFO must work without a leader, so it counts the databases above 0 unless the
- * bridge already knows that the connection has none. */
+/* Only the sections about memory and keys need the cluster. INFO must work without a leader, because clients send it when they connect. So
+ * it counts the databases above 0 unless the bridge already knows that the connection has none. */
 void resp_info(struct resp_call *call)
 {
-	uint32_t sections = sections_of(call), asked = 1u << KEYSPACE | (shows_all(call) ? 1u << MEMORY : 0);
+	const uint32_t sections = sections_of(call);
 	struct store store = {0};
 	if ((sections & (1u << MEMORY | 1u << STATS | 1u << CACHE)) != 0)
-		fetch_cache(call, &store);
+		fetch_limits(call, true, &store);
 	if (call->waits)
 		return;
-	if ((sections & asked) == 0 || call->in_exec) {
+	const bool wants_keys = (sections & 1u << KEYSPACE) != 0, wants_memory = (sections & 1u << MEMORY) != 0 && !store.in_cache;
+	if ((!wants_keys && !wants_memory) || call->in_exec) {
 		write_info(call->resp, &call->reply, sections, &store);
 		return;
 	}
@@ -244,7 +310,7 @@ void resp_info(struct resp_call *call)
 		return;
 	info->sections = sections;
 	info->store = store;
-	info->counts_databases = (sections & 1u << KEYSPACE) != 0 && resp_find_databases(call, false) != RESP_LOOKUP_NO;
+	info->counts_databases = (wants_keys || !shows_all(call)) && resp_find_databases(call, false) != RESP_LOOKUP_NO;
 }
 
 /* CONFIG --------------------------------------------------------------------------------------------------- */
@@ -255,7 +321,7 @@ static const char *const settings[][2] = {
 	{"appendonly", "yes"},
 	{"databases", "1"}, /* A setting with two rows is shown with the value that applies to the connection. */
 	{"databases", "16"},
-	{"maxmemory", NULL}, /* filled in from the store's limit */
+	{"maxmemory", NULL}, /* filled in from struct store */
 	{"maxmemory-policy", "allkeys-lru"},
 	{"maxmemory-policy", "noeviction"},
 	{"notify-keyspace-events", "AKE"},
@@ -275,9 +341,9 @@ static void write_settings(struct resp_writer *writer, uint32_t wanted, const st
 	char memory[24];
 	uint32_t mark = resp_mark(writer);
 	size_t n = 0;
-	(void)snprintf(memory, sizeof memory, "%llu", (unsigned long long)store->status.store_max_bytes);
+	(void)snprintf(memory, sizeof memory, "%llu", (unsigned long long)store->max);
 	for (size_t j = 0; j < N_SETTINGS; j++) {
-		if ((wanted >> j & 1) == 0 || (settings[j][1] == NULL && !store->is_whole))
+		if ((wanted >> j & 1) == 0 || (settings[j][1] == NULL && store->max == 0))
 			continue;
 		resp_put_text(writer, settings[j][0]);
 		resp_put_text(writer, settings[j][1] != NULL ? settings[j][1] : memory);
@@ -294,7 +360,7 @@ static void write_config_reply(const struct resp_response *response)
 		return;
 	}
 	struct store store = {0};
-	decode_statistics(response->answer, &store);
+	(void)decode_status(response->answer, &store);
 	memcpy(&wanted, response->answer->context, sizeof wanted);
 	write_settings(response->writer, wanted, &store);
 }
@@ -317,7 +383,8 @@ void resp_config_get(struct resp_call *call)
 {
 	struct resp_glob *glob = &call->resp->glob;
 	uint32_t wanted = 0;
-	bool needs_cluster = false;
+	bool wants_limit = false;
+	struct store store = {0};
 	_Static_assert(N_SETTINGS <= 32, "a bit for each");
 	for (uint32_t k = 2; k < call->n; k++) {
 		if (!resp_check_pattern(call, &call->words[k], true))
@@ -332,10 +399,14 @@ void resp_config_get(struct resp_call *call)
 			wanted &= ~(1u << j);
 		if (call->waits)
 			return;
-		needs_cluster |= (wanted >> j & 1) != 0 && settings[j][1] == NULL;
+		wants_limit |= (wanted >> j & 1) != 0 && settings[j][1] == NULL;
 	}
-	if (!needs_cluster || !shows_all(call) || call->in_exec) {
-		write_settings(&call->reply, wanted, &(struct store){0});
+	if (wants_limit)
+		fetch_limits(call, false, &store);
+	if (call->waits)
+		return;
+	if (!wants_limit || store.in_cache || !shows_all(call) || call->in_exec) {
+		write_settings(&call->reply, wanted, &store);
 		return;
 	}
 	resp_add_context(call, &wanted, sizeof wanted);
@@ -390,6 +461,11 @@ void resp_zero(struct resp_call *call)
 void resp_no_entries(struct resp_call *call)
 {
 	resp_put_array(&call->reply, 0);
+}
+
+void resp_empty_map(struct resp_call *call)
+{
+	resp_put_map(&call->reply, 0);
 }
 
 /* SLOWLOG GET [count] */

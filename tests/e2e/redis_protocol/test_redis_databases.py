@@ -25,7 +25,7 @@ def test_a_new_cluster_has_databases_at_once(env):
         client.send(b"".join(resp.encode([word.encode() for word in words]) for words in commands))
         replies = b"".join(client.receive() for _ in commands)
         assert replies == b"".join(b"+OK\r\n:%d\r\n*1\r\n$2\r\nn%d\r\n" % pair for pair in ((1, 1), (1, 2), (2, 1))), replies
-        assert b"db1:keys=1,subexpiry=0\r\ndb2:keys=1," in ask(client, "INFO")
+        assert b"db1:keys=1,expires=0\r\ndb2:keys=1," in ask(client, "INFO")
 
 
 @pytest.mark.quick

@@ -11,7 +11,8 @@ import subprocess
 import pytest
 from cluster import Cluster, free_ports
 from deadline import DEADLINE_S
-from operating.app_port import PortCluster
+from operating.app_port import PortCluster, ask
+from operating.applications import listed
 from resp import Connection
 
 
@@ -79,6 +80,37 @@ def test_health_names_rejected_commands(env):
         assert warnings(cluster, "rejected_commands") == ("", [])
         shop.ask("HSET", "user", "name", "secret")
         assert "[!]rejected commands: hset; " in warnings(cluster, "rejected_commands")[0]
+
+
+def scrape(connection):
+    """Sends the commands of redis_exporter 1.45 with --check-keys, and returns the fields of INFO and the settings."""
+    for command in "CLIENT SETNAME redis_exporter", "LATENCY LATEST", "LATENCY HISTOGRAM", "SLOWLOG LEN", "SLOWLOG GET 1", "TYPE a", "STRLEN a":
+        ask(connection, *command.split())
+    connection.ask("PFCOUNT", "a")
+    words = [word.content.decode() for word in ask(connection, "CONFIG", "GET", "*")]
+    return dict(line.split(":", 1) for line in ask(connection, "INFO", "ALL").decode().splitlines() if ":" in line), dict(zip(words[::2], words[1::2]))
+
+
+def test_a_scrape_of_redis_exporter(env):
+    """A scrape gets the keys and expiring keys of each database, and the use and size of the quota or cache. It raises no warning."""
+    with PortCluster(env, n_members=1) as cluster, Connection(cluster.socket) as main:
+        shop, blog = cluster.add_application("shop", "--quota", "1MiB", "--cache", "2MiB"), cluster.add_application("blog")
+        for database, names in (0, "ab"), (1, "abc"), (7, "a"):
+            with shop.connect(database) as writer:
+                ask(writer, "MSET", *(word for name in names for word in (name, "x" * 100)))
+                ask(writer, "EXPIRE", "a", 3600)
+        row = listed(cluster)["shop"]
+        keyspace = {"db0": "keys=2,expires=1", "db1": "keys=3,expires=1", "db7": "keys=1,expires=1"}
+        for database, used, size in (0, row["bytes"], 1 << 20), (1, row["cache_bytes"], 2 << 20), (7, row["bytes"], 1 << 20):
+            with shop.connect(database) as exporter:
+                info, settings = scrape(exporter)
+                assert info.items() >= {**keyspace, "used_memory": str(used), "maxmemory": str(size)}.items() and settings["maxmemory"] == str(size)
+        with blog.connect() as exporter:
+            info, settings = scrape(exporter)
+            assert info["used_memory"] == "0" and not {"maxmemory", *keyspace} & (info.keys() | settings.keys())
+        info, settings = scrape(main)
+        assert info["db0"] == "keys=6,expires=3" and int(info["used_memory"]) > row["bytes"] and info["maxmemory"] == settings["maxmemory"]
+        assert warnings(cluster, "rejected_commands") == ("", [])
 
 
 def test_only_the_main_socket_is_diagnosed(env):

@@ -237,7 +237,7 @@ static void info_has_only_what_is_asked_and_known(void **state)
 	expect(world, "INFO replication\r\nINFO commandstats\r\n", "$15\r\n# Replication\r\n\r\n$0\r\n\r\n");
 	world->codec_state.space = &part;
 	expect(world, "INFO keyspace memory\r\n",
-	       "$77\r\n# Memory\r\nmaxmemory_policy:noeviction\r\n\r\n# Keyspace\r\ndb0:keys=2,subexpiry=0\r\n\r\n");
+	       "$91\r\n# Memory\r\nused_memory:80\r\nmaxmemory_policy:noeviction\r\n\r\n# Keyspace\r\ndb0:keys=2,expires=1\r\n\r\n");
 }
 
 static void info_counts_values_that_were_there(void **state)
@@ -252,7 +252,7 @@ static void info_counts_values_that_were_there(void **state)
 	       "keyspace_hits:3\r\nkeyspace_misses:4\r\nevicted_keys:0\r\n\r\n");
 }
 
-/* CONFIG GET omits maxmemory inside MULTI and on a socket with a key prefix. Replying "0" would mean unlimited. */
+/* CONFIG GET omits maxmemory inside MULTI and for a key prefix without a quota. Replying "0" would mean unlimited. */
 static void config_has_the_memory_limit_of_info(void **state)
 {
 	static const struct key_space part = {.name = "app", .prefix_size = 2, .prefix = (const uint8_t *)"a/", .may_write = true};
@@ -415,11 +415,11 @@ static void subcommands_of_redis_are_rejected_as_such(void **state)
 {
 	/* These are all subcommands of redis-server 7.0 that raft-kv lacks. */
 	static const char *const names[] = {
-		"CLIENT CACHING",	   "CLIENT GETREDIR",	  "CLIENT KILL",    "CLIENT PAUSE",   "CLIENT REPLY",
-		"CLIENT TRACKING",	   "CLIENT TRACKINGINFO", "CLIENT UNBLOCK", "CLIENT UNPAUSE", "COMMAND DOCS",
-		"COMMAND GETKEYSANDFLAGS", "CONFIG REWRITE",	  "LATENCY DOCTOR", "LATENCY GRAPH",  "LATENCY HISTOGRAM",
-		"MEMORY DOCTOR",	   "MEMORY MALLOC-STATS", "MEMORY PURGE",   "MEMORY STATS",   "OBJECT REFCOUNT",
-		"PUBSUB SHARDCHANNELS",	   "PUBSUB SHARDNUMSUB",  "SCRIPT DEBUG",   "SCRIPT KILL",
+		"CLIENT CACHING",	   "CLIENT GETREDIR",	  "CLIENT KILL",    "CLIENT PAUSE",    "CLIENT REPLY",
+		"CLIENT TRACKING",	   "CLIENT TRACKINGINFO", "CLIENT UNBLOCK", "CLIENT UNPAUSE",  "COMMAND DOCS",
+		"COMMAND GETKEYSANDFLAGS", "CONFIG REWRITE",	  "LATENCY DOCTOR", "LATENCY GRAPH",   "MEMORY DOCTOR",
+		"MEMORY MALLOC-STATS",	   "MEMORY PURGE",	  "MEMORY STATS",   "OBJECT REFCOUNT", "PUBSUB SHARDCHANNELS",
+		"PUBSUB SHARDNUMSUB",	   "SCRIPT DEBUG",	  "SCRIPT KILL",
 	};
 	struct resp_world *world = *state;
 	char request[64];
@@ -597,6 +597,9 @@ static void a_topic_asks_only_for_what_it_can_match(void **state)
 		{"PSUBSCRIBE __changes__:q/[ab]*\r\n", "k=q/ "},
 		{"PSUBSCRIBE __keyspace@0__:q/* news.?\r\n", "n=q/ c=!__keyspace@0__:q/ c=!news. "},
 		{"PSUBSCRIBE __keyspace@*__:q/*\r\n", "n= c=!__keyspace@ "},
+		{"PSUBSCRIBE __keyspace@1*\r\n", "n=.raft-http/db/@ c=!__keyspace@1 "},
+		{"PSUBSCRIBE __keyspace@12__:q/*\r\n", "n=.raft-http/db/@12/q/ c=!__keyspace@12__:q/ "},
+		{"PSUBSCRIBE __keyevent@2*\r\n", "n=.raft-http/db/@2/ c=!__keyevent@2 "},
 		{"PSUBSCRIBE *\r\n", "n= c=! "},
 	};
 	static struct cover cover;

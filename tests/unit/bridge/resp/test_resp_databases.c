@@ -61,7 +61,7 @@ static void each_database_has_its_own_keys(void **state)
 	expect(*state, "KEYS *\r\nSELECT 1\r\nDBSIZE\r\nSELECT 0\r\nGET a\r\n", "*1\r\n$1\r\na\r\n" OK ":2\r\n" OK "$1\r\n0\r\n");
 	assert_true(is_stored(*state, "shop/a") && is_stored(*state, ".raft-http/db/shop/@1/b") &&
 		    is_stored(*state, ".raft-http/db/shop/@15/a"));
-	expect_part(*state, "SELECT 2\r\nINFO keyspace\r\n", "db0:keys=1,subexpiry=0\r\ndb1:keys=2,subexpiry=0\r\ndb15:keys=1,subexpiry=0\r\n");
+	expect_part(*state, "SELECT 2\r\nINFO keyspace\r\n", "db0:keys=1,expires=0\r\ndb1:keys=2,expires=0\r\ndb15:keys=1,expires=0\r\n");
 	expect_part(*state, "CLIENT INFO\r\n", " db=2 ");
 	expect(*state, "CONFIG GET databases\r\nRESET\r\nGET a\r\n", "*2\r\n$9\r\ndatabases\r\n$2\r\n16\r\n+RESET\r\n$1\r\n0\r\n");
 }
@@ -316,6 +316,36 @@ static void a_long_scan_does_not_displace_one_that_pauses(void **state)
 	assert_int_equal(scan(*state, paused), 0);
 }
 
+/* A member of 1.1 ignores the limit of a count. */
+static void ignore_limit(struct resp_world *world, const struct request_call *call)
+{
+	(void)world;
+	if (call->range != NULL)
+		((struct kv_range *)call->range)->limit = 0;
+}
+
+static void fail_third_part(struct resp_world *world, const struct request_call *call)
+{
+	(void)call;
+	world->fails = world->n_calls == 3;
+}
+
+static void info_has_the_expiring_keys_and_the_memory_of_all_databases(void **state)
+{
+	struct resp_world *world = *state;
+	expect(world, "SET a 0\r\nSET b 0 EX 9\r\nSELECT 1\r\nSET a 1 EX 9\r\nSELECT 10\r\nSET a 1 EX 9\r\nSET b 1 EX 9\r\n",
+	       OK OK OK OK OK OK OK);
+	expect_part(world, "INFO\r\n", "db0:keys=2,expires=1\r\ndb1:keys=1,expires=1\r\ndb10:keys=2,expires=2\r\n");
+	expect_part(world, "INFO memory\r\n", "used_memory:288\r\n");
+	expect_part(world, "PERSIST a\r\nDEL b\r\nINFO keyspace\r\n", "db10:keys=1,expires=0\r\n");
+	world->before_call = ignore_limit;
+	expect_part(world, "INFO memory keyspace\r\n",
+		    "# Memory\r\nmaxmemory_policy:noeviction\r\n\r\n# Keyspace\r\ndb0:keys=2,subexpiry=0\r\n");
+	world->before_call = fail_third_part;
+	world->n_calls = 0;
+	expect_part(world, "INFO memory\r\n", "# Memory\r\nmaxmemory_policy:noeviction\r\n");
+}
+
 static void without_a_leader_select_ends_the_connection(void **state)
 {
 	struct resp_world *world = *state;
@@ -362,6 +392,7 @@ int main(void)
 		TEST(only_a_connection_in_database_0_gets_its_values),
 		TEST(a_neighbour_cannot_displace_a_cursor),
 		TEST(a_long_scan_does_not_displace_one_that_pauses),
+		TEST(info_has_the_expiring_keys_and_the_memory_of_all_databases),
 		TEST(without_a_leader_select_ends_the_connection),
 		TEST(only_a_client_that_the_switch_would_help_awaits_it),
 	};
