@@ -295,17 +295,17 @@ def test_sync(site):
 
 
 def test_copy_from_redis(site):
-    """All databases arrive through the applications' port. A second run deletes the keys that are gone, also in an emptied database."""
+    """All databases but the cache arrive through the applications' port. A second run deletes the keys that are gone, also in an emptied database."""
     with RedisServer("--databases", "16") as redis, resp.Connection(redis.socket) as old:
         shown = manual.block("redis", "Choose the application and the databases", "--to")
         target = shown.replace(":6381", f":{site.app_port}").replace("shop.password", str(site.shop.password_file)).split()
-        write_databases(old, keys_of("redis", [0, 1, 7, 15]))
+        write_databases(old, keys_of("redis", [0, 2, 7, 15]))
         result = copy_from_redis(redis.socket, *target)
         assert (result.returncode, result.stdout) == (0, "4 keys copied, 0 deleted\n"), result
-        assert site.shop.read() == SHOP | keys_of("redis", [0, 1, 7, 15])
+        assert site.shop.read() == SHOP | keys_of("redis", [0, 2, 7, 15])
         ask(old, "FLUSHDB")
-        assert copy_from_redis(redis.socket, *target, "--match", "*", "--delete").stdout == "3 keys copied, 2 deleted\n"
-        assert site.shop.read() == keys_of("redis", [0, 1, 7])
+        assert copy_from_redis(redis.socket, *target, "--match", "*", "--delete").stdout == "3 keys copied, 1 deleted\n"
+        assert site.shop.read() == keys_of("redis", [0, 2, 7]) | {1: SHOP[1]}
 
 
 def test_copy_from_redis_to_the_main_socket(site):

@@ -44,6 +44,21 @@ def test_addresses_that_name_a_database(env, redis):
                 ask(client, "FLUSHALL")
 
 
+def test_a_cache_gets_keys_only_if_the_target_names_it(env, redis):
+    """Database 1 of Redis may hold sessions, so it is not copied to a cache just because the numbers agree. The advised addresses work."""
+    source = f"unix://{redis.socket}"
+    with PortCluster(env, n_members=1) as cluster:
+        shop = cluster.add_application("shop", "--cache", "16MiB")
+        password = ["--to-password-file", shop.password_file]
+        for address in (source, f"{source}?db=1"):
+            result = copy_from_redis(address, "--to", shop.url, *password)
+            assert result.returncode == USAGE and "database 1 would go into the cache" in result.stderr and shop.read() == {}, result
+        for words in ([source, "--to", shop.url, "--match", "session", "--delete"], [f"{source}?db=1", "--to", f"{shop.url}/0"]):
+            assert copy_from_redis(*words, *password).stdout == "1 keys copied, 0 deleted\n"
+        assert shop.read() == {0: SOURCE[0] | SOURCE[1]}
+        assert copy_from_redis(f"{source}?db=1", "--to", f"{shop.url}/1", *password).returncode == 0 and shop.read()[1] == SOURCE[1]
+
+
 def test_a_target_without_databases(env, redis):
     """Nothing is copied if a database would be left out. Naming database 0, or matching only its keys, works."""
     with cluster_without_databases(env) as cluster:
