@@ -346,6 +346,22 @@ static void info_has_the_expiring_keys_and_the_memory_of_all_databases(void **st
 	expect_part(world, "INFO memory\r\n", "# Memory\r\nmaxmemory_policy:noeviction\r\n");
 }
 
+/* The size of a value decides whether the store changes a record in place when its TTL comes or goes. */
+static void info_follows_the_ttls_of_values_of_all_sizes(void **state)
+{
+	char request[64];
+	for (int k = 0; k < 500; k++) {
+		(void)snprintf(request, sizeof request, "SET k%d %0*d\r\nEXPIRE k%d 9\r\n", k, 1 + (k % 16), 0, k);
+		expect(*state, request, OK ":1\r\n");
+	}
+	expect_part(*state, "INFO keyspace\r\n", "db0:keys=500,expires=500\r\n");
+	for (int k = 0; k < 400; k++) {
+		(void)snprintf(request, sizeof request, "%s k%d\r\n", k < 200 ? "PERSIST" : "DEL", k);
+		expect(*state, request, ":1\r\n");
+	}
+	expect_part(*state, "INFO keyspace\r\n", "db0:keys=300,expires=100\r\n");
+}
+
 static void without_a_leader_select_ends_the_connection(void **state)
 {
 	struct resp_world *world = *state;
@@ -393,6 +409,7 @@ int main(void)
 		TEST(a_neighbour_cannot_displace_a_cursor),
 		TEST(a_long_scan_does_not_displace_one_that_pauses),
 		TEST(info_has_the_expiring_keys_and_the_memory_of_all_databases),
+		TEST(info_follows_the_ttls_of_values_of_all_sizes),
 		TEST(without_a_leader_select_ends_the_connection),
 		TEST(only_a_client_that_the_switch_would_help_awaits_it),
 	};
