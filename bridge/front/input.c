@@ -6,6 +6,15 @@
 #include <errno.h>
 #include <string.h>
 
+/* The requests to a cache are rejected first, so that they cannot make the write of a session fail. */
+static bool lacks_input_memory(const struct bridge_client *client)
+{
+	const struct bridge_clients *clients = client->clients;
+	if (clients->input_bytes < INPUT_BYTES_AHEAD)
+		return false;
+	return clients->input_bytes >= INPUT_BYTES_MAX || resp_client_uses_cache(clients->resp, &client->codec_state);
+}
+
 /* Reserves space for `size` more bytes in the client's own buffer. Returns false if out of memory, or if all connections together have too
  * much input. */
 static bool reserve_input(struct bridge_client *client, size_t size)
@@ -15,7 +24,7 @@ static bool reserve_input(struct bridge_client *client, size_t size)
 	bool grows = client->in.capacity - client->in.at - client->in.len < size;
 	/* A client whose input buffer is empty may exceed the limit on the input of all clients. Such a buffer receives only the
 	 * leftover of one socket read, at most SHARED_SIZE bytes. */
-	if (grows && client->in.len > 0 && clients->input_bytes >= INPUT_BYTES_MAX)
+	if (grows && client->in.len > 0 && lacks_input_memory(client))
 		return false;
 	if (!buffer_reserve(clients->options.pool, &client->in, size))
 		return false;

@@ -53,6 +53,18 @@ void resp_write_failed_check(const struct resp_reply_type *type, const struct re
 		resp_put_integer(response->writer, 0);
 }
 
+/* The store skips a value only if it has returned other bytes before, because every value fits by itself. */
+static bool lacks_values(struct kv_results results)
+{
+	struct kv_result result;
+	if (results.size <= KV_RETURNED_SIZE_MAX - KV_VALUE_SIZE_MAX)
+		return false;
+	while (kv_results_next(&results, &result))
+		if (result.status == KV_STEP_LIMIT)
+			return true;
+	return false;
+}
+
 static void write_transaction(const struct resp_reply_type *type, struct resp_response *response)
 {
 	const struct answer *answer = response->answer;
@@ -62,6 +74,8 @@ static void write_transaction(const struct resp_reply_type *type, struct resp_re
 		const struct kv_result result = resp_last_result(response);
 		const struct kv_step check = answer_step(answer, result.number);
 		resp_write_failed_check(type, response, &check, &result);
+	} else if (type->is_read_batch && lacks_values(response->results)) {
+		resp_long_read_resume(type, response);
 	} else {
 		resp_write_outcome(type, response);
 	}

@@ -42,6 +42,7 @@ struct resp_reply_type {
 	 * transaction. Its reply comes from the constants or from write_result, and its result has no `number`. */
 	uint8_t plain_operation;
 	bool reports_limits; /* write_reply also handles results with KV_STEP_LIMIT, which otherwise replace the reply by an error. */
+	bool is_read_batch;  /* If the store skips values of the request, long_read.c reads them before the reply is written. */
 	bool may_publish;    /* The steps can include a message, which a read-only socket mutes (pubsub/messages.c). */
 };
 

@@ -25,6 +25,12 @@ void *resp_sequence_begin(struct resp_call *call, const struct resp_sequence_typ
 	return sequence;
 }
 
+void resp_sequence_add_memory(struct resp_call *call, size_t size)
+{
+	call->client->sequence->memory_bytes += (int64_t)size;
+	account_memory(call->resp, call->client);
+}
+
 void resp_sequence_free(struct resp *resp, struct resp_client *client)
 {
 	struct resp_sequence *sequence = client->sequence;

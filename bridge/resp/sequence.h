@@ -43,6 +43,8 @@ struct resp_sequence {
 /* A handler calls this function outside EXEC, and then asks for nothing itself. Returns the command's state, which has `size` bytes and is
  * zero after its struct resp_sequence. Returns NULL if the command has failed. If the command fails later, the codec frees the state. */
 void *resp_sequence_begin(struct resp_call *call, const struct resp_sequence_type *type, size_t size);
+/* Accounts memory that the handler has allocated for the state. */
+void resp_sequence_add_memory(struct resp_call *call, size_t size);
 /* Prepares the next part of the client's sequence and returns true, or writes the reply and frees the sequence. */
 bool resp_sequence_continue(struct resp_call *call);
 void resp_sequence_free(struct resp *resp, struct resp_client *client); /* The client need not have a sequence. */

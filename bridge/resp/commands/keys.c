@@ -7,19 +7,6 @@
 /* Handles both DEL and UNLINK. */
 void resp_del(struct resp_call *call)
 {
-	struct resp_deletion_size size = {.n_keys = 0};
-	resp_deletion_measure(&size, call->words, call->n);
-	if (!call->in_exec && !resp_deletion_is_short(size) && resp_may_split_deletion(call)) {
-		struct resp_deletion *deletion = resp_deletion_begin(call, size);
-		if (deletion != NULL)
-			resp_deletion_add(call, deletion, call->words, call->n);
-		return;
-	}
-	if (!call->in_exec && size.n_keys > KV_STEPS_MAX) {
-		call->problem = "LIMIT only a declared cache deletes more than 4096 keys at once; nothing was written. Split the deletion "
-				"into several requests";
-		return;
-	}
 	resp_step_on_keys(call, KV_STEP_DELETE, 0);
 	call->reply_type = &resp_count_reply;
 }
@@ -32,8 +19,6 @@ void resp_touch(struct resp_call *call)
 
 void resp_exists(struct resp_call *call)
 {
-	if (resp_long_read_begin(call, false))
-		return;
 	resp_step_on_keys(call, KV_STEP_GET, 0);
 	call->reply_type = &resp_count_reply;
 }
@@ -52,10 +37,9 @@ void resp_type(struct resp_call *call)
 static struct kv_step *move(struct resp_call *call, enum kv_step_operation operation)
 {
 	struct kv_step *step = resp_step(call, operation, &call->words[2]);
-	const struct line_word *source = &call->words[1];
-	resp_check_key(call, source);
-	step->argument = source->data;
-	step->argument_size = (uint32_t)source->size;
+	const struct line_word source = resp_stored_key(call, &call->words[1]);
+	step->argument = source.data;
+	step->argument_size = (uint32_t)source.size;
 	return step;
 }
 

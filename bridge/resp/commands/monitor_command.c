@@ -1,6 +1,8 @@
 /* MONITOR shows a client the commands of all connections that have its key prefix. */
 #include "bridge/resp/internal.h"
 
+#include "kv/client/base/words.h"
+
 #define MONITORS_MAX 16u /* The limit is low, because a command is copied for all monitors in one event loop iteration. */
 
 /* Appends the word quoted and escaped, as redis-cli prints strings. */
@@ -34,13 +36,14 @@ static void add_quoted(struct output *output, const struct line_word *word)
 
 static void write_line(const struct resp_call *call, struct output *output)
 {
+	const struct line_word dropped = word_of("(more than 1 MiB)");
 	char begin[128];
 	uint64_t now_us = call->resp->options.time_us();
 	int size = snprintf(begin, sizeof begin, "+%llu.%06llu [%u unix:%s]", (unsigned long long)(now_us / 1000000),
 			    (unsigned long long)(now_us % 1000000), call->client->databases.current, resp_home(call->client)->name);
 	output_add(output, begin, size > 0 ? strnlen(begin, sizeof begin) : 0);
 	for (uint32_t k = 0; k < call->n; k++)
-		add_quoted(output, &call->words[k]);
+		add_quoted(output, resp_is_dropped(&call->words[k]) ? &dropped : &call->words[k]);
 	output_add(output, "\r\n", 2);
 }
 

@@ -100,6 +100,7 @@ struct answer {
 	/* These two are copies from struct request_call. They are zero for an error that belongs to no call. */
 	uint8_t form;
 	const void *reply_type;
+	bool is_logged_read; /* The read went through the log, so later writes of its keys may have been executed already. */
 	uint64_t number;
 	uint64_t total;			    /* the number of keys that a repeated KV_STEP_CLEAR has deleted in all */
 	const struct line_problem *problem; /* the error of an ANSWER_PROBLEM */

@@ -51,7 +51,9 @@ def test_exec(redis):
     failing = ["SET", LARGE[0], 1, "NX"], ["INCR", LARGE[0]], ["EXPIRE", "new", "soon"], ["SCAN", 0, "COUNT", 1000], ["SET", "last", 1]
     assert [reply.kind for reply in redis.pipeline(["MULTI"], *failing, ["EXEC"])[-1].content] == [b"$", b"-", b"-", b"*", b"+"]
     assert redis.pipeline(["MULTI"], ["GET", ""], ["SCAN", 12345], ["DEL", "last"], ["EXEC"])[-1].content[-1].number() == 1
-    first, second = redis.pipeline(["MULTI"], ["GET", LARGE[0]], ["GET", LARGE[1]], ["EXEC"])[-1].content
+    gets = ["GET", LARGE[0]], ["GET", LARGE[1]]
+    assert [len(reply.content) for reply in redis.pipeline(["MULTI"], *gets, ["EXEC"])[-1].content] == [MIB, MIB]
+    first, second, _ = redis.pipeline(["MULTI"], *gets, ["TTL", LARGE[0]], ["EXEC"])[-1].content
     assert len(first.content) == MIB and b"pipeline without a transaction" in second.content
 
 

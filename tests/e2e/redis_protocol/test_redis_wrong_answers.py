@@ -39,7 +39,7 @@ def test_mget_of_many_keys(env):
         client.send(b"".join(map(encode, ([b"SET", keys[1], b""], [b"EXISTS", *keys], [b"DEL", keys[0]], [b"MGET", *keys[:1001]]))))
         replies = [parse(client.receive()) for _ in range(4)]
         assert [replies[1].number(), replies[2].number(), values_of(replies[3])[:3]] == [25002, 1, [None, b"", None]], replies[:3]
-        assert client.ask("MGET", b"one more", *keys).content.startswith(b"LIMIT the request is too big")
+        assert client.ask("MGET", b"one more", *keys).content.startswith(b"LIMIT a batch has at most")
         assert client.ask("MGET", *keys[:2000], b"").content.startswith(b"LIMIT the key is empty")
         large = {key: bytes([k]) * 700000 for k, key in enumerate(keys[:4])}
         for key, value in large.items():

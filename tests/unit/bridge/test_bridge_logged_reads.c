@@ -104,6 +104,36 @@ static void few_values_of_unknown_size_are_read_through_the_log(void **state)
 	close(fd);
 }
 
+#define LARGE_SIZE 600000U
+
+static void put_large(struct fixture *f, int fd, char key)
+{
+	static char text[LARGE_SIZE + sizeof "put k \n"];
+	const size_t size = (size_t)snprintf(text, sizeof text, "put %c ", key);
+	memset(text + size, key, LARGE_SIZE);
+	text[size + LARGE_SIZE] = '\n';
+	fixture_send(f, fd, text, size + LARGE_SIZE + 1);
+	fixture_expect_start(f, fd, "OK ");
+}
+
+/* The store skips the second value, and the bridge reads it after the later writes have been executed. */
+static void a_logged_mget_gets_the_values_that_do_not_fit(void **state)
+{
+	static const char *const replies[] = {"$1\r",	   "0\r", "+OK\r", "*2\r", "$600000\r", "bbb",
+					      "$600000\r", "ccc", "+OK\r", "$1\r", "2\r"};
+	struct fixture *f = *state;
+	int fd = connect_with_key(f), redis = fixture_connect(f);
+	put_large(f, fd, 'b');
+	put_large(f, fd, 'c');
+	const uint64_t n_writes = f->members[0].n_writes;
+	fixture_say(f, redis, "GET a\r\nSET a 1\r\nMGET b c\r\nSET a 2\r\nGET a\r\n");
+	for (size_t k = 0; k < sizeof replies / sizeof *replies; k++)
+		fixture_expect_start(f, redis, replies[k]);
+	assert_true(f->members[0].n_writes - n_writes >= 3);
+	close(redis);
+	close(fd);
+}
+
 static void reads_succeed_on_a_full_disk(void **state)
 {
 	struct fixture *f = *state;
@@ -181,6 +211,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(the_writes_wait_for_few_reads, start_patient, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_missing_key_and_an_empty_value_are_told_apart, start_patient, fixture_stop),
 		cmocka_unit_test_setup_teardown(few_values_of_unknown_size_are_read_through_the_log, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_logged_mget_gets_the_values_that_do_not_fit, start_patient, fixture_stop),
 		cmocka_unit_test_setup_teardown(reads_succeed_on_a_full_disk, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_outlasts_the_later_writes, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(reads_succeed_in_a_full_store, start_patient, fixture_stop),

@@ -25,6 +25,17 @@ int long_set_up(void **state)
 	return 0;
 }
 
+int long_set_up_cache(void **state)
+{
+	(void)long_set_up(state);
+	struct resp_world *world = *state;
+	world->databases = RESP_LOOKUP_YES;
+	world->has_cache = true;
+	long_send(world, "SELECT 1\r\n");
+	long_expect(world, "+OK\r\n");
+	return 0;
+}
+
 int long_tear_down(void **state)
 {
 	struct resp_world *world = *state;
@@ -91,6 +102,17 @@ void long_send(struct resp_world *world, const char *text)
 	resp_world_feed(world, text, strlen(text));
 }
 
+void long_send_string(struct resp_world *world, char byte, size_t size)
+{
+	char piece[60000];
+	(void)snprintf(piece, sizeof piece, "$%zu\r\n", size);
+	long_send(world, piece);
+	memset(piece, byte, min_u64(size, sizeof piece));
+	for (; size > 0; size -= min_u64(size, sizeof piece))
+		resp_world_feed(world, piece, min_u64(size, sizeof piece));
+	long_send(world, "\r\n");
+}
+
 static void consume(struct resp_world *world, size_t size)
 {
 	world->out.at += (uint32_t)size;
@@ -114,6 +136,16 @@ void long_expect(struct resp_world *world, const char *format, ...)
 	va_end(arguments);
 	check_start(world, text);
 	consume(world, strlen(text));
+}
+
+void long_expect_string(struct resp_world *world, char byte, size_t size)
+{
+	long_expect(world, "$%zu\r\n", size);
+	assert_true(world->out.len > size);
+	const uint8_t *value = world->out.bytes + world->out.at;
+	assert_true(size == 0 || (value[0] == (uint8_t)byte && memcmp(value, value + 1, size - 1) == 0));
+	consume(world, size);
+	long_expect(world, "\r\n");
 }
 
 void long_expect_line(struct resp_world *world, const char *start)

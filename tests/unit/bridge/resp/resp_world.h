@@ -27,6 +27,7 @@ struct resp_world {
 	struct cover subscribed;    /* the prefixes of all subscriptions that have begun */
 	enum resp_lookup databases; /* says whether the cluster offers databases; default: RESP_LOOKUP_NO */
 	bool has_cache;
+	bool logs_reads; /* The answers to reads say that these went through the log. */
 	/* The log keeps the newest commands, each in the slot of its index. */
 	struct resp_world_entry {
 		uint8_t *command;

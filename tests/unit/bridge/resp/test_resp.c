@@ -165,10 +165,10 @@ static void an_array_that_is_too_long_is_dropped_as_it_comes(void **state)
 {
 	struct resp_reader reader = {0};
 	(void)state;
-	struct outcome outcome = read_with(&reader, "*100002\r\n$1\r\n", 13);
+	struct outcome outcome = read_with(&reader, "*200002\r\n$1\r\n", 13);
 	assert_int_equal(outcome.result, RESP_MORE);
 	assert_int_equal(outcome.taken, 13);
-	for (unsigned k = 1; k < 100002; k++) {
+	for (unsigned k = 1; k < 200002; k++) {
 		outcome = read_with(&reader, "x\r\n$1\r\n", 7);
 		assert_int_equal(outcome.result, RESP_MORE);
 		assert_int_equal(outcome.taken, 7);

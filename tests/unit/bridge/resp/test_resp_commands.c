@@ -389,7 +389,7 @@ static void values_that_were_skipped_are_an_error(void **state)
 {
 	struct resp_world *world = *state;
 	expect(world, "SETRANGE a 599999 a\r\nSETRANGE b 599999 b\r\nSET c c\r\n", ":600000\r\n:600000\r\n+OK\r\n");
-	expect(world, "MGET a b c\r\nRAFT.TXN GET a GET b GET c\r\n", VALUES_TEXT VALUES_TEXT);
+	expect(world, "RAFT.TXN GET a GET b GET c\r\n", VALUES_TEXT);
 	expect(world, "MULTI\r\nMGET a b\r\nINCR n\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n" VALUES_TEXT ":1\r\n");
 	expect(world, "RAFT.TXN PUT c d GET a GET b\r\nGET c\r\n", "-LIMIT nothing was written: " LIMIT_TEXT "$1\r\nc\r\n");
 	expect(world, "MULTI\r\nRAFT.TXN PUT c d GET a GET b\r\nEXEC\r\n",

@@ -8,20 +8,9 @@
 
 #include <cmocka.h>
 
-#define TOO_LARGE "-LIMIT a cache deletes at most 100000 keys with 8 MiB of names at once; nothing was written"
+#define TOO_LARGE "-LIMIT a batch has at most 16 MiB, and 100000 keys in one command or 200000 in one MULTI; nothing was written"
 #define MULTI_TOO_BIG "-LIMIT the transaction is too big"
 #define ABORTED "-EXECABORT Transaction discarded because of previous errors.\r\n"
-
-static int set_up(void **state)
-{
-	(void)long_set_up(state);
-	struct resp_world *world = *state;
-	world->databases = RESP_LOOKUP_YES;
-	world->has_cache = true;
-	long_send(world, "SELECT 1\r\n");
-	long_expect(world, "+OK\r\n");
-	return 0;
-}
 
 static void send_word(struct resp_world *world, const char *word)
 {
@@ -59,7 +48,7 @@ static void a_hundred_thousand_keys_are_deleted_and_one_more_is_rejected(void **
 	struct resp_world *world = *state;
 	long_put(world, 1000, 100001, 0);
 	send_keys(world, "DEL", 0, 100001, NULL);
-	long_expect_line(world, "-LIMIT the request is too big");
+	long_expect_line(world, TOO_LARGE);
 	assert_int_equal(world->n_calls, 0);
 	send_keys(world, "UNLINK", 0, 99999, "k0001000");
 	long_send(world, "DBSIZE\r\n");
@@ -67,16 +56,16 @@ static void a_hundred_thousand_keys_are_deleted_and_one_more_is_rejected(void **
 	assert_int_equal(world->n_calls, 1 + (100000 + KV_STEPS_MAX - 1) / KV_STEPS_MAX);
 }
 
-static void the_names_may_have_8_mib(void **state)
+static void the_names_may_have_16_mib(void **state)
 {
 	struct resp_world *world = *state;
-	long_set_name_size(128);
-	long_put(world, 0, 65536, 0);
-	send_keys(world, "DEL", 0, 65536, "x");
-	long_expect_line(world, TOO_LARGE);
+	long_set_name_size(512);
+	long_put(world, 0, 32768, 0);
+	send_keys(world, "DEL", 0, 40000, NULL);
+	long_expect_line(world, "-LIMIT the request is too big");
 	assert_int_equal(world->n_calls, 0);
-	send_keys(world, "DEL", 0, 65536, NULL);
-	long_expect(world, ":65536\r\n");
+	send_keys(world, "DEL", 0, 32768, NULL);
+	long_expect(world, ":32768\r\n");
 	assert_int_equal(long_count_keys(world), 0);
 }
 
@@ -130,7 +119,7 @@ static void each_command_of_a_transaction_gets_its_own_count(void **state)
 static void a_transaction_beyond_the_limit_deletes_nothing(void **state)
 {
 	struct resp_world *world = *state;
-	queue_deletions(world, 100000);
+	queue_deletions(world, 200000);
 	long_send(world, "DEL a\r\nEXEC\r\n");
 	long_expect_line(world, TOO_LARGE);
 	long_expect(world, ABORTED);
@@ -142,7 +131,7 @@ static void other_transactions_are_not_split(void **state)
 	struct resp_world *world = *state;
 	long_put(world, 0, 5000, 0);
 	queue_deletions(world, 5000);
-	long_send(world, "SET a 1\r\nEXEC\r\nMULTI\r\nPING\r\n");
+	long_send(world, "INCR a\r\nEXEC\r\nMULTI\r\nPING\r\n");
 	long_expect_line(world, MULTI_TOO_BIG);
 	long_expect(world, ABORTED "+OK\r\n+QUEUED\r\n");
 	send_keys(world, "DEL", 0, 5000, NULL);
@@ -153,7 +142,7 @@ static void other_transactions_are_not_split(void **state)
 	long_send(world, "EXEC\r\n");
 	long_expect(world, "+OK\r\n+OK\r\n+QUEUED\r\n");
 	long_expect_line(world, MULTI_TOO_BIG);
-	send_keys(world, "MSET", 0, 10000, NULL);
+	send_keys(world, "MSETNX", 0, 10000, NULL);
 	long_expect_line(world, "-LIMIT the request has more than 4096 keys");
 	assert_int_equal(long_count_keys(world), 5000);
 }
@@ -161,7 +150,7 @@ static void other_transactions_are_not_split(void **state)
 static void expect_no_split(struct resp_world *world)
 {
 	send_keys(world, "DEL", 0, 5000, NULL);
-	long_expect_line(world, "-LIMIT only a declared cache deletes more than 4096 keys at once; nothing was written");
+	long_expect_line(world, "-LIMIT only a declared cache changes more than 4096 keys at once; nothing was written");
 	send_keys(world, "DEL", 0, 20000, NULL);
 	long_expect_line(world, "-LIMIT the request is too big");
 	queue_deletions(world, KV_STEPS_MAX);
@@ -205,15 +194,14 @@ static void a_transaction_that_is_meant_for_another_database_deletes_nothing(voi
 static void an_invalid_key_is_found_before_the_first_part(void **state)
 {
 	struct resp_world *world = *state;
-	char too_long[KV_KEY_SIZE_MAX] = "";
-	memset(too_long, 'x', KV_KEY_SIZE_MAX + 1 - world->codec_state.space->prefix_size);
 	send_keys(world, "DEL", 0, 10000, "");
 	long_expect_line(world, "-LIMIT the key is empty");
 	queue_deletions(world, 10000);
-	send_keys(world, "DEL", 0, 0, too_long);
+	long_send(world, "*2\r\n$3\r\nDEL\r\n");
+	long_send_string(world, 'x', 65537);
 	long_send(world, "EXEC\r\n");
 	long_expect(world, "+QUEUED\r\n");
-	long_expect_line(world, "-LIMIT the key is longer than");
+	long_expect_line(world, "-LIMIT nothing was written, because command 10001 of the transaction exceeds a limit: the key is longer");
 	assert_int_equal(world->n_calls, 0);
 }
 
@@ -245,10 +233,10 @@ static void only_a_failure_of_the_first_part_says_that_nothing_was_written(void 
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, long_tear_down)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, long_set_up_cache, long_tear_down)
 	const struct CMUnitTest tests[] = {
 		TEST(a_hundred_thousand_keys_are_deleted_and_one_more_is_rejected),
-		TEST(the_names_may_have_8_mib),
+		TEST(the_names_may_have_16_mib),
 		TEST(large_values_are_deleted_in_several_parts),
 		TEST(a_short_deletion_waits_for_nothing_and_one_that_fits_is_atomic),
 		TEST(each_command_of_a_transaction_gets_its_own_count),
