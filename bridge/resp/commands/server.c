@@ -178,7 +178,8 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t s
 		add_number(&text, "evicted_keys", store->cache.counters.evictions);
 	if (store->cache.size != 0)
 		add_cache(&text, &store->cache);
-	/* Without a leader the role is omitted, because "role:slave" would make some clients stop writing for a minute. */
+	/* Without a leader the role is omitted, because "role:slave" would make some clients stop writing for a minute. The
+	 * missing role is how an outage shows in redis_exporter's redis_instance_info, because redis_up only says that INFO has replied. */
 	begin_section(&text, REPLICATION, "Replication");
 	add_text(&text, "%s", stats.has_leader ? "role:master\r\n" : "");
 	begin_section(&text, CLUSTER, "Cluster");
