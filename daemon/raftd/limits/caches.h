@@ -18,6 +18,13 @@ struct eviction_progress {
 	uint64_t ceiling;   /* This is the lowest net usage so far, but at least the target. It is 0 until the first measurement. */
 };
 
+/* Returns an upper bound for the share of kv_store_memory that these keys have. Their bytes count twice, because a key's entry in an index
+ * can be as large as its record. The rest covers a key's share of the nodes of the tree and of an index. */
+static inline uint64_t usage_memory_max(struct kv_usage usage)
+{
+	return (2 * usage.bytes) + (usage.keys * 128);
+}
+
 #define CACHE_COUNT_SOON UINT64_MAX
 
 struct cache {

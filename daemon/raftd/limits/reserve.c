@@ -13,7 +13,9 @@
 #define FOLDER_PARTS 8U /* A folder that holds a leased key may grow to the reserve's size divided by this number. */
 #define FOLDER_KEYS_MAX 256U
 #define FOLDER_KEYS_PER_EFFORT 8U
-#define KEY_OVERHEAD 128U /* This covers a key's share of the nodes of the tree and of an index. */
+/* The folders of a key are tried up to this number, beginning with its own. Vault locks core/lock, and writes core/leader/ID and
+ * core/cluster/local/info. */
+#define FOLDER_LEVELS_MAX 4U
 
 /* A write's claim on the reserve. The functions below return a ceiling, which is the memory to which the write may fill the store. */
 struct claim {
@@ -37,11 +39,10 @@ uint64_t reserve_excess_max(uint64_t store_max)
 	return reserve_size(store_max) + counters_margin(store_max);
 }
 
-/* Returns the ceiling at which keys with this usage would take `share` bytes, or 0 if they do already. Their bytes count twice, because a
- * key's entry in an index can be as large as its record. */
+/* Returns the ceiling at which keys with this usage would take `share` bytes, or 0 if they do already. */
 static uint64_t share_ceiling(const struct claim *claim, struct kv_usage usage, uint64_t share)
 {
-	const uint64_t memory = (2 * usage.bytes) + (usage.keys * KEY_OVERHEAD);
+	const uint64_t memory = usage_memory_max(usage);
 	claim->applications->effort += KV_RANGE_COUNT_EFFORT;
 	return memory < share ? claim->used + share - memory : 0;
 }
@@ -83,18 +84,21 @@ static uint64_t app_records_ceiling(const struct claim *claim, const uint8_t *ke
 	return tenant_ceiling(claim, kv_prefix_usage(claim->store, key, size));
 }
 
-static uint64_t folder_ceiling(const struct claim *claim, const uint8_t *key, size_t key_size)
+/* Returns the ceiling of the innermost of the key's folders that holds a leased key, if that folder is small. */
+static uint64_t folder_ceiling(const struct claim *claim, const uint8_t *key, size_t key_size, unsigned n_levels)
 {
-	const uint8_t *slash = memrchr(key, '/', key_size);
-	if (slash == NULL)
-		return 0;
-	const size_t size = (size_t)(slash - key) + 1;
-	const struct kv_usage usage = kv_prefix_usage(claim->store, key, size);
-	const uint64_t ceiling = share_ceiling(claim, usage, claim->size / FOLDER_PARTS);
-	if (ceiling == 0 || usage.keys > FOLDER_KEYS_MAX)
-		return 0;
-	claim->applications->effort += usage.keys / FOLDER_KEYS_PER_EFFORT;
-	return kv_prefix_has_lease(claim->store, key, size) ? ceiling : 0;
+	for (const uint8_t *slash = memrchr(key, '/', key_size); slash != NULL && n_levels > 0; n_levels--) {
+		const size_t size = (size_t)(slash - key) + 1;
+		const struct kv_usage usage = kv_prefix_usage(claim->store, key, size);
+		const uint64_t ceiling = share_ceiling(claim, usage, claim->size / FOLDER_PARTS);
+		if (ceiling == 0 || usage.keys > FOLDER_KEYS_MAX)
+			return 0;
+		claim->applications->effort += usage.keys / FOLDER_KEYS_PER_EFFORT;
+		if (kv_prefix_has_lease(claim->store, key, size))
+			return ceiling;
+		slash = memrchr(key, '/', size - 1);
+	}
+	return 0;
 }
 
 /* Returns the ceiling for a write of this key without a lease. */
@@ -104,9 +108,11 @@ static uint64_t key_ceiling(const struct claim *claim, const uint8_t *key, size_
 	struct kv_database_key parts = {.owner = key, .owner_size = key_size};
 	if (caches_find(&applications->caches, key, key_size) != NULL)
 		return 0;
-	uint64_t ceiling = max_u64(folder_ceiling(claim, key, key_size), sync_ceiling(claim, key, key_size));
+	/* A key outside the databases is compared with the prefixes itself. A key inside gets only its own folder, because the outer ones
+	 * hold the leases of unrelated programs. */
+	const unsigned n_levels = kv_database_of_key(key, key_size, &parts) ? 1 : FOLDER_LEVELS_MAX;
+	uint64_t ceiling = max_u64(folder_ceiling(claim, key, key_size, n_levels), sync_ceiling(claim, key, key_size));
 	ceiling = max_u64(ceiling, app_records_ceiling(claim, key, key_size));
-	(void)kv_database_of_key(key, key_size, &parts); /* A key outside the databases is compared with the prefixes itself. */
 	for (unsigned k = 0; k < applications->table.n; k++)
 		ceiling = max_u64(ceiling, application_ceiling(claim, applications->table.rows[k].prefix, parts.owner, parts.owner_size));
 	for (unsigned k = 0; k < applications->config->n_sockets; k++)

@@ -2,8 +2,8 @@
  * The reserve is memory above store_max, which keeps locks and failovers working in a full store. The leader tries it only for a write that
  * it would otherwise reject, and ordinary writes stay rejected until the store is below store_max again.
  *
- * - Small writes that attach keys to leases may fill it. So may the keys of a small folder that holds a leased key, because programs such
- * as Patroni keep plain keys beside their lock.
+ * - Small writes that attach keys to leases may fill it. So may the keys of a small folder that holds a leased key, and those of its
+ *   subfolders, because programs such as Patroni and Vault keep plain keys beside and below their lock.
  * - The applications and the records of `raftctl sync` and `raftctl app` each get an equal share of the first half, from which their
  *   present keys are subtracted. So an application that has filled the store gets no share, and only its leases work.
  *

@@ -21,6 +21,7 @@ from deadline import DEADLINE_S
 from third_party.conda_programs import conda_program
 from gateway import RESERVED, Gateway, value_of
 from injection.held_socket import held_bridge, hold_port
+from operating.full_store import expect_full, fill_with_pages
 from operating.mixed_cluster import previous_environment, upgrade_hosts
 from shown_output import expect_shown
 from third_party.other_products import fetch, isolated, must, real_consul, run, running
@@ -187,6 +188,23 @@ def test_vault(env):
             assert [second.call("GET", f"secret/{name}", token=token)["data"]["password"] for name in ("before", "after")] == ["one", "two"]
             second.call("DELETE", "secret/before", token=token)
             assert second.call("LIST", "secret", token=token)["data"]["keys"] == ["after"]
+
+
+@pytest.mark.expensive
+def test_vault_fails_over_in_a_full_store(env):
+    """Vault has too many secrets for its whole folder to get the reserve, but the new active node writes only near its lock."""
+    program = conda_program("vault")
+    with Cluster(env, n_members=1, raft={"store_max": "8MiB"}) as cluster:
+        first, second = (Vault(cluster, name, program) for name in ("vault-1", "vault-2"))
+        with running(cluster, "vault-1", first.command) as active, running(cluster, "vault-2", second.command):
+            token = initialise_vault(first, second)
+            for number in range(300):
+                first.call("PUT", f"secret/{number}", {"password": "one"}, token)
+            fill_with_pages(cluster)
+            active.stop()
+            second.wait_state("active")
+            assert second.call("GET", "secret/0", token=token)["data"]["password"] == "one"
+            expect_full(cluster)
 
 
 def wait_renewal(cluster, session):

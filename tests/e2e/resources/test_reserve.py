@@ -82,14 +82,15 @@ def test_status_of_sync(cluster, client):
 
 
 def test_keys_beside_a_lock(full):
-    """The requests of Patroni's failover succeed. Plain keys get the reserve only in the folder of a lock, and only while they are small."""
+    """The requests of Patroni's failover succeed. Plain keys get the reserve only near a lock, and only while they are small."""
     gateway = Gateway(full)
     primary, replica = (gateway.session(Behavior="delete", LockDelay="0s") for _ in range(2))
     assert gateway.put(f"service/pg/leader?acquire={primary}", "db1") and gateway.destroy(primary)
     wait_for(lambda: gateway.put(f"service/pg/leader?acquire={replica}", "db2"), "the replica to get the lock")
     assert gateway.put("service/pg/sync?cas=0", '{"leader":"db2","sync_standby":"db1"}')
     with full.connect() as client:
-        words_error(client.ask("put", "service/other/sync", "x"), "store_full")
+        words_ok(client.ask("put", "service/pg/history/1", "x"))
+        words_error(client.ask("put", "unrelated/sync", "x"), "store_full")
         words_error(client.ask("put", "service/pg/large", b"x" * 20_000), "store_full")
 
 

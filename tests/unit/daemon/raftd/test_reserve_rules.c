@@ -67,10 +67,26 @@ static void a_small_folder_gets_the_reserve_while_it_holds_a_lease(void **state)
 	assert_int_equal(offer_lock("page/lock", 100), ADMISSION_ACCEPT);
 	apply_all();
 	assert_int_equal(offer_value("service/sync", 100), ADMISSION_ACCEPT);
-	assert_int_equal(offer_value("service/other/sync", 100), ADMISSION_FULL);
+	assert_int_equal(offer_value("other/sync", 100), ADMISSION_FULL);
 	assert_int_equal(offer_value("page/new", 100), ADMISSION_FULL);
 	assert_in_range(fill("service/", 1), 250, 256);
 	assert_in_range(fill("service/members/", 10 * KIB), 5, 12);
+}
+
+static void the_folders_beside_and_below_a_lock_share_its_bounds(void **state)
+{
+	(void)state;
+	fill_store("vault/logical/");
+	assert_int_equal(offer_lock("vault/core/lock", 100), ADMISSION_ACCEPT);
+	assert_int_equal(offer_lock(KV_DATABASES_FOLDER "blog/@2/lock", 100), ADMISSION_ACCEPT);
+	apply_all();
+	assert_int_equal(offer_value("vault/core/leader/id", 100), ADMISSION_ACCEPT);
+	assert_int_equal(offer_value("vault/core/lock/a/b/c", 100), ADMISSION_ACCEPT);
+	assert_int_equal(offer_value("vault/core/lock/a/b/c/d", 100), ADMISSION_FULL);
+	assert_int_equal(offer_value("vault/sys/new", 100), ADMISSION_FULL);
+	assert_int_equal(offer_value(SESSIONS "new", 100), ADMISSION_FULL);
+	assert_in_range(fill("vault/core/a/", 1), 250, 256);
+	assert_int_equal(fill("vault/core/b/", 1), 0);
 }
 
 static void each_small_application_has_a_share(void **state)
@@ -109,6 +125,7 @@ int main(void)
 		LEADER_TEST(leases_may_fill_the_reserve),
 		LEADER_TEST(increments_keep_their_margin_when_the_reserve_is_used_up),
 		LEADER_TEST(a_small_folder_gets_the_reserve_while_it_holds_a_lease),
+		LEADER_TEST(the_folders_beside_and_below_a_lock_share_its_bounds),
 		LEADER_TEST(each_small_application_has_a_share),
 		LEADER_TEST(a_declared_cache_gets_the_reserve_only_for_leases),
 	};
