@@ -11,9 +11,10 @@ void resp_del(struct resp_call *call)
 	call->reply_type = &resp_count_reply;
 }
 
+/* The leader counts a read of the size as a use of a cache's key, unlike the step of EXISTS. */
 void resp_touch(struct resp_call *call)
 {
-	resp_step_on_keys(call, KV_STEP_GET, 0);
+	resp_step_on_keys(call, KV_STEP_SIZE, 0);
 	call->reply_type = &resp_count_reply;
 }
 

@@ -92,9 +92,10 @@ static bool reads_value(const struct kv_step *step)
 	return kv_step_type(step->operation)->target == KV_TARGET_KEY && kv_step_returns_stored(step);
 }
 
+/* TOUCH and STRLEN ask for the size of a value. */
 static bool uses_key(const struct kv_step *step)
 {
-	return reads_value(step) || kv_step_type(step->operation)->effect == KV_EFFECT_TTL;
+	return reads_value(step) || step->operation == KV_STEP_SIZE || kv_step_type(step->operation)->effect == KV_EFFECT_TTL;
 }
 
 static void add_written_cache(struct cache_access *access, struct cache *cache)
