@@ -76,6 +76,8 @@ static const struct {
 	{"store-full", "184b7ef2f35b463bbe32f60a0eaac1cb"},
 	{"too-little-memory", "853ed29ca586470e94c446846e89c728"},
 	{"store-has-room", "95f24e0420ed484488f781d4ac82acb6"},
+	{"cache-no-room", "7be1c04a5d3f4e69a2c8f05b91d6e734"},
+	{"cache-has-room", "c93a6f17e0b84d52b7f4283da15c0e96"},
 
 	/* Programs with libreplicator */
 	{"slow-turn", "e6f54baec47247e98646a1293854b719"},

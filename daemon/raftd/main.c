@@ -50,6 +50,7 @@ struct server {
 	struct member member;
 	struct manager manager;
 	struct limit limit;
+	struct cache_space cache_space;
 	struct clients clients;
 	struct access access;
 	struct writes writes;
@@ -157,6 +158,7 @@ static uint64_t server_turn(struct server *server)
 	backup_record_tick(&server->health.backups);
 	access_tend(&server->access);
 	uint64_t wait_us = manager_tick(&server->manager);
+	wait_us = min_u64(wait_us, cache_space_tick(&server->cache_space));
 	wait_us = min_u64(wait_us, writes_tick(&server->writes));
 	reads_tick(&server->reads);
 	wait_us = min_u64(wait_us, writes_remove_overdue(&server->writes));
@@ -278,11 +280,13 @@ static bool server_join_parts(struct server *server)
 	struct reads *reads = &server->reads;
 	server->manager.member = member;
 	limit_init(limit, member, &writes->limits.applications.caches);
+	server->cache_space = (struct cache_space){.member = member, .limit = limit};
 	members_file_init(&server->members_file, member);
 	clients_init(clients, member, limit->fast_bytes);
 	*access = (struct access){.member = member, .clients = clients};
 	reads_init(reads, member, clients, writes);
-	server->machine = (struct machine){.member = member, .limit = limit, .writes = writes, .reads = reads};
+	server->machine =
+		(struct machine){.member = member, .limit = limit, .cache_space = &server->cache_space, .writes = writes, .reads = reads};
 	server->reload = (struct reload){.member = member,
 					 .access = access,
 					 .limit = limit,
@@ -313,7 +317,7 @@ static bool server_join_parts(struct server *server)
 					     .admin = &server->admin};
 	config_watch_begin(&server->reload.file, member->config_path);
 	health_begin_event_log(&server->health);
-	return writes_init(writes, member, limit);
+	return writes_init(writes, member, limit, &server->cache_space);
 }
 
 static int exit_code_from_result(int r)

@@ -68,6 +68,11 @@ static void readable(void *arg, uint64_t ticket)
 	unreadable(arg, ticket, 0);
 }
 
+static void received(void *arg, uint64_t from, const uint8_t *data, uint32_t size)
+{
+	cache_space_receive(((struct machine *)arg)->cache_space, from, data, size);
+}
+
 static uint64_t state_hash(void *arg)
 {
 	return kv_store_hash(((const struct machine *)arg)->member->store);
@@ -209,4 +214,5 @@ const struct replicator_machine machine_functions = {
 	.starting = starting,
 	.turn_over = turn_over,
 	.ahead = ahead,
+	.received = received,
 };

@@ -10,6 +10,7 @@
 struct machine {
 	struct member *member;
 	struct limit *limit;
+	struct cache_space *cache_space;
 	struct writes *writes;
 	struct reads *reads;
 	uint64_t mark_index, mark_hash; /* the last index at which the state hash was recorded, and that hash (see kv_member_status) */

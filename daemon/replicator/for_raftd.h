@@ -21,4 +21,12 @@ uint64_t replica_config_index(const struct replicator *replica);
 /* Returns a member that keeps this leader from raising the feature level to RAFT_LEVEL_SERVED, or 0. That member is down or too old. */
 uint64_t replica_level_holder(const struct replicator *replica);
 
+/* Returns the size to which the data directory can grow, which is its present size plus its part of the free space, which
+ * `n_sharing` members share equally. Returns UINT64_MAX if the free space is unknown. */
+uint64_t replica_disk_space(const struct replicator *replica, unsigned n_sharing);
+
+/* Like replicator_send to all members, but reaches every peer that supports messages. So it also works before this member has a
+ * configuration, and during a rolling upgrade. */
+void replica_send_to_peers(struct replicator *replica, const uint8_t *data, uint32_t size);
+
 #endif

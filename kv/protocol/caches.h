@@ -12,7 +12,7 @@
 struct kv_cache_counters {
 	uint64_t hits, misses;
 	uint64_t evictions;
-	uint64_t early_evictions; /* These evictions made space in a nearly full store. `evictions` includes them. */
+	uint64_t early_evictions; /* These evictions were due to store_max or to a disk. `evictions` includes them. */
 };
 
 struct kv_cache {

@@ -85,7 +85,10 @@ uint64_t kv_version_number(const char *text);
 	      "raft-kv-troubleshooting(7)")                                                                                                \
 	ALARM(LOG_CONFLICT, "log_conflict",                                                                                                \
 	      "it has acknowledged writes that the leader lacks: keep this copy; raft-kv-troubleshooting(7) has the steps")                \
-	ALARM(RESERVE_LOW, "reserve_low", "the full store has used half of its reserve, so locks and failovers will soon fail: delete keys")
+	ALARM(RESERVE_LOW, "reserve_low",                                                                                                  \
+	      "the full store has used half of its reserve, so locks and failovers will soon fail: delete keys")                           \
+	ALARM(CACHE_NO_ROOM, "cache_no_room",                                                                                              \
+	      "the caches keep no keys, so rate limits do not work; the journal says whether memory or a disk is short")
 
 #define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,

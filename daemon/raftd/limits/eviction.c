@@ -53,7 +53,8 @@ static uint64_t store_target(const struct eviction *eviction, const struct evict
 {
 	const uint64_t full_from = admission_full_from(context->store_max);
 	const uint64_t demand = context->now_us < eviction->demand_until_us ? eviction->demand : 0;
-	return min_u64(eviction_store_target(context->store_max), full_from - min_u64(demand, full_from - 1));
+	/* The target is never 0, because a ceiling of 0 means that nothing was measured. */
+	return min_u64(max_u64(context->store_target, 1), full_from - min_u64(demand, full_from - 1));
 }
 
 static bool is_store_crowded(const struct eviction *eviction, const struct eviction_context *context)
@@ -64,6 +65,17 @@ static bool is_store_crowded(const struct eviction *eviction, const struct evict
 static uint64_t least_memory(struct kv_usage usage)
 {
 	return usage.bytes + (usage.keys * KEY_MEMORY_MIN);
+}
+
+bool eviction_leaves_no_room(const struct caches *caches, const struct kv_store *store, uint64_t target, bool before)
+{
+	uint64_t least = 0, most = 0;
+	for (const struct cache *cache = caches->rows; cache < caches->rows + caches->n; cache++) {
+		const struct kv_usage usage = kv_scope_usage(store, &cache->scope);
+		least += least_memory(usage);
+		most += usage_memory_max(usage);
+	}
+	return kv_store_memory(store) >= (before ? target - (target / SLACK_PARTS) + least : target + most);
 }
 
 uint64_t eviction_available(const struct eviction *eviction, const struct caches *caches, uint64_t now_us)

@@ -1,6 +1,6 @@
 /*
  * Decides when the leader evicts keys of the declared caches, and how many. A cache evicts when it exceeds its size, and the largest cache
- * evicts when the store is nearly full. The simulator's members use this module too.
+ * evicts when the store nears store_max or the size that a member's disk can hold. The simulator's members use this module too.
  *
  * A write does not wait for the space that it needs. Once it is applied, the leader proposes evictions of as many bytes as it has added,
  * ahead of all later writes. These evictions are "earned", so no writer can outrun them. Further writes to caches wait only if an earned
@@ -42,6 +42,7 @@ struct eviction_context {
 	const struct kv_store *store;
 	struct caches *caches;
 	uint64_t store_max;
+	uint64_t store_target;	    /* The caches give way above this memory of the store. It is at most eviction_store_target. */
 	bool has_inherited_entries; /* Entries of earlier terms are not applied yet, and may evict keys too. */
 	uint64_t now_us;
 	size_t command_size_max;
@@ -65,7 +66,11 @@ uint64_t eviction_count_available(const struct caches *caches, const struct kv_s
 void eviction_demand(struct eviction *eviction, uint64_t bytes, uint64_t now_us);
 void eviction_fini(struct eviction *eviction);
 
-/* Returns the memory of the store above which caches give way. It lies below the alarm for a nearly full store. */
+/* Returns the memory of the store above which caches give way if the disks are large enough. It lies below the alarm for a nearly full
+ * store. */
 uint64_t eviction_store_target(uint64_t store_max);
+/* Returns true if the keys outside the caches take the whole `target`, so that each new key of a cache is evicted at once. In doubt, it
+ * returns `before`, the previous result, so that the alarm does not flap. */
+bool eviction_leaves_no_room(const struct caches *caches, const struct kv_store *store, uint64_t target, bool before);
 
 #endif

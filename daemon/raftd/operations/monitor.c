@@ -323,7 +323,7 @@ static void render_caches(const struct view *view)
 	begin(view, METRICS_COUNTER, "raftkv_cache_evictions_total", "Leader: keys that a cache has evicted.");
 	for (unsigned k = 0; k < caches->n; k++)
 		labelled(view, "socket", rows[k].name, rows[k].counters.evictions);
-	begin(view, METRICS_COUNTER, "raftkv_cache_early_evictions_total", "Leader: keys that a cache has evicted because the store was nearly full.");
+	begin(view, METRICS_COUNTER, "raftkv_cache_early_evictions_total", "Leader: keys that a cache has evicted because memory or disk space was short.");
 	for (unsigned k = 0; k < caches->n; k++)
 		labelled(view, "socket", rows[k].name, rows[k].counters.early_evictions);
 	begin(view, METRICS_COUNTER, "raftkv_cache_rejected_total", "Writes that were rejected because leased keys had filled a cache.");

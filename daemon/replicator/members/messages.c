@@ -1,6 +1,8 @@
 /* Carries the program's messages between members, outside the log. ../README.md, "Messages", has the rules. */
 #include "daemon/replicator/members/members.h"
 
+#include "daemon/replicator/for_raftd.h"
+
 #include <errno.h>
 
 #define OVERHEAD_BYTES 128U /* Each message counts with this many bytes more, for the headers of its frame. */
@@ -59,6 +61,15 @@ int replicator_send(struct replicator *replica, uint64_t to, const uint8_t *data
 		if (config->members[k].id != self)
 			(void)send_to(replica, config->members[k].id, data, size); /* one busy member must not silence the sender */
 	return 0;
+}
+
+void replica_send_to_peers(struct replicator *replica, const uint8_t *data, uint32_t size)
+{
+	if (replica_enter(replica, false) != 0)
+		return;
+	for (const struct replica_peer *peer = replica->peers; peer < replica->peers + REPLICA_PEERS_MAX; peer++)
+		if (peer->id != 0 && (replica->level >= RAFT_LEVEL_MESSAGES || peer->level >= RAFT_LEVEL_MESSAGES))
+			(void)send_to(replica, peer->id, data, size); /* A peer that is busy or disconnected misses this message. */
 }
 
 void replica_on_message(struct replicator *replica, const struct replica_frame *frame)

@@ -87,6 +87,7 @@ bool sim_limits_tick(struct sim *sim, unsigned number, uint64_t *ret_wait_us)
 						 .store = member->store,
 						 .caches = &limits->applications.caches,
 						 .store_max = sim->store_max,
+						 .store_target = eviction_store_target(sim->store_max),
 						 .has_inherited_entries = limits->store.inherited != 0,
 						 .now_us = sim_clock_us(sim, number),
 						 .command_size_max = SIM_COMMAND_MAX,

@@ -2,6 +2,7 @@
 #ifndef RAFT_KV_TESTS_UNIT_DAEMON_RAFTD_LIMITED_LEADER_H
 #define RAFT_KV_TESTS_UNIT_DAEMON_RAFTD_LIMITED_LEADER_H
 
+#include "common/base/minmax.h"
 #include "common/base/role.h"
 #include "daemon/raftd/limits/reserve.h"
 #include "daemon/raftd/limits/write_limits.h"
@@ -25,7 +26,7 @@ static struct {
 	struct kv_app_table table; /* the table with all changes that were proposed */
 	struct write_limits limits;
 	struct pending_queue log; /* the entries that are not applied yet */
-	uint64_t term, now_us, store_max;
+	uint64_t term, now_us, store_max, disk_limit;
 	int rejection;			 /* If this is not 0, the replicator rejects evictions with it. */
 	uint64_t wait_us;		 /* the last result of eviction_tick */
 	uint64_t n_new_keys, n_commands; /* the keys that offer_new_key has named, and the evictions that were proposed */
@@ -62,6 +63,7 @@ static inline void tick(void)
 						 .store = leader.bench.store,
 						 .caches = &leader.limits.applications.caches,
 						 .store_max = leader.store_max,
+						 .store_target = min_u64(eviction_store_target(leader.store_max), leader.disk_limit),
 						 .has_inherited_entries = leader.limits.store.inherited != 0,
 						 .now_us = ++leader.now_us,
 						 .command_size_max = KV_COMMAND_SIZE_MAX,
@@ -182,6 +184,7 @@ static inline int start(void **state)
 	leader.log.element_size = sizeof(struct logged);
 	leader.term = 1;
 	leader.store_max = 1024 * MIB;
+	leader.disk_limit = UINT64_MAX;
 	assert_true(applications_configure(&leader.limits.applications, &leader.config));
 	tick();
 	return 0;

@@ -301,6 +301,44 @@ static void a_large_value_fits_into_a_small_store(void **state)
 	assert_int_equal(usage_of(CACHE).keys, 6);
 }
 
+static void a_cache_gives_way_to_a_disk(void **state)
+{
+	(void)state;
+	declare(64 * MIB);
+	write_keys(CACHE, 800, 10 * KIB);
+	leader.disk_limit = 2 * MIB;
+	write_keys(CACHE, 800, 10 * KIB);
+	finish_paced_evictions();
+	assert_in_range(kv_store_memory(leader.bench.store), 2 * MIB - (64 * KIB), 2 * MIB);
+	leader.disk_limit = 0;
+	write_keys("other/", 400, 10 * KIB);
+	write_keys(CACHE, 800, 10 * KIB);
+	finish_paced_evictions();
+	assert_int_equal(usage_of(CACHE).keys, 0);
+	assert_int_equal(usage_of("other/").keys, 400);
+}
+
+static bool leaves_no_room(uint64_t target, bool before)
+{
+	return eviction_leaves_no_room(&leader.limits.applications.caches, leader.bench.store, target, before);
+}
+
+/* Small keys take much more memory than their cache's size counts, which must not be blamed on other keys. */
+static void only_other_keys_can_leave_no_room(void **state)
+{
+	(void)state;
+	declare(64 * MIB);
+	write_keys("other/", 100, 10 * KIB);
+	const uint64_t others = kv_store_memory(leader.bench.store);
+	assert_true(leaves_no_room(others, false));
+	assert_false(leaves_no_room(others + KIB, false));
+	assert_true(leaves_no_room(others + KIB, true));
+	assert_false(leaves_no_room(others + (64 * KIB), true));
+	write_keys(CACHE, 20000, 1);
+	assert_false(leaves_no_room(others + KIB, false));
+	assert_true(leaves_no_room(others, true));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -319,6 +357,8 @@ int main(void)
 		LEADER_TEST(keys_that_are_rewritten_all_the_time_cannot_outgrow_the_cache),
 		LEADER_TEST(a_cache_makes_space_for_a_write_that_exceeds_the_usual_free_space),
 		LEADER_TEST(a_large_value_fits_into_a_small_store),
+		LEADER_TEST(a_cache_gives_way_to_a_disk),
+		LEADER_TEST(only_other_keys_can_leave_no_room),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

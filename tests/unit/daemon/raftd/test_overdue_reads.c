@@ -76,7 +76,7 @@ static int start(void **state)
 					.status = {.role = RAFT_LEADER, .level = KV_COMMAND_LEVEL_STRICT, .time_ms = NOW + TTL_MS}};
 	clients_init(&leader.clients, &leader.member, 0);
 	reads_init(&leader.reads, &leader.member, &leader.clients, &leader.writes);
-	return writes_init(&leader.writes, &leader.member, NULL) ? 0 : -1;
+	return writes_init(&leader.writes, &leader.member, NULL, NULL) ? 0 : -1;
 }
 
 static int stop(void **state)
