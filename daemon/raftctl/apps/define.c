@@ -4,6 +4,7 @@
 #include "common/config/parse.h"
 #include "daemon/raftctl/apps/databases.h"
 #include "daemon/raftctl/apps/sharing.h"
+#include "daemon/raftctl/apps/usage.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -115,9 +116,12 @@ static int set_row(void *arg, struct kv_app_table *table)
 	const struct kv_app *old = kv_app_table_find(table, change->command->name);
 	if (old == NULL)
 		return app_report_missing(change->command->name);
-	struct kv_app app = *old;
+	const struct kv_app before = *old;
+	struct kv_app app = before;
 	int code = apply_options(&change->command->ctl->options, &app);
-	return code == CTL_OK ? put_row(change, table, &app) : code;
+	if (code == CTL_OK)
+		code = put_row(change, table, &app);
+	return code == CTL_OK ? app_check_former_cache(change->command->ctl, table, &before) : code;
 }
 
 static int change_row(struct row_change *change, int (*edit)(void *arg, struct kv_app_table *table), struct kv_app_table *table)
@@ -267,7 +271,11 @@ int app_remove(struct app_command *command)
 	if (found == NULL)
 		return app_report(command, "the cluster has no application %s", command->name);
 	const struct kv_app app = *found;
-	code = app_describe_databases(command->ctl, &app, &used_databases);
+	struct kv_app_table changed = table;
+	kv_app_table_remove(&changed, app.name);
+	code = app_check_former_cache(command->ctl, &changed, &app);
+	if (code == CTL_OK)
+		code = app_describe_databases(command->ctl, &app, &used_databases);
 	/* The tokens end first, because a repeated command would no longer find the application. */
 	if (code == CTL_OK)
 		code = end_tokens(command, &table);

@@ -3,8 +3,7 @@
 
 #include "common/json/json.h"
 #include "daemon/raftctl/apps/grants.h"
-#include "kv/protocol/applications.h"
-#include "kv/protocol/caches.h"
+#include "daemon/raftctl/apps/usage.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -14,6 +13,7 @@ struct app_listing {
 	struct kv_app_table table;
 	struct kv_applications usage;
 	struct kv_caches caches;
+	struct kv_member_status leader; /* This is filled in only if there are caches. */
 	struct app_grants grants;
 };
 
@@ -47,13 +47,13 @@ static void print_row(const struct app_listing *listing, unsigned row, bool show
 {
 	const struct kv_app *app = &listing->table.rows[row];
 	const struct kv_application *usage = usage_of(listing, app);
-	char memory[CTL_BYTES_TEXT_SIZE], quota[CTL_BYTES_TEXT_SIZE] = "-", connections[16] = "-";
-	ctl_format_bytes(memory, usage->bytes);
+	char used[CTL_BYTES_TEXT_SIZE], quota[CTL_BYTES_TEXT_SIZE] = "-", connections[16] = "-";
+	ctl_format_bytes(used, usage->bytes);
 	if (app->quota != 0)
 		ctl_format_bytes(quota, app->quota);
 	if (app->connections_max != 0)
 		(void)snprintf(connections, sizeof connections, "%" PRIu32, app->connections_max);
-	printf("%-20s %-6s %10" PRIu64 " %10s %10s", app->name, app_access_text(app), usage->keys, memory, quota);
+	printf("%-20s %-6s %10" PRIu64 " %10s %10s", app->name, app_access_text(app), usage->keys, used, quota);
 	if (shows_passwords)
 		printf(" %9u", app->n_passwords);
 	ctl_print_text(stdout, " %12" PRIu64 " %9s  %-21s ", usage->connections, connections, app_prefix_text(app));
@@ -67,7 +67,7 @@ static void print_table(const struct app_listing *listing)
 	bool shows_passwords = false;
 	for (const struct kv_app *app = table->rows; app < table->rows + table->n; app++)
 		shows_passwords |= app->n_passwords > 0;
-	printf("%-20s %-6s %10s %10s %10s", "application", "access", "keys", "memory", "quota");
+	printf("%-20s %-6s %10s %10s %10s", "application", "access", "keys", "used", "quota");
 	if (shows_passwords)
 		printf(" %9s", "passwords");
 	printf(" %12s %9s  %-21s %s\n", "connections", "max/host", "prefix", "grants");
@@ -77,10 +77,10 @@ static void print_table(const struct app_listing *listing)
 
 static void print_cache(const struct kv_app *app, const struct kv_cache *cache)
 {
-	char memory[CTL_BYTES_TEXT_SIZE], size[CTL_BYTES_TEXT_SIZE];
-	ctl_format_bytes(memory, cache->bytes);
+	char used[CTL_BYTES_TEXT_SIZE], size[CTL_BYTES_TEXT_SIZE];
+	ctl_format_bytes(used, cache->bytes);
 	ctl_format_bytes(size, cache->size);
-	printf("%-27s %10" PRIu64 " %10s %10s %12" PRIu64 " %12" PRIu64 " %12" PRIu64 "\n", app->name, cache->keys, memory, size,
+	printf("%-27s %10" PRIu64 " %10s %10s %12" PRIu64 " %12" PRIu64 " %12" PRIu64 "\n", app->name, cache->keys, used, size,
 	       cache->counters.hits, cache->counters.misses, cache->counters.evictions);
 }
 
@@ -88,7 +88,7 @@ static void print_caches(const struct app_listing *listing)
 {
 	const struct kv_app_table *table = &listing->table;
 	if (listing->caches.n > 0)
-		printf("\n%-27s %10s %10s %10s %12s %12s %12s\n", "cache of", "keys", "memory", "size", "hits", "misses", "evictions");
+		printf("\n%-27s %10s %10s %10s %12s %12s %12s\n", "cache of", "keys", "used", "size", "hits", "misses", "evictions");
 	for (const struct kv_app *app = table->rows; app < table->rows + table->n; app++)
 		if (cache_of(listing, app) != NULL)
 			print_cache(app, cache_of(listing, app));
@@ -148,29 +148,27 @@ static int ask_cluster(struct ctl *ctl, struct app_listing *listing)
 	const struct kv_app_table *table = &listing->table;
 	int code = app_table_open(ctl, &listing->table);
 	if (code == CTL_OK)
-		code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_APPLICATIONS});
-	if (code == CTL_OK && !kv_applications_decode(ctl->answer.data, ctl->answer.size, &listing->usage))
-		code = ctl_unreadable_answer();
+		code = app_ask_usage(ctl, &listing->usage);
 	bool has_caches = false;
 	for (unsigned row = 0; code == CTL_OK && row < table->n; row++)
 		has_caches |= table->rows[row].cache != 0;
 	if (!has_caches)
 		return code;
-	code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_CACHES});
-	if (code == CTL_OK && !kv_caches_decode(ctl->answer.data, ctl->answer.size, &listing->caches))
-		code = ctl_unreadable_answer();
-	return code;
+	code = app_ask_caches(ctl, &listing->caches);
+	return code == CTL_OK ? ctl_ask_status(ctl, &listing->leader) : code;
 }
 
 static void warn_of_early_evictions(const struct app_listing *listing)
 {
+	const uint64_t member = listing->leader.limiting_disk;
+	const struct fixed_string advice = member != 0 ? string_format("free some disk space on the host of member %" PRIu64, member)
+						       : string_format("raise store_max in the members' raft.conf");
 	for (const struct kv_app *app = listing->table.rows; app < listing->table.rows + listing->table.n; app++) {
 		const struct kv_cache *cache = cache_of(listing, app);
 		if (cache != NULL && cache->counters.early_evictions > 0)
 			ctl_note("the cache of %s has evicted %" PRIu64
-				 " keys because the store was nearly full. To give the cache its whole "
-				 "size, raise store_max in the members' raft.conf",
-				 app->name, cache->counters.early_evictions);
+				 " keys because memory or disk space was short. If it stays below its size, %s",
+				 app->name, cache->counters.early_evictions, advice.text);
 	}
 }
 

@@ -188,7 +188,7 @@ static void print_timeouts(const struct survey *survey, uint64_t configured_ms)
 static void print_applications(const struct kv_applications *applications)
 {
 	if (applications->n > 0)
-		printf("\n%-20s %10s %10s %10s %12s %11s  %s\n", "application", "keys", "memory", "max", "connections", "requests/s",
+		printf("\n%-20s %10s %10s %10s %12s %11s  %s\n", "application", "keys", "used", "max", "connections", "requests/s",
 		       "prefix");
 	for (unsigned k = 0; k < applications->n; k++) {
 		const struct kv_application *row = &applications->rows[k];

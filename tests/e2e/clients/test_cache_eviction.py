@@ -121,14 +121,15 @@ def test_an_undeclared_cache_loses_no_more_keys(env):
 
 
 def test_keys_that_are_read_stay(env):
-    """GET, MGET and GETEX protect a key, as in Redis. EXISTS does not."""
+    """GET, MGET, GETEX and TOUCH protect a key, as in Redis. EXISTS does not."""
     with PortCluster(env, n_members=1) as cluster:
         shop = cluster.add_application("shop", "--cache", "2MiB")
         with shop.connect(1) as cache:
-            ask(cache, "MSET", "get", 1, "mget", 1, "getex", 1, "exists", 1)
+            ask(cache, "MSET", "get", 1, "mget", 1, "getex", 1, "touch", 1, "exists", 1)
             for batch in range(200):
                 assert not write_batch(cache, str(batch), 1000)
                 assert ask(cache, "GET", "get") and ask(cache, "MGET", "mget", "missing")[0].content and ask(cache, "GETEX", "getex", "EX", 1000)
+                assert ask(cache, "TOUCH", "touch", "missing") == b"1"
                 is_there = int(ask(cache, "EXISTS", "exists"))
             assert not is_there
 
@@ -142,10 +143,28 @@ def test_a_cache_gives_way_in_a_nearly_full_store(env):
             write(cache, 40 * MIB)
             assert not json.loads(cluster.raftctl("status", "--json").stdout)["members"][0]["alarms"]
             assert 10 * MIB < listed(cluster)["shop"]["cache_bytes"] < 14 * MIB
-            fails(cluster, 0, "because the store was nearly full", "app", "list")
+            fails(cluster, 0, "raise store_max", "app", "list")
             write(home, 14 * MIB, 50 * KIB)
             write(cache, 4 * MIB)
             wait_for(lambda: listed(cluster)["shop"]["cache_bytes"] < MIB, "the cache to give way")
+
+
+def test_a_cache_without_any_memory_raises_an_alarm(env):
+    """Other keys take 87 % of the store, which is below the alarm for a nearly full store. Deleting some of them ends the alarm."""
+    with PortCluster(env, n_members=1, raft={"store_max": "8MiB", **METRICS}) as cluster:
+        def wait_alarm(value, logged):
+            wait_for(lambda: Metrics(f"{cluster.dir}/1.metrics").value("raftkv_alarm", alarm="cache_no_room") == value, f"the alarm to be {value}")
+            wait_for(lambda: logged in cluster.members[1].log_since_start(), "the journal")
+            assert cluster.raftctl("health").stdout.count(b"[!]cache_no_room") == value
+
+        shop = cluster.add_application("shop", "--cache", "1MiB")
+        with shop.connect(1) as cache, shop.connect(0) as home:
+            for number in range(87):
+                ask(home, "SET", number, b"v" * (8 * MIB // 100))
+            wait_alarm(1, "other keys take 85 % of store_max")
+            ask(home, "DEL", *range(5))
+            wait_alarm(0, "the caches keep keys again")
+            assert [ask(cache, "INCR", "attempts") for _ in range(3)] == [b"1", b"2", b"3"]
 
 
 def test_a_store_is_not_full_while_caches_give_way(env):

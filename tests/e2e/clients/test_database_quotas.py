@@ -46,7 +46,8 @@ def test_a_full_cache_leaves_the_quota_to_the_sessions(env):
             assert keys == n_sessions + 1 and 62 * KIB < used <= most == 64 * KIB, (keys, used, most)
             assert fill(cache) == (400, "")
 
-            app(cluster, "set", "shop", "--cache", "none")
+            app(cluster, "set", "shop", "--cache", "none", "--quota", "1MiB")
+            app(cluster, "set", "shop", "--quota", "64KiB")
             ask(sessions, "FLUSHDB")
             assert "exceeds the quota" in error_of(sessions, "SET", "k", "1")
             ask(cache, "FLUSHDB")
