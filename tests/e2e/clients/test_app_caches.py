@@ -35,6 +35,56 @@ def test_a_database_with_keys_becomes_a_cache_only_with_yes(env):
         assert b"app password" not in cluster.raftctl("app", "add", "mail", "--prefix", "user@example/").stdout
 
 
+def test_a_cache_is_not_undeclared_into_a_full_quota(env):
+    """Its keys would count against its own quota, and against that of a shorter prefix. Both ways that the error advises work."""
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
+        def fill_cache():
+            words_ok(client.ask("put", ".raft-http/db/team/shop/@1/page", 100_000 * "x"))
+
+        app(cluster, "add", "shop", "--prefix", "team/shop/", "--quota", "64KiB", "--cache", "1MiB")
+        app(cluster, "add", "other", "--quota", "64KiB")
+        fill_cache()
+        fails(cluster, 4, "of its quota of 64.0 KiB", "app", "set", "shop", "--cache", "none")
+        assert listed(cluster)["shop"]["cache"] == 2**20
+        app(cluster, "set", "shop", "--cache", "none", "--quota", "128KiB")
+
+        app(cluster, "set", "shop", "--cache", "1MiB", "--yes")
+        app(cluster, "add", "team", "--quota", "64KiB", "--force")
+        fails(cluster, 4, "team would use", "app", "set", "shop", "--cache", "none")
+        follow_advice(cluster, fails(cluster, 4, "team would use", "app", "remove", "shop").stderr)
+        app(cluster, "remove", "shop")
+
+
+@pytest.mark.parametrize("repair", ["restore", "recover"])
+def test_a_repair_empties_the_caches(env, repair):
+    """Keys with a lease and all other databases stay, and a member that rejoins gets the same state."""
+    with Cluster(env, n_members=2) as cluster:
+        for name in "shop", "blog":
+            app(cluster, "add", name, "--cache", "1MiB")
+        kept = [f".raft-http/db/{key}" for key in ("shop/@10/a", "shop/nested/@1/a", "mail/@1/a")]
+        cached = [f".raft-http/db/{name}/@1/{key}" for name in ("shop", "blog") for key in "amz"]
+        put(cluster, *kept, *cached)
+        kept.append(".raft-http/db/shop/@1/lease")
+        with cluster.connect() as client:
+            words_ok(client.ask("lease", "grant", kept[-1], "never"))
+        assert cluster.raftctl("backup", f"{cluster.dir}/backup").returncode == 0
+        cluster.wait_agreement()
+        for member in cluster.members.values():
+            member.stop()
+
+        words = [repair, "--yes", "--no-wait", "--id", 1, *([f"{cluster.dir}/backup"] if repair == "restore" else [])]
+        fails(cluster, 0, "emptying the cache of shop, whose entries may be outdated. The rate limits in it start afresh", *words)
+        cluster.wipe(2)
+        for member in cluster.members.values():
+            member.start()
+        if repair == "recover":
+            cluster.wait_voters([1])
+            assert cluster.raftctl("member", "add", 2, *cluster.endpoints[2]).returncode == 0
+        cluster.wait_voters([1, 2])
+        cluster.wait_agreement()
+        assert [key for key in kept + cached if key.encode() in cluster.dump(2)] == kept
+
+
 def test_the_list_shows_caches_and_passwords(env):
     with Cluster(env, n_members=1) as cluster:
         app(cluster, "add", "billing")

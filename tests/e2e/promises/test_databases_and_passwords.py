@@ -108,7 +108,8 @@ def test_quota_leaves_the_cache_its_own_limit(site):
         for client in (sessions, other_cache):
             ask(client, "SET", "new", VALUE)
             ask(client, "DEL", "new")
-        app(site, "set", "shop", "--cache", "none")
+        app(site, "set", "shop", "--cache", "none", "--quota", 2 * LIMIT)
+        app(site, "set", "shop", "--quota", LIMIT)
         assert error_of(sessions, "SET", "new", VALUE).startswith("QUOTA")
 
 
@@ -249,7 +250,7 @@ def test_export_and_import_of_everything(site):
 
 
 def test_backup_and_restore(env, site):
-    """The restored cluster has the keys and the caches of the backup, and databases on its Unix sockets. Passwords must be registered again."""
+    """The restored cluster has the backup's keys, empty caches, and databases on its Unix sockets. Passwords must be registered again."""
     backup = pathlib.Path(site.dir, "backup")
     ctl(site, "backup", backup)
     assert site.shop.password.encode() not in backup.read_bytes()
@@ -260,7 +261,7 @@ def test_backup_and_restore(env, site):
         shop = Login("shop", site.shop.password_file, restored.app_port)
         assert not shop.is_accepted()
         app(restored, "password", "shop", shop.password_file)
-        assert shop.read() == SHOP and not Login("shop", newer.password_file, restored.app_port).is_accepted()
+        assert shop.read() == without(SHOP, 1) and not Login("shop", newer.password_file, restored.app_port).is_accepted()
         with shop.connect(1) as cache:
             overflow(cache)
         ask(main, "SELECT", 1)
