@@ -224,11 +224,10 @@ static int check_move(const struct port_change *change)
 		alternative =
 			string_format(" To serve all addresses of this host instead, run: raftctl app listen %s:%u --open-to-network",
 				      strchr(old.host, ':') != NULL || strchr(address->host, ':') != NULL ? "'[::]'" : "0.0.0.0", old.port);
-	return ctl_fail(
-		CTL_USAGE,
-		"this would shut out the clients of %s, because a host has only one applications' port. Nothing was changed. If you "
-		"give all clients the new address, add --force.%s",
-		config_address_format(&old).text, alternative.text);
+	return ctl_fail(CTL_USAGE,
+			"this would shut out the clients of %s, because the applications' port has only one address. Nothing was changed. "
+			"To move the port anyway, add --force.%s",
+			config_address_format(&old).text, alternative.text);
 }
 
 static int report(const struct port_change *change)

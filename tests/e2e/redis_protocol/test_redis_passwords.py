@@ -11,6 +11,7 @@ import resp
 from cluster import process_field, wait_for
 from operating.app_port import PortCluster, ask, error_of
 from operating.applications import app
+from scrape import Metrics
 
 UNKNOWN = "0123456789abcdef" * 3
 
@@ -72,7 +73,7 @@ def test_a_password_can_name_a_database(env):
 @pytest.mark.quick
 def test_a_pooled_connection_carries_nothing_over(env):
     """A connection that logs in as another application has only that one's keys, rights, limits and password. A wrong password leaves it none."""
-    with PortCluster(env, n_members=1) as cluster:
+    with PortCluster(env, n_members=1, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster:
         shop, blog = cluster.add_application("shop", "--connections", "2"), cluster.add_application("blog")
         report = cluster.add_application("report", "--prefix", "blog/", "--access", "read")
         with shop.connect(database=1) as pooled, shop.connect() as other:
@@ -83,6 +84,7 @@ def test_a_pooled_connection_carries_nothing_over(env):
             ask(pooled, "AUTH", blog.password)
             assert describe(pooled).items() >= {"user": "blog", "db": "0", "name": "", "lib-name": ""}.items()
             ask(pooled, "SET", "name", "blog")
+            assert "application=blog" in cluster.raftctl("history", "blog/name").stdout.decode()
             ask(pooled, "SELECT", 1)
             assert error_of(pooled, "SCAN", cursor).startswith("LIMIT invalid cursor")
             assert blog.read() == {0: {"name": "blog"}} and len(ask(other, "CLIENT", "LIST").splitlines()) == 1
@@ -96,6 +98,7 @@ def test_a_pooled_connection_carries_nothing_over(env):
             assert error_of(pooled, "AUTH", shop.password).startswith("WRONGPASS") and error_of(pooled, "GET", "name").startswith("NOAUTH")
             ask(pooled, "AUTH", report.password)
             assert ask(pooled, "GET", "name") == b"blog"
+            assert Metrics(f"{cluster.dir}/bridge.metrics").value("raftkv_bridge_requests_total", kind="stale_read") == 1, "only the SCAN was stale"
             for words in (["SET", "name", "report"], ["FLUSHDB"]):
                 error_of(pooled, *words)
             app(cluster, "password", "report", "--off")
