@@ -63,7 +63,7 @@ def test_passwords_and_edits_are_limited_as_with_redis(env):
     with PortCluster(env, n_members=1) as cluster:
         shop = cluster.add_application("shop", "--cache", "64MiB")
         [port] = free_ports(1)
-        with RedisServer("--bind", "127.0.0.1", "--port", str(port), "--user", "default", "on", ">secret", ">secret/1", "~*", "+@all"):
+        with RedisServer("--bind", "127.0.0.1", "--port", str(port), "--user", "default", "on", ">secret/0", ">secret/1", "~*", "+@all"):
             with wiki(cluster, f"127.0.0.1:{port}", "secret", LIMITS) as address:
                 edits, logins = exceed_limits(address)
         assert set(edits) == {"Success", "ratelimited"} and logins == 5 * ["wrongpassword"] + 2 * ["login-throttled"]
