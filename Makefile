@@ -203,6 +203,7 @@ help:
 	@echo '  make bench BUSY=1             Counts leader changes and failed requests of raft-kv and etcd beside CPU and disk hogs.'
 	@echo '  make bench REDIS=1            Runs redis-benchmark on raft-kv and redis-server, and the same loads over the line protocol.'
 	@echo '  make bench CACHE=1            Compares the hit rate of a cache with that of Redis, and SETs into a full cache with those into an empty one.'
+	@echo '  make bench BATCHES=1          Times MGET and MSET in a cache beside Redis, and with BASE beside another revision.'
 	@echo '  make bench HTTP=1             Measures puts, gets and blocking queries through raft-http, and compares with Consul.'
 	@echo '  make bench DISCOVERY=1        Measures DNS queries and memory with up to 10,000 instances, and compares with Consul.'
 	@echo '  make bench-calls              Counts the system calls of a put, and of an idle cluster.'

@@ -28,6 +28,8 @@ ifneq ($(BASE),)
 endif
 ifneq ($(LATENCY),)
 	python3 tests/bench/latency.py --bin $(OUT) $(if $(BASE),--base '$(BASE_BIN)') --json $(BUILD)/bench-latency.json $(BENCH_OPTIONS)
+else ifneq ($(BATCHES),)
+	python3 tests/bench/batches.py --bin $(OUT) $(if $(BASE),--base '$(BASE_BIN)') --json $(BUILD)/bench-batches.json $(BENCH_OPTIONS)
 else ifneq ($(BASE),)
 	python3 tests/bench/compare.py --bin $(OUT) --base '$(BASE_BIN)' --json $(BUILD)/bench-base.json $(BENCH_OPTIONS)
 else ifneq ($(HOSTS),)
