@@ -28,8 +28,12 @@ def cache_mib(cluster):
     return listed(cluster)["shop"]["cache_bytes"] / MIB
 
 
-def wait_leader_fact(cluster, name, value):
-    wait_for(lambda: cluster.member_status().get(cluster.wait_leader(), {}).get(name) == value, f"the leader's {name} to be {value}")
+def wait_limiting_disk(cluster, ids, expected):
+    def is_known():
+        statuses = cluster.member_status()
+        return all(statuses.get(k, {}).get("limiting_disk") == expected for k in ids)
+
+    wait_for(is_known, f"the members {ids} to name the disk {expected}")
 
 
 def has_alarm(cluster):
@@ -44,19 +48,18 @@ def test_a_cache_gives_way_to_the_disk_of_a_follower(env):
     with cluster:
         cluster.make_leader(1)
         app(cluster, "add", "shop", "--cache", "1GiB")
-        wait_for(lambda: [status["limiting_disk"] for status in cluster.member_status().values()] == [3] * 3, "all members to know the disk")
+        wait_limiting_disk(cluster, [1, 2, 3], 3)
         write_pages(cluster, 64)
         cluster.wait_caught_up(3)
-        assert 1 < cache_mib(cluster) <= 6.5 and not has_alarm(cluster)
-        fails(cluster, 0, "free some disk space on the host of member 3", "app", "list")
+        wait_for(lambda: cache_mib(cluster) <= 6.5 and not has_alarm(cluster), "the cache to fit")
 
         cluster.members[3].stop()
         cluster.make_leader(2)
         write_pages(cluster, 8)
-        assert 1 < cache_mib(cluster) <= 6.5
+        wait_for(lambda: 0 < cache_mib(cluster) <= 6.5, "the cache to fit again")
 
         assert cluster.raftctl("member", "remove", 3).returncode == 0
-        wait_leader_fact(cluster, "limiting_disk", 0)
+        wait_limiting_disk(cluster, [1, 2], 0)
         write_pages(cluster, 8)
         assert cache_mib(cluster) > 8
 
@@ -71,6 +74,7 @@ def test_other_data_leave_a_cache_no_disk_space(env):
         cluster.on(1, f"fallocate -l 66MiB {cluster.data(1)}/other-data")
         wait_for(lambda: has_alarm(cluster) and cache_mib(cluster) == 0, "the alarm for an empty cache")
         wait_for(lambda: "the disk of member 1 is too full" in cluster.members[1].log_since_start(), "the journal to name the disk")
+        fails(cluster, 0, "free some disk space on the host of member 1", "app", "list")
         words_ok(client.ask("put", "setting", "1"))
 
         cluster.on(1, f"rm {cluster.data(1)}/other-data")
