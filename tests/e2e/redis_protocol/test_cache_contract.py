@@ -72,12 +72,12 @@ def test_the_comparison_finds_a_wrong_cache(cache_type):
 
 def test_large_requests_to_a_cache_leave_memory_for_a_session(env):
     """Clients of the cache fill the bridge with unfinished requests and with open transactions, until it rejects some of each."""
-    pages = [word for k in range(15) for word in (b"page:%d" % k, bytes(MIB))]
-    mset, session = resp.encode([b"MSET", *pages]), bytes(MIB // 2)
+    large, small = (resp.encode([b"MSET", *(word for k in range(n) for word in (b"page:%d" % k, bytes(MIB // 2)))]) for n in (30, 1))
+    msets, session = [large] * 18 + [small] * 60, bytes(MIB)
     with PortCluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
         shop = cluster.add_application("shop", "--cache", "256MiB")
-        writers, queuers = ([stack.enter_context(shop.connect(1)) for _ in range(20)] for _ in range(2))
-        for writer in writers:
+        writers, queuers = ([stack.enter_context(shop.connect(1)) for _ in range(n)] for n in (len(msets), 20))
+        for writer, mset in zip(writers, msets):
             writer.send(mset[:-2])
         queued = []
         for queuer in queuers:
@@ -93,5 +93,5 @@ def test_large_requests_to_a_cache_leave_memory_for_a_session(env):
             assert [reply.content for reply in ask(connection, "EXEC")] == [b"OK"]
 
         for writer in writers:
-            writer.send(mset[-2:])
+            writer.send(b"\r\n")
         assert {resp.parse(writer.receive()).content.split()[0] for writer in writers} == {b"OK", b"OVERLOADED"}

@@ -159,6 +159,8 @@ static void a_batch_that_fits_is_one_transaction(void **state)
 	assert_int_equal(long_count_keys(world), KV_STEPS_MAX);
 }
 
+static unsigned n_pages;
+
 /* The old values have one byte. */
 static void check_between_parts(struct resp_world *world, const struct request_call *call)
 {
@@ -168,7 +170,7 @@ static void check_between_parts(struct resp_world *world, const struct request_c
 	struct kv_value value;
 	unsigned n_old = 0, n_new = 0;
 	(void)call;
-	for (unsigned k = 0; k < PAGES; k++)
+	for (unsigned k = 0; k < n_pages; k++)
 		if (kv_store_get(world->store, key, key_space_add(space, (const uint8_t *)long_name(k), LONG_NAME_SIZE_MIN, key), &value))
 			*(value.size == 1 ? &n_old : &n_new) += 1;
 	kv_store_stats(world->store, &stats);
@@ -176,25 +178,33 @@ static void check_between_parts(struct resp_world *world, const struct request_c
 	assert_int_equal(stats.deadlines, n_new);
 }
 
-static void a_split_batch_shows_no_old_value_beside_a_new_one_and_no_new_one_without_its_ttl(void **state)
+static void replace_pages(struct resp_world *world, unsigned n, size_t size)
 {
-	struct resp_world *world = *state;
-	long_put(world, 0, PAGES, 1);
+	n_pages = n;
+	world->n_calls = 0;
+	long_put(world, 0, n, 1);
 	world->before_call = check_between_parts;
 	long_send(world, "MULTI\r\n");
-	send_mset(world, PAGES, PAGE_SIZE);
-	for (unsigned k = 0; k <= PAGES; k++)
+	send_mset(world, n, size);
+	for (unsigned k = 0; k <= n; k++)
 		send_format(world, "EXPIRE %s 100\r\n", long_name(k));
 	long_send(world, "EXEC\r\n");
 	long_expect(world, "+OK\r\n");
-	for (unsigned k = 0; k < PAGES + 2; k++)
+	for (unsigned k = 0; k < n + 2; k++)
 		long_expect(world, "+QUEUED\r\n");
-	long_expect(world, "*%u\r\n+OK\r\n", PAGES + 2);
-	for (unsigned k = 0; k <= PAGES; k++)
-		long_expect(world, ":%d\r\n", k < PAGES);
+	long_expect(world, "*%u\r\n+OK\r\n", n + 2);
+	for (unsigned k = 0; k <= n; k++)
+		long_expect(world, ":%d\r\n", k < n);
 	assert_int_equal(world->n_calls, 3);
-	assert_int_equal(long_count_keys(world), PAGES);
+	assert_int_equal(long_count_keys(world), n);
 	check_between_parts(world, NULL);
+}
+
+/* The parts of the first batch are limited by their size, and those of the second by their number of operations. */
+static void a_split_batch_shows_no_old_value_beside_a_new_one_and_no_new_one_without_its_ttl(void **state)
+{
+	replace_pages(*state, PAGES, PAGE_SIZE);
+	replace_pages(*state, 3000, 2);
 }
 
 static void the_commands_on_one_key_keep_their_order_and_their_replies(void **state)
