@@ -53,7 +53,7 @@ def test_a_cache_gets_keys_only_if_the_target_names_it(env, redis):
         for address in (source, f"{source}?db=1"):
             result = copy_from_redis(address, "--to", shop.url, *password)
             assert result.returncode == USAGE and "database 1 would go into the cache" in result.stderr and shop.read() == {}, result
-        for words in ([source, "--to", shop.url, "--match", "session", "--delete"], [f"{source}?db=1", "--to", f"{shop.url}/0"]):
+        for words in ([source, "--to", shop.url, "--match", "session", "--delete"], [f"{source}?db=1", "--to", f"{shop.url}/0", "--match", "*", "--delete"]):
             assert copy_from_redis(*words, *password).stdout == "1 keys copied, 0 deleted\n"
         assert shop.read() == {0: SOURCE[0] | SOURCE[1]}
         assert copy_from_redis(f"{source}?db=1", "--to", f"{shop.url}/1", *password).returncode == 0 and shop.read()[1] == SOURCE[1]
