@@ -20,50 +20,20 @@ struct scan_cursor {
 	uint8_t key[]; /* the last key that SCAN returned */
 };
 
-/* A queue keeps its CURSORS_MAX newest cursors, and the newest comes first. */
-struct cursor_queue {
-	TAILQ_HEAD(cursor_list, scan_cursor) list;
-	uint32_t n;
-};
-
-/* Each application has its own cursors, so that no neighbour can displace them. A cursor from which a SCAN has continued is needed only
- * if the client repeats that SCAN. It moves to a second queue, so that the pages of a long scan do not displace a scan that pauses. */
-struct resp_cursors {
-	struct resp_cursors *next;
-	const struct key_space *home;
-	struct cursor_queue open, continued;
-};
-
-/* Returns the cursors of the application to which the space belongs, or NULL if out of memory. */
-static struct resp_cursors *cursors_of(struct resp *resp, const struct key_space *space)
-{
-	const struct key_space *home = key_space_home(space);
-	struct resp_cursors *found = resp->cursors;
-	while (found != NULL && (!key_space_is_same(found->home, home) || strcmp(found->home->name, home->name) != 0))
-		found = found->next;
-	if (found != NULL || (found = memory_get(sizeof *found)) == NULL)
-		return found;
-	*found = (struct resp_cursors){.next = resp->cursors, .home = home};
-	TAILQ_INIT(&found->open.list);
-	TAILQ_INIT(&found->continued.list);
-	resp->cursors = found;
-	return found;
-}
-
-static struct scan_cursor *dequeue(struct cursor_queue *queue, struct scan_cursor *cursor)
+static struct scan_cursor *dequeue(struct resp_cursor_queue *queue, struct scan_cursor *cursor)
 {
 	TAILQ_REMOVE(&queue->list, cursor, entry);
 	queue->n--;
 	return cursor;
 }
 
-static void keep_newest(struct cursor_queue *queue, uint32_t n)
+static void keep_newest(struct resp_cursor_queue *queue, uint32_t n)
 {
 	while (queue->n > n)
-		memory_free(dequeue(queue, TAILQ_LAST(&queue->list, cursor_list)));
+		memory_free(dequeue(queue, TAILQ_LAST(&queue->list, resp_cursor_list)));
 }
 
-static void enqueue(struct cursor_queue *queue, struct scan_cursor *cursor)
+static void enqueue(struct resp_cursor_queue *queue, struct scan_cursor *cursor)
 {
 	keep_newest(queue, CURSORS_MAX - 1);
 	TAILQ_INSERT_HEAD(&queue->list, cursor, entry);
@@ -71,20 +41,19 @@ static void enqueue(struct cursor_queue *queue, struct scan_cursor *cursor)
 }
 
 /* Saves the key and returns a new cursor for it, or 0 if out of memory. */
-static uint64_t add_cursor(struct resp *resp, const struct key_space *space, const uint8_t *key, size_t key_size)
+static uint64_t add_cursor(const struct resp_response *response, const uint8_t *key, size_t key_size)
 {
-	struct resp_cursors *cursors = cursors_of(resp, space);
-	struct scan_cursor *cursor = cursors != NULL ? memory_get(sizeof *cursor + key_size) : NULL;
+	struct scan_cursor *cursor = memory_get(sizeof *cursor + key_size);
 	if (cursor == NULL)
 		return 0;
-	*cursor = (struct scan_cursor){.number = ++resp->last_cursor, .space = space, .key_size = (uint16_t)key_size};
+	*cursor = (struct scan_cursor){.number = ++response->resp->last_cursor, .space = response->space, .key_size = (uint16_t)key_size};
 	memcpy(cursor->key, key, key_size);
-	enqueue(&cursors->open, cursor);
+	enqueue(&response->client->application->open_cursors, cursor);
 	return cursor->number;
 }
 
 /* Removes the cursor with this number from the queue, and returns it. Returns NULL if the connection's database has no such cursor. */
-static struct scan_cursor *remove_cursor(struct resp_call *call, struct cursor_queue *queue, uint64_t number)
+static struct scan_cursor *remove_cursor(struct resp_call *call, struct resp_cursor_queue *queue, uint64_t number)
 {
 	struct scan_cursor *cursor = TAILQ_FIRST(&queue->list);
 	uint64_t n_skipped = 0;
@@ -97,24 +66,19 @@ static struct scan_cursor *remove_cursor(struct resp_call *call, struct cursor_q
 /* Returns NULL if the cursor is unknown. The result may be freed by the next call. */
 static const struct scan_cursor *continue_cursor(struct resp_call *call, uint64_t number)
 {
-	struct resp_cursors *cursors = cursors_of(call->resp, call->client->codec_state->space);
-	if (cursors == NULL)
-		return NULL;
-	struct scan_cursor *cursor = remove_cursor(call, &cursors->open, number);
+	struct resp_application *application = call->client->application;
+	struct scan_cursor *cursor = remove_cursor(call, &application->open_cursors, number);
 	if (cursor == NULL)
-		cursor = remove_cursor(call, &cursors->continued, number);
+		cursor = remove_cursor(call, &application->continued_cursors, number);
 	if (cursor != NULL)
-		enqueue(&cursors->continued, cursor);
+		enqueue(&application->continued_cursors, cursor);
 	return cursor;
 }
 
-void resp_free_cursors(struct resp *resp)
+void resp_free_cursors(struct resp_application *application)
 {
-	for (struct resp_cursors *cursors; (cursors = resp->cursors) != NULL; memory_free(cursors)) {
-		resp->cursors = cursors->next;
-		keep_newest(&cursors->open, 0);
-		keep_newest(&cursors->continued, 0);
-	}
+	keep_newest(&application->open_cursors, 0);
+	keep_newest(&application->continued_cursors, 0);
 }
 
 /* Patterns and listings ----------------------------------------------------------------------------------- */
@@ -245,7 +209,7 @@ static void write_scan(const struct resp_response *response)
 	while (keys.page.more && next_key(&rest, &last))
 		;
 	if (last.data != NULL) {
-		cursor = add_cursor(response->resp, keys.space, last.data, last.size);
+		cursor = add_cursor(response, last.data, last.size);
 		response->writer->output->failed |= cursor == 0;
 	}
 	resp_put_array(response->writer, 2);

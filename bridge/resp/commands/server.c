@@ -151,9 +151,29 @@ static void add_cache(struct text *text, const struct kv_cache *cache)
 	add_number(text, "cache_evictions", cache->counters.evictions);
 }
 
-/* Writes the INFO reply. Fields with unknown values are omitted rather than invented. */
-static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t sections, const struct store *store)
+/* A client of all keys sees the counts of all applications. */
+static bool shows_counts_of(const struct resp_call *call, const struct resp_application *application)
 {
+	return application == call->client->application || shows_all(call);
+}
+
+static void add_counts(struct text *text, const struct resp_call *call)
+{
+	struct resp_counts sum = {0};
+	for (const struct resp_application *application = call->resp->applications; application != NULL; application = application->next) {
+		const struct resp_counts counts = shows_counts_of(call, application) ? application->counts : (struct resp_counts){0};
+		sum = (struct resp_counts){sum.commands + counts.commands, sum.hits + counts.hits, sum.misses + counts.misses};
+	}
+	add_number(text, "total_commands_processed", sum.commands);
+	add_number(text, "total_error_replies", call->resp->stats.errors);
+	add_number(text, "keyspace_hits", sum.hits);
+	add_number(text, "keyspace_misses", sum.misses);
+}
+
+/* Writes the INFO reply. Fields with unknown values are omitted rather than invented. */
+static void write_info(struct resp_call *call, uint32_t sections, const struct store *store)
+{
+	struct resp *resp = call->resp;
 	struct text text = {.sections = sections};
 	struct resp_server_stats stats = {0};
 	resp->options.get_server_stats(resp->options.arg, &stats);
@@ -170,10 +190,7 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t s
 	add_number(&text, "loading", 0);
 	begin_section(&text, STATS, "Stats");
 	add_number(&text, "total_connections_received", stats.accepted);
-	add_number(&text, "total_commands_processed", resp->n_commands);
-	add_number(&text, "total_error_replies", resp->stats.errors);
-	add_number(&text, "keyspace_hits", resp->n_hits);
-	add_number(&text, "keyspace_misses", resp->n_misses);
+	add_counts(&text, call);
 	if (!store->has_cache || store->cache.size != 0)
 		add_number(&text, "evicted_keys", store->cache.counters.evictions);
 	if (store->cache.size != 0)
@@ -186,7 +203,7 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t s
 	add_number(&text, "cluster_enabled", 0);
 	add_keyspace(&text, store);
 	resp->cost_ns += 10 * text.size;
-	resp_put_verbatim(writer, text.bytes, text.size);
+	resp_put_verbatim(&call->reply, text.bytes, text.size);
 }
 
 /* INFO asks for database 0 or the whole store, then counts the keys of the other databases in one request, and then asks for the usage of
@@ -224,7 +241,7 @@ static bool advance_info(struct resp_sequence *sequence, struct resp_call *call)
 {
 	const struct info *info = (const struct info *)sequence;
 	if (info->stage == INFO_DONE)
-		write_info(call->resp, &call->reply, info->sections, &info->store);
+		write_info(call, info->sections, &info->store);
 	else if (info->stage == INFO_COUNTS)
 		ask_for_counts(call);
 	else if (info->stage == INFO_HOME && shows_all(call))
@@ -303,7 +320,7 @@ void resp_info(struct resp_call *call)
 		return;
 	const bool wants_keys = (sections & 1u << KEYSPACE) != 0, wants_memory = (sections & 1u << MEMORY) != 0 && !store.in_cache;
 	if ((!wants_keys && !wants_memory) || call->in_exec) {
-		write_info(call->resp, &call->reply, sections, &store);
+		write_info(call, sections, &store);
 		return;
 	}
 	struct info *info = resp_sequence_begin(call, &info_type, sizeof *info);
@@ -427,10 +444,13 @@ void resp_config_resetstat(struct resp_call *call)
 	const bool is_application = resp_home(call->client)->name[0] != '\0';
 	if (!is_application)
 		resp_acknowledge_rejections(call->resp);
-	if (resp_home(call->client)->may_write)
-		call->resp->n_commands = call->resp->n_hits = call->resp->n_misses = 0;
-	else
+	if (!resp_home(call->client)->may_write) {
 		resp_fail(call, "NOPERM this socket is read-only; the statistics were not reset");
+		return;
+	}
+	for (struct resp_application *application = call->resp->applications; application != NULL; application = application->next)
+		if (shows_counts_of(call, application))
+			application->counts = (struct resp_counts){0};
 }
 
 /* Other commands ------------------------------------------------------------------------------------------- */

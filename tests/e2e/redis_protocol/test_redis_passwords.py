@@ -66,13 +66,14 @@ def test_a_password_can_name_a_database(env):
             client.send(b"".join(resp.encode([str(word).encode() for word in words]) + b"GET number\r\n" for words, _ in steps))
             replies = [client.receive() for _ in range(2 * len(steps))]
             assert [int(reply.split()[1]) for reply in replies[1::2]] == [number for _, number in steps], replies
+        with shop.dial() as client:
             for wrong in (shop.password + "/", shop.password + "/16", shop.password + "/-1", shop.password + "/1/1", UNKNOWN + "/1", "/1"):
                 assert error_of(client, "AUTH", wrong).startswith("WRONGPASS"), wrong
 
 
 @pytest.mark.quick
 def test_a_pooled_connection_carries_nothing_over(env):
-    """A connection that logs in as another application has only that one's keys, rights, limits and password. A wrong password leaves it none."""
+    """A connection that logs in as another application has only that one's keys, rights, limits and password."""
     with PortCluster(env, n_members=1, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster:
         shop, blog = cluster.add_application("shop", "--connections", "2"), cluster.add_application("blog")
         report = cluster.add_application("report", "--prefix", "blog/", "--access", "read")
@@ -95,7 +96,6 @@ def test_a_pooled_connection_carries_nothing_over(env):
 
             app(cluster, "password", "shop", "--off")
             assert other.receive() == resp.CLOSED
-            assert error_of(pooled, "AUTH", shop.password).startswith("WRONGPASS") and error_of(pooled, "GET", "name").startswith("NOAUTH")
             ask(pooled, "AUTH", report.password)
             assert ask(pooled, "GET", "name") == b"blog"
             assert Metrics(f"{cluster.dir}/bridge.metrics").value("raftkv_bridge_requests_total", kind="stale_read") == 1, "only the SCAN was stale"
@@ -103,6 +103,27 @@ def test_a_pooled_connection_carries_nothing_over(env):
                 error_of(pooled, *words)
             app(cluster, "password", "report", "--off")
             assert pooled.receive() == resp.CLOSED
+
+
+def test_a_wrong_password_ends_a_connection_that_has_logged_in(env):
+    """Otherwise a client that ignores the error would use the previous application's keys, or keep getting its messages."""
+    with PortCluster(env, n_members=1) as cluster, cluster.add_application("shop").connect() as pooled:
+        assert error_of(pooled, "AUTH", UNKNOWN).startswith("WRONGPASS") and pooled.receive() == resp.CLOSED
+
+
+def test_an_application_sees_and_resets_only_its_own_counts(env):
+    def count_misses(connection):
+        return int(re.search(rb"keyspace_misses:(\d+)", ask(connection, "INFO", "stats"))[1])
+
+    with PortCluster(env, n_members=1) as cluster, resp.Connection(cluster.socket) as main:
+        shop, blog = cluster.add_application("shop"), cluster.add_application("blog")
+        with shop.connect() as client, shop.connect() as pooled:
+            ask(pooled, "MGET", "a", "b")
+            ask(pooled, "AUTH", blog.password)
+            ask(pooled, "GET", "a")
+            assert [count_misses(connection) for connection in (client, pooled, main)] == [2, 1, 3]
+            ask(pooled, "CONFIG", "RESETSTAT")
+            assert [count_misses(connection) for connection in (client, pooled, main)] == [2, 0, 2]
 
 
 def test_a_connection_in_use_keeps_its_application_and_database(env):

@@ -277,6 +277,12 @@ static unsigned long long scan(struct resp_world *world, unsigned long long curs
 	return reply[0] == '*' ? strtoull(strchr(reply + strlen("*2\r\n"), '\n') + 1, NULL, 10) : 0;
 }
 
+static void reconnect(struct resp_world *world, const struct key_space *space)
+{
+	world->codec_state.codec->end(&world->codec_state);
+	world->codec_state.space = space;
+}
+
 static void a_neighbour_cannot_displace_a_cursor(void **state)
 {
 	static struct key_space neighbours[2];
@@ -286,14 +292,14 @@ static void a_neighbour_cannot_displace_a_cursor(void **state)
 	expect(world, "MSET a 1 b 1 c 1\r\n", OK);
 	const unsigned long long paused = scan(world, 0);
 	for (unsigned k = 0; k < 2; k++) {
-		world->codec_state.space = &neighbours[k];
+		reconnect(world, &neighbours[k]);
 		assert_int_equal(scan(world, paused), 0);
 		const unsigned long long abandoned = scan(world, 0);
 		for (unsigned n = 0; n < 3000; n++)
 			assert_int_not_equal(scan(world, 0), 0);
 		assert_int_equal(scan(world, abandoned), 0); /* The number of cursors is bounded. */
 	}
-	world->codec_state.space = &shop;
+	reconnect(world, &shop);
 	assert_int_not_equal(scan(world, paused), 0);
 }
 
