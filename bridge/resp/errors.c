@@ -33,10 +33,15 @@ void resp_write_problem_as(const char *code, const struct answer *answer, struct
 		       error == LINE_E_NO_QUORUM && answer->request_kind == REQUEST_WRITE ? "; nothing was written" : "");
 }
 
+const char *resp_problem_code(const struct line_problem *problem)
+{
+	const char *code = problems[problem->error].code;
+	return code != NULL ? code : "UNSUPPORTED";
+}
+
 void resp_write_problem(const struct answer *answer, struct resp_writer *writer)
 {
-	const char *code = problems[answer->problem->error].code;
-	resp_write_problem_as(code != NULL ? code : "UNSUPPORTED", answer, writer);
+	resp_write_problem_as(resp_problem_code(answer->problem), answer, writer);
 }
 
 /* The error replaces all results. It is not put inside an array, because client libraries would then return it as if it were a value. */

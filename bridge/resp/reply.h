@@ -67,6 +67,7 @@ void resp_write_pttl(const struct resp_response *response, const struct kv_resul
 
 /* errors.c ---------------------------------------------------------------------------------------------------- */
 
+const char *resp_problem_code(const struct line_problem *problem); /* Returns the first word of the error reply. */
 void resp_write_problem(const struct answer *answer, struct resp_writer *writer);
 void resp_write_problem_as(const char *code, const struct answer *answer, struct resp_writer *writer); /* replaces the error's code */
 /* Writes the error reply and returns true if the operation failed. A missing key or an unmet condition is not a failure here. */

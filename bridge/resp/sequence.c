@@ -74,7 +74,10 @@ static void write_error(struct resp_call *call, const struct resp_sequence *sequ
 	struct output *output = call->reply.output;
 	output->buffer->len = sequence->error_after_write != NULL ? 0 : call->error_end;
 	output->failed = false;
-	if (sequence->error_after_write != NULL) {
+	if (sequence->error_after_write != NULL && sequence->problem.text != NULL) {
+		resp_put_error(&call->reply, "%s. Its next part got the error %s", sequence->error_after_write,
+			       resp_problem_code(&sequence->problem));
+	} else if (sequence->error_after_write != NULL) {
 		resp_put_error(&call->reply, "%s", sequence->error_after_write);
 	} else if (sequence->problem.text != NULL) {
 		resp_write_problem(&(struct answer){.request_kind = sequence->problem_kind, .problem = &sequence->problem}, &call->reply);

@@ -122,7 +122,7 @@ def test_a_deletion_that_loses_the_quorum(env):
                 # The other bridge can see the first part before the deleter's bridge has its reply. The pause then comes too early.
                 return reply if reply.kind == b"-" and not reply.content.startswith(b"UNKNOWN no reply in time") else None
 
-            assert wait_for(interrupt_deletion, "a deletion that has not finished").content.startswith(b"UNKNOWN the cluster failed during")
+            assert wait_for(interrupt_deletion, "a deletion that has not finished").content.startswith(b"UNKNOWN only some keys")
             wait_for(lambda: redis.ask("DEL", *names).kind == b":", "the repeated deletion")
             assert redis.call("DBSIZE") == b"0"
 

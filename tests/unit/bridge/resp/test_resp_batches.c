@@ -250,7 +250,8 @@ static void a_failure_between_two_parts_leaves_no_old_value(void **state)
 	world->before_call = fail_second_part;
 	world->problem = LINE_E_NO_QUORUM;
 	send_mset(world, PAGES, PAGE_SIZE);
-	long_expect_line(world, "-UNKNOWN the cluster failed during a large batch");
+	long_expect(world, "-UNKNOWN only some keys of the large batch were changed, so it must be repeated. Its next part got the error "
+			   "NOMAJORITY\r\n");
 	send_format(world, "STRLEN %s\r\n", long_name(0));
 	send_format(world, "EXISTS %s\r\n", long_name(PAGES - 1));
 	long_expect(world, ":%u\r\n:0\r\n", PAGE_SIZE);
