@@ -63,6 +63,8 @@ class DatabaseSequences(Sequences):
             number, name = step.connection, step.words[0].upper()
             if number == LAST:
                 break
+            if b"AUTH" in (word.upper() for word in step.words):
+                continue  # A wrong password closes a connection to the applications' port, where Redis keeps the previous login.
             if number == EXPIRING:
                 pass  # It stays in database 0, where the comparison waits for its keys to expire.
             elif number not in selected or (number not in in_transaction and rng.random() < 0.15):
