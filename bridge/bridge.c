@@ -26,6 +26,7 @@
 #include <getopt.h>
 #include <malloc.h>
 #include <signal.h>
+#include <sodium/core.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -573,6 +574,10 @@ int main(int argc, char **argv)
 	if (config_read(bridge.config_path, &bridge.config, report_mistake, NULL) != 0)
 		return EXIT_CONFIG;
 	service_set_level((int)bridge.config.log_level);
+	if (sodium_init() < 0) {
+		service_log(LOG_CRIT, "start-failed", "cannot initialise libsodium");
+		return EXIT_IO;
+	}
 	keep_memory();
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGHUP, SIG_IGN); /* until there is something to reload */

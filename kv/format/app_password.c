@@ -16,7 +16,7 @@ bool kv_app_password_is_valid(const uint8_t *text, size_t size)
 struct kv_password_hash kv_app_password_hash(const uint8_t *text, size_t size)
 {
 	struct kv_password_hash hash;
-	(void)crypto_hash_sha256(hash.bytes, text, size); /* The function cannot fail, and does not need sodium_init. */
+	(void)crypto_hash_sha256(hash.bytes, text, size); /* The function cannot fail. */
 	return hash;
 }
 
