@@ -78,6 +78,7 @@ uint64_t replica_deadline_us(const struct replicator *replica)
 	deadline = min_u64(deadline, min_u64(replica->membership.hello_us, replica->connections.review_us));
 	deadline = min_u64(deadline, min_u64(replica->level_check_us, replica_taking_deadline_us(replica)));
 	deadline = min_u64(deadline, min_u64(replica->keys.due_us, replica_submitted_deadline_us(replica)));
+	deadline = min_u64(deadline, replica_disk_deadline_us(replica));
 	if (replica->poll.term != 0 && replica->poll.due_us > replica->now_us)
 		deadline = min_u64(deadline, replica->poll.due_us);
 	if (replica->requests.apply_retry_us > replica->now_us)
