@@ -227,8 +227,16 @@ static void grant_pre_vote(struct raft *core)
 		core->election_deadline_us = later;
 }
 
-static void grant(struct raft *core, uint64_t candidate)
+static void withdraw(struct raft *core)
 {
+	raft_become_follower(core, core->hard.term);
+	core->election_deadline_us = core->now_us + raft_succession_withdrawal_us(core);
+}
+
+static void grant(struct raft *core, const struct raft_peer *peer)
+{
+	const uint64_t candidate = peer->id;
+
 	raft_assert(core->role != RAFT_LEADER && raft_may_vote(core));
 	raft_assert(core->hard.vote == RAFT_NO_MEMBER || core->hard.vote == candidate);
 	if (core->role == RAFT_PRE_CANDIDATE)
@@ -237,6 +245,7 @@ static void grant(struct raft *core, uint64_t candidate)
 		raft_set_hard_state(core, core->hard.term, candidate);
 	raft_backoff_note_vote(core);
 	raft_reset_election_timer(core);
+	raft_failover_voted(core, peer);
 	raft_trace(core, RAFT_TRACE_VOTE_GRANTED, core->hard.term, candidate);
 }
 
@@ -249,10 +258,12 @@ void raft_on_vote_request(struct raft *core, struct raft_peer *peer, const struc
 	raft_assert(peer->id == message->from);
 	if (pre_vote && log_is_up_to_date(core, message))
 		raft_succession_candidate_heard(core);
-	if (granted && pre_vote)
+	if (granted && pre_vote && raft_succession_withdraws(core, peer->id))
+		withdraw(core);
+	else if (granted && pre_vote)
 		grant_pre_vote(core);
 	else if (granted)
-		grant(core, peer->id);
+		grant(core, peer);
 	else if (!pre_vote)
 		raft_trace(core, RAFT_TRACE_VOTE_REFUSED, message->term, peer->id);
 	else if (!log_is_up_to_date(core, message))

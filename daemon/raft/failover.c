@@ -36,11 +36,27 @@ static void allow_retries(struct raft *core)
 	core->failover.retry_until_us = core->now_us + core->options.election_timeout_max_us;
 }
 
-void raft_failover_leader_closed(struct raft *core)
+/* `leader` may also be the candidate that has this member's vote. */
+void raft_failover_leader_closed(struct raft *core, uint64_t leader)
 {
-	core->failover = (struct raft_failover){.leader = core->leader, .term = core->hard.term, .closed_us = core->now_us};
+	core->failover = (struct raft_failover){.leader = leader, .term = core->hard.term, .closed_us = core->now_us};
 	allow_retries(core);
 	give_up_leader(core);
+}
+
+/* A vote request may have waited in a queue while its sender's connection closed. */
+void raft_failover_voted(struct raft *core, const struct raft_peer *candidate)
+{
+	if (candidate->closed_us != 0 && core->now_us - candidate->closed_us < raft_quick_us(core))
+		raft_failover_leader_closed(core, candidate->id);
+}
+
+/* This leader is about to adopt the peer's term. If the peer lacks entries, it may be unable to win, while the other voters still protect
+ * this member. So this member may be the only one that can end the election before a timeout. */
+void raft_failover_deposed(struct raft *core, const struct raft_peer *peer)
+{
+	if (peer->progress.match < core->log.last_index)
+		allow_retries(core);
 }
 
 /* Lets this member retry its first pre-vote at once, because a voter that heard the leader slightly later is still sticky and rejects it.

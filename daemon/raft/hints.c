@@ -13,13 +13,14 @@ void raft_on_peer_down(struct raft *core, uint64_t id)
 	raft_assert(id != core->options.id);
 	if (!peer)
 		return;
-	if (core->leader == id) {
-		raft_failover_leader_closed(core);
+	peer->closed_us = core->now_us;
+	if (id == (core->leader != RAFT_NO_MEMBER ? core->leader : core->hard.vote)) {
+		raft_failover_leader_closed(core, id);
 	} else if (core->role == RAFT_LEADER && raft_peer_replicates(peer)) {
 		raft_stall_record_close(core, peer);
 		raft_progress_disconnected(&peer->progress);
 		if (core->transfer.target == id)
-			raft_transfer_abort(core);
+			raft_transfer_target_closed(core);
 	}
 }
 
@@ -29,6 +30,7 @@ void raft_on_peer_up(struct raft *core, uint64_t id)
 
 	if (!peer)
 		return;
+	peer->closed_us = 0;
 	peer->loss_check_us = 0;
 	raft_failover_peer_up(core, peer);
 }

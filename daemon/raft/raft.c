@@ -160,6 +160,8 @@ static void apply_message(struct raft *core, const struct raft_message *message)
 		raft_failover_vote_requested(core, message);
 	if (message->term > core->hard.term && raft_adopts_term(core, message)) {
 		raft_trace(core, RAFT_TRACE_TERM, message->term, message->from);
+		if (core->role == RAFT_LEADER)
+			raft_failover_deposed(core, peer);
 		raft_become_follower(core, message->term);
 		raft_failover_retry(core);
 	}

@@ -3,7 +3,8 @@
  *
  * The paper draws every election timeout at random, so a failover takes up to the longest timeout, and a distant member wins as often as
  * a near one. Here only the later attempts are random. In the first attempt the voters take turns in the order of their ids, one short step
- * apart, so a voter that is dead or cannot win costs one step. Members that disagree about the order at worst split a vote.
+ * apart, so a voter that is dead or cannot win costs one step. Where a step is shorter than the way between two voters, their pre-votes
+ * cross, and the higher id withdraws. Members that disagree about the order at worst split a vote.
  *
  * Only the leader knows round-trip times, so it marks the distant followers in its AppendEntries. They take their turns after all near
  * voters. A head start alone would not keep them from winning, because a near candidate may need their votes, and thus several long round
@@ -11,8 +12,9 @@
  */
 #include "daemon/raft/internal.h"
 
-/* Followers campaign at staggered times. One step between them is 1/20 of the election timeout's random range, or 50 ms by default. */
-#define STEPS 20U
+/* The turns of all near followers together take 1/20 of the election timeout's random range, or 50 ms by default. The distant ones thus
+ * begin equally soon in clusters of any size, which matters if the near ones have failed together with the leader. */
+#define RANGE_PARTS 20U
 /* When the connection to the leader has closed, the followers' campaigns are staggered more tightly, in steps of 12.5 ms by default. */
 #define QUICK_STEPS 4U
 /* A distant follower that receives a pre-vote request postpones its own campaign, by 200 ms by default, so that a nearer one can win. */
@@ -57,24 +59,30 @@ bool raft_takes_turns(const struct raft *core)
 	return raft_has_succession(core) && core->backoff.doublings == 0;
 }
 
+static uint64_t count_rivals_below(const struct raft *core, uint64_t id)
+{
+	uint64_t n = 0;
+
+	for (const struct raft_peer *peer = core->peers; peer < core->peers + core->n_peers; peer++)
+		n += peer->voter && peer->id != core->leader && peer->id < id;
+	return n;
+}
+
+static uint64_t count_turns(const struct raft *core)
+{
+	return count_rivals_below(core, UINT64_MAX) + 1;
+}
+
 /* Returns this follower's position in the order of campaigns, counted from 0. Distant followers come after all near ones. */
 static uint64_t count_steps(const struct raft *core)
 {
-	uint64_t n_others = 0, n_before = 0;
-
-	for (const struct raft_peer *peer = core->peers; peer < core->peers + core->n_peers; peer++) {
-		const bool is_rival = peer->voter && peer->id != core->leader;
-
-		n_others += is_rival;
-		n_before += is_rival && peer->id < core->options.id;
-	}
-	return n_before + (core->following.is_distant ? n_others + 1 : 0);
+	return count_rivals_below(core, core->options.id) + (core->following.is_distant ? count_turns(core) : 0);
 }
 
 /* Returns how much longer than the minimum election timeout this follower waits for a silent leader before it starts a pre-vote. */
 static uint64_t turn_us(const struct raft *core)
 {
-	const uint64_t step_us = (raft_timeout_max_us(core) - raft_timeout_min_us(core)) / STEPS;
+	const uint64_t step_us = (raft_timeout_max_us(core) - raft_timeout_min_us(core)) / (RANGE_PARTS * count_turns(core));
 	/* ReadIndex heartbeats go only to the nearest quorum, so a distant follower's election timer may have started a heartbeat interval
 	 * earlier than a near one's. */
 	const uint64_t lag_us = core->following.is_distant ? core->options.heartbeat_us : 0;
@@ -125,4 +133,17 @@ void raft_succession_candidate_heard(struct raft *core)
 
 	following->gives_way_until_us = until_us + quick_turn_us(core);
 	core->election_deadline_us = max_u64(core->election_deadline_us, following->gives_way_until_us);
+}
+
+/* Returns true if this member ends its own pre-vote, because it has granted that of a lower id. Each would otherwise pass with the other's
+ * grant, and they would split the votes. The request arrives before its sender's grant, so this member has not counted that yet. */
+bool raft_succession_withdraws(const struct raft *core, uint64_t candidate)
+{
+	return raft_has_succession(core) && core->role == RAFT_PRE_CANDIDATE && candidate < core->options.id;
+}
+
+/* Returns how long a member that has withdrawn waits for the other candidate, which may fail too. */
+uint64_t raft_succession_withdrawal_us(const struct raft *core)
+{
+	return (GIVING_WAY_QUICKS * raft_quick_us(core)) + quick_turn_us(core);
 }
