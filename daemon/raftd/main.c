@@ -7,6 +7,7 @@
 #include "common/base/minmax.h"
 #include "common/config/release.h"
 #include "common/transport/member_keys.h"
+#include "daemon/raftd/operations/handover.h"
 #include "daemon/raftd/operations/members_file.h"
 #include "daemon/raftd/operations/monitor.h"
 #include "daemon/raftd/requests/requests.h"
@@ -32,9 +33,6 @@ enum exit_code {
 	EXIT_CODE_CONFIG = 78,
 	EXIT_CODE_AGAIN = -1, /* internal, never an exit status: the start failed and is retried */
 };
-
-/* Time that ZeroMQ gets to send the last replies before the process exits. */
-#define STOP_LINGER_US 50000u
 
 struct options {
 	const char *config;
@@ -67,6 +65,7 @@ struct server {
 	struct event_base *base;
 	struct event *events[N_EVENTS];
 	bool clients_ready; /* the clients' transport may have frames to receive */
+	uint64_t led_term;  /* the term in which the member was told to stop */
 	int exit_code;
 };
 
@@ -165,9 +164,9 @@ static uint64_t server_turn(struct server *server)
 	wait_us = min_u64(wait_us, clients_tend(&server->clients));
 	wait_us = min_u64(wait_us, reads_wait_us(&server->reads));
 	wait_us = min_u64(wait_us, limit_tick(&server->limit));
-	if (member->transfers_leadership && member->status.role != RAFT_LEADER) {
+	if (member->transfers_leadership && handover_is_over(&member->status, server->led_term)) {
 		member->transfers_leadership = false;
-		server_arm(server, ON_STOP, STOP_LINGER_US);
+		server_arm(server, ON_STOP, HANDOVER_LINGER_US);
 	}
 	server->clients_ready = transport->ops->pending(transport);
 	return server->clients_ready ? 0 : wait_us;
@@ -209,6 +208,7 @@ static void on_terminate(evutil_socket_t fd, short what, void *arg)
 	bool transfers_leadership = member->status.role == RAFT_LEADER && !member->transfers_leadership && member_count(member) > 1 &&
 			  replicator_transfer(member->replicator, 0) == 0;
 	member->transfers_leadership |= transfers_leadership;
+	server->led_term = member->status.term;
 	if (transfers_leadership)
 		event_active(server->events[ON_TURN], what, 0);
 	/* Give up the leadership transfer after two election timeouts. */

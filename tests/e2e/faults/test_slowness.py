@@ -73,6 +73,17 @@ def test_a_leader_with_the_only_slow_disk_hands_over(env):
         cluster.set_sync_ms(0)
 
 
+def test_a_stopping_leader_stays_until_it_knows_its_successor(env):
+    """Its vote may be needed, and on a slow disk that vote is durable long after it has stepped down."""
+    with SlowDisks(env) as cluster:
+        leader, _ = settle(cluster)
+        cluster.set_sync_ms(200)
+        cluster.members[leader].stop()
+        cluster.set_sync_ms(0)
+        log = cluster.members[leader].log_since_start().rpartition("stopping on")[2]
+        assert "follows member" in log, log
+
+
 def test_redis_clients_can_wait_for_slow_disks(env):
     """With redis_timeout_ms raised, a SET succeeds although a sync takes longer than the default timeout of Redis clients."""
     with SlowDisks(env, bridge={"request_timeout_ms": 60000, "redis_timeout_ms": 30000}) as cluster, socket.socket(socket.AF_UNIX) as client:
