@@ -339,6 +339,7 @@ static void run_endings(struct sim *sim)
 	sim_busy_neighbour(sim);
 	sim_failovers(sim);
 	sim_successions(sim);
+	sim_disruptions(sim);
 	sim_black_hole(sim);
 	sim_slowness(sim);
 	sim_sick_disks(sim);
