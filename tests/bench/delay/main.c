@@ -1,7 +1,8 @@
 /*
- * raft-delay [-d HOST] MICROSECONDS FD...: the network between the hosts of tests/e2e/lib/namespaces/hosts.py. Each FD is the TUN device of
- * one host. The last byte of a host's address is its position among the FDs, from 1. Every IPv4 packet reaches its destination after the
- * delay, in order. With -d, only that host is distant, and the packets between the other hosts are forwarded at once.
+ * raft-delay [-s SITES] MICROSECONDS FD...: the network between the hosts of tests/e2e/lib/namespaces/hosts.py. Each FD is the TUN device
+ * of one host. The last byte of a host's address is its position among the FDs, from 1. Every IPv4 packet reaches its destination after the
+ * delay, in order. SITES has a letter for each host, and the last one also stands for all further hosts. The packets between hosts with
+ * the same letter are forwarded at once.
  *
  * netem would do the same, but not every kernel has it.
  */
@@ -38,7 +39,7 @@ struct packet {
 struct network {
 	struct pollfd hosts[HOSTS_MAX];
 	unsigned n_hosts;
-	unsigned distant_host; /* 0 if all hosts are distant from each other */
+	const char *sites; /* NULL if all hosts are distant from each other */
 	int64_t delay_ns;
 	STAILQ_HEAD(, packet) in_flight; /* the queue needs no limit, because TCP's windows bound it */
 };
@@ -56,6 +57,11 @@ static void forward(int fd, const uint8_t *bytes, size_t size)
 		err(1, "write");
 }
 
+static char site_of(const struct network *network, unsigned host)
+{
+	return network->sites[strnlen(network->sites, host) - 1];
+}
+
 static void receive(struct network *network, unsigned source)
 {
 	static uint8_t bytes[HEADER_SIZE + IP_MAXPACKET];
@@ -66,8 +72,7 @@ static void receive(struct network *network, unsigned source)
 	if ((size_t)size <= DESTINATION_OFFSET || bytes[HEADER_SIZE] >> 4 != IPVERSION || destination == 0 ||
 	    destination > network->n_hosts)
 		return;
-	bool is_delayed = network->distant_host == 0 || network->distant_host == source || network->distant_host == destination;
-	if (!is_delayed) {
+	if (network->sites != NULL && site_of(network, source) == site_of(network, destination)) {
 		forward(network->hosts[destination - 1].fd, bytes, (size_t)size);
 		return;
 	}
@@ -101,11 +106,11 @@ int main(int argc, char **argv)
 {
 	static struct network network;
 	int option;
-	while ((option = getopt(argc, argv, "d:")) == 'd')
-		network.distant_host = (unsigned)strtoul(optarg, NULL, 10);
+	while ((option = getopt(argc, argv, "s:")) == 's' && optarg[0] != '\0')
+		network.sites = optarg;
 	int n_fds = argc - optind - 1;
 	if (option != -1 || n_fds < 1 || n_fds > HOSTS_MAX)
-		errx(64, "usage: raft-delay [-d HOST] MICROSECONDS FD...");
+		errx(64, "usage: raft-delay [-s SITES] MICROSECONDS FD...");
 	network.delay_ns = strtol(argv[optind], NULL, 10) * 1000;
 	for (int k = optind + 1; k < argc; k++)
 		network.hosts[network.n_hosts++] = (struct pollfd){.fd = (int)strtol(argv[k], NULL, 10), .events = POLLIN};

@@ -12,7 +12,7 @@ NEAR, DISTANT = (2, 3), 1  # The distant member has the lowest id, so it would c
 
 class SiteCluster(HostsCluster):
     def __init__(self, env):
-        super().__init__(env, bridge_host=NEAR[0], round_trip_ms=60, distant_host=DISTANT)
+        super().__init__(env, bridge_host=NEAR[0], round_trip_ms=60, sites="ab")
 
     def raftctl_command(self, *arguments, **options):
         return self.inside(NEAR[0], super(HostsCluster, self).raftctl_command(*arguments, **options))

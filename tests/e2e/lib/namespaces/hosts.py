@@ -264,15 +264,15 @@ class Network:
 class DelayedNetwork(Network):
     """A network in which raft-delay takes the place of the switch. It carries only IPv4, and routes by the last byte of the address.
 
-    With `distant_host`, only the links of that host have the delay."""
+    `sites` has a letter for each host, and its last one also stands for all further hosts. Only the links between sites then have the delay."""
 
-    def __init__(self, tools, round_trip_ms, subnet=SUBNET, distant_host=None):
+    def __init__(self, tools, round_trip_ms, subnet=SUBNET, sites=None):
         need_hosts()
         if not os.access("/dev/net/tun", os.R_OK | os.W_OK):
             raise Skip("links with a delay need /dev/net/tun")
         super().__init__(subnet)
         self.program, self.round_trip_ms = built(tools, "raft-delay"), round_trip_ms
-        self.options = ["-d", str(distant_host)] if distant_host else []
+        self.options = ["-s", sites] if sites else []
         self.devices, self.carrier = [], None
 
     def close(self):
@@ -319,8 +319,8 @@ class DelayedNetwork(Network):
 class HostsCluster(Cluster):
     """Runs member N on a host named kvN at 10.9.0.N, resolved through /etc/hosts. raftctl runs on kv1, and by default the bridge does, too."""
 
-    def __init__(self, env, n_members=3, bridge_host=1, round_trip_ms=None, distant_host=None, **more):
-        self.network = Network() if round_trip_ms is None else DelayedNetwork(env.bin, round_trip_ms, distant_host=distant_host)
+    def __init__(self, env, n_members=3, bridge_host=1, round_trip_ms=None, sites=None, **more):
+        self.network = Network() if round_trip_ms is None else DelayedNetwork(env.bin, round_trip_ms, sites=sites)
         self.network.env, self.bridge_host = env, bridge_host
         try:
             super().__init__(env, n_members=n_members, **more)
