@@ -76,7 +76,7 @@ static bool is_failing_over(const struct raft *core)
  * the sender accepts connections again, or when an election timeout has passed. */
 void raft_failover_leader_heard(struct raft *core)
 {
-	const bool has_just_closed = core->failover.leader != RAFT_NO_MEMBER && core->failover.term == core->hard.term &&
+	const bool has_just_closed = core->failover.leader == core->leader && core->failover.term == core->hard.term &&
 				     core->now_us - core->failover.closed_us < core->options.election_timeout_min_us;
 
 	if (has_just_closed && !core->failover.has_reconnected)

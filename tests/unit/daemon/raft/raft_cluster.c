@@ -179,6 +179,7 @@ void rc_start(struct rc_cluster *cluster, uint64_t id)
 		.bulk_bytes = o->bulk_bytes,
 		.backoff_max_us = o->backoff_max_us,
 		.stall_us = o->stall_us,
+		.near_us = o->near_us,
 		.election_timeout_min_us = RC_TIMEOUT_MIN_US,
 		.election_timeout_max_us = RC_TIMEOUT_MAX_US,
 		.batch_bytes_max = o->batch_bytes_max ? o->batch_bytes_max : 1u << 20,

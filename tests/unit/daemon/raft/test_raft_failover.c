@@ -82,6 +82,30 @@ static void test_a_candidate_that_cannot_win_is_asked_again(void **state)
 	assert_int_equal(rc_leader(&c), 2);
 }
 
+/* Members 2 and 3 campaign in the same term. Member 4 votes for 2, which stops, and 3 wins. */
+static void test_a_stopped_candidate_casts_no_doubt_on_the_winner(void **state)
+{
+	struct raft_message message = {.type = RAFT_MESSAGE_TIMEOUT_NOW, .from = 1};
+
+	(void)state;
+	rc_init(&c, &(struct rc_options){.n_nodes = 5, .seed = 1});
+	rc_elect(&c, 1);
+	message.term = rc_status(&c, 1)->hard_state.term;
+	for (message.to = 2; message.to <= 3; message.to++) {
+		assert_int_equal(rc_message(&c, &message), RAFT_OK);
+		rc_persist(&c, message.to);
+	}
+	assert_true(rc_take(&c, 2, 4, RAFT_MESSAGE_VOTE_REQUEST, &message));
+	assert_int_equal(rc_message(&c, &message), RAFT_OK);
+	rc_lose(&c, 2, 0, 0);
+	rc_crash(&c, 2, 0);
+	assert_int_equal(rc_peer_down(&c, 4, 2), RAFT_OK);
+	rc_settle(&c);
+	assert_int_equal(rc_status(&c, 4)->leader, 3);
+	rc_run_us(&c, RC_TIMEOUT_MAX_US);
+	assert_int_equal(c.nodes[4].traces[RAFT_TRACE_PRE_CANDIDATE], 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -90,6 +114,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_wrong_hint_deposes_nobody, begin, end),
 		cmocka_unit_test_setup_teardown(test_a_new_connection_gets_the_open_pre_vote, begin, end),
 		cmocka_unit_test_setup_teardown(test_a_candidate_that_cannot_win_is_asked_again, begin, end),
+		cmocka_unit_test_teardown(test_a_stopped_candidate_casts_no_doubt_on_the_winner, end),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

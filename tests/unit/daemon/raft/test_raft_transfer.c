@@ -101,6 +101,35 @@ static void test_transfer_ends_when_the_targets_connection_closes(void **state)
 	assert_int_equal(rc_propose(&c, 1, 1, 0), RAFT_OK);
 }
 
+static void begin_with_succession(void)
+{
+	rc_init(&c, &(struct rc_options){.n_nodes = 5, .seed = 5, .near_us = 5 * RC_MS});
+	rc_elect(&c, 1);
+}
+
+static void test_transfer_to_anybody_survives_its_target_during_a_write(void **state)
+{
+	(void)state;
+	begin_with_succession();
+	assert_int_equal(rc_propose(&c, 1, 1, 0), RAFT_OK);
+	assert_int_equal(rc_transfer(&c, 1, RAFT_NO_MEMBER), RAFT_OK);
+	rc_crash(&c, 2, 0);
+	assert_int_equal(rc_peer_down(&c, 1, 2), RAFT_OK);
+	rc_settle(&c);
+	assert_int_equal(rc_leader(&c), 3);
+}
+
+static void test_the_last_target_is_one_that_has_replied(void **state)
+{
+	(void)state;
+	begin_with_succession();
+	c.disk_frozen[2] = true;
+	rc_crash(&c, 3, 0);
+	assert_int_equal(rc_transfer(&c, 1, RAFT_NO_MEMBER), RAFT_OK);
+	rc_run_us(&c, RC_TIMEOUT_MIN_US);
+	assert_int_equal(rc_leader(&c), 4);
+}
+
 static void test_lost_timeout_now_is_sent_again(void **state)
 {
 	(void)state;
@@ -243,6 +272,8 @@ int main(void)
 		cmocka_unit_test_teardown(test_target_writes_its_vote_before_it_asks, end),
 		cmocka_unit_test_teardown(test_transfer_to_a_dead_member_is_given_up, end),
 		cmocka_unit_test_teardown(test_transfer_ends_when_the_targets_connection_closes, end),
+		cmocka_unit_test_teardown(test_transfer_to_anybody_survives_its_target_during_a_write, end),
+		cmocka_unit_test_teardown(test_the_last_target_is_one_that_has_replied, end),
 		cmocka_unit_test_teardown(test_lost_timeout_now_is_sent_again, end),
 		cmocka_unit_test_teardown(test_transfer_checks_its_target, end),
 		cmocka_unit_test_teardown(test_transfer_to_anybody_takes_the_member_with_the_longest_log, end),
