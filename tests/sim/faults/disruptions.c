@@ -139,7 +139,16 @@ static bool may_exit(const struct sim *sim, const struct disruption *trial)
 	return handover_is_over(&status, trial->term);
 }
 
-/* The leader stops as raftd does. Another voter's host may have failed just before. If the rest are then no quorum, they cannot commit,
+/* The leader has begun a transfer, and exits when raftd would. */
+static void exit_after_handover(struct sim *sim, const struct disruption *trial, uint64_t limit_us)
+{
+	while (!may_exit(sim, trial))
+		tick(sim, trial, limit_us);
+	sim_run_for(sim, HANDOVER_LINGER_US);
+	end_process(sim, trial->leader);
+}
+
+/* The leader stops. Another voter's host may have failed just before. If the rest are then no quorum, they cannot commit,
  * but they must have a leader with which the member can go on after its restart. */
 static void stop_on_slow_disks(struct sim *sim, struct disruption *trial)
 {
@@ -155,10 +164,7 @@ static void stop_on_slow_disks(struct sim *sim, struct disruption *trial)
 		sim_member_pause(sim, any_of(sim, followers_of(trial)), false);
 	trial->began_us = sim->now_us;
 	sim_member_transfer(sim, trial->leader, 0);
-	while (!may_exit(sim, trial))
-		tick(sim, trial, SLOW_HANDOVER_US);
-	sim_run_for(sim, HANDOVER_LINGER_US);
-	end_process(sim, trial->leader);
+	exit_after_handover(sim, trial, SLOW_HANDOVER_US);
 	while (keeps_quorum ? !commits(sim) : !has_successor(sim, trial))
 		tick(sim, trial, SLOW_HANDOVER_US);
 }
@@ -204,7 +210,7 @@ static unsigned find_candidate(const struct sim *sim)
 }
 
 /* The target of a transfer is stopped during its campaign, before or after it has asked for votes. Its requests may arrive only after
- * its connections have closed. */
+ * its connections have closed. The old leader may be stopping too. */
 static void stop_successor(struct sim *sim, struct disruption *trial)
 {
 	const uint64_t step_us = TICK_US / 10;
@@ -220,7 +226,12 @@ static void stop_successor(struct sim *sim, struct disruption *trial)
 		if (find_candidate(sim) == candidate)
 			sim_run_for(sim, step_us);
 	end_process(sim, candidate);
-	for (trial->began_us = sim->now_us; !has_successor(sim, trial) || !commits(sim);)
+	trial->began_us = sim->now_us;
+	if (__builtin_popcountll(trial->voters) >= 5 && draw(sim, 2) == 0) {
+		exit_after_handover(sim, trial, at_once_us(sim));
+		trial->began_us = sim->now_us;
+	}
+	while (!has_successor(sim, trial) || !commits(sim))
 		tick(sim, trial, at_once_us(sim));
 }
 
