@@ -2,6 +2,7 @@
 #include "bridge/resp/internal.h"
 
 #include "common/base/hash.h"
+#include "kv/client/base/words.h"
 
 #define STEP_COST_NS 150u /* estimated nanoseconds to copy and index an operation, or to write its reply */
 
@@ -44,7 +45,7 @@ static uint32_t *find_slot(const struct resp_batch *batch, struct line_word key)
 		if (*slot == RESP_BATCH_END)
 			return slot;
 		const struct resp_batch_step *step = &batch->steps[*slot];
-		if (step->key_size == key.size && memcmp(step->key, key.data, key.size) == 0)
+		if (word_equals((struct line_word){step->key, step->key_size}, key))
 			return slot;
 	}
 }
