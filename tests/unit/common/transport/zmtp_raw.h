@@ -38,8 +38,7 @@ static inline bool wait_readable(int fd, int timeout_ms)
 	return poll(&poll_fd, 1, timeout_ms) == 1;
 }
 
-/* A TCP port of the loopback that nobody uses; 0 if the machine lacks the family. */
-static inline uint16_t free_port(int family)
+static inline uint16_t unbound_port(int family)
 {
 	union {
 		struct sockaddr any;
@@ -59,6 +58,20 @@ static inline uint16_t free_port(int family)
 	if (bind(fd, &address.any, len) == 0 && getsockname(fd, &address.any, &len) == 0)
 		port = ntohs(family == AF_INET ? address.v4.sin_port : address.v6.sin6_port);
 	close(fd);
+	return port;
+}
+
+/* A TCP port of the loopback that nobody uses; 0 if the machine lacks the family. The kernel may offer a port again before the test has
+ * bound it, so each is returned only once. */
+static inline uint16_t free_port(int family)
+{
+	static bool was_returned[UINT16_MAX + 1];
+	uint16_t port;
+
+	do
+		port = unbound_port(family);
+	while (was_returned[port]);
+	was_returned[port] = port != 0;
 	return port;
 }
 
