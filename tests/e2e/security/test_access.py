@@ -236,5 +236,5 @@ def test_all_keys_are_replaced_at_once(env):
             for k in (1, 2, 3):
                 world[k].run(f"systemctl restart raft@{k}")
             world.wait_healthy()
-            assert world[1].keys()["in_log"]
+            wait_for(lambda: world[1].keys()["in_log"], "the new list to move into the log")
         expect_access(world, FOUNDERS)
