@@ -132,6 +132,20 @@ static void polls_slow_down_in_a_long_outage_but_not_in_the_next_one(void **stat
 	assert_in_range(count_polls(engine, 10000, 10400), 400 / POLL_MS_MAX, 400 / POLL_MS_MAX + 4);
 }
 
+/* The bridge has missed a change of the leader, and the new one hangs. Its followers name it until their election timeout. */
+static void polls_stay_frequent_while_followers_wait_for_a_hung_leader(void **state)
+{
+	struct engine *engine = *state;
+	const struct kv_answer_body names_leader = {.answer = KV_ANSWER_NOT_LEADER, .number = 4, .term = 6};
+	engine->options.silence_ms = 1250;
+	(void)count_polls(engine, 1000, 2100);
+	members_reply(engine, 1, ID_LEADER, &names_leader);
+	assert_in_range(count_polls(engine, 2100, 2500), 400 / POLL_MS_MAX, 400 / POLL_MS_MAX + 4);
+	(void)count_polls(engine, 2500, 9000);
+	members_reply(engine, 1, ID_LEADER, &names_leader); /* This leader works, but the bridge cannot reach it. */
+	assert_int_equal(count_polls(engine, 9000, 10000), 1000 / POLL_OUTAGE_MS_MAX);
+}
+
 static void a_new_connection_in_a_long_outage_causes_only_one_more_poll(void **state)
 {
 	struct engine *engine = *state;
@@ -222,6 +236,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_paused_leader_is_not_believed_until_no_other_member_led_for_a_second, setup, teardown),
 		cmocka_unit_test_setup_teardown(polls_become_rarer_until_something_changes, setup, teardown),
 		cmocka_unit_test_setup_teardown(polls_slow_down_in_a_long_outage_but_not_in_the_next_one, setup, teardown),
+		cmocka_unit_test_setup_teardown(polls_stay_frequent_while_followers_wait_for_a_hung_leader, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_new_connection_in_a_long_outage_causes_only_one_more_poll, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_stopped_member_is_asked_rarely, setup, teardown),
 		cmocka_unit_test_setup_teardown(only_a_new_leader_is_reconnected_at_once, setup, teardown),
