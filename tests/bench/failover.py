@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how long a Redis client's write waits when the leader fails, which errors it gets, and whether a distant member becomes the leader.
 
-    failover.py --bin build [--rounds 50] [--members 3,5,7] [--only killed,hung]
+    failover.py --bin build [--rounds 30] [--members 3,5,7] [--only killed,hung]
 
 One client sends its commands through the bridge, as an application would. The cluster has the default timeouts. The cases with sites need root.
 """
@@ -201,7 +201,12 @@ class Case(NamedTuple):
     sizes: tuple[int, ...] = (3, 5)
     layout: Layout | None = None
     sync_ms: int = 0  # The disks are this slow during the fault.
-    is_brief: bool = False  # A pause of milliseconds would be distorted by the many clusters of the other cases.
+    is_brief: bool = False
+
+    @property
+    def wave(self) -> int:
+        """Only the cases of one wave run side by side, because more clusters would distort each other's pauses."""
+        return 0 if self.is_brief else 1 if self.layout is None else 2
 
 
 CASES = {
@@ -274,8 +279,8 @@ def measure(options: argparse.Namespace) -> list[dict]:
     table = script.Table(("the leader", "<45"), ("members", ">7", "{}"), ("median", ">8", "{:.0f}"), ("longest", ">9", "{:.0f}"), ("new terms", ">11", "{}"),
                          ("distant wins", ">14", "{}"), ("   errors", ""))
     rows = []
-    for is_brief in (True, False):
-        jobs = [(options, name, n_members) for name in options.only if CASES[name].is_brief == is_brief
+    for wave in range(3):
+        jobs = [(options, name, n_members) for name in options.only if CASES[name].wave == wave
                 for n_members in CASES[name].sizes if str(n_members) in options.members]
         for row in script.side_by_side(measure_case, jobs):
             print_row(table, row)
@@ -284,7 +289,7 @@ def measure(options: argparse.Namespace) -> list[dict]:
 
 
 def parse_options() -> argparse.Namespace:
-    parser = script.make_parser(__doc__, rounds=50)
+    parser = script.make_parser(__doc__, rounds=30)
     script.add_list(parser, "--only", CASES, "the cases")
     script.add_list(parser, "--members", ("3", "5", "7"), "the sizes of the clusters")
     script.add_list(parser, "--traffic", TRAFFIC, "what the client does before a fault, in turns")
