@@ -238,7 +238,8 @@ static int copy_out(FILE *from, FILE *to, const char *path)
 {
 	uint8_t buf[65536];
 	size_t size;
-	rewind(from);
+	if (fseek(from, 0, SEEK_SET) != 0)
+		return ctl_fail(CTL_FAILED, "cannot read the backup from memory: %s", strerror(errno));
 	while ((size = fread(buf, 1, sizeof buf, from)) > 0 && fwrite(buf, 1, size, to) == size)
 		;
 	if (ferror(from) != 0 || ferror(to) != 0 || fflush(to) != 0)
