@@ -27,11 +27,12 @@ SONAME   := libreplicator.so.0
 
 WARN := -Wall -Wextra -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wswitch-enum -Wvla \
         -Wundef -Wpointer-arith -Wwrite-strings $(WERROR)
-ALL_CPPFLAGS = -I. -I$(OUT)/generated -D_GNU_SOURCE -DRAFT_KV_VERSION='"$(VERSION)"' $(PKG_CFLAGS) $(CPPFLAGS)
+ALL_CPPFLAGS = $(CHECK_CC)-I. -I$(OUT)/generated -D_GNU_SOURCE -DRAFT_KV_VERSION='"$(VERSION)"' $(PKG_CFLAGS) $(CPPFLAGS)
 # Tests count instructions with valgrind, which on Debian 12 cannot read clang's DWARF 5.
 DEBUG_INFO   = -g$(if $(findstring clang,$(CC)), -gdwarf-4)
-ALL_CFLAGS   = -std=gnu11 -O2 $(DEBUG_INFO) -fPIC -fvisibility=hidden '-ffile-prefix-map=$(CURDIR)=.' $(WARN) $(SANFLAGS) $(CFLAGS)
-ALL_LDFLAGS  = $(SANFLAGS) $(if $(LTO),$(LTO_LINK)) $(LDFLAGS)
+ALL_CFLAGS   = -std=gnu23 -O2 $(DEBUG_INFO) -fPIC -fvisibility=hidden '-ffile-prefix-map=$(CURDIR)=.' $(WARN) $(SANFLAGS) $(CFLAGS)
+# Debug packages and core dumps find their symbols by the build ID, which not every GCC adds by itself.
+ALL_LDFLAGS  = -Wl,--build-id $(SANFLAGS) $(if $(LTO),$(LTO_LINK)) $(LDFLAGS)
 # With gcc, what is installed is optimised across files when it is linked. The objects also hold ordinary code, which tests link. That is
 # much quicker, but not reproducible in another directory. LTO= turns this off.
 ifeq ($(origin LTO),undefined)
@@ -42,7 +43,9 @@ FAT_LTO     ?= -ffat-lto-objects
 LTO_COMPILE  = $(if $(and $(LTO),$(filter-out tests/%,$<)),-flto $(FAT_LTO))
 LTO_LINK     = $(if $(filter $(PROGRAMS) $(OUT)/$(SONAME),$@),-flto=auto '-ffile-prefix-map=$(CURDIR)=.',-fno-lto)
 
-# pkg-config runs at most once for each variable, and only when something is compiled.
+# The compiler's version is checked once, and pkg-config runs at most once for each variable, both only when something is compiled.
+CHECK_CC   = $(eval CHECK_CC :=)$(if $(shell printf '\043if __GNUC__ >= 16 || __clang_major__ >= 22\nyes\n\043endif\n' | $(CC) -E -P -),,$(error \
+             raft-kv needs GCC 16 or clang 22, and $(CC) is older or missing: set CC, or see docs/guides/installation.md))
 PKG_CFLAGS = $(eval PKG_CFLAGS := $$(or $$(shell $(PKGCONF) --cflags $(PKGS) && echo ' '),$$(error \
              packages for building are missing: run packaging/install-deps build)))$(PKG_CFLAGS)
 pkg_libs   = $(shell $(PKGCONF) --libs $(1))
@@ -187,7 +190,7 @@ help:
 	@echo '  make soak [MINUTES=10 SEED=…] Runs the real programs on separate hosts under load and random faults. It needs root.'
 	@echo '  make check-on RELEASE=trixie  Runs make check on another release of Debian, in a chroot. It needs root.'
 	@echo '  make history                  Records client histories under faults for Knossos and Porcupine, in $(BUILD)/history.'
-	@echo '  make fuzz [FUZZ_SECONDS=20]   Fuzzes the parsers. It needs clang.'
+	@echo '  make fuzz [FUZZ_SECONDS=20]   Fuzzes the parsers. It needs clang 22.'
 	@echo 'Measure:'
 	@echo '  make bench [PEER=etcd,redis]  Measures throughput, latency and CPU time, also of other stores, into $(BUILD)/bench.json.'
 	@echo '  make bench HOSTS=1            Uses separate hosts with an RTT of 0.5 ms, and compares with the etcd of Debian 13. It needs root.'

@@ -6,7 +6,7 @@ all: $(OUT)/libslow-disk.so
 $(OUT)/libslow-disk.so: tests/soak/slow_disk.c Makefile
 	@mkdir -p $(@D)
 	$(call say,LINK $@)
-	$(Q)$(CC) -D_GNU_SOURCE -std=gnu11 -O2 $(WARN) -fPIC -shared $< -ldl -o $@
+	$(Q)$(CC) -D_GNU_SOURCE -std=gnu23 -O2 $(WARN) -fPIC -shared $< -ldl -o $@
 
 SOAK_PARTS := programs $(addprefix $(OUT)/,raft-delay raft-linearizability libslow-disk.so)
 MINUTES    ?= 10

@@ -44,7 +44,7 @@ class Repository:
 
 @pytest.fixture(autouse=True)
 def tools():
-    needs("git", "clang", "clang-tidy", "shellcheck")
+    needs("git", "clang-22", "clang-tidy-22", "shellcheck")
 
 
 @pytest.mark.parametrize("changed", ["kv/file.c", "kv/used.h", ".clang-tidy"])

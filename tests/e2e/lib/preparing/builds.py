@@ -14,7 +14,7 @@ from operating.releases import LATER_VERSION
 from prerequisites import BUILD, CACHE, ROOT
 
 JOBS = len(os.sched_getaffinity(0))
-# The tests need the behaviour of these programs, and not their speed. gcc 12 cannot follow xxHash's forced inlining at -Og.
+# The tests need the behaviour of these programs, and not their speed. gcc cannot follow xxHash's forced inlining at -Og.
 QUICKLY = ("LTO=", "CFLAGS=-Og -g0 -w -DXXH_NO_INLINE_HINTS=1")
 
 
@@ -54,7 +54,7 @@ def rpms(path, *options):
 
 def release(path):
     """Builds an unsigned release. The tests sign a copy with a key of their own."""
-    needs("mmdebstrap", "apt-ftparchive")
+    needs("mmdebstrap", "apt-ftparchive", "micromamba")
     if platform.freedesktop_os_release()["ID"] != "debian":
         raise Skip("this is not Debian")
     run("make", "-s", "-C", ROOT, f"BUILD={path}", "SIGNING_KEY=", "release", timeout=3 * BUILD_TIMEOUT_S)
@@ -67,7 +67,7 @@ def image(path):
 
 
 def arm64(path):
-    needs("aarch64-linux-gnu-gcc", "qemu-aarch64", "mmdebstrap")
+    needs("clang-22", "aarch64-linux-gnu-ld", "qemu-aarch64", "mmdebstrap")
     run(ROOT / "tests/build-arm64", path)
 
 
