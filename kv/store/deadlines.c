@@ -6,6 +6,7 @@
 #include "kv/format/transaction.h"
 #include "kv/store/tree/tree_build.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 
 #define DEADLINE_SIZE 8u
@@ -183,7 +184,7 @@ void kv_deadlines_move(struct kv_deadlines *deadlines, int64_t step_ms)
 {
 	int64_t ms;
 
-	if (__builtin_add_overflow(deadlines->shift.ms, step_ms, &ms) || ms == INT64_MIN)
+	if (ckd_add(&ms, deadlines->shift.ms, step_ms) || ms == INT64_MIN)
 		ms = step_ms > 0 ? INT64_MAX : -INT64_MAX;
 	if (deadlines->count > 0)
 		deadlines->shift = (struct kv_shift){.ms = ms, .exists = true};

@@ -4,6 +4,8 @@
  */
 #include "bridge/resp/scripts/scripts.h"
 
+#include <stdckdint.h>
+
 #define LUA_INTEGER_MAX ((INT64_C(1) << 53) - 1)
 
 /* How a script detects that a new rate-limit window starts. */
@@ -189,7 +191,7 @@ static void add_decrement(struct resp_call *call, const struct line_word *key, i
 {
 	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
 	step->condition = KV_IF_PRESENT;
-	if (__builtin_sub_overflow(0, amount, &step->first))
+	if (ckd_sub(&step->first, 0, amount))
 		resp_fail(call, "ERR decrement would overflow");
 }
 

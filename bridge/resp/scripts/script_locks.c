@@ -1,6 +1,8 @@
 /* Emulates the Lua scripts of lock and cache libraries. Most of them compare a key's value with a lock token. */
 #include "bridge/resp/scripts/scripts.h"
 
+#include <stdckdint.h>
+
 #define BAD_ARGUMENT "-ERR invalid expire time or number in script"
 #define AIO_ERROR "-ERR ERROR" /* aioredlock's scripts fail with this error if another client holds the lock. */
 
@@ -237,8 +239,7 @@ static void run_plan(struct resp_call *call, enum script script, const struct li
 	}
 	if (timed)
 		time = resp_integer(call, time_word);
-	if ((script == SCRIPT_EXTEND_SECONDS || (script == SCRIPT_EXTEND_OR_PERSIST && time > 0)) &&
-	    __builtin_mul_overflow(time, 1000, &time))
+	if ((script == SCRIPT_EXTEND_SECONDS || (script == SCRIPT_EXTEND_OR_PERSIST && time > 0)) && ckd_mul(&time, time, 1000))
 		time = INT64_MAX;
 	if (extends && time > 0 && resp_valid_ms(call, RESP_PX, time) == 0) {
 		reject_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], &extend_invalid_time_reply);

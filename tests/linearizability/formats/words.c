@@ -3,6 +3,7 @@
 
 #include "tests/linearizability/register.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -96,8 +97,7 @@ bool lin_word_number(const struct lin_words *words, size_t k, uint64_t *ret_numb
 		return false;
 	for (size_t j = 0; j < words->items[k].size; j++) {
 		char c = ((const char *)words->items[k].data)[j];
-		if (c < '0' || c > '9' || __builtin_mul_overflow(number, 10u, &number) ||
-		    __builtin_add_overflow(number, (uint64_t)(c - '0'), &number))
+		if (c < '0' || c > '9' || ckd_mul(&number, number, 10u) || ckd_add(&number, number, (uint64_t)(c - '0')))
 			return false;
 	}
 	*ret_number = number;

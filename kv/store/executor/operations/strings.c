@@ -4,6 +4,8 @@
 #include "common/base/bytes.h"
 #include "kv/format/number.h"
 
+#include <stdckdint.h>
+
 #define DECIMAL_EFFORT 4u /* extra work units for a decimal addition, which parses two numbers digit by digit */
 
 uint8_t kv_execute_get(struct step_execution *operation)
@@ -68,7 +70,7 @@ uint8_t kv_execute_add(struct step_execution *operation)
 
 	if (record != NULL && !kv_integer_parse(kv_record_value(record), step_old_size(operation), &number))
 		return KV_STEP_NO_NUMBER;
-	if (__builtin_add_overflow(number, operation->step->first, &number))
+	if (ckd_add(&number, number, operation->step->first))
 		return KV_STEP_OVERFLOW;
 	operation->result.number = number;
 	step_write_value(operation, text, (uint32_t)kv_integer_write(number, text));
