@@ -3,8 +3,8 @@
 
     fleet.py --bin build [--hosts 1000] [--bridges 20] [--rounds 3]
 
-Each host has its own credential, one lock and one watch. raft-hosts plays the large fleet with the bridge's engine, and the small fleet
-has real bridges. Each trial starts a new cluster with the default timeouts.
+Each host has its own credential, one lock and one watch. raft-hosts plays the large fleet with the bridge's engine, and each of its
+hosts also reads a key once a second. The small fleet has real bridges. Each trial starts a new cluster with the default timeouts.
 """
 import argparse
 import os

@@ -28,6 +28,8 @@ ROWS = [
     ("lease_age_ms", "longest time without a renewal, ms", "{:,}", max),
     ("lost_locks", "lost locks, in all trials", "{:,}", sum),
     ("ended_watches", "ended watches, in all trials", "{:,}", sum),
+    ("reads", "reads, median", "{:,.0f}", statistics.median),
+    ("failed_reads", "failed reads, in all trials", "{:,}", sum),
     ("elections", "elections, in the worst trial", "{}", max),
 ]
 

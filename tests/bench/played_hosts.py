@@ -1,4 +1,4 @@
-"""Runs raft-hosts, which plays many client hosts in one process. Each host has its own credential, one lock and one watch."""
+"""Runs raft-hosts, which plays many client hosts in one process. Each host has its own credential, one lock, one watch and one reader."""
 import json
 import math
 import pathlib

@@ -14,6 +14,7 @@
 
 #define WATCHED_KEY "config/shared"
 #define LOCK_WAIT_MS 60000U /* A lost lock's key stays in the store until its lease has expired. */
+#define READ_INTERVAL_MS 1000U
 #define NAME_SIZE 32U
 
 enum lock_state { LOCK_WANTED, LOCK_REQUESTED, LOCK_HELD };
@@ -32,16 +33,23 @@ struct host {
 	struct stream *holder;
 	uint64_t renewed_ms;
 
+	struct stream *reader;
+	uint64_t read_due_ms;
+
 	struct watch *watch;
 	uint64_t heard_ms; /* when the watch has last delivered something; 0 before the first time */
 };
 
-/* The client with the lock ----------------------------------------------------------------------------- */
+/* The clients with the lock and the reads -------------------------------------------------------------- */
 
 static void on_answered(void *owner, const struct answer *answer)
 {
 	struct host *host = owner;
-	host->lock = answer->kind == ANSWER_OK ? LOCK_HELD : LOCK_WANTED;
+	struct hosts_figures *figures = &host->shared->figures;
+	if (answer->request_kind == REQUEST_READ)
+		*(answer->kind == ANSWER_PROBLEM ? &figures->failed_reads : &figures->reads) += 1;
+	else
+		host->lock = answer->kind == ANSWER_OK ? LOCK_HELD : LOCK_WANTED;
 }
 
 static void on_lost(void *owner, const struct line_problem *why)
@@ -69,6 +77,16 @@ static void request_lock(struct host *host)
 	if (host->holder == NULL || !stream_accepts(host->holder) ||
 	    !stream_submit(host->holder, &call, &key_space_all, host->now_ms, host->now_ms))
 		host->lock = LOCK_WANTED;
+}
+
+/* A read is left out while the last one is unanswered. */
+static void read_key(struct host *host)
+{
+	const struct request_call call = {
+		.kind = REQUEST_READ, .type = KV_REQUEST_GET, .key = {(const uint8_t *)WATCHED_KEY, strlen(WATCHED_KEY)}};
+	host->read_due_ms = host->now_ms + READ_INTERVAL_MS;
+	if (stream_is_idle(host->reader) && !stream_submit(host->reader, &call, &key_space_all, host->now_ms, host->now_ms))
+		host->shared->figures.failed_reads++;
 }
 
 /* The client with the watch ---------------------------------------------------------------------------- */
@@ -125,7 +143,11 @@ static int start_engine(struct host *host)
 	if (r < 0)
 		return r;
 	options.links = member_connections_links(host->connections);
-	return engine_new(&options, &host->engine);
+	r = engine_new(&options, &host->engine);
+	if (r < 0)
+		return r;
+	host->reader = stream_new(host->engine, host);
+	return host->reader != NULL ? 0 : -ENOMEM;
 }
 
 int host_new(struct hosts_shared *shared, unsigned number, struct host **ret_host)
@@ -168,9 +190,11 @@ uint64_t host_run(struct host *host, bool is_readable, uint64_t now_ms)
 		request_lock(host);
 	if (host->watch == NULL)
 		open_watch(host);
+	if (now_ms >= host->read_due_ms)
+		read_key(host);
 	engine_tick(host->engine, now_ms);
 	host->renewed_ms = engine_get_stats(host->engine).holds.renewed_ms;
-	uint64_t due_ms = engine_due_ms(host->engine, now_ms);
+	uint64_t due_ms = min_u64(engine_due_ms(host->engine, now_ms), host->read_due_ms);
 	host->has_frames = member_connections_pending(host->connections);
 	return host->has_frames || host->lock == LOCK_WANTED ? now_ms : due_ms;
 }

@@ -1,6 +1,6 @@
 /*
- * One played host: the bridge's engine and its connections to the members, with one client that holds a lock and one that watches a key.
- * A client whose lock or watch has ended asks for it again. All times are milliseconds of CLOCK_MONOTONIC.
+ * One played host: the bridge's engine and its connections to the members, with one client that holds a lock, one that watches a key, and
+ * one that reads it once a second. A client whose lock or watch has ended asks for it again. All times are milliseconds of CLOCK_MONOTONIC.
  */
 #ifndef RAFT_KV_TESTS_BENCH_HOSTS_HOST_H
 #define RAFT_KV_TESTS_BENCH_HOSTS_HOST_H
@@ -13,6 +13,7 @@
 /* What the clients of all hosts have seen. The hosts only add to these figures, and their owner resets them. */
 struct hosts_figures {
 	uint64_t lost_locks, ended_watches;
+	uint64_t reads, failed_reads;
 	uint64_t changes, last_change_ms; /* the number of changes that the watches have delivered, and the time of the last one */
 	uint64_t silence_ms;		  /* the longest time in which a watch has delivered nothing */
 	uint64_t lease_age_ms;		  /* the greatest age of a lock's last confirmed renewal; at eight seconds the lock is lost */

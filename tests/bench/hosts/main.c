@@ -82,9 +82,10 @@ static void print_figures(const struct player *player)
 		n_unsettled -= host_is_settled(player->hosts[k], player->reset_ms, at_ms);
 	}
 	printf("{\"unsettled\":%u,\"lost_locks\":%" PRIu64 ",\"ended_watches\":%" PRIu64 ",\"changes\":%" PRIu64
-	       ",\"last_change_ms\":%" PRIu64 ",\"silence_ms\":%" PRIu64 ",\"lease_age_ms\":%" PRIu64 "}\n",
+	       ",\"last_change_ms\":%" PRIu64 ",\"silence_ms\":%" PRIu64 ",\"lease_age_ms\":%" PRIu64 ",\"reads\":%" PRIu64
+	       ",\"failed_reads\":%" PRIu64 "}\n",
 	       n_unsettled, figures->lost_locks, figures->ended_watches, figures->changes, figures->last_change_ms, figures->silence_ms,
-	       figures->lease_age_ms);
+	       figures->lease_age_ms, figures->reads, figures->failed_reads);
 	(void)fflush(stdout);
 }
 
