@@ -200,7 +200,7 @@ help:
 	@echo '  make bench DISTURBED=1        Measures the added latency during snapshots, joins, expiry and scans.'
 	@echo '  make bench FAILOVER=1         Measures how long clients wait for a new leader, and whether a distant member becomes it.'
 	@echo '  make bench SENTINEL=1         Counts lost writes and double grants of locks in raft-kv and in Redis with Sentinel. It needs root.'
-	@echo '  make bench LATENCY=1          Times one GET, one SET and a pipeline of both beside Redis, and with BASE beside another revision.'
+	@echo '  make bench LATENCY=1          Times a GET, a SET, a page and a pipeline beside Redis. It also takes HOSTS and BASE.'
 	@echo '  make bench FLEET=1            Measures what 1,000 played hosts and 20 real bridges cost the members, and whether failures end their locks.'
 	@echo '  make bench SYNC=1             Measures how soon raftctl sync reloads a service, and its memory, with up to 10,000 keys.'
 	@echo '  make bench BUSY=1             Counts leader changes and failed requests of raft-kv and etcd beside CPU and disk hogs.'

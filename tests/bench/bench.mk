@@ -22,18 +22,21 @@ ifneq ($(HOSTS)$(findstring etcd-tls,$(PEER)),)
 	@packaging/install-deps bench
 	+@tests/steps 'compile=$(OUT)/raft-bench-tls'
 endif
+ifneq ($(HOSTS),)
+	@packaging/install-deps image
+endif
 ifneq ($(BASE),)
 	@echo 'compile $(BASE)'
 	@tests/build-revision '$(BASE)' '$(BASE_BIN)'
 endif
 ifneq ($(LATENCY),)
-	python3 tests/bench/latency.py --bin $(OUT) $(if $(BASE),--base '$(BASE_BIN)') --json $(BUILD)/bench-latency.json $(BENCH_OPTIONS)
+	python3 tests/bench/latency.py --bin $(OUT) $(if $(BASE),--base '$(BASE_BIN)') $(if $(HOSTS),--hosts) --json $(BUILD)/bench-latency.json \
+		$(BENCH_OPTIONS)
 else ifneq ($(BATCHES),)
 	python3 tests/bench/batches.py --bin $(OUT) $(if $(BASE),--base '$(BASE_BIN)') --json $(BUILD)/bench-batches.json $(BENCH_OPTIONS)
 else ifneq ($(BASE),)
-	python3 tests/bench/compare.py --bin $(OUT) --base '$(BASE_BIN)' --json $(BUILD)/bench-base.json $(BENCH_OPTIONS)
+	python3 tests/bench/compare.py --bin $(OUT) --base '$(BASE_BIN)' $(if $(HOSTS),--hosts) --json $(BUILD)/bench-base.json $(BENCH_OPTIONS)
 else ifneq ($(HOSTS),)
-	@packaging/install-deps image
 	python3 tests/bench/bench.py --bin $(OUT) --hosts --peer etcd,etcd-tls --json $(BUILD)/bench-hosts.json $(BENCH_OPTIONS)
 else ifneq ($(ENCRYPTED),)
 	python3 tests/bench/compare.py --bin $(OUT) --encrypted --only speed --json $(BUILD)/bench-encrypted.json $(BENCH_OPTIONS)

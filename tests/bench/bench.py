@@ -15,7 +15,7 @@ import time
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
 
 import script
-from between_hosts import on_client_host, physical_limit_us, unpack_etcd
+from between_hosts import add_hosts_options, on_client_host, physical_limit_us, unpack_etcd
 from stores import (LOADS, MORE_LOADS, Etcd, EtcdTls, RaftKv, Redis, choose_loads, describe_disk, fill_arguments, load_arguments, measure_disk,
                     run_bench, server_cpu)
 
@@ -116,8 +116,7 @@ def print_comparison(results, peer):
 def parse_options():
     parser = script.make_parser(__doc__, members=3, duration=5.0, warmup=1.0, keys=100000, key_size=16, value_size=256)
     parser.add_argument("--peer", default="", help="the same loads on these stores, comma-separated: " + ", ".join(PEERS))
-    parser.add_argument("--hosts", action="store_true", help="members and clients on hosts of their own; etcd of Debian 13")
-    parser.add_argument("--round-trip-us", type=int, default=500, help="between these hosts")
+    add_hosts_options(parser, "etcd of Debian 13")
     parser.add_argument("--only-peer", action="store_true", help="do not measure raft-kv")
     parser.add_argument("--loads", help="comma-separated names: " + ", ".join(load[0] for load in LOADS + MORE_LOADS))
     parser.add_argument("--runs", type=int, default=1, help="of each load; the median counts")

@@ -30,9 +30,14 @@ def unpack_etcd(build):
 def physical_limit_us(operation, members, round_trip_us, sync_us):
     """Returns the lowest possible latency of a "put" or a "get".
 
-    A request takes one round trip to the leader. The leader needs another one to replicate a write or to confirm its leadership for a
-    read, unless it is the only member. A write also waits for one sync, because the members sync in parallel."""
-    return (1 if members == 1 else 2) * round_trip_us + (sync_us if operation == "put" else 0)
+    A request takes one round trip to the leader. The leader needs another one to replicate a write, unless it is the only member. A
+    write also waits for one sync, because the members sync in parallel."""
+    return round_trip_us if operation == "get" else (1 if members == 1 else 2) * round_trip_us + sync_us
+
+
+def add_hosts_options(parser, what):
+    parser.add_argument("--hosts", action="store_true", help=f"members and clients on hosts of their own, which needs root; {what}")
+    parser.add_argument("--round-trip-us", type=int, default=500, help="between these hosts")
 
 
 @contextlib.contextmanager

@@ -19,6 +19,7 @@ import time
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
 
 import script
+from between_hosts import add_hosts_options, on_client_host
 from script import Failure
 from stores import LOADS, MORE_LOADS, RaftKv, choose_loads, fill_arguments, load_arguments, run_bench, server_cpu, sizes
 
@@ -63,11 +64,11 @@ def measure_load(options, store, load, seed):
     raise Failure(f"no good run of {load[0]} in {TRIES}")
 
 
-def measure_round(options, loads, number):
+def measure_round(options, loads, number, network):
     """Returns {load: {cluster: result}}. The two clusters take turns at going first."""
     order = SIDES if number % 2 else SIDES[::-1]
     rows = {}
-    with pair(options) as stores:
+    with pair(options, network=network) as stores:
         for side in order:
             run_bench(options, stores[side].begin_load() + fill_arguments(options))
         for load in loads:
@@ -94,9 +95,10 @@ def heads(options):
 
 def compare_speed(options, loads):
     rounds = []
-    for number in range(1, options.rounds + 1):
-        print(f"round {number} of {options.rounds}", file=sys.stderr, flush=True)
-        rounds.append(measure_round(options, loads, number))
+    with on_client_host(options) if options.hosts else contextlib.nullcontext() as network:
+        for number in range(1, options.rounds + 1):
+            print(f"round {number} of {options.rounds}", file=sys.stderr, flush=True)
+            rounds.append(measure_round(options, loads, number, network))
     base, this = heads(options)
     print()
     table = script.Table(("load", "<10"), (base + " ops/s", ">14", "{:,.0f}"), (this + " ops/s", ">12", "{:,.0f}"), ("ratio", ">8", "{:.3f}x"),
@@ -264,6 +266,7 @@ def parse_options():
     against.add_argument("--encrypted", action="store_true", help="this tree with keys against this tree without")
     parser.add_argument("--loads", help="comma-separated names: " + ", ".join(load[0] for load in LOADS + MORE_LOADS))
     parser.add_argument("--only", choices=["speed", "instructions"], help="one of the two tables")
+    add_hosts_options(parser, "only for the table of speeds")
     parser.set_defaults(distribution="uniform")
     options = script.parse(parser)
     if options.encrypted and not options.access_keys:

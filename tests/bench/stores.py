@@ -20,6 +20,7 @@ LOADS = [
     ("put 64", 64, 1, 0),
     ("put 1000", 1000, 1, 0),
     ("put 50x16", 50, 16, 0),
+    ("get 1", 1, 1, 100),
     ("get 64", 64, 1, 100),
     ("get 50x16", 50, 16, 100),
     ("mix 50x16", 50, 16, 50),
@@ -213,16 +214,20 @@ class Redis:
     """A single, unreplicated redis-server from the distribution's package. By default it syncs its log before each reply."""
     name = "redis"
 
-    def __init__(self, options, directory, launcher, appendfsync="always"):
+    def __init__(self, options, directory, launcher, appendfsync="always", network=None):
         self.options = options
         self.directory = directory
         self.launcher = launcher
         self.socket = os.path.join(directory, "redis.sock")
         self.appendfsync = appendfsync
+        self.network = network
+        self.target = endpoints_on(network, [1])[1][0] if network else self.socket
 
     def start(self):
+        address, _, port = self.target.partition(":")
+        listen = ["--bind", address, "--port", port, "--protected-mode", "no"] if self.network else ["--port", "0"]
         self.pid = self.launcher.launch(f"redis-{self.appendfsync}", [
-            link_program(self.directory), "--port", "0", "--unixsocket", self.socket, "--dir", self.directory,
+            *enter(self.network, 1), link_program(self.directory), *listen, "--unixsocket", self.socket, "--dir", self.directory,
             "--appendonly", "yes", "--appendfsync", self.appendfsync, "--save", ""]).pid
         self.launcher.wait("Redis' start", self.responds)
 
@@ -236,7 +241,7 @@ class Redis:
                 return None
 
     def begin_load(self):
-        return ["--redis", self.socket, "--pids", f"leader={self.pid}"]
+        return ["--redis", self.target, "--pids", f"leader={self.pid}"]
 
     def end_load(self, row):
         pass

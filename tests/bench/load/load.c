@@ -235,7 +235,8 @@ static const char *target_of(const struct bench_options *options)
 static int open_connection(struct load *load, struct connection *connection)
 {
 	const struct bench_options *options = load->options;
-	int fd = options->etcd != NULL ? connect_tcp(options->etcd) : connect_unix(target_of(options));
+	const bool is_tcp = options->etcd != NULL || (options->redis != NULL && strchr(options->redis, '/') == NULL && strchr(options->redis, ':') != NULL);
+	int fd = is_tcp ? connect_tcp(target_of(options)) : connect_unix(target_of(options));
 	if (fd < 0)
 		return fd;
 	connection->fd = fd;

@@ -72,7 +72,7 @@ static const char help[] =
 	"usage: raft-bench --socket PATH | --etcd HOST:PORT | --redis PATH | --disk DIR [options]\n\n"
 	"  --socket PATH        the bridge's socket, line protocol\n"
 	"  --etcd HOST:PORT     etcd, gRPC over HTTP/2; raft-bench-tls encrypts its loads\n"
-	"  --redis PATH         a Redis server's socket, SET and GET\n"
+	"  --redis PATH         a Redis server's socket, or its HOST:PORT, SET and GET\n"
 	"  --disk DIR           only the disk: overwrite a block, fdatasync, again (--block BYTES, 4096)\n"
 	"  --watch              how soon a change reaches all connections, which watch its key (with --socket, "
 	"--etcd)\n"
