@@ -18,6 +18,17 @@ void replica_set_lag_source(struct replicator *replica, uint64_t (*lag_ms)(void 
 /* Returns the log index of the latest configuration, which may be uncommitted. It is cheaper than copying the membership. */
 uint64_t replica_config_index(const struct replicator *replica);
 
+/* What a member reports for the reads that a bridge confirms itself. */
+struct replica_standing {
+	uint64_t identity, id, incarnation;
+	uint64_t term;			  /* This incarnation has never voted in a higher term. */
+	const struct raft_config *config; /* the latest configuration, which may be uncommitted; valid until the next step */
+	bool is_readable; /* The member leads, has committed an entry of its term, and has applied all that it has committed. */
+};
+
+/* Returns false if this member must not count towards a quorum. */
+bool replica_get_standing(const struct replicator *replica, struct replica_standing *ret_standing);
+
 /* Returns a member that keeps this leader from raising the feature level to RAFT_LEVEL_SERVED, or 0. That member is down or too old. */
 uint64_t replica_level_holder(const struct replicator *replica);
 

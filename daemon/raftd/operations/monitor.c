@@ -269,6 +269,8 @@ static void render_requests(const struct view *view)
 	for (unsigned k = 0; k < N_OUTCOMES; k++)
 		if (outcomes[k].read)
 			label_outcome(view, outcomes[k].answer, reads->outcomes);
+	single(view, METRICS_COUNTER, "raftkv_witnessed_reads_total",
+	       "Linearizable reads that needed no heartbeats, because their bridge confirmed the leadership.", reads->witnessed);
 	single(view, METRICS_COUNTER, "raftkv_watch_read_bytes_total", "Bytes of log entries that were read, from memory or disk, to serve watches.",
 	       reads->watch_log_bytes);
 }

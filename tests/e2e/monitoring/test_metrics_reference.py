@@ -9,7 +9,7 @@ from gateway import Gateway
 from scrape import Metrics
 
 # The page lists the values of these labels. Those of the others depend on the installation, or have a page of their own.
-ENUMERATED = {"cause", "kind", "outcome", "protocol", "queue", "reason", "role", "state"}
+ENUMERATED = {"cause", "confirmed_by", "kind", "outcome", "protocol", "queue", "reason", "role", "state"}
 
 
 def row_of(metrics, name):

@@ -15,6 +15,7 @@
 
 #define STEP_US 40000u	      /* the programs act at random intervals between STEP_US and 2 * STEP_US */
 #define STOP_US_MAX 10500000u /* the longest time that raft-bridge takes to stop */
+#define DISTANCE_US_MAX 30000u
 #define LINE_MAX_SIZE 9000u
 #define ITERATIONS_MAX 10000u /* the run fails as a busy loop after this many event loop iterations at one simulated instant */
 #define OUTPUT_MAX (CLIENT_OUTPUT_MAX + 64u * 1024u) /* a client's output may exceed its limit by one reply or one page of changes */
@@ -281,12 +282,37 @@ void sim_hosts_restart_bridge(struct sim *sim, unsigned host, uint64_t down_us)
 		current->tenants[k].connect_us = sim->now_us + down_us;
 }
 
+/* Cuts the bridge off from one member, or from about half of them. No connection closes, as when a firewall drops the packets. */
+static void cut_off_members(struct host *host)
+{
+	const unsigned n = sim_members(host->sim);
+	const uint64_t members = host_below(host, 2) == 0 ? UINT64_C(1) << host_below(host, n) : host_below(host, UINT64_C(1) << n);
+	const uint64_t until_us = host->sim->now_us + host_below(host, host_below(host, 4) == 0 ? 5000000 : 500000);
+	for (unsigned k = 0; k < n; k++)
+		if ((members >> k & 1) != 0)
+			host->links[k].cut_us = until_us;
+	sim_note(host->sim, "host %u is cut off from the members %" PRIx64, host->number, members);
+}
+
+/* Puts the host near all members, or near only one. If that is the leader, its replies wait long for their witnesses. */
+static void move_host(struct host *host)
+{
+	const uint64_t near = host_below(host, sim_members(host->sim));
+	const uint64_t distance_us = host_below(host, 2) == 0 ? 0 : host_below(host, DISTANCE_US_MAX);
+	for (unsigned k = 0; k < sim_members(host->sim); k++)
+		host->links[k].distance_us = k == near ? 0 : distance_us;
+}
+
 static void inject_faults(struct host *host)
 {
 	const struct sim *sim = host->sim;
 	uint64_t draw = host_below(host, 3000);
 	if (host->exit_us != 0 && (host->exit_us <= sim->now_us || sim->calm))
 		stop(host, false);
+	if (!sim->calm && draw >= 2940)
+		cut_off_members(host);
+	else if (!sim->calm && draw >= 2910)
+		move_host(host);
 	if (sim->calm || draw >= 26 || host->engine == NULL)
 		return;
 	if (draw < 3)
