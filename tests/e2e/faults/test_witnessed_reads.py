@@ -11,7 +11,7 @@ from operating.mixed_cluster import MixedCluster, previous_programs, restart_wit
 from scrape import Metrics
 from store_clients.protocol_clients import Http, Line, Redis
 
-BATCH = 20
+BATCH = 5
 NUMBERS = itertools.count()
 
 

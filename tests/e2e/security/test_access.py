@@ -12,6 +12,7 @@ from namespaces.manual_hosts import MOVE_ASIDE, RECOVER, RESTORE, World, carry_o
 from operating.keyed_cluster import PADDING, RELOAD_MEMBERS, pad_list
 
 UNREACHABLE, FAILED = 3, 4
+NOT_READY = "have heard from no leader since their start"
 FOUNDERS = {(f"host{k}", name) for k in (1, 2, 3) for name in ("bridge", "operator", f"member-{k}")}
 UNHURRIED = "".join(f"{name} = {value}\n" for name, value in SLOW_ELECTIONS.items())
 
@@ -25,13 +26,23 @@ def keep_keys(world):
                 shutil.copy(path, world[1].path(f"/run/{host.name},{path.stem},{public[1].encode().hex()[:16]}"))
 
 
+def try_key(world, path, member):
+    """Returns the result of a stale read with this key. A restarted member serves none until the leader has confirmed its list of keys."""
+
+    def decided():
+        result = world[1].attempt(f"raftctl --key /run/{path.name} --id {member.k} count -s ''")
+        return NOT_READY not in result.stderr and result
+
+    return wait_for(decided, f"member {member.k} to accept or reject {path.name}")
+
+
 def expect_access(world, expected):
     """Tries every key that any host ever had. Each running member must accept exactly one key per (host, name) in `expected`."""
     keep_keys(world)
     for member in (host for host in world.hosts.values() if host.member.running()):
         accepted = []
         for path in world[1].path("/run").glob("host*"):
-            result = world[1].attempt(f"raftctl --key /run/{path.name} --id {member.k} count -s ''")
+            result = try_key(world, path, member)
             assert result.returncode == 0 or "rejects the connection" in result.stderr, result
             accepted += [tuple(path.name.split(",")[:2])] * (result.returncode == 0)
         assert sorted(accepted) == sorted(expected), f"member {member.k}: {set(accepted) ^ set(expected) or accepted}"
