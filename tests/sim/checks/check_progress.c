@@ -18,6 +18,7 @@
 
 struct sim_progress {
 	struct member_progress {
+	uint64_t turn_us, resumed_us; /* by its own clock: its last turn, and the last one that followed a pause or a leap */
 		uint64_t open;	     /* tickets that were taken and not answered */
 		uint64_t open_hash;  /* sum of the hashes of those */
 		uint64_t heard_from; /* who sent what it was handed last; 0: no member did */
@@ -258,8 +259,13 @@ static void check_disk(struct sim *sim, unsigned number, const struct raft_statu
 	uint64_t limit_us = max_u64(options.election_timeout_max_us, options.backoff_max_us) + 2 * options.heartbeat_us;
 	uint64_t durable_seq = storage_durable_seq(storage);
 	storage_get_stats(storage, &stats);
+	/* A member does not blame its disk for the time in which it did not run. */
+	const uint64_t now_us = sim_clock_us(sim, number);
+	if (now_us - progress->turn_us > options.election_timeout_min_us / 2)
+		progress->resumed_us = now_us;
+	progress->turn_us = now_us;
 	if (sim->members[number].goes_on && status->role == RAFT_LEADER && status->n_peers > 0 &&
-	    disk->ops->oldest_job_age_us(disk) > limit_us)
+	    min_u64(disk->ops->oldest_job_age_us(disk), now_us - progress->resumed_us) > limit_us)
 		sim_miss(sim, "member %u leads, and its disk has not answered for %" PRIu64 " us", number + 1,
 			 disk->ops->oldest_job_age_us(disk));
 	if (durable_seq != progress->durable_seq || stats.flushes == 0) {
