@@ -470,6 +470,7 @@ static void jobs_are_bounded(void **state)
 	for (unsigned i = 0; i < DISK_JOBS_MAX; i++)
 		assert_int_equal(wait_for_one(f).error, 0);
 	assert_int_equal(f->disk->ops->submit(f->disk, &job), 0);
+	assert_int_equal(wait_for_one(f).error, 0);
 }
 
 /* A pipe in the place of a file: opening it blocks until somebody reads, as a hung disk would. */
