@@ -127,6 +127,7 @@ def cases():
     yield "count", "range", [[struct.pack("<BxHI", 8, 2, 0) + b"\1\1" + b"\xea\0"] * 1000] * 4
     yield "status", "status", [[b""] * 5] * 20
     yield "leader", "leader", [[b""] * 500] * 10
+    yield "term", "term", [[b""] * 500] * 10
     yield "members", "members", [[b"\1"] * 20] * 10
     yield "beats", "beats", [[bytes(8)] * 20] * 10
     yield "story", "story", [[bytes(8)] * 20] * 10
@@ -257,7 +258,7 @@ def test_every_request_keeps_its_price_and_the_budget_of_a_turn(env):
                 too_long.append(name)
             seen.add(request)
         member.connection.close()
-    assert seen == REQUESTS.keys() - {"reply_limit"}  # That request only sets a number, and gets no reply.
+    assert seen == REQUESTS.keys() - {"reply_limit", "witnessed"}  # These requests only qualify the reads of their frame, and get no reply.
     median = statistics.median(per_unit.values())
     print("\n".join(lines))
     env.note(f"{len(per_unit)} cases, instructions a unit: median {median:.0f}, most {max(per_unit.values())}")
