@@ -14,9 +14,9 @@
 uint32_t host_witnesses_accept(struct host *host, unsigned member, const struct host_item *frame, struct kv_frame_reader reader);
 /* Appends the read's tag to the value in the reply, if the read has one and is for a key of the programs. */
 void host_witnesses_add_tag(const struct host *host, const struct host_item *read, struct kv_answer_body *answer);
-/* Returns the truth about a member that replies to this KV_REQUEST_TERM. */
+/* Returns the actual state of the member that replies to this KV_REQUEST_TERM, whatever its reply says. */
 struct host_testimony host_witnesses_testify(const struct host *host, unsigned member, const struct host_item *query);
-void host_witnesses_record(struct host *host, const struct host_testimony *testimony); /* Call this when the bridge gets that reply. */
+void host_witnesses_record(struct host *host, const struct host_testimony *testimony); /* Call this when the term reaches the bridge. */
 void host_witnesses_check(const struct host *host, const char *reply);		       /* Call this when a program gets a value. */
 void host_witnesses_free(struct host *host);
 

@@ -16,7 +16,8 @@
 #define CLUSTER 1U
 #define IDENTITY 7U
 #define TRIP_MS UINT64_C(10)
-#define FALLBACK_MS ((5 * TRIP_MS) + 5) /* One round trip brings the reply, it is held for two and 5 ms, and ReadIndex takes two. */
+/* The first reply takes one round trip, and is held for two round trips plus 5 ms. The resent read takes two more with ReadIndex. */
+#define FALLBACK_MS ((5 * TRIP_MS) + 5)
 #define STREAMS 40U
 #define LARGE 1000000U
 
