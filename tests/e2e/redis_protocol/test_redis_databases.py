@@ -30,7 +30,7 @@ def test_a_new_cluster_has_databases_at_once(env):
 
 @pytest.mark.quick
 def test_a_flush_spares_the_neighbours(env):
-    """FLUSHDB of a cache leaves sessions, locks, configuration and other applications alone, and FLUSHALL the latter two."""
+    """FLUSHDB of a cache leaves sessions, locks, configuration and other applications alone, and FLUSHALL all but the sessions."""
     with PortCluster(env, n_members=1, sockets=SOCKETS) as cluster, resp.Connection(cluster.socket) as main:
         shop, blog = cluster.add_application("shop", "--cache", "16MiB"), cluster.add_application("blog")
         for login in (shop, blog):
@@ -45,7 +45,8 @@ def test_a_flush_spares_the_neighbours(env):
             assert shop.read() == {0: DATABASES[0], 2: {"lock": "mine"}, 15: DATABASES[15]}
             assert error_of(twin, "FLUSHALL").startswith("NOPERM") and "all keys of the cluster" in error_of(main, "FLUSHDB")
             ask(cache, "FLUSHALL")
-        assert shop.read() == {} and blog.read() == DATABASES and ask(main, "GET", "web/site.conf") == b"text"
+            assert shop.read() == {2: {"lock": "mine"}}
+        assert blog.read() == DATABASES and ask(main, "GET", "web/site.conf") == b"text"
 
 
 def test_a_prefix_that_includes_databases_cannot_be_flushed(env):
@@ -124,11 +125,11 @@ def test_select_without_a_leader(env):
 
 @pytest.mark.parametrize("database", [0, 15])
 def test_flushall_of_a_lock_holder(env, database):
-    """Deleting its own lock ends a connection, but only after the other databases are empty too."""
+    """FLUSHALL empties all databases, but spares the lock of the very connection that sends it."""
     with PortCluster(env, n_members=1) as cluster:
         shop = cluster.add_application("shop")
         shop.write(DATABASES)
         with shop.connect(database) as holder:
             ask(holder, "RAFT.HOLD", "lock", "mine")
-            holder.ask("FLUSHALL")
-        assert shop.read() == {}
+            ask(holder, "FLUSHALL")
+            assert shop.read() == {database: {"lock": "mine"}}
