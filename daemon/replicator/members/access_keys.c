@@ -240,13 +240,22 @@ static void confirm_list(struct replicator *replica)
 	keys->confirmed = replica_leads(replica) || keys->leader_answered;
 	if (keys->confirmed)
 		return;
-	if (replica->now_us >= keys->confirm_us) {
+	if (keys->asked_leader != replica->status.leader || replica->now_us >= keys->confirm_us) {
 		struct wire_message wire = keys_message(replica, replica->status.leader);
 		wire.keys.asks = query_number(replica, 0);
 		replica_send_wire(replica, &wire);
+		keys->asked_leader = wire.to;
 		keys->confirm_us = replica->now_us + replica->options.raft.election_timeout_min_us;
 	}
 	keys->due_us = keys->confirm_us;
+}
+
+/* A heartbeat can reach a restarted member before all connections between it and the leader are open, so that the transport drops the query
+ * or its reply. Call this when the connections to member `id` open, and for its hello, with which it announces those that it has opened. */
+void replica_repeat_keys_query(struct replicator *replica, uint64_t id)
+{
+	if (replica->keys.asked_leader == id)
+		replica->keys.asked_leader = RAFT_NO_MEMBER;
 }
 
 static void receive_list(struct replicator *replica, const uint8_t *bytes, size_t size)

@@ -251,6 +251,7 @@ void replica_on_hello(struct replicator *replica, const struct replica_frame *fr
 		return;
 	if (frame->sender != SENDER_UNKNOWN)
 		replica_offer_keys(replica, peer);
+	replica_repeat_keys_query(replica, peer->id);
 	if (!replica_leads(replica) || wire->from_incarnation == 0)
 		return;
 	if (frame->sender == SENDER_INVITED)

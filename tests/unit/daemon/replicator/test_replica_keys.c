@@ -74,18 +74,60 @@ static void the_leader_offers_no_list_to_a_follower_that_has_it(void **state)
 	cluster_free(cluster);
 }
 
-static void a_reply_without_a_list_confirms_nothing(void **state)
+/* Returns when the restarted member has just asked the leader for its list. Everything that it sends is lost. */
+static struct node *restart_and_lose_query(struct replica_cluster *cluster)
 {
-	struct replica_cluster *cluster = start_with_keys();
 	struct node *node = cluster_node(cluster, AWAY);
-	(void)state;
 	cluster_kill(cluster, AWAY);
 	assert_int_equal(cluster_start(cluster, AWAY), 0);
 	give_keys(cluster, AWAY);
 	node->mute = true;
-	cluster_run_ms(cluster, 120);
+	for (unsigned ms = 0; replica_get_keys(node->replica)->confirm_us == 0; ms++) {
+		assert_true(ms < 1000);
+		cluster_run_ms(cluster, 1);
+	}
 	assert_int_equal(cluster_status(cluster, AWAY).leader, LEADER);
+	return node;
+}
 
+static void expect_query_after_connection(unsigned from, unsigned to)
+{
+	struct replica_cluster *cluster = start_with_keys();
+	struct node *node = restart_and_lose_query(cluster);
+	node->mute = false;
+	cluster_run_ms(cluster, 10);
+	assert_false(replica_keys_are_current(node->replica));
+	cluster_node(cluster, from)->peer_up = to;
+	cluster_run_ms(cluster, 10);
+	assert_true(replica_keys_are_current(node->replica));
+	cluster_free(cluster);
+}
+
+static void the_query_is_repeated_when_a_connection_opens(void **state)
+{
+	(void)state;
+	expect_query_after_connection(AWAY, LEADER);
+	expect_query_after_connection(LEADER, AWAY);
+}
+
+static void a_new_leader_is_asked_at_once(void **state)
+{
+	struct replica_cluster *cluster = start_with_keys();
+	struct node *node = restart_and_lose_query(cluster);
+	(void)state;
+	node->mute = false;
+	assert_int_equal(replicator_transfer(cluster_node(cluster, LEADER)->replica, OTHER), 0);
+	cluster_run_ms(cluster, 100);
+	assert_int_equal(cluster_status(cluster, AWAY).leader, OTHER);
+	assert_true(replica_keys_are_current(node->replica));
+	cluster_free(cluster);
+}
+
+static void a_reply_without_a_list_confirms_nothing(void **state)
+{
+	struct replica_cluster *cluster = start_with_keys();
+	struct node *node = restart_and_lose_query(cluster);
+	(void)state;
 	struct wire_message reply = from_leader(cluster, WIRE_KEYS);
 	reply.keys.answers = node->replica->options.raft.seed | 1U;
 	cluster_arrives(cluster, reply);
@@ -175,6 +217,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_list_is_offered_without_a_hello),
 		cmocka_unit_test(the_leader_offers_no_list_to_a_follower_that_has_it),
+		cmocka_unit_test(the_query_is_repeated_when_a_connection_opens),
+		cmocka_unit_test(a_new_leader_is_asked_at_once),
 		cmocka_unit_test(a_reply_without_a_list_confirms_nothing),
 		cmocka_unit_test(queued_lists_do_not_make_a_chunk_look_lost),
 		cmocka_unit_test(a_removed_member_gets_no_entry_after_its_key_was_revoked),
