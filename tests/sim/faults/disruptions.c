@@ -210,12 +210,14 @@ static unsigned find_candidate(const struct sim *sim)
 }
 
 /* The target of a transfer is stopped during its campaign, before or after it has asked for votes. Its requests may arrive only after
- * its connections have closed. The old leader may be stopping too. */
+ * its connections have closed. The old leader may be stopping too. If the transfer has named its target, the leader tries no other one, so
+ * it either stays or is deposed by those late requests. */
 static void stop_successor(struct sim *sim, struct disruption *trial)
 {
 	const uint64_t step_us = TICK_US / 10;
+	const bool is_named = draw(sim, 2) == 0;
 
-	sim_member_transfer(sim, trial->leader, 0);
+	sim_member_transfer(sim, trial->leader, is_named ? any_of(sim, followers_of(trial)) + 1 : 0);
 	for (trial->began_us = sim->now_us; find_candidate(sim) == sim_members(sim); sim_run_for(sim, step_us))
 		if (sim->now_us > trial->began_us + AT_ONCE_US)
 			return;
@@ -227,11 +229,13 @@ static void stop_successor(struct sim *sim, struct disruption *trial)
 			sim_run_for(sim, step_us);
 	end_process(sim, candidate);
 	trial->began_us = sim->now_us;
-	if (__builtin_popcountll(trial->voters) >= 5 && draw(sim, 2) == 0) {
+	if (is_named) {
+		sim_run_for(sim, 2 * QUEUED_US);
+	} else if (__builtin_popcountll(trial->voters) >= 5 && draw(sim, 2) == 0) {
 		exit_after_handover(sim, trial, at_once_us(sim));
 		trial->began_us = sim->now_us;
 	}
-	while (!has_successor(sim, trial) || !commits(sim))
+	while (!commits(sim) || !(is_named || has_successor(sim, trial)))
 		tick(sim, trial, at_once_us(sim));
 }
 
