@@ -14,10 +14,11 @@ The seed chooses lines in the test's file. When the test first reaches such a li
     leader    the leader, for longer than the product's election timeout
     start     the next process that the test starts, within its first 20 ms
 
-Two more kinds take little time, and therefore happen more often:
+Three more kinds take little time, and therefore happen more often:
 
     election  moves the leadership at about every third line, if the test has the marker `elections` and all members run
     jitter    delays the test's other threads now and then, and the product after some of its writes and syncs
+    close     delays the end of each connection that the test closes by 0.2 seconds, as if the product were late to notice it
 
 Tests with the marker `alone` measure the machine, and are left out. So are the tests on booted hosts.
 """
@@ -36,7 +37,7 @@ from lib.stalling import new_tests
 from run import NO_TESTS, call
 
 HERE = pathlib.Path(__file__).resolve().parent
-KINDS = ("test", "process", "machine", "leader", "start", "election", "jitter")
+KINDS = ("test", "process", "machine", "leader", "start", "election", "jitter", "close")
 NEW_COMMITS, NEW_ROUNDS, NEW_MINUTES = 20, 5, 10
 # No test starts after the first of these parts of the time limit. At the second one, those that still run are interrupted.
 LAST_START, END = 0.8, 0.95
@@ -50,7 +51,7 @@ def kinds(text):
 
 def place(text):
     line, _, kind = text.partition("=")
-    if not line.partition(":")[2].isdigit() or kind not in KINDS or kind == "jitter":
+    if not line.partition(":")[2].isdigit() or kind not in KINDS or kind in ("jitter", "close"):
         raise argparse.ArgumentTypeError(f"'{text}' does not have the form FILE:LINE=KIND, as in test_lock.py:283=process")
     return line, kind
 

@@ -6,6 +6,7 @@ import linecache
 import os
 import pathlib
 import random
+import socket
 import subprocess
 import sys
 import threading
@@ -23,6 +24,20 @@ SHORTEST_S, SHORTEST_OF_LEADER_S, LONGEST_S = 0.3, 1.2, 1.5
 START_WITHIN_S = 0.02
 ELECTION_RATE = 1 / 3
 THREAD_REST_MAX_S = 0.1
+CLOSE_DELAY_S = 0.2
+
+
+def delay_closes(patch):
+    """A second descriptor keeps each connection open for a while after the test has closed it."""
+    real_close = socket.socket.close
+
+    def close(connection):
+        with contextlib.suppress(OSError):  # A socket without a peer closes at once.
+            connection.getpeername()
+            threading.Timer(CLOSE_DELAY_S, os.close, [os.dup(connection.fileno())]).start()
+        real_close(connection)
+
+    patch.setattr(socket.socket, "close", close)
 
 
 @dataclasses.dataclass
@@ -39,7 +54,7 @@ class Staller:
         self.own_lines = {line.strip() for line in text.split("\n")}
         self.own_budget = Budget(STALLS_MEAN / max(len(self.own_lines), 2 * STALLS_MEAN), STALLS_MAX)
         self.helper_budget = Budget(HELPER_RATE, HELPER_STALLS_MAX)
-        self.kinds = [kind for kind in plan["kinds"] if kind not in ("election", "jitter")]
+        self.kinds = [kind for kind in plan["kinds"] if kind not in ("election", "jitter", "close")]
         self.jitters = "jitter" in plan["kinds"] and not plan["at"]
         self.holder, self.began = Holder(), time.monotonic()
         self.log, self.reached_places = [], set()
@@ -75,6 +90,8 @@ class Staller:
 
         patch.setattr(subprocess.Popen, "__init__", start)
         patch.setattr(os, "kill", self.holder.kill)
+        if "close" in self.plan["kinds"] and not self.plan["at"]:
+            delay_closes(patch)
         patch.setenv(VARIABLE, str(os.getpid()))
         collect(Cluster, self.clusters)
         collect(Member, self.members)
