@@ -48,7 +48,7 @@ class Side:
     def begin(self):
         """Resets the server for a new sequence: closes all connections and deletes all keys."""
         for connection in self.connections.values():
-            connection.close()
+            connection.hang_up()
         self.connections = {}
         deadline = time.monotonic() + BUSY_SECONDS
         # FLUSHALL also removes expired keys that Redis would still count.

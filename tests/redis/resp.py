@@ -1,5 +1,6 @@
 """A minimal client for the Redis protocol. It encodes requests, splits a stream into replies, and parses a reply into a tree."""
 
+import contextlib
 import socket
 import time
 
@@ -109,6 +110,14 @@ class Connection:
 
     def close(self):
         self.socket.close()
+
+    def hang_up(self):
+        """Closes the connection, and returns only after the server has done the same, and so has forgotten this client."""
+        with self:
+            with contextlib.suppress(OSError):  # The server may have reset the connection already.
+                self.socket.shutdown(socket.SHUT_WR)
+            while not self.closed:
+                assert self.receive() != SILENT, "the server keeps a connection whose input has ended"
 
     def send(self, data):
         self.socket.settimeout(self.timeout)

@@ -138,10 +138,11 @@ def test_http_connection_limits(env):
     """Beyond the limits of connections and watches, clients get 429. Clients that leave during a blocking query free both."""
     with Cluster(env, n_members=1) as cluster:
         http = Gateway(cluster, wrapper=["prlimit", "--nofile=92"])  # This allows 40 connections and 20 watches.
+        http.usual_headers["Connection"] = "close"  # A finished request then counts against no limit.
         assert all(http.put(str(k)) for k in range(21))
         indexes = [http.read(str(k)).index for k in range(21)]
         at_rest = descriptors(http.process)
-        waiting = [http.send("GET", f"/v1/kv/{k}?index={indexes[k]}") for k in range(20)]
+        waiting = [http.send("GET", f"/v1/kv/{k}?index={indexes[k]}", headers={"X-Consul-Token": http.token}) for k in range(20)]
         wait_for(lambda: http.gauge("watches") == 20, "the watches")
         reply = http.read(f"20?index={indexes[20]}")
         assert reply.status == 429 and b"blocking queries" in reply.body, reply

@@ -82,6 +82,7 @@ class Gateway:
     def __init__(self, cluster, name="http", socket=None, path=None, wrapper=(), options=(), program=None, agent=None):
         self.port, self.path, self.token = free_ports(1)[0], path, secrets.token_hex(16)
         self.url = f"http://127.0.0.1:{self.port}"
+        self.usual_headers = {}
         self.token_file = f"{cluster.dir}/{name}.token"
         with open(self.token_file, "w", encoding="ascii") as file:
             file.write(self.token + "\n")
@@ -93,11 +94,11 @@ class Gateway:
         self.process.start()
 
     def send(self, method, path, body=None, headers=None, timeout=DEADLINE_S):
-        """A body that is neither bytes nor a string is sent as JSON. `headers` replace the header with the token."""
+        """A body that is neither bytes nor a string is sent as JSON. `headers` replace the usual ones, and the token's."""
         connection = connect_unix(self.path, timeout) if self.path else http.client.HTTPConnection("127.0.0.1", self.port, timeout=timeout)
         if not isinstance(body, (bytes, str, type(None))):
             body = json.dumps(body)
-        connection.request(method, path, body, {"X-Consul-Token": self.token} if headers is None else headers)
+        connection.request(method, path, body, {"X-Consul-Token": self.token, **self.usual_headers} if headers is None else headers)
         return Pending(connection)
 
     def request(self, method, path, body=None, headers=None, timeout=DEADLINE_S):

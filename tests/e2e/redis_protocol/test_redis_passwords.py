@@ -275,6 +275,7 @@ def test_unauthenticated_connections_are_limited(env):
             assert large.receive().startswith(b"-NOAUTH") and large.receive() == resp.CLOSED
             eager.send(resp.encode([b"AUTH", shop.password.encode()]) + resp.encode([b"SET", b"key", b"x" * 100000]))
             assert [eager.receive(), eager.receive()] == [b"+OK\r\n"] * 2
+            eager.hang_up()
         idle = [stack.enter_context(shop.dial()) for _ in range(100)]
         with shop.connect() as first, shop.connect(), shop.dial() as third, cluster.connect() as local:
             assert local.ask("ping") == [b"PONG"]
