@@ -204,7 +204,7 @@ enum lookup_event lookup_receive(struct lookup *lookup, char ret_endpoint[ENDPOI
 
 	(void)pthread_mutex_lock(&lookup->mutex);
 	enum lookup_event event = lookup->event;
-	/* NOLINTNEXTLINE(clang-analyzer-unix.BlockInCriticalSection): the descriptor does not block */
+	/* NOLINTNEXTLINE(clang-analyzer-unix.BlockInCriticalSection): lookup->fd is non-blocking, so the read cannot wait */
 	ssize_t n = read(lookup->fd, &count, sizeof(count));
 	raft_assert(n == (ssize_t)sizeof(count) || errno == EAGAIN); /* EAGAIN: the thread has reported nothing new */
 	memcpy(ret_endpoint, lookup->address, sizeof(lookup->address));

@@ -251,7 +251,7 @@ static void confirm_list(struct replicator *replica)
 }
 
 /* A heartbeat can reach a restarted member before all connections between it and the leader are open, so that the transport drops the query
- * or its reply. Call this when the connections to member `id` open, and for its hello, with which it announces those that it has opened. */
+ * or its reply. Call this when this member has connected to member `id`, and when a hello shows that `id` has connected to this member. */
 void replica_repeat_keys_query(struct replicator *replica, uint64_t id)
 {
 	if (replica->keys.asked_leader == id)

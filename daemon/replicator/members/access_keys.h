@@ -23,8 +23,9 @@ struct replica_keys {
 
 	bool confirmed; /* `list` has every change that was committed when this member started */
 	bool leader_answered;
-	uint64_t asked_leader; /* the leader that was last asked for its list; 0: none, or the query may have been lost */
-	uint64_t confirm_us;   /* when that leader may be asked again */
+	/* This member last sent its query for the list of credentials to this leader. Setting it to 0 resends the query at once. */
+	uint64_t asked_leader;
+	uint64_t confirm_us; /* An unanswered query for the list of credentials is resent at this time. */
 
 	bool outdated;					     /* `accepted` must be computed again in any case */
 	uint64_t newest_index, newest_term, committed_index; /* the configurations behind `accepted` */

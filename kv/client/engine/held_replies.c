@@ -9,7 +9,7 @@
 
 #define LATE_MS 5U /* The oldest held reply waits for at most two round trips to the witnesses, plus this time. */
 
-/* In the buffer of held replies, this header precedes each reply's data. */
+/* A reply that waits for its confirmation is stored in engine->held.buffer as this header, followed by the reply's data. */
 struct held_reply {
 	uint64_t id;
 	unsigned member;

@@ -94,7 +94,7 @@ class Gateway:
         self.process.start()
 
     def send(self, method, path, body=None, headers=None, timeout=DEADLINE_S):
-        """A body that is neither bytes nor a string is sent as JSON. `headers` replace the usual ones, and the token's."""
+        """A body that is neither bytes nor a string is sent as JSON. `headers` replace `usual_headers` and the header with the token."""
         connection = connect_unix(self.path, timeout) if self.path else http.client.HTTPConnection("127.0.0.1", self.port, timeout=timeout)
         if not isinstance(body, (bytes, str, type(None))):
             body = json.dumps(body)

@@ -14,10 +14,12 @@
 uint32_t host_witnesses_accept(struct host *host, unsigned member, const struct host_item *frame, struct kv_frame_reader reader);
 /* Appends the read's tag to the value in the reply, if the read has one and is for a key of the programs. */
 void host_witnesses_add_tag(const struct host *host, const struct host_item *read, struct kv_answer_body *answer);
-/* Returns the actual state of the member that replies to this KV_REQUEST_TERM, whatever its reply says. */
+/* Returns the simulator's own view of the member that answers this KV_REQUEST_TERM, so that the check need not trust the reply. */
 struct host_testimony host_witnesses_testify(const struct host *host, unsigned member, const struct host_item *query);
-void host_witnesses_record(struct host *host, const struct host_testimony *testimony); /* Call this when the term reaches the bridge. */
-void host_witnesses_check(const struct host *host, const char *reply);		       /* Call this when a program gets a value. */
+/* Call this when the bridge receives the member's reply to KV_REQUEST_TERM. */
+void host_witnesses_record(struct host *host, const struct host_testimony *testimony);
+/* Call this when a simulated client receives the result of a read. */
+void host_witnesses_check(const struct host *host, const char *reply);
 void host_witnesses_free(struct host *host);
 
 #endif

@@ -74,7 +74,7 @@ static void the_leader_offers_no_list_to_a_follower_that_has_it(void **state)
 	cluster_free(cluster);
 }
 
-/* Returns when the restarted member has just asked the leader for its list. Everything that it sends is lost. */
+/* Restarts a follower and drops all its outgoing messages. Returns after it has sent its query for the list of credentials. */
 static struct node *restart_and_lose_query(struct replica_cluster *cluster)
 {
 	struct node *node = cluster_node(cluster, AWAY);

@@ -16,7 +16,8 @@
 #define CLUSTER 1U
 #define IDENTITY 7U
 #define TRIP_MS UINT64_C(10)
-/* The first reply takes one round trip, and is held for two round trips plus 5 ms. The resent read takes two more with ReadIndex. */
+/* This is the latency of a read whose witness does not respond. The leader's reply takes one round trip, and the bridge then waits two
+ * round trips plus 5 ms for the witness. Repeating the read with ReadIndex takes two more. */
 #define FALLBACK_MS ((5 * TRIP_MS) + 5)
 #define STREAMS 40U
 #define LARGE 1000000U
