@@ -2,6 +2,7 @@
 
 import os
 import resource
+import tempfile
 
 import pytest
 from agent import Agent
@@ -11,6 +12,7 @@ from environment import Env
 from gateway import Gateway
 from report import Report, case_name, command_for, short_name
 from stalling.plugin import Stalling
+from third_party.browser import Browser
 
 FULL_TEST_TIMEOUT_S = 3600
 PASSED = pytest.StashKey()
@@ -81,6 +83,22 @@ def gateway(cluster):
 @pytest.fixture
 def agent(cluster):
     return Agent(cluster)
+
+
+@pytest.fixture(scope="module")
+def chromium():
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-", ignore_cleanup_errors=True) as directory:
+        browser = Browser(directory)
+        yield browser
+        browser.driver.quit()
+
+
+@pytest.fixture
+def page(chromium):
+    """A browser, which the tests of a file share. Give the file an `xdist_group`. An error in a script fails the test."""
+    yield chromium
+    chromium.driver.get("about:blank")
+    assert chromium.script_errors() == []
 
 
 @pytest.fixture(scope="module", autouse=True)

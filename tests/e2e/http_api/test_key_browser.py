@@ -4,34 +4,18 @@ import base64
 import functools
 import shlex
 import subprocess
-import tempfile
 import threading
 from http.server import BaseHTTPRequestHandler, SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 from agent import Agent
-from third_party.browser import CONTROL, ENTER, ESCAPE, TAB, Browser
+from third_party.browser import CONTROL, ENTER, ESCAPE, TAB
 from cluster import Cluster, wait_for, words_ok
 from gateway import Gateway, Reply, operation, value_of
 from operating.membership_commands import fill
 
 pytestmark = pytest.mark.xdist_group("browser")
 MARKUP = "<img src=x onerror=alert(1)>&amp;\"'#?%41+ü"
-
-
-@pytest.fixture(scope="module")
-def chromium():
-    with tempfile.TemporaryDirectory(prefix="raft-e2e-", ignore_cleanup_errors=True) as directory:
-        browser = Browser(directory)
-        yield browser
-        browser.driver.quit()
-
-
-@pytest.fixture
-def page(chromium):
-    yield chromium
-    chromium.driver.get("about:blank")
-    assert chromium.script_errors() == []
 
 
 def visit(page, http, place=""):
