@@ -56,11 +56,12 @@ bool kv_attributes_equal(const struct kv_attributes *a, const struct kv_attribut
 
 #define KV_LEASE_ENDLESS UINT64_MAX
 
-/* What a read can report about a key, besides its value, revision and TTL. */
+/* What a read can report about a key, besides its value and revision. */
 struct kv_details {
 	struct kv_attributes attributes;
 	uint64_t lease;		/* The id is 0 if the key has no lease. */
 	uint64_t lease_left_ms; /* This is 0 unless the lease is alive, and may be KV_LEASE_ENDLESS. */
+	uint64_t expires_ms;	/* Only the lines of a range report when a key's TTL ends. kv_details_encode leaves this out. */
 };
 
 static inline bool kv_details_exist(const struct kv_details *details)

@@ -224,7 +224,7 @@ static void print_item(struct key_value_client *client, const char *tag, const s
 	if (item->value != NULL)
 		ctl_add_word(stdout, item->value, item->value_size);
 	uint8_t details[LINE_DETAILS_SIZE_MAX];
-	(void)fwrite(details, 1, line_write_details(details, &(struct kv_details){item->attributes, item->lease, item->lease_left_ms}),
+	(void)fwrite(details, 1, line_write_details(details, &(struct kv_details){item->attributes, item->lease, item->lease_left_ms, 0}),
 		     stdout);
 	(void)putchar('\n');
 }

@@ -62,6 +62,7 @@ size_t line_write_details(uint8_t buf[LINE_DETAILS_SIZE_MAX], const struct kv_de
 		at = write_text(at, " left never");
 	else
 		at = write_unless_zero(at, " left ", details->lease_left_ms);
+	at = write_unless_zero(at, " expires ", details->expires_ms);
 	at = write_unless_zero(at, " ttl ", attributes->ttl_ms);
 	return (size_t)(write_unless_zero(at, " delay ", attributes->delay_ms) - buf);
 }
@@ -88,6 +89,8 @@ static bool read_detail(const struct line_word *name, const struct line_word *va
 		kv_set_lock_index(attributes, number);
 	else if (line_word_is(name, "lease"))
 		details->lease = number;
+	else if (line_word_is(name, "expires"))
+		details->expires_ms = number;
 	else if (line_word_is(name, "ttl"))
 		attributes->ttl_ms = (uint32_t)number;
 	else if (line_word_is(name, "delay"))

@@ -135,7 +135,7 @@ static void put_page(const struct codec_state *codec_state, struct output *outpu
 			put_item(codec_state, output, "KEY ", item, (answer->form & KV_RANGE_KEYS) == 0);
 		else if (is_listed(answer->form, &item))
 			put_detailed_item(codec_state, output, "KEY ", item,
-					  &(struct kv_details){item.attributes, item.lease, item.lease_left_ms});
+					  &(struct kv_details){item.attributes, item.lease, item.lease_left_ms, item.deadline});
 	}
 	item.revision = answer->number;
 	if (more)

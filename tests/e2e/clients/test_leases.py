@@ -92,6 +92,9 @@ def test_life_of_a_lease(env):
                 expect(reader, request, "ERR denied .*")
             (revoked,) = expect(app, "lease revoke l", "OK #")
             expect(app, 'scan -x ""', f"KEY {revoked} k/b 3 flags 7", "OK #")
+            expect(app, "put -t @4102444800000 brief 4", "OK #")
+            expect(app, "scan -k -x brief", 'KEY # brief "" expires 4102444800000', "OK #")
+            expect(app, "delete brief", "OK #")
             for verb in "renew", "ttl", "keys", "revoke":
                 expect(app, f"lease {verb} l", "NOT_FOUND")
                 expect(app, f"lease {verb} k/b", "NOT_FOUND")
