@@ -3,6 +3,7 @@
 
 #include "common/base/assert.h"
 #include "kv/client/base/key_space.h"
+#include "kv/client/base/words.h"
 #include "kv/client/line/operations.h"
 #include "kv/client/line/txn.h"
 #include "kv/protocol/request.h"
@@ -179,15 +180,18 @@ static struct kv_range *read_range(struct parser *parser, uint8_t flags)
 			flags |= KV_RANGE_DETAILS;
 		else if (!counts && line_word_is(&word, "-l"))
 			flags |= KV_RANGE_DETAILS | KV_RANGE_LEASED;
+		else if (!counts && line_word_is(&word, "-d"))
+			parser->wants_databases = true;
 		else if (!counts && line_word_is(&word, "-a"))
 			last = as_bound(parser, need(parser));
 		else
 			break;
 		parser->input->work++;
 	}
-	word = after_options(parser, word,
-			     counts ? "the only option is -s; write -- before a prefix that begins with a minus sign"
-				    : "the options are -s, -k, -x, -l and -a LAST; write -- before a key that begins with a minus sign");
+	word = after_options(
+		parser, word,
+		counts ? "the only option is -s; write -- before a prefix that begins with a minus sign"
+		       : "the options are -d, -s, -k, -x, -l and -a LAST; write -- before a key that begins with a minus sign");
 	word = as_bound(parser, word);
 	*range = (struct kv_range){.flags = flags, .end = parser->protocol->range_end};
 	if (!parser->failed)
@@ -205,18 +209,44 @@ static struct kv_range *read_range(struct parser *parser, uint8_t flags)
 	return range;
 }
 
-static void read_limit(struct parser *parser, struct kv_range *range)
+/* Narrows a range of whole keys to the Redis databases of the connection. A connection without a prefix may read all databases. */
+static void clip_to_databases(struct parser *parser, struct kv_range *range)
+{
+	const struct key_space *home = parser->space;
+	struct line_protocol *protocol = parser->protocol;
+	const bool has_databases = kv_prefix_has_databases(home->prefix, home->prefix_size);
+	struct line_word from = word_of(KV_DATABASES_FOLDER), end = from;
+	if (has_databases && home->prefix_size > 0)
+		from = (struct line_word){protocol->databases_from,
+					  kv_all_databases_folder(home->prefix, home->prefix_size, (char *)protocol->databases_from)};
+	if (has_databases)
+		end = (struct line_word){protocol->databases_end, kv_prefix_end(from.data, from.size, protocol->databases_end)};
+	if (line_compare(&(struct line_word){range->from, range->from_size}, &from) < 0) {
+		range->from = from.data;
+		range->from_size = from.size;
+	}
+	if (range->end_size == 0 || line_compare(&(struct line_word){range->end, range->end_size}, &end) > 0) {
+		range->end = end.data;
+		range->end_size = end.size;
+	}
+	parser->call->reply_type = parser->call->space = &key_space_all;
+}
+
+/* Reads the limit of scan and range, and applies their option -d. */
+static void finish_range(struct parser *parser, struct kv_range *range)
 {
 	struct line_word word = next(parser);
 	uint64_t limit = 0;
 	if (word.data != NULL && (!line_read_u64(&word, &limit) || limit == 0 || limit > UINT32_MAX))
 		reject_if(parser, "LIMIT must be a number from 1 to 4294967295, and options must come before the other arguments");
 	range->limit = (uint32_t)limit;
+	if (parser->wants_databases && !parser->failed)
+		clip_to_databases(parser, range);
 }
 
 static void parse_scan(struct parser *parser)
 {
-	read_limit(parser, read_range(parser, 0));
+	finish_range(parser, read_range(parser, 0));
 }
 
 static void parse_range(struct parser *parser)
@@ -225,7 +255,7 @@ static void parse_range(struct parser *parser)
 	struct line_word end = as_bound(parser, need(parser));
 	range->end = end.data;
 	range->end_size = end.size;
-	read_limit(parser, range);
+	finish_range(parser, range);
 }
 
 static void parse_count(struct parser *parser)
@@ -295,6 +325,7 @@ static void parse_lease(struct parser *parser)
 		parser->usage = "usage: lease list [-s] [-a LAST] PREFIX; \"\" as PREFIX means all leases";
 		(void)read_range(parser, KV_RANGE_DETAILS | KV_RANGE_LEASED);
 		parser->call->form |= FORM_ONLY_ANCHORS;
+		reject_if(parser, parser->wants_databases ? parser->usage : NULL);
 	} else {
 		line_read_lease_change(parser, &verb);
 	}

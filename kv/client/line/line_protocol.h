@@ -3,6 +3,7 @@
 #define RAFT_KV_KV_CLIENT_LINE_LINE_PROTOCOL_H
 
 #include "kv/client/base/codec.h"
+#include "kv/format/database.h"
 
 /* The codec adds conditions to a `txn`, after those of the client, so that it is not executed in part. Replies do not count them. */
 struct line_guards {
@@ -26,6 +27,7 @@ struct line_protocol {
 	struct line_guards guards;
 	struct kv_range range;
 	uint8_t range_end[KV_KEY_SIZE_MAX];
+	uint8_t databases_from[KV_DATABASE_FOLDER_SIZE], databases_end[KV_DATABASE_FOLDER_SIZE];
 	uint8_t identity[5 * KV_KEY_SIZE_MAX]; /* It has space for two names and a prefix in which every byte is escaped. */
 };
 

@@ -22,6 +22,7 @@ struct parser {
 	const char *usage; /* the usage text of the command or operation that is being parsed */
 	struct codec_input *input;
 	struct request_call *call;
+	bool wants_databases; /* The range has the option -d. */
 	bool failed;
 };
 

@@ -415,7 +415,8 @@ void line_write_answer(struct codec_state *codec_state, const struct answer *ans
 		put_results(codec_state, output, answer);
 		break;
 	case ANSWER_PAGE:
-		put_page(codec_state, output, answer);
+		/* A range with the option -d has its key space as the type of its reply. */
+		put_page(answer->reply_type != NULL ? &(struct codec_state){.space = answer->reply_type} : codec_state, output, answer);
 		break;
 	case ANSWER_PROBLEM:
 		if (answer->problem->error == LINE_E_LOCKED)

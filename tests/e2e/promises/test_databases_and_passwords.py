@@ -15,9 +15,10 @@ import manual
 import pytest
 import resp
 from agent import Agent
-from cluster import wait_for
+from cluster import wait_for, words_error
 from deadline import DEADLINE_S
 from gateway import Gateway
+from kvclient import Connection
 from operating.app_port import Login, PortCluster, ask, error_of, read_databases, write_databases
 from operating.applications import app, listed
 from operating.exports import ctl, load, put, state
@@ -380,6 +381,24 @@ def test_key_browser(site):
     pages("PUT", "delete-batch", key=".", index=count["revision"])
     assert count["count"] == 1 and int(ctl(site, "count", ".").stdout) == 22000 + 2 * len(without(SHOP, 0))
     assert gateway.request("GET", f"/ui/api/key?key={FOLDER}shop/@2/key").status == 403
+
+
+@pytest.mark.cluster(sockets=SOCKETS)
+def test_scan_of_databases(site):
+    """`scan -d` and `range -d` read the databases of the connection's own prefix, and no other key."""
+    def names(client, request):
+        return [line[2].decode() for line in client.ask_lines(request)[:-1]]
+
+    put(site, f"{FOLDER}shop/eu/@2/key", "of a longer prefix")
+    own = [f"{FOLDER}shop/@{number}/key" for number in (1, 15, 2)]
+    with Connection(f"{site.dir}/viewer.sock") as viewer, site.connect() as main:
+        assert names(viewer, 'scan -d ""') == names(viewer, 'range -d -s -a . . z') == own
+        assert names(viewer, f'scan -d -a {own[0]} ""') == own[1:] and names(viewer, f"range -d . {own[1]}") == own[:1]
+        for request in (f"scan -d {FOLDER}blog/", f"scan -d {FOLDER}shop/eu/", "scan -d shop/", "scan -d .raft-http/apps/", 'range -d blog/ ""'):
+            assert names(viewer, request) == [], request
+        words_error(viewer.ask('lease list -d ""'), "bad_request")
+        assert names(viewer, 'scan ""') == ["key"]
+        assert names(main, 'scan -d ""') == names(main, f"scan {FOLDER}")
 
 
 def test_watches(site):
