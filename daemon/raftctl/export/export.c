@@ -13,6 +13,7 @@
 #include "daemon/raftctl/export/replay.h"
 #include "daemon/raftctl/export/stored_key.h"
 #include "daemon/raftctl/progress.h"
+#include "kv/store/changes.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -55,7 +56,7 @@ static int begin_output(struct export_command *command, const struct state_sourc
 	command->origin = (struct export_origin){.prefix = command->prefix,
 						 .revision = source->revision,
 						 .cluster = source->cluster,
-						 .reverts = options->at != NULL || options->backup != NULL};
+						 .reverts = options->at != NULL || options->deleted_at != NULL || options->backup != NULL};
 	if (fseek(file, 0, SEEK_SET) != 0 || ftruncate(fileno(file), 0) < 0)
 		return fail_temporary_file();
 	if (options->json) {
@@ -134,6 +135,15 @@ static int export_store(struct export_command *command, const struct replay *rep
 	return state_read_store(replay->store, source, command->ranges.prefixes[0], export_state, command);
 }
 
+static int fail_beyond_history(const struct replay *replay, const char *subject)
+{
+	return ctl_fail(CTL_NEGATIVE,
+			"%s: the history reaches back only to revision %" PRIu64
+			" (%s). Another member's history may reach further: add --id N on its host. Otherwise run "
+			"'raftctl export --backup FILE PREFIX' with an older backup. " REPLAY_KEEP_MORE_ADVICE,
+			subject, replay->base.revision, date_format(replay->base.time_ms).text);
+}
+
 static int check_reach(const struct replay *replay, struct history_point point)
 {
 	const char *at = replay->ctl->options.at;
@@ -144,11 +154,7 @@ static int check_reach(const struct replay *replay, struct history_point point)
 		return ctl_fail(CTL_USAGE, "--at %s means %s, but the cluster time is only %s. Check the time zone", at,
 				date_format(point.time_ms).text, date_format(replay->status.time_ms).text);
 	if (point.revision < replay->base.revision || point.time_ms < replay->base.time_ms)
-		return ctl_fail(CTL_NEGATIVE,
-				"--at %s: the history reaches back only to revision %" PRIu64
-				" (%s). Another member's history may reach further: add --id N on its host. Otherwise run "
-				"'raftctl export --backup FILE PREFIX' with an older backup. " REPLAY_KEEP_MORE_ADVICE,
-				at, replay->base.revision, date_format(replay->base.time_ms).text);
+		return fail_beyond_history(replay, string_format("--at %s", at).text);
 	return CTL_OK;
 }
 
@@ -170,6 +176,83 @@ static int export_past(struct export_command *command)
 	return replay_with(command->ctl, export_replayed, command);
 }
 
+/* --deleted-at ----------------------------------------------------------------------------------------- */
+
+/* One log entry whose deletions are exported. */
+struct deletion {
+	struct export_command *command;
+	struct replay *replay;
+	struct state_reader *before; /* The reader has the state just before the entry. */
+	int code;
+};
+
+static bool export_deleted_key(void *arg, const struct kv_event *event)
+{
+	struct deletion *deletion = arg;
+	const struct key_ranges *ranges = &deletion->command->ranges;
+	const struct kv_item *item = &deletion->before->item;
+	const struct line_word name = {event->key, event->key_size};
+	if (event->kind != KV_EVENT_DELETE ||
+	    !(word_begins(name, ranges->prefixes[0]) || word_begins(name, ranges->prefixes[ranges->n - 1])))
+		return true;
+	deletion->code = state_reader_rewind(deletion->before, name);
+	if (deletion->code == CTL_OK && item->key != NULL && word_equals(name, (struct line_word){item->key, item->key_size})) {
+		const struct stored_key key = stored_key_of(item, &(struct side_keys){0});
+		deletion->code = key.is_ephemeral ? CTL_OK : write_key(deletion->command, &key.content);
+	}
+	return deletion->code == CTL_OK;
+}
+
+static void visit_changes(void *arg, const struct kv_log_item *entry)
+{
+	struct deletion *deletion = arg;
+	struct kv_changes_reader reader;
+	kv_changes_read(deletion->replay->store, entry->index - 1, &reader);
+	(void)kv_changes_visit(&reader, entry->index, entry->data, entry->size, export_deleted_key, deletion);
+}
+
+static int export_next_entry(void *arg, struct state_reader *before)
+{
+	struct deletion *deletion = arg;
+	deletion->before = before;
+	int code =
+		replay_run(deletion->replay, (struct history_point){deletion->replay->revision + 1, UINT64_MAX}, visit_changes, deletion);
+	return code == CTL_OK ? deletion->code : code;
+}
+
+static int export_deletion(struct export_command *command, struct replay *replay, uint64_t revision)
+{
+	const struct state_source source = {.revision = revision - 1, .cluster = replay->status.identity};
+	if (revision > replay->status.commit)
+		return ctl_fail(CTL_USAGE, "--deleted-at %" PRIu64 ": the newest revision is %" PRIu64, revision, replay->status.commit);
+	if (source.revision < replay->base.revision)
+		return fail_beyond_history(replay, string_format("--deleted-at %" PRIu64, revision).text);
+	int code = replay->revision == replay->base.revision ? begin_output(command, &source) : CTL_OK;
+	if (code == CTL_OK)
+		code = replay_run(replay, (struct history_point){source.revision, UINT64_MAX}, NULL, NULL);
+	struct deletion deletion = {.command = command, .replay = replay};
+	return code == CTL_OK ? state_read_store(replay->store, source, command->prefix, export_next_entry, &deletion) : code;
+}
+
+static int export_deletions(void *arg, struct replay *replay)
+{
+	const char *at = replay->ctl->options.deleted_at;
+	uint64_t revision = 0, previous = 0;
+	int code = CTL_OK;
+	kv_changes_loaded(replay->store, replay->base.revision);
+	do {
+		const struct line_word word = {(const uint8_t *)at, strcspn(at, ",")};
+		if (!line_read_u64(&word, &revision) || revision <= previous)
+			return ctl_fail(CTL_USAGE, "--deleted-at needs revisions in ascending order, such as 812,815");
+		code = export_deletion(arg, replay, revision);
+		previous = revision;
+		at += word.size;
+	} while (code == CTL_OK && *at++ == ',');
+	return code;
+}
+
+/* The command ------------------------------------------------------------------------------------------ */
+
 static int export_backup(struct export_command *command)
 {
 	struct replay replay = {.ctl = command->ctl, .memory_max = replay_memory_max(0)};
@@ -186,12 +269,16 @@ int ctl_export(struct ctl *ctl)
 	int code = ctl_check_prefix(ctl->arguments[0]);
 	if (code != CTL_OK)
 		return code;
+	if (ctl->options.at != NULL && ctl->options.deleted_at != NULL)
+		return ctl_fail(CTL_USAGE, "--at and --deleted-at contradict each other. Leave out one of them");
 	command.file = tmpfile();
 	if (command.file == NULL)
 		return fail_temporary_file();
 	key_ranges_init(&command.ranges, ctl->arguments[0]);
 	if (ctl->options.at != NULL)
 		code = export_past(&command);
+	else if (ctl->options.deleted_at != NULL)
+		code = replay_with(ctl, export_deletions, &command);
 	else if (ctl->options.backup != NULL)
 		code = export_backup(&command);
 	else

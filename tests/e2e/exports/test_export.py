@@ -181,3 +181,20 @@ def test_a_date_in_seconds_is_rejected(env):
             assert b"milliseconds" in ctl(cluster, *words, code=USAGE).stderr
         assert state(cluster) == {b"k": b"old"}
         ctl(cluster, "txn", "put", "k", date, "put", "-t", date + "000", "other", date)
+
+
+@pytest.mark.cluster(n_members=1)
+def test_undo_of_deletions(cluster, client):
+    """--deleted-at exports only what the listed revisions have deleted, and --only-missing overwrites nothing."""
+    for key in ("a/1", "a/10", "a/2", "a/3", "a/4", "b"):
+        words_ok(client.ask("put -f 7", key, "old"))
+    first = words_ok(client.ask("txn delete a/4 delete a/3 delete b put a/brief 1 delete a/brief"))
+    for request in ("delete a/2", "put a/1 newer", "put a/10 newer"):
+        words_ok(client.ask(request))
+    second = words_ok(client.ask("delete a/1"))
+    words_ok(client.ask("put a/3 again"))
+    exported = ctl(cluster, "export", "--deleted-at", f"{first},{second}", "a/").stdout
+    assert b"2 added, 0 changed" in ctl(cluster, "import", "--only-missing", "-", data=exported).stdout
+    assert ctl(cluster, "export", "").stdout.splitlines()[1:-1] == [b"put a/1 newer", b"put a/10 newer", b"put a/3 again", b"put -f 7 a/4 old"]
+    for wrong in ("", "0", "x", f"{first},", f"{second},{first}", str(second + 1000)):
+        ctl(cluster, "export", "--deleted-at", wrong, "a/", code=USAGE)
