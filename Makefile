@@ -209,6 +209,7 @@ help:
 	@echo '  make bench BATCHES=1          Times MGET and MSET in a cache beside Redis, and with BASE beside another revision.'
 	@echo '  make bench HTTP=1             Measures puts, gets and blocking queries through raft-http, and compares with Consul.'
 	@echo '  make bench DISCOVERY=1        Measures DNS queries and memory with up to 10,000 instances, and compares with Consul.'
+	@echo '  make bench COSTS=1            Measures every command and request at two sizes, and ranks those that grow faster than their answer.'
 	@echo '  make bench-calls              Counts the system calls of a put, and of an idle cluster.'
 	@echo '  make bench-large [KEYS=N]     Measures memory, disk, snapshots, a join and a restart with N keys, by default a million.'
 	@echo 'Check the sources:'

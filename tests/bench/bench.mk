@@ -61,6 +61,9 @@ else ifneq ($(HTTP),)
 else ifneq ($(DISCOVERY),)
 	@packaging/install-deps bench
 	python3 tests/bench/discovery.py --bin $(OUT) --json $(BUILD)/bench-discovery.json $(BENCH_OPTIONS)
+else ifneq ($(COSTS),)
+	@packaging/install-deps bench
+	python3 tests/bench/costs.py --bin $(OUT) --json $(BUILD)/bench-costs.json $(BENCH_OPTIONS)
 else ifneq ($(CACHE),)
 	python3 tests/bench/cache.py --bin $(OUT) --json $(BUILD)/bench-cache.json $(BENCH_OPTIONS)
 else ifneq ($(REDIS),)
