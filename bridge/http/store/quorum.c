@@ -25,6 +25,7 @@ static struct {
 	uint64_t outage_ms;    /* This is the time of the last reply before the outage, or 0 if there is no outage. */
 	uint64_t n_outages;
 	uint64_t failed_ms;   /* This is the last time at which the bridge gave up a probe, or was found to be down or hung. */
+	bool lost_ping;	      /* The bridge has not replied to the last ping. */
 	char level_text[256]; /* This is the last probe's error if a member holds the feature level back, and otherwise empty. */
 } quorum;
 
@@ -48,6 +49,11 @@ uint64_t quorum_outages_count(void)
 	return quorum.n_outages;
 }
 
+bool quorum_bridge_is_silent(void)
+{
+	return quorum.lost_ping && !quorum_is_recent();
+}
+
 const char *quorum_level_text(void)
 {
 	return quorum.level_text[0] != '\0' && !quorum_is_recent() ? quorum.level_text : NULL;
@@ -63,6 +69,12 @@ static void on_probe_line(struct store_call *call, void *context, const struct r
 		(void)snprintf(quorum.level_text, sizeof quorum.level_text, "%.*s",
 			       word_begins(line->value, word_of(LINE_LEVEL_TEXT)) ? (int)line->value.size : 0,
 			       (const char *)line->value.data);
+}
+
+static void on_ping_line(struct store_call *call, void *context, const struct reply_line *line)
+{
+	quorum.lost_ping = line->kind == REPLY_CLOSED;
+	on_probe_line(call, context, line);
 }
 
 /* While the bridge still waits for a probe, the cluster may only be slow, and the operator has allowed for that with request_timeout_ms.
@@ -105,12 +117,13 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 	lane_expire(LANE_MAY_BE_STALE, STALE_AFTER_MS);
 	if (quorum_is_recent()) {
 		quorum.level_text[0] = '\0';
+		quorum.lost_ping = false;
 		if (quorum.n_calls == 0)
 			event_del(quorum.tick);
 	} else if (lane_is_idle(LANE_PROBES)) {
 		append_text(lane_request(LANE_PROBES, on_probe_line, NULL, NULL), "txn get " KV_RESERVED_FOLDER "\n");
 	} else if (lane_is_idle(LANE_PINGS)) {
-		append_text(lane_request(LANE_PINGS, on_probe_line, NULL, NULL), "ping\n");
+		append_text(lane_request(LANE_PINGS, on_ping_line, NULL, NULL), "ping\n");
 	}
 }
 

@@ -19,6 +19,7 @@ bool quorum_is_recent(void); /* Returns true if a quorum has replied within the 
 bool quorum_is_lost(void);
 uint64_t quorum_silence_ms(void); /* This is the time since the last reply from a quorum, or since the gateway started. */
 uint64_t quorum_outages_count(void);
+bool quorum_bridge_is_silent(void); /* Returns true if no quorum replies, and the bridge has not even replied to the last ping. */
 /* Returns the bridge's explanation if no quorum replies because a member holds the feature level back, and otherwise NULL. */
 const char *quorum_level_text(void);
 
