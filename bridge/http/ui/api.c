@@ -17,6 +17,8 @@ static struct http_problem prepare(struct store_call *call)
 	call->key = option_or_empty(target, "key");
 	request->from = option_or_empty(target, "from");
 	request->text = option_or_empty(target, "text");
+	if (request->from.size > KV_KEY_SIZE_MAX || request->text.size > KV_KEY_SIZE_MAX)
+		return bad_request("a key has at most 1024 bytes");
 	if (!target_number(target, "cas", &request->cas))
 		return bad_request("cas must be a revision, or 0 for a key that must not exist");
 	return NO_PROBLEM;

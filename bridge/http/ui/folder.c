@@ -2,14 +2,24 @@
 #include "bridge/http/ui/ui.h"
 
 #include "bridge/http/model/validation.h"
-#include "bridge/http/store/listing.h"
 #include "common/json/json.h"
 #include "kv/format/range.h"
+
+struct http_problem ui_check_readable(struct line_word key, bool is_prefix)
+{
+	return ui_is_in_databases(key) && key.size <= KV_KEY_SIZE_MAX ? NO_PROBLEM : check_key(key, is_prefix);
+}
+
+bool ui_rejects_folder(struct store_call *call)
+{
+	return call_rejected(call, check_key(call->key, false)) ||
+	       (call->key.data[call->key.size - 1] != '/' && call_rejected(call, bad_request("the name of a folder ends with a slash")));
+}
 
 void ui_write_range(struct evbuffer *out, struct line_word prefix, struct line_word from, unsigned limit)
 {
 	uint8_t end[KV_KEY_SIZE_MAX];
-	append_text(out, " --");
+	append_text(out, ui_is_in_databases(prefix) ? " -d --" : " --");
 	write_word(out, word_begins(from, prefix) ? from : prefix);
 	write_word(out, (struct line_word){end, kv_prefix_end(prefix.data, prefix.size, end)});
 	write_number(out, limit);
@@ -32,7 +42,18 @@ void ui_reply_names(struct store_call *call, const struct ui_names *page)
 	for (unsigned k = 0; k < page->n_names && k < UI_PAGE_NAMES; k++)
 		json_base64(&json, NULL, page->names[k].data, page->names[k].size);
 	json_end_array(&json);
+	json_begin_array(&json, "marks");
+	for (unsigned k = 0; k < page->n_names && k < UI_PAGE_NAMES; k++)
+		json_string(&json, NULL, page->marks[k]);
+	json_end_array(&json);
 	ui_reply_page(call, &json, page->names[UI_PAGE_NAMES]);
+}
+
+void ui_add_key(struct store_call *call, struct ui_names *page, const struct reply_line *line)
+{
+	const char *mark = line->details.expires_ms != 0 ? "expires" : "";
+	page->marks[page->n_names] = line->details.lease != 0 ? "locked" : mark;
+	page->names[page->n_names++] = arena_copy(&call->scratch, line->key);
 }
 
 /* Returns the size of the key up to the end of its subfolder, or 0 if it is in none. */
@@ -42,13 +63,13 @@ static size_t subfolder_size(struct line_word prefix, struct line_word key)
 	return slash != NULL ? (size_t)(slash - key.data) + 1 : 0;
 }
 
-static void add_name(struct store_call *call, struct ui_names *page, struct line_word key)
+static void add_name(struct store_call *call, struct ui_names *page, const struct reply_line *line)
 {
-	size_t size = subfolder_size(call->key, key);
-	struct line_word name = {key.data, size > 0 ? size : key.size};
-	bool is_known = page->n_names > 0 && word_equals(page->names[page->n_names - 1], name);
-	if (page->n_names <= UI_PAGE_NAMES && !is_known && !key_is_reserved(key))
-		page->names[page->n_names++] = arena_copy(&call->scratch, name);
+	const struct reply_line subfolder = {.key = {line->key.data, subfolder_size(call->key, line->key)}};
+	const struct reply_line *named = subfolder.key.size > 0 ? &subfolder : line;
+	bool is_known = page->n_names > 0 && word_equals(page->names[page->n_names - 1], named->key);
+	if (page->n_names <= UI_PAGE_NAMES && !is_known && !ui_is_hidden(call->key, line->key))
+		ui_add_key(call, page, named);
 }
 
 static void on_name_line(struct store_call *call, void *context, const struct reply_line *line);
@@ -56,7 +77,7 @@ static void on_name_line(struct store_call *call, void *context, const struct re
 static void request_names(struct store_call *call, struct ui_names *page, struct line_word from)
 {
 	struct evbuffer *out = call_read(call, LANE_LISTS, "range", on_name_line, page);
-	append_text(out, " -k");
+	append_text(out, " -k -x");
 	ui_write_range(out, call->key, from, UI_PAGE_NAMES + 1);
 }
 
@@ -64,7 +85,7 @@ static void request_names(struct store_call *call, struct ui_names *page, struct
 static bool request_more(struct store_call *call, struct ui_names *page, struct line_word last)
 {
 	uint8_t end[KV_KEY_SIZE_MAX];
-	size_t skipped_size = key_is_reserved(last) ? reserved_folder_size(last) : subfolder_size(call->key, last);
+	size_t skipped_size = ui_is_hidden(call->key, last) ? reserved_folder_size(last) : subfolder_size(call->key, last);
 	if (skipped_size > 0)
 		last = (struct line_word){end, kv_prefix_end(last.data, skipped_size, end)};
 	if (!word_begins(last, call->key))
@@ -77,7 +98,7 @@ static void on_name_line(struct store_call *call, void *context, const struct re
 {
 	struct ui_names *page = context;
 	if (line->kind == REPLY_KEY) {
-		add_name(call, page, line->key);
+		add_name(call, page, line);
 	} else if (call_record_error(call, line, false)) {
 		call_reject(call, call->problem);
 	} else if (line->kind != REPLY_MORE || page->n_names > UI_PAGE_NAMES || !request_more(call, page, line->key)) {
@@ -87,25 +108,6 @@ static void on_name_line(struct store_call *call, void *context, const struct re
 
 void ui_list_folder(struct store_call *call)
 {
-	if (!call_rejected(call, check_key(call->key, true)) && !call_rejected(call, check_key(ui_request_of(call)->from, true)))
+	if (!call_rejected(call, ui_check_readable(call->key, true)))
 		request_names(call, arena_get(&call->scratch, sizeof(struct ui_names)), ui_request_of(call)->from);
-}
-
-static void reply_count(struct store_call *call)
-{
-	if (call_rejected(call, call->problem))
-		return;
-	struct json json = http_json(call->http);
-	json_begin_object(&json, NULL);
-	json_u64(&json, "count", listing_names(call)->n_keys);
-	json_u64_string(&json, "revision", call->revision);
-	json_end_object(&json);
-	http_reply_json(call->http);
-}
-
-/* The bridge's `count` would include the reserved keys of gateways on other sockets. */
-void ui_count_folder(struct store_call *call)
-{
-	if (!call_rejected(call, check_key(call->key, true)))
-		listing_run_names(call, call->key, word_of(""), reply_count);
 }

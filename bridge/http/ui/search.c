@@ -1,7 +1,7 @@
-/* Finds the keys below a folder whose names contain a text, in any case. One request examines one page of the store. */
+/* Finds the keys below a folder whose names contain a text, in any case. One request examines one page of the store. A search from the top
+ * continues in the Redis databases after all other keys. */
 #include "bridge/http/ui/ui.h"
 
-#include "bridge/http/model/validation.h"
 #include "common/base/assert.h"
 #include "common/base/utf8.h"
 
@@ -14,6 +14,8 @@
 
 struct name_search {
 	wchar_t text[KV_KEY_SIZE_MAX + 1];
+	struct line_word prefix;
+	size_t skipped; /* A match that began in this many first characters of a name would lie wholly in the prefix. */
 	struct ui_names page;
 };
 
@@ -28,26 +30,28 @@ static wint_t fold_character(wint_t character)
 	return towlower_l(towupper_l(character, locale), locale);
 }
 
-static void fold(struct line_word text, wchar_t folded[KV_KEY_SIZE_MAX + 1])
+/* Returns the number of characters. */
+static size_t fold(struct line_word text, wchar_t folded[KV_KEY_SIZE_MAX + 1])
 {
 	raft_assert(text.size <= KV_KEY_SIZE_MAX);
+	size_t n = 0;
 	while (text.size > 0) {
 		size_t length = utf8_length(text.data, text.size);
 		bool is_raw = length == 0 || text.data[0] == '\0';
-		*folded++ = (wchar_t)(is_raw ? RAW_BYTE + text.data[0] : fold_character(utf8_code_point(text.data, length)));
+		folded[n++] = (wchar_t)(is_raw ? RAW_BYTE + text.data[0] : fold_character(utf8_code_point(text.data, length)));
 		text = word_after(text, is_raw ? 1 : length);
 	}
-	*folded = L'\0';
+	folded[n] = L'\0';
+	return n;
 }
 
-static void examine(struct store_call *call, struct name_search *search, struct line_word key)
+static void examine(struct store_call *call, struct name_search *search, const struct reply_line *line)
 {
 	wchar_t name[KV_KEY_SIZE_MAX + 1];
-	if (search->page.n_names > UI_PAGE_NAMES || key_is_reserved(key))
+	if (search->page.n_names > UI_PAGE_NAMES || ui_is_hidden(search->prefix, line->key))
 		return;
-	fold(word_after(key, call->key.size), name);
-	if (wcsstr(name, search->text) != NULL)
-		search->page.names[search->page.n_names++] = arena_copy(&call->scratch, key);
+	if (fold(line->key, name) >= search->skipped && wcsstr(name + search->skipped, search->text) != NULL)
+		ui_add_key(call, &search->page, line);
 }
 
 /* The next request begins at the last examined key, so that key is not part of this reply. */
@@ -58,32 +62,40 @@ static void continue_at(struct ui_names *page, struct line_word last)
 	page->names[UI_PAGE_NAMES] = last;
 }
 
+static void request_names(struct store_call *call, struct name_search *search, struct line_word prefix, struct line_word from);
+
 static void on_line(struct store_call *call, void *context, const struct reply_line *line)
 {
 	struct name_search *search = context;
+	const bool has_space = search->page.n_names <= UI_PAGE_NAMES;
 	if (line->kind == REPLY_KEY) {
-		examine(call, search, line->key);
+		examine(call, search, line);
 	} else if (call_record_error(call, line, false)) {
 		call_reject(call, call->problem);
+	} else if (has_space && line->kind != REPLY_MORE && search->prefix.size == 0) {
+		request_names(call, search, word_of(KV_DATABASES_FOLDER), word_of(""));
 	} else {
-		if (line->kind == REPLY_MORE && search->page.n_names <= UI_PAGE_NAMES)
-			continue_at(&search->page, key_skip_databases(line->key));
+		if (has_space && line->kind == REPLY_MORE)
+			continue_at(&search->page, ui_is_in_databases(search->prefix) ? line->key : key_skip_databases(line->key));
 		ui_reply_names(call, &search->page);
 	}
 }
 
+static void request_names(struct store_call *call, struct name_search *search, struct line_word prefix, struct line_word from)
+{
+	wchar_t folded_prefix[KV_KEY_SIZE_MAX + 1];
+	const size_t prefix_length = fold(prefix, folded_prefix), text_length = fold(ui_request_of(call)->text, search->text);
+	search->prefix = prefix;
+	search->skipped = text_length > 0 && prefix_length >= text_length ? prefix_length - text_length + 1 : 0;
+	struct evbuffer *out = call_read(call, LANE_LISTS, "range", on_line, search);
+	append_text(out, " -k -x");
+	ui_write_range(out, prefix, from, EXAMINED_KEYS_MAX);
+}
+
 void ui_search(struct store_call *call)
 {
-	const struct ui_request *request = ui_request_of(call);
-	if (call_rejected(call, check_key(call->key, true)))
-		return;
-	if (request->text.size > KV_KEY_SIZE_MAX || request->from.size > KV_KEY_SIZE_MAX) {
-		call_reject(call, bad_request("a key has at most 1024 bytes"));
-		return;
-	}
-	struct name_search *search = arena_get(&call->scratch, sizeof *search);
-	fold(request->text, search->text);
-	struct evbuffer *out = call_read(call, LANE_LISTS, "range", on_line, search);
-	append_text(out, " -k");
-	ui_write_range(out, call->key, request->from, EXAMINED_KEYS_MAX);
+	const struct line_word from = ui_request_of(call)->from;
+	const struct line_word prefix = call->key.size == 0 && ui_is_in_databases(from) ? word_of(KV_DATABASES_FOLDER) : call->key;
+	if (!call_rejected(call, ui_check_readable(prefix, true)))
+		request_names(call, arena_get(&call->scratch, sizeof(struct name_search)), prefix, from);
 }

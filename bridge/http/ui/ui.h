@@ -3,11 +3,13 @@
 #define RAFT_KV_BRIDGE_HTTP_UI_UI_H
 
 #include "bridge/http/store/call.h"
+#include "kv/format/database.h"
 
 #define UI_PAGE_NAMES 100u
 
 struct ui_names {
 	struct line_word names[UI_PAGE_NAMES + 1]; /* The extra name begins the next page. */
+	const char *marks[UI_PAGE_NAMES + 1];
 	unsigned n_names;
 };
 
@@ -15,8 +17,6 @@ struct ui_names {
 struct ui_request {
 	struct line_word from, text;
 	uint64_t cas;
-	struct line_word next;	  /* The next batch of a deletion begins at this key. */
-	store_step after_entries; /* ui_read_entries continues here. */
 };
 
 static inline struct ui_request *ui_request_of(const struct store_call *call)
@@ -30,8 +30,12 @@ void ui_serve_file(struct http_call *call);
 
 /* folder.c */
 void ui_list_folder(struct store_call *call);
-void ui_count_folder(struct store_call *call);
+/* Adds the key of a line with details to a page that has space for it. */
+void ui_add_key(struct store_call *call, struct ui_names *page, const struct reply_line *line);
 void ui_reply_names(struct store_call *call, const struct ui_names *page);
+
+/* count.c */
+void ui_count_folder(struct store_call *call);
 
 /* search.c */
 void ui_search(struct store_call *call);
@@ -41,25 +45,35 @@ void ui_get_identity(struct store_call *call);
 
 /* key.c */
 void ui_get_key(struct store_call *call);
-/* Reads the keys of the plan's operations into its entries. It replies by itself if that fails. */
-void ui_read_entries(struct store_call *call, store_step done);
-void ui_read_entry(struct store_call *call, store_step done); /* Works alike for the one key of the request. */
 
 /* writes.c */
 void ui_probe_access(struct store_call *call);
 void ui_save_key(struct store_call *call);
 void ui_delete_key(struct store_call *call);
+
+/* batch.c */
 void ui_delete_batch(struct store_call *call);
 
 /* sessions.c */
 void ui_list_sessions(struct store_call *call);
 
-static inline bool ui_is_locked(const struct http_entry *entry)
+/* The page can read the Redis databases 1 to 15 by their full names. The bridge decides which of them this gateway may see. */
+static inline bool ui_is_in_databases(struct line_word key)
 {
-	return entry->leased || entry->holder.size > 0;
+	return word_begins(key, word_of(KV_DATABASES_FOLDER));
 }
 
-/* Ends a `range` request for the keys with the prefix, beginning at `from` if that is one of them. It is in folder.c. */
+/* Returns true if a list of the prefix leaves the key out. */
+static inline bool ui_is_hidden(struct line_word prefix, struct line_word key)
+{
+	return !ui_is_in_databases(prefix) && key_is_reserved(key);
+}
+
+/* The remaining functions are in folder.c. This one works like check_key, but accepts the keys of Redis databases. */
+struct http_problem ui_check_readable(struct line_word key, bool is_prefix);
+/* Rejects the call and returns true, unless its key is a folder that the page may delete. */
+bool ui_rejects_folder(struct store_call *call);
+/* Ends a `range` request for the keys with the prefix, beginning at `from` if that is one of them. */
 void ui_write_range(struct evbuffer *out, struct line_word prefix, struct line_word from, unsigned limit);
 /* Ends the JSON object of a page with the key at which the next page begins, which is empty after the last, and replies. */
 void ui_reply_page(struct store_call *call, struct json *json, struct line_word next);

@@ -2,24 +2,20 @@
 
 import base64
 import functools
-import shlex
+import socket
 import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
-from agent import Agent
 from third_party.browser import CONTROL, ENTER, ESCAPE, TAB
 from cluster import Cluster, wait_for, words_ok
 from gateway import Gateway, Reply, operation, value_of
+from operating.app_port import PortCluster, ask
+from operating.key_browser import MARKUP, search_for, visit
 from operating.membership_commands import fill
 
 pytestmark = pytest.mark.xdist_group("browser")
-MARKUP = "<img src=x onerror=alert(1)>&amp;\"'#?%41+ü"
-
-
-def visit(page, http, place=""):
-    page.driver.get(f"{http.url}/#token={http.token}&{place}")
 
 
 @pytest.mark.cluster(n_members=1)
@@ -106,7 +102,7 @@ def test_editing(gateway, page):
 
     assert gateway.txn(*(operation("set", f"app/sub/{k}") for k in range(70))).status == 200
     page.press("Delete folder")
-    page.expect("#question", ["Delete 72 keys in app/?"])
+    page.expect("#question", ["Delete 71 keys in app/?"])
     page.check_layout("deletion")
     page.press("Delete")
     page.expect("#question", ["Deleted 71 keys"])
@@ -165,7 +161,7 @@ def test_outages(cluster, page):
     wait_for(lambda: http.request("PUT", "/v1/kv/mode", "new").status == 200, "a write after the election")
     page.expect("#state, #value", ["Live", "new"])
     cluster.members[cluster.wait_leader(other_than=first)].kill()
-    page.expect("#problem", "no quorum, or it replies slowly")
+    page.expect("#problem", "No quorum has replied in time")
     page.expect("main.old #value, #identity", ["cluster e2e", "new"])
     page.check_layout("outage")
     cluster.members[first].start()
@@ -250,34 +246,6 @@ def test_json_review(gateway, page):
     assert gateway.read("routes?raw").body == b'{"a":1,"timeout":35,"z":3}'
 
 
-@pytest.mark.cluster(n_members=1, sockets={"shop": {"prefix": "shop/", "path": "{dir}/shop.sock"}})
-@pytest.mark.parametrize("ending, deleted", [("stop", 60), ("escape", 60), ("failure", 0), ("complete", 100), ("one key", 1)])
-def test_undo_of_a_deletion(cluster, page, ending, deleted):
-    """However a deletion ends, the page says how many keys went, and its commands bring them back."""
-    gateway = Gateway(cluster, socket=f"{cluster.dir}/shop.sock")
-    fill(cluster, 100, prefix=b"shop/it's $(id)/key")
-    visit(page, gateway, "key=it's%20$(id)/key-000000")
-    page.press("Delete" if ending == "one key" else "Delete folder")
-    page.find("#confirm-deletion")
-    gateway.process.pause()
-    page.press("Delete")
-    if ending == "stop":
-        page.press("Stop")
-    if ending == "escape":
-        page.type(ESCAPE, ESCAPE)
-    if ending == "failure":
-        gateway.process.kill()
-    else:
-        gateway.process.resume()
-    page.expect("#cancel-deletion", ["Close"])
-    page.expect("#deletion", f"Deleted {deleted} key")
-    page.check_layout("undo")
-    assert int(cluster.raftctl("count", "shop/").stdout) == 100 - deleted
-    script = f'raftctl() {{ {shlex.join(cluster.raftctl_command())} "$@"; }}\n' + page.texts("#undo-commands")[0]
-    subprocess.run(["bash", "-ec", script], cwd=cluster.dir, check=True)
-    assert int(cluster.raftctl("count", "shop/").stdout) == 100
-
-
 @pytest.mark.cluster(n_members=1)
 def test_silent_gateway(cluster, gateway, page):
     """While a request hangs, the data are dimmed, and the warning is in view at the end of a long folder."""
@@ -318,128 +286,108 @@ def test_proxy_with_a_login(gateway, page):
         proxy.shutdown()
 
 
+@pytest.mark.cluster(n_members=1)
+def test_line_ends(gateway, page):
+    """A value is stored with the line ends that the editor shows. A paste over the whole text selects its own."""
+    def save(key, *remarks):
+        page.press("Review changes")
+        page.expect("#difference .warn", list(remarks))
+        page.press("Save")
+        page.expect("dialog", [])
+        return gateway.read(f"{key}?raw").body
+
+    assert gateway.put("script", "\ufeff@echo off\r\ndir\r\n".encode())
+    visit(page, gateway, "key=script")
+    page.expect("#facts", "CRLF line ends, byte order mark")
+    page.press("Edit")
+    assert page.find("#line-ends").get_property("value") == "CRLF" and page.find("#bom").is_selected()
+    page.check_layout("line-ends")
+    page.paste_over("#text", "#!/bin/sh\nls\n")
+    assert save("script", "The line ends change from CRLF to LF.", "The byte order mark is removed.") == b"#!/bin/sh\nls\n"
+    page.expect("#facts", "13 bytes, LF line ends")
+    page.press("Edit")
+    page.find("#line-ends").send_keys("CRLF")
+    assert save("script", "The line ends change from LF to CRLF.") == b"#!/bin/sh\r\nls\r\n"
+    for key, pasted in (("windows", "a\r\nb\r\n"), ("mixed", "a\r\nb\n")):
+        page.press("New key")
+        page.type(key)
+        page.paste_over("#text", pasted)
+        assert save(key) == pasted.encode()
+
+
+@pytest.mark.cluster(n_members=1)
+def test_results_of_a_search(gateway, page):
+    """A result opens beside the other results. Inside a folder, a full name matches, but the folder's own name does not."""
+    assert all(gateway.put(key, key) for key in ("app1/db/host", "app2/db/host", "app2/mapping"))
+    visit(page, gateway, "filter=db/host")
+    page.press("app1/db/host")
+    page.expect("#path a, #rows a, #delete-folder, #value", ["Keys", "app1/db/host", "app2/db/host", "app1/db/host"])
+    visit(page, gateway, "folder=app2/&filter=app2/db/host")
+    page.expect("#rows a", ["db/host"])
+    search_for(page, "app")
+    page.expect("#rows a", ["mapping"])
+
+
+@pytest.mark.cluster(n_members=1)
+def test_marks_and_holders(cluster, client, gateway, page):
+    """The list marks locked and expiring keys, and the page names the process that holds a `raftctl lock`."""
+    for request in ("put -t 1h brief v", "put plain v", "put -t 1h sub/brief v", 'hold named "nightly backup"'):
+        words_ok(client.ask(request))
+    with subprocess.Popen([*cluster.raftctl_command(), "lock", "job", "cat"], stdin=subprocess.PIPE) as holder:
+        visit(page, gateway, "key=job")
+        page.expect("#rows :is(a, .mark)", ["brief", "expires", "job", "locked", "named", "locked", "plain", "sub/"])
+        page.expect("#facts", f"process {holder.pid} on {socket.gethostname()}")
+        page.check_layout("marks")
+    page.press("named")
+    page.expect("#facts", "Lock holdernightly backup")
+    search_for(page, "brief")
+    page.expect("#rows :is(a, .mark)", ["brief", "expires", "sub/brief", "expires"])
+
+
+def test_redis_databases(env, page):
+    """The main gateway shows the databases of all applications, and an application's gateway only its own. Neither can change them."""
+    with PortCluster(env, n_members=1) as cluster:
+        shop, blog = (cluster.add_application(name, "--cache", "1MiB") for name in ("shop", "blog"))
+        for login in (shop, blog):
+            login.write({number: {"user:7": f"{login.name} {number}"} for number in (0, 1, 2)})
+        with shop.connect(2) as connection:
+            ask(connection, "EXPIRE", "user:7", 9000)
+        main = Gateway(cluster)
+        own = Gateway(cluster, "shop-http", socket=cluster.app_socket, wrapper=["env", "RAFT_TOKEN_GENERATION=", *cluster.in_group("shop")])
+        assert main.session() and own.session()
+        names = [f".raft-http/db/{name}/@{number}/user:7" for name in ("blog", "shop") for number in (1, 2)]
+
+        visit(page, main, "filter=s")
+        page.expect("#rows a", ["blog/user:7", "shop/user:7", *names])
+        page.press(names[0])
+        page.expect("#key button, #value", ["Download", "blog 1"])
+        page.press("Redis databases")
+        page.expect("#rows a, main button", ["blog/", "shop/"])
+
+        visit(page, own, "filter=s")
+        page.expect("#identity, #rows a", ["cluster e2e, application shop", "user:7", *names[2:]])
+        page.press("Redis databases")
+        page.expect("#rows :is(a, .mark)", ["@1/", "database 1", "@2/", "database 2"])
+        page.press("@2/")
+        page.press("user:7")
+        page.expect("#key button, #value", ["Download", "shop 2"])
+        page.expect("#facts", "TTL2 h")
+        page.check_layout("databases")
+        visit(page, own, f"key={names[0]}")
+        page.expect("#rows, #key-note", ["There are no keys here.", "This key does not exist."])
+        for gateway in (main, own):
+            for method, request in (("PUT", f"key?key={names[2]}"), ("DELETE", f"key?key={names[2]}"), ("PUT", "delete-batch?key=.raft-http/db/shop/"),
+                                    ("GET", "folder?key=.raft-http/"), ("GET", "search?key=.raft-http/session/")):
+                assert gateway.request(method, f"/ui/api/{request}").status == 403, request
+
+
 @pytest.mark.faults
-@pytest.mark.cluster(n_members=1, patient=False)
-def test_services_and_hosts(cluster, agent, page):
-    """Both views follow the catalog, put failing instances first with their reason, show markup as text, and say when they are outdated."""
-    other = Agent(cluster, "host2", "127.0.0.2")
-    agent.define("api", port=9000, tags=["v2", MARKUP])
-    agent.define("web", port=8080)
-    assert other.request("PUT", "/v1/agent/service/register", {"Name": "web", "Port": 8080, "Check": {"TTL": "1h", "Status": "passing"}}).status == 200
-    visit(page, Gateway(cluster, agent=agent), "view=services")
-    page.expect("#state, #rows :is(h2, strong)", ["Live", "api", "passing", "web", "passing", "passing"])
-    assert other.request("PUT", "/v1/agent/check/update/service:web", {"Status": "critical", "Output": MARKUP}).status == 200
-    page.expect("#rows :is(h2, strong)", ["web", "critical", "passing", "api", "passing"])
-    page.expect(".reason", MARKUP)
-    page.expect(".tag, img", ["v2", MARKUP])
-    page.check_layout("services")
-    page.press("Hosts")
-    page.expect("#rows h2", ["host2", "host1"])
-    page.check_layout("hosts")
-    page.find("#filter").send_keys("V2")
-    page.expect("#rows a", ["host1", "api"])
-    page.press("Keys")
-    page.expect("#rows", ["There are no keys here."])
-    page.press("Services")
-    cluster.members[1].kill()
-    page.expect("#problem", "You see its last copy")
-    page.expect("main.old #rows h2", ["web", "api"])
-
-
-def define_services(agent, services):
-    """Defines instances in one file. Each is a tuple of the name, the ID, the status of its TTL check and its tags."""
-    agent.write("all", {"services": [{"name": name, "id": id, "port": 8000 + k, "tags": tags, "check": {"ttl": "1h", "status": status}}
-                                     for k, (name, id, status, tags) in enumerate(services)]})
-
-
-def search_for(page, text):
-    page.find("#filter").send_keys(CONTROL, "a")
-    page.type(text)
-
-
-def page_height(page):
-    return page.run("return document.documentElement.scrollHeight")
-
-
 @pytest.mark.cluster(n_members=1)
-def test_services_are_counted_whatever_the_search_matches(cluster, agent, page):
-    """A search selects rows, also by status, but changes neither the totals nor the counts of a service or a host."""
-    define_services(agent, [("web", "web-1", "passing", ["blue"]), ("web", "web-2", "critical", []), ("web", "web-3", "critical", []),
-                            ("api", "api-1", "warning", []), ("api", "api-2", "passing", [])])
-    agent.wait_log("registered the instance 'api-2'")
-    assert agent.request("PUT", "/v1/agent/service/maintenance/api-2?enable=true").status == 200
-    totals = ["5 instances of 2 services on 1 host:", "2 critical", "1 warning", "1 drained", "1 passing"]
-    visit(page, Gateway(cluster, agent=agent), "view=services&filter=blue")
-    page.expect("#rows :is(h2, .counts, strong)", ["web", "1 of 3 instances passing, 2 critical", "passing"])
-    page.expect("#totals > *", [*totals, "The search matches 1."])
-    page.check_layout("services-search")
-    search_for(page, "Crit")
-    page.expect("#rows :is(h2, .counts, strong)", ["web", "1 of 3 instances passing, 2 critical", "critical", "critical"])
-    page.press("1 drained")
-    page.expect("#rows :is(h2, .counts, strong)", ["api", "0 of 2 instances passing, 1 warning, 1 drained", "drained"])
-    search_for(page, "nothing")
-    page.expect("#rows", ["No instance matches."])
-    page.expect("#totals > *", [*totals, "The search matches 0."])
-    page.press("Hosts")
-    page.expect("#totals > *", totals)
-    search_for(page, "blue")
-    page.expect("#rows :is(.counts, strong)", ["1 of 5 instances passing, 2 critical, 1 warning, 1 drained", "passing"])
-    page.press("Keys")
-    page.expect("#totals, #rows", ["There are no keys here."])
-
-
-@pytest.mark.cluster(n_members=1)
-def test_services_ignore_case_and_explain_a_silent_check(cluster, agent, page):
-    """Names that differ only in case are one service, as in the API. The default name of a check is not shown as a reason."""
-    agent.define("Web", id="a", check={"ttl": "1h"})
-    agent.define("web", id="b")
-    agent.define("web2")
-    gateway = Gateway(cluster, agent=agent)
-    visit(page, gateway, "view=services")
-    page.expect("#rows :is(h2, strong)", ["Web", "critical", "passing", "web2", "passing"])
-    page.expect(".reason", ["the check 'service:a' has not reported yet, or gave no reason"])
-    page.press("Hosts")
-    page.press("web")
-    page.expect("#path a, #rows strong", ["Services", "web", "critical", "passing"])
-    visit(page, gateway, "view=services&group=gone")
-    page.expect("#totals, #rows", ["This service has no instances."])
-
-
-@pytest.mark.cluster(n_members=1)
-def test_a_service_with_a_thousand_instances(cluster, agent, page):
-    """The list shows the worst instances of a large service, and the service's own pages have the others."""
-    define_services(agent, [("web", f"web-{k}", "critical" if k > 993 else "passing", []) for k in range(1, 1001)])
-    visit(page, Gateway(cluster, agent=agent), "view=services")
-    page.expect("#totals > *", ["1,000 instances of 1 service on 1 host:", "7 critical", "993 passing"])
-    page.expect("#rows strong", ["critical"] * 5)
-    page.press("7 critical")
-    page.press("Show all 7 matching instances")
-    page.expect("#rows strong", ["critical"] * 7)
-    page.press("Services")
-    page.press("Show all 1,000 instances")
-    page.expect("#rows .id", [f"web-{k}" for k in (*range(994, 1001), *range(1, 44))])
-    assert page_height(page) < 3000
-    page.check_layout("large-service")
-    page.press("Next page")
-    page.expect("#rows .id", [f"web-{k}" for k in range(44, 94)])
-    page.expect("#pages span", ["Instances 51 to 100 of 1,000"])
-    search_for(page, "web-100")
-    page.expect("#rows .id, #pages *", ["web-1000", "web-100"])
-
-
-@pytest.mark.expensive
-@pytest.mark.cluster(n_members=1)
-def test_a_thousand_services(cluster, agent, page):
-    """Many services come in pages, with the failing ones first. A page beyond the end of the list shows the last one."""
-    services = [(f"app-{k}", f"app-{k}", "critical" if k == 1000 else "passing", []) for k in range(1, 1001)]
-    define_services(agent, services)
-    visit(page, Gateway(cluster, agent=agent), "view=services")
-    page.expect("#totals > *", ["1,000 instances of 1,000 services on 1 host:", "1 critical", "999 passing"])
-    page.expect("#rows h2", [f"app-{k}" for k in (1000, *range(1, 20))])
-    assert page_height(page) < 3000
-    page.check_layout("many-services")
-    for link, shown in (("Next page", "21 to 40"), ("Next page", "41 to 60"), ("Previous page", "21 to 40"), ("Next page", "41 to 60")):
-        page.press(link)
-        page.expect("#pages span", [f"Services {shown} of 1,000"])
-    define_services(agent, services[:22])
-    page.expect("#rows h2, #pages *", ["app-21", "app-22", "Services 21 to 22 of 22", "First page", "Previous page"])
+def test_silent_bridge(cluster, gateway, page):
+    """If the bridge hangs while the members are healthy, the page blames the bridge, and recovers with it."""
+    visit(page, gateway)
+    page.expect("#state", ["Live"])
+    cluster.bridge.pause()
+    page.expect("#problem", "The local raft-bridge does not reply")
+    cluster.bridge.resume()
+    page.expect("#state", ["Live"])

@@ -60,7 +60,7 @@ def test_admission(env):
         for method, name in (("GET", "folder"), ("GET", "key"), ("GET", "count"), ("PUT", "key"), ("DELETE", "key"), ("PUT", "delete-batch")):
             assert [api(http, method, name, key=key).status for key in (f"{RESERVED}x", "k" * 3000)] == [403, 400]
         for method, name in (("GET", "folder"), ("GET", "sessions"), ("PUT", "delete-batch")):
-            assert api(http, method, name, key="k", **{"from": "k" * 3000}).status == 400
+            assert api(http, method, name, key="k/", **{"from": "k" * 3000}).status == 400
 
 
 @pytest.mark.quick
@@ -87,7 +87,7 @@ def test_writes(env):
 
         fill(client, [f"a/{k}" for k in range(130)])
         counted = api(http, "GET", "count", key="a/").json()
-        assert counted["count"] == 131 and http.put("a/7", "changed") and http.put("a/late")
+        assert (counted["count"], counted["locked"]) == (130, 1) and http.put("a/7", "changed") and http.put("a/late")
         assert sum(page["deleted"] for page in pages(http, "PUT", "delete-batch", key="a/", index=counted["revision"])) == 129
         assert http.read("?keys").json() == ["-t", "a/7", "a/late", "a/lock", "broken"]
         assert decoded(api(http, "GET", "folder").json()["names"]) == ["-t", "a/", "broken"]
@@ -122,3 +122,20 @@ def test_large_folders(env, client, gateway):
         assert len(api(gateway, "GET", "folder", key=folder).json()["names"]) == count
         env.note(f"'{folder}' in {1000 * (time.monotonic() - began):.1f} ms")
         assert 0 < bytes_read(gateway.process) - before < 20000
+
+
+@pytest.mark.cluster(n_members=1)
+def test_cost_of_a_deletion(client, gateway):
+    """A count reads no unleased key, and a deletion reads no value. A batch has 1,000 keys, unless their values are too large for it."""
+    def delete(folder):
+        counted = api(gateway, "GET", "count", key=folder).json()
+        return [page["deleted"] for page in pages(gateway, "PUT", "delete-batch", key=folder, index=counted["revision"])]
+
+    fill(client, [f"many/{k}" for k in range(2500)])
+    revisions = [words_ok(client.ask("put", f"large/{k}".encode(), b"x" * 2**20)) for k in range(67)]
+    before = bytes_read(gateway.process)
+    assert api(gateway, "GET", "count", key="many/").json()["count"] == 2500
+    assert api(gateway, "DELETE", "key", key="large/0", cas=revisions[0]).json() and api(gateway, "PUT", "key", "", key="large/1", cas=revisions[1]).json()
+    assert delete("large/") == [62, 4]
+    assert bytes_read(gateway.process) - before < 20000
+    assert delete("many/") == [1000, 1000, 500]

@@ -359,7 +359,7 @@ def test_http_tokens(site):
 
 
 def test_key_browser(site):
-    """The browser's list, count, search and deletion pass over the databases, and a search does not page through a large cache."""
+    """The browser's list passes over the databases, and its search reaches them after all other keys. No deletion reaches them."""
     gateway = Gateway(site)
     site.fill_cache(22000)
 
@@ -375,12 +375,10 @@ def test_key_browser(site):
 
     assert names(pages("GET", "folder", key="")) == ["blog/", "shop/"]
     search = pages("GET", "search", key="", text="key")
-    assert names(search) == ["blog/key", "shop/key"] and len(search) == 2
-    put(site, ".profile", "1")
-    count, = pages("GET", "count", key=".")
-    pages("PUT", "delete-batch", key=".", index=count["revision"])
-    assert count["count"] == 1 and int(ctl(site, "count", ".").stdout) == 22000 + 2 * len(without(SHOP, 0))
-    assert gateway.request("GET", f"/ui/api/key?key={FOLDER}shop/@2/key").status == 403
+    assert names(search[:2]) == ["blog/key", "shop/key", *(f"{FOLDER}blog/@{number}/key" for number in (1, 15, 2)), f"{FOLDER}shop/@1/key"]
+    assert names(search[2:]) == [f"{FOLDER}shop/@{number}/key" for number in (15, 2)]
+    for folder, status in ((".", 400), (".raft-http/", 403), (FOLDER, 403)):
+        assert gateway.request("PUT", f"/ui/api/delete-batch?key={folder}&index={2**60}").status == status
 
 
 @pytest.mark.cluster(sockets=SOCKETS)

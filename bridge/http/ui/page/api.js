@@ -23,6 +23,7 @@ export const setToken = (token) => sessionStorage.setItem("token", token.trim())
 export class AccessError extends Error {}
 
 const IDENTITY_PATH = "api/identity";
+const SILENT_BRIDGE = "the local raft-bridge"; // This error has the same code as a lost quorum.
 
 // The gateway appends the bridge's error code to its text, in parentheses.
 const errorCode = (text) => /\((\w+)\)$/.exec(text)?.[1];
@@ -59,7 +60,7 @@ async function send(method, path, options, bytes) {
 		throw new Error(`A proxy replied in place of the gateway, with the status ${response.status}. If it has a login, reload the page.`);
 	if (response.ok) return { result: JSON.parse(text), stale: response.headers.get("X-Consul-KnownLeader") === "false" };
 	if (response.status === 403 && (path === IDENTITY_PATH || !(await isAdmitted()))) throw new AccessError(`${text}.`);
-	if (errorCode(text) === "no_quorum") throw new Error("There is no quorum. Run raftctl health on a host of the cluster.");
+	if (errorCode(text) === "no_quorum" && !text.startsWith(SILENT_BRIDGE)) throw new Error("There is no quorum. Run raftctl health on a host of the cluster.");
 	throw new Error(text ? `${text[0].toUpperCase()}${text.slice(1)}.` : `The request failed with the status ${response.status}.`);
 }
 

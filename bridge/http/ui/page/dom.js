@@ -2,7 +2,9 @@
 import { encodeOptions } from "./api.js";
 
 export const byId = (id) => document.getElementById(id);
-export const addressOf = (place) => `#${encodeOptions(place)}`;
+
+// An address without a folder means the folder of its key, so the top folder must be named.
+export const addressOf = (place) => `#${encodeOptions(place)}${!place.folder && place.key?.includes("/") ? "&folder=" : ""}`;
 
 export function element(name, properties, ...content) {
 	const made = Object.assign(document.createElement(name), properties);

@@ -2,7 +2,8 @@
 import { readKey, write } from "./api.js";
 import { byId, element, setChildren, setText } from "./dom.js";
 import {
-	VALUE_SIZE_MAX, counted, difference, displayName, editable, hexDump, indentJson, isJsonDocument, jsonError, restoreLineEnds, toBytes, toText,
+	BOM, LINE_ENDS, VALUE_SIZE_MAX, counted, difference, displayName, editable, hexDump, indentJson, isJsonDocument, jsonError, lineEndsOf,
+	restoreLineEnds, toBytes, toText,
 } from "./text.js";
 
 const CONTEXT_LINES = 2;
@@ -13,7 +14,40 @@ const ABSENT = { revision: "0", value: "" };
 let draft = null;
 
 const baseText = () => toText(draft.base.value) || "";
-const isDirty = () => byId("editor").open && byId("text").value !== draft.initialText;
+const isDirty = () => byId("editor").open && typedText() !== draft.initialText;
+
+// A textarea turns every line end into LF, so the controls below it say what is stored.
+function typedText() {
+	const [text, ends] = [byId("text").value, byId("line-ends").value];
+	return (byId("bom").checked ? BOM : "") + (ends === "mixed" ? restoreLineEnds(draft.mixedText, text) : text.replaceAll("\n", LINE_ENDS[ends]));
+}
+
+// Sets these controls so that the text would be stored as it is.
+function adoptFormat(text) {
+	const ends = lineEndsOf(text);
+	if (ends === "mixed") draft.mixedText = text;
+	byId("mixed-ends").hidden = !draft.mixedText;
+	byId("line-ends").value = ends || "LF";
+	byId("bom").checked = text.startsWith(BOM);
+	if (byId("bom").checked) byId("bom-field").hidden = false;
+}
+
+// A paste that replaces the whole text brings its own format. A smaller one gets the format of the text around it.
+function paste(event) {
+	const { selectionStart, selectionEnd, value, readOnly } = byId("text");
+	const text = event.clipboardData.getData("text/plain");
+	// The textarea keeps a pasted byte order mark, so the checkbox must not add another.
+	if (text && !readOnly && selectionEnd - selectionStart === value.length) adoptFormat(text.startsWith(BOM) ? text.slice(1) : text);
+}
+
+// Describes the changes that a comparison of the lines does not show.
+function formatChanges() {
+	const [before, after] = [baseText(), typedText()];
+	const [from, to] = [before, after].map(lineEndsOf);
+	const changes = from && to && from !== to ? [`The line ends change from ${from} to ${to}.`] : [];
+	if (before.startsWith(BOM) !== after.startsWith(BOM)) changes.push(`The byte order mark is ${after.startsWith(BOM) ? "added" : "removed"}.`);
+	return changes;
+}
 
 // JSON on one line is compared in its indented form, unless that would hide the whole change.
 function comparedTexts() {
@@ -27,7 +61,7 @@ function differenceRows() {
 	const lines = difference(...comparedTexts());
 	const isShown = (k) => lines.slice(Math.max(0, k - CONTEXT_LINES), k + CONTEXT_LINES + 1).some((line) => line.sign !== " ");
 	const remark = (text) => element("span", { className: "soft" }, text);
-	const rows = [];
+	const rows = formatChanges().map((text) => element("span", { className: "warn" }, text));
 	for (const [k, { sign, text }] of lines.entries()) {
 		if (rows.length === SHOWN_LINES_MAX) return [...rows, remark(`… and ${counted(lines.length - k, "more line")}`)];
 		if (isShown(k)) rows.push(element({ "+": "ins", "-": "del", " ": "span" }[sign], {}, `${sign} ${text}`));
@@ -73,7 +107,7 @@ function typedKey() {
 
 async function save() {
 	const key = draft.key || typedKey();
-	const value = toBytes(restoreLineEnds(baseText(), byId("text").value));
+	const value = toBytes(typedText());
 	if (value.length > VALUE_SIZE_MAX) throw new Error(`The value has ${counted(value.length, "byte")}, but the limit is 512 KiB.`);
 	if (!(await write("PUT", "key", { key, cas: draft.base.revision }, value))) {
 		const stored = await readKey(key);
@@ -85,7 +119,8 @@ async function save() {
 }
 
 function setSaving(isSaving) {
-	draft.isSaving = byId("text").readOnly = byId("name").readOnly = byId("cancel-edit").disabled = isSaving;
+	draft.isSaving = byId("text").readOnly = byId("name").readOnly = isSaving;
+	for (const id of ["line-ends", "bom", "cancel-edit"]) byId(id).disabled = isSaving;
 	if (isSaving) setText("save", "Saving …");
 	else setReviewed(true);
 }
@@ -109,7 +144,9 @@ function open(title, base, fields) {
 	draft = fields;
 	setBase(base);
 	setText("editor-title", title);
-	byId("text").value = draft.initialText = editable(baseText());
+	byId("text").value = editable((draft.initialText = baseText()));
+	byId("bom-field").hidden = true;
+	adoptFormat(baseText());
 	byId("name-field").hidden = !(byId("name").required = !draft.key);
 	byId("editor").showModal();
 }
@@ -124,7 +161,8 @@ export function createKey(folder, onSaved) {
 }
 
 byId("editor-form").addEventListener("submit", submit);
-byId("text").addEventListener("input", () => setReviewed(false));
+for (const id of ["text", "line-ends", "bom"]) byId(id).addEventListener("input", () => setReviewed(false));
+byId("text").addEventListener("paste", paste);
 byId("name").addEventListener("input", () => setBase(ABSENT));
 byId("cancel-edit").addEventListener("click", cancel);
 byId("editor").addEventListener("cancel", cancel);

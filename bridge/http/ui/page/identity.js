@@ -1,6 +1,7 @@
 // Says which cluster and application the page shows. Through a tunnel, all of them have the same address.
 import { read } from "./api.js";
-import { setText } from "./dom.js";
+import { addressOf, byId, setText } from "./dom.js";
+import { DATABASES, folderOf } from "./text.js";
 
 const UNKNOWN = { cluster: "", application: "", prefix: "" };
 let identity = UNKNOWN;
@@ -13,6 +14,7 @@ export function showIdentity(found = UNKNOWN) {
 	identity = found;
 	const parts = ["cluster", "application"].filter((kind) => identity[kind]).map((kind) => `${kind} ${identity[kind]}`);
 	setText("identity", parts.join(", "));
+	byId("databases-tab").href = addressOf({ folder: folderOf(DATABASES + atob(identity.prefix)) });
 }
 
 export function setTitle(subject) {

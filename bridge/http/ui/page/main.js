@@ -6,13 +6,13 @@ import { createKey, editKey } from "./editor.js";
 import { readIdentity, setTitle, showIdentity } from "./identity.js";
 import { forgetSearch, search } from "./search.js";
 import { showInstances } from "./services.js";
-import { displayName, folderOf, toArray, toBytes } from "./text.js";
+import { DATABASES, displayName, folderOf, toArray, toBytes } from "./text.js";
 import { showFolder, showKey, showPlace, showSessions } from "./views.js";
 
 const POLL_MS = 1000;
 const LIVE_MS = 5000; // A reply counts as live for this long.
 const DOWNLOAD_MS = 60000;
-const NO_QUORUM = "There is no quorum, or it replies slowly. You see one member's copy, which may be outdated. Changes need a quorum.";
+const NO_QUORUM = "No quorum has replied in time. You see one member's copy, which may be outdated. Changes need a quorum.";
 const OLD_COPY = "This host's agent has no contact with a quorum. You see its last copy, which may be outdated.";
 const NO_REPLY = "Waiting for the gateway. What you see may be outdated.";
 
@@ -40,8 +40,10 @@ let repliedAt = Date.now(); // Unlike timers, this clock also runs while the com
 function showAccess() {
 	byId("sign-in").hidden = Boolean(getToken());
 	byId("main").hidden = byId("tabs").hidden = !getToken();
-	for (const id of ["new", "edit", "delete"]) byId(id).hidden = !isWritable || place.view !== "";
-	byId("delete-folder").hidden = !isWritable || !place.folder;
+	const mayChange = (name) => isWritable && place.view === "" && !name.startsWith(DATABASES);
+	byId("new").hidden = !mayChange(place.folder);
+	byId("delete-folder").hidden = !mayChange(place.folder) || !place.folder;
+	byId("edit").hidden = byId("delete").hidden = !mayChange(place.key);
 	if (!getToken()) byId("token").focus();
 }
 
@@ -72,9 +74,12 @@ async function refresh() {
 	checkAge();
 	if (!getToken() || document.hidden) return;
 	const view = VIEWS[place.view];
-	const onProgress = () => {
-		if (own === generation) setText("search-note", "Searching …");
-		return own === generation;
+	const onProgress = (page) => {
+		if (own !== generation) return false;
+		repliedAt = Date.now();
+		if (page.names.length > 0) view.show(place, page);
+		setText("search-note", "Searching …");
+		return true;
 	};
 	try {
 		const [page, found, identity] = await Promise.all([

@@ -8,7 +8,7 @@ let kept = null;
 
 export const forgetSearch = () => (kept = null);
 
-// `onProgress` is called between two requests, and ends the search by returning false.
+// `onProgress` gets the result so far between two requests, and ends the search by returning false.
 export async function search(place, onProgress) {
 	const id = JSON.stringify([place.folder, place.filter, place.from]);
 	if (kept?.id === id) return kept;
@@ -16,9 +16,11 @@ export async function search(place, onProgress) {
 	const request = (from) => read("search", { key: place.folder, text: place.filter, from, stale: "1" });
 	const page = await request(place.from);
 	while (page.next && page.names.length < PAGE_NAMES) {
-		if (!onProgress()) return page;
+		if (!onProgress(page)) return page;
 		const more = await request(atob(page.next));
-		Object.assign(page, { id, began, names: page.names.concat(more.names), next: more.next, stale: page.stale || more.stale });
+		Object.assign(page, { id, began, next: more.next, stale: page.stale || more.stale });
+		page.names.push(...more.names);
+		page.marks.push(...more.marks);
 	}
 	kept = page;
 	return page;

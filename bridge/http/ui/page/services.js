@@ -37,7 +37,7 @@ function addressOf({ address, port }) {
 
 function reasonOf(instance) {
 	if (instance.reason || stateOf(instance) !== "unconfirmed") return instance.reason;
-	return "The store has no record of it, or this host has not been able to read the store.";
+	return "Its host has stopped reporting, or this host has not been able to read the store. The instance may be down.";
 }
 
 function findMatches(place, instances) {

@@ -1,10 +1,12 @@
 // Converts between byte strings and text, and compares texts. Nothing here touches the page.
 
 export const VALUE_SIZE_MAX = 512 * 1024; // The gateway saves no more, but other protocols do.
+export const DATABASES = ".raft-http/db/"; // The Redis databases 1 to 15 are below this folder.
 const JSON_DEPTH_MAX = 32;
 const DIFF_CELLS_MAX = 16e6;
 const DUMP_BYTES = 256;
-const BOM = "\ufeff";
+export const BOM = "\ufeff";
+export const LINE_ENDS = { LF: "\n", CRLF: "\r\n", CR: "\r" };
 const LINE_END = /\r\n|\r|\n/g;
 
 const hex = (character) => character.codePointAt(0).toString(16).padStart(2, "0");
@@ -104,7 +106,13 @@ export function difference(stored, typed) {
 	return kept(before.slice(0, head)).concat(middle, kept(before.slice(before.length - tail)));
 }
 
-// Gives the typed text the BOM and the line ends of the stored one. A new line ends like the stored line that it replaces or follows.
+// Returns "LF", "CRLF", "CR" or "mixed", or "" for a text without a line end.
+export function lineEndsOf(text) {
+	const [first, second] = new Set(text.match(LINE_END));
+	return second ? "mixed" : (Object.keys(LINE_ENDS).find((name) => LINE_ENDS[name] === first) ?? "");
+}
+
+// Gives the typed text the line ends of the stored one. A new line ends like the stored line that it replaces or follows.
 export function restoreLineEnds(stored, typed) {
 	const ends = stored.match(LINE_END) || ["\n"];
 	const parts = [];
@@ -115,5 +123,5 @@ export function restoreLineEnds(stored, typed) {
 		const wouldMerge = parts.at(-1) === "\r" && text === "" && end === "\n"; // The two would be read as one line end.
 		if (sign !== "-") parts.push(text, wouldMerge ? "\r" : end);
 	}
-	return (stored.startsWith(BOM) ? BOM : "") + parts.slice(0, -1).join("");
+	return parts.slice(0, -1).join("");
 }

@@ -1,7 +1,9 @@
 // Shows a folder, a key and the sessions. A place is what the address names: view, folder, group, filter, from and key.
 import { byId, element, link, setChildren, setText } from "./dom.js";
-import { VALUE_SIZE_MAX, counted, displayName, folderOf, hexDump, indentJson, isJsonDocument, toText } from "./text.js";
+import { BOM, DATABASES, VALUE_SIZE_MAX, counted, displayName, folderOf, hexDump, indentJson, isJsonDocument, lineEndsOf, toText } from "./text.js";
 
+const HOLDER_SIZE_MAX = 200;
+const DATABASE_FOLDER = /^[^@]*@(\d+)\/$/;
 const previousPages = new Map(); // The store scans only forwards, so the way back is remembered.
 let shownValue = {};
 
@@ -14,11 +16,11 @@ function duration(ms) {
 }
 
 export function showPlace(place, searchHint = "Search names") {
-	const tab = byId(`${place.view || "keys"}-tab`);
-	const path = [link({ view: place.view }, tab.textContent)];
+	let folder = place.folder.startsWith(DATABASES) ? DATABASES : "";
+	const tab = byId(`${place.view || (folder ? "databases" : "keys")}-tab`);
+	const path = [link({ view: place.view, folder }, tab.textContent)];
 	const separator = () => element("span", { className: "soft" }, " / ");
-	let folder = "";
-	for (const name of place.folder.match(/[^/]*\//g) || []) {
+	for (const name of place.folder.slice(folder.length).match(/[^/]*\//g) || []) {
 		folder += name;
 		path.push(separator(), link({ folder }, displayName(name.slice(0, -1)) || '""'));
 	}
@@ -47,12 +49,21 @@ function showPage(place, rows, next, emptyText) {
 	setChildren("pages", links);
 }
 
+function nameRow(place, name, mark) {
+	const text = displayName(name.slice(place.folder.length)) || "(the folder's own key)";
+	const isFolder = name.endsWith("/") && name !== place.folder;
+	const database = name.startsWith(DATABASES) && DATABASE_FOLDER.exec(name);
+	const remark = database ? `database ${database[1]}` : mark;
+	return element(
+		"li",
+		{},
+		isFolder ? link({ folder: name }, text, { className: "folder" }) : link({ ...place, key: name }, text, { ariaCurrent: name === place.key }),
+		...(remark ? [element("span", { className: "mark" }, remark)] : []),
+	);
+}
+
 export function showFolder(place, page) {
-	const rows = page.names.map(atob).map((name) => {
-		const text = displayName(name.slice(place.folder.length)) || "(the folder's own key)";
-		if (name.endsWith("/") && name !== place.folder) return element("li", {}, link({ folder: name }, text, { className: "folder" }));
-		return element("li", {}, link({ ...place, key: name }, text, { ariaCurrent: name === place.key }));
-	});
+	const rows = page.names.map((name, k) => nameRow(place, atob(name), page.marks[k]));
 	showPage(place, rows, atob(page.next), place.filter ? "No name in this folder or its subfolders contains this text." : "There are no keys here.");
 	setText("search-note", page.began ? `This search ran at ${page.began.toLocaleTimeString()}. Press Enter to repeat it.` : "");
 }
@@ -77,13 +88,19 @@ export function showSessions(place, page) {
 
 function describeValue(bytes) {
 	const text = toText(bytes);
-	if (text === null) return { bytes, kind: "binary", text: hexDump(bytes) };
-	return isJsonDocument(text) ? { bytes, kind: "JSON", text: indentJson(text) } : { bytes, kind: "text", text };
+	if (text === null) return { bytes, format: [], kind: "binary", text: hexDump(bytes) };
+	const format = [lineEndsOf(text) && `${lineEndsOf(text)} line ends`, text.startsWith(BOM) && "byte order mark"].filter(Boolean);
+	return isJsonDocument(text) ? { bytes, format, kind: "JSON", text: indentJson(text) } : { bytes, format, kind: "text", text };
 }
 
 function holderOf(entry) {
 	if (/^[0-9a-f-]{36}$/.test(entry.holder)) return link({ view: "sessions", filter: entry.holder }, entry.holder);
-	return entry.holder || (entry.locked ? "a lease or a connection; see raftctl locks" : "none");
+	if (entry.holder || !entry.locked) return entry.holder || "none";
+	if (entry.locked === "anchor") return "none; this key is the name of a lease";
+	if (entry.locked === "lease") return "a lease; see raftctl locks";
+	// The value of a held key names its holder. By default, raftctl lock writes its host, its process ID and a random number.
+	const [, host, pid] = /^([\w.-]+):(\d+):[0-9a-f]{16}$/.exec(entry.value) ?? [];
+	return host ? `process ${pid} on ${host}` : displayName(entry.value.slice(0, HOLDER_SIZE_MAX)) || "a client without a name";
 }
 
 function ttlOf(entry) {
@@ -94,7 +111,7 @@ function ttlOf(entry) {
 function factsOf(entry) {
 	return [
 		fact("Revision", entry.revision),
-		fact("Value", `${shownValue.kind}, ${counted(entry.value.length, "byte")}`),
+		fact("Value", [shownValue.kind, counted(entry.value.length, "byte"), ...shownValue.format].join(", ")),
 		fact("TTL", ttlOf(entry)),
 		fact("Flags", entry.flags),
 		fact("Lock holder", holderOf(entry)),
@@ -103,6 +120,7 @@ function factsOf(entry) {
 
 function noteOn(entry) {
 	if (!entry.exists) return "This key does not exist.";
+	if (entry.key.startsWith(DATABASES)) return "The keys of Redis databases can only be read here.";
 	if (entry.locked) return "This key is locked, so it cannot be changed here.";
 	if (entry.value.length > VALUE_SIZE_MAX) return "A value above 512 KiB cannot be edited here.";
 	return shownValue.kind === "binary" ? "A binary value cannot be edited here." : "";
@@ -116,6 +134,6 @@ export function showKey(entry) {
 	setText("value", shownValue.text);
 	setText("key-note", entry ? noteOn(entry) : "");
 	byId("download").disabled = !entry?.exists;
-	byId("delete").disabled = !entry?.exists || entry.locked;
+	byId("delete").disabled = !entry?.exists || Boolean(entry.locked);
 	byId("edit").disabled = byId("delete").disabled || shownValue.kind === "binary" || bytes.length > VALUE_SIZE_MAX;
 }
