@@ -43,7 +43,7 @@ bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *r
 #define KV_RANGE_KEYS 4u     /* return only the keys, without their values */
 #define KV_RANGE_COUNT 8u    /* return only the number of keys; see KV_RANGE_WITH_USAGE for `limit` */
 #define KV_RANGE_DETAILS 32u /* return deadlines, leases with their remaining time at the last entry, and attributes */
-/* Skips keys without a lease. To bound its work, a page may end with one such key, without its value, which only serves as the cursor. */
+/* Skips keys without a lease. A member of 1.1 may end a page with one such key, without its value, which only serves as the cursor. */
 #define KV_RANGE_LEASED 64u
 
 /* A count ignores its `limit`, except that this one also asks for struct kv_range_usage. A member of 1.1 would reject an unknown flag,
@@ -72,7 +72,7 @@ size_t kv_prefix_end(const uint8_t *prefix, size_t prefix_size, uint8_t *buf);
 /* The reply to a range request. */
 struct kv_range_page {
 	uint64_t count;	      /* number of items in this page, or with KV_RANGE_COUNT the number of keys in the range */
-	uint32_t skipped;     /* the keys that KV_RANGE_LEASED has left out; this is not encoded */
+	uint32_t skipped;     /* the work of leaving keys out, counted in items; this is not encoded */
 	bool more;	      /* the range has more keys after this page */
 	uint64_t applied;     /* the store's applied index; it travels in the reply's header, not in the encoded page */
 	const uint8_t *items; /* the items that have not been decoded yet */

@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#define SKIPPED_KEYS_MAX 8192u /* A page skips about as many keys as it could hold. */
+#define SKIPPED_MAX 16384u /* A page may spend as much time on skipping as the fullest page spends on its items. */
 
 static bool is_inside(const struct kv_record *record, const struct kv_range *range)
 {
@@ -60,12 +60,8 @@ bool kv_prefix_has_lease(const struct kv_store *store, const uint8_t *prefix, si
 	uint8_t end[KV_KEY_SIZE_MAX];
 	const struct kv_range range = {
 		.from = prefix, .from_size = prefix_size, .end = end, .end_size = kv_prefix_end(prefix, prefix_size, end)};
-	struct kv_path path;
-	bool more = begin(store->tree.root, &range, &path);
 
-	while (more && kv_record_lease(kv_path_record(&path)) == 0)
-		more = kv_path_next(&path) && is_inside(kv_path_record(&path), &range);
-	return more;
+	return range_sum(store->tree.root, &range).leased > 0;
 }
 
 bool kv_range_is_rejected(const struct kv_store *store, const struct kv_range *range)
@@ -104,36 +100,38 @@ static void add_details(const struct kv_store *store, const struct kv_record *re
 	item->attributes = kv_record_attributes(record);
 }
 
+/* Returns true if the path is at a key that the page lists, after it has skipped the keys that the range leaves out. */
+static bool find_listed(const struct kv_range *range, struct kv_path *path, struct kv_range_page *page)
+{
+	if ((range->flags & KV_RANGE_LEASED) != 0 && !kv_path_settle_leased(path, &page->skipped))
+		return false;
+	return is_inside(kv_path_record(path), range);
+}
+
 /* Encodes items after the page header until the page is full. Returns the size of the page, including the header. */
 static size_t read_items(const struct kv_store *store, const struct kv_range *range, uint8_t *data, struct kv_range_page *page)
 {
 	size_t size = KV_RANGE_PAGE_HEADER_SIZE;
 	struct kv_path path;
-	bool more, has_cursor = false;
 
-	for (more = begin(store->tree.root, range, &path); more; more = kv_path_next(&path) && is_inside(kv_path_record(&path), range)) {
+	for (bool more = begin(store->tree.root, range, &path); more && find_listed(range, &path, page); more = kv_path_next(&path)) {
 		const struct kv_record *record = kv_path_record(&path);
-		bool is_unwanted = (range->flags & KV_RANGE_LEASED) != 0 && kv_record_lease(record) == 0;
 		struct kv_item item = {
 			.key = kv_record_key(record),
 			.key_size = (uint16_t)kv_record_key_size(record),
 			.value = kv_record_value(record),
-			.value_size = (range->flags & KV_RANGE_KEYS) != 0 || is_unwanted ? 0 : kv_record_value_size(record),
+			.value_size = (range->flags & KV_RANGE_KEYS) != 0 ? 0 : kv_record_value_size(record),
 			.revision = kv_record_revision(record),
 		};
 
 		prefetch_ahead(&path);
-		if (is_unwanted && page->skipped < SKIPPED_KEYS_MAX) {
-			page->skipped++;
-			continue;
-		}
 		if ((range->flags & KV_RANGE_DETAILS) != 0)
 			add_details(store, record, &item);
 		size_t item_size = kv_item_size(&item);
-		page->more = has_cursor || (page->count > 0 && (size + item_size > KV_RANGE_SIZE_MAX || page->count == range->limit));
+		page->more = page->count > 0 &&
+			     (size + item_size > KV_RANGE_SIZE_MAX || page->count == range->limit || page->skipped >= SKIPPED_MAX);
 		if (page->more)
 			break;
-		has_cursor = is_unwanted;
 		kv_item_encode(data + size, &item);
 		size += item_size;
 		page->count++;

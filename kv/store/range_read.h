@@ -17,7 +17,7 @@ struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *pre
 struct kv_node;
 struct kv_usage kv_tree_usage(struct kv_node *root, const uint8_t *prefix, size_t prefix_size); /* does the same for any tree */
 
-/* Returns true if a key with this prefix has a lease. The search may visit all keys of the prefix. */
+/* Returns true if a key with this prefix has a lease. It takes O(log n) time, too. */
 bool kv_prefix_has_lease(const struct kv_store *store, const uint8_t *prefix, size_t prefix_size);
 
 /* Returns true if the range must fail, because it lies within a folder of the wrong HTTP layout (kv/format/http_layout.h). */

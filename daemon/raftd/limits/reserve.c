@@ -12,7 +12,6 @@
 #define WRITE_STEPS_MAX 16U
 #define FOLDER_PARTS 8U /* A folder that holds a leased key may grow to the reserve's size divided by this number. */
 #define FOLDER_KEYS_MAX 256U
-#define FOLDER_KEYS_PER_EFFORT 8U
 /* The folders of a key are tried up to this number, beginning with its own. Vault locks core/lock, and writes core/leader/ID and
  * core/cluster/local/info. */
 #define FOLDER_LEVELS_MAX 4U
@@ -93,7 +92,7 @@ static uint64_t folder_ceiling(const struct claim *claim, const uint8_t *key, si
 		const uint64_t ceiling = share_ceiling(claim, usage, claim->size / FOLDER_PARTS);
 		if (ceiling == 0 || usage.keys > FOLDER_KEYS_MAX)
 			return 0;
-		claim->applications->effort += usage.keys / FOLDER_KEYS_PER_EFFORT;
+		claim->applications->effort += KV_RANGE_COUNT_EFFORT;
 		if (kv_prefix_has_lease(claim->store, key, size))
 			return ceiling;
 		slash = memrchr(key, '/', size - 1);

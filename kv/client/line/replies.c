@@ -108,7 +108,7 @@ static void put_count(struct output *output, uint64_t revision, uint64_t count, 
 	put_end(output, "", count, n_spared);
 }
 
-/* A page of leased keys may end with an unleased key, which only says where the next page begins. */
+/* A member of 1.1 may end a page of leased keys with an unleased key, which only says where the next page begins. */
 static bool is_listed(uint8_t form, const struct kv_item *item)
 {
 	if ((form & FORM_ONLY_ANCHORS) != 0)

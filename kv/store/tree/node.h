@@ -94,6 +94,10 @@ static inline bool kv_record_has_deadline(const struct kv_record *record)
 {
 	return (kv_record_flags(record) & KV_RECORD_HAS_DEADLINE) != 0;
 }
+static inline bool kv_record_has_lease(const struct kv_record *record)
+{
+	return (kv_record_flags(record) & KV_RECORD_HAS_LEASE) != 0;
+}
 uint64_t kv_record_deadline(const struct kv_record *record); /* without the shift of deadlines.h; 0: it has none */
 uint64_t kv_record_lease(const struct kv_record *record);    /* 0: it belongs to none */
 static inline bool kv_record_has_attributes(const struct kv_record *record)
@@ -131,22 +135,28 @@ struct kv_sum {
 	uint64_t keys;
 	uint64_t bytes;
 	uint64_t expiring; /* the number of those records that have a deadline */
+	uint64_t leased;   /* the number of those records that have a lease */
 };
 
 static inline struct kv_sum kv_sum_plus(struct kv_sum a, struct kv_sum b)
 {
-	return (struct kv_sum){.keys = a.keys + b.keys, .bytes = a.bytes + b.bytes, .expiring = a.expiring + b.expiring};
+	return (struct kv_sum){
+		.keys = a.keys + b.keys, .bytes = a.bytes + b.bytes, .expiring = a.expiring + b.expiring, .leased = a.leased + b.leased};
 }
 
 /* Negative differences wrap around, so kv_sum_plus can add them. */
 static inline struct kv_sum kv_sum_minus(struct kv_sum a, struct kv_sum b)
 {
-	return (struct kv_sum){.keys = a.keys - b.keys, .bytes = a.bytes - b.bytes, .expiring = a.expiring - b.expiring};
+	return (struct kv_sum){
+		.keys = a.keys - b.keys, .bytes = a.bytes - b.bytes, .expiring = a.expiring - b.expiring, .leased = a.leased - b.leased};
 }
 
 static inline struct kv_sum kv_record_sum(const struct kv_record *record)
 {
-	return (struct kv_sum){.keys = 1, .bytes = kv_record_memory(record), .expiring = kv_record_has_deadline(record)};
+	return (struct kv_sum){.keys = 1,
+			       .bytes = kv_record_memory(record),
+			       .expiring = kv_record_has_deadline(record),
+			       .leased = kv_record_has_lease(record)};
 }
 
 /* A leaf (level 0) holds a reference to a record in each slot. An inner node holds a reference to a child in each slot, and
@@ -167,7 +177,7 @@ struct kv_node {
 	struct kv_node *children[]; /* KV_NODE_SLOTS of them, in an inner node only */
 };
 
-#define KV_LEAF_MEMORY (sizeof(struct kv_node) + 2 * KV_BLOCK_OVERHEAD)
+#define KV_LEAF_MEMORY (sizeof(struct kv_node) + KV_BLOCK_OVERHEAD)
 #define KV_INNER_MEMORY (KV_LEAF_MEMORY + KV_NODE_SLOTS * sizeof(struct kv_node *))
 /* A record's share of all nodes but the root, in a tree whose nodes are as empty as they may be. */
 #define KV_SLOT_MEMORY ((KV_LEAF_MEMORY + KV_INNER_MEMORY / (KV_NODE_SLOTS_MIN - 1)) / KV_NODE_SLOTS_MIN + 1)

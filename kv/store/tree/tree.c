@@ -184,6 +184,27 @@ bool kv_path_settle(struct kv_path *path)
 	return true;
 }
 
+bool kv_path_settle_leased(struct kv_path *path, uint32_t *n_visited)
+{
+	for (unsigned depth = path->height - 1;; ++*n_visited) {
+		const struct kv_node *node = path->steps[depth].node;
+		const unsigned slot = path->steps[depth].slot;
+
+		if (slot >= node->count || node->sum.leased == 0) {
+			if (depth == 0)
+				return false;
+			path->steps[--depth].slot++;
+		} else if (node->level > 0) {
+			path->steps[++depth].node = node->children[slot];
+			path->steps[depth].slot = 0;
+		} else if (kv_record_has_lease(node->records[slot])) {
+			return true;
+		} else {
+			path->steps[depth].slot++;
+		}
+	}
+}
+
 void kv_tree_seek_rank(struct kv_node *root, uint64_t rank, struct kv_path *ret_path)
 {
 	struct kv_node *node = root;
@@ -385,10 +406,13 @@ const struct kv_record *kv_tree_put(struct kv_tree *tree, struct kv_path *path, 
 	raft_assert(path->height == 0 ? tree->root == NULL : path->steps[0].node == tree->root);
 	own_path(tree, path);
 	old = path->found ? kv_path_record(path) : NULL;
-	const bool had_deadline = old != NULL && kv_record_has_deadline(old);
+	const bool had_deadline = old != NULL && kv_record_has_deadline(old), had_lease = old != NULL && kv_record_has_lease(old);
 	if (old != NULL && kv_record_overwrite(old, content)) {
-		if (kv_record_has_deadline(old) != had_deadline)
-			add_to_sums(path, (struct kv_sum){.expiring = had_deadline ? -UINT64_C(1) : 1});
+		const struct kv_sum change = {.expiring = (uint64_t)kv_record_has_deadline(old) - had_deadline,
+					      .leased = (uint64_t)kv_record_has_lease(old) - had_lease};
+
+		if (change.expiring != 0 || change.leased != 0)
+			add_to_sums(path, change);
 		return old; /* the record takes as much memory as before */
 	}
 	if (old == NULL && fill_neighbour(path))

@@ -56,6 +56,9 @@ struct kv_record *kv_path_record(const struct kv_path *path);
 bool kv_path_next(struct kv_path *path);
 /* Advances a path that is past the end of a leaf to the next record. Returns false at the end of the tree. */
 bool kv_path_settle(struct kv_path *path);
+/* Advances the path, if necessary, to a record with a lease. Returns false if none follows. The search skips the subtrees that have no such
+ * record, and adds the number of its steps to *n_visited. The tree must not be empty. */
+bool kv_path_settle_leased(struct kv_path *path, uint32_t *n_visited);
 
 /* Returns the sum of all records before the path's position. It reads one node of each level, and its slots before the path. */
 struct kv_sum kv_path_sum_before(const struct kv_path *path);

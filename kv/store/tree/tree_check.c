@@ -46,6 +46,7 @@ static void check_node(const struct kv_path *path, unsigned depth)
 	struct kv_sum sum = kv_node_sum(node, 0, node->count);
 
 	raft_assert(sum.keys == node->sum.keys && sum.bytes == node->sum.bytes && sum.expiring == node->sum.expiring);
+	raft_assert(sum.leased == node->sum.leased);
 	raft_assert(atomic_load(&node->references) > 0);
 	raft_assert(node->count <= KV_NODE_SLOTS);
 	if (depth > 0) {

@@ -270,14 +270,11 @@ static void only_requests_that_ask_get_details(void **state)
 
 	(void)state;
 	struct kv_item item;
-	for (unsigned k = 0; k < 9000; k++)
-		put(&bench, numbered("a", k), "");
+	put(&bench, "a", "");
 	succeed(&bench, GRANT("s", 1000, 0));
 	succeed(&bench, LOCK("k", "s", DETACH));
 	assert_int_equal(read_range(&bench, 0, "k").items_size, KV_ITEM_SIZE(1, 1) + KV_ITEM_SIZE(1, 0));
 	struct kv_range_page page = read_range(&bench, KV_RANGE_DETAILS | KV_RANGE_LEASED, "");
-	assert_true(page.more && page.count == 1 && kv_range_item_decode(&page, &item) && item.lease == 0);
-	page = read_range(&bench, KV_RANGE_DETAILS | KV_RANGE_LEASED, numbered("a", 8000));
 	assert_true(!page.more && page.count == 2 && kv_range_item_decode(&page, &item) && item.lease_left_ms == 1000 &&
 		    item.attributes.flags == 7);
 	pass_time(&bench, 1000);
@@ -285,6 +282,41 @@ static void only_requests_that_ask_get_details(void **state)
 	assert_true(event.kind == KV_EVENT_PUT && event.value[0] == 'v' && !kv_details_exist(&event.details));
 	event = last_event(&bench, KV_WATCH_DETAILS);
 	assert_true(event.details.attributes.lock_index == 2 && event.details.lease == 0);
+	bench_free(&bench);
+}
+
+/* The values have all sizes of a heap block, so that some records gain or lose their lease in place. */
+static void leased_keys_are_listed_without_visiting_the_others(void **state)
+{
+	enum { N = 30000, WORK_PER_KEY_MAX = 400 };
+	static bool is_leased[N];
+	struct bench bench = bench_new();
+	unsigned n_leased = 1, seed = 1;
+
+	(void)state;
+	succeed(&bench, GRANT("s", 1000, 0));
+	for (unsigned k = 0; k < N; k++)
+		put(&bench, numbered("a", k), "");
+	for (unsigned round = 0; round < 400; round++) {
+		const unsigned k = (unsigned)rand_r(&seed) % 40 * (N / 40);
+		const struct kv_range range = {.flags = KV_RANGE_DETAILS | KV_RANGE_LEASED, .from = data};
+		struct kv_range_page page;
+		struct kv_item item;
+
+		n_leased -= is_leased[k];
+		is_leased[k] = !is_leased[k];
+		n_leased += is_leased[k];
+		if (is_leased[k])
+			succeed(&bench, LOCK(numbered("a", k), "s", DETACH));
+		else
+			succeed(&bench, STEP(KV_STEP_PUT, numbered("a", k), .argument = data, .argument_size = round % 128));
+		const size_t size = kv_range_read(bench.store, &range, data, &page);
+		assert_in_range(page.skipped, 0, n_leased * WORK_PER_KEY_MAX);
+		assert_true(kv_range_page_decode(data, size, &page) && !page.more && page.count == n_leased);
+		while (kv_range_item_decode(&page, &item))
+			assert_int_not_equal(item.lease, 0);
+	}
+	kv_store_check(bench.store);
 	bench_free(&bench);
 }
 
@@ -367,6 +399,7 @@ int main(void)
 		cmocka_unit_test(renewing_and_releasing_need_no_free_space),
 		cmocka_unit_test(plain_keys_take_as_much_memory_as_in_0_6),
 		cmocka_unit_test(only_requests_that_ask_get_details),
+		cmocka_unit_test(leased_keys_are_listed_without_visiting_the_others),
 		cmocka_unit_test(snapshots_that_no_store_writes_are_rejected),
 		cmocka_unit_test(a_member_that_restarts_agrees_after_random_operations),
 	};
