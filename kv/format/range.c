@@ -3,10 +3,12 @@
 
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
+#include "common/base/minmax.h"
+#include "kv/format/reserved_folder.h"
 
 enum {
 	BODY_OFFSET_FLAGS = 0,
-	BODY_OFFSET_RESERVED = 1,
+	BODY_OFFSET_SEPARATOR_SIZE = 1,
 	BODY_OFFSET_FROM_SIZE = 2,
 	BODY_OFFSET_LIMIT = 4,
 	BODY_OFFSET_FROM = 8,
@@ -133,27 +135,45 @@ bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *r
 
 /* Requests ----------------------------------------------------------------------------------------------- */
 
+/* Returns the size of the fields after the end, which are the offset and the separator of the subfolders. */
+static size_t trailer_size(size_t separator_size)
+{
+	return separator_size > 0 ? sizeof(uint16_t) + separator_size : 0;
+}
+
+uint32_t kv_range_size(const struct kv_range *range)
+{
+	return (uint32_t)(KV_RANGE_HEADER_SIZE + range->from_size + range->end_size + trailer_size(range->subfolders.separator_size));
+}
+
 void kv_range_encode(uint8_t *body, const struct kv_range *range)
 {
 	raft_assert(range->from_size <= KV_KEY_SIZE_MAX && range->end_size <= KV_KEY_SIZE_MAX);
 	raft_assert((range->flags & ~FLAGS) == 0);
 	body[BODY_OFFSET_FLAGS] = range->flags;
-	body[BODY_OFFSET_RESERVED] = 0;
+	body[BODY_OFFSET_SEPARATOR_SIZE] = range->subfolders.separator_size;
 	put_le16(body + BODY_OFFSET_FROM_SIZE, (uint16_t)range->from_size);
 	put_le32(body + BODY_OFFSET_LIMIT, range->limit);
 	put_bytes(body + BODY_OFFSET_FROM, range->from, range->from_size);
 	put_bytes(body + BODY_OFFSET_FROM + range->from_size, range->end, range->end_size);
+	if (range->subfolders.separator_size == 0)
+		return;
+	uint8_t *trailer = body + BODY_OFFSET_FROM + range->from_size + range->end_size;
+	put_le16(trailer, range->subfolders.offset);
+	put_bytes(trailer + sizeof(uint16_t), range->subfolders.separator, range->subfolders.separator_size);
 }
 
 bool kv_range_decode(const uint8_t *body, size_t size, struct kv_range *ret_range)
 {
 	size_t from_size;
 
-	if (size < BODY_OFFSET_FROM || size > KV_RANGE_BODY_SIZE_MAX)
+	if (size < BODY_OFFSET_FROM || size - BODY_OFFSET_FROM < trailer_size(body[BODY_OFFSET_SEPARATOR_SIZE]))
 		return false;
+	const uint8_t separator_size = body[BODY_OFFSET_SEPARATOR_SIZE];
+	size -= trailer_size(separator_size);
 	from_size = get_le16(body + BODY_OFFSET_FROM_SIZE);
-	if ((body[BODY_OFFSET_FLAGS] & ~FLAGS) != 0 || body[BODY_OFFSET_RESERVED] != 0 || from_size > KV_KEY_SIZE_MAX ||
-	    from_size > size - BODY_OFFSET_FROM || size - BODY_OFFSET_FROM - from_size > KV_KEY_SIZE_MAX)
+	if ((body[BODY_OFFSET_FLAGS] & ~FLAGS) != 0 || from_size > KV_KEY_SIZE_MAX || from_size > size - BODY_OFFSET_FROM ||
+	    size - BODY_OFFSET_FROM - from_size > KV_KEY_SIZE_MAX)
 		return false;
 	*ret_range = (struct kv_range){
 		.flags = body[BODY_OFFSET_FLAGS],
@@ -163,7 +183,30 @@ bool kv_range_decode(const uint8_t *body, size_t size, struct kv_range *ret_rang
 		.end = body + BODY_OFFSET_FROM + from_size,
 		.end_size = size - BODY_OFFSET_FROM - from_size,
 	};
+	if (separator_size > 0)
+		ret_range->subfolders = (struct kv_subfolders){
+			.offset = get_le16(body + size), .separator_size = separator_size, .separator = body + size + sizeof(uint16_t)};
 	return true;
+}
+
+size_t kv_subfolder_size(size_t offset, const uint8_t *separator, size_t separator_size, const uint8_t *key, size_t key_size)
+{
+	const uint8_t *found =
+		separator_size > 0 && offset < key_size ? memmem(key + offset, key_size - offset, separator, separator_size) : NULL;
+	return found != NULL ? (size_t)(found - key) + separator_size : 0;
+}
+
+size_t kv_range_skipped_size(const struct kv_range *range, const uint8_t *key, size_t key_size)
+{
+	const struct kv_subfolders *subfolders = &range->subfolders;
+	const size_t size = kv_subfolder_size(subfolders->offset, subfolders->separator, subfolders->separator_size, key, key_size);
+	if (size == 0)
+		return 0;
+	const size_t root_size = kv_subfolder_size(0, (const uint8_t *)KV_RESERVED_FOLDER, strlen(KV_RESERVED_FOLDER), key, key_size);
+	if (root_size == 0)
+		return size;
+	const size_t reserved_size = kv_subfolder_size(root_size, (const uint8_t *)"/", 1, key, key_size);
+	return reserved_size > 0 ? max_u64(size, reserved_size) : 0;
 }
 
 size_t kv_prefix_end(const uint8_t *prefix, size_t prefix_size, uint8_t *buf)

@@ -50,6 +50,15 @@ bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *r
  * whereas it answers this request with the number of keys alone. */
 #define KV_RANGE_WITH_USAGE UINT32_MAX
 
+/* Keys are in one subfolder if they are equal up to the end of the first separator that follows their first `offset` bytes. */
+struct kv_subfolders {
+	uint16_t offset;
+	uint8_t separator_size; /* 0: no key is in a subfolder */
+	const uint8_t *separator;
+};
+#define KV_SEPARATOR_SIZE_MAX 255u
+#define KV_SUBFOLDERS_LEVEL 11u /* A member that knows this feature level accepts a range with subfolders. */
+
 struct kv_range {
 	uint8_t flags;
 	uint32_t limit;	     /* maximum number of keys in the page; 0: as many as fit */
@@ -57,13 +66,21 @@ struct kv_range {
 	size_t from_size;
 	const uint8_t *end; /* exclusive upper bound; empty if the range is unbounded */
 	size_t end_size;
+	/* A page leaves out the keys that follow one of its keys in the same subfolder, except as kv_range_skipped_size() says. */
+	struct kv_subfolders subfolders;
 };
 
 #define KV_RANGE_HEADER_SIZE 8u
-#define KV_RANGE_BODY_SIZE(from_size, end_size) (KV_RANGE_HEADER_SIZE + (uint32_t)(from_size) + (uint32_t)(end_size))
-#define KV_RANGE_BODY_SIZE_MAX KV_RANGE_BODY_SIZE(KV_KEY_SIZE_MAX, KV_KEY_SIZE_MAX)
-void kv_range_encode(uint8_t *body, const struct kv_range *range);		    /* `body` must hold KV_RANGE_BODY_SIZE bytes */
+#define KV_RANGE_BODY_SIZE_MAX (KV_RANGE_HEADER_SIZE + 2u * KV_KEY_SIZE_MAX + 2u + KV_SEPARATOR_SIZE_MAX)
+uint32_t kv_range_size(const struct kv_range *range);
+void kv_range_encode(uint8_t *body, const struct kv_range *range);		    /* `body` must hold kv_range_size() bytes */
 bool kv_range_decode(const uint8_t *body, size_t size, struct kv_range *ret_range); /* the decoded keys point into `body` */
+
+/* Returns the size of the key up to the end of its subfolder, or 0 if it is in none. */
+size_t kv_subfolder_size(size_t offset, const uint8_t *separator, size_t separator_size, const uint8_t *key, size_t key_size);
+/* After this key, a page leaves out the keys that share so many bytes with it, or none if the result is 0. That is usually the key's
+ * subfolder. But gateways hide reserved keys, so such a key stands only for the keys of its own reserved folder. */
+size_t kv_range_skipped_size(const struct kv_range *range, const uint8_t *key, size_t key_size);
 
 /* Writes the exclusive end of the prefix's key range to `buf`. Returns its size, which is at most `prefix_size`, or 0 if the range is
  * unbounded. */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #define SKIPPED_MAX 16384u /* A page may spend as much time on skipping as the fullest page spends on its items. */
+#define SEEK_ITEMS 8u	   /* Seeking the end of a subfolder takes about as long as listing this many items. */
 
 static bool is_inside(const struct kv_record *record, const struct kv_range *range)
 {
@@ -108,13 +109,30 @@ static bool find_listed(const struct kv_range *range, struct kv_path *path, stru
 	return is_inside(kv_path_record(path), range);
 }
 
+/* Advances the path past its key, and past the keys for which that key stands. Returns false at the end of the tree. */
+static bool pass_key(struct kv_node *root, const struct kv_range *range, struct kv_path *path, struct kv_range_page *page)
+{
+	const struct kv_record *record = kv_path_record(path);
+	const size_t size =
+		range->subfolders.separator_size > 0 ? kv_range_skipped_size(range, kv_record_key(record), kv_record_key_size(record)) : 0;
+	uint8_t end[KV_KEY_SIZE_MAX];
+
+	if (size == 0)
+		return kv_path_next(path);
+	const size_t end_size = kv_prefix_end(kv_record_key(record), size, end);
+	page->skipped += SEEK_ITEMS;
+	kv_tree_seek(root, end, end_size, path);
+	return end_size > 0 && kv_path_settle(path);
+}
+
 /* Encodes items after the page header until the page is full. Returns the size of the page, including the header. */
 static size_t read_items(const struct kv_store *store, const struct kv_range *range, uint8_t *data, struct kv_range_page *page)
 {
 	size_t size = KV_RANGE_PAGE_HEADER_SIZE;
 	struct kv_path path;
+	bool more = begin(store->tree.root, range, &path);
 
-	for (bool more = begin(store->tree.root, range, &path); more && find_listed(range, &path, page); more = kv_path_next(&path)) {
+	for (; more && find_listed(range, &path, page); more = pass_key(store->tree.root, range, &path, page)) {
 		const struct kv_record *record = kv_path_record(&path);
 		struct kv_item item = {
 			.key = kv_record_key(record),

@@ -20,5 +20,7 @@ void leases_write_commit(struct evbuffer *out, struct http_plan *plan, bool writ
 void leases_write_put(struct evbuffer *out, const struct http_operation *operation);
 /* Writes the condition that no lock-delay is running for the key. */
 void leases_write_undelayed(struct evbuffer *out, const struct http_entry *entry);
+/* Appends conditions that fail if one of the plan's trees has too many keys or bytes. */
+void leases_write_tree_limits(struct evbuffer *out, const struct http_plan *plan);
 
 #endif

@@ -8,7 +8,11 @@ struct tree_read {
 	unsigned operation; /* This is the index of the operation whose prefix is being read. */
 	unsigned n_keys;
 	size_t size;
+	bool is_only_tree, lacks_values;
 };
+
+const struct http_problem tree_size_problem = {
+	413, "the trees of this transaction are too large: the limit is 1000 keys and 16 MiB; use GET or DELETE with ?recurse"};
 
 static void request_page(struct store_call *call, struct tree_read *tree, struct line_word after);
 
@@ -16,12 +20,12 @@ static void add_key(struct store_call *call, struct tree_read *tree, const struc
 {
 	tree->size += line->key.size + line->value.size + KEY_OVERHEAD_MAX;
 	if (++tree->n_keys > TREE_KEYS_MAX || tree->size > TREE_SIZE_MAX) {
-		call->problem =
-			(struct http_problem){413, "the trees of this transaction are too large: the limit is 1000 keys and 16 MiB; "
-						   "use GET or DELETE with ?recurse"};
+		call->problem = tree_size_problem;
 		return;
 	}
-	struct http_entry *entry = plan_reset_entry(&call->plan, arena_copy(&call->scratch, line->key));
+	struct http_entry *entry =
+		(tree->is_only_tree ? plan_add_entry : plan_reset_entry)(&call->plan, arena_copy(&call->scratch, line->key));
+	entry->lacks_value = tree->lacks_values;
 	entry_read_details(&call->scratch, entry, line);
 	entry->value = call_keep(call, line->value);
 }
@@ -38,6 +42,14 @@ static void on_page_line(struct store_call *call, void *context, const struct re
 	request_page(call, tree, line->kind == REPLY_MORE ? line->key : (struct line_word){0});
 }
 
+static bool overlaps_get_tree(const struct http_plan *plan, struct line_word prefix)
+{
+	for (const struct http_operation *other = plan->operations; other < plan->operations + plan->n_operations; other++)
+		if (other->verb == VERB_GET_TREE && (word_begins(prefix, other->key) || word_begins(other->key, prefix)))
+			return true;
+	return false;
+}
+
 static void request_page(struct store_call *call, struct tree_read *tree, struct line_word after)
 {
 	const struct http_plan *plan = &call->plan;
@@ -48,7 +60,8 @@ static void request_page(struct store_call *call, struct tree_read *tree, struct
 		return;
 	}
 	struct evbuffer *out = call_read(call, LANE_LISTS, "scan", on_page_line, tree);
-	append_text(out, " -x");
+	tree->lacks_values = !call->reads_values && !overlaps_get_tree(plan, plan->operations[tree->operation].key);
+	append_text(out, tree->lacks_values ? " -k -x" : " -x");
 	if (after.size > 0) {
 		append_text(out, " -a");
 		write_word(out, after);
@@ -63,5 +76,6 @@ void tree_read_run(struct store_call *call, store_step done)
 {
 	struct tree_read *tree = arena_get(&call->scratch, sizeof *tree);
 	tree->done = done;
+	tree->is_only_tree = plan_count_trees(&call->plan) == 1;
 	request_page(call, tree, (struct line_word){0});
 }

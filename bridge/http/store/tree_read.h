@@ -4,6 +4,8 @@
 
 #include "bridge/http/store/call.h"
 
+extern const struct http_problem tree_size_problem;
+
 void tree_read_run(struct store_call *call, store_step done);
 
 #endif

@@ -62,6 +62,7 @@ const struct kv_range *key_space_range(const struct key_space *space, const stru
 	if (space->prefix_size == 0)
 		return range;
 	whole->range = *range;
+	whole->range.subfolders.offset += (uint16_t)space->prefix_size;
 	whole->range.from = whole->keys[0];
 	whole->range.from_size = key_space_add(space, range->from, range->from_size, whole->keys[0]);
 	whole->range.end = whole->keys[1];

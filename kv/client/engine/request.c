@@ -12,8 +12,7 @@ static size_t body_size(const struct request_call *call, const struct key_space 
 	struct key_space_whole whole;
 	if (call->range == NULL)
 		return key_space_steps_size(space, call->steps, call->n_steps);
-	const struct kv_range *range = key_space_range(space, call->range, &whole);
-	return KV_RANGE_BODY_SIZE(range->from_size, range->end_size);
+	return kv_range_size(key_space_range(space, call->range, &whole));
 }
 
 static void write_body(struct request *request, const struct request_call *call, const struct key_space *space)

@@ -165,11 +165,21 @@ static void parse_release(struct parser *parser)
 
 /* Ranges and watches ----------------------------------------------------------------------------------- */
 
+static struct kv_subfolders read_subfolders(struct parser *parser)
+{
+	const struct line_word number = need(parser), separator = need(parser);
+	uint64_t offset = 0;
+	if (!line_read_u64(&number, &offset) || offset > KV_KEY_SIZE_MAX || separator.size == 0 || separator.size > KV_SEPARATOR_SIZE_MAX)
+		reject_if(parser, "-g needs an OFFSET from 0 to 1024, and a SEPARATOR of 1 to 255 bytes");
+	return (struct kv_subfolders){.offset = (uint16_t)offset, .separator_size = (uint8_t)separator.size, .separator = separator.data};
+}
+
 /* Reads the options and the first key of scan, range and count. `flags` is KV_RANGE_COUNT for count. */
 static struct kv_range *read_range(struct parser *parser, uint8_t flags)
 {
 	struct kv_range *range = &parser->protocol->range;
 	struct line_word word, last = {0};
+	struct kv_subfolders subfolders = {0};
 	bool counts = flags == KV_RANGE_COUNT;
 	for (word = need(parser);; word = need(parser)) {
 		if (line_word_is(&word, "-s"))
@@ -184,16 +194,18 @@ static struct kv_range *read_range(struct parser *parser, uint8_t flags)
 			parser->wants_databases = true;
 		else if (!counts && line_word_is(&word, "-a"))
 			last = as_bound(parser, need(parser));
+		else if (!counts && line_word_is(&word, "-g"))
+			subfolders = read_subfolders(parser);
 		else
 			break;
 		parser->input->work++;
 	}
-	word = after_options(
-		parser, word,
-		counts ? "the only option is -s; write -- before a prefix that begins with a minus sign"
-		       : "the options are -d, -s, -k, -x, -l and -a LAST; write -- before a key that begins with a minus sign");
+	word = after_options(parser, word,
+			     counts ? "the only option is -s; write -- before a prefix that begins with a minus sign"
+				    : "the options are -d, -s, -k, -x, -l, -a LAST and -g OFFSET SEPARATOR; write -- before a key that "
+				      "begins with a minus sign");
 	word = as_bound(parser, word);
-	*range = (struct kv_range){.flags = flags, .end = parser->protocol->range_end};
+	*range = (struct kv_range){.flags = flags, .end = parser->protocol->range_end, .subfolders = subfolders};
 	if (!parser->failed)
 		range->end_size = kv_prefix_end(word.data, word.size, parser->protocol->range_end);
 	if (last.data != NULL && line_compare(&last, &word) >= 0) {

@@ -171,7 +171,7 @@ static void put_skipped(struct output *output, const struct answer *answer, stru
 	}
 }
 
-/* Writes the line for a `get` or an `inspect`. */
+/* Writes the line for a `get`, an `inspect` or a `stat`. */
 static void put_read(const struct codec_state *codec_state, struct output *output, struct kv_step step, const struct kv_result *result)
 {
 	const struct kv_item item = {.key = step.key,
@@ -179,7 +179,7 @@ static void put_read(const struct codec_state *codec_state, struct output *outpu
 				     .value = result->value,
 				     .value_size = result->value_size,
 				     .revision = result->revision};
-	if (result->has_value && result->has_details)
+	if (result->has_details)
 		put_detailed_item(codec_state, output, "KEY ", item, &result->details);
 	else
 		put_item(codec_state, output, "KEY ", item, result->has_value);

@@ -86,6 +86,11 @@ static void read_key(struct txn_parser *txn, uint8_t operation)
 	line_add_step(txn->parser, step, as_key(txn->parser, need(txn->parser)), FORM_STEPS);
 }
 
+static void read_stat(struct txn_parser *txn, uint8_t operation)
+{
+	line_add_step(txn->parser, (struct kv_step){.operation = operation}, as_key(txn->parser, need(txn->parser)), FORM_STEPS);
+}
+
 static void read_clear(struct txn_parser *txn, uint8_t operation)
 {
 	const struct kv_step step = {.operation = operation, .first = KV_REMOVED_KEYS_MAX};
@@ -116,6 +121,7 @@ static const struct operation_syntax operations[] = {
 	{"equal", read_check, KV_IF_EQUAL, "usage: equal KEY VALUE"},
 	{"expire", read_expire, 0, "usage: expire KEY TTL, or expire KEY never"},
 	{"inspect", read_key, KV_STEP_INSPECT, "usage: inspect KEY"},
+	{"stat", read_stat, KV_STEP_INSPECT, "usage: stat KEY"},
 	{"update", read_put, KV_STEP_SET, "usage: update [-t TTL] [-l LEASE] [-f FLAGS] KEY VALUE"},
 	{"clear", read_clear, KV_STEP_CLEAR, "usage: clear PREFIX"},
 	{"lease", read_lease, 0, "usage: lease grant NAME TTL, lease renew NAME, or lease revoke NAME"},

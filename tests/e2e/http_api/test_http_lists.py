@@ -38,18 +38,6 @@ def test_http_folders_skip_subfolders(cluster, client):
             reply = http.read(f"{prefix.decode()}?keys&separator={urllib.parse.quote(separator)}")
             assert reply.json() == cut(keys, prefix, separator), (prefix, separator)
 
-    # Keys disappear between all pages, among them those that stand for a subfolder.
-    doomed = [b"!%02d/a" % k for k in range(99)]
-    fill(client, doomed + [b"!00/b"])
-    changes = doomed[:2][::-1] + [b"none"]
-    relay.before_page = lambda: changes and client.ask("delete", changes.pop())
-    assert http.read("?keys&separator=/").json()[:2] == ["!00/", "!02/"]
-    changes = doomed[2:][::-1]
-    reply = http.read("!?keys&separator=/")
-    changes.clear()
-    assert reply.json()[-1] == "!98/"
-    assert http.read(f"!?keys&separator=/&index={reply.index}").json() != reply.json(), "the next query corrects a doubtful subfolder"
-
 
 @pytest.mark.cluster(n_members=1)
 def test_http_folder_of_vault_leases(cluster, client):

@@ -203,6 +203,11 @@ static void replies_have_keys_without_the_prefix(void **state)
 	request->number = 4;
 	expect_answer(world, request, data, size, "KEY 2 k v\nMORE 4 k\n");
 	request_release(&world->pool, request);
+	request = ask(world, "scan -g 0 / \"\""); /* The slash of the space's prefix ends no subfolder. */
+	assert_true(kv_range_decode(request->bytes, request->payload_size, &range));
+	(void)kv_range_read(store, &range, data, &page);
+	assert_int_equal(page.count, 2);
+	request_release(&world->pool, request);
 	kv_store_free(store);
 }
 

@@ -272,8 +272,8 @@ static uint64_t read_range(struct trial *trial, const void *arg)
 	struct kv_range_page read;
 	size_t size = kv_range_read(trial->bench.store, range, page, &read);
 
-	return 1 + (KV_RANGE_BODY_SIZE(range->from_size, range->end_size) + size) / WORK_BYTES +
-	       (range->flags == KV_RANGE_COUNT ? KV_RANGE_COUNT_EFFORT : read.count / KV_RANGE_ITEMS_PER_EFFORT);
+	return 1 + (kv_range_size(range) + size) / WORK_BYTES +
+	       (range->flags == KV_RANGE_COUNT ? KV_RANGE_COUNT_EFFORT : (read.count + read.skipped) / KV_RANGE_ITEMS_PER_EFFORT);
 }
 
 static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries, uint64_t bytes_max,
@@ -345,6 +345,10 @@ static void count_reads(struct trial *trial)
 	count(trial, "range", read_range, &range);
 	range.flags = KV_RANGE_KEYS;
 	count(trial, "range-keys", read_range, &range);
+	range.subfolders =
+		(struct kv_subfolders){.offset = (uint16_t)(key_size - 1), .separator_size = 1, .separator = (const uint8_t *)"0"};
+	count(trial, "range-subfolders", read_range, &range);
+	range.subfolders = (struct kv_subfolders){0};
 	range.flags = KV_RANGE_COUNT;
 	count(trial, "range-count", read_range, &range);
 }

@@ -39,7 +39,7 @@ static struct kv_range_page ask(const struct kv_store *store, const struct kv_ra
 	struct kv_range asked;
 	struct kv_range_page page, decoded;
 	kv_range_encode(body, range);
-	assert_true(kv_range_decode(body, KV_RANGE_BODY_SIZE(range->from_size, range->end_size), &asked));
+	assert_true(kv_range_decode(body, kv_range_size(range), &asked));
 	uint8_t *bytes = malloc(KV_RANGE_DATA_SIZE_MAX);
 	assert_non_null(bytes);
 	size_t size = kv_range_read(store, &asked, bytes, &page);
@@ -122,6 +122,43 @@ static void pages_have_all_keys_of_a_range(void **state)
 	for (unsigned k = 0; k < 500; k++) {
 		unsigned from = pick(KEYS);
 		expect_range(store, present, from, from + pick(KEYS - from) + 1, pick(100));
+	}
+	(void)kv_store_free(store);
+}
+
+/* Short keys of three letters make separators overlap, and put 0xff at the ends of subfolders. */
+static void pages_have_the_first_key_of_each_subfolder(void **state)
+{
+	(void)state;
+	static const char letters[] = "a/\xff";
+	struct kv_store *store = kv_store_new();
+	for (unsigned k = 0; k < 3000; k++) {
+		char key[10] = {0};
+		for (unsigned n = 1 + pick(9); n > 0; n--)
+			key[n - 1] = letters[pick(3)];
+		apply(store, k + 1, KV_PUT, key, "", 0);
+	}
+	for (unsigned round = 0; round < 200; round++) {
+		const char separator[3] = {letters[pick(3)], pick(2) == 0 ? letters[pick(3)] : '\0'};
+		struct kv_range range = range_of(pick(2) == 0 ? "" : "/a", pick(2) == 0 ? "" : "a/a");
+		uint8_t *all_bytes, *bytes;
+		struct kv_range_page all = ask(store, &range, &all_bytes);
+		range.subfolders = (struct kv_subfolders){(uint16_t)pick(5), (uint8_t)strlen(separator), (const uint8_t *)separator};
+		struct kv_range_page page = ask(store, &range, &bytes);
+		struct kv_item wanted, item = {0};
+		size_t folder_size = 0;
+		while (kv_range_item_decode(&all, &wanted)) {
+			if (folder_size > 0 && wanted.key_size >= folder_size && memcmp(wanted.key, item.key, folder_size) == 0)
+				continue;
+			assert_true(kv_range_item_decode(&page, &item));
+			assert_int_equal(item.revision, wanted.revision);
+			folder_size = 0;
+			for (size_t at = range.subfolders.offset; folder_size == 0 && at + strlen(separator) <= item.key_size; at++)
+				folder_size = memcmp(item.key + at, separator, strlen(separator)) == 0 ? at + strlen(separator) : 0;
+		}
+		assert_true(!all.more && !page.more && page.count == 0);
+		free(all_bytes);
+		free(bytes);
 	}
 	(void)kv_store_free(store);
 }
@@ -235,11 +272,11 @@ static void malformed_bytes_are_rejected(void **state)
 	uint8_t body[KV_RANGE_BODY_SIZE_MAX + 1] = {0};
 	uint8_t *bytes;
 	kv_range_encode(body, &range);
-	size_t size = KV_RANGE_BODY_SIZE(1, 1);
+	size_t size = KV_RANGE_HEADER_SIZE + 2;
 	assert_false(kv_range_decode(body, KV_RANGE_HEADER_SIZE - 1, &decoded));
 	assert_false(kv_range_decode(body, KV_RANGE_HEADER_SIZE, &decoded)); /* the start key is missing */
 	assert_false(kv_range_decode(body, sizeof body, &decoded));
-	for (unsigned k = 0; k < 3; k++) { /* Corrupt in turn the flags, the reserved byte and the size of the start key. */
+	for (unsigned k = 0; k < 3; k++) { /* Corrupt in turn the flags, the size of the separator and that of the start key. */
 		uint8_t before = body[k];
 		body[k] = 0xf0;
 		assert_false(kv_range_decode(body, size, &decoded));
@@ -265,11 +302,9 @@ static void malformed_bytes_are_rejected(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(pages_have_all_keys_of_a_range),
-		cmocka_unit_test(usage_follows_every_change),
-		cmocka_unit_test(ranges_without_keys_and_without_end),
-		cmocka_unit_test(a_page_has_its_size_or_one_item),
-		cmocka_unit_test(the_end_of_a_prefix),
+		cmocka_unit_test(pages_have_all_keys_of_a_range),  cmocka_unit_test(pages_have_the_first_key_of_each_subfolder),
+		cmocka_unit_test(usage_follows_every_change),	   cmocka_unit_test(ranges_without_keys_and_without_end),
+		cmocka_unit_test(a_page_has_its_size_or_one_item), cmocka_unit_test(the_end_of_a_prefix),
 		cmocka_unit_test(malformed_bytes_are_rejected),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
