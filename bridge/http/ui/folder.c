@@ -59,8 +59,7 @@ void ui_add_key(struct store_call *call, struct ui_names *page, const struct rep
 /* Returns the size of the key up to the end of its subfolder, or 0 if it is in none. */
 static size_t subfolder_size(struct line_word prefix, struct line_word key)
 {
-	const uint8_t *slash = key.size > prefix.size ? memchr(key.data + prefix.size, '/', key.size - prefix.size) : NULL;
-	return slash != NULL ? (size_t)(slash - key.data) + 1 : 0;
+	return kv_subfolder_size(prefix.size, (const uint8_t *)"/", 1, key.data, key.size);
 }
 
 static void add_name(struct store_call *call, struct ui_names *page, const struct reply_line *line)
@@ -78,6 +77,7 @@ static void request_names(struct store_call *call, struct ui_names *page, struct
 {
 	struct evbuffer *out = call_read(call, LANE_LISTS, "range", on_name_line, page);
 	append_text(out, " -k -x");
+	call_skip_subfolders(call, out, call->key, word_of("/"));
 	ui_write_range(out, call->key, from, UI_PAGE_NAMES + 1);
 }
 
@@ -99,6 +99,8 @@ static void on_name_line(struct store_call *call, void *context, const struct re
 	struct ui_names *page = context;
 	if (line->kind == REPLY_KEY) {
 		add_name(call, page, line);
+	} else if (call_meets_old_bridge(call, line)) {
+		ui_list_folder(call);
 	} else if (call_record_error(call, line, false)) {
 		call_reject(call, call->problem);
 	} else if (line->kind != REPLY_MORE || page->n_names > UI_PAGE_NAMES || !request_more(call, page, line->key)) {

@@ -1,5 +1,7 @@
 """What lists, writes and deletions over HTTP fetch from the bridge, and how many requests they take."""
 
+import base64
+
 import pytest
 from cluster import Cluster, words_ok
 from gateway import Gateway, operation, value_of
@@ -19,6 +21,11 @@ def fill_large(cluster, keys):
     assert {reply[0] for reply in ask_all(cluster.socket, [b"put %s %s\n" % (key.encode(), b"v" * 1_000_000) for key in keys])} == {b"OK"}
 
 
+def browse(http, folder):
+    """Returns the names on the key browser's first page of the folder."""
+    return [base64.b64decode(name).decode() for name in http.request("GET", f"/ui/api/folder?key={folder}").json()["names"]]
+
+
 def count_commits(client, action):
     before = words_ok(client.ask("put", "mark", "1"))
     assert action()
@@ -27,12 +34,13 @@ def count_commits(client, action):
 
 @pytest.mark.cluster(n_members=1)
 def test_http_subfolders_take_one_read(cluster, client):
-    """The leader skips the keys of each subfolder."""
+    """The leader skips the keys of each subfolder, also for the key browser."""
     relay = Relay(cluster)
     http = Gateway(cluster, socket=relay.path)
     fill(client, [f"tree/{folder:04}/{k:02}" for folder in range(1000) for k in range(80)])
     assert http.read("tree/?keys&separator=/").json() == [f"tree/{folder:04}/" for folder in range(1000)]
     assert relay.pages == 1 and relay.received < 50_000
+    assert browse(http, "tree/")[:3] == ["tree/0000/", "tree/0001/", "tree/0002/"] and relay.pages == 2
 
 
 @pytest.mark.cluster(n_members=1)
@@ -66,7 +74,7 @@ def test_http_subfolders_under_deletions(cluster, client):
 def test_http_reserved_keys_do_not_hide_a_subfolder(client, gateway):
     """A subfolder is listed if it has a client's key, although the reserved keys of another gateway come first."""
     fill(client, [f"{app}/.raft-http/{folder}/{k}" for app in "ab" for folder in ("last", "session") for k in range(100)] + ["b/key", "c/.raft-http/key"])
-    assert gateway.read("?keys&separator=/").json() == ["b/", "c/"]
+    assert gateway.read("?keys&separator=/").json() == browse(gateway, "") == ["b/", "c/"]
     assert gateway.read("b/?keys&separator=/").json() == ["b/key"]
 
 
@@ -128,7 +136,7 @@ def test_http_works_during_an_upgrade(env):
             with cluster.connect() as client:
                 fill(client, [f"t/{folder}/{k:03}" for folder in "abc" for k in range(400)])
             cluster.wait("the gateway's connection", lambda: http.read("t/?keys&separator=/").status == 200)
-            assert http.read("t/?keys&separator=/").json() == ["t/a/", "t/b/", "t/c/"]
+            assert http.read("t/?keys&separator=/").json() == browse(http, "t/") == ["t/a/", "t/b/", "t/c/"]
             index = http.get("t/a/000")["ModifyIndex"]
             assert http.put(f"t/a/000?cas={index}", "v") and http.get("t/a/000")["ModifyIndex"] == index
             assert http.delete("t/a/000") and http.delete("t/?recurse") and http.read("t/?keys").status == 404
