@@ -6,7 +6,7 @@
 #define SHRINK_FACTOR 4U /* A batch whose values are too large for one transaction is divided by this number. */
 
 /* A batch lives in the scratch arena. A page of names has at most 256 KiB, so a transaction can name each of them twice. */
-struct batch {
+struct folder_batch {
 	struct batch_key {
 		struct line_word name;
 		uint64_t revision;
@@ -18,7 +18,7 @@ struct batch {
 
 static void request_batch(struct store_call *call, unsigned limit);
 
-static void write_names(struct json *json, const char *field, const struct batch *batch, enum fate fate)
+static void write_names(struct json *json, const char *field, const struct folder_batch *batch, enum fate fate)
 {
 	json_begin_array(json, field);
 	for (const struct batch_key *key = batch->keys; key < batch->keys + batch->n_keys; key++)
@@ -27,7 +27,7 @@ static void write_names(struct json *json, const char *field, const struct batch
 	json_end_array(json);
 }
 
-static void reply_batch(struct store_call *call, const struct batch *batch, uint64_t revision)
+static void reply_batch(struct store_call *call, const struct folder_batch *batch, uint64_t revision)
 {
 	struct json json = http_json(call->http);
 	json_begin_object(&json, NULL);
@@ -40,7 +40,7 @@ static void reply_batch(struct store_call *call, const struct batch *batch, uint
 
 static void on_committed(struct store_call *call, void *context, const struct reply_line *line)
 {
-	const struct batch *batch = context;
+	const struct folder_batch *batch = context;
 	if (reply_line_is_error(line, LINE_E_TOO_BIG) && batch->limit >= SHRINK_FACTOR)
 		request_batch(call, batch->limit / SHRINK_FACTOR);
 	else if (call_record_error(call, line, true))
@@ -52,7 +52,7 @@ static void on_committed(struct store_call *call, void *context, const struct re
 }
 
 /* Locking a key changes its revision, so these conditions also protect a key that is locked after it was listed. */
-static void commit(struct store_call *call, struct batch *batch)
+static void commit(struct store_call *call, struct folder_batch *batch)
 {
 	struct evbuffer *out = lane_request(LANE_LARGE_WRITES, on_committed, call, batch);
 	append_text(out, "txn" LEASES_FENCE);
@@ -65,7 +65,7 @@ static void commit(struct store_call *call, struct batch *batch)
 	append_text(out, "\n");
 }
 
-static void add_key(struct store_call *call, struct batch *batch, const struct reply_line *line)
+static void add_key(struct store_call *call, struct folder_batch *batch, const struct reply_line *line)
 {
 	enum fate fate = line->revision > call->options.index ? CHANGED : DELETED;
 	if (line->details.lease != 0)
@@ -76,7 +76,7 @@ static void add_key(struct store_call *call, struct batch *batch, const struct r
 
 static void on_name_line(struct store_call *call, void *context, const struct reply_line *line)
 {
-	struct batch *batch = context;
+	struct folder_batch *batch = context;
 	if (line->kind == REPLY_KEY) {
 		if (!key_is_reserved(line->key) && batch->n_keys < batch->limit)
 			add_key(call, batch, line);
@@ -91,7 +91,7 @@ static void on_name_line(struct store_call *call, void *context, const struct re
 static void request_batch(struct store_call *call, unsigned limit)
 {
 	arena_release(&call->scratch);
-	struct batch *batch = arena_get(&call->scratch, sizeof *batch);
+	struct folder_batch *batch = arena_get(&call->scratch, sizeof *batch);
 	batch->limit = limit;
 	struct evbuffer *out = lane_request(LANE_LISTS, on_name_line, call, batch);
 	append_text(out, "range -k -x -a");
