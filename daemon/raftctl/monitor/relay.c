@@ -2,6 +2,7 @@
 #include "daemon/raftctl/monitor/relay.h"
 
 #include "daemon/raftctl/fixed_string.h"
+#include "daemon/raftctl/monitor/targets.h"
 
 #include <errno.h>
 #include <event2/buffer.h>
@@ -17,6 +18,22 @@ void relay_reject(struct metrics_call *call, int code, const char *text)
 {
 	const struct fixed_string line = string_format("%s\n", text);
 	metrics_call_reply(call, code, "text/plain; charset=utf-8", line.text, strlen(line.text));
+}
+
+struct relay_route relay_parse_path(const char *path)
+{
+	path += path[0] == '/';
+	const char *slash = strchr(path, '/');
+	if (slash == NULL)
+		return (struct relay_route){{TARGET_BRIDGE}, path};
+	return (struct relay_route){string_format("%.*s", (int)(slash - path), path), slash + 1};
+}
+
+/* Names the program that has failed. An operator who wants the dashboard also learns where else it is. */
+static void report_failure(struct metrics_call *call, int code, const char *what)
+{
+	const char *advice = strcmp(call->path, "/") == 0 ? "\nIf this host has a member, /raft@ID/ shows that member's view." : "";
+	relay_reject(call, code, string_format("%s %s%s", relay_parse_path(call->path).target.text, what, advice).text);
 }
 
 /* Returns the header's value, or "". `name` has the form "\r\nName: ". */
@@ -50,9 +67,9 @@ static void on_closed(struct bufferevent *stream, short what, void *arg)
 	struct metrics_call *call = arg;
 	call->state = NULL;
 	if ((what & BEV_EVENT_TIMEOUT) != 0)
-		relay_reject(call, 504, "the program does not reply");
+		report_failure(call, 504, "does not reply");
 	else if (!pass_reply(call, bufferevent_get_input(stream)))
-		relay_reject(call, 502, "the program has closed the connection before the end of its reply");
+		report_failure(call, 502, "has closed the connection before the end of its reply");
 	bufferevent_free(stream);
 }
 
@@ -79,8 +96,7 @@ void relay_start(struct event_base *base, struct metrics_call *call, const char 
 	if (stream == NULL) {
 		if (fd >= 0)
 			(void)close(fd);
-		relay_reject(call, 503,
-			     string_format("the program is down or hangs: %s: %s", socket_path, strerror(fd < 0 ? -fd : ENOMEM)).text);
+		report_failure(call, 503, string_format("is down or hangs: %s: %s", socket_path, strerror(fd < 0 ? -fd : ENOMEM)).text);
 		return;
 	}
 	call->state = stream;

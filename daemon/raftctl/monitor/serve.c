@@ -61,20 +61,18 @@ static void list_targets(struct metrics_call *call)
 	free(text.bytes);
 }
 
-/* A path has the form /TARGET/FILE. Without a target it belongs to the bridge, whose dashboard shows the whole cluster. */
 static void serve(void *arg, struct metrics_call *call)
 {
 	const struct port_server *server = arg;
-	const char *path = call->path + (call->path[0] == '/'), *slash = strchr(path, '/'), *file = slash != NULL ? slash + 1 : path;
-	const struct fixed_string socket_path =
-		targets_socket_path(slash != NULL ? string_format("%.*s", (int)(slash - path), path).text : TARGET_BRIDGE);
-	const bool is_file_name = file[strspn(file, "abcdefghijklmnopqrstuvwxyz.")] == '\0';
-	if (strcmp(path, "targets") == 0)
+	const struct relay_route route = relay_parse_path(call->path);
+	const struct fixed_string socket_path = targets_socket_path(route.target.text);
+	const bool is_file_name = route.file[strspn(route.file, "abcdefghijklmnopqrstuvwxyz.")] == '\0';
+	if (strcmp(call->path, "/targets") == 0)
 		list_targets(call);
 	else if (socket_path.text[0] == '\0' || !is_file_name)
 		relay_reject(call, 404, "try /, or a path that /targets lists");
 	else
-		relay_start(server->base, call, socket_path.text, file);
+		relay_start(server->base, call, socket_path.text, route.file);
 }
 
 static void write_own_metrics(void *arg, struct metrics_text *text)

@@ -87,4 +87,4 @@ def test_an_incomplete_reply_is_an_error(host):
             connection.recv(4096)
             connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nraftkv_agent_published 1\n")
         assert reply.result()[0] == 502
-        assert host.get("/raft-agent/metrics") == (504, "the program does not reply\n")
+        assert host.get("/raft-agent/metrics") == (504, "raft-agent does not reply\n")
