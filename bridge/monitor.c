@@ -37,6 +37,7 @@ struct overview {
 		uint64_t newest; /* the newest event of the member that is known */
 	} all[RAFT_MEMBERS_MAX];
 	struct kv_applications applications; /* as the leader knows them */
+	struct kv_caches caches;
 	struct kv_event_log story;		     /* of all members, and what this bridge has seen itself */
 };
 
@@ -298,6 +299,7 @@ static void overview_begin(struct monitor *monitor, uint64_t now_ms)
 	uint8_t story[KV_EVENT_LOG_BODY_SIZE];
 	overview->round++;
 	overview->applications.n = 0;
+	overview->caches.n = 0;
 	overview->deadline_ms = now_ms + OVERVIEW_WAIT_MS;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
 		struct overview_member *member = &overview->all[k];
@@ -311,8 +313,10 @@ static void overview_begin(struct monitor *monitor, uint64_t now_ms)
 		kv_event_log_request_encode(story, member->newest);
 		overview_ask(monitor, k, KV_REQUEST_STATUS, NULL, 0, now_ms);
 		overview_ask(monitor, k, KV_REQUEST_STORY, story, sizeof story, now_ms);
-		if (known.leads)
+		if (known.leads) {
 			overview_ask(monitor, k, KV_REQUEST_APPLICATIONS, NULL, 0, now_ms);
+			overview_ask(monitor, k, KV_REQUEST_CACHES, NULL, 0, now_ms);
+		}
 	}
 }
 
@@ -327,6 +331,8 @@ static void overview_take(struct overview *overview, unsigned k, uint8_t type, c
 		member->has_status = kv_status_decode(answer->data, answer->size, &member->status);
 	else if (type == KV_REQUEST_APPLICATIONS)
 		(void)kv_applications_decode(answer->data, answer->size, &overview->applications);
+	else if (type == KV_REQUEST_CACHES)
+		(void)kv_caches_decode(answer->data, answer->size, &overview->caches);
 	else /* a malformed story adds nothing */
 		(void)kv_event_log_merge(&overview->story, member->id, answer->data, answer->size, now_ms, &member->newest);
 }
@@ -350,6 +356,7 @@ static bool write_state(void *arg, struct metrics_text *text)
 	struct page_state state = {.cluster = monitor->sources.config->cluster_name,
 				   .members = members,
 				   .applications = &overview->applications,
+				   .caches = &overview->caches,
 				   .event_log = &overview->story,
 				   .now_ms = clock_now_ms()};
 	monitor->serves = true;

@@ -119,6 +119,26 @@ static void write_event(struct json *json, const struct kv_logged_event *event, 
 	json_end_object(json);
 }
 
+/* Only a leader counts hits, misses and evictions. A bridge has asked the leader, whereas a member has only its own counters. */
+static void write_caches(struct json *json, const struct page_state *state)
+{
+	const struct kv_member_status *leader = status_leader(state->members, state->n_members);
+	const bool has_counters = state->member == 0 || (leader != NULL && leader->id == state->member);
+	json_begin_array(json, "caches");
+	for (const struct kv_cache *cache = state->caches->rows; cache < state->caches->rows + state->caches->n; cache++) {
+		json_begin_object(json, NULL);
+		json_string(json, "prefix", cache->prefix);
+		json_u64(json, "keys", cache->keys);
+		json_u64(json, "bytes", cache->bytes);
+		json_u64(json, "max_bytes", cache->size);
+		json_u64_or_null(json, "hits", has_counters, cache->counters.hits);
+		json_u64_or_null(json, "misses", has_counters, cache->counters.misses);
+		json_u64_or_null(json, "evictions", has_counters, cache->counters.evictions);
+		json_end_object(json);
+	}
+	json_end_array(json);
+}
+
 static void write_state(struct json *json, const struct page_state *state)
 {
 	uint64_t time_ms = clock_ms(CLOCK_REALTIME);
@@ -129,6 +149,7 @@ static void write_state(struct json *json, const struct page_state *state)
 	write_led_by(json, state, time_ms);
 	status_write_members(json, state->cluster, state->members, state->n_members);
 	status_write_applications(json, state->applications);
+	write_caches(json, state);
 	write_problems(json, state);
 	json_begin_array(json, "events");
 	for (uint32_t k = state->event_log->count; k > 0; k--) {

@@ -7,6 +7,7 @@
 
 #include "common/metrics/endpoint.h"
 #include "kv/status/status.h"
+#include "kv/protocol/caches.h"
 #include "kv/protocol/event_log.h"
 
 struct page_state {
@@ -15,6 +16,7 @@ struct page_state {
 	const struct status_member *members;
 	unsigned n_members;
 	const struct kv_applications *applications;
+	const struct kv_caches *caches;
 	const struct kv_event_log *event_log;
 	uint64_t now_ms; /* the current time, on the same clock as the events in `event_log` */
 };

@@ -74,9 +74,23 @@ function groupProblems(problems) {
 	return [...groups.values()];
 }
 
+// Returns why no working leader is in sight, or null. After a failure, the members still name their leader until an election timeout ends.
+// They also name it if only the viewer is cut off, so the last two texts claim no more than that something is unreachable.
+function findOutage(state) {
+	const reachable = state.members.filter((member) => member.reachable);
+	if (reachable.length === 0) return "Cannot ask any member";
+	if (state.led_by === null) return "No leader";
+	if (state.voters !== null && state.failures_tolerated === null) return "No quorum is reachable";
+	return reachable.some((member) => member.id === state.led_by.member) ? null : "No leader is reachable";
+}
+
+function nameViewer(state) {
+	return state.seen_by === null ? "the bridge" : `member ${state.seen_by}`;
+}
+
 function summarize(state, groups) {
-	if (!state.members.some((member) => member.reachable)) return ["bad", "Cannot ask any member"];
-	if (state.led_by === null) return ["bad", "No leader"];
+	const outage = findOutage(state);
+	if (outage !== null) return ["bad", outage];
 	if (state.copies_agree === false) return ["bad", "Copies differ"];
 	if (groups.length > 0) return ["warn", `Available, with ${groups.length === 1 ? "a problem" : `${groups.length} problems`}`];
 	return ["good", "Healthy"];
@@ -94,15 +108,15 @@ function showHead(state, groups) {
 	byId("tolerance").className = state.failures_tolerated === 0 ? "warn" : "";
 	setText(byId("tolerance"), describeTolerance(state));
 	const [className, verdict] = summarize(state, groups);
-	const viewer = state.seen_by === null ? "a bridge" : `member ${state.seen_by}`;
 	byId("verdict").className = className;
 	setText(byId("verdict"), verdict);
-	setText(byId("place"), `Cluster ${state.cluster}, seen by ${viewer}`);
+	setText(byId("place"), `Cluster ${state.cluster}, seen by ${nameViewer(state)}`);
 	document.title = `${className === "good" ? "" : "! "}${state.cluster}: ${verdict}`;
-	if (state.led_by === null) {
+	if (findOutage(state) !== null) {
 		const reachable = state.members.filter((member) => member.reachable).length;
 		const quorum = state.voters === null ? "" : ` A quorum needs ${Math.floor(state.voters / 2) + 1} of the ${state.voters} voters.`;
-		setText(byId("leader"), `Reads and writes wait. Reachable members: ${reachable} of ${state.members.length}.${quorum}`);
+		const effect = state.led_by === null ? "Reads and writes wait. " : "";
+		setText(byId("leader"), `${effect}Reachable members: ${reachable} of ${state.members.length}.${quorum}`);
 		return;
 	}
 	const since = state.led_by.since;
@@ -140,13 +154,15 @@ class Chart {
 		this.area = document.createElementNS(SVG, "path");
 		this.area.setAttribute("class", "area");
 		this.line = document.createElementNS(SVG, "path");
+		this.dots = document.createElementNS(SVG, "path");
+		this.dots.setAttribute("class", "dots");
 		this.marks = document.createElementNS(SVG, "path");
 		this.marks.setAttribute("class", "mark");
 		this.svg = document.createElementNS(SVG, "svg");
 		this.svg.setAttribute("viewBox", `0 0 ${WINDOW_S} 1`);
 		this.svg.setAttribute("preserveAspectRatio", "none");
 		this.svg.setAttribute("aria-hidden", "true");
-		this.svg.append(this.area, this.marks, this.line);
+		this.svg.append(this.area, this.marks, this.line, this.dots);
 		const value = element("div", "", this.now, ` ${unit}`);
 		const figure = element("figure", "", element("figcaption", "soft", name, this.top), value, this.svg);
 		figure.setAttribute("aria-label", name);
@@ -175,10 +191,11 @@ class Chart {
 		}
 		const lines = segments.map((segment) => segment.map((point) => point.join(",")).join("L"));
 		this.line.setAttribute("d", lines.map((line) => `M${line}`).join(""));
+		this.dots.setAttribute("d", segments.filter((segment) => segment.length === 1).map(([point]) => `M${point.join(",")}h0`).join(""));
 		this.area.setAttribute("d", segments.map((segment, k) => `M${segment[0][0]},1L${lines[k]}L${segment.at(-1)[0]},1Z`).join(""));
 		this.marks.setAttribute("d", elections.map((at) => `M${x(at)},0V1`).join(""));
 		setText(this.now, last === null ? "–" : digits.format(last < 100 ? last : Math.round(last)));
-		setText(this.top, values.length > 1 && most > 0 ? `max ${digits.format(most)}` : "");
+		setText(this.top, most > 0 ? `max ${digits.format(most)}` : "");
 	}
 }
 
@@ -256,7 +273,7 @@ function showMembers(state) {
 			element("td", "number", hasStatus ? size(member.rss_bytes) : "–"),
 			element("td", "number", hasStatus ? member.version : "–"),
 			element("td", "number wide", hasStatus ? duration(member.uptime_seconds) : "–"),
-			element("td", "wide soft", member.client));
+			element("td", "wide soft name", member.client));
 	});
 	document.querySelector("#members tbody").replaceChildren(...rows);
 	const best = state.members.filter((member) => member.role !== null).sort((a, b) => b.applied - a.applied)[0];
@@ -264,21 +281,53 @@ function showMembers(state) {
 	setText(byId("data"), best === undefined ? "" : `${whole.format(best.keys)} keys use ${size(best.store_bytes)}${limit} in each member's memory`);
 }
 
+// Applications and caches --------------------------------------------------------------------------------
+
+// Makes a row that begins with an application's name.
+function namedRow(name, ...cells) {
+	const heading = element("th", "name", name);
+	heading.scope = "row";
+	return element("tr", "", heading, ...cells);
+}
+
+function countCell(count, className = "") {
+	return element("td", `number ${className}`, count === null ? "–" : whole.format(count));
+}
+
+// A narrow screen may break the line before the limit.
+function memoryCell(usage, className = "") {
+	const limit = usage.max_bytes === null ? [] : [" ", element("span", "", `of ${size(usage.max_bytes)}`)];
+	return element("td", `number memory ${className}`, element("span", "", size(usage.bytes)), ...limit);
+}
+
+function showRows(id, rows) {
+	byId(id).hidden = rows.length === 0;
+	byId(id).querySelector("tbody").replaceChildren(...rows);
+}
+
 function showApplications(applications) {
-	const rows = applications.map((application) => {
-		const limited = application.max_bytes !== null;
-		const nearlyFull = limited && application.bytes >= 0.9 * application.max_bytes;
-		const name = element("th", "", application.name);
-		name.scope = "row";
-		return element("tr", "", name,
-			element("td", "wide soft", application.prefix || "*"),
-			element("td", "number wide", whole.format(application.keys)),
-			element("td", nearlyFull ? "number bad" : "number", size(application.bytes), limited ? ` of ${size(application.max_bytes)}` : null),
-			element("td", "number", whole.format(application.connections)),
-			element("td", "number", whole.format(application.requests_per_second)));
-	});
-	byId("applications").hidden = rows.length === 0;
-	document.querySelector("#applications tbody").replaceChildren(...rows);
+	showRows("applications", applications.map((application) => {
+		const nearlyFull = application.max_bytes !== null && application.bytes >= 0.9 * application.max_bytes;
+		return namedRow(application.name,
+			element("td", "wide soft name", application.prefix || "*"),
+			countCell(application.keys, "wide"),
+			memoryCell(application, nearlyFull ? "bad" : ""),
+			countCell(application.connections),
+			countCell(application.requests_per_second));
+	}));
+}
+
+// A full cache is normal, so it gets no colour. Applications that share a prefix also share its cache.
+function showCaches(caches, applications) {
+	showRows("caches", caches.map((cache) => {
+		const owners = applications.filter((application) => application.prefix === cache.prefix);
+		const reads = cache.hits + cache.misses;
+		return namedRow(owners.map((owner) => owner.name).join(", ") || cache.prefix,
+			countCell(cache.keys),
+			memoryCell(cache),
+			element("td", "number", reads > 0 ? `${whole.format((100 * cache.hits) / reads)} %` : "–"),
+			countCell(cache.evictions, "wide"));
+	}));
 }
 
 // Event history ------------------------------------------------------------------------------------------
@@ -333,24 +382,41 @@ function show(state) {
 	const groups = groupProblems(state.problems);
 	document.querySelector("main").hidden = false;
 	document.querySelector("main").className = "";
+	byId("other-views").hidden = true;
 	showHead(state, groups);
 	showProblems(groups);
 	showCharts(state);
 	showMembers(state);
-	showApplications(state.applications || []);
+	showApplications(state.applications);
+	showCaches(state.caches || [], state.applications); // An open page can outlast a rollback to 1.1, which reports no caches.
 	showEvents(state);
 	setText(byId("version"), `raft-kv ${state.version}`);
 	last = state;
 }
 
 function showOffline() {
-	const since = last === null ? "" : ` since ${clock.format(new Date(last.time * 1000))}`;
+	const since = last === null ? "" : ` from ${nameViewer(last)} since ${clock.format(new Date(last.time * 1000))}`;
 	byId("verdict").className = "bad";
 	setText(byId("verdict"), `No response${since}`);
-	setText(byId("leader"), "The program that serves this page has stopped or is unreachable. Retrying.");
+	setText(byId("leader"), "The program that serves this page hangs, has stopped, or is unreachable. The cluster itself may be healthy. Retrying.");
 	setText(byId("tolerance"), "");
+	byId("other-views").hidden = false;
 	document.querySelector("main").className = "old";
 	document.title = "! raft-kv: no response";
+}
+
+// At the root of the monitoring port, "metrics" has only the port's own metrics, and the host's members have pages of their own. Elsewhere
+// there is no list of targets.
+async function linkToTargets() {
+	const response = await fetch("targets");
+	if (!response.ok) return;
+	byId("metrics").href = "raft-bridge/metrics";
+	const members = (await response.json()).filter((target) => target.labels.job === "raft-kv");
+	const links = members.map((member) => {
+		const unit = member.labels.__metrics_path__.split("/")[1];
+		return Object.assign(element("a", "", unit), { href: `./${unit}/` });
+	});
+	if (links.length > 0) byId("other-views").append("See the view of a member on this host:", ...links.flatMap((link) => [" ", link]));
 }
 
 let timer = 0;
@@ -374,3 +440,4 @@ async function poll() {
 
 document.addEventListener("visibilitychange", poll);
 poll();
+linkToTargets().catch(console.warn);

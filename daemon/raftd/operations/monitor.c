@@ -444,12 +444,15 @@ static bool write_state(void *arg, struct metrics_text *text)
 	struct kv_replication replication;
 	struct status_member members[RAFT_MEMBERS_MAX];
 	struct kv_applications applications;
+	struct kv_caches statistics;
+	const struct caches *caches = &health->writes->limits.applications.caches;
 	unsigned n = list_members(health, &membership, members);
 	struct page_state state = {.member = health->member->own->id,
 				   .cluster = health->member->config->cluster_name,
 				   .members = members,
 				   .n_members = n,
 				   .applications = &applications,
+				   .caches = &statistics,
 				   .event_log = &health->event_log,
 				   .now_ms = clock_ms(CLOCK_MONOTONIC)};
 	health_get_status(health, &metrics, &facts);
@@ -466,6 +469,8 @@ static bool write_state(void *arg, struct metrics_text *text)
 	}
 	applications_list(&health->writes->limits.applications, health->member->store, clock_us(CLOCK_MONOTONIC),
 			  &applications);
+	for (statistics.n = 0; statistics.n < caches->n; statistics.n++)
+		statistics.rows[statistics.n] = caches_statistics(&caches->rows[statistics.n], health->member->store);
 	page_write(&state, text);
 	return true;
 }

@@ -62,8 +62,14 @@ static char buffer[METRICS_TEXT_MAX];
 static const char *write_page(const struct status_member *members, unsigned n, size_t capacity)
 {
 	static const struct kv_applications none;
-	struct page_state page = {
-		.applications = &none, .cluster = "shop", .members = members, .n_members = n, .event_log = &event_log, .now_ms = 1000};
+	static const struct kv_caches no_caches;
+	struct page_state page = {.applications = &none,
+				  .caches = &no_caches,
+				  .cluster = "shop",
+				  .members = members,
+				  .n_members = n,
+				  .event_log = &event_log,
+				  .now_ms = 1000};
 	struct metrics_text text = metrics_text(buffer, capacity);
 	page_write(&page, &text);
 	if (text.overflow)
