@@ -13,7 +13,7 @@
 #include <sys/queue.h>
 #include <syslog.h>
 
-/* Every endpoint accepts much less. But the text of evhttp's own 413 cannot be changed, and OpenTofu, which first sends its whole state,
+/* Every endpoint accepts much less, but up to this size a rejection does not end the connection. OpenTofu first sends its whole state, and
  * splits it only after a reply with the words "too large". */
 #define BODY_SIZE_MAX (32u * 1024u * 1024u)
 #define IDLE_MAX_S 120 /* This is longer than the 90 s after which Go's clients close an idle connection themselves. */
@@ -47,13 +47,19 @@ static struct connection_bucket *bucket_of(struct bufferevent *stream)
 	return &connections.buckets[(unsigned)bufferevent_getfd(stream) % CONNECTION_BUCKETS];
 }
 
-/* Sends a 403 or a 429 past evhttp, which cannot reply before it has the whole request. */
+static const char *reason_phrase(int status)
+{
+	return status == 400 ? "Bad Request" : status == 403 ? "Forbidden" : status == 413 ? "Content Too Large" : "Too Many Requests";
+}
+
+/* Sends a rejection past evhttp, which cannot reply before it has the whole request. */
 static void send_rejection(struct bufferevent *stream, struct http_problem problem)
 {
 	char text[512];
 	(void)snprintf(text, sizeof text,
-		       "HTTP/1.1 %d %s\r\nConnection: close\r\nX-Raft-Outcome: not-executed\r\nContent-Length: %zu\r\n\r\n%s\n",
-		       problem.status, problem.status == 403 ? "Forbidden" : "Too Many Requests", strlen(problem.text) + 1, problem.text);
+		       "HTTP/1.1 %d %s\r\nConnection: close\r\nContent-Type: text/plain; charset=utf-8\r\n"
+		       "X-Raft-Outcome: not-executed\r\nContent-Length: %zu\r\n\r\n%s\n",
+		       problem.status, reason_phrase(problem.status), strlen(problem.text) + 1, problem.text);
 	(void)send(bufferevent_getfd(stream), text, strlen(text), MSG_NOSIGNAL);
 	counters_add_reply(problem.status);
 }
@@ -121,6 +127,20 @@ static void preview_input(struct client_connection *connection, struct evbuffer 
 		connection->token_problem = admission_check_early(preview);
 }
 
+/* evhttp has the same limits, but closes the connection at once, so a client that is still sending would not get the reply. A request that
+ * follows one with an unsent reply is left to evhttp, because the client would take the rejection for that reply. */
+static struct http_problem check_size(const struct client_connection *connection)
+{
+	if (connection->awaits_reply || evbuffer_get_length(bufferevent_get_output(connection->stream)) > 0)
+		return NO_PROBLEM;
+	if (connection->preview.head_size > HEADERS_SIZE_MAX)
+		return bad_request("the request is too large: the limit for its URL and headers is 16384 bytes");
+	if (connection->preview.body_size > BODY_SIZE_MAX)
+		return (struct http_problem){413,
+					     "the request is too large: the limit is 524288 bytes for a value, and 1048576 bytes for JSON"};
+	return NO_PROBLEM;
+}
+
 /* This callback sees new input before evhttp does. */
 static void on_input_changed(struct evbuffer *input, const struct evbuffer_cb_info *change, void *arg)
 {
@@ -129,10 +149,13 @@ static void on_input_changed(struct evbuffer *input, const struct evbuffer_cb_in
 		return;
 	preview_input(connection, input, change->n_added);
 	bool has_token = connection->preview.state != PREVIEW_HEAD && connection->token_problem.status == 0;
+	const struct http_problem size_problem = check_size(connection);
 	if (connection->is_rejected) {
 		/* Many clients read their reply only after they have sent everything, so the connection stays open for that long. */
 		if (connection->received > 2 * BODY_SIZE_MAX)
 			close_soon(connection);
+	} else if (size_problem.status != 0) {
+		reject(connection, size_problem);
 	} else if (connection->token_problem.status != 0 && connection->received > HEADERS_SIZE_MAX + SMALL_SIZE_MAX) {
 		reject(connection, connection->token_problem);
 	} else if (budget_is_short(connection->received)) {
@@ -234,7 +257,8 @@ static struct connection_quota *find_quota(void *arg, int fd)
 
 int connections_listen(struct http_listener *listener, struct event_base *base, int fd)
 {
-	static const struct http_listener_hooks hooks = {.find_quota = find_quota,
+	static const struct http_listener_hooks hooks = {.size_limits = {HEADERS_SIZE_MAX, BODY_SIZE_MAX},
+							 .find_quota = find_quota,
 							 .rejected = on_rejected,
 							 .opened = on_opened,
 							 .closed = on_closed,
@@ -242,8 +266,6 @@ int connections_listen(struct http_listener *listener, struct event_base *base, 
 	int r = http_listener_open(listener, base, fd, &hooks, NULL);
 	if (r < 0)
 		return r;
-	evhttp_set_max_headers_size(listener->http, HEADERS_SIZE_MAX);
-	evhttp_set_max_body_size(listener->http, BODY_SIZE_MAX);
 	evhttp_set_timeout(listener->http, IDLE_MAX_S);
 	return 0;
 }

@@ -4,6 +4,8 @@
 #include "common/base/minmax.h"
 #include "kv/client/base/memory.h"
 
+#include <ctype.h>
+#include <stdlib.h>
 #include <strings.h>
 
 #define HEAD_SIZE_MAX (2 * HEADERS_SIZE_MAX) /* evhttp does not count the line ends. */
@@ -41,6 +43,9 @@ static void feed_head(struct request_preview *preview, char c)
 		struct line_word coding = preview_header(preview, "Transfer-Encoding");
 		bool is_chunked = coding.size == strlen("chunked") && strncasecmp((const char *)coding.data, "chunked", coding.size) == 0;
 		preview->state = is_chunked ? PREVIEW_CHUNK_SIZE : PREVIEW_DONE;
+		const char *length = (const char *)preview_header(preview, "Content-Length").data;
+		if (!is_chunked && length != NULL && isdigit((uint8_t)*length))
+			preview->body_size = strtoul(length, NULL, 10);
 		return;
 	}
 	if (preview->head_size % HEAD_GROWTH == 0)
@@ -57,6 +62,7 @@ static void feed_chunk_line(struct request_preview *preview, uint8_t *c)
 	if (*c == '\n') {
 		if (preview->has_chunk_size)
 			preview->state = preview->chunk_size > 0 ? PREVIEW_CHUNK_DATA : PREVIEW_DONE;
+		preview->body_size += min_u64(preview->chunk_size, SIZE_MAX - preview->body_size);
 		preview->has_chunk_size = false;
 	} else if (preview->state == PREVIEW_CHUNK_EXTENSION || *c == '\r') {
 		return;

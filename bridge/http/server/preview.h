@@ -15,6 +15,7 @@ struct request_preview {
 	enum preview_state state;
 	char *head; /* This string has the request line and the headers, without carriage returns. */
 	size_t head_size;
+	size_t body_size; /* The client has announced this much of the body so far. */
 	size_t chunk_size;
 	bool has_chunk_size;
 };
