@@ -51,6 +51,8 @@ struct cluster_watch {
 	bool history_shown;
 	uint64_t heartbeat_us;
 	uint64_t last_heartbeat_us;
+	uint64_t last_shown_us; /* The last heartbeat was shown at this time. Before the first, this is the start of the wait. */
+	bool sends_no_heartbeats;
 	bool silence_reported;
 	uint64_t n_heartbeats_shown;
 	bool cursor_in_heartbeat_line;
@@ -266,7 +268,12 @@ static void show_events(struct cluster_watch *watch)
 
 static bool is_done(const struct cluster_watch *watch)
 {
-	return watch->options->count != 0 && watch->n_heartbeats_shown >= watch->options->count;
+	return watch->options->count != 0 && (watch->n_heartbeats_shown >= watch->options->count || watch->sends_no_heartbeats);
+}
+
+static bool is_silent_since(const struct cluster_watch *watch, uint64_t since_us)
+{
+	return clock_us(CLOCK_MONOTONIC) - since_us >= max_u64(watch->heartbeat_us * SILENT_HEARTBEATS, SILENT_US_MIN);
 }
 
 /* Prints the new heartbeats. The newest heartbeat is held back for one interval, because replies to it may still arrive. */
@@ -274,9 +281,11 @@ static void show_heartbeats(struct cluster_watch *watch, struct watched_member *
 {
 	if (beats->newest < member->last_heartbeat_number)
 		member->last_heartbeat_number = 0; /* The member was restarted. */
-	if (beats->voters <= 1)
-		/* A single voter needs no heartbeats, so their absence is not reported. */
+	/* A single voter sends heartbeats only to learners, so their absence is no failure. */
+	if (beats->voters <= 1) {
 		watch->last_heartbeat_us = clock_us(CLOCK_MONOTONIC);
+		watch->sends_no_heartbeats = beats->count == 0 && is_silent_since(watch, watch->last_shown_us);
+	}
 	for (uint64_t k = 0; k < beats->count && !is_done(watch); k++) {
 		const struct kv_beat *beat = &beats->beats[k];
 		if (beat->number <= member->last_heartbeat_number || (beat->age_us < beats->heartbeat_us && beat->number == beats->newest))
@@ -287,7 +296,7 @@ static void show_heartbeats(struct cluster_watch *watch, struct watched_member *
 		if (!is_fresh)
 			continue;
 		watch->silence_reported = false;
-		watch->last_heartbeat_us = clock_us(CLOCK_MONOTONIC);
+		watch->last_shown_us = watch->last_heartbeat_us = clock_us(CLOCK_MONOTONIC);
 		watch->n_heartbeats_shown++;
 		show_heartbeat(watch, beats, beat);
 	}
@@ -382,15 +391,13 @@ static void ask_all(struct cluster_watch *watch)
 
 static void report_silence(struct cluster_watch *watch)
 {
-	uint64_t limit_us = watch->heartbeat_us * SILENT_HEARTBEATS;
-	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
-	if (watch->silence_reported || now_us - watch->last_heartbeat_us < max_u64(limit_us, SILENT_US_MIN))
+	if (watch->silence_reported || !is_silent_since(watch, watch->last_heartbeat_us))
 		return;
 	watch->silence_reported = true;
 	show_silence(watch);
 }
 
-/* Runs until --count heartbeats were shown, or forever without --count. Returns an exit status. */
+/* Runs until --count heartbeats were shown or none can come, or forever without --count. Returns an exit status. */
 static int run(struct cluster_watch *watch, uint64_t give_up_us)
 {
 	uint64_t next_us = 0, history_end_us = clock_us(CLOCK_MONOTONIC) + HISTORY_US;
@@ -411,7 +418,7 @@ static int run(struct cluster_watch *watch, uint64_t give_up_us)
 			if (n_histories < n && clock_us(CLOCK_MONOTONIC) < history_end_us)
 				continue;
 			watch->history_shown = true;
-			watch->last_heartbeat_us = clock_us(CLOCK_MONOTONIC);
+			watch->last_shown_us = watch->last_heartbeat_us = clock_us(CLOCK_MONOTONIC);
 			show_events(watch);
 			next_us = 0;
 			continue;
@@ -425,6 +432,11 @@ static int run(struct cluster_watch *watch, uint64_t give_up_us)
 			report_silence(watch);
 		if (fflush(stdout) != 0 || ferror(stdout) != 0)
 			return CTL_FAILED; /* The program that reads stdout has exited. */
+	}
+	if (watch->sends_no_heartbeats) {
+		clear_line(watch);
+		(void)fflush(stdout);
+		ctl_note("there are no heartbeats to count, because the leader has no other member to send them to");
 	}
 	return CTL_OK;
 }

@@ -222,6 +222,13 @@ def test_the_story_fits_a_terminal(env):
         cluster.members[leader].start()
 
 
+@pytest.mark.cluster(n_members=1)
+def test_a_count_of_heartbeats_ends_with_one_member(cluster):
+    """A sole member sends no heartbeats, so `watch-cluster --count` shows what it can, and says why it stops."""
+    result = cluster.raftctl("watch-cluster", "--count", 3)
+    assert result.returncode == 0 and b"member 1: leader" in result.stdout and b"no heartbeats" in result.stderr, result
+
+
 def test_the_page_is_not_served_under_the_name_of_another_site(env):
     """The page rejects foreign Host headers, to prevent DNS rebinding through an operator's browser. /metrics stays open for proxies."""
     port = free_ports(1)[0]
