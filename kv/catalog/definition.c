@@ -6,6 +6,7 @@
 #include "kv/catalog/fields.h"
 #include "kv/catalog/names.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <string.h>
 
@@ -293,6 +294,26 @@ void definition_release_service(struct service_definition *service)
 
 /* Texts and files -------------------------------------------------------------------------------------- */
 
+/* jansson's text ends with the token that it has rejected, and its position is the end of that token. */
+static bool has_failed_at(const json_error_t *error, const char *tokens)
+{
+	const char *near = strstr(error->text, " near '");
+	return near != NULL && strlen(near) == strlen(" near 'x'") && strchr(tokens, near[strlen(" near '")]) != NULL;
+}
+
+/* People write definitions by hand, and often use what HCL and JavaScript allow. */
+static const char *find_cause(const char *text, const json_error_t *error)
+{
+	if (has_failed_at(error, "/#"))
+		return "JSON has no comments; remove this one";
+	int before = error->position - 2;
+	while (before >= 0 && isspace((unsigned char)text[before]))
+		before--;
+	if (has_failed_at(error, "]}") && before >= 0 && text[before] == ',')
+		return "a comma follows the last item before this bracket; remove that comma";
+	return json_error_cause(error);
+}
+
 int definition_load(const char *text, size_t size, json_t **ret_json, struct error_message *problem)
 {
 	json_error_t error;
@@ -308,7 +329,7 @@ int definition_load(const char *text, size_t size, json_t **ret_json, struct err
 		return error_set(problem, -EINVAL, "line %d has another encoding; save the definition as UTF-8", error.line);
 	if (json == NULL)
 		return error_set(problem, -EINVAL, "line %d is not valid JSON near column %d: %s", error.line, error.column,
-				 json_error_cause(&error));
+				 find_cause(text + mark, &error));
 	*ret_json = json;
 	return 0;
 }

@@ -89,7 +89,11 @@ def test_bad_definitions(agent):
     agent.write("web", b'\xef\xbb\xbf{\r\n"Name": "web", "Port": 80, "Connect": null, "Check": {}}\r\n')
     agent.wait_resolves("web", HERE)
     bad = {
-        "web": (b'{"service":\n{"name": "web",}}', "line 2 is not valid JSON"),
+        "web": (b'{"service":\n{"name": "web",}}', "line 2 is not valid JSON near column 16: a comma follows the last item"),
+        "list": (b'{"name": "x", "tags": ["a",\r\n ]}', "line 2 is not valid JSON near column 2: a comma follows the last item"),
+        "slashes": (b'{"name": "x" // why\n}', "line 1 is not valid JSON near column 14: JSON has no comments"),
+        "hash": (b'{"name": "x"}\n# why', "line 2 is not valid JSON near column 1: JSON has no comments"),
+        "unclosed": (b'{"name": "x/\n}', "line 1 is not valid JSON near column 12: the syntax is wrong"),
         "again": ({"name": "other", "id": "web"}, "the ID 'web' is already defined in web.json"),
         "mixed": ({"services": [{"name": "x", "check": {"args": ["true"]}}, {"name": "good"}]}, "service 1: the field 'args' of a check"),
         "remote": ({"name": "x", "check": {"tcp": "other.invalid:1", "interval": "1s"}}, "'tcp' names other.invalid"),
