@@ -25,9 +25,12 @@ static size_t select_instances(enum view_scope scope, const struct catalog_copy 
 	case VIEW_OF_HOST:
 		return select_local(all, ret_instances);
 	case VIEW_OF_COPY:
+		if (request->subject[0] != '\0')
+			all = copy_service(copy, request->subject);
 		break;
 	}
-	memcpy(ret_instances, all.items, all.count * sizeof(void *));
+	for (size_t k = 0; k < all.count; k++)
+		ret_instances[k] = all.items[k];
 	return all.count;
 }
 

@@ -10,8 +10,9 @@
 enum view_scope {
 	VIEW_OF_SERVICE, /* The view gets those that the subject, `tag` and `passing` select, by the same rule as DNS. */
 	VIEW_OF_CATALOG, /* The view gets those of all services, and also their nodes. */
-	VIEW_OF_COPY,	 /* The view is for the operator, and gets every instance that any query could return. */
-	VIEW_OF_HOST,	 /* The view gets this host's own instances, which it knows without the store. */
+	VIEW_OF_COPY, /* The view is for the operator, and gets every instance that any query could return. A subject selects one service.
+		       */
+	VIEW_OF_HOST, /* The view gets this host's own instances, which it knows without the store. */
 };
 
 struct view_request {

@@ -25,6 +25,7 @@ static const struct route {
 	{"/v1/health/node/", .view = &view_node_checks},
 	{"/v1/health/state/", .view = &view_checks_in_state},
 	{"/v1/raft/services", .view = &view_summary},
+	{"/v1/raft/services/", .view = &view_summary},
 	{"/v1/raft/agent", .get = host_get_status},
 	{"/v1/agent/reload", .put = host_reload},
 	{"/v1/agent/services", .get = host_list_services},

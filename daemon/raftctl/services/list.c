@@ -72,11 +72,23 @@ static int report_unregistered_drains(const struct ctl *ctl, json_t *document)
 	return code;
 }
 
+/* An agent of 1.1 cannot select a service, so the result may have the instances of all services. */
+static int ask_instances(const struct ctl *ctl, const char *name, json_t **ret_instances)
+{
+	struct fixed_string why;
+	const int code = name != NULL ? agent_request(ctl, string_format("GET /v1/raft/services/%s?stale", agent_escape(name).text).text,
+						      ret_instances, &why)
+				      : CTL_FAILED;
+	if (code == CTL_TIMEOUT)
+		return ctl_fail(CTL_TIMEOUT, "%s", why.text);
+	return code == CTL_OK ? code : agent_ask(ctl, "GET /v1/raft/services?stale", ret_instances);
+}
+
 int ctl_service_list(struct ctl *ctl)
 {
 	const char *name = ctl->n_arguments > 0 ? ctl->arguments[0] : NULL;
 	json_t *all = NULL;
-	int code = agent_ask(ctl, "GET /v1/raft/services?stale", &all);
+	int code = ask_instances(ctl, name, &all);
 	if (code != CTL_OK)
 		return code;
 	services_warn(ctl);

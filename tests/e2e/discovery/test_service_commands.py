@@ -94,6 +94,7 @@ def test_the_list_shows_all_hosts_and_why_an_instance_fails(cluster, agent, gate
     text = service.text("list")
     assert "refused" in text and "status 403" in text and "\x1b" not in text and len(text.splitlines()) == 7, text
     service.text("list", "unknown", status=NEGATIVE)
+    assert [len(agent.request("GET", f"/v1/raft/services/{name}").json()) for name in ("WEB", "unknown")] == [3, 0]
 
 
 def test_an_instance_is_unconfirmed_while_the_store_cannot_be_read(cluster, agent, service):
