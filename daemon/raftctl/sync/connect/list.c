@@ -11,6 +11,7 @@
 #include "daemon/raftctl/sync/host/turn_key.h"
 
 #include <inttypes.h>
+#include <search.h>
 #include <stdlib.h>
 
 static struct fixed_string key_of(const struct sync_row *row)
@@ -90,13 +91,26 @@ static void print_json(const struct sync_roster *roster)
 	ctl_json_end(&json);
 }
 
-/* A service has several rows if it still has the turn of a former prefix. Prometheus would reject two series with the same labels. */
-static bool is_shown_by_other_row(const struct sync_roster *roster, const struct sync_row *row)
+static int compare_texts(const void *a, const void *b)
 {
-	for (const struct sync_row *other = roster->rows; other < roster->rows + roster->n_rows; other++)
-		if (!other->record.is_up_to_date && (row->record.is_up_to_date || other < row) && strcmp(other->name, row->name) == 0)
-			return true;
-	return false;
+	return strcmp(a, b);
+}
+
+/* A set of texts is a tree of <search.h>, which begins as NULL and ends with tdestroy(set, free). */
+static bool set_has(void *set, const char *text)
+{
+	return tfind(text, &set, compare_texts) != NULL;
+}
+
+/* Returns false if the set has the text already. */
+static bool set_add(void **set, const char *text)
+{
+	if (set_has(*set, text))
+		return false;
+	char *copy = strdup(text);
+	if (copy == NULL || tsearch(copy, set, compare_texts) == NULL)
+		exit(ctl_out_of_memory());
+	return true;
 }
 
 /* The metrics name no prefix, because no metric exposes keys. The parts of an identity need no escapes. */
@@ -107,13 +121,20 @@ static int write_metrics(const struct sync_roster *roster, const char *path)
 	(void)fputs("# HELP raftkv_sync_behind 1 while a connected service lacks the present configuration, or has failed.\n"
 		    "# TYPE raftkv_sync_behind gauge\n",
 		    file);
-	for (size_t k = 0; k < roster->n_rows; k++) {
-		const struct sync_identity identity = sync_identity_parse(roster->rows[k].name);
-		if (is_shown_by_other_row(roster, &roster->rows[k]))
-			continue;
-		(void)fprintf(file, "raftkv_sync_behind{host=\"%s\",machine_id=\"%s\",unit=\"%s\"} %d\n", identity.host,
-			      identity.machine_id, identity.unit, !roster->rows[k].record.is_up_to_date);
+	/* A service has several rows if it still has the turn of a former prefix. Prometheus would reject two series with the same labels.
+	 */
+	void *behind = NULL, *shown = NULL;
+	for (const struct sync_row *row = roster->rows; row < roster->rows + roster->n_rows; row++)
+		if (!row->record.is_up_to_date)
+			set_add(&behind, row->name);
+	for (const struct sync_row *row = roster->rows; row < roster->rows + roster->n_rows; row++) {
+		const struct sync_identity identity = sync_identity_parse(row->name);
+		if (set_add(&shown, row->name))
+			(void)fprintf(file, "raftkv_sync_behind{host=\"%s\",machine_id=\"%s\",unit=\"%s\"} %d\n", identity.host,
+				      identity.machine_id, identity.unit, set_has(behind, row->name));
 	}
+	tdestroy(behind, free);
+	tdestroy(shown, free);
 	(void)fprintf(file,
 		      "# HELP raftkv_sync_listed_timestamp_seconds The time at which this file was written.\n"
 		      "# TYPE raftkv_sync_listed_timestamp_seconds gauge\n"
@@ -140,29 +161,43 @@ static int check_options(const struct ctl_options *options, const char *prefix)
 	return prefix != NULL ? ctl_check_prefix(prefix) : CTL_OK;
 }
 
-/* A host may have one service with --rolling and another one without it. That is no mistake unless other hosts differ. */
-static bool lacks_rolling(const struct sync_roster *roster, const struct sync_row *row)
+/* These name the rows of a prefix, and those among them that are on one host or have one unit. No identity has a line feed. */
+struct row_groups {
+	struct fixed_string prefix, host, unit;
+};
+
+static struct row_groups groups_of(const struct sync_row *row)
 {
-	const struct sync_identity own = sync_identity_parse(row->name);
-	bool prefix_rolls = false, host_rolls = false, unit_rolls = false;
-	for (const struct sync_row *other = roster->rows; other < roster->rows + roster->n_rows; other++) {
-		if (other->record.rolling != SYNC_ROLLING_YES || strcmp(other->record.prefix, row->record.prefix) != 0)
-			continue;
-		const struct sync_identity identity = sync_identity_parse(other->name);
-		prefix_rolls = true;
-		host_rolls |= strcmp(identity.host, own.host) == 0 && strcmp(identity.machine_id, own.machine_id) == 0;
-		unit_rolls |= strcmp(identity.unit, own.unit) == 0;
-	}
-	return unit_rolls || (prefix_rolls && !host_rolls);
+	const struct sync_identity identity = sync_identity_parse(row->name);
+	return (struct row_groups){string_format("prefix\n%s", row->record.prefix),
+				   string_format("host %s/%s\n%s", identity.host, identity.machine_id, row->record.prefix),
+				   string_format("unit %s\n%s", identity.unit, row->record.prefix)};
+}
+
+/* A host may have one service with --rolling and another one without it. That is no mistake unless other hosts differ. */
+static bool lacks_rolling(void *rolling, const struct sync_row *row)
+{
+	const struct row_groups groups = groups_of(row);
+	return set_has(rolling, groups.unit.text) || (set_has(rolling, groups.prefix.text) && !set_has(rolling, groups.host.text));
 }
 
 static void warn_of_missing_rolling(const struct sync_roster *roster)
 {
+	void *rolling = NULL;
+	for (const struct sync_row *row = roster->rows; row < roster->rows + roster->n_rows; row++) {
+		if (row->record.rolling != SYNC_ROLLING_YES)
+			continue;
+		const struct row_groups groups = groups_of(row);
+		set_add(&rolling, groups.prefix.text);
+		set_add(&rolling, groups.host.text);
+		set_add(&rolling, groups.unit.text);
+	}
 	for (const struct sync_row *row = roster->rows; row < roster->rows + roster->n_rows; row++)
-		if (row->record.rolling == SYNC_ROLLING_NO && lacks_rolling(roster, row))
+		if (row->record.rolling == SYNC_ROLLING_NO && lacks_rolling(rolling, row))
 			ctl_note("warning: %s gets each change of %s at once, unlike other hosts. Repeat its 'raftctl connect' with "
 				 "--rolling",
 				 sync_identity_describe(row->name).text, sync_word(row->record.prefix).text);
+	tdestroy(rolling, free);
 }
 
 void sync_warn_of_peers(const struct sync_settings *settings)
