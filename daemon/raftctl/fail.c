@@ -7,13 +7,23 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-/* The buffer is static, because a message may have to report that memory is short. A longer text is truncated. */
+/* The buffers are static, because a message may have to report that memory is short. A longer text is truncated. */
 #define TEXT_SIZE_MAX 65536U
 
+/* The text is formatted twice. The second format has no line feeds, so those in its result come from the arguments. */
 void ctl_vprint_text(FILE *file, const char *format, va_list arguments)
 {
-	static char text[TEXT_SIZE_MAX];
+	static char text[TEXT_SIZE_MAX], flat_format[TEXT_SIZE_MAX], flat_text[TEXT_SIZE_MAX];
+	va_list copy;
+	va_copy(copy, arguments);
 	(void)vsnprintf(text, sizeof text, format, arguments);
+	(void)snprintf(flat_format, sizeof flat_format, "%s", format);
+	for (char *at = flat_format; (at = strchr(at, '\n')) != NULL;)
+		*at = ' ';
+	(void)vsnprintf(flat_text, sizeof flat_text, flat_format, copy);
+	va_end(copy);
+	for (const char *at = flat_text; (at = strchr(at, '\n')) != NULL; at++)
+		text[at - flat_text] = '?';
 	replace_controls(text, "\n\t");
 	(void)fputs(text, file);
 }

@@ -22,7 +22,8 @@ enum ctl_exit {
 	CTL_HELD = 75,
 };
 
-/* These two functions print a message that may quote users' text. They replace all control characters but line feeds and tabs. */
+/* These two functions print a message that may quote users' text. They replace all control characters but tabs and the
+ * format's own line feeds. */
 void ctl_print_text(FILE *file, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void ctl_vprint_text(FILE *file, const char *format, va_list arguments) __attribute__((format(printf, 2, 0)));
 

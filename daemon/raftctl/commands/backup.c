@@ -159,7 +159,7 @@ static void report_stored(struct ctl *ctl, const struct kv_backup_header *header
 
 static void print_result(FILE *to, const struct kv_backup_header *header, const char *path)
 {
-	(void)fprintf(to, "OK revision %" PRIu64 ", %" PRIu64 " bytes, %s\n", header->applied, header->size + KV_BACKUP_HEADER_SIZE, path);
+	ctl_print_text(to, "OK revision %" PRIu64 ", %" PRIu64 " bytes, %s\n", header->applied, header->size + KV_BACKUP_HEADER_SIZE, path);
 }
 
 /* Backup into a file ---------------------------------------------------------------------------------- */
@@ -404,7 +404,7 @@ static int delete_oldest(struct old_backups *old, const char *directory, uint64_
 		const char *name = old->items[k].name;
 		if (file_remove(string_format("%s/%s", directory, name).text) != CTL_OK)
 			return CTL_FAILED;
-		printf("deleted %s/%s\n", directory, name);
+		ctl_print_text(stdout, "deleted %s/%s\n", directory, name);
 	}
 	return CTL_OK;
 }

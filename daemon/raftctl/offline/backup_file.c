@@ -192,7 +192,8 @@ static void print_text(const struct ctl *ctl, const char *name, const struct kv_
 	if (name != NULL)
 		printf("cluster   %s", name);
 	else
-		printf("cluster   not the one in %s; its name has the hash %016" PRIx64, ctl->options.config_path, header->cluster);
+		ctl_print_text(stdout, "cluster   not the one in %s; its name has the hash %016" PRIx64, ctl->options.config_path,
+			       header->cluster);
 	if (header->identity != 0)
 		printf(", id %016" PRIx64, header->identity);
 	printf("\ntime      %s\nrevision  %" PRIu64 "\nkeys      %" PRIu64 "\nthe backup is intact\n",

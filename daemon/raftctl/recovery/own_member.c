@@ -186,11 +186,11 @@ struct fixed_string own_member_describe_end(const struct ctl_data_summary *data)
 void own_member_print_data(const struct own_member *own)
 {
 	if (own->is_unreadable)
-		printf("data      %s cannot be read\n", own->directory.text);
+		ctl_print_text(stdout, "data      %s cannot be read\n", own->directory.text);
 	else if (own->data.last_index == 0)
-		printf("data      %s has none\n", own->directory.text);
+		ctl_print_text(stdout, "data      %s has none\n", own->directory.text);
 	else
-		printf("data      %s ends with %s\n", own->directory.text, own_member_describe_end(&own->data).text);
+		ctl_print_text(stdout, "data      %s ends with %s\n", own->directory.text, own_member_describe_end(&own->data).text);
 }
 
 int own_member_confirm(const struct ctl *ctl, const char *question)
@@ -323,8 +323,9 @@ int own_member_start(struct ctl *ctl, struct own_member *own, bool *ret_is_start
 	unlock(&own->directory_lock);
 	*ret_is_started = hosts_is_usual(ctl->options.config_path);
 	if (!*ret_is_started) {
-		printf("The systemd units do not use this file. Start the member now:\n     raftd --config %s --id %" PRIu64 "\n",
-		       shell_quote(ctl->options.config_path).text, id);
+		ctl_print_text(stdout,
+			       "The systemd units do not use this file. Start the member now:\n     raftd --config %s --id %" PRIu64 "\n",
+			       shell_quote(ctl->options.config_path).text, id);
 		return CTL_OK;
 	}
 	own_member_talk_to(ctl, own);

@@ -231,7 +231,7 @@ static int resume(const struct ctl *ctl, const char *directory)
 				replacement.aside.text);
 	ctl_data_warn_of_sync();
 	warn_of_unseen_holders();
-	printf("OK finished the interrupted recovery of %s\n", directory);
+	ctl_print_text(stdout, "OK finished the interrupted recovery of %s\n", directory);
 	return CTL_OK;
 }
 
@@ -283,7 +283,7 @@ static int report_no_data(const struct own_member *own)
 static void print_summary(const struct ctl *ctl, const struct own_member *own, const struct ctl_data_summary *old)
 {
 	if (ctl->n_arguments > 0)
-		printf("source    %s ends with %s\n", ctl->arguments[0], own_member_describe_end(old).text);
+		ctl_print_text(stdout, "source    %s ends with %s\n", ctl->arguments[0], own_member_describe_end(old).text);
 	own_member_print_data(own);
 	printf("clock     %s; keys will expire by the clock of this host alone\n", date_format(clock_ms(CLOCK_REALTIME)).text);
 	new_cluster_print_members(ctl, own);

@@ -152,8 +152,9 @@ static int report_added(const struct ctl *ctl, const char *id, const json_t *sta
 	bool is_healthy = failure.text[0] == '\0';
 	json_t *fields = json_pack("{ss ss ss ss sb ss}", "name", name, "id", id, "node", node, "address", address, "healthy", is_healthy,
 				   "reason", failure.text);
-	return services_report(ctl, fields, "%s.service.consul has the instance %s on %s, at %s%s%s", name, id, node, address,
-			       is_healthy ? "" : "\nit is not in DNS yet: ", failure.text);
+	const struct fixed_string added = string_format("%s.service.consul has the instance %s on %s, at %s", name, id, node, address);
+	return is_healthy ? services_report(ctl, fields, "%s", added.text)
+			  : services_report(ctl, fields, "%s\nit is not in DNS yet: %s", added.text, failure.text);
 }
 
 int ctl_service_add(struct ctl *ctl)

@@ -261,11 +261,12 @@ unsigned host_files_print_copy(const struct host_files *files, bool in_use, unsi
 	for (const struct host_entry *host_entry = host_list->entries; host_entry < host_list->entries + host_list->n; host_entry++) {
 		const struct fixed_string target = hosts_target(host_entry->host);
 		if (!host_entry->here && in_use)
-			printf("     scp -p %s:" INSTALL_CONFIG_FOLDER "raft.conf %s/%s/raft.conf.old\n", target.text, folder.text,
-			       host_entry->host);
+			ctl_print_text(stdout, "     scp -p %s:" INSTALL_CONFIG_FOLDER "raft.conf %s/%s/raft.conf.old\n", target.text,
+				       folder.text, host_entry->host);
 		if (!host_entry->here)
-			printf("     scp -rp %s/%s/* %s:" INSTALL_CONFIG_FOLDER "\n", folder.text, host_entry->host, target.text);
+			ctl_print_text(stdout, "     scp -rp %s/%s/* %s:" INSTALL_CONFIG_FOLDER "\n", folder.text, host_entry->host,
+				       target.text);
 	}
-	printf("   They contain private keys. Delete them here afterwards:\n     rm -r %s\n", folder.text);
+	ctl_print_text(stdout, "   They contain private keys. Delete them here afterwards:\n     rm -r %s\n", folder.text);
 	return step + 1;
 }

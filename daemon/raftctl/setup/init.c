@@ -107,8 +107,8 @@ static void print_local_steps(const char *path, unsigned n_members)
 	       "2. Create the data directories, and start each member and the bridge. The systemd units do not use this "
 	       "file:\n");
 	for (unsigned k = 0; k < n_members; k++)
-		printf("     raftd --config %s --id %u\n", path, k + 1);
-	printf("     raft-bridge --config %s\n3. Check the cluster:\n     raftctl --config %s status\n", path, path);
+		ctl_print_text(stdout, "     raftd --config %s --id %u\n", path, k + 1);
+	ctl_print_text(stdout, "     raft-bridge --config %s\n3. Check the cluster:\n     raftctl --config %s status\n", path, path);
 }
 
 static void print_next_steps(const struct host_files *files, const struct layout *layout, const char *listen)
@@ -116,7 +116,8 @@ static void print_next_steps(const struct host_files *files, const struct layout
 	static struct ports ports;
 	const struct config *config = &files->config;
 	const char *path = files->config_path;
-	printf("%s: %u member%s of cluster %s, with credentials\n", path, layout->n, layout->n == 1 ? "" : "s", layout->name);
+	ctl_print_text(stdout, "%s: %u member%s of cluster %s, with credentials\n", path, layout->n, layout->n == 1 ? "" : "s",
+		       layout->name);
 	if (layout->here) {
 		print_local_steps(path, layout->n);
 		return;
@@ -159,7 +160,7 @@ static bool is_set_up(const struct previous_setup *previous, const char *name, c
 static void print_unchanged(const struct previous_setup *previous, bool force)
 {
 	const struct fixed_string hosts = path_beside(previous->config_path, "hosts");
-	printf("%s already describes this cluster, so nothing was changed.\n", previous->config_path);
+	ctl_print_text(stdout, "%s already describes this cluster, so nothing was changed.\n", previous->config_path);
 	if (path_exists(hosts))
 		printf("The files for the other hosts are still in %s.\n", hosts.text);
 	if (force)
@@ -309,13 +310,17 @@ static void print_updated(const struct ctl *ctl, bool is_changed)
 {
 	const char *path = ctl->options.config_path;
 	if (!is_changed)
-		printf("%s was up to date\n", path);
+		ctl_print_text(stdout, "%s was up to date\n", path);
 	else if (ctl->n_arguments == 0)
-		printf("%s is up to date. Running members and bridges learn the members from the cluster, and need no reload\n", path);
+		ctl_print_text(stdout,
+			       "%s is up to date. Running members and bridges learn the members from the cluster, and need no reload\n",
+			       path);
 	else if (hosts_is_usual(path))
-		printf("%s is up to date. To let running programs read it: systemctl try-reload-or-restart 'raft@*' raft-bridge\n", path);
+		ctl_print_text(stdout,
+			       "%s is up to date. To let running programs read it: systemctl try-reload-or-restart 'raft@*' raft-bridge\n",
+			       path);
 	else
-		printf("%s is up to date. Running programs read it again after SIGHUP\n", path);
+		ctl_print_text(stdout, "%s is up to date. Running programs read it again after SIGHUP\n", path);
 }
 
 static int init_from_cluster(struct ctl *ctl, struct file_text *conf)

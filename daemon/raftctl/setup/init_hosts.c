@@ -93,7 +93,8 @@ static void print_stages(const struct host_files *files, unsigned shift)
 		ports_add(&after, config->members[k].also_peer);
 		ports_add(&after, config->members[k].also_client);
 	}
-	printf("%s: each member gets a second, authenticated pair of ports, %u above its present ones\n", files->config_path, shift);
+	ctl_print_text(stdout, "%s: each member gets a second, authenticated pair of ports, %u above its present ones\n",
+		       files->config_path, shift);
 	hosts_print_unusual(files->config_path);
 	unsigned step = host_files_print_copy(files, true, 1);
 	printf("%u. In the firewall of each host, allow ", step++);

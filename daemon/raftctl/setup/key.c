@@ -75,8 +75,8 @@ unsigned key_print_spread(const struct key_list *list, unsigned step)
 		printf("%u. Copy the file to the other hosts of the members:\n", step++);
 	for (const struct host_entry *entry = host_list.entries; entry < host_list.entries + host_list.n; entry++)
 		if (!entry->here)
-			printf("     scp -p %s %s:%s\n", list->file_path, hosts_target(entry->host).text,
-			       path_folder(list->file_path).text);
+			ctl_print_text(stdout, "     scp -p %s %s:%s\n", list->file_path, hosts_target(entry->host).text,
+				       path_folder(list->file_path).text);
 	printf("%u. On each host with a member that already runs:\n     systemctl reload 'raft@*'\n", step);
 	return step + 1;
 }
@@ -465,7 +465,7 @@ static int key_save(struct key_list *list)
 		return ctl_fail(CTL_NEGATIVE, "the cluster's log has no list of keys: each member uses its own file");
 	int code = key_list_save(list, &changed);
 	if (code == CTL_OK)
-		printf("%s %s up to date\n", list->file_path, changed ? "is" : "was");
+		ctl_print_text(stdout, "%s %s up to date\n", list->file_path, changed ? "is" : "was");
 	return code;
 }
 

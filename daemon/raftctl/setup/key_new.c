@@ -101,10 +101,10 @@ static int check_encrypted(struct fresh *fresh)
 static void print_install(const struct fresh *fresh)
 {
 	if (fresh->has_old_key)
-		printf("     mv %s %s\n", fresh->path.text, fresh->final_path.text);
+		ctl_print_text(stdout, "     mv %s %s\n", fresh->path.text, fresh->final_path.text);
 	if (fresh->is_encrypted)
-		printf("     systemd-creds encrypt --name=%s %s %s.encrypted\n", fresh->name.text, fresh->final_path.text,
-		       fresh->final_path.text);
+		ctl_print_text(stdout, "     systemd-creds encrypt --name=%s %s %s.encrypted\n", fresh->name.text, fresh->final_path.text,
+			       fresh->final_path.text);
 }
 
 static int write_key(const struct key_list *list, struct fresh *fresh)
@@ -187,7 +187,7 @@ static unsigned print_use(const struct key_list *list, const struct fresh *fresh
 	else if (fresh->is_listed)
 		printf("     raftctl status\n");
 	else /* This host's authorized_keys lacks the new key, so without --key raftctl would authenticate with the bridge's key. */
-		printf("     raftctl --key %s status\n", fresh->final_path.text);
+		ctl_print_text(stdout, "     raftctl --key %s status\n", fresh->final_path.text);
 	return step + 1;
 }
 
@@ -207,8 +207,8 @@ static unsigned print_use_cluster(const struct key_list *list, const struct fres
 	printf("%u. Give the private key to the hosts of the members:\n", step++);
 	for (unsigned k = 0; k < host_list.n; k++)
 		if (!host_list.entries[k].here)
-			printf("     scp -p %s %s:%s\n", fresh->path.text, hosts_target(host_list.entries[k].host).text,
-			       fresh->final_path.text);
+			ctl_print_text(stdout, "     scp -p %s %s:%s\n", fresh->path.text, hosts_target(host_list.entries[k].host).text,
+				       fresh->final_path.text);
 	print_install(fresh);
 	printf("%u. On each of these hosts, one after another:\n     raftctl restart --rolling\n", step++);
 	return step;
@@ -266,7 +266,7 @@ static void print_pending(const struct key_list *list, struct fresh *fresh)
 	    !found)
 		return;
 	fresh->is_listed = keyring_find(list->ring, &fresh->line.key) != NULL;
-	printf("%s: a new key is pending. To use it:\n", fresh->path.text);
+	ctl_print_text(stdout, "%s: a new key is pending. To use it:\n", fresh->path.text);
 	print_steps(list, fresh);
 }
 
@@ -306,7 +306,8 @@ int key_new(struct key_list *list)
 		return ctl_fail((enum ctl_exit)code,
 				"%s has the new key. After you have corrected the cause, this command prints the next steps",
 				fresh.path.text);
-	printf("%s: a new key%s\n", fresh.path.text, fresh.has_old_key ? ". The old one stays in use until you replace it as below" : "");
+	ctl_print_text(stdout, "%s: a new key%s\n", fresh.path.text,
+		       fresh.has_old_key ? ". The old one stays in use until you replace it as below" : "");
 	print_steps(list, &fresh);
 	return CTL_OK;
 }

@@ -139,7 +139,8 @@ static void show_differences(const struct key_list *list, struct json *json)
 		if (keyring_digest(view->list) == keyring_digest(list->file))
 			continue;
 		if (json == NULL)
-			printf("\nMember %" PRIu64 " accepts other keys than %s has:\n", list->members.ids[k], list->file_path);
+			ctl_print_text(stdout, "\nMember %" PRIu64 " accepts other keys than %s has:\n", list->members.ids[k],
+				       list->file_path);
 		show_extra(json, list->members.ids[k], "there", view->list, list->file);
 		show_extra(json, list->members.ids[k], "here", list->file, view->list);
 		can_adopt = view->can_use_log;
@@ -192,7 +193,7 @@ static int show_all_private(const struct key_list *list, struct json *json)
 		return ctl_fail(CTL_OK, "cannot show the keys of this host: %s: %s%s", folder, strerror(errno),
 				errno == EACCES ? ". Run the command as root" : "");
 	if (n > 0 && json == NULL)
-		printf("\nKeys of this host, in %s (public halves):\n", folder);
+		ctl_print_text(stdout, "\nKeys of this host, in %s (public halves):\n", folder);
 	for (int k = 0; k < n; k++) {
 		int r = keyfiles_read_public(list->ctl->options.config_path, entries[k]->d_name, &key, &found);
 		if (r != CTL_OK)

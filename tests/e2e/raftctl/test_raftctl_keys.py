@@ -144,6 +144,14 @@ def test_no_command_prints_a_control_character(env):
         assert json.loads(cluster.raftctl("get", "--json", text).stdout)["value"] == text
 
 
+@pytest.mark.cluster(n_members=1)
+def test_an_argument_cannot_begin_a_line(cluster):
+    """A file name with a line feed or an escape sequence stays text, both in a result and in an error."""
+    assert cluster.raftctl("put", "key", "value").returncode == 0
+    assert cluster.raftctl("backup", f"{cluster.dir}/a\nOK\x1b[2J").stdout.endswith(b"/a?OK?[2J\n")
+    assert b"/b?OK?[2J" in cluster.raftctl("import", f"{cluster.dir}/b\nOK\x1b[2J").stderr
+
+
 def test_get_does_not_control_the_terminal(env):
     """On a terminal, `get` quotes values with control characters and prints plain text unchanged. A pipe gets the exact bytes."""
     text = "two\tlines\nof tëxt \u201b".encode()

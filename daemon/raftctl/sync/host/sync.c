@@ -147,6 +147,7 @@ int ctl_sync(struct ctl *ctl)
 		return serve(&settings);
 	code = sync_once(&settings, &changed);
 	if (code == CTL_OK)
-		printf("OK %s%s/" SYNC_CURRENT " is up to date\n", changed ? "" : "nothing was changed: ", settings.directory);
+		ctl_print_text(stdout, "OK %s%s/" SYNC_CURRENT " is up to date\n",
+			       changed ? "" : "nothing was changed: ", settings.directory);
 	return code;
 }
