@@ -276,7 +276,7 @@ def test_instances_are_no_locks_and_no_data(cluster, gateway, service):
     """`locks`, exports and the key browser show the same before and after a service is published."""
     def views():
         results = [cluster.raftctl(*words) for words in (["locks"], ["locks", "--json"])]
-        pages = [gateway.request("GET", f"/ui/api/{view}") for view in ("folder", "count", "sessions")]
+        pages = [gateway.request("GET", f"/ui/api/{view}") for view in ("folder", "search", "sessions")]
         assert all(result.returncode == 0 for result in results) and all(page.status == 200 for page in pages)
         return [*(result.stdout for result in results), *(page.json() | {"revision": 0} for page in pages)]
 
