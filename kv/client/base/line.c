@@ -4,8 +4,12 @@
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
 #include "common/base/utf8.h"
+#include "kv/client/base/block.h"
 
 #define TTL_DAYS_MAX UINT64_C(36500)
+
+/* An escape sequence or a UTF-8 character that begins in a block can have this many bytes after the block. */
+#define LOOKAHEAD 3u
 
 const char *line_error_name(enum line_error error)
 {
@@ -56,23 +60,17 @@ const char *line_result_text(int result)
 	return "not a result";
 }
 
-typedef uint8_t block __attribute__((vector_size(16)));
-typedef int8_t signed_block __attribute__((vector_size(16)));
-
 /* Marks the bytes from '#' to '~'. After adding 1, all other bytes are small or negative, so one comparison is enough. */
 static inline signed_block usual_bytes(const uint8_t *text)
 {
-	block bytes;
-	memcpy(&bytes, text, sizeof bytes);
-	return (signed_block)(bytes + 1) > '#';
+	return (signed_block)(block_load(text) + 1) > '#';
 }
 
 /* Returns the offset of the first control character, space, quote, DEL, or byte above `highest`, or else `len`. */
 static inline size_t skip_plain(const uint8_t *text, size_t len, size_t at, uint8_t highest)
 {
 	for (; len - at >= sizeof(block); at += sizeof(block)) {
-		block bytes;
-		memcpy(&bytes, text + at, sizeof bytes);
+		block bytes = block_load(text + at);
 		block special = (block)((bytes <= ' ') | (bytes == '"') | (bytes == 0x7f) | (bytes > highest));
 		uint64_t low = get_le64((const uint8_t *)&special), high = get_le64((const uint8_t *)&special + 8);
 		if ((low | high) != 0)
@@ -137,36 +135,45 @@ static size_t decode_escape(const uint8_t *text, size_t len, size_t at, uint8_t 
 	return 4;
 }
 
-static inline bool none_marked(signed_block marks)
+/* Returns the values of hexadecimal digits, and clears the marks of all other bytes. */
+static inline block decode_hex_digits(block digits, signed_block *marks)
 {
-	return (get_le64((const uint8_t *)&marks) | get_le64((const uint8_t *)&marks + 8)) == 0;
+	signed_block is_letter = block_in_range(digits | 0x20, 'a', 'f');
+	*marks &= is_letter | block_in_range(digits, '0', '9');
+	return (digits & 15) + ((block)is_letter & 9);
 }
 
-/* Decodes one block of a quoted word, if it has no escape but \" and no closing quote. That is the usual case in JSON, where a branch for
- * each quote would often be mispredicted. At least one byte must follow the block. */
-static inline bool decode_block(uint8_t *text, size_t *from, size_t *to)
+/* Decodes whole blocks of a quoted word without a branch for each byte, and advances *from and *to. It takes each backslash for the start
+ * of an escape sequence, so it stops before a block that has \\, an invalid sequence, or the closing quote. */
+static inline void decode_blocks(uint8_t *text, size_t len, size_t *from, size_t *to)
 {
-	block bytes, following;
-	memcpy(&bytes, text + *from, sizeof bytes);
-	memcpy(&following, text + *from + 1, sizeof following);
-	signed_block backslashes = bytes == '\\';
-	if (!none_marked(backslashes ^ (following == '"')))
-		return false;
-	if (none_marked(backslashes)) {
-		memcpy(text + *to, &bytes, sizeof bytes);
-		*to += sizeof bytes;
-	} else {
+	const signed_block none = {};
+	signed_block overhang = none; /* These bytes belong to the last escape sequence of the previous block. */
+	for (; len - *from >= sizeof(block) + LOOKAHEAD; *from += sizeof(block)) {
 		const uint8_t *in = text + *from;
-#pragma GCC unroll 16
-		for (size_t k = 0; k < sizeof bytes; k++) {
-			uint8_t byte = in[k];
-			text[*to] = byte;
-			*to += byte != '\\';
+		const block bytes = block_load(in), letters = block_load(in + 1);
+		const signed_block starts = bytes == '\\';
+		signed_block is_inner = overhang | BLOCK_SLICE(none, starts, 15), next_overhang = BLOCK_SLICE(starts, none, 15);
+		block values = block_select(starts, letters, bytes);
+		if (block_has_mark((bytes == '"') & ~is_inner))
+			break;
+		if (block_has_mark(starts & (letters != '"'))) { /* JSON seldom has other escape sequences. */
+			const signed_block is_n = letters == 'n', is_r = letters == 'r', is_t = letters == 't';
+			signed_block is_hex = starts & (letters == 'x');
+			const block high = decode_hex_digits(block_load(in + 2), &is_hex),
+				    low = decode_hex_digits(block_load(in + 3), &is_hex);
+			if (block_has_mark(starts & ~(is_hex | is_n | is_r | is_t | (letters == '"'))))
+				break;
+			values ^= (block)(starts & ((is_n & ('n' ^ '\n')) | (is_r & ('r' ^ '\r')) | (is_t & ('t' ^ '\t'))));
+			values = block_select(is_hex, high << 4 | low, values);
+			is_inner |= BLOCK_SLICE(none, is_hex, 14) | BLOCK_SLICE(none, is_hex, 13);
+			next_overhang |= BLOCK_SLICE(is_hex, none, 14) | BLOCK_SLICE(is_hex, none, 13);
 		}
+		overhang = next_overhang;
+		*to += block_has_mark(is_inner) ? block_pack(text + *to, (block[]){values}, 1, (block)is_inner + 1)
+						: block_store(text + *to, values);
 	}
-	bool ends_inside_escape = bytes[sizeof bytes - 1] == '\\'; /* The next block then begins with that backslash. */
-	*from += sizeof bytes - ends_inside_escape;
-	return true;
+	*from += block_sum((block)overhang & 1);
 }
 
 static int __attribute__((noinline)) split_quoted(uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
@@ -175,8 +182,7 @@ static int __attribute__((noinline)) split_quoted(uint8_t *text, size_t len, siz
 	size_t to = from;
 	raft_assert(*at < len && text[*at] == '"');
 	while (from < len && text[from] != '"') {
-		if (len - from > sizeof(block) && decode_block(text, &from, &to))
-			continue;
+		decode_blocks(text, len, &from, &to);
 		for (size_t end = min_u64(from + sizeof(block), len); from < end && text[from] != '"';) {
 			uint8_t byte = text[from];
 			size_t size = byte == '\\' ? decode_escape(text, len, from, &byte) : 1;
@@ -306,88 +312,80 @@ bool line_is_plain(const uint8_t *data, size_t size)
 	return size > 0;
 }
 
-/* Writes one byte of a quoted word to `buf`, escaped if necessary. Returns the length written, which is at most 4. */
-static inline size_t write_byte(uint8_t *buf, uint8_t byte)
+/* Marks the bytes of the characters that printable_utf8_length accepts. `overhang` marks those that belong to the previous block's last
+ * character, and is updated for the next block. */
+static inline __attribute__((always_inline)) signed_block mark_printable_utf8(const uint8_t *data, signed_block *overhang)
 {
-	static const uint8_t digits[] = "0123456789abcdef";
-	if (byte >= ' ' && byte < 0x7f) {
-		bool is_escaped = byte == '"' || byte == '\\';
-		buf[0] = '\\';
-		buf[is_escaped] = byte;
-		return 1u + is_escaped;
-	}
-	uint8_t letter = 0;
-	switch (byte) {
-	case '\n':
-		letter = 'n';
-		break;
-	case '\r':
-		letter = 'r';
-		break;
-	case '\t':
-		letter = 't';
-		break;
-	default:
-		break;
-	}
-	buf[0] = '\\';
-	buf[1] = letter != 0 ? letter : 'x';
-	if (letter != 0)
-		return 2;
-	buf[2] = digits[byte >> 4];
-	buf[3] = digits[byte & 15];
-	return 4;
+	const block first = block_load(data), second = block_load(data + 1), third = block_load(data + 2);
+	const signed_block below_a0 = block_in_range(second, 0x80, 0x9f), below_90 = block_in_range(second, 0x80, 0x8f);
+	const signed_block reorders =
+		((second == 0x80) & block_in_range(third, 0xaa, 0xae)) | ((second == 0x81) & block_in_range(third, 0xa6, 0xa9));
+	const signed_block is_control = ((first == 0xc2) & below_a0) | ((first == 0xe2) & reorders);
+	const signed_block is_overlong = ((first == 0xe0) & below_a0) | ((first == 0xf0) & below_90);
+	const signed_block is_surrogate = (first == 0xed) & ~below_a0, is_too_large = (first == 0xf4) & ~below_90;
+	const signed_block needs_three = block_in_range(first, 0xe0, 0xf4), needs_four = block_in_range(first, 0xf0, 0xf4);
+	const signed_block is_cut = ~block_in_range(second, 0x80, 0xbf) | (needs_three & ~block_in_range(third, 0x80, 0xbf)) |
+				    (needs_four & ~block_in_range(block_load(data + 3), 0x80, 0xbf));
+	const signed_block starts = block_in_range(first, 0xc2, 0xf4) & ~(is_cut | is_control | is_overlong | is_surrogate | is_too_large);
+	const signed_block none = {}, has_three = starts & needs_three, has_four = starts & needs_four, earlier = *overhang;
+	*overhang = BLOCK_SLICE(starts, none, 15) | BLOCK_SLICE(has_three, none, 14) | BLOCK_SLICE(has_four, none, 13);
+	return earlier | starts | BLOCK_SLICE(none, starts, 15) | BLOCK_SLICE(none, has_three, 14) | BLOCK_SLICE(none, has_four, 13);
 }
 
-/* Writes one block of a quoted word without a branch for each byte, if it has only printable ASCII and no backslash. Returns the length
- * of the text, or else 0. If `buf` is NULL, nothing is written. */
-static inline size_t write_block(uint8_t *buf, const uint8_t *data)
+static inline block encode_hex_digits(block values)
 {
-	block bytes;
-	memcpy(&bytes, data, sizeof bytes);
-	if (!none_marked(((signed_block)(bytes + 1) <= ' ') | (bytes == '\\')))
-		return 0;
-	uint8_t unused[2 * sizeof bytes], *start = buf != NULL ? buf : unused;
-	if (none_marked(bytes == '"')) {
-		memcpy(start, data, sizeof bytes);
-		return sizeof bytes;
+	return values + '0' + ((block)((signed_block)values > 9) & ('a' - '0' - 10));
+}
+
+/* Writes one block of a quoted word without a branch for each byte, and returns the length of its text. It may overwrite LOOKAHEAD bytes
+ * after that text. If `buf` is NULL, nothing is written. */
+static inline __attribute__((always_inline)) size_t write_block(uint8_t *buf, const uint8_t *data, signed_block *overhang)
+{
+	const block bytes = block_load(data);
+	signed_block is_short = (bytes == '"') | (bytes == '\\'), is_literal = block_in_range(bytes, ' ', '~') & ~is_short;
+	if (!block_has_mark(~is_literal))
+		return buf != NULL ? block_store(buf, bytes) : sizeof bytes;
+	if (!block_has_mark(~(is_literal | is_short))) { /* This is the usual case in JSON. */
+		const block lengths = (block)is_literal + 2;
+		block pairs[2];
+		block_interleave(pairs, block_select(is_literal, bytes, (block){} + '\\'), bytes);
+		return buf != NULL ? block_pack(buf, pairs, 2, lengths) : block_sum(lengths);
 	}
-	size_t n_quotes = 0;
-	memset(start, '\\', sizeof unused);
-#pragma GCC unroll 16
-	for (size_t k = 0; k < sizeof bytes; k++) {
-		n_quotes += data[k] == '"';
-		start[k + n_quotes] = data[k];
-	}
-	return sizeof bytes + n_quotes;
+	if (block_has_mark((signed_block)bytes < 0))
+		is_literal |= mark_printable_utf8(data, overhang);
+	const signed_block is_n = bytes == '\n', is_r = bytes == '\r', is_t = bytes == '\t';
+	const block letters = block_select(is_short, bytes,
+					   'x' ^ (((block)is_n & ('x' ^ 'n')) | ((block)is_r & ('x' ^ 'r')) | ((block)is_t & ('x' ^ 't'))));
+	const block lengths = 4 - ((block)is_literal & 3) - ((block)(is_short | is_n | is_r | is_t) & 2);
+	if (buf == NULL)
+		return block_sum(lengths);
+	/* Each byte gets a cell with its longest possible text: the byte or a backslash, a letter, and two hexadecimal digits. */
+	block even[2], odd[2], cells[4];
+	block_interleave(even, block_select(is_literal, bytes, (block){} + '\\'), encode_hex_digits(bytes >> 4));
+	block_interleave(odd, letters, encode_hex_digits(bytes & 15));
+	block_interleave(cells, even[0], odd[0]);
+	block_interleave(cells + 2, even[1], odd[1]);
+	return block_pack(buf, cells, 4, lengths);
 }
 
 /* Writes `data` with escapes, as the text between a word's quotes, and returns that text's length. If `buf` is NULL, nothing is written. */
 static inline __attribute__((always_inline)) size_t write_quoted(uint8_t *buf, const uint8_t *data, size_t size)
 {
-	uint8_t scratch[4];
-	size_t written = 0;
-	for (size_t at = 0; at < size;) {
-		/* write_block overwrites the space of two blocks, so that much text must remain. */
-		size_t length = size - at >= 2 * sizeof(block) ? write_block(buf != NULL ? buf + written : NULL, data + at) : 0;
-		if (length > 0) {
-			written += length;
-			at += sizeof(block);
-			continue;
-		}
-		for (size_t end = min_u64(at + sizeof(block), size); at < end;) {
-			uint8_t *out = buf != NULL ? buf + written : scratch;
-			length = data[at] >= 0x80 ? printable_utf8_length(data + at, size - at) : 0;
-			if (length == 0) {
-				written += write_byte(out, data[at++]);
-				continue;
-			}
-			memcpy(out, data + at, length);
-			written += length;
-			at += length;
-		}
-	}
-	return written;
+	signed_block overhang = {};
+	size_t written = 0, at = 0;
+	for (; size - at >= sizeof(block) + LOOKAHEAD; at += sizeof(block))
+		written += write_block(buf != NULL ? buf + written : NULL, data + at, &overhang);
+	/* The last bytes are quoted in a copy that is padded with spaces. Each space adds one byte to the text. */
+	uint8_t rest[2 * sizeof(block) + LOOKAHEAD], text[4 * sizeof rest];
+	size_t n_rest = size - at, length = 0;
+	memset(rest, ' ', sizeof rest);
+	put_bytes(rest, data + at, n_rest);
+	for (at = 0; at < n_rest; at += sizeof(block))
+		length += write_block(buf != NULL ? text + length : NULL, rest + at, &overhang);
+	length -= at - n_rest;
+	if (buf != NULL)
+		put_bytes(buf + written, text, length);
+	return written + length;
 }
 
 size_t line_written_size(const uint8_t *data, size_t size)
