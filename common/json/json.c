@@ -11,6 +11,7 @@
 #include <string.h>
 
 #define NUMBER_SIZE_MAX 32u
+#define TEXT_CHUNK_SIZE 128u
 #define BASE64_CHUNK_SIZE 768u /* A multiple of three needs no padding. */
 
 static inline void put(struct json *json, const void *data, size_t size)
@@ -50,6 +51,46 @@ static size_t write_special(struct json *json, const uint8_t *text, size_t size)
 	return length;
 }
 
+#define CONTROL(hex) [0x##hex] = {"\\u00" #hex, 6, 6}
+#define FOUR_CONTROLS(high, a, b, c, d) CONTROL(high##a), CONTROL(high##b), CONTROL(high##c), CONTROL(high##d)
+#define CONTROLS(high) FOUR_CONTROLS(high, 0, 1, 2, 3), FOUR_CONTROLS(high, 4, 5, 6, 7), \
+		       FOUR_CONTROLS(high, 8, 9, a, b), FOUR_CONTROLS(high, c, d, e, f)
+
+/* This table has the text for a byte that is no part of a multi-byte character. The byte itself is stored at `offset`, which lies after an
+ * escape sequence that does not need it. */
+static const struct spelling {
+	[[gnu::nonstring]] char text[6];
+	uint8_t length, offset;
+} spellings[256] = {CONTROLS(0), CONTROLS(1), [' ' ... '!'] = {"", 1, 0}, ['"'] = {"\\", 2, 1}, ['#' ... '['] = {"", 1, 0},
+		    ['\\'] = {"\\", 2, 1}, [']' ... '~'] = {"", 1, 0}, CONTROL(7f), [0x80 ... 0xff] = {"\\ufffd", 6, 6}};
+
+/* Writes a chunk of text without a branch for each kind of byte, which binary data would mispredict. It stops before the last byte, and
+ * before a multi-byte control character. Returns the number of bytes that it has consumed. */
+static size_t write_chunk(struct json *json, const uint8_t *text, size_t size)
+{
+	uint8_t buffer[TEXT_CHUNK_SIZE * sizeof(struct spelling)], *out = buffer;
+	size_t at = 0;
+	for (const size_t end = min_u64(size - 1, TEXT_CHUNK_SIZE); at < end;) {
+		const bool may_begin_character = ((text[at] << 8 | text[at + 1]) & 0xc0c0) == 0xc080;
+		const size_t length = may_begin_character ? utf8_length(text + at, size - at) : 0;
+		if (length == 0) {
+			const uint8_t byte = text[at++];
+			memcpy(out, &spellings[byte], sizeof *spellings);
+			out[spellings[byte].offset] = byte;
+			out += spellings[byte].length;
+		} else if (utf8_is_control(text + at)) {
+			break;
+		} else {
+			memcpy(out, text + at, length);
+			out += length;
+			at += length;
+		}
+	}
+	if (at > 0)
+		put(json, buffer, (size_t)(out - buffer));
+	return at;
+}
+
 static void write_string(struct json *json, const uint8_t *text, size_t size)
 {
 	static const bool is_plain[256] = {[' ' ... '!'] = true, ['#' ... '['] = true, [']' ... '~'] = true};
@@ -60,7 +101,7 @@ static void write_string(struct json *json, const uint8_t *text, size_t size)
 			at++;
 		if (at > start)
 			put(json, text + start, at - start);
-		else
+		else if ((at += write_chunk(json, text + at, size - at)) == start)
 			at += write_special(json, text + at, size - at);
 	}
 	put(json, "\"", 1);

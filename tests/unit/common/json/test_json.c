@@ -25,6 +25,38 @@ static void utf8_is_what_jansson_accepts(void **state)
 	}
 }
 
+/* The reference escapes one character at a time. */
+static void write_reference(FILE *file, const uint8_t *text, size_t size)
+{
+	(void)fputc('"', file);
+	for (size_t at = 0, length; at<size; at += length> 0 ? length : 1) {
+		length = utf8_length(text + at, size - at);
+		if (length == 0 || utf8_is_control(text + at))
+			(void)fprintf(file, "\\u%04x", length == 0 ? 0xfffd : utf8_code_point(text + at, length));
+		else
+			(void)fprintf(file, "%s%.*s", text[at] == '"' || text[at] == '\\' ? "\\" : "", (int)length,
+				      (const char *)text + at);
+	}
+	(void)fputc('"', file);
+}
+
+static void random_bytes_are_escaped_like_the_reference(void **)
+{
+	unsigned seed = 1;
+	for (unsigned round = 0; round < 3000; round++) {
+		uint8_t text[300];
+		char written[6 * sizeof text + 3] = "", expected[sizeof written] = "";
+		const size_t size = round % sizeof text;
+		for (size_t k = 0; k < size; k++)
+			text[k] = (uint8_t)(rand_r(&seed) >> 8);
+		FILE *file = fmemopen(written, sizeof written, "w"), *reference = fmemopen(expected, sizeof expected, "w");
+		json_text(&(struct json){.file = file}, NULL, text, size);
+		write_reference(reference, text, size);
+		assert_int_equal(fclose(file) | fclose(reference), 0);
+		assert_string_equal(written, expected);
+	}
+}
+
 static void a_long_document_in_a_buffer_is_read_back(void **state)
 {
 	uint8_t data[1000], decoded[sizeof data];
@@ -55,6 +87,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(utf8_is_what_jansson_accepts),
+		cmocka_unit_test(random_bytes_are_escaped_like_the_reference),
 		cmocka_unit_test(a_long_document_in_a_buffer_is_read_back),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
