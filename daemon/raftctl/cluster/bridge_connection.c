@@ -3,7 +3,6 @@
 
 #include "daemon/raftctl/files.h"
 #include "daemon/raftctl/raftctl.h"
-#include "common/base/minmax.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -16,8 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define READ_SIZE 65536u
-#define LINE_BUFFER_SIZE (LINE_SIZE_MAX + READ_SIZE)
+#define LINE_BUFFER_SIZE (LINE_SIZE_MAX + 65536u)
 
 const char *connection_path(const struct ctl_options *options)
 {
@@ -60,6 +58,7 @@ void connection_close(struct bridge_connection *connection)
 	if (connection->fd >= 0)
 		(void)close(connection->fd);
 	connection->fd = -1;
+	connection->input_start = connection->input_end = 0;
 }
 
 void connection_limit(const struct bridge_connection *connection, uint64_t ms)
@@ -71,7 +70,18 @@ void connection_limit(const struct bridge_connection *connection, uint64_t ms)
 
 bool connection_is_silent(const struct bridge_connection *connection, int ms)
 {
-	return poll(&(struct pollfd){.fd = connection->fd, .events = POLLIN}, 1, ms) == 0;
+	return connection->input_start == connection->input_end &&
+	       poll(&(struct pollfd){.fd = connection->fd, .events = POLLIN}, 1, ms) == 0;
+}
+
+static const char *find_line_end(const struct bridge_connection *connection)
+{
+	return memchr(connection->input + connection->input_start, '\n', connection->input_end - connection->input_start);
+}
+
+bool connection_has_line(const struct bridge_connection *connection)
+{
+	return find_line_end(connection) != NULL;
 }
 
 static bool fail(struct bridge_connection *connection, int error)
@@ -114,7 +124,16 @@ bool connection_is_unread(const struct bridge_connection *connection)
 	return connection->last_errno == EPIPE || connection->last_errno == ECONNRESET;
 }
 
-/* Peeks first and then reads only one line. Later lines stay in the socket, so that poll still reports them. */
+static bool receive(struct bridge_connection *connection)
+{
+	ssize_t n = TEMP_FAILURE_RETRY(recv(connection->fd, connection->input, sizeof connection->input, 0));
+	if (n <= 0)
+		return fail(connection, n < 0 ? errno : 0);
+	connection->input_start = 0;
+	connection->input_end = (size_t)n;
+	return true;
+}
+
 const struct reply_line *connection_read(struct bridge_connection *connection)
 {
 	static char line[LINE_BUFFER_SIZE];
@@ -122,16 +141,17 @@ const struct reply_line *connection_read(struct bridge_connection *connection)
 	static struct reply_line parsed;
 	size_t len = 0;
 	while (len == 0 || line[len - 1] != '\n') {
-		char *at = line + len;
-		ssize_t n = recv(connection->fd, at, min_u64(READ_SIZE, sizeof line - len), MSG_PEEK);
-		const char *end = n > 0 ? memchr(at, '\n', (size_t)n) : NULL;
-		if (n > 0)
-			n = recv(connection->fd, at, end != NULL ? (size_t)(end - at) + 1 : (size_t)n, 0);
-		if (n == 0 || (n < 0 && errno != EINTR)) {
-			(void)fail(connection, n < 0 ? errno : 0);
+		if (connection->input_start == connection->input_end && !receive(connection))
+			return NULL;
+		const char *start = connection->input + connection->input_start, *end = find_line_end(connection);
+		const size_t size = end != NULL ? (size_t)(end + 1 - start) : connection->input_end - connection->input_start;
+		if (size > sizeof line - len) {
+			(void)fail(connection, 0);
 			return NULL;
 		}
-		len += n > 0 ? (size_t)n : 0;
+		memcpy(line + len, start, size);
+		connection->input_start += size;
+		len += size;
 	}
 	line[len - 1] = '\0';
 	connection->last_line = line;

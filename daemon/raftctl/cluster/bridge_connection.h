@@ -18,6 +18,8 @@ static inline bool begins(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
+#define CONNECTION_READ_SIZE 32768u
+
 struct ctl_options;
 
 struct bridge_connection {
@@ -25,6 +27,10 @@ struct bridge_connection {
 	char error_text[384];
 	int last_errno;	       /* the errno of the last failure; 0 if the bridge closed the connection */
 	const char *last_line; /* This is the line that connection_read returned last, as the bridge has sent it. */
+
+	/* The bytes from input_start to input_end were received, but connection_read has not returned them yet. */
+	size_t input_start, input_end;
+	char input[CONNECTION_READ_SIZE];
 };
 
 /* Returns the bridge's socket that --socket or raft.conf names. */
@@ -36,6 +42,8 @@ void connection_close(struct bridge_connection *connection);
 void connection_limit(const struct bridge_connection *connection, uint64_t ms);
 /* Waits up to `ms` milliseconds for a line or the end of the connection. Returns true if neither has come. */
 bool connection_is_silent(const struct bridge_connection *connection, int ms);
+/* Returns true if connection_read can return a line without waiting. A poll of `fd` does not report such a line. */
+bool connection_has_line(const struct bridge_connection *connection);
 
 /* The next three functions return false or NULL if the connection is broken. */
 bool connection_write(struct bridge_connection *connection, const char *line, size_t len);

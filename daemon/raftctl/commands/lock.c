@@ -320,14 +320,15 @@ static int keep_lock(struct lock *lock)
 		int code = CTL_FAILED;
 		if (!lock->read_in_flight && ms_until(lock->last_read_sent_ms + READ_EVERY_MS) == 0)
 			send_read(lock);
-		(void)poll(polls, 2, ms_until(lock->read_in_flight ? lost_ms : lock->last_read_sent_ms + READ_EVERY_MS));
+		const bool has_line = connection_has_line(&lock->connection);
+		(void)poll(polls, 2, has_line ? 0 : ms_until(lock->read_in_flight ? lost_ms : lock->last_read_sent_ms + READ_EVERY_MS));
 		if (ms_until(lost_ms) == 0)
 			return give_up(lock, "the bridge on this host does not reply, or cannot reach a quorum");
 		if (polls[0].revents != 0 && handle_signal(lock, &code)) {
 			release(lock);
 			return code;
 		}
-		if (polls[1].revents == 0)
+		if (!has_line && polls[1].revents == 0)
 			continue;
 		const struct reply_line *line = connection_read(&lock->connection);
 		if (line == NULL) {

@@ -109,7 +109,7 @@ static int print_lines(struct watch_command *changes, const struct ctl *ctl)
 		bool ends = is_complete && print_end(changes, line);
 		if (!is_complete)
 			print_line(changes, line);
-		if (fflush(stdout) != 0)
+		if (!connection_has_line(&changes->connection) && fflush(stdout) != 0)
 			return ctl_fail(CTL_FAILED, "cannot write the output: %s", strerror(errno));
 		if (ends)
 			return CTL_OK;
@@ -146,6 +146,7 @@ int ctl_watch_keys(struct ctl *ctl)
 		if (connection_open(&changes.connection, &ctl->options)) {
 			code = watch_on_connection(&changes, ctl);
 			connection_close(&changes.connection);
+			(void)fflush(stdout); /* raftctl checks stdout before it exits. */
 		} else {
 			wait_for(&changes, "bridge", changes.connection.error_text);
 		}

@@ -4,6 +4,7 @@ import os
 import pathlib
 import pty
 import signal
+import socket
 import subprocess
 import sys
 
@@ -490,3 +491,17 @@ def test_a_job_once_a_night(env):
         assert night.runs("election", kill_leader) == ["began", "ended"]
         assert night.runs("upgrade", locks.restart_bridge) == ["began", "ended"]
         assert night.runs("outage", lose_majority) == ["began", "began", "ended"]
+
+
+def test_loss_that_arrives_with_a_reply(env, tmp_path):
+    """raftctl notices the loss of its lock even if it has received that line together with an earlier one, so that poll reports nothing."""
+    path = str(tmp_path / "kv.sock")
+    with socket.socket(socket.AF_UNIX) as bridge:
+        bridge.bind(path)
+        bridge.listen()
+        bridge.settimeout(DEADLINE_S)
+        with subprocess.Popen([os.path.join(env.bin, "raftctl"), "--socket", path, "lock", "k"], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as lock:
+            with bridge.accept()[0] as connection, connection.makefile("rb") as requests:
+                assert requests.readline().startswith(b"hold ")
+                connection.sendall(b"OK 5\nVALUE 5 holder\nERR lost the key was deleted\n")
+                assert b"ERR lost the key was deleted" in lock.communicate(timeout=DEADLINE_S)[1]
