@@ -158,6 +158,9 @@ def cases():
     yield "range", "range", [[struct.pack("<BxHI", 0, 0, 0)]] * 5
     yield "backup", "backup", [[struct.pack("<QQI4x", 0, 0, MIB)]] * 5
     yield "dump", "dump", [[bytes(16)]] * 5
+    for stride in 1, 8:
+        selectors = b"".join(struct.pack("<H", 2) + (k * stride).to_bytes(2, "big") for k in range(4096))
+        yield f"dump of one key in {stride}", "dump", [[struct.pack("<B15x", 16) + selectors]] * 5
     yield "put large values", "command", [[put(b"large", b"1" * MIB)]] * 6
     yield "get large values", "get", [[struct.pack("<B7x", 0) + b"large"]] * 8
     steps = {name: [step(name, **arguments) for arguments in rows] for name, rows in small_steps().items()}

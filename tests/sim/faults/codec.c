@@ -35,7 +35,7 @@ static size_t again_dump(const uint8_t *bytes, size_t size, uint8_t *ret)
 	if (!kv_dump_decode(bytes, size, &request))
 		return 0;
 	kv_dump_encode(ret, &request);
-	return KV_DUMP_BODY_SIZE(request.key_size);
+	return KV_DUMP_BODY_SIZE(request.key_size) + request.selectors_size;
 }
 
 static size_t again_log(const uint8_t *bytes, size_t size, uint8_t *ret)

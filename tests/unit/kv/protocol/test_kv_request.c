@@ -423,6 +423,30 @@ static void read_body_has_flags_and_steps(void **state)
 	assert_false(kv_read_decode(body, sizeof(body), &flags, &steps, &size));
 }
 
+static void dump_body_carries_selectors(void **state)
+{
+	static const uint8_t golden[] = {16, 0, 1, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 'k', 1, 0, 'l', 2, 0x80, 'm', '/'};
+	static uint8_t body[KV_DUMP_BODY_SIZE(0) + KV_SELECTOR_SIZE(0) * (KV_SELECTORS_MAX + 1)];
+	struct kv_dump_request request;
+	struct kv_selector key, prefix;
+
+	(void)state;
+	assert_true(kv_dump_decode(golden, sizeof(golden), &request));
+	kv_dump_encode(body, &request);
+	assert_memory_equal(body, golden, sizeof(golden));
+	assert_true(kv_selector_decode(&request, &key) && key.key_size == 1 && !key.is_prefix);
+	assert_true(kv_selector_decode(&request, &prefix) && prefix.key_size == 2 && prefix.is_prefix);
+	assert_false(kv_selector_decode(&request, &key));
+	assert_int_equal(kv_selector_encode(body, &prefix), 4);
+	assert_memory_equal(body, golden + 20, 4);
+	for (size_t size = 0; size < sizeof(golden); size++)
+		assert_int_equal(try_copy(try_dump, golden, size), size == 17 || size == 20);
+	memset(body, 0, sizeof(body));
+	body[0] = KV_DUMP_SELECTED;
+	assert_true(try_copy(try_dump, body, sizeof(body) - KV_SELECTOR_SIZE(0)));
+	assert_false(try_copy(try_dump, body, sizeof(body)));
+}
+
 static void dump_body_round_trips_and_refuses_the_rest(void **state)
 {
 	static const uint8_t golden[] = {1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 'k', 'e', 'y'};
@@ -446,7 +470,7 @@ static void dump_body_round_trips_and_refuses_the_rest(void **state)
 	assert_true(try_copy(try_dump, body, 17));
 	body[0] = KV_DUMP_LEASES;
 	assert_true(try_copy(try_dump, body, 17));
-	body[0] = 16;
+	body[0] = 32;
 	assert_false(try_copy(try_dump, body, 17));
 	body[0] = 0;
 	body[7] = 1;
@@ -768,6 +792,7 @@ int main(void)
 		cmocka_unit_test(results_have_names),
 		cmocka_unit_test(get_body_round_trips_and_refuses_the_rest),
 		cmocka_unit_test(read_body_has_flags_and_steps),
+		cmocka_unit_test(dump_body_carries_selectors),
 		cmocka_unit_test(dump_body_round_trips_and_refuses_the_rest),
 		cmocka_unit_test(log_and_transfer_bodies_round_trip),
 		cmocka_unit_test(reply_body_round_trips_and_refuses_the_rest),
