@@ -36,22 +36,37 @@ int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revis
 	return code;
 }
 
+static int request_page(struct state_reader *reader, struct line_word key, bool after)
+{
+	static uint8_t selectors[KV_SELECTORS_SIZE_MAX], body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX) + sizeof selectors];
+	struct kv_dump_request request = {.flags = (after ? KV_DUMP_AFTER : 0) | KV_DUMP_DEADLINES | KV_DUMP_LEASES | KV_DUMP_DETAILS,
+					  .applied = reader->source.revision,
+					  .key = key.data,
+					  .key_size = key.size};
+	if (reader->selection != NULL) {
+		request.flags |= KV_DUMP_SELECTED;
+		request.selectors = selectors;
+		request.selectors_size = selection_encode(reader->selection, key, selectors);
+	}
+	kv_dump_encode(body, &request);
+	return ctl_ask(reader->ctl, &(struct ctl_query){.member = reader->source.member,
+							.type = KV_REQUEST_DUMP,
+							.body = body,
+							.size = KV_DUMP_BODY_SIZE(key.size) + (uint32_t)request.selectors_size,
+							.handles_rejection = true});
+}
+
 /* Fetches the page that begins at `key`, or after it, and moves to its first key. */
 static int fetch_page(struct state_reader *reader, struct line_word key, bool after)
 {
-	uint8_t body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX)];
 	const struct kv_answer_body *answer = &reader->ctl->answer;
-	kv_dump_encode(
-		body, &(struct kv_dump_request){.flags = (after ? KV_DUMP_AFTER : 0) | KV_DUMP_DEADLINES | KV_DUMP_LEASES | KV_DUMP_DETAILS,
-						.applied = reader->source.revision,
-						.key = key.data,
-						.key_size = key.size});
 	reader->item.key = NULL;
-	int code = ctl_ask(reader->ctl, &(struct ctl_query){.member = reader->source.member,
-							    .type = KV_REQUEST_DUMP,
-							    .body = body,
-							    .size = KV_DUMP_BODY_SIZE(key.size),
-							    .handles_rejection = true});
+	int code = request_page(reader, key, after);
+	/* A member of release 1.1 knows no selectors. It rejects the first request, whose key does not point into a reply. */
+	if (code == CTL_OK && answer->answer == KV_ANSWER_BAD_REQUEST && reader->selection != NULL && reader->source.revision == 0) {
+		reader->selection = NULL;
+		code = request_page(reader, key, after);
+	}
 	if (code != CTL_OK)
 		return code;
 	if (answer->answer != KV_ANSWER_OK && answer->answer != KV_ANSWER_NOT_FOUND)
@@ -169,8 +184,14 @@ int state_read_store(struct kv_store *store, struct state_source source, struct 
 
 int state_read(struct ctl *ctl, struct line_word from, int (*attempt)(void *arg, struct state_reader *reader), void *arg)
 {
+	return state_read_selected(ctl, NULL, from, attempt, arg);
+}
+
+int state_read_selected(struct ctl *ctl, const struct selection *selection, struct line_word from,
+			int (*attempt)(void *arg, struct state_reader *reader), void *arg)
+{
 	for (unsigned tries = 0; tries < TRIES; tries++) {
-		struct state_reader reader = {.ctl = ctl, .source.member = ctl->options.id};
+		struct state_reader reader = {.ctl = ctl, .selection = selection, .source.member = ctl->options.id};
 		uint64_t confirmed = 0;
 		int code = reader.source.member == 0 ? state_find_leader(ctl, &reader.source.member, &confirmed) : CTL_OK;
 		if (code == CTL_OK)

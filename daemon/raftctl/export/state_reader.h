@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_STATE_READER_H
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_STATE_READER_H
 
-#include "daemon/raftctl/export/formats/key_file.h"
+#include "daemon/raftctl/export/selection.h"
 #include "daemon/raftctl/raftctl.h"
 #include "kv/format/app_table.h"
 
@@ -20,6 +20,7 @@ struct state_source {
 struct state_reader {
 	struct ctl *ctl;
 	const struct kv_snapshot *snapshot; /* NULL: the state is a member's. */
+	const struct selection *selection;  /* If this is not NULL, the member may leave out other keys. */
 	struct state_source source;
 	struct kv_app_table apps; /* The table says which databases are caches. It is empty for a member below feature level 10. */
 	uint64_t hash;
@@ -35,6 +36,9 @@ int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revis
  * member drops the state in the meantime, the reader fails silently, and `attempt` is called again and must start over. */
 int state_read(struct ctl *ctl, struct line_word from, int (*attempt)(void *arg, struct state_reader *reader), void *arg)
 	__attribute__((warn_unused_result));
+/* Works like state_read, but the reader may skip any key that is not selected. */
+int state_read_selected(struct ctl *ctl, const struct selection *selection, struct line_word from,
+			int (*attempt)(void *arg, struct state_reader *reader), void *arg) __attribute__((warn_unused_result));
 
 /* Works like state_read on a store in this process. The caller sets the revision and the cluster of `source`. */
 int state_read_store(struct kv_store *store, struct state_source source, struct line_word from,
