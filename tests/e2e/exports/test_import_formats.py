@@ -32,6 +32,10 @@ def test_import_of_consul_and_etcd(env):
 
 
 MISTAKES = [
+    (b'{"keys": [\n{"key": "a\\n", "value": "\xc3\xa4"}, {"key": "b", "value": x}]}', "line 2: invalid JSON at column 53: invalid token"),
+    (b'{"keys": [{"key": "a", "value": "\\n"},\n {"key": "b",\n  "value": "2"} {}]}', "line 3: invalid JSON at column 17: ']' expected"),
+    (b'{"keys": [{"key": "a", "value": "1"},]}', "line 1: invalid JSON at column 38: unexpected token"),
+    (b'{"revert": [], "keys": [{"key": "a", "value": "1"}]}', '"revert" must not be a list'),
     (b"put a 1\n\nput b two words\n", "line 3: there are too many words"),
     (b"put a 1\r\nput b issue #5\r\n", "line 2: there are too many words"),
     (b"", "is empty"),

@@ -20,7 +20,20 @@ int json_document_blank_comments(struct key_file *file) __attribute__((warn_unus
 /* Returns the content of a string, or a number or Boolean as it was written. The result is empty for any other value. */
 struct line_word json_document_text(const struct key_file *file, const json_t *value);
 
-/* Finds the lines of the first `n` objects that are in an array and have `depth` containers around them. */
-void json_document_find_lines(const struct key_file *file, unsigned depth, uint32_t *lines, size_t n);
+/* A tree takes several times the size of its text, so the list of an export is parsed one entry at a time. That list is the document's
+ * first array that has at most one object around it. */
+struct json_list {
+	size_t at, end;	     /* These are the offsets of the next entry, and of the closing bracket. */
+	size_t line, column; /* The next entry is in this line, after this many characters. */
+	bool has_next;
+};
+
+/* Works like json_document_load, but the list is empty in the result. */
+json_t *json_document_load_outline(const struct key_file *file, struct json_list *ret_list);
+/* Returns true if one of the remaining entries has a field with one of these names, in any case. NULL ends the names. */
+bool json_list_has_field(const struct key_file *file, const struct json_list *list, const char *const *names);
+/* Parses the next entry. Prints the error and returns NULL if it is not JSON. The caller may overwrite the entry's text when it has read
+ * the entry's numbers. */
+json_t *json_list_next(const struct key_file *file, struct json_list *list);
 
 #endif

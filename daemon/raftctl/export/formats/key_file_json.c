@@ -10,6 +10,7 @@
  * Field names are case-insensitive, as in Consul. Unknown fields are rejected, because a misspelt name must not drop a value or a TTL.
  */
 #include "common/base/base64.h"
+#include "common/base/bytes.h"
 #include "common/base/minmax.h"
 #include "common/base/utf8.h"
 #include "common/json/writer.h"
@@ -32,9 +33,10 @@ static const char *const *const entry_fields[] = {
 struct json_parser {
 	struct key_file *file;
 	enum json_format format;
-	json_t *entries;
+	struct json_list list;
 	bool lists_flags;  /* An entry without flags has the flags 0. */
 	bool may_be_plain; /* Nothing in the file confirms that its values are in base64. */
+	bool has_value;
 	size_t n_leased;
 };
 
@@ -89,13 +91,14 @@ static int read_number(const struct key_file *file, const struct file_key *where
 	return key_file_reject(file, where, "\"%s\" must be a whole number from 0 to 18446744073709551615", name);
 }
 
-static int read_bytes(struct key_file *file, const struct file_key *where, json_t *object, const char *name, bool is_base64,
+/* The result points into the object, where base64 is decoded in place. */
+static int read_bytes(const struct key_file *file, const struct file_key *where, json_t *object, const char *name, bool is_base64,
 		      struct line_word *ret)
 {
 	const json_t *value = field(object, name);
 	if (!json_is_string(value))
 		return key_file_reject(file, where, value == NULL ? "\"%s\" is missing" : "\"%s\" must be a string in double quotes", name);
-	*ret = key_file_copy(file, json_document_text(file, value));
+	*ret = json_document_text(file, value);
 	if (is_base64 && !base64_decode((const char *)ret->data, ret->size, (void *)ret->data, &ret->size))
 		return key_file_reject(
 			file, where,
@@ -106,7 +109,8 @@ static int read_bytes(struct key_file *file, const struct file_key *where, json_
 }
 
 /* Reads the field NAME_base64 if it exists, and otherwise NAME. */
-static int read_exact_bytes(struct key_file *file, const struct file_key *where, json_t *object, const char *name, struct line_word *ret)
+static int read_exact_bytes(const struct key_file *file, const struct file_key *where, json_t *object, const char *name,
+			    struct line_word *ret)
 {
 	char exact[32];
 	stpcpy(stpcpy(exact, name), "_base64");
@@ -171,38 +175,50 @@ static int read_foreign_entry(struct json_parser *parser, json_t *entry, struct 
 	return code;
 }
 
-static int read_entry(struct json_parser *parser, size_t index, uint32_t line)
+static int read_entry(struct json_parser *parser, json_t *entry, struct file_key *key)
 {
 	struct key_file *file = parser->file;
-	json_t *entry = json_array_get(parser->entries, index);
-	struct file_key key = {.entry = (uint32_t)index + 1, .has_flags = parser->lists_flags || field(entry, "flags") != NULL};
 	if (!json_is_object(entry))
-		return key_file_reject(file, &key, "an entry must be an object with \"key\" and \"value\"");
-	key.line = line;
-	int code = check_fields(file, &key, entry, entry_fields[parser->format]);
+		return key_file_reject(file, &(struct file_key){.entry = key->entry},
+				       "an entry must be an object with \"key\" and \"value\"");
+	key->has_flags = parser->lists_flags || field(entry, "flags") != NULL;
+	parser->has_value |= find_member(entry, "value") != NULL;
+	int code = check_fields(file, key, entry, entry_fields[parser->format]);
 	if (code == CTL_OK)
-		code = parser->format == FORMAT_RAFTCTL ? read_own_entry(file, entry, &key) : read_foreign_entry(parser, entry, &key);
-	if (code == CTL_OK)
-		code = read_number(file, &key, entry, "flags", &key.flags);
-	return code == CTL_OK ? key_file_add(file, &key) : code;
+		code = parser->format == FORMAT_RAFTCTL ? read_own_entry(file, entry, key) : read_foreign_entry(parser, entry, key);
+	return code == CTL_OK ? read_number(file, key, entry, "flags", &key->flags) : code;
+}
+
+/* The key and the value overwrite the entry's text, which is longer than both together. */
+static int add_next_entry(struct json_parser *parser)
+{
+	struct key_file *file = parser->file;
+	struct file_key key = {.entry = (uint32_t)file->n_keys + 1, .line = (uint32_t)parser->list.line};
+	uint8_t *text = file->text + parser->list.at;
+	json_t *entry = json_list_next(file, &parser->list);
+	int code = entry != NULL ? read_entry(parser, entry, &key) : CTL_USAGE;
+	if (code == CTL_OK) {
+		put_bytes(text, key.key.data, key.key.size);
+		put_bytes(text + key.key.size, key.value.data, key.value.size);
+		key.key.data = text;
+		key.value.data = text + key.key.size;
+		code = key_file_add(file, &key);
+	}
+	json_decref(entry);
+	return code;
 }
 
 /* Documents ------------------------------------------------------------------------------------------- */
 
 static bool any_entry_has(const struct json_parser *parser, const char *const *names)
 {
-	for (size_t k = 0; k < json_array_size(parser->entries); k++)
-		for (const char *const *name = names; *name != NULL; name++)
-			if (find_member(json_array_get(parser->entries, k), *name) != NULL)
-				return true;
-	return false;
+	return json_list_has_field(parser->file, &parser->list, names);
 }
 
 /* A list is in Consul's format, unless it has a field that only another format has. */
-static void open_list(struct json_parser *parser, json_t *root)
+static void open_list(struct json_parser *parser)
 {
 	bool detects = parser->file->format == KEY_FILE_DETECT;
-	parser->entries = root;
 	if (detects && any_entry_has(parser, NAMES("create_revision", "mod_revision"))) {
 		parser->format = FORMAT_ETCD;
 	} else if (detects && any_entry_has(parser, NAMES("revision", "expires_ms", "key_base64", "value_base64"))) {
@@ -219,7 +235,6 @@ static int open_export(struct json_parser *parser, json_t *root)
 {
 	struct key_file *file = parser->file;
 	parser->format = FORMAT_RAFTCTL;
-	parser->entries = field(root, "keys");
 	parser->lists_flags = field(root, "cluster") != NULL; /* An export of version 0.6 has neither flags nor a cluster ID. */
 	file->has_ttls = true;
 	file->is_export = field(root, "revision") != NULL;
@@ -228,6 +243,8 @@ static int open_export(struct json_parser *parser, json_t *root)
 	int code = check_fields(file, NULL, root, NAMES("keys", "revision", "cluster", "prefix", "prefix_base64", "revert"));
 	if (code == CTL_OK && field(root, "prefix") != NULL)
 		code = read_exact_bytes(file, NULL, root, "prefix", &file->origin.prefix);
+	if (file->origin.prefix.data != NULL)
+		file->origin.prefix = key_file_copy(file, file->origin.prefix);
 	if (code == CTL_OK && file->origin.prefix.size > 0 && !parser->lists_flags)
 		return key_file_reject(file, NULL, "\"prefix\" only describes an export. To add a prefix to the keys, use --prefix");
 	return code == CTL_OK ? read_number(file, NULL, root, "revision", &file->origin.revision) : code;
@@ -238,20 +255,30 @@ static int open_etcd_reply(struct json_parser *parser, json_t *root)
 	const struct key_file *file = parser->file;
 	uint64_t count = 0;
 	parser->format = FORMAT_ETCD;
-	parser->entries = field(root, "kvs");
 	int code = check_fields(file, NULL, root, NAMES("header", "kvs", "more", "count"));
 	if (code == CTL_OK)
 		code = read_number(file, NULL, root, "count", &count);
-	if (code == CTL_OK && (json_is_true(field(root, "more")) || (json_array_size(parser->entries) == 0 && count > 0)))
+	if (code == CTL_OK && (json_is_true(field(root, "more")) || (!parser->list.has_next && count > 0)))
 		return key_file_reject(file, NULL, "etcd has more keys than this file. Run 'etcdctl get' without --limit and --count-only");
 	return code;
 }
 
-/* Sets parser->format and parser->entries. */
+/* json_document_load_outline takes the first array for the list of entries, so no other field may be an array. */
+static int check_single_list(const struct key_file *file, json_t *root)
+{
+	for (void *member = json_object_iter(root); member != NULL; member = json_object_iter_next(root, member)) {
+		const char *name = json_object_iter_key(member);
+		if (json_is_array(json_object_iter_value(member)) && strcasecmp(name, "keys") != 0 && strcasecmp(name, "kvs") != 0)
+			return key_file_reject(file, NULL, "\"%s\" must not be a list", name);
+	}
+	return CTL_OK;
+}
+
+/* Sets parser->format. */
 static int open_document(struct json_parser *parser, json_t *root)
 {
 	if (json_is_array(root)) {
-		open_list(parser, root);
+		open_list(parser);
 		return CTL_OK;
 	}
 	if (parser->file->format == KEY_FILE_CONSUL)
@@ -266,21 +293,15 @@ static int open_document(struct json_parser *parser, json_t *root)
 		"settings as keys, add --format json --prefix PREFIX");
 }
 
-static int read_entries(struct json_parser *parser, unsigned depth)
+static int read_entries(struct json_parser *parser)
 {
-	struct key_file *file = parser->file;
-	size_t n = json_array_size(parser->entries);
-	uint32_t *lines = calloc(n + 1, sizeof *lines);
-	if (lines == NULL)
-		return ctl_out_of_memory();
-	json_document_find_lines(file, depth, lines, n);
+	const struct key_file *file = parser->file;
 	int code = CTL_OK;
-	for (size_t k = 0; code == CTL_OK && k < n; k++)
-		code = read_entry(parser, k, lines[k]);
-	free(lines);
-	if (code != CTL_OK || n == 0)
+	while (code == CTL_OK && parser->list.has_next)
+		code = add_next_entry(parser);
+	if (code != CTL_OK || file->n_keys == 0)
 		return code;
-	if ((parser->format == FORMAT_ETCD || parser->may_be_plain) && !any_entry_has(parser, NAMES("value")))
+	if ((parser->format == FORMAT_ETCD || parser->may_be_plain) && !parser->has_value)
 		return key_file_reject(file, NULL, "no key has a value. %s",
 				       parser->may_be_plain ? "To store empty values, add --format consul"
 							    : "Run 'etcdctl get' without --keys-only");
@@ -295,10 +316,12 @@ static int read_entries(struct json_parser *parser, unsigned depth)
 int key_file_parse_json(struct key_file *file)
 {
 	struct json_parser parser = {.file = file};
-	json_t *root = json_document_load(file);
+	json_t *root = json_document_load_outline(file, &parser.list);
 	int code = root != NULL ? open_document(&parser, root) : CTL_USAGE;
 	if (code == CTL_OK)
-		code = read_entries(&parser, json_is_array(root) ? 1 : 2);
+		code = check_single_list(file, root);
+	if (code == CTL_OK)
+		code = read_entries(&parser);
 	json_decref(root);
 	return code;
 }
