@@ -83,8 +83,10 @@ int encoding_normalize(struct key_file *file)
 	if (problem != NULL)
 		return key_file_reject(file, NULL, "%s", problem);
 	uint8_t *text = file->text;
-	size_t size = 0;
-	for (size_t at = begins_with(file, "\xef\xbb\xbf", 3) ? 3 : 0; at < file->size; at++) {
+	size_t at = begins_with(file, "\xef\xbb\xbf", 3) ? 3 : 0, size = 0;
+	if (at == 0 && memchr(text, '\r', file->size) == NULL)
+		at = size = file->size;
+	for (; at < file->size; at++) {
 		at += text[at] == '\r' && at + 1 < file->size && text[at + 1] == '\n';
 		text[size++] = text[at] == '\r' ? '\n' : text[at];
 	}

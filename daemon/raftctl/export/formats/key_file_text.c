@@ -61,6 +61,8 @@ void key_file_write_line(FILE *out, const struct file_key *key)
 static void replace_tabs_outside_quotes(uint8_t *text, size_t len)
 {
 	bool quoted = false;
+	if (memchr(text, '\t', len) == NULL)
+		return;
 	for (size_t k = 0; k < len; k++) {
 		if (quoted && text[k] == '\\')
 			k++;
