@@ -106,3 +106,13 @@ def test_the_password_of_the_target(env, redis):
             assert result.returncode == 1 and "--to-password-file" in result.stderr and "aaaa" not in result.stderr, result
         path.write_text(f"{shop.password} \r\n", encoding="utf-8-sig")
         assert copy_from_redis(redis.socket, "--to", shop.url, "--to-password-file", path).returncode == 0 and shop.read() == SOURCE
+
+
+@pytest.mark.cluster(n_members=1)
+def test_large_values_are_copied_in_batches(cluster, redis):
+    """The script holds only a few MiB of values at a time, so it reads 10 MB in three transactions."""
+    write_databases(redis.client, {0: {f"large{k}": "x" * 500_000 for k in range(20)}})
+    ask(redis.client, "CONFIG", "RESETSTAT")
+    result = copy_from_redis(f"unix://{redis.socket}?db=0", "--to", cluster.socket)
+    assert result.stdout == "21 keys copied, 0 deleted\n", result
+    assert "cmdstat_exec:calls=3," in str(ask(redis.client, "INFO", "commandstats"))
