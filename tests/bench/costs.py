@@ -36,10 +36,11 @@ def start_sites(options, stack):
 
 
 def measure_case(options, case, sites):
+    began = time.monotonic()
     usual, large = meter.measure_case(case, sites, options.rounds)
     sizes = [site.n(case.grows) for site in sites]
     return {"grows": "answer" if case.grows.is_answer else "surroundings", "unit": case.grows.unit, "sizes": sizes, "usual": usual, "large": large,
-            "gaps": gaps.find_gaps(case.grows, sizes[1], usual, large)}
+            "gaps": gaps.find_gaps(case.grows, sizes[1], usual, large), "elapsed_s": time.monotonic() - began}
 
 
 def print_row(table, name, result):

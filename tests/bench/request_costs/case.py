@@ -29,6 +29,8 @@ BATCH = Size(100, "keys")
 OPERATIONS = Size(12, "operations")  # A transaction over HTTP has at most 128.
 VALUE = Size(40_000, "bytes")
 LEASES = Size(200, "leases")
+PIPELINE = Size(400, "requests")  # A transaction has at most 4,096 operations.
+NAMES = Size(1000, "names")  # One connection has this many channels or patterns.
 LEASED = Size(500, "keys")
 SESSIONS = Size(100, "sessions")
 CLIENTS = Size(100, "clients")
@@ -48,7 +50,7 @@ class Case:
     prepare: Callable | None = None  # It runs before each round.
     needs: Callable | None = None  # This context manager of surroundings.py is entered once for all cases that name it.
     also: tuple = ()  # These are the further requests that the case sends.
-    is_pipelined: bool = False  # Its reads are sent together, so they count as one round trip.
+    is_pipelined: bool = False  # Its reads are sent together, and so are its writes. Each kind counts as one round trip.
 
 
 def needing(surroundings, *cases):

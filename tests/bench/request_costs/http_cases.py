@@ -6,7 +6,7 @@ import urllib.parse
 
 from gateway import operation, value_of
 from request_costs import surroundings
-from request_costs.case import (BATCH, FOLDERS, ONE_KEY_DELETED, ONE_KEY_WRITTEN, OPERATIONS, SCRATCH_IS_EMPTY, SESSIONS, STORE, TREE, VALUE, Case,
+from request_costs.case import (BATCH, CLIENTS, FOLDERS, ONE_KEY_DELETED, ONE_KEY_WRITTEN, OPERATIONS, SCRATCH_IS_EMPTY, SESSIONS, STORE, TREE, VALUE, Case,
                                 clear_scratch, copy_tree, counted, needing, reset_key, store_batch, stored)
 from script import Failure
 
@@ -71,6 +71,16 @@ def create_session(site):
     site.memo["new"] = site.gateway.session()
 
 
+def lock_batch(site):
+    """Creates a session that has locked BATCH keys, after it has ended the one before."""
+    if "locker" in site.memo:
+        site.gateway.destroy(site.memo["locker"])
+    clear_scratch(site)
+    site.memo["locker"] = session = site.gateway.session(LockDelay="0s")
+    for first in range(0, site.n(BATCH), 100):
+        site.gateway.txn(*(operation("lock", f"scratch/{k}", Session=session) for k in range(first, min(first + 100, site.n(BATCH))))).json()
+
+
 def destroys_session(site, body):
     return site.gateway.destroy(json.loads(body)["ID"])
 
@@ -120,6 +130,8 @@ CASES = [
     http("PUT /v1/txn", LARGE, ONE_KEY_WRITTEN, store_large_value, body=[operation("set", "scratch/key", b"new")], remark="set of a large key"),
     http("PUT /v1/txn", BATCH, has_items(BATCH, "Results"), store_only_batch, body=[operation("get-tree", "scratch/")], remark="get-tree"),
     http("PUT /v1/txn", BATCH, SCRATCH_IS_EMPTY, store_only_batch, body=[operation("delete-tree", "scratch/")], remark="delete-tree"),
+    http("PUT /v1/session/renew/{locker}", BATCH.around(), has_items(1), lock_batch),
+    http("PUT /v1/session/destroy/{locker}", BATCH, lambda site, _body: "Session" not in site.gateway.get("scratch/0"), lock_batch),
     http("GET /v1/agent/self", STORE, says("NodeName")),
     http("GET /v1/status/leader", STORE, says("127.0.0.1")),
     http("GET /metrics", STORE, says("raftkv_http_requests_total")),
@@ -134,6 +146,11 @@ CASES = [
     http("GET /ui/api/search?key=&text=0", STORE, has_page_of("names")),
     http("GET /ui/api/count?key=tree/", TREE.around(), lambda site, body: json.loads(body)["count"] == site.n(TREE)),
     Case("http PUT /ui/api/delete-batch", TREE, delete_folder, SCRATCH_IS_EMPTY, copy_tree),
+    *needing(
+        surroundings.key_queries,
+        http("PUT /v1/kv/scratch/key", CLIENTS.around(), ONE_KEY_WRITTEN, reset_key, body=b"new", remark="beside blocking queries"),
+        http("GET /v1/kv/few/?recurse", CLIENTS.around(), lists("few"), remark="beside blocking queries"),
+    ),
     *needing(
         surroundings.sessions,
         http("PUT /v1/session/create", SESSIONS.around(), destroys_session, body={"TTL": "1h"}),

@@ -1,9 +1,11 @@
 """The cases of the line protocol."""
+import contextlib
+
 from kvclient import join
 from request_costs import surroundings
-from request_costs.case import (APPLICATIONS, BATCH, CLIENTS, LEASED, LEASES, ONE_KEY_DELETED, ONE_KEY_WRITTEN, SCRATCH_IS_EMPTY, STORE, TREE, VALUE, Case,
-                                clear_scratch, copy_tree, counted, expires, grant_large_lease, grant_lease, lease_ends, needing, reset_key, store_batch,
-                                stored)
+from request_costs.case import (APPLICATIONS, BATCH, CLIENTS, LEASED, LEASES, ONE_KEY_DELETED, ONE_KEY_WRITTEN, OPERATIONS, PIPELINE, SCRATCH_IS_EMPTY,
+                                STORE, TREE, VALUE, Case, clear_scratch, copy_tree, counted, expires, grant_large_lease, grant_lease, lease_ends, needing,
+                                reset_key, store_batch, stored)
 
 
 def line(text, grows, check, prepare=None, *, more=None, remark=""):
@@ -60,6 +62,29 @@ def hold_and_release(site):
     return site.ask("hold", "scratch/lock", "me") + site.ask("release", "scratch/lock")
 
 
+def hold_many(site):
+    """Takes many locks on one connection, and releases them in the opposite order."""
+    keys = [f"scratch/{k}" for k in range(site.n(OPERATIONS))]
+    site.pipeline([("hold", key, "me") for key in keys] + [("release", key) for key in reversed(keys)])
+
+
+def change_watched_key(site):
+    """Returns the line that each of the CLIENTS gets for one change. Opening their watches is part of the cost."""
+    with contextlib.ExitStack() as stack:
+        watchers = [stack.enter_context(site.cluster.connect()) for _ in range(site.n(CLIENTS))]
+        for watcher in watchers:
+            watcher.send(join("watch", "scratch/key"))
+        for watcher in watchers:
+            watcher.receive()
+        site.ask("put", "scratch/key", "new")
+        return [next(words for words in iter(watcher.receive, None) if words[0] == b"PUT") for watcher in watchers]
+
+
+def guarded_puts(site):
+    keys = [f"scratch/{k}" for k in range(site.n(PIPELINE) // 2)]
+    return [word for key in keys for word in ("if", key, 0)] + [word for key in keys for word in ("put", key, "new")]
+
+
 def are_ok(_site, lines):
     return all(words[0] == b"OK" for words in lines)
 
@@ -99,6 +124,7 @@ CASES = [
     line("txn", BATCH, counted("scratch/", BATCH), clear_scratch, remark="of puts",
          more=lambda site: [word for pair in site.data.batch.items() for word in ("put", "--", *pair)]),
     line("txn", BATCH, lists("batch"), store_batch, more=lambda site: [word for key in site.data.batch for word in ("get", key)], remark="of gets"),
+    line("txn", PIPELINE, ends_with("OK"), clear_scratch, more=guarded_puts, remark="with conditions"),
     line("txn clear scratch/", BATCH, SCRATCH_IS_EMPTY, lambda site: clear_scratch(site) or store_batch(site)),
     line("txn atmost tree/ 1 get one", TREE.around(), ends_with("MISMATCH")),
     line("lease grant scratch-lease 1h", STORE, ends_with("OK"), lambda site: site.ask("lease", "revoke", "scratch-lease")),
@@ -109,9 +135,11 @@ CASES = [
     line("lease revoke scratch-lease", LEASED, lease_ends, grant_large_lease),
     line('lease list ""', STORE, lambda _site, lines: any(b"few-leases/web" in words for words in lines)),
     Case("line hold and release", STORE, hold_and_release, are_ok, also=("line release",)),
+    Case("line hold and release (pipeline)", OPERATIONS, hold_many, SCRATCH_IS_EMPTY, clear_scratch),
     Case("line watch -i few/", STORE, lambda site: watch(site, "-i", "few/"), lists("few")),
     Case("line watch -i tree/", TREE, lambda site: watch(site, "-i", "tree/"), lists("tree")),
     Case("line watch few/ AFTER", TREE.around(), lambda site: watch(site, "few/", site.memo["revision"]), lists("few"), change_few_keys),
+    Case("line watch by many clients", CLIENTS, change_watched_key, lambda _site, lines: {words[3] for words in lines} == {b"new"}, is_pipelined=True),
     line("status", STORE, ends_with("OK")),
     line("health", STORE, ends_with("OK")),
     line("diagnose", STORE, ends_with("OK")),

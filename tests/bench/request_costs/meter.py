@@ -47,7 +47,7 @@ def measure_round(case, site):
     if not case.check(site, answer):
         raise Failure(f"the answer is wrong: {answer!r:.300}")
     reads, commits = reads_after - reads, commits_after - commits
-    return figures | {"reads": reads, "commits": commits, "round_trips": commits + (min(reads, 1) if case.is_pipelined else reads)}
+    return figures | {"reads": reads, "commits": commits, "round_trips": min(reads, 1) + min(commits, 1) if case.is_pipelined else reads + commits}
 
 
 def summarise(rounds):

@@ -108,9 +108,26 @@ def write_files(site):
         (site.dir / "files" / name).write_text(value, encoding="utf-8")
 
 
+def export_and_change(site):
+    """Exports a copy of the tree, and then changes, deletes and adds keys, so that an import has something to undo."""
+    clear_scratch(site)
+    copy_tree(site)
+    site.memo |= {"export of": None, "export": site.raftctl("export", "scratch/")}
+    keys = [b"scratch/" + key for key in site.data.tree]
+    site.store(dict.fromkeys(keys[::3], b"changed") | {key + b".new": b"" for key in keys[1::3]})
+    site.transact([("delete", key) for key in keys[2::3]])
+
+
 def copy_settings(site):
     clear_scratch(site)
     site.store({b"scratch/" + key: value for key, value in site.data.settings.items()})
+
+
+def sync_and_change(site):
+    copy_settings(site)
+    remove_folder(site)
+    site.raftctl("--socket", site.cluster.socket, "sync", "--once", "scratch/", "folder")
+    site.store({b"scratch/settings/NAME_000000": b"changed"})
 
 
 def is_edited(site, _output):
@@ -215,11 +232,13 @@ CASES = [
     ctl(f"{IMPORT} --format consul -", TREE, counted("scratch/", TREE), clear_scratch, data=consul_export),
     ctl(f"{IMPORT} --format env -", SETTINGS, counted("scratch/", SETTINGS), clear_scratch, data=env_file),
     ctl(f"{IMPORT} --format json -", SETTINGS, counted("scratch/", SETTINGS), clear_scratch, data=lambda site: json.dumps(settings_of(site)).encode()),
+    ctl("import --allow-parts --revert --yes --delete scratch/ -", TREE, counted("scratch/", TREE), export_and_change, data=the_export),
     ctl(f"{IMPORT} files", SETTINGS, counted("scratch/", SETTINGS), write_files),
     ctl("import --dry-run --format json --prefix tree/ -", TREE.around(), says("zone"), data=lambda _site: b'{"+": 1, "zone": 2}', statuses=(0, 1)),
     ctl("edit --yes scratch/", SETTINGS, is_edited, copy_settings),
     ctl("sync --once few/ folder", STORE, has_files(N_FEW), remove_folder, bridge=True),
     ctl("sync --once settings/ folder", SETTINGS, has_files(SETTINGS), remove_folder, bridge=True),
+    ctl("sync --once scratch/ folder", SETTINGS.around(), has_files(SETTINGS), sync_and_change, remark="after one change", bridge=True),
     ctl("sync --once --format env settings/ folder", SETTINGS, has_settings_file, remove_folder, bridge=True),
     ctl("sync --once --format json settings/ folder", SETTINGS, has_settings_file, remove_folder, bridge=True),
     ctl("connect --list", STORE, lambda _site, _output: True),

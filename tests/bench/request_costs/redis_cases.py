@@ -3,8 +3,8 @@ import hashlib
 
 import resp
 from request_costs import surroundings
-from request_costs.case import (ALL_KEYS, APPLICATIONS, BATCH, CLIENTS, ONE_KEY_DELETED, ONE_KEY_WRITTEN, SCRATCH_IS_EMPTY, STORE, TREE, VALUE, Case,
-                                clear_scratch, counted, expires, needing, reset_key, store_batch, stored)
+from request_costs.case import (ALL_KEYS, APPLICATIONS, BATCH, CLIENTS, ONE_KEY_DELETED, ONE_KEY_WRITTEN, SCRATCH_IS_EMPTY, NAMES, PIPELINE, STORE, TREE,
+                                VALUE, Case, clear_scratch, counted, expires, needing, reset_key, store_batch, stored)
 from request_costs.data import N_FEW
 from request_costs.site import pair_words
 
@@ -124,6 +124,45 @@ def watched_transaction(site):
     return plain(resp.parse([site.redis.receive() for _ in commands][-1]))
 
 
+def pipeline(*texts):
+    """Sends the commands for each of PIPELINE numbers, which replace {} in them, on a new connection. The answer is the last reply."""
+
+    def run(site):
+        commands = [text.format(k).encode().split() for k in range(site.n(PIPELINE)) for text in texts]
+        with resp.Connection(site.cluster.socket) as connection:
+            connection.send(b"".join(map(resp.encode, commands)))
+            return plain(resp.parse([connection.receive() for _ in commands][-1]))
+
+    return run
+
+
+def piped(texts, check, prepare=clear_scratch):
+    return Case(f"redis {texts} (pipeline)", PIPELINE, pipeline(*texts.split("; ")), check, prepare, is_pipelined=True)
+
+
+def subscribe_and_leave(command, form):
+    def run(site):
+        names = [form.format(k) for k in range(site.n(NAMES))]
+        with resp.Connection(site.cluster.socket) as connection:
+            for words in [command, *names], [command.replace("SUB", "UNSUB"), *reversed(names)]:
+                connection.send(resp.encode([word.encode() for word in words]))
+                replies = [connection.receive() for _ in names]
+        return plain(resp.parse(replies[-1]))[-1]
+
+    return Case(f"redis {command} {form.format('N')}...", NAMES, run, lambda _site, n_left: n_left == 0)
+
+
+def queued(text):
+    """Sends a transaction with PIPELINE commands."""
+
+    def run(site):
+        commands = [[b"MULTI"], *(text.format(k).encode().split() for k in range(site.n(PIPELINE))), [b"EXEC"]]
+        site.redis.send(b"".join(map(resp.encode, commands)))
+        return plain(resp.parse([site.redis.receive() for _ in commands][-1]))
+
+    return Case(f"redis EXEC of {text}", PIPELINE, run, has_items(PIPELINE), clear_scratch)
+
+
 def log_in(site):
     with site.login.connect() as connection:
         return plain(connection.ask("PING"))
@@ -187,6 +226,14 @@ CASES = [
     Case("redis SCAN MATCH tree/*", TREE, scan("tree/*"), has_items(TREE)),
     Case("redis WATCH, MULTI and EXEC", BATCH, watched_transaction, has_items(BATCH), store_batch, also=("redis WATCH", "redis MULTI", "redis EXEC")),
     dialogue("WATCH large/binary; UNWATCH; MULTI; DISCARD", LARGE, lambda _site, reply: reply == b"OK"),
+    queued("INCR scratch/key"),
+    queued("SET scratch/{} new EX 3600"),
+    piped("INCR scratch/key", equals(PIPELINE)),
+    piped("SET scratch/{0} new; GET scratch/{0}", lambda _site, reply: reply == b"new"),
+    subscribe_and_leave("SUBSCRIBE", "room:{}"),
+    subscribe_and_leave("PSUBSCRIBE", "user:{}:*"),
+    subscribe_and_leave("PSUBSCRIBE", "user:*:{}"),
+    subscribe_and_leave("SUBSCRIBE", "__keyspace@0__:{}"),
     redis("EVAL", STORE, ONE_KEY_DELETED, reset_key, more=lambda _site: [UNLOCK, 1, "scratch/key", 10]),
     redis("SCRIPT LOAD", STORE, hashlib.sha1(UNLOCK.encode()).hexdigest().encode(), more=lambda _site: [UNLOCK]),
     redis("EVALSHA", STORE, ONE_KEY_DELETED, lambda site: reset_key(site) or site.redis.ask("SCRIPT", "LOAD", UNLOCK),

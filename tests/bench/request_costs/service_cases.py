@@ -97,7 +97,7 @@ CASES = needing(
     http("PUT /v1/agent/check/register", HOST, agent_lists("checks", "extra-check", True), sends("check/deregister/extra-check"), body=EXTRA_CHECK),
     http("PUT /v1/agent/check/deregister/extra-check", HOST, agent_lists("checks", "extra-check", False), sends("check/register", EXTRA_CHECK)),
     http("PUT /v1/agent/service/maintenance/local-0?enable=true", HOST, is_drained(sends("service/maintenance/local-0?enable=false"))),
-    http("PUT /v1/agent/maintenance?enable=true", LOCAL, is_drained(sends("maintenance?enable=false"))),
+    http("PUT /v1/agent/maintenance?enable=true", LOCAL, is_drained(sends("maintenance?enable=false")), is_pipelined=True),
     http("PUT /v1/agent/reload", LOCAL, agent_lists("services", "local-0", True)),
     ctl("service drain local-0", HOST, is_drained(lambda site: site.raftctl("service", "drain", "--off", "local-0"))),
 )

@@ -58,6 +58,20 @@ def clients(site):
 
 
 @contextlib.contextmanager
+def blocking_queries(site, paths):
+    """Keeps a blocking query waiting for each path, which must end with ? or &."""
+    with contextlib.ExitStack() as stack:
+        for path in paths:
+            pending = site.gateway.send("GET", f"{path}index={site.gateway.request('GET', path).index}&wait=10m")
+            stack.callback(pending.connection.close)
+        yield
+
+
+def key_queries(site):
+    return blocking_queries(site, [f"/v1/kv/watched/{k}{'/?recurse&' if k % 2 else '?'}" for k in range(site.n(CLIENTS))])
+
+
+@contextlib.contextmanager
 def applications(site):
     """The application shop exists already, and counts as one of the APPLICATIONS."""
     names = [f"app{k}" for k in range(1, site.n(APPLICATIONS))]
@@ -79,7 +93,9 @@ def n_instances(site):
 
 @contextlib.contextmanager
 def services(site):
-    """The measured agent, host1, has the LOCAL instances. host2 has web, host3 has db, and further hosts have many services of one instance."""
+    """The measured agent, host1, has the LOCAL instances. host2 has web, host3 has db, and further hosts have many services of one instance.
+
+    Each of the CLIENTS waits for a change of one of those services."""
     singles = [instance for k in range(site.n(INSTANCES)) for instance in instances(f"single{k}", 1, 1)]
     hosts = [instances("web", site.n(REPLICAS), 2), instances("db", N_DATABASES, 3), *(singles[k::N_BUSY_HOSTS] for k in range(N_BUSY_HOSTS))]
     others = [Agent(site.launcher, f"host{k}", socket=site.cluster.socket) for k in range(2, 2 + len(hosts))]
@@ -88,7 +104,8 @@ def services(site):
     for instance in instances("local", site.n(LOCAL), 4):
         assert site.agent.request("PUT", "/v1/agent/service/register", instance).status == 200
     site.launcher.wait("all instances to arrive", lambda: site.agent.metric("instances") == n_instances(site))
-    yield
+    with blocking_queries(site, [f"/v1/health/service/single{k}?" for k in range(site.n(CLIENTS))]):
+        yield
     for agent in others:
         agent.process.stop()
     for instance in site.agent.request("GET", "/v1/agent/services").json():
@@ -96,4 +113,4 @@ def services(site):
 
 
 # The cases run in this order. The backup is small because no case has written yet, and the services come last because stopped agents leave their keys.
-ORDER = [backup, None, leases, sessions, clients, applications, services]
+ORDER = [backup, None, leases, sessions, clients, key_queries, applications, services]
