@@ -1,6 +1,7 @@
 """Finds the gaps of a case: the costs at the large site that its answer does not explain."""
 
 GROWTH_TOLERANCE = 1.6  # A larger store misses the CPU's caches more often, and has a deeper tree.
+COST_MIN = 0.1  # Idle servers use about this many milliseconds, so a lower figure predicts nothing.
 # Each cost has its figure, the noise that is allowed beyond the tolerance, and its weight in milliseconds for the ranking.
 COSTS = {
     "raftctl's CPU ms": ("client_ms", 3, 1),
@@ -18,7 +19,7 @@ def find_gaps(size, n_items, usual, large):
     gaps = []
     for name, (figure, noise, weight) in COSTS.items():
         before, after = usual[figure], large[figure]
-        expected = before * size.expected_growth
+        expected = max(before, COST_MIN) * size.expected_growth
         if after > expected * GROWTH_TOLERANCE + noise:
             text = f"{name} grow from {before:,.1f} to {after:,.1f}, with {'ten times the' if size.is_answer else 'the same'} answer"
             gaps.append({"cost": name, "text": text, "excess": (after - expected) * weight})

@@ -103,7 +103,9 @@ def consul_export(site):
 
 def write_files(site):
     clear_scratch(site)
-    (site.dir / "files").mkdir(exist_ok=True)
+    if (site.dir / "files").exists():
+        return
+    (site.dir / "files").mkdir()
     for name, value in settings_of(site).items():
         (site.dir / "files" / name).write_text(value, encoding="utf-8")
 
