@@ -81,6 +81,7 @@ CASES = needing(
     read("health/state/critical", CATALOG, has_items(0)),
     read("health/state/any", INSTANCES, lambda site, body: len(json.loads(body)) >= n_instances(site)),
     read("raft/services", INSTANCES, has_all_instances),
+    read("raft/services/db", CATALOG, has_items(N_DATABASES)),
     read("raft/agent", CATALOG, says("drains")),
     read("agent/services", LOCAL, has_items(LOCAL)),
     read("agent/checks", LOCAL, has_items(LOCAL)),
