@@ -79,7 +79,6 @@ static struct bufferevent *on_accept(struct event_base *base, void *arg)
 	struct listener_connection *connection = memory_get(sizeof *connection);
 	raft_assert(stream != NULL && connection != NULL);
 	*connection = (struct listener_connection){.listener = arg, .stream = stream};
-	http_explain_rejections(stream, &connection->listener->hooks->size_limits);
 	bufferevent_incref(stream);
 	event_base_once(base, -1, EV_TIMEOUT, on_ready, connection, NULL);
 	return stream;
@@ -92,7 +91,6 @@ int http_listener_open(struct http_listener *listener, struct event_base *base, 
 	if (listener->http == NULL || listener->socket == NULL || evhttp_bind_listener(listener->http, listener->socket) == NULL)
 		return -ENOMEM;
 	evconnlistener_set_error_cb(listener->socket, hooks->accept_failed);
-	http_set_size_limits(listener->http, &hooks->size_limits);
 	evhttp_set_bevcb(listener->http, on_accept, listener);
 	return 0;
 }

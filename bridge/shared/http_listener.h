@@ -5,8 +5,6 @@
 #ifndef RAFT_KV_BRIDGE_SHARED_HTTP_LISTENER_H
 #define RAFT_KV_BRIDGE_SHARED_HTTP_LISTENER_H
 
-#include "common/metrics/http_rejections.h"
-
 #include <event2/http.h>
 #include <event2/listener.h>
 
@@ -17,7 +15,6 @@ struct connection_quota {
 };
 
 struct http_listener_hooks {
-	struct http_size_limits size_limits;
 	/* Returns the quota of a new connection. The quota must outlive the connection. */
 	struct connection_quota *(*find_quota)(void *arg, int fd);
 	/* This optional hook runs just before the listener closes a connection that exceeds its quota. */
@@ -30,7 +27,7 @@ struct http_listener_hooks {
 };
 
 struct http_listener {
-	struct evhttp *http; /* The owner sets the server's request handler, methods and timeout. */
+	struct evhttp *http; /* The owner sets the server's request handler and its limits on requests. */
 	struct evconnlistener *socket;
 	const struct http_listener_hooks *hooks;
 	void *arg;

@@ -5,7 +5,6 @@
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/base/unix_socket.h"
-#include "common/metrics/http_rejections.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -60,8 +59,6 @@ struct metrics_endpoint {
 	struct metrics_endpoint *next;
 	struct connection connections[];
 };
-
-static const struct http_size_limits size_limits = {.head_max = METRICS_HEADERS_MAX, .body_max = 0};
 
 /* Those that listen. evhttp needs the argument of the listener's callbacks for itself: on_accept_error looks its endpoint up here. */
 static struct metrics_endpoint *endpoints;
@@ -145,7 +142,6 @@ static struct bufferevent *on_accept(struct event_base *base, void *arg)
 		return NULL;
 	}
 	(void)bufferevent_priority_set(stream, endpoint->options.priority); /* without it, a little earlier or later */
-	http_explain_rejections(stream, &size_limits);
 	bufferevent_incref(stream);
 	connection->stream = stream;
 	connection->ticks = 0;
@@ -480,7 +476,8 @@ static int set_up(struct metrics_endpoint *endpoint)
 			return -ENOMEM;
 	}
 	evhttp_set_allowed_methods(endpoint->http, EVHTTP_REQ_GET | EVHTTP_REQ_HEAD);
-	http_set_size_limits(endpoint->http, &size_limits);
+	evhttp_set_max_headers_size(endpoint->http, METRICS_HEADERS_MAX);
+	evhttp_set_max_body_size(endpoint->http, 0);
 	evhttp_set_timeout(endpoint->http, (int)endpoint->options.connection_seconds + 1); /* the limit here comes first */
 	evhttp_set_bevcb(endpoint->http, on_accept, endpoint);
 	evhttp_set_gencb(endpoint->http, on_request, endpoint);

@@ -92,15 +92,14 @@ struct api_server *api_server_new(struct api_parts parts)
 
 int api_server_listen(struct api_server *server, int fd)
 {
-	static const struct http_listener_hooks hooks = {
-		.size_limits = {HEAD_SIZE_MAX, BODY_SIZE_MAX}, .find_quota = find_quota, .accept_failed = listener_pause};
+	static const struct http_listener_hooks hooks = {.find_quota = find_quota, .accept_failed = listener_pause};
 	int r = http_listener_open(&server->listener, server->parts.base, fd, &hooks, server);
 	if (r < 0)
 		return r;
 	struct evhttp *http = server->listener.http;
 	evhttp_set_allowed_methods(http, EVHTTP_REQ_GET | EVHTTP_REQ_PUT);
-	/* Many clients read their rejection only after they have sent the whole body. */
-	(void)evhttp_set_flags(http, EVHTTP_SERVER_LINGERING_CLOSE);
+	evhttp_set_max_headers_size(http, HEAD_SIZE_MAX);
+	evhttp_set_max_body_size(http, BODY_SIZE_MAX);
 	evhttp_set_timeout(http, IDLE_MAX_S);
 	evhttp_set_gencb(http, on_request, server);
 	return 0;

@@ -257,8 +257,7 @@ static struct connection_quota *find_quota(void *arg, int fd)
 
 int connections_listen(struct http_listener *listener, struct event_base *base, int fd)
 {
-	static const struct http_listener_hooks hooks = {.size_limits = {HEADERS_SIZE_MAX, BODY_SIZE_MAX},
-							 .find_quota = find_quota,
+	static const struct http_listener_hooks hooks = {.find_quota = find_quota,
 							 .rejected = on_rejected,
 							 .opened = on_opened,
 							 .closed = on_closed,
@@ -266,6 +265,8 @@ int connections_listen(struct http_listener *listener, struct event_base *base, 
 	int r = http_listener_open(listener, base, fd, &hooks, NULL);
 	if (r < 0)
 		return r;
+	evhttp_set_max_headers_size(listener->http, HEADERS_SIZE_MAX);
+	evhttp_set_max_body_size(listener->http, BODY_SIZE_MAX);
 	evhttp_set_timeout(listener->http, IDLE_MAX_S);
 	return 0;
 }

@@ -1,4 +1,4 @@
-"""Tests that every HTTP server tells an oversized request its limit."""
+"""Tests that the gateway tells an oversized request its limit."""
 
 import http.client
 
@@ -29,16 +29,6 @@ def test_the_gateway_names_its_limits(gateway):
     expect(where, put + b"Content-Length: %d\r\n\r\n" % (33 * MIB) + bytes(33 * MIB), 413, "524288 bytes for a value")
     expect(where, put + b"Content-Length: 99999999999\r\nExpect: 100-continue\r\n\r\n", 413, "524288 bytes for a value")
     expect(where, put + CHUNKED + (b"100000\r\n" + bytes(MIB) + b"\r\n") * 40 + b"0\r\n\r\n", 413, "524288 bytes for a value")
-    expect(where, b"nonsense\r\n\r\n", 400, "malformed")
     assert not gateway.get("a")
     metrics = scrape.Metrics(where)
-    assert [metrics.value("raftkv_http_requests_total", code=code) for code in ("400", "413")] == [3, 3]
-
-
-@pytest.mark.cluster(n_members=1, bridge={"metrics_listen": "{dir}/bridge.metrics"})
-def test_the_agent_and_the_metrics_name_their_limits(cluster, agent):
-    """The servers that leave the limits to libevent do not send its HTML page."""
-    expect(agent.socket, PUT + b"Cookie: " + b"x" * 20000 + b"\r\n\r\n", 400, "its URL and headers is 20000 bytes")
-    expect(agent.socket, PUT + b"Content-Length: %d\r\n\r\n" % (8 * MIB) + bytes(8 * MIB), 413, "its body is")
-    expect(agent.socket, PUT + CHUNKED + b"1000000\r\n", 413, "its body is")
-    expect(f"{cluster.dir}/bridge.metrics", b"GET /" + b"x" * 65536 + b" HTTP/1.1\r\n\r\n", 400, "65536 bytes")
+    assert [metrics.value("raftkv_http_requests_total", code=code) for code in ("400", "413")] == [2, 3]
