@@ -71,6 +71,18 @@ def test_http_subfolders_under_deletions(cluster, client):
 
 
 @pytest.mark.cluster(n_members=1)
+def test_http_subfolders_are_exact_while_they_are_emptied(cluster, client):
+    """Another subfolder vanishes before every read, so rereading single subfolders never ends. The list is still the state at its index."""
+    relay = Relay(cluster)
+    http = Gateway(cluster, socket=relay.path)
+    folders, revisions = [f"tree/{folder:04}/" for folder in range(5000)], []
+    fill(client, [folder + name for folder in folders for name in "ab"])
+    relay.before_page = lambda: revisions.append(words_ok(client.ask("txn", "clear", folders[len(revisions)])))
+    reply = http.read("tree/?keys&separator=/")
+    assert reply.json() == folders[sum(revision <= reply.index for revision in revisions):]
+
+
+@pytest.mark.cluster(n_members=1)
 def test_http_reserved_keys_do_not_hide_a_subfolder(client, gateway):
     """A subfolder is listed if it has a client's key, although the reserved keys of another gateway come first."""
     fill(client, [f"{app}/.raft-http/{folder}/{k}" for app in "ab" for folder in ("last", "session") for k in range(100)] + ["b/key", "c/.raft-http/key"])
@@ -121,6 +133,8 @@ def test_http_trees_are_deleted_in_large_batches(cluster, client):
     assert count_commits(client, lambda: http.delete("tree/?recurse")) <= 12 and client.ask("count", "tree/")[2] == b"0"
     fill_large(cluster, [f"tree/{k:03}" for k in range(70)])  # These values exceed what one transaction may delete.
     fill(client, [f"tree/small/{k:04}" for k in range(3000)])
+    reply = http.txn(*(operation("delete", f"tree/{k:03}") for k in range(70)))
+    assert reply.status == 413 and b"64 MiB" in reply.body and b"step" not in reply.body
     relay.received = 0
     assert count_commits(client, lambda: http.delete("tree/?recurse")) <= 18 and client.ask("count", "tree/")[2] == b"0"
     assert relay.received < 500_000
