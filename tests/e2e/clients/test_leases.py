@@ -131,7 +131,7 @@ def test_transactions_with_leases_are_atomic(env):
         expect(client, "put -t 5 x/.raft-http/meta/a 1", "ERR unknown_command .*reserved for HTTP gateways.*")
         expect(client, 'txn put -l a "get" -l put -t 1h -f b', "KEY # -l a", "OK #")
         expect(client, "put -l c", "OK #")
-        expect(client, "scan -x -- -", "KEY # -f b", "KEY # -l c", "OK #")
+        expect(client, "scan -x -- -", "KEY # -f b expires #", "KEY # -l c", "OK #")
         expect(client, "lease grant large 1h", "OK #")
         fill(cluster, b"put -l large many/%04d v", 1001)
         expect(client, "txn lease revoke large", "OK #")
