@@ -338,6 +338,7 @@ def test_marks_and_holders(cluster, client, gateway, page):
         page.expect("#rows :is(a, .mark)", ["brief", "expires", "job", "locked", "named", "locked", "plain", "sub/"])
         page.expect("#facts", f"process {holder.pid} on {socket.gethostname()}")
         page.check_layout("marks")
+    page.expect("#rows a", ["brief", "named", "plain", "sub/"])
     page.press("named")
     page.expect("#facts", "Lock holdernightly backup")
     search_for(page, "brief")
