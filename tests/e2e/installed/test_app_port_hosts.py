@@ -162,7 +162,8 @@ def test_no_other_user_takes_the_port_of_a_crashed_bridge(host):
     wait_for(lambda: host.show(BRIDGE, "SubState") == "auto-restart", "the bridge to be down")
     assert free_for_others(host, 6381, 6390) == [6390]
     with dial(host) as waiting:
-        host.shell(f"rm -r {DROP_IN}; systemctl daemon-reload; systemctl restart {BRIDGE}")
+        # The reload comes last, because it would end the pause, and the restart could then stop a bridge that has accepted the client.
+        host.shell(f"systemctl restart {BRIDGE}; rm -r {DROP_IN}; systemctl daemon-reload")
         ask(waiting, "AUTH", password())
 
 
