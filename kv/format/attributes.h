@@ -61,7 +61,7 @@ struct kv_details {
 	struct kv_attributes attributes;
 	uint64_t lease;		/* The id is 0 if the key has no lease. */
 	uint64_t lease_left_ms; /* This is 0 unless the lease is alive, and may be KV_LEASE_ENDLESS. */
-	uint64_t expires_ms;	/* Only the lines of a range report when a key's TTL ends. kv_details_encode leaves this out. */
+	uint64_t expires_ms;	/* The key's TTL ends at this time. Only scan and range report it, so it is not encoded. */
 };
 
 static inline bool kv_details_exist(const struct kv_details *details)

@@ -78,7 +78,7 @@ bool kv_range_decode(const uint8_t *body, size_t size, struct kv_range *ret_rang
 
 /* Returns the size of the key up to the end of its subfolder, or 0 if it is in none. */
 size_t kv_subfolder_size(size_t offset, const uint8_t *separator, size_t separator_size, const uint8_t *key, size_t key_size);
-/* After this key, a page leaves out the keys that share so many bytes with it, or none if the result is 0. That is usually the key's
+/* Returns the length of the prefix whose further keys a page skips after this key, or 0 if it skips none. That is usually the key's
  * subfolder. But gateways hide reserved keys, so such a key stands only for the keys of its own reserved folder. */
 size_t kv_range_skipped_size(const struct kv_range *range, const uint8_t *key, size_t key_size);
 
@@ -88,8 +88,9 @@ size_t kv_prefix_end(const uint8_t *prefix, size_t prefix_size, uint8_t *buf);
 
 /* The reply to a range request. */
 struct kv_range_page {
-	uint64_t count;	      /* number of items in this page, or with KV_RANGE_COUNT the number of keys in the range */
-	uint32_t skipped;     /* the work of leaving keys out, counted in items; this is not encoded */
+	uint64_t count; /* number of items in this page, or with KV_RANGE_COUNT the number of keys in the range */
+	/* The keys that the page has skipped cost as much as listing this many. The member counts that work, but does not send it. */
+	uint32_t skipped;
 	bool more;	      /* the range has more keys after this page */
 	uint64_t applied;     /* the store's applied index; it travels in the reply's header, not in the encoded page */
 	const uint8_t *items; /* the items that have not been decoded yet */

@@ -3,7 +3,7 @@
 
 #include "common/json/json.h"
 
-#define SHRINK_FACTOR 4U /* A batch whose values are too large for one transaction is divided by this number. */
+#define SHRINK_FACTOR 4U /* If a batch exceeds a transaction's size limit, the retry divides its number of keys by this. */
 
 /* A batch lives in the scratch arena. A page of names has at most 256 KiB, so a transaction can name each of them twice. */
 struct folder_batch {

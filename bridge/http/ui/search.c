@@ -15,7 +15,7 @@
 struct name_search {
 	wchar_t text[KV_KEY_SIZE_MAX + 1];
 	struct line_word prefix;
-	size_t skipped; /* A match that began in this many first characters of a name would lie wholly in the prefix. */
+	size_t skipped; /* The search skips this many characters of each name, so that the folder's own name does not match. */
 	struct ui_names page;
 };
 

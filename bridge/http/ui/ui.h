@@ -30,7 +30,7 @@ void ui_serve_file(struct http_call *call);
 
 /* folder.c */
 void ui_list_folder(struct store_call *call);
-/* Adds the key of a line with details to a page that has space for it. */
+/* Adds a key to the page, and marks it if the line shows a lease or a TTL. The page must have space for it. */
 void ui_add_key(struct store_call *call, struct ui_names *page, const struct reply_line *line);
 void ui_reply_names(struct store_call *call, const struct ui_names *page);
 

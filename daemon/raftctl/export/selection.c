@@ -30,7 +30,7 @@ int selection_init(struct selection *selection, const struct key_file *file, con
 	return CTL_OK;
 }
 
-/* Counts the file's keys that are less than `word`. If the word is a prefix, its keys count, too. */
+/* Counts the file's keys that sort before `word`. If the word is a prefix, the keys that begin with it count too. */
 static size_t count_keys_before(const struct key_file *file, struct line_word word, bool is_prefix)
 {
 	size_t low = 0;

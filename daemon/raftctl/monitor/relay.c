@@ -29,7 +29,7 @@ struct relay_route relay_parse_path(const char *path)
 	return (struct relay_route){string_format("%.*s", (int)(slash - path), path), slash + 1};
 }
 
-/* Names the program that has failed. An operator who wants the dashboard also learns where else it is. */
+/* Names the program that has failed. A reply for the dashboard also points to the members' own pages. */
 static void report_failure(struct metrics_call *call, int code, const char *what)
 {
 	const char *advice = strcmp(call->path, "/") == 0 ? "\nIf this host has a member, /raft@ID/ shows that member's view." : "";

@@ -36,7 +36,7 @@ static inline signed_block block_in_range(block bytes, uint8_t lowest, uint8_t h
 	return (signed_block)(bytes + (uint8_t)(0x80 - lowest)) < (int8_t)(highest - lowest - 127);
 }
 
-/* Byte k of the result is the sum of the bytes 0 to k of this half of the block. No sum may exceed 255. */
+/* Returns the prefix sums of the block's first (0) or second (1) eight bytes, one in each byte. No sum may exceed 255. */
 static inline uint64_t block_half_sums(block bytes, size_t half)
 {
 	return get_le64((const uint8_t *)&bytes + 8 * half) * UINT64_C(0x0101010101010101);

@@ -22,7 +22,7 @@ struct parser {
 	const char *usage; /* the usage text of the command or operation that is being parsed */
 	struct codec_input *input;
 	struct request_call *call;
-	bool wants_databases; /* The range has the option -d. */
+	bool wants_databases; /* The option -d asks scan or range for the keys of the Redis databases 1 to 15. */
 	bool failed;
 };
 

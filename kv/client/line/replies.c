@@ -415,7 +415,7 @@ void line_write_answer(struct codec_state *codec_state, const struct answer *ans
 		put_results(codec_state, output, answer);
 		break;
 	case ANSWER_PAGE:
-		/* A range with the option -d has its key space as the type of its reply. */
+		/* With the option -d, reply_type is the key space in which the reply names its keys, instead of the connection's. */
 		put_page(answer->reply_type != NULL ? &(struct codec_state){.space = answer->reply_type} : codec_state, output, answer);
 		break;
 	case ANSWER_PROBLEM:

@@ -147,7 +147,8 @@ struct line_word json_document_text(const struct key_file *file, const json_t *v
 
 /* Lists ----------------------------------------------------------------------------------------------- */
 
-/* Moves to the first token after the bracket or comma at `separator`. Like jansson, it counts columns in characters. */
+/* Moves the list's position to the entry that follows the bracket or comma at the offset `separator`. The column counts UTF-8
+ * characters and not bytes, so that it agrees with the positions in jansson's errors. */
 static void advance(const struct key_file *file, struct json_list *list, size_t separator)
 {
 	const uint8_t *next = file->text + list->at;
@@ -187,7 +188,7 @@ json_t *json_document_load_outline(const struct key_file *file, struct json_list
 	list.has_next = list.at < list.end;
 	json_t *root = parse(text_between(file, 0, list.at), text_between(file, list.end, file->size), 0, NULL);
 	if (root == NULL)
-		return json_document_load(file); /* The first error may be in the list. */
+		return json_document_load(file); /* The whole file is parsed again, because its first error may be inside the list. */
 	locate_numbers(file, root, &(size_t){0}, &list);
 	*ret_list = list;
 	return root;

@@ -96,7 +96,7 @@ static int compare_texts(const void *a, const void *b)
 	return strcmp(a, b);
 }
 
-/* A set of texts is a tree of <search.h>, which begins as NULL and ends with tdestroy(set, free). */
+/* These sets of strings are tsearch(3) trees. An empty set is NULL, and tdestroy(set, free) frees one. */
 static bool set_has(void *set, const char *text)
 {
 	return tfind(text, &set, compare_texts) != NULL;

@@ -1,4 +1,4 @@
-/* Compares the quoting of the line protocol, which works on blocks of bytes, with a reference that handles one character at a time. */
+/* Tests the line protocol's SIMD code for quoting and unquoting against a simple implementation that handles one character at a time. */
 #include "common/base/utf8.h"
 #include "kv/client/base/line.h"
 
