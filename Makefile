@@ -225,17 +225,17 @@ build-deps:
 
 # The commands for a fresh machine install what is missing, and then compile on all cores.
 run: build-deps
-	+@tests/steps 'compile=programs'
+	+@tests/tools/steps 'compile=programs'
 	packaging/run-local --bin $(OUT) --nodes $(NODES) --dir '$(DIR)'
 demo: build-deps
-	+@tests/steps 'compile=programs'
+	+@tests/tools/steps 'compile=programs'
 	packaging/demo --bin $(OUT) --dir '$(BUILD)/demo'
 
 clean:
 	rm -rf $(BUILD)
 
 compile_commands.json: $(GENERATED)
-	@tests/compile-commands $(CC) $(ALL_CPPFLAGS) $(ALL_CFLAGS) -- $(SOURCES) >$@
+	@tests/tools/compile-commands $(CC) $(ALL_CPPFLAGS) $(ALL_CFLAGS) -- $(SOURCES) >$@
 
 include tests/tests.mk
 include tests/bench/bench.mk

@@ -156,5 +156,5 @@ release:
 	packaging/build-release $(BUILD)/release "$$SIGNING_KEY"
 image:
 	@packaging/install-deps image
-	+@tests/steps 'compile=programs'
+	+@tests/tools/steps 'compile=programs'
 	packaging/image/build-image $(OUT) $(BUILD)/raft-kv-image.tar

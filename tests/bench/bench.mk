@@ -17,17 +17,17 @@ $(OUT)/raft-hosts: $(call obj,$(call sources,tests/bench/hosts)) $(LIBKV) $(LIBC
 # README.md lists the variables that choose a benchmark. Without any, this tree is measured, and beside it the stores that PEER names.
 BASE_BIN = $(BUILD)/revisions/$(subst /,-,$(BASE))
 bench: build-deps
-	+@tests/steps 'compile=all'
+	+@tests/tools/steps 'compile=all'
 ifneq ($(HOSTS)$(findstring etcd-tls,$(PEER)),)
 	@packaging/install-deps bench
-	+@tests/steps 'compile=$(OUT)/raft-bench-tls'
+	+@tests/tools/steps 'compile=$(OUT)/raft-bench-tls'
 endif
 ifneq ($(HOSTS),)
 	@packaging/install-deps image
 endif
 ifneq ($(BASE),)
 	@echo 'compile $(BASE)'
-	@tests/build-revision '$(BASE)' '$(BASE_BIN)'
+	@tests/tools/build-revision '$(BASE)' '$(BASE_BIN)'
 endif
 ifneq ($(LATENCY),)
 	python3 tests/bench/latency.py --bin $(OUT) $(if $(BASE),--base '$(BASE_BIN)') $(if $(HOSTS),--hosts) --json $(BUILD)/bench-latency.json \

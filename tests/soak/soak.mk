@@ -13,7 +13,7 @@ MINUTES    ?= 10
 
 soak:
 	@packaging/install-deps soak
-	+@tests/steps 'compile=$(SOAK_PARTS)'
+	+@tests/tools/steps 'compile=$(SOAK_PARTS)'
 	python3 tests/soak/soak.py --bin $(OUT) --minutes '$(MINUTES)' $(if $(SEED),--seed '$(SEED)') $(if $(FAULTS),--faults '$(FAULTS)') $(SOAK_OPTIONS)
 
 soak-short: $(SOAK_PARTS)

@@ -1,6 +1,6 @@
 /*
  * The memory budget for clients. It counts and limits the memory that clients make a member allocate, which covers pending requests, and
- * replies until libzmq has written them. tests/check-symbols rejects any other allocation in the files that serve clients.
+ * replies until libzmq has written them. tests/checks/check-symbols rejects any other allocation in the files that serve clients.
  *
  * No client can take all the memory. A client's replies may use at most as much shared memory as stays free afterwards. For its requests,
  * the limit is a quarter of that. The last sixth of the budget is not shared, but reserved for clients that use little.

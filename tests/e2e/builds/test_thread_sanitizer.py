@@ -26,7 +26,7 @@ class NamedCluster(Cluster):
 @pytest.fixture
 def instrumented(env, monkeypatch, tmp_path):
     """An `env` with instrumented programs. Any report fails the test, also that of a process that was killed."""
-    monkeypatch.setenv("TSAN_OPTIONS", f"suppressions={ROOT}/tests/tsan-suppressions log_path={tmp_path}/report atexit_sleep_ms=0")
+    monkeypatch.setenv("TSAN_OPTIONS", f"suppressions={ROOT}/tests/e2e/builds/tsan-suppressions log_path={tmp_path}/report atexit_sleep_ms=0")
     yield dataclasses.replace(env, bin=str(prepared("thread-sanitizer")))
     reports = "".join(report.read_text() for report in tmp_path.iterdir())
     assert not reports, reports[:20000]

@@ -1,4 +1,4 @@
-"""Tests which files tests/lint gives to clang-tidy and to its static analyzer, in a small repository."""
+"""Tests which files tests/checks/lint gives to clang-tidy and to its static analyzer, in a small repository."""
 
 import os
 import shutil
@@ -20,10 +20,10 @@ class Repository:
         self.write("kv/file.c", code)
         self.write("kv/used.h", "")
         self.write("kv/other.h", "")
-        self.write("tests/older-files.txt", "tests/lint\ntests/side-by-side\n")
+        self.write("tests/older-files.txt", "tests/checks/lint\ntests/tools/side-by-side\n")
         self.write("tests/eslint/run", "#!/bin/sh\n").chmod(0o755)
-        for name in (".clang-tidy", "tests/lint", "tests/side-by-side"):
-            shutil.copy(ROOT / name, self.top / name)
+        for name in (".clang-tidy", "tests/checks/lint", "tests/tools/side-by-side"):
+            shutil.copy(ROOT / name, self.write(name, ""))
         git = ["git", "-C", self.top, "-c", "user.name=test", "-c", "user.email=test@raft-kv.invalid"]
         for words in (["init"], ["add", "."], ["commit", "--message=release"]):
             run(*git, *words)
@@ -37,7 +37,7 @@ class Repository:
         return path
 
     def lint(self, *options, status):
-        result = run(self.top / "tests/lint", *options, "-I.", env=os.environ | {"RAFT_E2E_CACHE": str(self.cache)}, check=False)
+        result = run(self.top / "tests/checks/lint", *options, "-I.", env=os.environ | {"RAFT_E2E_CACHE": str(self.cache)}, check=False)
         assert result.returncode == status, result
         return result.stdout
 

@@ -53,7 +53,7 @@ def test_an_image_without_its_blobs(env, tmp_path, program):
 @pytest.mark.parametrize("program", ["grep", "readelf", "size"])
 def test_check_symbols_fails_if_it_cannot_look(tmp_path, program):
     """A tool that fails has found nothing, but that is no pass."""
-    command = ["env", f"--chdir={ROOT}", "tests/check-symbols", tmp_path]
+    command = ["env", f"--chdir={ROOT}", "tests/checks/check-symbols", tmp_path]
     assert run_with(tmp_path, dict.fromkeys(("readelf", "size", "nm"), ""), *command).stdout == "symbols: ok\n"
     result = run_with(tmp_path, {program: "exit 2"}, *command)
     assert result.returncode != 0 and "ok" not in result.stdout, result

@@ -39,8 +39,8 @@ def test_install_deps_installs_only_what_is_missing(tmp_path):
 
 
 def test_ci_rejects_an_unlisted_skip(tmp_path):
-    """tests/steps names and counts a skipped test, and in CI it fails unless the skip is listed."""
-    shutil.copy(ROOT / "tests/steps", tmp_path)
+    """tests/tools/steps names and counts a skipped test, and in CI it fails unless the skip is listed."""
+    shutil.copy(ROOT / "tests/tools/steps", tmp_path)
     (tmp_path / "allowed-skips.txt").write_text("listed: a reason\n")
     write_scripts(tmp_path, {"make": 'for name; do :; done; echo "SKIPPED $name: no tool"; echo "2 passed, 0 failed, 1 skipped"'})
     for ci, status, total in (("", 0, "4 passed, 0 failed, 2 skipped"), ("true", 1, "4 passed, 1 failed, 1 skipped")):
@@ -51,7 +51,7 @@ def test_ci_rejects_an_unlisted_skip(tmp_path):
 
 
 def test_a_background_step_runs_beside_the_next_and_counts(tmp_path):
-    """tests/steps overlaps a step marked & with the following ones until `wait`. Its failure fails the run, and each step has its time."""
+    """tests/tools/steps overlaps a step marked & with the following ones until `wait`. Its failure fails the run, and each step has its time."""
     write_scripts(tmp_path, {"make": f"""cd {tmp_path}; for name; do :; done
         case $name in
         behind) until [ -e front ]; do sleep 0.05; done; sleep 0.5; touch behind; echo "FAILED behind"; exit 1 ;;
@@ -59,7 +59,7 @@ def test_a_background_step_runs_beside_the_next_and_counts(tmp_path):
         esac
         touch $name; echo "1 passed, 0 failed"
     """})
-    result = run(ROOT / "tests/steps", "one=first", "&two=behind", "three=front", "wait", "four=last", MAKE=str(tmp_path / "make"))
+    result = run(ROOT / "tests/tools/steps", "one=first", "&two=behind", "three=front", "wait", "four=last", MAKE=str(tmp_path / "make"))
     assert (result.returncode, result.stdout.splitlines()[-1]) == (1, "3 passed, 1 failed, 0 skipped"), result
     assert "== failed: two (make behind)\nFAILED behind" in result.stdout
     rows = re.findall(r"^(\w*) +(\d*) +\d+:\d\d +\d+:\d\d  (\w+)", result.stdout, re.M)
@@ -68,7 +68,7 @@ def test_a_background_step_runs_beside_the_next_and_counts(tmp_path):
 
 
 def results_of(output):
-    """Returns the result of each step in the summary of tests/steps."""
+    """Returns the result of each step in the summary of tests/tools/steps."""
     return {what: result for result, what in re.findall(r"^(ok|FAILED|stopped|not run) [ \d:]+  (\w+)$", output, re.M)}
 
 
@@ -99,7 +99,7 @@ def test_fail_fast_ends_the_run_at_a_failed_step(tmp_path, plan):
 
     The shell ignores SIGINT here, as it does for a job in the background."""
     write_make_with_an_endless_step(tmp_path)
-    result = run("sh", "-c", 'trap "" INT; exec "$@"', "sh", ROOT / "tests/steps", "--fail-fast", "one=first", *plan, "later=later",
+    result = run("sh", "-c", 'trap "" INT; exec "$@"', "sh", ROOT / "tests/tools/steps", "--fail-fast", "one=first", *plan, "later=later",
                  MAKE=str(tmp_path / "make"))
     assert (result.returncode, result.stdout.splitlines()[-1]) == (1, "0 passed, 1 failed, 0 skipped"), result
     assert results_of(result.stdout) == {"one": "ok", "bad": "FAILED", "long": "stopped", "queued": "not run", "later": "not run"}
@@ -109,9 +109,9 @@ def test_fail_fast_ends_the_run_at_a_failed_step(tmp_path, plan):
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=lambda number: number.name)
 def test_fail_fast_ends_its_steps_on_a_signal(tmp_path, number):
-    """A signal to tests/steps ends its steps, although with --fail-fast they are outside its process group."""
+    """A signal to tests/tools/steps ends its steps, although with --fail-fast they are outside its process group."""
     write_make_with_an_endless_step(tmp_path)
-    command = [ROOT / "tests/steps", "--fail-fast", "long=endless", "later=later"]
+    command = [ROOT / "tests/tools/steps", "--fail-fast", "long=endless", "later=later"]
     with subprocess.Popen(command, env=os.environ | {"MAKE": str(tmp_path / "make")}) as steps:
         wait_for((tmp_path / "server.pid").exists, "the step to start its server")
         steps.send_signal(number)
@@ -123,13 +123,13 @@ def test_fail_fast_stops_at_a_forbidden_skip(tmp_path):
     """In CI, an unlisted skip stops the run like any other failure."""
     write_scripts(tmp_path, {"make": 'for name; do :; done; [ $name != skipping ] || echo "SKIPPED unlisted: no tool"'})
     for ci, expected in ("", ["ok", "ok", "ok"]), ("true", ["ok", "FAILED", "not run"]):
-        result = run(ROOT / "tests/steps", "--fail-fast", "one=first", "two=skipping", "three=last", MAKE=str(tmp_path / "make"), CI=ci)
+        result = run(ROOT / "tests/tools/steps", "--fail-fast", "one=first", "two=skipping", "three=last", MAKE=str(tmp_path / "make"), CI=ci)
         assert list(results_of(result.stdout).values()) == expected, result
 
 
 def test_only_check_ci_fails_fast():
-    """`make check-ci` passes --fail-fast to tests/steps, and `make check` and `make check-all` report all failures."""
-    recipes = re.findall(r"^(check[\w-]*):.*\n(?:\t.*\n)*?\t\+@tests/steps (--fail-fast)?", (ROOT / "tests/tests.mk").read_text(), re.M)
+    """`make check-ci` passes --fail-fast to tests/tools/steps, and `make check` and `make check-all` report all failures."""
+    recipes = re.findall(r"^(check[\w-]*):.*\n(?:\t.*\n)*?\t\+@tests/tools/steps (--fail-fast)?", (ROOT / "tests/tests.mk").read_text(), re.M)
     assert dict(recipes) == {"check": "", "check-ci": "--fail-fast", "check-all": ""}
 
 
@@ -137,28 +137,28 @@ def test_the_summary_has_the_command_of_each_failed_test(tmp_path):
     """The summary advises the commands that side-by-side and the simulator print, and the whole step only if that has printed none."""
     write_scripts(tmp_path, {"bad": "printf 'no newline'; exit 1", "make": f"""cd {tmp_path}; for name; do :; done
         case $name in
-        unit) exec {ROOT}/tests/side-by-side --jobs 1 true ./bad './bad --replay a/b' ;;
+        unit) exec {ROOT}/tests/tools/side-by-side --jobs 1 true ./bad './bad --replay a/b' ;;
         seeds) echo "    again: raft-sim --seed 7"; exit 1 ;;
-        lint) exec {ROOT}/tests/side-by-side --not-tests ./bad ;;
+        lint) exec {ROOT}/tests/tools/side-by-side --not-tests ./bad ;;
         esac"""})
-    result = run(ROOT / "tests/steps", "one=first", "two=unit", "three=seeds", "four=lint", MAKE=str(tmp_path / "make"))
+    result = run(ROOT / "tests/tools/steps", "one=first", "two=unit", "three=seeds", "four=lint", MAKE=str(tmp_path / "make"))
     commands = re.findall(r"^To repeat .*, run: (.*)", result.stdout.partition("== summary")[2], re.M)
     assert sorted(commands) == ["./bad", "./bad --replay a/b", "make lint", "raft-sim --seed 7"], result
 
 
 def test_side_by_side_starts_nothing_after_an_interrupt(tmp_path):
-    """Ctrl-C ends tests/side-by-side without its queued commands."""
+    """Ctrl-C ends tests/tools/side-by-side without its queued commands."""
     write_scripts(tmp_path, {"interrupt": "kill -INT 0"})
-    subprocess.run([ROOT / "tests/side-by-side", "--jobs=1", "./interrupt", "true", "touch later"], cwd=tmp_path, timeout=DEADLINE_S, check=False,
+    subprocess.run([ROOT / "tests/tools/side-by-side", "--jobs=1", "./interrupt", "true", "touch later"], cwd=tmp_path, timeout=DEADLINE_S, check=False,
                    start_new_session=True, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
     assert not (tmp_path / "later").exists()
 
 
 def test_side_by_side_shows_cpu_time_and_ends_a_hanging_command():
-    """tests/side-by-side prints the CPU time of each command. A command that hangs or does not exist fails."""
+    """tests/tools/side-by-side prints the CPU time of each command. A command that hangs or does not exist fails."""
     busy = f"{sys.executable} -c 'import time\nwhile time.process_time() < 0.3: pass'"
-    assert float(re.search(r"passed .* CPU +([\d.]+) s", run(ROOT / "tests/side-by-side", busy).stdout)[1]) >= 0.3
-    result = run(ROOT / "tests/side-by-side", "--timeout=1", "sleep 1000", "/no/program")
+    assert float(re.search(r"passed .* CPU +([\d.]+) s", run(ROOT / "tests/tools/side-by-side", busy).stdout)[1]) >= 0.3
+    result = run(ROOT / "tests/tools/side-by-side", "--timeout=1", "sleep 1000", "/no/program")
     assert "FAILED sleep 1000 (still running after 1 s)" in result.stdout
     assert (result.returncode, result.stdout.splitlines()[-1]) == (1, "0 passed, 2 failed, 0 skipped"), result
 
@@ -225,5 +225,5 @@ def test_skip():
 def test_a_step_ends_when_its_output_is_closed(tmp_path):
     """`make check | head` ends, although make has more to print."""
     write_scripts(tmp_path, {"make": "exec seq 1000000"})
-    result = run("sh", "-c", '"$0" one=first | head -n 3', ROOT / "tests/steps", MAKE=str(tmp_path / "make"))
+    result = run("sh", "-c", '"$0" one=first | head -n 3', ROOT / "tests/tools/steps", MAKE=str(tmp_path / "make"))
     assert result.stdout.splitlines()[-1] == "1"

@@ -30,7 +30,7 @@ def reason_of(skip):
 
 
 class Report:
-    """Prints a line for each test, and ends with the commands for failed tests, the skips and the totals in the form that tests/steps reads."""
+    """Prints a line for each test, and ends with the commands for failed tests, the skips and the totals in the form that tests/tools/steps reads."""
 
     def __init__(self, config):
         self.config = config

@@ -68,7 +68,7 @@ def image(path):
 
 def arm64(path):
     needs("clang-22", "aarch64-linux-gnu-ld", "qemu-aarch64", "mmdebstrap")
-    run(ROOT / "tests/build-arm64", path)
+    run(ROOT / "tests/tools/build-arm64", path)
 
 
 def thread_sanitizer(path):
@@ -109,7 +109,7 @@ def cached_build(kind, commit):
 
 def release_programs(path, commit):
     folder = cached_build("programs", commit)
-    run(ROOT / "tests/build-revision", commit, folder, *QUICKLY)
+    run(ROOT / "tests/tools/build-revision", commit, folder, *QUICKLY)
     link(path, folder)
 
 
