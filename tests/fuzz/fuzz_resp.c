@@ -5,7 +5,7 @@
  */
 #include "tests/unit/bridge/resp/resp_world.h"
 
-#include "bridge/resp/protocol.h"
+#include "bridge/proxy/resp/protocol.h"
 #include "common/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -1,4 +1,4 @@
-/* See host.h. The engine gets the options that bridge/bridge.c gives it. */
+/* See host.h. The engine gets the options that bridge/proxy/bridge.c gives it. */
 #include "tests/bench/hosts/host.h"
 
 #include "common/base/minmax.h"

@@ -41,7 +41,7 @@ def all_requests(programs):
     listed = subprocess.run([f"{programs}/raftctl", "help", "commands", "--json"], check=True, capture_output=True).stdout
     raftctl = {f"raftctl {command['name']}" for command in json.loads(listed)["commands"] if command["name"] and not command["needs_subcommand"]}
     line = {f"line {name}" for name in re.findall(r'^COMMAND\("([^"]+)"', source("kv/client/line/commands.def"), re.M)}
-    redis = {f"redis {name.upper()}" for name in re.findall(r'^COMMAND\("([^"|]+)"', source("bridge/resp/commands/commands.def"), re.M)}
+    redis = {f"redis {name.upper()}" for name in re.findall(r'^COMMAND\("([^"|]+)"', source("bridge/proxy/resp/commands/commands.def"), re.M)}
     return raftctl | line | redis | http_routes()
 
 

@@ -172,7 +172,7 @@ def test_redis_page():
     """raft-redis(7) has every command that the bridge has, and no others, and every difference that tests/redis allows."""
     documented = [name for _, names in manual.rows(manual.section("redis", "Commands")) for name in names.split(", ")]
     documented += [term.split()[0] for term in manual.terms(manual.section("redis", "Commands of raft-kv"))]
-    commands = re.findall(r'^COMMAND\("([a-z.]+)"', source("bridge/resp/commands/commands.def"), re.M)
+    commands = re.findall(r'^COMMAND\("([a-z.]+)"', source("bridge/proxy/resp/commands/commands.def"), re.M)
     expect_same("commands", {name.lower() for name in documented}, commands)
     differences = manual.section("redis", "Differences from Redis")
     stated = [name for names, _ in manual.rows(differences) for name in names.split(", ")] + re.findall(r"^### (\w+)", differences, re.M)

@@ -185,7 +185,7 @@ def test_copy_several_patterns(env):
 
 def test_check_for_a_move():
     """--check lists everything that raft-kv would reject and nothing that it supports, without needing a running raft-kv."""
-    known = set(re.findall(r'^COMMAND\("([^"]+)"', (EXAMPLES.parents[1] / "bridge/resp/commands/commands.def").read_text(encoding="ascii"), re.M))
+    known = set(re.findall(r'^COMMAND\("([^"]+)"', (EXAMPLES.parents[1] / "bridge/proxy/resp/commands/commands.def").read_text(encoding="ascii"), re.M))
     text = (EXAMPLES / "copy-from-redis/copy-from-redis").read_text(encoding="utf-8")
     assert set(re.search(r'COMMANDS = """(.*?)"""', text, re.S)[1].split()) == {name for name in known if not name.startswith("raft.")}
     with RedisServer("--databases", "17") as redis, Connection(redis.socket) as old:

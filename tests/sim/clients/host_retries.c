@@ -2,7 +2,7 @@
  * sends no write to a new leader for a Redis program that has given up. */
 #include "tests/sim/clients/hosts_internal.h"
 
-#include "bridge/front/internal.h"
+#include "bridge/proxy/connections/internal.h"
 #include "common/base/assert.h"
 #include "common/base/hash.h"
 

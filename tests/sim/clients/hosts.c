@@ -2,7 +2,7 @@
 #include "tests/sim/clients/hosts_internal.h"
 
 #include "kv/client/base/memory.h"
-#include "bridge/front/internal.h"
+#include "bridge/proxy/connections/internal.h"
 #include "common/base/assert.h"
 #include "common/service/service.h"
 

@@ -14,7 +14,7 @@
 #define INCR "INCR n\r\n"
 /* This pipeline fits into a Unix socket, but the bridge does not read all of it while the first requests are unanswered. */
 #define PIPELINE 10000U
-#define RESEND_AFTER_MS 500 /* as in bridge/front/clients.c */
+#define RESEND_AFTER_MS 500 /* as in bridge/proxy/connections/clients.c */
 
 static int start(void **state)
 {

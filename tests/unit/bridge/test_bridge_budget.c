@@ -8,8 +8,8 @@
  *
  * The test starts itself under valgrind with the argument "count". PRICES=1 prints the cost of every case.
  */
-#include "bridge/front/internal.h"
-#include "bridge/resp/scripts/scripts.h"
+#include "bridge/proxy/connections/internal.h"
+#include "bridge/proxy/resp/scripts/scripts.h"
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
 #include "common/service/service.h"
@@ -66,7 +66,7 @@ static const struct command {
 #include "kv/client/line/commands.def"
 #undef COMMAND
 #define COMMAND(name, ...) {name, true},
-#include "bridge/resp/commands/commands.def"
+#include "bridge/proxy/resp/commands/commands.def"
 #undef COMMAND
 };
 #define N_COMMANDS (sizeof commands / sizeof *commands)

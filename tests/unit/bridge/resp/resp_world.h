@@ -6,7 +6,7 @@
 
 #include "kv/client/base/key_space.h"
 #include "kv/client/engine/request.h"
-#include "bridge/resp/resp.h"
+#include "bridge/proxy/resp/resp.h"
 #include "kv/store/store.h"
 
 #define RESP_WORLD_LOG_MAX 256u

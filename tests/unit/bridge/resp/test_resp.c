@@ -1,5 +1,5 @@
 /* Tests the Redis protocol's parser and writer: fragmented requests, protocol errors, limits, and reply types. */
-#include "bridge/resp/protocol.h"
+#include "bridge/proxy/resp/protocol.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

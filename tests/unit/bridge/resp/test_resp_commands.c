@@ -1,7 +1,7 @@
 /* Tests Redis commands byte for byte against an in-memory store. redis-server 7.0 gives the same replies. */
 #include "tests/unit/bridge/resp/resp_world.h"
 
-#include "bridge/resp/scripts/scripts.h"
+#include "bridge/proxy/resp/scripts/scripts.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -18,7 +18,7 @@ static const struct table_row {
 	int arity;
 } rows[] = {
 #define COMMAND(name, handler, arity, ...) {name, arity},
-#include "bridge/resp/commands/commands.def"
+#include "bridge/proxy/resp/commands/commands.def"
 #undef COMMAND
 };
 #define N_ROWS (sizeof rows / sizeof rows[0])
