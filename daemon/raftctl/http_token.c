@@ -2,7 +2,7 @@
 #include "daemon/raftctl/http_token.h"
 
 #include "daemon/raftctl/raftctl.h"
-#include "daemon/raftctl/units.h"
+#include "common/host/units.h"
 #include "install_paths.inc"
 
 #include <errno.h>

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_HTTP_TOKEN_H
 #define RAFT_KV_DAEMON_RAFTCTL_HTTP_TOKEN_H
 
-#include "daemon/raftctl/fixed_string.h"
+#include "common/host/shell_quote.h"
 
 /* Returns random hexadecimal digits, in the form that raft-http.socket writes too. */
 int http_token_make(struct fixed_string *ret) __attribute__((warn_unused_result));

@@ -4,7 +4,7 @@
 #include "kv/client/base/key_space.h"
 #include "kv/client/links/membership.h"
 #include "kv/client/links/member_connections.h"
-#include "daemon/raftctl/fail.h"
+#include "common/host/fail.h"
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_PROCESSES_H
 #define RAFT_KV_DAEMON_RAFTCTL_PROCESSES_H
 
-#include "daemon/raftctl/fixed_string.h"
+#include "common/host/shell_quote.h"
 
 #include <stdbool.h>
 #include <sys/types.h>

@@ -14,7 +14,7 @@
 #include "common/base/utf8.h"
 #include "daemon/raftctl/export/formats/encoding.h"
 #include "daemon/raftctl/export/side_keys.h"
-#include "daemon/raftctl/sync/formats.h"
+#include "bridge/sync/formats.h"
 
 #include <ftw.h>
 #include <inttypes.h>

@@ -5,7 +5,7 @@
 #include "daemon/raftctl/apps/apps.h"
 
 #include "daemon/raftctl/apps/groups.h"
-#include "daemon/raftctl/units.h"
+#include "common/host/units.h"
 
 #include <grp.h>
 #include <pwd.h>

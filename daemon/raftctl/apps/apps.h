@@ -3,7 +3,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_APPS_APPS_H
 #define RAFT_KV_DAEMON_RAFTCTL_APPS_APPS_H
 
-#include "daemon/raftctl/files.h"
+#include "common/host/files.h"
 #include "daemon/raftctl/raftctl.h"
 
 #define APP_SOCKET_FOLDER "/run/raft/app/"

@@ -3,8 +3,8 @@
 
 #include "daemon/raftctl/apps/port_address.h"
 #include "daemon/raftctl/http_token.h"
-#include "daemon/raftctl/systemd/query.h"
-#include "daemon/raftctl/units.h"
+#include "common/host/systemd/query.h"
+#include "common/host/units.h"
 #include "install_paths.inc"
 
 #include <grp.h>

@@ -1,7 +1,7 @@
 /* Maintains the groups and the systemd drop-ins of applications on this host. */
 #include "daemon/raftctl/apps/apps.h"
 
-#include "daemon/raftctl/units.h"
+#include "common/host/units.h"
 
 #include <string.h>
 

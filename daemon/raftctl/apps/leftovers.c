@@ -7,8 +7,8 @@
 
 #include "daemon/raftctl/apps/groups.h"
 #include "daemon/raftctl/processes.h"
-#include "daemon/raftctl/systemd/query.h"
-#include "daemon/raftctl/units.h"
+#include "common/host/systemd/query.h"
+#include "common/host/units.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -2,8 +2,8 @@
 #include "daemon/raftctl/apps/password_file.h"
 
 #include "common/files/atomic_file.h"
-#include "daemon/raftctl/fail.h"
-#include "daemon/raftctl/files.h"
+#include "common/host/fail.h"
+#include "common/host/files.h"
 #include "daemon/raftctl/password_text.h"
 
 #include <ctype.h>

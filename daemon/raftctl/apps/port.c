@@ -11,8 +11,8 @@
 #include "daemon/raftctl/cluster/diagnosis.h"
 #include "daemon/raftctl/processes.h"
 #include "daemon/raftctl/setup/init.h"
-#include "daemon/raftctl/systemd/query.h"
-#include "daemon/raftctl/units.h"
+#include "common/host/systemd/query.h"
+#include "common/host/units.h"
 
 #include <errno.h>
 #include <fcntl.h>

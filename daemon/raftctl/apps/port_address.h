@@ -3,7 +3,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_APPS_PORT_ADDRESS_H
 
 #include "daemon/raftctl/raftctl.h"
-#include "daemon/raftctl/fixed_string.h"
+#include "common/host/shell_quote.h"
 
 struct port_kind {
 	uint16_t default_port;

@@ -3,8 +3,8 @@
 
 #include "daemon/raftctl/apps/databases.h"
 #include "daemon/raftctl/cluster/line_client.h"
-#include "daemon/raftctl/sync/host/record.h"
-#include "daemon/raftctl/sync/sharing.h"
+#include "bridge/sync/host/record.h"
+#include "bridge/sync/sharing.h"
 
 #include <ctype.h>
 #include <inttypes.h>

@@ -2,7 +2,7 @@
 #include "daemon/raftctl/apps/unit_settings.h"
 
 #include "daemon/raftctl/apps/apps.h"
-#include "daemon/raftctl/systemd/query.h"
+#include "common/host/systemd/query.h"
 
 #include <glob.h>
 #include <search.h>

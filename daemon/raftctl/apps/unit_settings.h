@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_APPS_UNIT_SETTINGS_H
 #define RAFT_KV_DAEMON_RAFTCTL_APPS_UNIT_SETTINGS_H
 
-#include "daemon/raftctl/files.h"
+#include "common/host/files.h"
 
 /* Lists are separated by spaces. A template has the settings of an instance without drop-ins of its own. */
 struct app_unit {

@@ -2,7 +2,7 @@
 #include "daemon/raftctl/cluster/diagnosis.h"
 
 #include "common/config/address.h"
-#include "daemon/raftctl/cluster/bridge_connection.h"
+#include "kv/client/blocking/bridge_connection.h"
 
 #include <errno.h>
 #include <sys/socket.h>

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_DIAGNOSIS_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_DIAGNOSIS_H
 
-#include "daemon/raftctl/fixed_string.h"
+#include "common/host/shell_quote.h"
 #include "daemon/raftctl/raftctl.h"
 
 #include <sys/types.h>

@@ -5,8 +5,8 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_LINE_CLIENT_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_LINE_CLIENT_H
 
-#include "daemon/raftctl/cluster/bridge_connection.h"
-#include "daemon/raftctl/files.h"
+#include "kv/client/blocking/bridge_connection.h"
+#include "common/host/files.h"
 #include "daemon/raftctl/raftctl.h"
 #include "kv/client/line/line_protocol.h"
 

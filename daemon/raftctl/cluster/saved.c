@@ -2,7 +2,7 @@
 #include "daemon/raftctl/cluster/saved.h"
 
 #include "daemon/raftctl/disk_read.h"
-#include "daemon/raftctl/files.h"
+#include "common/host/files.h"
 #include "kv/client/links/membership.h"
 #include "kv/client/links/saved_members.h"
 #include "install_paths.inc"

@@ -7,7 +7,7 @@
 #include "common/base/printable.h"
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/dates.h"
-#include "daemon/raftctl/files.h"
+#include "common/host/files.h"
 #include "daemon/raftctl/terminal.h"
 #include "common/json/json.h"
 #include "kv/format/lock_conflict.h"

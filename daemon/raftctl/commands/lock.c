@@ -11,8 +11,8 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
-#include "daemon/raftctl/cluster/bridge_connection.h"
-#include "daemon/raftctl/job.h"
+#include "kv/client/blocking/bridge_connection.h"
+#include "common/host/job.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 

@@ -1,7 +1,7 @@
 #include "daemon/raftctl/commands/redis_checks.h"
 
 #include "common/base/minmax.h"
-#include "daemon/raftctl/cluster/bridge_connection.h"
+#include "kv/client/blocking/bridge_connection.h"
 #include "daemon/raftctl/cluster/diagnosis.h"
 #include "daemon/raftctl/setup/hosts.h"
 

@@ -5,7 +5,7 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
-#include "daemon/raftctl/cluster/bridge_connection.h"
+#include "kv/client/blocking/bridge_connection.h"
 #include "common/json/json.h"
 
 #include <errno.h>

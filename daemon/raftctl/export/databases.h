@@ -8,7 +8,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_DATABASES_H
 
 #include "daemon/raftctl/export/state_reader.h"
-#include "daemon/raftctl/fixed_string.h"
+#include "common/host/shell_quote.h"
 #include "kv/format/database.h"
 
 /* Returns the common start of the keys in the databases of this prefix and of all longer ones. It is "" if there can be no such databases,

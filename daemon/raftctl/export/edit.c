@@ -6,8 +6,8 @@
  */
 #include "common/base/clock.h"
 #include "daemon/raftctl/export/difference.h"
-#include "daemon/raftctl/files.h"
-#include "daemon/raftctl/progress.h"
+#include "common/host/files.h"
+#include "common/host/progress.h"
 #include "daemon/raftctl/terminal.h"
 
 #include <errno.h>

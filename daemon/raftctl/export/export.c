@@ -12,7 +12,7 @@
 #include "common/json/json.h"
 #include "daemon/raftctl/export/replay.h"
 #include "daemon/raftctl/export/stored_key.h"
-#include "daemon/raftctl/progress.h"
+#include "common/host/progress.h"
 #include "kv/store/changes.h"
 
 #include <errno.h>

@@ -11,7 +11,7 @@
 #include "daemon/raftctl/export/databases.h"
 #include "daemon/raftctl/export/replay.h"
 #include "daemon/raftctl/export/state_reader.h"
-#include "daemon/raftctl/progress.h"
+#include "common/host/progress.h"
 #include "kv/format/operation_numbers.h"
 #include "kv/format/transaction.h"
 #include "kv/store/changes.h"

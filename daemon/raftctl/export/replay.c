@@ -3,7 +3,7 @@
 
 #include "daemon/raftctl/disk_read.h"
 #include "daemon/raftctl/export/state_reader.h"
-#include "daemon/raftctl/progress.h"
+#include "common/host/progress.h"
 
 #include <inttypes.h>
 #include <unistd.h>

@@ -11,7 +11,7 @@
 #include "daemon/raft/snapshot_meta.h"
 #include "daemon/raftctl/offline/backup_file.h"
 #include "daemon/raftctl/offline/data_directory.h"
-#include "daemon/raftctl/progress.h"
+#include "common/host/progress.h"
 #include "daemon/storage/snapshots/snapshot.h"
 #include "kv/protocol/backup.h"
 #include "kv/store/snapshots/snapshot_stream.h"

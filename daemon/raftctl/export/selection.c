@@ -1,7 +1,7 @@
 /* See selection.h. */
 #include "daemon/raftctl/export/selection.h"
 
-#include "daemon/raftctl/fail.h"
+#include "common/host/fail.h"
 
 #include <stdlib.h>
 

@@ -2,7 +2,7 @@
 #include "daemon/raftctl/join/host_keys.h"
 
 #include "common/transport/curve.h"
-#include "daemon/raftctl/fail.h"
+#include "common/host/fail.h"
 
 #include <stdlib.h>
 #include <string.h>

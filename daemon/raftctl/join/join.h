@@ -6,7 +6,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_JOIN_JOIN_H
 
 #include "common/keys/invitation.h"
-#include "daemon/raftctl/files.h"
+#include "common/host/files.h"
 #include "daemon/raftctl/join/token.h"
 #include "daemon/raftctl/raftctl.h"
 #include "daemon/raftctl/setup/start.h"

@@ -5,7 +5,7 @@
 
 #include "common/base/clock.h"
 #include "daemon/raftctl/cluster/survey.h"
-#include "daemon/raftctl/progress.h"
+#include "common/host/progress.h"
 
 #include <inttypes.h>
 #include <string.h>

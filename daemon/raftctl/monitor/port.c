@@ -4,12 +4,12 @@
 #include "common/config/address.h"
 #include "common/json/json.h"
 #include "daemon/raftctl/apps/port_address.h"
-#include "daemon/raftctl/monitor/relay.h"
+#include "daemon/monitor/relay.h"
 #include "daemon/raftctl/monitor/scrape_config.h"
-#include "daemon/raftctl/monitor/targets.h"
+#include "daemon/monitor/targets.h"
 #include "daemon/raftctl/setup/hosts.h"
-#include "daemon/raftctl/systemd/query.h"
-#include "daemon/raftctl/units.h"
+#include "common/host/systemd/query.h"
+#include "common/host/units.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* See ports.h. */
 #include "daemon/raftctl/recovery/ports.h"
 
-#include "daemon/raftctl/fail.h"
+#include "common/host/fail.h"
 
 #include <netdb.h>
 #include <netinet/in.h>

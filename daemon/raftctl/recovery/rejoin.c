@@ -11,7 +11,7 @@
 #include "common/base/assert.h"
 #include "common/base/role.h"
 #include "daemon/raftctl/join/join.h"
-#include "daemon/raftctl/progress.h"
+#include "common/host/progress.h"
 #include "daemon/raftctl/recovery/own_member.h"
 #include "daemon/raftctl/setup/hosts.h"
 #include "daemon/raftctl/setup/key_list.h"

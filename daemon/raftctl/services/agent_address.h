@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SERVICES_AGENT_ADDRESS_H
 #define RAFT_KV_DAEMON_RAFTCTL_SERVICES_AGENT_ADDRESS_H
 
-#include "daemon/raftctl/fixed_string.h"
+#include "common/host/shell_quote.h"
 #include "daemon/raftctl/raftctl.h"
 
 #include <jansson.h>

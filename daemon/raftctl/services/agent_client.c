@@ -2,9 +2,9 @@
 #include "daemon/raftctl/services/agent_client.h"
 
 #include "common/base/clock.h"
-#include "daemon/raftctl/cluster/bridge_connection.h"
+#include "kv/client/blocking/bridge_connection.h"
 #include "daemon/raftctl/setup/hosts.h"
-#include "daemon/raftctl/systemd/query.h"
+#include "common/host/systemd/query.h"
 #include "kv/catalog/names.h"
 
 #include <ctype.h>

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SERVICES_AGENT_CLIENT_H
 #define RAFT_KV_DAEMON_RAFTCTL_SERVICES_AGENT_CLIENT_H
 
-#include "daemon/raftctl/files.h"
+#include "common/host/files.h"
 #include "daemon/raftctl/raftctl.h"
 
 #include <jansson.h>

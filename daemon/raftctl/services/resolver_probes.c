@@ -3,7 +3,7 @@
 
 #include "common/base/clock.h"
 #include "common/transport/endpoint.h"
-#include "daemon/raftctl/systemd/query.h"
+#include "common/host/systemd/query.h"
 
 #include <arpa/inet.h>
 #include <inttypes.h>

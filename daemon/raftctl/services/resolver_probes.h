@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SERVICES_RESOLVER_PROBES_H
 #define RAFT_KV_DAEMON_RAFTCTL_SERVICES_RESOLVER_PROBES_H
 
-#include "daemon/raftctl/fixed_string.h"
+#include "common/host/shell_quote.h"
 #include "daemon/raftctl/raftctl.h"
 
 #define DNSMASQ_FOLDER "/etc/dnsmasq.d"

@@ -4,7 +4,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SETUP_HOSTS_H
 #define RAFT_KV_DAEMON_RAFTCTL_SETUP_HOSTS_H
 
-#include "daemon/raftctl/files.h"
+#include "common/host/files.h"
 #include "common/config/config.h"
 #include "common/transport/endpoint.h"
 

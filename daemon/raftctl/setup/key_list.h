@@ -6,7 +6,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SETUP_KEY_LIST_H
 #define RAFT_KV_DAEMON_RAFTCTL_SETUP_KEY_LIST_H
 
-#include "daemon/raftctl/files.h"
+#include "common/host/files.h"
 #include "daemon/raftctl/raftctl.h"
 #include "common/keys/view.h"
 

@@ -2,7 +2,7 @@
 #include "daemon/raftctl/setup/keyfiles.h"
 
 #include "common/base/printable.h"
-#include "daemon/raftctl/fail.h"
+#include "common/host/fail.h"
 #include "common/base/assert.h"
 #include "common/transport/curve.h"
 

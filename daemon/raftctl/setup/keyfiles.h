@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SETUP_KEYFILES_H
 #define RAFT_KV_DAEMON_RAFTCTL_SETUP_KEYFILES_H
 
-#include "daemon/raftctl/files.h"
+#include "common/host/files.h"
 #include "common/keys/keys.h"
 
 #include <stdbool.h>

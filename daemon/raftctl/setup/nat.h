@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SETUP_NAT_H
 #define RAFT_KV_DAEMON_RAFTCTL_SETUP_NAT_H
 
-#include "daemon/raftctl/fixed_string.h"
+#include "common/host/shell_quote.h"
 #include "daemon/raftctl/raftctl.h"
 
 /* Returns true if the endpoint's host resolves, but not to an address of this host. */

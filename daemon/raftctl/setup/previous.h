@@ -8,7 +8,7 @@
 
 #include "common/config/config.h"
 #include "common/keys/keys.h"
-#include "daemon/raftctl/files.h"
+#include "common/host/files.h"
 
 enum previous_kind {
 	PREVIOUS_NONE, /* The host has neither raft.conf nor authorized_keys. */

@@ -7,8 +7,8 @@
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/setup/keyfiles.h"
 #include "daemon/raftctl/setup/listen.h"
-#include "daemon/raftctl/systemctl.h"
-#include "daemon/raftctl/systemd/query.h"
+#include "common/host/systemctl.h"
+#include "common/host/systemd/query.h"
 #include "kv/client/links/saved_members.h"
 
 #include <inttypes.h>

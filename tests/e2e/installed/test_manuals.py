@@ -87,7 +87,7 @@ def test_raftctl_page(env):
     expect_same("commands", [command for command, _ in synopses() if command], real)
     options = {option["name"] for row in commands.values() for option in row["options"]} - {""}
     expect_same("options", flags(manual.FENCED.sub("", manual.page("raftctl"))), options)
-    codes = re.search(r"enum ctl_exit \{(.*?)\}", source("daemon/raftctl/fail.h"), re.S)[1]
+    codes = re.search(r"enum ctl_exit \{(.*?)\}", source("common/host/fail.h"), re.S)[1]
     expect_same("exit codes", exit_statuses("raftctl"), re.findall(r"= (\d+)", codes))
 
 

@@ -2,7 +2,7 @@
 #include "daemon/raftctl/export/formats/encoding.h"
 
 #include "common/base/minmax.h"
-#include "daemon/raftctl/fail.h"
+#include "common/host/fail.h"
 
 #include <stdlib.h>
 

@@ -5,8 +5,8 @@
 #include "common/base/utf8.h"
 #include "daemon/raftctl/dates.h"
 #include "daemon/raftctl/export/formats/encoding.h"
-#include "daemon/raftctl/fail.h"
-#include "daemon/raftctl/progress.h"
+#include "common/host/fail.h"
+#include "common/host/progress.h"
 #include "kv/format/database.h"
 
 #include <errno.h>

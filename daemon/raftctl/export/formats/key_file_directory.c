@@ -8,8 +8,8 @@
  */
 #include "common/base/assert.h"
 #include "daemon/raftctl/export/formats/key_file.h"
-#include "daemon/raftctl/fail.h"
-#include "daemon/raftctl/files.h"
+#include "common/host/fail.h"
+#include "common/host/files.h"
 
 #include <errno.h>
 #include <fcntl.h>

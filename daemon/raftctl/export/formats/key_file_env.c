@@ -6,7 +6,7 @@
  */
 #include "common/base/utf8.h"
 #include "daemon/raftctl/export/formats/key_file.h"
-#include "daemon/raftctl/fail.h"
+#include "common/host/fail.h"
 
 #include <inttypes.h>
 #include <search.h>

@@ -15,7 +15,7 @@
 #include "common/base/utf8.h"
 #include "common/json/writer.h"
 #include "daemon/raftctl/export/formats/json_document.h"
-#include "daemon/raftctl/fail.h"
+#include "common/host/fail.h"
 
 #include <stdlib.h>
 #include <strings.h>

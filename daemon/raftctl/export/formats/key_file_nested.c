@@ -2,7 +2,7 @@
  * Parses a JSON object of settings. The path of each string, number, Boolean or null becomes a key: {"db": {"hosts": ["a"]}} is db/hosts/0.
  */
 #include "daemon/raftctl/export/formats/json_document.h"
-#include "daemon/raftctl/fail.h"
+#include "common/host/fail.h"
 
 #include <stdlib.h>
 

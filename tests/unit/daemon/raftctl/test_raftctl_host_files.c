@@ -11,10 +11,10 @@
 
 /* These sources of raftctl are included because unit tests do not link them. */
 #include "daemon/raftctl/disk_read.c"
-#include "daemon/raftctl/fail.c"
-#include "daemon/raftctl/progress.c"
-#include "daemon/raftctl/files.c"
-#include "daemon/raftctl/fixed_string.c"
+#include "common/host/fail.c"
+#include "common/host/progress.c"
+#include "common/host/files.c"
+#include "common/host/shell_quote.c"
 #include "daemon/raftctl/setup/conf_edit.c"
 #include "daemon/raftctl/setup/hosts.c"
 #include "daemon/raftctl/setup/keyfiles.c"

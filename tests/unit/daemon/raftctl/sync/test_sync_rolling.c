@@ -1,5 +1,5 @@
 /* Single courses of a change, with sync's real loop on simulated hosts. */
-#include "daemon/raftctl/sync/layout.h"
+#include "bridge/sync/layout.h"
 #include "tests/unit/daemon/raftctl/sync/scenario.h"
 
 static uint64_t time_change(struct site *site, uint64_t value)

@@ -1,6 +1,6 @@
 /* What sync concludes from the properties of a unit. These cases are those that the simulated systemd does not produce. */
-#include "daemon/raftctl/sync/service/pace.h"
-#include "daemon/raftctl/sync/service/verdict.h"
+#include "bridge/sync/service/pace.h"
+#include "bridge/sync/service/verdict.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,0 +1,140 @@
+/* See turn_key.h. */
+#include "bridge/sync/host/turn_key.h"
+
+#include "common/base/assert.h"
+#include "bridge/sync/identity.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define REPLY_MS 15000U
+
+void sync_turn_key_init(struct sync_turn_key *key, const struct sync_settings *settings)
+{
+	*key = (struct sync_turn_key){.settings = settings, .connection = {.fd = -1}};
+}
+
+void sync_turn_key_close(struct sync_turn_key *key)
+{
+	connection_close(&key->connection);
+}
+
+static struct fixed_string name_of_key(const char *prefix)
+{
+	return string_format(SYNC_TURN_FOLDER "%s", prefix);
+}
+
+static struct fixed_string word_of_pass(const struct sync_turn_key *key)
+{
+	return sync_word(string_format(SYNC_PASS_FOLDER "%s", key->settings->prefix).text);
+}
+
+struct fixed_string sync_turn_free_command(const char *prefix)
+{
+	return sync_delete_command(name_of_key(prefix).text);
+}
+
+static const struct reply_line *exchange(struct sync_turn_key *key, const char *request)
+{
+	if (!connection_open(&key->connection, key->settings->options))
+		return NULL;
+	connection_limit(&key->connection, REPLY_MS);
+	const struct reply_line *reply =
+		connection_write(&key->connection, request, strlen(request)) ? connection_read(&key->connection) : NULL;
+	if (reply == NULL)
+		connection_close(&key->connection);
+	return reply;
+}
+
+static int ask(struct sync_turn_key *key, const char *request, const char *purpose, struct reply_line *ret, struct sync_problem *problem)
+{
+	const bool was_connected = key->connection.fd >= 0;
+	const struct reply_line *reply = exchange(key, request);
+	if (reply == NULL && was_connected && connection_is_unread(&key->connection))
+		reply = exchange(key, request); /* The bridge was restarted. */
+	*ret = reply != NULL ? *reply : (struct reply_line){.kind = REPLY_CLOSED};
+	if (reply == NULL || reply->kind == REPLY_ERROR)
+		return sync_fail(problem, CTL_UNREACHABLE, "cannot %s: %s", purpose,
+				 reply != NULL ? key->connection.last_line : key->connection.error_text);
+	if (reply->kind == REPLY_UNREADABLE)
+		return sync_fail(problem, CTL_FAILED, "cannot %s: the reply of the bridge is malformed", purpose);
+	return CTL_OK;
+}
+
+int sync_turn_key_read(struct sync_turn_key *key, struct sync_problem *problem)
+{
+	const struct fixed_string request = string_format("get %s\n", sync_word(name_of_key(key->settings->prefix).text).text);
+	struct reply_line reply;
+	key->holder = SYNC_HOLDER_UNKNOWN;
+	int code = ask(key, request.text, "read the turn", &reply, problem);
+	if (code != CTL_OK)
+		return code;
+	key->revision = 0;
+	key->holder = SYNC_HOLDER_NONE;
+	if (reply.kind != REPLY_VALUE)
+		return CTL_OK;
+	key->revision = reply.revision;
+	key->holder_name = string_format("%.*s", (int)reply.value.size, (const char *)reply.value.data);
+	key->holder = strcmp(key->holder_name.text, sync_own_name(key->settings->unit).text) == 0 ? SYNC_HOLDER_SELF : SYNC_HOLDER_OTHER;
+	return CTL_OK;
+}
+
+/* Writes the value, or deletes the key if it is NULL, unless the key has changed since it was read. */
+static int change(struct sync_turn_key *key, const char *value, const struct sync_state *passed, const char *purpose,
+		  struct sync_problem *problem)
+{
+	const struct fixed_string name = sync_word(name_of_key(key->settings->prefix).text);
+	struct file_text request;
+	struct reply_line reply;
+	FILE *file = file_text_open(&request);
+	(void)fprintf(file, "txn if %s %" PRIu64 " %s %s", name.text, key->revision, value != NULL ? "put" : "delete", name.text);
+	if (value != NULL)
+		ctl_add_word(file, value, strlen(value));
+	if (passed != NULL)
+		(void)fprintf(file, " put %s %" PRIu64, word_of_pass(key).text, passed->hash);
+	(void)fputc('\n', file);
+	file_text_close(file);
+	key->holder = SYNC_HOLDER_UNKNOWN;
+	int code = ask(key, request.bytes, purpose, &reply, problem);
+	free(request.bytes);
+	if (code == CTL_OK && reply.kind == REPLY_OK) {
+		key->revision = reply.revision;
+		key->holder = value != NULL ? SYNC_HOLDER_SELF : SYNC_HOLDER_NONE;
+	}
+	return code;
+}
+
+int sync_turn_key_claim(struct sync_turn_key *key, struct sync_problem *problem)
+{
+	raft_assert(key->holder == SYNC_HOLDER_NONE || key->holder == SYNC_HOLDER_SELF);
+	return change(key, sync_own_name(key->settings->unit).text, NULL, "take the turn", problem);
+}
+
+int sync_turn_key_give_back(struct sync_turn_key *key, const struct sync_state *passed, struct sync_problem *problem)
+{
+	raft_assert(key->holder == SYNC_HOLDER_SELF);
+	return change(key, NULL, passed, "give the turn back", problem);
+}
+
+int sync_turn_key_read_pass(struct sync_turn_key *key, struct sync_pass *ret, struct sync_problem *problem)
+{
+	struct reply_line reply;
+	*ret = (struct sync_pass){0};
+	int code = ask(key, string_format("get %s\n", word_of_pass(key).text).text, "read the last tried change", &reply, problem);
+	if (code == CTL_OK && reply.kind == REPLY_VALUE && line_read_u64(&reply.value, &ret->hash))
+		ret->revision = reply.revision;
+	return code;
+}
+
+int sync_turn_key_delete_pass(struct sync_turn_key *key, const struct sync_pass *pass, struct sync_problem *problem)
+{
+	const struct fixed_string name = word_of_pass(key);
+	struct file_text request;
+	struct reply_line reply;
+	FILE *file = file_text_open(&request);
+	(void)fprintf(file, "txn if %s %" PRIu64 " delete %s\n", name.text, pass->revision, name.text);
+	file_text_close(file);
+	int code = ask(key, request.bytes, "forget the last tried change", &reply, problem);
+	free(request.bytes);
+	return code;
+}

@@ -1,0 +1,52 @@
+/* See access.h. */
+#include "daemon/raftctl/verbs/connect/socket_group.h"
+
+#include "bridge/sync/prefix_watch.h"
+#include "common/host/systemd/query.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <unistd.h>
+
+static int find_group(const struct systemd_unit *unit, const char *name, gid_t *ret)
+{
+	uint64_t id = 0;
+	const struct group *group = getgrnam(name);
+	if (group == NULL && !config_parse_u64(name, 0, UINT32_MAX - 1U, &id))
+		return ctl_fail(CTL_FAILED, "%s cannot start, because this host has no group %s", unit->id, name);
+	*ret = group != NULL ? group->gr_gid : (gid_t)id;
+	return CTL_OK;
+}
+
+/* The unit runs as root, and systemd does not give it the groups that /etc/group lists for root. */
+static int assume_groups(const char *sync_unit)
+{
+	struct systemd_unit unit;
+	gid_t primary = 0, groups[sizeof unit.supplementary_groups.text / 2];
+	size_t n = 0;
+	int code = systemd_read_unit(sync_unit, systemd_default_deadline_us(), &unit);
+	if (code == CTL_OK && unit.group.text[0] != '\0')
+		code = find_group(&unit, unit.group.text, &primary);
+	for (char *rest = unit.supplementary_groups.text, *name; code == CTL_OK && (name = strtok_r(rest, " ", &rest)) != NULL;)
+		code = find_group(&unit, name, &groups[n++]);
+	if (code == CTL_OK && (setgroups(n, groups) < 0 || setgid(primary) < 0))
+		return ctl_fail(CTL_FAILED, "cannot take the groups of %s: %s", sync_unit, strerror(errno));
+	return code;
+}
+
+int sync_assume_access(const char *sync_unit, const struct sync_settings *settings)
+{
+	struct prefix_watch watch = {.options = settings->options, .prefix = settings->prefix, .connection = {.fd = -1}};
+	struct sync_problem problem;
+	int code = assume_groups(sync_unit);
+	if (code != CTL_OK)
+		return code;
+	code = prefix_watch_await(&watch, settings->options->timeout_ms, &problem);
+	prefix_watch_close(&watch);
+	if (code != CTL_OK && strstr(problem.text, "ERR denied") != NULL)
+		return ctl_fail(CTL_FAILED,
+				"%s may not read the keys, because it does not belong to exactly one application of 'raftctl app list'. "
+				"Run: raftctl app grant APP %s",
+				sync_unit, sync_unit);
+	return code == CTL_OK ? CTL_OK : ctl_fail((enum ctl_exit)code, "%s", problem.text);
+}

@@ -1,0 +1,73 @@
+/* See settings.h. */
+#include "bridge/sync/settings.h"
+
+#include "kv/client/blocking/bridge_connection.h"
+#include "bridge/sync/layout.h"
+
+#include <strings.h>
+
+#define COMMAND_MS_DEFAULT 120000U
+#define TRIAL_MS_DEFAULT 30000U
+#define TRIAL_MS_MIN 1000U
+#define DURATION_MS_MAX (24U * 3600000U)
+
+static int read_format(const char *text, enum sync_format *ret)
+{
+	static const char *const names[] = {[SYNC_FORMAT_FILES] = "files", [SYNC_FORMAT_ENV] = "env", [SYNC_FORMAT_JSON] = "json"};
+	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++) {
+		if (strcasecmp(text, names[k]) == 0) {
+			*ret = (enum sync_format)k;
+			return CTL_OK;
+		}
+	}
+	return ctl_fail(CTL_USAGE, "--format must be files, env or json");
+}
+
+static bool read_duration(const char *text, uint64_t min_ms, uint64_t *ret_ms)
+{
+	uint8_t kind = KV_DEADLINE_NONE;
+	bool is_duration =
+		line_read_ttl(&(struct line_word){(const uint8_t *)text, strlen(text)}, &kind, ret_ms) == NULL && kind == KV_DEADLINE_AFTER;
+	return is_duration && *ret_ms >= min_ms && *ret_ms <= DURATION_MS_MAX;
+}
+
+bool sync_has_main_socket(const struct ctl_options *options)
+{
+	const struct ctl_options without_socket = {.config_path = options->config_path};
+	return options->socket_path == NULL || strcmp(options->socket_path, connection_path(&without_socket)) == 0;
+}
+
+static int check_rolling(const struct sync_settings *settings)
+{
+	if (!sync_has_main_socket(settings->options))
+		return ctl_fail(CTL_USAGE, "--rolling needs the main socket of this host. Leave out --socket, and name the whole prefix");
+	if (strlen(settings->prefix) > SYNC_TURN_PREFIX_SIZE_MAX)
+		return ctl_fail(CTL_USAGE, "with --rolling, a prefix has at most %zu bytes", SYNC_TURN_PREFIX_SIZE_MAX);
+	return CTL_OK;
+}
+
+int sync_settings_read(const struct ctl *ctl, const char *prefix, struct sync_settings *ret)
+{
+	const struct ctl_options *options = &ctl->options;
+	*ret = (struct sync_settings){.options = options,
+				      .prefix = prefix,
+				      .allow_empty = options->allow_empty,
+				      .is_rolling = options->rolling_change,
+				      .may_share = options->force || !sync_has_main_socket(options),
+				      .check = options->check_command,
+				      .command = ctl->program,
+				      .command_ms = COMMAND_MS_DEFAULT,
+				      .trial_ms = TRIAL_MS_DEFAULT};
+	if (ret->command != NULL && ret->command[0] == NULL)
+		return ctl_fail(CTL_USAGE, "a command must follow --");
+	int code = ctl_check_prefix(prefix);
+	if (code == CTL_OK && options->sync_format != NULL)
+		code = read_format(options->sync_format, &ret->format);
+	if (code == CTL_OK && options->command_timeout != NULL && !read_duration(options->command_timeout, 1, &ret->command_ms))
+		code = ctl_fail(CTL_USAGE, "--command-timeout must be a time such as 30s or 10m, and at most a day");
+	if (code == CTL_OK && options->trial != NULL && !read_duration(options->trial, TRIAL_MS_MIN, &ret->trial_ms))
+		code = ctl_fail(CTL_USAGE, "--trial must be a time such as 30s or 10m, from a second to a day");
+	if (code == CTL_OK)
+		code = sync_permissions_read(options->owner, options->mode, &ret->permissions);
+	return code == CTL_OK && ret->is_rolling ? check_rolling(ret) : code;
+}
