@@ -147,7 +147,7 @@ $(OUT)/generated/$(1).inc: $(2)
 	@mkdir -p $$(@D)
 	$$(Q)sed -e 's/[\\"]/\\&/g' -e 's/^/"/' -e 's/$$$$/\\n"/' $$< >$$@
 endef
-$(eval $(call embed,raft_conf,packaging/raft.conf,daemon/raftctl/setup/conf_file.c))
+$(eval $(call embed,raft_conf,packaging/raft.conf,daemon/raftctl/local/conf_file.c))
 $(eval $(call embed,raft_catalog,systemd/raft.catalog,kv/dashboard/catalogue.c))
 $(foreach f,index.html page.css page.js icon.svg,$(eval $(call embed,page_$(subst .,_,$(f)),kv/dashboard/$(f),kv/dashboard/files.c)))
 UI_FILES := $(wildcard $(addprefix bridge/http/ui/page/*.,html css js)) kv/dashboard/page.css kv/dashboard/icon.svg

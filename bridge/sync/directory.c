@@ -3,7 +3,7 @@
 
 #include "common/base/clock.h"
 #include "common/files/atomic_file.h"
-#include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/cluster/ctl.h"
 #include "bridge/sync/tree.h"
 
 #include <dirent.h>

@@ -4,7 +4,7 @@
 #include "common/base/assert.h"
 #include "common/base/utf8.h"
 #include "common/json/json.h"
-#include "daemon/raftctl/export/formats/key_file.h"
+#include "daemon/raftctl/verbs/export/formats/key_file.h"
 
 #include <ctype.h>
 #include <stdlib.h>

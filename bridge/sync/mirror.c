@@ -2,7 +2,7 @@
 #include "bridge/sync/mirror.h"
 
 #include "common/base/clock.h"
-#include "daemon/raftctl/export/formats/key_file.h"
+#include "daemon/raftctl/verbs/export/formats/key_file.h"
 #include "bridge/sync/hooks.h"
 #include "bridge/sync/sharing.h"
 

@@ -2,7 +2,7 @@
 #include "bridge/sync/permissions.h"
 
 #include "common/config/config.h"
-#include "daemon/raftctl/export/formats/key_file.h"
+#include "daemon/raftctl/verbs/export/formats/key_file.h"
 #include "common/host/fail.h"
 #include "common/host/files.h"
 

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_SYNC_SETTINGS_H
 #define RAFT_KV_BRIDGE_SYNC_SETTINGS_H
 
-#include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/cluster/ctl.h"
 #include "bridge/sync/formats.h"
 #include "bridge/sync/permissions.h"
 

@@ -1,7 +1,7 @@
 /* See systemctl.h. */
 #include "common/host/systemctl.h"
 
-#include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/cluster/ctl.h"
 #include "common/host/units.h"
 #include "common/base/assert.h"
 

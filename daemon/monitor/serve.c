@@ -2,7 +2,7 @@
  * `raftctl serve-metrics` is the process of raft-monitor.service. It tells Prometheus which programs this host has, and relays requests to
  * their local sockets. It has no credential and reads no configuration, so it can reveal only what those sockets serve.
  */
-#include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/cluster/ctl.h"
 
 #include "common/base/clock.h"
 #include "common/json/json.h"

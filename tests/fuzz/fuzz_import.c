@@ -12,8 +12,8 @@
  */
 #include "common/base/hash.h"
 #include "common/base/utf8.h"
-#include "daemon/raftctl/export/formats/encoding.h"
-#include "daemon/raftctl/export/side_keys.h"
+#include "daemon/raftctl/verbs/export/formats/encoding.h"
+#include "daemon/raftctl/verbs/export/side_keys.h"
 #include "bridge/sync/formats.h"
 
 #include <ftw.h>

@@ -1,7 +1,7 @@
 /* Every command and subcommand of raftctl, in the order of the help. commands.h explains the fields. */
 #include "daemon/raftctl/cli/commands.h"
 
-#include "daemon/raftctl/services/services.h"
+#include "daemon/raftctl/verbs/services/services.h"
 #include "daemon/raftctl/cli/help.h"
 
 #include <limits.h>
@@ -347,7 +347,7 @@ const struct ctl_command ctl_commands[] = {
 	 .details = "It writes the files to /var/lib/raft-sync/UNIT/current, and restarts the service if it runs. From then on, "
 		    "raft-sync@UNIT reloads the service after each change, or runs the command.",
 	 .options = {{OPTION_restart, "Restarts the service instead of reloading it, as --format env always does."},
-#include "daemon/raftctl/sync_options.def"
+#include "daemon/raftctl/base/sync_options.def"
 		     {OPTION_force, "Connects the service even if an application writes its keys."},
 		     {OPTION_list_connections, "Shows the connections of all hosts, and fails while one is behind."},
 		     {OPTION_metrics_path, "Writes that list to a file for Prometheus."},
@@ -375,7 +375,7 @@ const struct ctl_command ctl_commands[] = {
 	 .details = "The files are in DIRECTORY/current, and are replaced together. The command runs after each change.",
 	 .surplus_hint = "Write -- before a command",
 	 .options = {{OPTION_once, "Exits when the files are up to date."},
-#include "daemon/raftctl/sync_options.def"
+#include "daemon/raftctl/base/sync_options.def"
 		     {OPTION_force, "Delivers the keys even if an application writes them."},
 		     {OPTION_reload_unit, "Reloads this unit after each change."},
 		     {OPTION_restart_unit, "Restarts this unit after each change."}},

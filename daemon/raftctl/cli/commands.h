@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLI_COMMANDS_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLI_COMMANDS_H
 
-#include "daemon/raftctl/options.h"
+#include "daemon/raftctl/base/options.h"
 
 enum command_flag {
 	/* The required arguments are keys or values, so those after the first are never taken for options. */

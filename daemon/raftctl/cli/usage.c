@@ -3,9 +3,9 @@
 
 #include "common/base/printable.h"
 #include "daemon/raftctl/cli/help.h"
-#include "daemon/raftctl/join/token.h"
-#include "daemon/raftctl/password_text.h"
-#include "daemon/raftctl/suggest.h"
+#include "daemon/raftctl/verbs/setup/join/token.h"
+#include "daemon/raftctl/base/password_text.h"
+#include "daemon/raftctl/cli/suggest.h"
 
 #include <string.h>
 #include <unistd.h>

@@ -4,7 +4,7 @@
  * The cluster's log decides who the members are, and raft.conf may be outdated. So raftctl asks the members in raft.conf for the current
  * list. If none responds in time, raftctl asks the members that this host has saved, and failing that uses the list in raft.conf.
  */
-#include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/cluster/ctl.h"
 
 #include "daemon/raftctl/cluster/saved.h"
 #include "kv/client/links/membership.h"

@@ -3,7 +3,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_DIAGNOSIS_H
 
 #include "common/host/shell_quote.h"
-#include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/cluster/ctl.h"
 
 #include <sys/types.h>
 

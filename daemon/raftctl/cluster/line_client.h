@@ -7,7 +7,7 @@
 
 #include "kv/client/blocking/bridge_connection.h"
 #include "common/host/files.h"
-#include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/cluster/ctl.h"
 #include "kv/client/line/line_protocol.h"
 
 struct line_client {

@@ -1,7 +1,7 @@
 /* See saved.h. */
 #include "daemon/raftctl/cluster/saved.h"
 
-#include "daemon/raftctl/disk_read.h"
+#include "daemon/raftctl/base/disk_read.h"
 #include "common/host/files.h"
 #include "kv/client/links/membership.h"
 #include "kv/client/links/saved_members.h"

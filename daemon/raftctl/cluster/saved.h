@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_SAVED_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_SAVED_H
 
-#include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/cluster/ctl.h"
 
 #define CTL_BRIDGE_STATE_FOLDER "/var/lib/raft-bridge/" /* StateDirectory= of raft-bridge.service */
 

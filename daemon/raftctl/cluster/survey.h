@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_SURVEY_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_SURVEY_H
 
-#include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/cluster/ctl.h"
 #include "common/base/role.h"
 #include "kv/status/status.h"
 #include "kv/protocol/replication.h"

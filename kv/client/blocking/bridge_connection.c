@@ -2,7 +2,7 @@
 #include "kv/client/blocking/bridge_connection.h"
 
 #include "common/host/files.h"
-#include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/cluster/ctl.h"
 
 #include <errno.h>
 #include <poll.h>

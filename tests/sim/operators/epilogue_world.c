@@ -17,7 +17,7 @@
 #define COMMAND_BYTES 20u
 #define KEY "epilogue"
 #define TERM_GAP 100000U		    /* as in daemon/replicator/recovery/origin.h */
-#define RESTORE_GAP UINT64_C(1000000000000) /* as in daemon/raftctl/recovery/restore.c */
+#define RESTORE_GAP UINT64_C(1000000000000) /* as in daemon/raftctl/verbs/repair/restore.c */
 
 struct packet {
 	struct packet *next;

@@ -1,7 +1,7 @@
 /* See drop_ins.h. */
 #include "daemon/raftctl/verbs/connect/drop_ins.h"
 
-#include "daemon/raftctl/options.h"
+#include "daemon/raftctl/base/options.h"
 #include "bridge/sync/hooks.h"
 #include "common/host/units.h"
 #include "install_paths.inc"

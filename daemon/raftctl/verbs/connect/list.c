@@ -5,7 +5,7 @@
 #include "common/base/minmax.h"
 #include "common/files/atomic_file.h"
 #include "common/json/json.h"
-#include "daemon/raftctl/options.h"
+#include "daemon/raftctl/base/options.h"
 #include "daemon/raftctl/verbs/connect/roster.h"
 #include "bridge/sync/identity.h"
 #include "bridge/sync/host/turn_key.h"

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_CONNECT_LIST_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_CONNECT_LIST_H
 
-#include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/cluster/ctl.h"
 #include "bridge/sync/settings.h"
 
 /* Shows the connections with exactly this prefix, or all of them if it is NULL. */

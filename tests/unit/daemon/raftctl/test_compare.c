@@ -1,7 +1,7 @@
 /*
- * Comparing members by what was seen of them (daemon/raftctl/commands/compare.h).
+ * Comparing members by what was seen of them (daemon/raftctl/verbs/inspect/compare.h).
  */
-#include "daemon/raftctl/commands/compare.h"
+#include "daemon/raftctl/verbs/inspect/compare.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -10,15 +10,15 @@
 #include <cmocka.h>
 
 /* These sources of raftctl are included because unit tests do not link them. */
-#include "daemon/raftctl/disk_read.c"
+#include "daemon/raftctl/base/disk_read.c"
 #include "common/host/fail.c"
 #include "common/host/progress.c"
 #include "common/host/files.c"
 #include "common/host/shell_quote.c"
-#include "daemon/raftctl/setup/conf_edit.c"
-#include "daemon/raftctl/setup/hosts.c"
-#include "daemon/raftctl/setup/keyfiles.c"
-#include "daemon/raftctl/setup/hostfiles.c"
+#include "daemon/raftctl/local/conf_edit.c"
+#include "daemon/raftctl/local/hosts.c"
+#include "daemon/raftctl/local/keyfiles.c"
+#include "daemon/raftctl/local/hostfiles.c"
 
 struct fixture {
 	char dir[64];

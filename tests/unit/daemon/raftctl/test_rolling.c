@@ -1,7 +1,7 @@
 /*
- * Which member may be restarted next, and when (daemon/raftctl/commands/rolling.h).
+ * Which member may be restarted next, and when (daemon/raftctl/verbs/members/rolling.h).
  */
-#include "daemon/raftctl/commands/rolling.h"
+#include "daemon/raftctl/verbs/members/rolling.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

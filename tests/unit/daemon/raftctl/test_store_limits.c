@@ -1,5 +1,5 @@
 /* Tests when `raftctl health` warns of members that differ in store_max. */
-#include "daemon/raftctl/commands/store_limits.h"
+#include "daemon/raftctl/verbs/health/store_limits.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

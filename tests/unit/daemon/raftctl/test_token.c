@@ -1,7 +1,7 @@
 /*
  * Tests the text form of the tokens that `raftctl invite` prints.
  */
-#include "daemon/raftctl/join/token.h"
+#include "daemon/raftctl/verbs/setup/join/token.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

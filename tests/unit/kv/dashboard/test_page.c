@@ -1,7 +1,7 @@
 /*
  * Tests output for operators: explanations from the journal catalog, the status page's JSON, and line wrapping.
  */
-#include "daemon/raftctl/terminal.h"
+#include "daemon/raftctl/base/terminal.h"
 #include "kv/dashboard/catalogue.h"
 #include "kv/dashboard/page.h"
 #include "common/service/messages.h"

@@ -1,0 +1,116 @@
+/* See sharing.h. */
+#include "daemon/raftctl/verbs/apps/sharing.h"
+
+#include "daemon/raftctl/verbs/apps/databases.h"
+#include "daemon/raftctl/cluster/line_client.h"
+#include "bridge/sync/host/record.h"
+#include "bridge/sync/sharing.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+bool app_prefix_is_delimited(const struct kv_app *app)
+{
+	return app->prefix[0] == '\0' || ispunct((unsigned char)app->prefix[strlen(app->prefix) - 1]);
+}
+
+/* Connected services ----------------------------------------------------------------------------------- */
+
+/* Reads one page of the records of connected services. *after is the last key of the previous page, and is "" after the last page. */
+static int find_service_in_page(struct line_client *client, const struct kv_app *app, struct fixed_string *after, struct fixed_string *ret)
+{
+	struct file_text request = {0};
+	struct sync_record record;
+	FILE *file = file_text_open(&request);
+	(void)fputs(after->text[0] != '\0' ? "scan -a" : "scan", file);
+	if (after->text[0] != '\0')
+		ctl_add_word(file, after->text, strlen(after->text));
+	(void)fputs(" " SYNC_RECORD_FOLDER "\n", file);
+	file_text_close(file);
+	const struct reply_line *line = line_client_ask(client, &request);
+	for (; line != NULL && line->kind == REPLY_KEY; line = line_client_read_next(client))
+		if (line->value.data != NULL && sync_record_decode(line->value, &record) && prefixes_overlap(app->prefix, record.prefix))
+			*ret = string_format("a service is connected to %s", shell_quote(record.prefix).text);
+	free(request.bytes);
+	if (line == NULL)
+		return client->exit_code;
+	if (line->kind != REPLY_MORE && line->kind != REPLY_OK)
+		return line_client_report(client, line);
+	*after = line->kind == REPLY_MORE ? string_format("%.*s", (int)line->key.size, (const char *)line->key.data)
+					  : (struct fixed_string){""};
+	return CTL_OK;
+}
+
+/* Leaves *ret unchanged unless a service on some host is connected to keys of the application's prefix. */
+static int find_service(struct ctl *ctl, const struct kv_app *app, struct fixed_string *ret)
+{
+	struct line_client client;
+	struct fixed_string after = {""};
+	int code;
+	line_client_init(&client, ctl, false);
+	do
+		code = find_service_in_page(&client, app, &after, ret);
+	while (code == CTL_OK && after.text[0] != '\0');
+	line_client_fini(&client);
+	return code;
+}
+
+static int check_services(struct ctl *ctl, const struct kv_app *app)
+{
+	struct fixed_string service = {""};
+	int code = find_service(ctl, app, &service);
+	if (code != CTL_OK || service.text[0] == '\0')
+		return code;
+	return ctl_fail(CTL_USAGE,
+			"%s, so %s would %s its configuration. Nothing was changed. See 'raftctl connect --list'. To share these keys, "
+			"add --force",
+			service.text, app->name, app->read_only ? "read" : "control");
+}
+
+/* Keys and other applications -------------------------------------------------------------------------- */
+
+/* An application that has all keys, or that only reads the whole prefix, was set up to see the keys of others. */
+static const struct kv_app *find_owner(const struct kv_app_table *table, const struct kv_app *app)
+{
+	for (const struct kv_app *other = table->rows; other < table->rows + table->n; other++) {
+		const bool is_observer = other->prefix[0] == '\0' || (other->read_only && begins(app->prefix, other->prefix));
+		if (!is_observer && prefixes_overlap(app->prefix, other->prefix))
+			return other;
+	}
+	return NULL;
+}
+
+static int check_unused(struct ctl *ctl, const struct kv_app_table *table, const struct kv_app *app)
+{
+	const struct kv_app *owner = find_owner(table, app);
+	struct fixed_string use = {""};
+	uint64_t keys = 0;
+	int code = app_count_keys(ctl, app, &keys);
+	if (owner != NULL)
+		use = string_format("overlaps the prefix %s of the application %s", owner->prefix, owner->name);
+	else if (keys > 0)
+		use = string_format("already has %" PRIu64 " key%s", keys, keys == 1 ? "" : "s");
+	if (code != CTL_OK || use.text[0] == '\0')
+		return code;
+	const struct fixed_string option =
+		ctl->options.app_prefix == NULL ? string_format("--prefix %s", app->prefix) : string_format("--force");
+	return ctl_fail(CTL_USAGE, "the prefix %s %s. Nothing was changed. Choose another prefix, or give these keys to %s with %s",
+			app->prefix, use.text, app->name, option.text);
+}
+
+/* The rule --------------------------------------------------------------------------------------------- */
+
+/* An operator who names a prefix asks for its keys. That does not extend to the control of a service, which often runs as root, or to the
+ * neighbours of a prefix that lacks its separator. */
+int app_check_sharing(struct ctl *ctl, const struct kv_app_table *table, const struct kv_app *app)
+{
+	const struct kv_app *old = kv_app_table_find(table, app->name);
+	const bool takes_unnamed_keys = old == NULL && (ctl->options.app_prefix == NULL || !app_prefix_is_delimited(app));
+	const bool begins_to_write = !app->read_only && (old == NULL || old->read_only);
+	if (ctl->options.force || app->prefix[0] == '\0')
+		return CTL_OK;
+	int code = takes_unnamed_keys || begins_to_write ? check_services(ctl, app) : CTL_OK;
+	return code == CTL_OK && takes_unnamed_keys ? check_unused(ctl, table, app) : code;
+}
