@@ -15,7 +15,7 @@
 #include "common/base/minmax.h"
 #include "common/base/unix_socket.h"
 #include "common/service/service.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 #include <arpa/inet.h>
 #include <getopt.h>

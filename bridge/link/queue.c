@@ -2,7 +2,7 @@
 
 #include "common/base/assert.h"
 #include "common/base/clock.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 struct queued_request {
 	STAILQ_ENTRY(queued_request) next;

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_LINK_WORDS_H
 #define RAFT_KV_BRIDGE_LINK_WORDS_H
 
-#include "kv/client/base/words.h"
+#include "common/base/byte_slice.h"
 
 #include <event2/buffer.h>
 

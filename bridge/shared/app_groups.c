@@ -1,6 +1,6 @@
 #include "bridge/shared/app_groups.h"
 
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 #include <errno.h>
 #include <grp.h>

@@ -1,7 +1,7 @@
 #include "bridge/shared/http_listener.h"
 
 #include "common/base/assert.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 #include <errno.h>
 #include <event2/buffer.h>

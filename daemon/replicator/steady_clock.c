@@ -1,6 +1,6 @@
 #include "daemon/replicator/steady_clock.h"
 
-#include "daemon/replicator/common.h"
+#include "daemon/replicator/state.h"
 
 /* This covers NTP's correction of an ordinary oscillator. The leader's gradual correction of the cluster time can add 0.1 %. */
 #define TOLERANCE_PER_MILLE 3u

@@ -5,7 +5,7 @@
 #ifndef RAFT_KV_DAEMON_REPLICATOR_TURN_H
 #define RAFT_KV_DAEMON_REPLICATOR_TURN_H
 
-#include "daemon/replicator/common.h"
+#include "daemon/replicator/state.h"
 
 /* Takes ownership of `disk` and `transport`, even on failure. The results are those of replicator_new. */
 int replica_open(const struct replica_options *options, struct disk *disk, struct transport *transport,

@@ -2,7 +2,7 @@
 
 #include "common/base/minmax.h"
 #include "common/service/memory.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 #include <malloc.h>
 #include <stdio.h>

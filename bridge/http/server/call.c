@@ -6,7 +6,7 @@
 #include "common/base/hash.h"
 #include "common/json/json.h"
 #include "common/service/service.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 #include <errno.h>
 #include <event2/bufferevent.h>

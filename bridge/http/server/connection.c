@@ -4,7 +4,7 @@
 #include "bridge/http/server/counters.h"
 #include "common/base/assert.h"
 #include "common/service/service.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 #include <errno.h>
 #include <event2/bufferevent.h>

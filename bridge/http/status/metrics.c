@@ -7,7 +7,7 @@
 #include "common/base/clock.h"
 #include "common/metrics/local.h"
 #include "common/metrics/process.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 static uint64_t started_us;
 static struct metrics_endpoint *local;

@@ -4,7 +4,7 @@
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/service/service.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 /* A confirmation lasts as long as a bridge may take to notice the removal of an application. */
 #define CONFIRMED_FOR_MS 5000U

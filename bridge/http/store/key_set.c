@@ -2,7 +2,7 @@
 
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 #include <search.h>
 #include <stdlib.h>

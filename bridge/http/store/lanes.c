@@ -5,7 +5,7 @@
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/service/service.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 #include <syslog.h>
 

@@ -2,7 +2,7 @@
 #include "bridge/proxy/connections/internal.h"
 
 #include "common/base/assert.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 /* Lists ------------------------------------------------------------------------------------------------ */
 

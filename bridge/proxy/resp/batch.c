@@ -2,7 +2,7 @@
 #include "bridge/proxy/resp/internal.h"
 
 #include "common/base/hash.h"
-#include "kv/client/base/words.h"
+#include "common/base/byte_slice.h"
 
 #define STEP_COST_NS 150u /* estimated nanoseconds to copy and index an operation, or to write its reply */
 

@@ -1,7 +1,7 @@
 /* Writes the errors of the cluster, and those of failed operations. */
 #include "bridge/proxy/resp/internal.h"
 
-#include "kv/client/base/words.h"
+#include "common/base/byte_slice.h"
 
 /* Client libraries decide by an error's first word whether to retry or throw. README.md has the rules. */
 static const struct {

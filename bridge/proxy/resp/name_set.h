@@ -6,7 +6,7 @@
 #define RAFT_KV_BRIDGE_PROXY_RESP_NAME_SET_H
 
 #include "kv/client/base/line.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 /* Zero-initialise this struct, and set `pool`. */
 struct name_set {

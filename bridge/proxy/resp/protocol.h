@@ -6,7 +6,7 @@
 #ifndef RAFT_KV_BRIDGE_PROXY_RESP_PROTOCOL_H
 #define RAFT_KV_BRIDGE_PROXY_RESP_PROTOCOL_H
 
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 #include "kv/client/base/line.h"
 
 #include <stdarg.h>

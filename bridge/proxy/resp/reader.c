@@ -1,7 +1,7 @@
 /* Parses RESP requests. The error texts match Redis 7.0. */
 #include "bridge/proxy/resp/protocol.h"
 
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 #include "common/base/assert.h"
 #include "kv/format/limits.h"
 #include "kv/format/number.h"

@@ -1,6 +1,6 @@
 /*
  * Controls access to this member: checks its endpoints, keeps its credentials up to date, and checks each request against the sender's
- * key. kv/protocol/access.h has the table of rights. Without keys every request is allowed, and the checks cost nothing.
+ * key. kv/protocol/permissions.h has the table of rights. Without keys every request is allowed, and the checks cost nothing.
  *
  * What this must not know: what the requests do.
  */

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_REPLICATOR_RECOVERY_RECOVERY_H
 #define RAFT_KV_DAEMON_REPLICATOR_RECOVERY_RECOVERY_H
 
-#include "daemon/replicator/common.h"
+#include "daemon/replicator/state.h"
 
 /* backup.c -------------------------------------------------------------------------------------------- */
 

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_REPLICATOR_SNAPSHOTS_SNAPSHOTS_H
 #define RAFT_KV_DAEMON_REPLICATOR_SNAPSHOTS_SNAPSHOTS_H
 
-#include "daemon/replicator/common.h"
+#include "daemon/replicator/state.h"
 
 /* take.c ---------------------------------------------------------------------------------------------- */
 

@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_KV_CLIENT_BASE_CODEC_H
 #define RAFT_KV_KV_CLIENT_BASE_CODEC_H
 
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 #include "kv/client/base/call.h"
 #include "kv/format/event.h"
 

@@ -1,7 +1,7 @@
 #include "kv/client/base/lock_text.h"
 
 #include "common/base/minmax.h"
-#include "kv/client/base/words.h"
+#include "common/base/byte_slice.h"
 #include "kv/format/lock_conflict.h"
 
 #include <inttypes.h>

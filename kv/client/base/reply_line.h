@@ -3,7 +3,7 @@
 #define RAFT_KV_KV_CLIENT_BASE_REPLY_LINE_H
 
 #include "kv/client/base/line_details.h"
-#include "kv/client/base/words.h"
+#include "common/base/byte_slice.h"
 
 /* Most kinds are named after the first word of the line. The comments say which fields of struct reply_line hold the other words. */
 enum reply_line_kind {

@@ -3,7 +3,7 @@
 
 #include "common/base/assert.h"
 #include "kv/client/base/key_space.h"
-#include "kv/client/base/words.h"
+#include "common/base/byte_slice.h"
 #include "kv/client/line/operations.h"
 #include "kv/client/line/txn.h"
 #include "kv/protocol/request.h"

@@ -1,6 +1,6 @@
 #include "kv/client/links/member_connections.h"
 
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
 #ifndef RAFT_KV_KV_CLIENT_LINKS_MEMBER_CONNECTIONS_H
 #define RAFT_KV_KV_CLIENT_LINKS_MEMBER_CONNECTIONS_H
 
-#include "kv/client/links/access.h"
+#include "kv/client/links/credentials.h"
 #include "kv/client/engine/engine.h"
 
 /* The most memory that the frames from and to one member use outside memory_used(). Besides libzmq's queue, these are a frame that is

@@ -1,7 +1,7 @@
 /* Runs the bridge of a simulated host: its event loop, replacements for its system calls, and its faults. */
 #include "tests/sim/clients/hosts_internal.h"
 
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 #include "bridge/proxy/connections/internal.h"
 #include "common/base/assert.h"
 #include "common/service/service.h"

@@ -1,7 +1,7 @@
 /* MONITOR shows a client the commands of all connections that have its key prefix. */
 #include "bridge/proxy/resp/internal.h"
 
-#include "kv/client/base/words.h"
+#include "common/base/byte_slice.h"
 
 #define MONITORS_MAX 16u /* The limit is low, because a command is copied for all monitors in one event loop iteration. */
 

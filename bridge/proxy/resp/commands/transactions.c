@@ -7,7 +7,7 @@
  */
 #include "bridge/proxy/resp/internal.h"
 
-#include "kv/client/base/words.h"
+#include "common/base/byte_slice.h"
 
 /* Size limit for one connection's MULTI queue. The encoded transaction has a lower limit of its own, 1 MiB. */
 #define QUEUE_SIZE_MAX (2u * 1024u * 1024u)

@@ -57,7 +57,7 @@ static int feed_snapshot(struct snapshot_reader *reader, struct kv_store_loader 
 }
 
 /* Updates the cluster time from the time of the snapshot or of a log entry. `level` is the feature level if the entry is a configuration,
- * and otherwise 0. The first configuration with RAFT_LEVEL_CLOCK resets the clock (daemon/replicator/entries/clock.c). */
+ * and otherwise 0. The first configuration with RAFT_LEVEL_CLOCK resets the clock (daemon/replicator/entries/cluster_time.c). */
 static void update_time(struct recovered *recovered, uint64_t time_ms, unsigned level)
 {
 	recovered->clock_was_reset |= level >= RAFT_LEVEL_CLOCK;

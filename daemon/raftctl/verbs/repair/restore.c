@@ -18,7 +18,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* This must equal PLAUSIBLE_MS in daemon/replicator/entries/clock.c. */
+/* This must equal PLAUSIBLE_MS in daemon/replicator/entries/cluster_time.c. */
 #define YEAR_2001_MS UINT64_C(1000000000000)
 
 /* The restored log skips 10^12 indexes, so that no revision from after the backup is used again. Watchers and lock tokens rely on

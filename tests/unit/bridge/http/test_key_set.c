@@ -1,6 +1,6 @@
 /* Compares the keys of a listing with a plain table, while a scan and changes alternate. */
 #include "bridge/http/store/key_set.h"
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  * Tests access keys against a real raftd: the requests that each role may send, removed keys, and missing or broken key files.
  */
 #include "common/transport/curve.h"
-#include "kv/protocol/access.h"
+#include "kv/protocol/permissions.h"
 #include "kv/protocol/request.h"
 #include "tests/unit/common/transport/zmq_send.h"
 #include "tests/unit/common/transport/zmtp_raw.h"

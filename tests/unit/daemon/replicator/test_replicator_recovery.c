@@ -2,7 +2,7 @@
 #include "common/base/bytes.h"
 #include "common/base/fixed_string.h"
 #include "common/base/hash.h"
-#include "daemon/replicator/common.h"
+#include "daemon/replicator/state.h"
 #include "daemon/replicator/recovery/backup_format.h"
 #include "daemon/replicator/replicator.h"
 

@@ -1,5 +1,5 @@
 /* Tests the steady clock on a played host, which NTP slews, which is suspended, and whose process is paused between two readings. */
-#include "daemon/replicator/common.h"
+#include "daemon/replicator/state.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

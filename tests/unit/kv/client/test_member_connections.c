@@ -1,7 +1,7 @@
 /*
  * Tests that the frames between a bridge and a member that wait in libzmq stay within the bridge's limits.
  */
-#include "kv/client/base/memory.h"
+#include "common/base/allocator.h"
 #include "kv/client/links/member_connections.h"
 #include "tests/unit/common/transport/zmq_fixture.h"
 

@@ -5,7 +5,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_EXPORT_FORMATS_KEY_FILE_H
 
 #include "kv/client/base/line.h"
-#include "kv/client/base/words.h"
+#include "common/base/byte_slice.h"
 
 #include <stdio.h>
 

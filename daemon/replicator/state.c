@@ -1,6 +1,7 @@
+/* Implements the helpers on a replica's state that all groups of the replicator share. */
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
-#include "daemon/replicator/common.h"
+#include "daemon/replicator/state.h"
 
 #include <stdarg.h>
 #include <stdio.h>

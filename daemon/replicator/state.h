@@ -1,6 +1,6 @@
 /* The state of a replica, and helpers that all its parts share. A file uses only the state of its own and lower groups (README.md). */
-#ifndef RAFT_KV_DAEMON_REPLICATOR_COMMON_H
-#define RAFT_KV_DAEMON_REPLICATOR_COMMON_H
+#ifndef RAFT_KV_DAEMON_REPLICATOR_STATE_H
+#define RAFT_KV_DAEMON_REPLICATOR_STATE_H
 
 #include "common/base/clock.h"
 #include "common/base/pending.h"

@@ -1,6 +1,6 @@
 /* Makes and compares words of the line protocol. A word is a range of bytes that its user does not own. */
-#ifndef RAFT_KV_KV_CLIENT_BASE_WORDS_H
-#define RAFT_KV_KV_CLIENT_BASE_WORDS_H
+#ifndef RAFT_KV_COMMON_BASE_BYTE_SLICE_H
+#define RAFT_KV_COMMON_BASE_BYTE_SLICE_H
 
 #include "kv/client/base/line.h"
 

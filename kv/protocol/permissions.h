@@ -1,8 +1,8 @@
 /*
  * Defines which roles may send each request type to a member, on ports that require credentials.
  */
-#ifndef RAFT_KV_KV_PROTOCOL_ACCESS_H
-#define RAFT_KV_KV_PROTOCOL_ACCESS_H
+#ifndef RAFT_KV_KV_PROTOCOL_PERMISSIONS_H
+#define RAFT_KV_KV_PROTOCOL_PERMISSIONS_H
 
 #include <stdint.h>
 

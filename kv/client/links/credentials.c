@@ -1,4 +1,5 @@
-#include "kv/client/links/access.h"
+/* Reads the credentials with which a bridge or raftctl connects to the members. */
+#include "kv/client/links/credentials.h"
 
 #include "common/base/assert.h"
 #include "common/transport/curve.h"

@@ -1,9 +1,9 @@
 /*
- * An allocator that counts all memory used on behalf of clients, with a pool and buffers built on it. The engine, the codecs and front/
- * allocate here. `make check-layering` forbids them to call malloc and free, so every new buffer is counted.
+ * An allocator that counts all memory used on behalf of clients, with a pool and buffers built on it. The engine, the codecs and the
+ * bridge's connections allocate here. `make check-layering` forbids them to call malloc and free, so every new buffer is counted.
  */
-#ifndef RAFT_KV_KV_CLIENT_BASE_MEMORY_H
-#define RAFT_KV_KV_CLIENT_BASE_MEMORY_H
+#ifndef RAFT_KV_COMMON_BASE_ALLOCATOR_H
+#define RAFT_KV_COMMON_BASE_ALLOCATOR_H
 
 #include <stdbool.h>
 #include <stddef.h>

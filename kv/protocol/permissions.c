@@ -1,5 +1,5 @@
-/* Add a row here for each new request type. A type without a row is allowed only for operators. */
-#include "kv/protocol/access.h"
+/* Lists the roles that may send each type of request. Add a row for each new type, or only operators may send it. */
+#include "kv/protocol/permissions.h"
 
 #include "kv/protocol/request.h"
 

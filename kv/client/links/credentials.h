@@ -3,8 +3,8 @@
  *
  * This module must not know who the members are, or where problems are reported.
  */
-#ifndef RAFT_KV_KV_CLIENT_LINKS_ACCESS_H
-#define RAFT_KV_KV_CLIENT_LINKS_ACCESS_H
+#ifndef RAFT_KV_KV_CLIENT_LINKS_CREDENTIALS_H
+#define RAFT_KV_KV_CLIENT_LINKS_CREDENTIALS_H
 
 #include "common/config/config.h"
 #include "common/keys/keys.h"

@@ -1,4 +1,5 @@
-#include "kv/client/base/memory.h"
+/* Counts the memory that a process allocates for its clients, and keeps the free lists of a pool. */
+#include "common/base/allocator.h"
 
 #include "common/base/assert.h"
 
