@@ -27,7 +27,7 @@ void link_close(struct bridge_link *link)
 void link_fail(struct bridge_link *link, const char *code, const char *text)
 {
 	link_close(link);
-	link->handler(link, &(struct reply_line){.kind = REPLY_CLOSED, .key = word_of(code), .value = word_of(text)});
+	link->handler(link, &(struct reply_line){.kind = REPLY_CLOSED, .key = bytes_of(code), .value = bytes_of(text)});
 }
 
 /* A handler may close its link, and even free it. libevent keeps the stream until its callback returns, but clears the argument. */

@@ -18,16 +18,16 @@ void *arena_get(struct arena *arena, size_t size)
 	return block->bytes;
 }
 
-struct line_word arena_join(struct arena *arena, const char *prefix, struct line_word word)
+struct bytes arena_join(struct arena *arena, const char *prefix, struct bytes word)
 {
 	size_t size = strlen(prefix);
 	uint8_t *copy = arena_get(arena, size + word.size + 1);
 	put_bytes(copy, (const uint8_t *)prefix, size);
 	put_bytes(copy + size, word.data, word.size);
-	return (struct line_word){copy, size + word.size};
+	return (struct bytes){copy, size + word.size};
 }
 
-struct line_word arena_copy(struct arena *arena, struct line_word word)
+struct bytes arena_copy(struct arena *arena, struct bytes word)
 {
 	return arena_join(arena, "", word);
 }

@@ -10,8 +10,8 @@ struct arena {
 
 void *arena_get(struct arena *arena, size_t size); /* The memory is zeroed. */
 /* The copy is followed by a zero byte, which its size does not count. */
-struct line_word arena_copy(struct arena *arena, struct line_word word);
-struct line_word arena_join(struct arena *arena, const char *prefix, struct line_word word);
+struct bytes arena_copy(struct arena *arena, struct bytes word);
+struct bytes arena_join(struct arena *arena, const char *prefix, struct bytes word);
 void arena_release(struct arena *arena);
 
 #endif

@@ -1,8 +1,9 @@
 #include "bridge/shared/target.h"
 
 #include "common/base/minmax.h"
+#include "kv/client/base/line.h"
 
-static bool decode_percent(struct arena *arena, const char *text, size_t size, bool in_query, struct line_word *ret)
+static bool decode_percent(struct arena *arena, const char *text, size_t size, bool in_query, struct bytes *ret)
 {
 	uint8_t *bytes = arena_get(arena, size + 1);
 	size_t n = 0;
@@ -16,7 +17,7 @@ static bool decode_percent(struct arena *arena, const char *text, size_t size, b
 		bytes[n++] = (uint8_t)(line_hex_digit((uint8_t)text[at + 1]) * 16 + line_hex_digit((uint8_t)text[at + 2]));
 		at += 2;
 	}
-	*ret = (struct line_word){bytes, n};
+	*ret = (struct bytes){bytes, n};
 	return true;
 }
 
@@ -32,7 +33,7 @@ struct http_problem target_decode(struct arena *arena, const char *uri, struct h
 		return bad_request(escape);
 	for (uri += size; *uri != '\0'; uri += size) {
 		size = strcspn(++uri, "&");
-		struct line_word name = {(const uint8_t *)uri, strcspn(uri, "=&")}, value;
+		struct bytes name = {(const uint8_t *)uri, strcspn(uri, "=&")}, value;
 		size_t skipped = min_u64(name.size + 1, size);
 		if (name.size == 0)
 			continue;
@@ -43,12 +44,12 @@ struct http_problem target_decode(struct arena *arena, const char *uri, struct h
 	return NO_PROBLEM;
 }
 
-struct line_word target_option(const struct http_target *target, const char *name)
+struct bytes target_option(const struct http_target *target, const char *name)
 {
 	for (unsigned k = target->n_options; k > 0; k--)
 		if (line_word_is(&target->options[k - 1].name, name))
 			return target->options[k - 1].value;
-	return (struct line_word){0};
+	return (struct bytes){0};
 }
 
 bool target_has(const struct http_target *target, const char *name)

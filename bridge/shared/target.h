@@ -6,19 +6,19 @@
 #include "bridge/shared/problem.h"
 
 struct http_option {
-	struct line_word name, value;
+	struct bytes name, value;
 };
 
 /* The path and the values are percent-decoded. An option can occur several times. */
 struct http_target {
-	struct line_word path;
+	struct bytes path;
 	struct http_option *options;
 	unsigned n_options;
 };
 
 struct http_problem target_decode(struct arena *arena, const char *uri, struct http_target *ret);
 /* Returns the last value of the option. Its data are NULL if the option is missing. */
-struct line_word target_option(const struct http_target *target, const char *name);
+struct bytes target_option(const struct http_target *target, const char *name);
 bool target_has(const struct http_target *target, const char *name);
 /* Returns false if a value of the option is not a number. A missing option leaves *ret as it is. */
 bool target_number(const struct http_target *target, const char *name, uint64_t *ret);

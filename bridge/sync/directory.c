@@ -222,7 +222,7 @@ size_t sync_directory_count_lost(const struct sync_directory *directory, const s
 	char line[KV_KEY_SIZE_MAX + sizeof "\n"];
 	size_t n = 0;
 	while (fgets(line, sizeof line, file) != NULL)
-		n += sync_keys_find(keys, (struct line_word){(const uint8_t *)line, strcspn(line, "\n")}) == NULL;
+		n += sync_keys_find(keys, (struct bytes){(const uint8_t *)line, strcspn(line, "\n")}) == NULL;
 	(void)fclose(file);
 	return n;
 }

@@ -22,7 +22,7 @@ static const char *name_of(const struct sync_entry *key)
 
 /* Paths ------------------------------------------------------------------------------------------------ */
 
-static const char *check_part(struct line_word part)
+static const char *check_part(struct bytes part)
 {
 	if (part.size == 0)
 		return "its name has an empty part";
@@ -40,7 +40,7 @@ static const char *check_path(const struct sync_entry *key, const struct sync_en
 		if (iscntrl(key->name.data[k]))
 			return "its name has a control character";
 	for (size_t at = 0, depth = 1; at <= key->name.size; depth++) {
-		const struct line_word part = {key->name.data + at, strcspn(name_of(key) + at, "/")};
+		const struct bytes part = {key->name.data + at, strcspn(name_of(key) + at, "/")};
 		const char *fault = depth > DEPTH_MAX ? "its name has more than 32 parts" : check_part(part);
 		if (fault != NULL)
 			return fault;
@@ -107,7 +107,7 @@ static const char *check_member(const struct sync_entry *key, const struct sync_
 }
 
 /* Writes the keys from `at` on that lie in the folder as one object. Returns the index of the first key outside it. */
-static size_t write_object(struct json *json, const char *name, struct line_word folder, const struct sync_list *keys, size_t at)
+static size_t write_object(struct json *json, const char *name, struct bytes folder, const struct sync_list *keys, size_t at)
 {
 	json_begin_object(json, name);
 	while (at < keys->n && key_has_prefix(keys->entries[at].name.data, keys->entries[at].name.size, folder)) {
@@ -115,7 +115,7 @@ static size_t write_object(struct json *json, const char *name, struct line_word
 		const char *rest = name_of(key) + folder.size;
 		size_t size = strcspn(rest, "/");
 		if (rest[size] == '/') {
-			const struct line_word subfolder = {key->name.data, folder.size + size + 1};
+			const struct bytes subfolder = {key->name.data, folder.size + size + 1};
 			at = write_object(json, string_format("%.*s", (int)size, rest).text, subfolder, keys, at);
 		} else {
 			json_text(json, rest, key->value.data, key->value.size);
@@ -139,7 +139,7 @@ static const char *check_key(enum sync_format format, const struct sync_entry *k
 	return format == SYNC_FORMAT_JSON ? check_member(key, next) : check_path(key, next);
 }
 
-static int reject(const char *prefix, struct line_word name, const char *fault, struct sync_problem *problem)
+static int reject(const char *prefix, struct bytes name, const char *fault, struct sync_problem *problem)
 {
 	char key[KV_KEY_SIZE_MAX + 1];
 	size_t size = strlen(prefix) + name.size;
@@ -150,25 +150,25 @@ static int reject(const char *prefix, struct line_word name, const char *fault, 
 	struct fixed_string advice = {""};
 	if (name.size > 0 && name.data[0] == '/' && !prefix_ends_with_slash)
 		advice = string_format(". Write the prefix as %s",
-				       key_quote_short((struct line_word){(uint8_t *)key, prefix_size + 1}, 200).text);
+				       key_quote_short((struct bytes){(uint8_t *)key, prefix_size + 1}, 200).text);
 	return sync_fail(problem, CTL_NEGATIVE, "cannot write the key %s: %s%s",
-			 key_quote_short((struct line_word){(uint8_t *)key, size}, 700).text, fault, advice.text);
+			 key_quote_short((struct bytes){(uint8_t *)key, size}, 700).text, fault, advice.text);
 }
 
 static void write_document(struct sync_contents *contents, enum sync_format format)
 {
 	FILE *file = file_text_open(&contents->text);
 	if (format == SYNC_FORMAT_ENV) {
-		contents->document.name = word_of(SYNC_ENV_FILE);
+		contents->document.name = bytes_of(SYNC_ENV_FILE);
 		for (size_t k = 0; k < contents->keys.n; k++)
 			write_variable(file, &contents->keys.entries[k]);
 	} else {
-		contents->document.name = word_of(SYNC_JSON_FILE);
-		(void)write_object(&(struct json){.file = file}, NULL, word_of(""), &contents->keys, 0);
+		contents->document.name = bytes_of(SYNC_JSON_FILE);
+		(void)write_object(&(struct json){.file = file}, NULL, bytes_of(""), &contents->keys, 0);
 		(void)fputc('\n', file);
 	}
 	file_text_close(file);
-	contents->document.value = (struct line_word){(const uint8_t *)contents->text.bytes, contents->text.len};
+	contents->document.value = (struct bytes){(const uint8_t *)contents->text.bytes, contents->text.len};
 	contents->files = (struct sync_list){&contents->document, 1};
 }
 

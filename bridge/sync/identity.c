@@ -56,7 +56,7 @@ struct fixed_string sync_identity_describe(const char *name)
 
 struct fixed_string sync_word(const char *text)
 {
-	return string_format("%s", key_quote((struct line_word){(const uint8_t *)text, strnlen(text, KV_KEY_SIZE_MAX)}).text);
+	return string_format("%s", key_quote((struct bytes){(const uint8_t *)text, strnlen(text, KV_KEY_SIZE_MAX)}).text);
 }
 
 static bool has_control_character(const char *text)

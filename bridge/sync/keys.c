@@ -15,7 +15,7 @@ static int rank(uint8_t byte)
 
 static int compare(const void *first, const void *second)
 {
-	const struct line_word a = ((const struct sync_entry *)first)->name, b = ((const struct sync_entry *)second)->name;
+	const struct bytes a = ((const struct sync_entry *)first)->name, b = ((const struct sync_entry *)second)->name;
 	for (size_t k = 0; k < a.size && k < b.size; k++)
 		if (a.data[k] != b.data[k])
 			return rank(a.data[k]) - rank(b.data[k]);
@@ -27,18 +27,18 @@ static uint64_t hash_of(const struct sync_entry *entry)
 	return hash_seeded(entry->value.data, entry->value.size, hash_bytes(entry->name.data, entry->name.size));
 }
 
-static struct sync_entry *find(const struct sync_keys *keys, struct line_word name)
+static struct sync_entry *find(const struct sync_keys *keys, struct bytes name)
 {
 	struct sync_entry **node = tfind(&(struct sync_entry){.name = name}, &keys->tree, compare);
 	return node != NULL ? *node : NULL;
 }
 
-const struct sync_entry *sync_keys_find(const struct sync_keys *keys, struct line_word name)
+const struct sync_entry *sync_keys_find(const struct sync_keys *keys, struct bytes name)
 {
 	return find(keys, name);
 }
 
-void sync_keys_delete(struct sync_keys *keys, struct line_word name)
+void sync_keys_delete(struct sync_keys *keys, struct bytes name)
 {
 	struct sync_entry *entry = find(keys, name);
 	if (entry == NULL)
@@ -51,7 +51,7 @@ void sync_keys_delete(struct sync_keys *keys, struct line_word name)
 	free(entry);
 }
 
-void sync_keys_put(struct sync_keys *keys, struct line_word name, struct line_word value)
+void sync_keys_put(struct sync_keys *keys, struct bytes name, struct bytes value)
 {
 	const struct sync_entry *old = find(keys, name);
 	if (old != NULL && line_compare(&old->value, &value) == 0)
@@ -61,8 +61,8 @@ void sync_keys_put(struct sync_keys *keys, struct line_word name, struct line_wo
 	if (entry == NULL)
 		exit(ctl_out_of_memory());
 	uint8_t *bytes = (uint8_t *)(entry + 1);
-	entry->name = (struct line_word){memcpy(bytes, name.data, name.size), name.size};
-	entry->value = (struct line_word){memcpy(bytes + name.size + 1, value.data, value.size), value.size};
+	entry->name = (struct bytes){memcpy(bytes, name.data, name.size), name.size};
+	entry->value = (struct bytes){memcpy(bytes + name.size + 1, value.data, value.size), value.size};
 	if (tsearch(entry, &keys->tree, compare) == NULL)
 		exit(ctl_out_of_memory());
 	keys->n++; /* NOLINT(clang-analyzer-unix.Malloc): The tree owns the entry. */

@@ -6,7 +6,7 @@
 
 /* The name is the key without the prefix. A NUL follows it. */
 struct sync_entry {
-	struct line_word name, value;
+	struct bytes name, value;
 };
 
 struct sync_list {
@@ -22,10 +22,10 @@ struct sync_keys {
 	bool changed;  /* Every change sets this, and the reader resets it. */
 };
 
-void sync_keys_put(struct sync_keys *keys, struct line_word name, struct line_word value);
-void sync_keys_delete(struct sync_keys *keys, struct line_word name);
+void sync_keys_put(struct sync_keys *keys, struct bytes name, struct bytes value);
+void sync_keys_delete(struct sync_keys *keys, struct bytes name);
 void sync_keys_clear(struct sync_keys *keys);
-const struct sync_entry *sync_keys_find(const struct sync_keys *keys, struct line_word name);
+const struct sync_entry *sync_keys_find(const struct sync_keys *keys, struct bytes name);
 
 /* Sorts the keys like paths, so that "a/b" directly follows "a". The list is valid until the next change, and the caller frees it. */
 struct sync_list sync_keys_list(const struct sync_keys *keys);

@@ -93,7 +93,7 @@ int sync_mirror_stage(struct sync_mirror *mirror, bool will_switch, bool *ret_ha
 	if (keys->n == 0 && !settings->allow_empty) {
 		mirror->deletion = (struct sync_deletion){0};
 		return sync_fail(problem, CTL_NEGATIVE, "the prefix %s has no keys. Store some, or use --allow-empty",
-				 key_quote_short(word_of(settings->prefix), 700).text);
+				 key_quote_short(bytes_of(settings->prefix), 700).text);
 	}
 	track_deletion(&mirror->deletion, sync_directory_count_lost(&mirror->directory, keys));
 	if (sync_mirror_is_waiting(mirror))

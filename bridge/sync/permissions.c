@@ -22,7 +22,7 @@ static int read_user(const char *name, bool needs_group, struct sync_permissions
 	const struct passwd *user = is_number ? getpwuid((uid_t)id) : getpwnam(name);
 	if (user == NULL && (needs_group || !is_number))
 		return ctl_fail(CTL_USAGE, "this host has no user %s. Give --owner a name, or numbers as in 999:999",
-				key_quote(word_of(name)).text);
+				key_quote(bytes_of(name)).text);
 	ret->owner = user != NULL ? user->pw_uid : (uid_t)id;
 	ret->group = user != NULL ? user->pw_gid : 0;
 	return CTL_OK;
@@ -33,7 +33,7 @@ static int read_group(const char *name, gid_t *ret)
 	uint64_t id = 0;
 	const struct group *group = getgrnam(name);
 	if (group == NULL && !config_parse_u64(name, 0, ID_MAX, &id))
-		return ctl_fail(CTL_USAGE, "this host has no group %s", key_quote(word_of(name)).text);
+		return ctl_fail(CTL_USAGE, "this host has no group %s", key_quote(bytes_of(name)).text);
 	*ret = group != NULL ? group->gr_gid : (gid_t)id;
 	return CTL_OK;
 }

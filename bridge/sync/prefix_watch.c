@@ -20,7 +20,7 @@ static bool is_lock_or_leased(const struct kv_details *details)
 /* Applies a position or a change. Returns false for any other line. */
 static bool apply(struct prefix_watch *watch, const struct reply_line *line)
 {
-	const struct line_word key = line->key, value = line->value;
+	const struct bytes key = line->key, value = line->value;
 	if (line->kind == REPLY_AT) {
 		watch->state = PREFIX_WATCH_FOLLOWING;
 		watch->revision = line->revision;
@@ -28,7 +28,7 @@ static bool apply(struct prefix_watch *watch, const struct reply_line *line)
 	}
 	if ((line->kind != REPLY_PUT && line->kind != REPLY_DELETE) || key.size < strlen(watch->prefix))
 		return false;
-	const struct line_word name = word_after(key, strlen(watch->prefix));
+	const struct bytes name = bytes_after(key, strlen(watch->prefix));
 	if (line->kind == REPLY_DELETE) {
 		sync_keys_delete(&watch->keys, name);
 		return true;

@@ -51,7 +51,7 @@ int sync_tree_create(const char *root, const struct sync_permissions *permission
 	return 0;
 }
 
-static bool file_equals(const char *path, struct line_word value, struct stat *ret_status)
+static bool file_equals(const char *path, struct bytes value, struct stat *ret_status)
 {
 	int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	if (fd < 0)

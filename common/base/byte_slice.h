@@ -1,27 +1,34 @@
-/* Makes and compares words of the line protocol. A word is a range of bytes that its user does not own. */
+/* Makes and compares byte slices. A slice is a range of bytes that its user does not own. */
 #ifndef RAFT_KV_COMMON_BASE_BYTE_SLICE_H
 #define RAFT_KV_COMMON_BASE_BYTE_SLICE_H
 
-#include "kv/client/base/line.h"
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
 
-static inline struct line_word word_of(const char *text)
+struct bytes {
+	const uint8_t *data;
+	size_t size;
+};
+
+static inline struct bytes bytes_of(const char *text)
 {
-	return (struct line_word){(const uint8_t *)text, strlen(text)};
+	return (struct bytes){(const uint8_t *)text, strlen(text)};
 }
 
-static inline bool word_begins(struct line_word word, struct line_word prefix)
+static inline bool bytes_begin_with(struct bytes slice, struct bytes prefix)
 {
-	return word.size >= prefix.size && (prefix.size == 0 || memcmp(word.data, prefix.data, prefix.size) == 0);
+	return slice.size >= prefix.size && (prefix.size == 0 || memcmp(slice.data, prefix.data, prefix.size) == 0);
 }
 
-static inline bool word_equals(struct line_word a, struct line_word b)
+static inline bool bytes_equal(struct bytes a, struct bytes b)
 {
-	return a.size == b.size && word_begins(a, b);
+	return a.size == b.size && bytes_begin_with(a, b);
 }
 
-static inline struct line_word word_after(struct line_word word, size_t size)
+static inline struct bytes bytes_after(struct bytes slice, size_t size)
 {
-	return (struct line_word){word.data + size, word.size - size};
+	return (struct bytes){slice.data + size, slice.size - size};
 }
 
 #endif

@@ -32,18 +32,18 @@ static void check_request(struct evbuffer *out)
 	size_t size = evbuffer_get_length(out), at = 0;
 	uint8_t *line = evbuffer_pullup(out, -1);
 	raft_assert(memchr(line, '\n', size) == line + size - 1);
-	for (struct line_word word = {line, 0}; word.data != NULL;)
+	for (struct bytes word = {line, 0}; word.data != NULL;)
 		raft_assert(line_next_word(line, size - 1, &at, &word) == LINE_OK);
 	evbuffer_drain(out, size);
 }
 
 /* Every key of the plan exists, and is locked unless `holder` is empty. */
-static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan *plan, struct line_word holder)
+static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan *plan, struct bytes holder)
 {
 	plan_begin_entries(arena, plan);
 	plan_list_entries(plan);
 	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++) {
-		leases_add_line(arena, entry, &(struct reply_line){.kind = REPLY_KEY, .revision = 1, .value = word_of("")});
+		leases_add_line(arena, entry, &(struct reply_line){.kind = REPLY_KEY, .revision = 1, .value = bytes_of("")});
 		entry->holder = holder;
 		entry->leased = entry->was_leased = entry->is_lock = holder.size > 0;
 	}
@@ -55,25 +55,25 @@ static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan
 }
 
 /* The preview must treat a request alike, however it is divided into reads. */
-static void run_preview(struct arena *arena, struct line_word input)
+static void run_preview(struct arena *arena, struct bytes input)
 {
 	struct request_preview whole = {0}, divided = {0};
-	struct line_word a = arena_copy(arena, input), b = arena_copy(arena, input);
+	struct bytes a = arena_copy(arena, input), b = arena_copy(arena, input);
 	preview_feed(&whole, (uint8_t *)a.data, a.size);
 	for (size_t at = 0; at < b.size; at++)
 		preview_feed(&divided, (uint8_t *)b.data + at, 1);
-	raft_assert(word_equals(a, b) && whole.state == divided.state);
-	raft_assert(whole.state == PREVIEW_HEAD || word_equals(preview_target(&whole), preview_target(&divided)));
+	raft_assert(bytes_equal(a, b) && whole.state == divided.state);
+	raft_assert(whole.state == PREVIEW_HEAD || bytes_equal(preview_target(&whole), preview_target(&divided)));
 	preview_reset(&whole);
 	preview_reset(&divided);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct line_word id = word_of("01234567-89ab-cdef-0123-456789abcdef");
+	const struct bytes id = bytes_of("01234567-89ab-cdef-0123-456789abcdef");
 	struct arena arena = {0};
 	struct evbuffer *out = evbuffer_new();
-	struct line_word input = {data, size};
+	struct bytes input = {data, size};
 	struct http_target target;
 	uint64_t ms;
 
@@ -91,7 +91,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	struct http_plan plan = {0};
 	if (decode_transaction(&arena, input, &plan).status == 0) {
-		raft_assert(session_parse(&arena, plan.session.id, word_of("20000 1 delete 0 10s node name key"), 1, &plan.session));
+		raft_assert(session_parse(&arena, plan.session.id, bytes_of("20000 1 delete 0 10s node name key"), 1, &plan.session));
 		run_plan(&arena, out, &plan, id);
 	}
 

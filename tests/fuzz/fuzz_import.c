@@ -151,20 +151,20 @@ int state_reader_next(struct state_reader *reader)
 	abort();
 }
 
-int state_reader_seek(struct state_reader *reader, struct line_word key)
+int state_reader_seek(struct state_reader *reader, struct bytes key)
 {
 	(void)key;
 	return state_reader_next(reader);
 }
 
-int state_reader_rewind(struct state_reader *reader, struct line_word key)
+int state_reader_rewind(struct state_reader *reader, struct bytes key)
 {
 	return state_reader_seek(reader, key);
 }
 
-static struct line_word contents_of(const struct file_text *text)
+static struct bytes contents_of(const struct file_text *text)
 {
-	return (struct line_word){(const uint8_t *)text->bytes, text->len};
+	return (struct bytes){(const uint8_t *)text->bytes, text->len};
 }
 
 /* Reading --------------------------------------------------------------------------------------------- */
@@ -186,7 +186,7 @@ static void check_messages(struct messages *messages, int code)
 	static const char error_end[] = ". Nothing was changed\n";
 	file_text_close(stderr);
 	stderr = messages->real_stderr;
-	const struct line_word text = contents_of(&messages->text);
+	const struct bytes text = contents_of(&messages->text);
 	require(code == CTL_OK || code == CTL_USAGE);
 	require(utf8_is_valid(text.data, text.size));
 	for (size_t at = 0; at < text.size; at += utf8_length(text.data + at, text.size - at))
@@ -226,7 +226,7 @@ static bool read_path(struct key_file *file, const char *path)
 	return code == CTL_OK;
 }
 
-static bool read_text(struct key_file *file, struct line_word text)
+static bool read_text(struct key_file *file, struct bytes text)
 {
 	FILE *real_stdin = stdin;
 	stdin = fmemopen((void *)text.data, text.size, "r");
@@ -238,7 +238,7 @@ static bool read_text(struct key_file *file, struct line_word text)
 }
 
 /* key_file_read leaves free space after the text, where AddressSanitizer would not notice a read. This buffer ends with the NUL. */
-static void parse_in_exact_buffer(const struct frame *frame, struct line_word text)
+static void parse_in_exact_buffer(const struct frame *frame, struct bytes text)
 {
 	struct key_file file = {.format = frame->format, .name = "the input", .text = malloc(text.size + 1), .size = text.size};
 	struct messages messages;
@@ -265,7 +265,7 @@ static void check_side_keys(struct key_file *file)
 /* Round trips ----------------------------------------------------------------------------------------- */
 
 /* Reads the text into `copy`, and requires it to give the keys of `file`. */
-static void require_same_keys(const struct key_file *file, struct key_file *copy, struct line_word text)
+static void require_same_keys(const struct key_file *file, struct key_file *copy, struct bytes text)
 {
 	require(read_text(copy, text) && copy->n_keys == file->n_keys);
 	for (size_t k = 0; k < file->n_keys; k++) {
@@ -281,9 +281,9 @@ static void write_code_unit(FILE *out, uint32_t unit, bool is_little_endian)
 	(void)fputc((uint8_t)(is_little_endian ? unit >> 8 : unit), out);
 }
 
-static void check_utf16(const struct key_file *file, struct line_word text)
+static void check_utf16(const struct key_file *file, struct bytes text)
 {
-	bool has_mark = key_has_prefix(text.data, text.size, word_of("\xef\xbb\xbf")), is_little_endian = text.size % 2 == 0;
+	bool has_mark = key_has_prefix(text.data, text.size, bytes_of("\xef\xbb\xbf")), is_little_endian = text.size % 2 == 0;
 	/* A zero byte makes a file binary only near its beginning, and the conversion can move it. */
 	if (!utf8_is_valid(text.data, text.size) || memchr(text.data, '\0', text.size) != NULL)
 		return;
@@ -313,7 +313,7 @@ static void check_export(const struct key_file *file, const struct file_text *ex
 	struct key_file copy = {0}, truncated = {0};
 	require_same_keys(file, &copy, contents_of(export));
 	require(copy.is_export && copy.origin.revision == file->origin.revision && copy.origin.cluster == file->origin.cluster);
-	require(!read_text(&truncated, (struct line_word){contents_of(export).data, 1 + seed % (export->len - 2)}));
+	require(!read_text(&truncated, (struct bytes){contents_of(export).data, 1 + seed % (export->len - 2)}));
 	key_file_free(&copy);
 	key_file_free(&truncated);
 }
@@ -323,7 +323,7 @@ static void check_text_export(const struct key_file *file, uint64_t seed)
 	struct export_origin origin = file->origin;
 	struct file_text export;
 	FILE *out = file_text_open(&export);
-	origin.prefix = file->n_keys > 0 ? file->keys[0].key : word_of("");
+	origin.prefix = file->n_keys > 0 ? file->keys[0].key : bytes_of("");
 	key_file_write_header(out, &origin);
 	for (size_t k = 0; k < file->n_keys; k++)
 		key_file_write_line(out, &file->keys[k]);
@@ -373,7 +373,7 @@ static void check_sync(const struct key_file *file, enum sync_format written_as,
 	sync_keys_clear(&keys);
 }
 
-static void check_file(struct key_file *file, struct line_word text)
+static void check_file(struct key_file *file, struct bytes text)
 {
 	if (!read_text(file, text))
 		return;
@@ -446,18 +446,18 @@ static void check_directory(struct key_file *file, char *text)
 	require(may_skip_files || !is_accepted || file->n_keys == n_files);
 	for (size_t k = 0; is_accepted && k < file->n_keys; k++) {
 		const struct file_key *key = &file->keys[k];
-		require(line_compare(&(struct line_word){key->key.data + prefix_size, key->key.size - prefix_size}, &key->value) == 0);
+		require(line_compare(&(struct bytes){key->key.data + prefix_size, key->key.size - prefix_size}, &key->value) == 0);
 	}
 }
 
 /* The input ------------------------------------------------------------------------------------------- */
 
 /* The longest prefix lets short names reach the limit of a key. */
-static struct line_word select_prefix(size_t choice)
+static struct bytes select_prefix(size_t choice)
 {
 	static const char longest[] = TIMES_4(TIMES_256("p"));
 	static const size_t sizes[] = {0, 0, 1, KV_KEY_SIZE_MAX - 4};
-	return (struct line_word){(const uint8_t *)longest, sizes[choice % (sizeof sizes / sizeof sizes[0])]};
+	return (struct bytes){(const uint8_t *)longest, sizes[choice % (sizeof sizes / sizeof sizes[0])]};
 }
 
 static size_t random_below(unsigned *seed, size_t limit)
@@ -479,7 +479,7 @@ size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max_size, unsi
 	size_t n_words = 1;
 	while (words[n_words] != NULL)
 		n_words++;
-	const struct line_word word = word_of(words[random_below(&seed, n_words)]);
+	const struct bytes word = bytes_of(words[random_below(&seed, n_words)]);
 	if (word.size > max_size - size)
 		return size;
 	memcpy(data + size, word.data, word.size);

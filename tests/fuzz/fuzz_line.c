@@ -10,7 +10,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void check_word(const struct line_word *word)
+static void check_word(const struct bytes *word)
 {
 	struct line line;
 	uint8_t *written = malloc(LINE_QUOTED_SIZE_MAX(word->size));
@@ -39,7 +39,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct line line;
 	struct line_protocol protocol;
 	struct codec_input input = {0};
-	struct line_word whole = {data, size};
+	struct bytes whole = {data, size};
 	uint8_t *copy = malloc(size + 1);
 	raft_assert(copy != NULL);
 	if (size > 0)

@@ -8,7 +8,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static bool is_inside(struct line_word word, const uint8_t *text, size_t size)
+static bool is_inside(struct bytes word, const uint8_t *text, size_t size)
 {
 	return word.data == NULL || (word.data >= text && word.data + word.size <= text + size);
 }

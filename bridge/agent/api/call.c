@@ -24,11 +24,11 @@ struct api_call *api_call_new(const struct api_parts *agent, struct api_callers 
 
 const char *api_option(const struct api_call *call, const char *name)
 {
-	struct line_word value = target_option(&call->target, name);
+	struct bytes value = target_option(&call->target, name);
 	return value.size > 0 ? (const char *)value.data : "";
 }
 
-bool api_parse_flag(struct line_word text, bool *ret)
+bool api_parse_flag(struct bytes text, bool *ret)
 {
 	*ret = text.size == 0 || line_word_is(&text, "1") || strcasecmp((const char *)text.data, "true") == 0;
 	return *ret || line_word_is(&text, "0") || strcasecmp((const char *)text.data, "false") == 0;

@@ -41,7 +41,7 @@ struct api_call {
 struct api_call *api_call_new(const struct api_parts *agent, struct api_callers *callers, struct evhttp_request *request,
 			      struct agent_time now);
 const char *api_option(const struct api_call *call, const char *name); /* A missing option is empty. */
-bool api_parse_flag(struct line_word text, bool *ret);		       /* An option without a value is true. */
+bool api_parse_flag(struct bytes text, bool *ret);		       /* An option without a value is true. */
 bool api_flag(const struct api_call *call, const char *name);	       /* A missing option is false. */
 struct evbuffer *api_output(struct api_call *call);
 void api_add_header(struct api_call *call, const char *name, const char *value);

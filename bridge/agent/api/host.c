@@ -212,8 +212,8 @@ void host_deregister_check(struct api_call *call)
 {
 	struct error_message problem;
 	int r = registry_deregister_check(call->agent->registry, call->caller->name, call->subject, call->arrival.monotonic_ms, &problem);
-	if (r == -ENOENT &&
-	    (strcmp(call->subject, NODE_MAINTENANCE_ID) == 0 || word_begins(word_of(call->subject), word_of(SERVICE_MAINTENANCE_PREFIX))))
+	if (r == -ENOENT && (strcmp(call->subject, NODE_MAINTENANCE_ID) == 0 ||
+			     bytes_begin_with(bytes_of(call->subject), bytes_of(SERVICE_MAINTENANCE_PREFIX))))
 		r = error_set(&problem, -EINVAL, "maintenance cannot be deregistered; see \"Register services\" in raft-http(8)");
 	reply_registry_change(call, r == -ENOENT ? 0 : r, &problem);
 }

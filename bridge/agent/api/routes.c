@@ -49,27 +49,27 @@ static bool has_subject(const struct route *route)
 	return route->path[strlen(route->path) - 1] == '/';
 }
 
-static const struct route *find_route(struct line_word path)
+static const struct route *find_route(struct bytes path)
 {
 	for (const struct route *route = routes; route < routes + sizeof routes / sizeof *routes; route++)
-		if (has_subject(route) ? word_begins(path, word_of(route->path)) : line_word_is(&path, route->path))
+		if (has_subject(route) ? bytes_begin_with(path, bytes_of(route->path)) : line_word_is(&path, route->path))
 			return route;
 	return NULL;
 }
 
 /* The list has words that are separated by spaces, or is NULL. */
-static bool is_listed(struct line_word word, const char *list)
+static bool is_listed(struct bytes word, const char *list)
 {
 	for (size_t size; list != NULL && *list != '\0'; list += size + (list[size] == ' ')) {
 		size = strcspn(list, " ");
-		if (word_equals(word, (struct line_word){(const uint8_t *)list, size}))
+		if (bytes_equal(word, (struct bytes){(const uint8_t *)list, size}))
 			return true;
 	}
 	return false;
 }
 
 /* Returns what is wrong with the option, or NULL. Ignoring an unknown one could select instances that the client wanted to exclude. */
-static const char *read_option(struct api_call *call, const struct route *route, struct line_word name, struct line_word value)
+static const char *read_option(struct api_call *call, const struct route *route, struct bytes name, struct bytes value)
 {
 	bool flag;
 	if (is_listed(name, "passing enable replace-existing-checks consistent") && !api_parse_flag(value, &flag))

@@ -185,8 +185,8 @@ static void send_record(struct publication *publication, const char *record, siz
 	(void)snprintf(value, padded_size + 1, "%-*s", (int)padded_size, record);
 	struct evbuffer *out = request_as_owner(publication->publisher, on_written, publication);
 	evbuffer_add_printf(out, " update -l %s --", publication->publisher->anchor);
-	write_key(out, CATALOG_SERVICES, word_of(publication->key));
-	write_word(out, word_of(value));
+	write_key(out, CATALOG_SERVICES, bytes_of(publication->key));
+	write_word(out, bytes_of(value));
 	append_text(out, "\n");
 	free(value);
 }
@@ -207,7 +207,7 @@ static void send_publication(struct publication *publication)
 	if (publication->is_withdrawn) {
 		send_record(publication, RECORD_GONE, strlen(RECORD_GONE));
 		struct evbuffer *out = request_as_owner(publication->publisher, on_written, publication);
-		write_delete(out, CATALOG_SERVICES, word_of(publication->key));
+		write_delete(out, CATALOG_SERVICES, bytes_of(publication->key));
 		append_text(out, "\n");
 	} else if (publication->record != NULL) {
 		/* A full store still accepts a value of the old size. So a definition that has grown, such as by the tags of a new primary,
@@ -342,7 +342,7 @@ static void repair(struct publication *publication, bool had_renewals, uint64_t 
 void publisher_observe(struct publisher *publisher, const char *key, const char *record, size_t size, uint64_t now_ms)
 {
 	struct publication *publication = find(publisher, key);
-	struct line_word stored = {(const uint8_t *)record, record_unpadded_size(record, size)};
+	struct bytes stored = {(const uint8_t *)record, record_unpadded_size(record, size)};
 	bool had_renewals = !TAILQ_EMPTY(&publisher->publications);
 	if (publication == NULL) {
 		if (size == 0 || line_word_is(&stored, RECORD_GONE))

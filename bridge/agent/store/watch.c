@@ -97,7 +97,7 @@ static void apply_change(struct catalog_watch *watch, const struct reply_line *l
 	(void)snprintf(key, sizeof key, "%.*s", (int)line->key.size, (const char *)line->key.data);
 	if (strlen(key) != line->key.size) /* The key has a zero byte, so no agent has written it. */
 		return;
-	if (word_begins(line->key, word_of(CATALOG_NODES))) {
+	if (bytes_begin_with(line->key, bytes_of(CATALOG_NODES))) {
 		const char *node = key + strlen(CATALOG_NODES);
 		if (lease != 0)
 			copy_apply_anchor(watch->copy, node, lease);
@@ -107,7 +107,7 @@ static void apply_change(struct catalog_watch *watch, const struct reply_line *l
 			copy_delete_anchor(watch->copy, node);
 		if (lease == 0 && strcasecmp(node, watch->host->node) == 0)
 			publisher_repeat(watch->publisher);
-	} else if (word_begins(line->key, word_of(CATALOG_SERVICES))) {
+	} else if (bytes_begin_with(line->key, bytes_of(CATALOG_SERVICES))) {
 		const char *name = key + strlen(CATALOG_SERVICES), *record = (const char *)line->value.data;
 		if (line->kind == REPLY_DELETE && !line->has_expired)
 			copy_delete_record(watch->copy, name);
@@ -123,7 +123,7 @@ static void on_watch_line(struct bridge_link *link, const struct reply_line *lin
 	struct catalog_watch *watch = (struct catalog_watch *)link;
 	const struct agent_time now = agent_time_now();
 	if (line->kind != REPLY_PUT && line->kind != REPLY_DELETE && line->kind != REPLY_AT) {
-		struct line_word cause = line->value.size > 0 ? line->value : word_of("raft-bridge has stopped");
+		struct bytes cause = line->value.size > 0 ? line->value : bytes_of("raft-bridge has stopped");
 		error_set(&watch->failure, 0, "%.*s", (int)cause.size, (const char *)cause.data);
 		watch->phase = WATCH_REQUESTED;
 		link_close(link);

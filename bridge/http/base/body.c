@@ -3,6 +3,7 @@
 #include "bridge/http/base/budget.h"
 #include "common/base/bytes.h"
 #include "common/json/parse_error.h"
+#include "kv/client/base/line.h"
 
 #include <strings.h>
 
@@ -15,12 +16,12 @@ static bool is_digit(uint8_t c)
 	return c >= '0' && c <= '9';
 }
 
-struct http_problem body_load(struct arena *arena, struct line_word body, json_t **ret)
+struct http_problem body_load(struct arena *arena, struct bytes body, json_t **ret)
 {
 	if (body.size > JSON_SIZE_MAX)
 		return (struct http_problem){413, "the request is too large: the limit for JSON is 1048576 bytes"};
-	if (word_begins(body, word_of("\xef\xbb\xbf")))
-		body = word_after(body, 3);
+	if (bytes_begin_with(body, bytes_of("\xef\xbb\xbf")))
+		body = bytes_after(body, 3);
 	uint8_t *text = arena_get(arena, body.size + 2 * (body.size / LONG_DIGITS) + 1);
 	size_t n = 0, depth = 0, items = 0;
 	for (size_t at = 0, end; at < body.size; at = end) {
@@ -52,7 +53,7 @@ struct http_problem body_load(struct arena *arena, struct line_word body, json_t
 	char message[128];
 	(void)snprintf(message, sizeof message, "the body is not valid JSON: line %d, near column %d: %s", error.line, error.column,
 		       json_error_cause(&error));
-	return bad_request((const char *)arena_copy(arena, word_of(message)).data);
+	return bad_request((const char *)arena_copy(arena, bytes_of(message)).data);
 }
 
 json_t *body_field(json_t *object, const char *name)
@@ -73,17 +74,17 @@ struct http_problem body_check_fields(struct arena *arena, json_t *object, const
 			continue;
 		char message[256];
 		(void)snprintf(message, sizeof message, "unknown field \"%.64s\": %s", json_object_iter_key(at), advice);
-		return bad_request((const char *)arena_copy(arena, word_of(message)).data);
+		return bad_request((const char *)arena_copy(arena, bytes_of(message)).data);
 	}
 	return NO_PROBLEM;
 }
 
-struct line_word body_string(const json_t *value)
+struct bytes body_string(const json_t *value)
 {
-	return (struct line_word){(const uint8_t *)json_string_value(value), json_string_length(value)};
+	return (struct bytes){(const uint8_t *)json_string_value(value), json_string_length(value)};
 }
 
-bool body_read_string(struct arena *arena, const json_t *value, struct line_word *ret)
+bool body_read_string(struct arena *arena, const json_t *value, struct bytes *ret)
 {
 	if (json_is_string(value))
 		*ret = arena_copy(arena, body_string(value));
@@ -92,7 +93,7 @@ bool body_read_string(struct arena *arena, const json_t *value, struct line_word
 
 bool body_read_unsigned(const json_t *value, uint64_t *ret)
 {
-	struct line_word digits = body_string(value);
+	struct bytes digits = body_string(value);
 	if (!json_is_integer(value))
 		return value == NULL || line_read_u64(&digits, ret);
 	*ret = (uint64_t)json_integer_value(value);

@@ -5,6 +5,7 @@
 #include "common/base/duration.h"
 #include "common/base/minmax.h"
 #include "common/service/service.h"
+#include "kv/client/base/line.h"
 
 #include <errno.h>
 #include <event2/bufferevent.h>
@@ -59,7 +60,7 @@ static bool pass_reply(struct http_call *call, struct evbuffer *input)
 	int status = (int)strtol(head + strlen("HTTP/1.0 "), NULL, 10);
 	for (char *line = strtok_r(head, "\r\n", &rest); line != NULL; line = strtok_r(NULL, "\r\n", &rest)) {
 		const char *name = strsep(&line, ":");
-		if (line != NULL && (word_begins(word_of(name), word_of("X-Consul-")) || strcmp(name, "Allow") == 0))
+		if (line != NULL && (bytes_begin_with(bytes_of(name), bytes_of("X-Consul-")) || strcmp(name, "Allow") == 0))
 			http_add_header(call, name, line + strspn(line, " "));
 		call->in_doubt |= strcmp(name, "X-Raft-Outcome") == 0; /* The agent sends this header only if the outcome is unknown. */
 	}
@@ -138,7 +139,7 @@ static int connect_agent(void)
 
 static struct timeval reply_timeout(const struct http_call *call)
 {
-	struct line_word wait = target_option(&call->target, "wait");
+	struct bytes wait = target_option(&call->target, "wait");
 	uint64_t wait_ms = 0;
 	if (wait.size == 0 || !duration_parse(wait.data, wait.size, &wait_ms) || wait_ms == 0)
 		wait_ms = WAIT_MAX_MS;
@@ -159,7 +160,7 @@ static void send_request(struct relay *relay)
 	const char *uri = evhttp_request_get_uri(call->request);
 	if (strncasecmp(uri, "http://", strlen("http://")) == 0)
 		uri = strchrnul(uri + strlen("http://"), '/');
-	struct line_word body = call->method == EVHTTP_REQ_PUT ? http_body(call) : word_of("");
+	struct bytes body = call->method == EVHTTP_REQ_PUT ? http_body(call) : bytes_of("");
 	evbuffer_add_printf(bufferevent_get_output(relay->stream), "%s %s HTTP/1.0\r\nContent-Length: %zu\r\n\r\n",
 			    call->method == EVHTTP_REQ_PUT ? "PUT" : "GET", uri, body.size);
 	if (body.size > 0)
@@ -195,19 +196,19 @@ static void start_relay(struct http_call *call)
 	send_request(relay);
 }
 
-static bool is_discovery_path(struct line_word path)
+static bool is_discovery_path(struct bytes path)
 {
 	static const char *const prefixes[] = {"/v1/catalog/",		"/v1/health/",	   "/v1/raft/",
 					       "/v1/agent/service",	"/v1/agent/check", "/v1/agent/health/",
 					       "/v1/agent/maintenance", "/v1/agent/reload"};
 	for (size_t k = 0; k < sizeof prefixes / sizeof *prefixes; k++)
-		if (word_begins(path, word_of(prefixes[k])))
+		if (bytes_begin_with(path, bytes_of(prefixes[k])))
 			return true;
 	return false;
 }
 
 /* Spring Cloud Consul and python-consul read these lists without their token, and fail unless the status is 200. */
-static enum http_audience audience(struct line_word path)
+static enum http_audience audience(struct bytes path)
 {
 	bool is_service_list = line_word_is(&path, "/v1/catalog/services") || line_word_is(&path, "/v1/agent/services");
 	return is_service_list ? AUDIENCE_ANONYMOUS : AUDIENCE_CLIENTS;
@@ -218,7 +219,7 @@ static enum http_audience audience(struct line_word path)
 static bool lacks_token(const struct http_call *call)
 {
 	const char *program = evhttp_find_header(evhttp_request_get_input_headers(call->request), "User-Agent");
-	return call->target.n_options > 0 || (program != NULL && word_begins(word_of(program), word_of("Go-http-client")));
+	return call->target.n_options > 0 || (program != NULL && bytes_begin_with(bytes_of(program), bytes_of("Go-http-client")));
 }
 
 /* Sends the empty list that Consul sends if its ACLs deny everything. */

@@ -23,7 +23,7 @@ struct http_problem decode_key_options(const struct http_target *target, struct 
 }
 
 /* Decodes a word of the arena in place. */
-static bool decode_base64(struct line_word *word)
+static bool decode_base64(struct bytes *word)
 {
 	return base64_decode((const char *)word->data, word->size, (void *)word->data, &word->size);
 }
@@ -75,7 +75,7 @@ static struct http_problem decode_operation(struct arena *arena, json_t *object,
 		return bad_request("Flags and Index must be numbers from 0 to 2^64-1");
 	for (size_t k = 0; k < sizeof verbs / sizeof *verbs; k++) {
 		operation->verb = (enum http_verb)k;
-		if (word_equals(body_string(body_field(object, "Verb")), word_of(verbs[k])))
+		if (bytes_equal(body_string(body_field(object, "Verb")), bytes_of(verbs[k])))
 			return NO_PROBLEM;
 	}
 	return bad_request(
@@ -83,7 +83,7 @@ static struct http_problem decode_operation(struct arena *arena, json_t *object,
 		"check-session or check-not-exists");
 }
 
-struct http_problem decode_transaction(struct arena *arena, struct line_word body, struct http_plan *plan)
+struct http_problem decode_transaction(struct arena *arena, struct bytes body, struct http_plan *plan)
 {
 	json_t *list = NULL;
 	struct http_problem problem = body_load(arena, body, &list);

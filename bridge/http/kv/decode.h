@@ -6,13 +6,13 @@
 #include "bridge/http/model/plan.h"
 
 struct key_options {
-	struct line_word separator, acquire, release; /* Their data are NULL if the option is missing. */
+	struct bytes separator, acquire, release; /* Their data are NULL if the option is missing. */
 	bool recurse, keys, raw, has_cas;
 	uint64_t cas, flags;
 };
 
 struct http_problem decode_key_options(const struct http_target *target, struct key_options *ret);
 /* Fills in the operations of the plan, and its session if they lock keys. */
-struct http_problem decode_transaction(struct arena *arena, struct line_word body, struct http_plan *plan);
+struct http_problem decode_transaction(struct arena *arena, struct bytes body, struct http_plan *plan);
 
 #endif

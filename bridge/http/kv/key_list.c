@@ -41,7 +41,7 @@ static void keep_and_send_reply(struct store_call *call)
 
 static void reply_names(struct store_call *call)
 {
-	struct line_word separator = options_of(call)->separator;
+	struct bytes separator = options_of(call)->separator;
 	struct blocking_query query = {.key = call->key, .is_prefix = true, .digest = hash_bytes(separator.data, separator.size)};
 	if (call_rejected(call, call->problem))
 		return;

@@ -7,7 +7,7 @@
 #include "bridge/http/server/slashes.h"
 
 struct name_probe {
-	struct line_word name;
+	struct bytes name;
 	bool found;
 };
 
@@ -16,7 +16,7 @@ static void on_probe_line(struct store_call *call, void *context, const struct r
 {
 	struct name_probe *literal = context, *clean = literal + 1, *probe = call->n_pending == 2 ? literal : clean;
 	if (line->kind == REPLY_KEY) {
-		probe->found = reads_prefix(call) || word_equals(line->key, probe->name);
+		probe->found = reads_prefix(call) || bytes_equal(line->key, probe->name);
 		return;
 	}
 	(void)call_record_error(call, line, false);

@@ -7,7 +7,7 @@
 #define WAIT_DEFAULT_MS (5u * 60000u)
 #define WAIT_MAX_MS (10u * 60000u)
 
-static struct http_problem decode_option(const struct line_word *name, struct line_word value, struct read_options *options)
+static struct http_problem decode_option(const struct bytes *name, struct bytes value, struct read_options *options)
 {
 	options->consistent |= line_word_is(name, "consistent");
 	options->stale |= line_word_is(name, "stale");

@@ -5,18 +5,19 @@
 
 #include <inttypes.h>
 
-size_t reserved_folder_size(struct line_word key)
+size_t reserved_folder_size(struct bytes key)
 {
 	size_t prefix_size = 0;
-	if (word_begins(key, word_of(KV_RESERVED_FOLDER)))
+	if (bytes_begin_with(key, bytes_of(KV_RESERVED_FOLDER)))
 		return strlen(KV_RESERVED_FOLDER);
 	enum kv_http_folder folder = kv_http_folder_of(key.data, key.size, &prefix_size);
 	return folder != KV_HTTP_NO_FOLDER ? prefix_size + strlen(kv_http_folder_name(folder)) : 0;
 }
 
-struct line_word key_skip_databases(struct line_word key)
+struct bytes key_skip_databases(struct bytes key)
 {
-	return word_begins(key, word_of(KV_DATABASES_FOLDER)) ? word_of(KV_RESERVED_FOLDER "db0") : key; /* '0' follows '/' in ASCII. */
+	return bytes_begin_with(key, bytes_of(KV_DATABASES_FOLDER)) ? bytes_of(KV_RESERVED_FOLDER "db0")
+								    : key; /* '0' follows '/' in ASCII. */
 }
 
 void entry_read_details(struct arena *arena, struct http_entry *entry, const struct reply_line *line)
@@ -32,7 +33,7 @@ void entry_read_details(struct arena *arena, struct http_entry *entry, const str
 	entry->lock_index = kv_lock_index(attributes);
 	entry->is_lock = attributes->lock_index != 0;
 	if (attributes->holder_size > 0)
-		entry->holder = arena_copy(arena, (struct line_word){attributes->holder, attributes->holder_size});
+		entry->holder = arena_copy(arena, (struct bytes){attributes->holder, attributes->holder_size});
 }
 
 /* A record is a sequence of words in the quoting of the line protocol. */
@@ -42,14 +43,14 @@ struct record_reader {
 	bool failed;
 };
 
-static struct record_reader read_record(struct arena *arena, struct line_word value)
+static struct record_reader read_record(struct arena *arena, struct bytes value)
 {
 	return (struct record_reader){.text = (uint8_t *)arena_copy(arena, value).data, .size = value.size};
 }
 
-static struct line_word read_word(struct record_reader *reader)
+static struct bytes read_word(struct record_reader *reader)
 {
-	struct line_word word = {0};
+	struct bytes word = {0};
 	if (reader->failed || line_next_word(reader->text, reader->size, &reader->at, &word) != LINE_OK || word.data == NULL)
 		reader->failed = true;
 	return word;
@@ -57,7 +58,7 @@ static struct line_word read_word(struct record_reader *reader)
 
 static uint64_t read_number(struct record_reader *reader)
 {
-	struct line_word word = read_word(reader);
+	struct bytes word = read_word(reader);
 	uint64_t number = 0;
 	reader->failed |= !line_read_u64(&word, &number);
 	return number;
@@ -74,17 +75,17 @@ void write_session(struct evbuffer *out, const struct http_session *session)
 	write_word(record, session->ttl);
 	write_word(record, session->node);
 	write_word(record, session->name);
-	write_word(out, (struct line_word){evbuffer_pullup(record, -1), evbuffer_get_length(record)});
+	write_word(out, (struct bytes){evbuffer_pullup(record, -1), evbuffer_get_length(record)});
 	evbuffer_free(record);
 }
 
-bool session_parse(struct arena *arena, struct line_word id, struct line_word value, uint64_t revision, struct http_session *ret)
+bool session_parse(struct arena *arena, struct bytes id, struct bytes value, uint64_t revision, struct http_session *ret)
 {
 	struct record_reader reader = read_record(arena, value);
 	struct http_session session = {.id = id, .revision = revision};
 	session.life_ms = read_number(&reader);
 	session.delay_ms = read_number(&reader);
-	session.deletes = word_equals(read_word(&reader), word_of("delete"));
+	session.deletes = bytes_equal(read_word(&reader), bytes_of("delete"));
 	session.create_index = read_number(&reader);
 	session.create_index = session.create_index != 0 ? session.create_index : revision;
 	session.ttl = read_word(&reader);

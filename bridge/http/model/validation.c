@@ -1,13 +1,13 @@
 #include "bridge/http/model/validation.h"
 
-struct http_problem check_namespace(struct line_word name)
+struct http_problem check_namespace(struct bytes name)
 {
 	if (name.size > 0 && !line_word_is(&name, "default"))
 		return bad_request("namespaces and partitions are not supported; omit ns, Namespace and Partition, and use a key prefix");
 	return NO_PROBLEM;
 }
 
-bool is_session_id(struct line_word id)
+bool is_session_id(struct bytes id)
 {
 	for (size_t k = 0; k < id.size; k++)
 		if (id.data[k] != '-' && line_hex_digit(id.data[k]) < 0)
@@ -15,7 +15,7 @@ bool is_session_id(struct line_word id)
 	return id.size == SESSION_ID_SIZE;
 }
 
-struct http_problem check_key(struct line_word key, bool is_prefix)
+struct http_problem check_key(struct bytes key, bool is_prefix)
 {
 	if (key.size == 0 && !is_prefix)
 		return bad_request("Missing key name");
@@ -34,7 +34,7 @@ struct http_problem check_operation(struct http_plan *plan, const struct http_op
 	/* OpenTofu splits its state into chunks only if the text has the words "too large". */
 	if (operation->value.size > HTTP_VALUE_SIZE_MAX)
 		return (struct http_problem){413, "the value is too large: the limit is 524288 bytes"};
-	if (locks && plan->action == PLAN_SESSION_RENEW && !word_equals(plan->session.id, operation->session))
+	if (locks && plan->action == PLAN_SESSION_RENEW && !bytes_equal(plan->session.id, operation->session))
 		return bad_request("all lock operations of a transaction must use the same session");
 	if (locks) {
 		plan->action = PLAN_SESSION_RENEW;

@@ -2,6 +2,7 @@
 
 #include "bridge/http/server/router.h"
 #include "bridge/http/server/tokens.h"
+#include "kv/client/base/line.h"
 
 #include <arpa/inet.h>
 #include <strings.h>
@@ -21,14 +22,14 @@ static bool is_own_host(const char *header)
 	return strcasecmp(host, "localhost") == 0 || inet_pton(is_ipv6 ? AF_INET6 : AF_INET, host, &address) == 1;
 }
 
-static struct line_word choose_token(struct line_word header, struct line_word authorization, struct line_word option)
+static struct bytes choose_token(struct bytes header, struct bytes authorization, struct bytes option)
 {
 	size_t scheme_size = strlen("Bearer ");
 	bool is_bearer = authorization.size >= scheme_size && strncasecmp((const char *)authorization.data, "Bearer ", scheme_size) == 0;
-	return header.size > 0 ? header : is_bearer ? word_after(authorization, scheme_size) : option;
+	return header.size > 0 ? header : is_bearer ? bytes_after(authorization, scheme_size) : option;
 }
 
-static struct http_problem check_token(struct line_word given)
+static struct http_problem check_token(struct bytes given)
 {
 	if (!tokens_exist() || tokens_contain(given))
 		return NO_PROBLEM;
@@ -39,7 +40,7 @@ struct http_problem admission_check_early(const struct request_preview *preview)
 {
 	struct arena arena = {0};
 	struct http_target target = {0};
-	struct line_word header = preview_header(preview, "X-Consul-Token");
+	struct bytes header = preview_header(preview, "X-Consul-Token");
 	if (header.size == 0 && tokens_exist())
 		(void)target_decode(&arena, (const char *)arena_copy(&arena, preview_target(preview)).data, &target);
 	struct http_problem problem =
@@ -48,13 +49,13 @@ struct http_problem admission_check_early(const struct request_preview *preview)
 	return problem;
 }
 
-static struct line_word find_header(const struct http_call *call, const char *name)
+static struct bytes find_header(const struct http_call *call, const char *name)
 {
 	const char *value = evhttp_find_header(evhttp_request_get_input_headers(call->request), name);
-	return value != NULL ? word_of(value) : (struct line_word){0};
+	return value != NULL ? bytes_of(value) : (struct bytes){0};
 }
 
-static struct line_word find_token(const struct http_call *call)
+static struct bytes find_token(const struct http_call *call)
 {
 	return choose_token(find_header(call, "X-Consul-Token"), find_header(call, "Authorization"), target_option(&call->target, "token"));
 }
@@ -62,10 +63,10 @@ static struct line_word find_token(const struct http_call *call)
 /* A page cannot forge either header. Sec-Fetch-Site decides if the browser sends it, because it stays right behind a proxy. */
 static bool is_same_origin(struct http_call *call, const char *host)
 {
-	struct line_word site = find_header(call, "Sec-Fetch-Site"), origin = find_header(call, "Origin");
+	struct bytes site = find_header(call, "Sec-Fetch-Site"), origin = find_header(call, "Origin");
 	if (site.data != NULL)
 		return line_word_is(&site, "same-origin");
-	return origin.data == NULL || (host != NULL && word_equals(origin, arena_join(&call->arena, "http://", word_of(host))));
+	return origin.data == NULL || (host != NULL && bytes_equal(origin, arena_join(&call->arena, "http://", bytes_of(host))));
 }
 
 /* A browser reaches a Unix socket only through a tunnel or a proxy, where the socket's permissions protect nothing. */
@@ -85,7 +86,7 @@ static struct http_problem check_client(struct http_call *call, enum http_audien
 	/* The token would give a monitoring system access to all keys. */
 	if (audience == AUDIENCE_MONITORING)
 		return NO_PROBLEM;
-	struct line_word token = find_token(call);
+	struct bytes token = find_token(call);
 	/* A watcher without a token must get an error, because it would otherwise wait for ever on an empty list. */
 	bool is_plain_read = call->method == EVHTTP_REQ_GET && !target_has(&call->target, "index");
 	call->is_anonymous = audience == AUDIENCE_ANONYMOUS && is_plain_read && tokens_exist() && token.size == 0;

@@ -7,6 +7,7 @@
 #include "common/json/json.h"
 #include "common/service/service.h"
 #include "common/base/allocator.h"
+#include "kv/client/base/line.h"
 
 #include <errno.h>
 #include <event2/bufferevent.h>
@@ -32,12 +33,12 @@ unsigned http_calls_count(void)
 	return n_calls;
 }
 
-struct line_word http_body(struct http_call *call)
+struct bytes http_body(struct http_call *call)
 {
 	struct evbuffer *body = evhttp_request_get_input_buffer(call->request);
 	size_t size = evbuffer_get_length(body);
 	/* A body beyond every limit is rejected for its size alone, so it need not be made contiguous. */
-	return (struct line_word){size <= JSON_SIZE_MAX ? evbuffer_pullup(body, -1) : NULL, size};
+	return (struct bytes){size <= JSON_SIZE_MAX ? evbuffer_pullup(body, -1) : NULL, size};
 }
 
 struct evbuffer *http_output(struct http_call *call)

@@ -34,7 +34,7 @@ struct http_call {
 
 struct http_call *http_call_new(struct evhttp_request *request, const char *address);
 unsigned http_calls_count(void);
-struct line_word http_body(struct http_call *call); /* The data are NULL if the size exceeds JSON_SIZE_MAX. */
+struct bytes http_body(struct http_call *call); /* The data are NULL if the size exceeds JSON_SIZE_MAX. */
 struct evbuffer *http_output(struct http_call *call);
 struct json http_json(struct http_call *call); /* Returns a writer for the output. */
 void http_add_header(struct http_call *call, const char *name, const char *value);

@@ -25,12 +25,12 @@ const char *identity_datacenter(void)
 struct http_problem identity_check_datacenter(struct http_call *call)
 {
 	char text[128 + DATACENTER_SIZE_MAX];
-	struct line_word wanted = target_option(&call->target, "dc");
+	struct bytes wanted = target_option(&call->target, "dc");
 	/* The case of the name does not matter, as in raft-agent and in DNS. */
 	if (wanted.size == 0 || (wanted.size == strlen(datacenter) && strncasecmp((const char *)wanted.data, datacenter, wanted.size) == 0))
 		return NO_PROBLEM;
 	(void)snprintf(text, sizeof text, "No path to datacenter: this gateway serves only dc=%s; see its option --datacenter", datacenter);
-	return (struct http_problem){500, (const char *)arena_copy(&call->arena, word_of(text)).data};
+	return (struct http_problem){500, (const char *)arena_copy(&call->arena, bytes_of(text)).data};
 }
 
 bool identity_set_node(const char *name)

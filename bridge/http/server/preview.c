@@ -3,6 +3,7 @@
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
 #include "common/base/allocator.h"
+#include "kv/client/base/line.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -11,7 +12,7 @@
 #define HEAD_SIZE_MAX (2 * HEADERS_SIZE_MAX) /* evhttp does not count the line ends. */
 #define HEAD_GROWTH 512u
 
-struct line_word preview_header(const struct request_preview *preview, const char *name)
+struct bytes preview_header(const struct request_preview *preview, const char *name)
 {
 	size_t name_size = strlen(name);
 	for (const char *line = strchr(preview->head, '\n'); line != NULL; line = strchr(line, '\n')) {
@@ -22,17 +23,17 @@ struct line_word preview_header(const struct request_preview *preview, const cha
 		size_t size = strcspn(value, "\n");
 		while (size > 0 && (value[size - 1] == ' ' || value[size - 1] == '\t'))
 			size--;
-		return (struct line_word){(const uint8_t *)value, size};
+		return (struct bytes){(const uint8_t *)value, size};
 	}
-	return (struct line_word){0};
+	return (struct bytes){0};
 }
 
-struct line_word preview_target(const struct request_preview *preview)
+struct bytes preview_target(const struct request_preview *preview)
 {
 	const char *target = preview->head + strcspn(preview->head, " \n");
 	target += *target == ' ';
 	const char *version = memrchr(target, ' ', strcspn(target, "\n"));
-	return (struct line_word){(const uint8_t *)target, version != NULL ? (size_t)(version - target) : 0};
+	return (struct bytes){(const uint8_t *)target, version != NULL ? (size_t)(version - target) : 0};
 }
 
 static void feed_head(struct request_preview *preview, char c)
@@ -40,7 +41,7 @@ static void feed_head(struct request_preview *preview, char c)
 	if (c == '\r')
 		return;
 	if (preview->head_size == HEAD_SIZE_MAX || (c == '\n' && preview->head_size > 0 && preview->head[preview->head_size - 1] == '\n')) {
-		struct line_word coding = preview_header(preview, "Transfer-Encoding");
+		struct bytes coding = preview_header(preview, "Transfer-Encoding");
 		bool is_chunked = coding.size == strlen("chunked") && strncasecmp((const char *)coding.data, "chunked", coding.size) == 0;
 		preview->state = is_chunked ? PREVIEW_CHUNK_SIZE : PREVIEW_DONE;
 		const char *length = (const char *)preview_header(preview, "Content-Length").data;

@@ -24,7 +24,7 @@ struct request_preview {
 void preview_feed(struct request_preview *preview, uint8_t *bytes, size_t size);
 void preview_reset(struct request_preview *preview);
 /* These two need a state after PREVIEW_HEAD. The data of a missing header are NULL. */
-struct line_word preview_header(const struct request_preview *preview, const char *name);
-struct line_word preview_target(const struct request_preview *preview);
+struct bytes preview_header(const struct request_preview *preview, const char *name);
+struct bytes preview_target(const struct request_preview *preview);
 
 #endif

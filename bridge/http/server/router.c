@@ -10,13 +10,13 @@ void router_init(const struct http_api *const *list)
 	apis = list;
 }
 
-bool route_matches(const char *route, struct line_word path)
+bool route_matches(const char *route, struct bytes path)
 {
-	struct line_word pattern = word_of(route);
-	return pattern.data[pattern.size - 1] == '/' ? word_begins(path, pattern) : word_equals(path, pattern);
+	struct bytes pattern = bytes_of(route);
+	return pattern.data[pattern.size - 1] == '/' ? bytes_begin_with(path, pattern) : bytes_equal(path, pattern);
 }
 
-enum http_audience router_audience(struct line_word path)
+enum http_audience router_audience(struct bytes path)
 {
 	enum http_audience audience = AUDIENCE_CLIENTS;
 	for (size_t k = 0; audience == AUDIENCE_CLIENTS && apis[k] != NULL; k++)

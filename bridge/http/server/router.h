@@ -17,14 +17,14 @@ struct http_api {
 	/* Takes the call, or returns false if the API does not have its path. */
 	bool (*serve)(struct http_call *call);
 	/* This function is optional. It returns AUDIENCE_CLIENTS for the paths of other APIs. */
-	enum http_audience (*audience)(struct line_word path);
+	enum http_audience (*audience)(struct bytes path);
 };
 
 void router_init(const struct http_api *const *list); /* The list ends with NULL, and must stay valid. */
-enum http_audience router_audience(struct line_word path);
+enum http_audience router_audience(struct bytes path);
 void router_serve(struct http_call *call); /* The call has passed the access checks. */
 
 /* A route that ends with a slash matches all paths that begin with it. */
-bool route_matches(const char *route, struct line_word path);
+bool route_matches(const char *route, struct bytes path);
 
 #endif

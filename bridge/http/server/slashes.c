@@ -4,14 +4,14 @@
 
 #include <ctype.h>
 
-struct line_word slashes_clean(struct arena *arena, struct line_word name)
+struct bytes slashes_clean(struct arena *arena, struct bytes name)
 {
 	uint8_t *bytes = arena_get(arena, name.size);
 	size_t size = 0;
 	for (size_t at = 0; at < name.size; at++)
 		if (name.data[at] != '/' || (at > 0 && name.data[at - 1] != '/'))
 			bytes[size++] = name.data[at];
-	return (struct line_word){bytes, size};
+	return (struct bytes){bytes, size};
 }
 
 bool slashes_are_doubled(const struct http_call *call)
@@ -21,7 +21,7 @@ bool slashes_are_doubled(const struct http_call *call)
 
 void slashes_redirect(struct http_call *call)
 {
-	struct line_word path = slashes_clean(&call->arena, call->target.path);
+	struct bytes path = slashes_clean(&call->arena, call->target.path);
 	const char *query = strchrnul(evhttp_request_get_uri(call->request), '?');
 	struct evbuffer *location = evbuffer_new();
 	raft_assert(location != NULL);

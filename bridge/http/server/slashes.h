@@ -5,7 +5,7 @@
 #include "bridge/http/server/call.h"
 
 /* The name follows a slash, so a slash at its beginning is dropped too. */
-struct line_word slashes_clean(struct arena *arena, struct line_word name);
+struct bytes slashes_clean(struct arena *arena, struct bytes name);
 bool slashes_are_doubled(const struct http_call *call);
 void slashes_redirect(struct http_call *call);
 

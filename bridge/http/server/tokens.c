@@ -15,19 +15,19 @@
 #define FILE_SIZE_MAX (32u * 1024u)
 #define TOKEN_ADVICE "a token of 16 to 256 ASCII characters without spaces; make one with: head -c 24 /dev/urandom | base64"
 
-static struct line_word tokens[TOKENS_MAX];
+static struct bytes tokens[TOKENS_MAX];
 static unsigned n_tokens;
 
-static struct line_word trim(struct line_word text)
+static struct bytes trim(struct bytes text)
 {
 	while (text.size > 0 && isspace(text.data[0]))
-		text = word_after(text, 1);
+		text = bytes_after(text, 1);
 	while (text.size > 0 && isspace(text.data[text.size - 1]))
 		text.size--;
 	return text;
 }
 
-static bool is_valid(struct line_word token)
+static bool is_valid(struct bytes token)
 {
 	for (size_t k = 0; k < token.size; k++)
 		if (!isgraph(token.data[k]))
@@ -35,14 +35,14 @@ static bool is_valid(struct line_word token)
 	return token.size >= TOKEN_SIZE_MIN && token.size <= TOKEN_SIZE_MAX;
 }
 
-static bool parse_lines(const char *name, struct line_word text)
+static bool parse_lines(const char *name, struct bytes text)
 {
 	bool is_one_token = is_valid(trim(text)); /* Older releases allowed a token that begins with '#'. */
 	for (unsigned number = 1; text.size > 0; number++) {
 		const uint8_t *newline = memchr(text.data, '\n', text.size);
 		size_t size = newline != NULL ? (size_t)(newline - text.data) + 1 : text.size;
-		struct line_word line = trim((struct line_word){text.data, size});
-		text = word_after(text, size);
+		struct bytes line = trim((struct bytes){text.data, size});
+		text = bytes_after(text, size);
 		if (line.size == 0 || (line.data[0] == '#' && !is_one_token))
 			continue;
 		if (!is_valid(line)) {
@@ -68,7 +68,7 @@ static bool read_file(const char *path, bool is_credential)
 	FILE *file = fopen(path, "re");
 	if (file == NULL && errno == ENOENT && is_credential)
 		return true;
-	struct line_word text = {bytes, file != NULL ? fread(bytes, 1, sizeof bytes, file) : 0};
+	struct bytes text = {bytes, file != NULL ? fread(bytes, 1, sizeof bytes, file) : 0};
 	int error = file == NULL || ferror(file) ? errno : 0;
 	if (file != NULL)
 		(void)fclose(file);
@@ -80,7 +80,7 @@ static bool read_file(const char *path, bool is_credential)
 	else if (text.size > FILE_SIZE_MAX)
 		service_log(LOG_ERR, "start-failed", "%s is larger than %u KiB, which is the limit for tokens", name, FILE_SIZE_MAX / 1024);
 	else
-		return parse_lines(name, word_after(text, word_begins(text, word_of("\xef\xbb\xbf")) ? 3 : 0));
+		return parse_lines(name, bytes_after(text, bytes_begin_with(text, bytes_of("\xef\xbb\xbf")) ? 3 : 0));
 	return false;
 }
 
@@ -101,12 +101,12 @@ bool tokens_exist(void)
 	return n_tokens > 0;
 }
 
-bool tokens_contain(struct line_word given)
+bool tokens_contain(struct bytes given)
 {
 	bool is_found = false;
 	if (given.size > TOKEN_SIZE_MAX)
 		return false;
-	for (const struct line_word *token = tokens; token < tokens + n_tokens; token++) {
+	for (const struct bytes *token = tokens; token < tokens + n_tokens; token++) {
 		unsigned difference = given.size != token->size;
 		for (size_t k = 0; k < given.size; k++)
 			difference |= given.data[k] ^ token->data[k % token->size];

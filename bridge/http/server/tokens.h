@@ -9,6 +9,6 @@ bool tokens_read(const char *path);
 /* Without tokens every client is admitted, which the caller allows only on Unix sockets. */
 bool tokens_exist(void);
 /* The time of the comparison does not depend on how much of a token is right. */
-bool tokens_contain(struct line_word given);
+bool tokens_contain(struct bytes given);
 
 #endif

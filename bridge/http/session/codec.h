@@ -7,7 +7,7 @@
 #include "common/json/writer.h"
 
 /* Fills in the session except for its ID. The node stays as it is unless the body names one. */
-struct http_problem decode_session(struct arena *arena, struct line_word body, struct http_session *session);
+struct http_problem decode_session(struct arena *arena, struct bytes body, struct http_session *session);
 void encode_session(struct json *json, const char *name, const struct http_session *session);
 
 #endif

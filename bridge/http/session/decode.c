@@ -27,7 +27,7 @@ static bool has_checks(json_t *object, const char *name)
 {
 	const json_t *checks = body_field(object, name);
 	for (size_t k = 0; k < json_array_size(checks); k++)
-		if (!word_equals(body_string(json_array_get(checks, k)), word_of("serfHealth")))
+		if (!bytes_equal(body_string(json_array_get(checks, k)), bytes_of("serfHealth")))
 			return true;
 	return checks != NULL && !json_is_array(checks);
 }
@@ -37,7 +37,7 @@ static struct http_problem read_session(struct arena *arena, json_t *object, str
 	static const char *const names[] = {"Name",	   "Node",	 "TTL",		  "Behavior",  "LockDelay",
 					    "Checks",	   "NodeChecks", "ServiceChecks", "ID",	       "CreateIndex",
 					    "ModifyIndex", "Datacenter", "Namespace",	  "Partition", NULL};
-	struct line_word behavior = {0};
+	struct bytes behavior = {0};
 	uint64_t ttl_ms = 0;
 	session->delay_ms = DELAY_DEFAULT_MS;
 	if (!body_read_string(arena, body_field(object, "Name"), &session->name) ||
@@ -64,10 +64,10 @@ static struct http_problem read_session(struct arena *arena, json_t *object, str
 	return ttl_ms > 0 ? NO_PROBLEM : body_check_fields(arena, object, names, "a session has Name, Node, TTL, Behavior and LockDelay");
 }
 
-struct http_problem decode_session(struct arena *arena, struct line_word body, struct http_session *session)
+struct http_problem decode_session(struct arena *arena, struct bytes body, struct http_session *session)
 {
 	json_t *object = NULL;
-	struct http_problem problem = body_load(arena, body.size > 0 ? body : word_of("{}"), &object);
+	struct http_problem problem = body_load(arena, body.size > 0 ? body : bytes_of("{}"), &object);
 	if (problem.status == 0)
 		problem = json_is_object(object) ? read_session(arena, object, session) : bad_request("a session must be a JSON object");
 	json_decref(object);

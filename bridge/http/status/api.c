@@ -49,7 +49,7 @@ static void get_leader(struct store_call *call)
 
 /* status/leader is served without a token, because the health check of Spring Cloud Consul requests it and never sends its token there. A
  * reply of 403 would mark every Spring service as unhealthy. */
-static enum http_audience audience(struct line_word path)
+static enum http_audience audience(struct bytes path)
 {
 	if (line_word_is(&path, "/v1/status/leader"))
 		return AUDIENCE_ANONYMOUS;

@@ -5,13 +5,13 @@
 #include "bridge/http/store/call.h"
 
 struct blocking_query {
-	struct line_word key;
+	struct bytes key;
 	bool is_prefix;
 	uint64_t after;
 	uint64_t newest, digest; /* They summarise the result. The caller seeds the digest with the options that shape it. */
 };
 /* Adds a key of the result to its summary. blocking_defers does this itself for plan.entries. */
-void blocking_query_add(struct blocking_query *query, struct line_word key, uint64_t revision);
+void blocking_query_add(struct blocking_query *query, struct bytes key, uint64_t revision);
 void blocking_init(struct event_base *base, unsigned watches_max);
 /*
  * Makes a blocking query wait if its result may be unchanged, and then returns true. Otherwise it adds the headers of a read.

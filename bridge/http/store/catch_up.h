@@ -11,7 +11,7 @@ struct list_catch_up {
 	TAILQ_ENTRY(list_catch_up) in_queue;
 
 	/* The caller sets these fields. */
-	struct line_word prefix;
+	struct bytes prefix;
 	bool has_details;
 	uint64_t after, until;
 	lane_handler handler;

@@ -21,7 +21,7 @@ struct kept_list {
 	/* Calls wait only for others with the same lane, because the lanes have different timeouts. */
 	enum lane_id lane;
 	bool has_entries, is_long;
-	struct line_word prefix;
+	struct bytes prefix;
 	uint8_t prefix_bytes[KV_KEY_SIZE_MAX];
 
 	struct key_set keys;
@@ -269,7 +269,7 @@ static struct kept_list *find_list(const struct list_claim *claim, enum lane_id 
 {
 	for (struct kept_list *list = lists; list < lists + LISTS_MAX; list++)
 		if (list->is_long && list->lane == lane && list->has_entries == claim->has_entries &&
-		    word_equals(list->prefix, claim->prefix))
+		    bytes_equal(list->prefix, claim->prefix))
 			return list;
 	return NULL;
 }
@@ -283,7 +283,7 @@ static struct kept_list *add_list(const struct list_claim *claim, enum lane_id l
 		return NULL;
 	raft_assert(claim->prefix.size <= sizeof list->prefix_bytes);
 	put_bytes(list->prefix_bytes, claim->prefix.data, claim->prefix.size);
-	list->prefix = (struct line_word){list->prefix_bytes, claim->prefix.size};
+	list->prefix = (struct bytes){list->prefix_bytes, claim->prefix.size};
 	list->lane = lane;
 	list->has_entries = claim->has_entries;
 	list->is_long = true;

@@ -23,7 +23,7 @@
 struct list_claim {
 	/* The caller sets these fields. */
 	struct store_call *call;
-	struct line_word prefix;
+	struct bytes prefix;
 	bool has_entries; /* The list has values and details, and not only names. */
 
 	struct kept_list *list; /* It is not NULL during the call's turn. */

@@ -40,13 +40,13 @@ static int compare_with_slot(const void *name, const void *slot)
 	return line_compare(name, &(*(struct listed_key *const *)slot)->name);
 }
 
-static bool follows_scanned(const struct key_set *set, struct line_word name)
+static bool follows_scanned(const struct key_set *set, struct bytes name)
 {
 	return set->n_scanned == 0 || line_compare(&name, &set->scanned[set->n_scanned - 1]->name) > 0;
 }
 
 /* Returns the place of the name in the array or the tree, or NULL. No name is in both. */
-static struct listed_key **find_slot(const struct key_set *set, struct line_word name)
+static struct listed_key **find_slot(const struct key_set *set, struct bytes name)
 {
 	struct listed_key **slot = set->others != NULL ? tfind(&name, &set->others, compare_names) : NULL;
 	if (slot != NULL || follows_scanned(set, name))
@@ -54,7 +54,7 @@ static struct listed_key **find_slot(const struct key_set *set, struct line_word
 	return bsearch(&name, set->scanned, set->n_scanned, sizeof(struct listed_key *), compare_with_slot);
 }
 
-struct listed_key *key_set_find(const struct key_set *set, struct line_word name)
+struct listed_key *key_set_find(const struct key_set *set, struct bytes name)
 {
 	struct listed_key **slot = find_slot(set, name);
 	return slot != NULL && !(*slot)->is_removed ? *slot : NULL;

@@ -5,7 +5,7 @@
 #include "bridge/link/link.h"
 
 struct listed_key {
-	struct line_word name; /* This is the key, or its beginning if the key stands for a whole subfolder. */
+	struct bytes name; /* This is the key, or its beginning if the key stands for a whole subfolder. */
 	uint64_t revision, flags, lock_index;
 	uint32_t value_size;
 	uint16_t key_size;
@@ -24,21 +24,21 @@ struct key_set {
 	size_t size; /* This is the memory that the keys take. */
 };
 
-struct listed_key *key_set_find(const struct key_set *set, struct line_word name);
+struct listed_key *key_set_find(const struct key_set *set, struct bytes name);
 /* Copies the key of a line, and names it by its first `name_size` bytes. It replaces a key with the same name. */
 void key_set_put(struct key_set *set, const struct reply_line *line, size_t name_size, bool with_value);
 void key_set_remove(struct key_set *set, struct listed_key *key);
 void key_set_visit(const struct key_set *set, void (*visit)(void *arg, const struct listed_key *key), void *arg);
 void key_set_clear(struct key_set *set);
 
-static inline struct line_word listed_value(const struct listed_key *key)
+static inline struct bytes listed_value(const struct listed_key *key)
 {
-	return (struct line_word){key->bytes + key->key_size, key->value_size};
+	return (struct bytes){key->bytes + key->key_size, key->value_size};
 }
 
-static inline struct line_word listed_holder(const struct listed_key *key)
+static inline struct bytes listed_holder(const struct listed_key *key)
 {
-	return (struct line_word){key->bytes + key->key_size + key->value_size, key->holder_size};
+	return (struct bytes){key->bytes + key->key_size + key->value_size, key->holder_size};
 }
 
 #endif

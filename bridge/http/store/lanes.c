@@ -32,7 +32,7 @@ const struct bridge_address *lanes_address(void)
 
 struct reply_line lanes_no_quorum(void)
 {
-	return (struct reply_line){.kind = REPLY_CLOSED, .key = word_of("no_quorum"), .value = word_of(NO_REPLY_TEXT)};
+	return (struct reply_line){.kind = REPLY_CLOSED, .key = bytes_of("no_quorum"), .value = bytes_of(NO_REPLY_TEXT)};
 }
 
 uint64_t lanes_confirmed_ms(void)

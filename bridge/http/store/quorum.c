@@ -67,7 +67,7 @@ static void on_probe_line(struct store_call *call, void *context, const struct r
 		quorum.failed_ms = clock_ms(CLOCK_BOOTTIME);
 	if (line->kind == REPLY_ERROR)
 		(void)snprintf(quorum.level_text, sizeof quorum.level_text, "%.*s",
-			       word_begins(line->value, word_of(LINE_LEVEL_TEXT)) ? (int)line->value.size : 0,
+			       bytes_begin_with(line->value, bytes_of(LINE_LEVEL_TEXT)) ? (int)line->value.size : 0,
 			       (const char *)line->value.data);
 }
 

@@ -21,7 +21,7 @@ static const char *allowed_methods(const struct store_route *route)
 static void serve_route(struct http_call *http, const struct store_route *route, store_prepare prepare)
 {
 	struct store_call *call = call_new(http);
-	call->key = word_after(http->target.path, strlen(route->path));
+	call->key = bytes_after(http->target.path, strlen(route->path));
 	call->serve = handler_of(route, http->method);
 	if (call_rejected(call, read_options_decode(&http->target, &call->options)))
 		return;

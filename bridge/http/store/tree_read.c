@@ -14,7 +14,7 @@ struct tree_read {
 const struct http_problem tree_size_problem = {
 	413, "the trees of this transaction are too large: the limit is 1000 keys and 16 MiB; use GET or DELETE with ?recurse"};
 
-static void request_page(struct store_call *call, struct tree_read *tree, struct line_word after);
+static void request_page(struct store_call *call, struct tree_read *tree, struct bytes after);
 
 static void add_key(struct store_call *call, struct tree_read *tree, const struct reply_line *line)
 {
@@ -39,18 +39,18 @@ static void on_page_line(struct store_call *call, void *context, const struct re
 	}
 	call_record_read(call, line);
 	tree->operation += line->kind != REPLY_MORE;
-	request_page(call, tree, line->kind == REPLY_MORE ? line->key : (struct line_word){0});
+	request_page(call, tree, line->kind == REPLY_MORE ? line->key : (struct bytes){0});
 }
 
-static bool overlaps_get_tree(const struct http_plan *plan, struct line_word prefix)
+static bool overlaps_get_tree(const struct http_plan *plan, struct bytes prefix)
 {
 	for (const struct http_operation *other = plan->operations; other < plan->operations + plan->n_operations; other++)
-		if (other->verb == VERB_GET_TREE && (word_begins(prefix, other->key) || word_begins(other->key, prefix)))
+		if (other->verb == VERB_GET_TREE && (bytes_begin_with(prefix, other->key) || bytes_begin_with(other->key, prefix)))
 			return true;
 	return false;
 }
 
-static void request_page(struct store_call *call, struct tree_read *tree, struct line_word after)
+static void request_page(struct store_call *call, struct tree_read *tree, struct bytes after)
 {
 	const struct http_plan *plan = &call->plan;
 	while (tree->operation < plan->n_operations && !verb_has_prefix(plan->operations[tree->operation].verb))
@@ -77,5 +77,5 @@ void tree_read_run(struct store_call *call, store_step done)
 	struct tree_read *tree = arena_get(&call->scratch, sizeof *tree);
 	tree->done = done;
 	tree->is_only_tree = plan_count_trees(&call->plan) == 1;
-	request_page(call, tree, (struct line_word){0});
+	request_page(call, tree, (struct bytes){0});
 }

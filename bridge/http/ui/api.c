@@ -5,9 +5,9 @@
 
 #define UI_API "/ui/api/"
 
-static struct line_word option_or_empty(const struct http_target *target, const char *name)
+static struct bytes option_or_empty(const struct http_target *target, const char *name)
 {
-	return target_has(target, name) ? target_option(target, name) : word_of("");
+	return target_has(target, name) ? target_option(target, name) : bytes_of("");
 }
 
 static struct http_problem prepare(struct store_call *call)
@@ -24,11 +24,11 @@ static struct http_problem prepare(struct store_call *call)
 	return NO_PROBLEM;
 }
 
-static enum http_audience audience(struct line_word path)
+static enum http_audience audience(struct bytes path)
 {
 	if (ui_is_file(path))
 		return AUDIENCE_PUBLIC;
-	return word_begins(path, word_of("/ui/")) ? AUDIENCE_BROWSERS : AUDIENCE_CLIENTS;
+	return bytes_begin_with(path, bytes_of("/ui/")) ? AUDIENCE_BROWSERS : AUDIENCE_CLIENTS;
 }
 
 static const struct store_route routes[] = {

@@ -8,12 +8,12 @@
 /* A batch lives in the scratch arena. A page of names has at most 256 KiB, so a transaction can name each of them twice. */
 struct folder_batch {
 	struct batch_key {
-		struct line_word name;
+		struct bytes name;
 		uint64_t revision;
 		enum fate { DELETED, LOCKED, CHANGED } fate;
 	} keys[KV_REMOVED_KEYS_MAX];
 	unsigned n_keys, n_deleted, limit;
-	struct line_word next;
+	struct bytes next;
 };
 
 static void request_batch(struct store_call *call, unsigned limit);
@@ -83,7 +83,7 @@ static void on_name_line(struct store_call *call, void *context, const struct re
 	} else if (call_record_error(call, line, false)) {
 		call_reject(call, call->problem);
 	} else {
-		batch->next = arena_copy(&call->scratch, line->kind == REPLY_MORE ? line->key : word_of(""));
+		batch->next = arena_copy(&call->scratch, line->kind == REPLY_MORE ? line->key : bytes_of(""));
 		commit(call, batch);
 	}
 }

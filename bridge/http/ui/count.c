@@ -26,7 +26,7 @@ static void reply_count(struct store_call *call, const struct folder_count *coun
 
 static void on_line(struct store_call *call, void *context, const struct reply_line *line);
 
-static void request_leased(struct store_call *call, struct folder_count *count, struct line_word last)
+static void request_leased(struct store_call *call, struct folder_count *count, struct bytes last)
 {
 	struct evbuffer *out = call_read(call, LANE_LISTS, "range", on_line, count);
 	append_text(out, " -k -l -a");
@@ -44,7 +44,7 @@ static void on_line(struct store_call *call, void *context, const struct reply_l
 		call_reject(call, call->problem);
 	} else if (line->kind == REPLY_COUNT) {
 		*count = (struct folder_count){.revision = line->revision, .n_keys = line->number};
-		request_leased(call, count, word_of(""));
+		request_leased(call, count, bytes_of(""));
 	} else if (line->kind == REPLY_MORE) {
 		request_leased(call, count, line->key);
 	} else {

@@ -71,7 +71,7 @@ static const struct ui_file {
 	{"/ui/main.js", SCRIPT_TYPE, main_js},
 };
 
-static const struct ui_file *find_file(struct line_word path)
+static const struct ui_file *find_file(struct bytes path)
 {
 	for (size_t k = 0; k < sizeof files / sizeof *files; k++)
 		if (line_word_is(&path, files[k].path))
@@ -79,10 +79,10 @@ static const struct ui_file *find_file(struct line_word path)
 	return NULL;
 }
 
-bool ui_is_file(struct line_word path)
+bool ui_is_file(struct bytes path)
 {
 	bool is_redirected = line_word_is(&path, "/") || line_word_is(&path, "/ui");
-	return is_redirected || (word_begins(path, word_of("/ui/")) && find_file(path) != NULL);
+	return is_redirected || (bytes_begin_with(path, bytes_of("/ui/")) && find_file(path) != NULL);
 }
 
 void ui_serve_file(struct http_call *call)

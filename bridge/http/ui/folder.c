@@ -5,7 +5,7 @@
 #include "common/json/json.h"
 #include "kv/format/range.h"
 
-struct http_problem ui_check_readable(struct line_word key, bool is_prefix)
+struct http_problem ui_check_readable(struct bytes key, bool is_prefix)
 {
 	return ui_is_in_databases(key) && key.size <= KV_KEY_SIZE_MAX ? NO_PROBLEM : check_key(key, is_prefix);
 }
@@ -16,17 +16,17 @@ bool ui_rejects_folder(struct store_call *call)
 	       (call->key.data[call->key.size - 1] != '/' && call_rejected(call, bad_request("the name of a folder ends with a slash")));
 }
 
-void ui_write_range(struct evbuffer *out, struct line_word prefix, struct line_word from, unsigned limit)
+void ui_write_range(struct evbuffer *out, struct bytes prefix, struct bytes from, unsigned limit)
 {
 	uint8_t end[KV_KEY_SIZE_MAX];
 	append_text(out, ui_is_in_databases(prefix) ? " -d --" : " --");
-	write_word(out, word_begins(from, prefix) ? from : prefix);
-	write_word(out, (struct line_word){end, kv_prefix_end(prefix.data, prefix.size, end)});
+	write_word(out, bytes_begin_with(from, prefix) ? from : prefix);
+	write_word(out, (struct bytes){end, kv_prefix_end(prefix.data, prefix.size, end)});
 	write_number(out, limit);
 	append_text(out, "\n");
 }
 
-void ui_reply_page(struct store_call *call, struct json *json, struct line_word next)
+void ui_reply_page(struct store_call *call, struct json *json, struct bytes next)
 {
 	json_base64(json, "next", next.data, next.size);
 	json_end_object(json);
@@ -57,7 +57,7 @@ void ui_add_key(struct store_call *call, struct ui_names *page, const struct rep
 }
 
 /* Returns the size of the key up to the end of its subfolder, or 0 if it is in none. */
-static size_t subfolder_size(struct line_word prefix, struct line_word key)
+static size_t subfolder_size(struct bytes prefix, struct bytes key)
 {
 	return kv_subfolder_size(prefix.size, (const uint8_t *)"/", 1, key.data, key.size);
 }
@@ -66,29 +66,29 @@ static void add_name(struct store_call *call, struct ui_names *page, const struc
 {
 	const struct reply_line subfolder = {.key = {line->key.data, subfolder_size(call->key, line->key)}};
 	const struct reply_line *named = subfolder.key.size > 0 ? &subfolder : line;
-	bool is_known = page->n_names > 0 && word_equals(page->names[page->n_names - 1], named->key);
+	bool is_known = page->n_names > 0 && bytes_equal(page->names[page->n_names - 1], named->key);
 	if (page->n_names <= UI_PAGE_NAMES && !is_known && !ui_is_hidden(call->key, line->key))
 		ui_add_key(call, page, named);
 }
 
 static void on_name_line(struct store_call *call, void *context, const struct reply_line *line);
 
-static void request_names(struct store_call *call, struct ui_names *page, struct line_word from)
+static void request_names(struct store_call *call, struct ui_names *page, struct bytes from)
 {
 	struct evbuffer *out = call_read(call, LANE_LISTS, "range", on_name_line, page);
 	append_text(out, " -k -x");
-	call_skip_subfolders(call, out, call->key, word_of("/"));
+	call_skip_subfolders(call, out, call->key, bytes_of("/"));
 	ui_write_range(out, call->key, from, UI_PAGE_NAMES + 1);
 }
 
 /* Continues at the key `last`, or after the subfolder that it is in. Returns false if no key can follow. */
-static bool request_more(struct store_call *call, struct ui_names *page, struct line_word last)
+static bool request_more(struct store_call *call, struct ui_names *page, struct bytes last)
 {
 	uint8_t end[KV_KEY_SIZE_MAX];
 	size_t skipped_size = ui_is_hidden(call->key, last) ? reserved_folder_size(last) : subfolder_size(call->key, last);
 	if (skipped_size > 0)
-		last = (struct line_word){end, kv_prefix_end(last.data, skipped_size, end)};
-	if (!word_begins(last, call->key))
+		last = (struct bytes){end, kv_prefix_end(last.data, skipped_size, end)};
+	if (!bytes_begin_with(last, call->key))
 		return false;
 	request_names(call, page, last);
 	return true;

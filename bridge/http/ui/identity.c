@@ -6,7 +6,7 @@
 /* After an error the names are empty, because the page's other requests report that error. */
 static void on_line(struct store_call *call, void *context, const struct reply_line *line)
 {
-	const struct reply_line unknown = {.key = word_of(""), .value = word_of(""), .prefix = word_of("")};
+	const struct reply_line unknown = {.key = bytes_of(""), .value = bytes_of(""), .prefix = bytes_of("")};
 	const struct reply_line *identity = line->kind == REPLY_IDENTITY ? line : &unknown;
 	struct json json = http_json(call->http);
 	(void)context;

@@ -14,7 +14,7 @@
 
 struct name_search {
 	wchar_t text[KV_KEY_SIZE_MAX + 1];
-	struct line_word prefix;
+	struct bytes prefix;
 	size_t skipped; /* The search skips this many characters of each name, so that the folder's own name does not match. */
 	struct ui_names page;
 };
@@ -31,7 +31,7 @@ static wint_t fold_character(wint_t character)
 }
 
 /* Returns the number of characters. */
-static size_t fold(struct line_word text, wchar_t folded[KV_KEY_SIZE_MAX + 1])
+static size_t fold(struct bytes text, wchar_t folded[KV_KEY_SIZE_MAX + 1])
 {
 	raft_assert(text.size <= KV_KEY_SIZE_MAX);
 	size_t n = 0;
@@ -39,7 +39,7 @@ static size_t fold(struct line_word text, wchar_t folded[KV_KEY_SIZE_MAX + 1])
 		size_t length = utf8_length(text.data, text.size);
 		bool is_raw = length == 0 || text.data[0] == '\0';
 		folded[n++] = (wchar_t)(is_raw ? RAW_BYTE + text.data[0] : fold_character(utf8_code_point(text.data, length)));
-		text = word_after(text, is_raw ? 1 : length);
+		text = bytes_after(text, is_raw ? 1 : length);
 	}
 	folded[n] = L'\0';
 	return n;
@@ -55,14 +55,14 @@ static void examine(struct store_call *call, struct name_search *search, const s
 }
 
 /* The next request begins at the last examined key, so that key is not part of this reply. */
-static void continue_at(struct ui_names *page, struct line_word last)
+static void continue_at(struct ui_names *page, struct bytes last)
 {
-	if (page->n_names > 0 && word_equals(page->names[page->n_names - 1], last))
+	if (page->n_names > 0 && bytes_equal(page->names[page->n_names - 1], last))
 		page->n_names--;
 	page->names[UI_PAGE_NAMES] = last;
 }
 
-static void request_names(struct store_call *call, struct name_search *search, struct line_word prefix, struct line_word from);
+static void request_names(struct store_call *call, struct name_search *search, struct bytes prefix, struct bytes from);
 
 static void on_line(struct store_call *call, void *context, const struct reply_line *line)
 {
@@ -73,7 +73,7 @@ static void on_line(struct store_call *call, void *context, const struct reply_l
 	} else if (call_record_error(call, line, false)) {
 		call_reject(call, call->problem);
 	} else if (has_space && line->kind != REPLY_MORE && search->prefix.size == 0) {
-		request_names(call, search, word_of(KV_DATABASES_FOLDER), word_of(""));
+		request_names(call, search, bytes_of(KV_DATABASES_FOLDER), bytes_of(""));
 	} else {
 		if (has_space && line->kind == REPLY_MORE)
 			continue_at(&search->page, ui_is_in_databases(search->prefix) ? line->key : key_skip_databases(line->key));
@@ -81,7 +81,7 @@ static void on_line(struct store_call *call, void *context, const struct reply_l
 	}
 }
 
-static void request_names(struct store_call *call, struct name_search *search, struct line_word prefix, struct line_word from)
+static void request_names(struct store_call *call, struct name_search *search, struct bytes prefix, struct bytes from)
 {
 	wchar_t folded_prefix[KV_KEY_SIZE_MAX + 1];
 	const size_t prefix_length = fold(prefix, folded_prefix), text_length = fold(ui_request_of(call)->text, search->text);
@@ -94,8 +94,8 @@ static void request_names(struct store_call *call, struct name_search *search, s
 
 void ui_search(struct store_call *call)
 {
-	const struct line_word from = ui_request_of(call)->from;
-	const struct line_word prefix = call->key.size == 0 && ui_is_in_databases(from) ? word_of(KV_DATABASES_FOLDER) : call->key;
+	const struct bytes from = ui_request_of(call)->from;
+	const struct bytes prefix = call->key.size == 0 && ui_is_in_databases(from) ? bytes_of(KV_DATABASES_FOLDER) : call->key;
 	if (!call_rejected(call, ui_check_readable(prefix, true)))
 		request_names(call, arena_get(&call->scratch, sizeof(struct name_search)), prefix, from);
 }

@@ -8,14 +8,14 @@
 #define UI_PAGE_NAMES 100u
 
 struct ui_names {
-	struct line_word names[UI_PAGE_NAMES + 1]; /* The extra name begins the next page. */
+	struct bytes names[UI_PAGE_NAMES + 1]; /* The extra name begins the next page. */
 	const char *marks[UI_PAGE_NAMES + 1];
 	unsigned n_names;
 };
 
 /* The option `key` is in call->key. It, `from` and `text` are empty if they are missing. */
 struct ui_request {
-	struct line_word from, text;
+	struct bytes from, text;
 	uint64_t cas;
 };
 
@@ -25,7 +25,7 @@ static inline struct ui_request *ui_request_of(const struct store_call *call)
 }
 
 /* files.c */
-bool ui_is_file(struct line_word path);
+bool ui_is_file(struct bytes path);
 void ui_serve_file(struct http_call *call);
 
 /* folder.c */
@@ -58,24 +58,24 @@ void ui_delete_batch(struct store_call *call);
 void ui_list_sessions(struct store_call *call);
 
 /* The page can read the Redis databases 1 to 15 by their full names. The bridge decides which of them this gateway may see. */
-static inline bool ui_is_in_databases(struct line_word key)
+static inline bool ui_is_in_databases(struct bytes key)
 {
-	return word_begins(key, word_of(KV_DATABASES_FOLDER));
+	return bytes_begin_with(key, bytes_of(KV_DATABASES_FOLDER));
 }
 
 /* Returns true if a list of the prefix leaves the key out. */
-static inline bool ui_is_hidden(struct line_word prefix, struct line_word key)
+static inline bool ui_is_hidden(struct bytes prefix, struct bytes key)
 {
 	return !ui_is_in_databases(prefix) && key_is_reserved(key);
 }
 
 /* The remaining functions are in folder.c. This one works like check_key, but accepts the keys of Redis databases. */
-struct http_problem ui_check_readable(struct line_word key, bool is_prefix);
+struct http_problem ui_check_readable(struct bytes key, bool is_prefix);
 /* Rejects the call and returns true, unless its key is a folder that the page may delete. */
 bool ui_rejects_folder(struct store_call *call);
 /* Ends a `range` request for the keys with the prefix, beginning at `from` if that is one of them. */
-void ui_write_range(struct evbuffer *out, struct line_word prefix, struct line_word from, unsigned limit);
+void ui_write_range(struct evbuffer *out, struct bytes prefix, struct bytes from, unsigned limit);
 /* Ends the JSON object of a page with the key at which the next page begins, which is empty after the last, and replies. */
-void ui_reply_page(struct store_call *call, struct json *json, struct line_word next);
+void ui_reply_page(struct store_call *call, struct json *json, struct bytes next);
 
 #endif

@@ -22,8 +22,8 @@ static void log_failure(const struct bridge_client *client, const char *why)
 }
 
 /* Returns the application that the login opens, or NULL and the reason. */
-static const struct kv_app *find_application(const struct app_socket *apps, const struct line_word *name,
-					     const struct kv_password_hash *hash, const char **ret_why)
+static const struct kv_app *find_application(const struct app_socket *apps, const struct bytes *name, const struct kv_password_hash *hash,
+					     const char **ret_why)
 {
 	const struct kv_app *row = kv_app_table_find_password(&apps->table, hash);
 	if (row == NULL)

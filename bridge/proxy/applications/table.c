@@ -142,7 +142,7 @@ bool app_table_has_cache(void *arg, const struct key_space *space)
 uint64_t app_table_get_quota(void *arg, const struct key_space *space)
 {
 	const struct kv_app_table *table = &app_socket_of(arg)->table;
-	const struct line_word prefix = {space->prefix, space->prefix_size};
+	const struct bytes prefix = {space->prefix, space->prefix_size};
 	uint64_t quota = 0;
 	for (const struct kv_app *row = table->rows; row < table->rows + table->n; row++)
 		if (row->quota != 0 && (quota == 0 || row->quota < quota) && line_word_is(&prefix, row->prefix))

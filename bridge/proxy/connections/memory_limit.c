@@ -8,8 +8,8 @@
 
 /*
  * Two memory limits apply to all connections together. The first limit covers replies, messages, subscriptions and watched keys, and is
- * checked whenever they grow. The second limit covers all memory of the bridge (common/base/allocator.h), and is checked after each event loop
- * iteration. When either limit is exceeded, the connections that use most memory are closed.
+ * checked whenever they grow. The second limit covers all memory of the bridge (common/base/allocator.h), and is checked after each event
+ * loop iteration. When either limit is exceeded, the connections that use most memory are closed.
  */
 #define SHED_MAX (OUTPUT_BYTES_MAX - OUTPUT_BYTES_MAX / 8) /* connections are closed until their total memory is below this size */
 

@@ -38,19 +38,19 @@ size_t resp_batch_steps_max(const struct resp_call *call)
 
 /* Operations ----------------------------------------------------------------------------------------------- */
 
-static uint32_t *find_slot(const struct resp_batch *batch, struct line_word key)
+static uint32_t *find_slot(const struct resp_batch *batch, struct bytes key)
 {
 	for (uint64_t at = hash_seeded(key.data, key.size, batch->seed);; at++) {
 		uint32_t *slot = &batch->slots[at & (batch->n_slots - 1)];
 		if (*slot == RESP_BATCH_END)
 			return slot;
 		const struct resp_batch_step *step = &batch->steps[*slot];
-		if (word_equals((struct line_word){step->key, step->key_size}, key))
+		if (bytes_equal((struct bytes){step->key, step->key_size}, key))
 			return slot;
 	}
 }
 
-uint32_t resp_batch_find(const struct resp_batch *batch, struct line_word key)
+uint32_t resp_batch_find(const struct resp_batch *batch, struct bytes key)
 {
 	return *find_slot(batch, key);
 }
@@ -68,7 +68,7 @@ static void link_steps(struct resp_batch *batch)
 {
 	memset(batch->slots, UINT8_MAX, batch->n_slots * sizeof *batch->slots);
 	for (uint32_t k = batch->n_steps; k-- > 0;) {
-		uint32_t *slot = find_slot(batch, (struct line_word){batch->steps[k].key, batch->steps[k].key_size});
+		uint32_t *slot = find_slot(batch, (struct bytes){batch->steps[k].key, batch->steps[k].key_size});
 		batch->steps[k].next = *slot;
 		*slot = k;
 	}
@@ -88,7 +88,7 @@ static void encode_steps(struct resp_batch *batch, const struct kv_step *steps, 
 	}
 }
 
-struct resp_batch *resp_batch_new(struct resp_call *call, struct line_word context)
+struct resp_batch *resp_batch_new(struct resp_call *call, struct bytes context)
 {
 	struct resp *resp = call->resp;
 	const uint32_t n_steps = (uint32_t)resp->n_steps;
@@ -122,7 +122,7 @@ struct resp_batch *resp_batch_new(struct resp_call *call, struct line_word conte
 	return batch;
 }
 
-void resp_batch_write_reply(const struct resp_batch *batch, struct resp_call *call, struct line_word results)
+void resp_batch_write_reply(const struct resp_batch *batch, struct resp_call *call, struct bytes results)
 {
 	const struct answer answer = {.kind = ANSWER_RESULTS,
 				      .body = batch->body.data,

@@ -27,7 +27,7 @@ size_t resp_batch_steps_max(const struct resp_call *call);
 
 struct resp_batch {
 	const struct resp_reply_type *reply_type;
-	struct line_word context, body; /* The body has the encoded operations, without the prefix of their key space. */
+	struct bytes context, body; /* The body has the encoded operations, without the prefix of their key space. */
 	size_t memory_bytes;
 	uint64_t seed;
 	uint32_t *slots, n_slots; /* This hash table holds the first operation of each key. Its size is a power of two. */
@@ -41,11 +41,11 @@ struct resp_batch {
 };
 
 /* Takes the operations that the call has added. If memory runs out, it fails the call and returns NULL. memory_free frees the batch. */
-struct resp_batch *resp_batch_new(struct resp_call *call, struct line_word context);
-uint32_t resp_batch_find(const struct resp_batch *batch, struct line_word key); /* Returns the key's first operation, or RESP_BATCH_END. */
+struct resp_batch *resp_batch_new(struct resp_call *call, struct bytes context);
+uint32_t resp_batch_find(const struct resp_batch *batch, struct bytes key); /* Returns the key's first operation, or RESP_BATCH_END. */
 struct kv_step resp_batch_decode(const struct resp_batch *batch, uint32_t number);
 /* `results` has one encoded result for each operation. */
-void resp_batch_write_reply(const struct resp_batch *batch, struct resp_call *call, struct line_word results);
+void resp_batch_write_reply(const struct resp_batch *batch, struct resp_call *call, struct bytes results);
 
 /* long_read.c */
 /* Returns true if the call may become a long read, and must therefore wait for the replies to earlier requests. */

@@ -27,7 +27,7 @@ bool resp_client_uses_cache(struct resp *resp, const struct codec_state *codec_s
 }
 
 /* The name has exactly the largest size, so it stays as it is when a client finds it with SCAN and passes it to DEL. */
-struct line_word resp_shorten_key(struct resp_call *call, const struct line_word *key, size_t max)
+struct bytes resp_shorten_key(struct resp_call *call, const struct bytes *key, size_t max)
 {
 	if (key->size > HASHED_KEY_SIZE_MAX) {
 		call->problem = "LIMIT the key is longer than 65536 bytes";
@@ -42,7 +42,7 @@ struct line_word resp_shorten_key(struct resp_call *call, const struct line_word
 	memcpy(name, key->data, max - n_digits);
 	(void)sodium_bin2hex((char *)name + max - n_digits, n_digits + 1, hash.bytes, sizeof hash.bytes);
 	resp_add_cost(call, HASH_NS_PER_BYTE * key->size);
-	return (struct line_word){name, max};
+	return (struct bytes){name, max};
 }
 
 /* A put that has already expired removes the key, and still has the conditions and the result of a put. */

@@ -4,7 +4,7 @@
 
 #include <stdckdint.h>
 
-const struct line_word resp_message_key = {(const uint8_t *)"!", 1};
+const struct bytes resp_message_key = {(const uint8_t *)"!", 1};
 
 /* Operations ----------------------------------------------------------------------------------------------- */
 
@@ -31,7 +31,7 @@ static size_t key_size_max(const struct resp_call *call)
 	return KV_KEY_SIZE_MAX - space_of(call)->prefix_size;
 }
 
-void resp_check_key(struct resp_call *call, const struct line_word *key)
+void resp_check_key(struct resp_call *call, const struct bytes *key)
 {
 	if (key->size == 0)
 		call->problem = RESP_EMPTY_KEY;
@@ -41,7 +41,7 @@ void resp_check_key(struct resp_call *call, const struct line_word *key)
 		call->problem = "LIMIT the key is longer than 1024 bytes";
 }
 
-struct line_word resp_stored_key(struct resp_call *call, const struct line_word *key)
+struct bytes resp_stored_key(struct resp_call *call, const struct bytes *key)
 {
 	if (key->size > key_size_max(call) && resp_uses_cache(call))
 		return resp_shorten_key(call, key, key_size_max(call));
@@ -58,7 +58,7 @@ static const char *explain_step_limit(const struct resp_call *call)
 	return "LIMIT the request has more than 4096 keys; nothing was written. Split it into several requests";
 }
 
-static struct kv_step *add_step(struct resp_call *call, enum kv_step_operation operation, struct line_word key)
+static struct kv_step *add_step(struct resp_call *call, enum kv_step_operation operation, struct bytes key)
 {
 	static struct kv_step nowhere; /* If no operation can be added, this dummy is returned, so that callers need no NULL check. */
 	struct resp *resp = call->resp;
@@ -73,7 +73,7 @@ static struct kv_step *add_step(struct resp_call *call, enum kv_step_operation o
 	return step;
 }
 
-struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key)
+struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct bytes *key)
 {
 	return add_step(call, operation, resp_stored_key(call, key));
 }
@@ -94,15 +94,15 @@ void resp_step_on_keys(struct resp_call *call, enum kv_step_operation operation,
 	}
 }
 
-struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *prefix)
+struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation, const struct bytes *prefix)
 {
 	if (prefix->size == 0)
-		return add_step(call, operation, (struct line_word){resp_message_key.data, 0});
+		return add_step(call, operation, (struct bytes){resp_message_key.data, 0});
 	resp_check_key(call, prefix);
 	return add_step(call, operation, *prefix);
 }
 
-void resp_set_value(struct resp_call *call, struct kv_step *step, const struct line_word *value)
+void resp_set_value(struct resp_call *call, struct kv_step *step, const struct bytes *value)
 {
 	if (value->size > KV_VALUE_SIZE_MAX && step->operation == KV_STEP_PUT && resp_uses_cache(call))
 		call->has_large_value = true;
@@ -112,7 +112,7 @@ void resp_set_value(struct resp_call *call, struct kv_step *step, const struct l
 	step->argument_size = (uint32_t)value->size;
 }
 
-void resp_set_wanted(struct kv_step *step, uint8_t condition, const struct line_word *wanted)
+void resp_set_wanted(struct kv_step *step, uint8_t condition, const struct bytes *wanted)
 {
 	step->condition = condition;
 	step->wanted = wanted->data;
@@ -159,9 +159,9 @@ struct kv_range *resp_range(struct resp_call *call, const uint8_t *prefix, size_
 	return &resp->range;
 }
 
-void resp_range_after(struct kv_range *range, const struct line_word *key)
+void resp_range_after(struct kv_range *range, const struct bytes *key)
 {
-	if (line_compare(key, &(struct line_word){range->from, range->from_size}) < 0)
+	if (line_compare(key, &(struct bytes){range->from, range->from_size}) < 0)
 		return;
 	range->from = key->data;
 	range->from_size = key->size;
@@ -195,7 +195,7 @@ void resp_syntax_error(struct resp_call *call)
 	resp_fail(call, "ERR syntax error");
 }
 
-unsigned resp_choice(const struct line_word *word, const char *choices)
+unsigned resp_choice(const struct bytes *word, const char *choices)
 {
 	for (unsigned choice = 1;; choice++) {
 		const char *end = strchrnul(choices, ' ');
@@ -207,7 +207,7 @@ unsigned resp_choice(const struct line_word *word, const char *choices)
 	}
 }
 
-int64_t resp_integer(struct resp_call *call, const struct line_word *word)
+int64_t resp_integer(struct resp_call *call, const struct bytes *word)
 {
 	int64_t number;
 	if (kv_integer_parse(word->data, word->size, &number))
@@ -224,7 +224,7 @@ int64_t resp_valid_ms(const struct resp_call *call, enum resp_time unit, int64_t
 	return time <= INT64_MAX - now_ms ? time : 0;
 }
 
-void resp_set_time(struct resp_call *call, struct kv_step *step, enum resp_time unit, const struct line_word *word)
+void resp_set_time(struct resp_call *call, struct kv_step *step, enum resp_time unit, const struct bytes *word)
 {
 	step->deadline = unit == RESP_EX || unit == RESP_PX ? KV_DEADLINE_AFTER : KV_DEADLINE_AT;
 	step->time = (uint64_t)resp_valid_ms(call, unit, resp_integer(call, word));

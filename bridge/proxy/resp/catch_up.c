@@ -28,7 +28,7 @@ void resp_catch_up_ask(struct resp_catch_up *catch_up, const struct key_space *s
 	raft_assert(kv_watch_size(&watch) <= sizeof catch_up->body);
 	kv_watch_encode(catch_up->body, &watch);
 	request->type = KV_REQUEST_WATCH;
-	request->value = (struct line_word){catch_up->body, kv_watch_size(&watch)};
+	request->value = (struct bytes){catch_up->body, kv_watch_size(&watch)};
 }
 
 bool resp_catch_up_open_page(struct resp_catch_up *catch_up, const struct answer *answer, struct kv_watch_page *ret_page)

@@ -19,12 +19,12 @@ static bool finish_simple(const struct resp_call *call, const struct kv_step *st
 		ret_call->type = KV_REQUEST_GET;
 	} else if (step->operation == KV_STEP_PUT) {
 		ret_call->operation = KV_PUT;
-		ret_call->value = (struct line_word){step->argument, step->argument_size};
+		ret_call->value = (struct bytes){step->argument, step->argument_size};
 	} else {
 		raft_assert(step->operation == KV_STEP_DELETE);
 		ret_call->operation = KV_DELETE;
 	}
-	ret_call->key = (struct line_word){step->key, step->key_size};
+	ret_call->key = (struct bytes){step->key, step->key_size};
 	return true;
 }
 

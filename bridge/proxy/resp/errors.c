@@ -27,8 +27,8 @@ static const struct {
 void resp_write_problem_as(const char *code, const struct answer *answer, struct resp_writer *writer)
 {
 	enum line_error error = answer->problem->error;
-	bool keeps_text = problems[error].text == NULL || word_begins(word_of(answer->problem->text), word_of(LINE_OVERDUE_TEXT)) ||
-			  word_begins(word_of(answer->problem->text), word_of(LINE_LEVEL_TEXT));
+	bool keeps_text = problems[error].text == NULL || bytes_begin_with(bytes_of(answer->problem->text), bytes_of(LINE_OVERDUE_TEXT)) ||
+			  bytes_begin_with(bytes_of(answer->problem->text), bytes_of(LINE_LEVEL_TEXT));
 	resp_put_error(writer, "%s %s%s", code, keeps_text ? answer->problem->text : problems[error].text,
 		       error == LINE_E_NO_QUORUM && answer->request_kind == REQUEST_WRITE ? "; nothing was written" : "");
 }

@@ -48,7 +48,7 @@ static size_t add_set(struct resp_glob *glob, const uint8_t *bytes, size_t size,
 	return at;
 }
 
-bool resp_glob_compile(struct resp_glob *glob, const struct line_word *pattern, bool any_case)
+bool resp_glob_compile(struct resp_glob *glob, const struct bytes *pattern, bool any_case)
 {
 	const uint8_t *bytes = pattern->data;
 	glob->any_case = any_case;
@@ -149,7 +149,7 @@ static bool is_one_of(uint8_t byte, const char *set)
 	return byte != 0 && strchr(set, byte) != NULL;
 }
 
-bool resp_glob_is_prefix(const struct line_word *pattern, uint8_t buf[KV_KEY_SIZE_MAX], size_t *ret_size)
+bool resp_glob_is_prefix(const struct bytes *pattern, uint8_t buf[KV_KEY_SIZE_MAX], size_t *ret_size)
 {
 	const uint8_t *bytes = pattern->data;
 	size_t at = 0, n = 0;

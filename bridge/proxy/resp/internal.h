@@ -286,7 +286,7 @@ struct resp_call {
 	struct resp *resp;
 	struct resp_client *client;
 	const struct resp_command *command;
-	const struct line_word *words; /* the command's name and arguments */
+	const struct bytes *words; /* the command's name and arguments */
 	uint32_t n;
 	bool in_exec;
 	bool has_large_value; /* A put in a declared cache has a value that the store cannot keep. */
@@ -312,21 +312,21 @@ static inline bool resp_has_failed(const struct resp_call *call)
 
 /* call.c */
 /* a dummy key for transaction operations that touch no key, because every operation must name a key */
-extern const struct line_word resp_message_key;
+extern const struct bytes resp_message_key;
 /* Makes the error the command's reply, unless the command has failed already. */
 void resp_fail(struct resp_call *call, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Fails the command after RESP_LOOKUP_NO_LEADER, with `text` unless the bridge knows a more exact cause. */
 void resp_fail_without_leader(struct resp_call *call, const char *text);
 /* Adds an operation on `key` to the command's transaction. The pointer is valid until the next operation is added. */
-struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key);
+struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct bytes *key);
 /* Adds the operation for each key that the command's row names. If the operation takes a value, that is the word after the key. */
 void resp_step_on_keys(struct resp_call *call, enum kv_step_operation operation, uint8_t flags);
 /* Adds an operation that works on a key prefix to the call. The prefix may be empty. */
-struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *prefix);
-void resp_check_key(struct resp_call *call, const struct line_word *key); /* Fails if the key is empty or too long. */
+struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation, const struct bytes *prefix);
+void resp_check_key(struct resp_call *call, const struct bytes *key); /* Fails if the key is empty or too long. */
 /* Returns the name under which the key is stored, or fails like resp_check_key. */
-struct line_word resp_stored_key(struct resp_call *call, const struct line_word *key);
-void resp_set_value(struct resp_call *call, struct kv_step *step, const struct line_word *value);
+struct bytes resp_stored_key(struct resp_call *call, const struct bytes *key);
+void resp_set_value(struct resp_call *call, struct kv_step *step, const struct bytes *value);
 /* Allocates memory that lives until the next request is read. On failure, sets call->problem and returns NULL. */
 uint8_t *resp_scratch(struct resp_call *call, size_t size);
 /* Saves bytes that are needed later to write the command's reply. */
@@ -336,18 +336,18 @@ void resp_add_context(struct resp_call *call, const void *bytes, size_t size);
 void resp_add_cost(struct resp_call *call, uint64_t cost_ns);
 /* Makes the command read all keys that begin with the prefix. */
 struct kv_range *resp_range(struct resp_call *call, const uint8_t *prefix, size_t prefix_size);
-void resp_range_after(struct kv_range *range, const struct line_word *key); /* leaves out the keys up to `key` */
+void resp_range_after(struct kv_range *range, const struct bytes *key); /* leaves out the keys up to `key` */
 
 /* Compares `word` with each of the lowercase `choices`, which spaces separate, ignoring case. Returns the number of the choice that
  * matches, counted from 1, or 0. */
-unsigned resp_choice(const struct line_word *word, const char *choices);
+unsigned resp_choice(const struct bytes *word, const char *choices);
 #define resp_is(word, choices) (resp_choice(word, choices) != 0)
-int64_t resp_integer(struct resp_call *call, const struct line_word *word); /* Fails and returns 0 if the word is no integer. */
+int64_t resp_integer(struct resp_call *call, const struct bytes *word); /* Fails and returns 0 if the word is no integer. */
 /* Returns the time in milliseconds, or 0 if it is not positive or the expiry time would overflow. */
 int64_t resp_valid_ms(const struct resp_call *call, enum resp_time unit, int64_t time);
 /* Sets the operation's expiry from the time in `word`. Fails if the time is invalid or not positive. */
-void resp_set_time(struct resp_call *call, struct kv_step *step, enum resp_time unit, const struct line_word *word);
-void resp_set_wanted(struct kv_step *step, uint8_t condition, const struct line_word *wanted);
+void resp_set_time(struct resp_call *call, struct kv_step *step, enum resp_time unit, const struct bytes *word);
+void resp_set_wanted(struct kv_step *step, uint8_t condition, const struct bytes *wanted);
 /* Runs the handler of call->command. Returns true if the command needs the cluster. */
 bool resp_run(struct resp_call *call);
 
@@ -370,7 +370,7 @@ void resp_free_applications(struct resp *resp);
 
 /* auth.c */
 /* Authenticates the client, fails, or makes the command wait. `name` may be NULL. */
-void resp_log_in(struct resp_call *call, const struct line_word *name, const struct line_word *password);
+void resp_log_in(struct resp_call *call, const struct bytes *name, const struct bytes *password);
 
 /* connection.c */
 void resp_forget_names(struct resp_client *client);
@@ -383,10 +383,10 @@ bool resp_in_cache(const struct resp_call *call);  /* Returns true if the connec
 /* Returns the key space that contains the connection's databases 1 to 15, as the folders "1/" to "15/". If memory runs out, it fails the
  * command and returns NULL. */
 const struct key_space *resp_all_databases(struct resp_call *call);
-void resp_enter_database(struct resp_call *call, unsigned database); /* The command may have to wait, or fail. */
-bool resp_may_enqueue_select(struct resp_call *call);		     /* If this returns false, the command has failed or waits. */
-void resp_check_database(struct resp_call *call, const struct line_word *word);	   /* Fails unless the word is the connection's database. */
-void resp_select_for_script(struct resp_call *call, const struct line_word *word); /* Only this command uses that database. */
+void resp_enter_database(struct resp_call *call, unsigned database);	       /* The command may have to wait, or fail. */
+bool resp_may_enqueue_select(struct resp_call *call);			       /* If this returns false, the command has failed or waits. */
+void resp_check_database(struct resp_call *call, const struct bytes *word);    /* Fails unless the word is the connection's database. */
+void resp_select_for_script(struct resp_call *call, const struct bytes *word); /* Only this command uses that database. */
 void resp_free_databases(struct resp *resp);
 void resp_record_rejected_select(struct resp_call *call);
 /* After a rejected SELECT, these fail the command and return true. The second does so only if the command names or lists keys. */
@@ -396,7 +396,7 @@ bool resp_is_in_wrong_database(struct resp_call *call);
 /* cache.c */
 bool resp_uses_cache(const struct resp_call *call); /* Returns true if the command's keys lie in a declared cache. */
 /* Returns a name of `max` bytes for a longer key, or fails. The name lives until the next request is read. */
-struct line_word resp_shorten_key(struct resp_call *call, const struct line_word *key, size_t max);
+struct bytes resp_shorten_key(struct resp_call *call, const struct bytes *key, size_t max);
 /* Turns the puts from this operation on into evictions if their values are too large. */
 void resp_evict_large_values(struct resp_call *call, size_t first_step);
 
@@ -407,7 +407,7 @@ void resp_listing_free(struct resp *resp, struct resp_client *client);
 
 /* commands.c */
 /* Returns the command or subcommand that the first words name, or NULL. */
-const struct resp_command *resp_command_find(const struct line_word *words, uint32_t n);
+const struct resp_command *resp_command_find(const struct bytes *words, uint32_t n);
 bool resp_has_arity(const struct resp_command *command, uint32_t n);
 void resp_answer_unknown(struct resp_call *call); /* Replies to a request for which resp_command_find has no command. */
 
@@ -439,7 +439,7 @@ void resp_leave(struct resp *resp, struct resp_client *client); /* Queues the cl
 void resp_free_topics(struct resp *resp);
 
 /* messages.c */
-void resp_add_message(struct resp_call *call, const struct line_word *channel, const struct line_word *text); /* adds a PUBLISH operation */
+void resp_add_message(struct resp_call *call, const struct bytes *channel, const struct bytes *text); /* adds a PUBLISH operation */
 /* Delivers a finished transaction's unreplicated PUBLISH messages to this bridge's subscribers. Messages stay unreplicated ("muted") if
  * their socket is read-only. */
 void resp_send_muted(const struct resp_response *response);
@@ -451,28 +451,28 @@ bool resp_waits_for_subscribers(struct resp_call *call);
 
 /* raft_commands.c */
 /* Adds an operation that checks the lock named in the RAFT.HELD command `words`. */
-void resp_add_held_check(struct resp_call *call, const struct line_word *words);
+void resp_add_held_check(struct resp_call *call, const struct bytes *words);
 void resp_write_lost_lock(struct resp_writer *writer);
 void resp_write_change(struct codec_state *codec_state, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output);
 
 /* glob.c */
 /* Compiles a glob pattern. Returns false if the part between two stars matches more than 64 bytes. */
-bool resp_glob_compile(struct resp_glob *glob, const struct line_word *pattern, bool any_case);
+bool resp_glob_compile(struct resp_glob *glob, const struct bytes *pattern, bool any_case);
 bool resp_glob_matches(struct resp_glob *glob, const uint8_t *text, size_t size);
 /* Returns true if the pattern has the form "prefix*", and copies the prefix to `buf`. */
-bool resp_glob_is_prefix(const struct line_word *pattern, uint8_t buf[KV_KEY_SIZE_MAX], size_t *ret_size);
+bool resp_glob_is_prefix(const struct bytes *pattern, uint8_t buf[KV_KEY_SIZE_MAX], size_t *ret_size);
 /* Copies the pattern's literal start, up to the first wildcard, to `buf`. Returns its size. */
 size_t resp_glob_prefix(const uint8_t *pattern, size_t size, uint8_t *buf, size_t max);
 
 /* flush.c */
 /* Deletes all keys with the prefix. An empty prefix needs the right to flush, or the error says that the command `name` is disabled. */
-void resp_clear(struct resp_call *call, const char *name, const struct line_word *prefix);
+void resp_clear(struct resp_call *call, const char *name, const struct bytes *prefix);
 
 /* scan.c */
 /* Compiles the pattern into resp->glob. Returns false if the command has failed. */
-bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case);
+bool resp_check_pattern(struct resp_call *call, const struct bytes *pattern, bool any_case);
 /* Like resp_check_pattern, for a pattern that may be only as long as a key. */
-bool resp_check_short_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case);
+bool resp_check_short_pattern(struct resp_call *call, const struct bytes *pattern, bool any_case);
 void resp_free_cursors(struct resp_application *application);
 
 /* answers.c */

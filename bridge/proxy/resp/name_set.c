@@ -13,14 +13,14 @@ static struct entry *entries_of(const struct name_set *set)
 	return (struct entry *)(void *)set->entries.bytes;
 }
 
-static struct line_word name_of(const struct name_set *set, const struct entry *entry)
+static struct bytes name_of(const struct name_set *set, const struct entry *entry)
 {
-	return (struct line_word){set->bytes.bytes + entry->at, entry->size};
+	return (struct bytes){set->bytes.bytes + entry->at, entry->size};
 }
 
-static int compare_to(const struct name_set *set, const struct entry *entry, struct line_word name)
+static int compare_to(const struct name_set *set, const struct entry *entry, struct bytes name)
 {
-	const struct line_word own = name_of(set, entry);
+	const struct bytes own = name_of(set, entry);
 	return line_compare(&own, &name);
 }
 
@@ -42,7 +42,7 @@ void name_set_fini(struct name_set *set)
 
 /* Adding --------------------------------------------------------------------------------------------------- */
 
-static void add_entry(struct name_set *set, struct line_word name, bool exists)
+static void add_entry(struct name_set *set, struct bytes name, bool exists)
 {
 	const struct entry entry = {.at = set->bytes.len, .size = (uint16_t)name.size, .exists = exists};
 	struct output output = {.pool = set->pool, .buffer = &set->bytes, .failed = set->has_failed};
@@ -53,13 +53,13 @@ static void add_entry(struct name_set *set, struct line_word name, bool exists)
 	set->has_failed = output.failed;
 }
 
-void name_set_append(struct name_set *set, struct line_word name)
+void name_set_append(struct name_set *set, struct bytes name)
 {
 	add_entry(set, name, true);
 	set->n_appended = name_set_entries(set);
 }
 
-void name_set_change(struct name_set *set, struct line_word name, bool exists)
+void name_set_change(struct name_set *set, struct bytes name, bool exists)
 {
 	uint32_t low = 0, high = set->n_appended;
 	while (low < high) {
@@ -104,7 +104,7 @@ static const struct entry *next_entry(struct name_cursor *cursor)
 	bool has_appended = cursor->appended < set->n_appended;
 	if (cursor->changed == end)
 		return has_appended ? &entries[cursor->appended++] : NULL;
-	const struct line_word changed = name_of(set, &entries[cursor->changed]);
+	const struct bytes changed = name_of(set, &entries[cursor->changed]);
 	if (has_appended && compare_to(set, &entries[cursor->appended], changed) < 0)
 		return &entries[cursor->appended++];
 	while (cursor->changed + 1 < end && compare_to(set, &entries[cursor->changed + 1], changed) == 0)
@@ -112,7 +112,7 @@ static const struct entry *next_entry(struct name_cursor *cursor)
 	return &entries[cursor->changed++];
 }
 
-bool name_cursor_next(struct name_cursor *cursor, struct line_word *ret_name)
+bool name_cursor_next(struct name_cursor *cursor, struct bytes *ret_name)
 {
 	const struct entry *entry = next_entry(cursor);
 	while (entry != NULL && !entry->exists)

@@ -18,8 +18,8 @@ struct name_set {
 };
 
 /* `name` must be greater than all names in the set, and no change may have been made yet. */
-void name_set_append(struct name_set *set, struct line_word name);
-void name_set_change(struct name_set *set, struct line_word name, bool exists);
+void name_set_append(struct name_set *set, struct bytes name);
+void name_set_change(struct name_set *set, struct bytes name, bool exists);
 /* Returns the number of appended names, plus the number of changes to other names. */
 uint32_t name_set_entries(const struct name_set *set);
 size_t name_set_memory(const struct name_set *set);
@@ -31,6 +31,6 @@ struct name_cursor {
 	uint32_t appended, changed;
 };
 struct name_cursor name_set_sort(struct name_set *set); /* The set must not be changed afterwards. */
-bool name_cursor_next(struct name_cursor *cursor, struct line_word *ret_name);
+bool name_cursor_next(struct name_cursor *cursor, struct bytes *ret_name);
 
 #endif

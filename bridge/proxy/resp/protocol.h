@@ -47,16 +47,16 @@ struct resp_reader {
 };
 
 /* This word is one byte too large for a value. */
-extern const struct line_word resp_dropped_word;
+extern const struct bytes resp_dropped_word;
 
-static inline bool resp_is_dropped(const struct line_word *word)
+static inline bool resp_is_dropped(const struct bytes *word)
 {
 	return word->data == resp_dropped_word.data;
 }
 
 /* The name and arguments of a request. The words point into the input buffer. Zero-initialise the struct. */
 struct resp_words {
-	struct line_word *words; /* the array is owned by this struct */
+	struct bytes *words; /* the array is owned by this struct */
 	uint32_t n;
 	uint32_t capacity;
 	bool has_dropped; /* One of the words is resp_dropped_word. */
@@ -95,8 +95,8 @@ void resp_put_error(struct resp_writer *writer, const char *format, ...) __attri
 void resp_put_verror(struct resp_writer *writer, const char *format, va_list arguments) __attribute__((format(printf, 2, 0)));
 void resp_put_integer(struct resp_writer *writer, int64_t number);
 void resp_put_string(struct resp_writer *writer, const void *bytes, size_t size);
-void resp_put_joined(struct resp_writer *writer, const struct line_word *first,
-		     const struct line_word *second); /* writes `first` and `second` together as a single bulk string */
+void resp_put_joined(struct resp_writer *writer, const struct bytes *first,
+		     const struct bytes *second); /* writes `first` and `second` together as a single bulk string */
 void resp_put_text(struct resp_writer *writer, const char *text);
 /* writes a verbatim string in RESP3, and a bulk string in RESP2 */
 void resp_put_verbatim(struct resp_writer *writer, const void *text, size_t size);

@@ -23,7 +23,7 @@ static const char unauthenticated_array_text[] = "ERR Protocol error: unauthenti
 static const char unauthenticated_string_text[] = "ERR Protocol error: unauthenticated bulk length";
 
 static uint8_t zeros[KV_VALUE_SIZE_MAX + 1]; /* Without `const`, the array takes no space in the program's file. */
-const struct line_word resp_dropped_word = {zeros, sizeof zeros};
+const struct bytes resp_dropped_word = {zeros, sizeof zeros};
 
 void resp_words_fini(struct resp_words *words)
 {
@@ -35,13 +35,13 @@ bool resp_words_add(struct resp_words *words, const uint8_t *data, size_t size)
 {
 	if (words->n == words->capacity) {
 		uint32_t capacity = words->capacity < WORDS_CAPACITY_MIN ? WORDS_CAPACITY_MIN : 2 * words->capacity;
-		struct line_word *bigger = memory_resize(words->words, capacity, sizeof *bigger);
+		struct bytes *bigger = memory_resize(words->words, capacity, sizeof *bigger);
 		if (bigger == NULL)
 			return false;
 		words->words = bigger;
 		words->capacity = capacity;
 	}
-	words->words[words->n++] = (struct line_word){data, size};
+	words->words[words->n++] = (struct bytes){data, size};
 	return true;
 }
 

@@ -46,8 +46,8 @@ enum resp_lookup {
 };
 
 struct resp_login {
-	const struct line_word *name; /* This is NULL if the client has sent only a password. */
-	const struct line_word *password;
+	const struct bytes *name; /* This is NULL if the client has sent only a password. */
+	const struct bytes *password;
 	bool is_in_use; /* The connection must keep its present application. */
 };
 

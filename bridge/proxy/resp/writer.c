@@ -87,7 +87,7 @@ void resp_put_string(struct resp_writer *writer, const void *bytes, size_t size)
 	output_use(writer->output, at + size + 2);
 }
 
-void resp_put_joined(struct resp_writer *writer, const struct line_word *first, const struct line_word *second)
+void resp_put_joined(struct resp_writer *writer, const struct bytes *first, const struct bytes *second)
 {
 	put_header(writer, '$', (int64_t)(first->size + second->size));
 	resp_put_bytes(writer, first->data, first->size);

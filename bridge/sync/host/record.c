@@ -32,18 +32,18 @@ static struct file_text encode(const struct sync_record *record)
 }
 
 /* Replaces control characters, because the status is printed to a terminal, and any client that can write the key can set it. */
-static void read_status(struct line_word word, struct sync_problem *ret)
+static void read_status(struct bytes word, struct sync_problem *ret)
 {
 	(void)snprintf(ret->text, sizeof ret->text, "%.*s", (int)word.size, (const char *)word.data);
 	replace_controls(ret->text, "");
 }
 
-bool sync_record_decode(struct line_word encoded, struct sync_record *ret)
+bool sync_record_decode(struct bytes encoded, struct sync_record *ret)
 {
 	uint8_t value[ENCODED_SIZE_MAX];
 	const size_t size = encoded.size <= sizeof value ? encoded.size : 0;
 	bool has_prefix = false, has_hash = false;
-	struct line_word name, word;
+	struct bytes name, word;
 	size_t at = 0;
 	*ret = (struct sync_record){0};
 	memcpy(value, encoded.data, size);

@@ -22,7 +22,7 @@ struct sync_record {
 };
 
 /* Returns false if the value is no record. */
-bool sync_record_decode(struct line_word value, struct sync_record *ret);
+bool sync_record_decode(struct bytes value, struct sync_record *ret);
 
 struct sync_reporter {
 	const struct sync_settings *settings;

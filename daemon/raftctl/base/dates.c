@@ -65,7 +65,7 @@ static bool parse_date(const char *text, uint64_t *ret_ms)
 const char *history_point_parse(const char *text, uint64_t now_ms, struct history_point *ret)
 {
 	static const char ago[] = " ago";
-	struct line_word word = {(const uint8_t *)text, strlen(text)};
+	struct bytes word = {(const uint8_t *)text, strlen(text)};
 	uint8_t kind = KV_DEADLINE_NONE;
 	uint64_t number = 0;
 	*ret = (struct history_point){UINT64_MAX, UINT64_MAX};

@@ -10,19 +10,19 @@
 
 #define WORDS_MAX 5U
 
-static void copy_word(char text[DIAGNOSIS_WORD_SIZE], const struct line_word *word)
+static void copy_word(char text[DIAGNOSIS_WORD_SIZE], const struct bytes *word)
 {
 	(void)snprintf(text, DIAGNOSIS_WORD_SIZE, "%.*s", (int)word->size, (const char *)word->data);
 }
 
-static void read_port(const struct line_word words[WORDS_MAX], struct diagnosed_port *port)
+static void read_port(const struct bytes words[WORDS_MAX], struct diagnosed_port *port)
 {
 	copy_word(port->wanted, &words[2]);
 	copy_word(port->open, &words[3]);
 	copy_word(port->error, &words[4]);
 }
 
-static bool read_rejection(const struct line_word words[WORDS_MAX], struct diagnosed_rejection *rejection)
+static bool read_rejection(const struct bytes words[WORDS_MAX], struct diagnosed_rejection *rejection)
 {
 	copy_word(rejection->command, &words[1]);
 	return line_read_u64(&words[2], &rejection->age_s);
@@ -32,7 +32,7 @@ static bool read_rejection(const struct line_word words[WORDS_MAX], struct diagn
 static void read_line(const char *line, struct diagnosis *diagnosis)
 {
 	struct fixed_string copy = string_format("%s", line);
-	struct line_word words[WORDS_MAX] = {0};
+	struct bytes words[WORDS_MAX] = {0};
 	const size_t size = strlen(copy.text);
 	size_t at = 0, n = 0;
 	while (n < WORDS_MAX && line_next_word((uint8_t *)copy.text, size, &at, &words[n]) == LINE_OK && words[n].data != NULL)

@@ -55,7 +55,7 @@ int line_client_report(const struct line_client *client, const struct reply_line
 	/* The advice for a lock is a request of the line protocol, which raftctl accepts as its arguments. */
 	const uint8_t *request = memmem(line->value.data, line->value.size, LOCK_TEXT_ADVICE, strlen(LOCK_TEXT_ADVICE));
 	if (reply_line_is_error(line, LINE_E_LOCKED) && request != NULL && client->ctl->options.socket_path == NULL) {
-		const struct line_word words = word_after(line->value, (size_t)(request - line->value.data) + strlen(LOCK_TEXT_ADVICE));
+		const struct bytes words = bytes_after(line->value, (size_t)(request - line->value.data) + strlen(LOCK_TEXT_ADVICE));
 		return ctl_fail(CTL_FAILED, "%.*sraftctl %.*s", (int)(line->value.size - words.size), (const char *)line->value.data,
 				(int)words.size, (const char *)words.data);
 	}

@@ -43,8 +43,8 @@ struct request_call {
 	const void *reply_type;
 	uint64_t expected; /* for cas, the expected revision; for REQUEST_HOLD, how many ms to wait for the locked key */
 	uint64_t ttl_ms;   /* for REQUEST_HOLD, the key's TTL, which a repeated request restarts, or 0 for no TTL */
-	struct line_word key;
-	struct line_word value;
+	struct bytes key;
+	struct bytes value;
 	const struct kv_step *steps; /* the operations of a KV_TRANSACTION or KV_REQUEST_READ */
 	size_t n_steps;
 	const struct kv_range *range; /* the key range of a KV_REQUEST_RANGE or REQUEST_WATCH */

@@ -176,7 +176,7 @@ static inline void decode_blocks(uint8_t *text, size_t len, size_t *from, size_t
 	*from += block_sum((block)overhang & 1);
 }
 
-static int __attribute__((noinline)) split_quoted(uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
+static int __attribute__((noinline)) split_quoted(uint8_t *text, size_t len, size_t *at, struct bytes *ret_word)
 {
 	size_t from = *at + 1;
 	size_t to = from;
@@ -196,18 +196,18 @@ static int __attribute__((noinline)) split_quoted(uint8_t *text, size_t len, siz
 		return LINE_UNTERMINATED;
 	if (from + 1 < len && text[from + 1] != ' ')
 		return LINE_AFTER_QUOTE;
-	*ret_word = (struct line_word){text + *at + 1, to - *at - 1};
+	*ret_word = (struct bytes){text + *at + 1, to - *at - 1};
 	*at = from + 1;
 	return LINE_OK;
 }
 
-int line_next_word(uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
+int line_next_word(uint8_t *text, size_t len, size_t *at, struct bytes *ret_word)
 {
 	size_t start = *at;
 	while (start < len && text[start] == ' ')
 		start++;
 	*at = start;
-	*ret_word = (struct line_word){0};
+	*ret_word = (struct bytes){0};
 	if (start == len)
 		return LINE_OK;
 	if (text[start] == '"')
@@ -215,7 +215,7 @@ int line_next_word(uint8_t *text, size_t len, size_t *at, struct line_word *ret_
 	size_t end = skip_plain(text, len, skip_usual(text, len, start), UINT8_MAX);
 	if (end < len && text[end] != ' ')
 		return text[end] == '"' ? LINE_QUOTE : text[end] == 0 ? LINE_ZERO : LINE_CONTROL;
-	*ret_word = (struct line_word){text + start, end - start};
+	*ret_word = (struct bytes){text + start, end - start};
 	*at = end;
 	return LINE_OK;
 }
@@ -223,7 +223,7 @@ int line_next_word(uint8_t *text, size_t len, size_t *at, struct line_word *ret_
 int line_split(uint8_t *text, size_t len, struct line *ret_line)
 {
 	struct line line = {0};
-	struct line_word word;
+	struct bytes word;
 	size_t at = 0;
 	int r;
 	if (len > 0 && text[len - 1] == '\r')
@@ -238,7 +238,7 @@ int line_split(uint8_t *text, size_t len, struct line *ret_line)
 	return r;
 }
 
-bool line_read_u64(const struct line_word *word, uint64_t *ret)
+bool line_read_u64(const struct bytes *word, uint64_t *ret)
 {
 	uint64_t value = 0;
 	if (word->size == 0 || word->size > LINE_U64_SIZE_MAX)
@@ -255,21 +255,21 @@ bool line_read_u64(const struct line_word *word, uint64_t *ret)
 	return true;
 }
 
-int line_compare(const struct line_word *a, const struct line_word *b)
+int line_compare(const struct bytes *a, const struct bytes *b)
 {
 	size_t size = a->size < b->size ? a->size : b->size;
 	int order = size == 0 ? 0 : memcmp(a->data, b->data, size);
 	return order != 0 ? order : (a->size > b->size) - (a->size < b->size);
 }
 
-const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, uint64_t *ret_time)
+const char *line_read_ttl(const struct bytes *word, uint8_t *ret_deadline, uint64_t *ret_time)
 {
 	static const struct {
 		const char *name;
 		uint64_t ms;
 	} units[] = {{"ms", 1}, {"s", 1000}, {"m", 60000}, {"h", 3600000}, {"d", 86400000}, {"", 1000}};
-	struct line_word digits = {word->data, 0};
-	if (word->size > 1 && word->data[0] == '@' && line_read_u64(&(struct line_word){word->data + 1, word->size - 1}, ret_time) &&
+	struct bytes digits = {word->data, 0};
+	if (word->size > 1 && word->data[0] == '@' && line_read_u64(&(struct bytes){word->data + 1, word->size - 1}, ret_time) &&
 	    *ret_time <= KV_TIME_MAX) {
 		*ret_deadline = KV_DEADLINE_AT;
 		return NULL;
@@ -278,7 +278,7 @@ const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, u
 		digits.size++;
 	for (size_t k = 0; digits.size > 0 && k < sizeof units / sizeof units[0]; k++) {
 		uint64_t number;
-		if (!line_word_is(&(struct line_word){word->data + digits.size, word->size - digits.size}, units[k].name))
+		if (!line_word_is(&(struct bytes){word->data + digits.size, word->size - digits.size}, units[k].name))
 			continue;
 		if (!line_read_u64(&digits, &number) || number > TTL_DAYS_MAX * 86400000 / units[k].ms)
 			return "the time is longer than 36500d, which is the limit";

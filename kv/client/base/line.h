@@ -2,6 +2,7 @@
 #ifndef RAFT_KV_LINE_H
 #define RAFT_KV_LINE_H
 
+#include "common/base/byte_slice.h"
 #include "kv/format/limits.h"
 #include "kv/format/ttl.h"
 
@@ -20,14 +21,9 @@
 #define LINE_QUOTED_SIZE_MAX(size) (4u * (size_t)(size) + 2u)
 #define LINE_U64_SIZE_MAX 20u
 
-struct line_word {
-	const uint8_t *data;
-	size_t size;
-};
-
 struct line {
 	unsigned n_words;
-	struct line_word words[LINE_WORDS_MAX];
+	struct bytes words[LINE_WORDS_MAX];
 };
 
 enum line_result {
@@ -47,16 +43,16 @@ const char *line_result_text(int result); /* what is wrong and what to do */
 int line_split(uint8_t *text, size_t len, struct line *ret_line) __attribute__((warn_unused_result));
 
 /* The next word from text[*at] on, decoded in place. A word whose data are NULL: there is none. */
-int line_next_word(uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
+int line_next_word(uint8_t *text, size_t len, size_t *at, struct bytes *ret_word)
 	__attribute__((warn_unused_result));
 
-static inline bool line_word_is(const struct line_word *word, const char *text)
+static inline bool line_word_is(const struct bytes *word, const char *text)
 {
 	return word->size == strlen(text) && (word->size == 0 || memcmp(word->data, text, word->size) == 0);
 }
 
 int line_hex_digit(uint8_t c);						/* -1: the byte is no such digit */
-int line_compare(const struct line_word *a, const struct line_word *b); /* bytewise, as memcmp */
+int line_compare(const struct bytes *a, const struct bytes *b); /* bytewise, as memcmp */
 
 enum line_error {
 	LINE_E_BAD_REQUEST,
@@ -97,7 +93,7 @@ struct line_problem {
 };
 
 /* Reads 30, 30s, 500ms, 10m, 2h or 7d as KV_DEADLINE_AFTER, and @MILLISECONDS since 1970 as KV_DEADLINE_AT. Returns what is wrong, or NULL. */
-const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, uint64_t *ret_time);
+const char *line_read_ttl(const struct bytes *word, uint8_t *ret_deadline, uint64_t *ret_time);
 
 /* True when the word can be written without quotes. */
 bool line_is_plain(const uint8_t *data, size_t size);
@@ -108,6 +104,6 @@ size_t line_write_word(uint8_t *buf, const uint8_t *data, size_t size);
 /* Writes the number in decimal and returns its length, at most LINE_U64_SIZE_MAX. */
 size_t line_write_u64(uint8_t *buf, uint64_t value);
 /* True and *ret only if the word is one decimal number that fits. */
-bool line_read_u64(const struct line_word *word, uint64_t *ret);
+bool line_read_u64(const struct bytes *word, uint64_t *ret);
 
 #endif

@@ -18,7 +18,7 @@ const char *line_mode_name(uint8_t attachment)
 	return mode_names[attachment];
 }
 
-bool line_read_mode(const struct line_word *word, uint8_t *ret_attachment)
+bool line_read_mode(const struct bytes *word, uint8_t *ret_attachment)
 {
 	for (size_t k = 0; k < N_MODES; k++) {
 		if (line_word_is(word, mode_names[k])) {
@@ -67,7 +67,7 @@ size_t line_write_details(uint8_t buf[LINE_DETAILS_SIZE_MAX], const struct kv_de
 	return (size_t)(write_unless_zero(at, " delay ", attributes->delay_ms) - buf);
 }
 
-static bool read_detail(const struct line_word *name, const struct line_word *value, struct kv_details *details)
+static bool read_detail(const struct bytes *name, const struct bytes *value, struct kv_details *details)
 {
 	struct kv_attributes *attributes = &details->attributes;
 	uint64_t number = 0;
@@ -102,7 +102,7 @@ static bool read_detail(const struct line_word *name, const struct line_word *va
 
 bool line_split_details(uint8_t *text, size_t len, struct line *ret_line, struct kv_details *ret_details)
 {
-	struct line_word word, value;
+	struct bytes word, value;
 	size_t at = 0;
 	*ret_line = (struct line){0};
 	*ret_details = (struct kv_details){0};

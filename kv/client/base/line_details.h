@@ -9,7 +9,7 @@
 
 /* A leased key's mode is the name of its enum kv_attachment. KV_ATTACH_NONE is "hold", because the lease is then a bridge's. */
 const char *line_mode_name(uint8_t attachment);
-bool line_read_mode(const struct line_word *word, uint8_t *ret_attachment);
+bool line_read_mode(const struct bytes *word, uint8_t *ret_attachment);
 
 /* Writes each detail that is not 0 or empty, after a space. Returns the size of the text. */
 size_t line_write_details(uint8_t buf[LINE_DETAILS_SIZE_MAX], const struct kv_details *details);

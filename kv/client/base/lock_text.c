@@ -9,17 +9,17 @@
 #define SHOWN_SIZE_MAX 100U
 
 /* Returns false if the key is outside the space, so that the client must not learn its name. */
-static bool strip_prefix(const struct key_space *space, struct line_word *key)
+static bool strip_prefix(const struct key_space *space, struct bytes *key)
 {
 	if (space->prefix_size == 0)
 		return true;
-	if (!word_begins(*key, (struct line_word){space->prefix, space->prefix_size}))
+	if (!bytes_begin_with(*key, (struct bytes){space->prefix, space->prefix_size}))
 		return false;
-	*key = word_after(*key, space->prefix_size);
+	*key = bytes_after(*key, space->prefix_size);
 	return true;
 }
 
-struct fixed_string lock_text_quote(struct line_word word)
+struct fixed_string lock_text_quote(struct bytes word)
 {
 	uint8_t quoted[LINE_QUOTED_SIZE_MAX(SHOWN_SIZE_MAX)];
 	const size_t size = line_write_word(quoted, word.data, min_u64(word.size, SHOWN_SIZE_MAX));
@@ -27,7 +27,7 @@ struct fixed_string lock_text_quote(struct line_word word)
 }
 
 /* The advice is pasted into nc, redis-cli and shells, so it has the key only if none of them needs quotes for it. */
-static bool needs_no_quotes(struct line_word key)
+static bool needs_no_quotes(struct bytes key)
 {
 	for (size_t k = 0; k < key.size; k++) {
 		const uint8_t c = key.data[k];
@@ -40,7 +40,7 @@ static bool needs_no_quotes(struct line_word key)
 
 static struct fixed_string describe_lock(const struct kv_lock_conflict *conflict, const struct key_space *space)
 {
-	struct line_word holder = {conflict->holder, conflict->holder_size};
+	struct bytes holder = {conflict->holder, conflict->holder_size};
 	if (conflict->kind == KV_LOCK_HELD)
 		return string_format("is a lock that is held by %s", lock_text_quote(holder).text);
 	if (conflict->kind == KV_LOCK_SESSION)
@@ -57,7 +57,7 @@ struct fixed_string lock_text(const struct answer *answer, const struct key_spac
 	struct kv_lock_conflict conflict;
 	if (!kv_lock_conflict_decode(answer->data, answer->size, &conflict))
 		return string_format(LOCK_TEXT_GENERAL);
-	struct line_word key = {conflict.key, conflict.key_size};
+	struct bytes key = {conflict.key, conflict.key_size};
 	if (!strip_prefix(space, &key))
 		return string_format(LOCK_TEXT_GENERAL);
 	const struct fixed_string name = needs_no_quotes(key) ? lock_text_quote(key) : string_format("KEY");

@@ -12,7 +12,7 @@
 enum lock_text_syntax { LOCK_TEXT_LINE, LOCK_TEXT_REDIS };
 
 /* Quotes a key or a holder's value as the line protocol does, and shortens a long one. */
-struct fixed_string lock_text_quote(struct line_word word);
+struct fixed_string lock_text_quote(struct bytes word);
 
 /* Names the lock, its holder, and the request that breaks it. The answer must have the error LINE_E_LOCKED. */
 struct fixed_string lock_text(const struct answer *answer, const struct key_space *space, enum lock_text_syntax syntax);

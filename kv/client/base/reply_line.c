@@ -14,7 +14,7 @@ enum layout {
 };
 
 struct reply_form {
-	struct line_word name;
+	struct bytes name;
 	enum reply_line_kind kind;
 	enum layout layout;
 	unsigned n_words_min; /* This minimum includes the first word. It is 0 if the line is not split as a whole. */
@@ -41,30 +41,30 @@ static const struct reply_form forms[] = {
 
 static const struct reply_form *find_form(const uint8_t *text, size_t size)
 {
-	struct line_word name = {text, 0};
+	struct bytes name = {text, 0};
 	while (name.size < size && text[name.size] != ' ')
 		name.size++;
 	for (size_t k = 0; k < sizeof forms / sizeof *forms; k++)
-		if (word_equals(name, forms[k].name))
+		if (bytes_equal(name, forms[k].name))
 			return &forms[k];
 	return NULL;
 }
 
 /* The text of a line is not quoted. It reaches from the space at the offset `at` to the end of the line. */
-static bool read_text(const uint8_t *text, size_t size, size_t at, struct line_word *ret)
+static bool read_text(const uint8_t *text, size_t size, size_t at, struct bytes *ret)
 {
 	if (at == size)
 		return false;
-	*ret = (struct line_word){text + at + 1, size - at - 1};
+	*ret = (struct bytes){text + at + 1, size - at - 1};
 	return true;
 }
 
-static bool read_word(uint8_t *text, size_t size, size_t *at, struct line_word *ret)
+static bool read_word(uint8_t *text, size_t size, size_t *at, struct bytes *ret)
 {
 	return line_next_word(text, size, at, ret) == LINE_OK && ret->data != NULL;
 }
 
-static bool read_item(const struct line_word *words, struct reply_line *line)
+static bool read_item(const struct bytes *words, struct reply_line *line)
 {
 	if (!line_read_u64(&words[1], &line->revision)) {
 		if (line->kind != REPLY_OK)
@@ -79,7 +79,7 @@ static bool read_item(const struct line_word *words, struct reply_line *line)
 	return true;
 }
 
-static bool read_number(const struct line_word *word, struct reply_line *line)
+static bool read_number(const struct bytes *word, struct reply_line *line)
 {
 	if (line->kind != REPLY_TTL || !line_word_is(word, "never"))
 		return line_read_u64(word, &line->number);
@@ -90,19 +90,19 @@ static bool read_number(const struct line_word *word, struct reply_line *line)
 /* Removes the words "spared N" from the end of an OK or COUNT line. Returns the remaining size. */
 static size_t read_spared(const uint8_t *text, size_t size, struct reply_line *line)
 {
-	const struct line_word lead = word_of(" spared ");
+	const struct bytes lead = bytes_of(" spared ");
 	const uint8_t *found = memmem(text, size, lead.data, lead.size);
 	if (found == NULL)
 		return size;
 	const size_t at = (size_t)(found - text);
-	const struct line_word number = word_after((struct line_word){text, size}, at + lead.size);
+	const struct bytes number = bytes_after((struct bytes){text, size}, at + lead.size);
 	return line_read_u64(&number, &line->n_spared) ? at : size;
 }
 
 static bool read_fields(const struct reply_form *form, uint8_t *text, size_t size, struct reply_line *line)
 {
 	size_t at = form->name.size;
-	struct line_word id;
+	struct bytes id;
 	if (form->layout == LAYOUT_TEXT)
 		return read_text(text, size, at, &line->value);
 	if (form->layout == LAYOUT_ERROR)
@@ -113,7 +113,7 @@ static bool read_fields(const struct reply_form *form, uint8_t *text, size_t siz
 	if (form->kind == REPLY_OK || form->kind == REPLY_COUNT)
 		size = read_spared(text, size, line);
 	struct line split;
-	const struct line_word *words = split.words;
+	const struct bytes *words = split.words;
 	if (!line_split_details(text, size, &split, &line->details) || split.n_words < form->n_words_min)
 		return false;
 	if (form->layout == LAYOUT_ITEM)
@@ -143,11 +143,11 @@ void reply_line_parse(uint8_t *text, size_t size, struct reply_line *ret)
 
 uint64_t reply_line_next_step(const struct reply_line *error, size_t *at)
 {
-	const struct line_word lead = word_of(*at == 0 ? "step " : ", ");
-	if (error->kind != REPLY_ERROR || !word_begins(word_after(error->value, *at), lead))
+	const struct bytes lead = bytes_of(*at == 0 ? "step " : ", ");
+	if (error->kind != REPLY_ERROR || !bytes_begin_with(bytes_after(error->value, *at), lead))
 		return 0;
-	const struct line_word rest = word_after(error->value, *at + lead.size);
-	struct line_word digits = {rest.data, 0};
+	const struct bytes rest = bytes_after(error->value, *at + lead.size);
+	struct bytes digits = {rest.data, 0};
 	while (digits.size < rest.size && rest.data[digits.size] != ',' && rest.data[digits.size] != ':')
 		digits.size++;
 	uint64_t step;

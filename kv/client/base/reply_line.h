@@ -37,8 +37,8 @@ struct reply_line {
 	bool has_expired; /* A REPLY_DELETE has this flag if the key's TTL has ended. */
 	uint64_t revision, number;
 	uint64_t n_spared; /* the locks and anchors that a deletion by prefix has left */
-	struct line_word key, value;
-	struct line_word prefix; /* Only REPLY_IDENTITY has a prefix. */
+	struct bytes key, value;
+	struct bytes prefix; /* Only REPLY_IDENTITY has a prefix. */
 	struct kv_details details;
 };
 

@@ -19,7 +19,7 @@
 /* Reading words ---------------------------------------------------------------------------------------- */
 
 /* Reads the rest of the line, which must have fewer than `capacity` words, and returns their number. */
-static unsigned read_words(struct parser *parser, struct line_word *ret_words, unsigned capacity)
+static unsigned read_words(struct parser *parser, struct bytes *ret_words, unsigned capacity)
 {
 	unsigned n = 0;
 	while ((ret_words[n] = next(parser)).data != NULL)
@@ -32,7 +32,7 @@ static unsigned read_words(struct parser *parser, struct line_word *ret_words, u
 
 /* Reads n arguments, which `option` may precede unless it is NULL. Only the number of words shows whether the option is there, so a key
  * may look like an option. Returns the first argument, or NULL after an error. */
-static const struct line_word *read_arguments(struct parser *parser, struct line_word words[LINE_WORDS_MAX], unsigned n, const char *option)
+static const struct bytes *read_arguments(struct parser *parser, struct bytes words[LINE_WORDS_MAX], unsigned n, const char *option)
 {
 	unsigned found = read_words(parser, words, LINE_WORDS_MAX);
 	if (found != n && (option == NULL || found != n + 1 || !line_word_is(&words[0], option)))
@@ -42,7 +42,7 @@ static const struct line_word *read_arguments(struct parser *parser, struct line
 
 /* Commands with one key -------------------------------------------------------------------------------- */
 
-static void make_write(struct parser *parser, enum kv_operation operation, struct line_word key, struct line_word value)
+static void make_write(struct parser *parser, enum kv_operation operation, struct bytes key, struct bytes value)
 {
 	parser->call->kind = REQUEST_WRITE;
 	parser->call->operation = (uint8_t)operation;
@@ -51,7 +51,7 @@ static void make_write(struct parser *parser, enum kv_operation operation, struc
 }
 
 /* The last two words are the key and the value, so a key may look like an option. */
-static void add_put_request(struct parser *parser, struct kv_step step, const struct line_word *words, unsigned n)
+static void add_put_request(struct parser *parser, struct kv_step step, const struct bytes *words, unsigned n)
 {
 	bool is_valid = n >= 2 && n % 2 == 0;
 	for (unsigned k = 0; k + 2 < n; k += 2)
@@ -67,7 +67,7 @@ static void add_put_request(struct parser *parser, struct kv_step step, const st
 
 static void parse_put(struct parser *parser)
 {
-	struct line_word words[PUT_WORDS_MAX + 1];
+	struct bytes words[PUT_WORDS_MAX + 1];
 	unsigned n = read_words(parser, words, PUT_WORDS_MAX + 1);
 	if (n == 2)
 		make_write(parser, KV_PUT, words[0], words[1]);
@@ -77,13 +77,13 @@ static void parse_put(struct parser *parser)
 
 static void parse_update(struct parser *parser)
 {
-	struct line_word words[PUT_WORDS_MAX + 1];
+	struct bytes words[PUT_WORDS_MAX + 1];
 	add_put_request(parser, UPDATE_STEP, words, read_words(parser, words, PUT_WORDS_MAX + 1));
 }
 
 static void parse_inspect(struct parser *parser)
 {
-	struct line_word word = need(parser);
+	struct bytes word = need(parser);
 	if (line_word_is(&word, "-s")) {
 		parser->call->kind = REQUEST_STALE;
 		word = need(parser);
@@ -93,8 +93,8 @@ static void parse_inspect(struct parser *parser)
 
 static void parse_get(struct parser *parser)
 {
-	struct line_word words[LINE_WORDS_MAX];
-	const struct line_word *key = read_arguments(parser, words, 1, "-s");
+	struct bytes words[LINE_WORDS_MAX];
+	const struct bytes *key = read_arguments(parser, words, 1, "-s");
 	if (key == NULL)
 		return;
 	parser->call->kind = key == words ? REQUEST_READ : REQUEST_STALE;
@@ -104,11 +104,11 @@ static void parse_get(struct parser *parser)
 
 static void parse_delete(struct parser *parser)
 {
-	struct line_word words[LINE_WORDS_MAX];
+	struct bytes words[LINE_WORDS_MAX];
 	const unsigned n = read_words(parser, words, LINE_WORDS_MAX);
 	const bool is_confirmed = n == 3 && line_word_is(&words[1], "--yes");
 	if (n == 1) {
-		make_write(parser, KV_DELETE, words[0], (struct line_word){0});
+		make_write(parser, KV_DELETE, words[0], (struct bytes){0});
 	} else if ((n != 2 && !is_confirmed) || !line_word_is(&words[0], "-p")) {
 		reject_if(parser, parser->usage);
 	} else if (words[n - 1].size == 0 && !is_confirmed) {
@@ -122,7 +122,7 @@ static void parse_delete(struct parser *parser)
 
 static void parse_cas(struct parser *parser)
 {
-	struct line_word words[LINE_WORDS_MAX];
+	struct bytes words[LINE_WORDS_MAX];
 	if (read_arguments(parser, words, 3, NULL) == NULL)
 		return;
 	if (!line_read_u64(&words[1], &parser->call->expected))
@@ -143,9 +143,9 @@ static void parse_ttl(struct parser *parser)
 
 static void parse_hold(struct parser *parser)
 {
-	struct line_word word = need(parser);
+	struct bytes word = need(parser);
 	for (unsigned k = 0; k < 2 && (line_word_is(&word, "-w") || line_word_is(&word, "-t")); k++) {
-		struct line_word time = need(parser);
+		struct bytes time = need(parser);
 		if (line_word_is(&word, "-t"))
 			parser->call->ttl_ms = read_duration(parser, time);
 		else if (!line_word_is(&time, "0"))
@@ -159,7 +159,7 @@ static void parse_hold(struct parser *parser)
 
 static void parse_release(struct parser *parser)
 {
-	make_write(parser, KV_DELETE, after_options(parser, need(parser), UNKNOWN_OPTION_TEXT), (struct line_word){0});
+	make_write(parser, KV_DELETE, after_options(parser, need(parser), UNKNOWN_OPTION_TEXT), (struct bytes){0});
 	parser->call->kind = REQUEST_HOLD;
 }
 
@@ -167,7 +167,7 @@ static void parse_release(struct parser *parser)
 
 static struct kv_subfolders read_subfolders(struct parser *parser)
 {
-	const struct line_word number = need(parser), separator = need(parser);
+	const struct bytes number = need(parser), separator = need(parser);
 	uint64_t offset = 0;
 	if (!line_read_u64(&number, &offset) || offset > KV_KEY_SIZE_MAX || separator.size == 0 || separator.size > KV_SEPARATOR_SIZE_MAX)
 		reject_if(parser, "-g needs an OFFSET from 0 to 1024, and a SEPARATOR of 1 to 255 bytes");
@@ -178,7 +178,7 @@ static struct kv_subfolders read_subfolders(struct parser *parser)
 static struct kv_range *read_range(struct parser *parser, uint8_t flags)
 {
 	struct kv_range *range = &parser->protocol->range;
-	struct line_word word, last = {0};
+	struct bytes word, last = {0};
 	struct kv_subfolders subfolders = {0};
 	bool counts = flags == KV_RANGE_COUNT;
 	for (word = need(parser);; word = need(parser)) {
@@ -227,17 +227,17 @@ static void clip_to_databases(struct parser *parser, struct kv_range *range)
 	const struct key_space *home = parser->space;
 	struct line_protocol *protocol = parser->protocol;
 	const bool has_databases = kv_prefix_has_databases(home->prefix, home->prefix_size);
-	struct line_word from = word_of(KV_DATABASES_FOLDER), end = from;
+	struct bytes from = bytes_of(KV_DATABASES_FOLDER), end = from;
 	if (has_databases && home->prefix_size > 0)
-		from = (struct line_word){protocol->databases_from,
-					  kv_all_databases_folder(home->prefix, home->prefix_size, (char *)protocol->databases_from)};
+		from = (struct bytes){protocol->databases_from,
+				      kv_all_databases_folder(home->prefix, home->prefix_size, (char *)protocol->databases_from)};
 	if (has_databases)
-		end = (struct line_word){protocol->databases_end, kv_prefix_end(from.data, from.size, protocol->databases_end)};
-	if (line_compare(&(struct line_word){range->from, range->from_size}, &from) < 0) {
+		end = (struct bytes){protocol->databases_end, kv_prefix_end(from.data, from.size, protocol->databases_end)};
+	if (line_compare(&(struct bytes){range->from, range->from_size}, &from) < 0) {
 		range->from = from.data;
 		range->from_size = from.size;
 	}
-	if (range->end_size == 0 || line_compare(&(struct line_word){range->end, range->end_size}, &end) > 0) {
+	if (range->end_size == 0 || line_compare(&(struct bytes){range->end, range->end_size}, &end) > 0) {
 		range->end = end.data;
 		range->end_size = end.size;
 	}
@@ -247,7 +247,7 @@ static void clip_to_databases(struct parser *parser, struct kv_range *range)
 /* Reads the limit of scan and range, and applies their option -d. */
 static void finish_range(struct parser *parser, struct kv_range *range)
 {
-	struct line_word word = next(parser);
+	struct bytes word = next(parser);
 	uint64_t limit = 0;
 	if (word.data != NULL && (!line_read_u64(&word, &limit) || limit == 0 || limit > UINT32_MAX))
 		reject_if(parser, "LIMIT must be a number from 1 to 4294967295, and options must come before the other arguments");
@@ -264,7 +264,7 @@ static void parse_scan(struct parser *parser)
 static void parse_range(struct parser *parser)
 {
 	struct kv_range *range = read_range(parser, 0);
-	struct line_word end = as_bound(parser, need(parser));
+	struct bytes end = as_bound(parser, need(parser));
 	range->end = end.data;
 	range->end_size = end.size;
 	finish_range(parser, range);
@@ -278,7 +278,7 @@ static void parse_count(struct parser *parser)
 static void parse_watch(struct parser *parser)
 {
 	struct request_call *call = parser->call;
-	struct line_word word = need(parser);
+	struct bytes word = need(parser);
 	for (unsigned k = 0; k < 2 && (line_word_is(&word, "-i") || line_word_is(&word, "-x")); k++) {
 		call->type |= line_word_is(&word, "-i") ? WATCH_CALL_LIST : WATCH_CALL_DETAILS;
 		word = need(parser);
@@ -303,7 +303,7 @@ static void parse_watch(struct parser *parser)
 static void read_lease_keys(struct parser *parser)
 {
 	struct kv_step step = {.operation = KV_STEP_KEYS, .flags = KV_STEP_VALUE, .first = LEASE_KEYS_PER_PAGE};
-	struct line_word word = need(parser);
+	struct bytes word = need(parser);
 	if (line_word_is(&word, "-a")) {
 		word = as_key(parser, need(parser));
 		step.argument = word.data;
@@ -311,13 +311,13 @@ static void read_lease_keys(struct parser *parser)
 		word = need(parser);
 	}
 	set_anchor(&step, as_name(parser, word));
-	line_add_step(parser, step, (struct line_word){0}, FORM_LEASE_KEYS);
+	line_add_step(parser, step, (struct bytes){0}, FORM_LEASE_KEYS);
 }
 
 static void read_lease_lock(struct parser *parser)
 {
 	struct kv_step step = {.operation = KV_STEP_SET, .condition = KV_IF_LOCKABLE, .flags = KV_STEP_VALUE | KV_SET_IF_CHANGED};
-	struct line_word name = as_name(parser, need(parser)), key = as_key(parser, need(parser));
+	struct bytes name = as_name(parser, need(parser)), key = as_key(parser, need(parser));
 	set_anchor(&step, name);
 	line_add_step(parser, (struct kv_step){.operation = KV_STEP_CHECK, .condition = KV_IF_ALIVE}, name, FORM_LOCK);
 	line_add_put(parser, step, key, need(parser), FORM_LOCK);
@@ -325,7 +325,7 @@ static void read_lease_lock(struct parser *parser)
 
 static void parse_lease(struct parser *parser)
 {
-	struct line_word verb = need(parser);
+	struct bytes verb = need(parser);
 	if (line_word_is(&verb, "ttl")) {
 		line_add_step(parser, (struct kv_step){.operation = KV_STEP_INSPECT, .condition = KV_IF_ALIVE},
 			      as_name(parser, need(parser)), FORM_LEASE_TTL);
@@ -363,7 +363,7 @@ static bool is_main_socket(const struct parser *parser)
 
 static void parse_apps(struct parser *parser)
 {
-	struct line_word words[LINE_WORDS_MAX];
+	struct bytes words[LINE_WORDS_MAX];
 	if (read_arguments(parser, words, 0, "-x") != words)
 		parser->call->form = FORM_INSPECT;
 	if (!is_main_socket(parser))
@@ -375,12 +375,12 @@ static void parse_apps(struct parser *parser)
 
 static void parse_generation(struct parser *parser)
 {
-	struct line_word words[LINE_WORDS_MAX];
-	const struct line_word *end = read_arguments(parser, words, 0, "-s");
+	struct bytes words[LINE_WORDS_MAX];
+	const struct bytes *end = read_arguments(parser, words, 0, "-s");
 	const char *key = parser->space->generation_key;
 	parser->call->kind = end == words ? REQUEST_READ : REQUEST_STALE;
 	parser->call->type = KV_REQUEST_GET;
-	parser->call->key = (struct line_word){(const uint8_t *)key, strlen(key)};
+	parser->call->key = bytes_of(key);
 	parser->call->space = &key_space_all;
 }
 
@@ -422,10 +422,10 @@ static void parse_whoami(struct parser *parser)
 {
 	const struct key_space *space = parser->space;
 	const char *cluster = parser->protocol->cluster_name != NULL ? parser->protocol->cluster_name : "";
-	const struct line_word words[] = {{(const uint8_t *)"IDENTITY", strlen("IDENTITY")},
-					  {(const uint8_t *)cluster, strlen(cluster)},
-					  {(const uint8_t *)space->name, strlen(space->name)},
-					  {space->prefix, space->prefix_size}};
+	const struct bytes words[] = {{(const uint8_t *)"IDENTITY", strlen("IDENTITY")},
+				      {(const uint8_t *)cluster, strlen(cluster)},
+				      {(const uint8_t *)space->name, strlen(space->name)},
+				      {space->prefix, space->prefix_size}};
 	uint8_t *reply = parser->protocol->identity;
 	size_t size = 0;
 	for (size_t k = 0; k < sizeof words / sizeof *words; k++) {
@@ -447,7 +447,7 @@ static void parse_quit(struct parser *parser)
 /* Lines ------------------------------------------------------------------------------------------------ */
 
 /* Returns true if `name` is a Redis command, in upper or lower case. The error message then explains how to use Redis's protocol. */
-static bool is_redis_command(const struct line_protocol *protocol, const struct line_word *name)
+static bool is_redis_command(const struct line_protocol *protocol, const struct bytes *name)
 {
 	uint8_t capitals[16];
 	if (name->size > sizeof capitals || protocol->is_redis_name == NULL)
@@ -457,10 +457,10 @@ static bool is_redis_command(const struct line_protocol *protocol, const struct 
 	return protocol->is_redis_name(capitals, name->size, false);
 }
 
-static void parse_command(struct parser *parser, const struct line_word *name)
+static void parse_command(struct parser *parser, const struct bytes *name)
 {
 	static const struct {
-		struct line_word name;
+		struct bytes name;
 		void (*parse)(struct parser *parser);
 		const char *usage;
 	} commands[] = {
@@ -468,7 +468,7 @@ static void parse_command(struct parser *parser, const struct line_word *name)
 #include "kv/client/line/commands.def"
 #undef COMMAND
 	};
-	struct line_word rest[LINE_WORDS_MAX];
+	struct bytes rest[LINE_WORDS_MAX];
 	for (size_t k = 0; k < sizeof commands / sizeof commands[0]; k++) {
 		if (name->size != commands[k].name.size || name->data[0] != commands[k].name.data[0] ||
 		    memcmp(name->data, commands[k].name.data, name->size) != 0)
@@ -513,7 +513,7 @@ static int read_line(const struct codec_state *codec_state, uint8_t *text, size_
 	if (len > parser.at && text[len - 1] == '\r')
 		parser.len--;
 	ret_input->call = (struct request_call){.kind = REQUEST_READ};
-	struct line_word name = next(&parser);
+	struct bytes name = next(&parser);
 	if (name.data != NULL)
 		parse_command(&parser, &name);
 	if (!parser.failed)

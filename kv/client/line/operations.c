@@ -4,7 +4,7 @@
 #include "kv/format/operations.h"
 #include "kv/protocol/request.h"
 
-void line_add_step(struct parser *parser, struct kv_step step, struct line_word key, enum form form)
+void line_add_step(struct parser *parser, struct kv_step step, struct bytes key, enum form form)
 {
 	struct line_protocol *protocol = parser->protocol;
 	struct request_call *call = parser->call;
@@ -30,12 +30,12 @@ void line_add_step(struct parser *parser, struct kv_step step, struct line_word 
 	parser->input->work++;
 }
 
-bool line_is_put_option(const struct line_word *word)
+bool line_is_put_option(const struct bytes *word)
 {
 	return word->size == 2 && word->data[0] == '-' && word->data[1] != '\0' && strchr(PUT_OPTION_LETTERS, word->data[1]) != NULL;
 }
 
-void line_read_put_option(struct parser *parser, struct kv_step *step, struct line_word option, struct line_word argument)
+void line_read_put_option(struct parser *parser, struct kv_step *step, struct bytes option, struct bytes argument)
 {
 	struct kv_attributes *attributes = &step->attributes;
 	switch (option.data[1]) {
@@ -77,7 +77,7 @@ void line_read_put_option(struct parser *parser, struct kv_step *step, struct li
 	parser->input->work++;
 }
 
-void line_add_put(struct parser *parser, struct kv_step step, struct line_word key, struct line_word value, enum form form)
+void line_add_put(struct parser *parser, struct kv_step step, struct bytes key, struct bytes value, enum form form)
 {
 	struct kv_attributes *attributes = &step.attributes;
 	if (step.deadline == KV_DEADLINE_KEEP && step.operation != KV_STEP_PUT)
@@ -87,7 +87,7 @@ void line_add_put(struct parser *parser, struct kv_step step, struct line_word k
 			reject_if(parser, "-m and -o are only for a key under a lease; add -l LEASE");
 	} else if (step.deadline != KV_DEADLINE_NONE) {
 		reject_if(parser, "a key that belongs to a lease has no TTL of its own; use either -l or -t");
-	} else if (line_compare(&key, &(struct line_word){step.anchor, step.anchor_size}) == 0) {
+	} else if (line_compare(&key, &(struct bytes){step.anchor, step.anchor_size}) == 0) {
 		reject_if(parser, "the name of a lease is a key of its own; choose a different key or a different name");
 	} else if (attributes->attachment == KV_ATTACH_NONE) {
 		attributes->attachment = KV_ATTACH_DELETE;
@@ -101,14 +101,14 @@ void line_add_put(struct parser *parser, struct kv_step step, struct line_word k
 void line_read_expire(struct parser *parser, enum form form)
 {
 	struct kv_step step = {.operation = KV_STEP_EXPIRE};
-	struct line_word key = as_key(parser, after_options(parser, need(parser), NULL)), ttl = need(parser);
+	struct bytes key = as_key(parser, after_options(parser, need(parser), NULL)), ttl = need(parser);
 	const char *error_text = line_word_is(&ttl, "never") ? NULL : line_read_ttl(&ttl, &step.deadline, &step.time);
 	bool is_no_time = error_text != NULL && ttl.size > 0 && (ttl.data[0] | 0x20) >= 'a';
 	reject_if(parser, is_no_time ? parser->usage : error_text);
 	line_add_step(parser, step, key, form);
 }
 
-static uint16_t read_delay(struct parser *parser, struct line_word word)
+static uint16_t read_delay(struct parser *parser, struct bytes word)
 {
 	uint64_t ms = line_word_is(&word, "0") ? 0 : read_duration(parser, word);
 	if (ms > KV_LEASE_DELAY_MAX_MS)
@@ -116,7 +116,7 @@ static uint16_t read_delay(struct parser *parser, struct line_word word)
 	return (uint16_t)ms;
 }
 
-static uint32_t read_lease_ttl(struct parser *parser, struct line_word word)
+static uint32_t read_lease_ttl(struct parser *parser, struct bytes word)
 {
 	if (line_word_is(&word, "never"))
 		return 0;
@@ -133,9 +133,9 @@ static void read_grant(struct parser *parser)
 	struct kv_step step = {.operation = KV_STEP_GRANT, .attributes.attachment = KV_ATTACH_ANCHOR};
 	parser->usage = "usage: lease grant [-v VALUE] [-d DELAY] NAME TTL; NAME is a new key of your choice, and a TTL is 30 (seconds), "
 			"500ms, 10m, 2h or never";
-	struct line_word word = need(parser);
+	struct bytes word = need(parser);
 	for (unsigned k = 0; k < 2 && (line_word_is(&word, "-v") || line_word_is(&word, "-d")); k++) {
-		struct line_word argument = need(parser);
+		struct bytes argument = need(parser);
 		if (line_word_is(&word, "-d")) {
 			step.attributes.delay_ms = read_delay(parser, argument);
 		} else {
@@ -149,7 +149,7 @@ static void read_grant(struct parser *parser)
 	line_add_step(parser, step, word, FORM_WRITE);
 }
 
-void line_read_lease_change(struct parser *parser, const struct line_word *verb)
+void line_read_lease_change(struct parser *parser, const struct bytes *verb)
 {
 	if (line_word_is(verb, "grant"))
 		read_grant(parser);

@@ -7,9 +7,9 @@
 #include "kv/format/operation_numbers.h"
 
 /* Adds an operation to the call, which makes the call a transaction. */
-void line_add_step(struct parser *parser, struct kv_step step, struct line_word key, enum form form);
+void line_add_step(struct parser *parser, struct kv_step step, struct bytes key, enum form form);
 
-static inline void set_anchor(struct kv_step *step, struct line_word name)
+static inline void set_anchor(struct kv_step *step, struct bytes name)
 {
 	step->anchor = name.data;
 	step->anchor_size = (uint16_t)name.size;
@@ -19,12 +19,12 @@ static inline void set_anchor(struct kv_step *step, struct line_word name)
 #define PUT_STEP ((struct kv_step){.operation = KV_STEP_PUT})
 #define UPDATE_STEP ((struct kv_step){.operation = KV_STEP_SET, .flags = KV_SET_IF_CHANGED | KV_SET_KEEP_HOLDER})
 #define PUT_OPTION_LETTERS "tfilmo"
-bool line_is_put_option(const struct line_word *word);
-void line_read_put_option(struct parser *parser, struct kv_step *step, struct line_word option, struct line_word argument);
-void line_add_put(struct parser *parser, struct kv_step step, struct line_word key, struct line_word value, enum form form);
+bool line_is_put_option(const struct bytes *word);
+void line_read_put_option(struct parser *parser, struct kv_step *step, struct bytes option, struct bytes argument);
+void line_add_put(struct parser *parser, struct kv_step step, struct bytes key, struct bytes value, enum form form);
 
 void line_read_expire(struct parser *parser, enum form form);
 /* Reads the arguments of `lease grant`, `lease renew` or `lease revoke`, and rejects any other verb. */
-void line_read_lease_change(struct parser *parser, const struct line_word *verb);
+void line_read_lease_change(struct parser *parser, const struct bytes *verb);
 
 #endif

@@ -42,11 +42,11 @@ static inline void reject_if(struct parser *parser, const char *error_text)
 }
 
 /* Returns the next word. At the end of the line, the word's data are NULL. */
-static inline struct line_word next(struct parser *parser)
+static inline struct bytes next(struct parser *parser)
 {
-	struct line_word word;
+	struct bytes word;
 	if (parser->at == parser->len)
-		return (struct line_word){0};
+		return (struct bytes){0};
 	int r = line_next_word(parser->text, parser->len, &parser->at, &word);
 	if (r != LINE_OK)
 		reject_if(parser, line_result_text(r));
@@ -56,9 +56,9 @@ static inline struct line_word next(struct parser *parser)
 	return word;
 }
 
-static inline struct line_word need(struct parser *parser)
+static inline struct bytes need(struct parser *parser)
 {
-	struct line_word word = next(parser);
+	struct bytes word = next(parser);
 	if (word.data == NULL)
 		reject_if(parser, parser->usage);
 	return word;
@@ -72,7 +72,7 @@ static inline void need_end(struct parser *parser)
 
 /* Returns the first word after the options, and skips "--". Without "--", a word that begins with a minus sign is rejected with the text
  * `unknown_option`, unless that is NULL. */
-static inline struct line_word after_options(struct parser *parser, struct line_word word, const char *unknown_option)
+static inline struct bytes after_options(struct parser *parser, struct bytes word, const char *unknown_option)
 {
 	if (line_word_is(&word, "--"))
 		return need(parser);
@@ -85,21 +85,21 @@ static inline struct line_word after_options(struct parser *parser, struct line_
 #define LINE_EMPTY_PREFIX_TEXT "an empty prefix means all keys; nothing was deleted. To delete them all, send delete -p --yes \"\""
 
 /* Checks the length of a prefix or of a range's bound, and returns the word. Unlike a key, the word may be empty. */
-static inline struct line_word as_bound(struct parser *parser, struct line_word word)
+static inline struct bytes as_bound(struct parser *parser, struct bytes word)
 {
 	if (word.size > KV_KEY_SIZE_MAX)
 		reject(parser, LINE_E_TOO_BIG, "the key is longer than 1024 bytes; shorten it");
 	return word;
 }
 
-static inline struct line_word as_key(struct parser *parser, struct line_word word)
+static inline struct bytes as_key(struct parser *parser, struct bytes word)
 {
 	if (word.size == 0)
 		reject_if(parser, "the key is empty; a key has 1 to 1024 bytes");
 	return as_bound(parser, word);
 }
 
-static inline struct line_word as_value(struct parser *parser, struct line_word word)
+static inline struct bytes as_value(struct parser *parser, struct bytes word)
 {
 	if (word.size > KV_VALUE_SIZE_MAX)
 		reject(parser, LINE_E_TOO_BIG, "the value is longer than 1048576 bytes; split it over several keys");
@@ -109,13 +109,13 @@ static inline struct line_word as_value(struct parser *parser, struct line_word 
 #define UNKNOWN_OPTION_TEXT "unknown option; write -- before a key that begins with a minus sign"
 
 /* Returns a key or a lease's name that follows the options. `word` is the first word that is not a known option. */
-static inline struct line_word as_name(struct parser *parser, struct line_word word)
+static inline struct bytes as_name(struct parser *parser, struct bytes word)
 {
 	return as_key(parser, after_options(parser, word, UNKNOWN_OPTION_TEXT));
 }
 
 /* Reads a duration. An absolute time is not accepted, because the request may wait or be repeated. */
-static inline uint64_t read_duration(struct parser *parser, struct line_word word)
+static inline uint64_t read_duration(struct parser *parser, struct bytes word)
 {
 	uint8_t deadline = KV_DEADLINE_AFTER;
 	uint64_t ms = 0;

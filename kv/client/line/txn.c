@@ -8,14 +8,14 @@
 
 /* A condition that the codec adds, so that the client gets a mismatch that names the key, instead of a general error. */
 struct guard {
-	struct line_word key;
+	struct bytes key;
 	enum kv_condition condition;
 };
 
 struct txn_parser {
 	struct parser *parser;
-	struct line_word next_name; /* the name of the next operation, if the previous one had to read it */
-	size_t size;		    /* the encoded size of the steps and the guards */
+	struct bytes next_name; /* the name of the next operation, if the previous one had to read it */
+	size_t size;		/* the encoded size of the steps and the guards */
 	unsigned n_checks, n_guards;
 	struct guard *guards;
 };
@@ -33,7 +33,7 @@ static void read_check(struct txn_parser *txn, uint8_t condition)
 {
 	struct parser *parser = txn->parser;
 	struct kv_step step = {.operation = KV_STEP_CHECK, .condition = condition};
-	struct line_word key = condition == KV_IF_AT_MOST ? as_bound(parser, need(parser)) : as_key(parser, need(parser)), word;
+	struct bytes key = condition == KV_IF_AT_MOST ? as_bound(parser, need(parser)) : as_key(parser, need(parser)), word;
 	if (condition == KV_IF_EQUAL) {
 		word = as_value(parser, need(parser));
 		step.wanted = word.data;
@@ -52,7 +52,7 @@ static void read_check(struct txn_parser *txn, uint8_t condition)
 
 /* Releases before 0.7 read `put -l x get k` as a put of the key "-l" and a get, and that meaning stays. Returns true if `word` could follow
  * a put in these releases. */
-static bool ends_put(const struct line_word *word)
+static bool ends_put(const struct bytes *word)
 {
 	return word->data == NULL || line_word_is(word, "get") || line_word_is(word, "put") || line_word_is(word, "delete") ||
 	       line_word_is(word, "expire");
@@ -62,9 +62,9 @@ static void read_put(struct txn_parser *txn, uint8_t operation)
 {
 	struct parser *parser = txn->parser;
 	struct kv_step step = operation == KV_STEP_PUT ? PUT_STEP : UPDATE_STEP;
-	struct line_word word = need(parser);
+	struct bytes word = need(parser);
 	for (size_t k = 0; k < strlen(PUT_OPTION_LETTERS) && line_is_put_option(&word); k++) {
-		struct line_word option = word, argument = need(parser);
+		struct bytes option = word, argument = need(parser);
 		bool may_be_key = step.operation == KV_STEP_PUT && (k > 0 || !line_word_is(&option, "-t"));
 		word = next(parser);
 		if (may_be_key && ends_put(&word)) {
@@ -94,7 +94,7 @@ static void read_stat(struct txn_parser *txn, uint8_t operation)
 static void read_clear(struct txn_parser *txn, uint8_t operation)
 {
 	const struct kv_step step = {.operation = operation, .first = KV_REMOVED_KEYS_MAX};
-	const struct line_word prefix = need(txn->parser);
+	const struct bytes prefix = need(txn->parser);
 	if (prefix.size == 0)
 		reject_if(txn->parser, LINE_EMPTY_PREFIX_TEXT);
 	line_add_step(txn->parser, step, as_bound(txn->parser, prefix), FORM_STEPS);
@@ -108,7 +108,7 @@ static void read_expire(struct txn_parser *txn, uint8_t variant)
 
 static void read_lease(struct txn_parser *txn, uint8_t variant)
 {
-	struct line_word verb = need(txn->parser);
+	struct bytes verb = need(txn->parser);
 	(void)variant;
 	line_read_lease_change(txn->parser, &verb);
 }
@@ -133,7 +133,7 @@ static const struct operation_syntax operations[] = {
 	{"atmost", read_check, KV_IF_AT_MOST, "usage: atmost PREFIX NUMBER"},
 };
 
-static void read_operation(struct txn_parser *txn, const struct line_word *name)
+static void read_operation(struct txn_parser *txn, const struct bytes *name)
 {
 	for (size_t k = 0; name->size > 0 && k < sizeof operations / sizeof *operations; k++) {
 		if (name->data[0] != (uint8_t)operations[k].name[0] || !line_word_is(name, operations[k].name))
@@ -189,13 +189,13 @@ static void guard_operation(struct txn_parser *txn, const struct kv_step *step)
 
 enum name_state { NAME_FREE, NAME_OF_LEASE, NAME_OF_KEY };
 
-static bool is_name(struct line_word name, const uint8_t *key, size_t size)
+static bool is_name(struct bytes name, const uint8_t *key, size_t size)
 {
 	return size == name.size && memcmp(name.data, key, size) == 0;
 }
 
 /* Applies an operation to the state of a lease's name. Returns why the store would skip that operation, or NULL. */
-static const char *follow_name(struct line_word name, const struct kv_step *step, enum name_state *state)
+static const char *follow_name(struct bytes name, const struct kv_step *step, enum name_state *state)
 {
 	uint8_t operation = step->operation;
 	bool is_named = operation == KV_STEP_CLEAR
@@ -257,7 +257,7 @@ static void insert_guards(const struct txn_parser *txn)
 
 /* The request ------------------------------------------------------------------------------------------ */
 
-static void add_operation(struct txn_parser *txn, const struct line_word *name, bool is_stale)
+static void add_operation(struct txn_parser *txn, const struct bytes *name, bool is_stale)
 {
 	struct parser *parser = txn->parser;
 	const struct request_call *call = parser->call;
@@ -280,7 +280,7 @@ void line_parse_txn(struct parser *parser)
 {
 	struct guard guards[GUARDS_MAX];
 	struct txn_parser txn = {.parser = parser, .guards = guards};
-	struct line_word name = next(parser);
+	struct bytes name = next(parser);
 	bool is_stale = line_word_is(&name, "-s");
 	uint16_t number = 1;
 	if (is_stale) {

@@ -69,7 +69,7 @@ static size_t holder_capacity(const void *owner)
 /* Each attempt has a new stream, because a bridge closes the connection of a lost lock. */
 static void request_lock(struct host *host)
 {
-	const struct line_word key = {(const uint8_t *)host->lock_key, strlen(host->lock_key)};
+	const struct bytes key = {(const uint8_t *)host->lock_key, strlen(host->lock_key)};
 	const struct request_call call = {.kind = REQUEST_HOLD, .operation = KV_PUT, .expected = LOCK_WAIT_MS, .key = key, .value = key};
 	(void)stream_free(host->holder);
 	host->holder = stream_new(host->engine, host);

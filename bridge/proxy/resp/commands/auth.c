@@ -5,7 +5,7 @@
 #define NO_DATABASE (-1)
 
 /* Compares in constant time, so that timing does not reveal the password. */
-static bool is_password(const char *password, const struct line_word *word)
+static bool is_password(const char *password, const struct bytes *word)
 {
 	size_t size = strlen(password);
 	uint8_t difference = size != word->size;
@@ -15,7 +15,7 @@ static bool is_password(const char *password, const struct line_word *word)
 }
 
 /* If no password is configured, any password is accepted. */
-static void log_in_default_user(struct resp_call *call, const struct line_word *name, const struct line_word *word)
+static void log_in_default_user(struct resp_call *call, const struct bytes *name, const struct bytes *word)
 {
 	const char *password = call->resp->options.password;
 	if ((name != NULL && !line_word_is(name, "default")) || (password[0] != '\0' && !is_password(password, word)))
@@ -26,7 +26,7 @@ static void log_in_default_user(struct resp_call *call, const struct line_word *
 
 /* Removes a suffix such as "/1" from the password, and returns the database that it names, or NO_DATABASE. The suffix is for clients that
  * cannot be configured to send SELECT. */
-static int64_t split_database(struct line_word *password)
+static int64_t split_database(struct bytes *password)
 {
 	const uint8_t *slash = memrchr(password->data, '/', password->size);
 	int64_t database;
@@ -91,7 +91,7 @@ static void enter_database_of_login(struct resp_call *call, int64_t suffix)
 
 /* Some libraries ignore a failed AUTH and never repeat it. So a wrong password ends a connection that has logged in before, perhaps as
  * another application. The connection also ends if the login may succeed later. */
-static void log_in_application(struct resp_call *call, const struct line_word *name, struct line_word password)
+static void log_in_application(struct resp_call *call, const struct bytes *name, struct bytes password)
 {
 	const struct resp_options *options = &call->resp->options;
 	struct resp_client *client = call->client;
@@ -135,7 +135,7 @@ static void log_in_application(struct resp_call *call, const struct line_word *n
 
 /* Commands ------------------------------------------------------------------------------------------------- */
 
-void resp_log_in(struct resp_call *call, const struct line_word *name, const struct line_word *password)
+void resp_log_in(struct resp_call *call, const struct bytes *name, const struct bytes *password)
 {
 	if (resp_has_failed(call) || call->waits)
 		return;

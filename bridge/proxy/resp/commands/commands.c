@@ -89,7 +89,7 @@ static const struct {
 /* Lookup --------------------------------------------------------------------------------------------------- */
 
 /* Copies the word in lowercase and returns its size. Returns 0 if the word is too long or contains a space or control character. */
-static size_t lower(const struct line_word *word, char *buf, size_t capacity)
+static size_t lower(const struct bytes *word, char *buf, size_t capacity)
 {
 	if (word->size == 0 || word->size >= capacity)
 		return 0;
@@ -120,7 +120,7 @@ static const struct resp_command *find(const char *name)
 }
 
 /* Builds the lookup key "name" or "name|part" in lowercase. Returns false if the words cannot be a command's name. */
-static bool whole_name(const struct line_word *name, const struct line_word *part, char text[WHOLE_NAME_SIZE_MAX])
+static bool whole_name(const struct bytes *name, const struct bytes *part, char text[WHOLE_NAME_SIZE_MAX])
 {
 	size_t size = lower(name, text, NAME_SIZE_MAX);
 	if (size == 0 || memchr(text, '|', size) != NULL)
@@ -131,7 +131,7 @@ static bool whole_name(const struct line_word *name, const struct line_word *par
 	return lower(part, text + size + 1, NAME_SIZE_MAX) > 0;
 }
 
-const struct resp_command *resp_command_find(const struct line_word *words, uint32_t n)
+const struct resp_command *resp_command_find(const struct bytes *words, uint32_t n)
 {
 	char text[WHOLE_NAME_SIZE_MAX];
 	const struct resp_command *command = whole_name(words, NULL, text) ? find(text) : NULL;
@@ -173,7 +173,7 @@ static const char *find_unsupported(const char *name)
 	return NULL;
 }
 
-static int shown_size(const struct line_word *word, size_t max)
+static int shown_size(const struct bytes *word, size_t max)
 {
 	return (int)(word->size < max ? word->size : max);
 }
@@ -182,7 +182,7 @@ static int shown_size(const struct line_word *word, size_t max)
  * and continue without the subcommand. */
 static void answer_unknown_part(struct resp_call *call, const struct resp_command *command)
 {
-	const struct line_word part = {call->words[1].data, (size_t)shown_size(&call->words[1], SHOWN_SIZE_MAX)};
+	const struct bytes part = {call->words[1].data, (size_t)shown_size(&call->words[1], SHOWN_SIZE_MAX)};
 	char name[WHOLE_NAME_SIZE_MAX], capitals[NAME_SIZE_MAX] = "";
 	const char *advice = whole_name(call->words, &part, name) ? find_unsupported(name) : NULL;
 	for (size_t k = 0; command->name[k] != '\0'; k++)
@@ -263,7 +263,7 @@ bool resp_is_command(const uint8_t *word, size_t size, bool is_partial)
 	for (size_t k = 0; k < size; k++)
 		if ((word[k] < 'A' || word[k] > 'Z') && word[k] != '.')
 			return false;
-	if (lower(&(struct line_word){word, size}, name, sizeof name) == 0)
+	if (lower(&(struct bytes){word, size}, name, sizeof name) == 0)
 		return false;
 	if (!is_partial)
 		return find(name) != NULL || find_unsupported(name) != NULL;
@@ -362,7 +362,7 @@ void resp_command_info(struct resp_call *call)
 	}
 }
 
-static bool has_category(const struct resp_command *command, const struct line_word *category)
+static bool has_category(const struct resp_command *command, const struct bytes *category)
 {
 	if (resp_is(category, "slow"))
 		return (command->flags & RESP_FAST) == 0;
@@ -397,7 +397,7 @@ void resp_command_list(struct resp_call *call)
 	resp_put_before(&call->reply, call->reply_at, resp_put_array, n);
 }
 
-static void write_keys(struct resp_call *call, const struct line_word *first, int64_t n, uint32_t step)
+static void write_keys(struct resp_call *call, const struct bytes *first, int64_t n, uint32_t step)
 {
 	resp_put_array(&call->reply, (size_t)n);
 	for (int64_t k = 0; k < n; k++)
@@ -406,7 +406,7 @@ static void write_keys(struct resp_call *call, const struct line_word *first, in
 
 /* Replies with the keys of a command in which words[at] gives the number of keys. The first key is the next word, and the keys are
  * `step` words apart. */
-static void write_counted_keys(struct resp_call *call, const struct line_word *words, uint32_t n, uint32_t at, uint32_t step)
+static void write_counted_keys(struct resp_call *call, const struct bytes *words, uint32_t n, uint32_t at, uint32_t step)
 {
 	int64_t n_keys;
 	if (!kv_integer_parse(words[at].data, words[at].size, &n_keys) || n_keys < 0 || n_keys > (n - at - 1) / step)
@@ -416,7 +416,7 @@ static void write_counted_keys(struct resp_call *call, const struct line_word *w
 
 void resp_command_getkeys(struct resp_call *call)
 {
-	const struct line_word *words = call->words + 2;
+	const struct bytes *words = call->words + 2;
 	uint32_t n = call->n - 2;
 	const struct resp_command *command = resp_command_find(words, n);
 	if (command == NULL)

@@ -7,7 +7,7 @@
 
 /* Names ---------------------------------------------------------------------------------------------------- */
 
-static void check_name(struct resp_call *call, const struct line_word *word, const char *what)
+static void check_name(struct resp_call *call, const struct bytes *word, const char *what)
 {
 	size_t k = 0;
 	while (k < word->size && word->data[k] >= '!' && word->data[k] <= '~')
@@ -16,7 +16,7 @@ static void check_name(struct resp_call *call, const struct line_word *word, con
 		resp_fail(call, "ERR %s cannot contain spaces, newlines or special characters.", what);
 }
 
-static void set_name(struct resp_client *client, enum resp_name kind, const struct line_word *word)
+static void set_name(struct resp_client *client, enum resp_name kind, const struct bytes *word)
 {
 	size_t size = word->size < RESP_NAME_MAX ? word->size : RESP_NAME_MAX;
 	memory_free(client->names[kind]);
@@ -28,7 +28,7 @@ static void set_name(struct resp_client *client, enum resp_name kind, const stru
 void resp_forget_names(struct resp_client *client)
 {
 	for (enum resp_name kind = NAME_CLIENT; kind <= NAME_LIBRARY_VERSION; kind++)
-		set_name(client, kind, &(struct line_word){0});
+		set_name(client, kind, &(struct bytes){0});
 }
 
 static const char *name_of(const struct resp_client *client, enum resp_name kind)
@@ -62,13 +62,13 @@ static void write_hello(struct resp_call *call)
 void resp_hello(struct resp_call *call)
 {
 	int64_t version = call->client->version;
-	const struct line_word *name = NULL;
+	const struct bytes *name = NULL;
 	if (call->n > 1 && !kv_integer_parse(call->words[1].data, call->words[1].size, &version))
 		resp_fail(call, "ERR Protocol version is not an integer or out of range");
 	if (version != 2 && version != 3)
 		resp_fail(call, "NOPROTO unsupported protocol version");
 	for (uint32_t k = 2; k < call->n; k++) {
-		const struct line_word *word = &call->words[k];
+		const struct bytes *word = &call->words[k];
 		if (resp_is(word, "auth") && k + 2 < call->n) {
 			resp_log_in(call, &call->words[k + 1], &call->words[k + 2]);
 			k += 2;
@@ -174,7 +174,7 @@ static int compare_ids(const void *a, const void *b)
 /* Validates the TYPE or ID filter of CLIENT LIST, and sorts the ids. */
 static void check_filter(struct resp_call *call, int64_t ret_ids[RESP_SHORT_WORDS_MAX])
 {
-	const struct line_word *words = call->words;
+	const struct bytes *words = call->words;
 	if (call->n == 4 && resp_is(&words[2], "type")) {
 		if (!resp_is(&words[3], "normal pubsub master replica slave"))
 			resp_fail(call, "ERR Unknown client type '%.*s'", RESP_WORD(&words[3]));
@@ -265,7 +265,7 @@ void resp_reset(struct resp_call *call)
 	resp_forget_subscriptions(call->resp, client);
 	resp_forget_monitor(call->resp, client);
 	resp_end_multi(call->resp, client);
-	set_name(client, NAME_CLIENT, &(struct line_word){0});
+	set_name(client, NAME_CLIENT, &(struct bytes){0});
 	client->version = 2;
 	client->stale = false;
 	client->databases = (struct resp_databases){.are_offered = client->databases.are_offered};

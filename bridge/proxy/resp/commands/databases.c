@@ -204,7 +204,7 @@ bool resp_may_enqueue_select(struct resp_call *call)
 
 /* The original scripts ignore a failed SELECT, and then use the connection's database. So does this function for an invalid number, but
  * not for lack of databases, because `raftctl upgrade-redis` would then hide the script's locks from it. */
-void resp_select_for_script(struct resp_call *call, const struct line_word *word)
+void resp_select_for_script(struct resp_call *call, const struct bytes *word)
 {
 	int64_t database;
 	if (!kv_integer_parse(word->data, word->size, &database) || !is_database(database) || database == call->client->databases.current)
@@ -220,7 +220,7 @@ void resp_select_for_script(struct resp_call *call, const struct line_word *word
 		reject_without_databases(call);
 }
 
-void resp_check_database(struct resp_call *call, const struct line_word *word)
+void resp_check_database(struct resp_call *call, const struct bytes *word)
 {
 	int64_t database = resp_integer(call, word);
 	if (database == call->client->databases.current)

@@ -1,7 +1,7 @@
 /* FLUSHDB, FLUSHALL, and the deletion by prefix that they share with a script. */
 #include "bridge/proxy/resp/internal.h"
 
-static const struct line_word all_keys = {.size = 0};
+static const struct bytes all_keys = {.size = 0};
 
 static void reject_flush(struct resp_call *call, const char *command)
 {
@@ -39,13 +39,13 @@ static void check_database_flush_right(struct resp_call *call, const char *name)
 }
 
 /* The request repeats until no key is left, and deletes up to 1000 keys per transaction. */
-static void add_clear(struct resp_call *call, const struct line_word *prefix)
+static void add_clear(struct resp_call *call, const struct bytes *prefix)
 {
 	resp_prefix_step(call, KV_STEP_CLEAR, prefix)->first = KV_REMOVED_KEYS_MAX;
 	call->request.repeats = true;
 }
 
-void resp_clear(struct resp_call *call, const char *name, const struct line_word *prefix)
+void resp_clear(struct resp_call *call, const char *name, const struct bytes *prefix)
 {
 	if (prefix->size == 0 && call->client->databases.current == 0)
 		check_flush_right(call, name);

@@ -38,7 +38,7 @@ void resp_type(struct resp_call *call)
 static struct kv_step *move(struct resp_call *call, enum kv_step_operation operation)
 {
 	struct kv_step *step = resp_step(call, operation, &call->words[2]);
-	const struct line_word source = resp_stored_key(call, &call->words[1]);
+	const struct bytes source = resp_stored_key(call, &call->words[1]);
 	step->argument = source.data;
 	step->argument_size = (uint32_t)source.size;
 	return step;

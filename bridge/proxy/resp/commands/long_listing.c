@@ -36,7 +36,7 @@ struct resp_listing {
 	struct resp_catch_up catch_up;
 	struct request_call request;
 	struct kv_range range;
-	struct line_word pattern, prefix, last_key; /* These point to the arrays below. */
+	struct bytes pattern, prefix, last_key; /* These point to the arrays below. */
 	uint8_t pattern_bytes[KV_KEY_SIZE_MAX], prefix_bytes[KV_KEY_SIZE_MAX], last_key_bytes[KV_KEY_SIZE_MAX], end[KV_KEY_SIZE_MAX];
 };
 
@@ -75,12 +75,12 @@ static void handle_page(struct resp_listing *listing, const struct resp_response
 {
 	struct resp *resp = response->resp;
 	struct kv_range_page page = page_of(response->answer);
-	struct line_word key = {.size = 0};
+	struct bytes key = {.size = 0};
 	struct kv_item item;
 	resp_catch_up_add_part(&listing->catch_up, response->answer->number);
 	(void)resp_glob_compile(&resp->glob, &listing->pattern, false);
 	while (kv_range_item_decode(&page, &item)) {
-		key = (struct line_word){item.key, item.key_size};
+		key = (struct bytes){item.key, item.key_size};
 		key_space_strip(response->space, &key.data, &key.size);
 		if (resp_glob_matches(&resp->glob, key.data, key.size))
 			name_set_append(&listing->names, key);
@@ -107,7 +107,7 @@ static void handle_changes(struct resp_listing *listing, const struct resp_respo
 	(void)resp_glob_compile(&resp->glob, &listing->pattern, false);
 	while (resp_catch_up_next(&listing->catch_up, response->space, &page, &event)) {
 		if (resp_glob_matches(&resp->glob, event.key, event.key_size))
-			name_set_change(&listing->names, (struct line_word){event.key, event.key_size}, event.kind == KV_EVENT_PUT);
+			name_set_change(&listing->names, (struct bytes){event.key, event.key_size}, event.kind == KV_EVENT_PUT);
 		resp->cost_ns += CHANGE_COST_NS;
 	}
 	resp->cost_ns += resp->glob.cost_ns;
@@ -144,7 +144,7 @@ static void write_names(struct resp_listing *listing, const struct resp_response
 {
 	uint32_t n_entries = name_set_entries(&listing->names), n_changes = n_entries - listing->names.n_appended;
 	struct name_cursor cursor = name_set_sort(&listing->names), counter = cursor;
-	struct line_word name;
+	struct bytes name;
 	size_t n = 0, size = 0;
 	response->resp->cost_ns += (uint64_t)n_entries * NAME_COST_NS + (uint64_t)n_changes * CHANGE_COST_NS;
 	for (; name_cursor_next(&counter, &name); n++)
@@ -215,8 +215,8 @@ static void set_pattern(struct resp_listing *listing, const uint8_t *pattern, si
 	size_t literal_size;
 	raft_assert(size <= sizeof listing->pattern_bytes);
 	put_bytes(listing->pattern_bytes, pattern, size);
-	listing->pattern = (struct line_word){listing->pattern_bytes, size};
-	listing->prefix = (struct line_word){listing->prefix_bytes, resp_glob_prefix(pattern, size, listing->prefix_bytes, size)};
+	listing->pattern = (struct bytes){listing->pattern_bytes, size};
+	listing->prefix = (struct bytes){listing->prefix_bytes, resp_glob_prefix(pattern, size, listing->prefix_bytes, size)};
 	listing->matches_all = resp_glob_is_prefix(&listing->pattern, literal, &literal_size) && literal_size == listing->prefix.size;
 }
 

@@ -76,7 +76,7 @@ static void set_value(struct resp_long_read *read, struct read_key *key, bool ex
  */
 static void handle_result(struct resp_long_read *read, const struct kv_step *step, const struct kv_result *result)
 {
-	struct read_key *key = &read->keys[resp_batch_find(read->batch, (struct line_word){step->key, step->key_size})];
+	struct read_key *key = &read->keys[resp_batch_find(read->batch, (struct bytes){step->key, step->key_size})];
 	const bool may_differ = read->has_first && (!key->is_seen || key->revision != result->revision);
 	read->needs_changes |= may_differ;
 	if (may_differ && read->is_logged && key->revision > 0)
@@ -115,7 +115,7 @@ static void handle_changes(struct resp_long_read *read, const struct resp_respon
 		return;
 	}
 	while (resp_catch_up_next(&read->catch_up, response->space, &page, &event)) {
-		const uint32_t number = resp_batch_find(read->batch, (struct line_word){event.key, event.key_size});
+		const uint32_t number = resp_batch_find(read->batch, (struct bytes){event.key, event.key_size});
 		if (number != RESP_BATCH_END)
 			set_value(read, &read->keys[number], event.kind == KV_EVENT_PUT, event.value, event.value_size);
 	}
@@ -137,7 +137,7 @@ static bool add_chunk(struct resp_call *call, struct resp_long_read *read)
 	while (read->first_unread < batch->n_steps && !is_unread(read, read->first_unread))
 		read->first_unread++;
 	for (uint32_t k = read->first_unread; k < batch->n_steps && call->resp->n_steps < KV_STEPS_MAX; k++) {
-		const struct line_word key = {batch->steps[k].key, batch->steps[k].key_size};
+		const struct bytes key = {batch->steps[k].key, batch->steps[k].key_size};
 		if (!is_unread(read, k))
 			continue;
 		size += KV_STEP_HEADER_SIZE + prefix_size + key.size;
@@ -183,7 +183,7 @@ static void write_reply(struct resp_call *call, const struct resp_long_read *rea
 		to += KV_RESULT_HEADER_SIZE + result.value_size;
 	}
 	(void)output_reserve(call->reply.output, size);
-	resp_batch_write_reply(batch, call, (struct line_word){results, size});
+	resp_batch_write_reply(batch, call, (struct bytes){results, size});
 	memory_free(results);
 }
 
@@ -237,7 +237,7 @@ static const struct resp_reply_type part_reply = {.write_reply = handle_answer, 
 /* Beginning ------------------------------------------------------------------------------------------------ */
 
 /* Takes over the call's operations. Returns NULL if the call has failed. */
-static struct resp_long_read *begin(struct resp_call *call, struct line_word context)
+static struct resp_long_read *begin(struct resp_call *call, struct bytes context)
 {
 	const struct kv_step *steps = call->resp->steps;
 	const size_t size = sizeof(struct resp_long_read) + call->resp->n_steps * sizeof(struct read_key);
@@ -274,7 +274,7 @@ bool resp_long_read_waits(const struct resp_call *call)
 
 void resp_long_read_begin(struct resp_call *call)
 {
-	struct resp_long_read *read = begin(call, (struct line_word){call->resp->context.bytes, call->resp->context.len});
+	struct resp_long_read *read = begin(call, (struct bytes){call->resp->context.bytes, call->resp->context.len});
 	if (read == NULL)
 		return;
 	(void)add_chunk(call, read);
@@ -292,11 +292,11 @@ void resp_long_read_resume(const struct resp_reply_type *type, const struct resp
 	call.reply_type = type;
 	call.request.kind = answer->request_kind;
 	while (kv_steps_next(&steps, &step)) {
-		struct line_word key = {step.key, step.key_size};
+		struct bytes key = {step.key, step.key_size};
 		key_space_strip(response->space, &key.data, &key.size);
 		resp_step(&call, KV_STEP_GET, &key)->flags = step.flags;
 	}
-	struct resp_long_read *read = begin(&call, (struct line_word){answer->context, answer->context_size});
+	struct resp_long_read *read = begin(&call, (struct bytes){answer->context, answer->context_size});
 	if (read == NULL) {
 		resp_put_error(response->writer, "%s", call.problem);
 		return;

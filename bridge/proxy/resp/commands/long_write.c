@@ -105,7 +105,7 @@ static void ask_for_part(struct resp_call *call, struct long_write *write)
 			resp->n_steps = write->n_sent;
 			return;
 		}
-		*resp_step(call, KV_STEP_DELETE, &(struct line_word){step.key, step.key_size}) = step;
+		*resp_step(call, KV_STEP_DELETE, &(struct bytes){step.key, step.key_size}) = step;
 	}
 	write->n_sent = (uint32_t)resp->n_steps;
 }
@@ -152,7 +152,7 @@ static bool advance(struct resp_sequence *sequence, struct resp_call *call)
 		ask_for_part(call, write);
 	else
 		resp_batch_write_reply(write->batch, call,
-				       (struct line_word){write->results, (size_t)write->batch->n_steps * KV_RESULT_HEADER_SIZE});
+				       (struct bytes){write->results, (size_t)write->batch->n_steps * KV_RESULT_HEADER_SIZE});
 	return has_pending;
 }
 
@@ -185,7 +185,7 @@ bool resp_long_write_begin(struct resp_call *call)
 		call->problem = RESP_NO_MEMORY;
 	struct long_write *write =
 		resp_sequence_begin(call, &long_write_type, sizeof *write + n_steps * (2 * sizeof *write->plan + KV_RESULT_HEADER_SIZE));
-	if (write == NULL || (write->batch = resp_batch_new(call, (struct line_word){resp->context.bytes, resp->context.len})) == NULL)
+	if (write == NULL || (write->batch = resp_batch_new(call, (struct bytes){resp->context.bytes, resp->context.len})) == NULL)
 		return true;
 	resp_sequence_add_memory(call, write->batch->memory_bytes);
 	write->results = (uint8_t *)(write->plan + 2 * (size_t)n_steps);

@@ -6,7 +6,7 @@
 #define MONITORS_MAX 16u /* The limit is low, because a command is copied for all monitors in one event loop iteration. */
 
 /* Appends the word quoted and escaped, as redis-cli prints strings. */
-static void add_quoted(struct output *output, const struct line_word *word)
+static void add_quoted(struct output *output, const struct bytes *word)
 {
 	static const char named[] = "\n\r\t\a\b\"\\", names[] = "nrtab\"\\";
 	uint8_t *text = output_reserve(output, 4 * word->size + 3);
@@ -36,7 +36,7 @@ static void add_quoted(struct output *output, const struct line_word *word)
 
 static void write_line(const struct resp_call *call, struct output *output)
 {
-	const struct line_word dropped = word_of("(more than 1 MiB)");
+	const struct bytes dropped = bytes_of("(more than 1 MiB)");
 	char begin[128];
 	uint64_t now_us = call->resp->options.time_us();
 	int size = snprintf(begin, sizeof begin, "+%llu.%06llu [%u unix:%s]", (unsigned long long)(now_us / 1000000),

@@ -20,7 +20,7 @@ static void write_verdict(struct resp_writer *writer, size_t n, bool done, uint6
 	resp_put_integer(writer, (int64_t)revision);
 }
 
-static uint64_t read_revision(struct resp_call *call, const struct line_word *word)
+static uint64_t read_revision(struct resp_call *call, const struct bytes *word)
 {
 	int64_t number = resp_integer(call, word);
 	if (number < 0)
@@ -89,7 +89,7 @@ static uint32_t read_step(struct resp_call *call, uint32_t k)
 {
 	enum { NONE, IF, EQUAL, PUT, DELETE, GET };
 	static const uint8_t operations[] = {0, KV_STEP_CHECK, KV_STEP_CHECK, KV_STEP_PUT, KV_STEP_DELETE, KV_STEP_GET};
-	const struct line_word *words = call->words + k;
+	const struct bytes *words = call->words + k;
 	unsigned kind = resp_choice(words, "if equal put delete get");
 	uint32_t next = k + (kind < DELETE ? 3 : 2);
 	if (kind == NONE || next > call->n) {
@@ -209,11 +209,11 @@ static const struct resp_reply_type scan_reply = {.write_reply = write_page};
 /* RAFT.SCAN prefix [AFTER key] [COUNT n] [KEYS] */
 void resp_raft_scan(struct resp_call *call)
 {
-	const struct line_word *prefix = &call->words[1], *after = NULL;
+	const struct bytes *prefix = &call->words[1], *after = NULL;
 	struct kv_range *range = resp_range(call, prefix->data, prefix->size);
 	int64_t count = 0;
 	for (uint32_t k = 2; k < call->n; k++) {
-		const struct line_word *word = &call->words[k];
+		const struct bytes *word = &call->words[k];
 		if (resp_is(word, "keys"))
 			range->flags |= KV_RANGE_KEYS;
 		else if (resp_is(word, "after") && k + 1 < call->n)
@@ -298,7 +298,7 @@ static const struct resp_reply_type hold_reply = {.write_reply = write_hold};
 /* RAFT.HOLD key value [WAIT milliseconds] [EX seconds | PX milliseconds] */
 void resp_raft_hold(struct resp_call *call)
 {
-	const struct line_word *words = call->words;
+	const struct bytes *words = call->words;
 	uint32_t wait_at = 0; /* the position of the value of WAIT */
 	struct kv_step ttl = {.time = 0};
 	resp_check_key(call, &words[1]);
@@ -337,7 +337,7 @@ void resp_write_lost_lock(struct resp_writer *writer)
 	resp_put_error(writer, "LOST the lock no longer has this fencing token; nothing was written. Acquire the lock again");
 }
 
-void resp_add_held_check(struct resp_call *call, const struct line_word *words)
+void resp_add_held_check(struct resp_call *call, const struct bytes *words)
 {
 	int64_t token = 0;
 	if (!kv_integer_parse(words[2].data, words[2].size, &token) || token <= 0)

@@ -83,7 +83,7 @@ void resp_free_cursors(struct resp_application *application)
 
 /* Patterns and listings ----------------------------------------------------------------------------------- */
 
-bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case)
+bool resp_check_pattern(struct resp_call *call, const struct bytes *pattern, bool any_case)
 {
 	struct resp *resp = call->resp;
 	if (pattern->size > PATTERN_SIZE_MAX || resp->cost_ns > RESP_BUDGET_NS)
@@ -96,7 +96,7 @@ bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern,
 	return !resp_has_failed(call);
 }
 
-bool resp_check_short_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case)
+bool resp_check_short_pattern(struct resp_call *call, const struct bytes *pattern, bool any_case)
 {
 	if (pattern->size > KV_KEY_SIZE_MAX)
 		resp_fail(call, "LIMIT the pattern is longer than 1024 bytes");
@@ -105,7 +105,7 @@ bool resp_check_short_pattern(struct resp_call *call, const struct line_word *pa
 
 /* Asks for the keys that begin with the pattern's literal prefix, and saves the pattern for filtering the reply. `mode` is KV_RANGE_KEYS or
  * KV_RANGE_COUNT. A `limit` of 0 means all keys. `after` may be NULL. Inside MULTI, an operation lists the keys. */
-static void list_keys(struct resp_call *call, uint8_t mode, const struct line_word *pattern, uint32_t limit, const struct line_word *after)
+static void list_keys(struct resp_call *call, uint8_t mode, const struct bytes *pattern, uint32_t limit, const struct bytes *after)
 {
 	struct resp *resp = call->resp;
 	resp_add_cost(call, 500);
@@ -124,7 +124,7 @@ static void list_keys(struct resp_call *call, uint8_t mode, const struct line_wo
 		resp_range_after(range, after);
 	if (!call->in_exec)
 		return;
-	struct kv_step *step = resp_prefix_step(call, KV_STEP_KEYS, &(struct line_word){prefix, size});
+	struct kv_step *step = resp_prefix_step(call, KV_STEP_KEYS, &(struct bytes){prefix, size});
 	if (mode == KV_RANGE_COUNT)
 		return;
 	step->flags = KV_STEP_VALUE;
@@ -132,7 +132,7 @@ static void list_keys(struct resp_call *call, uint8_t mode, const struct line_wo
 	/* The operation needs a copy of the cursor's key, because the later commands of the transaction may displace the cursor. */
 	uint8_t *copy = after != NULL && (range->flags & KV_RANGE_AFTER) != 0 ? resp_scratch(call, after->size) : NULL;
 	if (copy != NULL)
-		resp_set_value(call, step, &(struct line_word){memcpy(copy, after->data, after->size), after->size});
+		resp_set_value(call, step, &(struct bytes){memcpy(copy, after->data, after->size), after->size});
 }
 
 /* An iterator over the keys of a range page or of a KV_STEP_KEYS result. */
@@ -158,7 +158,7 @@ static struct keys keys_of(const struct resp_response *response)
 }
 
 /* Gets the next key, without the socket's key prefix. Returns false after the last key. */
-static bool next_key(struct keys *keys, struct line_word *ret_key)
+static bool next_key(struct keys *keys, struct bytes *ret_key)
 {
 	struct kv_range_page *page = &keys->page;
 	struct kv_item item;
@@ -172,7 +172,7 @@ static bool next_key(struct keys *keys, struct line_word *ret_key)
 	} else if (!kv_range_item_decode(page, &item)) {
 		return false;
 	}
-	*ret_key = (struct line_word){item.key, item.key_size};
+	*ret_key = (struct bytes){item.key, item.key_size};
 	key_space_strip(keys->space, &ret_key->data, &ret_key->size);
 	return true;
 }
@@ -182,9 +182,9 @@ static void write_matching(const struct resp_response *response, struct keys key
 {
 	struct resp *resp = response->resp;
 	uint32_t mark = resp_mark(response->writer);
-	struct line_word key;
+	struct bytes key;
 	size_t n = 0;
-	(void)resp_glob_compile(&resp->glob, &(struct line_word){response->answer->context, response->answer->context_size}, false);
+	(void)resp_glob_compile(&resp->glob, &(struct bytes){response->answer->context, response->answer->context_size}, false);
 	while (next_key(&keys, &key)) {
 		if (!resp_glob_matches(&resp->glob, key.data, key.size))
 			continue;
@@ -197,13 +197,13 @@ static void write_matching(const struct resp_response *response, struct keys key
 
 /* The commands -------------------------------------------------------------------------------------------- */
 
-static const struct line_word all_keys = {(const uint8_t *)"*", 1};
+static const struct bytes all_keys = {(const uint8_t *)"*", 1};
 
 static void write_scan(const struct resp_response *response)
 {
 	const struct keys keys = keys_of(response);
 	struct keys rest = keys;
-	struct line_word last = {0};
+	struct bytes last = {0};
 	uint8_t text[KV_INTEGER_TEXT_MAX];
 	uint64_t cursor = 0;
 	while (keys.page.more && next_key(&rest, &last))
@@ -222,13 +222,13 @@ static const struct resp_reply_type scan_reply = {.write_reply = write_scan};
 /* SCAN cursor [COUNT n] [MATCH pattern] [TYPE type] */
 void resp_scan(struct resp_call *call)
 {
-	const struct line_word *pattern = &all_keys;
+	const struct bytes *pattern = &all_keys;
 	int64_t number = 0, count = SCAN_COUNT;
 	bool other_type = false; /* TYPE names a type other than "string", so no key matches */
 	if (!kv_integer_parse(call->words[1].data, call->words[1].size, &number) || number < 0)
 		resp_fail(call, "ERR invalid cursor");
 	for (uint32_t k = 2; k < call->n; k += 2) {
-		const struct line_word *name = &call->words[k], *value = name + 1;
+		const struct bytes *name = &call->words[k], *value = name + 1;
 		if (k + 1 == call->n || !resp_is(name, "count match type"))
 			resp_syntax_error(call);
 		else if (resp_is(name, "match"))
@@ -248,7 +248,7 @@ void resp_scan(struct resp_call *call)
 		return;
 	}
 	list_keys(call, KV_RANGE_KEYS, pattern, count < SCAN_COUNT_MAX ? (uint32_t)count : SCAN_COUNT_MAX,
-		  cursor != NULL ? &(struct line_word){cursor->key, cursor->key_size} : NULL);
+		  cursor != NULL ? &(struct bytes){cursor->key, cursor->key_size} : NULL);
 	call->reply_type = &scan_reply;
 }
 
@@ -274,7 +274,7 @@ void resp_keys(struct resp_call *call)
 static void write_random_key(const struct resp_response *response)
 {
 	struct keys keys = keys_of(response);
-	struct line_word key = {0};
+	struct bytes key = {0};
 	uint64_t k = keys.page.count > 0 ? response->resp->options.time_us() % keys.page.count : 0;
 	while (next_key(&keys, &key) && k-- > 0)
 		;

@@ -232,7 +232,7 @@ static void ask_for_usage(struct resp_call *call, unsigned database)
 static void ask_for_counts(struct resp_call *call)
 {
 	for (unsigned k = 1; k < KV_DATABASES; k++)
-		(void)resp_prefix_step(call, KV_STEP_KEYS, &(struct line_word){(const uint8_t *)folders[k], strlen(folders[k])});
+		(void)resp_prefix_step(call, KV_STEP_KEYS, &(struct bytes){(const uint8_t *)folders[k], strlen(folders[k])});
 	call->request.kind = REQUEST_STALE;
 	call->request.space = resp_all_databases(call);
 }

@@ -10,7 +10,7 @@
 /* Options -------------------------------------------------------------------------------------------------- */
 
 /* Parses a digest of 16 hexadecimal digits, as DIGEST returns it. */
-static bool read_digest(const struct line_word *word, uint64_t *ret_digest)
+static bool read_digest(const struct bytes *word, uint64_t *ret_digest)
 {
 	uint64_t digest = 0;
 	for (size_t k = 0; k < word->size; k++) {
@@ -24,7 +24,7 @@ static bool read_digest(const struct line_word *word, uint64_t *ret_digest)
 }
 
 /* Returns KV_IF_ANY if the word is no condition. */
-static uint8_t condition_of(const struct line_word *word)
+static uint8_t condition_of(const struct bytes *word)
 {
 	static const uint8_t conditions[] = {KV_IF_ANY,	      KV_IF_ABSENT, KV_IF_PRESENT,     KV_IF_EQUAL,
 					     KV_IF_DIFFERENT, KV_IF_DIGEST, KV_IF_OTHER_DIGEST};
@@ -34,9 +34,9 @@ static uint8_t condition_of(const struct line_word *word)
 struct set_options {
 	uint8_t condition; /* enum kv_condition */
 	enum resp_time unit;
-	const struct line_word *time;
-	const struct line_word *wanted; /* the value or digest of a condition that compares */
-	bool untimed;			/* KEEPTTL or PERSIST was given */
+	const struct bytes *time;
+	const struct bytes *wanted; /* the value or digest of a condition that compares */
+	bool untimed;		    /* KEEPTTL or PERSIST was given */
 	bool get;
 };
 
@@ -45,7 +45,7 @@ static struct set_options read_options(struct resp_call *call, uint32_t first, c
 {
 	struct set_options options = {.condition = KV_IF_ANY};
 	for (uint32_t k = first; k < call->n; k++) {
-		const struct line_word *word = &call->words[k];
+		const struct bytes *word = &call->words[k];
 		uint8_t condition = condition_of(word);
 		enum resp_time unit = resp_choice(word, RESP_TIME_OPTIONS);
 		bool has_next = k + 1 < call->n;
@@ -194,8 +194,7 @@ void resp_digest(struct resp_call *call)
 
 /* SET and its old forms ------------------------------------------------------------------------------------ */
 
-static struct kv_step *put(struct resp_call *call, const struct line_word *key, const struct line_word *value,
-			   const struct set_options *options)
+static struct kv_step *put(struct resp_call *call, const struct bytes *key, const struct bytes *value, const struct set_options *options)
 {
 	struct kv_step *step = resp_step(call, KV_STEP_PUT, key);
 	resp_set_value(call, step, value);
@@ -328,7 +327,7 @@ static const struct resp_reply_type decimal_reply = {.write_reply = write_decima
 void resp_incrbyfloat(struct resp_call *call)
 {
 	struct kv_decimal number;
-	const struct line_word *word = &call->words[2];
+	const struct bytes *word = &call->words[2];
 	if (!kv_decimal_parse(word->data, word->size, &number))
 		resp_fail(call, NO_FLOAT);
 	resp_set_value(call, resp_step(call, KV_STEP_ADD_DECIMAL, &call->words[1]), word);

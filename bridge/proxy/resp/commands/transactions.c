@@ -38,7 +38,7 @@ struct exec_record {
 
 /* Commands that wait for EXEC ------------------------------------------------------------------------------ */
 
-static size_t queued_size(const struct line_word *words, uint32_t n)
+static size_t queued_size(const struct bytes *words, uint32_t n)
 {
 	size_t size = sizeof n + n * sizeof(uint32_t);
 	for (uint32_t k = 0; k < n; k++)
@@ -46,7 +46,7 @@ static size_t queued_size(const struct line_word *words, uint32_t n)
 	return size;
 }
 
-static bool enqueue_words(struct resp *resp, struct resp_client *client, const struct line_word *words, uint32_t n)
+static bool enqueue_words(struct resp *resp, struct resp_client *client, const struct bytes *words, uint32_t n)
 {
 	struct output output = {.pool = resp->options.pool, .buffer = &client->queue};
 	const size_t before = client->queue.capacity;
@@ -109,7 +109,7 @@ static bool dequeue_words(struct resp *resp, const struct resp_client *client, s
 	for (uint32_t k = 0; k < n; k++) {
 		memcpy(&size, bytes + *at, sizeof size);
 		*at += sizeof size;
-		const struct line_word word = size == DROPPED_SIZE ? resp_dropped_word : (struct line_word){bytes + *at, size};
+		const struct bytes word = size == DROPPED_SIZE ? resp_dropped_word : (struct bytes){bytes + *at, size};
 		if (!resp_words_add(&resp->queued, word.data, word.size))
 			return false;
 		*at += size == DROPPED_SIZE ? 0 : size;
@@ -222,7 +222,7 @@ static void add_checks(struct resp_call *call)
 	struct watched key;
 	for (size_t at = 0; at < watched->len; at += sizeof key + key.key_size) {
 		memcpy(&key, watched->bytes + at, sizeof key);
-		struct kv_step *step = resp_step(call, KV_STEP_CHECK, &(struct line_word){watched->bytes + at + sizeof key, key.key_size});
+		struct kv_step *step = resp_step(call, KV_STEP_CHECK, &(struct bytes){watched->bytes + at + sizeof key, key.key_size});
 		step->condition = KV_IF_UNCHANGED;
 		step->revision = key.revision;
 		step->wanted_deadline = key.deadline;
@@ -251,12 +251,12 @@ struct exceeded_limit {
 static void record_limit(const struct resp_call *part, size_t number, struct exceeded_limit *exceeded)
 {
 	const struct buffer *replies = &part->resp->reply;
-	const struct line_word code = word_of("-LIMIT ");
+	const struct bytes code = bytes_of("-LIMIT ");
 	if (exceeded->number != 0 || replies->len < part->reply_at + code.size + strlen("\r\n"))
 		return;
-	const struct line_word error = {replies->bytes + replies->at + part->reply_at, replies->len - part->reply_at - strlen("\r\n")};
-	bool is_about_size =
-		word_begins(error, code) && !line_word_is(&error, "-" RESP_EMPTY_KEY) && !line_word_is(&error, "-" RESP_UNKNOWN_CURSOR);
+	const struct bytes error = {replies->bytes + replies->at + part->reply_at, replies->len - part->reply_at - strlen("\r\n")};
+	bool is_about_size = bytes_begin_with(error, code) && !line_word_is(&error, "-" RESP_EMPTY_KEY) &&
+			     !line_word_is(&error, "-" RESP_UNKNOWN_CURSOR);
 	if (!is_about_size)
 		return;
 	exceeded->number = number;

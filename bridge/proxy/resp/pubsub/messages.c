@@ -29,8 +29,8 @@ struct delivery {
 	bool is_change;		      /* The message describes a changed key, and goes only to topics of the kind RESP_FROM_CHANGES. */
 	bool only_counts;	      /* count the receivers, but send nothing */
 	unsigned database;	      /* the database whose channels get a keyspace notification */
-	struct line_word channel;
-	struct line_word heading, text; /* subscribers get `heading` followed by `text` */
+	struct bytes channel;
+	struct bytes heading, text; /* subscribers get `heading` followed by `text` */
 	struct resp_position *position;
 	uint32_t n_messages;	     /* the messages of the event so far, including those that earlier event loop iterations delivered */
 	uint64_t cost_ns, budget_ns; /* the estimated cost of this delivery in nanoseconds, and its budget */
@@ -108,7 +108,7 @@ static bool deliver_to_patterns(struct delivery *delivery, size_t size)
 		}
 		if (delivery->is_paused)
 			return false;
-		(void)resp_glob_compile(glob, &(struct line_word){topic->name, topic->size}, false);
+		(void)resp_glob_compile(glob, &(struct bytes){topic->name, topic->size}, false);
 		bool is_done =
 			!resp_glob_matches(glob, delivery->channel.data, delivery->channel.size) || deliver_to_topic(delivery, topic);
 		add_cost(delivery, glob->cost_ns);
@@ -122,7 +122,7 @@ static bool deliver_to_patterns(struct delivery *delivery, size_t size)
 
 /* Delivers to the channel's subscribers, and then to those of each matching pattern. The message is complete if position->n_messages counts
  * it. */
-static void deliver(struct delivery *delivery, struct line_word channel, struct line_word text)
+static void deliver(struct delivery *delivery, struct bytes channel, struct bytes text)
 {
 	const struct resp_topics *topics = &delivery->resp->topics;
 	struct resp_position *position = delivery->position;
@@ -154,8 +154,8 @@ static void deliver_message(struct delivery *delivery, const uint8_t *bytes, siz
 {
 	size_t text_at = size >= KV_WATCH_CHANNEL_AT ? KV_WATCH_CHANNEL_AT + get_le16(bytes) : SIZE_MAX;
 	if (text_at <= size && text_at <= KV_WATCH_CHANNEL_AT + RESP_CHANNEL_SIZE_MAX)
-		deliver(delivery, (struct line_word){bytes + KV_WATCH_CHANNEL_AT, text_at - KV_WATCH_CHANNEL_AT},
-			(struct line_word){bytes + text_at, size - text_at});
+		deliver(delivery, (struct bytes){bytes + KV_WATCH_CHANNEL_AT, text_at - KV_WATCH_CHANNEL_AT},
+			(struct bytes){bytes + text_at, size - text_at});
 }
 
 /* Limits a delivery to this bridge's subscribers. Messages from a read-only socket reach only subscribers on that socket. */
@@ -166,7 +166,7 @@ static void keep_local(struct delivery *delivery, const struct key_space *from)
 	delivery->only = from->may_write ? NULL : from;
 }
 
-void resp_add_message(struct resp_call *call, const struct line_word *channel, const struct line_word *text)
+void resp_add_message(struct resp_call *call, const struct bytes *channel, const struct bytes *text)
 {
 	size_t size = KV_WATCH_CHANNEL_AT + channel->size + text->size;
 	if (channel->size > RESP_CHANNEL_SIZE_MAX || size > KV_VALUE_SIZE_MAX) {
@@ -182,10 +182,10 @@ void resp_add_message(struct resp_call *call, const struct line_word *channel, c
 	put_bytes(bytes + KV_WATCH_CHANNEL_AT, channel->data, channel->size);
 	put_bytes(bytes + KV_WATCH_CHANNEL_AT + channel->size, text->data, text->size);
 	if (resp_home(call->client)->may_write) {
-		resp_set_value(call, resp_step(call, KV_STEP_PUBLISH, &resp_message_key), &(struct line_word){bytes, size});
+		resp_set_value(call, resp_step(call, KV_STEP_PUBLISH, &resp_message_key), &(struct bytes){bytes, size});
 		return;
 	}
-	resp_set_wanted(resp_step(call, KV_MUTED_OPERATION, &resp_message_key), KV_MUTED_CONDITION, &(struct line_word){bytes, size});
+	resp_set_wanted(resp_step(call, KV_MUTED_OPERATION, &resp_message_key), KV_MUTED_CONDITION, &(struct bytes){bytes, size});
 }
 
 static void write_saved_integer(const struct resp_response *response)
@@ -225,20 +225,20 @@ void resp_publish(struct resp_call *call)
 /* Changes of keys ------------------------------------------------------------------------------------------ */
 
 /* Delivers `text` on the channel whose name is `start` followed by `end`. */
-static void deliver_at(struct delivery *delivery, const char *start, struct line_word end, struct line_word text)
+static void deliver_at(struct delivery *delivery, const char *start, struct bytes end, struct bytes text)
 {
 	uint8_t channel[sizeof resp_notification_channels[0].keyspace + KV_KEY_SIZE_MAX];
 	size_t size = strlen(start);
 	put_bytes(channel, (const uint8_t *)start, size);
 	put_bytes(channel + size, end.data, end.size);
-	deliver(delivery, (struct line_word){channel, size + end.size}, text);
-	delivery->channel = (struct line_word){.data = NULL};
+	deliver(delivery, (struct bytes){channel, size + end.size}, text);
+	delivery->channel = (struct bytes){.data = NULL};
 }
 
 /* Sends both the __keyspace and the __keyevent notification for an event. */
-static void notify(struct delivery *delivery, struct line_word key, const char *event)
+static void notify(struct delivery *delivery, struct bytes key, const char *event)
 {
-	const struct line_word name = {(const uint8_t *)event, strlen(event)};
+	const struct bytes name = {(const uint8_t *)event, strlen(event)};
 	deliver_at(delivery, resp_notification_channels[delivery->database].keyspace, key, name);
 	deliver_at(delivery, resp_notification_channels[delivery->database].keyevent, name, key);
 }
@@ -268,7 +268,7 @@ static const char *name_of(const struct kv_event *event)
 }
 
 /* Sends "put REVISION VALUE", "delete REVISION" or "expire REVISION" on the key's __changes__ channel. */
-static void deliver_change(struct delivery *delivery, struct line_word key, const struct kv_event *event)
+static void deliver_change(struct delivery *delivery, struct bytes key, const struct kv_event *event)
 {
 	static const char *const kinds[] = {[KV_EVENT_PUT] = "put ", [KV_EVENT_DELETE] = "delete ", [KV_EVENT_EXPIRE] = "expire "};
 	uint8_t heading[32];
@@ -278,14 +278,14 @@ static void deliver_change(struct delivery *delivery, struct line_word key, cons
 	size += line_write_u64(heading + size, event->index);
 	heading[size] = ' ';
 	delivery->is_change = true;
-	delivery->heading = (struct line_word){heading, size + (event->kind == KV_EVENT_PUT)};
-	deliver_at(delivery, RESP_CHANGES_CHANNEL, key, (struct line_word){event->value, event->value_size});
+	delivery->heading = (struct bytes){heading, size + (event->kind == KV_EVENT_PUT)};
+	deliver_at(delivery, RESP_CHANGES_CHANNEL, key, (struct bytes){event->value, event->value_size});
 	delivery->is_change = false;
-	delivery->heading = (struct line_word){.data = NULL};
+	delivery->heading = (struct bytes){.data = NULL};
 }
 
 /* Strips the subscribers' key prefix from `key`. Returns false if the key lacks that prefix. */
-static bool strip(const struct resp_audience *audience, struct line_word *key)
+static bool strip(const struct resp_audience *audience, struct bytes *key)
 {
 	const struct key_space *space = audience->space;
 	if (key->size < space->prefix_size || (space->prefix_size > 0 && memcmp(key->data, space->prefix, space->prefix_size) != 0))
@@ -302,7 +302,7 @@ struct queued {
 };
 
 /* Sends the keyspace notifications for an event. "rename_to" has its own item in the backlog. */
-static void notify_keyspace(struct delivery *delivery, struct line_word key, const struct queued *queued)
+static void notify_keyspace(struct delivery *delivery, struct bytes key, const struct queued *queued)
 {
 	const struct kv_event *event = &queued->event;
 	if (queued->is_rename_to) {
@@ -317,21 +317,20 @@ static void notify_keyspace(struct delivery *delivery, struct line_word key, con
 }
 
 /* Returns the audience's database above 0 that contains the key, and strips its folder. Returns 0 if there is none. */
-static unsigned strip_database(const struct resp_audience *audience, struct line_word *key)
+static unsigned strip_database(const struct resp_audience *audience, struct bytes *key)
 {
-	const struct line_word home = {audience->space->prefix, audience->space->prefix_size};
+	const struct bytes home = {audience->space->prefix, audience->space->prefix_size};
 	struct kv_database_key found;
-	if (!kv_database_of_key(key->data, key->size, &found) ||
-	    line_compare(&home, &(struct line_word){found.owner, found.owner_size}) != 0)
+	if (!kv_database_of_key(key->data, key->size, &found) || line_compare(&home, &(struct bytes){found.owner, found.owner_size}) != 0)
 		return 0;
-	*key = (struct line_word){key->data + found.folder_size, key->size - found.folder_size};
+	*key = (struct bytes){key->data + found.folder_size, key->size - found.folder_size};
 	return found.database;
 }
 
 static void deliver_to_audience(struct delivery *delivery, const struct queued *queued)
 {
 	const struct kv_event *event = &queued->event;
-	struct line_word key = {event->key, event->key_size}, key_in_database = key;
+	struct bytes key = {event->key, event->key_size}, key_in_database = key;
 	const bool is_at_home = strip(delivery->audience, &key);
 	if (event->kind == KV_EVENT_MESSAGE) {
 		/* Only subscribers with exactly the publisher's key prefix get the message. */

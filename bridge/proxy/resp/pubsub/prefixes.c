@@ -29,15 +29,15 @@ enum resp_source resp_source_of(const uint8_t *start, size_t size, bool is_patte
 }
 
 /* Returns a channel's name, or the bytes before a pattern's first wildcard, which it copies to `buf`. */
-static struct line_word literal_start(const struct line_word *name, bool is_pattern, uint8_t buf[RESP_START_SIZE_MAX])
+static struct bytes literal_start(const struct bytes *name, bool is_pattern, uint8_t buf[RESP_START_SIZE_MAX])
 {
-	return is_pattern ? (struct line_word){buf, resp_glob_prefix(name->data, name->size, buf, RESP_START_SIZE_MAX)} : *name;
+	return is_pattern ? (struct bytes){buf, resp_glob_prefix(name->data, name->size, buf, RESP_START_SIZE_MAX)} : *name;
 }
 
-bool resp_topic_has_values(const struct line_word *name, bool is_pattern)
+bool resp_topic_has_values(const struct bytes *name, bool is_pattern)
 {
 	uint8_t literal[RESP_START_SIZE_MAX];
-	const struct line_word start = literal_start(name, is_pattern, literal);
+	const struct bytes start = literal_start(name, is_pattern, literal);
 	return resp_source_of(start.data, start.size, is_pattern) == RESP_FROM_CHANGES;
 }
 
@@ -48,9 +48,9 @@ struct topic_prefixes {
 };
 
 /* Adds the prefix that consists of `folder` and `rest`. It is truncated if it is too long, and then selects more. */
-static void add_prefix(struct topic_prefixes *found, enum kv_prefix_kind kind, struct line_word folder, struct line_word rest)
+static void add_prefix(struct topic_prefixes *found, enum kv_prefix_kind kind, struct bytes folder, struct bytes rest)
 {
-	const struct line_word parts[] = {folder, kind == KV_PREFIX_CHANNELS ? resp_message_key : (struct line_word){.size = 0}, rest};
+	const struct bytes parts[] = {folder, kind == KV_PREFIX_CHANNELS ? resp_message_key : (struct bytes){.size = 0}, rest};
 	uint8_t *bytes = found->bytes[found->n];
 	size_t size = 0;
 	for (unsigned k = 0; k < sizeof parts / sizeof parts[0]; k++) {
@@ -62,35 +62,35 @@ static void add_prefix(struct topic_prefixes *found, enum kv_prefix_kind kind, s
 }
 
 /* Returns true if the topic can match a channel that begins with `text`. */
-static bool can_begin_with(struct line_word start, bool is_pattern, const char *text)
+static bool can_begin_with(struct bytes start, bool is_pattern, const char *text)
 {
 	size_t common = min_u64(start.size, strlen(text));
 	return (is_pattern || common == strlen(text)) && (common == 0 || memcmp(start.data, text, common) == 0);
 }
 
-static struct line_word after_text(struct line_word start, const char *text)
+static struct bytes after_text(struct bytes start, const char *text)
 {
 	size_t skipped = min_u64(start.size, strlen(text));
-	return (struct line_word){start.data + skipped, start.size - skipped};
+	return (struct bytes){start.data + skipped, start.size - skipped};
 }
 
-static bool can_receive(unsigned database, struct line_word start, bool is_pattern)
+static bool can_receive(unsigned database, struct bytes start, bool is_pattern)
 {
 	const struct resp_notification_channels *channels = &resp_notification_channels[database];
 	return can_begin_with(start, is_pattern, channels->keyevent) || can_begin_with(start, is_pattern, channels->keyspace);
 }
 
 /* Adds the prefix of the keys in `folder` whose notifications the topic can receive. can_receive must be true for the database. */
-static void add_notified_keys(struct topic_prefixes *found, struct line_word folder, unsigned database, struct line_word start)
+static void add_notified_keys(struct topic_prefixes *found, struct bytes folder, unsigned database, struct bytes start)
 {
 	const struct resp_notification_channels *channels = &resp_notification_channels[database];
 	const bool names_keys = can_begin_with(start, false, channels->keyspace);
-	add_prefix(found, KV_PREFIX_NAMES, folder, names_keys ? after_text(start, channels->keyspace) : (struct line_word){.size = 0});
+	add_prefix(found, KV_PREFIX_NAMES, folder, names_keys ? after_text(start, channels->keyspace) : (struct bytes){.size = 0});
 }
 
 /* A pattern that can match the channels of several databases above 0 needs the keys of all fifteen. Its text after a wildcard narrows
  * nothing, because that text could also match a part of a key's name. */
-static void add_other_databases(struct topic_prefixes *found, struct line_word home, struct line_word start, bool is_pattern)
+static void add_other_databases(struct topic_prefixes *found, struct bytes home, struct bytes start, bool is_pattern)
 {
 	char folder[KV_DATABASE_FOLDER_SIZE];
 	unsigned n = 0, last = 0;
@@ -104,13 +104,13 @@ static void add_other_databases(struct topic_prefixes *found, struct line_word h
 		return;
 	size_t size =
 		n > 1 ? kv_all_databases_folder(home.data, home.size, folder) : kv_database_folder(home.data, home.size, last, folder);
-	add_notified_keys(found, (struct line_word){(const uint8_t *)folder, size}, last, start);
+	add_notified_keys(found, (struct bytes){(const uint8_t *)folder, size}, last, start);
 }
 
-static void find_prefixes(const struct key_space *space, const struct line_word *name, bool is_pattern, struct topic_prefixes *found)
+static void find_prefixes(const struct key_space *space, const struct bytes *name, bool is_pattern, struct topic_prefixes *found)
 {
 	uint8_t literal[RESP_START_SIZE_MAX];
-	const struct line_word home = {space->prefix, space->prefix_size}, start = literal_start(name, is_pattern, literal);
+	const struct bytes home = {space->prefix, space->prefix_size}, start = literal_start(name, is_pattern, literal);
 	const enum resp_source source = resp_source_of(start.data, start.size, is_pattern);
 	found->n = 0;
 	if (source == RESP_FROM_CHANGES) {
@@ -125,7 +125,7 @@ static void find_prefixes(const struct key_space *space, const struct line_word 
 	add_other_databases(found, home, start, is_pattern);
 }
 
-void resp_announce_topic(struct resp *resp, const struct key_space *space, const struct line_word *name, bool is_pattern, bool begins)
+void resp_announce_topic(struct resp *resp, const struct key_space *space, const struct bytes *name, bool is_pattern, bool begins)
 {
 	struct topic_prefixes found;
 	find_prefixes(space, name, is_pattern, &found);
@@ -147,7 +147,7 @@ bool resp_collect_prefixes(struct resp *resp, struct cover *cover, uint32_t *wor
 		const struct resp_topic *topic = topics->unvisited;
 		if (cost_ns >= (uint64_t)work_max * RESP_NS_PER_WORK)
 			break;
-		find_prefixes(topic->audience->space, &(struct line_word){topic->name, topic->size}, topic->is_pattern, &found);
+		find_prefixes(topic->audience->space, &(struct bytes){topic->name, topic->size}, topic->is_pattern, &found);
 		for (unsigned k = 0; k < found.n; k++)
 			(void)cover_add(cover, found.prefixes[k]);
 		topics->unvisited = TAILQ_NEXT(topic, of_all);

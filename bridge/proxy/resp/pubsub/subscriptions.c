@@ -35,17 +35,17 @@ static struct resp_audience *get_audience(struct resp_topics *topics, const stru
 	return audience;
 }
 
-static struct resp_topic_list *bucket_of(const struct resp_topics *topics, const struct line_word *name)
+static struct resp_topic_list *bucket_of(const struct resp_topics *topics, const struct bytes *name)
 {
 	return &topics->tables->names[hash_bytes(name->data, name->size) % RESP_BUCKETS];
 }
 
-struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struct resp_audience *audience, const struct line_word *name,
+struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struct resp_audience *audience, const struct bytes *name,
 				   bool is_pattern)
 {
 	struct resp_topic *topic = audience != NULL ? LIST_FIRST(bucket_of(topics, name)) : NULL;
 	while (topic != NULL && (topic->audience != audience || topic->is_pattern != is_pattern ||
-				 line_compare(&(struct line_word){topic->name, topic->size}, name) != 0))
+				 line_compare(&(struct bytes){topic->name, topic->size}, name) != 0))
 		topic = LIST_NEXT(topic, of_name);
 	return topic;
 }
@@ -63,8 +63,7 @@ static void add_pattern(struct resp_topics *topics, struct resp_topic *topic)
 }
 
 /* Returns NULL if out of memory or if there are too many patterns. */
-static struct resp_topic *add_topic(struct resp_topics *topics, const struct key_space *space, const struct line_word *name,
-				    bool is_pattern)
+static struct resp_topic *add_topic(struct resp_topics *topics, const struct key_space *space, const struct bytes *name, bool is_pattern)
 {
 	struct resp_audience *audience = get_audience(topics, space);
 	bool has_capacity = audience != NULL && (!is_pattern || topics->n_patterns < RESP_PATTERNS_MAX);
@@ -112,7 +111,7 @@ static void remove_topic(struct resp_topics *topics, struct resp_topic *topic)
 
 /* Subscriptions -------------------------------------------------------------------------------------------- */
 
-static struct resp_topic *find_topic(const struct resp_call *call, const struct line_word *name, bool is_pattern)
+static struct resp_topic *find_topic(const struct resp_call *call, const struct bytes *name, bool is_pattern)
 {
 	const struct resp_topics *topics = &call->resp->topics;
 	return resp_topic_find(topics, resp_audience_find(topics, resp_home(call->client)), name, is_pattern);
@@ -223,7 +222,7 @@ struct resp_demand resp_get_demand(const struct resp *resp)
 /* Requests ------------------------------------------------------------------------------------------------- */
 
 /* Writes a confirmation such as ["subscribe", channel, number of subscriptions]. */
-static void confirm(struct resp_call *call, const char *what, const struct line_word *channel, uint32_t n)
+static void confirm(struct resp_call *call, const char *what, const struct bytes *channel, uint32_t n)
 {
 	resp_put_push(&call->reply, 3);
 	resp_put_text(&call->reply, what);
@@ -235,7 +234,7 @@ static void confirm(struct resp_call *call, const char *what, const struct line_
 }
 
 /* Subscribes the client. Returns false if that has failed. */
-static bool add(struct resp_call *call, const struct line_word *name, bool is_pattern, uint64_t after)
+static bool add(struct resp_call *call, const struct bytes *name, bool is_pattern, uint64_t after)
 {
 	struct resp *resp = call->resp;
 	struct resp_client *client = call->client;
@@ -294,7 +293,7 @@ static void begin_subscriptions(const struct resp_response *response, bool is_pa
 		resp->first_after = answer->number;
 	for (size_t at = 0; at < answer->context_size; at += sizeof size + size) {
 		memcpy(&size, answer->context + at, sizeof size);
-		const struct line_word name = {answer->context + at + sizeof size, size};
+		const struct bytes name = {answer->context + at + sizeof size, size};
 		call.reply_at = resp_mark(writer);
 		if (!add(&call, &name, is_pattern, has_revision ? answer->number : 0))
 			return;
@@ -335,7 +334,7 @@ static void subscribe(struct resp_call *call, bool is_pattern)
 	if (body != NULL)
 		kv_watch_encode(body, &now);
 	call->request.type = KV_REQUEST_WATCH;
-	call->request.value = (struct line_word){body, kv_watch_size(&now)};
+	call->request.value = (struct bytes){body, kv_watch_size(&now)};
 	call->client->subscribing = call->problem == NULL;
 	call->request.kind = REQUEST_READ; /* This read must not be stale, even after READONLY. */
 }
@@ -377,7 +376,7 @@ static void unsubscribe_all(struct resp_call *call, bool is_pattern)
 		resp_add_cost(call, 10);
 		if (topic->is_pattern != is_pattern)
 			continue;
-		confirm(call, call->command->name, &(struct line_word){topic->name, topic->size}, client->n_subscriptions - 1);
+		confirm(call, call->command->name, &(struct bytes){topic->name, topic->size}, client->n_subscriptions - 1);
 		drop(call->resp, subscription);
 	}
 	if (resp_mark(&call->reply) == call->reply_at)

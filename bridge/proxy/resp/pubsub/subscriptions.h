@@ -102,15 +102,15 @@ struct resp_position {
 
 /* Returns NULL if no connection with this key prefix has ever subscribed. */
 struct resp_audience *resp_audience_find(const struct resp_topics *topics, const struct key_space *space);
-struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struct resp_audience *audience, const struct line_word *name,
+struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struct resp_audience *audience, const struct bytes *name,
 				   bool is_pattern);
 
 /* prefixes.c */
 /* Tells the bridge which events a topic needs, when a client asks for it and again when the subscription begins. */
 struct resp;
-void resp_announce_topic(struct resp *resp, const struct key_space *space, const struct line_word *name, bool is_pattern, bool begins);
+void resp_announce_topic(struct resp *resp, const struct key_space *space, const struct bytes *name, bool is_pattern, bool begins);
 /* `start` is a channel's whole name, or a pattern's literal prefix. */
 enum resp_source resp_source_of(const uint8_t *start, size_t size, bool is_pattern);
-bool resp_topic_has_values(const struct line_word *name, bool is_pattern); /* Returns true if the source is RESP_FROM_CHANGES. */
+bool resp_topic_has_values(const struct bytes *name, bool is_pattern); /* Returns true if the source is RESP_FROM_CHANGES. */
 
 #endif

@@ -66,7 +66,7 @@ struct counter_context {
 /* Arguments ------------------------------------------------------------------------------------------------ */
 
 struct arguments {
-	struct line_word amount_text;
+	struct bytes amount_text;
 	int64_t amount, window_ms, limit, ban, block_ms;
 	bool renews, extends, doubles;
 };
@@ -119,7 +119,7 @@ static struct arguments read_arguments(struct resp_call *call, const struct coun
 
 /* Operations ----------------------------------------------------------------------------------------------- */
 
-static struct kv_step *expire(struct resp_call *call, const struct line_word *key, int64_t ms)
+static struct kv_step *expire(struct resp_call *call, const struct bytes *key, int64_t ms)
 {
 	struct kv_step *step = resp_step(call, KV_STEP_EXPIRE, key);
 	step->deadline = KV_DEADLINE_AFTER;
@@ -135,19 +135,19 @@ static void set_above(struct kv_step *step, int64_t limit)
 
 /* Deletes the counter if it has no TTL, which means that no window is running. The operation adds 0 ms to the TTL, so an existing TTL stays
  * unchanged, and a key without one expires at once. */
-static void remove_unless_running(struct resp_call *call, const struct line_word *key)
+static void remove_unless_running(struct resp_call *call, const struct bytes *key)
 {
 	resp_step(call, KV_STEP_EXPIRE, key)->deadline = KV_DEADLINE_LATER;
 }
 
-static void add_count(struct resp_call *call, const struct counter *counter, const struct line_word *key, const struct arguments *arguments)
+static void add_count(struct resp_call *call, const struct counter *counter, const struct bytes *key, const struct arguments *arguments)
 {
 	if (counter->start == START_AND_RESET)
 		remove_unless_running(call, key);
 	resp_step(call, KV_STEP_ADD, key)->first = arguments->amount;
 	struct kv_step *start = expire(call, key, arguments->window_ms);
 	if (counter->start == START_AT_ONE)
-		resp_set_wanted(start, KV_IF_EQUAL, &(struct line_word){(const uint8_t *)"1", 1});
+		resp_set_wanted(start, KV_IF_EQUAL, &(struct bytes){(const uint8_t *)"1", 1});
 	else if (counter->start == START_AT_AMOUNT)
 		resp_set_wanted(start, KV_IF_EQUAL, &arguments->amount_text);
 	else if (!arguments->renews)
@@ -156,7 +156,7 @@ static void add_count(struct resp_call *call, const struct counter *counter, con
 
 /* Emulates a window that doubles with each hit over the limit. Adds one EXPIRE operation for each possible length, which runs only if the
  * count is high enough. The last operation that runs decides the length. */
-static void add_longer_windows(struct resp_call *call, const struct line_word *key, const struct arguments *arguments)
+static void add_longer_windows(struct resp_call *call, const struct bytes *key, const struct arguments *arguments)
 {
 	int64_t limit = arguments->limit, ms = arguments->window_ms;
 	set_above(expire(call, key, ms), limit);
@@ -166,12 +166,12 @@ static void add_longer_windows(struct resp_call *call, const struct line_word *k
 	}
 }
 
-static void add_block(struct resp_call *call, const struct line_word *keys, const struct arguments *arguments)
+static void add_block(struct resp_call *call, const struct bytes *keys, const struct arguments *arguments)
 {
 	remove_unless_running(call, &keys[1]);
 	set_above(resp_step(call, KV_STEP_SIZE, &keys[0]), arguments->limit);
 	struct kv_step *step = resp_step(call, KV_STEP_PUT, &keys[1]);
-	resp_set_value(call, step, &(struct line_word){(const uint8_t *)"1", 1});
+	resp_set_value(call, step, &(struct bytes){(const uint8_t *)"1", 1});
 	step->flags = KV_STEP_THEN;
 	step->condition = KV_IF_ABSENT;
 	step->deadline = KV_DEADLINE_AFTER;
@@ -179,7 +179,7 @@ static void add_block(struct resp_call *call, const struct line_word *keys, cons
 }
 
 /* Decrements the counter if it is above 0. */
-static void add_refund(struct resp_call *call, const struct line_word *key, const struct arguments *arguments)
+static void add_refund(struct resp_call *call, const struct bytes *key, const struct arguments *arguments)
 {
 	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
 	step->first = -1;
@@ -187,7 +187,7 @@ static void add_refund(struct resp_call *call, const struct line_word *key, cons
 	expire(call, key, arguments->window_ms)->flags = KV_STEP_THEN | KV_STEP_IF_NO_DEADLINE;
 }
 
-static void add_decrement(struct resp_call *call, const struct line_word *key, int64_t amount)
+static void add_decrement(struct resp_call *call, const struct bytes *key, int64_t amount)
 {
 	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
 	step->condition = KV_IF_PRESENT;
@@ -310,7 +310,7 @@ void resp_run_counter_script(struct resp_call *call, enum script script, const s
 					    .window = words->details.window_at,
 					    .amount = words->details.amount_at};
 	const struct counter *counter = script == SCRIPT_INCR_EXPIRE ? &handwritten : &counters[script];
-	const struct line_word *keys = words->keys;
+	const struct bytes *keys = words->keys;
 	bool only_reports = script == SCRIPT_FASTIFY_READ || script == SCRIPT_FASTIFY_REFUND;
 	if (words->n_keys < (counter->block > 0 ? 2 : 1))
 		resp_fail(call, SCRIPT_TOO_FEW_WORDS);

@@ -134,7 +134,7 @@ static const struct plan {
 	[SCRIPT_DELETE_OTHER] = {&resp_flag_reply, KV_STEP_DELETE, KV_IF_DIFFERENT, 1, false, false, 0},
 };
 
-static void set_condition(struct kv_step *step, uint8_t condition, const struct line_word *arguments)
+static void set_condition(struct kv_step *step, uint8_t condition, const struct bytes *arguments)
 {
 	uint8_t kind = condition & (uint8_t)~KV_OR_ABSENT;
 	int64_t size;
@@ -162,14 +162,14 @@ static void set_time(struct kv_step *step, enum script script, int64_t time)
 
 /* Handles an invalid TTL or number. The real Lua script would reach that argument, and fail, only if its condition is true. So a GET
  * operation tests the condition, and its result decides whether the reply is an error. */
-static void reject_argument(struct resp_call *call, const struct line_word *key, uint8_t condition, const struct line_word *token,
+static void reject_argument(struct resp_call *call, const struct bytes *key, uint8_t condition, const struct bytes *token,
 			    const struct resp_reply_type *reply_type)
 {
 	set_condition(resp_step(call, KV_STEP_GET, key), condition, token);
 	call->reply_type = reply_type;
 }
 
-static void run_count(struct resp_call *call, const struct plan *plan, const struct line_word *key, const struct line_word *argument)
+static void run_count(struct resp_call *call, const struct plan *plan, const struct bytes *key, const struct bytes *argument)
 {
 	int64_t number;
 	if (!kv_integer_parse(argument->data, argument->size, &number)) {
@@ -182,7 +182,7 @@ static void run_count(struct resp_call *call, const struct plan *plan, const str
 }
 
 /* Emulates scripts that test a condition and then call SET or SETEX. */
-static void run_acquire(struct resp_call *call, enum script script, const struct line_word *key, const struct line_word *arguments,
+static void run_acquire(struct resp_call *call, enum script script, const struct bytes *key, const struct bytes *arguments,
 			uint32_t n_arguments)
 {
 	const struct plan *plan = &plans[script];
@@ -201,14 +201,14 @@ static void run_acquire(struct resp_call *call, enum script script, const struct
 	set_time(step, script, unit == RESP_EX ? 1000 * time : time);
 }
 
-static void run_swap(struct resp_call *call, const struct line_word *key, const struct line_word *arguments)
+static void run_swap(struct resp_call *call, const struct bytes *key, const struct bytes *arguments)
 {
 	struct kv_step *step = resp_step(call, KV_STEP_PUT, key);
 	set_condition(step, KV_IF_EQUAL, arguments);
 	resp_set_value(call, step, &arguments[1]);
 }
 
-static void run_release_and_publish(struct resp_call *call, const struct line_word *key, const struct line_word *arguments)
+static void run_release_and_publish(struct resp_call *call, const struct bytes *key, const struct bytes *arguments)
 {
 	const int64_t reply = 1;
 	set_condition(resp_step(call, KV_STEP_CHECK, key), KV_IF_EQUAL, arguments);
@@ -217,8 +217,8 @@ static void run_release_and_publish(struct resp_call *call, const struct line_wo
 	resp_add_context(call, &reply, sizeof reply);
 }
 
-static void run_plan(struct resp_call *call, enum script script, const struct line_word *keys, uint32_t n_keys,
-		     const struct line_word *arguments, uint32_t n_arguments)
+static void run_plan(struct resp_call *call, enum script script, const struct bytes *keys, uint32_t n_keys, const struct bytes *arguments,
+		     uint32_t n_arguments)
 {
 	const struct plan *plan = &plans[script];
 	bool timed = plan->operation == KV_STEP_PUT || plan->operation == KV_STEP_EXPIRE;
@@ -231,7 +231,7 @@ static void run_plan(struct resp_call *call, enum script script, const struct li
 		run_acquire(call, script, &keys[0], arguments, n_arguments);
 		return;
 	}
-	const struct line_word *time_word = &arguments[plan->n_arguments - 1];
+	const struct bytes *time_word = &arguments[plan->n_arguments - 1];
 	bool extends = plan->operation == KV_STEP_EXPIRE && plan->reply_type == &resp_flag_reply;
 	if (extends && !kv_integer_parse(time_word->data, time_word->size, &time)) {
 		reject_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], &extend_no_integer_reply);
@@ -270,13 +270,13 @@ static void run_plan(struct resp_call *call, enum script script, const struct li
 void resp_run_lock_script(struct resp_call *call, enum script script, const struct script_words *words)
 {
 	const struct plan *plan = &plans[script];
-	const struct line_word *keys = words->keys;
+	const struct bytes *keys = words->keys;
 	call->reply_type = plan->reply_type;
 	call->closes_on_error = plan->reply_type == &symfony_reply;
 	if (script == SCRIPT_SYMFONY_TIME)
 		resp_put_integer(&call->reply, 1);
 	else if (script == SCRIPT_WARLOCK_TOUCH && words->n_keys >= 3)
-		run_plan(call, script, keys, 1, (const struct line_word[]){keys[2], keys[1]}, 2);
+		run_plan(call, script, keys, 1, (const struct bytes[]){keys[2], keys[1]}, 2);
 	else if (words->n_keys == 0 || words->n_arguments < (uint32_t)plan->n_skipped + plan->n_arguments)
 		resp_fail(call, SCRIPT_TOO_FEW_WORDS);
 	else if (script == SCRIPT_SWAP)

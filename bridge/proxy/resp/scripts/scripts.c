@@ -140,23 +140,23 @@ static size_t simplify(const uint8_t *text, size_t size, uint8_t *buf)
 }
 
 /* Returns the literal after 'MATCH' in the script's text. If there is none, returns an empty word at the end of the text. */
-static struct line_word find_pattern(const struct line_word *text)
+static struct bytes find_pattern(const struct bytes *text)
 {
 	static const char before[] = "'MATCH', '";
 	const uint8_t *end = text->data + text->size, *begin = memmem(text->data, text->size, before, sizeof before - 1);
 	if (begin != NULL)
 		begin += sizeof before - 1;
 	const uint8_t *quote = begin != NULL ? memchr(begin, '\'', (size_t)(end - begin)) : NULL;
-	return quote != NULL ? (struct line_word){begin, (size_t)(quote - begin)} : (struct line_word){end, 0};
+	return quote != NULL ? (struct bytes){begin, (size_t)(quote - begin)} : (struct bytes){end, 0};
 }
 
-static enum script recognise(const struct line_word *text, struct script_details *ret_details)
+static enum script recognise(const struct bytes *text, struct script_details *ret_details)
 {
 	uint8_t simple[SCRIPT_SIZE_MAX], digest[SHA1_SIZE];
 	uint64_t begin;
 	if (text->size > SCRIPT_SIZE_MAX)
 		return SCRIPT_NONE;
-	const struct line_word pattern = find_pattern(text);
+	const struct bytes pattern = find_pattern(text);
 	size_t head = (size_t)(pattern.data - text->data), size = simplify(text->data, head, simple);
 	size += simplify(pattern.data + pattern.size, text->size - head - pattern.size, simple + size);
 	sha1(simple, size, digest);
@@ -164,7 +164,7 @@ static enum script recognise(const struct line_word *text, struct script_details
 	for (size_t k = 0; k < sizeof known / sizeof known[0]; k++)
 		if (known[k].digest == be64toh(begin))
 			return known[k].script;
-	return pattern.size == 0 && resp_is_incr_expire((struct line_word){simple, size}, ret_details) ? SCRIPT_INCR_EXPIRE : SCRIPT_NONE;
+	return pattern.size == 0 && resp_is_incr_expire((struct bytes){simple, size}, ret_details) ? SCRIPT_INCR_EXPIRE : SCRIPT_NONE;
 }
 
 static void write_hex(const uint8_t *digest, char *buf)
@@ -177,7 +177,7 @@ static void write_hex(const uint8_t *digest, char *buf)
 }
 
 /* Looks up a script in the cache by its SHA-1 in hex. Returns NULL if it is not there. */
-static const struct resp_script *find_seen(struct resp *resp, const struct line_word *name)
+static const struct resp_script *find_seen(struct resp *resp, const struct bytes *name)
 {
 	for (size_t k = 0; name->size == 2 * SHA1_SIZE && k < RESP_SCRIPTS && resp->scripts[k].script != SCRIPT_NONE; k++) {
 		resp->cost_ns += 12;
@@ -199,7 +199,7 @@ static void reject_script(struct resp_call *call, const char *sha)
 }
 
 /* Recognises a script and caches its SHA-1. For an unknown script, fails and returns false. */
-static bool learn(struct resp_call *call, const struct line_word *text, struct resp_script *ret)
+static bool learn(struct resp_call *call, const struct bytes *text, struct resp_script *ret)
 {
 	struct resp *resp = call->resp;
 	uint8_t digest[SHA1_SIZE];
@@ -216,8 +216,7 @@ static bool learn(struct resp_call *call, const struct line_word *text, struct r
 	}
 	/* A script with a pattern in its text is not cached, because the cache keeps no text and EVALSHA would need the pattern. EVALSHA
 	 * then fails with NOSCRIPT, and the client sends the text again. */
-	if (ret->script != SCRIPT_CLEAR_QUOTED &&
-	    find_seen(resp, &(struct line_word){(const uint8_t *)ret->name, strlen(ret->name)}) == NULL)
+	if (ret->script != SCRIPT_CLEAR_QUOTED && find_seen(resp, &(struct bytes){(const uint8_t *)ret->name, strlen(ret->name)}) == NULL)
 		resp->scripts[resp->n_scripts++ % RESP_SCRIPTS] = *ret;
 	return true;
 }
@@ -242,9 +241,9 @@ static void write_cleared(const struct resp_response *response)
 static const struct resp_reply_type clear_reply = {.write_reply = write_cleared};
 
 /* Deletes the keys that match the pattern. Only "prefix*" is supported, because the store deletes by prefix. */
-static void clear(struct resp_call *call, const struct line_word *pattern)
+static void clear(struct resp_call *call, const struct bytes *pattern)
 {
-	struct line_word prefix = {call->resp->range_from, 0};
+	struct bytes prefix = {call->resp->range_from, 0};
 	if (!resp_glob_is_prefix(pattern, call->resp->range_from, &prefix.size))
 		resp_fail(call, "UNSUPPORTED this script deletes only by a pattern of the form prefix*; use SCAN "
 				"and DEL, or see WordPress in raft-redis(7)");
@@ -267,7 +266,7 @@ static void evaluate(struct resp_call *call, const struct resp_script *known_scr
 	if (call->waits)
 		return;
 	if (script == SCRIPT_CLEAR_QUOTED) {
-		const struct line_word pattern = find_pattern(&call->words[1]);
+		const struct bytes pattern = find_pattern(&call->words[1]);
 		clear(call, &pattern);
 	} else if (script == SCRIPT_CLEAR_KEY && n_keys == 0) {
 		resp_fail(call, SCRIPT_TOO_FEW_WORDS);
@@ -281,7 +280,7 @@ static void evaluate(struct resp_call *call, const struct resp_script *known_scr
 }
 
 /* Recognises also the unsupported scripts of Symfony Lock, such as the one for a shared lock, by their name for the exclusive holder. */
-static bool is_symfony_lock(const struct line_word *text)
+static bool is_symfony_lock(const struct bytes *text)
 {
 	static const char holder[] = "\"__write__\"";
 	return text->size <= SCRIPT_SIZE_MAX && memmem(text->data, text->size, holder, strlen(holder)) != NULL;

@@ -81,7 +81,7 @@ enum script {
 
 /* KEYS and ARGV of a script. */
 struct script_words {
-	const struct line_word *keys, *arguments;
+	const struct bytes *keys, *arguments;
 	uint32_t n_keys, n_arguments;
 	struct script_details details; /* Only SCRIPT_INCR_EXPIRE has details. */
 };
@@ -91,7 +91,7 @@ struct script_words {
 void sha1(const uint8_t *data, size_t size, uint8_t ret_digest[SHA1_SIZE]);
 
 /* Returns true if the text, after simplify() in scripts.c, is a hand-written "INCR, then EXPIRE". */
-bool resp_is_incr_expire(struct line_word simplified, struct script_details *ret);
+bool resp_is_incr_expire(struct bytes simplified, struct script_details *ret);
 
 void resp_run_lock_script(struct resp_call *call, enum script script, const struct script_words *words);
 void resp_run_counter_script(struct resp_call *call, enum script script, const struct script_words *words);

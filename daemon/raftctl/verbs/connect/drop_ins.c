@@ -113,7 +113,7 @@ struct sync_drop_ins sync_drop_ins_read(const struct sync_names *names)
 }
 
 /* Undoes the doubling of % and $. The other escapes of add_word are those of the line protocol. */
-static struct fixed_string unescape(struct line_word word)
+static struct fixed_string unescape(struct bytes word)
 {
 	struct fixed_string text = {""};
 	for (size_t from = 0, to = 0; from < word.size; from++) {
@@ -131,7 +131,7 @@ bool sync_drop_ins_find_prefix(const struct sync_drop_ins *drop_ins, const struc
 	if (command == NULL)
 		return false;
 	const size_t size = strcspn(command, "\n");
-	struct line_word previous = {0}, word;
+	struct bytes previous = {0}, word;
 	for (size_t at = 0; line_next_word((uint8_t *)command, size, &at, &word) == LINE_OK && word.data != NULL; previous = word) {
 		if (line_word_is(&word, names->directory.text)) {
 			*ret = unescape(previous);

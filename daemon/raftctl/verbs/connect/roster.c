@@ -19,12 +19,12 @@ static void *grow(void *array, size_t n, size_t size)
 	return larger;
 }
 
-static void copy_word(char to[KV_KEY_SIZE_MAX + 1], struct line_word word, size_t n_skipped)
+static void copy_word(char to[KV_KEY_SIZE_MAX + 1], struct bytes word, size_t n_skipped)
 {
 	(void)snprintf(to, KV_KEY_SIZE_MAX + 1, "%.*s", (int)(word.size - n_skipped), (const char *)word.data + n_skipped);
 }
 
-static void add_row(struct sync_roster *roster, struct line_word key, struct line_word value, uint64_t revision)
+static void add_row(struct sync_roster *roster, struct bytes key, struct bytes value, uint64_t revision)
 {
 	roster->rows = grow(roster->rows, roster->n_rows, sizeof *roster->rows);
 	struct sync_row *row = &roster->rows[roster->n_rows];
@@ -34,7 +34,7 @@ static void add_row(struct sync_roster *roster, struct line_word key, struct lin
 	roster->n_rows++;
 }
 
-static void add_turn(struct sync_roster *roster, struct line_word key, struct line_word value)
+static void add_turn(struct sync_roster *roster, struct bytes key, struct bytes value)
 {
 	roster->turns = grow(roster->turns, roster->n_turns, sizeof *roster->turns);
 	struct sync_held_turn *turn = &roster->turns[roster->n_turns++];
@@ -49,9 +49,9 @@ static int read_page(struct bridge_connection *connection, struct sync_roster *r
 	while ((line = connection_read(connection)) != NULL && line->kind == REPLY_KEY) {
 		if (line->value.data == NULL)
 			return ctl_unreadable_answer();
-		if (word_begins(line->key, word_of(SYNC_RECORD_FOLDER)))
+		if (bytes_begin_with(line->key, bytes_of(SYNC_RECORD_FOLDER)))
 			add_row(roster, line->key, line->value, line->revision);
-		if (word_begins(line->key, word_of(SYNC_TURN_FOLDER)))
+		if (bytes_begin_with(line->key, bytes_of(SYNC_TURN_FOLDER)))
 			add_turn(roster, line->key, line->value);
 	}
 	if (line == NULL)
@@ -194,8 +194,8 @@ int sync_roster_read_peers(const struct sync_settings *settings, struct sync_ros
 {
 	struct sync_row own = {.is_valid = true, .record.rolling = settings->is_rolling ? SYNC_ROLLING_YES : SYNC_ROLLING_NO};
 	size_t at = 0;
-	copy_word(own.name, word_of(sync_own_name(settings->unit).text), 0);
-	copy_word(own.record.prefix, word_of(settings->prefix), 0);
+	copy_word(own.name, bytes_of(sync_own_name(settings->unit).text), 0);
+	copy_word(own.record.prefix, bytes_of(settings->prefix), 0);
 	*ret = (struct sync_roster){0};
 	int code = read_folder(settings->options, ret);
 	while (at < ret->n_rows && strcmp(ret->rows[at].name, own.name) != 0)

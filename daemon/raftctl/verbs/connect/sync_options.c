@@ -27,7 +27,7 @@ static bool read_duration(const char *text, uint64_t min_ms, uint64_t *ret_ms)
 {
 	uint8_t kind = KV_DEADLINE_NONE;
 	bool is_duration =
-		line_read_ttl(&(struct line_word){(const uint8_t *)text, strlen(text)}, &kind, ret_ms) == NULL && kind == KV_DEADLINE_AFTER;
+		line_read_ttl(&(struct bytes){(const uint8_t *)text, strlen(text)}, &kind, ret_ms) == NULL && kind == KV_DEADLINE_AFTER;
 	return is_duration && *ret_ms >= min_ms && *ret_ms <= DURATION_MS_MAX;
 }
 

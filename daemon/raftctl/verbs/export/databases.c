@@ -7,12 +7,12 @@
 struct fixed_string databases_folder_beside(const char *prefix)
 {
 	const struct fixed_string folder = string_format(KV_DATABASES_FOLDER "%s", prefix);
-	const struct line_word word = word_of(prefix);
+	const struct bytes word = bytes_of(prefix);
 	bool is_covered = strncmp(folder.text, prefix, word.size) == 0;
 	return kv_prefix_has_databases(word.data, word.size) && !is_covered ? folder : (struct fixed_string){0};
 }
 
-bool databases_contain(struct line_word key)
+bool databases_contain(struct bytes key)
 {
 	return kv_database_of_key(key.data, key.size, &(struct kv_database_key){0});
 }
@@ -22,7 +22,7 @@ static bool is_cache(const struct kv_app_table *apps, const struct kv_database_k
 	return key->database == KV_CACHE_DATABASE && kv_app_table_has_cache(apps, key->owner, key->owner_size);
 }
 
-bool databases_skips_cache(const struct kv_app_table *apps, struct line_word prefix, struct line_word key)
+bool databases_skips_cache(const struct kv_app_table *apps, struct bytes prefix, struct bytes key)
 {
 	struct kv_database_key parts;
 	return kv_database_of_key(key.data, key.size, &parts) && prefix.size < parts.folder_size && is_cache(apps, &parts);
@@ -30,13 +30,13 @@ bool databases_skips_cache(const struct kv_app_table *apps, struct line_word pre
 
 void key_ranges_init(struct key_ranges *ranges, const char *prefix)
 {
-	*ranges = (struct key_ranges){.folder = databases_folder_beside(prefix), .prefixes = {word_of(prefix)}, .n = 1};
-	const struct line_word folder = word_of(ranges->folder.text);
+	*ranges = (struct key_ranges){.folder = databases_folder_beside(prefix), .prefixes = {bytes_of(prefix)}, .n = 1};
+	const struct bytes folder = bytes_of(ranges->folder.text);
 	if (folder.size == 0)
 		return;
 	const bool is_first = line_compare(&folder, &ranges->prefixes[0]) < 0;
-	ranges->prefixes[0] = is_first ? folder : word_of(prefix);
-	ranges->prefixes[1] = is_first ? word_of(prefix) : folder;
+	ranges->prefixes[0] = is_first ? folder : bytes_of(prefix);
+	ranges->prefixes[1] = is_first ? bytes_of(prefix) : folder;
 	ranges->n = 2;
 }
 
@@ -47,7 +47,7 @@ int omitted_caches_skip(struct omitted_caches *omitted, struct state_reader *rea
 	bool is_in_database = kv_database_of_key(reader->item.key, reader->item.key_size, &key);
 	raft_assert(is_in_database && omitted->n < KV_APPS_MAX);
 	*(char *)mempcpy(omitted->owners[omitted->n++], key.owner, key.owner_size) = '\0';
-	return state_reader_seek(reader, (struct line_word){end, kv_prefix_end(reader->item.key, key.folder_size, end)});
+	return state_reader_seek(reader, (struct bytes){end, kv_prefix_end(reader->item.key, key.folder_size, end)});
 }
 
 void omitted_caches_report(const struct omitted_caches *omitted, const char *command)
@@ -55,7 +55,7 @@ void omitted_caches_report(const struct omitted_caches *omitted, const char *com
 	(void)fflush(stdout); /* The notes follow the keys also in a pipe. raftctl checks stdout before it exits. */
 	for (size_t k = 0; k < omitted->n; k++) {
 		char folder[KV_DATABASE_FOLDER_SIZE];
-		const struct line_word owner = word_of(omitted->owners[k]);
+		const struct bytes owner = bytes_of(omitted->owners[k]);
 		(void)kv_database_folder(owner.data, owner.size, KV_CACHE_DATABASE, folder);
 		ctl_note("left out database %u of %s, which is a cache. To export it, run: %s %s", KV_CACHE_DATABASE, key_quote(owner).text,
 			 command, shell_quote(folder).text);

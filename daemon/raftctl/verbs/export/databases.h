@@ -15,14 +15,14 @@
  * or if the prefix itself covers them. */
 struct fixed_string databases_folder_beside(const char *prefix);
 
-bool databases_contain(struct line_word key);
+bool databases_contain(struct bytes key);
 /* Returns true if the key, which has the prefix, is in a declared cache, and the prefix covers more than that cache. */
-bool databases_skips_cache(const struct kv_app_table *apps, struct line_word prefix, struct line_word key);
+bool databases_skips_cache(const struct kv_app_table *apps, struct bytes prefix, struct bytes key);
 
 /* The keys of a prefix and of its databases. The structure points into itself, so it cannot be copied. */
 struct key_ranges {
 	struct fixed_string folder;
-	struct line_word prefixes[2]; /* The ranges are in key order, and do not overlap. */
+	struct bytes prefixes[2]; /* The ranges are in key order, and do not overlap. */
 	size_t n;
 };
 void key_ranges_init(struct key_ranges *ranges, const char *prefix);

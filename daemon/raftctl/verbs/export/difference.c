@@ -53,7 +53,7 @@ static int merge(void *arg, struct state_reader *reader)
 		return CTL_OK; /* difference_read tries again. */
 	int code = CTL_OK;
 	for (size_t next = 0; code == CTL_OK && (next < file->n_keys || reader->item.key != NULL);) {
-		const struct line_word key = {reader->item.key, reader->item.key_size};
+		const struct bytes key = {reader->item.key, reader->item.key_size};
 		int order = key.data == NULL ? -1 : next == file->n_keys ? 1 : line_compare(&file->keys[next].key, &key);
 		progress_show("keys compared", next, file->n_keys);
 		if (order < 0) {
@@ -63,7 +63,7 @@ static int merge(void *arg, struct state_reader *reader)
 		struct kv_selector selector = {.key = key.data, .key_size = key.size};
 		if (order > 0 && !selection_find(&difference->selection, key, &selector))
 			break;
-		const struct line_word target = {selector.key, selector.key_size};
+		const struct bytes target = {selector.key, selector.key_size};
 		if (order > 0 && line_compare(&target, &key) > 0) {
 			code = state_reader_seek(reader, target);
 			continue;
@@ -75,21 +75,21 @@ static int merge(void *arg, struct state_reader *reader)
 	return code;
 }
 
-static struct line_word common_prefix(struct line_word a, struct line_word b)
+static struct bytes common_prefix(struct bytes a, struct bytes b)
 {
 	size_t size = 0;
 	while (size < a.size && size < b.size && a.data[size] == b.data[size])
 		size++;
-	return (struct line_word){a.data, size};
+	return (struct bytes){a.data, size};
 }
 
-static struct line_word range_of(const struct selection *selection)
+static struct bytes range_of(const struct selection *selection)
 {
 	const struct key_file *file = selection->file;
-	const struct line_word *prefixes = selection->prefixes;
-	struct line_word range = file->n_keys > 0	     ? common_prefix(file->keys[0].key, file->keys[file->n_keys - 1].key)
-				 : selection->n_prefixes > 0 ? prefixes[0]
-							     : word_of("");
+	const struct bytes *prefixes = selection->prefixes;
+	struct bytes range = file->n_keys > 0		 ? common_prefix(file->keys[0].key, file->keys[file->n_keys - 1].key)
+			     : selection->n_prefixes > 0 ? prefixes[0]
+							 : bytes_of("");
 	for (size_t k = 0; k < selection->n_prefixes; k++)
 		range = common_prefix(range, prefixes[k]);
 	return range;
@@ -99,7 +99,7 @@ int difference_read(struct difference *difference)
 {
 	const uint64_t deadline_us = ctl_deadline_us(difference->ctl);
 	struct selection *selection = &difference->selection;
-	int code = selection_init(selection, difference->file, (struct line_word[]){difference->prefix, difference->second_prefix}, 2);
+	int code = selection_init(selection, difference->file, (struct bytes[]){difference->prefix, difference->second_prefix}, 2);
 	if (code != CTL_OK)
 		return code;
 	difference->range = range_of(selection);

@@ -33,8 +33,8 @@ struct difference {
 	/* The caller sets this first group of fields. */
 	struct ctl *ctl;
 	const struct key_file *file;
-	struct line_word prefix;	/* Keys with this prefix are compared even if the file lacks them. The data may be NULL. */
-	struct line_word second_prefix; /* These keys are compared in the same way, and so are the elements of the file's JSON arrays. */
+	struct bytes prefix;	    /* Keys with this prefix are compared even if the file lacks them. The data may be NULL. */
+	struct bytes second_prefix; /* These keys are compared in the same way, and so are the elements of the file's JSON arrays. */
 	/* Is called for each key in order, and may call difference_add. `wanted` is NULL if the file lacks the key, and `old` if the store
 	 * does. */
 	int (*compare)(struct difference *difference, const struct file_key *wanted, const struct stored_key *old);
@@ -50,7 +50,7 @@ struct difference {
 	size_t n_changes, capacity;
 	size_t n_added, n_changed, n_deleted;
 	struct selection selection; /* The selection is valid only during difference_read. */
-	struct line_word range;	    /* All compared keys have this prefix. */
+	struct bytes range;	    /* All compared keys have this prefix. */
 	struct state_source source;
 	const struct kv_app_table *apps; /* The table is valid only during `compare`. */
 	struct key_file memory;		 /* This file only holds the old keys and values. */

@@ -144,7 +144,7 @@ static int try_dump(struct ctl *ctl, bool *ret_changed)
 /* Dumping a backup ------------------------------------------------------------------------------------ */
 
 /* Lines without revisions can be sent to a bridge, so they must not bring back the lock or session of a client that may be long gone. */
-static int write_range(struct dump_command *dump, struct state_reader *reader, struct line_word prefix)
+static int write_range(struct dump_command *dump, struct state_reader *reader, struct bytes prefix)
 {
 	struct side_keys side_keys = {0};
 	int code = state_reader_seek(reader, prefix);

@@ -231,7 +231,7 @@ int ctl_edit(struct ctl *ctl)
 	struct edit_command edit = {.ctl = ctl,
 				    .difference = {.ctl = ctl,
 						   .file = &edit.edited,
-						   .prefix = word_of(ctl->arguments[0]),
+						   .prefix = bytes_of(ctl->arguments[0]),
 						   .compare = compare_key,
 						   .review = reject_conflicts,
 						   .arg = &edit,

@@ -22,7 +22,7 @@
 struct export_command {
 	struct ctl *ctl;
 	struct export_origin origin;
-	struct line_word prefix;
+	struct bytes prefix;
 	FILE *file;
 	uint64_t n_keys;
 	struct history_point point; /* --at names this point. */
@@ -191,12 +191,12 @@ static bool export_deleted_key(void *arg, const struct kv_event *event)
 	struct deletion *deletion = arg;
 	const struct key_ranges *ranges = &deletion->command->ranges;
 	const struct kv_item *item = &deletion->before->item;
-	const struct line_word name = {event->key, event->key_size};
+	const struct bytes name = {event->key, event->key_size};
 	if (event->kind != KV_EVENT_DELETE ||
-	    !(word_begins(name, ranges->prefixes[0]) || word_begins(name, ranges->prefixes[ranges->n - 1])))
+	    !(bytes_begin_with(name, ranges->prefixes[0]) || bytes_begin_with(name, ranges->prefixes[ranges->n - 1])))
 		return true;
 	deletion->code = state_reader_rewind(deletion->before, name);
-	if (deletion->code == CTL_OK && item->key != NULL && word_equals(name, (struct line_word){item->key, item->key_size})) {
+	if (deletion->code == CTL_OK && item->key != NULL && bytes_equal(name, (struct bytes){item->key, item->key_size})) {
 		const struct stored_key key = stored_key_of(item, &(struct side_keys){0});
 		deletion->code = key.is_ephemeral ? CTL_OK : write_key(deletion->command, &key.content);
 	}
@@ -241,7 +241,7 @@ static int export_deletions(void *arg, struct replay *replay)
 	int code = CTL_OK;
 	kv_changes_loaded(replay->store, replay->base.revision);
 	do {
-		const struct line_word word = {(const uint8_t *)at, strcspn(at, ",")};
+		const struct bytes word = {(const uint8_t *)at, strcspn(at, ",")};
 		if (!line_read_u64(&word, &revision) || revision <= previous)
 			return ctl_fail(CTL_USAGE, "--deleted-at needs revisions in ascending order, such as 812,815");
 		code = export_deletion(arg, replay, revision);
@@ -265,7 +265,7 @@ static int export_backup(struct export_command *command)
 
 int ctl_export(struct ctl *ctl)
 {
-	struct export_command command = {.ctl = ctl, .prefix = word_of(ctl->arguments[0])};
+	struct export_command command = {.ctl = ctl, .prefix = bytes_of(ctl->arguments[0])};
 	int code = ctl_check_prefix(ctl->arguments[0]);
 	if (code != CTL_OK)
 		return code;

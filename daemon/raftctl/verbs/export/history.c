@@ -20,7 +20,7 @@
 
 struct history {
 	struct replay *replay;
-	struct line_word key; /* With -p, this is a prefix. */
+	struct bytes key; /* With -p, this is a prefix. */
 	struct json json;
 	uint64_t time_ms;	   /* The entry that was just applied has this time. */
 	struct kv_command command; /* That entry holds this command. */
@@ -110,7 +110,7 @@ static bool print_event(void *arg, const struct kv_event *event)
 					    [KV_EVENT_TIMELESS] = "ttl"};
 	struct history *history = arg;
 	const struct ctl_options *options = &history->replay->ctl->options;
-	if (history->databases.text[0] != '\0' && key_has_prefix(event->key, event->key_size, word_of(history->databases.text)))
+	if (history->databases.text[0] != '\0' && key_has_prefix(event->key, event->key_size, bytes_of(history->databases.text)))
 		history->has_database_changes = true;
 	if (event->kind >= sizeof names / sizeof names[0] || !key_has_prefix(event->key, event->key_size, history->key) ||
 	    (!options->prefix && event->key_size != history->key.size))
@@ -170,7 +170,7 @@ static int print_history(void *arg, struct replay *replay)
 int ctl_history(struct ctl *ctl)
 {
 	const char *key = ctl->arguments[0];
-	struct history history = {.key = word_of(key)};
+	struct history history = {.key = bytes_of(key)};
 	int code = ctl->options.prefix ? ctl_check_prefix(key) : ctl_check_key(key);
 	if (code != CTL_OK)
 		return code;

@@ -83,9 +83,9 @@ static bool is_users_line(const struct difference *difference, const struct file
 	return is_own_export(difference) && old->revision <= file->origin.revision && !file_key_same_data(line, old);
 }
 
-static bool is_covered_by_delete(const struct ctl_options *options, struct line_word key)
+static bool is_covered_by_delete(const struct ctl_options *options, struct bytes key)
 {
-	return options->delete_prefix != NULL && key_has_prefix(key.data, key.size, word_of(options->delete_prefix));
+	return options->delete_prefix != NULL && key_has_prefix(key.data, key.size, bytes_of(options->delete_prefix));
 }
 
 /* Returns true if the file or the prefix of --delete shows that the user means the Redis databases, too. The exports of Consul, of etcd, of
@@ -99,16 +99,16 @@ static bool means_databases(const struct import *import)
 	return is_meant;
 }
 
-static bool is_in_deleted_databases(const struct import *import, struct line_word key)
+static bool is_in_deleted_databases(const struct import *import, struct bytes key)
 {
-	return import->databases.text[0] != '\0' && key_has_prefix(key.data, key.size, word_of(import->databases.text));
+	return import->databases.text[0] != '\0' && key_has_prefix(key.data, key.size, bytes_of(import->databases.text));
 }
 
 /* Returns the name by which --delete covers the key. For a key in a database beside the prefix, that name begins with its owner. */
-static struct line_word deleted_name(const struct import *import, struct line_word key)
+static struct bytes deleted_name(const struct import *import, struct bytes key)
 {
 	const size_t offset = is_in_deleted_databases(import, key) ? strlen(KV_DATABASES_FOLDER) : 0;
-	return (struct line_word){key.data + offset, key.size - offset};
+	return (struct bytes){key.data + offset, key.size - offset};
 }
 
 /* An export of a prefix has its databases, so --delete covers them too, if the file has a key in one of them. */
@@ -119,12 +119,12 @@ static void cover_databases(struct import *import)
 	for (size_t k = 0; k < import->file.n_keys && !has_key; k++)
 		has_key = is_in_deleted_databases(import, import->file.keys[k].key);
 	if (has_key)
-		import->difference.second_prefix = word_of(import->databases.text);
+		import->difference.second_prefix = bytes_of(import->databases.text);
 	else
 		import->databases.text[0] = '\0';
 }
 
-static bool has_origins_prefix(const struct key_file *file, struct line_word name)
+static bool has_origins_prefix(const struct key_file *file, struct bytes name)
 {
 	const size_t size = file->added_prefix.size;
 	return key_has_prefix(name.data, name.size, file->added_prefix) &&
@@ -137,7 +137,7 @@ static void find_meant_keys(struct import *import)
 	const size_t size = strlen(options->delete_prefix);
 	import->stays_in_origin = true;
 	for (size_t k = 0; k < import->file.n_keys; k++) {
-		const struct line_word name = deleted_name(import, import->file.keys[k].key);
+		const struct bytes name = deleted_name(import, import->file.keys[k].key);
 		import->stays_in_origin &= has_origins_prefix(&import->file, name) || databases_contain(name);
 		if (!is_covered_by_delete(options, name) || name.size == size)
 			continue;
@@ -148,7 +148,7 @@ static void find_meant_keys(struct import *import)
 
 /* `--delete web` means web/ and not website/, if the file's keys continue that prefix with the slash. If they continue it inside a word, as
  * page1 and page2 do, it is meant for such keys, but for no folder. */
-static bool is_meant_by_delete(const struct import *import, struct line_word name)
+static bool is_meant_by_delete(const struct import *import, struct bytes name)
 {
 	const char *prefix = import->ctl->options.delete_prefix;
 	const size_t size = strlen(prefix);
@@ -163,20 +163,20 @@ static bool is_meant_by_delete(const struct import *import, struct line_word nam
 }
 
 /* A file of settings cannot know the keys that an application has written. An application with the empty prefix has no keys of its own. */
-static bool may_be_applications(const struct difference *difference, struct line_word key)
+static bool may_be_applications(const struct difference *difference, struct bytes key)
 {
 	if (!key_file_has_settings(difference->file) || difference->ctl->options.force)
 		return false;
 	for (unsigned k = 0; k < difference->apps->n; k++) {
 		const struct kv_app *app = &difference->apps->rows[k];
-		if (!app->read_only && app->prefix[0] != '\0' && key_has_prefix(key.data, key.size, word_of(app->prefix)))
+		if (!app->read_only && app->prefix[0] != '\0' && key_has_prefix(key.data, key.size, bytes_of(app->prefix)))
 			return true;
 	}
 	return false;
 }
 
 /* Old entries would make a cache serve outdated data, so only an import that stays within one cache changes that cache. */
-static bool is_in_skipped_cache(const struct difference *difference, struct line_word key)
+static bool is_in_skipped_cache(const struct difference *difference, struct bytes key)
 {
 	return databases_skips_cache(difference->apps, difference->range, key);
 }
@@ -186,7 +186,7 @@ static int compare_missing_key(struct difference *difference, const struct store
 {
 	const struct ctl_options *options = &difference->ctl->options;
 	struct import *import = difference->arg;
-	const struct line_word key = old->content.key;
+	const struct bytes key = old->content.key;
 	enum change_kind kind = CHANGE_WRITE;
 	if (old->is_held && old->is_ephemeral)
 		return CTL_OK;
@@ -453,10 +453,10 @@ int ctl_import(struct ctl *ctl)
 	const struct ctl_options *options = &ctl->options;
 	const char *prefix = options->delete_prefix, *added = options->added_prefix != NULL ? options->added_prefix : "";
 	struct import import = {.ctl = ctl,
-				.file.added_prefix = word_of(added),
+				.file.added_prefix = bytes_of(added),
 				.difference = {.ctl = ctl,
 					       .file = &import.file,
-					       .prefix = prefix != NULL ? word_of(prefix) : (struct line_word){0},
+					       .prefix = prefix != NULL ? bytes_of(prefix) : (struct bytes){0},
 					       .compare = compare_key,
 					       .review = review,
 					       .arg = &import,

@@ -33,7 +33,7 @@ static bool use_page(struct log_search *search, struct kv_watch_page page)
 		return false;
 	*position = page.position;
 	while (kv_watch_event_decode(&page, &event)) {
-		const struct line_word key = {event.key, event.key_size};
+		const struct bytes key = {event.key, event.key_size};
 		struct change *change = bsearch(&key, difference->changes, difference->n_changes, sizeof *change, by_key);
 		if (change != NULL && needs_log(change))
 			change->kind = CHANGE_REVERT;

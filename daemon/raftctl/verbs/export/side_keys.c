@@ -9,7 +9,7 @@
 #define FOLDER_SIZE (sizeof KV_RESERVED_FOLDER "meta/" - 1) /* The name of the lock folder has the same size. */
 
 struct side_key {
-	struct line_word key; /* The side key describes this key, and owns this copy of its name. */
+	struct bytes key; /* The side key describes this key, and owns this copy of its name. */
 	size_t root_size;
 	uint64_t revision, flags;
 	bool is_lock; /* Otherwise it is a meta key. */
@@ -23,18 +23,18 @@ struct side_name {
 
 /* Names ----------------------------------------------------------------------------------------------- */
 
-bool side_keys_is_sync_record(struct line_word key)
+bool side_keys_is_sync_record(struct bytes key)
 {
-	return key_has_prefix(key.data, key.size, word_of(KV_HTTP_SYNC_FOLDER));
+	return key_has_prefix(key.data, key.size, bytes_of(KV_HTTP_SYNC_FOLDER));
 }
 
-bool side_keys_is_reserved(struct line_word key)
+bool side_keys_is_reserved(struct bytes key)
 {
 	return kv_http_layout_of(key.data, key.size) != 0 || side_keys_is_sync_record(key) ||
-	       key_has_prefix(key.data, key.size, word_of(KV_HTTP_APPS_FOLDER));
+	       key_has_prefix(key.data, key.size, bytes_of(KV_HTTP_APPS_FOLDER));
 }
 
-static struct side_name name_in(enum kv_http_folder folder, struct line_word key, size_t root_size)
+static struct side_name name_in(enum kv_http_folder folder, struct bytes key, size_t root_size)
 {
 	struct side_name name = {.size = key.size + FOLDER_SIZE};
 	memcpy(mempcpy(mempcpy(name.bytes, key.data, root_size), kv_http_folder_name(folder), FOLDER_SIZE), key.data + root_size,
@@ -42,15 +42,15 @@ static struct side_name name_in(enum kv_http_folder folder, struct line_word key
 	return name;
 }
 
-static struct line_word word_of_name(const struct side_name *name)
+static struct bytes word_of_name(const struct side_name *name)
 {
-	return (struct line_word){name->bytes, name->size};
+	return (struct bytes){name->bytes, name->size};
 }
 
 /* Reading --------------------------------------------------------------------------------------------- */
 
 /* A meta key has FLAGS LOCK_INDEX, and while the key is held also SESSION LIFE_MS. LIFE_MS is 0 unless the key ends with its session. */
-static void parse_meta(struct line_word value, struct side_key *side)
+static void parse_meta(struct bytes value, struct side_key *side)
 {
 	uint8_t text[128];
 	struct line line;
@@ -63,7 +63,7 @@ static void parse_meta(struct line_word value, struct side_key *side)
 }
 
 /* Ignores a key that is neither a meta key nor a lock key. */
-static int add(struct side_keys *side_keys, struct line_word name, struct line_word value, uint64_t revision)
+static int add(struct side_keys *side_keys, struct bytes name, struct bytes value, uint64_t revision)
 {
 	size_t root_size = 0;
 	enum kv_http_folder folder = kv_http_folder_of(name.data, name.size, &root_size);
@@ -81,7 +81,7 @@ static int add(struct side_keys *side_keys, struct line_word name, struct line_w
 	uint8_t *key = malloc(name.size);
 	if (key == NULL)
 		return ctl_out_of_memory();
-	side.key = (struct line_word){key, name.size - FOLDER_SIZE};
+	side.key = (struct bytes){key, name.size - FOLDER_SIZE};
 	memcpy(mempcpy(key, name.data, root_size), name.data + root_size + FOLDER_SIZE, side.key.size - root_size);
 	if (!side.is_lock)
 		parse_meta(value, &side);
@@ -104,16 +104,16 @@ static void sort(struct side_keys *side_keys)
 
 static int by_name(const void *first, const void *second)
 {
-	const struct line_word a = word_of_name(first), b = word_of_name(second);
+	const struct bytes a = word_of_name(first), b = word_of_name(second);
 	return line_compare(&a, &b);
 }
 
-static int read_range(struct side_keys *side_keys, struct state_reader *reader, struct line_word prefix)
+static int read_range(struct side_keys *side_keys, struct state_reader *reader, struct bytes prefix)
 {
 	const struct kv_item *item = &reader->item;
 	int code = state_reader_seek(reader, prefix);
 	while (code == CTL_OK && key_has_prefix(item->key, item->key_size, prefix)) {
-		code = add(side_keys, (struct line_word){item->key, item->key_size}, (struct line_word){item->value, item->value_size},
+		code = add(side_keys, (struct bytes){item->key, item->key_size}, (struct bytes){item->value, item->value_size},
 			   item->revision);
 		if (code == CTL_OK)
 			code = state_reader_next(reader);
@@ -121,7 +121,7 @@ static int read_range(struct side_keys *side_keys, struct state_reader *reader, 
 	return code;
 }
 
-int side_keys_read(struct side_keys *side_keys, struct state_reader *reader, struct line_word prefix)
+int side_keys_read(struct side_keys *side_keys, struct state_reader *reader, struct bytes prefix)
 {
 	if (!reader->source.has_side_keys || prefix.size + FOLDER_SIZE > KV_KEY_SIZE_MAX)
 		return CTL_OK;
@@ -154,7 +154,7 @@ void side_keys_free(struct side_keys *side_keys)
 }
 
 /* Returns the index of the key's first side key, if it has any. */
-static size_t find_first(const struct side_keys *side_keys, struct line_word key)
+static size_t find_first(const struct side_keys *side_keys, struct bytes key)
 {
 	size_t low = 0;
 	for (size_t high = side_keys->n; low < high;) {
@@ -167,12 +167,12 @@ static size_t find_first(const struct side_keys *side_keys, struct line_word key
 	return low;
 }
 
-static bool describes(const struct side_keys *side_keys, size_t index, struct line_word key)
+static bool describes(const struct side_keys *side_keys, size_t index, struct bytes key)
 {
 	return index < side_keys->n && line_compare(&side_keys->all[index].key, &key) == 0;
 }
 
-struct side_state side_keys_describe(const struct side_keys *side_keys, struct line_word key, uint64_t revision)
+struct side_state side_keys_describe(const struct side_keys *side_keys, struct bytes key, uint64_t revision)
 {
 	struct side_state state = {0};
 	bool has_lock = false;

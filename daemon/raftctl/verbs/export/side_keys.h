@@ -21,14 +21,14 @@ struct side_state {
 };
 
 /* Returns true for the keys that `raftctl sync` keeps for itself. Their folder exists only at the top level, and not below other roots. */
-bool side_keys_is_sync_record(struct line_word key);
+bool side_keys_is_sync_record(struct bytes key);
 /* Returns true for those keys, and for the keys of any gateway, before or after the conversion. */
-bool side_keys_is_reserved(struct line_word key);
+bool side_keys_is_reserved(struct bytes key);
 
 /* Collects the side keys of all keys with the prefix. The reader stands at the first of those keys before and afterwards. */
-int side_keys_read(struct side_keys *side_keys, struct state_reader *reader, struct line_word prefix) __attribute__((warn_unused_result));
+int side_keys_read(struct side_keys *side_keys, struct state_reader *reader, struct bytes prefix) __attribute__((warn_unused_result));
 void side_keys_free(struct side_keys *side_keys);
-struct side_state side_keys_describe(const struct side_keys *side_keys, struct line_word key, uint64_t revision);
+struct side_state side_keys_describe(const struct side_keys *side_keys, struct bytes key, uint64_t revision);
 
 /* An export of version 0.6 and a dump can contain side keys. This function gives their flags to the file's keys, and skips the reserved and
  * the ephemeral keys, so that no session comes back. */

@@ -36,7 +36,7 @@ int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revis
 	return code;
 }
 
-static int request_page(struct state_reader *reader, struct line_word key, bool after)
+static int request_page(struct state_reader *reader, struct bytes key, bool after)
 {
 	static uint8_t selectors[KV_SELECTORS_SIZE_MAX], body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX) + sizeof selectors];
 	struct kv_dump_request request = {.flags = (after ? KV_DUMP_AFTER : 0) | KV_DUMP_DEADLINES | KV_DUMP_LEASES | KV_DUMP_DETAILS,
@@ -57,7 +57,7 @@ static int request_page(struct state_reader *reader, struct line_word key, bool 
 }
 
 /* Fetches the page that begins at `key`, or after it, and moves to its first key. */
-static int fetch_page(struct state_reader *reader, struct line_word key, bool after)
+static int fetch_page(struct state_reader *reader, struct bytes key, bool after)
 {
 	const struct kv_answer_body *answer = &reader->ctl->answer;
 	reader->item.key = NULL;
@@ -89,7 +89,7 @@ static bool keep_item(void *arg, const struct kv_item *item)
 	return false;
 }
 
-static int move_to(struct state_reader *reader, struct line_word key, bool after)
+static int move_to(struct state_reader *reader, struct bytes key, bool after)
 {
 	if (reader->snapshot == NULL)
 		return fetch_page(reader, key, after);
@@ -99,7 +99,7 @@ static int move_to(struct state_reader *reader, struct line_word key, bool after
 	return CTL_OK;
 }
 
-int state_reader_rewind(struct state_reader *reader, struct line_word key)
+int state_reader_rewind(struct state_reader *reader, struct bytes key)
 {
 	return move_to(reader, key, false);
 }
@@ -113,16 +113,16 @@ int state_reader_next(struct state_reader *reader)
 		return valid ? CTL_OK : ctl_unreadable_answer();
 	}
 	if (reader->page.more)
-		return move_to(reader, (struct line_word){item->key, item->key_size}, true);
+		return move_to(reader, (struct bytes){item->key, item->key_size}, true);
 	item->key = NULL;
 	return CTL_OK;
 }
 
-int state_reader_seek(struct state_reader *reader, struct line_word key)
+int state_reader_seek(struct state_reader *reader, struct bytes key)
 {
 	int code = CTL_OK;
 	while (code == CTL_OK && reader->item.key != NULL &&
-	       line_compare(&(struct line_word){reader->item.key, reader->item.key_size}, &key) < 0)
+	       line_compare(&(struct bytes){reader->item.key, reader->item.key_size}, &key) < 0)
 		code = reader->page.items_size == 0 && reader->page.more ? move_to(reader, key, false) : state_reader_next(reader);
 	return code;
 }
@@ -132,7 +132,7 @@ static int release_state(struct state_reader *reader)
 {
 	uint8_t largest[KV_KEY_SIZE_MAX];
 	memset(largest, 0xff, sizeof largest);
-	int code = reader->page.more ? fetch_page(reader, (struct line_word){largest, sizeof largest}, true) : CTL_OK;
+	int code = reader->page.more ? fetch_page(reader, (struct bytes){largest, sizeof largest}, true) : CTL_OK;
 	return reader->state_dropped ? CTL_OK : code;
 }
 
@@ -165,7 +165,7 @@ static int fetch_apps(struct state_reader *reader)
 	return kv_extended_apps_decode(ctl->answer.data, ctl->answer.size, &reader->apps) ? CTL_OK : ctl_unreadable_answer();
 }
 
-int state_read_store(struct kv_store *store, struct state_source source, struct line_word from,
+int state_read_store(struct kv_store *store, struct state_source source, struct bytes from,
 		     int (*attempt)(void *arg, struct state_reader *reader), void *arg)
 {
 	struct kv_snapshot *snapshot = kv_store_snapshot(store);
@@ -182,12 +182,12 @@ int state_read_store(struct kv_store *store, struct state_source source, struct 
 	return code;
 }
 
-int state_read(struct ctl *ctl, struct line_word from, int (*attempt)(void *arg, struct state_reader *reader), void *arg)
+int state_read(struct ctl *ctl, struct bytes from, int (*attempt)(void *arg, struct state_reader *reader), void *arg)
 {
 	return state_read_selected(ctl, NULL, from, attempt, arg);
 }
 
-int state_read_selected(struct ctl *ctl, const struct selection *selection, struct line_word from,
+int state_read_selected(struct ctl *ctl, const struct selection *selection, struct bytes from,
 			int (*attempt)(void *arg, struct state_reader *reader), void *arg)
 {
 	for (unsigned tries = 0; tries < TRIES; tries++) {

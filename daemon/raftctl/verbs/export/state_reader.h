@@ -34,20 +34,20 @@ int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revis
 
 /* Calls `attempt` with a reader that stands at the first key from `from` on. The state is the leader's, or that of member --id. If the
  * member drops the state in the meantime, the reader fails silently, and `attempt` is called again and must start over. */
-int state_read(struct ctl *ctl, struct line_word from, int (*attempt)(void *arg, struct state_reader *reader), void *arg)
+int state_read(struct ctl *ctl, struct bytes from, int (*attempt)(void *arg, struct state_reader *reader), void *arg)
 	__attribute__((warn_unused_result));
 /* Works like state_read, but the reader may skip any key that is not selected. */
-int state_read_selected(struct ctl *ctl, const struct selection *selection, struct line_word from,
+int state_read_selected(struct ctl *ctl, const struct selection *selection, struct bytes from,
 			int (*attempt)(void *arg, struct state_reader *reader), void *arg) __attribute__((warn_unused_result));
 
 /* Works like state_read on a store in this process. The caller sets the revision and the cluster of `source`. */
-int state_read_store(struct kv_store *store, struct state_source source, struct line_word from,
+int state_read_store(struct kv_store *store, struct state_source source, struct bytes from,
 		     int (*attempt)(void *arg, struct state_reader *reader), void *arg) __attribute__((warn_unused_result));
 
 int state_reader_next(struct state_reader *reader) __attribute__((warn_unused_result));
 /* Moves forward to the first key that is not less than `key`, without fetching the pages in between. */
-int state_reader_seek(struct state_reader *reader, struct line_word key) __attribute__((warn_unused_result));
+int state_reader_seek(struct state_reader *reader, struct bytes key) __attribute__((warn_unused_result));
 /* Moves to the first key that is not less than `key`, even if that key is before the present one. */
-int state_reader_rewind(struct state_reader *reader, struct line_word key) __attribute__((warn_unused_result));
+int state_reader_rewind(struct state_reader *reader, struct bytes key) __attribute__((warn_unused_result));
 
 #endif

@@ -3,7 +3,7 @@
 
 struct stored_key stored_key_of(const struct kv_item *item, const struct side_keys *side_keys)
 {
-	const struct line_word key = {item->key, item->key_size};
+	const struct bytes key = {item->key, item->key_size};
 	const struct side_state side = side_keys_describe(side_keys, key, item->revision);
 	bool is_reserved = side_keys_is_reserved(key);
 	bool ends_with_lease = item->lease != 0 && item->attributes.attachment != KV_ATTACH_DETACH;
@@ -18,7 +18,7 @@ struct stored_key stored_key_of(const struct kv_item *item, const struct side_ke
 				   .is_ephemeral = is_reserved || side.is_ephemeral || ends_with_lease};
 }
 
-int stored_keys_export(struct state_reader *reader, struct line_word prefix, struct omitted_caches *omitted,
+int stored_keys_export(struct state_reader *reader, struct bytes prefix, struct omitted_caches *omitted,
 		       int (*visit)(void *arg, const struct file_key *key), void *arg)
 {
 	struct side_keys side_keys = {0};

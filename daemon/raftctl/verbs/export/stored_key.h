@@ -18,7 +18,7 @@ struct stored_key stored_key_of(const struct kv_item *item, const struct side_ke
 
 /* Calls `visit` for each key with the prefix that is not ephemeral, and stops at its first error. Unless `omitted` is NULL, it
  * skips the caches that databases_skips_cache selects, and adds them to that list. */
-int stored_keys_export(struct state_reader *reader, struct line_word prefix, struct omitted_caches *omitted,
+int stored_keys_export(struct state_reader *reader, struct bytes prefix, struct omitted_caches *omitted,
 		       int (*visit)(void *arg, const struct file_key *key), void *arg) __attribute__((warn_unused_result));
 
 #endif

@@ -13,7 +13,7 @@ struct session_report {
 	unsigned n_leases;
 };
 
-static void report_key(struct session_report *report, struct line_word key, const struct kv_details *details)
+static void report_key(struct session_report *report, struct bytes key, const struct kv_details *details)
 {
 	const struct kv_attributes *attributes = &details->attributes;
 	if (attributes->holder_size == 0 || details->lease_left_ms != KV_LEASE_ENDLESS || report->n_leases == REPORTED_MAX)
@@ -38,7 +38,7 @@ static void report_key(struct session_report *report, struct line_word key, cons
 	puts(" even if its client has died; 'raftctl locks' lists all locks");
 }
 
-static const struct reply_line *request_page(struct line_client *client, struct line_word after)
+static const struct reply_line *request_page(struct line_client *client, struct bytes after)
 {
 	struct file_text request;
 	FILE *file = file_text_open(&request);
@@ -62,7 +62,7 @@ void sessions_report(struct ctl *ctl, const struct survey *survey, struct json *
 	struct session_report report = {.json = json};
 	struct line_client client;
 	line_client_init(&client, ctl, false);
-	const struct reply_line *line = request_page(&client, (struct line_word){0});
+	const struct reply_line *line = request_page(&client, (struct bytes){0});
 	while (line != NULL && (line->kind == REPLY_KEY || line->kind == REPLY_MORE)) {
 		if (line->kind == REPLY_KEY) {
 			report_key(&report, line->key, &line->details);

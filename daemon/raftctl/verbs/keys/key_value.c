@@ -24,7 +24,7 @@ struct key_value_client {
 	struct ctl *ctl;
 	struct line_client line;
 	int input_argument; /* the index of the argument that standard input replaces; 0: none */
-	struct line_word input;
+	struct bytes input;
 	uint8_t last_key[KV_KEY_SIZE_MAX]; /* scan and range continue after this key. */
 	size_t last_key_size;		   /* 0: the scan starts at the beginning */
 	struct json json;
@@ -128,7 +128,7 @@ static int read_input(struct key_value_client *client)
 	}
 	if (client->input_argument == 0)
 		return CTL_OK;
-	client->input = (struct line_word){data, fread(data, 1, sizeof data, stdin)};
+	client->input = (struct bytes){data, fread(data, 1, sizeof data, stdin)};
 	if (ferror(stdin) != 0)
 		return ctl_fail(CTL_FAILED, "cannot read the value from standard input: %s", strerror(errno));
 	if (client->input.size > KV_VALUE_SIZE_MAX)
@@ -141,7 +141,7 @@ static int check_ttl(const char *ttl)
 {
 	uint8_t kind = KV_DEADLINE_NONE;
 	uint64_t time = 0;
-	if (ttl == NULL || line_read_ttl(&(struct line_word){(const uint8_t *)ttl, strlen(ttl)}, &kind, &time) != NULL ||
+	if (ttl == NULL || line_read_ttl(&(struct bytes){(const uint8_t *)ttl, strlen(ttl)}, &kind, &time) != NULL ||
 	    kind != KV_DEADLINE_AT || !date_is_in_seconds(time))
 		return CTL_OK;
 	return ctl_fail(CTL_USAGE, "%s: " DATE_IN_SECONDS_TEXT ". Nothing was changed", ttl);

@@ -39,7 +39,7 @@ struct lease_name {
 
 static struct quoted_key quote_argument(const struct lease_client *client, int number)
 {
-	return key_quote(word_of(client->ctl->arguments[number]));
+	return key_quote(bytes_of(client->ctl->arguments[number]));
 }
 
 static int no_lease(const struct lease_client *client)
@@ -113,7 +113,7 @@ static void json_span(struct json *json, const char *name, uint64_t ms)
 	json_u64_or_null(json, name, ms != KV_LEASE_ENDLESS, ms);
 }
 
-static void json_word(struct json *json, const char *name, struct line_word word)
+static void json_word(struct json *json, const char *name, struct bytes word)
 {
 	if (word.data != NULL)
 		json_bytes(json, name, word.data, word.size);
@@ -121,7 +121,7 @@ static void json_word(struct json *json, const char *name, struct line_word word
 		json_null(json, name);
 }
 
-static void print_line(struct line_word word)
+static void print_line(struct bytes word)
 {
 	ctl_print_word(stdout, word.data, word.size);
 	(void)putchar('\n');
@@ -302,7 +302,7 @@ static int compare_ids(const void *a, const void *b)
 
 static int remember_name(struct lease_client *client)
 {
-	struct line_word key = client->reply.key;
+	struct bytes key = client->reply.key;
 	struct lease_name *name = malloc(sizeof *name + key.size);
 	if (name == NULL)
 		return ctl_out_of_memory();
@@ -315,15 +315,15 @@ static int remember_name(struct lease_client *client)
 }
 
 /* The name's data are NULL for a bridge's lease, for a lease that has just been granted, and for one outside this socket's prefix. */
-static struct line_word name_of(const struct lease_client *client, uint64_t id)
+static struct bytes name_of(const struct lease_client *client, uint64_t id)
 {
 	const struct lease_name *const *found = tfind(&(struct lease_name){.id = id}, &client->names, compare_ids);
-	return found != NULL ? (struct line_word){(*found)->bytes, (*found)->size} : (struct line_word){0};
+	return found != NULL ? (struct bytes){(*found)->bytes, (*found)->size} : (struct bytes){0};
 }
 
-static void print_lock_row(struct lease_client *client, const char *kind, struct line_word holder)
+static void print_lock_row(struct lease_client *client, const char *kind, struct bytes holder)
 {
-	struct line_word key = client->reply.key;
+	struct bytes key = client->reply.key;
 	size_t width = line_written_size(key.data, key.size);
 	if (client->n_printed++ == 0)
 		printf("%-*s %-7s %-7s %-10s holder\n", (int)KEY_COLUMN_WIDTH, "key", "kind", "left", "token");
@@ -336,18 +336,18 @@ static void print_lock_row(struct lease_client *client, const char *kind, struct
 static int print_lock(struct lease_client *client)
 {
 	const struct kv_attributes *attributes = &client->reply.details.attributes;
-	const struct line_word key = client->reply.key;
-	bool is_instance = word_begins(key, word_of(CATALOG_PREFIX));
+	const struct bytes key = client->reply.key;
+	bool is_instance = bytes_begin_with(key, bytes_of(CATALOG_PREFIX));
 	if (is_instance || attributes->attachment == KV_ATTACH_ANCHOR || attributes->attachment == KV_ATTACH_LINGER)
 		return CTL_OK;
-	struct line_word name = name_of(client, client->reply.details.lease), value = client->reply.value, holder = name;
+	struct bytes name = name_of(client, client->reply.details.lease), value = client->reply.value, holder = name;
 	const char *kind = attributes->attachment == KV_ATTACH_NONE ? "hold" : "lease";
 	if (name.data != NULL && kv_http_folder_of(name.data, name.size, &(size_t){0}) == KV_HTTP_SESSION)
 		kind = "session";
 	if (attributes->holder_size > 0)
-		holder = (struct line_word){attributes->holder, attributes->holder_size};
+		holder = (struct bytes){attributes->holder, attributes->holder_size};
 	else if (name.data == NULL)
-		holder = (struct line_word){value.data, value.size < SHOWN_VALUE_MAX ? value.size : SHOWN_VALUE_MAX};
+		holder = (struct bytes){value.data, value.size < SHOWN_VALUE_MAX ? value.size : SHOWN_VALUE_MAX};
 	if (!client->ctl->options.json) {
 		print_lock_row(client, kind, holder);
 		return CTL_OK;

@@ -123,7 +123,7 @@ static int report_rejection(const struct lock *lock)
 static int acquire(struct lock *lock)
 {
 	const char *wait = lock->ctl->options.wait;
-	const struct line_word word = {(const uint8_t *)wait, wait != NULL ? strlen(wait) : 0};
+	const struct bytes word = {(const uint8_t *)wait, wait != NULL ? strlen(wait) : 0};
 	const char *problem;
 	uint8_t deadline;
 	uint64_t time = 0;

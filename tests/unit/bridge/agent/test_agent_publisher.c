@@ -109,7 +109,7 @@ static struct reply_line execute_as_owner(struct world *world, char words[][VALU
 		unsigned key = index_of(words[4]);
 		if (world->is_full && strlen(words[5]) > strlen(world->values[key]))
 			return (struct reply_line){
-				.kind = REPLY_ERROR, .key = word_of("store_full"), .value = word_of("the store is full")};
+				.kind = REPLY_ERROR, .key = bytes_of("store_full"), .value = bytes_of("the store is full")};
 		store_value(world, key, words[5]);
 		world->n_writes++;
 	} else if (strcmp(words[0], "delete") == 0) {
@@ -127,7 +127,7 @@ static struct reply_line execute_as_owner(struct world *world, char words[][VALU
 static struct reply_line execute(struct world *world, char *line)
 {
 	char words[WORDS_MAX][VALUE_SIZE] = {""};
-	struct line_word word;
+	struct bytes word;
 	size_t size = strlen(line), at = 0;
 	for (unsigned k = 0; k < WORDS_MAX && at < size && line_next_word((uint8_t *)line, size, &at, &word) == LINE_OK; k++)
 		(void)snprintf(words[k], VALUE_SIZE, "%.*s", (int)word.size, (const char *)word.data);
@@ -172,7 +172,7 @@ static void fire_timer(struct world *world)
 /* The store executes the first `n_executed` requests, and the connection breaks after `n_replies` replies. Returns the batch's size. */
 static unsigned finish_batch(struct world *world, unsigned n_executed, unsigned n_replies)
 {
-	const struct reply_line closed = {.kind = REPLY_CLOSED, .key = word_of("unknown"), .value = word_of("the connection was lost")};
+	const struct reply_line closed = {.kind = REPLY_CLOSED, .key = bytes_of("unknown"), .value = bytes_of("the connection was lost")};
 	unsigned n_requests = world->n_requests;
 	world->n_requests = 0;
 	for (unsigned k = 0; k < n_requests; k++) {

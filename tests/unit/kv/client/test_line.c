@@ -272,11 +272,11 @@ static void numbers_are_read_strictly(void **state)
 	uint64_t value = 7;
 	(void)state;
 	for (size_t k = 0; k < sizeof wrong / sizeof wrong[0]; k++) {
-		struct line_word word = {(const uint8_t *)wrong[k], strlen(wrong[k])};
+		struct bytes word = {(const uint8_t *)wrong[k], strlen(wrong[k])};
 		assert_false(line_read_u64(&word, &value));
 		assert_int_equal(value, 7);
 	}
-	struct line_word max = {(const uint8_t *)"18446744073709551615", 20};
+	struct bytes max = {(const uint8_t *)"18446744073709551615", 20};
 	assert_true(line_read_u64(&max, &value));
 	assert_true(value == UINT64_MAX);
 	uint8_t buf[LINE_U64_SIZE_MAX];

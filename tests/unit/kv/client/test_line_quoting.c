@@ -69,7 +69,7 @@ static void check_unquoting(const uint8_t *text, size_t len)
 {
 	uint8_t expected[LINE_QUOTED_SIZE_MAX(WORD_SIZE_MAX)], *copy = copy_of(text, len);
 	size_t size = 0, end = 0, at = 0;
-	struct line_word word;
+	struct bytes word;
 	const int result = reference_unquote(text, len, expected, &size, &end);
 	assert_int_equal(line_next_word(copy, len, &at, &word), result);
 	if (result == LINE_OK) {

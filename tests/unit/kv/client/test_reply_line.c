@@ -11,7 +11,7 @@
 static struct reply_line parse(const char *text)
 {
 	static uint8_t buffer[2 * KV_KEY_SIZE_MAX];
-	const struct line_word source = word_of(text);
+	const struct bytes source = bytes_of(text);
 	uint8_t *start = buffer + sizeof buffer - source.size;
 	struct reply_line line;
 	memcpy(start, source.data, source.size);
@@ -20,7 +20,7 @@ static struct reply_line parse(const char *text)
 }
 
 /* An expected NULL means that the line lacks the word, which differs from an empty word. */
-static bool is_word(struct line_word word, const char *expected)
+static bool is_word(struct bytes word, const char *expected)
 {
 	return expected == NULL ? word.data == NULL : word.data != NULL && line_word_is(&word, expected);
 }

@@ -56,9 +56,9 @@ static size_t find_value_end(const struct key_file *file, size_t at)
 	}
 }
 
-static struct line_word number_at(const struct key_file *file, size_t at)
+static struct bytes number_at(const struct key_file *file, size_t at)
 {
-	return (struct line_word){file->text + at, strspn((const char *)file->text + at, "0123456789+-.eE")};
+	return (struct bytes){file->text + at, strspn((const char *)file->text + at, "0123456789+-.eE")};
 }
 
 /* Replaces each number by its offset in the text, because flags need 64 bits and version 1.10 is not 1.1. jansson keeps the order of the
@@ -78,25 +78,25 @@ static void locate_numbers(const struct key_file *file, json_t *value, size_t *a
 		locate_numbers(file, json_object_iter_value(member), at, omitted);
 }
 
-static struct line_word text_between(const struct key_file *file, size_t start, size_t end)
+static struct bytes text_between(const struct key_file *file, size_t start, size_t end)
 {
-	return (struct line_word){file->text + start, end - start};
+	return (struct bytes){file->text + start, end - start};
 }
 
 static size_t read_parts(void *buffer, size_t size, void *arg)
 {
-	struct line_word *parts = arg, *part = &parts[parts[0].size == 0];
+	struct bytes *parts = arg, *part = &parts[parts[0].size == 0];
 	size = min_u64(size, part->size);
 	memcpy(buffer, part->data, size);
-	*part = word_after(*part, size);
+	*part = bytes_after(*part, size);
 	return size;
 }
 
 /* Parses the concatenation of two texts. */
-static json_t *parse(struct line_word first, struct line_word second, size_t flags, json_error_t *error)
+static json_t *parse(struct bytes first, struct bytes second, size_t flags, json_error_t *error)
 {
 	json_set_alloc_funcs(allocate, free);
-	return json_load_callback(read_parts, (struct line_word[]){first, second},
+	return json_load_callback(read_parts, (struct bytes[]){first, second},
 				  flags | JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, error);
 }
 
@@ -126,7 +126,7 @@ json_t *json_document_load(const struct key_file *file)
 		key_file_reject(file, NULL, "the file is corrupt or binary: JSON cannot have a zero byte");
 		return NULL;
 	}
-	json_t *root = parse(text_between(file, 0, file->size), word_of(""), 0, &error);
+	json_t *root = parse(text_between(file, 0, file->size), bytes_of(""), 0, &error);
 	if (root != NULL)
 		locate_numbers(file, root, &(size_t){0}, &(struct json_list){});
 	else
@@ -134,15 +134,15 @@ json_t *json_document_load(const struct key_file *file)
 	return root;
 }
 
-struct line_word json_document_text(const struct key_file *file, const json_t *value)
+struct bytes json_document_text(const struct key_file *file, const json_t *value)
 {
 	if (json_is_string(value))
-		return (struct line_word){(const uint8_t *)json_string_value(value), json_string_length(value)};
+		return (struct bytes){(const uint8_t *)json_string_value(value), json_string_length(value)};
 	if (json_is_real(value))
 		return number_at(file, (size_t)json_real_value(value));
 	if (json_is_boolean(value))
-		return word_of(json_is_true(value) ? "true" : "false");
-	return word_of("");
+		return bytes_of(json_is_true(value) ? "true" : "false");
+	return bytes_of("");
 }
 
 /* Lists ----------------------------------------------------------------------------------------------- */
@@ -217,7 +217,7 @@ static json_t *parse_entry(const struct key_file *file, size_t start, size_t end
 	size_t text_start = end, text_end = end;
 	if (field != NULL) {
 		const size_t quote = (size_t)(field - file->text) + strlen(lossy) - 1, after = skip_string(file, quote);
-		if (after < end && word_begins(text_between(file, after, end), word_of(exact))) {
+		if (after < end && bytes_begin_with(text_between(file, after, end), bytes_of(exact))) {
 			text_start = quote + 1;
 			text_end = after - 1;
 		}
@@ -228,7 +228,7 @@ static json_t *parse_entry(const struct key_file *file, size_t start, size_t end
 /* Parses the invalid entry again as a part of a list, so that jansson describes the error as it would in the whole document. */
 static void report_entry(const struct key_file *file, const struct json_list *list)
 {
-	const struct line_word context = word_of("[0,");
+	const struct bytes context = bytes_of("[0,");
 	json_error_t error;
 	json_decref(parse(context, text_between(file, list->at, file->size), 0, &error));
 	error.position += (int)list->at - (int)context.size;

@@ -18,7 +18,7 @@ json_t *json_document_load(const struct key_file *file);
 int json_document_blank_comments(struct key_file *file) __attribute__((warn_unused_result));
 
 /* Returns the content of a string, or a number or Boolean as it was written. The result is empty for any other value. */
-struct line_word json_document_text(const struct key_file *file, const json_t *value);
+struct bytes json_document_text(const struct key_file *file, const json_t *value);
 
 /* A tree takes several times the size of its text, so the list of an export is parsed one entry at a time. That list is the document's
  * first array that has at most one object around it. */

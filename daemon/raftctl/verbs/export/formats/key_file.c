@@ -38,19 +38,19 @@ uint8_t *key_file_allocate(struct key_file *file, size_t size)
 	return file->blocks->bytes + file->blocks->unused;
 }
 
-struct line_word key_file_copy(struct key_file *file, struct line_word word)
+struct bytes key_file_copy(struct key_file *file, struct bytes word)
 {
-	return (struct line_word){memcpy(key_file_allocate(file, word.size), word.data, word.size), word.size};
+	return (struct bytes){memcpy(key_file_allocate(file, word.size), word.data, word.size), word.size};
 }
 
-struct quoted_key key_quote(struct line_word key)
+struct quoted_key key_quote(struct bytes key)
 {
 	struct quoted_key quoted;
 	quoted.text[line_write_word((uint8_t *)quoted.text, key.data, min_u64(key.size, KV_KEY_SIZE_MAX))] = '\0';
 	return quoted;
 }
 
-struct quoted_key key_quote_short(struct line_word key, size_t size_max)
+struct quoted_key key_quote_short(struct bytes key, size_t size_max)
 {
 	struct quoted_key quoted = key_quote(key);
 	size_t size = strnlen(quoted.text, size_max);
@@ -109,7 +109,7 @@ int key_file_check_sizes(const struct key_file *file, const struct file_key *key
 /* The keys of a Redis database move to the same database of the longer prefix. Elsewhere no client could reach them. */
 static int add_prefix(struct key_file *file, struct file_key *key)
 {
-	const struct line_word prefix = file->added_prefix, name = key->key;
+	const struct bytes prefix = file->added_prefix, name = key->key;
 	struct kv_database_key parts;
 	bool moves_database = !key_file_has_settings(file) && kv_database_of_key(name.data, name.size, &parts);
 	const size_t offset = moves_database ? strlen(KV_DATABASES_FOLDER) : 0;
@@ -120,7 +120,7 @@ static int add_prefix(struct key_file *file, struct file_key *key)
 				       "the key is in a Redis database, but a prefix with '@' or with more than %u bytes has no databases. "
 				       "Choose another --prefix",
 				       KV_DATABASE_OWNER_MAX);
-	key->key = (struct line_word){joined, prefix.size + name.size};
+	key->key = (struct bytes){joined, prefix.size + name.size};
 	return CTL_OK;
 }
 
@@ -204,16 +204,16 @@ static int sort_keys(struct key_file *file)
 	return CTL_OK;
 }
 
-struct file_key *key_file_find(const struct key_file *file, struct line_word key)
+struct file_key *key_file_find(const struct key_file *file, struct bytes key)
 {
 	return file->n_keys > 0 ? bsearch(&(struct file_key){.key = key}, file->keys, file->n_keys, sizeof *file->keys, by_key) : NULL;
 }
 
-bool key_file_is_in_array(const struct key_file *file, struct line_word key)
+bool key_file_is_in_array(const struct key_file *file, struct bytes key)
 {
 	for (size_t size = 1; file->arrays != NULL && size < key.size; size++) {
 		bool index_follows = key.data[size - 1] == '/' && key.data[size] >= '0' && key.data[size] <= '9';
-		if (index_follows && key_file_find(file->arrays, (struct line_word){key.data, size}) != NULL)
+		if (index_follows && key_file_find(file->arrays, (struct bytes){key.data, size}) != NULL)
 			return true;
 	}
 	return false;

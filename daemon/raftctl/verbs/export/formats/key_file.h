@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 struct file_key {
-	struct line_word key, value;
+	struct bytes key, value;
 	uint64_t flags;
 	uint64_t revision; /* Only a key from the store or from `scan --json` has a revision. */
 	uint64_t time;	   /* The time and the kind of the TTL, as in struct kv_step. */
@@ -24,7 +24,7 @@ struct file_key {
 
 /* Says which state an export shows. */
 struct export_origin {
-	struct line_word prefix; /* The data are NULL if the prefix is not known. */
+	struct bytes prefix; /* The data are NULL if the prefix is not known. */
 	uint64_t revision;
 	uint64_t cluster; /* The cluster ID is 0 if it is not known. */
 	bool reverts;	  /* The export shows a past state, so its import is meant to revert later changes. */
@@ -37,7 +37,7 @@ enum key_file_format { KEY_FILE_DETECT, KEY_FILE_CONSUL, KEY_FILE_ENV, KEY_FILE_
 struct key_file {
 	/* The caller may set these two fields before key_file_read. */
 	enum key_file_format format;
-	struct line_word added_prefix;
+	struct bytes added_prefix;
 
 	const char *name; /* The name is for messages. */
 	uint8_t *text;	  /* The text is UTF-8, and is followed by a NUL. A directory has none. */
@@ -55,9 +55,9 @@ struct key_file {
 /* Reads and checks the whole file, or standard input for "-". Prints the first error with its line. The caller frees *file in any case. */
 int key_file_read(struct key_file *file, const char *path) __attribute__((warn_unused_result));
 void key_file_free(struct key_file *file);
-struct file_key *key_file_find(const struct key_file *file, struct line_word key); /* Returns NULL if the file lacks the key. */
+struct file_key *key_file_find(const struct key_file *file, struct bytes key); /* Returns NULL if the file lacks the key. */
 /* Returns true if the key would be an element of one of the file's arrays, or a part of an element. */
-bool key_file_is_in_array(const struct key_file *file, struct line_word key);
+bool key_file_is_in_array(const struct key_file *file, struct bytes key);
 
 /* Prints an error about the key's position in the file, and returns CTL_USAGE. `where` is NULL for an error about the whole file. */
 int key_file_reject(const struct key_file *file, const struct file_key *where, const char *format, ...)
@@ -67,13 +67,13 @@ int key_file_reject(const struct key_file *file, const struct file_key *where, c
 struct quoted_key {
 	char text[LINE_QUOTED_SIZE_MAX(KV_KEY_SIZE_MAX) + 1];
 };
-struct quoted_key key_quote(struct line_word key);
+struct quoted_key key_quote(struct bytes key);
 /* Also shortens the quoted text to `size_max` bytes. Unlike a precision in printf, it never cuts a UTF-8 character in two. */
-struct quoted_key key_quote_short(struct line_word key, size_t size_max);
+struct quoted_key key_quote_short(struct bytes key, size_t size_max);
 
 /* These two functions return memory that lasts until key_file_free. They end the program if memory is short. */
 uint8_t *key_file_allocate(struct key_file *file, size_t size);
-struct line_word key_file_copy(struct key_file *file, struct line_word word);
+struct bytes key_file_copy(struct key_file *file, struct bytes word);
 
 /* The parsers may decode file->text in place, and call key_file_add for each key. */
 int key_file_add(struct key_file *file, const struct file_key *key) __attribute__((warn_unused_result));
@@ -111,7 +111,7 @@ static inline bool file_key_same_ttl(const struct file_key *a, const struct file
 	return a->deadline == b->deadline && a->time == b->time;
 }
 
-static inline bool key_has_prefix(const uint8_t *key, size_t key_size, struct line_word prefix)
+static inline bool key_has_prefix(const uint8_t *key, size_t key_size, struct bytes prefix)
 {
 	return key != NULL && key_size >= prefix.size && memcmp(key, prefix.data, prefix.size) == 0;
 }

@@ -29,7 +29,7 @@ static int fail_to_read(const char *path, int error)
 {
 	if (error == ENOMEM)
 		return ctl_out_of_memory();
-	return ctl_fail(CTL_FAILED, "cannot read %s: %s. Nothing was changed", key_quote(word_of(path)).text, strerror(error));
+	return ctl_fail(CTL_FAILED, "cannot read %s: %s. Nothing was changed", key_quote(bytes_of(path)).text, strerror(error));
 }
 
 /* Reads key->value.size bytes, which must be the whole file. */
@@ -56,7 +56,7 @@ static int visit_file(struct directory_walk *walk, const FTSENT *entry)
 	struct key_file *file = walk->file;
 	raft_assert(entry->fts_pathlen >= walk->root_size);
 	const char *name = entry->fts_path + walk->root_size;
-	struct file_key key = {.key = word_of(name + strspn(name, "/"))};
+	struct file_key key = {.key = bytes_of(name + strspn(name, "/"))};
 	if (entry->fts_info == FTS_SL || entry->fts_info == FTS_SLNONE)
 		return key_file_reject(file, &key, "a symbolic link is not followed. Import its target, or a copy made with 'cp -rL'");
 	if (entry->fts_info != FTS_F)
@@ -87,7 +87,7 @@ static int visit_tree(struct directory_walk *walk, FTS *tree)
 			code = fail_to_read(entry->fts_path, entry->fts_errno);
 		} else if (entry->fts_info == FTS_D && is_git_repository(entry)) {
 			if (!walk->reads_files)
-				ctl_note("skipping the git repository %s", key_quote(word_of(entry->fts_path)).text);
+				ctl_note("skipping the git repository %s", key_quote(bytes_of(entry->fts_path)).text);
 			(void)fts_set(tree, entry, FTS_SKIP);
 		} else if (entry->fts_info != FTS_D && entry->fts_info != FTS_DP) {
 			code = visit_file(walk, entry);

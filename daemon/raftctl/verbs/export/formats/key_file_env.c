@@ -17,7 +17,7 @@
 #define EXPANDED_MIB_MAX 64U /* Without a limit, a few lines that refer to each other could fill the memory. */
 
 struct env_variable {
-	struct line_word name, value;
+	struct bytes name, value;
 };
 
 struct env_parser {
@@ -38,9 +38,9 @@ static int reject(const struct env_parser *parser, const char *problem)
 	return key_file_reject(parser->file, &parser->key, "%s", problem);
 }
 
-static struct line_word span_of(const char *text, const char *characters)
+static struct bytes span_of(const char *text, const char *characters)
 {
-	return (struct line_word){(const uint8_t *)text, strspn(text, characters)};
+	return (struct bytes){(const uint8_t *)text, strspn(text, characters)};
 }
 
 static void append(struct env_parser *parser, const void *data, size_t size)
@@ -57,7 +57,7 @@ static int by_name(const void *a, const void *b)
 	return line_compare(&((const struct env_variable *)a)->name, &((const struct env_variable *)b)->name);
 }
 
-static const struct env_variable *find_variable(const struct env_parser *parser, struct line_word name)
+static const struct env_variable *find_variable(const struct env_parser *parser, struct bytes name)
 {
 	const struct env_variable *const *found = tfind(&(struct env_variable){.name = name}, &parser->variables, by_name);
 	return found != NULL ? *found : NULL;
@@ -78,7 +78,7 @@ static int define_variable(struct env_parser *parser)
 
 static int expand_variable(struct env_parser *parser)
 {
-	const struct line_word name = span_of(parser->at + strlen("${"), NAME_CHARACTERS);
+	const struct bytes name = span_of(parser->at + strlen("${"), NAME_CHARACTERS);
 	if (name.size == 0 || name.data[name.size] != '}')
 		return reject(parser, "only ${NAME} is expanded, and no other form such as ${NAME:-default}. Write the value itself, or "
 				      "keep the text with single quotes");
@@ -119,15 +119,15 @@ static bool is_comment_or_end(char c)
 }
 
 /* Reads the beginning of an assignment, up to its equals sign. Returns the name, which is empty if there is no assignment. */
-static struct line_word read_name(struct env_parser *parser)
+static struct bytes read_name(struct env_parser *parser)
 {
 	if (is_at(parser, "export ") || is_at(parser, "export\t"))
 		parser->at += strlen("export");
 	skip_blanks(parser);
-	const struct line_word name = span_of(parser->at, NAME_CHARACTERS);
+	const struct bytes name = span_of(parser->at, NAME_CHARACTERS);
 	parser->at += name.size;
 	skip_blanks(parser);
-	return *parser->at == '=' ? name : (struct line_word){0};
+	return *parser->at == '=' ? name : (struct bytes){0};
 }
 
 static bool is_at_last_backslash(const struct env_parser *parser)

@@ -62,7 +62,7 @@ static int reject_field(const struct key_file *file, const struct file_key *wher
 	char known[256] = "";
 	for (char *end = known; *names != NULL; names++)
 		end = stpcpy(stpcpy(end, *names), names[1] != NULL ? ", " : "");
-	return key_file_reject(file, where, "a field is unknown: %s. This format has %s", key_quote_short(word_of(name), 80).text, known);
+	return key_file_reject(file, where, "a field is unknown: %s. This format has %s", key_quote_short(bytes_of(name), 80).text, known);
 }
 
 static int check_fields(const struct key_file *file, const struct file_key *where, json_t *object, const char *const *names)
@@ -83,7 +83,7 @@ static int check_fields(const struct key_file *file, const struct file_key *wher
 static int read_number(const struct key_file *file, const struct file_key *where, json_t *object, const char *name, uint64_t *ret)
 {
 	const json_t *value = field(object, name);
-	struct line_word text = json_document_text(file, value);
+	struct bytes text = json_document_text(file, value);
 	if (text.size > 2 && memcmp(text.data + text.size - 2, ".0", 2) == 0)
 		text.size -= 2;
 	if (value == NULL || line_read_u64(&text, ret))
@@ -93,7 +93,7 @@ static int read_number(const struct key_file *file, const struct file_key *where
 
 /* The result points into the object, where base64 is decoded in place. */
 static int read_bytes(const struct key_file *file, const struct file_key *where, json_t *object, const char *name, bool is_base64,
-		      struct line_word *ret)
+		      struct bytes *ret)
 {
 	const json_t *value = field(object, name);
 	if (!json_is_string(value))
@@ -109,8 +109,7 @@ static int read_bytes(const struct key_file *file, const struct file_key *where,
 }
 
 /* Reads the field NAME_base64 if it exists, and otherwise NAME. */
-static int read_exact_bytes(const struct key_file *file, const struct file_key *where, json_t *object, const char *name,
-			    struct line_word *ret)
+static int read_exact_bytes(const struct key_file *file, const struct file_key *where, json_t *object, const char *name, struct bytes *ret)
 {
 	char exact[32];
 	stpcpy(stpcpy(exact, name), "_base64");
@@ -122,7 +121,7 @@ static int read_exact_bytes(const struct key_file *file, const struct file_key *
 
 static int read_expiry(const struct key_file *file, const json_t *value, struct file_key *key)
 {
-	struct line_word text = json_document_text(file, value);
+	struct bytes text = json_document_text(file, value);
 	double time_ms = json_is_number(value) ? strtod((const char *)text.data, NULL) : 0;
 	if (time_ms < 1 || time_ms > (double)KV_TIME_MAX)
 		return key_file_reject(file, key, "\"expires_ms\" must be null, or a number of milliseconds since 1970");
@@ -148,7 +147,7 @@ static int read_own_entry(struct key_file *file, json_t *entry, struct file_key 
 	return code == CTL_OK && expiry != NULL ? read_expiry(file, expiry, key) : code;
 }
 
-static bool is_text(struct line_word word)
+static bool is_text(struct bytes word)
 {
 	for (size_t k = 0; k < word.size; k++)
 		if (word.data[k] < ' ' && word.data[k] != '\t' && word.data[k] != '\n' && word.data[k] != '\r')
@@ -159,10 +158,10 @@ static bool is_text(struct line_word word)
 static int read_foreign_entry(struct json_parser *parser, json_t *entry, struct file_key *key)
 {
 	struct key_file *file = parser->file;
-	struct line_word lease = json_document_text(file, field(entry, "lease"));
+	struct bytes lease = json_document_text(file, field(entry, "lease"));
 	key->is_skipped = lease.size > 0 && !line_word_is(&lease, "0");
 	parser->n_leased += key->is_skipped;
-	key->value = word_of(""); /* etcd omits an empty value, and Consul can write null. */
+	key->value = bytes_of(""); /* etcd omits an empty value, and Consul can write null. */
 	int code = read_bytes(file, key, entry, "key", parser->format == FORMAT_ETCD, &key->key);
 	if (code == CTL_OK && field(entry, "value") != NULL)
 		code = read_bytes(file, key, entry, "value", true, &key->value);

@@ -15,7 +15,7 @@ struct nested_parser {
 static int add_members(struct nested_parser *parser, size_t path_size, json_t *container);
 
 /* Records the path, so that an import can find the elements that a longer array has left in the store. */
-static int remember_array(struct key_file *file, struct line_word path)
+static int remember_array(struct key_file *file, struct bytes path)
 {
 	if (file->added_prefix.size + path.size >= KV_KEY_SIZE_MAX)
 		return CTL_OK; /* No key is long enough to be an element. */
@@ -35,7 +35,7 @@ static int add_array(struct nested_parser *parser, size_t path_size, json_t *arr
 	return code;
 }
 
-static int add_value(struct nested_parser *parser, size_t path_size, struct line_word name, json_t *value)
+static int add_value(struct nested_parser *parser, size_t path_size, struct bytes name, json_t *value)
 {
 	struct key_file *file = parser->file;
 	if (path_size + name.size > KV_KEY_SIZE_MAX)
@@ -46,10 +46,10 @@ static int add_value(struct nested_parser *parser, size_t path_size, struct line
 	parser->path[path_size] = '/';
 	/* A plain value may have replaced an array. The path of an outer array covers everything in it. */
 	bool may_leave_elements = !json_is_object(value) && parser->n_open_arrays == 0;
-	if (may_leave_elements && remember_array(file, (struct line_word){parser->path, path_size + 1}) != CTL_OK)
+	if (may_leave_elements && remember_array(file, (struct bytes){parser->path, path_size + 1}) != CTL_OK)
 		return CTL_FAILED;
 	if (!json_is_object(value) && !json_is_array(value))
-		return key_file_add(file, &(struct file_key){.key = key_file_copy(file, (struct line_word){parser->path, path_size}),
+		return key_file_add(file, &(struct file_key){.key = key_file_copy(file, (struct bytes){parser->path, path_size}),
 							     .value = key_file_copy(file, json_document_text(file, value))});
 	return json_is_array(value) ? add_array(parser, path_size + 1, value) : add_members(parser, path_size + 1, value);
 }
@@ -59,9 +59,9 @@ static int add_members(struct nested_parser *parser, size_t path_size, json_t *c
 	uint8_t digits[LINE_U64_SIZE_MAX];
 	int code = CTL_OK;
 	for (size_t k = 0; code == CTL_OK && k < json_array_size(container); k++)
-		code = add_value(parser, path_size, (struct line_word){digits, line_write_u64(digits, k)}, json_array_get(container, k));
+		code = add_value(parser, path_size, (struct bytes){digits, line_write_u64(digits, k)}, json_array_get(container, k));
 	for (void *at = json_object_iter(container); code == CTL_OK && at != NULL; at = json_object_iter_next(container, at))
-		code = add_value(parser, path_size, word_of(json_object_iter_key(at)), json_object_iter_value(at));
+		code = add_value(parser, path_size, bytes_of(json_object_iter_key(at)), json_object_iter_value(at));
 	return code;
 }
 

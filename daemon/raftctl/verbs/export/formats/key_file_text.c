@@ -73,7 +73,7 @@ static void replace_tabs_outside_quotes(uint8_t *text, size_t len)
 	}
 }
 
-static bool is_command(const struct line_word *word, const char *name)
+static bool is_command(const struct bytes *word, const char *name)
 {
 	return word->size == strlen(name) && strncasecmp((const char *)word->data, name, word->size) == 0;
 }
@@ -151,7 +151,7 @@ enum marker { MARKER_NONE, MARKER_OLD_HEADER, MARKER_HEADER, MARKER_CLOSING, MAR
 static enum marker read_marker(const uint8_t *line, size_t len, struct export_origin *ret_origin)
 {
 	uint8_t text[2 * LINE_QUOTED_SIZE_MAX(KV_KEY_SIZE_MAX)];
-	struct line_word word = {0};
+	struct bytes word = {0};
 	size_t at = skip_indentation(line, len);
 	char *end;
 	if (len >= sizeof text || !skip_phrase(line, &at, KEY_FILE_HEADER))
@@ -203,13 +203,12 @@ static int check_complete(const struct key_file *file)
 }
 
 /* Decodes the prefix of a header or a closing line in place. */
-static struct line_word read_prefix(uint8_t *text, size_t len)
+static struct bytes read_prefix(uint8_t *text, size_t len)
 {
-	struct line_word prefix = {0};
+	struct bytes prefix = {0};
 	size_t at = skip_indentation(text, len);
 	replace_tabs_outside_quotes(text, len);
-	return skip_phrase(text, &at, KEY_FILE_HEADER) && line_next_word(text, len, &at, &prefix) == LINE_OK ? prefix
-													     : (struct line_word){0};
+	return skip_phrase(text, &at, KEY_FILE_HEADER) && line_next_word(text, len, &at, &prefix) == LINE_OK ? prefix : (struct bytes){0};
 }
 
 /* Concatenated exports count as being as old as the oldest one, and revert only if each of them is meant to. */
@@ -234,7 +233,7 @@ static int parse_line(struct text_parser *parser, uint8_t *text, size_t len, uin
 {
 	struct key_file *file = parser->file;
 	struct file_key key = {.line = number};
-	struct line_word command;
+	struct bytes command;
 	size_t at = skip_indentation(text, len);
 	if (at == len || text[at] == '#') {
 		parse_comment(parser, text, len);
@@ -250,7 +249,7 @@ static int parse_line(struct text_parser *parser, uint8_t *text, size_t len, uin
 	if (r != LINE_OK && !has_equals_sign)
 		return key_file_reject(file, &key, "%s", line_result_text(r));
 	if (r != LINE_OK)
-		command = word_of("");
+		command = bytes_of("");
 	bool is_lock = is_command(&command, "hold");
 	if (is_lock && !skip_phrase(text, &at, "-m detach")) {
 		parser->n_locks++;

@@ -208,7 +208,7 @@ static int revoke_invitation(struct invite *invite)
 
 static int parse_ttl(const char *text, uint64_t *ret_ms)
 {
-	const struct line_word word = {(const uint8_t *)text, strlen(text)};
+	const struct bytes word = {(const uint8_t *)text, strlen(text)};
 	uint8_t kind = 0;
 	if (line_read_ttl(&word, &kind, ret_ms) != NULL || kind != KV_DEADLINE_AFTER || *ret_ms < 1000U || *ret_ms > TTL_MAX_MS)
 		return ctl_fail(CTL_USAGE, "--ttl must be a duration from 1s to 30d, such as 10m or 2h, not %s", text);
