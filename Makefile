@@ -80,11 +80,12 @@ COMMON     := $(call sources,common)
 KV         := $(call sources,kv)
 REPLICATOR := $(call sources,daemon/raft daemon/storage daemon/replicator)
 RAFTD      := $(call sources,daemon/raftd)
-RAFTCTL    := $(call sources,daemon/raftctl)
+# Sync and the monitoring port are services of their own, but the binary of raftctl runs them.
+RAFTCTL    := $(call sources,daemon/raftctl daemon/monitor bridge/sync)
 SHARED     := $(call sources,bridge/link bridge/shared)
 GATEWAY    := $(call sources,bridge/http)
 AGENT      := $(call sources,bridge/agent)
-BRIDGE     := $(filter-out $(SHARED) $(GATEWAY) $(AGENT),$(call sources,bridge))
+BRIDGE     := $(call sources,bridge/proxy)
 
 PROGRAMS := $(addprefix $(OUT)/,raftd raft-bridge raft-http raft-agent raftctl)
 

@@ -3,8 +3,8 @@
 
 #include "common/base/clock.h"
 #include "common/files/atomic_file.h"
-#include "daemon/raftctl/cluster/ctl.h"
 #include "bridge/sync/tree.h"
+#include "common/host/pause.h"
 
 #include <dirent.h>
 #include <errno.h>

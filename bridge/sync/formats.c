@@ -4,7 +4,7 @@
 #include "common/base/assert.h"
 #include "common/base/utf8.h"
 #include "common/json/json.h"
-#include "daemon/raftctl/verbs/export/formats/key_file.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -46,7 +46,7 @@ static const char *check_path(const struct sync_entry *key, const struct sync_en
 			return fault;
 		at += part.size + 1;
 	}
-	if (next != NULL && key_has_prefix(next->name.data, next->name.size, key->name) && next->name.data[key->name.size] == '/')
+	if (next != NULL && bytes_begin_with(next->name, key->name) && next->name.data[key->name.size] == '/')
 		return "it has a value, and is also the folder of other keys";
 	return NULL;
 }
@@ -110,7 +110,7 @@ static const char *check_member(const struct sync_entry *key, const struct sync_
 static size_t write_object(struct json *json, const char *name, struct bytes folder, const struct sync_list *keys, size_t at)
 {
 	json_begin_object(json, name);
-	while (at < keys->n && key_has_prefix(keys->entries[at].name.data, keys->entries[at].name.size, folder)) {
+	while (at < keys->n && bytes_begin_with(keys->entries[at].name, folder)) {
 		const struct sync_entry *key = &keys->entries[at];
 		const char *rest = name_of(key) + folder.size;
 		size_t size = strcspn(rest, "/");

@@ -2,7 +2,7 @@
 #include "bridge/sync/identity.h"
 
 #include "common/base/printable.h"
-#include "daemon/raftctl/verbs/export/formats/key_file.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <ctype.h>
 #include <unistd.h>

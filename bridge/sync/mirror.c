@@ -2,9 +2,9 @@
 #include "bridge/sync/mirror.h"
 
 #include "common/base/clock.h"
-#include "daemon/raftctl/verbs/export/formats/key_file.h"
 #include "bridge/sync/hooks.h"
 #include "bridge/sync/sharing.h"
+#include "kv/client/blocking/quoting.h"
 
 #define DELETION_CONFIRMATIONS 5U
 
@@ -12,7 +12,7 @@ int sync_mirror_open(struct sync_mirror *ret, const struct sync_settings *settin
 {
 	struct sync_problem problem;
 	*ret = (struct sync_mirror){.settings = settings,
-				    .watch = {.options = settings->options, .prefix = settings->prefix, .connection = {.fd = -1}}};
+				    .watch = {.bridge = settings->bridge, .prefix = settings->prefix, .connection = {.fd = -1}}};
 	int code = sync_directory_open(&ret->directory, settings, &problem);
 	return code == CTL_OK ? CTL_OK : ctl_fail((enum ctl_exit)code, "%s", problem.text);
 }

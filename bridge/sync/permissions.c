@@ -2,9 +2,9 @@
 #include "bridge/sync/permissions.h"
 
 #include "common/config/config.h"
-#include "daemon/raftctl/verbs/export/formats/key_file.h"
 #include "common/host/fail.h"
 #include "common/host/files.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <grp.h>
 #include <pwd.h>

@@ -106,7 +106,7 @@ static int read_state(struct prefix_watch *watch, uint64_t end_ms, struct sync_p
 int prefix_watch_wait(struct prefix_watch *watch, uint64_t ms, struct sync_problem *problem)
 {
 	if (watch->connection.fd < 0) {
-		if (!connection_open(&watch->connection, watch->options))
+		if (!connection_open(&watch->connection, watch->bridge))
 			return sync_fail(problem, CTL_UNREACHABLE, "%s", watch->connection.error_text);
 		connection_limit(&watch->connection, PARTIAL_LINE_MS);
 		request_watch(watch, PREFIX_WATCH_LISTING);

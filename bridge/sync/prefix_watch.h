@@ -17,7 +17,7 @@ enum prefix_watch_state {
 };
 
 struct prefix_watch {
-	const struct ctl_options *options;
+	struct bridge_settings bridge;
 	const char *prefix;
 	struct bridge_connection connection;
 	enum prefix_watch_state state;

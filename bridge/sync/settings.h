@@ -1,15 +1,16 @@
-/* What `sync` and `connect` take from their command lines. */
+/* The settings of one sync. The commands `sync` and `connect` fill them in from their command lines. */
 #ifndef RAFT_KV_BRIDGE_SYNC_SETTINGS_H
 #define RAFT_KV_BRIDGE_SYNC_SETTINGS_H
 
-#include "daemon/raftctl/cluster/ctl.h"
 #include "bridge/sync/formats.h"
 #include "bridge/sync/permissions.h"
+#include "common/host/fail.h"
+#include "kv/client/blocking/bridge_settings.h"
 
 #define SYNC_TICK_MS 1000U /* Sync waits for the store at most this long before it attends to its other work. */
 
 struct sync_settings {
-	const struct ctl_options *options; /* They name the bridge's socket and the timeout. */
+	struct bridge_settings bridge;
 	const char *prefix, *directory;
 	enum sync_format format;
 	struct sync_permissions permissions;
@@ -29,11 +30,8 @@ struct sync_settings {
 	uint64_t trial_ms; /* The service must run for this time on the first host of a rolling change, and after a failure. */
 };
 
-/* Reads what the two commands have in common, and prints what is wrong. */
-int sync_settings_read(const struct ctl *ctl, const char *prefix, struct sync_settings *ret) __attribute__((warn_unused_result));
-
 /* Returns true if sync uses the host's main socket. Records and turns are outside the keys of any application. */
-bool sync_has_main_socket(const struct ctl_options *options);
+bool sync_has_main_socket(struct bridge_settings bridge);
 
 static inline bool sync_has_reload(const struct sync_settings *settings)
 {

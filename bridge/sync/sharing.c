@@ -28,9 +28,9 @@ static int read_applications(struct bridge_connection *connection, const char *p
 int sync_check_sharing(const struct sync_settings *settings, struct sync_problem *problem)
 {
 	struct bridge_connection connection = {.fd = -1};
-	if (!connection_open(&connection, settings->options))
+	if (!connection_open(&connection, settings->bridge))
 		return sync_fail(problem, CTL_UNREACHABLE, "%s", connection.error_text);
-	connection_limit(&connection, settings->options->timeout_ms);
+	connection_limit(&connection, settings->bridge.timeout_ms);
 	(void)connection_send(&connection, "apps", "-x", NULL); /* A failure shows at the next read. */
 	int code = read_applications(&connection, settings->prefix, problem);
 	connection_close(&connection);

@@ -1,7 +1,8 @@
 /* See systemctl.h. */
 #include "common/host/systemctl.h"
 
-#include "daemon/raftctl/cluster/ctl.h"
+#include "common/host/fail.h"
+#include "common/host/pause.h"
 #include "common/host/units.h"
 #include "common/base/assert.h"
 

@@ -2,7 +2,7 @@
  * `raftctl serve-metrics` is the process of raft-monitor.service. It tells Prometheus which programs this host has, and relays requests to
  * their local sockets. It has no credential and reads no configuration, so it can reveal only what those sockets serve.
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "common/host/fail.h"
 
 #include "common/base/clock.h"
 #include "common/json/json.h"
@@ -10,6 +10,7 @@
 #include "common/service/service.h"
 #include "common/host/files.h"
 #include "daemon/monitor/relay.h"
+#include "daemon/monitor/serve.h"
 #include "daemon/monitor/targets.h"
 
 #include <signal.h>
@@ -117,9 +118,8 @@ static int run(struct port_server *server, const struct service_socket *sockets,
 	return code;
 }
 
-int ctl_serve_metrics(struct ctl *ctl)
+int monitor_serve(void)
 {
-	(void)ctl;
 	struct service_socket sockets[SOCKETS_MAX];
 	service_init("raft-monitor", 0, LOG_INFO);
 	const int n_sockets = service_listen_sockets(sockets, SOCKETS_MAX);

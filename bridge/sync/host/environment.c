@@ -14,7 +14,7 @@ int sync_port_open(struct sync_port *ret, const struct sync_settings *settings)
 {
 	ret->settings = settings;
 	ret->logs_switches = false;
-	ret->keeps_record = settings->is_connected && sync_has_main_socket(settings->options);
+	ret->keeps_record = settings->is_connected && sync_has_main_socket(settings->bridge);
 	sync_turn_key_init(&ret->turn_key, settings);
 	sync_reporter_init(&ret->reporter, settings);
 	return sync_mirror_open(&ret->mirror, settings);

@@ -6,6 +6,7 @@
 #include "common/base/printable.h"
 #include "common/service/service.h"
 #include "bridge/sync/identity.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -136,7 +137,7 @@ static void receive(struct sync_reporter *reporter, int wait_ms, uint64_t store_
 /* Reads the record if `value` is NULL, and otherwise writes it. */
 static void send_request(struct sync_reporter *reporter, const char *value)
 {
-	if (!connection_open(&reporter->connection, reporter->settings->options))
+	if (!connection_open(&reporter->connection, reporter->settings->bridge))
 		return;
 	connection_limit(&reporter->connection, COMPARE_MS);
 	reporter->state = value != NULL ? SYNC_REPORTER_WRITING : SYNC_REPORTER_READING;
@@ -166,13 +167,13 @@ void sync_reporter_update(struct sync_reporter *reporter, const struct sync_reco
 		receive(reporter, QUICK_REPLY_MS, store_revision);
 }
 
-void sync_record_delete(const struct ctl_options *options, const char *service)
+void sync_record_delete(struct bridge_settings bridge, const char *service)
 {
 	const struct fixed_string key = key_of(service);
 	struct bridge_connection connection = {.fd = -1};
 	const struct reply_line *reply = NULL;
-	if (connection_open(&connection, options)) {
-		connection_limit(&connection, options->timeout_ms);
+	if (connection_open(&connection, bridge)) {
+		connection_limit(&connection, bridge.timeout_ms);
 		reply = connection_send(&connection, "delete", key.text, NULL) ? connection_read(&connection) : NULL;
 	}
 	connection_close(&connection);

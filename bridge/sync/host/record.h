@@ -39,6 +39,6 @@ void sync_reporter_init(struct sync_reporter *reporter, const struct sync_settin
 void sync_reporter_update(struct sync_reporter *reporter, const struct sync_record *record, uint64_t store_revision);
 
 /* Deletes the record of this host's sync for the service. If that fails, it prints how to do it later. */
-void sync_record_delete(const struct ctl_options *options, const char *service);
+void sync_record_delete(struct bridge_settings bridge, const char *service);
 
 #endif

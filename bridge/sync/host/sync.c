@@ -1,12 +1,9 @@
-/* The command `raftctl sync`, and its single pass for --once. */
+/* Runs a sync on a real host, as a service or for a single pass. */
 #include "bridge/sync/host/sync.h"
 
 #include "common/service/service.h"
 #include "bridge/sync/hooks.h"
-#include "bridge/sync/host/names.h"
 #include "bridge/sync/host/environment.h"
-#include "bridge/sync/host/reload.h"
-#include "bridge/sync/host/target.h"
 #include "bridge/sync/service/care.h"
 #include "bridge/sync/service/loop.h"
 
@@ -18,7 +15,7 @@ static int wait_for_state(struct sync_mirror *mirror, struct sync_problem *probl
 {
 	if (sync_mirror_is_waiting(mirror) && sync_mirror_wait(mirror, problem) == CTL_OK)
 		return CTL_OK;
-	return prefix_watch_await(&mirror->watch, mirror->settings->options->timeout_ms, problem);
+	return prefix_watch_await(&mirror->watch, mirror->settings->bridge.timeout_ms, problem);
 }
 
 static int update_once(struct sync_port *port, bool *changed)
@@ -74,8 +71,7 @@ static void stop(int signal_number)
 	_exit(CTL_OK);
 }
 
-/* Runs until a signal ends the process. It returns only if the directory cannot be used. */
-static int serve(const struct sync_settings *settings)
+int sync_serve(const struct sync_settings *settings)
 {
 	struct sync_port port;
 	(void)signal(SIGTERM, stop);
@@ -88,66 +84,4 @@ static int serve(const struct sync_settings *settings)
 	service_init("raft-sync", 0, LOG_INFO);
 	port.logs_switches = true;
 	sync_loop(&port, settings);
-}
-
-static int read_unit(const struct ctl_options *options, struct sync_settings *settings)
-{
-	bool reloads = options->reload_unit != NULL;
-	settings->restarts = options->restart_unit != NULL;
-	settings->unit = reloads ? options->reload_unit : options->restart_unit;
-	if (reloads + settings->restarts + (settings->command != NULL) > 1)
-		return ctl_fail(CTL_USAGE, "give only one of --reload, --restart and a command");
-	if (reloads && settings->format == SYNC_FORMAT_ENV)
-		return ctl_fail(CTL_USAGE, "a reload does not change the environment of a service. Use --restart");
-	if (settings->unit != NULL && (settings->unit[0] == '\0' || strpbrk(settings->unit, "*?[ ,") != NULL))
-		return ctl_fail(CTL_USAGE, "name one unit, such as nginx.service. For several, write: -- systemctl reload UNIT...");
-	return CTL_OK;
-}
-
-/* The directory tells a sync that it belongs to a connection, so the drop-ins of earlier releases need no further argument. */
-static void adopt_connection(struct sync_settings *settings, struct sync_names *ret_names)
-{
-	if (!sync_names_of_directory(settings->directory, ret_names))
-		return;
-	sync_names_set_group(ret_names, &settings->permissions);
-	settings->permissions.is_strict |= settings->command == NULL;
-	if (settings->unit == NULL && settings->command != NULL)
-		settings->unit = ret_names->service.text;
-	settings->is_connected = settings->unit != NULL;
-	settings->may_share = true; /* `connect` has decided that, and passes no --force on. */
-}
-
-static int check_rolling(const struct sync_settings *settings)
-{
-	if (settings->options->once)
-		return ctl_fail(CTL_USAGE, "--rolling and --once cannot be used together");
-	if (settings->unit == NULL)
-		return ctl_fail(CTL_USAGE, "--rolling must observe a unit. Use --reload or --restart, or 'raftctl connect' for a command");
-	return sync_check_can_roll(settings);
-}
-
-int ctl_sync(struct ctl *ctl)
-{
-	struct sync_settings settings;
-	struct sync_names names;
-	bool changed = false;
-	int code = sync_settings_read(ctl, ctl->arguments[0], &settings);
-	if (code == CTL_OK)
-		code = read_unit(&ctl->options, &settings);
-	if (code != CTL_OK)
-		return code;
-	settings.directory = ctl->arguments[1];
-	adopt_connection(&settings, &names);
-	code = settings.is_rolling ? check_rolling(&settings) : CTL_OK;
-	if (code == CTL_OK)
-		code = sync_attach_target(&settings);
-	if (code != CTL_OK)
-		return code;
-	if (!ctl->options.once)
-		return serve(&settings);
-	code = sync_once(&settings, &changed);
-	if (code == CTL_OK)
-		ctl_print_text(stdout, "OK %s%s/" SYNC_CURRENT " is up to date\n",
-			       changed ? "" : "nothing was changed: ", settings.directory);
-	return code;
 }

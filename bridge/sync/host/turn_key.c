@@ -3,6 +3,7 @@
 
 #include "common/base/assert.h"
 #include "bridge/sync/identity.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -36,7 +37,7 @@ struct fixed_string sync_turn_free_command(const char *prefix)
 
 static const struct reply_line *exchange(struct sync_turn_key *key, const char *request)
 {
-	if (!connection_open(&key->connection, key->settings->options))
+	if (!connection_open(&key->connection, key->settings->bridge))
 		return NULL;
 	connection_limit(&key->connection, REPLY_MS);
 	const struct reply_line *reply =

@@ -154,7 +154,7 @@ static void become_ready(struct sync_server *server)
 {
 	const struct sync_service *service = &server->care.service;
 	bool has_decided = server->has_state && !server->stage.awaits_deletion;
-	bool has_waited = now_ms(server) >= server->confirmed_ms + server->settings->options->timeout_ms;
+	bool has_waited = now_ms(server) >= server->confirmed_ms + server->settings->bridge.timeout_ms;
 	if (!(has_decided || has_waited) || !sync_port_has_files(server->port))
 		return;
 	/* A unit that only waits for this notification would otherwise start twice. */

@@ -1,8 +1,29 @@
-/* The table of raftctl's options, whose rows are in options.def. */
+/* The options of a run of raftctl, and their table, whose rows are in options.def. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_BASE_OPTIONS_H
 #define RAFT_KV_DAEMON_RAFTCTL_BASE_OPTIONS_H
 
-#include "daemon/raftctl/cluster/ctl.h"
+#include "kv/client/blocking/bridge_settings.h"
+
+#include <stddef.h>
+
+#define CTL_WORDS_MAX 64U
+
+/* The values of an option that can be repeated. */
+struct ctl_words {
+	unsigned n;
+	const char *words[CTL_WORDS_MAX];
+};
+
+struct ctl_options {
+#define OPTION(type, member, ...) type member;
+#include "daemon/raftctl/base/options.def"
+#undef OPTION
+	bool timeout_given;
+	bool config_is_from_variable;
+};
+
+/* This environment variable stands for --config if that option is not given. */
+#define CTL_CONFIG_VARIABLE "RAFT_CONFIG"
 
 enum option_id {
 	OPTION_NONE,
@@ -36,5 +57,11 @@ extern const enum option_id sync_option_ids[];
 /* These functions return the value of a flag, or of an option with a text. They return false or NULL for an option of another type. */
 bool option_flag(const struct ctl_options *options, enum option_id id);
 const char *option_text(const struct ctl_options *options, enum option_id id);
+
+static inline struct bridge_settings options_for_bridge(const struct ctl_options *options)
+{
+	return (struct bridge_settings){
+		.socket_path = options->socket_path, .config_path = options->config_path, .timeout_ms = options->timeout_ms};
+}
 
 #endif

@@ -1,8 +1,17 @@
 /* Every command and subcommand of raftctl, in the order of the help. commands.h explains the fields. */
 #include "daemon/raftctl/cli/commands.h"
 
+#include "daemon/raftctl/verbs/apps/commands.h"
+#include "daemon/raftctl/verbs/connect/commands.h"
+#include "daemon/raftctl/verbs/export/commands.h"
+#include "daemon/raftctl/verbs/health/commands.h"
+#include "daemon/raftctl/verbs/inspect/commands.h"
+#include "daemon/raftctl/verbs/keys/commands.h"
+#include "daemon/raftctl/verbs/members/commands.h"
+#include "daemon/raftctl/verbs/repair/commands.h"
 #include "daemon/raftctl/verbs/services/services.h"
 #include "daemon/raftctl/cli/help.h"
+#include "daemon/raftctl/verbs/setup/commands.h"
 
 #include <limits.h>
 

@@ -3,6 +3,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_CLI_COMMANDS_H
 
 #include "daemon/raftctl/base/options.h"
+#include "daemon/raftctl/cluster/ctl.h"
 
 enum command_flag {
 	/* The required arguments are keys or values, so those after the first are never taken for options. */

@@ -3,6 +3,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_CLI_HELP_H
 
 #include "daemon/raftctl/cli/commands.h"
+#include "daemon/raftctl/cluster/ctl.h"
 
 /* Prints the help of the command, or the list of all commands if it is NULL. */
 void help_print(const struct ctl_command *command);

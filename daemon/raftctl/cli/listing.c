@@ -1,4 +1,5 @@
 /* raftctl help commands: the table of commands for programs. Its first entry has no name, and lists the options of all commands. */
+#include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/cli/help.h"
 
 #include "common/json/json.h"

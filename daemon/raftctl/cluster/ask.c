@@ -4,7 +4,7 @@
  * The cluster's log decides who the members are, and raft.conf may be outdated. So raftctl asks the members in raft.conf for the current
  * list. If none responds in time, raftctl asks the members that this host has saved, and failing that uses the list in raft.conf.
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/cluster/ask.h"
 
 #include "daemon/raftctl/cluster/saved.h"
 #include "kv/client/links/membership.h"
@@ -19,7 +19,6 @@
 /* If no connection succeeds in this time, raftctl reports the members as unreachable. It waits longer for members on other hosts. */
 #define CONNECT_US_MIN 1000000u
 #define CONNECT_US_MAX 5000000u /* ZeroMQ gives up an attempt to connect after this time. */
-#define PAUSE_US 50000u
 
 uint64_t ctl_deadline_us(const struct ctl *ctl)
 {
@@ -29,14 +28,6 @@ uint64_t ctl_deadline_us(const struct ctl *ctl)
 uint64_t ctl_local_wait_ms(const struct ctl *ctl)
 {
 	return ctl->budget != NULL ? time_budget_local_wait_ms(ctl->budget) : ctl->options.timeout_ms;
-}
-
-bool ctl_pause(uint64_t deadline_us)
-{
-	if (clock_us(CLOCK_MONOTONIC) >= deadline_us)
-		return false;
-	(void)usleep(PAUSE_US);
-	return true;
 }
 
 /* Connecting ----------------------------------------------------------------------------------------- */

@@ -2,6 +2,7 @@
 #include "daemon/raftctl/cluster/diagnosis.h"
 
 #include "common/config/address.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "kv/client/blocking/bridge_connection.h"
 
 #include <errno.h>
@@ -68,7 +69,7 @@ enum diagnosis_result diagnosis_fetch(const struct ctl *ctl, struct diagnosis *r
 	enum diagnosis_result result = DIAGNOSIS_FAILED;
 	struct ucred peer = {0};
 	*ret = (struct diagnosis){0};
-	if (connection_open(&connection, &ctl->options)) {
+	if (connection_open(&connection, options_for_bridge(&ctl->options))) {
 		if (getsockopt(connection.fd, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof peer}) == 0)
 			ret->listener_pid = peer.pid;
 		connection_limit(&connection, ctl_local_wait_ms(ctl));

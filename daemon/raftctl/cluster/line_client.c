@@ -1,5 +1,6 @@
 #include "daemon/raftctl/cluster/line_client.h"
 
+#include "daemon/raftctl/cluster/ask.h"
 #include "kv/client/base/lock_text.h"
 
 #include "common/base/clock.h"
@@ -100,7 +101,7 @@ static const struct reply_line *ask_bridge(struct line_client *client, const str
 	if (!connection_is_silent(&client->connection, 0))
 		connection_close(&client->connection);
 	do {
-		if (!connection_open(&client->connection, options))
+		if (!connection_open(&client->connection, options_for_bridge(options)))
 			return line_client_give_up(client, ctl_fail(without_bridge, "%s", client->connection.error_text));
 		/* Without --timeout, raftctl waits longer so that the bridge times out first. Only the bridge's reply can say whether a
 		 * write took effect. */
@@ -170,4 +171,11 @@ void line_client_fini(struct line_client *client)
 	pool_fini(&client->pool);
 	line_protocol_fini(&client->protocol);
 	connection_close(&client->connection);
+}
+
+int line_client_reject_id(void)
+{
+	return ctl_fail(CTL_USAGE,
+			"--id queries a member directly, but this user cannot read a credential of this host. Leave out --id to use "
+			"the bridge, or run raftctl as root");
 }

@@ -30,6 +30,9 @@ struct line_client {
 	bool has_timed_out;
 };
 
+/* Returns true if --socket is given, or if the members require a credential and this user may not read the key files of this host. */
+bool ctl_needs_bridge(struct ctl *ctl);
+
 void line_client_init(struct line_client *client, struct ctl *ctl, bool may_write);
 void line_client_fini(struct line_client *client);
 
@@ -42,5 +45,7 @@ const struct reply_line *line_client_read_next(struct line_client *client);
 int line_client_report(const struct line_client *client, const struct reply_line *line);
 /* Sets client->exit_code and returns NULL. */
 const struct reply_line *line_client_give_up(struct line_client *client, int code);
+/* Prints that --id does not work through the bridge, and returns CTL_USAGE. */
+int line_client_reject_id(void);
 
 #endif

@@ -1,15 +1,20 @@
 /*
- * The changes of the membership that invite and join make. Each step looks at the committed membership first, so that it can be repeated.
+ * Changes the membership for invite, join and rejoin. Each step looks at the committed membership first, so that it can be repeated.
  */
-#include "daemon/raftctl/verbs/setup/join/join.h"
+#include "daemon/raftctl/cluster/membership.h"
 
 #include "common/base/clock.h"
+#include "common/base/fixed_string.h"
+#include "common/host/pause.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "common/host/progress.h"
 
 #include <inttypes.h>
 #include <string.h>
 
+/* A member counts as gone after this silence. A shorter silence may be a pause or a restart. */
+#define GONE_US 10000000u
 #define STATUS_US 200000U
 
 static bool is_made(const struct kv_change *change, const struct kv_membership *membership)
@@ -212,4 +217,41 @@ int join_catch_up(struct ctl *ctl, const struct config_member *member)
 		printf("Member %" PRIu64 " votes. The cluster has %u voters, and tolerates the loss of %u.\n", member->id, n_voters,
 		       tolerated);
 	return CTL_OK;
+}
+
+uint64_t ctl_who_responds(const struct ctl *ctl, uint64_t id, const char *client)
+{
+	static struct config alone;
+	struct survey survey;
+	const struct config_member *known = config_find_member(&ctl->config, id);
+	alone = ctl->config;
+	alone.n_members = 1;
+	alone.members[0] = known != NULL ? *known : (struct config_member){.id = id};
+	if (client[0] != '\0')
+		memcpy(alone.members[0].client, client, strlen(client) + 1);
+	(void)survey_others(&ctl->access, &alone, &survey);
+	return survey.members[0].has_status ? survey.members[0].status.id : 0;
+}
+
+/* Waits until the leader hears from the member, or has not heard from it for GONE_US. If the leader has not sent its table,
+ * raftctl asks the member itself. The wait does not count against --timeout. */
+int ctl_member_is_gone(struct ctl *ctl, const struct kv_member *member, bool *ret_gone)
+{
+	uint64_t began_us = clock_us(CLOCK_MONOTONIC), left_us = ctl->deadline_us > began_us ? ctl->deadline_us - began_us : 0;
+	for (;;) {
+		struct ctl_replication replication;
+		int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
+		if (code != CTL_OK)
+			return code;
+		uint64_t leader = ctl->answerer_id;
+		ctl_ask_replication(ctl, leader, &replication);
+		const struct kv_follower *row = kv_replication_find(&replication.table, member->id);
+		bool heard = leader == member->id || (row == NULL ? ctl_who_responds(ctl, member->id, member->client) == member->id
+								  : ctl_heard_since(&replication, member->id, began_us) != NULL);
+		*ret_gone = !heard && (clock_us(CLOCK_MONOTONIC) - began_us >= GONE_US || (row != NULL && row->silence_us >= GONE_US));
+		ctl->deadline_us = clock_us(CLOCK_MONOTONIC) + left_us;
+		if (heard || *ret_gone)
+			return CTL_OK;
+		(void)ctl_pause(UINT64_MAX);
+	}
 }

@@ -3,6 +3,7 @@
 
 #include "daemon/raftctl/base/disk_read.h"
 #include "common/host/files.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "kv/client/links/membership.h"
 #include "kv/client/links/saved_members.h"
 #include "install_paths.inc"

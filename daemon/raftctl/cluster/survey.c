@@ -1,6 +1,7 @@
 /* See survey.h. */
 #include "daemon/raftctl/cluster/survey.h"
 
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/named_leaders.h"
 #include "daemon/raftctl/cluster/saved.h"
 #include "kv/client/links/member_connections.h"
@@ -170,4 +171,10 @@ int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighb
 	struct kv_membership saved;
 	int code = check_members(ctl, &ctl->config, id, advice);
 	return code == CTL_OK && ctl_make_saved_config(ctl, &saved, &config) ? check_members(ctl, &config, id, advice) : code;
+}
+
+uint64_t survey_rejects_writes(const struct status_member *member)
+{
+	uint64_t alarms = member->has_status ? member->status.alarms & (KV_ALARM_STORE_FULL | KV_ALARM_DISK_FULL) : 0;
+	return alarms & -alarms;
 }

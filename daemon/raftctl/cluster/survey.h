@@ -62,4 +62,7 @@ struct neighbour_advice {
 /* Call this before creating a new cluster on member `id`. Fails with the advice if there is a neighbour, unless --force is given. */
 int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighbour_advice *advice) __attribute__((warn_unused_result));
 
+/* Returns the alarm that makes this member reject writes while it leads, or 0. */
+uint64_t survey_rejects_writes(const struct status_member *member);
+
 #endif

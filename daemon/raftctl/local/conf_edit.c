@@ -4,6 +4,8 @@
 #include "common/base/assert.h"
 #include "common/config/scan.h"
 #include "common/config/schema.h"
+#include "common/host/fail.h"
+#include "daemon/raftctl/local/hosts.h"
 
 #include <inttypes.h>
 #include <stdbool.h>

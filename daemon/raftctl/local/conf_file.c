@@ -1,7 +1,10 @@
 /* Makes, checks and writes the raft.conf of this host. See init.h. */
+#include "common/host/fail.h"
 #include "daemon/raftctl/local/conf_edit.h"
 
 #include "common/config/scan.h"
+#include "daemon/raftctl/local/conf_file.h"
+#include "daemon/raftctl/local/hostfiles.h"
 #include "daemon/raftctl/local/previous.h"
 
 #include <string.h>

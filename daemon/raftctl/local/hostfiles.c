@@ -2,6 +2,9 @@
 #include "daemon/raftctl/local/conf_edit.h"
 
 #include "common/config/scan.h"
+#include "daemon/raftctl/local/hostfiles.h"
+#include "daemon/raftctl/local/hosts.h"
+#include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/local/keyfiles.h"
 #include "install_paths.inc"
 

@@ -140,14 +140,14 @@ void hosts_find(const struct config *config, struct host_list *ret)
 	}
 }
 
-bool hosts_is_usual(const char *config_path)
+bool config_is_installed(const char *config_path)
 {
 	return INSTALL_OWNS_UNITS && strcmp(config_path, INSTALL_CONFIG_PATH) == 0;
 }
 
 void hosts_print_unusual(const char *config_path)
 {
-	if (!hosts_is_usual(config_path))
+	if (!config_is_installed(config_path))
 		printf("The systemd units do not use this file. On this host, run 'raftd --config "
 		       "%s --id N' in place of a unit, and add '--config %s' to raftctl.\n",
 		       config_path, config_path);

@@ -31,7 +31,7 @@ void hosts_find(const struct config *config, struct host_list *ret);
 #define HOSTS_RESTART_BRIDGE "     systemctl try-restart raft-bridge\n"
 
 /* Returns true if the path is the default raft.conf, and the systemd units use it. They do not with a prefix such as ~/.local. */
-bool hosts_is_usual(const char *config_path);
+bool config_is_installed(const char *config_path);
 
 /* The printed steps assume the default raft.conf. For any other path, this function prints how the commands differ. */
 void hosts_print_unusual(const char *config_path);

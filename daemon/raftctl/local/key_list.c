@@ -1,6 +1,8 @@
 /* See key_list.h. */
 #include "daemon/raftctl/local/key_list.h"
 
+#include "common/host/pause.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/local/keyfiles.h"
 #include "common/base/clock.h"

@@ -93,26 +93,4 @@ int key_list_save_if_newer(const struct ctl *ctl, struct keyring *from_data, con
 /* Reads the list from a stopped member's directory, and then works like key_list_save_if_newer. */
 int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64_t id) __attribute__((warn_unused_result));
 
-/* The subcommands of `raftctl key`, and the functions that they share -------------------------------- */
-
-/* Parses the role at argument *at: "cluster", "member ID", "client" or "operator". Advances *at past the role. */
-int key_parse_role(const struct ctl *ctl, int *at, struct key_line *ret) __attribute__((warn_unused_result));
-/* Parses the remaining arguments, which have the form [NAME] [on HOST]. Omitted fields of *line stay empty. */
-int key_parse_names(const struct ctl *ctl, int at, struct key_line *line) __attribute__((warn_unused_result));
-
-/* Prints the steps that bring a changed authorized_keys into effect. No step is needed if the list is in the log. Returns the number of the
- * next step. */
-unsigned key_print_spread(const struct key_list *list, unsigned step);
-/* Prints the step that makes the bridges load the current cluster keys. Returns the number of the next step. */
-unsigned key_print_reload_bridges(const struct key_list *list, unsigned step);
-
-/* Call this before member `id` is removed. It fails if the member's host would remain an operator without the operator's request, or if
- * --revoke-credentials would revoke the key that raftctl uses. So an operator key always remains. */
-int key_check_member_removal(struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
-/* Does what `key remove member ID` does. */
-int key_remove_member(struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
-
-int key_new(struct key_list *list);
-int key_show(struct key_list *list);
-
 #endif

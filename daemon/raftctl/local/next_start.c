@@ -1,5 +1,5 @@
 /* Checks whether a member on this host could start again with the host's present files, addresses and credentials. */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/cluster/ask.h"
 
 #include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/local/keyfiles.h"
@@ -8,6 +8,7 @@
 #include "common/transport/curve.h"
 #include "common/transport/endpoint.h"
 #include "common/transport/member_keys.h"
+#include "daemon/raftctl/local/next_start.h"
 
 #include <errno.h>
 #include <inttypes.h>

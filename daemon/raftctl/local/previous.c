@@ -1,8 +1,9 @@
 /* See previous.h. */
 #include "daemon/raftctl/local/previous.h"
 
+#include "daemon/raftctl/local/conf_file.h"
+#include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/http_token.h"
-#include "daemon/raftctl/local/conf_edit.h"
 #include "daemon/raftctl/local/keyfiles.h"
 #include "daemon/raftctl/local/start.h"
 
@@ -239,7 +240,7 @@ static bool has_only_sample_cluster(const struct previous_setup *previous)
 int previous_save(struct previous_setup *previous)
 {
 	/* Programs on a host of a real cluster use its tokens, so those stay. */
-	bool replaces_tokens = !previous->keeps_tokens && hosts_is_usual(previous->config_path) && has_only_sample_cluster(previous);
+	bool replaces_tokens = !previous->keeps_tokens && config_is_installed(previous->config_path) && has_only_sample_cluster(previous);
 	int code = save_files(previous);
 	return code == CTL_OK && replaces_tokens ? http_token_replace_generated() : code;
 }

@@ -2,6 +2,7 @@
 #include "daemon/raftctl/local/start.h"
 
 #include "common/base/clock.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/saved.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/key_list.h"
@@ -53,7 +54,7 @@ static int run_systemctl(const char *const *arguments)
 
 int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster)
 {
-	if (!hosts_is_usual(ctl->options.config_path))
+	if (!config_is_installed(ctl->options.config_path))
 		return CTL_OK;
 	if (is_other_cluster) {
 		/* The saved state would bind the bridge to its previous cluster, if that has the same name. The first restart takes away
@@ -72,7 +73,7 @@ int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster)
 int start_disable_previous(struct previous_setup *previous)
 {
 	int code = CTL_OK;
-	previous->changes_units = hosts_is_usual(previous->config_path);
+	previous->changes_units = config_is_installed(previous->config_path);
 	if (!previous->changes_units)
 		return CTL_OK;
 	for (unsigned k = 0; code == CTL_OK && k < previous->config.n_members; k++) {
@@ -148,7 +149,7 @@ int start_units(struct ctl *ctl, uint64_t id)
 {
 	struct fixed_string before, after;
 	const struct fixed_string unit = string_format("raft@%" PRIu64, id);
-	if (!hosts_is_usual(ctl->options.config_path)) {
+	if (!config_is_installed(ctl->options.config_path)) {
 		const struct fixed_string config = shell_quote(ctl->options.config_path);
 		printf("The systemd units do not use this file. Start the programs now:\n");
 		if (id != 0)

@@ -3,6 +3,7 @@
 
 #include "common/base/hash.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/cluster/ctl.h"
 #include "daemon/replicator/recovery/backup_format.h"
 #include "kv/store/snapshots/snapshot_stream.h"

@@ -3,6 +3,7 @@
 #include "common/base/minmax.h"
 #include "daemon/raftctl/cluster/ctl.h"
 #include "daemon/raftctl/base/terminal.h"
+#include "kv/client/blocking/quoting.h"
 #include "kv/store/inherited_leases.h"
 
 #include <unistd.h>

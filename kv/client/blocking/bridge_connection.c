@@ -1,8 +1,10 @@
 /* See bridge_connection.h. */
 #include "kv/client/blocking/bridge_connection.h"
 
+#include "common/config/config.h"
+#include "common/host/fail.h"
 #include "common/host/files.h"
-#include "daemon/raftctl/cluster/ctl.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -17,20 +19,20 @@
 
 #define LINE_BUFFER_SIZE (LINE_SIZE_MAX + 65536u)
 
-const char *connection_path(const struct ctl_options *options)
+const char *connection_path(struct bridge_settings settings)
 {
 	static struct config config;
-	if (options->socket_path != NULL)
-		return options->socket_path;
-	return config_read(options->config_path, &config, ctl_ignore_error, NULL) == 0 ? config.bridge_socket : "/run/raft/kv.sock";
+	if (settings.socket_path != NULL)
+		return settings.socket_path;
+	return config_read(settings.config_path, &config, ctl_ignore_error, NULL) == 0 ? config.bridge_socket : "/run/raft/kv.sock";
 }
 
-bool connection_open(struct bridge_connection *connection, const struct ctl_options *options)
+bool connection_open(struct bridge_connection *connection, struct bridge_settings settings)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	if (connection->fd >= 0)
 		return true;
-	const char *path = connection_path(options);
+	const char *path = connection_path(settings);
 	if (strlen(path) >= sizeof address.sun_path) {
 		(void)snprintf(connection->error_text, sizeof connection->error_text, "the path of the socket is too long");
 		return false;

@@ -7,6 +7,7 @@
 
 #include "common/host/shell_quote.h"
 #include "kv/client/base/reply_line.h"
+#include "kv/client/blocking/bridge_settings.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -20,8 +21,6 @@ static inline bool begins(const char *text, const char *prefix)
 
 #define CONNECTION_READ_SIZE 32768u
 
-struct ctl_options;
-
 struct bridge_connection {
 	int fd; /* -1: not connected */
 	char error_text[384];
@@ -34,9 +33,9 @@ struct bridge_connection {
 };
 
 /* Returns the bridge's socket that --socket or raft.conf names. */
-const char *connection_path(const struct ctl_options *options);
+const char *connection_path(struct bridge_settings settings);
 /* Connects to that socket. Also returns true if the connection is already open. */
-bool connection_open(struct bridge_connection *connection, const struct ctl_options *options);
+bool connection_open(struct bridge_connection *connection, struct bridge_settings settings);
 void connection_close(struct bridge_connection *connection);
 /* Sets the timeout for sending and receiving. After a timeout the connection counts as broken. 0 means no timeout. */
 void connection_limit(const struct bridge_connection *connection, uint64_t ms);

@@ -1,7 +1,9 @@
 /* The checks and the output that the subcommands of `raftctl app` share. */
+#include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/verbs/apps/apps.h"
 
 #include "common/json/json.h"
+#include "daemon/raftctl/verbs/apps/commands.h"
 
 #include <stdarg.h>
 #include <string.h>

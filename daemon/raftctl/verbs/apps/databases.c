@@ -2,6 +2,7 @@
 #include "daemon/raftctl/verbs/apps/databases.h"
 
 #include "daemon/raftctl/cluster/line_client.h"
+#include "kv/client/blocking/quoting.h"
 #include "kv/format/extended_app_table.h"
 
 #include <inttypes.h>

@@ -1,4 +1,5 @@
 /* `raftctl app add`, `app set` and `app remove` edit one row of the cluster's table. */
+#include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/verbs/apps/table.h"
 
 #include "common/config/parse.h"

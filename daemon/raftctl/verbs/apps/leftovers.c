@@ -3,6 +3,8 @@
  * revoke is complete only when the processes that got the group have ended. Services are restarted. Other processes, such as those of a
  * login session, may have unsaved work, so they make the revoke fail unless --force lets it kill them. userdel(8) treats them similarly.
  */
+#include "common/host/pause.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/apps/apps.h"
 
 #include "daemon/raftctl/verbs/apps/groups.h"

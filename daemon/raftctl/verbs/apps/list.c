@@ -1,4 +1,6 @@
 /* `raftctl app list` shows the cluster's applications with their usage, and their grants on this host. */
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/apps/table.h"
 
 #include "common/json/json.h"

@@ -1,4 +1,5 @@
 /* `raftctl app password` registers and ends the passwords that open an application on the applications' port. */
+#include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/verbs/apps/table.h"
 
 #include "common/config/address.h"

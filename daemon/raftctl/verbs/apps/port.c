@@ -2,6 +2,11 @@
  * `raftctl app listen` opens, moves or closes the applications' port on this host. It edits raft.conf, makes the bridge load it, and asks
  * the bridge where it listens, because a reply at the port could come from any program. After a failure it restores raft.conf.
  */
+#include "common/host/pause.h"
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/local/conf_file.h"
+#include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/verbs/apps/apps.h"
 
 #include "common/config/address.h"
@@ -272,7 +277,7 @@ int app_listen(struct app_command *command)
 	static struct port_change change;
 	struct ctl *ctl = command->ctl;
 	change = (struct port_change){
-		.command = command, .ctl = ctl, .has_unit = hosts_is_usual(ctl->options.config_path) && app_has_systemd()};
+		.command = command, .ctl = ctl, .has_unit = config_is_installed(ctl->options.config_path) && app_has_systemd()};
 	const int lock = lock_config(ctl);
 	if (lock < 0)
 		return CTL_FAILED;

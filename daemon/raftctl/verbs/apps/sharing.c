@@ -5,6 +5,7 @@
 #include "daemon/raftctl/cluster/line_client.h"
 #include "bridge/sync/host/record.h"
 #include "bridge/sync/sharing.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <ctype.h>
 #include <inttypes.h>

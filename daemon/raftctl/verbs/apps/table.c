@@ -2,6 +2,7 @@
 #include "daemon/raftctl/verbs/apps/table.h"
 
 #include "common/base/bytes.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "kv/format/app_password.h"
 #include "kv/format/extended_app_table.h"
 

@@ -1,4 +1,5 @@
 /* `raftctl upgrade-redis` gives Redis databases to the Unix sockets and redis_listen of a cluster that began below feature level 10. */
+#include "daemon/raftctl/verbs/apps/commands.h"
 #include "daemon/raftctl/verbs/apps/table.h"
 
 static int enable_databases(void *arg, struct kv_app_table *table)

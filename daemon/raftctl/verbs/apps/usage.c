@@ -1,6 +1,8 @@
 /* See usage.h. */
 #include "daemon/raftctl/verbs/apps/usage.h"
 
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/apps/databases.h"
 
 #include <string.h>

@@ -1,5 +1,7 @@
 /* The commands `raftctl connect` and `disconnect`. Their results go to stdout, and their advice to stderr. */
 #include "common/json/json.h"
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/verbs/connect/commands.h"
 #include "daemon/raftctl/verbs/connect/socket_group.h"
 #include "daemon/raftctl/verbs/connect/drop_ins.h"
 #include "daemon/raftctl/verbs/connect/list.h"
@@ -14,6 +16,7 @@
 #include "bridge/sync/host/sync.h"
 #include "common/host/systemd/query.h"
 #include "common/host/units.h"
+#include "daemon/raftctl/verbs/connect/sync_options.h"
 
 #include <errno.h>
 #include <grp.h>
@@ -80,7 +83,7 @@ static void warn_of_turn(const struct sync_connection *connection)
 	if (!sync_drop_ins_roll(&connection->old) || !sync_drop_ins_find_prefix(&connection->old, &connection->names, &prefix))
 		return;
 	const struct sync_settings settings = {
-		.options = &connection->ctl->options, .prefix = prefix.text, .unit = connection->names.service.text};
+		.bridge = options_for_bridge(&connection->ctl->options), .prefix = prefix.text, .unit = connection->names.service.text};
 	sync_turn_key_init(&key, &settings);
 	if (sync_turn_key_read(&key, &ignored) == CTL_OK && key.holder == SYNC_HOLDER_SELF)
 		ctl_note("warning: this host still has the turn, so the others keep their files. When the keys are right, run: %s",
@@ -167,7 +170,7 @@ static void explain_connection(const struct sync_connection *connection)
 		ctl_note("warning: %s only groups other units. They get neither the group nor the variables, and sync does not notice if "
 			 "they fail. Connect one of them instead: %s",
 			 service, connection->parts.text);
-	if (!sync_has_main_socket(&connection->ctl->options))
+	if (!sync_has_main_socket(options_for_bridge(&connection->ctl->options)))
 		ctl_note("'raftctl connect --list' does not show a connection that uses the socket of an application");
 	else
 		sync_warn_of_peers(&connection->settings);
@@ -203,7 +206,7 @@ static int prepare(struct sync_connection *connection)
 {
 	const struct sync_names *names = &connection->names;
 	const bool is_tried = connection->keeps_files && strcmp(connection->old.sync_unit.text, connection->new.sync_unit.text) == 0;
-	const bool needs_grant = !sync_has_main_socket(&connection->ctl->options);
+	const bool needs_grant = !sync_has_main_socket(options_for_bridge(&connection->ctl->options));
 	if (is_tried && !needs_grant)
 		return CTL_OK;
 	int code = check_turn(connection);
@@ -254,8 +257,8 @@ static int write_drop_ins(struct sync_connection *connection)
 {
 	const struct sync_names *names = &connection->names;
 	const struct ctl_options *options = &connection->ctl->options;
-	if (was_connected(connection) && !connection->keeps_files && !sync_has_main_socket(options))
-		sync_record_delete(&(struct ctl_options){.config_path = options->config_path, .timeout_ms = options->timeout_ms},
+	if (was_connected(connection) && !connection->keeps_files && !sync_has_main_socket(options_for_bridge(options)))
+		sync_record_delete((struct bridge_settings){.config_path = options->config_path, .timeout_ms = options->timeout_ms},
 				   names->service.text);
 	int code = units_write_drop_in(names->sync_unit.text, SYNC_DROP_IN, connection->new.sync_unit.text, &connection->changed);
 	if (code == CTL_OK)
@@ -373,7 +376,7 @@ int ctl_connect_service(struct ctl *ctl)
 	if (code == CTL_OK)
 		code = read_settings(&connection);
 	if (code == CTL_OK)
-		code = sync_drop_ins_make(&connection.names, &connection.settings, &connection.new);
+		code = sync_drop_ins_make(&ctl->options, &connection.names, &connection.settings, &connection.new);
 	if (code == CTL_OK)
 		code = sync_check_service(&connection.settings, &connection.parts);
 	if (code == CTL_OK)
@@ -406,7 +409,7 @@ int ctl_disconnect_service(struct ctl *ctl)
 		code = sync_detach_target(names->service.text, &connection.changed);
 	if (code == CTL_OK && (connection.changed || was_connected(&connection))) {
 		sync_directory_write_marker(names->directory.text, ""); /* A later connection must not start the service for an old debt. */
-		sync_record_delete(&ctl->options, names->service.text);
+		sync_record_delete(options_for_bridge(&ctl->options), names->service.text);
 	}
 	/* The sync unit's drop-in is deleted last, because was_connected must still be true in a rerun after an interruption. */
 	if (code == CTL_OK)

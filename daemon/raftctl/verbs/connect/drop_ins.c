@@ -1,7 +1,6 @@
 /* See drop_ins.h. */
 #include "daemon/raftctl/verbs/connect/drop_ins.h"
 
-#include "daemon/raftctl/base/options.h"
 #include "bridge/sync/hooks.h"
 #include "common/host/units.h"
 #include "install_paths.inc"
@@ -44,9 +43,8 @@ static void add_option(FILE *file, const char *option, const char *value)
 	add_word(file, value);
 }
 
-static void add_arguments(FILE *file, const struct sync_settings *settings)
+static void add_arguments(FILE *file, const struct ctl_options *options, const struct sync_settings *settings)
 {
-	const struct ctl_options *options = settings->options;
 	if (strcmp(options->config_path, INSTALL_CONFIG_PATH) != 0)
 		add_option(file, "config", options->config_path);
 	add_option(file, "socket", options->socket_path);
@@ -69,7 +67,7 @@ static void add_arguments(FILE *file, const struct sync_settings *settings)
 		add_word(file, *word);
 }
 
-static int describe_sync_unit(const struct sync_settings *settings, struct fixed_string *ret)
+static int describe_sync_unit(const struct ctl_options *options, const struct sync_settings *settings, struct fixed_string *ret)
 {
 	struct fixed_string program;
 	struct file_text text;
@@ -79,7 +77,7 @@ static int describe_sync_unit(const struct sync_settings *settings, struct fixed
 	(void)fputs(HEADING "[Service]\n" COMMAND_SETTING, file);
 	add_word(file, program.text);
 	(void)fputs(" sync", file);
-	add_arguments(file, settings);
+	add_arguments(file, options, settings);
 	(void)fputc('\n', file);
 	file_text_close(file);
 	*ret = string_format("%s", text.bytes);
@@ -98,10 +96,11 @@ static struct fixed_string describe_service(const struct sync_names *names, cons
 			     files.text, settings->format == SYNC_FORMAT_ENV ? variables.text : "");
 }
 
-int sync_drop_ins_make(const struct sync_names *names, const struct sync_settings *settings, struct sync_drop_ins *ret)
+int sync_drop_ins_make(const struct ctl_options *options, const struct sync_names *names, const struct sync_settings *settings,
+		       struct sync_drop_ins *ret)
 {
 	ret->service = describe_service(names, settings);
-	return describe_sync_unit(settings, &ret->sync_unit);
+	return describe_sync_unit(options, settings, &ret->sync_unit);
 }
 
 /* Reading ---------------------------------------------------------------------------------------------- */

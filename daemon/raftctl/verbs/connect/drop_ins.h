@@ -7,14 +7,15 @@
 
 #include "bridge/sync/host/names.h"
 #include "bridge/sync/settings.h"
+#include "daemon/raftctl/base/options.h"
 
 struct sync_drop_ins {
 	struct fixed_string sync_unit, service; /* The text of a missing drop-in is empty. */
 };
 
 /* Prints what is wrong. */
-int sync_drop_ins_make(const struct sync_names *names, const struct sync_settings *settings, struct sync_drop_ins *ret)
-	__attribute__((warn_unused_result));
+int sync_drop_ins_make(const struct ctl_options *options, const struct sync_names *names, const struct sync_settings *settings,
+		       struct sync_drop_ins *ret) __attribute__((warn_unused_result));
 struct sync_drop_ins sync_drop_ins_read(const struct sync_names *names);
 /* Returns false if the drop-in of the sync unit is missing, or if somebody has rewritten it. */
 bool sync_drop_ins_find_prefix(const struct sync_drop_ins *drop_ins, const struct sync_names *names, struct fixed_string *ret);

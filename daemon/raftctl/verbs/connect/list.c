@@ -5,7 +5,9 @@
 #include "common/base/minmax.h"
 #include "common/files/atomic_file.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/base/arguments.h"
 #include "daemon/raftctl/base/options.h"
+#include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/verbs/connect/roster.h"
 #include "bridge/sync/identity.h"
 #include "bridge/sync/host/turn_key.h"
@@ -154,7 +156,7 @@ static int check_options(const struct ctl_options *options, const char *prefix)
 		has_settings |= option_flag(options, *id) || option_text(options, *id) != NULL;
 	if (has_settings || (options->json && options->metrics_path != NULL))
 		return ctl_fail(CTL_USAGE, "--list can be used only with either --json or --metrics");
-	if (!sync_has_main_socket(options))
+	if (!sync_has_main_socket(options_for_bridge(options)))
 		return ctl_fail(CTL_USAGE, "--list needs the main socket of this host. Leave out --socket");
 	if (prefix != NULL && options->metrics_path != NULL)
 		return ctl_fail(CTL_USAGE, "--metrics covers all connections. Leave out the prefix");
@@ -226,7 +228,7 @@ int sync_list_connections(const struct ctl_options *options, const char *prefix)
 	struct sync_roster roster = {0};
 	int code = check_options(options, prefix);
 	if (code == CTL_OK)
-		code = sync_roster_read(options, prefix, &roster);
+		code = sync_roster_read(options_for_bridge(options), prefix, &roster);
 	if (code == CTL_OK && prefix != NULL && roster.n_rows == 0)
 		code = ctl_fail(CTL_NEGATIVE, "no host has reported a connection with exactly the prefix %s. See 'raftctl connect --list'",
 				sync_word(prefix).text);

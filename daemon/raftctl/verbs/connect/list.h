@@ -2,6 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_CONNECT_LIST_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_CONNECT_LIST_H
 
+#include "common/json/json.h"
 #include "daemon/raftctl/cluster/ctl.h"
 #include "bridge/sync/settings.h"
 

@@ -4,6 +4,7 @@
 #include "bridge/sync/identity.h"
 #include "bridge/sync/prefix_watch.h"
 #include "bridge/sync/host/turn_key.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -69,12 +70,12 @@ static int read_page(struct bridge_connection *connection, struct sync_roster *r
 	return CTL_OK;
 }
 
-static int read_folder(const struct ctl_options *options, struct sync_roster *roster)
+static int read_folder(struct bridge_settings bridge, struct sync_roster *roster)
 {
 	struct bridge_connection connection = {.fd = -1};
-	if (!connection_open(&connection, options))
+	if (!connection_open(&connection, bridge))
 		return ctl_fail(CTL_UNREACHABLE, "%s", connection.error_text);
-	connection_limit(&connection, options->timeout_ms);
+	connection_limit(&connection, bridge.timeout_ms);
 	(void)connection_send(&connection, "scan", KV_HTTP_SYNC_FOLDER, NULL); /* A failure shows at the next read. */
 	struct file_text request = {0};
 	int code;
@@ -115,11 +116,11 @@ static void judge(struct sync_row *row, const struct prefix_watch *watch, const 
 }
 
 /* Judges the valid rows that have the prefix of the row *at, and moves *at past them. */
-static int judge_prefix(const struct ctl_options *options, struct sync_roster *roster, size_t *at)
+static int judge_prefix(struct bridge_settings bridge, struct sync_roster *roster, size_t *at)
 {
-	struct prefix_watch watch = {.options = options, .prefix = roster->rows[*at].record.prefix, .connection = {.fd = -1}};
+	struct prefix_watch watch = {.bridge = bridge, .prefix = roster->rows[*at].record.prefix, .connection = {.fd = -1}};
 	struct sync_problem problem;
-	int code = prefix_watch_await(&watch, options->timeout_ms, &problem);
+	int code = prefix_watch_await(&watch, bridge.timeout_ms, &problem);
 	for (; *at < roster->n_rows && strcmp(roster->rows[*at].record.prefix, watch.prefix) == 0; ++*at)
 		if (roster->rows[*at].is_valid)
 			judge(&roster->rows[*at], &watch, code == CTL_OK ? NULL : &problem);
@@ -166,16 +167,16 @@ static void sort_rows(struct sync_roster *roster)
 }
 
 /* The prefixes are read after the records, so a host is never shown as up to date with a change that precedes the call. */
-int sync_roster_read(const struct ctl_options *options, const char *prefix, struct sync_roster *ret)
+int sync_roster_read(struct bridge_settings bridge, const char *prefix, struct sync_roster *ret)
 {
 	*ret = (struct sync_roster){0};
-	int code = read_folder(options, ret);
+	int code = read_folder(bridge, ret);
 	if (prefix != NULL)
 		keep_only(ret, prefix);
 	sort_rows(ret);
 	for (size_t at = 0; code == CTL_OK && at < ret->n_rows;) {
 		if (ret->rows[at].is_valid)
-			code = judge_prefix(options, ret, &at);
+			code = judge_prefix(bridge, ret, &at);
 		else
 			at++;
 	}
@@ -197,7 +198,7 @@ int sync_roster_read_peers(const struct sync_settings *settings, struct sync_ros
 	copy_word(own.name, bytes_of(sync_own_name(settings->unit).text), 0);
 	copy_word(own.record.prefix, bytes_of(settings->prefix), 0);
 	*ret = (struct sync_roster){0};
-	int code = read_folder(settings->options, ret);
+	int code = read_folder(settings->bridge, ret);
 	while (at < ret->n_rows && strcmp(ret->rows[at].name, own.name) != 0)
 		at++;
 	if (at == ret->n_rows)

@@ -24,7 +24,7 @@ struct sync_roster {
 
 /* Reads only the rows and the turn of `prefix`, unless it is NULL. The holder of a turn always has a row that is behind. Prints what is
  * wrong. The caller frees the roster in any case. */
-int sync_roster_read(const struct ctl_options *options, const char *prefix, struct sync_roster *ret) __attribute__((warn_unused_result));
+int sync_roster_read(struct bridge_settings bridge, const char *prefix, struct sync_roster *ret) __attribute__((warn_unused_result));
 /* Works like sync_roster_read, but only reads the rows of the settings' prefix, and does not judge them. The row of this host's service is
  * made from the settings, because its new sync may not have reported yet. */
 int sync_roster_read_peers(const struct sync_settings *settings, struct sync_roster *ret) __attribute__((warn_unused_result));

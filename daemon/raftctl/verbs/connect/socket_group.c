@@ -2,6 +2,7 @@
 #include "daemon/raftctl/verbs/connect/socket_group.h"
 
 #include "bridge/sync/prefix_watch.h"
+#include "common/config/config.h"
 #include "common/host/systemd/query.h"
 
 #include <errno.h>
@@ -36,12 +37,12 @@ static int assume_groups(const char *sync_unit)
 
 int sync_assume_access(const char *sync_unit, const struct sync_settings *settings)
 {
-	struct prefix_watch watch = {.options = settings->options, .prefix = settings->prefix, .connection = {.fd = -1}};
+	struct prefix_watch watch = {.bridge = settings->bridge, .prefix = settings->prefix, .connection = {.fd = -1}};
 	struct sync_problem problem;
 	int code = assume_groups(sync_unit);
 	if (code != CTL_OK)
 		return code;
-	code = prefix_watch_await(&watch, settings->options->timeout_ms, &problem);
+	code = prefix_watch_await(&watch, settings->bridge.timeout_ms, &problem);
 	prefix_watch_close(&watch);
 	if (code != CTL_OK && strstr(problem.text, "ERR denied") != NULL)
 		return ctl_fail(CTL_FAILED,

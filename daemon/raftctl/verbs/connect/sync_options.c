@@ -1,8 +1,8 @@
-/* See settings.h. */
-#include "bridge/sync/settings.h"
+/* Reads the options that `sync` and `connect` have in common. */
+#include "daemon/raftctl/verbs/connect/sync_options.h"
 
-#include "kv/client/blocking/bridge_connection.h"
 #include "bridge/sync/layout.h"
+#include "daemon/raftctl/base/arguments.h"
 
 #include <strings.h>
 
@@ -31,15 +31,9 @@ static bool read_duration(const char *text, uint64_t min_ms, uint64_t *ret_ms)
 	return is_duration && *ret_ms >= min_ms && *ret_ms <= DURATION_MS_MAX;
 }
 
-bool sync_has_main_socket(const struct ctl_options *options)
-{
-	const struct ctl_options without_socket = {.config_path = options->config_path};
-	return options->socket_path == NULL || strcmp(options->socket_path, connection_path(&without_socket)) == 0;
-}
-
 static int check_rolling(const struct sync_settings *settings)
 {
-	if (!sync_has_main_socket(settings->options))
+	if (!sync_has_main_socket(settings->bridge))
 		return ctl_fail(CTL_USAGE, "--rolling needs the main socket of this host. Leave out --socket, and name the whole prefix");
 	if (strlen(settings->prefix) > SYNC_TURN_PREFIX_SIZE_MAX)
 		return ctl_fail(CTL_USAGE, "with --rolling, a prefix has at most %zu bytes", SYNC_TURN_PREFIX_SIZE_MAX);
@@ -49,11 +43,11 @@ static int check_rolling(const struct sync_settings *settings)
 int sync_settings_read(const struct ctl *ctl, const char *prefix, struct sync_settings *ret)
 {
 	const struct ctl_options *options = &ctl->options;
-	*ret = (struct sync_settings){.options = options,
+	*ret = (struct sync_settings){.bridge = options_for_bridge(options),
 				      .prefix = prefix,
 				      .allow_empty = options->allow_empty,
 				      .is_rolling = options->rolling_change,
-				      .may_share = options->force || !sync_has_main_socket(options),
+				      .may_share = options->force || !sync_has_main_socket(options_for_bridge(options)),
 				      .check = options->check_command,
 				      .command = ctl->program,
 				      .command_ms = COMMAND_MS_DEFAULT,

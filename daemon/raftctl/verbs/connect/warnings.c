@@ -1,4 +1,5 @@
 /* The warnings of `health`. They come from systemd, so they also work without a quorum, and for connections that keep no record. */
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/connect/list.h"
 
 #include "common/base/clock.h"

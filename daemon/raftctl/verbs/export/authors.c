@@ -2,6 +2,8 @@
 #include "daemon/raftctl/verbs/export/authors.h"
 
 #include "common/base/base64.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "kv/client/blocking/quoting.h"
 #include "kv/format/author.h"
 
 #include <inttypes.h>

@@ -2,6 +2,7 @@
 #include "daemon/raftctl/verbs/export/databases.h"
 
 #include "common/base/assert.h"
+#include "kv/client/blocking/quoting.h"
 #include "kv/format/extended_app_table.h"
 
 struct fixed_string databases_folder_beside(const char *prefix)

@@ -1,7 +1,10 @@
 /* See difference.h. */
 #include "daemon/raftctl/verbs/export/difference.h"
 
+#include "common/host/pause.h"
 #include "common/host/progress.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <stdlib.h>
 

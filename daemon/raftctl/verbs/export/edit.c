@@ -5,10 +5,13 @@
  * text is deleted only after it was written.
  */
 #include "common/base/clock.h"
+#include "daemon/raftctl/base/arguments.h"
+#include "daemon/raftctl/verbs/export/commands.h"
 #include "daemon/raftctl/verbs/export/difference.h"
 #include "common/host/files.h"
 #include "common/host/progress.h"
 #include "daemon/raftctl/base/terminal.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <errno.h>
 #include <inttypes.h>

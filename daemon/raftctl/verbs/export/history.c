@@ -3,15 +3,18 @@
  *
  * The log alone would not do, because only the store knows whether a conditional write took effect, or which keys have expired.
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/base/arguments.h"
+#include "daemon/raftctl/base/print.h"
 
 #include "common/base/assert.h"
 #include "common/json/json.h"
 #include "daemon/raftctl/verbs/export/authors.h"
+#include "daemon/raftctl/verbs/export/commands.h"
 #include "daemon/raftctl/verbs/export/databases.h"
 #include "daemon/raftctl/verbs/export/replay.h"
 #include "daemon/raftctl/verbs/export/state_reader.h"
 #include "common/host/progress.h"
+#include "kv/client/blocking/quoting.h"
 #include "kv/format/operation_numbers.h"
 #include "kv/format/transaction.h"
 #include "kv/store/changes.h"

@@ -6,6 +6,8 @@
  */
 #include "common/base/assert.h"
 #include "common/base/clock.h"
+#include "daemon/raftctl/base/arguments.h"
+#include "daemon/raftctl/verbs/export/commands.h"
 #include "daemon/raftctl/verbs/export/later_changes.h"
 
 #include <ctype.h>

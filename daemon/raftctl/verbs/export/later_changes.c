@@ -1,6 +1,7 @@
 /* See later_changes.h. */
 #include "daemon/raftctl/verbs/export/later_changes.h"
 
+#include "daemon/raftctl/cluster/ask.h"
 #include "kv/protocol/watch.h"
 
 #include <stdlib.h>

@@ -1,8 +1,10 @@
 /* See replay.h. */
 #include "daemon/raftctl/verbs/export/replay.h"
 
+#include "common/host/pause.h"
 #include "daemon/raftctl/base/disk_read.h"
-#include "daemon/raftctl/verbs/export/state_reader.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/cluster/confirmed_leader.h"
 #include "common/host/progress.h"
 
 #include <inttypes.h>
@@ -100,7 +102,7 @@ static int replay_open(struct ctl *ctl, struct replay *ret)
 {
 	uint64_t confirmed = 0, leader = 0;
 	*ret = (struct replay){.ctl = ctl, .member = ctl->options.id};
-	int code = ret->member == 0 ? state_find_leader(ctl, &leader, &confirmed) : CTL_OK;
+	int code = ret->member == 0 ? ctl_find_confirmed_leader(ctl, &leader, &confirmed) : CTL_OK;
 	if (code == CTL_OK && ret->member == 0)
 		ret->member = choose_member(ctl, leader);
 	if (code == CTL_OK)

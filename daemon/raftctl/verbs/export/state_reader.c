@@ -2,39 +2,11 @@
 #include "daemon/raftctl/verbs/export/state_reader.h"
 
 #include "common/base/bytes.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/cluster/confirmed_leader.h"
 #include "kv/format/extended_app_table.h"
 
 #define TRIES 5u
-
-struct confirmation {
-	uint64_t revision;
-	bool replied;
-};
-
-static void receive_revision(void *arg, const struct answer *answer)
-{
-	*(struct confirmation *)arg = (struct confirmation){answer->number, answer->kind == ANSWER_PAGE};
-}
-
-int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revision)
-{
-	const struct kv_range all = {.flags = KV_RANGE_COUNT, .from = (const uint8_t *)"", .end = (const uint8_t *)""};
-	struct request_call count = {.kind = REQUEST_READ, .type = KV_REQUEST_RANGE, .range = &all};
-	struct confirmation confirmation = {0};
-	ctl->deadline_us = ctl_deadline_us(ctl);
-	int code = ctl_connect(ctl, 0);
-	/* A member may believe that it leads after it was replaced. Only a read is confirmed by a quorum. */
-	if (code == CTL_OK)
-		code = ctl_submit(ctl, &count, receive_revision, &confirmation);
-	if (code == CTL_OK && !confirmation.replied)
-		code = ctl_fail(CTL_TIMEOUT, "%s. With --id N, export and history read the copy of one member, which may be stale",
-				engine_explain_level(ctl->links.engine, "no leader replied in time. Run 'raftctl status'"));
-	if (code == CTL_OK)
-		code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
-	*ret_leader = ctl->answerer_id;
-	*ret_revision = confirmation.revision;
-	return code;
-}
 
 static int request_page(struct state_reader *reader, struct bytes key, bool after)
 {
@@ -193,7 +165,7 @@ int state_read_selected(struct ctl *ctl, const struct selection *selection, stru
 	for (unsigned tries = 0; tries < TRIES; tries++) {
 		struct state_reader reader = {.ctl = ctl, .selection = selection, .source.member = ctl->options.id};
 		uint64_t confirmed = 0;
-		int code = reader.source.member == 0 ? state_find_leader(ctl, &reader.source.member, &confirmed) : CTL_OK;
+		int code = reader.source.member == 0 ? ctl_find_confirmed_leader(ctl, &reader.source.member, &confirmed) : CTL_OK;
 		if (code == CTL_OK)
 			code = describe_source(ctl, &reader.source);
 		if (code == CTL_OK && reader.source.level >= RAFT_LEVEL_SERVED)

@@ -29,9 +29,6 @@ struct state_reader {
 	bool state_dropped;
 };
 
-/* Finds the leader, and a revision that includes every write that was acknowledged before the call. */
-int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revision) __attribute__((warn_unused_result));
-
 /* Calls `attempt` with a reader that stands at the first key from `from` on. The state is the leader's, or that of member --id. If the
  * member drops the state in the meantime, the reader fails silently, and `attempt` is called again and must start over. */
 int state_read(struct ctl *ctl, struct bytes from, int (*attempt)(void *arg, struct state_reader *reader), void *arg)

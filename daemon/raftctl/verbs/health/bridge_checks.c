@@ -1,5 +1,6 @@
 #include "daemon/raftctl/verbs/health/bridge_checks.h"
 
+#include "daemon/raftctl/cluster/ask.h"
 #include "kv/client/blocking/bridge_connection.h"
 #include "daemon/raftctl/verbs/health/redis_checks.h"
 
@@ -7,18 +8,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-uint64_t service_rejects_writes(const struct status_member *member)
-{
-	uint64_t alarms = member->has_status ? member->status.alarms & (KV_ALARM_STORE_FULL | KV_ALARM_DISK_FULL) : 0;
-	return alarms & -alarms;
-}
-
 /* Returns why the bridge on this host is stuck, or NULL. It is no error if the host has no bridge, or if this user may not use it. */
 static const char *ask_bridge(const struct ctl *ctl)
 {
 	static const char request[] = "health\n";
 	struct bridge_connection connection = {.fd = -1};
-	if (!connection_open(&connection, &ctl->options))
+	if (!connection_open(&connection, options_for_bridge(&ctl->options)))
 		return NULL;
 	connection_limit(&connection, ctl_local_wait_ms(ctl));
 	const struct reply_line *reply = connection_write(&connection, request, strlen(request)) ? connection_read(&connection) : NULL;
@@ -28,12 +23,12 @@ static const char *ask_bridge(const struct ctl *ctl)
 	return reply->kind == REPLY_STUCK ? (const char *)reply->value.data : NULL;
 }
 
-bool service_report(const struct ctl *ctl, const struct survey *survey, struct json *json)
+bool bridge_report_health(const struct ctl *ctl, const struct survey *survey, struct json *json)
 {
 	uint64_t alarm = 0;
 	for (unsigned k = 0; k < survey->n && survey->leader != NULL; k++)
 		if (survey->members[k].id == survey->leader->id)
-			alarm = service_rejects_writes(&survey->members[k]);
+			alarm = survey_rejects_writes(&survey->members[k]);
 	const char *stuck = ask_bridge(ctl);
 	if (alarm != 0 && json != NULL)
 		json_string(json, "writes_rejected", kv_alarm_name(alarm));

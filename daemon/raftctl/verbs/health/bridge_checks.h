@@ -6,10 +6,8 @@
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/cluster/ctl.h"
 
-/* Returns the alarm that makes this member reject writes while it leads, or 0. */
-uint64_t service_rejects_writes(const struct status_member *member);
 /* Reports that the cluster rejects writes, or that the bridge on this host is stuck. Prints text if `json` is NULL. Returns true if
  * neither is the case. It also warns as redis_checks.h says. */
-bool service_report(const struct ctl *ctl, const struct survey *survey, struct json *json);
+bool bridge_report_health(const struct ctl *ctl, const struct survey *survey, struct json *json);
 
 #endif

@@ -1,6 +1,7 @@
 /* See cluster_checks.h. */
 #include "daemon/raftctl/verbs/health/cluster_checks.h"
 
+#include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/verbs/health/store_limits.h"
 #include "daemon/raftctl/local/hosts.h"
 
@@ -18,7 +19,7 @@ static bool lacks_backup(const struct survey *survey)
 static void print_backup_warning(const struct ctl *ctl)
 {
 	printf("backups: [!]none: the cluster has keys, but no member knows of a backup; ");
-	if (hosts_is_usual(ctl->options.config_path))
+	if (config_is_installed(ctl->options.config_path))
 		puts("on a member's host, run 'systemctl enable --now raft-backup.timer' and 'systemctl start raft-backup'");
 	else
 		puts("run 'raftctl backup FILE' regularly");

@@ -3,6 +3,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
+#include "daemon/raftctl/cluster/ask.h"
 
 #include <inttypes.h>
 

@@ -2,13 +2,17 @@
  * raftctl health: prints the checks of /healthz and /readyz for every member, or only for the member of --id. The command asks the members'
  * client endpoints, so it works without metrics_listen.
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/base/print.h"
 
+#include "daemon/raftctl/cluster/line_client.h"
+#include "daemon/raftctl/local/next_start.h"
 #include "daemon/raftctl/verbs/health/cluster_checks.h"
+#include "daemon/raftctl/verbs/health/commands.h"
 #include "daemon/raftctl/verbs/health/distant_leader.h"
 #include "daemon/raftctl/verbs/health/bridge_checks.h"
 #include "daemon/raftctl/verbs/health/sessions.h"
 #include "daemon/raftctl/verbs/health/unit_checks.h"
+#include "daemon/raftctl/verbs/repair/backup.h"
 #include "daemon/raftctl/verbs/services/services.h"
 #include "daemon/raftctl/verbs/connect/list.h"
 #include "daemon/raftctl/local/key_list.h"
@@ -199,7 +203,7 @@ static bool report_cluster_and_host(struct ctl *ctl, const struct survey *survey
 	if (ctl->options.ready)
 		return is_healthy;
 	cluster_report_health(ctl, survey, json);
-	is_healthy &= service_report(ctl, survey, json);
+	is_healthy &= bridge_report_health(ctl, survey, json);
 	is_healthy &= services_report_health(ctl, json);
 	is_healthy &= units_report_health(ctl, json);
 	sessions_report(ctl, survey, json);

@@ -23,7 +23,7 @@ struct port_check {
 /* Appends to `cause` the advice to start, reload or restart the bridge. */
 static struct fixed_string advise(const struct ctl *ctl, const char *cause, const char *action)
 {
-	if (hosts_is_usual(ctl->options.config_path))
+	if (config_is_installed(ctl->options.config_path))
 		return string_format("%s run 'systemctl %s raft-bridge'", cause, action);
 	return string_format("%s %s it", cause, action);
 }
@@ -86,7 +86,7 @@ static void print_rejections(const struct ctl *ctl, const struct diagnosis *diag
 	printf("; the last one %" PRIu64
 	       " min ago. Redis libraries may hide such errors, but the bridge's log has the reasons. After you have "
 	       "corrected the clients, run 'redis-cli -s %s CONFIG RESETSTAT'\n",
-	       age_s / 60, shell_quote(connection_path(&ctl->options)).text);
+	       age_s / 60, shell_quote(connection_path(options_for_bridge(&ctl->options))).text);
 }
 
 static void write_rejections(const struct diagnosis *diagnosis, struct json *json)

@@ -2,6 +2,7 @@
 
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/base/terminal.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <stdlib.h>
 

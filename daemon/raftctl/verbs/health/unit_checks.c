@@ -2,6 +2,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "kv/client/blocking/bridge_connection.h"
 #include "daemon/raftctl/base/processes.h"
 #include "daemon/raftctl/local/hosts.h"
@@ -92,7 +93,7 @@ static bool needs_query(const struct systemd_listed_unit *unit)
 bool units_report_health(const struct ctl *ctl, struct json *json)
 {
 	/* The units use the default raft.conf, so they are not checked if --config names another file. */
-	if (!hosts_is_usual(ctl->options.config_path) || !path_exists(string_format(UNITS_RUNTIME_FOLDER)))
+	if (!config_is_installed(ctl->options.config_path) || !path_exists(string_format(UNITS_RUNTIME_FOLDER)))
 		return true;
 	/* A single query times out after half of the remaining --timeout, and the whole check when none of it remains. */
 	const uint64_t wait_us = ctl_local_wait_ms(ctl) * 1000U, end_us = clock_us(CLOCK_MONOTONIC) + 2 * wait_us;

@@ -12,15 +12,18 @@
  *     INDEX TERM TIME EPOCH:NUMBER submitted SIZE
  *     INDEX TERM TIME - proposed SIZE
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/cluster/ask.h"
 
 #include "daemon/raftctl/base/dates.h"
+#include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/offline/other_program.h"
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
+#include "daemon/raftctl/verbs/inspect/commands.h"
 #include "daemon/replicator/untagged.h"
 #include "daemon/storage/storage.h"
+#include "kv/client/blocking/quoting.h"
 #include "kv/format/extended_app_table.h"
 #include "kv/format/key_list.h"
 #include "kv/format/operation_numbers.h"

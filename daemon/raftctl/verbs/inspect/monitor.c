@@ -1,10 +1,13 @@
 /* `raftctl monitor` opens, moves or closes this host's monitoring port, which is the unit raft-monitor.socket. */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/monitor/serve.h"
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/cluster/ask.h"
 
 #include "common/config/address.h"
 #include "common/json/json.h"
 #include "daemon/raftctl/local/port_address.h"
 #include "daemon/monitor/relay.h"
+#include "daemon/raftctl/verbs/inspect/commands.h"
 #include "daemon/raftctl/verbs/inspect/scrape_config.h"
 #include "daemon/monitor/targets.h"
 #include "daemon/raftctl/local/hosts.h"
@@ -166,7 +169,7 @@ int ctl_monitor(struct ctl *ctl)
 {
 	struct config_listen address = {.port = 0};
 	struct systemd_unit unit;
-	if (!hosts_is_usual(ctl->options.config_path))
+	if (!config_is_installed(ctl->options.config_path))
 		return ctl_fail(CTL_USAGE, "this command monitors the installed programs. Leave out --config");
 	if (ctl->options.off && (ctl->n_arguments > 0 || ctl->options.open_to_network))
 		return ctl_fail(CTL_USAGE, "--off takes no address, and no --open-to-network");
@@ -178,4 +181,10 @@ int ctl_monitor(struct ctl *ctl)
 	if (code == CTL_OK)
 		report(ctl, &address);
 	return code;
+}
+
+int ctl_serve_metrics(struct ctl *ctl)
+{
+	(void)ctl;
+	return monitor_serve();
 }

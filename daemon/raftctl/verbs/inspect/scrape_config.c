@@ -2,6 +2,7 @@
 #include "daemon/raftctl/verbs/inspect/scrape_config.h"
 
 #include "common/config/address.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/local/port_address.h"
 #include "daemon/raftctl/local/hosts.h"
 

@@ -1,13 +1,15 @@
 /*
  * raftctl status: asks every member for its status, and prints the replies as a table or as one JSON object.
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/base/print.h"
 
+#include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/verbs/export/replay.h"
 #include "daemon/raftctl/base/terminal.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/verbs/inspect/commands.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -377,14 +379,43 @@ static void advise(const struct ctl *ctl, const struct survey *survey)
 						 "and see: journalctl -u 'raft@*'");
 }
 
+/* Prints the bridge's status line for each member unchanged. */
+static int print_lines(struct line_client *client)
+{
+	char request[] = "status\n";
+	bool has_leader = false, has_reply = false;
+	const struct reply_line *line = line_client_ask(client, &(struct file_text){request, strlen(request)});
+	if (line != NULL && line->kind == REPLY_ERROR)
+		return line_client_report(client, line);
+	for (; line != NULL && line->kind == REPLY_MEMBER; line = line_client_read_next(client)) {
+		has_leader |= line_word_is(&line->value, "leader");
+		has_reply |= !line_word_is(&line->value, "silent") && !line_word_is(&line->value, "unreachable");
+		puts(client->connection.last_line);
+	}
+	if (line == NULL)
+		return client->exit_code;
+	return has_leader ? CTL_OK : has_reply ? CTL_NEGATIVE : CTL_UNREACHABLE;
+}
+
+static int ask_bridge(struct ctl *ctl)
+{
+	if (ctl->options.json)
+		return ctl_fail(CTL_FAILED, "status --json needs a credential of this host. Run it as root without --socket, or "
+					    "leave out --json to ask the bridge");
+	if (ctl->options.id != 0)
+		return line_client_reject_id();
+	struct line_client client;
+	line_client_init(&client, ctl, false);
+	const int code = print_lines(&client);
+	line_client_fini(&client);
+	return code;
+}
+
 int ctl_status(struct ctl *ctl)
 {
 	ctl->asks_bridge = ctl_needs_bridge(ctl);
 	if (ctl->asks_bridge)
-		return ctl->options.json
-			       ? ctl_fail(CTL_FAILED, "status --json needs a credential of this host. Run it as root without --socket, or "
-						      "leave out --json to ask the bridge")
-			       : ctl_kv(ctl);
+		return ask_bridge(ctl);
 	struct survey survey;
 	struct kv_applications applications;
 	if (survey_take(ctl, &survey) != CTL_OK)

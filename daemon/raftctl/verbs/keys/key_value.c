@@ -1,8 +1,9 @@
 /*
  * raftctl get, inspect, scan, range, count, put, expire, ttl, delete and txn. The command line is turned into a request of the line
- * protocol, and the reply is printed. The `status` of a user without a credential goes the same way.
+ * protocol, and the reply is printed.
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/base/arguments.h"
+#include "daemon/raftctl/base/print.h"
 
 #include "common/base/printable.h"
 #include "daemon/raftctl/cluster/line_client.h"
@@ -10,6 +11,8 @@
 #include "common/host/files.h"
 #include "daemon/raftctl/base/terminal.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/verbs/keys/commands.h"
+#include "kv/client/blocking/quoting.h"
 #include "kv/format/lock_conflict.h"
 #include "kv/store/store.h"
 
@@ -38,19 +41,6 @@ static bool is(const struct key_value_client *client, const char *command)
 }
 
 /* Checking arguments and printing results ------------------------------------------------------------- */
-
-int ctl_check_key(const char *key)
-{
-	size_t size = strlen(key);
-	if (size >= 1 && size <= KV_KEY_SIZE_MAX)
-		return CTL_OK;
-	return ctl_fail(CTL_USAGE, "the key has %zu bytes, but 1 to %u are allowed", size, KV_KEY_SIZE_MAX);
-}
-
-int ctl_check_prefix(const char *prefix)
-{
-	return strlen(prefix) <= KV_KEY_SIZE_MAX ? CTL_OK : ctl_fail(CTL_USAGE, "a prefix has at most %u bytes", KV_KEY_SIZE_MAX);
-}
 
 /* The indexes of two arguments of an operation of txn. Each is 0 if the operation has no such argument. */
 struct operation_arguments {
@@ -536,21 +526,6 @@ static int print_deletable(struct key_value_client *client)
 	return code;
 }
 
-/* Prints the bridge's status line for each member unchanged. */
-static int print_status(struct key_value_client *client)
-{
-	bool has_leader = false, has_reply = false;
-	const struct reply_line *line = ask(client);
-	for (; line != NULL && line->kind == REPLY_MEMBER; line = line_client_read_next(&client->line)) {
-		has_leader |= line_word_is(&line->value, "leader");
-		has_reply |= !line_word_is(&line->value, "silent") && !line_word_is(&line->value, "unreachable");
-		puts(client->line.connection.last_line);
-	}
-	if (line == NULL)
-		return client->line.exit_code;
-	return has_leader ? CTL_OK : has_reply ? CTL_NEGATIVE : CTL_UNREACHABLE;
-}
-
 /* txn ------------------------------------------------------------------------------------------------------- */
 
 /* Adds the numbers of the operations that were not executed. */
@@ -622,8 +597,7 @@ static int run(struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
 	if (ctl->options.id != 0 && ctl->asks_bridge)
-		return ctl_fail(CTL_USAGE, "--id queries a member directly, but this user cannot read a credential of this host. Leave "
-					   "out --id to use the bridge, or run raftctl as root");
+		return line_client_reject_id();
 	if (ctl->options.id != 0 && !ctl->options.stale)
 		return ctl_fail(CTL_USAGE, "this command goes to the leader. Leave out --id, which only a stale read (-s) accepts");
 	int code = check_ttls(client);
@@ -633,8 +607,6 @@ static int run(struct key_value_client *client)
 		return code;
 	if (ctl->options.dry_run)
 		return print_deletable(client);
-	if (is(client, "status"))
-		return print_status(client);
 	if (is(client, "txn"))
 		return print_transaction(client);
 	if (is(client, "delete") && ctl->options.prefix && (code = check_neighbours(client)) != CTL_OK)

@@ -9,8 +9,9 @@
  * After a read has found the key, no other host can acquire the lock for seven seconds, even if the bridge or the network fails
  * (kv/client/engine/locks/lease.h). raftctl reads the key twice a second, and each successful read extends the job's deadlines.
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/base/arguments.h"
 
+#include "daemon/raftctl/verbs/keys/commands.h"
 #include "kv/client/blocking/bridge_connection.h"
 #include "common/host/job.h"
 #include "common/base/clock.h"
@@ -62,7 +63,7 @@ static bool probe_cluster(struct lock *lock)
 {
 	struct bridge_connection probe = {.fd = -1};
 	const struct reply_line *reply = NULL;
-	if (connection_open(&probe, &lock->ctl->options)) {
+	if (connection_open(&probe, options_for_bridge(&lock->ctl->options))) {
 		connection_limit(&probe, lock->ctl->options.timeout_ms);
 		reply = connection_send(&probe, "get", lock->key, NULL) ? connection_read(&probe) : NULL;
 		connection_close(&probe);
@@ -96,7 +97,7 @@ static int try_acquire(struct lock *lock, const char *wait, const struct reply_l
 {
 	const struct reply_line *reply;
 	char request[64];
-	if (!connection_open(&lock->connection, &lock->ctl->options))
+	if (!connection_open(&lock->connection, options_for_bridge(&lock->ctl->options)))
 		return CTL_UNREACHABLE;
 	(void)snprintf(request, sizeof request, wait != NULL ? "hold -w %s --" : "hold --", wait);
 	bool is_first = lock->token == 0; /* Later attempts have the job's deadline as the timeout of their connection. */
@@ -216,7 +217,7 @@ static bool reacquire(struct lock *lock, uint64_t end_ms)
 	lock->read_in_flight = false;
 	connection_close(&lock->connection);
 	for (; ms_until(end_ms) > 0; (void)usleep(CONNECTION_RETRY_US)) {
-		if (!connection_open(&lock->connection, &lock->ctl->options))
+		if (!connection_open(&lock->connection, options_for_bridge(&lock->ctl->options)))
 			continue;
 		/* The connection must outlive the job even if raftctl gives up on it, because its end would release the lock. */
 		job_guard(&lock->job, lock->connection.fd);

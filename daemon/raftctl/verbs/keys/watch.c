@@ -3,8 +3,9 @@
  *
  * The command is a client of the bridge on this host. After a restart of the bridge, it continues from the last position that it received.
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/base/print.h"
 
+#include "daemon/raftctl/verbs/keys/commands.h"
 #include "kv/client/blocking/bridge_connection.h"
 #include "common/json/json.h"
 
@@ -140,10 +141,10 @@ int ctl_watch_keys(struct ctl *ctl)
 {
 	struct watch_command changes = {.connection = {.fd = -1}, .as_json = ctl->options.json};
 	int code = CTL_UNREACHABLE;
-	if (!connection_open(&changes.connection, &ctl->options))
+	if (!connection_open(&changes.connection, options_for_bridge(&ctl->options)))
 		return ctl_fail(CTL_UNREACHABLE, "%s", changes.connection.error_text);
 	while (code == CTL_UNREACHABLE) {
-		if (connection_open(&changes.connection, &ctl->options)) {
+		if (connection_open(&changes.connection, options_for_bridge(&ctl->options))) {
 			code = watch_on_connection(&changes, ctl);
 			connection_close(&changes.connection);
 			(void)fflush(stdout); /* raftctl checks stdout before it exits. */

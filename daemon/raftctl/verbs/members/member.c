@@ -3,13 +3,18 @@
  *
  * A membership change is sent to the leader. The change is done when the leader shows it as committed.
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "common/host/pause.h"
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/cluster/ask.h"
 
+#include "daemon/raftctl/cluster/membership.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/local/key_list.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/local/key_removal.h"
+#include "daemon/raftctl/verbs/members/commands.h"
 #include "kv/protocol/admin.h"
 
 #include <inttypes.h>
@@ -17,9 +22,7 @@
 #include <string.h>
 
 #define REPLY_MARGIN_US 500000u /* raftctl stops asking this long before the deadline, because a further reply might come too late. */
-/* A member counts as gone after this silence. A shorter silence may be a pause or a restart. */
-#define GONE_US 10000000u
-#define STOP_US 3000000u /* A removed member gets this time to stop before its key is revoked. */
+#define STOP_US 3000000u	/* A removed member gets this time to stop before its key is revoked. */
 
 static const char *role_name(uint8_t role)
 {
@@ -216,22 +219,6 @@ static int set_endpoint(char *target, const char *text)
 
 /* member replace -------------------------------------------------------------------------------------- */
 
-/* Returns the id of the member that responds at the address `client`, or 0 if no member responds in time. If `client` is empty, the
- * configured address of member `id` is used. */
-static uint64_t who_responds(const struct ctl *ctl, uint64_t id, const char *client)
-{
-	static struct config alone;
-	struct survey survey;
-	const struct config_member *known = config_find_member(&ctl->config, id);
-	alone = ctl->config;
-	alone.n_members = 1;
-	alone.members[0] = known != NULL ? *known : (struct config_member){.id = id};
-	if (client[0] != '\0')
-		memcpy(alone.members[0].client, client, strlen(client) + 1);
-	(void)survey_others(&ctl->access, &alone, &survey);
-	return survey.members[0].has_status ? survey.members[0].status.id : 0;
-}
-
 /* Warns unless the added or moved member responds at its new address. This is no error, because the operator may start the member later.
  * Comparing the addresses as text would miss another member at that address, because an address can have several spellings. */
 static void check_new_address(const struct ctl *ctl, const struct kv_change *change)
@@ -244,7 +231,7 @@ static void check_new_address(const struct ctl *ctl, const struct kv_change *cha
 		       "--from-cluster' there, then restart it\n");
 		return;
 	}
-	uint64_t responder = who_responds(ctl, change->id, change->client);
+	uint64_t responder = ctl_who_responds(ctl, change->id, change->client);
 	if (responder == 0 && moves)
 		ctl_note("member %" PRIu64
 			 " does not respond at %s. If it is to stay there, run 'raftctl init --from-cluster' on its host, then restart it",
@@ -307,29 +294,6 @@ static int check_change_without(const struct kv_membership *membership, const st
 		if (membership->members[k].id != old)
 			left.members[left.count++] = membership->members[k];
 	return check_change(&left, add);
-}
-
-/* Waits until the leader hears from the member, or has not heard from it for GONE_US. If the leader has not sent its table,
- * raftctl asks the member itself. The wait does not count against --timeout. */
-int ctl_member_is_gone(struct ctl *ctl, const struct kv_member *member, bool *ret_gone)
-{
-	uint64_t began_us = clock_us(CLOCK_MONOTONIC), left_us = ctl->deadline_us > began_us ? ctl->deadline_us - began_us : 0;
-	for (;;) {
-		struct ctl_replication replication;
-		int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
-		if (code != CTL_OK)
-			return code;
-		uint64_t leader = ctl->answerer_id;
-		ctl_ask_replication(ctl, leader, &replication);
-		const struct kv_follower *row = kv_replication_find(&replication.table, member->id);
-		bool heard = leader == member->id || (row == NULL ? who_responds(ctl, member->id, member->client) == member->id
-								  : ctl_heard_since(&replication, member->id, began_us) != NULL);
-		*ret_gone = !heard && (clock_us(CLOCK_MONOTONIC) - began_us >= GONE_US || (row != NULL && row->silence_us >= GONE_US));
-		ctl->deadline_us = clock_us(CLOCK_MONOTONIC) + left_us;
-		if (heard || *ret_gone)
-			return CTL_OK;
-		(void)ctl_pause(UINT64_MAX);
-	}
 }
 
 /* Returns true if an earlier attempt has added the new member with other addresses. A displaced leader reports no addresses. */
@@ -430,7 +394,7 @@ static int revoke_credentials(struct ctl *ctl, uint64_t id)
 	const uint64_t until_us = clock_us(CLOCK_MONOTONIC) + STOP_US;
 	if (!ctl->options.revoke_credentials || ctl->config.keyed_ports.n_ranges == 0)
 		return CTL_OK;
-	while (config_find_member(&ctl->config, id) != NULL && who_responds(ctl, id, "") == id && ctl_pause(until_us))
+	while (config_find_member(&ctl->config, id) != NULL && ctl_who_responds(ctl, id, "") == id && ctl_pause(until_us))
 		continue;
 	const int code = key_remove_member(ctl, id);
 	if (code == CTL_OK || code == CTL_NEGATIVE) /* The second status means that there was nothing to revoke. */

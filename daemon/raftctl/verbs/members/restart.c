@@ -4,11 +4,13 @@
  * when it stops. The first problem ends the command, and the remaining members keep running. The commands of several hosts take turns (see
  * restart_turn.h).
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "common/host/pause.h"
+#include "daemon/raftctl/cluster/ask.h"
 
+#include "daemon/raftctl/local/next_start.h"
+#include "daemon/raftctl/verbs/members/commands.h"
 #include "daemon/raftctl/verbs/members/restart_turn.h"
 #include "daemon/raftctl/verbs/members/rolling.h"
-#include "daemon/raftctl/verbs/health/bridge_checks.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "common/host/files.h"
 #include "common/host/systemctl.h"
@@ -44,7 +46,7 @@
 struct restart {
 	struct ctl *ctl;
 	struct rolling_view view;
-	uint64_t rejects_writes[RAFT_MEMBERS_MAX]; /* service_rejects_writes for each member of the view */
+	uint64_t rejects_writes[RAFT_MEMBERS_MAX]; /* survey_rejects_writes for each member of the view */
 	/* Members must reach this index, which the leader had committed when the wait began. 0: no leader was seen. */
 	uint64_t target;
 	uint64_t target_term;
@@ -133,7 +135,7 @@ static void refresh_view(struct restart *restart)
 	restart->view.n = survey.n;
 	for (unsigned k = 0; k < survey.n; k++) {
 		restart->view.members[k] = describe(restart->ctl, &survey.members[k]);
-		restart->rejects_writes[k] = service_rejects_writes(&survey.members[k]);
+		restart->rejects_writes[k] = survey_rejects_writes(&survey.members[k]);
 	}
 	const struct rolling_member *leader = rolling_find_leader(&restart->view);
 	if (leader != NULL && restart->target_term != leader->term) {

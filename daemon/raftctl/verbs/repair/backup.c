@@ -4,9 +4,12 @@
  *
  * The header contains the checksum of the data that follows. A pipe cannot seek, so a backup for a pipe is collected in memory first.
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "common/host/pause.h"
+#include "daemon/raftctl/cluster/ask.h"
 
 #include "daemon/raftctl/offline/backup_file.h"
+#include "daemon/raftctl/verbs/repair/backup.h"
+#include "daemon/raftctl/verbs/repair/commands.h"
 #include "daemon/raftctl/verbs/repair/restore_files.h"
 #include "daemon/raftctl/base/disk_read.h"
 #include "daemon/raftctl/offline/data_directory.h"

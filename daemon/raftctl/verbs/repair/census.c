@@ -2,7 +2,9 @@
 #include "daemon/raftctl/verbs/repair/census.h"
 
 #include "common/base/assert.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/verbs/repair/ports.h"
 
 #include <stdio.h>

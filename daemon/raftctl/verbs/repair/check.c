@@ -1,8 +1,8 @@
 /* raftctl check: verifies every byte of a stopped member's directory, and changes nothing. */
-#include "daemon/raftctl/cluster/ctl.h"
 
 #include "daemon/raftctl/offline/backup_file.h"
 #include "daemon/raftctl/offline/data_directory.h"
+#include "daemon/raftctl/verbs/repair/commands.h"
 #include "daemon/storage/check.h"
 
 #include <inttypes.h>

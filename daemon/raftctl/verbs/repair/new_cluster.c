@@ -3,7 +3,9 @@
 
 #include "common/base/minmax.h"
 #include "common/base/role.h"
+#include "common/host/pause.h"
 #include "daemon/raftctl/base/dates.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/offline/end_leases.h"
 #include "daemon/raftctl/verbs/repair/ports.h"
 #include "daemon/raftctl/local/hosts.h"
@@ -19,7 +21,7 @@
 /* With another raft.conf, the units belong to another cluster. */
 static const char *how_to_stop(const struct ctl *ctl)
 {
-	return hosts_is_usual(ctl->options.config_path) ? ": systemctl stop 'raft@*'" : "";
+	return config_is_installed(ctl->options.config_path) ? ": systemctl stop 'raft@*'" : "";
 }
 
 static int report_running(const struct ctl *ctl, const struct census_entry *entry)

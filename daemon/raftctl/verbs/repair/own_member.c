@@ -1,9 +1,12 @@
 /* See own_member.h. */
 #include "daemon/raftctl/verbs/repair/own_member.h"
 
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/saved.h"
 #include "daemon/raftctl/base/dates.h"
 #include "daemon/raftctl/local/conf_edit.h"
+#include "daemon/raftctl/local/conf_file.h"
+#include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/start.h"
 #include "daemon/raftctl/base/terminal.h"
 #include "kv/client/links/membership.h"
@@ -174,7 +177,7 @@ int own_member_report_running(const struct ctl *ctl, const struct own_member *ow
 			"member %" PRIu64
 			" is running on this host, so nothing was changed. To replace its data, first %s, and then repeat "
 			"this command",
-			id, hosts_is_usual(ctl->options.config_path) ? stop.text : "stop it");
+			id, config_is_installed(ctl->options.config_path) ? stop.text : "stop it");
 }
 
 struct fixed_string own_member_describe_end(const struct ctl_data_summary *data)
@@ -206,7 +209,7 @@ int own_member_confirm(const struct ctl *ctl, const char *question)
 static int create_directory(const struct ctl *ctl, const char *directory)
 {
 	const struct fixed_string parent = path_folder(directory);
-	const struct passwd *user = hosts_is_usual(ctl->options.config_path) ? getpwnam(MEMBER_USER) : NULL;
+	const struct passwd *user = config_is_installed(ctl->options.config_path) ? getpwnam(MEMBER_USER) : NULL;
 	if (lstat(directory, &(struct stat){0}) == 0)
 		return ctl_fail(CTL_FAILED, "%s is a symbolic link whose target is missing. Mount its disk, or create the target",
 				directory);
@@ -321,7 +324,7 @@ int own_member_start(struct ctl *ctl, struct own_member *own, bool *ret_is_start
 {
 	const uint64_t id = own->member->id;
 	unlock(&own->directory_lock);
-	*ret_is_started = hosts_is_usual(ctl->options.config_path);
+	*ret_is_started = config_is_installed(ctl->options.config_path);
 	if (!*ret_is_started) {
 		ctl_print_text(stdout,
 			       "The systemd units do not use this file. Start the member now:\n     raftd --config %s --id %" PRIu64 "\n",

@@ -9,6 +9,7 @@
 
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/offline/end_leases.h"
+#include "daemon/raftctl/verbs/repair/commands.h"
 #include "daemon/raftctl/verbs/repair/new_cluster.h"
 #include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/cluster/survey.h"

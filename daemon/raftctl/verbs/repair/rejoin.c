@@ -6,10 +6,13 @@
  * The steps have an order in which the command can be killed at any point: raft.conf forbids a bootstrap before the directory is empty, and
  * the directory is empty before the cluster gets the member back.
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "common/host/pause.h"
+#include "daemon/raftctl/cluster/ask.h"
 
 #include "common/base/assert.h"
 #include "common/base/role.h"
+#include "daemon/raftctl/cluster/membership.h"
+#include "daemon/raftctl/verbs/repair/commands.h"
 #include "daemon/raftctl/verbs/setup/join/join.h"
 #include "common/host/progress.h"
 #include "daemon/raftctl/verbs/repair/own_member.h"

@@ -4,12 +4,12 @@
  *
  * The whole backup is read and checked before anything is written.
  */
-#include "daemon/raftctl/cluster/ctl.h"
 
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/offline/backup_file.h"
 #include "daemon/raftctl/base/dates.h"
+#include "daemon/raftctl/verbs/repair/commands.h"
 #include "daemon/raftctl/verbs/repair/new_cluster.h"
 #include "daemon/raftctl/verbs/repair/restore_files.h"
 #include "daemon/raftctl/verbs/repair/restore_passwords.h"

@@ -5,10 +5,11 @@
  * the first case, but keep their remaining TTL in the second. No program can tell the cases apart, so the operator must say which one
  * applies.
  */
-#include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/cluster/ask.h"
 
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/base/terminal.h"
+#include "daemon/raftctl/verbs/repair/commands.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,6 +2,7 @@
 #include "daemon/raftctl/verbs/services/agent_client.h"
 
 #include "common/base/clock.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "kv/client/blocking/bridge_connection.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "common/host/systemd/query.h"
@@ -52,7 +53,7 @@ bool agent_has_failed(const struct ctl *ctl)
 	struct systemd_unit unit;
 	struct fixed_string ignored;
 	/* The unit creates this folder at its first start, so a host without an agent needs no query of systemd. */
-	if (!hosts_is_usual(ctl->options.config_path) || access("/run/raft-agent", F_OK) < 0)
+	if (!config_is_installed(ctl->options.config_path) || access("/run/raft-agent", F_OK) < 0)
 		return false;
 	const uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + ctl_local_wait_ms(ctl) * 1000U;
 	return systemd_read_unit_quietly("raft-agent.service", deadline_us, &unit, &ignored) == CTL_OK &&
@@ -61,9 +62,9 @@ bool agent_has_failed(const struct ctl *ctl)
 
 int agent_request(const struct ctl *ctl, const char *request, json_t **ret, struct fixed_string *why)
 {
-	const struct fixed_string path = path_beside(connection_path(&ctl->options), "agent.sock");
+	const struct fixed_string path = path_beside(connection_path(options_for_bridge(&ctl->options)), "agent.sock");
 	struct bridge_connection connection = {.fd = -1};
-	if (!connection_open(&connection, &(struct ctl_options){.socket_path = path.text})) {
+	if (!connection_open(&connection, (struct bridge_settings){.socket_path = path.text})) {
 		*why = string_format("%s. Install the package raft-kv-agent, or if it is installed, see 'systemctl status raft-agent'",
 				     connection.error_text);
 		return CTL_UNREACHABLE;

@@ -1,6 +1,7 @@
 /* See change.h. */
 #include "daemon/raftctl/verbs/services/change.h"
 
+#include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/verbs/apps/groups.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "kv/catalog/definition.h"
@@ -75,7 +76,7 @@ static int give_to_group(void *gid, const char *path)
 /* Only the installed agent is known to be in the group. */
 int services_set_definition(struct ctl *ctl, const char *path, const char *text)
 {
-	const struct group *group = hosts_is_usual(ctl->options.config_path) ? getgrnam(APP_ALL_KEYS_GROUP) : NULL;
+	const struct group *group = config_is_installed(ctl->options.config_path) ? getgrnam(APP_ALL_KEYS_GROUP) : NULL;
 	if (group == NULL)
 		return services_set_file(ctl, path, text);
 	gid_t gid = group->gr_gid;

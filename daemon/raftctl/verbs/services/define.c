@@ -1,4 +1,6 @@
 /* `raftctl service add` and `remove` keep one file for each instance. Its suffix keeps them from replacing a file that a person wrote. */
+#include "common/host/pause.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/services/change.h"
 #include "daemon/raftctl/verbs/services/drain.h"
 #include "daemon/raftctl/verbs/services/services.h"

@@ -6,6 +6,7 @@
 
 #include "common/base/minmax.h"
 #include "kv/catalog/definition.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <string.h>
 

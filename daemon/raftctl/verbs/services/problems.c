@@ -1,4 +1,6 @@
 /* Reports what is wrong with this host's agent. The health of the instances is not the store's, and is left to `service list`. */
+#include "common/host/pause.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/services/agent_address.h"
 #include "daemon/raftctl/verbs/services/change.h"
 #include "daemon/raftctl/verbs/services/services.h"

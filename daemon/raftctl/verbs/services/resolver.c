@@ -4,6 +4,8 @@
  * The command first rejects hosts on which the harm would show only after a restart or a boot. It then makes its change, tests the
  * result with lookups, and undoes the change if one of them fails.
  */
+#include "common/host/pause.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/services/change.h"
 #include "daemon/raftctl/verbs/services/resolver_probes.h"
 #include "daemon/raftctl/verbs/services/services.h"
@@ -335,7 +337,7 @@ static int turn_off(struct ctl *ctl)
 
 int ctl_service_resolver(struct ctl *ctl)
 {
-	if (!hosts_is_usual(ctl->options.config_path))
+	if (!config_is_installed(ctl->options.config_path))
 		return ctl_fail(CTL_USAGE, "this command connects the installed agent. Leave out --config");
 	int code = ctl->options.off ? turn_off(ctl) : turn_on(ctl);
 	if (code != CTL_OK)

@@ -2,8 +2,10 @@
 #include "daemon/raftctl/verbs/services/resolver_probes.h"
 
 #include "common/base/clock.h"
+#include "common/host/pause.h"
 #include "common/transport/endpoint.h"
 #include "common/host/systemd/query.h"
+#include "daemon/raftctl/cluster/ask.h"
 
 #include <arpa/inet.h>
 #include <inttypes.h>

@@ -4,6 +4,8 @@
 
 #include "daemon/raftctl/cluster/ctl.h"
 
+struct json; /* jansson and common/json/json.h cannot be included together. */
+
 int ctl_service_add(struct ctl *ctl);
 int ctl_service_remove(struct ctl *ctl);
 int ctl_service_drain(struct ctl *ctl);

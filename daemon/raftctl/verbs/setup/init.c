@@ -2,12 +2,21 @@
  * raftctl init: writes raft.conf for a new cluster, or updates its members from a running cluster. The text and its comments come from the
  * sample or from the existing file. The new file is installed only if raftd would accept it.
  */
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/local/conf_edit.h"
 
 #include "common/base/assert.h"
+#include "daemon/raftctl/local/conf_file.h"
+#include "daemon/raftctl/local/hostfiles.h"
+#include "daemon/raftctl/local/hosts.h"
+#include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/local/listen.h"
 #include "daemon/raftctl/local/previous.h"
 #include "daemon/raftctl/local/start.h"
+#include "daemon/raftctl/verbs/setup/commands.h"
+#include "daemon/raftctl/verbs/setup/init_hosts.h"
+#include "daemon/raftctl/verbs/setup/report_change.h"
 #include "kv/client/links/membership.h"
 
 #include <stdio.h>
@@ -95,7 +104,7 @@ static void advise_addresses(const struct layout *layout, const char *listen, bo
 /* Prints the next steps for a cluster whose members are all on this host. */
 static void print_local_steps(const char *path, unsigned n_members)
 {
-	if (hosts_is_usual(path)) {
+	if (config_is_installed(path)) {
 		char units[32] = "1";
 		if (n_members > 1)
 			(void)snprintf(units, sizeof units, "{1..%u}", n_members);
@@ -315,7 +324,7 @@ static void print_updated(const struct ctl *ctl, bool is_changed)
 		ctl_print_text(stdout,
 			       "%s is up to date. Running members and bridges learn the members from the cluster, and need no reload\n",
 			       path);
-	else if (hosts_is_usual(path))
+	else if (config_is_installed(path))
 		ctl_print_text(stdout,
 			       "%s is up to date. To let running programs read it: systemctl try-reload-or-restart 'raft@*' raft-bridge\n",
 			       path);

@@ -4,8 +4,10 @@
  */
 #include "daemon/raftctl/local/key_list.h"
 
+#include "daemon/raftctl/local/key_steps.h"
 #include "daemon/raftctl/local/keyfiles.h"
 #include "daemon/raftctl/local/hosts.h"
+#include "daemon/raftctl/verbs/setup/key.h"
 
 #include <inttypes.h>
 #include <stdio.h>

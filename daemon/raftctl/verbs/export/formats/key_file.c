@@ -7,6 +7,7 @@
 #include "daemon/raftctl/verbs/export/formats/encoding.h"
 #include "common/host/fail.h"
 #include "common/host/progress.h"
+#include "kv/client/blocking/quoting.h"
 #include "kv/format/database.h"
 
 #include <errno.h>
@@ -41,23 +42,6 @@ uint8_t *key_file_allocate(struct key_file *file, size_t size)
 struct bytes key_file_copy(struct key_file *file, struct bytes word)
 {
 	return (struct bytes){memcpy(key_file_allocate(file, word.size), word.data, word.size), word.size};
-}
-
-struct quoted_key key_quote(struct bytes key)
-{
-	struct quoted_key quoted;
-	quoted.text[line_write_word((uint8_t *)quoted.text, key.data, min_u64(key.size, KV_KEY_SIZE_MAX))] = '\0';
-	return quoted;
-}
-
-struct quoted_key key_quote_short(struct bytes key, size_t size_max)
-{
-	struct quoted_key quoted = key_quote(key);
-	size_t size = strnlen(quoted.text, size_max);
-	while (!utf8_is_valid((const uint8_t *)quoted.text, size))
-		size--;
-	quoted.text[size] = '\0';
-	return quoted;
 }
 
 int key_file_reject(const struct key_file *file, const struct file_key *where, const char *format, ...)

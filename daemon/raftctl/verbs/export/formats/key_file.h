@@ -63,14 +63,6 @@ bool key_file_is_in_array(const struct key_file *file, struct bytes key);
 int key_file_reject(const struct key_file *file, const struct file_key *where, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-/* Quotes a key or a name for a message, so that it cannot control the terminal. */
-struct quoted_key {
-	char text[LINE_QUOTED_SIZE_MAX(KV_KEY_SIZE_MAX) + 1];
-};
-struct quoted_key key_quote(struct bytes key);
-/* Also shortens the quoted text to `size_max` bytes. Unlike a precision in printf, it never cuts a UTF-8 character in two. */
-struct quoted_key key_quote_short(struct bytes key, size_t size_max);
-
 /* These two functions return memory that lasts until key_file_free. They end the program if memory is short. */
 uint8_t *key_file_allocate(struct key_file *file, size_t size);
 struct bytes key_file_copy(struct key_file *file, struct bytes word);

@@ -10,6 +10,7 @@
 #include "daemon/raftctl/verbs/export/formats/key_file.h"
 #include "common/host/fail.h"
 #include "common/host/files.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -7,6 +7,7 @@
 #include "common/base/utf8.h"
 #include "daemon/raftctl/verbs/export/formats/key_file.h"
 #include "common/host/fail.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <inttypes.h>
 #include <search.h>

@@ -16,6 +16,7 @@
 #include "common/json/writer.h"
 #include "daemon/raftctl/verbs/export/formats/json_document.h"
 #include "common/host/fail.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <stdlib.h>
 #include <strings.h>

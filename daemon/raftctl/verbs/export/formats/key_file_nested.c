@@ -3,6 +3,7 @@
  */
 #include "daemon/raftctl/verbs/export/formats/json_document.h"
 #include "common/host/fail.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <stdlib.h>
 

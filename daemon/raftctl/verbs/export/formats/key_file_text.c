@@ -11,6 +11,7 @@
 #include "common/base/utf8.h"
 #include "daemon/raftctl/verbs/export/formats/key_file.h"
 #include "daemon/raftctl/cluster/ctl.h"
+#include "kv/client/blocking/quoting.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

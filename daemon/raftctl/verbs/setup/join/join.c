@@ -5,12 +5,18 @@
 #include "daemon/raftctl/verbs/setup/join/join.h"
 
 #include "common/base/clock.h"
+#include "common/keys/view.h"
 #include "common/transport/curve.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/cluster/membership.h"
+#include "daemon/raftctl/local/conf_file.h"
+#include "daemon/raftctl/local/hosts.h"
+#include "daemon/raftctl/verbs/setup/commands.h"
 #include "daemon/raftctl/verbs/setup/join/host_keys.h"
-#include "daemon/raftctl/local/conf_edit.h"
 #include "daemon/raftctl/local/listen.h"
 #include "daemon/raftctl/local/previous.h"
 #include "daemon/raftctl/base/terminal.h"
+#include "daemon/raftctl/verbs/setup/report_change.h"
 #include "kv/client/links/membership.h"
 
 #include <errno.h>
@@ -173,7 +179,7 @@ static bool replaces_running_member(const struct join *join)
 {
 	const struct config_member *running = join->previous.running;
 	return running != NULL && join->own.id != 0 && is_previous_member(join, running->id) &&
-	       strcmp(running->peer, join->own.peer) == 0 && hosts_is_usual(join->previous.config_path);
+	       strcmp(running->peer, join->own.peer) == 0 && config_is_installed(join->previous.config_path);
 }
 
 /* Checks or writes a raft.conf with these members and the new one. */
@@ -234,7 +240,7 @@ static int report_other_cluster(const struct previous_setup *previous, int code)
 		member = &previous->config.members[k];
 		if (!directory_has_files(member->data))
 			continue;
-		if (hosts_is_usual(previous->config_path))
+		if (config_is_installed(previous->config_path))
 			(void)fprintf(stderr, "     systemctl stop raft@%" PRIu64 "\n", member->id);
 		previous_print_move_aside(stderr, member);
 	}

@@ -27,17 +27,6 @@ int trade_find_address(const struct token *token, char ret[KEY_COMMENT_MAX + 1])
  * leader, under made-up ids. CTL_TIMEOUT means that the cluster may have the keys. After other errors, this call has added none. */
 int trade_run(struct ctl *ctl, const struct token *token, const struct key_trade *keys) __attribute__((warn_unused_result));
 
-/* Changing the membership (membership.c) -------------------------------------------------------------- */
-
-/* Removes a member, and waits until that is committed. */
-int join_remove_member(struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
-/* Adds the member as a learner, and waits until that is committed. */
-int join_add_learner(struct ctl *ctl, const struct config_member *member) __attribute__((warn_unused_result));
-/* Works like join_add_learner, but the leader gives the member a vote as soon as it has the data. */
-int join_add_future_voter(struct ctl *ctl, const struct config_member *member) __attribute__((warn_unused_result));
-/* Waits until the running member has the data. It then gets a vote, unless it would be the second voter. */
-int join_catch_up(struct ctl *ctl, const struct config_member *member) __attribute__((warn_unused_result));
-
 /* Revoking the keys of a replaced host (replace.c) ---------------------------------------------------- */
 
 struct replaced_host {

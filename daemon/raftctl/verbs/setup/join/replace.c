@@ -1,4 +1,6 @@
 /* raftctl invite --replace: removes a dead member, and decides which keys its host had. */
+#include "daemon/raftctl/cluster/membership.h"
+#include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/verbs/setup/join/join.h"
 
 #include "common/transport/endpoint.h"

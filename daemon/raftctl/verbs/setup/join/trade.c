@@ -2,6 +2,7 @@
  * Trades an invitation for the keys of this host. An invitation may send no other request, not even the engine's search for the leader,
  * so this file uses the transport directly. It repeats the trade at all members until one of them gives a final answer.
  */
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/setup/join/join.h"
 
 #include "common/base/clock.h"
