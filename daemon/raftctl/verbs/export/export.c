@@ -11,7 +11,7 @@
 #include "common/base/clock.h"
 #include "common/json/json.h"
 #include "daemon/raftctl/verbs/export/commands.h"
-#include "daemon/raftctl/verbs/export/replay.h"
+#include "daemon/raftctl/local/replay.h"
 #include "daemon/raftctl/verbs/export/stored_key.h"
 #include "common/host/progress.h"
 #include "kv/store/changes.h"

@@ -11,7 +11,7 @@
 #include "daemon/raftctl/verbs/export/authors.h"
 #include "daemon/raftctl/verbs/export/commands.h"
 #include "daemon/raftctl/verbs/export/databases.h"
-#include "daemon/raftctl/verbs/export/replay.h"
+#include "daemon/raftctl/local/replay.h"
 #include "daemon/raftctl/verbs/export/state_reader.h"
 #include "common/host/progress.h"
 #include "kv/client/blocking/quoting.h"

@@ -6,7 +6,7 @@
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/cluster/survey.h"
-#include "daemon/raftctl/verbs/export/replay.h"
+#include "daemon/raftctl/local/replay.h"
 #include "daemon/raftctl/base/terminal.h"
 #include "common/json/json.h"
 #include "daemon/raftctl/verbs/inspect/commands.h"

@@ -4,7 +4,7 @@
  * The member keeps running, so its snapshot is read as a plain file, without opening its storage. The checksums of the blocks show if the
  * member removes the file in the meantime.
  */
-#include "daemon/raftctl/verbs/export/replay.h"
+#include "daemon/raftctl/local/replay.h"
 
 #include "common/base/minmax.h"
 #include "common/service/memory.h"

@@ -5,8 +5,8 @@
  * snapshot in the data directory of a member on this host. The replay then applies the committed log, which it fetches from a running
  * member.
  */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_EXPORT_REPLAY_H
-#define RAFT_KV_DAEMON_RAFTCTL_VERBS_EXPORT_REPLAY_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_LOCAL_REPLAY_H
+#define RAFT_KV_DAEMON_RAFTCTL_LOCAL_REPLAY_H
 
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/base/dates.h"

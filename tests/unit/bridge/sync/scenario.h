@@ -1,9 +1,9 @@
 /* What the tests of single scenarios share. */
-#ifndef RAFT_KV_TESTS_UNIT_DAEMON_RAFTCTL_SYNC_SCENARIO_H
-#define RAFT_KV_TESTS_UNIT_DAEMON_RAFTCTL_SYNC_SCENARIO_H
+#ifndef RAFT_KV_TESTS_UNIT_BRIDGE_SYNC_SCENARIO_H
+#define RAFT_KV_TESTS_UNIT_BRIDGE_SYNC_SCENARIO_H
 
-#include "tests/unit/daemon/raftctl/sync/service_kinds.h"
-#include "tests/unit/daemon/raftctl/sync/simulated_site.h"
+#include "tests/unit/bridge/sync/service_kinds.h"
+#include "tests/unit/bridge/sync/simulated_site.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* Scenarios in which something happens between two steps of sync's loop. The seeds hit these moments too seldom. */
-#include "tests/unit/daemon/raftctl/sync/scenario.h"
+#include "tests/unit/bridge/sync/scenario.h"
 
 static struct site_host *begin_alone(const char *kind, bool is_rolling)
 {

@@ -3,7 +3,7 @@
  * change of the keys, and a short or a long pause follows each event. simulated_site.c checks the promises that hold at every moment.
  * `test_sync_sequences LENGTH` runs longer sequences, and `test_sync_sequences LENGTH NUMBER` traces one.
  */
-#include "tests/unit/daemon/raftctl/sync/scenario.h"
+#include "tests/unit/bridge/sync/scenario.h"
 
 #include <stdlib.h>
 

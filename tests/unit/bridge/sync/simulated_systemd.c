@@ -1,5 +1,5 @@
 /* See simulated_systemd.h. */
-#include "tests/unit/daemon/raftctl/sync/simulated_systemd.h"
+#include "tests/unit/bridge/sync/simulated_systemd.h"
 
 #include "common/base/minmax.h"
 

@@ -1,5 +1,5 @@
 /* See replay.h. */
-#include "daemon/raftctl/verbs/export/replay.h"
+#include "daemon/raftctl/local/replay.h"
 
 #include "common/host/pause.h"
 #include "daemon/raftctl/base/disk_read.h"

@@ -1,5 +1,5 @@
 /* See simulated_site.h. */
-#include "tests/unit/daemon/raftctl/sync/simulated_site.h"
+#include "tests/unit/bridge/sync/simulated_site.h"
 
 #include "common/base/assert.h"
 #include "common/base/minmax.h"

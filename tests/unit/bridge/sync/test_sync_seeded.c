@@ -3,8 +3,8 @@
  * moment, and this file checks that a good value arrives in the end. `test_sync_seeded FIRST COUNT` runs other seeds, and
  * traces a single one.
  */
-#include "tests/unit/daemon/raftctl/sync/service_kinds.h"
-#include "tests/unit/daemon/raftctl/sync/simulated_site.h"
+#include "tests/unit/bridge/sync/service_kinds.h"
+#include "tests/unit/bridge/sync/simulated_site.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

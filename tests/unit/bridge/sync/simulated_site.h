@@ -2,12 +2,12 @@
  * Several hosts that run sync's real loop against one simulated store. Each loop is a coroutine, which gives way whenever its port would
  * block, so a run depends only on its seed. The site checks sync's promises as it runs, and keeps the first violation.
  */
-#ifndef RAFT_KV_TESTS_UNIT_DAEMON_RAFTCTL_SYNC_SIMULATED_SITE_H
-#define RAFT_KV_TESTS_UNIT_DAEMON_RAFTCTL_SYNC_SIMULATED_SITE_H
+#ifndef RAFT_KV_TESTS_UNIT_BRIDGE_SYNC_SIMULATED_SITE_H
+#define RAFT_KV_TESTS_UNIT_BRIDGE_SYNC_SIMULATED_SITE_H
 
 #include "bridge/sync/service/port.h"
 #include "bridge/sync/settings.h"
-#include "tests/unit/daemon/raftctl/sync/simulated_systemd.h"
+#include "tests/unit/bridge/sync/simulated_systemd.h"
 
 #include <ucontext.h>
 

@@ -2,8 +2,8 @@
  * One service under a simulated systemd, with its jobs, its timestamps, and a unit that requires it. The end-to-end tests
  * test_kinds_of_units.py, test_stops.py and test_taking_turns.py confirm each kind of unit on a booted host.
  */
-#ifndef RAFT_KV_TESTS_UNIT_DAEMON_RAFTCTL_SYNC_SIMULATED_SYSTEMD_H
-#define RAFT_KV_TESTS_UNIT_DAEMON_RAFTCTL_SYNC_SIMULATED_SYSTEMD_H
+#ifndef RAFT_KV_TESTS_UNIT_BRIDGE_SYNC_SIMULATED_SYSTEMD_H
+#define RAFT_KV_TESTS_UNIT_BRIDGE_SYNC_SIMULATED_SYSTEMD_H
 
 #include "common/host/systemd/unit.h"
 

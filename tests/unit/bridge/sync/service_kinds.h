@@ -1,8 +1,8 @@
 /* The kinds of service that the simulation runs. */
-#ifndef RAFT_KV_TESTS_UNIT_DAEMON_RAFTCTL_SYNC_SERVICE_KINDS_H
-#define RAFT_KV_TESTS_UNIT_DAEMON_RAFTCTL_SYNC_SERVICE_KINDS_H
+#ifndef RAFT_KV_TESTS_UNIT_BRIDGE_SYNC_SERVICE_KINDS_H
+#define RAFT_KV_TESTS_UNIT_BRIDGE_SYNC_SERVICE_KINDS_H
 
-#include "tests/unit/daemon/raftctl/sync/simulated_systemd.h"
+#include "tests/unit/bridge/sync/simulated_systemd.h"
 
 #include <stddef.h>
 

@@ -1,5 +1,5 @@
 /* See service_kinds.h. */
-#include "tests/unit/daemon/raftctl/sync/service_kinds.h"
+#include "tests/unit/bridge/sync/service_kinds.h"
 
 #include "common/base/assert.h"
 
