@@ -9,7 +9,7 @@
 #include "daemon/raftctl/verbs/keys/commands.h"
 #include "daemon/raftctl/verbs/members/commands.h"
 #include "daemon/raftctl/verbs/repair/commands.h"
-#include "daemon/raftctl/verbs/services/services.h"
+#include "daemon/raftctl/verbs/services/commands.h"
 #include "daemon/raftctl/cli/help.h"
 #include "daemon/raftctl/verbs/setup/commands.h"
 

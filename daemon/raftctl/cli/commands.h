@@ -47,7 +47,9 @@ struct ctl_command {
 	const char *completions[COMMAND_COMPLETIONS_MAX];
 	/* If the arguments have a grammar of their own, this function returns how many of the words belong to it. */
 	int (*count_arguments)(char **words, int n_words);
-	int (*run)(struct ctl *ctl); /* This is NULL for a parent that needs a subcommand. */
+	/* Prints the result on stdout and the errors on stderr, and returns an exit status. It is NULL for a parent that needs a
+	 * subcommand. */
+	int (*run)(struct ctl *ctl);
 };
 
 extern const struct ctl_command ctl_commands[]; /* The last row has no name. */

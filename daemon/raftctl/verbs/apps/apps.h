@@ -5,6 +5,7 @@
 
 #include "common/host/files.h"
 #include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/local/group_names.h"
 
 #define APP_SOCKET_FOLDER "/run/raft/app/"
 #define APP_SOCKET_PATH APP_SOCKET_FOLDER "kv.sock"
@@ -51,7 +52,6 @@ int app_end_leftovers(struct app_command *command, const char *service) __attrib
 
 /* host.c. These functions print their errors, return an exit status, and set command->changed if they change a file. */
 
-struct fixed_string app_group(const char *name);
 /* Creates the application's group if it is missing. */
 int app_ensure_group(struct app_command *command) __attribute__((warn_unused_result));
 /* Returns true if systemd manages this host. */

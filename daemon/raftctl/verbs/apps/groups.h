@@ -2,11 +2,10 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_APPS_GROUPS_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_APPS_GROUPS_H
 
+#include "daemon/raftctl/local/group_names.h"
 #include "daemon/raftctl/verbs/apps/unit_settings.h"
 
 #include <pwd.h>
-
-#define APP_ALL_KEYS_GROUP "raft-client"
 
 enum app_source {
 	APP_SOURCE_NONE,       /* The process does not get the group. */

@@ -7,11 +7,6 @@
 
 #define DROP_IN "raft-app.conf"
 
-struct fixed_string app_group(const char *name)
-{
-	return string_format(KV_APP_GROUP_PREFIX "%s", name);
-}
-
 int app_ensure_group(struct app_command *command)
 {
 	return units_ensure_group(app_group(command->name).text, &command->changed);

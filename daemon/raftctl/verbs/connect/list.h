@@ -1,8 +1,7 @@
-/* The command `raftctl connect --list`, and the warnings of `health` about this host's connections. */
+/* The command `raftctl connect --list`. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_CONNECT_LIST_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_CONNECT_LIST_H
 
-#include "common/json/json.h"
 #include "daemon/raftctl/cluster/ctl.h"
 #include "bridge/sync/settings.h"
 
@@ -10,7 +9,5 @@
 int sync_list_connections(const struct ctl_options *options, const char *prefix) __attribute__((warn_unused_result));
 /* Warns if only some hosts have --rolling for the prefix of this new connection. */
 void sync_warn_of_peers(const struct sync_settings *settings);
-/* Writes into `json`, or prints text if it is NULL. */
-void sync_report_health(const struct ctl *ctl, struct json *json);
 
 #endif

@@ -1,9 +1,9 @@
 /* The warnings of `health`. They come from systemd, so they also work without a quorum, and for connections that keep no record. */
 #include "daemon/raftctl/cluster/ask.h"
-#include "daemon/raftctl/verbs/connect/list.h"
 
 #include "common/base/clock.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/verbs/connect/warnings.h"
 #include "kv/client/blocking/bridge_connection.h"
 #include "bridge/sync/host/names.h"
 #include "bridge/sync/service/status.h"

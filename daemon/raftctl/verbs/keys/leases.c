@@ -6,7 +6,6 @@
 #include "common/base/clock.h"
 #include "common/json/json.h"
 #include "daemon/raftctl/cluster/line_client.h"
-#include "daemon/raftctl/verbs/export/formats/key_file.h"
 #include "daemon/raftctl/base/terminal.h"
 #include "daemon/raftctl/verbs/keys/commands.h"
 #include "kv/catalog/names.h"

@@ -13,7 +13,6 @@
 #include "common/base/role.h"
 #include "daemon/raftctl/cluster/membership.h"
 #include "daemon/raftctl/verbs/repair/commands.h"
-#include "daemon/raftctl/verbs/setup/join/join.h"
 #include "common/host/progress.h"
 #include "daemon/raftctl/verbs/repair/own_member.h"
 #include "daemon/raftctl/local/hosts.h"

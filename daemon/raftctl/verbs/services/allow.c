@@ -1,6 +1,7 @@
 /* `raftctl service allow` keeps the names that an application may register on this host in APPLICATION.allow, one on each line. */
+#include "daemon/raftctl/local/group_names.h"
 #include "daemon/raftctl/verbs/services/change.h"
-#include "daemon/raftctl/verbs/services/services.h"
+#include "daemon/raftctl/verbs/services/commands.h"
 
 #include "kv/catalog/definition.h"
 
@@ -74,7 +75,7 @@ int ctl_service_allow(struct ctl *ctl)
 		return CTL_USAGE;
 	if (ctl->options.off && ctl->n_arguments == 1)
 		return ctl_fail(CTL_USAGE, "--off needs the names that %s may no longer register", application);
-	if (getgrnam(string_format(KV_APP_GROUP_PREFIX "%s", application).text) == NULL)
+	if (getgrnam(app_group(application).text) == NULL)
 		ctl_note("nothing on this host has access to an application named %s yet; see 'raftctl app list'", application);
 	const struct fixed_string path = services_path(ctl, string_format("%s.allow", application).text);
 	json_t *names = json_array();

@@ -2,7 +2,7 @@
 #include "daemon/raftctl/verbs/services/change.h"
 
 #include "daemon/raftctl/base/print.h"
-#include "daemon/raftctl/verbs/apps/groups.h"
+#include "daemon/raftctl/local/group_names.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "kv/catalog/definition.h"
 

@@ -3,9 +3,10 @@
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/services/change.h"
 #include "daemon/raftctl/verbs/services/drain.h"
-#include "daemon/raftctl/verbs/services/services.h"
+#include "daemon/raftctl/verbs/services/commands.h"
 
 #include "common/base/utf8.h"
+#include "daemon/raftctl/verbs/services/problems.h"
 #include "kv/catalog/definition.h"
 #include "kv/catalog/names.h"
 

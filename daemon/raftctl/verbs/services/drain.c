@@ -3,7 +3,8 @@
 #include "daemon/raftctl/verbs/services/drain.h"
 
 #include "daemon/raftctl/verbs/services/change.h"
-#include "daemon/raftctl/verbs/services/services.h"
+#include "daemon/raftctl/verbs/services/commands.h"
+#include "daemon/raftctl/verbs/services/problems.h"
 #include "kv/catalog/names.h"
 
 /* Sets *ret to the check that stands for the maintenance, or to JSON's null. The id NULL means the whole host. */

@@ -2,9 +2,10 @@
 #include "daemon/raftctl/verbs/services/agent_client.h"
 #include "daemon/raftctl/verbs/services/change.h"
 #include "daemon/raftctl/verbs/services/drain.h"
-#include "daemon/raftctl/verbs/services/services.h"
+#include "daemon/raftctl/verbs/services/commands.h"
 
 #include "common/base/minmax.h"
+#include "daemon/raftctl/verbs/services/problems.h"
 #include "kv/catalog/definition.h"
 #include "kv/client/blocking/quoting.h"
 

@@ -3,9 +3,9 @@
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/services/agent_address.h"
 #include "daemon/raftctl/verbs/services/change.h"
-#include "daemon/raftctl/verbs/services/services.h"
 
 #include "common/json/writer.h"
+#include "daemon/raftctl/verbs/services/problems.h"
 
 static void add_problem(json_t *problems, const char *check, const char *text)
 {

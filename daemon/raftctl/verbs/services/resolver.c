@@ -8,7 +8,7 @@
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/services/change.h"
 #include "daemon/raftctl/verbs/services/resolver_probes.h"
-#include "daemon/raftctl/verbs/services/services.h"
+#include "daemon/raftctl/verbs/services/commands.h"
 
 #include "daemon/raftctl/local/hosts.h"
 #include "common/host/systemd/network.h"

@@ -1,6 +1,7 @@
 /* Gives `init` and `join` their output for --json. */
 #include "daemon/raftctl/verbs/setup/report_change.h"
 
+#include "common/json/json.h"
 #include "daemon/raftctl/base/print.h"
 
 #include <errno.h>

@@ -9,8 +9,8 @@
  */
 #include "common/base/minmax.h"
 #include "common/base/utf8.h"
+#include "common/host/fail.h"
 #include "daemon/raftctl/verbs/export/formats/key_file.h"
-#include "daemon/raftctl/cluster/ctl.h"
 #include "kv/client/blocking/quoting.h"
 
 #include <inttypes.h>
