@@ -3,7 +3,7 @@
  * A store executes the commands, so that the encoding of replies is fuzzed too. Depending on the piece size, the connection is marked as
  * busy, or incomplete requests are skipped.
  */
-#include "tests/unit/bridge/resp/resp_world.h"
+#include "tests/unit/bridge/proxy/resp/resp_world.h"
 
 #include "bridge/proxy/resp/protocol.h"
 #include "common/base/assert.h"

@@ -1,5 +1,5 @@
 /* Tests pipelines that keep writing the keys that they read, whose reads go through the log. Uses a real raft-bridge process. */
-#include "tests/unit/bridge/bridge_fixture.h"
+#include "tests/unit/bridge/proxy/bridge_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* Tests which writes of a client that has disconnected reach a new leader. The bridge is a real process. */
-#include "tests/unit/bridge/bridge_fixture.h"
+#include "tests/unit/bridge/proxy/bridge_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -4,7 +4,7 @@
  *
  * KV_TEST_SEED=N repeats the random choices, but not the timing.
  */
-#include "tests/unit/bridge/bridge_fixture.h"
+#include "tests/unit/bridge/proxy/bridge_fixture.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /* Tests Redis commands byte for byte against an in-memory store. redis-server 7.0 gives the same replies. */
-#include "tests/unit/bridge/resp/resp_world.h"
+#include "tests/unit/bridge/proxy/resp/resp_world.h"
 
 #include "bridge/proxy/resp/scripts/scripts.h"
 

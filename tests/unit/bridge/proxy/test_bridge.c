@@ -1,5 +1,5 @@
 /* raft-bridge as a process: the conversation, the order of answers, bounds, the end. */
-#include "tests/unit/bridge/bridge_fixture.h"
+#include "tests/unit/bridge/proxy/bridge_fixture.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -1,4 +1,4 @@
-#include "tests/unit/bridge/resp/resp_world.h"
+#include "tests/unit/bridge/proxy/resp/resp_world.h"
 
 #include "common/base/assert.h"
 #include "kv/protocol/facts.h"

@@ -1,5 +1,5 @@
 /* See bridge_fixture.h. */
-#include "tests/unit/bridge/bridge_fixture.h"
+#include "tests/unit/bridge/proxy/bridge_fixture.h"
 #include "common/base/bytes.h"
 #include "kv/protocol/watch.h"
 #include "kv/store/executor/growth.h"

@@ -1,5 +1,5 @@
 /* Tests the deletions that are split in a declared cache, and rejected elsewhere. */
-#include "tests/unit/bridge/resp/long_commands.h"
+#include "tests/unit/bridge/proxy/resp/long_commands.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

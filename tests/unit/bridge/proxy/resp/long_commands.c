@@ -1,4 +1,4 @@
-#include "tests/unit/bridge/resp/long_commands.h"
+#include "tests/unit/bridge/proxy/resp/long_commands.h"
 
 #include "common/base/minmax.h"
 #include "kv/format/operation_numbers.h"

@@ -3,7 +3,7 @@
  * without a change here. Its test aborts if the handler has chosen no reply, if that reply lacks a status, or if an argument gives a step
  * that its row in operations.def does not allow.
  */
-#include "tests/unit/bridge/resp/resp_world.h"
+#include "tests/unit/bridge/proxy/resp/resp_world.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

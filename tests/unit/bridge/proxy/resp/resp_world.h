@@ -1,8 +1,8 @@
 /*
  * Test fixture: the bridge's Redis codec with a single connection and an in-memory store that replies at once.
  */
-#ifndef RAFT_KV_TESTS_UNIT_BRIDGE_RESP_RESP_WORLD_H
-#define RAFT_KV_TESTS_UNIT_BRIDGE_RESP_RESP_WORLD_H
+#ifndef RAFT_KV_TESTS_UNIT_BRIDGE_PROXY_RESP_RESP_WORLD_H
+#define RAFT_KV_TESTS_UNIT_BRIDGE_PROXY_RESP_RESP_WORLD_H
 
 #include "kv/client/base/key_space.h"
 #include "kv/client/engine/request.h"

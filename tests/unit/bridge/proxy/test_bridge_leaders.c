@@ -1,5 +1,5 @@
 /* raft-bridge as a process: what its clients see while members lead, refuse, fall silent and die. */
-#include "tests/unit/bridge/bridge_fixture.h"
+#include "tests/unit/bridge/proxy/bridge_fixture.h"
 
 #include <errno.h>
 #include <setjmp.h>

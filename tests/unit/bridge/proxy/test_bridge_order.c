@@ -1,5 +1,5 @@
 /* Tests that pipelined requests take effect in order. Uses a real raft-bridge process. */
-#include "tests/unit/bridge/bridge_fixture.h"
+#include "tests/unit/bridge/proxy/bridge_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

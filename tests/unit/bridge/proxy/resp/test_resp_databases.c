@@ -1,5 +1,5 @@
 /* Tests the Redis codec's databases against an in-memory store, for a connection with the key prefix "shop/". */
-#include "tests/unit/bridge/resp/resp_world.h"
+#include "tests/unit/bridge/proxy/resp/resp_world.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* Tests ranges, TTLs and transactions in the line protocol, with a real raft-bridge process. */
-#include "tests/unit/bridge/bridge_fixture.h"
+#include "tests/unit/bridge/proxy/bridge_fixture.h"
 
 #include <limits.h>
 #include <setjmp.h>

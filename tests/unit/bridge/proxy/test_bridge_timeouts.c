@@ -1,5 +1,5 @@
 /* Tests the timeouts of requests that wait for each other or for a leader. Uses a real raft-bridge process. */
-#include "tests/unit/bridge/bridge_fixture.h"
+#include "tests/unit/bridge/proxy/bridge_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* Tests the large values, long keys and split writes of a declared cache, and the reads that take several chunks. */
-#include "tests/unit/bridge/resp/long_commands.h"
+#include "tests/unit/bridge/proxy/resp/long_commands.h"
 
 #include "kv/protocol/request.h"
 

@@ -1,5 +1,5 @@
 /* Tests KEYS with more names than one page holds, also under concurrent writes and faults. */
-#include "tests/unit/bridge/resp/long_commands.h"
+#include "tests/unit/bridge/proxy/resp/long_commands.h"
 
 #include "kv/protocol/request.h"
 

@@ -1,8 +1,8 @@
 /* Test fixture for the Redis commands that name or return very many keys. Key number N is "k", N in seven digits, and padding. */
-#ifndef RAFT_KV_TESTS_UNIT_BRIDGE_RESP_LONG_COMMANDS_H
-#define RAFT_KV_TESTS_UNIT_BRIDGE_RESP_LONG_COMMANDS_H
+#ifndef RAFT_KV_TESTS_UNIT_BRIDGE_PROXY_RESP_LONG_COMMANDS_H
+#define RAFT_KV_TESTS_UNIT_BRIDGE_PROXY_RESP_LONG_COMMANDS_H
 
-#include "tests/unit/bridge/resp/resp_world.h"
+#include "tests/unit/bridge/proxy/resp/resp_world.h"
 
 #define LONG_NAME_SIZE_MIN 8u
 

@@ -1,7 +1,7 @@
 /*
  * Tests how raft-bridge discovers members that are not in its configuration file, and how it remembers them across a restart.
  */
-#include "tests/unit/bridge/bridge_fixture.h"
+#include "tests/unit/bridge/proxy/bridge_fixture.h"
 
 #include <errno.h>
 #include <setjmp.h>
