@@ -8,7 +8,7 @@ BUILD    ?= build
 SAN      ?=
 # CI sets this to -Werror. Elsewhere a warning of a newer compiler must not stop the build.
 WERROR   ?=
-PKGS     := libzmq libevent libsystemd libxxhash libsodium jansson ldns
+PKGS     := libzmq libevent libsystemd libxxhash libsodium nettle jansson ldns
 PKGCONF  ?= pkg-config
 
 # A sanitizer build has its own object directory.
@@ -57,6 +57,7 @@ SD_LIBS    = $(eval SD_LIBS := $$(call pkg_libs,libsystemd))$(SD_LIBS)
 JSON_LIBS  = $(eval JSON_LIBS := $$(call pkg_libs,jansson))$(JSON_LIBS)
 LDNS_LIBS  = $(eval LDNS_LIBS := $$(call pkg_libs,ldns))$(LDNS_LIBS)
 SODIUM_LIBS = $(eval SODIUM_LIBS := $$(call pkg_libs,libsodium))$(SODIUM_LIBS)
+NETTLE_LIBS = $(eval NETTLE_LIBS := $$(call pkg_libs,nettle))$(NETTLE_LIBS)
 CMOCKA_LIBS = $(eval CMOCKA_LIBS := $$(call pkg_libs,cmocka))$(CMOCKA_LIBS)
 # Debian 12 ships no .pc file for iniparser. Only programs can be linked with its static library.
 INI_LIBS   = -liniparser
@@ -110,7 +111,7 @@ define link
 $(call say,LINK $@)
 $(Q)$(CC) $(ALL_LDFLAGS) $(filter %.o,$^) $(filter %.a,$^) $(1) -o $@
 endef
-BASE_LIBS    = $(ZMQ_LIBS) $(SODIUM_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread
+BASE_LIBS    = $(ZMQ_LIBS) $(SODIUM_LIBS) $(INI_LIBS) $(NETTLE_LIBS) $(XXH_LIBS) -lpthread
 SERVICE_LIBS = $(HTTP_LIBS) $(EVENT_LIBS) $(SD_LIBS) $(BASE_LIBS)
 
 $(OUT)/raftd: $(call obj,$(RAFTD)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
@@ -118,9 +119,9 @@ $(OUT)/raftd: $(call obj,$(RAFTD)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
 $(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(LIBSHARED) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(SERVICE_LIBS))
 $(OUT)/raft-http: $(call obj,$(GATEWAY)) $(LIBSHARED) $(LIBKV) $(LIBCOMMON)
-	$(call link,$(HTTP_LIBS) $(EVENT_LIBS) $(JSON_LIBS) $(SD_LIBS) $(XXH_LIBS) -lpthread)
+	$(call link,$(HTTP_LIBS) $(EVENT_LIBS) $(JSON_LIBS) $(SD_LIBS) $(NETTLE_LIBS) $(XXH_LIBS) -lpthread)
 $(OUT)/raft-agent: $(call obj,$(AGENT)) $(LIBSHARED) $(LIBKV) $(LIBCOMMON)
-	$(call link,$(HTTP_LIBS) $(EVENT_LIBS) $(JSON_LIBS) $(LDNS_LIBS) $(SD_LIBS) $(INI_LIBS) $(XXH_LIBS) -lpthread)
+	$(call link,$(HTTP_LIBS) $(EVENT_LIBS) $(JSON_LIBS) $(LDNS_LIBS) $(SD_LIBS) $(INI_LIBS) $(NETTLE_LIBS) $(XXH_LIBS) -lpthread)
 # raftctl needs the storage and the codec of configurations, because it reads and creates the data directories of stopped members.
 $(OUT)/raftctl: $(call obj,$(RAFTCTL)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(JSON_LIBS) $(SERVICE_LIBS))
@@ -128,7 +129,7 @@ $(OUT)/raftctl: $(call obj,$(RAFTCTL)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
 # The library has the same objects as raftd, and exports only what replicator.h declares. It cannot use INI_LIBS, which may be static.
 LIBRARY_FLAGS = -shared -Wl,-soname,$(SONAME) -Wl,--version-script=daemon/replicator/libreplicator.map $(if $(SAN),,-Wl$(comma)-z$(comma)defs)
 $(OUT)/$(SONAME): $(call obj,$(REPLICATOR)) $(LIBCOMMON) daemon/replicator/libreplicator.map
-	$(call link,$(LIBRARY_FLAGS) $(ZMQ_LIBS) -liniparser $(XXH_LIBS) -lpthread)
+	$(call link,$(LIBRARY_FLAGS) $(ZMQ_LIBS) -liniparser $(NETTLE_LIBS) $(XXH_LIBS) -lpthread)
 
 $(OUT)/obj/%.o: %.c Makefile
 	@mkdir -p $(@D)
