@@ -1,4 +1,4 @@
-"""Tests that `make bench COSTS=1` covers every request, and that it runs."""
+"""Tests that `make bench-costs` covers every request, and that it runs."""
 
 import json
 import pathlib
