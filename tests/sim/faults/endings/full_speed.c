@@ -2,7 +2,7 @@
  * At the end of a run, a neighbour writes without pauses beside the tenants of clients/host_tenants.c. It either outruns the pages of a
  * tenant that watches its keys, or creates more keys with a TTL in each commit than one expiry command removes.
  */
-#include "tests/sim/faults/ending.h"
+#include "tests/sim/faults/endings/ending.h"
 
 #include "common/base/assert.h"
 #include "common/base/minmax.h"

@@ -9,7 +9,7 @@
  *   distance    the same, and a round trip takes 0.6 of the shortest timeout    600 ms
  *   disks       a sync takes 1.5 times the longest timeout      3 s
  */
-#include "tests/sim/faults/ending.h"
+#include "tests/sim/faults/endings/ending.h"
 
 #include <inttypes.h>
 

@@ -2,9 +2,9 @@
  * Writes resume before a Redis client's request times out, also after the faults that take more than a plain succession (successions.c).
  *
  * No seed draws this test, because it needs the product's default timeouts, a fast network, and log segments that seldom fill up.
- * replays/disruptions-*.replay have such parameters.
+ * replays/leadership/disruptions-*.replay have such parameters.
  */
-#include "tests/sim/faults/ending.h"
+#include "tests/sim/faults/endings/ending.h"
 
 #include "daemon/raftd/operations/handover.h"
 #include "daemon/storage/format.h"

@@ -1,4 +1,4 @@
-#include "tests/sim/faults/ending.h"
+#include "tests/sim/faults/endings/ending.h"
 
 uint64_t ending_timeout_us(const struct sim *sim)
 {

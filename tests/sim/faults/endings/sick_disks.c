@@ -6,7 +6,7 @@
  * The holders renew at different intervals, up to the longest that the manual allows. All their leases must survive, and must expire once
  * the renewals stop.
  */
-#include "tests/sim/faults/ending.h"
+#include "tests/sim/faults/endings/ending.h"
 
 #include "common/base/assert.h"
 #include "kv/format/operation_numbers.h"

@@ -5,10 +5,10 @@
  * In some trials the near voter whose turn comes first cannot take over. If only some members grant read leases, any member may win,
  * and the only limit is that of random timeouts.
  *
- * No seed draws this test, because it needs the product's default timeouts and a fast network. replays/succession-*.replay have such
- * parameters.
+ * No seed draws this test, because it needs the product's default timeouts and a fast network.
+ * replays/leadership/succession-*.replay have such parameters.
  */
-#include "tests/sim/faults/ending.h"
+#include "tests/sim/faults/endings/ending.h"
 
 #include <inttypes.h>
 

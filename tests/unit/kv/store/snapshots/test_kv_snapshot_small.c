@@ -19,4 +19,4 @@
 #include "kv/store/result_cache.c"
 #include "kv/store/store.c"
 
-#include "tests/unit/kv/store/test_kv_snapshot.c"
+#include "tests/unit/kv/store/snapshots/test_kv_snapshot.c"

@@ -1,6 +1,6 @@
 /* Helpers for the tests at the end of a run, each of which gives a healthy and idle cluster a single fault. */
-#ifndef RAFT_KV_TESTS_SIM_FAULTS_ENDING_H
-#define RAFT_KV_TESTS_SIM_FAULTS_ENDING_H
+#ifndef RAFT_KV_TESTS_SIM_FAULTS_ENDINGS_ENDING_H
+#define RAFT_KV_TESTS_SIM_FAULTS_ENDINGS_ENDING_H
 
 #include "tests/sim/faults/fault_steps.h"
 

@@ -5,7 +5,7 @@
  *
  * The times are in the same proportion to the longest election timeout as the product's are to its default of 2 s.
  */
-#include "tests/sim/faults/ending.h"
+#include "tests/sim/faults/endings/ending.h"
 
 #define BLOCKED_TIMEOUTS 5U  /* TCP gives up after 10 s */
 #define REPLACE_TIMEOUTS 13U /* this allows for a connection that was blocked before the write, and for split votes */

@@ -3,7 +3,7 @@
  * of changes a second, as a busy site does. Meanwhile a bridge restarts, so that its watches resume together, the leader is killed, or the
  * neighbour goes to full speed (full_speed.c).
  */
-#include "tests/sim/faults/ending.h"
+#include "tests/sim/faults/endings/ending.h"
 
 #include "tests/sim/clients/hosts.h"
 

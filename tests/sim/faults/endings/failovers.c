@@ -5,9 +5,9 @@
  * seen the connection close, as a real member does that has a backlog in its sockets, so the longest log changes during the election.
  *
  * No seed draws this test, because it needs an election timeout far above the heartbeat interval and the delays, and no read leases.
- * replays/failover-with-a-backlog.replay has such parameters.
+ * replays/leadership/failover-with-a-backlog.replay has such parameters.
  */
-#include "tests/sim/faults/ending.h"
+#include "tests/sim/faults/endings/ending.h"
 
 #define WRITES 8U
 #define ENTRY_SIZE 64U

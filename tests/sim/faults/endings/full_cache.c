@@ -5,7 +5,7 @@
  * The model checks which keys each eviction deletes. This file checks that the caches accept every write, keep their size and give way, and
  * that the reserve serves the locks of the full store.
  */
-#include "tests/sim/faults/ending.h"
+#include "tests/sim/faults/endings/ending.h"
 
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
