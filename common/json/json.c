@@ -3,11 +3,11 @@
  */
 #include "common/json/json.h"
 
-#include "common/base/base64.h"
 #include "common/base/minmax.h"
 #include "common/base/utf8.h"
 
 #include <inttypes.h>
+#include <nettle/base64.h>
 #include <string.h>
 
 #define NUMBER_SIZE_MAX 32u
@@ -111,9 +111,10 @@ static void write_base64(struct json *json, const uint8_t *data, size_t size)
 {
 	put(json, "\"", 1);
 	for (size_t at = 0; at < size; at += BASE64_CHUNK_SIZE) {
-		char text[BASE64_LENGTH(BASE64_CHUNK_SIZE)];
-		const char *end = base64_encode(BASE64_STANDARD, data + at, min_u64(size - at, BASE64_CHUNK_SIZE), text);
-		put(json, text, (size_t)(end - text));
+		char text[BASE64_ENCODE_RAW_LENGTH(BASE64_CHUNK_SIZE)];
+		const size_t n = min_u64(size - at, BASE64_CHUNK_SIZE);
+		base64_encode_raw(text, n, data + at);
+		put(json, text, BASE64_ENCODE_RAW_LENGTH(n));
 	}
 	put(json, "\"", 1);
 }

@@ -1,17 +1,17 @@
 /* See authors.h. */
 #include "daemon/raftctl/verbs/export/authors.h"
 
-#include "common/base/base64.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "kv/client/blocking/quoting.h"
 #include "kv/format/author.h"
 
 #include <inttypes.h>
+#include <nettle/base64.h>
 
 struct author_names {
 	struct kv_user user;
 	/* Each of these is empty if it is not known. */
-	char credential[BASE64_LENGTH(KV_FINGERPRINT_SIZE) + 1];
+	char credential[BASE64_ENCODE_RAW_LENGTH(KV_FINGERPRINT_SIZE) + 1];
 	const char *host, *role;
 };
 
@@ -37,7 +37,7 @@ static struct author_names find_names(const struct keyring *keys, const uint8_t 
 		return names;
 	names.user = kv_author_user(author);
 	if (memcmp(author, no_credential, KV_FINGERPRINT_SIZE) != 0)
-		(void)base64_encode(BASE64_STANDARD, author, KV_FINGERPRINT_SIZE, names.credential);
+		base64_encode_raw(names.credential, KV_FINGERPRINT_SIZE, author);
 	for (size_t k = 0; keys != NULL && k < keyring_size(keys); k++) {
 		const struct key_line *line = keyring_at(keys, k);
 		if (memcmp(line->key.bytes, author, KV_FINGERPRINT_SIZE) == 0) {

@@ -6,34 +6,42 @@
 
 #include <cmocka.h>
 
-static void the_vectors_of_rfc_4648_encode_and_decode_in_place(void **state)
+static void the_vectors_of_rfc_4648_decode_in_place(void **state)
 {
 	static const char *const vectors[] = {"", "Zg==", "Zm8=", "Zm9v", "Zm9vYg==", "Zm9vYmE=", "Zm9vYmFy"};
 	(void)state;
 	for (size_t n = 0, size = 0; n < sizeof vectors / sizeof vectors[0]; n++) {
 		char text[9];
-		*base64_encode(BASE64_STANDARD, (const uint8_t *)"foobar", n, text) = '\0';
-		assert_string_equal(text, vectors[n]);
-		assert_true(base64_decode(text, BASE64_LENGTH(n), text, &size));
+		strcpy(text, vectors[n]);
+		assert_true(base64_decode(text, strlen(text), (uint8_t *)text, &size));
 		assert_int_equal(size, n);
 		assert_memory_equal(text, "foobar", n);
 	}
 }
 
-static void only_the_64_characters_of_an_alphabet_are_digits(void **state)
+static void only_the_64_characters_of_the_alphabet_are_digits(void **state)
 {
+	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+	uint8_t out[3];
+	size_t size;
 	(void)state;
-	for (unsigned k = 0; k < 512; k++) {
-		struct base64_decoder decoder = {.alphabet = k < 256 ? BASE64_STANDARD : BASE64_URL};
-		const char *digits = base64_digits(decoder.alphabet), *digit = memchr(digits, (int)(k % 256), 64);
-		assert_int_equal(base64_decode_digit(&decoder, (char)k), digit != NULL);
-		assert_int_equal(decoder.bits, digit != NULL ? digit - digits : 0);
-	}
+	for (int c = 0; c < 256; c++)
+		assert_int_equal(base64_decode((char[]){'A', (char)c, 'A', 'A'}, 4, out, &size), memchr(digits, c, 64) != NULL);
+}
+
+static void unused_bits_are_ignored_as_in_consul(void **state)
+{
+	uint8_t out[3];
+	size_t size = 0;
+	(void)state;
+	assert_true(base64_decode("Zh==", 4, out, &size));
+	assert_int_equal(size, 1);
+	assert_int_equal(out[0], 'f');
 }
 
 static void line_breaks_are_skipped_and_wrong_padding_is_rejected(void **state)
 {
-	static const char *const malformed[] = {"Z", "Zg", "Zg=", "Z===", "Zm8==", "Zm9v=", "====", "Zg==Zg==", "Zm 9v", "Zm-_"};
+	static const char *const malformed[] = {"Z", "Zg", "Zg=", "A===", "Zm8==", "Zm9v=", "====", "Zg==Zg==", "Zm 9v", "Zm-_"};
 	uint8_t out[8];
 	size_t size = 0;
 	(void)state;
@@ -46,8 +54,9 @@ static void line_breaks_are_skipped_and_wrong_padding_is_rejected(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_vectors_of_rfc_4648_encode_and_decode_in_place),
-		cmocka_unit_test(only_the_64_characters_of_an_alphabet_are_digits),
+		cmocka_unit_test(the_vectors_of_rfc_4648_decode_in_place),
+		cmocka_unit_test(only_the_64_characters_of_the_alphabet_are_digits),
+		cmocka_unit_test(unused_bits_are_ignored_as_in_consul),
 		cmocka_unit_test(line_breaks_are_skipped_and_wrong_padding_is_rejected),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

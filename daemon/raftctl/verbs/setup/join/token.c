@@ -1,11 +1,11 @@
 /* See token.h. */
 #include "daemon/raftctl/verbs/setup/join/token.h"
 
-#include "common/base/base64.h"
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
 #include "common/config/parse.h"
 
+#include <nettle/base64.h>
 #include <string.h>
 
 enum { AT_SIZE = 0, AT_PEER_PORT = 2, AT_MEMBER = 4, AT_EXPIRES = 12, AT_SECRET = 20, AT_N_CLUSTER_KEYS = 52, HEADER_SIZE = 53 };
@@ -46,24 +46,28 @@ void token_format(const struct token *token, char ret[TOKEN_TEXT_SIZE])
 {
 	uint8_t bytes[BYTES_MAX] = {0};
 	size_t size = encode(token, bytes);
-	/* The characters of base64url mean nothing to a shell. */
-	*base64_encode(BASE64_URL, bytes, size, stpcpy(ret, TOKEN_PREFIX)) = '\0';
+	char *digits = stpcpy(ret, TOKEN_PREFIX);
+	struct base64_encode_ctx encoder;
+	base64url_encode_init(&encoder); /* The characters of base64url mean nothing to a shell. */
+	digits[base64_encode_update(&encoder, digits, size, bytes)] = '\0';
 	explicit_bzero(bytes, sizeof bytes);
 }
 
-/* Reads characters until the size in the first two bytes is reached. */
+/* Reads characters until the size in the first two bytes is reached. Nettle skips white space. */
 static enum token_result read_bytes(const char *at, const char *end, uint8_t bytes[BYTES_MAX])
 {
-	struct base64_decoder decoder = {.alphabet = BASE64_URL, .out = bytes};
-	for (; decoder.size < HEADER_SIZE || decoder.size < get_le16(bytes + AT_SIZE); at++) {
+	struct base64_decode_ctx decoder;
+	size_t size = 0;
+	base64url_decode_init(&decoder);
+	for (; size < HEADER_SIZE || size < get_le16(bytes + AT_SIZE); at++) {
 		if (at == end)
 			return TOKEN_E_TRUNCATED;
-		if (*at == ' ' || *at == '\t' || *at == '\r' || *at == '\n')
-			continue;
-		if (decoder.size == BYTES_MAX || !base64_decode_digit(&decoder, *at))
+		const int n = size < BYTES_MAX && *at != '=' ? base64_decode_single(&decoder, bytes + size, *at) : -1;
+		if (n < 0)
 			return TOKEN_E_CORRUPT;
+		size += (size_t)n;
 	}
-	return decoder.size == get_le16(bytes + AT_SIZE) ? TOKEN_OK : TOKEN_E_CORRUPT;
+	return size == get_le16(bytes + AT_SIZE) ? TOKEN_OK : TOKEN_E_CORRUPT;
 }
 
 /* Copies the text at *at, and advances *at. Returns false if the text is too long or does not end in time. */
