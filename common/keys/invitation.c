@@ -4,6 +4,7 @@
 #include "common/base/assert.h"
 
 #include <errno.h>
+#include <nettle/base16.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -11,10 +12,9 @@
 
 struct invitation_id invitation_id(const struct key *public_key)
 {
-	const uint8_t *bytes = public_key->bytes;
-	struct invitation_id id;
+	struct invitation_id id = {""};
 
-	(void)snprintf(id.text, sizeof(id.text), "%02x%02x%02x%02x", bytes[0], bytes[1], bytes[2], bytes[3]);
+	base16_encode_update(id.text, sizeof id.text / 2, public_key->bytes);
 	return id;
 }
 

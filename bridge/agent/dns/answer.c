@@ -7,6 +7,7 @@
 #include <arpa/inet.h>
 #include <ctype.h>
 #include <ldns/ldns.h>
+#include <nettle/base16.h>
 
 #define DOMAIN "consul"
 #define NAME_SIZE (LDNS_MAX_DOMAINLEN + 1)
@@ -120,14 +121,13 @@ static void add_soa(struct dns_reply *reply)
 
 static ldns_rdf *target_of(const struct instance *instance, const char *datacenter)
 {
-	char name[NAME_SIZE], hex[2 * sizeof instance->ip.bytes + 1];
+	char name[NAME_SIZE], hex[2 * sizeof instance->ip.bytes + 1] = "";
 	if (instance->ip.size == 0)
 		return ldns_dname_new_frm_str(instance->address);
 	if (instance->address[0] == '\0') {
 		(void)snprintf(name, sizeof name, "%s.node.%s." DOMAIN, instance->node, datacenter);
 	} else {
-		for (size_t k = 0; k < instance->ip.size; k++)
-			(void)snprintf(hex + 2 * k, 3, "%02x", instance->ip.bytes[k]);
+		base16_encode_update(hex, instance->ip.size, instance->ip.bytes);
 		(void)snprintf(name, sizeof name, "%s.addr.%s." DOMAIN, hex, datacenter);
 	}
 	return ldns_dname_new_frm_str(name);

@@ -1,6 +1,9 @@
 /* See properties.h. */
 #include "common/host/systemd/properties.h"
 
+#include "common/base/minmax.h"
+
+#include <nettle/base16.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
@@ -62,8 +65,8 @@ static int decode_hexadecimal(sd_bus_message *message, void *field, size_t size)
 	int r = sd_bus_message_enter_container(message, 'v', "ay");
 	if (r >= 0)
 		r = sd_bus_message_read_array(message, 'y', &bytes, &n);
-	for (size_t k = 0; k < n && 2 * k + 2 < size; k++)
-		(void)snprintf((char *)field + 2 * k, 3, "%02x", ((const uint8_t *)bytes)[k]);
+	memset(field, 0, size);
+	base16_encode_update(field, min_u64(n, (size - 1) / 2), bytes);
 	return r < 0 ? r : sd_bus_message_exit_container(message);
 }
 

@@ -3,6 +3,8 @@
 
 #include "common/base/byte_slice.h"
 
+#include <nettle/base16.h>
+
 #define MONITORS_MAX 16u /* The limit is low, because a command is copied for all monitors in one event loop iteration. */
 
 /* Appends the word quoted and escaped, as redis-cli prints strings. */
@@ -26,8 +28,8 @@ static void add_quoted(struct output *output, const struct bytes *word)
 		} else {
 			text[size++] = '\\';
 			text[size++] = 'x';
-			text[size++] = (uint8_t) "0123456789abcdef"[c >> 4];
-			text[size++] = (uint8_t) "0123456789abcdef"[c & 15];
+			base16_encode_single((char *)text + size, c);
+			size += 2;
 		}
 	}
 	text[size++] = '"';

@@ -5,8 +5,12 @@
 #include "bridge/proxy/resp/scripts/scripts.h"
 
 #include <endian.h>
+#include <nettle/base16.h>
+#include <nettle/sha1.h>
+#include <nettle/version.h>
 
 #define SCRIPT_SIZE_MAX 4096u
+#define SHA1_HEX_SIZE BASE16_ENCODE_LENGTH((size_t)SHA1_DIGEST_SIZE)
 
 /* The known scripts. A digest is the first eight bytes of the SHA-1 of the text after simplify(). */
 static const struct {
@@ -150,9 +154,22 @@ static struct bytes find_pattern(const struct bytes *text)
 	return quote != NULL ? (struct bytes){begin, (size_t)(quote - begin)} : (struct bytes){end, 0};
 }
 
+/* SHA-1 only identifies scripts. No security depends on it. */
+static void sha1(const uint8_t *data, size_t size, uint8_t ret_digest[SHA1_DIGEST_SIZE])
+{
+	struct sha1_ctx context;
+	sha1_init(&context);
+	sha1_update(&context, size, data);
+#if NETTLE_VERSION_MAJOR >= 4
+	sha1_digest(&context, ret_digest);
+#else
+	sha1_digest(&context, SHA1_DIGEST_SIZE, ret_digest);
+#endif
+}
+
 static enum script recognise(const struct bytes *text, struct script_details *ret_details)
 {
-	uint8_t simple[SCRIPT_SIZE_MAX], digest[SHA1_SIZE];
+	uint8_t simple[SCRIPT_SIZE_MAX], digest[SHA1_DIGEST_SIZE];
 	uint64_t begin;
 	if (text->size > SCRIPT_SIZE_MAX)
 		return SCRIPT_NONE;
@@ -167,19 +184,10 @@ static enum script recognise(const struct bytes *text, struct script_details *re
 	return pattern.size == 0 && resp_is_incr_expire((struct bytes){simple, size}, ret_details) ? SCRIPT_INCR_EXPIRE : SCRIPT_NONE;
 }
 
-static void write_hex(const uint8_t *digest, char *buf)
-{
-	for (size_t k = 0; k < SHA1_SIZE; k++) {
-		buf[2 * k] = "0123456789abcdef"[digest[k] >> 4];
-		buf[2 * k + 1] = "0123456789abcdef"[digest[k] & 15];
-	}
-	buf[2 * SHA1_SIZE] = '\0';
-}
-
 /* Looks up a script in the cache by its SHA-1 in hex. Returns NULL if it is not there. */
 static const struct resp_script *find_seen(struct resp *resp, const struct bytes *name)
 {
-	for (size_t k = 0; name->size == 2 * SHA1_SIZE && k < RESP_SCRIPTS && resp->scripts[k].script != SCRIPT_NONE; k++) {
+	for (size_t k = 0; name->size == SHA1_HEX_SIZE && k < RESP_SCRIPTS && resp->scripts[k].script != SCRIPT_NONE; k++) {
 		resp->cost_ns += 12;
 		if (strncasecmp(resp->scripts[k].name, (const char *)name->data, name->size) == 0)
 			return &resp->scripts[k];
@@ -202,13 +210,13 @@ static void reject_script(struct resp_call *call, const char *sha)
 static bool learn(struct resp_call *call, const struct bytes *text, struct resp_script *ret)
 {
 	struct resp *resp = call->resp;
-	uint8_t digest[SHA1_SIZE];
+	uint8_t digest[SHA1_DIGEST_SIZE];
 	*ret = (struct resp_script){.name = "long"}; /* Hashing a script of any length would take too long. */
 	ret->script = (uint8_t)recognise(text, &ret->details);
 	if (text->size <= SCRIPT_SIZE_MAX) {
 		resp_add_cost(call, 1500 + 20 * text->size);
 		sha1(text->data, text->size, digest);
-		write_hex(digest, ret->name);
+		base16_encode_update(ret->name, sizeof digest, digest);
 	}
 	if (ret->script == SCRIPT_NONE) {
 		reject_script(call, ret->name);
@@ -298,7 +306,7 @@ void resp_eval(struct resp_call *call)
 
 void resp_evalsha(struct resp_call *call)
 {
-	uint32_t n_keys = call->words[1].size == 2 * SHA1_SIZE ? read_n_keys(call) : 0;
+	uint32_t n_keys = call->words[1].size == SHA1_HEX_SIZE ? read_n_keys(call) : 0;
 	const struct resp_script *script = find_seen(call->resp, &call->words[1]);
 	if (script == NULL)
 		resp_fail(call, "NOSCRIPT No matching script. Please use EVAL.");

@@ -86,10 +86,6 @@ struct script_words {
 	struct script_details details; /* Only SCRIPT_INCR_EXPIRE has details. */
 };
 
-/* SHA-1 only identifies scripts. No security depends on it. */
-#define SHA1_SIZE 20u
-void sha1(const uint8_t *data, size_t size, uint8_t ret_digest[SHA1_SIZE]);
-
 /* Returns true if the text, after simplify() in scripts.c, is a hand-written "INCR, then EXPIRE". */
 bool resp_is_incr_expire(struct bytes simplified, struct script_details *ret);
 

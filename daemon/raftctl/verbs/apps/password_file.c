@@ -8,6 +8,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <nettle/base16.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -120,11 +121,10 @@ static int create_exclusively(const char *path, const char *text)
 int password_file_create(const char *path, struct kv_password_hash *ret_hash)
 {
 	uint8_t random[KV_APP_PASSWORD_LENGTH / 2];
-	char line[KV_APP_PASSWORD_LENGTH + sizeof "\n"];
+	char line[KV_APP_PASSWORD_LENGTH + sizeof "\n"] = {[KV_APP_PASSWORD_LENGTH] = '\n'};
 	if (getrandom(random, sizeof random, 0) != sizeof random)
 		return ctl_fail(CTL_FAILED, "cannot get random bytes: %s", strerror(errno));
-	for (size_t k = 0; k < sizeof random; k++)
-		(void)snprintf(line + (2 * k), sizeof "00\n", "%02x\n", random[k]); /* The next byte overwrites the line feed. */
+	base16_encode_update(line, sizeof random, random);
 	*ret_hash = kv_app_password_hash((const uint8_t *)line, KV_APP_PASSWORD_LENGTH);
 	return create_exclusively(path, line);
 }
