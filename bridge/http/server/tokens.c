@@ -1,5 +1,6 @@
 #include "bridge/http/server/tokens.h"
 
+#include "common/base/secret.h"
 #include "common/service/service.h"
 
 #include <ctype.h>
@@ -106,11 +107,7 @@ bool tokens_contain(struct bytes given)
 	bool is_found = false;
 	if (given.size > TOKEN_SIZE_MAX)
 		return false;
-	for (const struct bytes *token = tokens; token < tokens + n_tokens; token++) {
-		unsigned difference = given.size != token->size;
-		for (size_t k = 0; k < given.size; k++)
-			difference |= given.data[k] ^ token->data[k % token->size];
-		is_found |= difference == 0;
-	}
+	for (unsigned k = 0; k < n_tokens; k++)
+		is_found |= secret_equals(tokens[k], given);
 	return is_found;
 }

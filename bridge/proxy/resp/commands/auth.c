@@ -1,24 +1,16 @@
 /* AUTH, and the same option of HELLO. Most sockets have only the user "default". The applications' port has none but the applications. */
 #include "bridge/proxy/resp/internal.h"
 
+#include "common/base/secret.h"
+
 #define WRONG_PASSWORD "WRONGPASS invalid username-password pair or user is disabled."
 #define NO_DATABASE (-1)
-
-/* Compares in constant time, so that timing does not reveal the password. */
-static bool is_password(const char *password, const struct bytes *word)
-{
-	size_t size = strlen(password);
-	uint8_t difference = size != word->size;
-	for (size_t k = 0; k < word->size; k++)
-		difference |= word->data[k] ^ (uint8_t)password[size > 0 ? k % size : 0];
-	return difference == 0;
-}
 
 /* If no password is configured, any password is accepted. */
 static void log_in_default_user(struct resp_call *call, const struct bytes *name, const struct bytes *word)
 {
 	const char *password = call->resp->options.password;
-	if ((name != NULL && !line_word_is(name, "default")) || (password[0] != '\0' && !is_password(password, word)))
+	if ((name != NULL && !line_word_is(name, "default")) || (password[0] != '\0' && !secret_equals(bytes_of(password), *word)))
 		resp_fail(call, WRONG_PASSWORD);
 }
 
