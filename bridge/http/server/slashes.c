@@ -2,7 +2,7 @@
 
 #include "common/base/assert.h"
 
-#include <ctype.h>
+#include <stdlib.h>
 
 struct bytes slashes_clean(struct arena *arena, struct bytes name)
 {
@@ -25,9 +25,14 @@ void slashes_redirect(struct http_call *call)
 	const char *query = strchrnul(evhttp_request_get_uri(call->request), '?');
 	struct evbuffer *location = evbuffer_new();
 	raft_assert(location != NULL);
-	append_text(location, "/");
-	for (const uint8_t *c = path.data; c < path.data + path.size; c++)
-		evbuffer_add_printf(location, isalnum(*c) || (*c != 0 && strchr("/-._~", *c) != NULL) ? "%c" : "%%%02X", *c);
+	for (size_t at = 0, size; at <= path.size; at += size + 1) {
+		const uint8_t *slash = memchr(path.data + at, '/', path.size - at);
+		size = slash != NULL ? (size_t)(slash - path.data) - at : path.size - at;
+		char *segment = evhttp_uriencode((const char *)path.data + at, (ev_ssize_t)size, false);
+		raft_assert(segment != NULL);
+		evbuffer_add_printf(location, "/%s", segment);
+		free(segment);
+	}
 	evbuffer_add(location, query, strlen(query) + 1);
 	http_add_header(call, "Location", (const char *)evbuffer_pullup(location, -1));
 	evbuffer_free(location);

@@ -8,8 +8,8 @@
 #include "common/host/systemd/query.h"
 #include "kv/catalog/names.h"
 
-#include <ctype.h>
 #include <errno.h>
+#include <event2/http.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -91,9 +91,11 @@ int agent_ask(const struct ctl *ctl, const char *request, json_t **ret)
 
 struct fixed_string agent_escape(const char *text)
 {
-	struct fixed_string escaped = {""};
-	for (size_t at = 0; *text != '\0' && at + sizeof "%00" <= sizeof escaped.text; text++)
-		at += (size_t)snprintf(escaped.text + at, sizeof "%00", isalnum((uint8_t)*text) ? "%c" : "%%%02X", (uint8_t)*text);
+	char *encoded = evhttp_encode_uri(text);
+	if (encoded == NULL)
+		exit(ctl_out_of_memory());
+	const struct fixed_string escaped = string_format("%s", encoded);
+	free(encoded);
 	return escaped;
 }
 
