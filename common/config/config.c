@@ -2,8 +2,8 @@
  * Reads raft.conf: see config.h for the promise, README.md for the order of the steps.
  *
  * The only file of the project that includes iniparser, and of it only loading, iniparser_getstring and freeing: its typed
- * getters crash on a section's name and turn `12abc` into 12. Its dictionary is the source of the values; the scan is the source
- * of line numbers, and both must agree on every value.
+ * getters crash on a section's name and turn `12abc` into 12. The scan is the source of the values and their line numbers.
+ * A value is used only if iniparser's dictionary agrees with it.
  */
 #include "common/config/config.h"
 

@@ -7,6 +7,7 @@
 #include "common/config/parse.h"
 
 #include "common/base/assert.h"
+#include "common/base/utf8.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -128,21 +129,6 @@ bool config_parse_name(const char *text)
 	return true;
 }
 
-/* Whether each byte from 0x80 on is in a sequence of the right length. Enough to notice another encoding. */
-static bool is_utf8(const char *text)
-{
-	while (*text != '\0') {
-		unsigned char first = (unsigned char)*text++;
-		unsigned more = first < 0x80 ? 0 : first >= 0xf0 ? 3 : first >= 0xe0 ? 2 : 1;
-		if (first >= 0x80 && (first < 0xc2 || first > 0xf4))
-			return false;
-		for (; more > 0; more--)
-			if (((unsigned char)*text++ & 0xc0) != 0x80)
-				return false;
-	}
-	return true;
-}
-
 const char *config_parse_prefix(const char *text, char ret[CONFIG_PREFIX_MAX + 1])
 {
 	size_t len = strlen(text);
@@ -154,7 +140,7 @@ const char *config_parse_prefix(const char *text, char ret[CONFIG_PREFIX_MAX + 1
 	}
 	if (text[len - 1] == '*')
 		return "a prefix must not end in '*'; '*' alone stands for all keys";
-	if (!is_utf8(text))
+	if (!utf8_is_valid((const uint8_t *)text, len))
 		return "it is not valid UTF-8: save the file as UTF-8";
 	if (len > CONFIG_PREFIX_MAX)
 		return "a prefix has at most 255 bytes";
