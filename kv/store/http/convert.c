@@ -5,6 +5,7 @@
 #include "kv/store/http/convert.h"
 
 #include "common/base/assert.h"
+#include "common/base/byte_slice.h"
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
 #include "kv/store/anchor.h"
@@ -16,11 +17,6 @@
 #define SURVEYED_KEYS_PER_EFFORT 8u
 #define EFFORT_PER_PROGRESS 4096u
 
-struct byte_span {
-	const uint8_t *bytes;
-	size_t size;
-};
-
 struct full_key {
 	size_t size;
 	uint8_t bytes[KV_KEY_SIZE_MAX];
@@ -29,7 +25,7 @@ struct full_key {
 struct conversion {
 	struct kv_store *store;
 	uint64_t time_ms;
-	struct byte_span prefix; /* the prefix of the socket whose keys are being read */
+	struct bytes prefix; /* the prefix of the socket whose keys are being read */
 	struct kv_tree roots;	 /* The keys of this tree are the prefixes that have side keys, each followed by KV_RESERVED_FOLDER. */
 	uint64_t surveyed, side_keys, leases;
 	uint64_t reported_effort;
@@ -48,19 +44,19 @@ static void report_progress(struct conversion *conversion)
 
 /* Reading side keys ------------------------------------------------------------------------------------- */
 
-static void make_key(const struct conversion *conversion, enum kv_http_folder folder, struct byte_span name, struct full_key *ret_key)
+static void make_key(const struct conversion *conversion, enum kv_http_folder folder, struct bytes name, struct full_key *ret_key)
 {
 	const char *middle = kv_http_folder_name(folder);
 	size_t middle_size = strlen(middle);
 
 	ret_key->size = conversion->prefix.size + middle_size + name.size;
 	raft_assert(ret_key->size <= sizeof ret_key->bytes);
-	put_bytes(ret_key->bytes, conversion->prefix.bytes, conversion->prefix.size);
+	put_bytes(ret_key->bytes, conversion->prefix.data, conversion->prefix.size);
 	put_bytes(ret_key->bytes + conversion->prefix.size, (const uint8_t *)middle, middle_size);
-	put_bytes(ret_key->bytes + conversion->prefix.size + middle_size, name.bytes, name.size);
+	put_bytes(ret_key->bytes + conversion->prefix.size + middle_size, name.data, name.size);
 }
 
-static const struct kv_record *find(const struct conversion *conversion, enum kv_http_folder folder, struct byte_span name)
+static const struct kv_record *find(const struct conversion *conversion, enum kv_http_folder folder, struct bytes name)
 {
 	struct full_key key;
 
@@ -68,28 +64,28 @@ static const struct kv_record *find(const struct conversion *conversion, enum kv
 	return kv_tree_find(conversion->store->tree.root, key.bytes, key.size);
 }
 
-static struct byte_span value_of(const struct kv_record *record)
+static struct bytes value_of(const struct kv_record *record)
 {
-	return (struct byte_span){kv_record_value(record), kv_record_value_size(record)};
+	return (struct bytes){kv_record_value(record), kv_record_value_size(record)};
 }
 
-static struct byte_span next_word(struct byte_span *text)
+static struct bytes next_word(struct bytes *text)
 {
-	const uint8_t *space = memchr(text->bytes, ' ', text->size);
-	struct byte_span word = {text->bytes, space != NULL ? (size_t)(space - text->bytes) : text->size};
+	const uint8_t *space = memchr(text->data, ' ', text->size);
+	struct bytes word = {text->data, space != NULL ? (size_t)(space - text->data) : text->size};
 	size_t used = word.size + (space != NULL);
 
-	*text = (struct byte_span){text->bytes + used, text->size - used};
+	*text = (struct bytes){text->data + used, text->size - used};
 	return word;
 }
 
-static bool next_number(struct byte_span *text, uint64_t *ret_number)
+static bool next_number(struct bytes *text, uint64_t *ret_number)
 {
-	struct byte_span word = next_word(text);
+	struct bytes word = next_word(text);
 
 	*ret_number = 0;
 	for (size_t k = 0; k < word.size; k++) {
-		unsigned digit = word.bytes[k] - (unsigned)'0';
+		unsigned digit = word.data[k] - (unsigned)'0';
 
 		if (digit > 9 || *ret_number > (UINT64_MAX - digit) / 10)
 			return false;
@@ -99,7 +95,7 @@ static bool next_number(struct byte_span *text, uint64_t *ret_number)
 }
 
 /* The record of a session begins with LIFE_MS DELAY_MS. */
-static bool parse_session(struct byte_span text, struct kv_attributes *ret_anchor)
+static bool parse_session(struct bytes text, struct kv_attributes *ret_anchor)
 {
 	uint64_t life_ms, delay_ms;
 
@@ -111,17 +107,17 @@ static bool parse_session(struct byte_span text, struct kv_attributes *ret_ancho
 }
 
 /* A meta record is FLAGS LOCK_INDEX, followed by SESSION LIFE_MS if the key is held. LIFE_MS is 0 unless the key ends with its session. */
-static bool parse_meta(struct byte_span text, struct kv_attributes *ret_attributes)
+static bool parse_meta(struct bytes text, struct kv_attributes *ret_attributes)
 {
 	uint64_t life_ms;
 
 	*ret_attributes = (struct kv_attributes){.flags = 0};
 	if (!next_number(&text, &ret_attributes->flags) || !next_number(&text, &ret_attributes->lock_index))
 		return false;
-	struct byte_span holder = next_word(&text);
+	struct bytes holder = next_word(&text);
 	if (holder.size == SESSION_ID_SIZE && next_number(&text, &life_ms)) {
 		kv_set_lock_index(ret_attributes, ret_attributes->lock_index);
-		ret_attributes->holder = holder.bytes;
+		ret_attributes->holder = holder.data;
 		ret_attributes->holder_size = SESSION_ID_SIZE;
 		ret_attributes->attachment = life_ms != 0 ? KV_ATTACH_DELETE : KV_ATTACH_DETACH;
 	}
@@ -148,7 +144,7 @@ static void survey(struct conversion *conversion)
 	kv_tree_seek(conversion->store->tree.root, NULL, 0, &path);
 	for (bool more = kv_path_settle(&path); more; more = kv_path_next(&path)) {
 		const struct kv_record *record = kv_path_record(&path);
-		const uint8_t *key = conversion->prefix.bytes = kv_record_key(record);
+		const uint8_t *key = conversion->prefix.data = kv_record_key(record);
 
 		kv_path_prefetch_ahead(&path);
 		conversion->store->effort += ++conversion->surveyed % SURVEYED_KEYS_PER_EFFORT == 0;
@@ -174,7 +170,7 @@ static void report(struct kv_store *store, enum kv_event_kind kind, const struct
 		&(struct kv_event){.index = store->applied, .kind = (uint8_t)kind, .key = key->bytes, .key_size = (uint16_t)key->size});
 }
 
-static void put(const struct conversion *conversion, enum kv_http_folder folder, struct byte_span name, const struct kv_content *content)
+static void put(const struct conversion *conversion, enum kv_http_folder folder, struct bytes name, const struct kv_content *content)
 {
 	struct full_key key;
 	struct kv_path path;
@@ -185,7 +181,7 @@ static void put(const struct conversion *conversion, enum kv_http_folder folder,
 }
 
 /* The survey has counted the leases, so this fails only if a side key of one prefix has removed a session of another. */
-static bool put_anchor(const struct conversion *conversion, enum kv_http_folder folder, struct byte_span name, struct kv_content *content)
+static bool put_anchor(const struct conversion *conversion, enum kv_http_folder folder, struct bytes name, struct kv_content *content)
 {
 	struct kv_leases *leases = &conversion->store->leases;
 
@@ -198,12 +194,12 @@ static bool put_anchor(const struct conversion *conversion, enum kv_http_folder 
 
 static uint64_t lease_of_session(const struct conversion *conversion, const uint8_t *id)
 {
-	return kv_anchor_lease(conversion->store, find(conversion, KV_HTTP_SESSION, (struct byte_span){id, SESSION_ID_SIZE}));
+	return kv_anchor_lease(conversion->store, find(conversion, KV_HTTP_SESSION, (struct bytes){id, SESSION_ID_SIZE}));
 }
 
 /* Each of the next functions converts the side key `side`, and returns true if that key is no longer needed. */
 
-static bool convert_session(const struct conversion *conversion, struct byte_span id, const struct kv_record *side)
+static bool convert_session(const struct conversion *conversion, struct bytes id, const struct kv_record *side)
 {
 	struct kv_content content = kv_store_content(conversion->store, side);
 
@@ -226,7 +222,7 @@ static void complete_release(struct kv_store *store, struct kv_path *path, const
 	kv_store_write_reported(store, path, key->bytes, key->size, content);
 }
 
-static bool convert_meta(const struct conversion *conversion, struct byte_span name, const struct kv_record *side)
+static bool convert_meta(const struct conversion *conversion, struct bytes name, const struct kv_record *side)
 {
 	struct kv_store *store = conversion->store;
 	struct kv_attributes attributes;
@@ -258,7 +254,7 @@ static bool convert_meta(const struct conversion *conversion, struct byte_span n
 	return true;
 }
 
-static bool convert_delay(const struct conversion *conversion, struct byte_span name, const struct kv_record *side)
+static bool convert_delay(const struct conversion *conversion, struct bytes name, const struct kv_record *side)
 {
 	struct kv_store *store = conversion->store;
 	struct kv_content content = {.value = kv_record_value(side), .value_size = kv_record_value_size(side), .revision = store->applied};
@@ -281,7 +277,7 @@ static bool convert_delay(const struct conversion *conversion, struct byte_span 
 	return put_anchor(conversion, KV_HTTP_LAST, name, &content);
 }
 
-static bool convert_lock(const struct conversion *conversion, struct byte_span name, const struct kv_record *side)
+static bool convert_lock(const struct conversion *conversion, struct bytes name, const struct kv_record *side)
 {
 	(void)conversion;
 	(void)name;
@@ -305,19 +301,19 @@ static const struct kv_record *advance(const struct kv_store *store, size_t fold
 }
 
 static void convert_folder(struct conversion *conversion, enum kv_http_folder folder,
-			   bool (*convert)(const struct conversion *conversion, struct byte_span name, const struct kv_record *side))
+			   bool (*convert)(const struct conversion *conversion, struct bytes name, const struct kv_record *side))
 {
 	struct kv_store *store = conversion->store;
 	const struct kv_record *side;
 	struct full_key key;
 	struct kv_path path;
 
-	make_key(conversion, folder, (struct byte_span){.size = 0}, &key);
+	make_key(conversion, folder, (struct bytes){.size = 0}, &key);
 	size_t folder_size = key.size;
 	while ((side = advance(store, folder_size, &key)) != NULL) {
 		kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * key.size);
 		report_progress(conversion);
-		if (!convert(conversion, (struct byte_span){key.bytes + folder_size, key.size - folder_size}, side))
+		if (!convert(conversion, (struct bytes){key.bytes + folder_size, key.size - folder_size}, side))
 			continue;
 		report(store, KV_EVENT_DELETE, &key);
 		kv_tree_seek(store->tree.root, key.bytes, key.size, &path);
@@ -333,7 +329,7 @@ static void convert_prefixes(struct conversion *conversion)
 	for (bool more = kv_path_settle(&path); more; more = kv_path_next(&path)) {
 		const struct kv_record *root = kv_path_record(&path);
 
-		conversion->prefix = (struct byte_span){kv_record_key(root), kv_record_key_size(root) - strlen(KV_RESERVED_FOLDER)};
+		conversion->prefix = (struct bytes){kv_record_key(root), kv_record_key_size(root) - strlen(KV_RESERVED_FOLDER)};
 		/* A meta key needs the lease of its session and its lock key, and a delay needs the lease of the locked key. */
 		convert_folder(conversion, KV_HTTP_ID, convert_session);
 		convert_folder(conversion, KV_HTTP_META, convert_meta);
