@@ -22,6 +22,18 @@ enum ctl_exit {
 	CTL_HELD = 75,
 };
 
+/* Returns the exit status of the call from the calling function, unless it is CTL_OK. That function must have nothing to undo at this
+ * point, and must release its resources through CLEANUP. */
+#define CTL_TRY(call)                                                                                                                      \
+	do {                                                                                                                               \
+		const int tried_code = (call);                                                                                             \
+		if (tried_code != CTL_OK)                                                                                                  \
+			return tried_code;                                                                                                 \
+	} while (false)
+
+/* Passes the address of the declared variable to `release` when the variable leaves its scope. */
+#define CLEANUP(release) __attribute__((cleanup(release)))
+
 /* These two functions print a message that may quote users' text. They replace all control characters but tabs and the
  * format's own line feeds. */
 void ctl_print_text(FILE *file, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/types.h>
 
 /* Returns the folder part of the path, including its final '/'. The result is "" if the path has no '/'. */
@@ -20,6 +21,11 @@ struct file_text {
 	char *bytes; /* The owner frees the bytes, also after an error. */
 	size_t len;
 };
+
+static inline void file_text_free(struct file_text *text)
+{
+	free(text->bytes);
+}
 
 /* What is written to the stream is in *text after file_text_close. Both functions end the program if memory is short. */
 FILE *file_text_open(struct file_text *text);
