@@ -1,8 +1,8 @@
 /* See systemctl.h. */
 #include "common/host/systemctl.h"
 
+#include "common/host/child.h"
 #include "common/host/fail.h"
-#include "common/host/pause.h"
 #include "common/host/units.h"
 #include "common/base/assert.h"
 
@@ -12,7 +12,6 @@
 #include <signal.h>
 #include <spawn.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define ARGUMENTS_MAX 16u
@@ -65,23 +64,15 @@ static int make_changes_durable(const char *program, const char *action)
 
 int ctl_run_program(const char *program, const char *const *arguments, uint64_t deadline_us)
 {
-	pid_t pid = 0, ended = 0;
-	int status = 0;
-	int r = spawn_program(program, arguments, &pid);
-	while (r == 0 && (ended = waitpid(pid, &status, WNOHANG)) == 0 && ctl_pause(deadline_us))
-		;
-	if (ended < 0)
-		r = errno;
-	if (r != 0)
-		return ctl_fail(CTL_FAILED, "cannot run %s: %s", program, strerror(r));
-	if (ended == 0) {
-		(void)kill(pid, SIGTERM);
-		(void)waitpid(pid, NULL, 0);
+	pid_t pid = 0;
+	const int r = spawn_program(program, arguments, &pid);
+	const int status = r != 0 ? -r : child_wait(pid, deadline_us, SIGTERM);
+	if (status == -ETIMEDOUT)
 		return CTL_TIMEOUT;
-	}
-	const bool has_succeeded = WIFEXITED(status) && WEXITSTATUS(status) == 0;
+	if (status < 0 && status != -EINTR)
+		return ctl_fail(CTL_FAILED, "cannot run %s: %s", program, strerror(-status));
 	const char *action = action_of(program, arguments);
-	return has_succeeded ? make_changes_durable(program, action) : ctl_fail(CTL_FAILED, "%s %s has failed", program, action);
+	return status == 0 ? make_changes_durable(program, action) : ctl_fail(CTL_FAILED, "%s %s has failed", program, action);
 }
 
 int ctl_systemctl(const char *const *arguments, uint64_t deadline_us)

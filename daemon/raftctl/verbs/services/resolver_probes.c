@@ -2,6 +2,7 @@
 #include "daemon/raftctl/verbs/services/resolver_probes.h"
 
 #include "common/base/clock.h"
+#include "common/host/child.h"
 #include "common/host/pause.h"
 #include "common/transport/endpoint.h"
 #include "common/host/systemd/query.h"
@@ -14,27 +15,12 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define CONSUL_NAME "7f000001.addr.consul." /* An agent answers this name whatever its catalog has. */
 #define DNS_HEADER_SIZE 12
 #define CANNOT_EXECUTE 127
 #define ORDERED_UNITS_MAX 512u
-
-/* Returns the exit status of the child, or -1 if the child could not be started, or has not exited by the deadline. */
-static int await_child(pid_t pid, uint64_t deadline_us)
-{
-	int status = 0;
-	pid_t ended = -1;
-	while (pid > 0 && (ended = waitpid(pid, &status, WNOHANG)) == 0 && ctl_pause(deadline_us))
-		;
-	if (ended == 0) {
-		(void)kill(pid, SIGKILL);
-		(void)waitpid(pid, NULL, 0);
-	}
-	return ended > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : -1;
-}
 
 /* Lookups ---------------------------------------------------------------------------------------------- */
 
@@ -72,7 +58,7 @@ static enum lookup look_up(const char *name, int family, uint64_t deadline_us)
 			_exit(LOOKUP_FOUND);
 		_exit(r == EAI_NONAME || r == EAI_NODATA ? LOOKUP_NO_SUCH_NAME : LOOKUP_FAILED);
 	}
-	const int status = await_child(pid, deadline_us);
+	const int status = child_wait(pid, deadline_us, SIGKILL);
 	return status < 0 ? LOOKUP_FAILED : (enum lookup)status;
 }
 
@@ -131,7 +117,7 @@ struct fixed_string probe_dnsmasq_error(uint64_t deadline_us)
 				    "--conf-dir=" DNSMASQ_FOLDER ",.dpkg-dist,.dpkg-old,.dpkg-new,.rpmnew,.rpmsave,.rpmorig", NULL);
 		_exit(CANNOT_EXECUTE);
 	}
-	const int status = await_child(pid, deadline_us);
+	const int status = child_wait(pid, deadline_us, SIGKILL);
 	const bool has_error = status > 0 && status != CANNOT_EXECUTE && pread(output, said.text, sizeof said.text - 1, 0) > 0;
 	(void)close(output);
 	const char *line = has_error ? said.text + strspn(said.text, "\n") : "";
