@@ -174,7 +174,7 @@ void sync_record_delete(struct bridge_settings bridge, const char *service)
 	const struct reply_line *reply = NULL;
 	if (connection_open(&connection, bridge)) {
 		connection_limit(&connection, bridge.timeout_ms);
-		reply = connection_send(&connection, "delete", key.text, NULL) ? connection_read(&connection) : NULL;
+		reply = connection_ask(&connection, LINE_REQUEST("delete", bytes_of(key.text)));
 	}
 	connection_close(&connection);
 	if (reply == NULL || reply->kind == REPLY_ERROR)

@@ -3,10 +3,8 @@
 
 #include "common/base/assert.h"
 #include "bridge/sync/identity.h"
-#include "kv/client/blocking/quoting.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 #define REPLY_MS 15000U
 
@@ -25,9 +23,9 @@ static struct fixed_string name_of_key(const char *prefix)
 	return string_format(SYNC_TURN_FOLDER "%s", prefix);
 }
 
-static struct fixed_string word_of_pass(const struct sync_turn_key *key)
+static struct fixed_string name_of_pass(const struct sync_turn_key *key)
 {
-	return sync_word(string_format(SYNC_PASS_FOLDER "%s", key->settings->prefix).text);
+	return string_format(SYNC_PASS_FOLDER "%s", key->settings->prefix);
 }
 
 struct fixed_string sync_turn_free_command(const char *prefix)
@@ -35,19 +33,19 @@ struct fixed_string sync_turn_free_command(const char *prefix)
 	return sync_delete_command(name_of_key(prefix).text);
 }
 
-static const struct reply_line *exchange(struct sync_turn_key *key, const char *request)
+static const struct reply_line *exchange(struct sync_turn_key *key, struct line_request request)
 {
 	if (!connection_open(&key->connection, key->settings->bridge))
 		return NULL;
 	connection_limit(&key->connection, REPLY_MS);
-	const struct reply_line *reply =
-		connection_write(&key->connection, request, strlen(request)) ? connection_read(&key->connection) : NULL;
+	const struct reply_line *reply = connection_ask(&key->connection, request);
 	if (reply == NULL)
 		connection_close(&key->connection);
 	return reply;
 }
 
-static int ask(struct sync_turn_key *key, const char *request, const char *purpose, struct reply_line *ret, struct sync_problem *problem)
+static int ask(struct sync_turn_key *key, struct line_request request, const char *purpose, struct reply_line *ret,
+	       struct sync_problem *problem)
 {
 	const bool was_connected = key->connection.fd >= 0;
 	const struct reply_line *reply = exchange(key, request);
@@ -64,10 +62,10 @@ static int ask(struct sync_turn_key *key, const char *request, const char *purpo
 
 int sync_turn_key_read(struct sync_turn_key *key, struct sync_problem *problem)
 {
-	const struct fixed_string request = string_format("get %s\n", sync_word(name_of_key(key->settings->prefix).text).text);
+	const struct fixed_string name = name_of_key(key->settings->prefix);
 	struct reply_line reply;
 	key->holder = SYNC_HOLDER_UNKNOWN;
-	int code = ask(key, request.text, "read the turn", &reply, problem);
+	int code = ask(key, LINE_REQUEST("get", bytes_of(name.text)), "read the turn", &reply, problem);
 	if (code != CTL_OK)
 		return code;
 	key->revision = 0;
@@ -84,20 +82,21 @@ int sync_turn_key_read(struct sync_turn_key *key, struct sync_problem *problem)
 static int change(struct sync_turn_key *key, const char *value, const struct sync_state *passed, const char *purpose,
 		  struct sync_problem *problem)
 {
-	const struct fixed_string name = sync_word(name_of_key(key->settings->prefix).text);
-	struct file_text request;
-	struct reply_line reply;
-	FILE *file = file_text_open(&request);
-	(void)fprintf(file, "txn if %s %" PRIu64 " %s %s", name.text, key->revision, value != NULL ? "put" : "delete", name.text);
+	const struct fixed_string name = name_of_key(key->settings->prefix), revision = string_format("%" PRIu64, key->revision);
+	const struct fixed_string pass = name_of_pass(key), hash = string_format("%" PRIu64, passed != NULL ? passed->hash : 0);
+	struct bytes words[9] = {bytes_of(name.text), bytes_of(revision.text), bytes_of(value != NULL ? "put" : "delete"),
+				 bytes_of(name.text)};
+	size_t n = 4;
 	if (value != NULL)
-		ctl_add_word(file, value, strlen(value));
-	if (passed != NULL)
-		(void)fprintf(file, " put %s %" PRIu64, word_of_pass(key).text, passed->hash);
-	(void)fputc('\n', file);
-	file_text_close(file);
+		words[n++] = bytes_of(value);
+	if (passed != NULL) {
+		words[n++] = bytes_of("put");
+		words[n++] = bytes_of(pass.text);
+		words[n] = bytes_of(hash.text);
+	}
+	struct reply_line reply;
 	key->holder = SYNC_HOLDER_UNKNOWN;
-	int code = ask(key, request.bytes, purpose, &reply, problem);
-	free(request.bytes);
+	const int code = ask(key, (struct line_request){"txn if", words}, purpose, &reply, problem);
 	if (code == CTL_OK && reply.kind == REPLY_OK) {
 		key->revision = reply.revision;
 		key->holder = value != NULL ? SYNC_HOLDER_SELF : SYNC_HOLDER_NONE;
@@ -121,7 +120,7 @@ int sync_turn_key_read_pass(struct sync_turn_key *key, struct sync_pass *ret, st
 {
 	struct reply_line reply;
 	*ret = (struct sync_pass){0};
-	int code = ask(key, string_format("get %s\n", word_of_pass(key).text).text, "read the last tried change", &reply, problem);
+	int code = ask(key, LINE_REQUEST("get", bytes_of(name_of_pass(key).text)), "read the last tried change", &reply, problem);
 	if (code == CTL_OK && reply.kind == REPLY_VALUE && line_read_u64(&reply.value, &ret->hash))
 		ret->revision = reply.revision;
 	return code;
@@ -129,13 +128,9 @@ int sync_turn_key_read_pass(struct sync_turn_key *key, struct sync_pass *ret, st
 
 int sync_turn_key_delete_pass(struct sync_turn_key *key, const struct sync_pass *pass, struct sync_problem *problem)
 {
-	const struct fixed_string name = word_of_pass(key);
-	struct file_text request;
+	const struct fixed_string name = name_of_pass(key), revision = string_format("%" PRIu64, pass->revision);
+	const struct line_request request =
+		LINE_REQUEST("txn if", bytes_of(name.text), bytes_of(revision.text), bytes_of("delete"), bytes_of(name.text));
 	struct reply_line reply;
-	FILE *file = file_text_open(&request);
-	(void)fprintf(file, "txn if %s %" PRIu64 " delete %s\n", name.text, pass->revision, name.text);
-	file_text_close(file);
-	int code = ask(key, request.bytes, "forget the last tried change", &reply, problem);
-	free(request.bytes);
-	return code;
+	return ask(key, request, "forget the last tried change", &reply, problem);
 }

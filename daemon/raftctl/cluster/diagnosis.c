@@ -50,7 +50,8 @@ static void read_line(const char *line, struct diagnosis *diagnosis)
 
 static enum diagnosis_result read_reply(struct bridge_connection *connection, struct diagnosis *diagnosis)
 {
-	for (const struct reply_line *reply; (reply = connection_read(connection)) != NULL;) {
+	for (const struct reply_line *reply = connection_ask(connection, LINE_REQUEST("diagnose")); reply != NULL;
+	     reply = connection_read(connection)) {
 		if (reply->kind == REPLY_REPORTED)
 			return DIAGNOSIS_OK;
 		if (reply->kind == REPLY_ERROR) {
@@ -64,7 +65,6 @@ static enum diagnosis_result read_reply(struct bridge_connection *connection, st
 
 enum diagnosis_result diagnosis_fetch(const struct ctl *ctl, struct diagnosis *ret)
 {
-	static const char request[] = "diagnose\n";
 	struct bridge_connection connection = {.fd = -1};
 	enum diagnosis_result result = DIAGNOSIS_FAILED;
 	struct ucred peer = {0};
@@ -73,8 +73,7 @@ enum diagnosis_result diagnosis_fetch(const struct ctl *ctl, struct diagnosis *r
 		if (getsockopt(connection.fd, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof peer}) == 0)
 			ret->listener_pid = peer.pid;
 		connection_limit(&connection, ctl_local_wait_ms(ctl));
-		if (connection_write(&connection, request, strlen(request)))
-			result = read_reply(&connection, ret);
+		result = read_reply(&connection, ret);
 		connection_close(&connection);
 	} else if (connection.last_errno == ENOENT || connection.last_errno == ECONNREFUSED) {
 		result = DIAGNOSIS_NO_BRIDGE;

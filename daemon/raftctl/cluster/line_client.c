@@ -40,6 +40,8 @@ static enum ctl_exit exit_code_of(const struct reply_line *error)
 
 int line_client_report(const struct line_client *client, const struct reply_line *line)
 {
+	if (line == NULL)
+		return client->exit_code;
 	if (line->kind != REPLY_ERROR)
 		return ctl_fail(CTL_FAILED, "the bridge sent a reply that this version of raftctl cannot read");
 	if (client->deleted > 0)
@@ -69,7 +71,7 @@ const struct reply_line *line_client_give_up(struct line_client *client, int cod
 	return NULL;
 }
 
-const struct reply_line *line_client_read_next(struct line_client *client)
+static const struct reply_line *read_line(struct line_client *client)
 {
 	struct buffer *unread_lines = &client->unread_lines;
 	if (client->ctl->asks_bridge) {
@@ -145,17 +147,45 @@ static const struct reply_line *ask_engine(struct line_client *client, const str
 		client->has_connected = true;
 		code = ctl_submit(ctl, &input.call, receive_reply, client);
 	}
-	return code == CTL_OK ? line_client_read_next(client) : line_client_give_up(client, code);
+	return code == CTL_OK ? read_line(client) : line_client_give_up(client, code);
 }
 
-const struct reply_line *line_client_ask(struct line_client *client, const struct file_text *request)
+static const struct reply_line *ask_page(struct line_client *client, struct bytes after)
 {
+	CLEANUP(file_text_free) struct file_text request = line_request_format(client->request, after);
 	if (!client->ctl->asks_bridge)
-		return ask_engine(client, request);
-	const struct reply_line *line = ask_bridge(client, request);
+		return ask_engine(client, &request);
+	const struct reply_line *line = ask_bridge(client, &request);
 	if (line != NULL && line->kind == REPLY_ERROR)
-		parse_request(client, request, &(struct codec_input){0});
+		parse_request(client, &request, &(struct codec_input){0});
 	return line;
+}
+
+static const struct reply_line *follow_pages(struct line_client *client, const struct reply_line *line)
+{
+	while (line != NULL && line->kind == REPLY_MORE)
+		line = ask_page(client, line->key);
+	return line;
+}
+
+const struct reply_line *line_client_ask(struct line_client *client, struct line_request request)
+{
+	client->request = request;
+	return follow_pages(client, ask_page(client, (struct bytes){0}));
+}
+
+const struct reply_line *line_client_read_next(struct line_client *client)
+{
+	return follow_pages(client, read_line(client));
+}
+
+int line_client_count(struct line_client *client, const char *prefix, uint64_t *ret_count)
+{
+	const struct reply_line *line = line_client_ask(client, LINE_REQUEST("count --", bytes_of(prefix)));
+	if (line == NULL || line->kind != REPLY_COUNT)
+		return line_client_report(client, line);
+	*ret_count = line->number;
+	return CTL_OK;
 }
 
 void line_client_init(struct line_client *client, struct ctl *ctl, bool may_write)

@@ -15,6 +15,7 @@ struct line_client {
 	bool may_write;			     /* Error messages say whether something was changed. */
 	int exit_code;			     /* the exit status after a function has returned NULL */
 	struct bridge_connection connection; /* to the bridge */
+	struct line_request request;	     /* Each further page repeats this request. */
 	bool is_well_formed;		     /* After an error, this flag says that the request itself has the right syntax and size. */
 
 	/* The remaining fields parse requests, and execute them with the engine in this process. */
@@ -37,11 +38,15 @@ void line_client_init(struct line_client *client, struct ctl *ctl, bool may_writ
 void line_client_fini(struct line_client *client);
 
 /* These two return the first and the next line of the reply, which may be an ERR line and is valid until the next call. Without a line,
- * they print why, set client->exit_code and return NULL. */
-const struct reply_line *line_client_ask(struct line_client *client, const struct file_text *request);
+ * they print why, set client->exit_code and return NULL. Both fetch the further pages of a listing by themselves, so they never return
+ * MORE, and the request must stay valid until the last line. */
+const struct reply_line *line_client_ask(struct line_client *client, struct line_request request);
 const struct reply_line *line_client_read_next(struct line_client *client);
+/* Counts the keys with the prefix. It prints its errors, and returns an exit status. */
+int line_client_count(struct line_client *client, const char *prefix, uint64_t *ret_count) __attribute__((warn_unused_result));
 
-/* Prints the error and returns its exit status. Any other line is reported as a reply that raftctl cannot read. */
+/* Prints the error and returns its exit status. Any other line is reported as a reply that raftctl cannot read. If `line` is NULL, the
+ * function only returns client->exit_code. */
 int line_client_report(const struct line_client *client, const struct reply_line *line);
 /* Sets client->exit_code and returns NULL. */
 const struct reply_line *line_client_give_up(struct line_client *client, int code);

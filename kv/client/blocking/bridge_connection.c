@@ -3,8 +3,6 @@
 
 #include "common/config/config.h"
 #include "common/host/fail.h"
-#include "common/host/files.h"
-#include "kv/client/blocking/quoting.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -105,19 +103,29 @@ bool connection_write(struct bridge_connection *connection, const char *line, si
 	return true;
 }
 
+static bool send_page(struct bridge_connection *connection, struct line_request request, struct bytes after)
+{
+	CLEANUP(file_text_free) struct file_text line = line_request_format(request, after);
+	return connection_write(connection, line.bytes, line.len);
+}
+
 bool connection_send(struct bridge_connection *connection, const char *command, const char *key, const char *value)
 {
-	struct file_text line;
-	FILE *file = file_text_open(&line);
-	(void)fputs(command, file);
-	ctl_add_word(file, key, strlen(key));
-	if (value != NULL)
-		ctl_add_word(file, value, strlen(value));
-	(void)fputc('\n', file);
-	file_text_close(file);
-	bool sent = connection_write(connection, line.bytes, line.len);
-	free(line.bytes);
-	return sent;
+	return send_page(connection, LINE_REQUEST(command, bytes_of(key), value != NULL ? bytes_of(value) : (struct bytes){0}),
+			 (struct bytes){0});
+}
+
+const struct reply_line *connection_ask(struct bridge_connection *connection, struct line_request request)
+{
+	return send_page(connection, request, (struct bytes){0}) ? connection_read(connection) : NULL;
+}
+
+const struct reply_line *connection_read_listing(struct bridge_connection *connection, struct line_request request)
+{
+	const struct reply_line *line;
+	while ((line = connection_read(connection)) != NULL && line->kind == REPLY_MORE)
+		(void)send_page(connection, request, line->key); /* A failure shows at the next read. */
+	return line;
 }
 
 /* Returns true if the bridge closed the connection without reading all that was sent. The kernel reports that as EPIPE or ECONNRESET. */

@@ -8,6 +8,7 @@
 #include "common/host/shell_quote.h"
 #include "kv/client/base/reply_line.h"
 #include "kv/client/blocking/bridge_settings.h"
+#include "kv/client/blocking/line_request.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -44,13 +45,18 @@ bool connection_is_silent(const struct bridge_connection *connection, int ms);
 /* Returns true if connection_read can return a line without waiting. A poll of `fd` does not report such a line. */
 bool connection_has_line(const struct bridge_connection *connection);
 
-/* The next three functions return false or NULL if the connection is broken. */
+/* The next five functions return false or NULL if the connection is broken. */
 bool connection_write(struct bridge_connection *connection, const char *line, size_t len);
 /* Sends `command` unchanged, and then the key and the value, which are quoted where necessary. The value may be NULL. */
 bool connection_send(struct bridge_connection *connection, const char *command, const char *key, const char *value);
 /* Reads and parses the next line. The result and connection->last_line are valid until the next read of any connection. A NUL
  * follows the text of a REPLY_ERROR or REPLY_STUCK line. */
 const struct reply_line *connection_read(struct bridge_connection *connection);
+/* Sends the request, and reads the first line of the reply. */
+const struct reply_line *connection_ask(struct bridge_connection *connection, struct line_request request);
+/* Works like connection_read, but asks for the next page of the request instead of returning MORE. */
+const struct reply_line *connection_read_listing(struct bridge_connection *connection, struct line_request request);
+
 /* Call this after a failure. True means that the bridge stopped before it read the request, so nothing was executed. */
 bool connection_is_unread(const struct bridge_connection *connection);
 

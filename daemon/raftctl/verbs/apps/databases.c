@@ -2,11 +2,9 @@
 #include "daemon/raftctl/verbs/apps/databases.h"
 
 #include "daemon/raftctl/cluster/line_client.h"
-#include "kv/client/blocking/quoting.h"
 #include "kv/format/extended_app_table.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 bool app_has_databases(const struct kv_app *app)
@@ -31,25 +29,9 @@ int app_check_has_databases(const struct kv_app *app, const char *feature)
 
 static int count_folder(struct ctl *ctl, const char *folder, uint64_t *ret_keys)
 {
-	struct file_text request = {0};
-	struct line_client client;
-	int code = CTL_OK;
-	FILE *file = file_text_open(&request);
-	(void)fputs("count", file);
-	ctl_add_word(file, folder, strlen(folder));
-	(void)fputc('\n', file);
-	file_text_close(file);
+	CLEANUP(line_client_fini) struct line_client client;
 	line_client_init(&client, ctl, false);
-	const struct reply_line *line = line_client_ask(&client, &request);
-	if (line == NULL)
-		code = client.exit_code;
-	else if (line->kind == REPLY_COUNT)
-		*ret_keys = line->number;
-	else
-		code = line_client_report(&client, line);
-	line_client_fini(&client);
-	free(request.bytes);
-	return code;
+	return line_client_count(&client, folder, ret_keys);
 }
 
 int app_count_keys(struct ctl *ctl, const struct kv_app *app, uint64_t *ret_keys)

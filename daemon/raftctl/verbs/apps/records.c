@@ -14,43 +14,33 @@
 #include <inttypes.h>
 #include <string.h>
 
-static const struct reply_line *ask(struct line_client *client, struct fixed_string request)
+static struct fixed_string key_of(const char *name)
 {
-	return line_client_ask(client, &(struct file_text){request.text, strlen(request.text)});
+	return string_format(KV_HTTP_APPS_FOLDER "%s", name);
 }
 
 /* A missing record has the value "". */
 static int read_record(struct ctl *ctl, const char *name, struct fixed_string *ret)
 {
-	struct line_client client;
-	int code = CTL_OK;
+	CLEANUP(line_client_fini) struct line_client client;
 	line_client_init(&client, ctl, false);
-	const struct reply_line *line = ask(&client, string_format("get " KV_HTTP_APPS_FOLDER "%s\n", name));
+	const struct reply_line *line = line_client_ask(&client, LINE_REQUEST("get", bytes_of(key_of(name).text)));
 	*ret = (struct fixed_string){""};
-	if (line == NULL)
-		code = client.exit_code;
-	else if (line->kind == REPLY_VALUE)
+	if (line == NULL || (line->kind != REPLY_VALUE && line->kind != REPLY_NOT_FOUND))
+		return line_client_report(&client, line);
+	if (line->kind == REPLY_VALUE)
 		*ret = string_format("%.*s", (int)line->value.size, (const char *)line->value.data);
-	else if (line->kind != REPLY_NOT_FOUND)
-		code = line_client_report(&client, line);
-	line_client_fini(&client);
-	return code;
+	return CTL_OK;
 }
 
 /* A full store is no error, because it must not prevent locking out the application that may have filled it. */
 static int write_record(struct ctl *ctl, const char *name, const char *value, bool *ret_is_full)
 {
-	struct line_client client;
-	int code = CTL_OK;
+	CLEANUP(line_client_fini) struct line_client client;
 	line_client_init(&client, ctl, true);
-	const struct reply_line *line = ask(&client, string_format("put " KV_HTTP_APPS_FOLDER "%s %s\n", name, value));
+	const struct reply_line *line = line_client_ask(&client, LINE_REQUEST("put", bytes_of(key_of(name).text), bytes_of(value)));
 	*ret_is_full = line != NULL && (reply_line_is_error(line, LINE_E_STORE_FULL) || reply_line_is_error(line, LINE_E_QUOTA));
-	if (line == NULL)
-		code = client.exit_code;
-	else if (line->kind != REPLY_OK && !*ret_is_full)
-		code = line_client_report(&client, line);
-	line_client_fini(&client);
-	return code;
+	return *ret_is_full || (line != NULL && line->kind == REPLY_OK) ? CTL_OK : line_client_report(&client, line);
 }
 
 /* Generations ------------------------------------------------------------------------------------------ */

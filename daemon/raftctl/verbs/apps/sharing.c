@@ -5,11 +5,9 @@
 #include "daemon/raftctl/cluster/line_client.h"
 #include "bridge/sync/host/record.h"
 #include "bridge/sync/sharing.h"
-#include "kv/client/blocking/quoting.h"
 
 #include <ctype.h>
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 bool app_prefix_is_delimited(const struct kv_app *app)
@@ -19,43 +17,17 @@ bool app_prefix_is_delimited(const struct kv_app *app)
 
 /* Connected services ----------------------------------------------------------------------------------- */
 
-/* Reads one page of the records of connected services. *after is the last key of the previous page, and is "" after the last page. */
-static int find_service_in_page(struct line_client *client, const struct kv_app *app, struct fixed_string *after, struct fixed_string *ret)
-{
-	struct file_text request = {0};
-	struct sync_record record;
-	FILE *file = file_text_open(&request);
-	(void)fputs(after->text[0] != '\0' ? "scan -a" : "scan", file);
-	if (after->text[0] != '\0')
-		ctl_add_word(file, after->text, strlen(after->text));
-	(void)fputs(" " SYNC_RECORD_FOLDER "\n", file);
-	file_text_close(file);
-	const struct reply_line *line = line_client_ask(client, &request);
-	for (; line != NULL && line->kind == REPLY_KEY; line = line_client_read_next(client))
-		if (line->value.data != NULL && sync_record_decode(line->value, &record) && prefixes_overlap(app->prefix, record.prefix))
-			*ret = string_format("a service is connected to %s", shell_quote(record.prefix).text);
-	free(request.bytes);
-	if (line == NULL)
-		return client->exit_code;
-	if (line->kind != REPLY_MORE && line->kind != REPLY_OK)
-		return line_client_report(client, line);
-	*after = line->kind == REPLY_MORE ? string_format("%.*s", (int)line->key.size, (const char *)line->key.data)
-					  : (struct fixed_string){""};
-	return CTL_OK;
-}
-
 /* Leaves *ret unchanged unless a service on some host is connected to keys of the application's prefix. */
 static int find_service(struct ctl *ctl, const struct kv_app *app, struct fixed_string *ret)
 {
-	struct line_client client;
-	struct fixed_string after = {""};
-	int code;
+	CLEANUP(line_client_fini) struct line_client client;
+	struct sync_record record;
 	line_client_init(&client, ctl, false);
-	do
-		code = find_service_in_page(&client, app, &after, ret);
-	while (code == CTL_OK && after.text[0] != '\0');
-	line_client_fini(&client);
-	return code;
+	const struct reply_line *line = line_client_ask(&client, LINE_REQUEST("scan", bytes_of(SYNC_RECORD_FOLDER)));
+	for (; line != NULL && line->kind == REPLY_KEY; line = line_client_read_next(&client))
+		if (line->value.data != NULL && sync_record_decode(line->value, &record) && prefixes_overlap(app->prefix, record.prefix))
+			*ret = string_format("a service is connected to %s", shell_quote(record.prefix).text);
+	return line != NULL && line->kind == REPLY_OK ? CTL_OK : line_client_report(&client, line);
 }
 
 static int check_services(struct ctl *ctl, const struct kv_app *app)

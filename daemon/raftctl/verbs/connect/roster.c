@@ -4,7 +4,6 @@
 #include "bridge/sync/identity.h"
 #include "bridge/sync/prefix_watch.h"
 #include "bridge/sync/host/turn_key.h"
-#include "kv/client/blocking/quoting.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -43,11 +42,16 @@ static void add_turn(struct sync_roster *roster, struct bytes key, struct bytes 
 	copy_word(turn->holder, value, 0);
 }
 
-/* Reads one page of a scan. *ret_request is the request for the next page, or empty. */
-static int read_page(struct bridge_connection *connection, struct sync_roster *roster, struct file_text *ret_request)
+static int read_folder(struct bridge_settings bridge, struct sync_roster *roster)
 {
+	CLEANUP(connection_close) struct bridge_connection connection = {.fd = -1};
+	const struct line_request scan = LINE_REQUEST("scan", bytes_of(KV_HTTP_SYNC_FOLDER));
+	if (!connection_open(&connection, bridge))
+		return ctl_fail(CTL_UNREACHABLE, "%s", connection.error_text);
+	connection_limit(&connection, bridge.timeout_ms);
+	(void)connection_send(&connection, scan.command, KV_HTTP_SYNC_FOLDER, NULL); /* A failure shows at the next read. */
 	const struct reply_line *line;
-	while ((line = connection_read(connection)) != NULL && line->kind == REPLY_KEY) {
+	while ((line = connection_read_listing(&connection, scan)) != NULL && line->kind == REPLY_KEY) {
 		if (line->value.data == NULL)
 			return ctl_unreadable_answer();
 		if (bytes_begin_with(line->key, bytes_of(SYNC_RECORD_FOLDER)))
@@ -56,36 +60,11 @@ static int read_page(struct bridge_connection *connection, struct sync_roster *r
 			add_turn(roster, line->key, line->value);
 	}
 	if (line == NULL)
-		return ctl_fail(connection->last_errno == EAGAIN ? CTL_TIMEOUT : CTL_UNREACHABLE, "%s", connection->error_text);
+		return ctl_fail(connection.last_errno == EAGAIN ? CTL_TIMEOUT : CTL_UNREACHABLE, "%s", connection.error_text);
 	if (line->kind == REPLY_ERROR)
 		return ctl_fail(connection_is_temporary_error(line) ? CTL_TIMEOUT : CTL_FAILED, "cannot read the records: %s",
-				connection->last_line);
-	if (line->kind != REPLY_MORE)
-		return line->kind == REPLY_OK ? CTL_OK : ctl_unreadable_answer();
-	FILE *file = file_text_open(ret_request);
-	(void)fputs("scan -a", file);
-	ctl_add_word(file, line->key.data, line->key.size);
-	(void)fputs(" " KV_HTTP_SYNC_FOLDER "\n", file);
-	file_text_close(file);
-	return CTL_OK;
-}
-
-static int read_folder(struct bridge_settings bridge, struct sync_roster *roster)
-{
-	struct bridge_connection connection = {.fd = -1};
-	if (!connection_open(&connection, bridge))
-		return ctl_fail(CTL_UNREACHABLE, "%s", connection.error_text);
-	connection_limit(&connection, bridge.timeout_ms);
-	(void)connection_send(&connection, "scan", KV_HTTP_SYNC_FOLDER, NULL); /* A failure shows at the next read. */
-	struct file_text request = {0};
-	int code;
-	while ((code = read_page(&connection, roster, &request)) == CTL_OK && request.bytes != NULL) {
-		(void)connection_write(&connection, request.bytes, request.len);
-		free(request.bytes);
-		request = (struct file_text){0};
-	}
-	connection_close(&connection);
-	return code;
+				connection.last_line);
+	return line->kind == REPLY_OK ? CTL_OK : ctl_unreadable_answer();
 }
 
 static int by_prefix_and_name(const void *first, const void *second)

@@ -11,12 +11,11 @@
 /* Returns why the bridge on this host is stuck, or NULL. It is no error if the host has no bridge, or if this user may not use it. */
 static const char *ask_bridge(const struct ctl *ctl)
 {
-	static const char request[] = "health\n";
 	struct bridge_connection connection = {.fd = -1};
 	if (!connection_open(&connection, options_for_bridge(&ctl->options)))
 		return NULL;
 	connection_limit(&connection, ctl_local_wait_ms(ctl));
-	const struct reply_line *reply = connection_write(&connection, request, strlen(request)) ? connection_read(&connection) : NULL;
+	const struct reply_line *reply = connection_ask(&connection, LINE_REQUEST("health"));
 	connection_close(&connection);
 	if (reply == NULL)
 		return connection.last_errno == EAGAIN ? "it does not reply; see 'systemctl status raft-bridge'" : NULL;

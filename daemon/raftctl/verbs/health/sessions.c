@@ -4,8 +4,6 @@
 #include "daemon/raftctl/base/terminal.h"
 #include "kv/client/blocking/quoting.h"
 
-#include <stdlib.h>
-
 #define REPORTED_MAX 16U
 
 struct session_report {
@@ -39,42 +37,18 @@ static void report_key(struct session_report *report, struct bytes key, const st
 	puts(" even if its client has died; 'raftctl locks' lists all locks");
 }
 
-static const struct reply_line *request_page(struct line_client *client, struct bytes after)
-{
-	struct file_text request;
-	FILE *file = file_text_open(&request);
-	(void)fputs("scan -l -k", file);
-	if (after.size > 0) {
-		(void)fputs(" -a", file);
-		ctl_add_word(file, after.data, after.size);
-	}
-	(void)fputs(" \"\"\n", file);
-	file_text_close(file);
-	const struct reply_line *line = line_client_ask(client, &request);
-	free(request.bytes);
-	return line;
-}
-
 /* An error is only a warning, because the other checks say why the cluster serves no reads. */
 void sessions_report(struct ctl *ctl, const struct survey *survey, struct json *json)
 {
 	if (survey->leader == NULL || survey->leader->client_leases == 0)
 		return;
 	struct session_report report = {.json = json};
-	struct line_client client;
+	CLEANUP(line_client_fini) struct line_client client;
 	line_client_init(&client, ctl, false);
-	const struct reply_line *line = request_page(&client, (struct bytes){0});
-	while (line != NULL && (line->kind == REPLY_KEY || line->kind == REPLY_MORE)) {
-		if (line->kind == REPLY_KEY) {
-			report_key(&report, line->key, &line->details);
-			line = line_client_read_next(&client);
-		} else {
-			line = request_page(&client, line->key);
-		}
-	}
-	const bool is_complete = line != NULL && line->kind == REPLY_OK;
-	line_client_fini(&client);
-	if (!is_complete)
+	const struct reply_line *line = line_client_ask(&client, LINE_REQUEST("scan -l -k", bytes_of("")));
+	for (; line != NULL && line->kind == REPLY_KEY; line = line_client_read_next(&client))
+		report_key(&report, line->key, &line->details);
+	if (line == NULL || line->kind != REPLY_OK)
 		ctl_warn_unread(survey->leader->id, "sessions");
 	if (json != NULL && report.n_leases > 0)
 		json_end_array(json);

@@ -382,9 +382,8 @@ static void advise(const struct ctl *ctl, const struct survey *survey)
 /* Prints the bridge's status line for each member unchanged. */
 static int print_lines(struct line_client *client)
 {
-	char request[] = "status\n";
 	bool has_leader = false, has_reply = false;
-	const struct reply_line *line = line_client_ask(client, &(struct file_text){request, strlen(request)});
+	const struct reply_line *line = line_client_ask(client, LINE_REQUEST("status"));
 	if (line != NULL && line->kind == REPLY_ERROR)
 		return line_client_report(client, line);
 	for (; line != NULL && line->kind == REPLY_MEMBER; line = line_client_read_next(client)) {
@@ -404,11 +403,9 @@ static int ask_bridge(struct ctl *ctl)
 					    "leave out --json to ask the bridge");
 	if (ctl->options.id != 0)
 		return line_client_reject_id();
-	struct line_client client;
+	CLEANUP(line_client_fini) struct line_client client;
 	line_client_init(&client, ctl, false);
-	const int code = print_lines(&client);
-	line_client_fini(&client);
-	return code;
+	return print_lines(&client);
 }
 
 int ctl_status(struct ctl *ctl)

@@ -23,13 +23,16 @@
 #include <string.h>
 #include <unistd.h>
 
+/* Besides the arguments, a request has at most three options with their values, "--", and the word that ends the list. */
+#define OTHER_WORDS_MAX 8U
+
 struct key_value_client {
 	struct ctl *ctl;
 	struct line_client line;
 	int input_argument; /* the index of the argument that standard input replaces; 0: none */
 	struct bytes input;
-	uint8_t last_key[KV_KEY_SIZE_MAX]; /* scan and range continue after this key. */
-	size_t last_key_size;		   /* 0: the scan starts at the beginning */
+	struct fixed_string command; /* the request's command, with the options that have no value */
+	struct bytes *words;	     /* the request's further words */
 	struct json json;
 	uint64_t n_printed;
 	uint64_t n_spared; /* the locks and anchors that a dry run has left out */
@@ -288,52 +291,37 @@ static int report_aborted(const struct ctl *ctl, const struct reply_line *error)
 
 /* Sending the request --------------------------------------------------------------------------------- */
 
-static void add_option(FILE *file, const char *option, const char *argument)
+static struct bytes *add_option(struct bytes *word, const char *option, const char *argument)
 {
-	if (argument == NULL)
-		return;
-	(void)fputs(option, file);
-	ctl_add_word(file, argument, strlen(argument));
+	if (argument != NULL) {
+		*word++ = bytes_of(option);
+		*word++ = bytes_of(argument);
+	}
+	return word;
 }
 
-static void format_request(const struct key_value_client *client, struct file_text *ret)
+static struct line_request make_request(struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
 	const struct ctl_options *options = &ctl->options;
-	FILE *file = file_text_open(ret);
-	(void)fprintf(file, "%s%s%s%s", ctl->command, options->stale ? " -s" : "", options->keys ? " -k" : "",
-		      options->prefix ? " -p" : "");
-	if (options->prefix && options->yes && ctl->arguments[0][0] == '\0')
-		(void)fputs(" --yes", file);
-	if (options->dry_run)
-		(void)fputs(" -x", file);
-	add_option(file, " -t", options->ttl);
-	add_option(file, " -l", options->lease);
-	add_option(file, " -f", options->flags);
-	if (client->last_key_size > 0) {
-		(void)fputs(" -a", file);
-		ctl_add_word(file, client->last_key, client->last_key_size);
-	}
+	const bool confirms_all = options->prefix && options->yes && ctl->arguments[0][0] == '\0';
+	client->command = string_format("%s%s%s%s%s%s", ctl->command, options->stale ? " -s" : "", options->keys ? " -k" : "",
+					options->prefix ? " -p" : "", confirms_all ? " --yes" : "", options->dry_run ? " -x" : "");
+	struct bytes *word = add_option(client->words, "-t", options->ttl);
+	word = add_option(word, "-l", options->lease);
+	word = add_option(word, "-f", options->flags);
 	if (is(client, "scan") || is(client, "range") || is(client, "count") || is(client, "expire") || is(client, "ttl") ||
 	    is(client, "inspect"))
-		(void)fputs(" --", file);
-	for (int k = 0; k < ctl->n_arguments; k++) {
-		if (k > 0 && k == client->input_argument)
-			ctl_add_word(file, client->input.data, client->input.size);
-		else
-			ctl_add_word(file, ctl->arguments[k], strlen(ctl->arguments[k]));
-	}
-	(void)fputc('\n', file);
-	file_text_close(file);
+		*word++ = bytes_of("--");
+	for (int k = 0; k < ctl->n_arguments; k++)
+		*word++ = k > 0 && k == client->input_argument ? client->input : bytes_of(ctl->arguments[k]);
+	return (struct line_request){client->command.text, client->words};
 }
 
 /* Sends the request and returns the first line of the reply. After an error it sets client->line.exit_code and returns NULL. */
 static const struct reply_line *ask(struct key_value_client *client)
 {
-	struct file_text request;
-	format_request(client, &request);
-	const struct reply_line *line = line_client_ask(&client->line, &request);
-	free(request.bytes);
+	const struct reply_line *line = line_client_ask(&client->line, make_request(client));
 	if (line == NULL || line->kind != REPLY_ERROR || reply_line_is_error(line, LINE_E_PARTIAL))
 		return line;
 	if (is_aborted(client, line))
@@ -376,14 +364,8 @@ static void print_key(struct key_value_client *client, const char *tag, const st
 /* The reply to ttl is only about the key's own TTL, but a lease can end the key, too. */
 static void mention_lease(struct key_value_client *client)
 {
-	struct file_text request;
-	FILE *file = file_text_open(&request);
-	add_option(file, "inspect --", client->ctl->arguments[0]);
-	(void)fputc('\n', file);
-	file_text_close(file);
 	(void)fflush(stdout); /* The note follows the TTL also in a pipe. raftctl checks stdout before it exits. */
-	const struct reply_line *line = line_client_ask(&client->line, &request);
-	free(request.bytes);
+	const struct reply_line *line = line_client_ask(&client->line, LINE_REQUEST("inspect --", bytes_of(client->ctl->arguments[0])));
 	if (line == NULL || line->kind != REPLY_KEY)
 		return;
 	const struct kv_details *details = &line->details;
@@ -435,23 +417,6 @@ static int print_single(struct key_value_client *client)
 	return CTL_OK;
 }
 
-static int count_keys(struct key_value_client *client, const char *prefix, uint64_t *ret_count)
-{
-	struct file_text request;
-	FILE *file = file_text_open(&request);
-	add_option(file, "count --", prefix);
-	(void)fputc('\n', file);
-	file_text_close(file);
-	const struct reply_line *line = line_client_ask(&client->line, &request);
-	free(request.bytes);
-	if (line == NULL)
-		return client->line.exit_code;
-	if (line->kind != REPLY_COUNT)
-		return line_client_report(&client->line, line);
-	*ret_count = line->number;
-	return CTL_OK;
-}
-
 /* `delete -p web` was probably meant for the folder web/ if that has keys, and must then not take website/ with it. */
 static int check_neighbours(struct key_value_client *client)
 {
@@ -461,9 +426,9 @@ static int check_neighbours(struct key_value_client *client)
 	if (client->ctl->options.yes || size == 0 || size == KV_KEY_SIZE_MAX || prefix[size - 1] == '/')
 		return CTL_OK;
 	const struct fixed_string folder = string_format("%s/", prefix);
-	int code = count_keys(client, folder.text, &n_in_folder);
+	int code = line_client_count(&client->line, folder.text, &n_in_folder);
 	if (code == CTL_OK && n_in_folder > 0)
-		code = count_keys(client, prefix, &n_all);
+		code = line_client_count(&client->line, prefix, &n_all);
 	if (code != CTL_OK || n_all <= n_in_folder)
 		return code;
 	return ctl_fail(CTL_USAGE,
@@ -480,20 +445,6 @@ static const struct reply_line *print_keys(struct key_value_client *client, cons
 	return line;
 }
 
-/* Prints the first page, which begins with this line, and then asks for the further pages. */
-static int print_pages(struct key_value_client *client, const struct reply_line *line)
-{
-	for (;; line = ask(client)) {
-		line = print_keys(client, client->ctl->options.revisions ? "" : NULL, line);
-		if (line == NULL)
-			return client->line.exit_code;
-		if (line->kind != REPLY_MORE)
-			return line->kind == REPLY_OK ? CTL_OK : line_client_report(&client->line, line);
-		memcpy(client->last_key, line->key.data, line->key.size);
-		client->last_key_size = line->key.size;
-	}
-}
-
 /* After a failure, the list ends visibly incomplete. */
 static int print_range(struct key_value_client *client)
 {
@@ -502,7 +453,8 @@ static int print_range(struct key_value_client *client)
 		return client->line.exit_code; /* The request failed before any member was asked. */
 	if (client->ctl->options.json)
 		json_begin_array(&client->json, NULL);
-	int code = print_pages(client, line);
+	line = print_keys(client, client->ctl->options.revisions ? "" : NULL, line);
+	const int code = line != NULL && line->kind == REPLY_OK ? CTL_OK : line_client_report(&client->line, line);
 	if (!client->ctl->options.json)
 		return code != CTL_OK && client->n_printed > 0 ? ctl_mark_incomplete(code) : code;
 	if (code == CTL_OK)
@@ -617,8 +569,12 @@ static int run(struct key_value_client *client)
 int ctl_kv(struct ctl *ctl)
 {
 	struct key_value_client client = {.ctl = ctl, .json.file = stdout};
+	client.words = calloc((size_t)ctl->n_arguments + OTHER_WORDS_MAX, sizeof *client.words);
+	if (client.words == NULL)
+		return ctl_out_of_memory();
 	line_client_init(&client.line, ctl, is(&client, "put") || is(&client, "expire") || is(&client, "delete") || is(&client, "txn"));
 	int code = run(&client);
 	line_client_fini(&client.line);
+	free(client.words);
 	return code;
 }

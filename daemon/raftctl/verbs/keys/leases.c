@@ -1,4 +1,5 @@
 /* raftctl lease and raftctl locks. Both send requests of the line protocol. */
+#include "common/base/assert.h"
 #include "daemon/raftctl/base/arguments.h"
 #include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/cluster/ask.h"
@@ -17,6 +18,7 @@
 #include <search.h>
 #include <stdlib.h>
 
+#define WORDS_MAX 4U /* The longest request has "--" and three arguments. */
 #define RENEWALS_PER_TTL 3U
 #define RENEWAL_PAUSE_MAX_MS 60000U
 #define SHOWN_VALUE_MAX 60U
@@ -63,45 +65,27 @@ static int accept_reply(struct lease_client *client, const struct reply_line *li
 	return line->kind == REPLY_NOT_FOUND ? no_lease(client) : CTL_OK;
 }
 
-/* Sends the request, and returns the first line of its reply. If the previous reply was a page with MORE, it asks for the next page. */
-static const struct reply_line *send_request(struct lease_client *client, const char *command, const char *const *arguments,
-					     int n_arguments)
-{
-	struct file_text request;
-	FILE *file = file_text_open(&request);
-	(void)fputs(command, file);
-	if (client->reply.kind == REPLY_MORE) {
-		(void)fputs(" -a", file);
-		ctl_add_word(file, client->reply.key.data, client->reply.key.size);
-	}
-	(void)fputs(" --", file);
-	for (int k = 0; k < n_arguments; k++)
-		ctl_add_word(file, arguments[k], strlen(arguments[k]));
-	(void)fputc('\n', file);
-	file_text_close(file);
-	client->reply = (struct reply_line){0};
-	const struct reply_line *line = line_client_ask(&client->line, &request);
-	free(request.bytes);
-	return line;
-}
-
 /* Sends the command with the arguments of the command line. */
 static int ask(struct lease_client *client, const char *command)
 {
 	const struct ctl *ctl = client->ctl;
-	return accept_reply(client, send_request(client, command, (const char *const *)ctl->arguments, ctl->n_arguments));
+	struct bytes words[WORDS_MAX + 1] = {bytes_of("--")};
+	raft_assert((unsigned)ctl->n_arguments < WORDS_MAX);
+	for (int k = 0; k < ctl->n_arguments; k++)
+		words[k + 1] = bytes_of(ctl->arguments[k]);
+	return accept_reply(client, line_client_ask(&client->line, (struct line_request){command, words}));
 }
 
-/* Calls `visit` for each item on all pages of a listing. */
+/* Calls `visit` for each item of a listing. */
 static int for_each(struct lease_client *client, const char *command, const char *argument, int (*visit)(struct lease_client *client))
 {
-	int code;
-	do {
-		code = accept_reply(client, send_request(client, command, &argument, 1));
-		while (code == CTL_OK && client->reply.kind == REPLY_KEY && (code = visit(client)) == CTL_OK)
-			code = accept_reply(client, line_client_read_next(&client->line));
-	} while (code == CTL_OK && client->reply.kind == REPLY_MORE);
-	return code != CTL_OK || client->reply.kind == REPLY_OK ? code : line_client_report(&client->line, &client->reply);
+	const struct line_request request = LINE_REQUEST(command, bytes_of("--"), bytes_of(argument));
+	CTL_TRY(accept_reply(client, line_client_ask(&client->line, request)));
+	while (client->reply.kind == REPLY_KEY) {
+		CTL_TRY(visit(client));
+		CTL_TRY(accept_reply(client, line_client_read_next(&client->line)));
+	}
+	return client->reply.kind == REPLY_OK ? CTL_OK : line_client_report(&client->line, &client->reply);
 }
 
 /* Output ----------------------------------------------------------------------------------------------- */

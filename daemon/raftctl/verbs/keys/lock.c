@@ -54,7 +54,7 @@ struct lock {
 /* Sends the request with the key, and returns the reply. Returns NULL if the connection is broken. */
 static const struct reply_line *ask(struct lock *lock, const char *request)
 {
-	return connection_send(&lock->connection, request, lock->key, NULL) ? connection_read(&lock->connection) : NULL;
+	return connection_ask(&lock->connection, LINE_REQUEST(request, bytes_of(lock->key)));
 }
 
 /* Reads the key on a second connection, so that the waiting request keeps its place in the queue. Returns false, with the cause in
@@ -65,7 +65,7 @@ static bool probe_cluster(struct lock *lock)
 	const struct reply_line *reply = NULL;
 	if (connection_open(&probe, options_for_bridge(&lock->ctl->options))) {
 		connection_limit(&probe, lock->ctl->options.timeout_ms);
-		reply = connection_send(&probe, "get", lock->key, NULL) ? connection_read(&probe) : NULL;
+		reply = connection_ask(&probe, LINE_REQUEST("get", bytes_of(lock->key)));
 		connection_close(&probe);
 	}
 	if (reply != NULL && !connection_is_temporary_error(reply))

@@ -17,7 +17,7 @@
 #define REPLY_MS 5000U
 
 /* Returns the reply. Its value, if it has one, is copied to *ret_value, because the words of a reply end with the client. */
-static struct reply_line ask(struct ctl *ctl, struct fixed_string request, struct fixed_string *ret_value)
+static struct reply_line ask(struct ctl *ctl, const char *request, struct fixed_string *ret_value)
 {
 	const struct ctl_options given = ctl->options;
 	struct line_client client;
@@ -25,7 +25,7 @@ static struct reply_line ask(struct ctl *ctl, struct fixed_string request, struc
 	ctl->options.id = 0;
 	ctl->options.timeout_ms = REPLY_MS;
 	line_client_init(&client, ctl, true);
-	const struct reply_line *line = line_client_ask(&client, &(struct file_text){.bytes = request.text, .len = strlen(request.text)});
+	const struct reply_line *line = line_client_ask(&client, LINE_REQUEST(request));
 	struct reply_line reply = {.kind = REPLY_CLOSED};
 	if (line != NULL)
 		reply = (struct reply_line){.kind = line->kind, .revision = line->revision, .number = line->number};
@@ -40,13 +40,13 @@ bool restart_turn_read(struct ctl *ctl, struct restart_turn *turn)
 {
 	struct fixed_string value = {""};
 	char *suffix;
-	const struct reply_line key = ask(ctl, string_format("get " TURN_KEY "\n"), &value);
+	const struct reply_line key = ask(ctl, "get " TURN_KEY, &value);
 	if (key.kind == REPLY_NOT_FOUND)
 		*turn = (struct restart_turn){0};
 	if (key.kind != REPLY_VALUE || key.revision == turn->revision)
 		return key.kind == REPLY_VALUE || key.kind == REPLY_NOT_FOUND;
 	/* The remaining TTL gives the age of the turn without comparing the clocks of two hosts. */
-	const struct reply_line ttl = ask(ctl, string_format("ttl " TURN_KEY "\n"), NULL);
+	const struct reply_line ttl = ask(ctl, "ttl " TURN_KEY, NULL);
 	const uint64_t full_ms = TURN_TTL_S * 1000ULL, left_ms = ttl.kind == REPLY_TTL ? min_u64(ttl.number, full_ms) : full_ms;
 	turn->revision = key.revision;
 	turn->member = strtoull(value.text, &suffix, 10);
@@ -57,7 +57,7 @@ bool restart_turn_read(struct ctl *ctl, struct restart_turn *turn)
 
 static struct reply_line change(struct ctl *ctl, const struct restart_turn *turn, const char *operation)
 {
-	return ask(ctl, string_format("txn if " TURN_KEY " %" PRIu64 " %s\n", turn->revision, operation), NULL);
+	return ask(ctl, string_format("txn if " TURN_KEY " %" PRIu64 " %s", turn->revision, operation).text, NULL);
 }
 
 static struct reply_line put(struct ctl *ctl, const struct restart_turn *turn, uint64_t member, const char *suffix)
