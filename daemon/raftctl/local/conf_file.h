@@ -1,8 +1,20 @@
-/* Makes, checks and writes the raft.conf of this host. */
+/* Locks, makes, checks and writes the raft.conf of this host. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_LOCAL_CONF_FILE_H
 #define RAFT_KV_DAEMON_RAFTCTL_LOCAL_CONF_FILE_H
 
+#include "daemon/raftctl/cluster/ctl.h"
 #include "daemon/raftctl/local/conf_edit.h"
+
+/* Takes the lock that each edit of raft.conf holds from its first read on, and keeps it until raftctl exits. It waits for another command
+ * for at most --timeout, and fails at once if this user cannot change the file. */
+int conf_lock(const struct ctl *ctl) __attribute__((warn_unused_result));
+/* Returns the descriptor of raft.conf's folder that conf_lock locks, or -1 with errno set. The caller must not close it. */
+int conf_open_folder(const char *config_path);
+
+/* Locks raft.conf, applies the edit, and writes the result if that changes the file. Only then *ret gets the parsed text. *ret_changes gets
+ * one line for each changed member. */
+int conf_update(const struct ctl *ctl, const struct conf_edit *edit, struct config *ret, struct file_text *ret_changes)
+	__attribute__((warn_unused_result));
 
 /* Returns true if the file has exactly the settings of the package's sample. Comments may differ. */
 bool conf_has_sample_settings(const char *path);
@@ -14,7 +26,8 @@ int conf_make(const struct previous_setup *previous, struct conf_edit edit, stru
 
 /* Checks that raftd would accept the text and that the file can be replaced, without changing it. *ret gets the parsed text. */
 int conf_check(const char *path, const struct file_text *text, struct config *ret) __attribute__((warn_unused_result));
-/* Works like conf_check, and then replaces the file. Its owner, its mode and a symbolic link to it are kept. */
+/* Works like conf_check, and then replaces the file. The caller holds the lock. The file's owner, its mode and a symbolic link to it are
+ * kept. */
 int conf_write(const char *path, const struct file_text *text, struct config *ret) __attribute__((warn_unused_result));
 
 #endif

@@ -20,13 +20,10 @@
 #include "common/host/units.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/file.h>
-#include <unistd.h>
 
 #define BRIDGE_UNIT "raft-bridge.service"
 #define BOOT_LINK UNITS_FOLDER "multi-user.target.wants/" BRIDGE_UNIT
@@ -251,36 +248,13 @@ static int report(const struct port_change *change)
 	return app_report(change->command, "the applications' port is open at %s", address.text);
 }
 
-/* Takes the lock on raft.conf's folder that `join` uses too. Returns its descriptor, or prints an error and returns -1. */
-static int lock_config(const struct ctl *ctl)
-{
-	const struct fixed_string folder = path_beside(ctl->options.config_path, ".");
-	const uint64_t deadline_us = ctl_deadline_us(ctl);
-	const int fd = access(folder.text, W_OK) == 0 ? open(folder.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-	if (fd < 0) {
-		ctl_note("cannot change %s: %s%s", ctl->options.config_path, strerror(errno),
-			 errno == EACCES ? ". Run the command as root" : "");
-		return -1;
-	}
-	while (flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK) {
-		if (ctl_pause(deadline_us))
-			continue;
-		ctl_note("another raftctl is changing %s; try again", ctl->options.config_path);
-		(void)close(fd);
-		return -1;
-	}
-	return fd;
-}
-
 int app_listen(struct app_command *command)
 {
 	static struct port_change change;
 	struct ctl *ctl = command->ctl;
 	change = (struct port_change){
 		.command = command, .ctl = ctl, .has_unit = config_is_installed(ctl->options.config_path) && app_has_systemd()};
-	const int lock = lock_config(ctl);
-	if (lock < 0)
-		return CTL_FAILED;
+	CTL_TRY(conf_lock(ctl));
 	int code = choose_address(&change);
 	if (code == CTL_OK)
 		code = edit_config(&change);
@@ -292,6 +266,5 @@ int app_listen(struct app_command *command)
 		code = apply(&change);
 	free(change.old_text.bytes);
 	free(change.new_text.bytes);
-	(void)close(lock);
 	return code == CTL_OK ? report(&change) : code;
 }

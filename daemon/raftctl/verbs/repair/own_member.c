@@ -70,8 +70,11 @@ static int choose_member(const struct ctl *ctl, struct own_member *own)
 static int lock_host(const char *config_path, int *ret_fd)
 {
 	const struct fixed_string private_folder = path_beside(config_path, "private");
-	const struct fixed_string folder = path_exists(private_folder) ? private_folder : path_beside(config_path, ".");
-	*ret_fd = open(folder.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	const bool is_private = path_exists(private_folder);
+	const struct fixed_string folder = is_private ? private_folder : path_beside(config_path, ".");
+	/* A duplicate shares its lock with the edit of raft.conf, which would otherwise wait for this very process. */
+	*ret_fd = is_private ? open(folder.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+			     : fcntl(conf_open_folder(config_path), F_DUPFD_CLOEXEC, 0);
 	if (*ret_fd >= 0 && flock(*ret_fd, LOCK_EX | LOCK_NB) == 0)
 		return CTL_OK;
 	if (*ret_fd >= 0 && errno == EWOULDBLOCK) {
@@ -272,19 +275,11 @@ int own_member_write_config(const struct ctl *ctl, const struct own_member *own,
 {
 	static struct config written;
 	static struct kv_membership listed;
-	struct file_text text = {0}, changes = {0};
-	const char *path = ctl->options.config_path;
+	CLEANUP(file_text_free) struct file_text changes = {0};
 	listed = *members;
 	add_members_of_host(ctl, own, &listed);
 	const struct conf_edit edit = {.membership = &listed, .cluster_lines = own->file.bootstrap != 0 ? START_CLUSTER_LINES : NULL};
-	int code = conf_edit_file(path, &edit, &text, &changes);
-	if (code == CTL_OK && (changes.len > 0 || edit.cluster_lines != NULL)) {
-		file_remove_unfinished(path);
-		code = conf_write(path, &text, &written);
-	}
-	free(text.bytes);
-	free(changes.bytes);
-	return code;
+	return conf_update(ctl, &edit, &written, &changes);
 }
 
 int own_member_install(const struct own_member *own, struct replacement *replacement)

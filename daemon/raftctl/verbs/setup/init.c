@@ -332,11 +332,11 @@ static void print_updated(const struct ctl *ctl, bool is_changed)
 		ctl_print_text(stdout, "%s is up to date. Running programs read it again after SIGHUP\n", path);
 }
 
-static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
+static int init_from_cluster(struct ctl *ctl)
 {
 	struct kv_membership membership = {0};
 	const char *target = ctl->options.config_path;
-	struct file_text changes = {0};
+	CLEANUP(file_text_free) struct file_text changes = {0};
 	if (ctl->options.name != NULL || ctl->n_arguments > 1)
 		return ctl_fail(CTL_USAGE, "--from-cluster takes at most one argument, the client endpoint of a member");
 	if (config_read(target, &ctl->config, ctl_print_error, NULL) != 0)
@@ -345,18 +345,12 @@ static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
 	if (code != CTL_OK)
 		return code;
 	const struct conf_edit edit = {.membership = &membership, .drop_keyed_ports = is_all_keyed(ctl, &membership)};
-	code = conf_edit_file(target, &edit, conf, &changes);
-	bool is_changed = changes.len > 0;
-	ctl->changed = is_changed;
-	if (code == CTL_OK && is_changed)
-		code = conf_write(target, conf, &ctl->config);
-	if (code == CTL_OK)
-		(void)fputs(changes.bytes, stdout);
-	free(changes.bytes);
-	if (code == CTL_OK)
-		print_updated(ctl, is_changed);
+	CTL_TRY(conf_update(ctl, &edit, &ctl->config, &changes));
+	ctl->changed = changes.len > 0;
+	(void)fputs(changes.bytes, stdout);
+	print_updated(ctl, ctl->changed);
 	/* authorized_keys is updated too, because a member with an empty directory starts with that file. */
-	return code == CTL_OK ? key_list_refresh(ctl) : code;
+	return key_list_refresh(ctl);
 }
 
 static void warn_of_unused_options(const struct ctl_options *options)
@@ -383,7 +377,7 @@ static int run_init(struct ctl *ctl)
 	if (n_modes == 0 && ctl->n_arguments == 0)
 		return ctl_fail(CTL_USAGE, "init needs the number of members on this host, or the address of each host");
 	/* --from-cluster needs no write permission if the files are already up to date, so it is exempt from this check. */
-	if (!options->from_cluster && previous_check_permission(options->config_path) != CTL_OK)
+	if (!options->from_cluster && (previous_check_permission(options->config_path) != CTL_OK || conf_lock(ctl) != CTL_OK))
 		return CTL_FAILED;
 	warn_of_unused_options(options);
 	files = (struct host_files){
@@ -391,7 +385,7 @@ static int run_init(struct ctl *ctl)
 	ctl->changed = options->keys || options->add;
 	int code = options->keys	   ? ctl_init_keys(ctl, &files)
 		   : options->add	   ? ctl_init_add(ctl, &files)
-		   : options->from_cluster ? init_from_cluster(ctl, &files.conf)
+		   : options->from_cluster ? init_from_cluster(ctl)
 					   : init_new(ctl, &files);
 	free(files.conf.bytes);
 	if (code == CTL_OK)

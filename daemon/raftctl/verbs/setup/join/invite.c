@@ -288,23 +288,15 @@ static void update_own_files(struct ctl *ctl)
 	static struct config file;
 	static struct host_list host_list;
 	const char *path = ctl->options.config_path;
-	struct file_text text = {0};
-	struct file_text changes = {0};
+	CLEANUP(file_text_free) struct file_text changes = {0};
 	if (config_read(path, &file, ctl_ignore_error, NULL) != 0)
 		return;
 	hosts_find(&file, &host_list);
 	if (file.bootstrap != 0 && (host_list.n > 1 || ctl->options.client))
 		return;
 	const struct conf_edit edit = {.membership = &ctl->membership, .cluster_lines = file.bootstrap != 0 ? START_CLUSTER_LINES : NULL};
-	int code = conf_edit_file(path, &edit, &text, &changes);
-	if (code == CTL_OK && (changes.len > 0 || edit.cluster_lines != NULL))
-		code = conf_write(path, &text, &file);
-	if (code == CTL_OK)
-		code = key_list_refresh(ctl);
-	if (code != CTL_OK)
+	if (conf_update(ctl, &edit, &file, &changes) != CTL_OK || key_list_refresh(ctl) != CTL_OK)
 		ctl_note("the files of this host were not updated, but the token is valid. Make sure that %s says bootstrap = no", path);
-	free(text.bytes);
-	free(changes.bytes);
 }
 
 static int add_invitation(struct invite *invite, uint64_t ttl_ms)

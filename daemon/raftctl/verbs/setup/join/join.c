@@ -24,7 +24,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <unistd.h>
 
 #define TOKEN_FILE_MAX 65536U
@@ -81,21 +80,6 @@ static int read_token(const char *argument, struct token *ret)
 		return ctl_fail(CTL_USAGE, "the token is %s. Copy the whole line again",
 				result == TOKEN_E_TRUNCATED ? "truncated" : "mistyped or incomplete");
 	return CTL_OK;
-}
-
-/* Returns a descriptor of the configuration's directory with an exclusive lock, or -1. */
-static int lock_directory(const char *config_path)
-{
-	const struct fixed_string path = path_beside(config_path, ".");
-	int fd = access(path.text, W_OK) == 0 ? open(path.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-	if (fd < 0) {
-		ctl_note("cannot write to %s: %s", path_folder(config_path).text, strerror(errno));
-	} else if (flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-		ctl_note("another 'raftctl join' is running on this host");
-		(void)close(fd);
-		return -1;
-	}
-	return fd;
 }
 
 static bool has_files_of_cluster(const struct join *join)
@@ -569,12 +553,10 @@ static int run_join(struct ctl *ctl)
 		code = previous_check_permission(ctl->options.config_path);
 	if (code != CTL_OK)
 		return code;
-	int lock = lock_directory(ctl->options.config_path);
-	code = lock >= 0 ? host_keys_open(ctl->options.config_path, &join.token, &join.keys) : CTL_FAILED;
+	CTL_TRY(conf_lock(ctl));
+	code = host_keys_open(ctl->options.config_path, &join.token, &join.keys);
 	if (code == CTL_OK)
 		code = join_cluster(&join);
-	if (lock >= 0)
-		(void)close(lock);
 	if (code == CTL_OK && !ctl->changed)
 		puts("Nothing was changed.");
 	explicit_bzero(&join, sizeof join);
