@@ -157,11 +157,11 @@ def test_init_from_cluster_reports_only_what_it_wrote(env):
         managed.chmod(0o640)
         link.symlink_to(managed)
         blocker = pathlib.Path(f"{managed}.new")
-        blocker.touch()
+        blocker.mkdir()
         update = cluster.with_timeout(("init", "--from-cluster"))
         result = cluster.raftctl(*update, config=link)
         assert result.returncode == FAILED and result.stdout == b"", result
-        blocker.unlink()
+        blocker.rmdir()
         result = cluster.raftctl(*update, config=link)
         assert result.returncode == 0 and b"member 2: added" in result.stdout, result
         text = managed.read_text(encoding="utf-8")
