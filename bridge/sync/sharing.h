@@ -1,5 +1,5 @@
 /* A prefix is shared only on request. Whoever writes a service's keys controls that service, so sync does not begin to deliver keys that an
- * application writes. apps/sharing.h has the opposite direction. */
+ * application writes. raftctl's verbs/apps/sharing.h has the opposite direction. */
 #ifndef RAFT_KV_BRIDGE_SYNC_SHARING_H
 #define RAFT_KV_BRIDGE_SYNC_SHARING_H
 

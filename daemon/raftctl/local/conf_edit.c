@@ -1,4 +1,4 @@
-/* Edits the members, their ports and the applications' port in the text of raft.conf. See init.h. */
+/* Edits the members, their ports and the applications' port in the text of raft.conf. */
 #include "daemon/raftctl/local/conf_edit.h"
 
 #include "common/base/assert.h"

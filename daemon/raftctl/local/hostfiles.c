@@ -1,4 +1,4 @@
-/* Generates the credentials of hosts, and writes each host's files. See init.h. */
+/* Generates the credentials of hosts, and writes each host's files. */
 #include "daemon/raftctl/local/conf_edit.h"
 
 #include "common/config/scan.h"

@@ -25,8 +25,8 @@ struct full_key {
 struct conversion {
 	struct kv_store *store;
 	uint64_t time_ms;
-	struct bytes prefix; /* the prefix of the socket whose keys are being read */
-	struct kv_tree roots;	 /* The keys of this tree are the prefixes that have side keys, each followed by KV_RESERVED_FOLDER. */
+	struct bytes prefix;  /* the prefix of the socket whose keys are being read */
+	struct kv_tree roots; /* The keys of this tree are the prefixes that have side keys, each followed by KV_RESERVED_FOLDER. */
 	uint64_t surveyed, side_keys, leases;
 	uint64_t reported_effort;
 };

@@ -1,5 +1,5 @@
 /* A prefix is shared only on request. These checks keep `app add` and `app set` from handing other people's keys to an application. They
- * print their errors, and return an exit status. sync/sharing.h has the opposite direction. */
+ * print their errors, and return an exit status. bridge/sync/sharing.h has the opposite direction. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_APPS_SHARING_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_APPS_SHARING_H
 

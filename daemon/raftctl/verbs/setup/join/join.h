@@ -1,5 +1,5 @@
 /*
- * The parts of `raftctl invite` and `raftctl join`. ../README.md, "Joining with a token", describes the steps.
+ * The parts of `raftctl invite` and `raftctl join`. daemon/raftctl/README.md, "Joining with a token", describes the steps.
  * All functions print their errors, and return an exit status.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_SETUP_JOIN_JOIN_H

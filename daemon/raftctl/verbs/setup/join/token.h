@@ -1,6 +1,6 @@
 /*
  * A token is one word with everything that a new host needs to reach the cluster and to prove its invitation. The functions are pure.
- * ../README.md has the layout.
+ * daemon/raftctl/README.md has the layout.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_SETUP_JOIN_TOKEN_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_SETUP_JOIN_TOKEN_H
