@@ -22,24 +22,24 @@ struct key_file_reading {
 	struct key_line noted; /* host and time from the last "#:added" line, which describes the key in the next line */
 	/* The start of a key, as quoted in the last "#:added" line. It does not match the key in the next line if a user has deleted the
 	 * line that "#:added" described. */
-	struct key_span noted_prefix;
+	struct bytes noted_prefix;
 };
 
-static void mistake(struct key_file_reading *reading, const char *what, struct key_span word)
+static void mistake(struct key_file_reading *reading, const char *what, struct bytes word)
 {
 	char text[CONFIG_QUOTED_MAX], quoted[CONFIG_QUOTED_MAX];
-	size_t len = word.len < sizeof(text) - 1 ? word.len : sizeof(text) - 1;
+	size_t len = word.size < sizeof(text) - 1 ? word.size : sizeof(text) - 1;
 
-	memcpy(text, word.at, len);
+	memcpy(text, word.data, len);
 	text[len] = '\0';
 	config_mistake(&reading->mistakes, reading->line, NULL, NULL, "'%s': %s", config_quote(text, quoted), what);
 }
 
-static bool read_role(struct key_file_reading *reading, struct key_span word, enum key_role *ret)
+static bool read_role(struct key_file_reading *reading, struct bytes word, enum key_role *ret)
 {
 	for (size_t k = 0; k < KEY_ROLES; k++) {
 		const char *name = key_role_name((enum key_role)k);
-		if (strlen(name) != word.len || strncasecmp(name, word.at, word.len) != 0)
+		if (strlen(name) != word.size || strncasecmp(name, (const char *)word.data, word.size) != 0)
 			continue;
 		*ret = (enum key_role)k;
 		return true;
@@ -48,16 +48,16 @@ static bool read_role(struct key_file_reading *reading, struct key_span word, en
 	return false;
 }
 
-static bool parse_number(struct key_span word, uint64_t min, uint64_t max, uint64_t *ret)
+static bool parse_number(struct bytes word, uint64_t min, uint64_t max, uint64_t *ret)
 {
 	char digits[24] = "";
 
-	if (word.len < sizeof(digits))
-		memcpy(digits, word.at, word.len);
+	if (word.size < sizeof(digits))
+		memcpy(digits, word.data, word.size);
 	return config_parse_u64(digits, min, max, ret);
 }
 
-static bool read_id(struct key_file_reading *reading, struct key_span word, uint64_t *ret)
+static bool read_id(struct key_file_reading *reading, struct bytes word, uint64_t *ret)
 {
 	if (parse_number(word, 1, INT64_MAX, ret))
 		return true;
@@ -65,12 +65,12 @@ static bool read_id(struct key_file_reading *reading, struct key_span word, uint
 	return false;
 }
 
-static bool read_key(struct key_file_reading *reading, struct key_span word, struct key *ret)
+static bool read_key(struct key_file_reading *reading, struct bytes word, struct key *ret)
 {
 	static const struct key zero;
-	const char *why = key_decode(word.at, word.len, ret);
+	const char *why = key_decode((const char *)word.data, word.size, ret);
 
-	if (word.len == 0)
+	if (word.size == 0)
 		why = "the key is missing; expected: ROLE KEY COMMENT";
 	else if (why == NULL && key_equal(ret, &zero))
 		why = "this is a placeholder, not a key";
@@ -81,20 +81,20 @@ static bool read_key(struct key_file_reading *reading, struct key_span word, str
 }
 
 /* Copies the text after the key, without surrounding blanks and without a leading '#'. */
-static void read_comment(struct key_span rest, char ret[KEY_COMMENT_MAX + 1])
+static void read_comment(struct bytes rest, char ret[KEY_COMMENT_MAX + 1])
 {
-	struct key_span word = key_next_word(&rest);
+	struct bytes word = key_next_word(&rest);
 	size_t len = 0;
 
-	if (word.len > 0 && word.at[0] == '#') {
-		rest = (struct key_span){word.at + 1, word.len - 1 + rest.len};
+	if (word.size > 0 && word.data[0] == '#') {
+		rest = (struct bytes){word.data + 1, word.size - 1 + rest.size};
 		word = key_next_word(&rest);
 	}
-	for (; word.len > 0; word = key_next_word(&rest)) {
+	for (; word.size > 0; word = key_next_word(&rest)) {
 		if (len > 0 && len < KEY_COMMENT_MAX)
 			ret[len++] = ' ';
-		for (size_t k = 0; k < word.len && len < KEY_COMMENT_MAX; k++) {
-			unsigned char c = (unsigned char)word.at[k];
+		for (size_t k = 0; k < word.size && len < KEY_COMMENT_MAX; k++) {
+			unsigned char c = word.data[k];
 			ret[len++] = (char)(c < 0x20 || c == 0x7f ? '?' : c);
 		}
 	}
@@ -115,24 +115,19 @@ static void keep_line(struct key_file_reading *reading, const struct key_line *l
 		config_mistake(&reading->mistakes, line->line, NULL, NULL, "not enough memory to read it");
 }
 
-static bool is_word(struct key_span word, const char *text)
-{
-	return word.len == strlen(text) && memcmp(word.at, text, word.len) == 0;
-}
-
 /* Parses the "#:copy" and "#:added" comments that raftctl writes into authorized_keys. Older releases skip these comments. A malformed
  * one is treated as an ordinary comment. */
-static void read_note(struct key_file_reading *reading, struct key_span first, struct key_span rest)
+static void read_note(struct key_file_reading *reading, struct bytes first, struct bytes rest)
 {
 	struct key_stamp stamp;
 
-	if (is_word(first, "#:copy") && parse_number(key_next_word(&rest), 0, UINT64_MAX, &stamp.identity) &&
+	if (bytes_equal(first, bytes_of("#:copy")) && parse_number(key_next_word(&rest), 0, UINT64_MAX, &stamp.identity) &&
 	    parse_number(key_next_word(&rest), 0, UINT64_MAX, &stamp.version))
 		keyring_set_stamp(reading->ring, stamp);
-	if (!is_word(first, "#:added"))
+	if (!bytes_equal(first, bytes_of("#:added")))
 		return;
 	reading->noted_prefix = key_next_word(&rest);
-	if (reading->noted_prefix.len == KEY_PREFIX_LEN && parse_number(key_next_word(&rest), 0, UINT64_MAX, &reading->noted.added_s)) {
+	if (reading->noted_prefix.size == KEY_PREFIX_LEN && parse_number(key_next_word(&rest), 0, UINT64_MAX, &reading->noted.added_s)) {
 		reading->noted.line = reading->line;
 		read_comment(rest, reading->noted.host);
 	}
@@ -143,23 +138,23 @@ static void add_note(const struct key_file_reading *reading, struct key_line *li
 	char text[KEY_TEXT_SIZE];
 
 	if (reading->noted.line == 0 || reading->noted.line + 1 != line->line ||
-	    memcmp(key_format(&line->key, text), reading->noted_prefix.at, KEY_PREFIX_LEN) != 0)
+	    memcmp(key_format(&line->key, text), reading->noted_prefix.data, KEY_PREFIX_LEN) != 0)
 		return;
 	line->added_s = reading->noted.added_s;
 	memcpy(line->host, reading->noted.host, sizeof(line->host));
 }
 
-static void read_line(struct key_file_reading *reading, struct key_span text)
+static void read_line(struct key_file_reading *reading, struct bytes text)
 {
 	struct key_line line = {.line = reading->line};
 
-	if (text.len > LINE_MAX_BYTES) {
-		config_mistake(&reading->mistakes, reading->line, NULL, NULL, "the line has %zu bytes, at most %u are allowed", text.len,
+	if (text.size > LINE_MAX_BYTES) {
+		config_mistake(&reading->mistakes, reading->line, NULL, NULL, "the line has %zu bytes, at most %u are allowed", text.size,
 			       LINE_MAX_BYTES);
 		return;
 	}
-	struct key_span word = key_next_word(&text);
-	if (word.len == 0 || word.at[0] == '#') {
+	struct bytes word = key_next_word(&text);
+	if (word.size == 0 || word.data[0] == '#') {
 		read_note(reading, word, text);
 		return;
 	}
@@ -174,14 +169,14 @@ static void read_line(struct key_file_reading *reading, struct key_span text)
 	keep_line(reading, &line);
 }
 
-static void read_text(struct key_file_reading *reading, struct key_span text)
+static void read_text(struct key_file_reading *reading, struct bytes text)
 {
-	struct key_span line;
+	struct bytes line;
 
-	raft_assert(text.at != NULL);
+	raft_assert(text.data != NULL);
 	/* No line of a UTF-16 file can be parsed, so report a single error instead of an error per line. */
-	if (text.len >= 2 &&
-	    (memcmp(text.at, "\xff\xfe", 2) == 0 || memcmp(text.at, "\xfe\xff", 2) == 0 || (text.at[0] == '\0') != (text.at[1] == '\0'))) {
+	if (text.size >= 2 &&
+	    (memcmp(text.data, "\xff\xfe", 2) == 0 || memcmp(text.data, "\xfe\xff", 2) == 0 || (text.data[0] == '\0') != (text.data[1] == '\0'))) {
 		config_mistake(&reading->mistakes, 0, NULL, NULL, "the file is in UTF-16: save it as UTF-8");
 		return;
 	}
@@ -215,7 +210,7 @@ int keyring_read(const char *path, struct keyring **ret, void (*report)(void *ar
 	if (len < 0)
 		config_mistake(&reading.mistakes, 0, NULL, NULL, "cannot read it: %s", key_explain((int)len));
 	else
-		read_text(&reading, (struct key_span){bytes, (size_t)len});
+		read_text(&reading, (struct bytes){(const uint8_t *)bytes, (size_t)len});
 	free(bytes);
 	if (reading.ring != NULL)
 		keyring_set_file_time(reading.ring, (uint64_t)file.st_mtime);
@@ -230,7 +225,7 @@ int keyring_parse(const char *name, const char *text, struct keyring **ret, void
 {
 	struct key_file_reading reading = {.mistakes = {.path = name, .report = report, .arg = arg}};
 
-	read_text(&reading, (struct key_span){text, strlen(text)});
+	read_text(&reading, bytes_of(text));
 	if (reading.mistakes.count == 0)
 		*ret = reading.ring;
 	else

@@ -2,6 +2,7 @@
 #ifndef RAFT_KV_COMMON_KEYS_KEYS_INTERNAL_H
 #define RAFT_KV_COMMON_KEYS_KEYS_INTERNAL_H
 
+#include "common/base/byte_slice.h"
 #include "common/base/bytes.h"
 #include "common/keys/keys.h"
 
@@ -15,19 +16,13 @@ void keyring_set_file_time(struct keyring *ring, uint64_t time_s);
 /* Decodes a key from its text. Returns NULL on success, and an error message otherwise. */
 const char *key_decode(const char *text, size_t len, struct key *ret);
 
-/* A part of a file in memory. */
-struct key_span {
-	const char *at;
-	size_t len;
-};
-
 /* Removes the first line from `text` and stores it without its terminator (LF, CR LF or CR). Returns false if `text` is empty. */
-bool key_next_line(struct key_span *text, struct key_span *ret_line);
+bool key_next_line(struct bytes *text, struct bytes *ret_line);
 /* Removes the first word from `line` and returns it; the word is empty at the end of the line. No-break spaces also separate words,
  * because text copied from web pages contains them. */
-struct key_span key_next_word(struct key_span *line);
+struct bytes key_next_word(struct bytes *line);
 /* Skips a byte order mark. */
-struct key_span key_skip_mark(struct key_span text);
+struct bytes key_skip_mark(struct bytes text);
 
 /* Reads a whole file of at most `max` bytes. Returns its size or a negative errno. The caller frees *ret_bytes. */
 ssize_t key_read_file(int fd, size_t max, char **ret_bytes);

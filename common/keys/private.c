@@ -41,22 +41,22 @@ static int fail(char *ret_why, int error, const char *format, ...)
 }
 
 /* Parses the single key in the text. Returns -ENOENT if the text has only comments. */
-static int find_key(const char *path, struct key_span text, struct key *ret, char *ret_why)
+static int find_key(const char *path, struct bytes text, struct key *ret, char *ret_why)
 {
-	struct key_span line;
+	struct bytes line;
 	struct key key;
 	unsigned number = 0;
 	bool found = false;
 
 	text = key_skip_mark(text);
 	while (key_next_line(&text, &line)) {
-		struct key_span word = key_next_word(&line);
+		struct bytes word = key_next_word(&line);
 		number++;
-		if (word.len == 0 || word.at[0] == '#')
+		if (word.size == 0 || word.data[0] == '#')
 			continue;
 		const char *why = found				 ? "the file has more than one key"
-				  : key_next_word(&line).len > 0 ? "the key must be alone on its line"
-								 : key_decode(word.at, word.len, &key);
+				  : key_next_word(&line).size > 0 ? "the key must be alone on its line"
+								 : key_decode((const char *)word.data, word.size, &key);
 		/* The error message does not quote the text, which may be part of a private key. */
 		if (why != NULL) {
 			explicit_bzero(&key, sizeof(key));
@@ -109,7 +109,7 @@ static int read_key_file(const char *path, bool is_credential, struct key *ret, 
 		return r;
 	if (len < 0)
 		return fail(ret_why, (int)len, "cannot read %.1000s: %s", path, key_explain((int)len));
-	r = find_key(path, (struct key_span){bytes, (size_t)len}, ret, ret_why);
+	r = find_key(path, (struct bytes){(const uint8_t *)bytes, (size_t)len}, ret, ret_why);
 	explicit_bzero(bytes, (size_t)len);
 	free(bytes);
 	return r;

@@ -9,51 +9,51 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-struct key_span key_skip_mark(struct key_span text)
+struct bytes key_skip_mark(struct bytes text)
 {
-	if (text.len >= 3 && memcmp(text.at, "\xef\xbb\xbf", 3) == 0)
-		return (struct key_span){text.at + 3, text.len - 3};
+	if (text.size >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0)
+		return (struct bytes){text.data + 3, text.size - 3};
 	return text;
 }
 
-bool key_next_line(struct key_span *text, struct key_span *ret_line)
+bool key_next_line(struct bytes *text, struct bytes *ret_line)
 {
 	size_t len = 0;
 
-	if (text->len == 0)
+	if (text->size == 0)
 		return false;
-	while (len < text->len && text->at[len] != '\n' && text->at[len] != '\r')
+	while (len < text->size && text->data[len] != '\n' && text->data[len] != '\r')
 		len++;
-	*ret_line = (struct key_span){text->at, len};
-	size_t end = len == text->len ? 0 : len + 1 < text->len && memcmp(text->at + len, "\r\n", 2) == 0 ? 2 : 1;
-	text->at += len + end;
-	text->len -= len + end;
+	*ret_line = (struct bytes){text->data, len};
+	size_t end = len == text->size ? 0 : len + 1 < text->size && memcmp(text->data + len, "\r\n", 2) == 0 ? 2 : 1;
+	text->data += len + end;
+	text->size -= len + end;
 	return true;
 }
 
 /* Returns the size in bytes of the blank character at the start of the text, or 0 if the text starts otherwise. */
-static size_t blank_size(struct key_span text)
+static size_t blank_size(struct bytes text)
 {
-	if (text.len == 0)
+	if (text.size == 0)
 		return 0;
-	if (text.at[0] == ' ' || text.at[0] == '\t')
+	if (text.data[0] == ' ' || text.data[0] == '\t')
 		return 1;
-	return text.len >= 2 && memcmp(text.at, "\xc2\xa0", 2) == 0 ? 2 : 0;
+	return text.size >= 2 && memcmp(text.data, "\xc2\xa0", 2) == 0 ? 2 : 0;
 }
 
-struct key_span key_next_word(struct key_span *line)
+struct bytes key_next_word(struct bytes *line)
 {
 	size_t size;
 
 	while ((size = blank_size(*line)) > 0) {
-		line->at += size;
-		line->len -= size;
+		line->data += size;
+		line->size -= size;
 	}
-	struct key_span word = {line->at, 0};
-	while (line->len > 0 && blank_size(*line) == 0) {
-		line->at++;
-		line->len--;
-		word.len++;
+	struct bytes word = {line->data, 0};
+	while (line->size > 0 && blank_size(*line) == 0) {
+		line->data++;
+		line->size--;
+		word.size++;
 	}
 	return word;
 }
