@@ -233,45 +233,26 @@ static size_t comment_at(struct span line)
 	return line.len;
 }
 
-/* Blanks of web pages and word processors look like the plain one. The first that is not in a comment is a mistake. The line is read on
- * with plain ones, from copy: otherwise the section or key would be reported as missing, too. */
-static struct span replace_blanks(struct scanner *scanner, struct span line, char copy[CONFIG_LINE_MAX])
+/* Rejects U+00A0, U+202F, U+200B, U+3000 and U+FEFF outside comments. They would silently become part of a path or a prefix. */
+static bool check_blanks(struct scanner *scanner, struct span line)
 {
-	static const struct {
-		const char *bytes, *name;
-	} blanks[] = {{"\xc2\xa0", "no-break space (U+00A0)"},
-		      {"\xe2\x80\xaf", "narrow no-break space (U+202F)"},
-		      {"\xe2\x80\x8b", "zero width space (U+200B)"},
-		      {"\xe3\x80\x80", "ideographic space (U+3000)"},
-		      {"\xef\xbb\xbf", "byte order mark (U+FEFF)"}};
-	size_t end = comment_at(line);
-	bool told = false;
-	char *found;
+	static const char *const blanks[] = {"\xc2\xa0", "\xe2\x80\xaf", "\xe2\x80\x8b", "\xe3\x80\x80", "\xef\xbb\xbf"};
 
-	memcpy(copy, line.at, line.len);
 	for (size_t k = 0; k < sizeof(blanks) / sizeof(blanks[0]); k++) {
-		size_t len = strlen(blanks[k].bytes);
-		while ((found = memmem(copy, end, blanks[k].bytes, len)) != NULL) {
-			if (!told)
-				config_mistake(scanner->mistakes, scanner->line, NULL, NULL,
-					       "the line contains a %s at byte %zu: replace it with a plain space, or delete it",
-					       blanks[k].name, (size_t)(found - copy) + 1);
-			told = true;
-			memset(found, ' ', len);
+		if (memmem(line.at, comment_at(line), blanks[k], strlen(blanks[k])) != NULL) {
+			bad_line(scanner, "the line contains an invisible character that is not ASCII: type the line again");
+			return false;
 		}
 	}
-	return (struct span){copy, line.len};
+	return true;
 }
 
 static void scan_line(struct scanner *scanner, struct span line)
 {
-	char copy[CONFIG_LINE_MAX];
-
 	if (line.len > 0 && line.at[line.len - 1] == '\r')
 		line.len--;
-	if (!check_characters(scanner, line))
+	if (!check_characters(scanner, line) || !check_blanks(scanner, line))
 		return;
-	line = replace_blanks(scanner, line, copy);
 	line = strip(line);
 	if (line.len == 0)
 		return;

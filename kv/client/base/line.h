@@ -88,7 +88,6 @@ const char *line_error_name(enum line_error error);
 struct line_problem {
 	enum line_error error;
 	uint16_t step;	  /* the one of a transaction that is wrong, from 1; 0: none */
-	bool typographic; /* the line has quotes or blanks that only look like those of the protocol */
 	const char *text; /* static */
 };
 

@@ -10,7 +10,6 @@
 
 #include <string.h>
 
-#define TYPOGRAPHIC_MAX 4096u /* only this much of a line is searched for curly quotes and the like; typed lines are short */
 #define PUT_WORDS_MAX (2U * (unsigned)sizeof PUT_OPTION_LETTERS) /* two words for each option, the key and the value */
 #define LEASE_KEYS_PER_PAGE 1000
 #define APPS_WORK 256u	   /* The reply to `apps` is short, but every byte of the table is validated for it. */
@@ -486,20 +485,6 @@ static void parse_command(struct parser *parser, const struct bytes *name)
 		       : "the first word is not a command (commands are lowercase); try 'help'");
 }
 
-/* Returns true if the line has curly quotes or non-breaking spaces, as pasted from a word processor or a web page. The parser treats
- * them as letters, so the error message gets a hint. */
-static bool is_typographic(const uint8_t *text, size_t len)
-{
-	for (size_t k = 1; k < len && k < TYPOGRAPHIC_MAX; k++) {
-		if (text[k] < 0x80)
-			continue;
-		bool is_punctuation = k >= 2 && text[k - 2] == 0xe2 && text[k - 1] == 0x80;
-		if (is_punctuation ? (text[k] >= 0x9c && text[k] <= 0x9e) || text[k] == 0xaf : text[k - 1] == 0xc2 && text[k] == 0xa0)
-			return true; /* a curly quote (U+201C to U+201E) or a non-breaking space (U+202F, U+00A0) */
-	}
-	return false;
-}
-
 static int read_line(const struct codec_state *codec_state, uint8_t *text, size_t len, struct codec_input *ret_input)
 {
 	struct parser parser = {.protocol = codec_state->codec->arg,
@@ -518,7 +503,6 @@ static int read_line(const struct codec_state *codec_state, uint8_t *text, size_
 		parse_command(&parser, &name);
 	if (!parser.failed)
 		return name.data == NULL ? CODEC_EMPTY : ret_input->call.kind == REQUEST_LOCAL ? CODEC_ANSWERED : CODEC_CALL;
-	ret_input->problem.typographic = ret_input->problem.error != LINE_E_TOO_BIG && is_typographic(text, len);
 	return CODEC_PROBLEM;
 }
 

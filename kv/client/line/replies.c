@@ -83,9 +83,6 @@ static void put_problem(struct output *output, const struct line_problem *proble
 		put_number(output, " step ", problem->step, ':');
 	put_text(output, " ");
 	put_text(output, problem->text);
-	if (problem->typographic)
-		put_text(output, ". The line contains curly quotes or non-breaking spaces, as pasted from a word processor or a web page; "
-				 "replace them with plain ones");
 	put_text(output, "\n");
 }
 

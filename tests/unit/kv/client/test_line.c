@@ -418,7 +418,6 @@ static void wrong_requests_say_what_to_do(void **state)
 		assert_int_equal(problem->step, cases[k].step);
 		if (strstr(problem->text, cases[k].part) == NULL)
 			fail_msg("%s: '%s' is not in '%s'", cases[k].text, cases[k].part, problem->text);
-		assert_false(problem->typographic);
 	}
 }
 
@@ -440,7 +439,6 @@ static void marks_of_other_programs_are_no_riddle(void **state)
 	assert_int_equal(parse("put k \xc2\xa0"), CODEC_CALL); /* values may have them */
 	for (size_t k = 0; k < sizeof lines / sizeof lines[0]; k++) {
 		assert_int_equal(parse(lines[k]), CODEC_PROBLEM);
-		assert_true(problem->typographic);
 	}
 }
 
