@@ -1,6 +1,7 @@
 #include "bridge/proxy/state_directory.h"
 
 #include "common/files/atomic_file.h"
+#include "common/files/text_file.h"
 #include "common/service/service.h"
 #include "kv/client/links/saved_members.h"
 #include "kv/protocol/request.h"
@@ -71,31 +72,25 @@ void state_write_members(const char *cluster_name, const struct kv_membership *m
 
 /* The file "cluster" has one hexadecimal number a line: the hash of the name, the cluster's id, and the ids of the clusters left. */
 
-static uint64_t read_number(FILE *file)
-{
-	char line[32];
-	return fgets(line, sizeof line, file) != NULL ? strtoull(line, NULL, 16) : 0;
-}
+#define CLUSTER_FILE_SIZE ((2 + CLUSTER_IDS_LEFT_MAX) * sizeof "0123456789abcdef\n")
 
 struct cluster_ids state_read_cluster(const char *cluster_name)
 {
 	struct cluster_ids ids = {0};
-	char path[PATH_SIZE];
-	FILE *file = find_path("cluster", path) ? fopen(path, "re") : NULL;
-	if (file == NULL)
-		return ids;
-	if (read_number(file) == kv_cluster_id(cluster_name)) {
-		ids.own = read_number(file);
+	char path[PATH_SIZE], text[CLUSTER_FILE_SIZE] = "", *at;
+	if (find_path("cluster", path))
+		(void)text_file_read(path, text, sizeof text);
+	if (strtoull(text, &at, 16) == kv_cluster_id(cluster_name)) {
+		ids.own = strtoull(at, &at, 16);
 		for (unsigned k = 0; k < CLUSTER_IDS_LEFT_MAX; k++)
-			ids.left[k] = read_number(file);
+			ids.left[k] = strtoull(at, &at, 16);
 	}
-	(void)fclose(file);
 	return ids;
 }
 
 static int write_ids(const char *path, const char *cluster_name, const struct cluster_ids *ids)
 {
-	char text[(2 + CLUSTER_IDS_LEFT_MAX) * sizeof "0123456789abcdef\n"];
+	char text[CLUSTER_FILE_SIZE];
 	size_t size = (size_t)snprintf(text, sizeof text, "%016" PRIx64 "\n%016" PRIx64 "\n", kv_cluster_id(cluster_name), ids->own);
 	for (unsigned k = 0; k < CLUSTER_IDS_LEFT_MAX && ids->left[k] != 0; k++)
 		size += (size_t)snprintf(text + size, sizeof text - size, "%016" PRIx64 "\n", ids->left[k]);
@@ -117,14 +112,10 @@ void state_write_cluster(const char *cluster_name, const struct cluster_ids *ids
 
 uint64_t state_read_lease(const char *cluster_name)
 {
-	char path[PATH_SIZE];
-	uint64_t cluster = 0, lease = 0;
-	FILE *file = find_path("lease", path) ? fopen(path, "re") : NULL;
-	if (file == NULL)
+	char path[PATH_SIZE], text[64], *at;
+	if (!find_path("lease", path) || text_file_read(path, text, sizeof text) < 0)
 		return 0;
-	int n = fscanf(file, "%" SCNu64 " %" SCNu64, &cluster, &lease);
-	(void)fclose(file);
-	return n == 2 && cluster == kv_cluster_id(cluster_name) ? lease : 0;
+	return strtoull(text, &at, 10) == kv_cluster_id(cluster_name) ? strtoull(at, NULL, 10) : 0;
 }
 
 /* The file is not synced, because a lease does not outlive a reboot. */

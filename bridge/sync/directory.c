@@ -4,6 +4,7 @@
 #include "common/base/clock.h"
 #include "common/files/atomic_file.h"
 #include "bridge/sync/tree.h"
+#include "common/files/text_file.h"
 #include "common/host/pause.h"
 
 #include <dirent.h>
@@ -235,12 +236,8 @@ bool sync_directory_needs_reload(const struct sync_directory *directory)
 bool sync_directory_track_invocation(const struct sync_directory *directory, const char *invocation)
 {
 	const struct fixed_string path = in_version(directory, directory->version, PENDING_FILE), line = string_format("%s\n", invocation);
-	struct fixed_string first = {""};
-	FILE *file = fopen(path.text, "re");
-	const bool is_known = file != NULL && fgets(first.text, sizeof first.text, file) != NULL;
-	if (file != NULL)
-		(void)fclose(file);
-	if (is_known)
+	struct fixed_string first;
+	if (text_file_read(path.text, first.text, sizeof first.text) > 0)
 		return strcmp(first.text, line.text) != 0;
 	int r = atomic_file_replace(path.text, &(struct atomic_file){.bytes = line.text, .size = strlen(line.text), .mode = 0600});
 	(void)r; /* A failure only causes another restart. */
@@ -255,13 +252,8 @@ void sync_directory_record_reload(const struct sync_directory *directory)
 
 bool sync_directory_read_marker(const char *path, struct fixed_string *ret)
 {
-	*ret = (struct fixed_string){""};
-	FILE *file = fopen(string_format("%s/" MARKER_FILE, path).text, "re");
-	if (file == NULL)
-		return false;
-	ret->text[fread(ret->text, 1, sizeof ret->text - 1, file)] = '\0';
-	(void)fclose(file);
-	return true;
+	const ssize_t size = text_file_read(string_format("%s/" MARKER_FILE, path).text, ret->text, sizeof ret->text);
+	return size >= 0 || size == -EFBIG || size == -EILSEQ;
 }
 
 void sync_directory_write_marker(const char *path, const char *text)

@@ -2,6 +2,7 @@
 #include "bridge/sync/identity.h"
 
 #include "common/base/printable.h"
+#include "common/files/text_file.h"
 #include "kv/client/blocking/quoting.h"
 
 #include <ctype.h>
@@ -29,11 +30,7 @@ struct fixed_string sync_own_name(const char *unit)
 	struct sync_identity own;
 	char host[sizeof own.host] = "", id[sizeof own.machine_id] = "";
 	(void)gethostname(host, sizeof host - 1);
-	FILE *file = fopen("/etc/machine-id", "re");
-	if (file != NULL) {
-		id[fread(id, 1, sizeof id - 1, file)] = '\0';
-		(void)fclose(file);
-	}
+	(void)text_file_read("/etc/machine-id", id, sizeof id);
 	(void)take_part(host, '\0', own.host, sizeof own.host);
 	(void)take_part(id, '\n', own.machine_id, sizeof own.machine_id);
 	return string_format("%s/%s/%s", own.host, own.machine_id, unit);

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 /* Returns the length of the character at `text`, or 0 if it is not well-formed. `size` must not be 0. */
 static inline size_t utf8_length(const uint8_t *text, size_t size)
@@ -42,6 +43,12 @@ static inline bool utf8_is_control(const uint8_t *character)
 		return (point >= 0x202a && point <= 0x202e) || (point >= 0x2066 && point <= 0x2069);
 	}
 	return character[0] < ' ' || character[0] == 0x7f || (character[0] == 0xc2 && character[1] < 0xa0);
+}
+
+/* Returns the size of the byte order mark with which some editors begin a file, or 0 if the text has none. */
+static inline size_t utf8_mark_size(const void *text, size_t size)
+{
+	return size >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
 }
 
 static inline bool utf8_is_valid(const uint8_t *text, size_t size)

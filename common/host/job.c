@@ -1,6 +1,8 @@
 /* See job.h. */
 #include "common/host/job.h"
 
+#include "common/base/fixed_string.h"
+#include "common/files/text_file.h"
 #include "common/host/fail.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
@@ -41,12 +43,7 @@ struct process {
 static pid_t read_parent(pid_t pid)
 {
 	char text[512];
-	(void)snprintf(text, sizeof text, "/proc/%d/stat", (int)pid);
-	FILE *file = fopen(text, "re");
-	if (file == NULL)
-		return 0;
-	text[fread(text, 1, sizeof text - 1, file)] = '\0';
-	(void)fclose(file);			   /* Nothing was written, so errors do not matter. */
+	(void)text_file_read(string_format("/proc/%d/stat", (int)pid).text, text, sizeof text);
 	const char *name_end = strrchr(text, ')'); /* The format is "PID (NAME) STATE PARENT …". */
 	return name_end != NULL && strlen(name_end) > 4 ? (pid_t)strtol(name_end + 4, NULL, 10) : 0;
 }

@@ -2,6 +2,7 @@
 #include "common/host/units.h"
 
 #include "common/base/clock.h"
+#include "common/files/text_file.h"
 #include "common/host/fail.h"
 #include "common/host/systemctl.h"
 
@@ -46,12 +47,8 @@ static struct fixed_string drop_in_path(const char *unit, const char *name)
 
 struct fixed_string units_read_drop_in(const char *unit, const char *name)
 {
-	struct fixed_string content = {""};
-	FILE *file = fopen(drop_in_path(unit, name).text, "re");
-	if (file != NULL) {
-		content.text[fread(content.text, 1, sizeof content.text - 1, file)] = '\0';
-		(void)fclose(file);
-	}
+	struct fixed_string content;
+	(void)text_file_read(drop_in_path(unit, name).text, content.text, sizeof content.text);
 	return content;
 }
 

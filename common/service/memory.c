@@ -2,11 +2,13 @@
 
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
+#include "common/files/text_file.h"
 
 #include <inttypes.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/sysinfo.h>
@@ -47,18 +49,13 @@ static bool read_path(const char *file_name, const struct cgroup_version *versio
 /* Reads the number in a cgroup's setting file. Returns UINT64_MAX if the cgroup has no such limit. */
 static uint64_t read_limit(const char *hierarchy, const char *path, const char *setting)
 {
-	char name[2 * PATH_MAX];
-	uint64_t limit = UINT64_MAX;
+	char name[2 * PATH_MAX], text[32], *end;
 
 	if (snprintf(name, sizeof name, "%s%s/%s", hierarchy, path, setting) >= (int)sizeof name)
 		return UINT64_MAX;
-	FILE *file = fopen(name, "re");
-	if (file == NULL)
-		return UINT64_MAX; /* The root cgroup has no limit files. */
-	if (fscanf(file, "%" SCNu64, &limit) != 1)
-		limit = UINT64_MAX; /* The cgroup's setting file contains "max", which means unlimited. */
-	(void)fclose(file);
-	return limit;
+	(void)text_file_read(name, text, sizeof text);
+	const uint64_t limit = strtoull(text, &end, 10);
+	return end != text ? limit : UINT64_MAX; /* The root cgroup has no such file, and an unlimited one has "max" in it. */
 }
 
 static bool ends_with(const char *text, const char *end)

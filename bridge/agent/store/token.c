@@ -2,6 +2,7 @@
 
 #include "bridge/agent/base/path.h"
 #include "common/files/atomic_file.h"
+#include "common/files/text_file.h"
 #include "common/service/service.h"
 
 #include <errno.h>
@@ -15,12 +16,8 @@
 /* Reads the file into `text`. Returns what follows the token, or NULL if the file does not begin with one. */
 static const char *read_file(const char *path, char text[TOKEN_FILE_SIZE])
 {
-	FILE *file = fopen(path, "re");
-	if (file == NULL)
-		return NULL;
-	bool has_token = fgets(text, TOKEN_FILE_SIZE, file) != NULL && strspn(text, "0123456789abcdef") >= TOKEN_SIZE;
-	(void)fclose(file);
-	return has_token ? text + TOKEN_SIZE : NULL;
+	(void)text_file_read(path, text, TOKEN_FILE_SIZE);
+	return strspn(text, "0123456789abcdef") >= TOKEN_SIZE ? text + TOKEN_SIZE : NULL;
 }
 
 /* Takes the token from the file, and returns true, if the file consists of a token and `suffix`. */

@@ -1,26 +1,18 @@
 /* See processes.h. */
 #include "daemon/raftctl/base/processes.h"
 
+#include "common/files/text_file.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define DELETED_SUFFIX " (deleted)\n"
 
-static struct fixed_string read_file(pid_t pid, const char *name)
-{
-	struct fixed_string content = {""};
-	FILE *file = fopen(string_format("/proc/%d/%s", pid, name).text, "re");
-	if (file != NULL) {
-		content.text[fread(content.text, 1, sizeof content.text - 1, file)] = '\0';
-		(void)fclose(file);
-	}
-	return content;
-}
-
 struct fixed_string process_name(pid_t pid)
 {
-	const struct fixed_string name = read_file(pid, "comm");
+	struct fixed_string name;
+	(void)text_file_read(string_format("/proc/%d/comm", pid).text, name.text, sizeof name.text);
 	return string_format("%.*s", (int)strcspn(name.text, "\n"), name.text);
 }
 

@@ -1,6 +1,7 @@
 /* See http_token.h. */
 #include "daemon/raftctl/local/http_token.h"
 
+#include "common/files/text_file.h"
 #include "daemon/raftctl/cluster/ctl.h"
 #include "common/host/units.h"
 #include "install_paths.inc"
@@ -25,13 +26,8 @@ int http_token_make(struct fixed_string *ret)
 
 static bool is_generated(const char *path)
 {
-	char text[TOKEN_DIGITS + 3] = "";
-	FILE *file = fopen(path, "re");
-	if (file == NULL)
-		return false;
-	size_t size = fread(text, 1, sizeof text - 1, file);
-	(void)fclose(file);
-	return size == TOKEN_DIGITS + 1 && strspn(text, "0123456789ABCDEF") == TOKEN_DIGITS;
+	char text[TOKEN_DIGITS + 2];
+	return text_file_read(path, text, sizeof text) == TOKEN_DIGITS + 1 && strspn(text, "0123456789ABCDEF") == TOKEN_DIGITS;
 }
 
 static int replace(const char *path)

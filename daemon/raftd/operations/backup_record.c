@@ -2,6 +2,7 @@
 #include "daemon/raftd/operations/backup_record.h"
 
 #include "common/base/clock.h"
+#include "common/files/text_file.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -22,12 +23,7 @@ static uint64_t now_s(void)
 static bool read_record(struct backup_record *record)
 {
 	char line[64], *end = line;
-	FILE *file = fopen(record->path, "re");
-	if (file == NULL)
-		return false;
-	const bool has_line = fgets(line, sizeof line, file) != NULL;
-	(void)fclose(file);
-	if (!has_line)
+	if (text_file_read(record->path, line, sizeof line) <= 0)
 		return false;
 	record->last_s = strtoull(line, &end, 10);
 	record->complete_from_s = strtoull(end, &end, 10);
