@@ -4,6 +4,8 @@
 #include "common/config/scan.h"
 
 #include "common/base/assert.h"
+#include "common/base/utf8.h"
+#include "common/files/text_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -209,10 +211,6 @@ static bool check_characters(struct scanner *scanner, struct span line)
 			       "the line has %zu bytes, at most %u are allowed", line.len, CONFIG_LINE_MAX);
 		return false;
 	}
-	if (memchr(line.at, '\0', line.len) != NULL) {
-		bad_line(scanner, "the line contains a NUL byte: is this a text file in UTF-8?");
-		return false;
-	}
 	for (size_t i = 0; i < line.len; i++) {
 		unsigned char c = (unsigned char)line.at[i];
 		if ((c < 0x20 && c != '\t') || c == 0x7f) {
@@ -287,21 +285,8 @@ static int scanner_init(struct scanner *scanner, struct config_mistakes *mistake
 	return 0;
 }
 
-/* Saved in a way in which no line can be read: one mistake, not one a line. */
-static const char *find_wrong_form(const char *bytes, size_t len)
+static int scan_lines(struct config_mistakes *mistakes, const char *bytes, size_t len, struct scan *ret_scan)
 {
-	bool marked = len >= 2 && (memcmp(bytes, "\xff\xfe", 2) == 0 || memcmp(bytes, "\xfe\xff", 2) == 0);
-
-	if (marked || (len >= 2 && (bytes[0] == '\0') != (bytes[1] == '\0')))
-		return "the file is in UTF-16: save it as UTF-8";
-	if (len > 0 && memchr(bytes, '\r', len - 1) != NULL && memchr(bytes, '\n', len) == NULL)
-		return "the lines end in CR alone: save the file with Unix (LF) or Windows (CR LF) line endings";
-	return NULL;
-}
-
-int scan_bytes(struct config_mistakes *mistakes, const char *bytes, size_t len, struct scan *ret_scan)
-{
-	static const char mark[] = "\xef\xbb\xbf";
 	struct scanner scanner;
 	size_t at = 0;
 
@@ -309,14 +294,6 @@ int scan_bytes(struct config_mistakes *mistakes, const char *bytes, size_t len, 
 	raft_assert(bytes != NULL || len == 0);
 	if (scanner_init(&scanner, mistakes, len) != 0)
 		return -1;
-	const char *wrong_form = find_wrong_form(bytes, len);
-	if (wrong_form != NULL) {
-		config_mistake(mistakes, 0, NULL, NULL, "%s", wrong_form);
-		scan_fini(&scanner.scan);
-		return -1;
-	}
-	if (len >= 3 && memcmp(bytes, mark, 3) == 0) /* Windows' editors write one */
-		at = 3;
 	while (at < len) {
 		const char *newline = memchr(bytes + at, '\n', len - at);
 		size_t line_len = newline != NULL ? (size_t)(newline - bytes) - at : len - at;
@@ -328,31 +305,19 @@ int scan_bytes(struct config_mistakes *mistakes, const char *bytes, size_t len, 
 	return 0;
 }
 
+int scan_bytes(struct config_mistakes *mistakes, const char *bytes, size_t len, struct scan *ret_scan)
+{
+	size_t mark = utf8_mark_size(bytes, len);
+
+	return scan_lines(mistakes, bytes + mark, len - mark, ret_scan);
+}
+
 void scan_fini(struct scan *scan)
 {
 	raft_assert(scan != NULL);
 	free(scan->items);
 	free(scan->strings);
 	*scan = (struct scan){0};
-}
-
-/* Reads fd up to max + 1 bytes into buf. The count or negative errno. */
-static ssize_t read_all(int fd, char *buf, size_t max)
-{
-	size_t len = 0;
-
-	while (len <= max) {
-		ssize_t n = read(fd, buf + len, max + 1 - len);
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n < 0)
-			return -errno;
-		if (n == 0)
-			break;
-		len += (size_t)n;
-	}
-	raft_assert(len <= max + 1);
-	return (ssize_t)len;
 }
 
 /* A descriptor of something that can hold a configuration, or negative errno. */
@@ -386,13 +351,13 @@ int scan_file(struct config_mistakes *mistakes, struct scan *ret_scan)
 		return -1;
 	}
 	buf = malloc(CONFIG_FILE_SIZE_MAX + 1);
-	ssize_t len = buf != NULL ? read_all(fd, buf, CONFIG_FILE_SIZE_MAX) : -ENOMEM;
-	if (len < 0)
-		config_mistake(mistakes, 0, NULL, NULL, "cannot read it: %s", strerror((int)-len));
-	else if ((size_t)len > CONFIG_FILE_SIZE_MAX)
+	ssize_t len = buf != NULL ? text_file_read_fd(fd, buf, CONFIG_FILE_SIZE_MAX + 1) : -ENOMEM;
+	if (len == -EFBIG)
 		config_mistake(mistakes, 0, NULL, NULL, "the file is larger than %zu bytes", CONFIG_FILE_SIZE_MAX);
+	else if (len < 0)
+		config_mistake(mistakes, 0, NULL, NULL, "cannot read it: %s", text_file_explain(len));
 	else
-		result = scan_bytes(mistakes, buf, (size_t)len, ret_scan);
+		result = scan_lines(mistakes, buf, (size_t)len, ret_scan);
 	free(buf);
 	(void)close(fd); /* nothing was written through it */
 	return result;

@@ -55,7 +55,7 @@ int file_remove(const char *path);
 /* Deletes the temporary file that a killed file_write has left, which would make the next one fail. */
 void file_remove_unfinished(const char *path);
 
-/* Reads at most `max` bytes of the file and appends a NUL. */
+/* Reads at most `max` bytes of the file and appends a NUL. Unlike text_file_read, it keeps every byte, as a copy or an edit must. */
 int file_read(const char *path, size_t max, struct file_text *ret) __attribute__((warn_unused_result));
 
 /* Returns true if the directory exists and is not empty. Hidden files and lost+found do not count. */

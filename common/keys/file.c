@@ -2,6 +2,7 @@
 #include "common/keys/keys_internal.h"
 
 #include "common/base/assert.h"
+#include "common/base/utf8.h"
 #include "common/config/config.h"
 #include "common/config/mistake.h"
 
@@ -174,18 +175,11 @@ static void read_text(struct key_file_reading *reading, struct bytes text)
 	struct bytes line;
 
 	raft_assert(text.data != NULL);
-	/* No line of a UTF-16 file can be parsed, so report a single error instead of an error per line. */
-	if (text.size >= 2 &&
-	    (memcmp(text.data, "\xff\xfe", 2) == 0 || memcmp(text.data, "\xfe\xff", 2) == 0 || (text.data[0] == '\0') != (text.data[1] == '\0'))) {
-		config_mistake(&reading->mistakes, 0, NULL, NULL, "the file is in UTF-16: save it as UTF-8");
-		return;
-	}
 	reading->ring = keyring_new((struct key_stamp){0});
 	if (reading->ring == NULL) {
 		config_mistake(&reading->mistakes, 0, NULL, NULL, "not enough memory to read it");
 		return;
 	}
-	text = key_skip_mark(text);
 	while (key_next_line(&text, &line)) {
 		reading->line++;
 		read_line(reading, line);
@@ -225,7 +219,7 @@ int keyring_parse(const char *name, const char *text, struct keyring **ret, void
 {
 	struct key_file_reading reading = {.mistakes = {.path = name, .report = report, .arg = arg}};
 
-	read_text(&reading, bytes_of(text));
+	read_text(&reading, bytes_of(text + utf8_mark_size(text, strlen(text))));
 	if (reading.mistakes.count == 0)
 		*ret = reading.ring;
 	else

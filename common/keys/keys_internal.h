@@ -21,10 +21,8 @@ bool key_next_line(struct bytes *text, struct bytes *ret_line);
 /* Removes the first word from `line` and returns it; the word is empty at the end of the line. No-break spaces also separate words,
  * because text copied from web pages contains them. */
 struct bytes key_next_word(struct bytes *line);
-/* Skips a byte order mark. */
-struct bytes key_skip_mark(struct bytes text);
 
-/* Reads a whole file of at most `max` bytes. Returns its size or a negative errno. The caller frees *ret_bytes. */
+/* Reads a regular text file of at most `max` bytes. Returns its size or a negative errno. The caller frees *ret_bytes. */
 ssize_t key_read_file(int fd, size_t max, char **ret_bytes);
 /* Returns a message for operators that explains an error of key_read_file. */
 const char *key_explain(int error);

@@ -48,15 +48,14 @@ static int find_key(const char *path, struct bytes text, struct key *ret, char *
 	unsigned number = 0;
 	bool found = false;
 
-	text = key_skip_mark(text);
 	while (key_next_line(&text, &line)) {
 		struct bytes word = key_next_word(&line);
 		number++;
 		if (word.size == 0 || word.data[0] == '#')
 			continue;
-		const char *why = found				 ? "the file has more than one key"
+		const char *why = found				  ? "the file has more than one key"
 				  : key_next_word(&line).size > 0 ? "the key must be alone on its line"
-								 : key_decode((const char *)word.data, word.size, &key);
+								  : key_decode((const char *)word.data, word.size, &key);
 		/* The error message does not quote the text, which may be part of a private key. */
 		if (why != NULL) {
 			explicit_bzero(&key, sizeof(key));

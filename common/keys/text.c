@@ -2,19 +2,12 @@
 #include "common/keys/keys_internal.h"
 
 #include "common/base/assert.h"
+#include "common/files/text_file.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
-
-struct bytes key_skip_mark(struct bytes text)
-{
-	if (text.size >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0)
-		return (struct bytes){text.data + 3, text.size - 3};
-	return text;
-}
 
 bool key_next_line(struct bytes *text, struct bytes *ret_line)
 {
@@ -61,8 +54,6 @@ struct bytes key_next_word(struct bytes *line)
 ssize_t key_read_file(int fd, size_t max, char **ret_bytes)
 {
 	struct stat file;
-	size_t len = 0;
-	ssize_t n = 1;
 
 	raft_assert(fd >= 0 && ret_bytes != NULL);
 	if (fstat(fd, &file) < 0)
@@ -76,33 +67,26 @@ ssize_t key_read_file(int fd, size_t max, char **ret_bytes)
 	char *bytes = malloc(capacity);
 	if (bytes == NULL)
 		return -ENOMEM;
-	while (len < capacity && n != 0) {
-		n = read(fd, bytes + len, capacity - len);
-		if (n < 0 && errno != EINTR)
-			break;
-		len += n > 0 ? (size_t)n : 0;
-	}
-	if (n == 0) {
+	ssize_t len = text_file_read_fd(fd, bytes, capacity);
+	if (len >= 0) {
+		explicit_bzero(bytes + len, capacity - (size_t)len); /* The removal of a byte order mark leaves a copy of the last bytes. */
 		*ret_bytes = bytes;
-		return (ssize_t)len;
+		return len;
 	}
-	int error = n < 0 ? errno : EAGAIN;
-	explicit_bzero(bytes, len); /* The buffer may hold a private key. */
+	explicit_bzero(bytes, capacity); /* The buffer may hold a private key. */
 	free(bytes);
-	return -error;
+	return len == -EFBIG ? -EAGAIN : len;
 }
 
 const char *key_explain(int error)
 {
 	raft_assert(error < 0);
 	switch (-error) {
-	case EFBIG:
-		return "it is too large";
 	case ENOTSUP:
 		return "it is not a regular file";
 	case EAGAIN:
 		return "another program is writing it; try again";
 	default:
-		return strerror(-error);
+		return text_file_explain(error);
 	}
 }

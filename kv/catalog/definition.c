@@ -1,6 +1,8 @@
 #include "kv/catalog/definition.h"
 
 #include "common/base/minmax.h"
+#include "common/base/utf8.h"
+#include "common/files/text_file.h"
 #include "common/json/parse_error.h"
 #include "kv/catalog/check_kinds.h"
 #include "kv/catalog/fields.h"
@@ -314,16 +316,21 @@ static const char *find_cause(const char *text, const json_error_t *error)
 	return json_error_cause(error);
 }
 
+static int reject_as_too_large(struct error_message *problem)
+{
+	return error_set(problem, -EFBIG, "the definition is larger than %u bytes", DEFINITION_TEXT_SIZE_MAX);
+}
+
 int definition_load(const char *text, size_t size, json_t **ret_json, struct error_message *problem)
 {
 	json_error_t error;
 	if (size == 0)
 		return error_set(problem, -EINVAL, "the definition is empty");
 	if (size > DEFINITION_TEXT_SIZE_MAX)
-		return error_set(problem, -EFBIG, "the definition is larger than %u bytes", DEFINITION_TEXT_SIZE_MAX);
+		return reject_as_too_large(problem);
 	if (memchr(text, '\0', size) != NULL)
-		return error_set(problem, -EINVAL, "the definition is UTF-16 or binary; save it as UTF-8");
-	size_t mark = size >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+		return error_set(problem, -EINVAL, "cannot read the definition: " TEXT_FILE_NOT_TEXT);
+	const size_t mark = utf8_mark_size(text, size);
 	json_t *json = json_loadb(text + mark, size - mark, JSON_REJECT_DUPLICATES, &error);
 	if (json == NULL && json_error_code(&error) == json_error_invalid_utf8)
 		return error_set(problem, -EINVAL, "line %d has another encoding; save the definition as UTF-8", error.line);
@@ -355,12 +362,14 @@ int definition_read_file(const char *path, json_t **ret_services, struct error_m
 {
 	json_t *json = NULL;
 	char *text = malloc(DEFINITION_TEXT_SIZE_MAX + 1);
-	FILE *file = text != NULL ? fopen(path, "re") : NULL;
-	size_t size = file != NULL ? fread(text, 1, DEFINITION_TEXT_SIZE_MAX + 1, file) : 0;
-	int r = file == NULL || ferror(file) ? error_set(problem, -errno, "cannot read the file: %s", strerror(errno))
-					     : definition_load(text, size, &json, problem);
-	if (file != NULL)
-		(void)fclose(file);
+	const ssize_t size = text != NULL ? text_file_read(path, text, DEFINITION_TEXT_SIZE_MAX + 1) : -ENOMEM;
+	int r;
+	if (size == -EFBIG)
+		r = reject_as_too_large(problem);
+	else if (size < 0)
+		r = error_set(problem, (int)size, "cannot read the file: %s", text_file_explain(size));
+	else
+		r = definition_load(text, (size_t)size, &json, problem);
 	free(text);
 	if (r == 0)
 		r = list_services(json, ret_services, problem);

@@ -4,7 +4,7 @@
  *
  * - A rejected file gets the status CTL_USAGE and exactly one error. All messages are UTF-8 that cannot control a terminal.
  * - The keys of an accepted file are sorted, unique, within the store's limits, and begin with the added prefix.
- * - The same text in UTF-16 with the line ends of Windows gives the same keys.
+ * - The same text with the byte order mark and the line ends of Windows gives the same keys.
  * - The keys come back unchanged from what `export`, `export --json` and `sync` write, and a truncated export is rejected.
  * - A directory gives exactly its files, and is rejected if it has a symbolic link or a pipe.
  *
@@ -12,7 +12,6 @@
  */
 #include "common/base/hash.h"
 #include "common/base/utf8.h"
-#include "daemon/raftctl/verbs/export/formats/encoding.h"
 #include "daemon/raftctl/verbs/export/side_keys.h"
 #include "bridge/sync/formats.h"
 
@@ -245,7 +244,7 @@ static void parse_in_exact_buffer(const struct frame *frame, struct bytes text)
 	require(file.text != NULL);
 	memcpy(file.text, text.data, text.size);
 	capture_messages(&messages);
-	int code = encoding_normalize(&file);
+	int code = key_file_normalize(&file);
 	if (code == CTL_OK && file.size > 0)
 		code = frame->parse(&file);
 	check_messages(&messages, code);
@@ -275,30 +274,15 @@ static void require_same_keys(const struct key_file *file, struct key_file *copy
 	}
 }
 
-static void write_code_unit(FILE *out, uint32_t unit, bool is_little_endian)
+static void check_windows(const struct key_file *file, struct bytes text)
 {
-	(void)fputc((uint8_t)(is_little_endian ? unit : unit >> 8), out);
-	(void)fputc((uint8_t)(is_little_endian ? unit >> 8 : unit), out);
-}
-
-static void check_utf16(const struct key_file *file, struct bytes text)
-{
-	bool has_mark = key_has_prefix(text.data, text.size, bytes_of("\xef\xbb\xbf")), is_little_endian = text.size % 2 == 0;
-	/* A zero byte makes a file binary only near its beginning, and the conversion can move it. */
-	if (!utf8_is_valid(text.data, text.size) || memchr(text.data, '\0', text.size) != NULL)
-		return;
 	struct file_text converted;
 	FILE *out = file_text_open(&converted);
-	if (!has_mark)
-		write_code_unit(out, 0xfeff, is_little_endian);
-	for (size_t at = 0, length; at < text.size; at += length) {
-		length = utf8_length(text.data + at, text.size - at);
-		uint32_t point = utf8_code_point(text.data + at, length);
-		if (point == '\n' && (at == 0 || text.data[at - 1] != '\r'))
-			write_code_unit(out, '\r', is_little_endian);
-		if (point > 0xffff)
-			write_code_unit(out, 0xd800 + ((point - 0x10000) >> 10), is_little_endian);
-		write_code_unit(out, point > 0xffff ? 0xdc00 + (point & 0x3ff) : point, is_little_endian);
+	(void)fputs("\xef\xbb\xbf", out);
+	for (size_t at = utf8_mark_size(text.data, text.size); at < text.size; at++) {
+		if (text.data[at] == '\n' && (at == 0 || text.data[at - 1] != '\r'))
+			(void)fputc('\r', out);
+		(void)fputc(text.data[at], out);
 	}
 	file_text_close(out);
 	struct key_file copy = {.format = file->format, .added_prefix = file->added_prefix};
@@ -382,7 +366,7 @@ static void check_file(struct key_file *file, struct bytes text)
 		size += file->keys[k].key.size + file->keys[k].value.size;
 	if (size <= ROUND_TRIP_SIZE_MAX) {
 		const uint64_t seed = hash_bytes(text.data, text.size);
-		check_utf16(file, text);
+		check_windows(file, text);
 		check_text_export(file, seed);
 		check_json_export(file, seed);
 		check_sync(file, SYNC_FORMAT_ENV, KEY_FILE_ENV);

@@ -1,5 +1,8 @@
 #include "bridge/agent/local/allow_list.h"
 
+#include "common/base/utf8.h"
+#include "common/files/text_file.h"
+
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -13,16 +16,22 @@ static int find_name(const char *path, const char *service)
 	FILE *file = fopen(path, "re");
 	if (file == NULL)
 		return errno == ENOENT ? -EPERM : -errno;
-	bool is_listed = false;
-	while (!is_listed && getline(&line, &capacity, file) >= 0) {
-		char *word = line + strspn(line, "\xef\xbb\xbf \t"); /* An editor may have added a byte order mark. */
+	int r = -EPERM;
+	for (ssize_t size; r == -EPERM && (size = getline(&line, &capacity, file)) >= 0;) {
+		const bool is_text = strlen(line) == (size_t)size;
+		char *word = line + utf8_mark_size(line, (size_t)size);
+		word += strspn(word, " \t");
 		word[strcspn(word, " \t\r\n")] = '\0';
-		is_listed = word[0] != '#' && strcasecmp(word, service) == 0;
+		if (!is_text)
+			r = -EILSEQ;
+		else if (word[0] != '#' && strcasecmp(word, service) == 0)
+			r = 0;
 	}
-	int failure = ferror(file) ? -EIO : -EPERM;
+	if (r == -EPERM && ferror(file))
+		r = -EIO;
 	free(line);
 	(void)fclose(file);
-	return is_listed ? 0 : failure;
+	return r;
 }
 
 int allow_list_check(const char *folder, const char *application, const char *service, struct error_message *problem)
@@ -35,5 +44,6 @@ int allow_list_check(const char *folder, const char *application, const char *se
 	if (r == -EPERM)
 		return error_set(problem, r, "this application may not register this name; run 'raftctl service allow %s %s' on this host",
 				 application, service);
-	return r < 0 ? error_set(problem, r, "raft-agent cannot read %s: %s", path, strerror(-r)) : 0;
+	/* A file that is not text allows no name, so that an edit which was meant to remove one takes effect. */
+	return r < 0 ? error_set(problem, r == -EILSEQ ? -EPERM : r, "raft-agent cannot read %s: %s", path, text_file_explain(r)) : 0;
 }

@@ -2,6 +2,7 @@
 
 #include "bridge/http/base/budget.h"
 #include "common/base/bytes.h"
+#include "common/base/utf8.h"
 #include "common/json/parse_error.h"
 #include "kv/client/base/line.h"
 
@@ -20,8 +21,7 @@ struct http_problem body_load(struct arena *arena, struct bytes body, json_t **r
 {
 	if (body.size > JSON_SIZE_MAX)
 		return (struct http_problem){413, "the request is too large: the limit for JSON is 1048576 bytes"};
-	if (bytes_begin_with(body, bytes_of("\xef\xbb\xbf")))
-		body = bytes_after(body, 3);
+	body = bytes_after(body, utf8_mark_size(body.data, body.size));
 	uint8_t *text = arena_get(arena, body.size + 2 * (body.size / LONG_DIGITS) + 1);
 	size_t n = 0, depth = 0, items = 0;
 	for (size_t at = 0, end; at < body.size; at = end) {

@@ -1,6 +1,7 @@
 #include "bridge/http/server/tokens.h"
 
 #include "common/base/secret.h"
+#include "common/files/text_file.h"
 #include "common/service/service.h"
 
 #include <ctype.h>
@@ -63,25 +64,19 @@ static bool parse_lines(const char *name, struct bytes text)
 
 static bool read_file(const char *path, bool is_credential)
 {
-	static uint8_t bytes[FILE_SIZE_MAX + 1];
+	static char text[FILE_SIZE_MAX + 1];
 	/* A credential is a read-only copy, so its path would not tell the operator which file to correct. */
 	const char *name = is_credential ? "the file in the unit's LoadCredential=" : path;
-	FILE *file = fopen(path, "re");
-	if (file == NULL && errno == ENOENT && is_credential)
+	const ssize_t size = text_file_read(path, text, sizeof text);
+	if (size >= 0)
+		return parse_lines(name, bytes_of(text));
+	if (size == -ENOENT && is_credential)
 		return true;
-	struct bytes text = {bytes, file != NULL ? fread(bytes, 1, sizeof bytes, file) : 0};
-	int error = file == NULL || ferror(file) ? errno : 0;
-	if (file != NULL)
-		(void)fclose(file);
-	bool is_utf16 = text.size >= 2 && (bytes[0] >= 0xfe || bytes[0] == 0 || bytes[1] == 0);
-	if (error != 0)
-		service_log(LOG_ERR, "start-failed", "cannot read the token from %s: %s", path, strerror(error));
-	else if (is_utf16)
-		service_log(LOG_ERR, "start-failed", "%s is UTF-16 or binary; save the tokens as ASCII or UTF-8", name);
-	else if (text.size > FILE_SIZE_MAX)
+	if (size == -EFBIG)
 		service_log(LOG_ERR, "start-failed", "%s is larger than %u KiB, which is the limit for tokens", name, FILE_SIZE_MAX / 1024);
 	else
-		return parse_lines(name, bytes_after(text, bytes_begin_with(text, bytes_of("\xef\xbb\xbf")) ? 3 : 0));
+		service_log(LOG_ERR, "start-failed", "cannot read the token from %s: %s", size == -EILSEQ ? name : path,
+			    text_file_explain(size));
 	return false;
 }
 

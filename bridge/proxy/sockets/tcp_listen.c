@@ -1,6 +1,7 @@
 #include "bridge/proxy/sockets/tcp_listen.h"
 
 #include "common/config/address.h"
+#include "common/files/text_file.h"
 #include "common/keys/keys.h"
 #include "common/service/service.h"
 
@@ -15,7 +16,6 @@
 
 #define PASSWORD_FILE "redis.password"
 #define NO_PASSWORD "#no-file" /* the credential that raft-bridge.service passes when there is no password file */
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 enum open_flags {
 	OPEN_MISSING_ADDRESS = 1, /* The host need not have the address yet. A container network appears late during boot. */
@@ -111,8 +111,8 @@ static int report_no_password(const char *path)
 /* Reads the password from the first line of its file. Returns 0 only if that password is not empty. */
 static int read_password(const char *config_path, char password[REDIS_PASSWORD_MAX + 1])
 {
-	char path[KEY_PATH_SIZE], text[REDIS_PASSWORD_MAX + 2];
-	struct stat st;
+	char path[KEY_PATH_SIZE], text[REDIS_PASSWORD_MAX + 5]; /* A byte order mark and one byte too many also fit. */
+	struct stat st = {0};
 	bool guarded;
 	password[0] = '\0';
 	if (!find_file(config_path, path, &guarded))
@@ -123,22 +123,19 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 	/* Error messages should name the password file in private/, and not systemd's copy of that file (the credential). */
 	if (guarded && key_path(config_path, "private/" PASSWORD_FILE, path) == NULL)
 		path[0] = '\0';
-	ssize_t size = fd < 0 || fstat(fd, &st) < 0 ? -1 : read(fd, text, sizeof text - 1);
-	int error = errno;
+	const ssize_t size = fd < 0 || fstat(fd, &st) < 0 ? -errno : text_file_read_fd(fd, text, sizeof text);
 	if (fd >= 0)
 		(void)close(fd); /* the file was only read, so an error does not matter */
-	if (size < 0) {
-		service_log_lasting(LOG_ERR, "redis-password", NULL, "cannot read %s: %s", path, strerror(error));
-		return -error;
+	if (size < 0 && size != -EFBIG) {
+		service_log_lasting(LOG_ERR, "redis-password", NULL, "cannot read %s: %s", path, text_file_explain(size));
+		return (int)size;
 	}
 	if (!guarded && (st.st_mode & 077) != 0) {
 		service_log_lasting(LOG_ERR, "redis-password", NULL, "other users can read the password in %s; run chmod 600 %s", path,
 				    path);
 		return -EPERM;
 	}
-	text[size] = '\0';
-	const char *line = text + (strncmp(text, BYTE_ORDER_MARK, 3) == 0 ? 3 : 0);
-	size_t length = strcspn(line, "\r\n");
+	size_t length = strcspn(text, "\r\n");
 	if (length > REDIS_PASSWORD_MAX) {
 		service_log_lasting(LOG_ERR, "redis-password", NULL, "the password in %s is longer than %u bytes", path,
 				    REDIS_PASSWORD_MAX);
@@ -149,14 +146,14 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 				    "the first line of %s is empty; write a password there, and restart the bridge", path);
 		return -EINVAL;
 	}
-	if (line[0] == '#' && (line[1] == ' ' || line[1] == '\t')) {
+	if (text[0] == '#' && (text[1] == ' ' || text[1] == '\t')) {
 		service_log_lasting(LOG_ERR, "redis-password", NULL, "the first line of %s looks like a comment; it must be the password",
 				    path);
 		return -EINVAL;
 	}
 	if (guarded && strcmp(text, NO_PASSWORD) == 0)
 		return report_no_password(path);
-	memcpy(password, line, length);
+	memcpy(password, text, length);
 	password[length] = '\0';
 	return 0;
 }

@@ -2,6 +2,7 @@
 #include "kv/client/line/line_protocol.h"
 
 #include "common/base/assert.h"
+#include "common/base/utf8.h"
 #include "kv/client/base/key_space.h"
 #include "common/base/byte_slice.h"
 #include "kv/client/line/operations.h"
@@ -491,10 +492,9 @@ static int read_line(const struct codec_state *codec_state, uint8_t *text, size_
 				.space = codec_state->space,
 				.text = text,
 				.len = len,
+				.at = utf8_mark_size(text, len),
 				.input = ret_input,
 				.call = &ret_input->call};
-	if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) /* some editors begin a file with a byte order mark */
-		parser.at = 3;
 	if (len > parser.at && text[len - 1] == '\r')
 		parser.len--;
 	ret_input->call = (struct request_call){.kind = REQUEST_READ};

@@ -229,7 +229,7 @@ def test_password_files_as_people_save_them(cluster):
 
     causes = {b"": "is empty", PASSWORD[1:]: "too few", PASSWORD + b"0": "too many", PASSWORD.upper(): "uppercase",
               b"REDIS_PASSWORD=" + PASSWORD: "not hexadecimal", PASSWORD + b"\n" + PASSWORD: "more than one line",
-              PASSWORD.decode().encode("utf-16"): "UTF-16", PASSWORD + b" " * 5000 + b"0": "too large"}
+              PASSWORD.decode().encode("utf-16"): "save it as UTF-8", PASSWORD + b" " * 5000 + b"0": "too large"}
     for content, cause in causes.items():
         path.write_bytes(content)
         result = fails(cluster, 2, cause, "app", "password", "shop", path, "--only")

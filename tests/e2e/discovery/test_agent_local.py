@@ -98,7 +98,7 @@ def test_bad_definitions(agent):
         "mixed": ({"services": [{"name": "x", "check": {"args": ["true"]}}, {"name": "good"}]}, "service 1: the field 'args' of a check"),
         "remote": ({"name": "x", "check": {"tcp": "other.invalid:1", "interval": "1s"}}, "'tcp' names other.invalid"),
         "server": ({"server": True}, "the field 'server'"),
-        "wide": ("{}".encode("utf-16"), "the definition is UTF-16"),
+        "wide": ("{}".encode("utf-16"), "cannot read the file: it has a zero byte, so it is not text; save it as UTF-8"),
         "latin": (b'{"name": "\xe9"}', "line 1 has another encoding"),
         "large": (b" " * 2**21, "the definition is larger than"),
     }

@@ -17,7 +17,6 @@ pytestmark = pytest.mark.expensive
 ADVICE = [
     ("printf 'put p/a 2\ndelete p/list/1\n' | raftctl import -", "raftctl delete", "{} p/list/1", {"list/1": None}),
     ("""echo '{"list": [1]}' | raftctl import --format json --prefix p/ -""", "raftctl delete", "{} p/list/1", {"list/1": None}),
-    ("echo put a 2 | gzip >f.gz; raftctl import --prefix p/ f.gz", "gunzip", "{} -f f.gz; raftctl import --prefix p/ f", {"a": "2"}),
     ("raftctl backup FILE; raftctl delete p/a; raftctl import FILE", "raftctl export --backup FILE", "{} p/ | raftctl import -", {}),
     ("echo a=2 >f; raftctl import f", "--format env --prefix", "raftctl import {} p/ f", {"a": "2"}),
     ("""echo '{"a": 2}' >f; raftctl import f""", "--format json --prefix", "raftctl import {} p/ f", {"a": "2"}),

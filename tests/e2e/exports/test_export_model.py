@@ -197,7 +197,7 @@ def test_nothing_is_lost_on_the_way(env, seed):
         files = [(prefix, export(cluster, prefix)) for prefix in PREFIXES]
         assert {prefix: parse(text) for prefix, text in files} == saved
         assert {name: key for name, key in parse(dump).items() if RESERVED.encode() not in name} == world.keys
-        files += [("", export(cluster, "", "--json")), ("app:", export(cluster, "app:").decode().encode("utf-16"))]
+        files += [("", export(cluster, "", "--json")), ("app:", export(cluster, "app:").decode().encode("utf-8-sig"))]
         old_export = b'# raftctl export of "" at revision %d\n' % revision + dump  # Version 0.6 exported all keys as they are.
         check_unedited_files(world, [*files, ("", dump), ("", old_export), ("", ctl(cluster, "scan", "--json", "").stdout)])
         ctl(cluster, "backup", backup)

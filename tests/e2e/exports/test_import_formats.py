@@ -40,7 +40,7 @@ MISTAKES = [
     (b"put a 1\r\nput b issue #5\r\n", "line 2: there are too many words"),
     (b"", "is empty"),
     (b"\n", "is empty"),
-    (" \r\n".encode("utf-16"), "is empty"),
+    (" \r\n".encode("utf-8-sig"), "is empty"),
     (b"put a 1\nput b\n", "line 2: the key or the value is missing"),
     (b"put a 1\nb = 2\n", "line 2: a line must be put"),
     (b"put a 1\nput b 1\nput a 2\n", "line 3: line 1 has the same key"),
@@ -51,10 +51,8 @@ MISTAKES = [
     (b"put a 1\nput b " + b"v" * (2**20 + 1), "line 2: the value has 1048577 bytes"),
     (b'put a 1\n"incomplete: raftctl failed here', "the raftctl command that wrote it has failed"),
     (b'put a 1\nput b "open', "line 2: a quoted word has no closing quote"),
-    ("put a 1\n".encode("utf-16-le"), "UTF-16 without a byte-order mark"),
-    ("put a 1\nput b 😀".encode("utf-16")[:-2], "line 2: the file is truncated"),
-    ("put a 1\n".encode("utf-32"), "UTF-32"),
-    (b"meta.json" + bytes(600), "binary"),
+    ("put a 1\n".encode("utf-16"), "it is not text; save it as UTF-8"),
+    (b"#" * 600 + b"\0\nput a 1\n", "it is not text; save it as UTF-8"),
     (b"# raftctl export of c at revision 1\nput c 25", "seems truncated"),
     (b"put -f -1 a 1", "the flags after -f"),
     (b'A="b c"', "--format env"),
@@ -152,13 +150,13 @@ NESTED_KEYS = {'header/1"2': "é😀", "z": "1.10", "db/id": "184467440737095516
                "db/x": ""}
 
 
-def test_import_of_settings_in_any_encoding(env):
-    """A .env file, a nested object and the text format give the same keys in UTF-8 and UTF-16, and doubtful settings are rejected."""
+def test_import_of_settings_with_any_line_ends(env):
+    """A .env file, a nested object and the text format give the same keys with any line ends, and doubtful settings are rejected."""
     files = [(["--format", "env"], ENV_FILE, ENV_KEYS), (["--format", "json"], NESTED_FILE, NESTED_KEYS), ([], "put é 😀\n", {"é": "😀"})]
     with Cluster(env, n_members=1) as cluster, start(cluster):
-        for encoding, mark, end in (("utf-8", "", "\n"), ("utf-8", "\ufeff", "\r\n"), ("utf-16-le", "\ufeff", "\r\n"), ("utf-16-be", "\ufeff", "\r")):
+        for mark, end in (("", "\n"), ("\ufeff", "\r\n"), ("", "\r")):
             for options, text, keys in files:
-                load(cluster, (mark + text.replace("\n", end)).encode(encoding), *options, "--prefix", "s/", "--delete", "s/")
+                load(cluster, (mark + text.replace("\n", end)).encode(), *options, "--prefix", "s/", "--delete", "s/")
                 assert state(cluster) == {f"s/{key}".encode(): value.encode() for key, value in keys.items()}
         before = state(cluster)
         for name, data, message in (("env", b'A="1\n2"\nB=${C}', b"line 3: no earlier"), ("env", b"A=1\nB='x\n", b"line 2: the value has no closing"),

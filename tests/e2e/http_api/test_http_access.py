@@ -79,7 +79,7 @@ def test_http_start(env):
         token.write_text(f"{TOKEN}\n" * 65)
         expect(78, "more than 64 tokens", "--token-file", token)
         token.write_bytes(TOKEN.encode("utf-16"))
-        expect(78, "UTF-16", "--token-file", token)
+        expect(78, "save it as UTF-8", "--token-file", token)
         token.write_bytes(f"\ufeff{TOKEN} \r\n".encode())
         for address in ("0.0.0.0", "[::]"):
             expect(78, "not a loopback address", "--token-file", token, "--listen", f"{address}:{port}")

@@ -77,7 +77,7 @@ def test_replacing_a_token(host, file):
     ("echo short", "must be a token.*make one with: (.*)", r"\1"),
     ("echo", "must contain a token.*make one with: (.*)", r"\1"),
     ("seq -f %020g 65", "has more than 64 tokens; remove unused ones", "head -n 1"),
-    ("seq -f %020g 1 | iconv -t UTF-16", "is UTF-16 or binary; save the tokens as ASCII or UTF-8", "iconv -f UTF-16 -t UTF-8"),
+    ("seq -f %020g 1 | iconv -t UTF-16", "not text; save it as UTF-8", "iconv -f UTF-16 -t UTF-8"),
 ], ids=["short", "empty", "too_many", "utf16"])
 def test_a_wrong_token_file(host, mistake, advice, remedy):
     """The error leads to the operator's file instead of systemd's read-only copy, and the gateway accepts the corrected file."""

@@ -2,6 +2,7 @@
 #include "daemon/raftctl/verbs/apps/password_file.h"
 
 #include "common/files/atomic_file.h"
+#include "common/files/text_file.h"
 #include "common/host/fail.h"
 #include "common/host/files.h"
 #include "daemon/raftctl/base/password_text.h"
@@ -9,7 +10,6 @@
 #include <ctype.h>
 #include <errno.h>
 #include <nettle/base16.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
@@ -17,7 +17,6 @@
 
 #define FILE_SIZE_MAX 4096U
 #define SUSPICIOUS_DIGITS_MIN 24U /* An argument of this many hexadecimal digits is taken for a password that was copied in part. */
-#define UTF8_BOM "\xEF\xBB\xBF"
 #define NAME_A_NEW_FILE "To get a new password, name a file that does not exist yet"
 
 /* Reading ---------------------------------------------------------------------------------------------- */
@@ -34,8 +33,6 @@ static const char *find_problem(const char *text, size_t size)
 {
 	if (size == 0)
 		return "is empty";
-	if (memchr(text, '\0', size) != NULL)
-		return "is binary or UTF-16, and must be saved as UTF-8";
 	if (memchr(text, '\n', size) != NULL || memchr(text, '\r', size) != NULL)
 		return "has more than one line";
 	if (strspn(text, PASSWORD_TEXT_DIGITS) < size)
@@ -45,31 +42,23 @@ static const char *find_problem(const char *text, size_t size)
 	return kv_app_password_is_valid((const uint8_t *)text, size) ? NULL : "has uppercase digits";
 }
 
-static int parse(const char *shown_path, const struct file_text *file, struct kv_password_hash *ret_hash)
+static int read_password(const char *path, const char *shown_path, struct kv_password_hash *ret_hash)
 {
-	const char *start = file->bytes, *end = start + file->len;
-	if (strncmp(start, UTF8_BOM, strlen(UTF8_BOM)) == 0)
-		start += strlen(UTF8_BOM);
+	char text[FILE_SIZE_MAX + 1];
+	const ssize_t size = text_file_read(path, text, sizeof text);
+	if (size < 0 && size != -EFBIG)
+		return ctl_fail(size == -EILSEQ ? CTL_USAGE : CTL_FAILED, "cannot read %s: %s", shown_path, text_file_explain(size));
+	const char *start = text, *end = text + strlen(text);
 	while (start < end && isspace((unsigned char)*start))
 		start++;
 	while (start < end && isspace((unsigned char)end[-1]))
 		end--;
-	const char *problem = file->len > FILE_SIZE_MAX ? "is too large" : find_problem(start, (size_t)(end - start));
+	const char *problem = size == -EFBIG ? "is too large" : find_problem(start, (size_t)(end - start));
 	if (problem != NULL)
 		return ctl_fail(CTL_USAGE, "%s %s. A password file has only %u lowercase hexadecimal digits. " NAME_A_NEW_FILE, shown_path,
 				problem, KV_APP_PASSWORD_LENGTH);
 	*ret_hash = kv_app_password_hash((const uint8_t *)start, (size_t)(end - start));
 	return CTL_OK;
-}
-
-static int read_password(const char *path, const char *shown_path, struct kv_password_hash *ret_hash)
-{
-	struct file_text file = {0};
-	int code = file_read(path, FILE_SIZE_MAX + 1, &file);
-	if (code == CTL_OK)
-		code = parse(shown_path, &file, ret_hash);
-	free(file.bytes);
-	return code;
 }
 
 int password_file_read(const char *path, bool *ret_exists, struct kv_password_hash *ret_hash)

@@ -1,4 +1,5 @@
 /* `raftctl service allow` keeps the names that an application may register on this host in APPLICATION.allow, one on each line. */
+#include "common/files/text_file.h"
 #include "daemon/raftctl/local/group_names.h"
 #include "daemon/raftctl/verbs/services/change.h"
 #include "daemon/raftctl/verbs/services/commands.h"
@@ -33,6 +34,8 @@ static int read_names(const char *path, json_t *names)
 {
 	struct file_text text = {0};
 	int code = services_read_file(path, &text);
+	if (code == CTL_OK && strlen(text.bytes) < text.len)
+		code = ctl_fail(CTL_FAILED, "cannot read %s: " TEXT_FILE_NOT_TEXT, path);
 	for (char *rest = text.bytes, *name; code == CTL_OK && (name = strtok_r(rest, SPACES, &rest)) != NULL;) {
 		if (!is_listable(name))
 			code = ctl_fail(CTL_FAILED, "%s must contain only names of services, without comments or a byte order mark", path);

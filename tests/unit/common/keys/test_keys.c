@@ -236,11 +236,7 @@ static void test_a_file_of_another_kind_is_one_mistake(void **state)
 	struct report report = {0};
 	struct keyring *ring = NULL;
 
-	expect_mistakes_in(folder, "c\0l\0u\0s\0", 8, ": the file is in UTF-16: save it as UTF-8\n");
-	expect_mistakes_in(folder,
-			   "\xff\xfe"
-			   "c\0l\0",
-			   6, ": the file is in UTF-16: save it as UTF-8\n");
+	expect_mistakes_in(folder, "c\0l\0u\0s\0", 8, ": cannot read it: it has a zero byte, so it is not text; save it as UTF-8\n");
 	assert_non_null(large);
 	memset(large, '#', KEYRING_FILE_SIZE_MAX + 1);
 	expect_mistakes_in(folder, large, KEYRING_FILE_SIZE_MAX + 1, ": cannot read it: it is too large\n");

@@ -3,8 +3,8 @@
 
 #include "common/base/minmax.h"
 #include "common/base/utf8.h"
+#include "common/files/text_file.h"
 #include "daemon/raftctl/base/dates.h"
-#include "daemon/raftctl/verbs/export/formats/encoding.h"
 #include "common/host/fail.h"
 #include "common/host/progress.h"
 #include "kv/client/blocking/quoting.h"
@@ -145,6 +145,26 @@ static int read_all(struct key_file *file, FILE *input)
 	return ferror(input) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot read %s: %s", file->name, strerror(errno));
 }
 
+int key_file_normalize(struct key_file *file)
+{
+	uint8_t *text = file->text;
+	if (memchr(text, '\0', file->size) != NULL) {
+		if (bytes_begin_with((struct bytes){text, file->size}, bytes_of("RKVB")))
+			return key_file_reject(file, NULL, "this is a backup. Get its keys with 'raftctl export --backup FILE PREFIX'");
+		return key_file_reject(file, NULL, TEXT_FILE_NOT_TEXT);
+	}
+	size_t at = utf8_mark_size(text, file->size), size = 0;
+	if (at == 0 && memchr(text, '\r', file->size) == NULL)
+		at = size = file->size;
+	for (; at < file->size; at++) {
+		at += text[at] == '\r' && at + 1 < file->size && text[at + 1] == '\n';
+		text[size++] = text[at] == '\r' ? '\n' : text[at];
+	}
+	text[size] = '\0';
+	file->size = size;
+	return CTL_OK;
+}
+
 static int parse(struct key_file *file)
 {
 	uint8_t first = file->text[strspn((const char *)file->text, " \t\n")];
@@ -222,7 +242,7 @@ static int read_text(struct key_file *file, const char *path)
 	if (!is_stdin)
 		(void)fclose(input); /* The file was only read, so an error does not matter. */
 	if (code == CTL_OK)
-		code = encoding_normalize(file);
+		code = key_file_normalize(file);
 	if (code != CTL_OK)
 		return code;
 	if (ends_with_failure(file))

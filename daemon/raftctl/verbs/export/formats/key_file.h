@@ -67,6 +67,9 @@ int key_file_reject(const struct key_file *file, const struct file_key *where, c
 uint8_t *key_file_allocate(struct key_file *file, size_t size);
 struct bytes key_file_copy(struct key_file *file, struct bytes word);
 
+/* Removes a byte order mark from file->text, turns all line ends into LF, and appends a NUL. Rejects a file that is not text. */
+int key_file_normalize(struct key_file *file) __attribute__((warn_unused_result));
+
 /* The parsers may decode file->text in place, and call key_file_add for each key. */
 int key_file_add(struct key_file *file, const struct file_key *key) __attribute__((warn_unused_result));
 int key_file_check_sizes(const struct key_file *file, const struct file_key *key) __attribute__((warn_unused_result));

@@ -136,7 +136,7 @@ static bool skip_phrase(const uint8_t *text, size_t *at, const char *phrase)
 /* Concatenated files have several byte-order marks. */
 static size_t skip_indentation(const uint8_t *text, size_t len)
 {
-	size_t at = len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	size_t at = utf8_mark_size(text, len);
 	return at + strspn((const char *)text + at, " \t");
 }
 

@@ -5,6 +5,7 @@
 #include "daemon/raftctl/verbs/setup/join/join.h"
 
 #include "common/base/clock.h"
+#include "common/files/text_file.h"
 #include "common/keys/view.h"
 #include "common/transport/curve.h"
 #include "daemon/raftctl/cluster/ask.h"
@@ -64,14 +65,15 @@ static int read_token(const char *argument, struct token *ret)
 	if (result == TOKEN_E_MISSING && (strcmp(argument, "-") == 0 || access(argument, F_OK) == 0)) {
 		int code = strcmp(argument, "-") == 0 ? read_stdin(&file) : file_read(argument, TOKEN_FILE_MAX, &file);
 		result = code == CTL_OK ? token_parse(file.bytes, file.len, ret) : result;
+		if (code == CTL_OK && result == TOKEN_E_MISSING && memchr(file.bytes, '\0', file.len) != NULL)
+			code = ctl_fail(CTL_USAGE, "cannot read the input: " TEXT_FILE_NOT_TEXT);
 		if (file.bytes != NULL)
 			explicit_bzero(file.bytes, file.len);
 		free(file.bytes);
 		if (code != CTL_OK)
 			return code;
 		if (result == TOKEN_E_MISSING)
-			return ctl_fail(CTL_USAGE,
-					"the input has no token. A token begins with " TOKEN_PREFIX ", and a file must be ASCII or UTF-8");
+			return ctl_fail(CTL_USAGE, "the input has no token. A token begins with " TOKEN_PREFIX);
 	}
 	if (result == TOKEN_E_MISSING)
 		return ctl_fail(CTL_USAGE, "the argument is neither a token nor a file. 'raftctl invite' on the host of a member prints a "
