@@ -310,7 +310,7 @@ def test_a_password_from_systemd(env):
     with Cluster(env, n_members=1, bridge={"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster:
         cluster.bridge.command = ["env", f"CREDENTIALS_DIRECTORY={cluster.dir}", *cluster.bridge.command]
         placeholder = re.search(r"SetCredential=redis.password:(.*)", unit)[1]
-        for text, error in (("", "{} is empty"), (placeholder, "needs a password; write one to {}"), ("#", None)):
+        for text, error in (("", "{} is empty"), ("p\0w\0", "{}: it has a zero byte"), (placeholder, "needs a password; write one to {}"), ("#", None)):
             pathlib.Path(cluster.dir, "redis.password").write_text(text, encoding="ascii")
             restart_with_password(cluster)
             if error is not None:

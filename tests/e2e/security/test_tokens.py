@@ -33,6 +33,7 @@ def test_bad_tokens(env):
         new.fails(2, "truncated", "join", token[:-5])
         new.fails(2, "neither a token nor a file", "join", token[3:])
         new.fails(2, "the input has no token", "join", "/etc/passwd")
+        new.fails(2, "save it as UTF-8", "join", "/bin/sh")
         for words in (["join", "raftctl", "join", token], [token], ["join", f"--token={token}"]):
             result = new.raftctl(*words)
             assert result.returncode == 2 and token[len(PREFIX) :] not in result.stderr, result
