@@ -19,7 +19,6 @@ EXCLUDED = {
     "daemon/storage/disk/disk_posix_jobs.c": "the same: what its threads do (tests/unit)",
     "daemon/storage/disk/disk_posix_graves.c": "the same: how large files go (tests/unit)",
     "daemon/replicator/replicator.c": "opens real sockets and files around a replica (tests/e2e)",
-    "daemon/replicator/setup.c": "the same",
 }
 # Why the simulator does not reach a line: (reason, file or folder, functions, what the line looks like).
 REASONS = [
