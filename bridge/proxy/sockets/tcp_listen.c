@@ -111,7 +111,7 @@ static int report_no_password(const char *path)
 /* Reads the password from the first line of its file. Returns 0 only if that password is not empty. */
 static int read_password(const char *config_path, char password[REDIS_PASSWORD_MAX + 1])
 {
-	char path[KEY_PATH_SIZE], text[REDIS_PASSWORD_MAX + 5]; /* A byte order mark and one byte too many also fit. */
+	char path[KEY_PATH_SIZE], text[REDIS_PASSWORD_MAX + 5] = ""; /* A byte order mark and one byte too many also fit. */
 	struct stat st = {0};
 	bool guarded;
 	password[0] = '\0';
