@@ -215,9 +215,7 @@ void ctl_follow_members(struct ctl *ctl)
 
 int ctl_submit(struct ctl *ctl, struct request_call *request, void (*take)(void *arg, const struct answer *answer), void *arg)
 {
-	int code = await_connection(&ctl->links, ctl->deadline_us);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(await_connection(&ctl->links, ctl->deadline_us));
 	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC), deadline_ms = ctl->deadline_us / 1000u;
 	request->timeout_ms = deadline_ms > now_ms ? (uint32_t)min_u64(deadline_ms - now_ms, UINT32_MAX) : 1;
 	return links_run(&ctl->links, request, take, arg) ? CTL_OK : ctl_out_of_memory();
@@ -269,16 +267,12 @@ int ctl_ask(struct ctl *ctl, const struct ctl_query *query)
 				       .expected = LINKS_STREAM_ID,
 				       .value = {query->body, query->size}};
 	struct outcome outcome = {0};
-	int code = ctl_connect(ctl, query->member);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_connect(ctl, query->member));
 	if (query->member != 0)
 		ctl->deadline_us = ctl_deadline_us(ctl);
 	else
 		engine_want_leader(ctl->links.engine, query->former_leader);
-	code = ctl_submit(ctl, &request, record_outcome, &outcome);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_submit(ctl, &request, record_outcome, &outcome));
 	if (!outcome.replied)
 		return report_no_reply(ctl, query, &outcome);
 	ctl->answer = ctl->links.stream_reply.answer;
@@ -298,12 +292,12 @@ int ctl_rejected(const struct ctl *ctl)
 
 int ctl_ask_status(struct ctl *ctl, struct kv_member_status *ret)
 {
-	int code = ctl_ask(ctl, &(struct ctl_query){.member = ctl->options.id, .type = KV_REQUEST_STATUS});
-	return code != CTL_OK || kv_status_decode(ctl->answer.data, ctl->answer.size, ret) ? code : ctl_unreadable_answer();
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.member = ctl->options.id, .type = KV_REQUEST_STATUS}));
+	return kv_status_decode(ctl->answer.data, ctl->answer.size, ret) ? CTL_OK : ctl_unreadable_answer();
 }
 
 int ctl_ask_membership(struct ctl *ctl, struct kv_membership *ret)
 {
-	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_MEMBERS});
-	return code != CTL_OK || membership_from_answer(&ctl->answer, ret) ? code : ctl_unreadable_answer();
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_MEMBERS}));
+	return membership_from_answer(&ctl->answer, ret) ? CTL_OK : ctl_unreadable_answer();
 }

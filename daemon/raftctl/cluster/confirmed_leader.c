@@ -19,16 +19,14 @@ int ctl_find_confirmed_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *r
 	struct request_call count = {.kind = REQUEST_READ, .type = KV_REQUEST_RANGE, .range = &all};
 	struct confirmation confirmation = {0};
 	ctl->deadline_us = ctl_deadline_us(ctl);
-	int code = ctl_connect(ctl, 0);
+	CTL_TRY(ctl_connect(ctl, 0));
 	/* A member may believe that it leads after it was replaced. Only a read is confirmed by a quorum. */
-	if (code == CTL_OK)
-		code = ctl_submit(ctl, &count, receive_revision, &confirmation);
-	if (code == CTL_OK && !confirmation.replied)
-		code = ctl_fail(CTL_TIMEOUT, "%s. With --id N, export and history read the copy of one member, which may be stale",
+	CTL_TRY(ctl_submit(ctl, &count, receive_revision, &confirmation));
+	if (!confirmation.replied)
+		return ctl_fail(CTL_TIMEOUT, "%s. With --id N, export and history read the copy of one member, which may be stale",
 				engine_explain_level(ctl->links.engine, "no leader replied in time. Run 'raftctl status'"));
-	if (code == CTL_OK)
-		code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER}));
 	*ret_leader = ctl->answerer_id;
 	*ret_revision = confirmation.revision;
-	return code;
+	return CTL_OK;
 }

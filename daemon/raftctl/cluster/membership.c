@@ -39,15 +39,13 @@ static int change_membership(struct ctl *ctl, const struct kv_change *change)
 	kv_change_encode(body, change);
 	do {
 		ctl->deadline_us = ctl_deadline_us(ctl);
-		int code = ctl_ask_membership(ctl, &ctl->membership);
-		if (code != CTL_OK || (ctl->membership.committed && is_made(change, &ctl->membership)))
-			return code;
+		CTL_TRY(ctl_ask_membership(ctl, &ctl->membership));
+		if (ctl->membership.committed && is_made(change, &ctl->membership))
+			return CTL_OK;
 		if (!ctl->membership.committed)
 			continue;
 		ctl->changed = true;
-		code = ctl_ask(ctl, &query);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(ctl_ask(ctl, &query));
 		if (ctl->answer.answer == KV_ANSWER_REFUSED)
 			why = string_format("%.*s", (int)ctl->answer.size, (const char *)ctl->answer.data);
 	} while (ctl_pause(until_us));
@@ -167,9 +165,9 @@ static int catch_up_once(struct catch_up *catch_up)
 	const struct kv_membership *membership = &ctl->membership;
 	uint64_t id = catch_up->member->id;
 	ctl->deadline_us = ctl_deadline_us(ctl);
-	int code = ctl_ask_membership(ctl, &ctl->membership);
-	if (code != CTL_OK || !membership->committed)
-		return code;
+	CTL_TRY(ctl_ask_membership(ctl, &ctl->membership));
+	if (!membership->committed)
+		return CTL_OK;
 	const struct kv_member *self = kv_membership_find(membership, id);
 	if (self == NULL)
 		return ctl_fail(CTL_FAILED, "member %" PRIu64 " was removed by another command meanwhile", id);
@@ -240,9 +238,7 @@ int ctl_member_is_gone(struct ctl *ctl, const struct kv_member *member, bool *re
 	uint64_t began_us = clock_us(CLOCK_MONOTONIC), left_us = ctl->deadline_us > began_us ? ctl->deadline_us - began_us : 0;
 	for (;;) {
 		struct ctl_replication replication;
-		int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER}));
 		uint64_t leader = ctl->answerer_id;
 		ctl_ask_replication(ctl, leader, &replication);
 		const struct kv_follower *row = kv_replication_find(&replication.table, member->id);

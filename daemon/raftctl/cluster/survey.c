@@ -169,8 +169,8 @@ int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighb
 {
 	static struct config config;
 	struct kv_membership saved;
-	int code = check_members(ctl, &ctl->config, id, advice);
-	return code == CTL_OK && ctl_make_saved_config(ctl, &saved, &config) ? check_members(ctl, &config, id, advice) : code;
+	CTL_TRY(check_members(ctl, &ctl->config, id, advice));
+	return ctl_make_saved_config(ctl, &saved, &config) ? check_members(ctl, &config, id, advice) : CTL_OK;
 }
 
 uint64_t survey_rejects_writes(const struct status_member *member)

@@ -207,12 +207,9 @@ int conf_edit_text(const struct file_text *old, const struct conf_edit *edit, st
 
 int conf_edit_file(const char *path, const struct conf_edit *edit, struct file_text *ret, struct file_text *ret_changes)
 {
-	struct file_text old;
-	int code = file_read(path, CONFIG_FILE_SIZE_MAX, &old);
-	if (code == CTL_OK)
-		code = conf_edit_text(&old, edit, ret, ret_changes);
-	free(old.bytes);
-	return code;
+	CLEANUP(file_text_free) struct file_text old = {0};
+	CTL_TRY(file_read(path, CONFIG_FILE_SIZE_MAX, &old));
+	return conf_edit_text(&old, edit, ret, ret_changes);
 }
 
 /* Setting the applications' port ---------------------------------------------------------------------- */

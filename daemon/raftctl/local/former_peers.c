@@ -39,9 +39,7 @@ int former_peers_find(const char *endpoint, struct fixed_string *ret_address)
 	char message[TRANSPORT_MESSAGE_SIZE];
 	struct transport *transport = NULL;
 	struct key_pair pair;
-	int code = keyfiles_make_pair(&pair);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(keyfiles_make_pair(&pair));
 	struct keyring *nobody = keyring_new((struct key_stamp){0});
 	const struct transport_keys keys = {.serves = true, .server_private = pair.private_key};
 	const struct transport_options options = {.use = TRANSPORT_MEMBER,
@@ -51,6 +49,7 @@ int former_peers_find(const char *endpoint, struct fixed_string *ret_address)
 						  .guard = nobody != NULL ? key_guard_new(nobody, 1U << KEY_MEMBER) : NULL};
 	if (options.guard == NULL)
 		return ctl_fail(CTL_FAILED, "out of memory");
+	int code = CTL_OK;
 	int r = transport_open(&options, &transport, message);
 	if (r == 0) {
 		*ret_address = await_peer(transport);
@@ -65,9 +64,9 @@ int former_peers_find(const char *endpoint, struct fixed_string *ret_address)
 int former_peers_check(const char *endpoint)
 {
 	struct fixed_string address;
-	int code = former_peers_find(endpoint, &address);
-	if (code != CTL_OK || address.text[0] == '\0')
-		return code;
+	CTL_TRY(former_peers_find(endpoint, &address));
+	if (address.text[0] == '\0')
+		return CTL_OK;
 	return ctl_fail(CTL_FAILED,
 			"a member of an existing cluster connects from %s to %s, so this host was probably reinstalled. No second cluster "
 			"was created, and nothing was changed. To rejoin, run 'raftctl invite --replace MEMBER' in that cluster; 'raftctl "

@@ -34,30 +34,29 @@ static int make_folder(const struct host_files *files, struct host *host)
 	host->folder = host->host_entry.here ? path_folder(files->config_path) : string_format("%s/%s/", hosts.text, host->host_entry.host);
 	if (host->host_entry.here)
 		return CTL_OK;
-	int code = file_make_directory(hosts.text, 0700);
+	CTL_TRY(file_make_directory(hosts.text, 0700));
 	/* The mode must be 0755, because `scp -p` copies this directory's mode to /etc/raft on the other host. */
-	return code == CTL_OK ? file_make_directory(host->folder.text, 0755) : code;
+	return file_make_directory(host->folder.text, 0755);
 }
 
 /* Makes a key for the bridge, a key for each member, and optionally a key for operators. Each key is named after the host. */
 static int make_keys(struct host *host, bool with_operator)
 {
 	struct key_line line = {.role = KEY_CLIENT};
-	int code = CTL_OK;
 	/* A loopback address would not identify this host to other hosts. */
 	if (!endpoint_host_is_loopback(host->host_entry.host))
 		(void)snprintf(line.comment, sizeof line.comment, "%.100s", host->host_entry.host);
 	else if (gethostname(line.comment, sizeof line.comment - 1) != 0)
 		(void)snprintf(line.comment, sizeof line.comment, "localhost");
 	host->n_keys = 1 + host->host_entry.n_members + (with_operator ? 1 : 0);
-	for (unsigned k = 0; k < host->n_keys && code == CTL_OK; k++) {
-		code = keyfiles_make_pair(&host->pairs[k]);
+	for (unsigned k = 0; k < host->n_keys; k++) {
+		CTL_TRY(keyfiles_make_pair(&host->pairs[k]));
 		line.role = k == 0 ? KEY_CLIENT : k <= host->host_entry.n_members ? KEY_MEMBER : KEY_OPERATOR;
 		line.member = line.role == KEY_MEMBER ? host->host_entry.member_ids[k - 1] : 0;
 		line.key = host->pairs[k].public_key;
 		host->lines[k] = line;
 	}
-	return code;
+	return CTL_OK;
 }
 
 static int write_key(const struct host_files *files, const struct host *host, enum key_role role, uint64_t member,
@@ -80,33 +79,28 @@ static int copy_redis_password(const struct host_files *files, const struct host
 {
 	const struct fixed_string source = path_beside(files->config_path, REDIS_PASSWORD_FILE);
 	const struct fixed_string target = string_format("%s" REDIS_PASSWORD_FILE, host->folder.text);
-	struct file_text password = {0};
+	CLEANUP(file_text_free) struct file_text password = {0};
 	if (host->host_entry.here || host->host_entry.n_members == 0 || !path_exists(source))
 		return CTL_OK;
-	int code = file_read(source.text, CONFIG_FILE_SIZE_MAX, &password);
-	if (code == CTL_OK)
-		code = file_write(&(struct new_file){.path = target.text, .mode = 0600, .replace = true}, &password);
-	if (code == CTL_OK)
-		ctl_note("%s has this host's Redis password. If that host has a password of its own, delete this file before you copy the "
-			 "folder",
-			 target.text);
-	free(password.bytes);
-	return code;
+	CTL_TRY(file_read(source.text, CONFIG_FILE_SIZE_MAX, &password));
+	CTL_TRY(file_write(&(struct new_file){.path = target.text, .mode = 0600, .replace = true}, &password));
+	ctl_note("%s has this host's Redis password. If that host has a password of its own, delete this file before you copy the "
+		 "folder",
+		 target.text);
+	return CTL_OK;
 }
 
 /* The copy lacks app_listen. The other host may not have that address, and nothing would start its bridge at boot to hold the port. */
 static int copy_config(const struct host_files *files, const struct host *host)
 {
 	const struct fixed_string path = string_format("%sraft.conf", host->folder.text);
-	struct file_text text = {0};
-	int code = conf_edit_app_listen(&files->conf, NULL, &text);
-	if (code == CTL_OK)
-		code = file_write(&(struct new_file){.path = path.text, .mode = 0644, .replace = files->replace}, &text);
-	if (code == CTL_OK && text.len != files->conf.len)
+	CLEANUP(file_text_free) struct file_text text = {0};
+	CTL_TRY(conf_edit_app_listen(&files->conf, NULL, &text));
+	CTL_TRY(file_write(&(struct new_file){.path = path.text, .mode = 0644, .replace = files->replace}, &text));
+	if (text.len != files->conf.len)
 		ctl_note("%s lacks this host's app_listen. If that host needs the applications' port, run 'raftctl app listen' there",
 			 path.text);
-	free(text.bytes);
-	return code;
+	return CTL_OK;
 }
 
 static int write_host(const struct host_files *files, const struct host *host, const struct key_pair *cluster,
@@ -114,20 +108,17 @@ static int write_host(const struct host_files *files, const struct host *host, c
 {
 	if (host->host_entry.here && files->replace)
 		keyfiles_remove_members(host->folder.text);
-	int code = host->host_entry.n_members > 0 ? write_key(files, host, KEY_CLUSTER, 0, cluster) : CTL_OK;
-	for (unsigned k = 0; k < host->n_keys && code == CTL_OK; k++)
-		code = write_key(files, host, host->lines[k].role, host->lines[k].member, &host->pairs[k]);
+	if (host->host_entry.n_members > 0)
+		CTL_TRY(write_key(files, host, KEY_CLUSTER, 0, cluster));
+	for (unsigned k = 0; k < host->n_keys; k++)
+		CTL_TRY(write_key(files, host, host->lines[k].role, host->lines[k].member, &host->pairs[k]));
 	/* On the other host, the package has installed an operator.key that belongs to its default cluster. A placeholder overwrites that
 	 * key, so that raftctl does not use it. */
-	if (code == CTL_OK && host->lines[host->n_keys - 1].role != KEY_OPERATOR)
-		code = write_key(files, host, KEY_OPERATOR, 0, NULL);
-	if (code == CTL_OK)
-		code = keyfiles_write_authorized(string_format("%sauthorized_keys", host->folder.text).text, authorized, files->replace);
-	if (code == CTL_OK)
-		code = copy_redis_password(files, host);
-	if (code == CTL_OK && !host->host_entry.here)
-		code = copy_config(files, host);
-	return code;
+	if (host->lines[host->n_keys - 1].role != KEY_OPERATOR)
+		CTL_TRY(write_key(files, host, KEY_OPERATOR, 0, NULL));
+	CTL_TRY(keyfiles_write_authorized(string_format("%sauthorized_keys", host->folder.text).text, authorized, files->replace));
+	CTL_TRY(copy_redis_password(files, host));
+	return host->host_entry.here ? CTL_OK : copy_config(files, host);
 }
 
 /* The files of a new cluster ------------------------------------------------------------------------- */
@@ -210,13 +201,13 @@ int host_files_install(struct host_files *files, bool replace_config)
 static int read_cluster_key(const struct key_list *list, struct key_pair *ret)
 {
 	bool found = false;
-	int code = keyfiles_read_pair(list->ctl->options.config_path, "cluster.key", ret, &found);
-	if (code == CTL_OK && !found)
+	CTL_TRY(keyfiles_read_pair(list->ctl->options.config_path, "cluster.key", ret, &found));
+	if (!found)
 		return ctl_fail(CTL_FAILED, "this host has no unencrypted private/cluster.key. Run the command on a host that has it");
-	if (code == CTL_OK && !keyring_has(list->ring, &ret->public_key, KEY_CLUSTER, 0))
+	if (!keyring_has(list->ring, &ret->public_key, KEY_CLUSTER, 0))
 		return ctl_fail(CTL_FAILED, "private/cluster.key of this host belongs to another cluster: its public key is not among the "
 					    "authorized keys. Run the command on a host that has the right key");
-	return code;
+	return CTL_OK;
 }
 
 int host_files_write_host(const struct host_files *files, struct key_list *list, const struct host_entry *host_entry)

@@ -33,33 +33,28 @@ static bool is_generated(const char *path)
 static int replace(const char *path)
 {
 	struct fixed_string token;
-	int code = http_token_make(&token);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(http_token_make(&token));
 	token.text[TOKEN_DIGITS] = '\n';
 	file_remove_unfinished(path);
-	code = file_write(&(struct new_file){.path = path, .mode = 0600, .replace = true, .keep_permissions = true},
-			  &(struct file_text){token.text, TOKEN_DIGITS + 1});
-	if (code == CTL_OK)
-		ctl_note("%s has a new token, because the old one may have come from a machine image", path);
-	return code;
+	CTL_TRY(file_write(&(struct new_file){.path = path, .mode = 0600, .replace = true, .keep_permissions = true},
+			   &(struct file_text){token.text, TOKEN_DIGITS + 1}));
+	ctl_note("%s has a new token, because the old one may have come from a machine image", path);
+	return CTL_OK;
 }
 
 int http_token_replace_generated(void)
 {
-	glob_t found = {0};
+	CLEANUP(globfree) glob_t found = {0};
 	bool has_replaced = false;
-	int code = CTL_OK;
 	(void)glob(INSTALL_CONFIG_FOLDER "{private/http,tokens/*}.token", GLOB_BRACE, NULL, &found); /* Most hosts have no gateway. */
-	for (size_t k = 0; code == CTL_OK && k < found.gl_pathc; k++) {
+	for (size_t k = 0; k < found.gl_pathc; k++) {
 		if (!is_generated(found.gl_pathv[k]))
 			continue;
-		code = replace(found.gl_pathv[k]);
+		CTL_TRY(replace(found.gl_pathv[k]));
 		has_replaced = true;
 	}
-	globfree(&found);
-	if (code != CTL_OK || !has_replaced || !path_exists(string_format("/run/systemd/system")))
-		return code;
+	if (!has_replaced || !path_exists(string_format("/run/systemd/system")))
+		return CTL_OK;
 	/* Unlike a name, a pattern is no error if the gateway's package has been removed. */
 	return units_run("systemctl", (const char *[]){"try-restart", "raft-http*.service", NULL});
 }

@@ -204,9 +204,7 @@ int key_list_open(struct ctl *ctl, struct key_list *ret)
 		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
 	if (access(ret->file_path, F_OK) != 0)
 		return ctl_fail(CTL_NEGATIVE, "there is no %s. See \"Ports without credentials\" in raft-kv-security(7)", ret->file_path);
-	int code = keyfiles_read_ring(ret->file_path, &ret->file);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(keyfiles_read_ring(ret->file_path, &ret->file));
 	ret->is_member_host = keyfiles_has_members(ret->file);
 	ask_members(ret);
 	bool has_no_key = ctl->access.why[0] != '\0';
@@ -303,12 +301,12 @@ int key_list_is_newer(const struct ctl *ctl, const struct keyring *from_data, co
 	if (from_data == NULL || file == NULL)
 		return CTL_OK;
 	const struct key_stamp saved = keyring_stamp(file), stamp = keyring_stamp(from_data);
-	int code = keyfiles_read_public(ctl->options.config_path, "cluster.key", &cluster, &found);
+	CTL_TRY(keyfiles_read_public(ctl->options.config_path, "cluster.key", &cluster, &found));
 	/* After 'raftctl init --keys --force' the file is newer than the log, whose list then lacks this host's cluster key. */
 	bool is_older = (saved.identity == stamp.identity && saved.version > stamp.version) ||
 			(found && !keyring_has(from_data, &cluster, KEY_CLUSTER, 0));
-	*ret = code == CTL_OK && !is_older && keyring_digest(from_data) != keyring_digest(file);
-	return code;
+	*ret = !is_older && keyring_digest(from_data) != keyring_digest(file);
+	return CTL_OK;
 }
 
 int key_list_save_if_newer(const struct ctl *ctl, struct keyring *from_data, const char *directory)
@@ -428,11 +426,10 @@ static int try_change(struct ctl *ctl, const struct key_change *change, const st
 {
 	struct key_view view = {0};
 	struct keyring *next = NULL;
-	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_KEYS});
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_KEYS}));
 	if (!key_view_decode(ctl->answer.data, ctl->answer.size, &view))
 		return ctl_unreadable_answer();
+	int code = CTL_OK;
 	if (first != NULL && version_of(view.list) == 0) {
 		code = key_list_propose(ctl, KV_REQUEST_CHANGE_KEYS, first);
 	} else if (version_of(view.list) >= *version) {
@@ -488,9 +485,7 @@ static int change_log(struct key_list *list, const struct key_change *change, co
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	ctl->wrote = false;
 	while (!done) {
-		int code = try_change(ctl, change, first, &version, &done);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(try_change(ctl, change, first, &version, &done));
 		if (!done && !ctl_pause(ctl->deadline_us))
 			return ctl_fail(CTL_TIMEOUT, "the change was not committed in time, and may still be");
 	}
@@ -519,8 +514,8 @@ int key_list_adopt(struct key_list *list, uint64_t id)
 		return ctl_fail(CTL_UNREACHABLE, "member %" PRIu64 " does not respond", id);
 	uint64_t digest = keyring_digest(list->members.views[k].list);
 	list->ring = list->members.views[k].list;
-	int code = change_log(list, &(struct key_change){0}, list->ring);
-	if (code == CTL_OK && keyring_digest(list->ring) != digest)
+	CTL_TRY(change_log(list, &(struct key_change){0}, list->ring));
+	if (keyring_digest(list->ring) != digest)
 		return ctl_fail(CTL_FAILED, "another list was committed in the meantime. Run 'raftctl key show'");
-	return code;
+	return CTL_OK;
 }

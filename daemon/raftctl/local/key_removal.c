@@ -161,12 +161,12 @@ static int remove_chosen(struct key_list *list, const struct key_choice *choice,
 	struct revoked_host host = {.name = choice->is_key ? NULL : choice->word};
 	char text[KEY_TEXT_SIZE];
 	bool of_cluster = false, of_host = false;
-	int code = key_list_check(list);
-	for (size_t k = 0; code == CTL_OK && k < keyring_size(list->ring); k++) {
+	CTL_TRY(key_list_check(list));
+	for (size_t k = 0; k < keyring_size(list->ring); k++) {
 		const struct key_line *line = keyring_at(list->ring, k);
 		if (!is_chosen(choice, line))
 			continue;
-		code = check_line(list, choice, line);
+		CTL_TRY(check_line(list, choice, line));
 		of_cluster = of_cluster || line->role == KEY_CLUSTER;
 		of_host = of_host || line->role != KEY_CLUSTER;
 		revoked_host_record(&host, list, line);
@@ -174,15 +174,12 @@ static int remove_chosen(struct key_list *list, const struct key_choice *choice,
 		keys[change.n_removed++] = line->key;
 	}
 	const char *where = list->in_log ? "the cluster" : list->file_path;
-	if (code == CTL_OK && change.n_removed == 0) {
+	if (change.n_removed == 0) {
 		ctl_note("%s has no key %s", where,
 			 choice->word != NULL ? choice->word : string_format("of member %" PRIu64, choice->member).text);
 		return revoked_host_check(&host, list) == CTL_OK ? CTL_NEGATIVE : CTL_FAILED;
 	}
-	if (code == CTL_OK)
-		code = key_list_change(list, &change);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(key_list_change(list, &change));
 	for (size_t k = 0; k < change.n_removed; k++)
 		printf("%s no longer has %s\n", where, key_format(&keys[k], text));
 	unsigned step = key_print_spread(list, 1);
@@ -239,12 +236,12 @@ int key_check_member_removal(struct ctl *ctl, uint64_t id)
 		return ctl_fail(CTL_USAGE, "give either --revoke-credentials or --keep-credentials");
 	if (ctl->options.keep_credentials || ctl->config.keyed_ports.n_ranges == 0 || config_find_member(&ctl->config, id) == NULL)
 		return CTL_OK;
-	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_KEYS, .handles_rejection = true});
-	if (code != CTL_OK || ctl->answer.answer != KV_ANSWER_OK) /* A leader without credentials rejects the query. */
-		return code;
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_KEYS, .handles_rejection = true}));
+	if (ctl->answer.answer != KV_ANSWER_OK) /* A leader without credentials rejects the query. */
+		return CTL_OK;
 	if (!key_view_decode(ctl->answer.data, ctl->answer.size, &view))
 		return ctl_unreadable_answer();
-	code = check_operator_keys(ctl, view.list, id);
+	const int code = check_operator_keys(ctl, view.list, id);
 	key_view_fini(&view);
 	return code;
 }

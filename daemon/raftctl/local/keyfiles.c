@@ -152,15 +152,13 @@ void keyfiles_format(const struct keyring *ring, bool whole, struct file_text *r
 
 int keyfiles_save(const char *path, const struct keyring *ring, bool whole, bool *ret_changed)
 {
-	struct file_text old, text;
-	int code = file_read(path, KEYRING_FILE_SIZE_MAX, &old);
+	CLEANUP(file_text_free) struct file_text old = {0};
+	CLEANUP(file_text_free) struct file_text text = {0};
+	*ret_changed = false;
+	CTL_TRY(file_read(path, KEYRING_FILE_SIZE_MAX, &old));
 	keyfiles_format(ring, whole, &text);
-	*ret_changed = code == CTL_OK && (text.len != old.len || memcmp(old.bytes, text.bytes, text.len) != 0);
-	if (*ret_changed)
-		code = keyfiles_write_authorized(path, &text, true);
-	free(old.bytes);
-	free(text.bytes);
-	return code;
+	*ret_changed = text.len != old.len || memcmp(old.bytes, text.bytes, text.len) != 0;
+	return *ret_changed ? keyfiles_write_authorized(path, &text, true) : CTL_OK;
 }
 
 bool keyfiles_has_members(const struct keyring *ring)
@@ -228,17 +226,13 @@ static void write_edited(FILE *file, const char *text, size_t len, struct edit e
 
 static int change(const char *path, const struct edit *edit)
 {
-	struct file_text old, text;
-	int code = file_read(path, KEYRING_FILE_SIZE_MAX, &old);
+	CLEANUP(file_text_free) struct file_text old = {0};
+	CLEANUP(file_text_free) struct file_text text = {0};
+	CTL_TRY(file_read(path, KEYRING_FILE_SIZE_MAX, &old));
 	FILE *file = file_text_open(&text);
-	if (code == CTL_OK)
-		write_edited(file, old.bytes, old.len, *edit);
+	write_edited(file, old.bytes, old.len, *edit);
 	file_text_close(file);
-	if (code == CTL_OK)
-		code = keyfiles_write_authorized(path, &text, true);
-	free(old.bytes);
-	free(text.bytes);
-	return code;
+	return keyfiles_write_authorized(path, &text, true);
 }
 
 int keyfiles_add_line(const char *path, const struct keyring *ring, const struct key_line *line)

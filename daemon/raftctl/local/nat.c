@@ -126,10 +126,9 @@ int nat_find_listen(const char *peer, const char *client, struct fixed_string *r
 	struct fixed_string client_address = {""};
 	const char *all = listen_all_addresses(client);
 	const bool has_ipv6 = strcmp(all, LISTEN_ALL) == 0;
-	int code = probe(peer, has_ipv6, ret);
-	if (code == CTL_OK)
-		code = probe(client, has_ipv6, &client_address);
-	if (code == CTL_OK && (ret->text[0] == '\0' || strcmp(ret->text, client_address.text) != 0))
+	CTL_TRY(probe(peer, has_ipv6, ret));
+	CTL_TRY(probe(client, has_ipv6, &client_address));
+	if (ret->text[0] == '\0' || strcmp(ret->text, client_address.text) != 0)
 		*ret = string_format("%s", all);
-	return code;
+	return CTL_OK;
 }

@@ -241,8 +241,8 @@ int previous_save(struct previous_setup *previous)
 {
 	/* Programs on a host of a real cluster use its tokens, so those stay. */
 	bool replaces_tokens = !previous->keeps_tokens && config_is_installed(previous->config_path) && has_only_sample_cluster(previous);
-	int code = save_files(previous);
-	return code == CTL_OK && replaces_tokens ? http_token_replace_generated() : code;
+	CTL_TRY(save_files(previous));
+	return replaces_tokens ? http_token_replace_generated() : CTL_OK;
 }
 
 void previous_print_undo(const struct previous_setup *previous, const struct config_member *started)

@@ -77,9 +77,7 @@ static int await_commit(struct replay *replay, uint64_t revision)
 	struct ctl *ctl = replay->ctl;
 	uint64_t deadline_us = ctl_deadline_us(ctl);
 	do {
-		int code = ctl_ask(ctl, &(struct ctl_query){.member = replay->member, .type = KV_REQUEST_STATUS});
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.member = replay->member, .type = KV_REQUEST_STATUS}));
 		if (!kv_status_decode(ctl->answer.data, ctl->answer.size, &replay->status))
 			return ctl_unreadable_answer();
 		if (replay->status.commit >= revision)
@@ -102,17 +100,15 @@ static int replay_open(struct ctl *ctl, struct replay *ret)
 {
 	uint64_t confirmed = 0, leader = 0;
 	*ret = (struct replay){.ctl = ctl, .member = ctl->options.id};
-	int code = ret->member == 0 ? ctl_find_confirmed_leader(ctl, &leader, &confirmed) : CTL_OK;
-	if (code == CTL_OK && ret->member == 0)
+	if (ret->member == 0) {
+		CTL_TRY(ctl_find_confirmed_leader(ctl, &leader, &confirmed));
 		ret->member = choose_member(ctl, leader);
-	if (code == CTL_OK)
-		code = await_commit(ret, confirmed);
-	if (code != CTL_OK)
-		return code;
+	}
+	CTL_TRY(await_commit(ret, confirmed));
 	ret->memory_max = replay_memory_max(has_data_here(ctl, ret->member) ? ret->status.rss_bytes : 0);
-	code = ctl->options.backup != NULL ? replay_load_backup(ret)
-	       : ret->status.first <= 1	   ? load_empty_store(ret)
-					   : replay_load_snapshot(ret);
+	const int code = ctl->options.backup != NULL ? replay_load_backup(ret)
+			 : ret->status.first <= 1    ? load_empty_store(ret)
+						     : replay_load_snapshot(ret);
 	ret->revision = ret->base.revision;
 	return code;
 }
@@ -139,9 +135,7 @@ static int fetch_page(struct replay *replay, uint64_t after, struct kv_log_page 
 	struct ctl *ctl = replay->ctl;
 	uint8_t body[KV_LOG_BODY_SIZE];
 	kv_log_encode(body, after + 1, KV_LOG_PAGE_ENTRIES);
-	int code = ctl_ask(ctl, &(struct ctl_query){.member = replay->member, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body});
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.member = replay->member, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body}));
 	if (!kv_log_page_decode(ctl->answer.data, ctl->answer.size, ret_page))
 		return ctl_unreadable_answer();
 	if (ret_page->first == after + 1 && ret_page->count > 0)
@@ -157,10 +151,11 @@ static int fetch_page(struct replay *replay, uint64_t after, struct kv_log_page 
 /* Reads the entry that follows the revision `after`. `page` holds the entries that were fetched but not yet read. */
 static int read_entry(struct replay *replay, uint64_t after, struct kv_log_page *page, struct kv_log_item *ret_entry)
 {
-	int code = page->entries_size == 0 ? fetch_page(replay, after, page) : CTL_OK;
-	if (code == CTL_OK && (!kv_log_item_decode(page, ret_entry) || ret_entry->index != after + 1))
+	if (page->entries_size == 0)
+		CTL_TRY(fetch_page(replay, after, page));
+	if (!kv_log_item_decode(page, ret_entry) || ret_entry->index != after + 1)
 		return ctl_unreadable_answer();
-	return code;
+	return CTL_OK;
 }
 
 /* Returns false if this program cannot decode the entry. A leader appends only commands that it can decode itself. */
@@ -179,9 +174,7 @@ int replay_run(struct replay *replay, struct history_point end, void (*applied)(
 	for (struct kv_log_item entry = {0}; replay->revision < last; replay->revision = entry.index) {
 		if (page.entries_size == 0)
 			progress_show("log entries replayed", replay->revision - replay->base.revision, last - replay->base.revision);
-		int code = read_entry(replay, replay->revision, &page, &entry);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(read_entry(replay, replay->revision, &page, &entry));
 		if (entry.type == RAFT_ENTRY_NOOP || entry.type == RAFT_ENTRY_CONFIG)
 			continue;
 		if (entry.time_ms > end.time_ms)
@@ -206,11 +199,11 @@ int replay_run_to_time(struct replay *replay, uint64_t time_ms)
 	struct history_point end = {.revision = 0, .time_ms = UINT64_MAX};
 	struct kv_log_page page = {0};
 	struct kv_log_item entry = {0};
-	int code = replay_run(replay, (struct history_point){.revision = UINT64_MAX, .time_ms = time_ms}, NULL, NULL);
-	for (uint64_t after = replay->revision; code == CTL_OK && after < replay->status.commit; after++) {
-		code = read_entry(replay, after, &page, &entry);
-		if (code == CTL_OK && entry.type == RAFT_ENTRY_COMMAND && entry.time_ms <= time_ms)
+	CTL_TRY(replay_run(replay, (struct history_point){.revision = UINT64_MAX, .time_ms = time_ms}, NULL, NULL));
+	for (uint64_t after = replay->revision; after < replay->status.commit; after++) {
+		CTL_TRY(read_entry(replay, after, &page, &entry));
+		if (entry.type == RAFT_ENTRY_COMMAND && entry.time_ms <= time_ms)
 			end.revision = entry.index;
 	}
-	return code == CTL_OK ? replay_run(replay, end, NULL, NULL) : code;
+	return replay_run(replay, end, NULL, NULL);
 }

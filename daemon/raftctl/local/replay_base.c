@@ -193,9 +193,7 @@ int replay_load_snapshot(struct replay *replay)
 			"the log begins after revision %" PRIu64 ", so this needs a member's snapshot, and none can be read here. Run the "
 			"command as root on the host of a running member, or add --backup FILE with a backup from that revision or later",
 			replay->status.first - 1);
-	int code = check_memory(replay, path.text);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(check_memory(replay, path.text));
 	struct kv_store_loader *loader = kv_store_load_new();
 	if (loader == NULL)
 		return ctl_out_of_memory();

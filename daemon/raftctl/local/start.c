@@ -37,11 +37,11 @@ static int check_binding(const char *peer, const char *client, const char *liste
 
 int start_check_endpoints(const char *peer, const char *client, const char *listen)
 {
-	int code = check_binding(peer, client, listen);
+	CTL_TRY(check_binding(peer, client, listen));
 	/* The test of an IPv6 address leaves out IPv4, but the member needs its ports there, too. */
-	if (code == CTL_OK && listen != NULL && strcmp(listen, LISTEN_ALL) == 0)
-		code = check_binding(peer, client, LISTEN_ALL_IPV4);
-	return code;
+	if (listen != NULL && strcmp(listen, LISTEN_ALL) == 0)
+		return check_binding(peer, client, LISTEN_ALL_IPV4);
+	return CTL_OK;
 }
 
 static int run_systemctl(const char *const *arguments)
@@ -59,9 +59,7 @@ int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster)
 	if (is_other_cluster) {
 		/* The saved state would bind the bridge to its previous cluster, if that has the same name. The first restart takes away
 		 * the previous credential, so that the bridge cannot save that state again. */
-		int code = run_systemctl((const char *[]){"try-restart", "raft-bridge.service", NULL});
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(run_systemctl((const char *[]){"try-restart", "raft-bridge.service", NULL}));
 		(void)file_remove(CTL_BRIDGE_STATE_FOLDER "cluster");
 		(void)file_remove(CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
 	}
@@ -72,20 +70,18 @@ int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster)
 
 int start_disable_previous(struct previous_setup *previous)
 {
-	int code = CTL_OK;
 	previous->changes_units = config_is_installed(previous->config_path);
 	if (!previous->changes_units)
 		return CTL_OK;
-	for (unsigned k = 0; code == CTL_OK && k < previous->config.n_members; k++) {
+	for (unsigned k = 0; k < previous->config.n_members; k++) {
 		const struct fixed_string unit = string_format("raft@%" PRIu64, previous->config.members[k].id);
 		if (lstat(string_format(ENABLED_MEMBERS_FOLDER "%s.service", unit.text).text, &(struct stat){0}) != 0)
 			continue;
-		code = run_systemctl((const char *[]){"--quiet", "disable", unit.text, NULL});
-		previous->is_disabled[k] = code == CTL_OK;
-		if (code == CTL_OK)
-			printf("Disabled %s, which belongs to the previous files.\n", unit.text);
+		CTL_TRY(run_systemctl((const char *[]){"--quiet", "disable", unit.text, NULL}));
+		previous->is_disabled[k] = true;
+		printf("Disabled %s, which belongs to the previous files.\n", unit.text);
 	}
-	return code;
+	return CTL_OK;
 }
 
 void start_print_undo(const struct previous_setup *previous)
@@ -127,9 +123,7 @@ static int describe_units(const char *member, struct fixed_string *ret)
 	*ret = (struct fixed_string){""};
 	for (size_t k = 0; names[k] != NULL; k++) {
 		struct systemd_unit unit;
-		int code = systemd_read_unit(names[k], deadline_us, &unit);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(systemd_read_unit(names[k], deadline_us, &unit));
 		*ret = string_format("%s%s %s\n", ret->text, unit.unit_file_state, unit.active_state);
 	}
 	return CTL_OK;
@@ -138,11 +132,10 @@ static int describe_units(const char *member, struct fixed_string *ret)
 static int enable_units(const char *member)
 {
 	/* Members start at boot only through the target, which a preset or `make install` may have left disabled. */
-	int code = run_systemctl((const char *[]){"--quiet", "enable", "--now", "raft-bridge.socket", member, "raft.target", NULL});
+	CTL_TRY(run_systemctl((const char *[]){"--quiet", "enable", "--now", "raft-bridge.socket", member, "raft.target", NULL}));
 	/* Only a running bridge learns the members that join later. It needs them when the members in its raft.conf are down. */
-	if (code == CTL_OK)
-		code = run_systemctl((const char *[]){"--quiet", "add-wants", "multi-user.target", "raft-bridge.service", NULL});
-	return code == CTL_OK ? run_systemctl((const char *[]){"start", "raft-bridge.service", NULL}) : code;
+	CTL_TRY(run_systemctl((const char *[]){"--quiet", "add-wants", "multi-user.target", "raft-bridge.service", NULL}));
+	return run_systemctl((const char *[]){"start", "raft-bridge.service", NULL});
 }
 
 int start_units(struct ctl *ctl, uint64_t id)
@@ -158,13 +151,11 @@ int start_units(struct ctl *ctl, uint64_t id)
 		return CTL_OK;
 	}
 	const char *member = id != 0 ? unit.text : NULL;
-	int code = describe_units(member, &before);
-	if (code == CTL_OK)
-		code = enable_units(member);
-	if (code == CTL_OK)
-		code = describe_units(member, &after);
-	ctl->changed |= code == CTL_OK && strcmp(before.text, after.text) != 0;
-	return code;
+	CTL_TRY(describe_units(member, &before));
+	CTL_TRY(enable_units(member));
+	CTL_TRY(describe_units(member, &after));
+	ctl->changed |= strcmp(before.text, after.text) != 0;
+	return CTL_OK;
 }
 
 /* init --start ---------------------------------------------------------------------------------------- */
@@ -183,9 +174,9 @@ bool start_was_bootstrapped(const struct ctl *ctl, uint64_t id)
 
 static int await_member(struct ctl *ctl, uint64_t id, struct kv_member_status *ret)
 {
-	int code = ctl_read_access(ctl) ? ctl_connect(ctl, 0) : ctl_fail(CTL_FAILED, "%s", ctl->access.why);
-	if (code != CTL_OK)
-		return code;
+	if (!ctl_read_access(ctl))
+		return ctl_fail(CTL_FAILED, "%s", ctl->access.why);
+	CTL_TRY(ctl_connect(ctl, 0));
 	const struct kv_answer_body *answer = links_ask_one(&ctl->links, id, KV_REQUEST_STATUS, ctl->options.timeout_ms * 1000U);
 	if (answer != NULL)
 		return kv_status_decode(answer->data, answer->size, ret) ? CTL_OK : ctl_unreadable_answer();
@@ -205,13 +196,10 @@ int start_cluster(struct ctl *ctl, uint64_t id)
 	ctl->known = ctl->config;
 	bool is_new = !start_was_bootstrapped(ctl, id);
 	ctl->changed |= is_new;
-	int code = is_new ? start_renew_bridge(ctl, true) : CTL_OK;
-	if (code == CTL_OK)
-		code = start_units(ctl, id);
-	if (code == CTL_OK)
-		code = await_member(ctl, id, &status);
-	if (code != CTL_OK)
-		return code;
+	if (is_new)
+		CTL_TRY(start_renew_bridge(ctl, true));
+	CTL_TRY(start_units(ctl, id));
+	CTL_TRY(await_member(ctl, id, &status));
 	if (!is_new && status.term == 0)
 		return ctl_fail(CTL_FAILED,
 				"cluster %s was created before, and member %" PRIu64 " has no data now. No second cluster was created. See "
@@ -223,17 +211,13 @@ int start_cluster(struct ctl *ctl, uint64_t id)
 		return CTL_OK;
 	}
 	if (status.term == 0 && ctl->config.bootstrap == 0)
-		code = ctl_ask(ctl, &(struct ctl_query){.member = id, .type = KV_REQUEST_BOOTSTRAP, .write = true});
+		CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.member = id, .type = KV_REQUEST_BOOTSTRAP, .write = true}));
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	/* The leader answers this once the list of keys is committed. The copy in authorized_keys then records that the cluster exists. */
-	if (code == CTL_OK)
-		code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_INVITATIONS, .handles_rejection = true});
-	if (code == CTL_OK)
-		code = key_list_refresh(ctl);
-	if (code == CTL_OK)
-		printf("Cluster %s runs with member %" PRIu64 ". No failure is tolerated until there are three voters.\n"
-		       "Open TCP ports %u and %u between the hosts. For each further host, run here:\n     raftctl invite\n",
-		       ctl->config.cluster_name, id, config_port_of(ctl->config.members[0].peer),
-		       config_port_of(ctl->config.members[0].client));
-	return code;
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_INVITATIONS, .handles_rejection = true}));
+	CTL_TRY(key_list_refresh(ctl));
+	printf("Cluster %s runs with member %" PRIu64 ". No failure is tolerated until there are three voters.\n"
+	       "Open TCP ports %u and %u between the hosts. For each further host, run here:\n     raftctl invite\n",
+	       ctl->config.cluster_name, id, config_port_of(ctl->config.members[0].peer), config_port_of(ctl->config.members[0].client));
+	return CTL_OK;
 }

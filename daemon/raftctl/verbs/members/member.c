@@ -72,9 +72,7 @@ static void print_table(const struct kv_membership *membership)
 int ctl_member_list(struct ctl *ctl)
 {
 	struct kv_membership membership;
-	int code = ctl_ask_membership(ctl, &membership);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_ask_membership(ctl, &membership));
 	if (ctl->options.json)
 		print_json(&membership);
 	else
@@ -106,9 +104,7 @@ static int await_change(struct ctl *ctl, const struct kv_change *change, uint64_
 {
 	for (;;) {
 		struct kv_membership membership;
-		int code = ctl_ask_membership(ctl, &membership);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(ctl_ask_membership(ctl, &membership));
 		/* A displaced leader reports no addresses, so only the index can show that its membership is the one with the change. */
 		bool is_hidden = membership.index == index && kv_membership_lacks_endpoints(&membership);
 		if (membership.committed && membership.index >= index && (is_hidden || is_made(change, &membership))) {
@@ -167,8 +163,8 @@ static int check_change(const struct kv_membership *membership, const struct kv_
 		return ctl_fail(CTL_FAILED, "member %" PRIu64 " is the only voter, and the last voter cannot be removed", change->id);
 	if (!adds && change->type != KV_CHANGE_MOVE)
 		return CTL_OK;
-	int code = check_address(membership, change->id, change->peer);
-	return code == CTL_OK ? check_address(membership, change->id, change->client) : code;
+	CTL_TRY(check_address(membership, change->id, change->peer));
+	return check_address(membership, change->id, change->client);
 }
 
 /* Handles a change that the leader rejected. A retried request is rejected if its first copy was executed and only the reply was lost. That
@@ -182,9 +178,7 @@ static int handle_rejection(struct ctl *ctl, const struct kv_change *change)
 	if (ctl_ask_membership(ctl, &membership) == CTL_OK) {
 		if (repeated && is_made(change, &membership))
 			return await_change(ctl, change, membership.index);
-		int code = check_change(&membership, change);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(check_change(&membership, change));
 	}
 	return ctl_fail(CTL_FAILED, "the leader rejected the change: %s", why);
 }
@@ -198,9 +192,7 @@ static int ask_change(struct ctl *ctl, const struct kv_change *change)
 					.write = true,
 					.handles_rejection = true};
 	kv_change_encode(body, change);
-	int code = ctl_ask(ctl, &query);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_ask(ctl, &query));
 	if (ctl->answer.answer == KV_ANSWER_REFUSED)
 		return handle_rejection(ctl, change);
 	return ctl->answer.answer == KV_ANSWER_OK ? await_change(ctl, change, ctl->answer.number) : ctl_rejected(ctl);
@@ -249,9 +241,7 @@ static int await_voter(struct ctl *ctl, uint64_t id)
 {
 	for (;;) {
 		struct kv_membership membership;
-		int code = ctl_ask_membership(ctl, &membership);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(ctl_ask_membership(ctl, &membership));
 		const struct kv_member *member = kv_membership_find(&membership, id);
 		if (member == NULL)
 			return ctl_fail(CTL_FAILED, "member %" PRIu64 " was removed by another command meanwhile", id);
@@ -322,9 +312,7 @@ static int replace_member(struct ctl *ctl, const struct kv_change *add, uint64_t
 				"a new member needs an id that was never used. If member %" PRIu64 " only has a new "
 				"disk, run 'raftctl rejoin' on its host",
 				old);
-	int code = ctl_ask_membership(ctl, &membership);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_ask_membership(ctl, &membership));
 	const struct kv_member *old_member = kv_membership_find(&membership, old);
 	bool old_is_there = old_member != NULL;
 	const struct kv_member *new_member = kv_membership_find(&membership, add->id);
@@ -339,28 +327,23 @@ static int replace_member(struct ctl *ctl, const struct kv_change *add, uint64_t
 				add->id, new_member->peer, new_member->client);
 	bool is_gone = false;
 	if (old_is_there)
-		code = ctl_member_is_gone(ctl, old_member, &is_gone);
-	if (code == CTL_OK && is_gone) {
+		CTL_TRY(ctl_member_is_gone(ctl, old_member, &is_gone));
+	if (is_gone) {
 		if (!new_is_there)
-			code = check_change_without(&membership, add, old);
-		if (code != CTL_OK)
-			return code;
+			CTL_TRY(check_change_without(&membership, add, old));
 		printf("member %" PRIu64 " does not respond, so it is removed first\n", old);
-		code = ask_change(ctl, &remove);
+		CTL_TRY(ask_change(ctl, &remove));
 		old_is_there = false;
 	}
-	if (code == CTL_OK && !new_is_there)
-		code = ask_change(ctl, add);
-	else if (code == CTL_OK && needs_correction(add, &membership))
-		code = correct_addresses(ctl, add, new_member);
-	if (code != CTL_OK)
-		return code;
+	if (!new_is_there)
+		CTL_TRY(ask_change(ctl, add));
+	else if (needs_correction(add, &membership))
+		CTL_TRY(correct_addresses(ctl, add, new_member));
 	check_new_address(ctl, add);
 	reach_new_member(ctl, add);
-	code = await_voter(ctl, add->id);
-	if (code == CTL_OK)
-		printf("member %" PRIu64 " has a vote\n", add->id);
-	return code == CTL_OK && old_is_there ? ask_change(ctl, &remove) : code;
+	CTL_TRY(await_voter(ctl, add->id));
+	printf("member %" PRIu64 " has a vote\n", add->id);
+	return old_is_there ? ask_change(ctl, &remove) : CTL_OK;
 }
 
 static int parse_id(const char *text, uint64_t *ret)
@@ -372,20 +355,17 @@ static int parse_id(const char *text, uint64_t *ret)
 /* Parses the arguments ID PEER CLIENT. */
 static int parse_member(char *const *arguments, struct kv_change *change)
 {
-	int code = parse_id(arguments[0], &change->id);
-	if (code == CTL_OK)
-		code = set_endpoint(change->peer, arguments[1]);
-	return code == CTL_OK ? set_endpoint(change->client, arguments[2]) : code;
+	CTL_TRY(parse_id(arguments[0], &change->id));
+	CTL_TRY(set_endpoint(change->peer, arguments[1]));
+	return set_endpoint(change->client, arguments[2]);
 }
 
 static int place_member(struct ctl *ctl, struct kv_change *change)
 {
-	int code = parse_member(ctl->arguments, change);
-	if (code == CTL_OK)
-		code = ask_change(ctl, change);
-	if (code == CTL_OK)
-		check_new_address(ctl, change);
-	return code;
+	CTL_TRY(parse_member(ctl->arguments, change));
+	CTL_TRY(ask_change(ctl, change));
+	check_new_address(ctl, change);
+	return CTL_OK;
 }
 
 /* The member needs its key to learn of its removal, so raftctl first waits for it to stop. */
@@ -418,19 +398,17 @@ int ctl_member_move(struct ctl *ctl)
 int ctl_member_promote(struct ctl *ctl)
 {
 	struct kv_change change = {.type = KV_CHANGE_PROMOTE};
-	int code = parse_id(ctl->arguments[0], &change.id);
-	return code == CTL_OK ? ask_change(ctl, &change) : code;
+	CTL_TRY(parse_id(ctl->arguments[0], &change.id));
+	return ask_change(ctl, &change);
 }
 
 int ctl_member_remove(struct ctl *ctl)
 {
 	struct kv_change change = {.type = KV_CHANGE_REMOVE};
-	int code = parse_id(ctl->arguments[0], &change.id);
-	if (code == CTL_OK)
-		code = key_check_member_removal(ctl, change.id);
-	if (code == CTL_OK)
-		code = ask_change(ctl, &change);
-	return code == CTL_OK ? revoke_credentials(ctl, change.id) : code;
+	CTL_TRY(parse_id(ctl->arguments[0], &change.id));
+	CTL_TRY(key_check_member_removal(ctl, change.id));
+	CTL_TRY(ask_change(ctl, &change));
+	return revoke_credentials(ctl, change.id);
 }
 
 int ctl_member_replace(struct ctl *ctl)
@@ -439,10 +417,9 @@ int ctl_member_replace(struct ctl *ctl)
 	uint64_t old = 0;
 	if (parse_member(ctl->arguments + 1, &add) != CTL_OK || parse_id(ctl->arguments[0], &old) != CTL_OK)
 		return CTL_USAGE;
-	int code = key_check_member_removal(ctl, old);
-	if (code == CTL_OK)
-		code = replace_member(ctl, &add, old);
-	return code == CTL_OK ? revoke_credentials(ctl, old) : code;
+	CTL_TRY(key_check_member_removal(ctl, old));
+	CTL_TRY(replace_member(ctl, &add, old));
+	return revoke_credentials(ctl, old);
 }
 
 /* bootstrap, snapshot, reload ---------------------------------------------------------------------------------- */
@@ -452,12 +429,11 @@ static int ask_one(struct ctl *ctl, uint8_t type, const char *done)
 {
 	if (ctl->options.id == 0)
 		return ctl_fail(CTL_USAGE, "--id N is missing. It names the member to ask");
-	int code = ctl_ask(ctl, &(struct ctl_query){.member = ctl->options.id, .type = type, .write = true});
-	if (code == CTL_OK)
-		printf("OK %s\n", done);
-	if (code == CTL_OK && ctl->answer.size > 0)
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.member = ctl->options.id, .type = type, .write = true}));
+	printf("OK %s\n", done);
+	if (ctl->answer.size > 0)
 		printf("%.*s\n", (int)ctl->answer.size, (const char *)ctl->answer.data);
-	return code;
+	return CTL_OK;
 }
 
 int ctl_bootstrap(struct ctl *ctl)
@@ -465,8 +441,9 @@ int ctl_bootstrap(struct ctl *ctl)
 	static const struct neighbour_advice advice = {
 		.text = "The cluster already exists, and bootstrap would create a second, empty one. Start the other "
 			"members. If most members have lost their data for good, see \"Recover from quorum loss\" in raft-kv-recovery(7)"};
-	int code = ctl->options.id != 0 ? ctl_check_neighbours(ctl, ctl->options.id, &advice) : CTL_OK;
-	return code != CTL_OK ? code : ask_one(ctl, KV_REQUEST_BOOTSTRAP, "the cluster is created");
+	if (ctl->options.id != 0)
+		CTL_TRY(ctl_check_neighbours(ctl, ctl->options.id, &advice));
+	return ask_one(ctl, KV_REQUEST_BOOTSTRAP, "the cluster is created");
 }
 
 int ctl_reload(struct ctl *ctl)
@@ -506,11 +483,9 @@ static int transfer_leadership(struct ctl *ctl, uint64_t target)
 	uint8_t body[KV_TRANSFER_BODY_SIZE];
 	const struct ctl_query query = {.type = KV_REQUEST_TRANSFER, .body = body, .size = sizeof body, .handles_rejection = true};
 	kv_transfer_encode(body, target);
-	int code = target != 0 ? await_applied(ctl, target) : CTL_OK;
-	if (code == CTL_OK)
-		code = ctl_ask(ctl, &query);
-	if (code != CTL_OK)
-		return code;
+	if (target != 0)
+		CTL_TRY(await_applied(ctl, target));
+	CTL_TRY(ctl_ask(ctl, &query));
 	if (ctl->answer.answer == KV_ANSWER_OK)
 		return ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER, .former_leader = ctl->answerer_id});
 	if (ctl->answer.size > 0)
@@ -530,12 +505,11 @@ int ctl_transfer(struct ctl *ctl)
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "transfer finds the leader itself. Leave out --id, and name the next "
 					   "leader: raftctl transfer N");
-	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
-	if (code == CTL_OK && ctl->answerer_id != target)
-		code = transfer_leadership(ctl, target);
-	if (code == CTL_OK && target != 0 && ctl->answerer_id != target)
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER}));
+	if (ctl->answerer_id != target)
+		CTL_TRY(transfer_leadership(ctl, target));
+	if (target != 0 && ctl->answerer_id != target)
 		return ctl_fail(CTL_FAILED, "member %" PRIu64 " became the leader, not member %" PRIu64, ctl->answerer_id, target);
-	if (code == CTL_OK)
-		printf("leader %" PRIu64 ", term %" PRIu64 "\n", ctl->answerer_id, ctl->answer.term);
-	return code;
+	printf("leader %" PRIu64 ", term %" PRIu64 "\n", ctl->answerer_id, ctl->answer.term);
+	return CTL_OK;
 }

@@ -381,10 +381,9 @@ static int restart_member(struct restart *restart, uint64_t id)
 	uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + member_us(restart->ctl);
 	uint64_t own_before = rejects_writes(restart, rolling_find_member(&restart->view, id));
 	uint64_t leaders_before = rejects_writes(restart, leader);
-	int code = restart_unit("restart", unit, deadline_us);
-	if (code == CTL_OK)
-		code = await_return(restart, id, deadline_us);
-	return code == CTL_OK ? check_writes(restart, id, own_before, leaders_before) : code;
+	CTL_TRY(restart_unit("restart", unit, deadline_us));
+	CTL_TRY(await_return(restart, id, deadline_us));
+	return check_writes(restart, id, own_before, leaders_before);
 }
 
 /* Warns if this restart is part of an upgrade that will raise the feature level. The packages run this command, so they print the warning
@@ -415,22 +414,20 @@ static void warn_of_last_rollback(const struct restart *restart)
 static int restart_members(struct restart *restart)
 {
 	uint64_t wait_us = min_u64(member_us(restart->ctl), FIRST_WAIT_US);
-	int code = ctl_connect(restart->ctl, 0);
+	CTL_TRY(ctl_connect(restart->ctl, 0));
 	restart->takes_turns = restart->n < restart->ctl->config.n_members && !restart->ctl->options.force;
-	if (code == CTL_OK)
-		warn_of_last_rollback(restart);
-	for (; code == CTL_OK && restart->n > 0; wait_us = member_us(restart->ctl)) {
+	warn_of_last_rollback(restart);
+	for (; restart->n > 0; wait_us = member_us(restart->ctl)) {
 		refresh_view(restart);
 		unsigned next = choose_next(restart);
 		uint64_t id = restart->remaining_ids[next];
-		code = await_safe_moment(restart, id, wait_us);
-		if (code == CTL_OK) {
-			code = restart_member(restart, id);
-			end_turn(restart, id, code);
-		}
+		CTL_TRY(await_safe_moment(restart, id, wait_us));
+		const int code = restart_member(restart, id);
+		end_turn(restart, id, code);
+		CTL_TRY(code);
 		restart->remaining_ids[next] = restart->remaining_ids[--restart->n];
 	}
-	return code;
+	return CTL_OK;
 }
 
 /* systemd keeps the bridge's socket open during the restart, so new clients wait. The bridge completes pending requests before it stops. */
@@ -447,10 +444,9 @@ static int restart_bridge(const struct restart *restart)
 		printf("bridge: is not running\n");
 		return CTL_OK;
 	}
-	int code = restart_unit("try-restart", "raft-bridge.service", clock_us(CLOCK_MONOTONIC) + member_us(restart->ctl));
-	if (code == CTL_OK)
-		printf("bridge: restarted if it was running\n");
-	return code;
+	CTL_TRY(restart_unit("try-restart", "raft-bridge.service", clock_us(CLOCK_MONOTONIC) + member_us(restart->ctl)));
+	printf("bridge: restarted if it was running\n");
+	return CTL_OK;
 }
 
 /* Checks that every member could start again, before the first member is stopped. */
@@ -477,14 +473,11 @@ int ctl_restart(struct ctl *ctl)
 	if (!ctl->options.rolling)
 		return ctl_fail(CTL_USAGE, "--rolling is missing. To restart all members at once, which interrupts clients, run "
 					   "'systemctl restart raft.target'");
-	int code = find_units(&restart);
-	if (code == CTL_OK)
-		code = check_next_starts(&restart);
-	if (code == CTL_OK && restart.n > 0)
-		code = restart_members(&restart);
-	else if (code == CTL_OK)
+	CTL_TRY(find_units(&restart));
+	CTL_TRY(check_next_starts(&restart));
+	if (restart.n > 0)
+		CTL_TRY(restart_members(&restart));
+	else
 		puts(ctl->options.id != 0 ? "this member is not running on this host" : "no member is running on this host");
-	if (code == CTL_OK && ctl->options.bridge)
-		code = restart_bridge(&restart);
-	return code;
+	return ctl->options.bridge ? restart_bridge(&restart) : CTL_OK;
 }

@@ -70,16 +70,14 @@ static int format_endpoint(const char *host, unsigned port, char ret[KV_ENDPOINT
 
 static int make_membership(const struct layout *layout, struct kv_membership *ret)
 {
-	int code = CTL_OK;
 	*ret = (struct kv_membership){.count = layout->n};
-	for (unsigned k = 0; k < layout->n && code == CTL_OK; k++) {
+	for (unsigned k = 0; k < layout->n; k++) {
 		unsigned shift = neighbours_before(layout, k);
 		ret->members[k].id = k + 1;
-		code = format_endpoint(layout->hosts[k], PEER_PORT + shift, ret->members[k].peer);
-		if (code == CTL_OK)
-			code = format_endpoint(layout->hosts[k], CLIENT_PORT + shift, ret->members[k].client);
+		CTL_TRY(format_endpoint(layout->hosts[k], PEER_PORT + shift, ret->members[k].peer));
+		CTL_TRY(format_endpoint(layout->hosts[k], CLIENT_PORT + shift, ret->members[k].client));
 	}
-	return code;
+	return CTL_OK;
 }
 
 /* Creating a new cluster ------------------------------------------------------------------------------ */
@@ -178,17 +176,14 @@ static void print_unchanged(const struct previous_setup *previous, bool force)
 
 static int write_new(struct ctl *ctl, struct host_files *files, struct previous_setup *previous, const struct conf_edit *edit)
 {
-	int code = previous_check(previous, ctl->options.force);
-	if (code == CTL_OK)
-		code = conf_make(previous, *edit, &files->conf);
-	if (code == CTL_OK)
-		code = conf_check(files->config_path, &files->conf, &files->config);
-	if (code == CTL_OK)
-		code = previous_save(previous);
+	CTL_TRY(previous_check(previous, ctl->options.force));
+	CTL_TRY(conf_make(previous, *edit, &files->conf));
+	CTL_TRY(conf_check(files->config_path, &files->conf, &files->config));
+	CTL_TRY(previous_save(previous));
 	ctl->changed = true;
 	files->cluster_name = edit->new_name;
 	files->replace = ctl->options.force || previous->kind == PREVIOUS_SAMPLE;
-	return code == CTL_OK ? host_files_install(files, files->replace) : code;
+	return host_files_install(files, files->replace);
 }
 
 /* Returns the id of this host's member at `peer` if the host is set up for this cluster, or else 0. A replaced first host has a new id. */
@@ -291,11 +286,11 @@ static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 	if (ctl->n_arguments == 1) /* The given endpoint has stood in for member 1, but may belong to another member. */
 		membership_to_config(&ctl->membership, &ctl->config);
 	ctl->deadline_us = ctl_deadline_us(ctl);
-	int code = ctl_ask_membership(ctl, ret);
-	if (code == CTL_OK && kv_membership_lacks_endpoints(ret))
+	CTL_TRY(ctl_ask_membership(ctl, ret));
+	if (kv_membership_lacks_endpoints(ret))
 		return ctl_fail(CTL_FAILED, "the leader's address differs from the one in its log, so it reports no addresses. If this "
 					    "cluster is not a clone, correct them with 'raftctl member move' first");
-	return code;
+	return CTL_OK;
 }
 
 /* Returns true if authorized_keys exists and all TCP ports of the members use keys. That is the default, so raft.conf then needs no
@@ -341,9 +336,7 @@ static int init_from_cluster(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "--from-cluster takes at most one argument, the client endpoint of a member");
 	if (config_read(target, &ctl->config, ctl_print_error, NULL) != 0)
 		return ctl_fail(CTL_USAGE, "--from-cluster changes only the members in %s, so that file must be valid", target);
-	int code = ask_cluster(ctl, &membership);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ask_cluster(ctl, &membership));
 	const struct conf_edit edit = {.membership = &membership, .drop_keyed_ports = is_all_keyed(ctl, &membership)};
 	CTL_TRY(conf_update(ctl, &edit, &ctl->config, &changes));
 	ctl->changed = changes.len > 0;

@@ -57,15 +57,11 @@ static int add_keys(const struct ctl *ctl, struct host_files *files, struct prev
 	const char *path = ctl->options.config_path;
 	const bool says_none = ctl->config.keyed_ports.is_given && ctl->config.keyed_ports.n_ranges == 0;
 	hosts_find(&ctl->config, &files->host_list);
-	int code = says_none ? read_without_keyed_ports(ctl, &files->conf) : file_read(path, CONFIG_FILE_SIZE_MAX, &files->conf);
-	if (code == CTL_OK)
-		code = save_credentials(previous);
-	if (code == CTL_OK && says_none)
-		code = conf_write(path, &files->conf, &files->config);
-	if (code == CTL_OK)
-		code = host_files_write_cluster(files);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(says_none ? read_without_keyed_ports(ctl, &files->conf) : file_read(path, CONFIG_FILE_SIZE_MAX, &files->conf));
+	CTL_TRY(save_credentials(previous));
+	if (says_none)
+		CTL_TRY(conf_write(path, &files->conf, &files->config));
+	CTL_TRY(host_files_write_cluster(files));
 	printf("Cluster %s now has credentials\n", ctl->config.cluster_name);
 	hosts_print_unusual(ctl->options.config_path);
 	unsigned step = host_files_print_copy(files, true, 1);
@@ -123,23 +119,17 @@ static void print_stages(const struct host_files *files, unsigned shift)
 /* Prepares a running cluster for credentials. Its members then move to the authenticated ports one after another. */
 static int add_keys_rolling(const struct ctl *ctl, struct host_files *files, struct previous_setup *previous)
 {
-	struct file_text present = {0};
+	CLEANUP(file_text_free) struct file_text present = {0};
 	unsigned shift = conf_edit_find_shift(&ctl->config);
 	if (shift == 0)
 		return ctl_fail(CTL_FAILED, "there are no free ports above those of the members");
-	int code = read_without_keyed_ports(ctl, &present);
-	if (code == CTL_OK)
-		code = conf_edit_second_ports(&present, &ctl->config, shift, &files->conf);
-	if (code == CTL_OK)
-		code = conf_check(files->config_path, &files->conf, &files->config);
-	if (code == CTL_OK)
-		code = save_credentials(previous);
-	if (code == CTL_OK)
-		code = host_files_install(files, true);
-	if (code == CTL_OK)
-		print_stages(files, shift);
-	free(present.bytes);
-	return code;
+	CTL_TRY(read_without_keyed_ports(ctl, &present));
+	CTL_TRY(conf_edit_second_ports(&present, &ctl->config, shift, &files->conf));
+	CTL_TRY(conf_check(files->config_path, &files->conf, &files->config));
+	CTL_TRY(save_credentials(previous));
+	CTL_TRY(host_files_install(files, true));
+	print_stages(files, shift);
+	return CTL_OK;
 }
 
 int ctl_init_keys(struct ctl *ctl, struct host_files *files)
@@ -304,9 +294,7 @@ static int parse_hosts(const struct ctl *ctl, struct kv_member *member, struct h
 {
 	for (int k = 0; k < ctl->n_arguments; k++) {
 		struct host_entry *host_entry = &ret->entries[ret->n++];
-		int code = choose_endpoints(ctl, ctl->arguments[k], member);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(choose_endpoints(ctl, ctl->arguments[k], member));
 		if (hosts_is_here(member->client))
 			return ctl_fail(CTL_USAGE, "%s is this host, which already has its files", ctl->arguments[k]);
 		*host_entry = (struct host_entry){.n_members = member->id != 0 ? 1 : 0, .member_ids = {member->id}};
@@ -333,34 +321,37 @@ static int make_member_config(const struct ctl *ctl, const struct kv_member *mem
 	return conf_edit_file(ctl->options.config_path, &(struct conf_edit){.membership = &membership, .listen = *ret_listen}, ret, NULL);
 }
 
+static int add_hosts(struct ctl *ctl, struct host_files *files, struct key_list *list)
+{
+	struct kv_member member = {.id = ctl->options.id};
+	const char *listen = NULL;
+	if (is_local(&ctl->config))
+		return ctl_fail(CTL_FAILED, "all members listen on the loopback interface, so no other host can reach them");
+	CTL_TRY(parse_hosts(ctl, &member, &files->host_list));
+	CTL_TRY(key_list_check(list));
+	if (member.id != 0)
+		CTL_TRY(make_member_config(ctl, &member, &files->conf, &listen));
+	else
+		make_short_config(&ctl->config, &files->conf);
+	for (unsigned k = 0; k < files->host_list.n; k++)
+		CTL_TRY(host_files_write_host(files, list, &files->host_list.entries[k]));
+	if (member.id != 0 && endpoint_has_name(member.client))
+		listen_report_for_other_host(listen);
+	print_host_steps(list, files, member.id != 0 ? &member : NULL);
+	return CTL_OK;
+}
+
 int ctl_init_add(struct ctl *ctl, struct host_files *files)
 {
 	static struct key_list list;
-	struct kv_member member = {.id = ctl->options.id};
-	const char *listen = NULL;
-	if (ctl->n_arguments == 0 || (member.id != 0 && ctl->n_arguments != 1))
+	if (ctl->n_arguments == 0 || (ctl->options.id != 0 && ctl->n_arguments != 1))
 		return ctl_fail(CTL_USAGE, "--add takes the addresses of hosts, and with --id of one host");
-	int code = ctl_read_config(ctl);
-	if (code == CTL_OK && !path_exists(path_beside(ctl->options.config_path, "authorized_keys")))
+	CTL_TRY(ctl_read_config(ctl));
+	if (!path_exists(path_beside(ctl->options.config_path, "authorized_keys")))
 		return ctl_fail(CTL_FAILED, "this host has no authorized_keys. See \"Ports without credentials\" in raft-kv-security(7)");
+	int code = key_list_open(ctl, &list);
 	if (code == CTL_OK)
-		code = key_list_open(ctl, &list);
-	if (code == CTL_OK && is_local(&ctl->config))
-		code = ctl_fail(CTL_FAILED, "all members listen on the loopback interface, so no other host can reach them");
-	if (code == CTL_OK)
-		code = parse_hosts(ctl, &member, &files->host_list);
-	if (code == CTL_OK)
-		code = key_list_check(&list);
-	if (code == CTL_OK && member.id != 0)
-		code = make_member_config(ctl, &member, &files->conf, &listen);
-	else if (code == CTL_OK)
-		make_short_config(&ctl->config, &files->conf);
-	for (unsigned k = 0; k < files->host_list.n && code == CTL_OK; k++)
-		code = host_files_write_host(files, &list, &files->host_list.entries[k]);
-	if (code == CTL_OK && member.id != 0 && endpoint_has_name(member.client))
-		listen_report_for_other_host(listen);
-	if (code == CTL_OK)
-		print_host_steps(&list, files, member.id != 0 ? &member : NULL);
+		code = add_hosts(ctl, files, &list);
 	key_list_close(&list);
 	return code;
 }

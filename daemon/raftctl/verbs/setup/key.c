@@ -51,14 +51,14 @@ static int parse_name(const char *name, char ret[KEY_COMMENT_MAX + 1])
 
 int key_parse_names(const struct ctl *ctl, int at, struct key_line *line)
 {
-	int end = ctl->n_arguments, code = CTL_OK;
+	int end = ctl->n_arguments;
 	if (end - at >= 2 && strcmp(ctl->arguments[end - 2], "on") == 0) {
-		code = parse_name(ctl->arguments[end - 1], line->host);
+		CTL_TRY(parse_name(ctl->arguments[end - 1], line->host));
 		end -= 2;
 	}
-	if (code == CTL_OK && at + 1 < end)
+	if (at + 1 < end)
 		return ctl_fail(CTL_USAGE, "unexpected argument %s. Write a name with spaces in quotes", ctl->arguments[at + 1]);
-	return code == CTL_OK && at < end ? parse_name(ctl->arguments[at], line->comment) : code;
+	return at < end ? parse_name(ctl->arguments[at], line->comment) : CTL_OK;
 }
 
 /* key add --------------------------------------------------------------------------------------------- */
@@ -94,9 +94,7 @@ static int key_add(struct key_list *list)
 	struct key_line line = {0};
 	char text[KEY_TEXT_SIZE];
 	int at = 0;
-	int code = key_parse_role(ctl, &at, &line);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(key_parse_role(ctl, &at, &line));
 	const char *word = at < ctl->n_arguments ? ctl->arguments[at++] : "";
 	if (!key_parse(word, strlen(word), &line.key) || key_equal(&line.key, &(struct key){0}))
 		return ctl_fail(CTL_USAGE, "'%s' is not a public key. 'raftctl key show' prints those of a host", word);
@@ -104,21 +102,15 @@ static int key_add(struct key_list *list)
 		/* On a host without a member, a new cluster key goes only into the local authorized_keys, so that this host trusts the
 		 * key. */
 		key_list_use_file(list);
-	code = key_parse_names(ctl, at, &line);
-	if (code == CTL_OK)
-		code = key_list_check(list);
-	if (code == CTL_OK)
-		code = resolve_names(list, &line);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(key_parse_names(ctl, at, &line));
+	CTL_TRY(key_list_check(list));
+	CTL_TRY(resolve_names(list, &line));
 	const char *where = list->in_log ? "the cluster" : list->file_path;
 	bool known = keyring_find(list->ring, &line.key) != NULL;
 	if (known && !keyring_has(list->ring, &line.key, line.role, line.member))
 		return ctl_fail(CTL_FAILED, "%s has the key already, with another role. Remove it first", where);
 	if (!known)
-		code = key_list_change(list, &(struct key_change){.added = &line, .n_added = 1});
-	if (code != CTL_OK)
-		return code;
+		CTL_TRY(key_list_change(list, &(struct key_change){.added = &line, .n_added = 1}));
 	printf("%s %s %s\n", where, known ? "has" : "now has", key_format(&line.key, text));
 	if (!list->in_log && !list->is_member_host && line.role != KEY_CLUSTER)
 		return ctl_fail(CTL_OK, "warning: the members do not read this file. Run the command on the host of a member");
@@ -146,9 +138,7 @@ static int parse_choice(const struct ctl *ctl, struct key_choice *ret)
 static int key_remove(struct key_list *list)
 {
 	struct key_choice choice = {0};
-	int code = parse_choice(list->ctl, &choice);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(parse_choice(list->ctl, &choice));
 	/* On a host without a member, remove the cluster key only from this host's authorized_keys. */
 	if (!list->is_member_host && choice.is_key && keyring_find(list->file, &choice.key) != NULL)
 		key_list_use_file(list);
@@ -162,10 +152,9 @@ static int key_adopt(struct key_list *list)
 	uint64_t id = 0;
 	if (!config_parse_u64(list->ctl->arguments[0], 1, INT64_MAX, &id))
 		return ctl_fail(CTL_USAGE, "adopt takes the id of the member whose list the cluster should use");
-	int code = key_list_adopt(list, id);
-	if (code == CTL_OK)
-		printf("the cluster now has the %zu keys of member %" PRIu64 "\n", keyring_size(list->ring), id);
-	return code;
+	CTL_TRY(key_list_adopt(list, id));
+	printf("the cluster now has the %zu keys of member %" PRIu64 "\n", keyring_size(list->ring), id);
+	return CTL_OK;
 }
 
 static int key_save(struct key_list *list)
@@ -178,10 +167,9 @@ static int key_save(struct key_list *list)
 				list->file_path);
 	if (!list->in_log)
 		return ctl_fail(CTL_NEGATIVE, "the cluster's log has no list of keys: each member uses its own file");
-	int code = key_list_save(list, &changed);
-	if (code == CTL_OK)
-		ctl_print_text(stdout, "%s %s up to date\n", list->file_path, changed ? "is" : "was");
-	return code;
+	CTL_TRY(key_list_save(list, &changed));
+	ctl_print_text(stdout, "%s %s up to date\n", list->file_path, changed ? "is" : "was");
+	return CTL_OK;
 }
 
 static int save_from_data(struct ctl *ctl)

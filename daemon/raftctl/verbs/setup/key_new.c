@@ -29,15 +29,13 @@ struct fresh {
 /* Parses the arguments of `raftctl key new`. The argument "bridge" stands for a key with the role "client". */
 static int parse(const struct ctl *ctl, struct fresh *ret)
 {
-	int at = 0, code = CTL_OK;
+	int at = 0;
 	if (strcmp(ctl->arguments[0], "bridge") == 0) {
 		ret->line.role = KEY_CLIENT;
 		at = 1;
 	} else {
-		code = key_parse_role(ctl, &at, &ret->line);
+		CTL_TRY(key_parse_role(ctl, &at, &ret->line));
 	}
-	if (code != CTL_OK)
-		return code;
 	if (ret->line.role == KEY_CLIENT && strcmp(ctl->arguments[0], "bridge") != 0)
 		return ctl_fail(CTL_USAGE, "clients have their keys on their own hosts. There, run: raftctl key new bridge");
 	ret->name = keyfiles_name(ret->line.role, ret->line.member);
@@ -114,17 +112,15 @@ static int write_key(const struct key_list *list, struct fresh *fresh)
 	struct key_pair pair;
 	const struct ctl *ctl = list->ctl;
 	fresh->path = string_format("%s%s", fresh->final_path.text, fresh->has_old_key ? ".new" : "");
-	int code = name_key(list, fresh);
-	if (code == CTL_OK)
-		code = keyfiles_make_pair(&pair);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(name_key(list, fresh));
+	CTL_TRY(keyfiles_make_pair(&pair));
 	fresh->line.key = pair.public_key;
 	const struct fixed_string file = string_format("%s%s", fresh->name.text, fresh->has_old_key ? ".new" : "");
 	const struct fixed_string about =
 		string_format("%.*s of cluster %s", (int)strcspn(file.text, "."), file.text, ctl->config.cluster_name);
 	/* The new key may replace a placeholder file that holds no key. */
-	code = keyfiles_write_private(path_folder(ctl->options.config_path).text, file.text, about.text, &pair, !fresh->has_old_key);
+	const int code =
+		keyfiles_write_private(path_folder(ctl->options.config_path).text, file.text, about.text, &pair, !fresh->has_old_key);
 	explicit_bzero(&pair, sizeof pair);
 	return code;
 }
@@ -275,24 +271,19 @@ static void print_pending(const struct key_list *list, struct fresh *fresh)
 int key_new(struct key_list *list)
 {
 	static struct fresh fresh;
-	int code = parse(list->ctl, &fresh);
-	if (code == CTL_OK)
-		code = keyfiles_read_public(list->ctl->options.config_path, fresh.name.text, &fresh.old, &fresh.has_old_key);
-	if (code == CTL_OK && fresh.line.role == KEY_CLUSTER)
-		code = check_cluster_key(list, &fresh);
-	if (code == CTL_OK && fresh.line.role == KEY_MEMBER)
-		code = check_member_key(list, &fresh);
+	CTL_TRY(parse(list->ctl, &fresh));
+	CTL_TRY(keyfiles_read_public(list->ctl->options.config_path, fresh.name.text, &fresh.old, &fresh.has_old_key));
+	if (fresh.line.role == KEY_CLUSTER)
+		CTL_TRY(check_cluster_key(list, &fresh));
+	if (fresh.line.role == KEY_MEMBER)
+		CTL_TRY(check_member_key(list, &fresh));
 	/* The host of a former member keeps a member's authorized_keys. Without a valid key, it needs the steps for a client host. */
 	bool is_locked_out = list->members.refused || list->ctl->access.why[0] != '\0';
 	if (fresh.line.role == KEY_CLIENT && is_locked_out && keyring_stamp(list->file).version > 0)
 		list->is_member_host = false;
-	if (code == CTL_OK)
-		code = key_list_check(list);
-	if (code == CTL_OK)
-		code = check_encrypted(&fresh);
-	if (code != CTL_OK)
-		return code;
-	code = write_key(list, &fresh);
+	CTL_TRY(key_list_check(list));
+	CTL_TRY(check_encrypted(&fresh));
+	int code = write_key(list, &fresh);
 	if (code != CTL_OK) {
 		print_pending(list, &fresh);
 		return code;

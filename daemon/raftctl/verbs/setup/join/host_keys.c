@@ -35,23 +35,22 @@ int host_keys_open(const char *config_path, const struct token *token, struct ho
 				  .saved_in = path_beside(config_path, string_format("joining-%s/", invitation_id(&invitation).text).text),
 				  .n = key_trade_count(token->member != 0 ? KEY_MEMBER_INVITATION : KEY_CLIENT_INVITATION),
 				  .were_saved = true};
-	int code = CTL_OK;
-	for (unsigned k = 0; code == CTL_OK && k < ret->n; k++) {
+	for (unsigned k = 0; k < ret->n; k++) {
 		bool found = false;
-		code = keyfiles_read_pair(config_path, path_in(&ret->saved_in, name_of(ret, k).text).text, &ret->pairs[k], &found);
-		if (code == CTL_OK && !found)
-			code = keyfiles_make_pair(&ret->pairs[k]);
+		CTL_TRY(keyfiles_read_pair(config_path, path_in(&ret->saved_in, name_of(ret, k).text).text, &ret->pairs[k], &found));
+		if (!found)
+			CTL_TRY(keyfiles_make_pair(&ret->pairs[k]));
 		ret->were_saved = ret->were_saved && found;
 	}
-	return code;
+	return CTL_OK;
 }
 
 int host_keys_save(const struct host_keys *keys)
 {
-	int code = file_make_directory(keys->saved_in.text, 0700);
-	for (unsigned k = 0; code == CTL_OK && k < keys->n; k++)
-		code = write_key(keys, &keys->saved_in, name_of(keys, k).text, &keys->pairs[k]);
-	return code;
+	CTL_TRY(file_make_directory(keys->saved_in.text, 0700));
+	for (unsigned k = 0; k < keys->n; k++)
+		CTL_TRY(write_key(keys, &keys->saved_in, name_of(keys, k).text, &keys->pairs[k]));
+	return CTL_OK;
 }
 
 void host_keys_discard(const struct host_keys *keys)

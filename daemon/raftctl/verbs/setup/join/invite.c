@@ -46,9 +46,7 @@ static int fetch_list(struct invite *invite)
 {
 	struct ctl *ctl = invite->ctl;
 	invite->list = keyring_free(invite->list);
-	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_INVITATIONS});
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_INVITATIONS}));
 	return keyring_decode(ctl->answer.data, ctl->answer.size, &invite->list) == 0 ? CTL_OK : ctl_unreadable_answer();
 }
 
@@ -96,11 +94,10 @@ static struct keyring *make_next(const struct invite *invite, bool adds)
 
 static int propose(struct invite *invite, bool adds)
 {
-	int code = adds && invite->line.role == KEY_MEMBER_INVITATION ? choose_id(invite) : CTL_OK;
-	if (code != CTL_OK)
-		return code;
+	if (adds && invite->line.role == KEY_MEMBER_INVITATION)
+		CTL_TRY(choose_id(invite));
 	struct keyring *next = make_next(invite, adds);
-	code = next != NULL ? key_list_propose(invite->ctl, KV_REQUEST_CHANGE_INVITATIONS, next) : ctl_out_of_memory();
+	const int code = next != NULL ? key_list_propose(invite->ctl, KV_REQUEST_CHANGE_INVITATIONS, next) : ctl_out_of_memory();
 	(void)keyring_free(next);
 	(void)keyring_free(invite->before);
 	invite->before = invite->list;
@@ -114,11 +111,8 @@ static int change_list(struct invite *invite, bool adds)
 	struct ctl *ctl = invite->ctl;
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	do {
-		int code = propose(invite, adds);
-		if (code == CTL_OK)
-			code = fetch_list(invite);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(propose(invite, adds));
+		CTL_TRY(fetch_list(invite));
 		const struct key_line *found = keyring_find(invite->list, &invite->line.key);
 		if (found != NULL)
 			invite->line = *found;
@@ -200,9 +194,7 @@ static int revoke_invitation(struct invite *invite)
 	}
 	if (!key_role_is_invitation(invite->line.role))
 		return ctl_fail(CTL_NEGATIVE, "there is no invitation with this id. See 'raftctl invite --list'");
-	int code = change_list(invite, false);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(change_list(invite, false));
 	if (invitation_is_used(&invite->line))
 		return ctl_fail(CTL_NEGATIVE,
 				"invitation %s was already used by %s, whose keys stay valid. See \"Revoke access\" in raft-kv-security(7)",
@@ -302,16 +294,14 @@ static void update_own_files(struct ctl *ctl)
 static int add_invitation(struct invite *invite, uint64_t ttl_ms)
 {
 	struct ctl *ctl = invite->ctl;
+	CTL_TRY(ctl_ask_membership(ctl, &ctl->membership));
+	CTL_TRY(check_members(ctl));
+	if (!ctl->options.client)
+		CTL_TRY(choose_id(invite)); /* A wrong --id is reported before a member is removed. */
+	if (ctl->options.replace != 0)
+		CTL_TRY(replace_remove_member(ctl, invite->list, &invite->replaced));
 	struct key_pair pair = {0};
-	int code = ctl_ask_membership(ctl, &ctl->membership);
-	if (code == CTL_OK)
-		code = check_members(ctl);
-	if (code == CTL_OK && !ctl->options.client)
-		code = choose_id(invite); /* A wrong --id is reported before a member is removed. */
-	if (code == CTL_OK && ctl->options.replace != 0)
-		code = replace_remove_member(ctl, invite->list, &invite->replaced);
-	if (code == CTL_OK)
-		code = keyfiles_make_pair(&pair);
+	int code = keyfiles_make_pair(&pair);
 	invite->line = (struct key_line){.role = ctl->options.client ? KEY_CLIENT_INVITATION : KEY_MEMBER_INVITATION,
 					 .key = pair.public_key,
 					 .extra_uses = ctl->options.uses > 1 ? (uint32_t)ctl->options.uses - 1 : 0,

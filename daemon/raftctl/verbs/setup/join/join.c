@@ -177,17 +177,14 @@ static int make_config(struct join *join, struct kv_membership members, bool wri
 				       .cluster_lines = START_CLUSTER_LINES,
 				       .listen = join->listen,
 				       .listen_member = join->own.id};
-	struct file_text text = {0};
+	CLEANUP(file_text_free) struct file_text text = {0};
 	if (join->own.id != 0 && kv_membership_find(&members, join->own.id) == NULL) {
 		if (members.count == KV_MEMBERS_MAX)
 			return ctl_fail(CTL_FAILED, "the cluster has %u members, and cannot have more", KV_MEMBERS_MAX);
 		members.members[members.count++] = own_member(join);
 	}
-	int code = conf_make(&join->previous, edit, &text);
-	if (code == CTL_OK)
-		code = writes ? conf_write(path, &text, &join->written) : conf_check(path, &text, &join->written);
-	free(text.bytes);
-	return code;
+	CTL_TRY(conf_make(&join->previous, edit, &text));
+	return writes ? conf_write(path, &text, &join->written) : conf_check(path, &text, &join->written);
 }
 
 static int report_unknown_membership(uint64_t id)
@@ -252,15 +249,12 @@ static int check_host(struct join *join)
 	bool has_other_cluster = !join->is_same_cluster && previous->with_data != NULL;
 	if (has_other_cluster && !previous->has_sample_settings && !join->ctl->options.force)
 		return report_other_cluster(previous, CTL_FAILED);
-	int code = previous_check(previous, join->ctl->options.force || is_harmless);
-	if (code == CTL_OK)
-		code = check_previous_members(join);
-	if (code == CTL_OK)
-		code = address_code;
-	if (code != CTL_OK || join->own.id == 0)
-		return code;
+	CTL_TRY(previous_check(previous, join->ctl->options.force || is_harmless));
+	CTL_TRY(check_previous_members(join));
+	if (address_code != CTL_OK || join->own.id == 0)
+		return address_code;
 	const struct kv_member own = own_member(join);
-	code = listen_choose_own(&own, &join->listen);
+	int code = listen_choose_own(&own, &join->listen);
 	if (code == CTL_OK)
 		code = start_check_endpoints(own.peer, own.client, join->listen);
 	return code != CTL_OK && has_other_cluster && previous->running != NULL ? report_other_cluster(previous, code) : code;
@@ -274,12 +268,12 @@ static int check_files(struct join *join)
 		members.members[0].id = 1;
 	if (join->keys.were_saved)
 		file_remove_unfinished(join->previous.config_path);
-	int code = make_config(join, members, false);
+	CTL_TRY(make_config(join, members, false));
 	const char *data = join->written.members[0].data;
-	if (code == CTL_OK && join->own.id != 0 && directory_has_files(data))
+	if (join->own.id != 0 && directory_has_files(data))
 		return ctl_fail(CTL_FAILED,
 				"%s is not empty, and a new member needs an empty directory. Move it aside. The token was not used", data);
-	return code;
+	return CTL_OK;
 }
 
 /* Getting admitted ------------------------------------------------------------------------------------ */
@@ -289,8 +283,8 @@ static int ask_as(struct join *join, unsigned key, uint8_t type)
 	struct ctl *ctl = join->ctl;
 	links_close(&ctl->links);
 	ctl->deadline_us = ctl_deadline_us(ctl);
-	int code = trade_make_credentials(&join->token, &join->keys.pairs[key].private_key, &ctl->access);
-	return code == CTL_OK ? ctl_ask(ctl, &(struct ctl_query){.type = type}) : code;
+	CTL_TRY(trade_make_credentials(&join->token, &join->keys.pairs[key].private_key, &ctl->access));
+	return ctl_ask(ctl, &(struct ctl_query){.type = type});
 }
 
 /* Replaces the made-up ids in ctl->config. Any member may answer, because the leader can have failed since the trade. */
@@ -298,11 +292,8 @@ static int find_members(struct join *join)
 {
 	struct ctl *ctl = join->ctl;
 	bool found = false;
-	int code = trade_make_credentials(&join->token, &join->keys.pairs[TRADE_CLIENT_KEY].private_key, &ctl->access);
-	if (code == CTL_OK)
-		code = ctl_connect(ctl, 0);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(trade_make_credentials(&join->token, &join->keys.pairs[TRADE_CLIENT_KEY].private_key, &ctl->access));
+	CTL_TRY(ctl_connect(ctl, 0));
 	links_ask_all(&ctl->links, KV_REQUEST_MEMBERS, ctl->options.timeout_ms * 1000U, ctl->options.timeout_ms * 1000U);
 	for (const struct link *link; !found && (link = links_next_answer(&ctl->links)) != NULL;)
 		found = membership_from_answer(&link->answer, &ctl->membership) && !kv_membership_lacks_endpoints(&ctl->membership);
@@ -316,9 +307,7 @@ static int find_members(struct join *join)
 static int fetch_cluster_key(struct join *join, struct key_pair *ret)
 {
 	const struct kv_answer_body *answer = &join->ctl->answer;
-	int code = ask_as(join, TRADE_MEMBER_KEY, KV_REQUEST_CLUSTER_KEY);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ask_as(join, TRADE_MEMBER_KEY, KV_REQUEST_CLUSTER_KEY));
 	if (answer->size != KEY_SIZE)
 		return ctl_unreadable_answer();
 	memcpy(ret->private_key.bytes, answer->data, KEY_SIZE);
@@ -330,9 +319,9 @@ static int compare_clocks(struct ctl *ctl)
 {
 	struct kv_member_status status;
 	uint64_t before_ms = clock_ms(CLOCK_REALTIME);
-	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_STATUS});
-	if (code != CTL_OK || !kv_status_decode(ctl->answer.data, ctl->answer.size, &status) || status.time_known == 0)
-		return code;
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_STATUS}));
+	if (!kv_status_decode(ctl->answer.data, ctl->answer.size, &status) || status.time_known == 0)
+		return CTL_OK;
 	/* This host is compared with the leader's wall clock, because a restored cluster's time begins at the time of its backup. */
 	uint64_t leader_ms = status.time_ms + status.clock_ahead_ms;
 	if (leader_ms + KV_TIME_TOLERANCE_MS < before_ms || leader_ms > clock_ms(CLOCK_REALTIME) + KV_TIME_TOLERANCE_MS)
@@ -405,13 +394,11 @@ static int get_admitted(struct join *join)
 {
 	struct ctl *ctl = join->ctl;
 	struct host_keys *keys = &join->keys;
-	int code = check_host(join);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(check_host(join));
 	for (unsigned k = 0; k < keys->n; k++)
 		join->trade.keys[k] = keys->pairs[k].public_key;
 	links_close(&ctl->links);
-	code = keys->were_saved ? CTL_OK : host_keys_save(keys);
+	int code = keys->were_saved ? CTL_OK : host_keys_save(keys);
 	if (code == CTL_OK)
 		code = check_files(join);
 	if (code == CTL_OK)
@@ -425,10 +412,9 @@ static int get_admitted(struct join *join)
 	code = fetch_and_install(join);
 	if (code != CTL_OK)
 		return ctl_fail((enum ctl_exit)code, "the join is not finished. Run the same command again within a day");
-	code = start_renew_bridge(ctl, !join->is_same_cluster);
-	if (code == CTL_OK)
-		host_keys_discard(keys);
-	return code;
+	CTL_TRY(start_renew_bridge(ctl, !join->is_same_cluster));
+	host_keys_discard(keys);
+	return CTL_OK;
 }
 
 /* Starting -------------------------------------------------------------------------------------------- */
@@ -506,11 +492,8 @@ static int start_member(struct ctl *ctl, const struct config_member *own)
 	if (kv_membership_find(&ctl->membership, own->id) == NULL && directory_has_files(own->data))
 		return ctl_fail(CTL_FAILED, "the token was already used for member %" PRIu64 ", which has been removed since", own->id);
 	listen_warn_if_missing(ctl->options.config_path);
-	int code = join_add_learner(ctl, own);
-	if (code == CTL_OK)
-		code = start_units(ctl, own->id);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(join_add_learner(ctl, own));
+	CTL_TRY(start_units(ctl, own->id));
 	if (ctl->changed)
 		printf("Member %" PRIu64 " copies the data.\n", own->id);
 	ctl_discover(ctl, CTL_LIST_NEWEST);
@@ -535,10 +518,9 @@ static int join_cluster(struct join *join)
 		return code;
 	if (id != 0)
 		return start_member(ctl, config_find_member(&join->written, id));
-	code = start_units(ctl, 0);
-	if (code == CTL_OK)
-		printf("Clients on this host can connect to %s.\n", join->written.bridge_socket);
-	return code;
+	CTL_TRY(start_units(ctl, 0));
+	printf("Clients on this host can connect to %s.\n", join->written.bridge_socket);
+	return CTL_OK;
 }
 
 static int run_join(struct ctl *ctl)
@@ -550,13 +532,10 @@ static int run_join(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "join takes neither --id nor --key. The token says which member this host runs");
 	if (!ctl->options.timeout_given)
 		ctl->options.timeout_ms = START_TIMEOUT_MS;
-	int code = read_token(ctl->arguments[0], &join.token);
-	if (code == CTL_OK)
-		code = previous_check_permission(ctl->options.config_path);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(read_token(ctl->arguments[0], &join.token));
+	CTL_TRY(previous_check_permission(ctl->options.config_path));
 	CTL_TRY(conf_lock(ctl));
-	code = host_keys_open(ctl->options.config_path, &join.token, &join.keys);
+	int code = host_keys_open(ctl->options.config_path, &join.token, &join.keys);
 	if (code == CTL_OK)
 		code = join_cluster(&join);
 	if (code == CTL_OK && !ctl->changed)

@@ -52,9 +52,8 @@ int replace_remove_member(struct ctl *ctl, const struct keyring *list, struct re
 	*ret = (struct replaced_host){.member = id, .membership = &ctl->membership};
 	(void)snprintf(ret->address, sizeof ret->address, "%.100s", address);
 	bool is_gone = true;
-	int code = member != NULL ? ctl_member_is_gone(ctl, member, &is_gone) : CTL_OK;
-	if (code != CTL_OK)
-		return code;
+	if (member != NULL)
+		CTL_TRY(ctl_member_is_gone(ctl, member, &is_gone));
 	if (!is_gone)
 		return ctl_fail(CTL_FAILED,
 				"member %" PRIu64 " is running, so nothing was changed. --replace is only for a member that is down", id);

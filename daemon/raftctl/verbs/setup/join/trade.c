@@ -228,9 +228,7 @@ static int open_transport(struct trade *trade, const struct token *token)
 	char message[TRANSPORT_MESSAGE_SIZE];
 	const struct transport_options options = {
 		.use = TRANSPORT_CLIENT, .is_keyed = is_keyed, .arg = trade->config, .keys = &credentials.keys};
-	int code = trade_make_credentials(token, &token->secret, &credentials);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(trade_make_credentials(token, &token->secret, &credentials));
 	int r = transport_open(&options, &trade->transport, message);
 	explicit_bzero(&credentials, sizeof credentials);
 	for (unsigned k = 0; r == 0 && k < trade->config->n_members; k++)
