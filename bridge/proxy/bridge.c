@@ -4,10 +4,11 @@
  *
  * One thread, one loop. A turn: take what the descriptors have (lines from clients are parsed and submitted, answers of
  * members go to their requests), then let those go on that waited, then send to the members, then write to the clients.
- * While turns follow each other without a pause, a few of them send together (front/gather.c).
+ * While turns follow each other without a pause, a few of them send together (connections/gather.c).
  */
 #include "bridge/proxy/applications/app_socket.h"
 #include "bridge/proxy/connections/client.h"
+#include "bridge/proxy/connections/port.h"
 #include "bridge/proxy/sockets/diagnosis.h"
 #include "bridge/proxy/sockets/tcp_listen.h"
 #include "kv/client/links/membership.h"
@@ -441,6 +442,7 @@ static int bridge_start(struct bridge *bridge)
 					  .pool = &bridge->pool,
 					  .engine = bridge->engine,
 					  .sockets = &bridge->sockets,
+					  .redis_password = bridge->sockets.redis_password,
 					  .applications = app_socket_lookups,
 					  .diagnose = diagnosis_write_reply,
 					  .connections_max = connections_max,
@@ -456,7 +458,10 @@ static int bridge_start(struct bridge *bridge)
 					  .pool = &bridge->pool,
 					  .stopping = &bridge->stopping};
 	bridge->monitor = monitor_new(&sources);
-	return bridge->monitor != NULL && sockets_serve(bridge->clients) && add_events(bridge) ? 0 : -ENOMEM;
+	bridge->sockets.apps = app_socket_new(bridge->clients);
+	if (bridge->monitor == NULL || bridge->sockets.apps == NULL)
+		return -ENOMEM;
+	return sockets_serve(bridge->clients, app_socket_accept) && add_events(bridge) ? 0 : -ENOMEM;
 }
 
 static void bridge_fini(struct bridge *bridge)
@@ -469,6 +474,7 @@ static void bridge_fini(struct bridge *bridge)
 	member_connections_free(bridge->wires);
 	pool_fini(&bridge->pool);
 	sockets_close(&bridge->sockets);
+	app_socket_free(bridge->sockets.apps);
 }
 
 /* The loop --------------------------------------------------------------------------------------------- */

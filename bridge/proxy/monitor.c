@@ -1,6 +1,8 @@
 /* See monitor.h. docs/reference/metrics.md lists the names; a test compares the two. */
 #include "bridge/proxy/monitor.h"
 
+#include "bridge/proxy/applications/app_socket.h"
+#include "bridge/proxy/connections/port.h"
 #include "kv/client/links/member_connections.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"

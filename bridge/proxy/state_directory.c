@@ -1,3 +1,4 @@
+/* Reads and writes the files that the bridge keeps across restarts. */
 #include "bridge/proxy/state_directory.h"
 
 #include "common/files/atomic_file.h"

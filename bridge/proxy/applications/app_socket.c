@@ -1,3 +1,4 @@
+/* Admits each client of the applications' socket to the application of its group, and counts what the applications use. */
 #include "bridge/proxy/applications/app_socket.h"
 
 #include "bridge/proxy/applications/internal.h"
@@ -72,11 +73,6 @@ const struct resp_applications app_socket_lookups = {.log_in = app_log_in,
 						     .describe_cache = app_table_describe_cache,
 						     .explain = explain_failed_lookup};
 
-struct local_app *app_socket_first(const struct app_socket *apps)
-{
-	return apps->first;
-}
-
 /* New connections -------------------------------------------------------------------------------------- */
 
 static void deny(struct app_socket *apps, int fd, const char *why, const struct client_rejection *rejection)
@@ -150,6 +146,36 @@ static uint64_t decide_waiting(struct app_socket *apps, uint64_t now_ms)
 			deny(apps, client->fd, "the cluster has no application for its group", &not_defined);
 	}
 	return UINT64_MAX;
+}
+
+/* Usage ------------------------------------------------------------------------------------------------ */
+
+static void add_usage(struct socket_listener *listener, bool for_report, struct kv_applications *applications,
+		      uint64_t requests[KV_APPLICATIONS_MAX])
+{
+	const struct key_space *space = &listener->space;
+	const char *prefix = space->prefix_size > 0 ? (const char *)space->prefix : "";
+	struct kv_application *row = space->name[0] != '\0' ? kv_applications_add(applications, space->name, prefix) : NULL;
+	if (row == NULL)
+		return;
+	row->connections += listener->n_connections;
+	requests[row - applications->rows] += listener->requests - (for_report ? listener->reported : 0);
+	if (for_report)
+		listener->reported = listener->requests;
+}
+
+/* Sockets with the same name are added up, because a socket unit with several ListenStream= lines gives one tenant several sockets. */
+void clients_list_applications(const struct bridge_clients *clients, bool for_report, struct kv_applications *ret_applications,
+			       uint64_t ret_requests[KV_APPLICATIONS_MAX])
+{
+	struct sockets *sockets = clients->options.sockets;
+	ret_applications->n = 0;
+	memset(ret_requests, 0, KV_APPLICATIONS_MAX * sizeof *ret_requests);
+	for (unsigned k = 0; k < sockets->n; k++)
+		add_usage(&sockets->listeners[k], for_report, ret_applications, ret_requests);
+	for (struct local_app *app = sockets->apps->first; app != NULL; app = app->next)
+		if (app->is_defined)
+			add_usage(&app->listener, for_report, ret_applications, ret_requests);
 }
 
 /* The event loop --------------------------------------------------------------------------------------- */

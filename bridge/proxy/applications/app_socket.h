@@ -5,17 +5,8 @@
 #ifndef RAFT_KV_BRIDGE_PROXY_APPLICATIONS_APP_SOCKET_H
 #define RAFT_KV_BRIDGE_PROXY_APPLICATIONS_APP_SOCKET_H
 
-#include "bridge/proxy/connections/client.h"
-
-/* An application that has had a client on this host. It stays until the bridge ends, because sessions, cursors and unfinished writes point
- * to its key space. */
-struct local_app {
-	struct local_app *next;
-	struct kv_app row;
-	bool is_defined;		 /* The table still has this name with this prefix. */
-	bool lost_rights;		 /* The last change of the table has removed it, or made it read-only. */
-	struct socket_listener listener; /* This has the rights and the counters, but no descriptor. */
-};
+#include "bridge/proxy/sockets/sockets.h"
+#include "kv/protocol/applications.h"
 
 struct app_socket *app_socket_new(struct bridge_clients *clients); /* Returns NULL if out of memory. */
 void app_socket_free(struct app_socket *apps);			   /* Call this after the engine is freed. Accepts NULL. */
@@ -28,6 +19,9 @@ void app_socket_accept(struct app_socket *apps, int fd);
 bool app_socket_reply(struct app_socket *apps, uint64_t id, const struct kv_answer_body *answer);
 /* Call this in each event loop iteration, before the engine runs. Returns the time at which it is due again. */
 uint64_t app_socket_tick(struct app_socket *apps, uint64_t now_ms);
-struct local_app *app_socket_first(const struct app_socket *apps);
+/* Lists this host's applications with name, prefix and connections, and their requests since the start. With `for_report`, only the
+ * requests since the last such call count. */
+void clients_list_applications(const struct bridge_clients *clients, bool for_report, struct kv_applications *ret_applications,
+			       uint64_t ret_requests[KV_APPLICATIONS_MAX]);
 
 #endif

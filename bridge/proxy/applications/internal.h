@@ -1,10 +1,21 @@
-/* Declarations that the files app_*.c share. app_socket.h says what they do together. */
+/* Declarations that the files of applications/ share. app_socket.h says what they do together. */
 #ifndef RAFT_KV_BRIDGE_PROXY_APPLICATIONS_INTERNAL_H
 #define RAFT_KV_BRIDGE_PROXY_APPLICATIONS_INTERNAL_H
 
 #include "bridge/proxy/applications/app_socket.h"
 #include "bridge/proxy/connections/internal.h"
+#include "bridge/proxy/sockets/admit.h"
 #include "bridge/shared/app_groups.h"
+
+/* An application that has had a client on this host. It stays until the bridge ends, because sessions, cursors and unfinished writes point
+ * to its key space. */
+struct local_app {
+	struct local_app *next;
+	struct kv_app row;
+	bool is_defined;		 /* The table still has this name with this prefix. */
+	bool lost_rights;		 /* The last change of the table has removed it, or made it read-only. */
+	struct socket_listener listener; /* This has the rights and the counters, but no descriptor. */
+};
 
 struct app_socket {
 	struct bridge_clients *clients;
@@ -26,16 +37,16 @@ struct app_socket {
 
 /* Each of the functions *_tick returns the time at which it is due again, or UINT64_MAX. */
 
-/* app_login.c */
+/* login.c */
 uint64_t app_login_tick(struct app_socket *apps, uint64_t now_ms);
 enum resp_lookup app_log_in(void *arg, struct codec_state *codec_state, const struct resp_login *login);
 
-/* app_rights.c */
+/* rights.c */
 uint64_t app_rights_tick(struct app_socket *apps, uint64_t now_ms);
 /* Returns this host's state of the application, and creates it for the first client. Returns NULL if out of memory. */
 struct local_app *app_rights_find(struct app_socket *apps, const struct kv_app *row);
 
-/* app_table.c */
+/* table.c */
 uint64_t app_table_tick(struct app_socket *apps, uint64_t now_ms);
 /* Makes the bridge ask the leader. Once `answered` has reached the returned number, the table is newer than this call. */
 uint64_t app_table_request(struct app_socket *apps);

@@ -11,19 +11,15 @@
 #include "kv/client/engine/engine.h"
 #include "bridge/proxy/resp/resp.h"
 #include "common/config/config.h"
-#include "kv/protocol/applications.h"
 
 #include <event2/event.h>
 #include <event2/event_struct.h>
 #include <sys/un.h>
 
-struct app_socket;
 struct bridge_clients;
+struct sockets;
 
-/* The listening sockets, which systemd passes or raft.conf describes ---------------------------------- */
-
-#define REDIS_PASSWORD_MAX 512u
-#define SOCKETS_MAX 130u /* the limit for listening sockets; one socket unit may pass several */
+/* Listeners, from which connections get their key space and their rights ------------------------------ */
 
 enum socket_file_state { SOCKET_FILE_OURS, SOCKET_FILE_MISSING, SOCKET_FILE_REPLACED, SOCKET_FILE_UNKNOWN };
 
@@ -43,7 +39,7 @@ struct socket_listener {
 	struct socket_file file;
 	bool redis;	  /* this is a TCP socket, which serves only the Redis protocol */
 	bool by_password; /* this is the applications' port, where the client's password selects its application */
-	bool by_group;	  /* the client's group selects its application (app_socket.h) */
+	bool by_group;	  /* the client's group selects its application (applications/) */
 	bool may_flush;	  /* FLUSHALL and FLUSHDB are allowed */
 	/* See struct codec_state for these two. */
 	bool forbids_flush;
@@ -54,36 +50,6 @@ struct socket_listener {
 	uint64_t requests; /* requests since the start, not counting those that the bridge handles itself */
 	uint64_t reported; /* the value of `requests` at the last usage report */
 };
-
-struct sockets {
-	unsigned n;
-	char redis_password[REDIS_PASSWORD_MAX + 1]; /* This is never "" while the port of redis_listen is open. */
-	const struct config *config;
-	const char *config_path;
-	struct app_socket *apps; /* sockets_serve creates this */
-	/* The TCP ports are elements of `listeners`. The applications' port exists even while app_listen is off, because a reload can open
-	 * it, and because its connections outlive its descriptor. */
-	struct socket_listener *redis_port; /* NULL if redis_listen is off */
-	struct socket_listener *app_port;
-	bool has_reservations;	      /* The bridge runs under systemd, so the TCP ports may be reserved; see tcp_listen_reserve. */
-	const char *redis_port_error; /* why the last attempt to open redis_listen has failed, or "" */
-	int app_port_error;	      /* the errno of the last attempt to open app_listen, or 0 */
-	struct event accept_retry;
-	struct event open_retry;  /* a timer that retries opening the TCP ports */
-	struct event check_timer; /* a timer that checks for deleted socket files and for deadlocked clients */
-	struct event drain_timer; /* While the bridge stops, this timer checks whether the clients have read their last replies. */
-	struct socket_listener listeners[SOCKETS_MAX];
-};
-
-/* Without systemd, `path` names the main socket, and `app_path` the applications' socket or NULL. The password file is found relative to
- * `config_path`. The paths and the configuration must outlive the sockets. Returns 0, or logs and returns a negative errno; sockets_close
- * must be called in both cases. */
-int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *app_path, const char *config_path)
-	__attribute__((warn_unused_result));
-bool sockets_serve(struct bridge_clients *clients); /* Begins to accept connections. Returns false if out of memory. */
-/* Opens, moves or closes the applications' port after app_listen has changed. Established connections stay open. */
-void sockets_reload(struct bridge_clients *clients);
-void sockets_close(struct sockets *sockets); /* Closes the listening sockets. Call this after event_base_free. */
 
 /* Connections ----------------------------------------------------------------------------------------- */
 
@@ -97,7 +63,8 @@ struct clients_options {
 	struct pool *pool;
 	struct engine *engine; /* The engine must have been created with clients_stream_events. */
 	const struct config *config;
-	struct sockets *sockets; /* the listening sockets, at least one; clients_free does not close them */
+	struct sockets *sockets;    /* Only sockets/ and applications/ use this. clients_free does not close the listening sockets. */
+	const char *redis_password; /* The text may change when the port of redis_listen is opened. */
 	struct resp_applications applications;
 	const char *(*diagnose)(void *clients); /* This is diagnosis_write_reply, which makes system calls. The simulator leaves it NULL. */
 	uint32_t connections_max;
@@ -106,10 +73,6 @@ struct clients_options {
 };
 
 extern const struct stream_events clients_stream_events;
-
-/* Returns a time that never jumps and that keeps counting during suspend. The engine requires both properties. */
-uint64_t clock_now_ms(void);
-uint64_t clock_wall_us(void); /* Returns the microseconds since 1970. Use it only for times that clients see. */
 
 int clients_new(const struct clients_options *options, struct bridge_clients **ret_clients) __attribute__((warn_unused_result));
 struct bridge_clients *clients_free(struct bridge_clients *clients); /* Closes all connections. Accepts NULL, and returns NULL. */
@@ -128,10 +91,6 @@ struct clients_stats {
 };
 const struct resp_rejection *clients_get_rejections(const struct bridge_clients *clients, uint32_t *ret_n);
 struct clients_stats clients_get_stats(const struct bridge_clients *clients);
-/* Lists this host's applications with name, prefix and connections, and their requests since the start. With `for_report`, only the
- * requests since the last such call count. */
-void clients_list_applications(const struct bridge_clients *clients, bool for_report, struct kv_applications *ret_applications,
-			       uint64_t ret_requests[KV_APPLICATIONS_MAX]);
 
 /* Resumes serving the connections that had to wait. Call it in each event loop iteration, before the engine runs. */
 void clients_resume(struct bridge_clients *clients, uint64_t now_ms);
@@ -139,13 +98,5 @@ void clients_resume(struct bridge_clients *clients, uint64_t now_ms);
 void clients_flush(struct bridge_clients *clients);
 /* True when the next event loop iteration must come at once, even if no socket is ready. */
 bool clients_pending(const struct bridge_clients *clients);
-
-/* clients_stop stops accepting connections and input. Requests that were already sent are served, and each connection is closed after its
- * replies.
- *
- * If a connection's codec has `ends_quietly`, new requests are still served until the connection is idle or clients_stop_reading is called.
- * The connection is then closed once its client has read the replies. */
-void clients_stop(struct bridge_clients *clients);
-void clients_stop_reading(struct bridge_clients *clients);
 
 #endif

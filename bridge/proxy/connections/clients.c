@@ -12,7 +12,7 @@ int clients_new(const struct clients_options *options, struct bridge_clients **r
 	struct bridge_clients *clients = memory_zero(1, sizeof *clients);
 	if (clients == NULL)
 		return -ENOMEM;
-	raft_assert(options->connections_max > 0 && options->sockets->n > 0);
+	raft_assert(options->connections_max > 0);
 	clients->options = *options;
 	TAILQ_INIT(&clients->all);
 	TAILQ_INIT(&clients->ready);

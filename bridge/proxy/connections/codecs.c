@@ -84,7 +84,7 @@ bool codecs_start(struct bridge_clients *clients)
 				       .warn = warn,
 				       .applications = clients->options.applications,
 				       .arg = clients,
-				       .password = clients->options.sockets->redis_password};
+				       .password = clients->options.redis_password};
 	line_protocol_init(&clients->line);
 	clients->line.is_redis_name = resp_is_command;
 	clients->line.cluster_name = clients->options.config->cluster_name;

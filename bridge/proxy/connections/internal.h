@@ -1,31 +1,21 @@
 /*
- * Declarations that the files of front/ share. Calls go one way, from top to bottom. Only the files with a star make system calls, so the
- * simulator can run the others.
+ * The state of the connections, and the functions on it. sockets/ and applications/ use them too. This folder makes no system calls except
+ * through port.h, so the simulator can run it. Calls go one way, from top to bottom:
  *
- *     clients.c                           resumes and flushes the connections in each event loop iteration
- *     stop.c*                             ends the connections when the bridge stops
- *     listen.c*                           accepts connections
- *     diagnosis.c*                        describes the TCP ports and the clients that ignore a rejected SELECT, for raftctl
- *     tcp_listen.c*                       opens the TCP ports
- *     app_socket.c*                       finds the application of a client at the shared socket
- *     app_login.c*                        finds the application of a client at the shared port
- *     app_rights.c*                       gives each application its rights, and disconnects clients that lose them
- *     app_table.c                         follows the cluster's table of applications
- *     admit.c*                            admits a connection within the limits, or rejects it
- *     deadlock.c*                         closes the connections of clients that keep sending and never read
- *     socket_events.c*  stream_events.c   handle the callbacks of libevent and of the engine
- *     subscribers.c  gather.c             deliver events to Redis subscribers, and collect requests for one frame
- *     input.c                             reads and buffers input
- *     requests.c  codecs.c                parse it, and pass the requests to the engine
- *     output.c                            formats, buffers and writes the replies
- *     memory_limit.c                      closes the largest connections when memory is short
- *     client.c                            creates and frees a connection, and changes its state
- *     socket.c*  socket_file.c*           wrap the system calls
+ *     clients.c                  resumes and flushes the connections in each event loop iteration
+ *     stream_events.c            handles the callbacks of the engine
+ *     subscribers.c  gather.c    deliver events to Redis subscribers, and collect requests for one frame
+ *     input.c                    reads and buffers input
+ *     requests.c  codecs.c       parse it, and pass the requests to the engine
+ *     output.c                   formats, buffers and writes the replies
+ *     memory_limit.c             closes the largest connections when memory is short
+ *     client.c                   creates and frees a connection, and changes its state
  */
 #ifndef RAFT_KV_BRIDGE_PROXY_CONNECTIONS_INTERNAL_H
 #define RAFT_KV_BRIDGE_PROXY_CONNECTIONS_INTERNAL_H
 
 #include "bridge/proxy/connections/client.h"
+#include "bridge/proxy/connections/port.h"
 #include "kv/client/line/line_protocol.h"
 
 #include <sys/queue.h>
@@ -63,7 +53,6 @@
 /* A client of the applications' port must authenticate within this time, and within this many bytes of requests. */
 #define LOGIN_TIMEOUT_MS 10000u
 #define LOGIN_BYTES_MAX 4096u
-#define CHECK_INTERVAL_S 2u /* the interval between checks for deleted socket files and for deadlocked clients */
 
 /* The life of a connection. The state only advances, and may skip steps. */
 enum client_state {
@@ -95,7 +84,7 @@ enum client_peer {
 /* A period in which a connection's output is full and its client reads nothing. Both fields are 0 outside such a period. */
 struct client_stall {
 	uint32_t seconds;   /* how long input has waited in the socket */
-	uint32_t input_max; /* the raised limit for buffered input, or 0 until deadlock.c raises it */
+	uint32_t input_max; /* the raised limit for buffered input, or 0 until sockets/deadlock.c raises it */
 };
 
 /* A client that waits for something until a deadline. */
@@ -179,19 +168,6 @@ struct narrowing {
 	struct cover cover;
 };
 
-/* The error for a rejected connection, in both protocols. */
-struct client_rejection {
-	const char *line, *redis;
-};
-
-/* A rejected connection whose protocol is not known yet. It uses one of the descriptors that the bridge reserves for itself, so connections
- * beyond REJECTED_MAX are answered at once. */
-struct rejected_client {
-	struct bridge_clients *clients;
-	const struct client_rejection *rejection; /* NULL: the slot is free */
-};
-#define REJECTED_MAX 16u
-
 struct bridge_clients {
 	struct clients_options options;
 	event_callback_fn on_socket_event; /* libevent calls this with the client whose socket is ready */
@@ -207,7 +183,6 @@ struct bridge_clients {
 	uint32_t gathered_work; /* the work of the iterations whose requests are not sent yet */
 	size_t input_bytes;
 	size_t output_bytes;
-	struct rejected_client rejected[REJECTED_MAX];
 	struct client_waits login_waits, table_waits;
 	uint32_t n_undecided;		  /* connections that wait for the table of applications; `n` does not count them */
 	bool lacked_input, lacked_output; /* clients may be waiting because INPUT_BYTES_AHEAD, or OUTPUT_BYTES_SCARCE, was reached */
@@ -222,39 +197,6 @@ struct bridge_clients {
 	struct narrowing narrowing;
 };
 
-/* listen.c */
-void sockets_stop(struct sockets *sockets); /* stops accepting connections */
-
-/* deadlock.c */
-/* Closes and logs the connections whose clients are deadlocked with the bridge. Call it every CHECK_INTERVAL_S seconds. */
-void clients_end_deadlocks(struct bridge_clients *clients);
-
-/* socket_file.c */
-void socket_file_record(struct socket_file *file, int fd);
-enum socket_file_state socket_file_check(const struct socket_file *file);
-
-/* socket.c */
-void client_set_tcp_options(int fd);
-/* Sets a TCP timeout while the client holds a lock, so that the bridge soon notices if the client's host dies. */
-void client_limit_silence(const struct bridge_client *client);
-/* Sets the events for which the client's socket is polled. `what` is a mask of EV_READ and EV_WRITE, or WATCH_GONE. Returns false if out
- * of memory. */
-bool client_socket_watch(struct bridge_client *client, short what);
-/* client_socket_receive and client_socket_send work like recv and send, and never block. */
-ssize_t client_socket_receive(struct bridge_client *client, uint8_t *bytes, size_t size);
-ssize_t client_socket_send(struct bridge_client *client, const uint8_t *bytes, size_t size);
-/* Returns true if the client has disconnected, even if some of its input is unread. */
-bool client_socket_has_left(const struct bridge_client *client);
-/* Formats a TCP address as Redis does. Leaves the text unchanged for other sockets. */
-void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE]);
-void client_socket_close(struct bridge_client *client);
-/* Discards unread input before a close. Otherwise the client gets a connection reset, and nc then drops the replies that it has not read
- * yet. */
-void client_drop_input(struct bridge_clients *clients, int fd);
-/* Logs the user and the process whose request on a Unix socket was rejected. Each user is logged at most once in ten minutes. `name` is the
- * name of the socket's section in raft.conf, or "". */
-void client_log_rejection(int fd, const char *name, const char *why);
-
 /* gather.c */
 /* Tells the engine whether to hold requests back for one more iteration. `work` is the work that this iteration has done for clients. */
 void gather_decide(struct bridge_clients *clients, uint32_t work);
@@ -263,27 +205,10 @@ void gather_add_reply_work(struct bridge_clients *clients);
 /* Returns true while requests are held back. The event loop must not sleep then. */
 bool gather_pending(const struct bridge_clients *clients);
 
-/* admit.c. Both functions take over `fd`. */
-void client_admit(struct bridge_clients *clients, struct socket_listener *listener, int fd);
-/* Rejects a connection on a Unix socket. `rejection` must be static. */
-void client_turn_away(struct bridge_clients *clients, int fd, const struct client_rejection *rejection);
-extern const struct client_rejection client_too_many;
-/* Returns true if connections_max allows another connection. To that end, it may close one that has not authenticated. */
-bool clients_make_space(struct bridge_clients *clients);
-/* Returns NULL if the socket or the application may have another connection, and otherwise logs the rejection. */
-const struct client_rejection *client_check_listener_limit(const struct socket_listener *listener);
-
 /* codecs.c */
 bool codecs_start(struct bridge_clients *clients); /* Returns false if out of memory. */
 /* Works like codec.read for a client that is_new, and chooses its codec as soon as the input shows the protocol. */
 int codecs_read_first(struct bridge_client *client, uint8_t *bytes, size_t len, struct codec_input *ret_input);
-
-/* stop.c */
-/* Ends the client's connection as soon as its protocol allows. Called while the bridge is stopping. */
-void client_socket_leave(struct bridge_client *client);
-
-/* socket_events.c */
-void client_on_socket_event(evutil_socket_t fd, short what, void *arg);
 
 /* subscribers.c */
 /* Delivers events to subscribed Redis clients. Call it in each event loop iteration, after the requests are served. */
@@ -357,7 +282,7 @@ bool client_is_finished(const struct bridge_client *client);
 void client_end_if_abandoned(struct bridge_client *client);
 /* Most Redis clients write a whole pipeline before they read the first reply. If the bridge stopped reading, both sides would wait forever.
  * So the bridge reads such requests ahead and buffers them. Requests after QUIT are dropped. During a long stall, the bridge
- * reads ahead in either protocol (deadlock.c). */
+ * reads ahead in either protocol (sockets/deadlock.c). */
 bool client_may_read_ahead(const struct bridge_client *client);
 void client_release_input(struct bridge_client *client);
 void client_release_output(struct bridge_client *client);

@@ -1,3 +1,4 @@
+/* Tracks the revisions that the parts of a long read have seen, and asks for the changes between them. */
 #include "bridge/proxy/resp/catch_up.h"
 
 #include "common/base/minmax.h"

@@ -1,3 +1,4 @@
+/* Stores the key names of a long KEYS, applies later changes to them, and returns them in order. */
 #include "bridge/proxy/resp/name_set.h"
 
 #include <stdlib.h>

@@ -2,8 +2,9 @@
  * Admits a new connection, or sends it an error in its own protocol and closes it. A Unix socket serves both protocols, so the bridge waits
  * briefly for a rejected client's first bytes.
  */
-#include "bridge/proxy/connections/internal.h"
+#include "bridge/proxy/sockets/admit.h"
 
+#include "bridge/proxy/sockets/internal.h"
 #include "common/service/service.h"
 
 #include <sys/socket.h>
@@ -54,7 +55,8 @@ static void on_first_bytes(evutil_socket_t fd, short what, void *arg)
 void client_turn_away(struct bridge_clients *clients, int fd, const struct client_rejection *rejection)
 {
 	const struct timeval wait = {.tv_usec = WAIT_US};
-	for (struct rejected_client *slot = clients->rejected; slot < clients->rejected + REJECTED_MAX; slot++) {
+	struct rejected_client *slots = clients->options.sockets->rejected;
+	for (struct rejected_client *slot = slots; slot < slots + REJECTED_MAX; slot++) {
 		if (slot->rejection == NULL && event_base_once(clients->options.base, fd, EV_READ, on_first_bytes, slot, &wait) == 0) {
 			*slot = (struct rejected_client){.clients = clients, .rejection = rejection};
 			return;

@@ -7,7 +7,7 @@
  *
  * Time is counted in checks, so a pause of the bridge or of its host does not count against a client.
  */
-#include "bridge/proxy/connections/internal.h"
+#include "bridge/proxy/sockets/internal.h"
 
 #include "common/base/minmax.h"
 #include "common/service/service.h"

@@ -1,3 +1,4 @@
+/* Writes the reply to `diagnose`, with a line for each TCP port and for each Redis command that was rejected recently. */
 #include "bridge/proxy/sockets/diagnosis.h"
 
 #include "bridge/proxy/connections/internal.h"

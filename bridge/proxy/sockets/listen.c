@@ -1,7 +1,7 @@
 /* Opens the listening sockets, and accepts the clients' connections. */
-#include "bridge/proxy/connections/internal.h"
+#include "bridge/proxy/sockets/internal.h"
 
-#include "bridge/proxy/applications/app_socket.h"
+#include "bridge/proxy/sockets/admit.h"
 #include "bridge/proxy/sockets/tcp_listen.h"
 #include "common/base/assert.h"
 #include "common/base/unix_socket.h"
@@ -204,8 +204,6 @@ void sockets_close(struct sockets *sockets)
 			close(sockets->listeners[k].fd);
 	}
 	sockets->n = 0;
-	app_socket_free(sockets->apps);
-	sockets->apps = NULL;
 }
 
 /* Accepting ------------------------------------------------------------------------------------------- */
@@ -237,7 +235,8 @@ static void pause_accepting(struct bridge_clients *clients, int error)
 static void on_listener(evutil_socket_t listen_fd, short what, void *arg)
 {
 	struct bridge_clients *clients = arg;
-	struct socket_listener *listener = clients->options.sockets->listeners;
+	struct sockets *sockets = clients->options.sockets;
+	struct socket_listener *listener = sockets->listeners;
 	(void)what;
 	while (listener->fd != listen_fd)
 		listener++;
@@ -251,7 +250,7 @@ static void on_listener(evutil_socket_t listen_fd, short what, void *arg)
 			return;
 		}
 		if (listener->by_group)
-			app_socket_accept(clients->options.sockets->apps, fd);
+			sockets->accept_app(sockets->apps, fd);
 		else
 			client_admit(clients, listener, fd);
 	}
@@ -394,13 +393,12 @@ static void on_check_timer(evutil_socket_t fd, short what, void *arg)
 	clients_end_deadlocks(arg);
 }
 
-bool sockets_serve(struct bridge_clients *clients)
+bool sockets_serve(struct bridge_clients *clients, app_accept_fn *accept_app)
 {
 	clients->on_socket_event = client_on_socket_event;
 	struct sockets *sockets = clients->options.sockets;
-	sockets->apps = app_socket_new(clients);
-	bool serves = sockets->apps != NULL &&
-		      event_assign(&sockets->accept_retry, clients->options.base, -1, 0, on_accept_retry, clients) == 0 &&
+	sockets->accept_app = accept_app;
+	bool serves = event_assign(&sockets->accept_retry, clients->options.base, -1, 0, on_accept_retry, clients) == 0 &&
 		      event_assign(&sockets->open_retry, clients->options.base, -1, 0, on_open_retry, clients) == 0 &&
 		      event_assign(&sockets->check_timer, clients->options.base, -1, EV_PERSIST, on_check_timer, clients) == 0 &&
 		      event_add(&sockets->check_timer, &(struct timeval){.tv_sec = CHECK_INTERVAL_S}) == 0;
@@ -413,34 +411,6 @@ bool sockets_serve(struct bridge_clients *clients)
 	if (sockets->app_port_error != 0 && sockets->app_port->fd >= 0)
 		replace_app_port(clients, -1);
 	return true;
-}
-
-static void add_usage(struct socket_listener *listener, bool for_report, struct kv_applications *applications,
-		      uint64_t requests[KV_APPLICATIONS_MAX])
-{
-	const struct key_space *space = &listener->space;
-	const char *prefix = space->prefix_size > 0 ? (const char *)space->prefix : "";
-	struct kv_application *row = space->name[0] != '\0' ? kv_applications_add(applications, space->name, prefix) : NULL;
-	if (row == NULL)
-		return;
-	row->connections += listener->n_connections;
-	requests[row - applications->rows] += listener->requests - (for_report ? listener->reported : 0);
-	if (for_report)
-		listener->reported = listener->requests;
-}
-
-/* Sockets with the same name are added up, because a socket unit with several ListenStream= lines gives one tenant several sockets. */
-void clients_list_applications(const struct bridge_clients *clients, bool for_report, struct kv_applications *ret_applications,
-			       uint64_t ret_requests[KV_APPLICATIONS_MAX])
-{
-	struct sockets *sockets = clients->options.sockets;
-	ret_applications->n = 0;
-	memset(ret_requests, 0, KV_APPLICATIONS_MAX * sizeof *ret_requests);
-	for (unsigned k = 0; k < sockets->n; k++)
-		add_usage(&sockets->listeners[k], for_report, ret_applications, ret_requests);
-	for (struct local_app *app = app_socket_first(sockets->apps); app != NULL; app = app->next)
-		if (app->is_defined)
-			add_usage(&app->listener, for_report, ret_applications, ret_requests);
 }
 
 void sockets_stop(struct sockets *sockets)

@@ -1,5 +1,5 @@
-/* The clocks, and the system calls on connections. The simulator replaces this file. */
-#include "bridge/proxy/connections/internal.h"
+/* Reads the clocks, and makes the system calls on connections. */
+#include "bridge/proxy/sockets/internal.h"
 
 #include "common/base/clock.h"
 #include "common/service/service.h"

@@ -1,5 +1,5 @@
 /* Handles what libevent reports about a connection's socket. */
-#include "bridge/proxy/connections/internal.h"
+#include "bridge/proxy/sockets/internal.h"
 
 #include "common/base/assert.h"
 

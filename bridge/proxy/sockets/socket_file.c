@@ -1,6 +1,6 @@
 /* Checks whether the file of a listening Unix socket still exists. Temporary-file cleaners delete such files, and the next bridge may
  * replace them. */
-#include "bridge/proxy/connections/internal.h"
+#include "bridge/proxy/sockets/internal.h"
 
 #include <errno.h>
 #include <sys/socket.h>

@@ -1,5 +1,5 @@
 /* Ends the connections when the bridge stops, so that no client loses a reply. */
-#include "bridge/proxy/connections/internal.h"
+#include "bridge/proxy/sockets/internal.h"
 
 #include "common/base/assert.h"
 

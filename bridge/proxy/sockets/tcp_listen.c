@@ -1,3 +1,4 @@
+/* Binds and reserves the bridge's TCP ports, and reads the password of redis_listen. */
 #include "bridge/proxy/sockets/tcp_listen.h"
 
 #include "common/config/address.h"

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_PROXY_SOCKETS_TCP_LISTEN_H
 #define RAFT_KV_BRIDGE_PROXY_SOCKETS_TCP_LISTEN_H
 
-#include "bridge/proxy/connections/client.h"
+#include "bridge/proxy/sockets/sockets.h"
 
 /* Reads the password and opens the port of redis_listen. Returns the listening descriptor, or logs and returns a negative errno. */
 int redis_listen_open(struct sockets *sockets);

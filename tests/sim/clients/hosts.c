@@ -148,7 +148,7 @@ void host_connect(struct host *host, struct host_socket *socket)
 	socket->broken = false;
 	socket->capacity = (size_t)64 * 1024 << host_below(host, 3);
 	const struct kv_user user = {.application = "sim", .application_size = (uint8_t)(host->number % 4), .has_uid = true};
-	bool made = client_new(host->clients, host->clients->options.sockets->listeners, (int)(socket - host->sockets), user);
+	bool made = client_new(host->clients, &host->sim->hosts->listener, (int)(socket - host->sockets), user);
 	raft_assert(made);
 	socket->client = TAILQ_LAST(&host->clients->all, client_queue);
 }
@@ -234,7 +234,7 @@ static void start(struct host *host)
 		r = clients_new(&(struct clients_options){.pool = &host->pool,
 							  .engine = host->engine,
 							  .config = &sim->hosts->config,
-							  .sockets = &sim->hosts->sockets,
+							  .redis_password = "",
 							  .work_budget = host_below(host, 2) == 0 ? CLIENTS_WORK_BUDGET : 1,
 							  .connections_max = HOST_SOCKETS},
 				&host->clients);
@@ -461,8 +461,7 @@ void sim_hosts_new(struct sim *sim)
 	struct sim_hosts *hosts = sim->hosts = calloc(1, sizeof *sim->hosts);
 	raft_assert(hosts != NULL);
 	hosts->random = (struct sim_random){sim->plan.seed ^ 0x686f737473u};
-	hosts->sockets.n = 1;
-	hosts->sockets.listeners[0].space = key_space_all;
+	hosts->listener.space = key_space_all;
 	hosts->n_values = 1;
 	for (unsigned k = 0; k < sim->plan.hosts; k++) {
 		struct host *host = &hosts->hosts[k];

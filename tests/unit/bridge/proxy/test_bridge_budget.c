@@ -3,8 +3,8 @@
  * Instead, callgrind counts instructions.
  *
  * The commands come from the command tables of both protocols, so a new command cannot be forgotten. Each command is sent in a pipeline,
- * with every argument list in `shapes`, and must accept at least one. The store holds the largest possible values and pages. front/, the
- * codecs and the engine are the real code of raft-bridge. The test replaces the sockets and the member.
+ * with every argument list in `shapes`, and must accept at least one. The store holds the largest possible values and pages. connections/,
+ * the codecs and the engine are the real code of raft-bridge. The test replaces the sockets and the member.
  *
  * The test starts itself under valgrind with the argument "count". PRICES=1 prints the cost of every case.
  */
@@ -226,7 +226,7 @@ static struct {
 	uint64_t waiting_id;
 	uint64_t index, now_ms;
 } world;
-static struct sockets sockets = {.n = 1};
+static struct socket_listener listener;
 
 uint64_t clock_now_ms(void)
 {
@@ -499,7 +499,7 @@ static void count_iterations(const char *kind)
 
 static void connect_client(void)
 {
-	raft_assert(client_new(world.clients, world.clients->options.sockets->listeners, 0, (struct kv_user){0}));
+	raft_assert(client_new(world.clients, &listener, 0, (struct kv_user){0}));
 	world.client = TAILQ_LAST(&world.clients->all, client_queue);
 	world.input.len = 0;
 	memset(world.reply, 0, sizeof world.reply);
@@ -661,7 +661,7 @@ static void add_matching_patterns(void)
 static void add_patterns_on_read_only_socket(void)
 {
 	add_similar_patterns();
-	sockets.listeners[0].space.may_write = false;
+	listener.space.may_write = false;
 }
 
 static void add_watchers(void)
@@ -721,12 +721,12 @@ static void start(void)
 	(void)mallopt(M_MXFAST, 0); /* as in bridge.c */
 	world.store = kv_store_new();
 	world.now_ms = 1000000;
-	sockets.listeners[0] = (struct socket_listener){.space = key_space_all, .may_flush = true};
+	listener = (struct socket_listener){.space = key_space_all, .may_flush = true};
 	raft_assert(engine_new(&engine, &world.engine) == 0);
 	const struct clients_options clients = {.pool = &world.pool,
 						.engine = world.engine,
 						.config = &config,
-						.sockets = &sockets,
+						.redis_password = "",
 						.connections_max = 1000,
 						.work_budget = WORK_BUDGET};
 	raft_assert(clients_new(&clients, &world.clients) == 0);
@@ -769,7 +769,7 @@ static void count_case(const struct command *command, const struct shape *shape)
 		count_iterations("closing");
 	else
 		settle();
-	sockets.listeners[0].space.may_write = true;
+	listener.space.may_write = true;
 	raft_assert(resp_get_stats(world.clients->resp).subscriptions == 1001);
 	/* An iteration has a budget for new requests, for replies, for connections that had to wait, and for subscribers. */
 	printf("case %u %d %td %s %s/%s\n", 4 * budget + (shape->beyond != 0 ? shape->beyond : BEYOND_REQUEST), is_accepted,
