@@ -69,7 +69,7 @@ static bool is_early(const struct request *read)
 	if (stream->n_writes_sent == 0 && stream->n_stale == 0)
 		return false;
 	for (const struct request *earlier = stream->head; earlier != read; earlier = earlier->next)
-		if (earlier->answer == ANSWER_NONE && earlier->kind != REQUEST_READ)
+		if (!request_is_answered(earlier) && earlier->kind != REQUEST_READ)
 			return true;
 	return false;
 }

@@ -3,6 +3,7 @@
 
 #include "kv/client/base/key_space.h"
 #include "common/base/hash.h"
+#include "kv/format/operation_numbers.h"
 
 #define MANY_KEYS 1u /* The key_hash of a request that may touch several keys. Real hashes are larger. */
 
@@ -42,6 +43,7 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 		return NULL;
 	raft_assert(capacity <= UINT32_MAX);
 	*request = (struct request){
+		.state = REQUEST_QUEUED,
 		.kind = (uint8_t)call->kind,
 		.operation = call->operation,
 		.type = call->type,
@@ -68,6 +70,27 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 	return request;
 }
 
+struct request *request_new_logged_read(struct pool *pool, const struct request_call *call, const struct key_space *space)
+{
+	const struct kv_step get = {
+		.operation = KV_STEP_GET, .flags = KV_STEP_VALUE, .key = call->key.data, .key_size = (uint16_t)call->key.size};
+	struct request_call logged = *call;
+	logged.kind = REQUEST_WRITE;
+	logged.operation = KV_TRANSACTION;
+	logged.type = KV_REQUEST_READ;
+	if (call->type == KV_REQUEST_GET) {
+		logged.key = (struct bytes){0};
+		logged.steps = &get;
+		logged.n_steps = 1;
+	}
+	struct request *request = request_new(pool, &logged, space);
+	if (request == NULL)
+		return NULL;
+	request->is_logged_read = true;
+	request->was_get = call->type == KV_REQUEST_GET;
+	return request;
+}
+
 struct request *request_new_plain_read(struct pool *pool, const struct request *logged)
 {
 	size_t capacity;
@@ -77,6 +100,7 @@ struct request *request_new_plain_read(struct pool *pool, const struct request *
 		return NULL;
 	raft_assert(logged->is_logged_read && logged->key_size == 0);
 	*read = (struct request){
+		.state = REQUEST_QUEUED,
 		.kind = REQUEST_READ,
 		.type = KV_REQUEST_READ,
 		.form = logged->form,

@@ -715,7 +715,7 @@ static void a_holders_read_that_waits_for_renewals_ends_within_two_timeouts(void
 	pass(&world, TIMEOUT_MS - 1);
 	retry_record_success(retry_state_of(engine, read), world.now_ms);
 	streams_tick(engine);
-	assert_true(read->in_session);
+	assert_int_equal(read->state, REQUEST_SUBMITTED);
 	assert_int_equal(read->deadline.ms, sent_ms + (2 * (uint64_t)TIMEOUT_MS));
 	teardown(&world);
 }
