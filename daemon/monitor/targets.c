@@ -1,4 +1,4 @@
-/* See targets.h. The files are read instead of asking systemd, because a query could block the port, and needs D-Bus. */
+/* Lists the programs of this host from files. A query to systemd could block the port, and would need D-Bus. */
 #include "daemon/monitor/targets.h"
 
 #include "common/host/units.h"

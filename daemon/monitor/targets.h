@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_MONITOR_TARGETS_H
 #define RAFT_KV_DAEMON_MONITOR_TARGETS_H
 
-#include "common/host/shell_quote.h"
+#include "common/base/fixed_string.h"
 
 #define TARGET_BRIDGE "raft-bridge"
 

@@ -1,20 +1,16 @@
 #include "bridge/http/discovery/api.h"
 
 #include "bridge/http/server/admission.h"
-#include "common/base/assert.h"
 #include "common/base/duration.h"
 #include "common/base/minmax.h"
+#include "common/http/unix_client.h"
 #include "common/service/service.h"
 #include "kv/client/base/line.h"
 
 #include <errno.h>
-#include <event2/bufferevent.h>
-#include <event2/event.h>
-#include <stdlib.h>
 #include <sys/queue.h>
-#include <sys/un.h>
+#include <sys/socket.h>
 #include <syslog.h>
-#include <unistd.h>
 
 #define BODY_SIZE_MAX 65536u
 #define WAIT_MAX_MS (10u * 60000u)
@@ -32,11 +28,11 @@ struct relay {
 
 static struct {
 	struct event_base *base;
-	struct sockaddr_un address;
+	const char *agent_path; /* This is NULL if the gateway has no agent. */
 	LIST_HEAD(, relay) waiting;
 	unsigned n_waiting, waits_max;
 	bool stopping;
-} relays = {.address.sun_family = AF_UNIX};
+} relays;
 
 static const struct http_problem no_agent = {501, "services need raft-agent on this host; install the package raft-kv-agent, or see "
 						  "'systemctl status raft-agent'. A gateway with --socket also needs --agent"};
@@ -47,31 +43,25 @@ static void send_request(struct relay *relay);
 /* Returns false if the reply is incomplete. Otherwise the call has ended. */
 static bool pass_reply(struct http_call *call, struct evbuffer *input)
 {
-	static const char length_header[] = "\r\nContent-Length: ";
-	ssize_t head_size = evbuffer_search(input, "\r\n\r\n", 4, NULL).pos;
-	if (head_size < (ssize_t)strlen("HTTP/1.0 200"))
+	struct http_client_reply reply;
+	char *rest;
+	if (!http_client_parse_reply(input, &reply))
 		return false;
-	char *head = arena_get(&call->arena, (size_t)head_size + 5), *rest;
-	evbuffer_remove(input, head, (size_t)head_size + 4);
-	size_t size = evbuffer_get_length(input);
-	const char *length = strstr(head, length_header);
-	if (length == NULL || strtoull(length + strlen(length_header), NULL, 10) != size)
-		return false;
-	int status = (int)strtol(head + strlen("HTTP/1.0 "), NULL, 10);
-	for (char *line = strtok_r(head, "\r\n", &rest); line != NULL; line = strtok_r(NULL, "\r\n", &rest)) {
+	for (char *line = strtok_r(reply.head, "\r\n", &rest); line != NULL; line = strtok_r(NULL, "\r\n", &rest)) {
 		const char *name = strsep(&line, ":");
 		if (line != NULL && (bytes_begin_with(bytes_of(name), bytes_of("X-Consul-")) || strcmp(name, "Allow") == 0))
 			http_add_header(call, name, line + strspn(line, " "));
 		call->in_doubt |= strcmp(name, "X-Raft-Outcome") == 0; /* The agent sends this header only if the outcome is unknown. */
 	}
-	if (status == 200) {
+	evbuffer_drain(input, reply.head_size);
+	if (reply.status == 200) {
 		evbuffer_add_buffer(http_output(call), input);
-		http_reply(call, 200, size > 0 ? JSON_TYPE : "text/plain"); /* Some clients would parse an empty body as JSON. */
+		http_reply(call, 200, reply.body_size > 0 ? JSON_TYPE : "text/plain"); /* Some clients would parse an empty body as JSON. */
 	} else {
-		char *text = arena_get(&call->arena, size + 1);
-		evbuffer_remove(input, text, size);
+		char *text = arena_get(&call->arena, reply.body_size + 1);
+		evbuffer_remove(input, text, reply.body_size);
 		text[strcspn(text, "\n")] = '\0';
-		http_reject(call, (struct http_problem){status, text});
+		http_reject(call, (struct http_problem){reply.status, text});
 	}
 	return true;
 }
@@ -122,41 +112,25 @@ static void on_closed(struct bufferevent *stream, short what, void *arg)
 	send_request(relay);
 }
 
-/* Returns a connected socket, or a negative errno. */
-static int connect_agent(void)
-{
-	if (relays.address.sun_path[0] == '\0')
-		return -ENOENT;
-	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (fd < 0)
-		return -errno;
-	if (connect(fd, (const struct sockaddr *)&relays.address, sizeof relays.address) == 0)
-		return fd;
-	int error = errno;
-	(void)close(fd);
-	return -error;
-}
-
-static struct timeval reply_timeout(const struct http_call *call)
+static time_t reply_timeout_s(const struct http_call *call)
 {
 	struct bytes wait = target_option(&call->target, "wait");
 	uint64_t wait_ms = 0;
 	if (wait.size == 0 || !duration_parse(wait.data, wait.size, &wait_ms) || wait_ms == 0)
 		wait_ms = WAIT_MAX_MS;
-	return (struct timeval){.tv_sec = REPLY_TIMEOUT_S + (call->waited ? (time_t)(min_u64(wait_ms, WAIT_MAX_MS) / 1000) : 0)};
+	return REPLY_TIMEOUT_S + (call->waited ? (time_t)(min_u64(wait_ms, WAIT_MAX_MS) / 1000) : 0);
 }
 
 static void send_request(struct relay *relay)
 {
 	struct http_call *call = relay->call;
-	int fd = connect_agent();
-	if (fd < 0) {
-		http_reject(call, fd == -ENOENT && relay->n_attempts == 0 ? no_agent : no_reply);
+	int r = relays.agent_path != NULL ? http_client_connect(relays.base, relays.agent_path, reply_timeout_s(call), &relay->stream)
+					  : -ENOENT;
+	if (r < 0) {
+		http_reject(call, r == -ENOENT && relay->n_attempts == 0 ? no_agent : no_reply);
 		return;
 	}
 	relay->n_attempts++;
-	relay->stream = bufferevent_socket_new(relays.base, fd, BEV_OPT_CLOSE_ON_FREE);
-	raft_assert(relay->stream != NULL);
 	const char *uri = evhttp_request_get_uri(call->request);
 	if (strncasecmp(uri, "http://", strlen("http://")) == 0)
 		uri = strchrnul(uri + strlen("http://"), '/');
@@ -165,10 +139,7 @@ static void send_request(struct relay *relay)
 			    call->method == EVHTTP_REQ_PUT ? "PUT" : "GET", uri, body.size);
 	if (body.size > 0)
 		bufferevent_write(relay->stream, body.data, body.size);
-	struct timeval timeout = reply_timeout(call);
-	bufferevent_set_timeouts(relay->stream, &timeout, NULL);
 	bufferevent_setcb(relay->stream, on_input, on_sent, on_closed, relay);
-	bufferevent_enable(relay->stream, EV_READ);
 }
 
 static void on_call_end(void *arg)
@@ -269,7 +240,7 @@ void discovery_init(struct event_base *base, const char *agent_path, unsigned wa
 {
 	relays.base = base;
 	relays.waits_max = waits_max;
-	(void)snprintf(relays.address.sun_path, sizeof relays.address.sun_path, "%s", agent_path != NULL ? agent_path : "");
+	relays.agent_path = agent_path;
 }
 
 void discovery_stop(void)

@@ -6,7 +6,7 @@
 
 extern const struct http_api discovery_api;
 
-/* `agent_path` fits into a socket address, or is NULL if this gateway has no agent. */
+/* `agent_path` must stay valid. It is NULL if this gateway has no agent. */
 void discovery_init(struct event_base *base, const char *agent_path, unsigned waits_max);
 void discovery_stop(void); /* Ends all waits, and lets no new one begin. */
 
