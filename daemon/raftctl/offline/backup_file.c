@@ -206,9 +206,7 @@ int ctl_check_backup(struct ctl *ctl)
 	struct kv_backup_header header = {0};
 	struct kv_store *store = NULL;
 	struct kv_stats stats;
-	int code = read_backup(ctl->arguments[0], CTL_NEGATIVE, &header, &store);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(read_backup(ctl->arguments[0], CTL_NEGATIVE, &header, &store));
 	kv_store_stats(store, &stats);
 	kv_store_free(store);
 	if (ctl->options.json)

@@ -38,13 +38,13 @@ int app_count_keys(struct ctl *ctl, const struct kv_app *app, uint64_t *ret_keys
 {
 	char folder[KV_DATABASE_FOLDER_SIZE];
 	uint64_t in_databases = 0;
-	int code = count_folder(ctl, app->prefix, ret_keys);
-	if (code != CTL_OK || !app_has_databases(app))
-		return code;
+	CTL_TRY(count_folder(ctl, app->prefix, ret_keys));
+	if (!app_has_databases(app))
+		return CTL_OK;
 	(void)kv_all_databases_folder((const uint8_t *)app->prefix, strlen(app->prefix), folder);
-	code = count_folder(ctl, folder, &in_databases);
+	CTL_TRY(count_folder(ctl, folder, &in_databases));
 	*ret_keys += in_databases;
-	return code;
+	return CTL_OK;
 }
 
 int app_count_database(struct ctl *ctl, const struct kv_app *app, unsigned database, uint64_t *ret_keys)
@@ -62,15 +62,15 @@ int app_describe_databases(struct ctl *ctl, const struct kv_app *app, struct fix
 	if (!app_has_databases(app))
 		return CTL_OK;
 	(void)kv_all_databases_folder((const uint8_t *)app->prefix, strlen(app->prefix), folder);
-	int code = count_folder(ctl, folder, &total);
-	for (unsigned database = 1; code == CTL_OK && total > 0 && database < KV_DATABASES; database++) {
+	CTL_TRY(count_folder(ctl, folder, &total));
+	for (unsigned database = 1; total > 0 && database < KV_DATABASES; database++) {
 		uint64_t keys = 0;
-		code = app_count_database(ctl, app, database, &keys);
+		CTL_TRY(app_count_database(ctl, app, database, &keys));
 		if (keys > 0)
 			*ret = string_format("%s%sdatabase %u (%" PRIu64 " key%s)", ret->text, ret->text[0] != '\0' ? ", " : "", database,
 					     keys, keys == 1 ? "" : "s");
 	}
-	return code;
+	return CTL_OK;
 }
 
 struct fixed_string app_command_to_empty_databases(const struct kv_app *app)

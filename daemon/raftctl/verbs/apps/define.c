@@ -66,11 +66,11 @@ struct row_change {
 static int check_new_cache(struct ctl *ctl, const struct kv_app *app)
 {
 	uint64_t keys = 0;
-	int code = app_check_has_databases(app, "a cache");
-	if (code == CTL_OK && !ctl->options.yes)
-		code = app_count_database(ctl, app, KV_CACHE_DATABASE, &keys);
-	if (code != CTL_OK || keys == 0)
-		return code;
+	CTL_TRY(app_check_has_databases(app, "a cache"));
+	if (!ctl->options.yes)
+		CTL_TRY(app_count_database(ctl, app, KV_CACHE_DATABASE, &keys));
+	if (keys == 0)
+		return CTL_OK;
 	return ctl_fail(CTL_USAGE,
 			"database 1 of the prefix %s has %" PRIu64 " key%s, and a cache may lose any of its keys. Nothing was changed. If "
 			"that database holds no sessions, locks or other data that must stay, add --yes",
@@ -82,15 +82,14 @@ static int put_row(struct row_change *change, struct kv_app_table *table, const 
 {
 	struct ctl *ctl = change->command->ctl;
 	const bool had_cache = app_has_cache(table, app);
-	int code = app_check_sharing(ctl, table, app);
-	if (code == CTL_OK)
-		code = app_table_put(table, app);
+	CTL_TRY(app_check_sharing(ctl, table, app));
+	CTL_TRY(app_table_put(table, app));
 	change->declares_cache = app->cache != 0 && !had_cache;
-	if (code == CTL_OK && change->declares_cache)
-		code = check_new_cache(ctl, app);
-	if (code == CTL_OK && had_cache && !app_has_cache(table, app))
-		code = app_count_database(ctl, app, KV_CACHE_DATABASE, &change->former_cache_keys);
-	return code;
+	if (change->declares_cache)
+		CTL_TRY(check_new_cache(ctl, app));
+	if (had_cache && !app_has_cache(table, app))
+		CTL_TRY(app_count_database(ctl, app, KV_CACHE_DATABASE, &change->former_cache_keys));
+	return CTL_OK;
 }
 
 static int add_row(void *arg, struct kv_app_table *table)
@@ -105,10 +104,10 @@ static int add_row(void *arg, struct kv_app_table *table)
 		app.n_passwords = old->n_passwords;
 		memcpy(app.passwords, old->passwords, sizeof app.passwords);
 	}
-	int code = apply_options(&command->ctl->options, &app);
-	if (code == CTL_OK && old != NULL && strcmp(old->prefix, app.prefix) == 0 && !app_rows_are_equal(old, &app))
+	CTL_TRY(apply_options(&command->ctl->options, &app));
+	if (old != NULL && strcmp(old->prefix, app.prefix) == 0 && !app_rows_are_equal(old, &app))
 		return ctl_fail(CTL_FAILED, "%s exists with other settings. Change them with 'raftctl app set %s'", app.name, app.name);
-	return code == CTL_OK ? put_row(change, table, &app) : code;
+	return put_row(change, table, &app);
 }
 
 static int set_row(void *arg, struct kv_app_table *table)
@@ -119,19 +118,17 @@ static int set_row(void *arg, struct kv_app_table *table)
 		return app_report_missing(change->command->name);
 	const struct kv_app before = *old;
 	struct kv_app app = before;
-	int code = apply_options(&change->command->ctl->options, &app);
-	if (code == CTL_OK)
-		code = put_row(change, table, &app);
-	return code == CTL_OK ? app_check_former_cache(change->command->ctl, table, &before) : code;
+	CTL_TRY(apply_options(&change->command->ctl->options, &app));
+	CTL_TRY(put_row(change, table, &app));
+	return app_check_former_cache(change->command->ctl, table, &before);
 }
 
 static int change_row(struct row_change *change, int (*edit)(void *arg, struct kv_app_table *table), struct kv_app_table *table)
 {
 	struct ctl *ctl = change->command->ctl;
-	int code = apply_options(&ctl->options, &(struct kv_app){0}); /* A wrong option is reported even if the cluster is down. */
-	if (code == CTL_OK)
-		code = app_table_open(ctl, table);
-	return code == CTL_OK ? app_table_change(change->command, edit, change, table) : code;
+	CTL_TRY(apply_options(&ctl->options, &(struct kv_app){0})); /* A wrong option is reported even if the cluster is down. */
+	CTL_TRY(app_table_open(ctl, table));
+	return app_table_change(change->command, edit, change, table);
 }
 
 static int report_row(const struct app_command *command, const struct kv_app *app)
@@ -203,9 +200,7 @@ int app_add(struct app_command *command)
 {
 	struct row_change change = {.command = command};
 	struct kv_app_table table = {0};
-	int code = change_row(&change, add_row, &table);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(change_row(&change, add_row, &table));
 	const struct kv_app *app = kv_app_table_find(&table, command->name);
 	warn_of_missing_separator(app);
 	explain_databases(&change, &table, app);
@@ -219,9 +214,7 @@ int app_set(struct app_command *command)
 {
 	struct row_change change = {.command = command};
 	struct kv_app_table table = {0};
-	int code = change_row(&change, set_row, &table);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(change_row(&change, set_row, &table));
 	const struct kv_app *app = kv_app_table_find(&table, command->name);
 	if (command->ctl->options.cache != NULL)
 		explain_cache(&change, &table, app);
@@ -240,9 +233,7 @@ static int remove_row(void *arg, struct kv_app_table *table)
 /* Any client may write a generation, but only an operator may change the table, so that permission is tested first. */
 static int end_tokens(struct app_command *command, const struct kv_app_table *table)
 {
-	int code = app_table_check_permission(command->ctl, table);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(app_table_check_permission(command->ctl, table));
 	command->ctl->wrote = true;
 	return app_end_generation(command);
 }
@@ -265,25 +256,18 @@ int app_remove(struct app_command *command)
 {
 	struct kv_app_table table = {0};
 	struct fixed_string used_databases;
-	int code = app_table_open(command->ctl, &table);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(app_table_open(command->ctl, &table));
 	const struct kv_app *found = kv_app_table_find(&table, command->name);
 	if (found == NULL)
 		return app_report(command, "the cluster has no application %s", command->name);
 	const struct kv_app app = *found;
 	struct kv_app_table changed = table;
 	kv_app_table_remove(&changed, app.name);
-	code = app_check_former_cache(command->ctl, &changed, &app);
-	if (code == CTL_OK)
-		code = app_describe_databases(command->ctl, &app, &used_databases);
+	CTL_TRY(app_check_former_cache(command->ctl, &changed, &app));
+	CTL_TRY(app_describe_databases(command->ctl, &app, &used_databases));
 	/* The tokens end first, because a repeated command would no longer find the application. */
-	if (code == CTL_OK)
-		code = end_tokens(command, &table);
-	if (code == CTL_OK)
-		code = app_table_change(command, remove_row, command, &table);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(end_tokens(command, &table));
+	CTL_TRY(app_table_change(command, remove_row, command, &table));
 	if (used_databases.text[0] != '\0')
 		explain_remaining_databases(&table, &app, used_databases.text);
 	return app_report(command, command->changed ? "%s is removed; its keys stay" : "the cluster has no application %s", command->name);

@@ -51,8 +51,8 @@ static int write_token(struct app_command *command)
 /* This runs early in the boot, so it must not ask the cluster. */
 static int ensure_token(struct app_command *command)
 {
-	int code = app_ensure_group(command);
-	return code != CTL_OK || path_exists(app_token_path(command->name)) ? code : write_token(command);
+	CTL_TRY(app_ensure_group(command));
+	return path_exists(app_token_path(command->name)) ? CTL_OK : write_token(command);
 }
 
 static bool file_has_text(struct fixed_string path, const char *text)
@@ -68,13 +68,13 @@ static int renew_token(struct app_command *command)
 {
 	const struct fixed_string path = generation_path(command->name), gateway = string_format("raft-http@%s.service", command->name);
 	struct fixed_string generation;
-	int code = app_read_generation(command, &generation);
+	CTL_TRY(app_read_generation(command, &generation));
 	struct fixed_string text = string_format("RAFT_TOKEN_GENERATION=%s\n", generation.text);
-	if (code != CTL_OK || generation.text[0] == '\0' || (file_has_text(path, text.text) && !units_is_owed("restart", gateway.text)))
-		return code;
+	if (generation.text[0] == '\0' || (file_has_text(path, text.text) && !units_is_owed("restart", gateway.text)))
+		return CTL_OK;
 	bool had_token = path_exists(app_token_path(command->name));
 	units_set_owed("restart", gateway.text, had_token);
-	code = app_ensure_group(command);
+	int code = app_ensure_group(command);
 	if (code == CTL_OK)
 		code = write_token(command);
 	file_remove_unfinished(path.text);
@@ -91,8 +91,8 @@ static int renew_token(struct app_command *command)
 
 int app_token(struct app_command *command)
 {
-	int code = ensure_token(command);
-	return code == CTL_OK ? app_report(command, "the token of %s is in %s", command->name, app_token_path(command->name).text) : code;
+	CTL_TRY(ensure_token(command));
+	return app_report(command, "the token of %s is in %s", command->name, app_token_path(command->name).text);
 }
 
 /* The units -------------------------------------------------------------------------------------------- */
@@ -114,25 +114,20 @@ static int set_port(struct app_command *command, const char *unit, uint16_t port
 		string_format("# 'raftctl app http' wrote this file.\n[Socket]\nNoDelay=yes\nListenStream=127.0.0.1:%u\n", port);
 	if (strcmp(app_read_drop_in(unit).text, text.text) == 0)
 		return CTL_OK;
-	int code = port_address_check_free(&(struct config_listen){.host = "127.0.0.1", .port = port});
-	if (code == CTL_OK)
-		code = units_run("systemctl", (const char *[]){"stop", unit, NULL}); /* This stops the gateway, too. */
-	return code == CTL_OK ? app_write_drop_in(command, unit, text.text) : code;
+	CTL_TRY(port_address_check_free(&(struct config_listen){.host = "127.0.0.1", .port = port}));
+	CTL_TRY(units_run("systemctl", (const char *[]){"stop", unit, NULL})); /* This stops the gateway, too. */
+	return app_write_drop_in(command, unit, text.text);
 }
 
 static int turn_on(struct app_command *command, const char *unit, uint16_t port)
 {
 	const struct fixed_string socket_path = string_format(APP_SOCKET_FOLDER "%s.http.sock", command->name);
-	int code = app_check_exists(command);
-	if (code == CTL_OK && port != 0)
-		code = set_port(command, unit, port);
-	if (code == CTL_OK)
-		code = renew_token(command);
+	CTL_TRY(app_check_exists(command));
+	if (port != 0)
+		CTL_TRY(set_port(command, unit, port));
+	CTL_TRY(renew_token(command));
 	command->changed |= !is_enabled(unit) || !path_exists(socket_path);
-	if (code == CTL_OK)
-		code = units_run("systemctl", (const char *[]){"enable", "--quiet", "--now", unit, NULL});
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(units_run("systemctl", (const char *[]){"enable", "--quiet", "--now", unit, NULL}));
 	/* The address is read from the socket's drop-in, because `app http` without a port keeps the port that was set earlier. */
 	const struct fixed_string drop_in = app_read_drop_in(unit);
 	const char *tcp = strstr(drop_in.text, "127.0.0.1:");

@@ -92,25 +92,19 @@ static int check_service_of_user(void *arg, const struct app_unit *unit)
 static int grant_user(struct app_command *command)
 {
 	struct app_access access;
-	int code = read_user(command, &access);
-	if (code == CTL_OK)
-		code = check_no_other(&access, NULL);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(read_user(command, &access));
+	CTL_TRY(check_no_other(&access, NULL));
 	note_all_keys(command->argument, &access);
 	if (access.own.source != APP_SOURCE_NONE)
 		return CTL_OK;
-	code = app_units_visit(check_service_of_user, command);
-	if (code == CTL_OK)
-		code = app_ensure_group(command);
-	if (code == CTL_OK)
-		code = change_group(command, "--add");
-	if (code == CTL_OK)
-		code = read_user(command, &access);
-	if (code == CTL_OK && access.own.source == APP_SOURCE_NONE)
+	CTL_TRY(app_units_visit(check_service_of_user, command));
+	CTL_TRY(app_ensure_group(command));
+	CTL_TRY(change_group(command, "--add"));
+	CTL_TRY(read_user(command, &access));
+	if (access.own.source == APP_SOURCE_NONE)
 		return ctl_fail(CTL_FAILED, "the grant is in /etc/group, but 'id %s' does not show it. Check /etc/nsswitch.conf",
 				command->argument);
-	return code;
+	return CTL_OK;
 }
 
 static int note_service_of_user(void *arg, const struct app_unit *unit)
@@ -129,16 +123,13 @@ static int note_service_of_user(void *arg, const struct app_unit *unit)
 static int revoke_user(struct app_command *command)
 {
 	struct app_access access;
-	int code = read_user(command, &access);
-	if (code == CTL_OK && app_group_lists(command->name, command->argument))
-		code = change_group(command, "--delete");
-	if (code == CTL_OK)
-		code = read_user(command, &access);
-	if (code == CTL_OK)
-		code = check_revoked(command, &access, NULL);
-	if (code == CTL_OK)
-		code = app_units_visit(note_service_of_user, command);
-	return code == CTL_OK ? app_end_leftovers(command, NULL) : code;
+	CTL_TRY(read_user(command, &access));
+	if (app_group_lists(command->name, command->argument))
+		CTL_TRY(change_group(command, "--delete"));
+	CTL_TRY(read_user(command, &access));
+	CTL_TRY(check_revoked(command, &access, NULL));
+	CTL_TRY(app_units_visit(note_service_of_user, command));
+	return app_end_leftovers(command, NULL);
 }
 
 /* Services --------------------------------------------------------------------------------------------- */
@@ -172,12 +163,11 @@ static int check_instance(void *arg, const struct app_unit *unit)
 static int check_service(const struct app_command *command, unit_check check, unit_check instance_check)
 {
 	struct app_unit unit;
-	int code = app_unit_read(command->argument, &unit);
-	if (code == CTL_OK)
-		code = check_unit(&(struct service_check){command, unit.id.text, check}, &unit);
-	if (code == CTL_OK && app_unit_is_template(unit.id.text))
-		code = app_units_visit(check_instance, &(struct service_check){command, unit.id.text, instance_check});
-	return code;
+	CTL_TRY(app_unit_read(command->argument, &unit));
+	CTL_TRY(check_unit(&(struct service_check){command, unit.id.text, check}, &unit));
+	if (app_unit_is_template(unit.id.text))
+		CTL_TRY(app_units_visit(check_instance, &(struct service_check){command, unit.id.text, instance_check}));
+	return CTL_OK;
 }
 
 static int check_granted(const struct app_command *command, const struct app_access *access, const struct app_unit *unit)
@@ -237,18 +227,13 @@ static int grant_service(struct app_command *command)
 			      "[Service]\nSupplementaryGroups=" KV_APP_GROUP_PREFIX "%s\n",
 			      command->name, command->name);
 	struct app_unit unit;
-	int code = app_unit_read(command->argument, &unit);
-	if (code == CTL_OK)
-		code = check_exists(&unit);
-	if (code == CTL_OK)
-		code = check_replaces_no_grant(command, &unit);
-	if (code == CTL_OK)
-		code = app_ensure_group(command);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(app_unit_read(command->argument, &unit));
+	CTL_TRY(check_exists(&unit));
+	CTL_TRY(check_replaces_no_grant(command, &unit));
+	CTL_TRY(app_ensure_group(command));
 	/* Only systemd knows how the drop-in combines with the others, so it is tried, and taken back if the result is wrong. */
 	const struct fixed_string before = app_read_drop_in(unit.id.text);
-	code = app_write_drop_in(command, unit.id.text, text.text);
+	int code = app_write_drop_in(command, unit.id.text, text.text);
 	if (code == CTL_OK)
 		code = check_service(command, check_granted, check_granted_instance);
 	if (code != CTL_OK)
@@ -260,17 +245,16 @@ static int revoke_service(struct app_command *command)
 {
 	struct app_unit unit;
 	struct fixed_string name;
-	int code = app_unit_read(command->argument, &unit);
+	CTL_TRY(app_unit_read(command->argument, &unit));
 	/* Release 0.7 kept the drop-in under the name that was typed, which can be an alias. Without a drop-in, an interrupted
 	 * revoke may still need its daemon-reload. */
-	for (const char *names = unit.names.text; code == CTL_OK && app_next_word(&names, &name);)
+	for (const char *names = unit.names.text; app_next_word(&names, &name);)
 		if (strcmp(application_in_drop_in(name.text).text, command->name) == 0 || app_read_drop_in(name.text).text[0] == '\0')
-			code = app_write_drop_in(command, name.text, "");
-	if (code == CTL_OK && !command->changed) /* A grant can outlast its unit. */
-		code = check_exists(&unit);
-	if (code == CTL_OK)
-		code = check_service(command, check_revoked, check_revoked);
-	return code == CTL_OK ? app_end_leftovers(command, unit.id.text) : code;
+			CTL_TRY(app_write_drop_in(command, name.text, ""));
+	if (!command->changed) /* A grant can outlast its unit. */
+		CTL_TRY(check_exists(&unit));
+	CTL_TRY(check_service(command, check_revoked, check_revoked));
+	return app_end_leftovers(command, unit.id.text);
 }
 
 /* The subcommands -------------------------------------------------------------------------------------- */
@@ -291,15 +275,10 @@ static int open_socket(struct app_command *command)
 int app_grant(struct app_command *command)
 {
 	const char *who = command->argument;
-	int code = check_name(who);
-	if (code == CTL_OK)
-		code = app_check_exists(command);
-	if (code == CTL_OK)
-		code = is_service(who) ? grant_service(command) : grant_user(command);
-	if (code == CTL_OK)
-		code = open_socket(command);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(check_name(who));
+	CTL_TRY(app_check_exists(command));
+	CTL_TRY(is_service(who) ? grant_service(command) : grant_user(command));
+	CTL_TRY(open_socket(command));
 	return app_report(command, "%s can use %s at " APP_SOCKET_PATH " from the next %s", who, command->name,
 			  is_service(who) ? "start" : "login or start of a service");
 }
@@ -307,9 +286,8 @@ int app_grant(struct app_command *command)
 int app_revoke(struct app_command *command)
 {
 	const char *who = command->argument;
-	int code = check_name(who);
-	if (code == CTL_OK)
-		code = is_service(who) ? revoke_service(command) : revoke_user(command);
+	CTL_TRY(check_name(who));
+	int code = is_service(who) ? revoke_service(command) : revoke_user(command);
 	/* A grant can outlast its application, and a revoke must work without a quorum. So only a name that is unknown here is looked up.
 	 */
 	if (code == CTL_OK && !command->changed && getgrnam(app_group(command->name).text) == NULL)

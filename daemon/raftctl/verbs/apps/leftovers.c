@@ -54,9 +54,7 @@ static int judge(struct leftover_search *search, pid_t pid, uid_t user, bool *re
 	if (!*ret_is_leftover || suffix == NULL || strcmp(suffix, ".service") != 0)
 		return CTL_OK;
 	const struct fixed_string id = unit.id;
-	int code = app_unit_read(id.text, &unit);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(app_unit_read(id.text, &unit));
 	app_access_of_unit(&unit, search->command->name, &access);
 	*ret_is_leftover = access.own.source == APP_SOURCE_NONE;
 	/* A user's process can also be in a service of somebody else, such as cron. The user's service manager is part of the login. */
@@ -112,16 +110,16 @@ int app_end_leftovers(struct app_command *command, const char *service)
 		return CTL_OK;
 	struct leftover_search search = {
 		.command = command, .service = service, .user = account != NULL ? account->pw_uid : 0, .group = group->gr_gid};
-	int code = find_leftovers(&search, false);
-	if (code != CTL_OK || search.n_found == 0)
-		return code;
+	CTL_TRY(find_leftovers(&search, false));
+	if (search.n_found == 0)
+		return CTL_OK;
 	restart_services(&search);
 	const uint64_t deadline_us = ctl_deadline_us(command->ctl);
 	do /* A process can fork before it is killed. */
-		code = find_leftovers(&search, kills);
-	while (code == CTL_OK && search.n_found > 0 && kills && ctl_pause(deadline_us));
-	if (code != CTL_OK || search.n_found == 0)
-		return code;
+		CTL_TRY(find_leftovers(&search, kills));
+	while (search.n_found > 0 && kills && ctl_pause(deadline_us));
+	if (search.n_found == 0)
+		return CTL_OK;
 	return ctl_fail(CTL_FAILED, "%s has no grant any more, but these processes can still use the keys of %s:%s%s. %s",
 			command->argument, command->name, search.listing.text, search.n_found > LISTED_MAX ? " and more" : "",
 			kills ? "They were killed, but have not ended yet" : "End them, or add --force to kill them");

@@ -148,16 +148,15 @@ static void write_table(const struct app_listing *listing)
 static int ask_cluster(struct ctl *ctl, struct app_listing *listing)
 {
 	const struct kv_app_table *table = &listing->table;
-	int code = app_table_open(ctl, &listing->table);
-	if (code == CTL_OK)
-		code = app_ask_usage(ctl, &listing->usage);
+	CTL_TRY(app_table_open(ctl, &listing->table));
+	CTL_TRY(app_ask_usage(ctl, &listing->usage));
 	bool has_caches = false;
-	for (unsigned row = 0; code == CTL_OK && row < table->n; row++)
+	for (unsigned row = 0; row < table->n; row++)
 		has_caches |= table->rows[row].cache != 0;
 	if (!has_caches)
-		return code;
-	code = app_ask_caches(ctl, &listing->caches);
-	return code == CTL_OK ? ctl_ask_status(ctl, &listing->leader) : code;
+		return CTL_OK;
+	CTL_TRY(app_ask_caches(ctl, &listing->caches));
+	return ctl_ask_status(ctl, &listing->leader);
 }
 
 static void warn_of_early_evictions(const struct app_listing *listing)
@@ -177,9 +176,7 @@ static void warn_of_early_evictions(const struct app_listing *listing)
 int app_list(struct app_command *command)
 {
 	struct app_listing listing = {0};
-	int code = ask_cluster(command->ctl, &listing);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ask_cluster(command->ctl, &listing));
 	listing.grants = app_grants_collect();
 	const struct app_grants *grants = &listing.grants;
 	if (command->ctl->options.json) {

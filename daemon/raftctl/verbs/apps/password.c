@@ -46,9 +46,9 @@ static int check_capacity(const struct kv_app *app)
 static int check_not_ended(const struct password_command *password)
 {
 	bool has_ended = false;
-	const int code = app_read_password_end(password->command, &password->hash, &has_ended);
-	if (code != CTL_OK || !has_ended)
-		return code;
+	CTL_TRY(app_read_password_end(password->command, &password->hash, &has_ended));
+	if (!has_ended)
+		return CTL_OK;
 	return ctl_fail(
 		CTL_FAILED,
 		"%s has a password that was ended, so nothing was changed. Name the file that the clients use now, or a file that does "
@@ -68,28 +68,24 @@ static int add_password(const struct password_command *password, const struct kv
 		app->n_passwords = 0;
 	if (kv_app_has_password(app, &password->hash))
 		return CTL_OK;
-	int code = app_check_has_databases(app, "a password");
-	if (code == CTL_OK && owner == NULL && !password->has_created_file && !password->command->ctl->options.force)
-		code = check_not_ended(password);
-	if (code == CTL_OK)
-		code = check_capacity(app);
-	if (code == CTL_OK)
-		app->passwords[app->n_passwords++] = password->hash;
-	return code;
+	CTL_TRY(app_check_has_databases(app, "a password"));
+	if (owner == NULL && !password->has_created_file && !password->command->ctl->options.force)
+		CTL_TRY(check_not_ended(password));
+	CTL_TRY(check_capacity(app));
+	app->passwords[app->n_passwords++] = password->hash;
+	return CTL_OK;
 }
 
 static int edit_passwords(void *arg, struct kv_app_table *table)
 {
 	const struct password_command *password = arg;
 	struct kv_app app = {0};
-	int code = find_application(table, password->command->name, &app);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(find_application(table, password->command->name, &app));
 	if (password->path != NULL)
-		code = add_password(password, table, &app);
+		CTL_TRY(add_password(password, table, &app));
 	else
 		app.n_passwords = 0;
-	return code == CTL_OK ? app_table_put(table, &app) : code;
+	return app_table_put(table, &app);
 }
 
 /* Creates the file only after every check that could reject its password, so that a rejected command leaves no file behind. */
@@ -97,24 +93,19 @@ static int create_file(struct password_command *password, const struct kv_app_ta
 {
 	struct app_command *command = password->command;
 	struct kv_app app = {0};
-	int code = find_application(table, command->name, &app);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(find_application(table, command->name, &app));
 	if (command->ctl->options.only && app.n_passwords > 0)
 		return ctl_fail(
 			CTL_FAILED,
 			"%s does not exist, and --only with a new password would lock out all clients of %s. Check the file's name. "
 			"If you want that, first run: raftctl app password %s --off",
 			password->path, app.name, app.name);
-	code = app_check_has_databases(&app, "a password");
-	if (code == CTL_OK)
-		code = check_capacity(&app);
-	if (code == CTL_OK)
-		code = app_table_check_permission(command->ctl, table);
-	if (code == CTL_OK)
-		code = password_file_create(password->path, &password->hash);
-	password->has_created_file = code == CTL_OK;
-	return code;
+	CTL_TRY(app_check_has_databases(&app, "a password"));
+	CTL_TRY(check_capacity(&app));
+	CTL_TRY(app_table_check_permission(command->ctl, table));
+	CTL_TRY(password_file_create(password->path, &password->hash));
+	password->has_created_file = true;
+	return CTL_OK;
 }
 
 /* Reporting -------------------------------------------------------------------------------------------- */
@@ -201,15 +192,13 @@ int app_password(struct app_command *command)
 	struct password_command password = {.command = command, .path = command->argument};
 	struct kv_app_table table = {0};
 	bool file_exists = true;
-	int code = check_usage(command);
-	if (code == CTL_OK && password.path != NULL)
-		code = password_file_read(password.path, &file_exists, &password.hash);
-	if (code == CTL_OK)
-		code = app_table_open(command->ctl, &table);
-	if (code == CTL_OK && !file_exists)
-		code = create_file(&password, &table);
-	if (code == CTL_OK)
-		code = app_table_change(command, edit_passwords, &password, &table);
+	CTL_TRY(check_usage(command));
+	if (password.path != NULL)
+		CTL_TRY(password_file_read(password.path, &file_exists, &password.hash));
+	CTL_TRY(app_table_open(command->ctl, &table));
+	if (!file_exists)
+		CTL_TRY(create_file(&password, &table));
+	const int code = app_table_change(command, edit_passwords, &password, &table);
 	if (code != CTL_OK && password.has_created_file)
 		ctl_note("%s was created, but its password may not work yet. It is safe to repeat the command", password.path);
 	/* The file may be left from an earlier rotation, and then contains the very password that the operator wants to end. */

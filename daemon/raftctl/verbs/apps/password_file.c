@@ -80,9 +80,7 @@ int password_file_read(const char *path, bool *ret_exists, struct kv_password_ha
 		return errno == ENOENT
 			       ? ctl_fail(CTL_FAILED, "%s is a symbolic link to a missing file. Name that file itself to create it", path)
 			       : ctl_fail(CTL_FAILED, "cannot read %s: %s", path, strerror(errno));
-	int code = read_password(path, path, ret_hash);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(read_password(path, path, ret_hash));
 	if (S_ISREG(target.st_mode) && (target.st_mode & S_IROTH) != 0)
 		ctl_note("warning: the mode of %s lets all users read the password. Run: chmod o= -- %s", path, shell_quote(path).text);
 	/* An interrupted command may have created the file without syncing its directory. */

@@ -60,11 +60,9 @@ static int inspect_bridge(struct port_change *change)
 {
 	if (change->has_unit) {
 		struct systemd_unit unit;
-		int code = systemd_read_unit(BRIDGE_UNIT, systemd_default_deadline_us(), &unit);
-		const bool is_up =
-			code == CTL_OK && (strcmp(unit.active_state, "active") == 0 || strcmp(unit.active_state, "reloading") == 0);
-		if (!is_up)
-			return code;
+		CTL_TRY(systemd_read_unit(BRIDGE_UNIT, systemd_default_deadline_us(), &unit));
+		if (strcmp(unit.active_state, "active") != 0 && strcmp(unit.active_state, "reloading") != 0)
+			return CTL_OK;
 	}
 	const enum diagnosis_result result = diagnosis_fetch(change->ctl, &change->bridge);
 	change->is_running = result == DIAGNOSIS_OK;
@@ -89,11 +87,10 @@ static int load_config(struct port_change *change)
 {
 	if (!change->has_unit)
 		return change->is_running ? signal_bridge(change) : CTL_OK;
-	int code = CTL_OK;
 	if (!change->is_running && !change->is_off)
-		code = units_run("systemctl", (const char *[]){"start", BRIDGE_UNIT, NULL});
-	change->is_running |= code == CTL_OK && !change->is_off;
-	return change->is_running ? units_run("systemctl", (const char *[]){"reload", BRIDGE_UNIT, NULL}) : code;
+		CTL_TRY(units_run("systemctl", (const char *[]){"start", BRIDGE_UNIT, NULL}));
+	change->is_running |= !change->is_off;
+	return change->is_running ? units_run("systemctl", (const char *[]){"reload", BRIDGE_UNIT, NULL}) : CTL_OK;
 }
 
 static int await_bridge(struct port_change *change)
@@ -138,17 +135,15 @@ static int edit_config(struct port_change *change)
 {
 	struct ctl *ctl = change->ctl;
 	const char *path = ctl->options.config_path;
-	int code = file_read(path, CONFIG_FILE_SIZE_MAX, &change->old_text);
-	if (code == CTL_OK)
-		code = conf_edit_app_listen(&change->old_text, change->is_off ? NULL : port_address_setting(&change->address).text,
-					    &change->new_text);
-	if (code != CTL_OK || !changes_file(change))
-		return code;
+	CTL_TRY(file_read(path, CONFIG_FILE_SIZE_MAX, &change->old_text));
+	CTL_TRY(conf_edit_app_listen(&change->old_text, change->is_off ? NULL : port_address_setting(&change->address).text,
+				     &change->new_text));
+	if (!changes_file(change))
+		return CTL_OK;
 	file_remove_unfinished(path);
-	code = conf_check(path, &change->new_text, &ctl->config);
-	if (code == CTL_OK)
-		ctl->options.socket_path = ctl->config.bridge_socket; /* The present file may have an error in app_listen. */
-	return code;
+	CTL_TRY(conf_check(path, &change->new_text, &ctl->config));
+	ctl->options.socket_path = ctl->config.bridge_socket; /* The present file may have an error in app_listen. */
+	return CTL_OK;
 }
 
 static int write_config(const struct port_change *change, const struct file_text *text)
@@ -167,11 +162,8 @@ static int apply(struct port_change *change)
 {
 	const bool needs_load = change->is_running ? !bridge_has_address(change) : !change->is_off;
 	change->command->changed = needs_load || changes_file(change);
-	int code = changes_file(change) ? write_config(change, &change->new_text) : file_make_durable(change->ctl->options.config_path);
-	if (code != CTL_OK)
-		return code;
-	if (needs_load)
-		code = load_config(change);
+	CTL_TRY(changes_file(change) ? write_config(change, &change->new_text) : file_make_durable(change->ctl->options.config_path));
+	int code = needs_load ? load_config(change) : CTL_OK;
 	if (needs_load && code == CTL_OK)
 		code = await_bridge(change);
 	if (code == CTL_OK)
@@ -193,10 +185,8 @@ static int choose_address(struct port_change *change)
 		return ctl_fail(CTL_USAGE, "--open-to-network needs an address, such as 172.17.0.1:6381");
 	if (change->is_off)
 		return CTL_OK;
-	int code = argument != NULL ? port_address_parse(&port_for_applications, argument, ctl->options.open_to_network, &change->address)
-				    : CTL_OK;
-	if (code != CTL_OK)
-		return code;
+	if (argument != NULL)
+		CTL_TRY(port_address_parse(&port_for_applications, argument, ctl->options.open_to_network, &change->address));
 	if (ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
 	change->old_setting = ctl->config.app_listen;
@@ -218,9 +208,10 @@ static int check_move(const struct port_change *change)
 	if (change->is_off || ctl->n_arguments == 0 || ctl->options.force ||
 	    (change->is_running ? strcmp(open, "off") == 0 : old.port == 0))
 		return CTL_OK;
-	const int code = change->is_running ? port_address_parse(&port_for_applications, open, true, &old) : CTL_OK;
-	if (code != CTL_OK || config_address_includes(address, &old))
-		return code;
+	if (change->is_running)
+		CTL_TRY(port_address_parse(&port_for_applications, open, true, &old));
+	if (config_address_includes(address, &old))
+		return CTL_OK;
 	struct fixed_string alternative = {""};
 	if (address->port == old.port && !(port_address_is_loopback(address) && port_address_is_loopback(&old)))
 		alternative =
@@ -248,6 +239,15 @@ static int report(const struct port_change *change)
 	return app_report(change->command, "the applications' port is open at %s", address.text);
 }
 
+static int change_port(struct port_change *change)
+{
+	CTL_TRY(choose_address(change));
+	CTL_TRY(edit_config(change));
+	CTL_TRY(inspect_bridge(change));
+	CTL_TRY(check_move(change));
+	return apply(change);
+}
+
 int app_listen(struct app_command *command)
 {
 	static struct port_change change;
@@ -255,15 +255,7 @@ int app_listen(struct app_command *command)
 	change = (struct port_change){
 		.command = command, .ctl = ctl, .has_unit = config_is_installed(ctl->options.config_path) && app_has_systemd()};
 	CTL_TRY(conf_lock(ctl));
-	int code = choose_address(&change);
-	if (code == CTL_OK)
-		code = edit_config(&change);
-	if (code == CTL_OK)
-		code = inspect_bridge(&change);
-	if (code == CTL_OK)
-		code = check_move(&change);
-	if (code == CTL_OK)
-		code = apply(&change);
+	const int code = change_port(&change);
 	free(change.old_text.bytes);
 	free(change.new_text.bytes);
 	return code == CTL_OK ? report(&change) : code;

@@ -61,14 +61,13 @@ int app_end_generation(const struct app_command *command)
 {
 	struct fixed_string generation;
 	bool is_full = false;
-	int code = http_token_make(&generation);
-	if (code == CTL_OK)
-		code = write_record(command->ctl, command->name, generation.text, &is_full);
+	CTL_TRY(http_token_make(&generation));
+	CTL_TRY(write_record(command->ctl, command->name, generation.text, &is_full));
 	if (is_full)
 		ctl_note("warning: the store has no space to record the removal, so the HTTP tokens of %s work again if you add it again. "
 			 "To delete them, run this on each of its hosts: raftctl app http %s off",
 			 command->name, command->name);
-	return code;
+	return CTL_OK;
 }
 
 /* Ended passwords -------------------------------------------------------------------------------------- */

@@ -33,9 +33,9 @@ static int find_service(struct ctl *ctl, const struct kv_app *app, struct fixed_
 static int check_services(struct ctl *ctl, const struct kv_app *app)
 {
 	struct fixed_string service = {""};
-	int code = find_service(ctl, app, &service);
-	if (code != CTL_OK || service.text[0] == '\0')
-		return code;
+	CTL_TRY(find_service(ctl, app, &service));
+	if (service.text[0] == '\0')
+		return CTL_OK;
 	return ctl_fail(CTL_USAGE,
 			"%s, so %s would %s its configuration. Nothing was changed. See 'raftctl connect --list'. To share these keys, "
 			"add --force",
@@ -60,13 +60,13 @@ static int check_unused(struct ctl *ctl, const struct kv_app_table *table, const
 	const struct kv_app *owner = find_owner(table, app);
 	struct fixed_string use = {""};
 	uint64_t keys = 0;
-	int code = app_count_keys(ctl, app, &keys);
+	CTL_TRY(app_count_keys(ctl, app, &keys));
 	if (owner != NULL)
 		use = string_format("overlaps the prefix %s of the application %s", owner->prefix, owner->name);
 	else if (keys > 0)
 		use = string_format("already has %" PRIu64 " key%s", keys, keys == 1 ? "" : "s");
-	if (code != CTL_OK || use.text[0] == '\0')
-		return code;
+	if (use.text[0] == '\0')
+		return CTL_OK;
 	const struct fixed_string option =
 		ctl->options.app_prefix == NULL ? string_format("--prefix %s", app->prefix) : string_format("--force");
 	return ctl_fail(CTL_USAGE, "the prefix %s %s. Nothing was changed. Choose another prefix, or give these keys to %s with %s",
@@ -84,6 +84,7 @@ int app_check_sharing(struct ctl *ctl, const struct kv_app_table *table, const s
 	const bool begins_to_write = !app->read_only && (old == NULL || old->read_only);
 	if (ctl->options.force || app->prefix[0] == '\0')
 		return CTL_OK;
-	int code = takes_unnamed_keys || begins_to_write ? check_services(ctl, app) : CTL_OK;
-	return code == CTL_OK && takes_unnamed_keys ? check_unused(ctl, table, app) : code;
+	if (takes_unnamed_keys || begins_to_write)
+		CTL_TRY(check_services(ctl, app));
+	return takes_unnamed_keys ? check_unused(ctl, table, app) : CTL_OK;
 }

@@ -14,9 +14,7 @@ static int fetch_table(struct ctl *ctl, struct kv_app_table *ret_table)
 {
 	uint8_t body[KV_APP_TABLE_EXTENDED_BODY_SIZE] = {0}; /* The body begins with the version of the empty table, which is 0. */
 	put_le64(body + sizeof ret_table->extended_version, KV_APP_TABLE_EXTENDED);
-	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_APP_TABLE, .body = body, .size = sizeof body});
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_APP_TABLE, .body = body, .size = sizeof body}));
 	*ret_table = (struct kv_app_table){0};
 	const bool is_empty = ctl->answer.size == 0;
 	return is_empty || kv_extended_apps_decode(ctl->answer.data, ctl->answer.size, ret_table) ? CTL_OK : ctl_unreadable_answer();
@@ -39,8 +37,8 @@ int app_report_missing(const char *name)
 int app_check_exists(const struct app_command *command)
 {
 	struct kv_app_table table = {0};
-	int code = app_table_open(command->ctl, &table);
-	return code != CTL_OK || kv_app_table_find(&table, command->name) != NULL ? code : app_report_missing(command->name);
+	CTL_TRY(app_table_open(command->ctl, &table));
+	return kv_app_table_find(&table, command->name) != NULL ? CTL_OK : app_report_missing(command->name);
 }
 
 const char *app_access_text(const struct kv_app *app)
@@ -95,37 +93,32 @@ static bool tables_are_equal(const struct kv_app_table *a, const struct kv_app_t
 static int record_ended_passwords(const struct app_command *command, const struct kv_app_table *before, const struct kv_app_table *after)
 {
 	const struct kv_app *app = command->name != NULL ? kv_app_table_find(before, command->name) : NULL;
-	int code = CTL_OK;
-	for (unsigned k = 0; code == CTL_OK && app != NULL && k < app->n_passwords; k++) {
+	for (unsigned k = 0; app != NULL && k < app->n_passwords; k++) {
 		if (kv_app_table_find_password(after, &app->passwords[k]) != NULL)
 			continue;
-		code = app_table_check_permission(command->ctl, before);
-		if (code == CTL_OK)
-			code = app_record_password_end(command, &app->passwords[k]);
+		CTL_TRY(app_table_check_permission(command->ctl, before));
+		CTL_TRY(app_record_password_end(command, &app->passwords[k]));
 	}
-	return code;
+	return CTL_OK;
 }
 
 int app_table_change(struct app_command *command, int (*edit)(void *arg, struct kv_app_table *table), void *arg, struct kv_app_table *table)
 {
 	struct ctl *ctl = command->ctl;
-	int code = CTL_OK;
-	while (code == CTL_OK) {
+	for (;;) {
 		const struct kv_app_table before = *table;
-		code = edit(arg, table);
-		if (code != CTL_OK || tables_are_equal(&before, table))
-			break;
-		code = record_ended_passwords(command, &before, table);
-		if (code == CTL_OK)
-			code = store_table(ctl, table);
+		CTL_TRY(edit(arg, table));
+		if (tables_are_equal(&before, table))
+			return CTL_OK;
+		CTL_TRY(record_ended_passwords(command, &before, table));
+		CTL_TRY(store_table(ctl, table));
 		/* A request that was sent twice can conflict with itself. */
-		if (code == CTL_OK && (ctl->answer.status == KV_OK || ctl->repeated))
+		if (ctl->answer.status == KV_OK || ctl->repeated)
 			command->changed = ctl->wrote = true;
-		if (code != CTL_OK || ctl->answer.status == KV_OK)
-			break;
-		code = fetch_table(ctl, table);
+		if (ctl->answer.status == KV_OK)
+			return CTL_OK;
+		CTL_TRY(fetch_table(ctl, table));
 	}
-	return code;
 }
 
 int app_table_put(struct kv_app_table *table, const struct kv_app *app)

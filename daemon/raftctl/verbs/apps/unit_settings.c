@@ -45,9 +45,9 @@ int app_unit_read(const char *name, struct app_unit *ret)
 	struct fixed_string instance = string_format("%s", name);
 	*ret = (struct app_unit){.id = instance, .names = instance};
 	replace_all(&instance, TEMPLATE_END, PROBE_END);
-	int code = systemd_read_unit(instance.text, systemd_default_deadline_us(), &unit);
-	if (code != CTL_OK || unit.id[0] == '\0')
-		return code;
+	CTL_TRY(systemd_read_unit(instance.text, systemd_default_deadline_us(), &unit));
+	if (unit.id[0] == '\0')
+		return CTL_OK;
 	*ret = (struct app_unit){.id = string_format("%s", unit.id),
 				 .names = unit.names,
 				 .load_state = string_format("%s", unit.load_state),
@@ -77,9 +77,7 @@ static int visit_once(struct unit_walk *walk, const char *name)
 	struct app_unit unit;
 	if (tfind(name, &walk->seen, compare_ids) != NULL)
 		return CTL_OK;
-	int code = app_unit_read(name, &unit);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(app_unit_read(name, &unit));
 	const bool is_in_chroot = unit.load_state.text[0] == '\0';
 	const bool is_alias_of_seen = tfind(unit.id.text, &walk->seen, compare_ids) != NULL;
 	if (is_in_chroot || is_alias_of_seen)

@@ -24,11 +24,9 @@ int ctl_upgrade_redis(struct ctl *ctl)
 	struct kv_app_table table = {0};
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "upgrade-redis changes the whole cluster, and takes no --id");
-	int code = app_table_open(ctl, &table);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(app_table_open(ctl, &table));
 	if (!table.has_databases && !ctl->options.yes)
 		return explain();
-	code = app_table_change(&command, enable_databases, NULL, &table);
-	return code == CTL_OK ? app_report(&command, "the Unix sockets and redis_listen have Redis databases") : code;
+	CTL_TRY(app_table_change(&command, enable_databases, NULL, &table));
+	return app_report(&command, "the Unix sockets and redis_listen have Redis databases");
 }

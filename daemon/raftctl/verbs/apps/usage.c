@@ -9,14 +9,14 @@
 
 int app_ask_usage(struct ctl *ctl, struct kv_applications *ret_usage)
 {
-	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_APPLICATIONS});
-	return code != CTL_OK || kv_applications_decode(ctl->answer.data, ctl->answer.size, ret_usage) ? code : ctl_unreadable_answer();
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_APPLICATIONS}));
+	return kv_applications_decode(ctl->answer.data, ctl->answer.size, ret_usage) ? CTL_OK : ctl_unreadable_answer();
 }
 
 int app_ask_caches(struct ctl *ctl, struct kv_caches *ret_caches)
 {
-	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_CACHES});
-	return code != CTL_OK || kv_caches_decode(ctl->answer.data, ctl->answer.size, ret_caches) ? code : ctl_unreadable_answer();
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_CACHES}));
+	return kv_caches_decode(ctl->answer.data, ctl->answer.size, ret_caches) ? CTL_OK : ctl_unreadable_answer();
 }
 
 /* Returns the quota of `row` after the change of `app`, or 0 if it has none or does not cover the databases of `app`. */
@@ -49,15 +49,15 @@ int app_check_former_cache(struct ctl *ctl, const struct kv_app_table *changed, 
 	struct kv_caches caches = {0};
 	if (app->cache == 0 || app_has_cache(changed, app))
 		return CTL_OK;
-	int code = app_ask_caches(ctl, &caches);
+	CTL_TRY(app_ask_caches(ctl, &caches));
 	const struct kv_cache *cache = kv_caches_find(&caches, (const uint8_t *)app->prefix, strlen(app->prefix));
-	if (code != CTL_OK || cache == NULL || cache->keys == 0)
-		return code;
-	code = app_ask_usage(ctl, &usage);
-	for (const struct kv_application *row = usage.rows; code == CTL_OK && row < usage.rows + usage.n; row++) {
+	if (cache == NULL || cache->keys == 0)
+		return CTL_OK;
+	CTL_TRY(app_ask_usage(ctl, &usage));
+	for (const struct kv_application *row = usage.rows; row < usage.rows + usage.n; row++) {
 		const uint64_t quota = covering_quota(row, changed, app);
 		if (quota != 0 && row->bytes + cache->bytes > quota)
-			code = reject(app, cache, row, quota);
+			return reject(app, cache, row, quota);
 	}
-	return code;
+	return CTL_OK;
 }

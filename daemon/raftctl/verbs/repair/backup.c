@@ -55,9 +55,7 @@ static int fetch_chunk(struct backup *backup, bool *ret_state_dropped)
 		.member = backup->ctl->options.id, .type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body, .handles_rejection = true};
 	const struct kv_answer_body *answer = &backup->ctl->answer;
 	kv_backup_encode(body, &request);
-	int code = ctl_ask(backup->ctl, &query);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_ask(backup->ctl, &query));
 	*ret_state_dropped = answer->answer == KV_ANSWER_NOT_FOUND;
 	if (*ret_state_dropped)
 		return CTL_OK;
@@ -89,9 +87,9 @@ static int fetch_from_start(struct backup *backup, bool *ret_state_dropped)
 	    fwrite(header, 1, sizeof header, backup->file) != sizeof header)
 		return ctl_fail(CTL_FAILED, "cannot write the file: %s", strerror(errno));
 	do {
-		int code = fetch_chunk(backup, ret_state_dropped);
-		if (code != CTL_OK || *ret_state_dropped)
-			return code;
+		CTL_TRY(fetch_chunk(backup, ret_state_dropped));
+		if (*ret_state_dropped)
+			return CTL_OK;
 	} while (backup->offset < backup->header.size);
 	return CTL_OK;
 }
@@ -103,9 +101,7 @@ static int write_header(struct backup *backup)
 	struct kv_member_status status;
 	/* raftctl asks for the member's status after the last chunk, so that the time in the status is not earlier than any entry in the
 	 * backup. */
-	int code = ctl_ask_status(backup->ctl, &status);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_ask_status(backup->ctl, &status));
 	backup->header.identity = status.identity;
 	backup->header.time_ms = status.time_ms;
 	backup->header.checksum = XXH3_64bits_digest(backup->hash);
@@ -568,7 +564,7 @@ int ctl_backup(struct ctl *ctl)
 				"newest N backups",
 				target);
 	/* Without --id, the backup comes from the leader, because the leader has applied every acknowledged write. */
-	int code = ctl->options.id != 0 ? CTL_OK : ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
+	const int code = ctl->options.id != 0 ? CTL_OK : ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
 	if (code == CTL_TIMEOUT)
 		ctl_note("without a leader, add --id N to back up the copy of a running member. It may lack the newest writes");
 	if (code != CTL_OK)
@@ -584,6 +580,6 @@ int ctl_backup(struct ctl *ctl)
 		(void)sleep(1);
 		backups_name(target, ctl->config.cluster_name, path);
 	}
-	code = backup_file(ctl, path, &header);
-	return code == CTL_OK ? backups_prune(target, path, ctl->config.cluster_name, header.identity, ctl->options.keep) : code;
+	CTL_TRY(backup_file(ctl, path, &header));
+	return backups_prune(target, path, ctl->config.cluster_name, header.identity, ctl->options.keep);
 }

@@ -43,8 +43,9 @@ static int probe(struct census *census)
 	for (unsigned k = 0; k < census->n; k++)
 		if (!census->entries[k].is_asked)
 			endpoints[n++] = census->entries[k].client;
-	int code = ports_probe(endpoints, n, listens) == 0 ? CTL_OK : ctl_out_of_memory();
-	for (unsigned k = 0, j = 0; code == CTL_OK && k < census->n; k++) {
+	if (ports_probe(endpoints, n, listens) != 0)
+		return ctl_out_of_memory();
+	for (unsigned k = 0, j = 0; k < census->n; k++) {
 		struct census_entry *entry = &census->entries[k];
 		if (entry->is_asked)
 			continue;
@@ -52,7 +53,7 @@ static int probe(struct census *census)
 		/* A survey would wait for seconds at a closed port. */
 		entry->is_asked = ports_is_tcp(entry->client) && !entry->listens;
 	}
-	return code;
+	return CTL_OK;
 }
 
 /* Asks as many members as one configuration can list, under made-up ids. Sets *ret_is_done if none was left. */
@@ -72,23 +73,24 @@ static int ask_some(const struct ctl *ctl, struct census *census, bool *ret_is_d
 	}
 	config.n_members = n;
 	*ret_is_done = n == 0;
-	int code = n > 0 ? survey_others(&ctl->access, &config, &survey) : CTL_OK;
-	for (unsigned k = 0; code == CTL_OK && k < n; k++) {
+	if (n > 0)
+		CTL_TRY(survey_others(&ctl->access, &config, &survey));
+	for (unsigned k = 0; k < n; k++) {
 		asked[k]->is_asked = true;
 		asked[k]->rejects = survey.refuses[k];
 		asked[k]->has_status = survey.members[k].has_status;
 		asked[k]->status = survey.members[k].status;
 	}
-	return code;
+	return CTL_OK;
 }
 
 int census_take(const struct ctl *ctl, struct census *census)
 {
 	bool is_done = false;
-	int code = probe(census);
-	while (code == CTL_OK && !is_done)
-		code = ask_some(ctl, census, &is_done);
-	return code;
+	CTL_TRY(probe(census));
+	while (!is_done)
+		CTL_TRY(ask_some(ctl, census, &is_done));
+	return CTL_OK;
 }
 
 bool census_has_data(const struct census_entry *entry)

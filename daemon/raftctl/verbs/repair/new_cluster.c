@@ -66,8 +66,8 @@ static int check_others(const struct ctl *ctl, const struct own_member *own)
 {
 	static struct census census;
 	own_member_list_addresses(own, false, &census);
-	int code = census_take(ctl, &census);
-	return code == CTL_OK ? check_census(ctl, &census, 0) : code;
+	CTL_TRY(census_take(ctl, &census));
+	return check_census(ctl, &census, 0);
 }
 
 /* A member whose directory was deleted holds no lock there, but still replies. */
@@ -75,18 +75,16 @@ static int check_all(const struct ctl *ctl, const struct own_member *own)
 {
 	static struct census census;
 	own_member_list_addresses(own, true, &census);
-	int code = census_take(ctl, &census);
+	CTL_TRY(census_take(ctl, &census));
 	const struct census_entry *itself = &census.entries[0];
-	if (code != CTL_OK)
-		return code;
 	if (itself->has_status && itself->status.leader != 0)
 		return ctl_fail(CTL_FAILED,
 				"cluster %s is running, and member %" PRIu64
 				" on this host belongs to it, so nothing was changed. After an interrupted restore or recovery, check "
 				"whether it already has the data that you want. To replace the cluster, stop every member first%s",
 				ctl->config.cluster_name, own->member->id, how_to_stop(ctl));
-	code = check_census(ctl, &census, 1);
-	return code == CTL_OK && (own->uses_directory || itself->has_status) ? own_member_report_running(ctl, own) : code;
+	CTL_TRY(check_census(ctl, &census, 1));
+	return own->uses_directory || itself->has_status ? own_member_report_running(ctl, own) : CTL_OK;
 }
 
 /* A host without data may not know where the other members are. Those that run keep connecting to its member, though. */
@@ -96,9 +94,9 @@ static int check_former_peers(const struct ctl *ctl, const struct own_member *ow
 	struct fixed_string address;
 	if (own->data.last_index > 0 || ctl->options.force || !ports_is_tcp(own->member->peer))
 		return CTL_OK;
-	int code = former_peers_find(config_bound_endpoint(own->member, own->member->peer, bound), &address);
-	if (code != CTL_OK || address.text[0] == '\0')
-		return code;
+	CTL_TRY(former_peers_find(config_bound_endpoint(own->member, own->member->peer, bound), &address));
+	if (address.text[0] == '\0')
+		return CTL_OK;
 	return ctl_fail(CTL_FAILED,
 			"a running member connects from %s to this host, so nothing was changed. If its cluster works, run 'raftctl rejoin "
 			"tcp://HOST:%u' with its address instead. If it belongs to an unrelated cluster, add --force. Otherwise stop every "
@@ -125,12 +123,10 @@ int new_cluster_open(struct ctl *ctl, struct own_member *ret)
 	*ret = (struct own_member){.host_lock = -1, .directory_lock = -1};
 	if (ctl->options.yes && ctl->options.id == 0)
 		return ctl_fail(CTL_USAGE, "--yes needs --id N, so that a script which runs on every host creates only one cluster");
-	int code = own_member_open(ctl, ret);
-	if (code == CTL_OK)
-		code = check_all(ctl, ret);
-	if (code == CTL_OK)
-		code = check_former_peers(ctl, ret);
-	return code == CTL_OK ? use_saved_members(ctl, ret) : code;
+	CTL_TRY(own_member_open(ctl, ret));
+	CTL_TRY(check_all(ctl, ret));
+	CTL_TRY(check_former_peers(ctl, ret));
+	return use_saved_members(ctl, ret);
 }
 
 uint64_t new_cluster_highest_index(const struct own_member *own, uint64_t index)
@@ -154,18 +150,16 @@ static int write_setup(const struct ctl *ctl, const struct own_member *own, cons
 {
 	struct kv_membership members;
 	membership_from_config(&ctl->config, &members);
-	int code = key_list_save_if_newer(ctl, cluster->keys, cluster->keys_directory);
-	return code == CTL_OK ? own_member_write_config(ctl, own, &members) : code;
+	CTL_TRY(key_list_save_if_newer(ctl, cluster->keys, cluster->keys_directory));
+	return own_member_write_config(ctl, own, &members);
 }
 
 /* The others are checked again after the wait for the lock holders, because a host may have booted meanwhile. */
 static int replace_data(const struct ctl *ctl, const struct own_member *own, const struct new_cluster *cluster)
 {
 	struct replacement replacement;
-	int code = ctl_data_replaced(replace_begin(own->directory.text, ASIDE_NUMBERED, &replacement), &replacement);
-	if (code != CTL_OK)
-		return code;
-	code = ctl_data_create(ctl, replacement.fresh.text, &cluster->data, cluster->store);
+	CTL_TRY(ctl_data_replaced(replace_begin(own->directory.text, ASIDE_NUMBERED, &replacement), &replacement));
+	int code = ctl_data_create(ctl, replacement.fresh.text, &cluster->data, cluster->store);
 	if (code == CTL_OK)
 		code = check_others(ctl, own);
 	if (code == CTL_OK)
@@ -177,18 +171,12 @@ static int replace_data(const struct ctl *ctl, const struct own_member *own, con
 static int write_files(const struct ctl *ctl, struct own_member *own, const struct new_cluster *cluster)
 {
 	char bound[CONFIG_ENDPOINT_MAX + 1];
-	struct port_claim claim;
-	int code = ports_claim(config_bound_endpoint(own->member, own->member->client, bound), &claim);
-	if (code == CTL_OK)
-		code = check_others(ctl, own);
-	if (code == CTL_OK)
-		code = own_member_hold(ctl, own);
-	if (code == CTL_OK)
-		code = write_setup(ctl, own, cluster);
-	if (code == CTL_OK)
-		code = replace_data(ctl, own, cluster);
-	ports_release(&claim);
-	return code;
+	CLEANUP(ports_release) struct port_claim claim = {0};
+	CTL_TRY(ports_claim(config_bound_endpoint(own->member, own->member->client, bound), &claim));
+	CTL_TRY(check_others(ctl, own));
+	CTL_TRY(own_member_hold(ctl, own));
+	CTL_TRY(write_setup(ctl, own, cluster));
+	return replace_data(ctl, own, cluster);
 }
 
 /* Waits until the member leads and has committed an entry beyond `index`. Leading alone is not enough, because starting the unit may have
@@ -227,15 +215,11 @@ int new_cluster_create(struct ctl *ctl, struct own_member *own, const struct new
 	warn_of_old_keys(ctl, own, cluster);
 	ctl_data_warn_of_sync();
 	warn_of_lock_holders(cluster->store);
-	int code = own_member_confirm(ctl, cluster->question);
-	if (code == CTL_OK)
-		code = write_files(ctl, own, cluster);
-	if (code == CTL_OK)
-		code = own_member_start(ctl, own, &is_started);
-	if (code == CTL_OK && is_started)
-		code = await_leadership(ctl, own, cluster->data.index);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(own_member_confirm(ctl, cluster->question));
+	CTL_TRY(write_files(ctl, own, cluster));
+	CTL_TRY(own_member_start(ctl, own, &is_started));
+	if (is_started)
+		CTL_TRY(await_leadership(ctl, own, cluster->data.index));
 	printf("OK member %" PRIu64 " %s the %s cluster. ", own->member->id, is_started ? "leads" : "will lead", cluster->adjective);
 	if (!has_others)
 		puts("For each further host, run here: raftctl invite");

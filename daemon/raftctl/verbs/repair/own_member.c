@@ -100,10 +100,9 @@ static int finish_interrupted(const char *directory)
 	struct replacement replacement;
 	if (!replace_is_interrupted(directory))
 		return CTL_OK;
-	int code = ctl_data_replaced(replace_resume(directory, ASIDE_NUMBERED, &replacement), &replacement);
-	if (code == CTL_OK)
-		ctl_note("finished moving the files of an interrupted command. Its old files are in %s", replacement.aside.text);
-	return code;
+	CTL_TRY(ctl_data_replaced(replace_resume(directory, ASIDE_NUMBERED, &replacement), &replacement));
+	ctl_note("finished moving the files of an interrupted command. Its old files are in %s", replacement.aside.text);
+	return CTL_OK;
 }
 
 static int read_directory(const struct ctl *ctl, struct own_member *own)
@@ -122,25 +121,19 @@ int own_member_open(struct ctl *ctl, struct own_member *ret)
 {
 	*ret = (struct own_member){.host_lock = -1, .directory_lock = -1};
 	(void)setvbuf(stdout, NULL, _IOLBF, 0);
-	int code = previous_check_permission(ctl->options.config_path);
-	if (code == CTL_OK)
-		code = lock_host(ctl->options.config_path, &ret->host_lock);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(previous_check_permission(ctl->options.config_path));
+	CTL_TRY(lock_host(ctl->options.config_path, &ret->host_lock));
 	/* The command that held the lock may have changed the files. */
 	if (ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
 	ret->file = ctl->config;
-	code = choose_member(ctl, ret);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(choose_member(ctl, ret));
 	if (!ctl_read_access(ctl))
 		return ctl_fail(CTL_FAILED, "%s", ctl->access.why);
 	ret->directory = resolve(ret->member->data);
-	code = read_directory(ctl, ret);
-	if (code == CTL_OK)
-		(void)ctl_read_saved_members(ctl, &ret->saved);
-	return code;
+	CTL_TRY(read_directory(ctl, ret));
+	(void)ctl_read_saved_members(ctl, &ret->saved);
+	return CTL_OK;
 }
 
 static void unlock(int *fd)
@@ -216,12 +209,12 @@ static int create_directory(const struct ctl *ctl, const char *directory)
 	if (lstat(directory, &(struct stat){0}) == 0)
 		return ctl_fail(CTL_FAILED, "%s is a symbolic link whose target is missing. Mount its disk, or create the target",
 				directory);
-	int code = path_exists(parent) ? CTL_OK : file_make_directory(parent.text, 0755);
-	if (code == CTL_OK)
-		code = file_make_directory(directory, 0700);
-	if (code == CTL_OK && user != NULL && geteuid() == 0 && chown(directory, user->pw_uid, user->pw_gid) < 0)
+	if (!path_exists(parent))
+		CTL_TRY(file_make_directory(parent.text, 0755));
+	CTL_TRY(file_make_directory(directory, 0700));
+	if (user != NULL && geteuid() == 0 && chown(directory, user->pw_uid, user->pw_gid) < 0)
 		return ctl_fail(CTL_FAILED, "cannot give %s to the user " MEMBER_USER ": %s", directory, strerror(errno));
-	return code;
+	return CTL_OK;
 }
 
 static int create_lock_file(const char *directory)
@@ -244,10 +237,10 @@ int own_member_hold(const struct ctl *ctl, struct own_member *own)
 	if (path_exists(string_format("%s/lock", directory)))
 		return ctl_fail(CTL_FAILED, "a member has started in %s meanwhile, so nothing was changed. Run the command again",
 				directory);
-	int code = path_exists(own->directory) ? CTL_OK : create_directory(ctl, directory);
-	if (code == CTL_OK)
-		code = create_lock_file(directory);
-	return code == CTL_OK ? ctl_data_hold(directory, &own->directory_lock) : code;
+	if (!path_exists(own->directory))
+		CTL_TRY(create_directory(ctl, directory));
+	CTL_TRY(create_lock_file(directory));
+	return ctl_data_hold(directory, &own->directory_lock);
 }
 
 static bool has_address_of(const struct kv_membership *membership, const struct config_member *member)
@@ -284,15 +277,15 @@ int own_member_write_config(const struct ctl *ctl, const struct own_member *own,
 
 int own_member_install(const struct own_member *own, struct replacement *replacement)
 {
-	int code = ctl_data_replaced(replace_finish(replacement), replacement);
-	if (code == CTL_OK && own->has_files) {
+	CTL_TRY(ctl_data_replaced(replace_finish(replacement), replacement));
+	if (own->has_files) {
 		printf("The old files are in %s.\n", replacement->aside.text);
-	} else if (code == CTL_OK) {
+	} else {
 		/* An empty directory would only mislead. If it stays, it does no other harm. */
 		(void)unlink(string_format("%s/lock", replacement->aside.text).text);
 		(void)file_remove(replacement->aside.text);
 	}
-	return code;
+	return CTL_OK;
 }
 
 /* Starting --------------------------------------------------------------------------------------------- */
@@ -304,8 +297,8 @@ static int start_unit(struct ctl *ctl, const struct own_member *own)
 	const bool is_new_host = own->saved.count == 0 && own->file.n_members == 1;
 	if (!is_new_host)
 		return start_member_unit(own->member->id);
-	int code = start_renew_bridge(ctl, false);
-	return code == CTL_OK ? start_units(ctl, own->member->id) : code;
+	CTL_TRY(start_renew_bridge(ctl, false));
+	return start_units(ctl, own->member->id);
 }
 
 void own_member_talk_to(struct ctl *ctl, const struct own_member *own)
@@ -327,6 +320,6 @@ int own_member_start(struct ctl *ctl, struct own_member *own, bool *ret_is_start
 		return CTL_OK;
 	}
 	own_member_talk_to(ctl, own);
-	int code = start_unit(ctl, own);
-	return code == CTL_OK && !ctl_read_access(ctl) ? ctl_fail(CTL_FAILED, "%s", ctl->access.why) : code;
+	CTL_TRY(start_unit(ctl, own));
+	return ctl_read_access(ctl) ? CTL_OK : ctl_fail(CTL_FAILED, "%s", ctl->access.why);
 }

@@ -100,7 +100,6 @@ static int apply_entry(void *arg, uint64_t index, const struct raft_entry *tagge
 
 static int read_state(struct storage *storage, const struct storage_state *state, struct recovered *recovered)
 {
-	int code = CTL_OK;
 	recovered->data.index = state->snapshot_index;
 	recovered->data.entry_term = state->snapshot_term;
 	recovered->data.level = state->level;
@@ -108,28 +107,25 @@ static int read_state(struct storage *storage, const struct storage_state *state
 	recovered->data.term = max_u64(state->term, state->snapshot_term);
 	recovered->commit_index = max_u64(state->commit, state->snapshot_index);
 	if (state->snapshot_index > 0)
-		code = load_snapshot(storage, state->snapshot_index, recovered);
+		CTL_TRY(load_snapshot(storage, state->snapshot_index, recovered));
 	else if ((recovered->store = kv_store_new()) == NULL)
-		code = ctl_out_of_memory();
-	if (code == CTL_OK && !state->snapshot_beyond_log)
-		code = ctl_data_walk(storage, state->snapshot_index + 1, state->last_index, apply_entry, recovered);
-	if (code == CTL_OK)
-		recovered->data.term = origin_plausible_term(recovered->data.term, recovered->data.entry_term);
-	return code;
+		return ctl_out_of_memory();
+	if (!state->snapshot_beyond_log)
+		CTL_TRY(ctl_data_walk(storage, state->snapshot_index + 1, state->last_index, apply_entry, recovered));
+	recovered->data.term = origin_plausible_term(recovered->data.term, recovered->data.entry_term);
+	return CTL_OK;
 }
 
 static int read_directory(const struct ctl *ctl, const char *directory, struct recovered *recovered)
 {
 	struct storage *storage = NULL;
 	struct storage_state state;
-	int code = ctl_data_summarise(ctl, directory, recovered->data.id, &recovered->source);
-	if (code == CTL_OK)
-		code = ctl_data_open(ctl, directory, recovered->data.id, &storage, &state);
-	if (code == CTL_OK)
-		code = read_state(storage, &state, recovered);
+	CTL_TRY(ctl_data_summarise(ctl, directory, recovered->data.id, &recovered->source));
+	CTL_TRY(ctl_data_open(ctl, directory, recovered->data.id, &storage, &state));
+	const int code = read_state(storage, &state, recovered);
 	storage_free(storage);
 	if (code == CTL_OK && recovered->data.index == 0)
-		code = ctl_fail(CTL_FAILED, "%s contains no member's data, so there is nothing to recover", directory);
+		return ctl_fail(CTL_FAILED, "%s contains no member's data, so there is nothing to recover", directory);
 	return code;
 }
 
@@ -193,28 +189,23 @@ static int check_neighbours(const struct ctl *ctl, const struct ctl_new_data *da
 static int write_directory(const struct ctl *ctl, const char *directory, const struct recovered *recovered)
 {
 	struct replacement replacement;
-	int code = check_neighbours(ctl, &recovered->data);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(check_neighbours(ctl, &recovered->data));
 	warn(recovered, directory);
 	if (!ctl->options.yes)
 		return ctl_fail(CTL_USAGE, "nothing was changed. Add --yes to do it");
 	/* The old data's list of credentials is saved to authorized_keys, because the recovered cluster takes its list from that file. */
-	code = key_list_save_from_data(ctl, directory, recovered->data.id);
-	if (code == CTL_OK)
-		code = ctl_data_replaced(replace_begin(directory, ASIDE_BEFORE_RECOVERY, &replacement), &replacement);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(key_list_save_from_data(ctl, directory, recovered->data.id));
+	CTL_TRY(ctl_data_replaced(replace_begin(directory, ASIDE_BEFORE_RECOVERY, &replacement), &replacement));
 	struct ctl_new_data data = describe_data(ctl, recovered, recovered->data.index);
 	data.warns = true;
-	code = ctl_data_create(ctl, replacement.fresh.text, &data, recovered->store);
-	if (code == CTL_OK)
-		code = ctl_data_replaced(replace_finish(&replacement), &replacement);
-	else
+	const int code = ctl_data_create(ctl, replacement.fresh.text, &data, recovered->store);
+	if (code != CTL_OK) {
 		replace_cancel(&replacement);
-	if (code == CTL_OK)
-		printf("OK entry %" PRIu64 ". The old files are in %s\n", recovered->data.index, replacement.aside.text);
-	return code;
+		return code;
+	}
+	CTL_TRY(ctl_data_replaced(replace_finish(&replacement), &replacement));
+	printf("OK entry %" PRIu64 ". The old files are in %s\n", recovered->data.index, replacement.aside.text);
+	return CTL_OK;
 }
 
 /* Finishes a recovery that was interrupted while it moved files. The new files are already complete at that stage, and the
@@ -224,9 +215,7 @@ static int resume(const struct ctl *ctl, const char *directory)
 	if (!ctl->options.yes)
 		return ctl_fail(CTL_USAGE, "an earlier recovery of %s was interrupted. Add --yes to finish it", directory);
 	struct replacement replacement;
-	int code = ctl_data_replaced(replace_resume(directory, ASIDE_BEFORE_RECOVERY, &replacement), &replacement);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_data_replaced(replace_resume(directory, ASIDE_BEFORE_RECOVERY, &replacement), &replacement));
 	if (!replace_has_old_files(directory))
 		return ctl_fail(CTL_FAILED, "the interrupted command was a rejoin, so %s is now empty. The old files are in %s", directory,
 				replacement.aside.text);
@@ -240,8 +229,8 @@ static int recover(const struct ctl *ctl, const char *directory, struct recovere
 {
 	if (replace_is_interrupted(directory))
 		return resume(ctl, directory);
-	int code = read_directory(ctl, directory, recovered);
-	return code == CTL_OK ? write_directory(ctl, directory, recovered) : code;
+	CTL_TRY(read_directory(ctl, directory, recovered));
+	return write_directory(ctl, directory, recovered);
 }
 
 static int recover_directory(const struct ctl *ctl)
@@ -307,9 +296,7 @@ static int create_cluster(struct ctl *ctl, struct own_member *own, const struct 
 	const struct ctl_data_summary *old = &recovered->source;
 	const bool uses_old_directory = ctl->n_arguments > 0;
 	bool uses_old_keys = false;
-	int code = prefers_old_keys(ctl, own, old, &uses_old_keys);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(prefers_old_keys(ctl, own, old, &uses_old_keys));
 	print_summary(ctl, own, old);
 	const struct new_cluster cluster = {.data = describe_data(ctl, recovered, new_cluster_highest_index(own, recovered->data.index)),
 					    .store = recovered->store,

@@ -53,9 +53,8 @@ static int take_census(struct rejoin *rejoin)
 		census_add(census, ctl->arguments[0]);
 	for (unsigned k = 0; k < census->n; k++) {
 		const struct census_entry *entry = &census->entries[k];
-		int code = entry->is_asked ? CTL_OK : census_take(ctl, census);
-		if (code != CTL_OK)
-			return code;
+		if (!entry->is_asked)
+			CTL_TRY(census_take(ctl, census));
 		if (entry->has_status && entry->status.leader != 0 && ask_for_members(ctl, entry, &members))
 			census_add_members(census, &members, 0);
 	}
@@ -148,9 +147,7 @@ static int find_leader(struct rejoin *rejoin)
 {
 	const uint64_t deadline_us = ctl_deadline_us(rejoin->ctl);
 	do {
-		int code = take_census(rejoin);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(take_census(rejoin));
 		find_leaders(rejoin);
 		const bool is_alone = rejoin->leader != NULL && rejoin->second_leader == NULL;
 		if (is_alone && ask_for_members(rejoin->ctl, rejoin->leader, &rejoin->members) && has_quorum(rejoin))
@@ -199,11 +196,11 @@ static int check_key(struct rejoin *rejoin)
 				"the leader has not sent its list of credentials, so nothing was changed. Run the command again");
 	struct key key;
 	bool is_readable = false;
-	int code = keyfiles_read_public(ctl->options.config_path, keyfiles_name(KEY_MEMBER, own->id).text, &key, &is_readable);
+	CTL_TRY(keyfiles_read_public(ctl->options.config_path, keyfiles_name(KEY_MEMBER, own->id).text, &key, &is_readable));
 	/* An encrypted key cannot be compared, so any key of this member counts then. */
 	const struct keyring *list = rejoin->keys.list;
-	if (code != CTL_OK || (is_readable ? keyring_has(list, &key, KEY_MEMBER, own->id) : keyring_count(list, KEY_MEMBER, own->id) > 0))
-		return code;
+	if (is_readable ? keyring_has(list, &key, KEY_MEMBER, own->id) : keyring_count(list, KEY_MEMBER, own->id) > 0)
+		return CTL_OK;
 	return ctl_fail(CTL_FAILED, "the cluster does not have the key of member %" PRIu64 ", so nothing was changed. " SEE_LOCKED_OUT,
 			own->id);
 }
@@ -230,22 +227,20 @@ static bool is_running(const struct rejoin *rejoin)
 static int examine(struct rejoin *rejoin, bool *ret_is_following)
 {
 	const struct own_member *own = &rejoin->own;
-	int code = find_leader(rejoin);
+	CTL_TRY(find_leader(rejoin));
 	/* The leader may belong to the old cluster, whose hosts were replaced after a recovery and have booted again. The only sign of that
 	 * is that the recovered member rejects this host's revoked credentials. */
-	if (code == CTL_OK)
-		code = check_credentials(&rejoin->census, &rejoin->members);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(check_credentials(&rejoin->census, &rejoin->members));
 	raft_assert(rejoin->leader != NULL);
 	const struct census_entry *itself = &rejoin->census.entries[0];
 	*ret_is_following = itself->status.id == own->member->id && follows(itself, &rejoin->leader->status);
 	if (*ret_is_following)
 		return CTL_OK;
-	code = is_running(rejoin) ? own_member_report_running(rejoin->ctl, own) : check_addresses(rejoin);
-	if (code == CTL_OK)
-		code = check_key(rejoin);
-	return code == CTL_OK ? check_log(rejoin) : code;
+	if (is_running(rejoin))
+		return own_member_report_running(rejoin->ctl, own);
+	CTL_TRY(check_addresses(rejoin));
+	CTL_TRY(check_key(rejoin));
+	return check_log(rejoin);
 }
 
 /* Asking, and changing the files ----------------------------------------------------------------------- */
@@ -285,12 +280,11 @@ static int ask(struct rejoin *rejoin)
 	name_unknown_keys(rejoin);
 	if (rejoin->ctl->options.yes)
 		return CTL_OK;
-	int code = own_member_confirm(rejoin->ctl, string_format("Give member %" PRIu64 " the leader's data?", own->member->id).text);
-	if (code == CTL_OK)
-		code = examine(rejoin, &is_following);
-	if (code == CTL_OK && (is_following || rejoin->leader->status.identity != leader.identity))
+	CTL_TRY(own_member_confirm(rejoin->ctl, string_format("Give member %" PRIu64 " the leader's data?", own->member->id).text));
+	CTL_TRY(examine(rejoin, &is_following));
+	if (is_following || rejoin->leader->status.identity != leader.identity)
 		return ctl_fail(CTL_FAILED, "the cluster has changed since the question, so nothing was changed. Run the command again");
-	return code;
+	return CTL_OK;
 }
 
 /* An empty member knows the leader's key only from authorized_keys. */
@@ -309,24 +303,21 @@ static int empty_directory(const struct own_member *own)
 	struct replacement replacement;
 	if (!own->has_files)
 		return CTL_OK;
-	int code = ctl_data_replaced(replace_begin(own->directory.text, ASIDE_NUMBERED, &replacement), &replacement);
-	return code == CTL_OK ? own_member_install(own, &replacement) : code;
+	CTL_TRY(ctl_data_replaced(replace_begin(own->directory.text, ASIDE_NUMBERED, &replacement), &replacement));
+	return own_member_install(own, &replacement);
 }
 
 static int prepare_member(struct rejoin *rejoin)
 {
 	struct ctl *ctl = rejoin->ctl;
 	struct own_member *own = &rejoin->own;
-	int code = own_member_hold(ctl, own);
-	if (code == CTL_OK)
-		code = own_member_write_config(ctl, own, &rejoin->members);
-	if (code == CTL_OK)
-		code = save_keys(rejoin);
-	if (code == CTL_OK)
-		code = empty_directory(own);
-	if (code != CTL_OK || kv_membership_find(&rejoin->members, own->member->id) != NULL)
-		return code;
-	code = join_add_future_voter(ctl, own->member);
+	CTL_TRY(own_member_hold(ctl, own));
+	CTL_TRY(own_member_write_config(ctl, own, &rejoin->members));
+	CTL_TRY(save_keys(rejoin));
+	CTL_TRY(empty_directory(own));
+	if (kv_membership_find(&rejoin->members, own->member->id) != NULL)
+		return CTL_OK;
+	const int code = join_add_future_voter(ctl, own->member);
 	return code == CTL_OK ? code : ctl_fail((enum ctl_exit)code, "the member is not added yet. Run the same command again");
 }
 
@@ -391,31 +382,26 @@ static int confirm_member(const struct rejoin *rejoin)
 {
 	bool votes = false;
 	own_member_talk_to(rejoin->ctl, &rejoin->own);
-	int code = await_data(rejoin, &votes);
-	if (code == CTL_OK)
-		printf("OK member %" PRIu64 " already belongs to the cluster that member %" PRIu64 " leads. Nothing was changed\n",
-		       rejoin->own.member->id, rejoin->leader->status.id);
-	return code;
+	CTL_TRY(await_data(rejoin, &votes));
+	printf("OK member %" PRIu64 " already belongs to the cluster that member %" PRIu64 " leads. Nothing was changed\n",
+	       rejoin->own.member->id, rejoin->leader->status.id);
+	return CTL_OK;
 }
 
 static int rejoin_member(struct rejoin *rejoin)
 {
 	bool is_following = false, is_started = false, votes = false;
-	int code = examine(rejoin, &is_following);
-	if (code == CTL_OK && is_following)
+	CTL_TRY(examine(rejoin, &is_following));
+	if (is_following)
 		return confirm_member(rejoin);
-	if (code == CTL_OK)
-		code = ask(rejoin);
-	if (code == CTL_OK)
-		code = prepare_member(rejoin);
-	if (code == CTL_OK)
-		code = own_member_start(rejoin->ctl, &rejoin->own, &is_started);
-	if (code != CTL_OK || !is_started)
-		return code;
-	code = await_data(rejoin, &votes);
-	if (code == CTL_OK)
-		printf("OK member %" PRIu64 " has the data, and %s\n", rejoin->own.member->id, votes ? "votes" : "is a learner");
-	return code;
+	CTL_TRY(ask(rejoin));
+	CTL_TRY(prepare_member(rejoin));
+	CTL_TRY(own_member_start(rejoin->ctl, &rejoin->own, &is_started));
+	if (!is_started)
+		return CTL_OK;
+	CTL_TRY(await_data(rejoin, &votes));
+	printf("OK member %" PRIu64 " has the data, and %s\n", rejoin->own.member->id, votes ? "votes" : "is a learner");
+	return CTL_OK;
 }
 
 int ctl_rejoin(struct ctl *ctl)

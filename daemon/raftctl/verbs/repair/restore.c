@@ -44,13 +44,13 @@ struct loaded_backup {
 
 static int read_backup(const struct ctl *ctl, struct loaded_backup *ret)
 {
-	int code = ctl_read_backup(ctl->arguments[0], &ret->header, &ret->store);
-	if (code == CTL_OK && kv_store_level(ret->store) > RAFT_LEVEL_MAX)
+	CTL_TRY(ctl_read_backup(ctl->arguments[0], &ret->header, &ret->store));
+	if (kv_store_level(ret->store) > RAFT_LEVEL_MAX)
 		return ctl_fail(CTL_FAILED,
 				"%s needs feature level %u, but this version of raft-kv supports only %u. Install a newer "
 				"version",
 				ctl->arguments[0], kv_store_level(ret->store), RAFT_LEVEL_MAX);
-	return code;
+	return CTL_OK;
 }
 
 static bool has_other_name(const struct ctl *ctl, const struct loaded_backup *backup)
@@ -98,28 +98,21 @@ static int fill_directory(const struct ctl *ctl, struct loaded_backup *backup)
 	uint64_t id = ctl_data_owner(ctl);
 	if (id == 0)
 		return CTL_USAGE;
-	int code = ctl_check_neighbours(ctl, id, &advice);
-	if (code == CTL_OK)
-		code = check_program(ctl, id);
-	if (code == CTL_OK)
-		code = restore_files_check(ctl);
-	if (code == CTL_OK)
-		code = read_backup(ctl, backup);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_check_neighbours(ctl, id, &advice));
+	CTL_TRY(check_program(ctl, id));
+	CTL_TRY(restore_files_check(ctl));
+	CTL_TRY(read_backup(ctl, backup));
 	const uint64_t n_keys = count_keys(backup);
 	struct ctl_new_data data = describe_data(ctl, backup, id, backup->header.applied);
 	/* A drill has a name of its own, and --no-wait says that it has no clients. */
 	const bool is_drill = has_other_name(ctl, backup) && ctl->options.no_wait;
 	data.warns = !is_drill;
 	restore_passwords_end(backup->store, &(const struct kv_app_table){.n = 0}, !is_drill);
-	code = ctl_data_create(ctl, ctl->options.data, &data, backup->store);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_data_create(ctl, ctl->options.data, &data, backup->store));
 	restore_files_check_keys(ctl);
 	printf("OK revision %" PRIu64 ", %" PRIu64 " keys. Start member %" PRIu64 ", then the others with empty data directories\n",
 	       backup->header.applied, n_keys, id);
-	return code;
+	return CTL_OK;
 }
 
 /* restore FILE ---------------------------------------------------------------------------------------- */
@@ -141,16 +134,13 @@ static int restore_member(struct ctl *ctl, struct own_member *own, struct loaded
 {
 	struct kv_app_table present;
 	restore_passwords_read(ctl, own, &present);
-	int code = read_backup(ctl, backup);
-	if (code == CTL_OK && has_other_name(ctl, backup) && !ctl->options.force)
+	CTL_TRY(read_backup(ctl, backup));
+	if (has_other_name(ctl, backup) && !ctl->options.force)
 		return ctl_fail(CTL_FAILED,
 				"the backup is from a cluster with another name than %s, so nothing was changed. If you want its data "
 				"anyway, add --force",
 				ctl->config.cluster_name);
-	if (code == CTL_OK)
-		code = restore_files_check_new_list(ctl, own->data.keys);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(restore_files_check_new_list(ctl, own->data.keys));
 	print_summary(ctl, own, backup);
 	if (own->data.last_index < backup->header.applied)
 		present.n = 0; /* Data from before the backup cannot show that a password is still valid. */

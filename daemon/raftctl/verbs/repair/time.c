@@ -112,14 +112,13 @@ static int ask_step(struct ctl *ctl, const struct kv_time_step *step)
 		.type = KV_REQUEST_STEP_TIME, .body = body, .size = sizeof body, .write = true, .handles_rejection = true};
 	kv_time_step_encode(body, step);
 	ctl->deadline_us = ctl_deadline_us(ctl);
-	int code = ctl_ask(ctl, &query);
-	if (code == CTL_OK && ctl->answer.answer != KV_ANSWER_OK)
-		code = ctl->repeated ? ctl_fail(CTL_TIMEOUT, "the leader changed, and the time may have been stepped; "
+	CTL_TRY(ctl_ask(ctl, &query));
+	if (ctl->answer.answer != KV_ANSWER_OK)
+		return ctl->repeated ? ctl_fail(CTL_TIMEOUT, "the leader changed, and the time may have been stepped; "
 							     "see 'raftctl time'")
 				     : ctl_rejected(ctl);
-	if (code == CTL_OK)
-		printf("OK the cluster time is now that of a quorum\n");
-	return code;
+	printf("OK the cluster time is now that of a quorum\n");
+	return CTL_OK;
 }
 
 static int correct(struct ctl *ctl, const struct kv_member_status *leader, bool moves_deadlines)

@@ -63,19 +63,16 @@ bool agent_has_failed(const struct ctl *ctl)
 int agent_request(const struct ctl *ctl, const char *request, json_t **ret, struct fixed_string *why)
 {
 	const struct fixed_string path = path_beside(connection_path(options_for_bridge(&ctl->options)), "agent.sock");
-	struct bridge_connection connection = {.fd = -1};
+	CLEANUP(connection_close) struct bridge_connection connection = {.fd = -1};
 	if (!connection_open(&connection, (struct bridge_settings){.socket_path = path.text})) {
 		*why = string_format("%s. Install the package raft-kv-agent, or if it is installed, see 'systemctl status raft-agent'",
 				     connection.error_text);
 		return CTL_UNREACHABLE;
 	}
 	connection_limit(&connection, ctl_local_wait_ms(ctl));
-	struct file_text reply = {0};
+	CLEANUP(file_text_free) struct file_text reply = {0};
 	*why = string_format("the agent does not reply; see 'systemctl status raft-agent'");
-	int code = exchange(&connection, request, &reply) ? parse_reply(reply.bytes, ret, why) : CTL_TIMEOUT;
-	connection_close(&connection);
-	free(reply.bytes);
-	return code;
+	return exchange(&connection, request, &reply) ? parse_reply(reply.bytes, ret, why) : CTL_TIMEOUT;
 }
 
 int agent_ask(const struct ctl *ctl, const char *request, json_t **ret)

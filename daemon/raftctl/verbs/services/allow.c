@@ -32,17 +32,16 @@ static bool is_listable(const char *name)
 
 static int read_names(const char *path, json_t *names)
 {
-	struct file_text text = {0};
-	int code = services_read_file(path, &text);
-	if (code == CTL_OK && strlen(text.bytes) < text.len)
-		code = ctl_fail(CTL_FAILED, "cannot read %s: " TEXT_FILE_NOT_TEXT, path);
-	for (char *rest = text.bytes, *name; code == CTL_OK && (name = strtok_r(rest, SPACES, &rest)) != NULL;) {
+	CLEANUP(file_text_free) struct file_text text = {0};
+	CTL_TRY(services_read_file(path, &text));
+	if (strlen(text.bytes) < text.len)
+		return ctl_fail(CTL_FAILED, "cannot read %s: " TEXT_FILE_NOT_TEXT, path);
+	for (char *rest = text.bytes, *name; (name = strtok_r(rest, SPACES, &rest)) != NULL;) {
 		if (!is_listable(name))
-			code = ctl_fail(CTL_FAILED, "%s must contain only names of services, without comments or a byte order mark", path);
+			return ctl_fail(CTL_FAILED, "%s must contain only names of services, without comments or a byte order mark", path);
 		set_name(names, name, true);
 	}
-	free(text.bytes);
-	return code;
+	return CTL_OK;
 }
 
 /* The caller frees the result. */

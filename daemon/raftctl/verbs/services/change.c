@@ -46,12 +46,10 @@ int services_read_file(const char *path, struct file_text *ret)
 static int set_file(struct ctl *ctl, const struct new_file *file, const char *text)
 {
 	const char *path = file->path;
-	struct file_text before = {0};
-	int code = services_read_file(path, &before);
-	bool differs = code == CTL_OK && strcmp(before.bytes, text) != 0;
-	free(before.bytes);
-	if (!differs)
-		return code;
+	CLEANUP(file_text_free) struct file_text before = {0};
+	CTL_TRY(services_read_file(path, &before));
+	if (strcmp(before.bytes, text) == 0)
+		return CTL_OK;
 	ctl->changed = true;
 	if (text[0] == '\0')
 		return file_remove(path);

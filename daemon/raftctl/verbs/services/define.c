@@ -89,17 +89,17 @@ static int is_registered(const struct ctl *ctl, const char *id, bool *ret)
 /* Only the agent knows this host's addresses, its other instances and their limits. */
 static int check_accepted(const struct ctl *ctl, const char *id)
 {
-	json_t *status = NULL;
+	json_auto_t *status = NULL;
 	bool is_found = false;
-	int code = agent_ask(ctl, AGENT_GET_STATUS, &status);
+	CTL_TRY(agent_ask(ctl, AGENT_GET_STATUS, &status));
 	const char *reason = agent_text(json_object_get(status, "rejected_files"), file_name(id).text);
-	if (code == CTL_OK)
-		code = reason[0] != '\0' ? ctl_fail(CTL_FAILED, "%s", reason) : is_registered(ctl, id, &is_found);
-	json_decref(status);
-	if (code == CTL_OK && !is_found)
+	if (reason[0] != '\0')
+		return ctl_fail(CTL_FAILED, "%s", reason);
+	CTL_TRY(is_registered(ctl, id, &is_found));
+	if (!is_found)
 		return ctl_fail(CTL_FAILED, "the agent does not read %s; check its permissions, and the agent's --services",
 				services_path(ctl, "").text);
-	return code;
+	return CTL_OK;
 }
 
 /* After a failure, the file has its previous text. */
@@ -145,9 +145,7 @@ static int report_added(const struct ctl *ctl, const char *id, const json_t *sta
 	struct fixed_string failure;
 	uint64_t deadline_us = ctl_deadline_us(ctl);
 	do {
-		int code = find_failure(ctl, id, &failure);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(find_failure(ctl, id, &failure));
 	} while (strcmp(failure.text, CATALOG_NOT_CHECKED) == 0 && ctl_pause(deadline_us));
 	services_warn_after_change(ctl);
 	const char *name = ctl->arguments[0], *node = agent_text(status, "node");
@@ -170,18 +168,12 @@ int ctl_service_add(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "the port must be a number from 1 to 65535. An address goes after --address");
 	if (port == 0 && ctl->options.http != NULL && ctl->options.http[0] == '/')
 		return ctl_fail(CTL_USAGE, "--http needs a whole URL if the service has no port");
-	struct file_text text = {0};
-	json_t *status = NULL;
-	int code = write_definition(ctl, id, port, &text);
-	if (code == CTL_OK)
-		code = agent_ask(ctl, AGENT_GET_STATUS, &status);
-	if (code == CTL_OK)
-		code = install(ctl, id, text.bytes);
-	if (code == CTL_OK)
-		code = report_added(ctl, id, status);
-	json_decref(status);
-	free(text.bytes);
-	return code;
+	CLEANUP(file_text_free) struct file_text text = {0};
+	json_auto_t *status = NULL;
+	CTL_TRY(write_definition(ctl, id, port, &text));
+	CTL_TRY(agent_ask(ctl, AGENT_GET_STATUS, &status));
+	CTL_TRY(install(ctl, id, text.bytes));
+	return report_added(ctl, id, status);
 }
 
 int ctl_service_remove(struct ctl *ctl)
@@ -190,20 +182,15 @@ int ctl_service_remove(struct ctl *ctl)
 	bool remains = false, was_drained = false;
 	if (!utf8_is_valid((const uint8_t *)id, strlen(id)))
 		return ctl_fail(CTL_USAGE, "the instance must be UTF-8 text");
-	int code = agent_ask(ctl, AGENT_GET_STATUS, NULL);
-	if (code == CTL_OK && services_is_name(id))
-		code = services_set_file(ctl, services_path(ctl, file_name(id).text).text, "");
-	if (code == CTL_OK)
-		code = agent_ask(ctl, AGENT_RELOAD, NULL);
-	if (code == CTL_OK)
-		code = is_registered(ctl, id, &remains);
+	CTL_TRY(agent_ask(ctl, AGENT_GET_STATUS, NULL));
+	if (services_is_name(id))
+		CTL_TRY(services_set_file(ctl, services_path(ctl, file_name(id).text).text, ""));
+	CTL_TRY(agent_ask(ctl, AGENT_RELOAD, NULL));
+	CTL_TRY(is_registered(ctl, id, &remains));
 	/* The agent removes a registration over HTTP, and otherwise names the file that defines the instance. */
-	if (code == CTL_OK && remains)
-		code = agent_ask(ctl, string_format("PUT /v1/agent/service/deregister/%s", agent_escape(id).text).text, NULL);
-	if (code == CTL_OK)
-		code = drain_end_unregistered(ctl, id, &was_drained);
-	if (code != CTL_OK)
-		return code;
+	if (remains)
+		CTL_TRY(agent_ask(ctl, string_format("PUT /v1/agent/service/deregister/%s", agent_escape(id).text).text, NULL));
+	CTL_TRY(drain_end_unregistered(ctl, id, &was_drained));
 	bool is_removed = ctl->changed || remains;
 	ctl->changed = is_removed || was_drained;
 	if (was_drained && !is_removed)

@@ -90,16 +90,14 @@ int ctl_service_list(struct ctl *ctl)
 {
 	const char *name = ctl->n_arguments > 0 ? ctl->arguments[0] : NULL;
 	json_t *all = NULL;
-	int code = ask_instances(ctl, name, &all);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ask_instances(ctl, name, &all));
 	services_warn(ctl);
 	json_t *document = json_pack("{s[]}", "instances"), *shown = json_object_get(document, "instances"), *instance;
 	size_t k;
 	json_array_foreach (all, k, instance)
 		if (name == NULL || strcasecmp(agent_text(instance, "name"), name) == 0)
 			(void)json_array_append(shown, instance);
-	code = report_unregistered_drains(ctl, document);
+	const int code = report_unregistered_drains(ctl, document);
 	bool is_empty = json_array_size(shown) == 0;
 	if (ctl->options.json) {
 		services_print_json(document);

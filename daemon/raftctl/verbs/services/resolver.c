@@ -51,8 +51,8 @@ static int run_systemctl(const char *verb, const char *unit)
 /* reset-failed also resets the start limit, at which a few runs of this command in a row would leave the unit stopped. */
 static int restart(const char *unit)
 {
-	int code = run_systemctl("reset-failed", unit);
-	return code == CTL_OK ? run_systemctl("restart", unit) : code;
+	CTL_TRY(run_systemctl("reset-failed", unit));
+	return run_systemctl("restart", unit);
 }
 
 /* dnsmasq ---------------------------------------------------------------------------------------------- */
@@ -103,14 +103,13 @@ static int take_link_from_networkd(struct ctl *ctl)
 {
 	if (!networkd_has_link(ctl))
 		return CTL_OK;
-	int code = units_run("networkctl", (const char *[]){"reload", NULL});
-	if (code == CTL_OK)
-		code = create_link(ctl);
-	if (code == CTL_OK && networkd_has_link(ctl))
+	CTL_TRY(units_run("networkctl", (const char *[]){"reload", NULL}));
+	CTL_TRY(create_link(ctl));
+	if (networkd_has_link(ctl))
 		return ctl_fail(CTL_FAILED,
 				"systemd-networkd manages the links " LINK " and " LINK_PEER ", because a .network file that sorts "
 				"before 00-raft-dns.network matches them. Exclude them in that file");
-	return code;
+	return CTL_OK;
 }
 
 static bool is_in_domain(const char *name, const char *domain)
@@ -156,8 +155,8 @@ static int connect_resolved(struct ctl *ctl, const struct before *before)
 
 static int stop_link(const struct ctl *ctl)
 {
-	int code = run_systemctl("stop", LINK_UNIT);
-	return code == CTL_OK && has_state(ctl, LINK_UNIT, "failed") ? run_systemctl("reset-failed", LINK_UNIT) : code;
+	CTL_TRY(run_systemctl("stop", LINK_UNIT));
+	return has_state(ctl, LINK_UNIT, "failed") ? run_systemctl("reset-failed", LINK_UNIT) : CTL_OK;
 }
 
 /* Checks ----------------------------------------------------------------------------------------------- */
@@ -287,9 +286,7 @@ static int connect_or_undo(struct ctl *ctl, struct before *before)
 static int turn_on(struct ctl *ctl)
 {
 	json_t *status = NULL;
-	int code = agent_ask(ctl, AGENT_GET_STATUS, &status);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(agent_ask(ctl, AGENT_GET_STATUS, &status));
 	struct before before = {
 		.has_resolved = has_state(ctl, "systemd-resolved.service", "active"),
 		.has_dnsmasq = has_state(ctl, DNSMASQ_UNIT, "active"),
@@ -298,7 +295,7 @@ static int turn_on(struct ctl *ctl)
 		.datacenter = string_format("%s", agent_text(status, "datacenter")),
 	};
 	json_decref(status);
-	code = services_read_file(DNSMASQ_FILE, &before.dnsmasq_file);
+	int code = services_read_file(DNSMASQ_FILE, &before.dnsmasq_file);
 	if (code == CTL_OK)
 		code = check_host(ctl, &before);
 	if (code == CTL_OK)
@@ -320,8 +317,8 @@ static int disconnect_resolved(struct ctl *ctl, const char *link_state)
 	if (!is_enabled && strcmp(link_state, "active") != 0 && strcmp(link_state, "failed") != 0)
 		return CTL_OK;
 	ctl->changed = true;
-	int code = run_systemctl("disable", LINK_UNIT);
-	return code == CTL_OK ? stop_link(ctl) : code;
+	CTL_TRY(run_systemctl("disable", LINK_UNIT));
+	return stop_link(ctl);
 }
 
 /* systemd-resolved is disconnected even if disconnecting dnsmasq has failed. */
@@ -339,9 +336,7 @@ int ctl_service_resolver(struct ctl *ctl)
 {
 	if (!config_is_installed(ctl->options.config_path))
 		return ctl_fail(CTL_USAGE, "this command connects the installed agent. Leave out --config");
-	int code = ctl->options.off ? turn_off(ctl) : turn_on(ctl);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl->options.off ? turn_off(ctl) : turn_on(ctl));
 	return services_report(ctl, json_pack("{sb}", "connected", !ctl->options.off),
 			       "this host's resolver %s the agent for names in .consul", ctl->options.off ? "does not ask" : "asks");
 }
