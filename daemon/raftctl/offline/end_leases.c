@@ -1,8 +1,8 @@
 #include "daemon/raftctl/offline/end_leases.h"
 
 #include "common/base/minmax.h"
-#include "daemon/raftctl/cluster/ctl.h"
 #include "daemon/raftctl/base/terminal.h"
+#include "daemon/raftctl/cluster/ctl.h"
 #include "kv/client/blocking/quoting.h"
 #include "kv/store/inherited_leases.h"
 

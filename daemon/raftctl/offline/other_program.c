@@ -1,4 +1,4 @@
-/* See other_program.h. */
+/* Recognises the data of another program that uses libreplicator by its snapshot or its log entries. */
 #include "daemon/raftctl/offline/other_program.h"
 
 #include "daemon/raftctl/offline/data_directory.h"

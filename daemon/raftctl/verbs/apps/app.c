@@ -1,12 +1,10 @@
 /* The checks and the output that the subcommands of `raftctl app` share. */
+#include "common/json/json.h"
 #include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/verbs/apps/apps.h"
-
-#include "common/json/json.h"
 #include "daemon/raftctl/verbs/apps/commands.h"
 
 #include <stdarg.h>
-#include <string.h>
 #include <unistd.h>
 
 int app_report(const struct app_command *command, const char *format, ...)

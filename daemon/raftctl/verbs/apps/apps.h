@@ -1,5 +1,5 @@
-/* `raftctl app`. define.c and password.c change the cluster's table, access.c and gateway.c change this host, and app.c has what they
- * share. */
+/* `raftctl app`. define.c and password.c change the cluster's table, grant_command.c and gateway.c change this host, and app.c has what
+ * they share. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_APPS_APPS_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_APPS_APPS_H
 

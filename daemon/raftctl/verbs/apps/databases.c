@@ -1,4 +1,4 @@
-/* See databases.h. */
+/* Counts and describes the keys in an application's Redis databases. */
 #include "daemon/raftctl/verbs/apps/databases.h"
 
 #include "daemon/raftctl/cluster/line_client.h"

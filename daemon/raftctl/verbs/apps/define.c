@@ -1,10 +1,9 @@
 /* `raftctl app add`, `app set` and `app remove` edit one row of the cluster's table. */
-#include "daemon/raftctl/base/print.h"
-#include "daemon/raftctl/verbs/apps/table.h"
-
 #include "common/config/parse.h"
+#include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/verbs/apps/databases.h"
 #include "daemon/raftctl/verbs/apps/sharing.h"
+#include "daemon/raftctl/verbs/apps/table.h"
 #include "daemon/raftctl/verbs/apps/usage.h"
 
 #include <inttypes.h>

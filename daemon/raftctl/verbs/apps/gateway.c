@@ -1,10 +1,9 @@
 /* `raftctl app http` and `app token` set up an application's own HTTP gateway, the unit raft-http@NAME. */
-#include "daemon/raftctl/verbs/apps/apps.h"
-
-#include "daemon/raftctl/local/port_address.h"
-#include "daemon/raftctl/local/http_token.h"
 #include "common/host/systemd/query.h"
 #include "common/host/units.h"
+#include "daemon/raftctl/local/http_token.h"
+#include "daemon/raftctl/local/port_address.h"
+#include "daemon/raftctl/verbs/apps/apps.h"
 #include "install_paths.inc"
 
 #include <grp.h>

@@ -2,10 +2,9 @@
  * `raftctl app grant` and `revoke` put a user or a service into an application's group, or take it out. The bridge rejects a process with
  * the groups of several applications, so a grant that would cause this fails instead. Both commands check the access that results.
  */
-#include "daemon/raftctl/verbs/apps/apps.h"
-
-#include "daemon/raftctl/verbs/apps/groups.h"
 #include "common/host/units.h"
+#include "daemon/raftctl/verbs/apps/apps.h"
+#include "daemon/raftctl/verbs/apps/groups.h"
 
 #include <grp.h>
 #include <pwd.h>

@@ -1,4 +1,4 @@
-/* See grants.h. */
+/* Collects the users and units that have a grant on this host. */
 #include "daemon/raftctl/verbs/apps/grants.h"
 
 #include "daemon/raftctl/verbs/apps/groups.h"

@@ -1,4 +1,4 @@
-/* See groups.h. */
+/* Works out which groups of raft-kv a user or a service gets, and explains where each comes from. */
 #include "daemon/raftctl/verbs/apps/groups.h"
 
 #include "daemon/raftctl/verbs/apps/apps.h"

@@ -2,7 +2,6 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_APPS_GROUPS_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_APPS_GROUPS_H
 
-#include "daemon/raftctl/local/group_names.h"
 #include "daemon/raftctl/verbs/apps/unit_settings.h"
 
 #include <pwd.h>

@@ -1,7 +1,6 @@
 /* Maintains the groups and the systemd drop-ins of applications on this host. */
-#include "daemon/raftctl/verbs/apps/apps.h"
-
 #include "common/host/units.h"
+#include "daemon/raftctl/verbs/apps/apps.h"
 
 #include <string.h>
 

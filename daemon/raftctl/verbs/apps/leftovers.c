@@ -4,13 +4,12 @@
  * login session, may have unsaved work, so they make the revoke fail unless --force lets it kill them. userdel(8) treats them similarly.
  */
 #include "common/host/pause.h"
-#include "daemon/raftctl/cluster/ask.h"
-#include "daemon/raftctl/verbs/apps/apps.h"
-
-#include "daemon/raftctl/verbs/apps/groups.h"
-#include "daemon/raftctl/base/processes.h"
 #include "common/host/systemd/query.h"
 #include "common/host/units.h"
+#include "daemon/raftctl/base/processes.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/verbs/apps/apps.h"
+#include "daemon/raftctl/verbs/apps/groups.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,10 +1,9 @@
 /* `raftctl app list` shows the cluster's applications with their usage, and their grants on this host. */
+#include "common/json/json.h"
 #include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/cluster/ask.h"
-#include "daemon/raftctl/verbs/apps/table.h"
-
-#include "common/json/json.h"
 #include "daemon/raftctl/verbs/apps/grants.h"
+#include "daemon/raftctl/verbs/apps/table.h"
 #include "daemon/raftctl/verbs/apps/usage.h"
 
 #include <inttypes.h>

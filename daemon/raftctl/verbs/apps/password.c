@@ -1,12 +1,11 @@
 /* `raftctl app password` registers and ends the passwords that open an application on the applications' port. */
-#include "daemon/raftctl/base/print.h"
-#include "daemon/raftctl/verbs/apps/table.h"
-
 #include "common/config/address.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/local/port_address.h"
 #include "daemon/raftctl/verbs/apps/databases.h"
 #include "daemon/raftctl/verbs/apps/password_file.h"
-#include "daemon/raftctl/local/port_address.h"
+#include "daemon/raftctl/verbs/apps/table.h"
 
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* See password_file.h. */
+/* Reads, validates and creates the file with an application's password. */
 #include "daemon/raftctl/verbs/apps/password_file.h"
 
 #include "common/files/atomic_file.h"

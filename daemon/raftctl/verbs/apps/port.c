@@ -2,22 +2,21 @@
  * `raftctl app listen` opens, moves or closes the applications' port on this host. It edits raft.conf, makes the bridge load it, and asks
  * the bridge where it listens, because a reply at the port could come from any program. After a failure it restores raft.conf.
  */
-#include "common/host/pause.h"
-#include "daemon/raftctl/base/print.h"
-#include "daemon/raftctl/cluster/ask.h"
-#include "daemon/raftctl/local/conf_file.h"
-#include "daemon/raftctl/local/hosts.h"
-#include "daemon/raftctl/verbs/apps/apps.h"
-
 #include "common/config/address.h"
 #include "common/config/scan.h"
-#include "common/json/json.h"
-#include "daemon/raftctl/local/port_address.h"
-#include "daemon/raftctl/cluster/diagnosis.h"
-#include "daemon/raftctl/base/processes.h"
-#include "daemon/raftctl/local/conf_edit.h"
+#include "common/host/pause.h"
 #include "common/host/systemd/query.h"
 #include "common/host/units.h"
+#include "common/json/json.h"
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/base/processes.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/cluster/diagnosis.h"
+#include "daemon/raftctl/local/conf_edit.h"
+#include "daemon/raftctl/local/conf_file.h"
+#include "daemon/raftctl/local/hosts.h"
+#include "daemon/raftctl/local/port_address.h"
+#include "daemon/raftctl/verbs/apps/apps.h"
 
 #include <errno.h>
 #include <signal.h>

@@ -4,11 +4,10 @@
  * - Its generation, which each removal changes. bridge/http/store/generation.h explains how gateways use it.
  * - Its ended passwords. Their files usually remain, so a repeated setup would otherwise register a leaked password again.
  */
-#include "daemon/raftctl/verbs/apps/apps.h"
-
 #include "common/base/bytes.h"
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/local/http_token.h"
+#include "daemon/raftctl/verbs/apps/apps.h"
 #include "kv/format/http_layout.h"
 
 #include <inttypes.h>

@@ -1,10 +1,10 @@
-/* See sharing.h. */
+/* Rejects a prefix that would give an application the keys of others, or those of a connected service. */
 #include "daemon/raftctl/verbs/apps/sharing.h"
 
-#include "daemon/raftctl/verbs/apps/databases.h"
-#include "daemon/raftctl/cluster/line_client.h"
 #include "bridge/sync/host/record.h"
 #include "bridge/sync/sharing.h"
+#include "daemon/raftctl/cluster/line_client.h"
+#include "daemon/raftctl/verbs/apps/databases.h"
 
 #include <ctype.h>
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* See table.h. */
+/* Fetches the cluster's table of applications, and changes it by compare-and-set. */
 #include "daemon/raftctl/verbs/apps/table.h"
 
 #include "common/base/bytes.h"

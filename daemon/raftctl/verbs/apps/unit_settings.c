@@ -1,8 +1,8 @@
-/* See unit_settings.h. */
+/* Reads the effective settings of this host's services from systemd. */
 #include "daemon/raftctl/verbs/apps/unit_settings.h"
 
-#include "daemon/raftctl/verbs/apps/apps.h"
 #include "common/host/systemd/query.h"
+#include "daemon/raftctl/verbs/apps/apps.h"
 
 #include <glob.h>
 #include <search.h>

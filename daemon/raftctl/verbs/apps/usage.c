@@ -1,4 +1,4 @@
-/* See usage.h. */
+/* Asks the leader for the usage of applications and caches, and checks that a former cache fits into the quotas. */
 #include "daemon/raftctl/verbs/apps/usage.h"
 
 #include "daemon/raftctl/base/print.h"

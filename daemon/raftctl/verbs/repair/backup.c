@@ -4,20 +4,20 @@
  *
  * The header contains the checksum of the data that follows. A pipe cannot seek, so a backup for a pipe is collected in memory first.
  */
-#include "common/host/pause.h"
-#include "daemon/raftctl/cluster/ask.h"
-
-#include "daemon/raftctl/offline/backup_file.h"
 #include "daemon/raftctl/verbs/repair/backup.h"
-#include "daemon/raftctl/verbs/repair/commands.h"
-#include "daemon/raftctl/verbs/repair/restore_files.h"
-#include "daemon/raftctl/base/disk_read.h"
-#include "daemon/raftctl/offline/data_directory.h"
+
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
 #include "common/files/atomic_file.h"
+#include "common/host/pause.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/base/disk_read.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/offline/backup_file.h"
+#include "daemon/raftctl/offline/data_directory.h"
+#include "daemon/raftctl/verbs/repair/commands.h"
+#include "daemon/raftctl/verbs/repair/restore_files.h"
 #include "kv/protocol/backup.h"
 #include "kv/store/snapshots/snapshot_stream.h"
 

@@ -1,10 +1,9 @@
-/* See census.h. */
+/* Probes the known addresses of members, and asks those that listen for their status. */
 #include "daemon/raftctl/verbs/repair/census.h"
 
 #include "common/base/assert.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/survey.h"
-#include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/verbs/repair/ports.h"
 
 #include <stdio.h>

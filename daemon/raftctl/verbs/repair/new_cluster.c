@@ -1,4 +1,4 @@
-/* See new_cluster.h. */
+/* Starts a new cluster on this host for `restore` and `recover`, after checking that no member runs with data. */
 #include "daemon/raftctl/verbs/repair/new_cluster.h"
 
 #include "common/base/minmax.h"
@@ -6,11 +6,11 @@
 #include "common/host/pause.h"
 #include "daemon/raftctl/base/dates.h"
 #include "daemon/raftctl/cluster/ask.h"
-#include "daemon/raftctl/offline/end_leases.h"
-#include "daemon/raftctl/verbs/repair/ports.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/local/start.h"
+#include "daemon/raftctl/offline/end_leases.h"
+#include "daemon/raftctl/verbs/repair/ports.h"
 #include "kv/client/links/membership.h"
 
 #include <inttypes.h>

@@ -1,14 +1,14 @@
-/* See own_member.h. */
+/* Chooses and locks this host's member for a repair, installs its new files, and starts it. */
 #include "daemon/raftctl/verbs/repair/own_member.h"
 
+#include "daemon/raftctl/base/dates.h"
+#include "daemon/raftctl/base/terminal.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/saved.h"
-#include "daemon/raftctl/base/dates.h"
 #include "daemon/raftctl/local/conf_edit.h"
 #include "daemon/raftctl/local/conf_file.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/start.h"
-#include "daemon/raftctl/base/terminal.h"
 #include "kv/client/links/membership.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* See ports.h. */
+/* Listens at a member's client port, so that repairs on other hosts notice this one. */
 #include "daemon/raftctl/verbs/repair/ports.h"
 
 #include "common/host/fail.h"

@@ -7,17 +7,16 @@
  */
 #include "daemon/raftctl/verbs/repair/recover.h"
 
+#include "common/base/clock.h"
+#include "common/base/minmax.h"
+#include "daemon/raftctl/base/dates.h"
+#include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/offline/end_leases.h"
 #include "daemon/raftctl/verbs/repair/commands.h"
 #include "daemon/raftctl/verbs/repair/new_cluster.h"
-#include "daemon/raftctl/local/key_list.h"
-#include "daemon/raftctl/cluster/survey.h"
-#include "daemon/raftctl/base/dates.h"
-#include "common/base/clock.h"
-#include "common/base/minmax.h"
 #include "daemon/replicator/untagged.h"
-#include "daemon/raft/snapshot_meta.h"
 #include "daemon/storage/snapshots/snapshots.h"
 #include "kv/store/snapshots/snapshot_stream.h"
 

@@ -6,18 +6,17 @@
  * The steps have an order in which the command can be killed at any point: raft.conf forbids a bootstrap before the directory is empty, and
  * the directory is empty before the cluster gets the member back.
  */
-#include "common/host/pause.h"
-#include "daemon/raftctl/cluster/ask.h"
-
 #include "common/base/assert.h"
 #include "common/base/role.h"
-#include "daemon/raftctl/cluster/membership.h"
-#include "daemon/raftctl/verbs/repair/commands.h"
+#include "common/host/pause.h"
 #include "common/host/progress.h"
-#include "daemon/raftctl/verbs/repair/own_member.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/cluster/membership.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/local/keyfiles.h"
+#include "daemon/raftctl/verbs/repair/commands.h"
+#include "daemon/raftctl/verbs/repair/own_member.h"
 #include "kv/client/links/membership.h"
 
 #include <inttypes.h>

@@ -5,10 +5,10 @@
  * The whole backup is read and checked before anything is written.
  */
 
-#include "daemon/raftctl/offline/data_directory.h"
+#include "daemon/raftctl/base/dates.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/offline/backup_file.h"
-#include "daemon/raftctl/base/dates.h"
+#include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/verbs/repair/commands.h"
 #include "daemon/raftctl/verbs/repair/new_cluster.h"
 #include "daemon/raftctl/verbs/repair/restore_files.h"

@@ -1,4 +1,4 @@
-/* See restore_files.h. */
+/* Checks that raft.conf and authorized_keys have the members and credentials that a restored cluster needs. */
 #include "daemon/raftctl/verbs/repair/restore_files.h"
 
 #include "daemon/raftctl/cluster/saved.h"

@@ -1,4 +1,4 @@
-/* See restore_passwords.h. */
+/* Ends the passwords in a restored store that this host's present data do not confirm. */
 #include "daemon/raftctl/verbs/repair/restore_passwords.h"
 
 #include "daemon/raftctl/verbs/repair/recover.h"

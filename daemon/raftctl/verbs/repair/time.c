@@ -5,16 +5,14 @@
  * the first case, but keep their remaining TTL in the second. No program can tell the cases apart, so the operator must say which one
  * applies.
  */
-#include "daemon/raftctl/cluster/ask.h"
-
-#include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/base/terminal.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/verbs/repair/commands.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <time.h>
 
 static struct ctl_span size_of(int64_t ms)

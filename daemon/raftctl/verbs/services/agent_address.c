@@ -1,4 +1,5 @@
-/* See agent_address.h. No name is resolved here, because `health` must also work while DNS is down. */
+/* Detects an agent that publishes a loopback address to other hosts. No name is resolved here, because `health` must also work while DNS is
+ * down. */
 #include "daemon/raftctl/verbs/services/agent_address.h"
 
 #include "common/transport/endpoint.h"

@@ -2,7 +2,6 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_SERVICES_AGENT_ADDRESS_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_SERVICES_AGENT_ADDRESS_H
 
-#include "common/host/shell_quote.h"
 #include "daemon/raftctl/cluster/ctl.h"
 
 #include <jansson.h>

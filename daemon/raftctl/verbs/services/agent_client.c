@@ -1,12 +1,13 @@
-/* See agent_client.h. With HTTP/1.0, the reply has no chunks, and ends with the connection. */
+/* Sends HTTP requests to this host's agent, and parses its replies. With HTTP/1.0, the reply has no chunks, and ends with the connection.
+ */
 #include "daemon/raftctl/verbs/services/agent_client.h"
 
 #include "common/base/clock.h"
-#include "daemon/raftctl/cluster/ask.h"
-#include "kv/client/blocking/bridge_connection.h"
-#include "daemon/raftctl/local/hosts.h"
 #include "common/host/systemd/query.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/local/hosts.h"
 #include "kv/catalog/names.h"
+#include "kv/client/blocking/bridge_connection.h"
 
 #include <errno.h>
 #include <event2/http.h>

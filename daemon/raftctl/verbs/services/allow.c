@@ -3,7 +3,6 @@
 #include "daemon/raftctl/local/group_names.h"
 #include "daemon/raftctl/verbs/services/change.h"
 #include "daemon/raftctl/verbs/services/commands.h"
-
 #include "kv/catalog/definition.h"
 
 #include <grp.h>

@@ -1,4 +1,4 @@
-/* See change.h. */
+/* Reads and writes the files in the folder of service definitions, and reports the result of a subcommand. */
 #include "daemon/raftctl/verbs/services/change.h"
 
 #include "daemon/raftctl/base/print.h"

@@ -1,11 +1,10 @@
 /* `raftctl service add` and `remove` keep one file for each instance. Its suffix keeps them from replacing a file that a person wrote. */
+#include "common/base/utf8.h"
 #include "common/host/pause.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/services/change.h"
-#include "daemon/raftctl/verbs/services/drain.h"
 #include "daemon/raftctl/verbs/services/commands.h"
-
-#include "common/base/utf8.h"
+#include "daemon/raftctl/verbs/services/drain.h"
 #include "daemon/raftctl/verbs/services/problems.h"
 #include "kv/catalog/definition.h"
 #include "kv/catalog/names.h"

@@ -1,10 +1,9 @@
 /* `raftctl service list` prints this host's copy of the catalog, from which DNS answers too. It therefore needs no quorum. */
+#include "common/base/minmax.h"
 #include "daemon/raftctl/verbs/services/agent_client.h"
 #include "daemon/raftctl/verbs/services/change.h"
-#include "daemon/raftctl/verbs/services/drain.h"
 #include "daemon/raftctl/verbs/services/commands.h"
-
-#include "common/base/minmax.h"
+#include "daemon/raftctl/verbs/services/drain.h"
 #include "daemon/raftctl/verbs/services/problems.h"
 #include "kv/catalog/definition.h"
 #include "kv/client/blocking/quoting.h"

@@ -1,11 +1,11 @@
 /* Reports what is wrong with this host's agent. The health of the instances is not the store's, and is left to `service list`. */
+#include "daemon/raftctl/verbs/services/problems.h"
+
 #include "common/host/pause.h"
+#include "common/json/writer.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/services/agent_address.h"
 #include "daemon/raftctl/verbs/services/change.h"
-
-#include "common/json/writer.h"
-#include "daemon/raftctl/verbs/services/problems.h"
 
 static void add_problem(json_t *problems, const char *check, const char *text)
 {

@@ -5,15 +5,14 @@
  * result with lookups, and undoes the change if one of them fails.
  */
 #include "common/host/pause.h"
-#include "daemon/raftctl/cluster/ask.h"
-#include "daemon/raftctl/verbs/services/change.h"
-#include "daemon/raftctl/verbs/services/resolver_probes.h"
-#include "daemon/raftctl/verbs/services/commands.h"
-
-#include "daemon/raftctl/local/hosts.h"
 #include "common/host/systemd/network.h"
 #include "common/host/systemd/query.h"
 #include "common/host/units.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/local/hosts.h"
+#include "daemon/raftctl/verbs/services/change.h"
+#include "daemon/raftctl/verbs/services/commands.h"
+#include "daemon/raftctl/verbs/services/resolver_probes.h"
 
 #include <stdlib.h>
 #include <string.h>

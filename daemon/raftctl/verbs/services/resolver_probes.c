@@ -1,11 +1,11 @@
-/* See resolver_probes.h. */
+/* Tests name resolution and the resolver's configuration for `raftctl service resolver`. */
 #include "daemon/raftctl/verbs/services/resolver_probes.h"
 
 #include "common/base/clock.h"
 #include "common/host/child.h"
 #include "common/host/pause.h"
-#include "common/transport/endpoint.h"
 #include "common/host/systemd/query.h"
+#include "common/transport/endpoint.h"
 #include "daemon/raftctl/cluster/ask.h"
 
 #include <arpa/inet.h>
