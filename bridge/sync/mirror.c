@@ -61,8 +61,9 @@ static int stage(struct sync_mirror *mirror, const struct sync_contents *content
 {
 	const bool has_check = mirror->settings->check != NULL;
 	const bool needs_candidate = will_switch || has_check || !sync_directory_has_files(&mirror->directory);
-	int code = needs_candidate ? sync_directory_prepare(&mirror->directory, contents, problem) : CTL_OK;
-	return code == CTL_OK && has_check ? check(mirror, problem) : code;
+	if (needs_candidate)
+		CTL_TRY(sync_directory_prepare(&mirror->directory, contents, problem));
+	return has_check ? check(mirror, problem) : CTL_OK;
 }
 
 /* Only the first delivery of a prefix is checked, so a sync that has run before survives an upgrade, a restart and a new application.
@@ -85,11 +86,9 @@ int sync_mirror_stage(struct sync_mirror *mirror, bool will_switch, bool *ret_ha
 	struct sync_contents contents;
 	keys->changed = false;
 	*ret_has_change = false;
-	int code = sync_directory_refresh(&mirror->directory, problem);
-	if (code == CTL_OK && !mirror->has_accepted_prefix)
-		code = accept_prefix(mirror, problem);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(sync_directory_refresh(&mirror->directory, problem));
+	if (!mirror->has_accepted_prefix)
+		CTL_TRY(accept_prefix(mirror, problem));
 	if (keys->n == 0 && !settings->allow_empty) {
 		mirror->deletion = (struct sync_deletion){0};
 		return sync_fail(problem, CTL_NEGATIVE, "the prefix %s has no keys. Store some, or use --allow-empty",
@@ -98,7 +97,7 @@ int sync_mirror_stage(struct sync_mirror *mirror, bool will_switch, bool *ret_ha
 	track_deletion(&mirror->deletion, sync_directory_count_lost(&mirror->directory, keys));
 	if (sync_mirror_is_waiting(mirror))
 		return CTL_OK;
-	code = sync_contents_make(&contents, settings->format, keys, settings->prefix, problem);
+	int code = sync_contents_make(&contents, settings->format, keys, settings->prefix, problem);
 	const bool differs = code == CTL_OK && !sync_directory_equals(&mirror->directory, &contents);
 	if (code == CTL_OK && (settings->rewrites || differs))
 		code = stage(mirror, &contents, will_switch, problem);

@@ -47,8 +47,8 @@ static int read_owner(const char *text, struct sync_permissions *ret)
 		return ctl_fail(CTL_USAGE, "--owner must be USER or USER:GROUP, such as postgres or root:www-data");
 	ret->has_owner = ret->has_group = ret->is_strict = true;
 	ret->file_mode = names_group ? 0640 : 0600;
-	int code = read_user(string_format("%.*s", (int)size, text).text, !names_group, ret);
-	return code == CTL_OK && names_group ? read_group(text + size + 1, &ret->group) : code;
+	CTL_TRY(read_user(string_format("%.*s", (int)size, text).text, !names_group, ret));
+	return names_group ? read_group(text + size + 1, &ret->group) : CTL_OK;
 }
 
 static int read_mode(const char *text, struct sync_permissions *ret)
@@ -68,6 +68,7 @@ static int read_mode(const char *text, struct sync_permissions *ret)
 int sync_permissions_read(const char *owner, const char *mode, struct sync_permissions *ret)
 {
 	*ret = (struct sync_permissions){.file_mode = 0640, .folder_mode = 0750};
-	int code = owner != NULL ? read_owner(owner, ret) : CTL_OK;
-	return code == CTL_OK && mode != NULL ? read_mode(mode, ret) : code;
+	if (owner != NULL)
+		CTL_TRY(read_owner(owner, ret));
+	return mode != NULL ? read_mode(mode, ret) : CTL_OK;
 }

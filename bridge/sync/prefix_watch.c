@@ -93,9 +93,7 @@ static int read_state(struct prefix_watch *watch, uint64_t end_ms, struct sync_p
 		if (line == NULL)
 			return sync_fail(problem, CTL_UNREACHABLE, "%s", connection->error_text);
 		bool is_complete = line->kind == REPLY_AT && watch->state != PREFIX_WATCH_ENDING;
-		int code = receive(watch, line, problem);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(receive(watch, line, problem));
 		/* Of the states that have queued up during a reload, only the newest matters. */
 		if (is_complete && (connection_is_silent(connection, 0) || ms_until(end_ms) == 0))
 			return CTL_OK;

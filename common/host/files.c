@@ -96,10 +96,8 @@ static int report_unchanged(const char *path, int error)
 static int check_beside_link(const struct new_file *file, const struct file_text *text)
 {
 	const struct fixed_string temporary = string_format("%s.new", file->path);
-	int code = create(temporary.text, file->mode, text);
-	if (code != CTL_OK)
-		return code;
-	code = file->check(file->arg, temporary.text);
+	CTL_TRY(create(temporary.text, file->mode, text));
+	const int code = file->check(file->arg, temporary.text);
 	(void)unlink(temporary.text);
 	return code;
 }
@@ -136,17 +134,12 @@ int file_remove(const char *path)
 int file_write(const struct new_file *file, const struct file_text *text)
 {
 	struct fixed_string target;
-	int code = follow_links(file->path, &target);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(follow_links(file->path, &target));
 	if (file->replace && is_mount_point(target.text))
 		return report_unchanged(file->path, EBUSY);
 	const struct fixed_string temporary = string_format("%s.new", target.text);
-	code = create(temporary.text, file->mode, text);
-	if (code != CTL_OK)
-		return code;
-	if (file->keep_permissions)
-		code = copy_permissions(target.text, temporary.text);
+	CTL_TRY(create(temporary.text, file->mode, text));
+	int code = file->keep_permissions ? copy_permissions(target.text, temporary.text) : CTL_OK;
 	if (code == CTL_OK && file->check != NULL)
 		code = strcmp(target.text, file->path) == 0 ? file->check(file->arg, temporary.text) : check_beside_link(file, text);
 	if (code == CTL_OK && !file->dry_run &&

@@ -56,8 +56,8 @@ static int write_or_remove(const char *path, struct fixed_string content)
 {
 	const struct fixed_string folder = path_folder(path);
 	if (content.text[0] == '\0') {
-		const int code = file_remove(path); /* The rmdir below fails harmlessly if the folder has other drop-ins. */
-		return code == CTL_OK && rmdir(folder.text) == 0 ? file_make_durable(folder.text) : code;
+		CTL_TRY(file_remove(path)); /* The rmdir below fails harmlessly if the folder has other drop-ins. */
+		return rmdir(folder.text) == 0 ? file_make_durable(folder.text) : CTL_OK;
 	}
 	if (!path_exists(folder) && file_make_directory(folder.text, 0755) != CTL_OK)
 		return CTL_FAILED;
@@ -68,8 +68,8 @@ static int write_or_remove(const char *path, struct fixed_string content)
 
 int units_replace_drop_in(const char *path, const char *text)
 {
-	int code = write_or_remove(path, string_format("%s", text));
-	return code == CTL_OK ? units_run("systemctl", (const char *[]){"daemon-reload", NULL}) : code;
+	CTL_TRY(write_or_remove(path, string_format("%s", text)));
+	return units_run("systemctl", (const char *[]){"daemon-reload", NULL});
 }
 
 int units_write_drop_in(const char *unit, const char *name, const char *text, bool *changed)

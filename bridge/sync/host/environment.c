@@ -45,10 +45,9 @@ void sync_port_pause(struct sync_port *port)
 int sync_port_wait_for_state(struct sync_port *port, struct sync_state *ret, struct sync_problem *problem)
 {
 	const struct prefix_watch *watch = &port->mirror.watch;
-	int code = sync_mirror_wait(&port->mirror, problem);
-	if (code == CTL_OK)
-		*ret = (struct sync_state){.hash = watch->keys.hash, .revision = watch->revision, .has_changed = watch->keys.changed};
-	return code;
+	CTL_TRY(sync_mirror_wait(&port->mirror, problem));
+	*ret = (struct sync_state){.hash = watch->keys.hash, .revision = watch->revision, .has_changed = watch->keys.changed};
+	return CTL_OK;
 }
 
 void sync_port_read_again(struct sync_port *port)

@@ -65,10 +65,9 @@ int sync_detach_target(const char *service, bool *changed)
 {
 	struct systemd_unit target;
 	struct fixed_string ignored;
-	int code = units_write_drop_in(service, DROP_IN, "", changed);
-	if (code != CTL_OK ||
-	    systemd_read_unit_quietly(sync_target_name(service).text, systemd_default_deadline_us(), &target, &ignored) != CTL_OK)
-		return code;
+	CTL_TRY(units_write_drop_in(service, DROP_IN, "", changed));
+	if (systemd_read_unit_quietly(sync_target_name(service).text, systemd_default_deadline_us(), &target, &ignored) != CTL_OK)
+		return CTL_OK;
 	const bool is_left_over = strcmp(target.active_state, "active") == 0 && target.wanted_by.text[0] == '\0';
 	return is_left_over ? set_target(target.id, false) : CTL_OK;
 }

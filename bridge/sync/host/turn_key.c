@@ -65,9 +65,7 @@ int sync_turn_key_read(struct sync_turn_key *key, struct sync_problem *problem)
 	const struct fixed_string name = name_of_key(key->settings->prefix);
 	struct reply_line reply;
 	key->holder = SYNC_HOLDER_UNKNOWN;
-	int code = ask(key, LINE_REQUEST("get", bytes_of(name.text)), "read the turn", &reply, problem);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ask(key, LINE_REQUEST("get", bytes_of(name.text)), "read the turn", &reply, problem));
 	key->revision = 0;
 	key->holder = SYNC_HOLDER_NONE;
 	if (reply.kind != REPLY_VALUE)
@@ -96,12 +94,12 @@ static int change(struct sync_turn_key *key, const char *value, const struct syn
 	}
 	struct reply_line reply;
 	key->holder = SYNC_HOLDER_UNKNOWN;
-	const int code = ask(key, (struct line_request){"txn if", words}, purpose, &reply, problem);
-	if (code == CTL_OK && reply.kind == REPLY_OK) {
+	CTL_TRY(ask(key, (struct line_request){"txn if", words}, purpose, &reply, problem));
+	if (reply.kind == REPLY_OK) {
 		key->revision = reply.revision;
 		key->holder = value != NULL ? SYNC_HOLDER_SELF : SYNC_HOLDER_NONE;
 	}
-	return code;
+	return CTL_OK;
 }
 
 int sync_turn_key_claim(struct sync_turn_key *key, struct sync_problem *problem)
@@ -120,10 +118,10 @@ int sync_turn_key_read_pass(struct sync_turn_key *key, struct sync_pass *ret, st
 {
 	struct reply_line reply;
 	*ret = (struct sync_pass){0};
-	int code = ask(key, LINE_REQUEST("get", bytes_of(name_of_pass(key).text)), "read the last tried change", &reply, problem);
-	if (code == CTL_OK && reply.kind == REPLY_VALUE && line_read_u64(&reply.value, &ret->hash))
+	CTL_TRY(ask(key, LINE_REQUEST("get", bytes_of(name_of_pass(key).text)), "read the last tried change", &reply, problem));
+	if (reply.kind == REPLY_VALUE && line_read_u64(&reply.value, &ret->hash))
 		ret->revision = reply.revision;
-	return code;
+	return CTL_OK;
 }
 
 int sync_turn_key_delete_pass(struct sync_turn_key *key, const struct sync_pass *pass, struct sync_problem *problem)

@@ -290,8 +290,7 @@ int sync_care_reload(struct sync_care *care, struct sync_problem *problem)
 {
 	sync_service_disturb(&care->service);
 	store_debt(care);
-	int code = care->settings->command != NULL ? sync_port_run_command(care->port, problem) : reload_unit(care, problem);
-	if (code == CTL_OK)
-		sync_care_finish_reload(care);
-	return code;
+	CTL_TRY(care->settings->command != NULL ? sync_port_run_command(care->port, problem) : reload_unit(care, problem));
+	sync_care_finish_reload(care);
+	return CTL_OK;
 }

@@ -239,12 +239,10 @@ static int restart_sync(struct sync_connection *connection)
 	const char *sync_unit = connection->names.sync_unit.text;
 	const struct fixed_string version = current_version(connection);
 	struct systemd_unit unit;
-	int code = systemctl_sync(connection, "restart");
-	if (code != CTL_OK || connection->needs_restart)
-		return code;
-	code = systemd_read_unit(sync_unit, systemd_default_deadline_us(), &unit);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(systemctl_sync(connection, "restart"));
+	if (connection->needs_restart)
+		return CTL_OK;
+	CTL_TRY(systemd_read_unit(sync_unit, systemd_default_deadline_us(), &unit));
 	const bool has_new_files = strcmp(version.text, current_version(connection).text) != 0;
 	connection->changed |= has_new_files;
 	connection->is_behind = !begins(unit.status_text.text, SYNC_UP_TO_DATE);
@@ -260,13 +258,10 @@ static int write_drop_ins(struct sync_connection *connection)
 	if (was_connected(connection) && !connection->keeps_files && !sync_has_main_socket(options_for_bridge(options)))
 		sync_record_delete((struct bridge_settings){.config_path = options->config_path, .timeout_ms = options->timeout_ms},
 				   names->service.text);
-	int code = units_write_drop_in(names->sync_unit.text, SYNC_DROP_IN, connection->new.sync_unit.text, &connection->changed);
-	if (code == CTL_OK)
-		code = units_write_drop_in(names->service.text, SYNC_DROP_IN, connection->new.service.text, &connection->changed);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(units_write_drop_in(names->sync_unit.text, SYNC_DROP_IN, connection->new.sync_unit.text, &connection->changed));
+	CTL_TRY(units_write_drop_in(names->service.text, SYNC_DROP_IN, connection->new.service.text, &connection->changed));
 	/* Sync starts last, or it would report a lost drop-in. If it cannot start, the service must not come to depend on it. */
-	code = restart_sync(connection);
+	const int code = restart_sync(connection);
 	if (code != CTL_OK &&
 	    units_write_drop_in(names->service.text, SYNC_DROP_IN, connection->old.service.text, &connection->changed) == CTL_OK)
 		ctl_note("%s was not changed", names->service.text);
@@ -277,9 +272,9 @@ static int write_drop_ins(struct sync_connection *connection)
 static int notice_stopped_sync(struct sync_connection *connection)
 {
 	struct systemd_unit unit;
-	int code = systemd_read_unit(connection->names.sync_unit.text, systemd_default_deadline_us(), &unit);
-	connection->changed |= code == CTL_OK && strcmp(unit.active_state, "active") != 0;
-	return code;
+	CTL_TRY(systemd_read_unit(connection->names.sync_unit.text, systemd_default_deadline_us(), &unit));
+	connection->changed |= strcmp(unit.active_state, "active") != 0;
+	return CTL_OK;
 }
 
 /* After a failure, sync takes over the debt, so that a correction of the keys starts the service and the units that require it. */
@@ -311,10 +306,8 @@ static int install(struct sync_connection *connection)
 	if (code == CTL_OK)
 		code = prepare(connection);
 	units_set_owed("restart", service, code == CTL_OK ? connection->needs_restart : resumes);
-	if (code == CTL_OK)
-		code = write_drop_ins(connection);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(code);
+	CTL_TRY(write_drop_ins(connection));
 	connection->changed |= connection->needs_restart;
 	if (connection->needs_restart || strcmp(old->sync_unit.text, new->sync_unit.text) != 0)
 		explain_connection(connection);
@@ -327,15 +320,15 @@ static int read_settings(struct sync_connection *connection)
 {
 	const struct ctl *ctl = connection->ctl;
 	struct sync_settings *settings = &connection->settings;
-	int code = sync_settings_read(ctl, ctl->arguments[1], settings);
+	CTL_TRY(sync_settings_read(ctl, ctl->arguments[1], settings));
 	settings->directory = connection->names.directory.text;
 	settings->unit = connection->names.service.text;
 	settings->restarts = ctl->options.restart || settings->format == SYNC_FORMAT_ENV;
-	if (code == CTL_OK && ctl->options.restart && settings->command != NULL)
+	if (ctl->options.restart && settings->command != NULL)
 		return ctl_fail(CTL_USAGE, "give either --restart or a command");
-	if (code == CTL_OK && chdir("/") < 0) /* Relative paths must mean the same here as in the unit. */
+	if (chdir("/") < 0) /* Relative paths must mean the same here as in the unit. */
 		return ctl_fail(CTL_FAILED, "cannot change to the root directory: %s", strerror(errno));
-	return code;
+	return CTL_OK;
 }
 
 /* Looks for the link to /dev/null that `systemctl mask` creates. A query to systemd would load the unit, and systemd would then log an
@@ -372,18 +365,13 @@ int ctl_connect_service(struct ctl *ctl)
 		return sync_list_connections(&ctl->options, ctl->n_arguments > 0 ? ctl->arguments[0] : NULL);
 	if (ctl->options.metrics_path != NULL)
 		return ctl_fail(CTL_USAGE, "--metrics needs --list");
-	int code = begin(ctl, &connection);
-	if (code == CTL_OK)
-		code = read_settings(&connection);
-	if (code == CTL_OK)
-		code = sync_drop_ins_make(&ctl->options, &connection.names, &connection.settings, &connection.new);
-	if (code == CTL_OK)
-		code = sync_check_service(&connection.settings, &connection.parts);
-	if (code == CTL_OK)
-		code = check_not_masked(&connection);
-	if (code == CTL_OK)
-		code = install(&connection);
-	return code == CTL_OK ? report(&connection, string_format("gets its configuration from %s", connection.files.text).text) : code;
+	CTL_TRY(begin(ctl, &connection));
+	CTL_TRY(read_settings(&connection));
+	CTL_TRY(sync_drop_ins_make(&ctl->options, &connection.names, &connection.settings, &connection.new));
+	CTL_TRY(sync_check_service(&connection.settings, &connection.parts));
+	CTL_TRY(check_not_masked(&connection));
+	CTL_TRY(install(&connection));
+	return report(&connection, string_format("gets its configuration from %s", connection.files.text).text);
 }
 
 static void explain_losses(const struct sync_connection *connection)
@@ -400,24 +388,21 @@ int ctl_disconnect_service(struct ctl *ctl)
 {
 	struct sync_connection connection;
 	const struct sync_names *names = &connection.names;
-	int code = begin(ctl, &connection);
-	if (code == CTL_OK)
-		code = units_write_drop_in(names->service.text, SYNC_DROP_IN, "", &connection.changed);
-	if (code == CTL_OK && was_connected(&connection))
-		code = systemctl_sync(&connection, "stop");
-	if (code == CTL_OK)
-		code = sync_detach_target(names->service.text, &connection.changed);
-	if (code == CTL_OK && (connection.changed || was_connected(&connection))) {
+	CTL_TRY(begin(ctl, &connection));
+	CTL_TRY(units_write_drop_in(names->service.text, SYNC_DROP_IN, "", &connection.changed));
+	if (was_connected(&connection))
+		CTL_TRY(systemctl_sync(&connection, "stop"));
+	CTL_TRY(sync_detach_target(names->service.text, &connection.changed));
+	if (connection.changed || was_connected(&connection)) {
 		sync_directory_write_marker(names->directory.text, ""); /* A later connection must not start the service for an old debt. */
 		sync_record_delete(options_for_bridge(&ctl->options), names->service.text);
 	}
 	/* The sync unit's drop-in is deleted last, because was_connected must still be true in a rerun after an interruption. */
-	if (code == CTL_OK)
-		code = units_write_drop_in(names->sync_unit.text, SYNC_DROP_IN, "", &connection.changed);
-	if (code == CTL_OK && !connection.changed)
-		code = sync_check_service_name(names->service.text);
-	if (code != CTL_OK || !connection.changed)
-		return code == CTL_OK ? report(&connection, "is not connected") : code;
+	CTL_TRY(units_write_drop_in(names->sync_unit.text, SYNC_DROP_IN, "", &connection.changed));
+	if (!connection.changed) {
+		CTL_TRY(sync_check_service_name(names->service.text));
+		return report(&connection, "is not connected");
+	}
 	warn_of_turn(&connection);
 	explain_losses(&connection);
 	return report(&connection,

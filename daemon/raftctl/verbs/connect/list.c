@@ -225,15 +225,11 @@ static int show(const struct ctl_options *options, const struct sync_roster *ros
 
 int sync_list_connections(const struct ctl_options *options, const char *prefix)
 {
-	struct sync_roster roster = {0};
-	int code = check_options(options, prefix);
-	if (code == CTL_OK)
-		code = sync_roster_read(options_for_bridge(options), prefix, &roster);
-	if (code == CTL_OK && prefix != NULL && roster.n_rows == 0)
-		code = ctl_fail(CTL_NEGATIVE, "no host has reported a connection with exactly the prefix %s. See 'raftctl connect --list'",
+	CLEANUP(sync_roster_free) struct sync_roster roster = {0};
+	CTL_TRY(check_options(options, prefix));
+	CTL_TRY(sync_roster_read(options_for_bridge(options), prefix, &roster));
+	if (prefix != NULL && roster.n_rows == 0)
+		return ctl_fail(CTL_NEGATIVE, "no host has reported a connection with exactly the prefix %s. See 'raftctl connect --list'",
 				sync_word(prefix).text);
-	if (code == CTL_OK)
-		code = show(options, &roster);
-	sync_roster_free(&roster);
-	return code;
+	return show(options, &roster);
 }

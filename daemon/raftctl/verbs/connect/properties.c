@@ -10,9 +10,7 @@
 /* A service must have one connection, under its own name. An alias also vanishes with `systemctl disable`. */
 static int read_service(const char *service, struct systemd_unit *ret)
 {
-	int code = systemd_read_unit(service, systemd_default_deadline_us(), ret);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(systemd_read_unit(service, systemd_default_deadline_us(), ret));
 	if (ret->id[0] == '\0')
 		return ctl_fail(CTL_USAGE, "%s cannot be checked in a chroot. Run this command on the booted host", service);
 	if (strcmp(ret->load_state, "not-found") == 0)
@@ -74,19 +72,15 @@ static struct fixed_string find_parts(const struct systemd_unit *unit)
 int sync_check_service(const struct sync_settings *settings, struct fixed_string *ret_parts)
 {
 	struct systemd_unit unit;
-	int code = read_service(settings->unit, &unit);
-	if (code == CTL_OK)
-		code = check_can_wait(&unit);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(read_service(settings->unit, &unit));
+	CTL_TRY(check_can_wait(&unit));
 	*ret_parts = strcmp(unit.type, "oneshot") == 0 ? find_parts(&unit) : (struct fixed_string){""};
 	if (!settings->is_rolling)
 		return CTL_OK;
 	if (ret_parts->text[0] != '\0')
 		return ctl_fail(CTL_USAGE, "%s only groups other units, so --rolling cannot tell whether they run. Connect one of them: %s",
 				settings->unit, ret_parts->text);
-	code = sync_check_can_roll(settings);
-	if (code == CTL_OK)
-		warn_of_hidden_failures(settings, &unit);
-	return code;
+	CTL_TRY(sync_check_can_roll(settings));
+	warn_of_hidden_failures(settings, &unit);
+	return CTL_OK;
 }

@@ -25,24 +25,22 @@ static int assume_groups(const char *sync_unit)
 	struct systemd_unit unit;
 	gid_t primary = 0, groups[sizeof unit.supplementary_groups.text / 2];
 	size_t n = 0;
-	int code = systemd_read_unit(sync_unit, systemd_default_deadline_us(), &unit);
-	if (code == CTL_OK && unit.group.text[0] != '\0')
-		code = find_group(&unit, unit.group.text, &primary);
-	for (char *rest = unit.supplementary_groups.text, *name; code == CTL_OK && (name = strtok_r(rest, " ", &rest)) != NULL;)
-		code = find_group(&unit, name, &groups[n++]);
-	if (code == CTL_OK && (setgroups(n, groups) < 0 || setgid(primary) < 0))
+	CTL_TRY(systemd_read_unit(sync_unit, systemd_default_deadline_us(), &unit));
+	if (unit.group.text[0] != '\0')
+		CTL_TRY(find_group(&unit, unit.group.text, &primary));
+	for (char *rest = unit.supplementary_groups.text, *name; (name = strtok_r(rest, " ", &rest)) != NULL;)
+		CTL_TRY(find_group(&unit, name, &groups[n++]));
+	if (setgroups(n, groups) < 0 || setgid(primary) < 0)
 		return ctl_fail(CTL_FAILED, "cannot take the groups of %s: %s", sync_unit, strerror(errno));
-	return code;
+	return CTL_OK;
 }
 
 int sync_assume_access(const char *sync_unit, const struct sync_settings *settings)
 {
 	struct prefix_watch watch = {.bridge = settings->bridge, .prefix = settings->prefix, .connection = {.fd = -1}};
 	struct sync_problem problem;
-	int code = assume_groups(sync_unit);
-	if (code != CTL_OK)
-		return code;
-	code = prefix_watch_await(&watch, settings->bridge.timeout_ms, &problem);
+	CTL_TRY(assume_groups(sync_unit));
+	const int code = prefix_watch_await(&watch, settings->bridge.timeout_ms, &problem);
 	prefix_watch_close(&watch);
 	if (code != CTL_OK && strstr(problem.text, "ERR denied") != NULL)
 		return ctl_fail(CTL_FAILED,

@@ -51,23 +51,16 @@ int ctl_sync(struct ctl *ctl)
 	struct sync_settings settings;
 	struct sync_names names;
 	bool changed = false;
-	int code = sync_settings_read(ctl, ctl->arguments[0], &settings);
-	if (code == CTL_OK)
-		code = read_unit(&ctl->options, &settings);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(sync_settings_read(ctl, ctl->arguments[0], &settings));
+	CTL_TRY(read_unit(&ctl->options, &settings));
 	settings.directory = ctl->arguments[1];
 	adopt_connection(&settings, &names);
-	code = settings.is_rolling ? check_rolling(&ctl->options, &settings) : CTL_OK;
-	if (code == CTL_OK)
-		code = sync_attach_target(&settings);
-	if (code != CTL_OK)
-		return code;
+	if (settings.is_rolling)
+		CTL_TRY(check_rolling(&ctl->options, &settings));
+	CTL_TRY(sync_attach_target(&settings));
 	if (!ctl->options.once)
 		return sync_serve(&settings);
-	code = sync_once(&settings, &changed);
-	if (code == CTL_OK)
-		ctl_print_text(stdout, "OK %s%s/" SYNC_CURRENT " is up to date\n",
-			       changed ? "" : "nothing was changed: ", settings.directory);
-	return code;
+	CTL_TRY(sync_once(&settings, &changed));
+	ctl_print_text(stdout, "OK %s%s/" SYNC_CURRENT " is up to date\n", changed ? "" : "nothing was changed: ", settings.directory);
+	return CTL_OK;
 }

@@ -54,14 +54,13 @@ int sync_settings_read(const struct ctl *ctl, const char *prefix, struct sync_se
 				      .trial_ms = TRIAL_MS_DEFAULT};
 	if (ret->command != NULL && ret->command[0] == NULL)
 		return ctl_fail(CTL_USAGE, "a command must follow --");
-	int code = ctl_check_prefix(prefix);
-	if (code == CTL_OK && options->sync_format != NULL)
-		code = read_format(options->sync_format, &ret->format);
-	if (code == CTL_OK && options->command_timeout != NULL && !read_duration(options->command_timeout, 1, &ret->command_ms))
-		code = ctl_fail(CTL_USAGE, "--command-timeout must be a time such as 30s or 10m, and at most a day");
-	if (code == CTL_OK && options->trial != NULL && !read_duration(options->trial, TRIAL_MS_MIN, &ret->trial_ms))
-		code = ctl_fail(CTL_USAGE, "--trial must be a time such as 30s or 10m, from a second to a day");
-	if (code == CTL_OK)
-		code = sync_permissions_read(options->owner, options->mode, &ret->permissions);
-	return code == CTL_OK && ret->is_rolling ? check_rolling(ret) : code;
+	CTL_TRY(ctl_check_prefix(prefix));
+	if (options->sync_format != NULL)
+		CTL_TRY(read_format(options->sync_format, &ret->format));
+	if (options->command_timeout != NULL && !read_duration(options->command_timeout, 1, &ret->command_ms))
+		return ctl_fail(CTL_USAGE, "--command-timeout must be a time such as 30s or 10m, and at most a day");
+	if (options->trial != NULL && !read_duration(options->trial, TRIAL_MS_MIN, &ret->trial_ms))
+		return ctl_fail(CTL_USAGE, "--trial must be a time such as 30s or 10m, from a second to a day");
+	CTL_TRY(sync_permissions_read(options->owner, options->mode, &ret->permissions));
+	return ret->is_rolling ? check_rolling(ret) : CTL_OK;
 }

@@ -19,14 +19,14 @@ int authors_fetch_keys(struct ctl *ctl, uint64_t member, struct key_view *ret)
 {
 	struct key_view view;
 	*ret = (struct key_view){.list = NULL};
-	int code = ctl_ask(ctl, &(struct ctl_query){.member = member, .type = KV_REQUEST_KEYS, .handles_rejection = true});
-	if (code != CTL_OK || ctl->answer.answer != KV_ANSWER_OK)
-		return code;
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.member = member, .type = KV_REQUEST_KEYS, .handles_rejection = true}));
+	if (ctl->answer.answer != KV_ANSWER_OK)
+		return CTL_OK;
 	if (key_view_decode(ctl->answer.data, ctl->answer.size, &view))
 		*ret = view;
 	else
 		ctl_warn_unread(member, "credentials");
-	return code;
+	return CTL_OK;
 }
 
 static struct author_names find_names(const struct keyring *keys, const uint8_t *author)

@@ -54,13 +54,12 @@ static int merge(void *arg, struct state_reader *reader)
 	difference->apps = &reader->apps;
 	if (reader->source.has_side_keys)
 		return CTL_OK; /* difference_read tries again. */
-	int code = CTL_OK;
-	for (size_t next = 0; code == CTL_OK && (next < file->n_keys || reader->item.key != NULL);) {
+	for (size_t next = 0; next < file->n_keys || reader->item.key != NULL;) {
 		const struct bytes key = {reader->item.key, reader->item.key_size};
 		int order = key.data == NULL ? -1 : next == file->n_keys ? 1 : line_compare(&file->keys[next].key, &key);
 		progress_show("keys compared", next, file->n_keys);
 		if (order < 0) {
-			code = difference->compare(difference, &file->keys[next++], NULL);
+			CTL_TRY(difference->compare(difference, &file->keys[next++], NULL));
 			continue;
 		}
 		struct kv_selector selector = {.key = key.data, .key_size = key.size};
@@ -68,14 +67,14 @@ static int merge(void *arg, struct state_reader *reader)
 			break;
 		const struct bytes target = {selector.key, selector.key_size};
 		if (order > 0 && line_compare(&target, &key) > 0) {
-			code = state_reader_seek(reader, target);
+			CTL_TRY(state_reader_seek(reader, target));
 			continue;
 		}
 		const struct stored_key old = stored_key_of(&reader->item, &(struct side_keys){0});
-		code = difference->compare(difference, order == 0 ? &file->keys[next++] : NULL, &old);
-		code = code == CTL_OK ? state_reader_next(reader) : code;
+		CTL_TRY(difference->compare(difference, order == 0 ? &file->keys[next++] : NULL, &old));
+		CTL_TRY(state_reader_next(reader));
 	}
-	return code;
+	return CTL_OK;
 }
 
 static struct bytes common_prefix(struct bytes a, struct bytes b)
@@ -102,10 +101,9 @@ int difference_read(struct difference *difference)
 {
 	const uint64_t deadline_us = ctl_deadline_us(difference->ctl);
 	struct selection *selection = &difference->selection;
-	int code = selection_init(selection, difference->file, (struct bytes[]){difference->prefix, difference->second_prefix}, 2);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(selection_init(selection, difference->file, (struct bytes[]){difference->prefix, difference->second_prefix}, 2));
 	difference->range = range_of(selection);
+	int code;
 	do
 		code = state_read_selected(difference->ctl, selection, difference->range, merge, difference);
 	while (code == CTL_OK && difference->source.has_side_keys && ctl_pause(deadline_us));

@@ -158,8 +158,8 @@ static int submit(struct ctl *ctl, struct change_batch *batch)
 {
 	struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = batch->steps, .n_steps = batch->n_changes};
 	ctl->deadline_us = ctl_deadline_us(ctl);
-	int code = ctl_submit(ctl, &call, receive_outcome, batch);
-	return code != CTL_OK ? code : batch->code;
+	CTL_TRY(ctl_submit(ctl, &call, receive_outcome, batch));
+	return batch->code;
 }
 
 static int write_batches(struct difference *difference, struct change_batch *batch)
@@ -193,15 +193,12 @@ static int write_batches(struct difference *difference, struct change_batch *bat
 int difference_apply(struct difference *difference)
 {
 	for (unsigned tries = 1; tries <= TRIES; tries++) {
-		int code = difference_read(difference);
-		if (code == CTL_OK)
-			code = difference_check_size(difference);
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(difference_read(difference));
+		CTL_TRY(difference_check_size(difference));
 		struct change_batch *batch = batch_new(difference);
 		batch->is_atomic = count_transactions(difference) <= 1;
 		batch->insists = (tries == TRIES || !batch->is_atomic) && difference->overrides_writes != NULL;
-		code = write_batches(difference, batch);
+		const int code = write_batches(difference, batch);
 		bool is_rejected = batch->is_rejected;
 		free(batch);
 		if (!is_rejected)

@@ -93,9 +93,7 @@ static int fetch_page(struct dump_command *dump, bool *ret_changed)
 					.handles_rejection = true};
 	const struct kv_answer_body *answer = &dump->ctl->answer;
 	struct kv_dump_page page;
-	int code = ctl_ask(dump->ctl, &query);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_ask(dump->ctl, &query));
 	*ret_changed = dump->begun && answer->answer == KV_ANSWER_NOT_FOUND;
 	if (*ret_changed)
 		return CTL_OK;
@@ -168,10 +166,9 @@ static int write_range(struct dump_command *dump, struct state_reader *reader, s
 static int write_selected(void *arg, struct state_reader *reader)
 {
 	struct dump_command *dump = arg;
-	int code = CTL_OK;
-	for (size_t k = 0; code == CTL_OK && k < dump->ranges.n; k++)
-		code = write_range(dump, reader, dump->ranges.prefixes[k]);
-	return code;
+	for (size_t k = 0; k < dump->ranges.n; k++)
+		CTL_TRY(write_range(dump, reader, dump->ranges.prefixes[k]));
+	return CTL_OK;
 }
 
 /* The arguments are FILE and an optional PREFIX. */
@@ -183,11 +180,9 @@ static int dump_backup(struct ctl *ctl)
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "the dump of a member takes no prefix and no backup. Use 'raftctl export PREFIX', or leave out "
 					   "--id to dump a backup");
-	int code = ctl_read_backup(ctl->arguments[0], &header, &store);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_read_backup(ctl->arguments[0], &header, &store));
 	key_ranges_init(&dump.ranges, ctl->n_arguments > 1 ? ctl->arguments[1] : "");
-	code = state_read_store(store, (struct state_source){0}, dump.ranges.prefixes[0], write_selected, &dump);
+	const int code = state_read_store(store, (struct state_source){0}, dump.ranges.prefixes[0], write_selected, &dump);
 	if (dump.n_locks > 0)
 		ctl_note("left out locks, which belong to the clients that held them: %llu. --revisions shows them",
 			 (unsigned long long)dump.n_locks);

@@ -159,9 +159,10 @@ static int compare_key(struct difference *difference, const struct file_key *lin
 	struct file_key wanted = line != NULL ? *line : absent;
 	wanted.deadline = keeps_ttl ? present->deadline : wanted.deadline;
 	wanted.time = keeps_ttl ? present->time : wanted.time;
-	int code = line != NULL ? check_line(edit, line, !keeps_ttl) : CTL_OK;
-	if (code != CTL_OK || (line != NULL && old != NULL && !old->is_ephemeral && is_same(&wanted, present)))
-		return code;
+	if (line != NULL)
+		CTL_TRY(check_line(edit, line, !keeps_ttl));
+	if (line != NULL && old != NULL && !old->is_ephemeral && is_same(&wanted, present))
+		return CTL_OK;
 	original = original != NULL ? original : &absent;
 	enum change_kind kind = CHANGE_WRITE;
 	if (old != NULL && old->is_held)
@@ -181,12 +182,11 @@ static int reject_conflicts(struct difference *difference)
 static int edit_once(struct edit_command *edit)
 {
 	key_file_free(&edit->edited);
-	int code = run_editor(edit);
-	if (code == CTL_OK)
-		code = key_file_read(&edit->edited, edit->path.text);
-	if (code == CTL_OK && edit->edited.n_keys == 0 && !edit->edited.is_export)
+	CTL_TRY(run_editor(edit));
+	CTL_TRY(key_file_read(&edit->edited, edit->path.text));
+	if (edit->edited.n_keys == 0 && !edit->edited.is_export)
 		return key_file_reject(&edit->edited, NULL, "the file is empty. To delete all keys, keep its first and last line");
-	return code == CTL_OK ? difference_read(&edit->difference) : code;
+	return difference_read(&edit->difference);
 }
 
 static int edit_and_write(struct edit_command *edit)
@@ -204,24 +204,20 @@ static int edit_and_write(struct edit_command *edit)
 		return CTL_OK;
 	}
 	difference_print(difference);
-	code = asks ? difference_check_size(difference) : CTL_OK;
-	if (code != CTL_OK)
-		return code;
+	if (asks)
+		CTL_TRY(difference_check_size(difference));
 	if (asks && !confirm(edit, "Write these changes?"))
 		return ctl_fail(CTL_NEGATIVE, "the changes were not confirmed; a script needs --yes. Nothing was changed");
-	code = difference_apply(difference);
-	if (code == CTL_OK)
-		printf("OK revision %" PRIu64 ", %zu added, %zu changed, %zu deleted\n", difference->source.revision, difference->n_added,
-		       difference->n_changed, difference->n_deleted);
-	return code;
+	CTL_TRY(difference_apply(difference));
+	printf("OK revision %" PRIu64 ", %zu added, %zu changed, %zu deleted\n", difference->source.revision, difference->n_added,
+	       difference->n_changed, difference->n_deleted);
+	return CTL_OK;
 }
 
 static int edit_in_file(struct edit_command *edit)
 {
-	int code = write_original(edit);
-	if (code != CTL_OK)
-		return code;
-	code = edit_and_write(edit);
+	CTL_TRY(write_original(edit));
+	const int code = edit_and_write(edit);
 	if (code == CTL_OK)
 		(void)unlink(edit->path.text);
 	else

@@ -108,11 +108,11 @@ static int print_output(const struct export_command *command)
 static int export_state(void *arg, struct state_reader *reader)
 {
 	struct export_command *command = arg;
-	int code = begin_output(command, &reader->source);
+	CTL_TRY(begin_output(command, &reader->source));
 	command->omitted.n = 0;
-	for (size_t k = 0; code == CTL_OK && k < command->ranges.n; k++)
-		code = stored_keys_export(reader, command->ranges.prefixes[k], &command->omitted, write_key, command);
-	return code;
+	for (size_t k = 0; k < command->ranges.n; k++)
+		CTL_TRY(stored_keys_export(reader, command->ranges.prefixes[k], &command->omitted, write_key, command));
+	return CTL_OK;
 }
 
 /* Prints the command that exports an omitted cache from the same member or backup. It names the revision, because a relative time
@@ -162,11 +162,10 @@ static int check_reach(const struct replay *replay, struct history_point point)
 static int export_replayed(void *arg, struct replay *replay)
 {
 	struct export_command *command = arg;
-	int code = check_reach(replay, command->point);
-	bool is_time = command->point.time_ms != UINT64_MAX;
-	if (code == CTL_OK)
-		code = is_time ? replay_run_to_time(replay, command->point.time_ms) : replay_run(replay, command->point, NULL, NULL);
-	return code == CTL_OK ? export_store(command, replay, replay->revision) : code;
+	CTL_TRY(check_reach(replay, command->point));
+	const bool is_time = command->point.time_ms != UINT64_MAX;
+	CTL_TRY(is_time ? replay_run_to_time(replay, command->point.time_ms) : replay_run(replay, command->point, NULL, NULL));
+	return export_store(command, replay, replay->revision);
 }
 
 static int export_past(struct export_command *command)
@@ -216,9 +215,8 @@ static int export_next_entry(void *arg, struct state_reader *before)
 {
 	struct deletion *deletion = arg;
 	deletion->before = before;
-	int code =
-		replay_run(deletion->replay, (struct history_point){deletion->replay->revision + 1, UINT64_MAX}, visit_changes, deletion);
-	return code == CTL_OK ? deletion->code : code;
+	CTL_TRY(replay_run(deletion->replay, (struct history_point){deletion->replay->revision + 1, UINT64_MAX}, visit_changes, deletion));
+	return deletion->code;
 }
 
 static int export_deletion(struct export_command *command, struct replay *replay, uint64_t revision)
@@ -228,28 +226,27 @@ static int export_deletion(struct export_command *command, struct replay *replay
 		return ctl_fail(CTL_USAGE, "--deleted-at %" PRIu64 ": the newest revision is %" PRIu64, revision, replay->status.commit);
 	if (source.revision < replay->base.revision)
 		return fail_beyond_history(replay, string_format("--deleted-at %" PRIu64, revision).text);
-	int code = replay->revision == replay->base.revision ? begin_output(command, &source) : CTL_OK;
-	if (code == CTL_OK)
-		code = replay_run(replay, (struct history_point){source.revision, UINT64_MAX}, NULL, NULL);
+	if (replay->revision == replay->base.revision)
+		CTL_TRY(begin_output(command, &source));
+	CTL_TRY(replay_run(replay, (struct history_point){source.revision, UINT64_MAX}, NULL, NULL));
 	struct deletion deletion = {.command = command, .replay = replay};
-	return code == CTL_OK ? state_read_store(replay->store, source, command->prefix, export_next_entry, &deletion) : code;
+	return state_read_store(replay->store, source, command->prefix, export_next_entry, &deletion);
 }
 
 static int export_deletions(void *arg, struct replay *replay)
 {
 	const char *at = replay->ctl->options.deleted_at;
 	uint64_t revision = 0, previous = 0;
-	int code = CTL_OK;
 	kv_changes_loaded(replay->store, replay->base.revision);
 	do {
 		const struct bytes word = {(const uint8_t *)at, strcspn(at, ",")};
 		if (!line_read_u64(&word, &revision) || revision <= previous)
 			return ctl_fail(CTL_USAGE, "--deleted-at needs revisions in ascending order, such as 812,815");
-		code = export_deletion(arg, replay, revision);
+		CTL_TRY(export_deletion(arg, replay, revision));
 		previous = revision;
 		at += word.size;
-	} while (code == CTL_OK && *at++ == ',');
-	return code;
+	} while (*at++ == ',');
+	return CTL_OK;
 }
 
 /* The command ------------------------------------------------------------------------------------------ */
@@ -267,15 +264,14 @@ static int export_backup(struct export_command *command)
 int ctl_export(struct ctl *ctl)
 {
 	struct export_command command = {.ctl = ctl, .prefix = bytes_of(ctl->arguments[0])};
-	int code = ctl_check_prefix(ctl->arguments[0]);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_check_prefix(ctl->arguments[0]));
 	if (ctl->options.at != NULL && ctl->options.deleted_at != NULL)
 		return ctl_fail(CTL_USAGE, "--at and --deleted-at contradict each other. Leave out one of them");
 	command.file = tmpfile();
 	if (command.file == NULL)
 		return fail_temporary_file();
 	key_ranges_init(&command.ranges, ctl->arguments[0]);
+	int code;
 	if (ctl->options.at != NULL)
 		code = export_past(&command);
 	else if (ctl->options.deleted_at != NULL)

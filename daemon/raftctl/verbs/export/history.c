@@ -174,14 +174,12 @@ int ctl_history(struct ctl *ctl)
 {
 	const char *key = ctl->arguments[0];
 	struct history history = {.key = bytes_of(key)};
-	int code = ctl->options.prefix ? ctl_check_prefix(key) : ctl_check_key(key);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl->options.prefix ? ctl_check_prefix(key) : ctl_check_key(key));
 	if (ctl->options.prefix)
 		history.databases = databases_folder_beside(key);
-	code = replay_with(ctl, print_history, &history);
-	if (code == CTL_OK && history.has_database_changes)
+	CTL_TRY(replay_with(ctl, print_history, &history));
+	if (history.has_database_changes)
 		ctl_note("Redis databases of this prefix have changed, too. To see those changes, run the command with the prefix %s",
 			 shell_quote(history.databases.text).text);
-	return code;
+	return CTL_OK;
 }

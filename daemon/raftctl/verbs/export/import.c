@@ -306,8 +306,8 @@ static int check_changes(const struct import *import)
 
 static int review(struct difference *difference)
 {
-	int code = find_later_changes(difference);
-	return code == CTL_OK && !difference->ctl->options.dry_run ? check_changes(difference->arg) : code;
+	CTL_TRY(find_later_changes(difference));
+	return difference->ctl->options.dry_run ? CTL_OK : check_changes(difference->arg);
 }
 
 /* Running the command --------------------------------------------------------------------------------- */
@@ -346,15 +346,13 @@ static void print_notes(const struct import *import)
 static int run_dry(struct import *import)
 {
 	struct difference *difference = &import->difference;
-	int code = difference_read(difference);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(difference_read(difference));
 	difference_print(difference);
 	print_notes(import);
 	ctl_note("dry run: %zu to add, %zu to change, %zu to delete. Nothing was changed", difference->n_added, difference->n_changed,
 		 difference->n_deleted);
-	code = check_changes(import);
-	return code == CTL_OK ? difference_check_size(difference) : code;
+	CTL_TRY(check_changes(import));
+	return difference_check_size(difference);
 }
 
 /* Counts the file's keys that the store had already. A skipped key is not among them. */

@@ -75,14 +75,13 @@ static int read_page(struct log_search *search)
 	struct request_call call = {.kind = REQUEST_READ, .type = KV_REQUEST_WATCH, .value = {body, kv_watch_size(&search->watch)}};
 	kv_watch_encode(body, &search->watch);
 	ctl->deadline_us = ctl_deadline_us(ctl);
-	int code = ctl_connect(ctl, 0);
-	if (code == CTL_OK)
-		code = ctl_submit(ctl, &call, receive_page, search);
-	if (code == CTL_OK && !search->has_page)
+	CTL_TRY(ctl_connect(ctl, 0));
+	CTL_TRY(ctl_submit(ctl, &call, receive_page, search));
+	if (!search->has_page)
 		return ctl_fail(CTL_TIMEOUT, "no leader replied in time. Run 'raftctl status'. Nothing was changed");
-	if (code == CTL_OK && !search->is_complete)
+	if (!search->is_complete)
 		search->is_complete = read_page_elsewhere(search);
-	return code;
+	return CTL_OK;
 }
 
 int later_changes_mark(struct difference *difference, uint64_t revision, bool *ret_is_complete)

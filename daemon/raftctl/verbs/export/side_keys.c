@@ -111,14 +111,13 @@ static int by_name(const void *first, const void *second)
 static int read_range(struct side_keys *side_keys, struct state_reader *reader, struct bytes prefix)
 {
 	const struct kv_item *item = &reader->item;
-	int code = state_reader_seek(reader, prefix);
-	while (code == CTL_OK && key_has_prefix(item->key, item->key_size, prefix)) {
-		code = add(side_keys, (struct bytes){item->key, item->key_size}, (struct bytes){item->value, item->value_size},
-			   item->revision);
-		if (code == CTL_OK)
-			code = state_reader_next(reader);
+	CTL_TRY(state_reader_seek(reader, prefix));
+	while (key_has_prefix(item->key, item->key_size, prefix)) {
+		CTL_TRY(add(side_keys, (struct bytes){item->key, item->key_size}, (struct bytes){item->value, item->value_size},
+			    item->revision));
+		CTL_TRY(state_reader_next(reader));
 	}
-	return code;
+	return CTL_OK;
 }
 
 int side_keys_read(struct side_keys *side_keys, struct state_reader *reader, struct bytes prefix)

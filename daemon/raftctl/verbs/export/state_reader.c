@@ -33,14 +33,12 @@ static int fetch_page(struct state_reader *reader, struct bytes key, bool after)
 {
 	const struct kv_answer_body *answer = &reader->ctl->answer;
 	reader->item.key = NULL;
-	int code = request_page(reader, key, after);
+	CTL_TRY(request_page(reader, key, after));
 	/* A member of release 1.1 knows no selectors. It rejects the first request, whose key does not point into a reply. */
-	if (code == CTL_OK && answer->answer == KV_ANSWER_BAD_REQUEST && reader->selection != NULL && reader->source.revision == 0) {
+	if (answer->answer == KV_ANSWER_BAD_REQUEST && reader->selection != NULL && reader->source.revision == 0) {
 		reader->selection = NULL;
-		code = request_page(reader, key, after);
+		CTL_TRY(request_page(reader, key, after));
 	}
-	if (code != CTL_OK)
-		return code;
 	if (answer->answer != KV_ANSWER_OK && answer->answer != KV_ANSWER_NOT_FOUND)
 		return ctl_rejected(reader->ctl);
 	if (answer->answer == KV_ANSWER_OK && !kv_dump_page_decode(answer->data, answer->size, &reader->page))
@@ -92,11 +90,9 @@ int state_reader_next(struct state_reader *reader)
 
 int state_reader_seek(struct state_reader *reader, struct bytes key)
 {
-	int code = CTL_OK;
-	while (code == CTL_OK && reader->item.key != NULL &&
-	       line_compare(&(struct bytes){reader->item.key, reader->item.key_size}, &key) < 0)
-		code = reader->page.items_size == 0 && reader->page.more ? move_to(reader, key, false) : state_reader_next(reader);
-	return code;
+	while (reader->item.key != NULL && line_compare(&(struct bytes){reader->item.key, reader->item.key_size}, &key) < 0)
+		CTL_TRY(reader->page.items_size == 0 && reader->page.more ? move_to(reader, key, false) : state_reader_next(reader));
+	return CTL_OK;
 }
 
 /* A member frees the state soon after it has sent the last page, so the reader asks for the empty page after the largest possible key. */
@@ -112,9 +108,7 @@ static int release_state(struct state_reader *reader)
 static int describe_source(struct ctl *ctl, struct state_source *source)
 {
 	struct kv_member_status status;
-	int code = ctl_ask(ctl, &(struct ctl_query){.member = source->member, .type = KV_REQUEST_STATUS});
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_ask(ctl, &(struct ctl_query){.member = source->member, .type = KV_REQUEST_STATUS}));
 	if (!kv_status_decode(ctl->answer.data, ctl->answer.size, &status))
 		return ctl_unreadable_answer();
 	source->cluster = status.identity;
@@ -131,9 +125,9 @@ static int fetch_apps(struct state_reader *reader)
 	uint8_t body[KV_APP_TABLE_EXTENDED_BODY_SIZE] = {0}; /* The body begins with the version of the empty table. */
 	put_le64(body + sizeof(uint64_t), KV_APP_TABLE_EXTENDED_STALE);
 	const struct ctl_query query = {.member = reader->source.member, .type = KV_REQUEST_APP_TABLE, .body = body, .size = sizeof body};
-	int code = ctl_ask(ctl, &query);
-	if (code != CTL_OK || ctl->answer.size == 0)
-		return code;
+	CTL_TRY(ctl_ask(ctl, &query));
+	if (ctl->answer.size == 0)
+		return CTL_OK;
 	return kv_extended_apps_decode(ctl->answer.data, ctl->answer.size, &reader->apps) ? CTL_OK : ctl_unreadable_answer();
 }
 

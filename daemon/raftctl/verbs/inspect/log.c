@@ -265,19 +265,15 @@ static bool print_page(struct log_view *view, struct kv_log_page *page)
 static int log_of_member(struct ctl *ctl, struct log_view *view)
 {
 	struct kv_member_status status;
-	int code = ctl_ask_status(ctl, &status);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_ask_status(ctl, &status));
 	if (!choose_range(view, &ctl->options, &(struct extent){.first = status.first, .last = status.last}))
 		return CTL_OK;
 	while (view->next <= view->last && ferror(stdout) == 0) {
 		uint8_t body[KV_LOG_BODY_SIZE];
 		uint64_t left = view->last - view->next + 1;
 		kv_log_encode(body, view->next, left < KV_LOG_PAGE_ENTRIES ? (uint32_t)left : KV_LOG_PAGE_ENTRIES);
-		code = ctl_ask(ctl,
-			       &(struct ctl_query){.member = ctl->options.id, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body});
-		if (code != CTL_OK)
-			return code;
+		CTL_TRY(ctl_ask(ctl,
+				&(struct ctl_query){.member = ctl->options.id, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body}));
 		struct kv_log_page page;
 		bool good = kv_log_page_decode(ctl->answer.data, ctl->answer.size, &page);
 		if (good && page.count == 0 && page.last < view->next) {
@@ -302,14 +298,12 @@ static int log_by_directory(struct ctl *ctl, struct log_view *view)
 	uint64_t id = ctl_data_owner(ctl);
 	if (id == 0)
 		return CTL_USAGE;
-	int code = ctl_data_open(ctl, ctl->options.data, id, &storage, &state);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_data_open(ctl, ctl->options.data, id, &storage, &state));
 	if (state.torn_bytes > 0)
 		ctl_note("the last write was never completed: %" PRIu64 " bytes at the end are skipped (%s)", state.torn_bytes,
 			 state.torn_where);
 	const struct extent log = {.first = state.base_index + 1, .last = state.last_index, .term_before = state.base_term};
-	code = other_program_detect(storage, &state, &view->is_of_other_program);
+	int code = other_program_detect(storage, &state, &view->is_of_other_program);
 	if (code == CTL_OK && choose_range(view, &ctl->options, &log))
 		code = ctl_data_walk(storage, view->next, view->last, print_entry, view);
 	storage_free(storage);

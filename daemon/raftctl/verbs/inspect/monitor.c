@@ -35,10 +35,9 @@ static const struct port_kind monitoring_port = {
 static int set_early_start(struct ctl *ctl, const char *text)
 {
 	static const char *const sockets[] = {"raft-bridge.socket", "raft-http.socket", "raft-http@.socket"};
-	int code = CTL_OK;
-	for (size_t k = 0; code == CTL_OK && k < sizeof sockets / sizeof *sockets; k++)
-		code = units_write_drop_in(sockets[k], DROP_IN, text, &ctl->changed);
-	return code;
+	for (size_t k = 0; k < sizeof sockets / sizeof *sockets; k++)
+		CTL_TRY(units_write_drop_in(sockets[k], DROP_IN, text, &ctl->changed));
+	return CTL_OK;
 }
 
 /* A program whose socket the operator has stopped stays down. A failure is ignored here, because check_target reports it. */
@@ -111,13 +110,9 @@ static int open_port(struct ctl *ctl, const struct systemd_unit *unit, const str
 
 static int turn_on(struct ctl *ctl, const struct systemd_unit *unit, struct config_listen *address)
 {
-	int code = ctl_read_config(ctl);
-	if (code == CTL_OK)
-		code = open_port(ctl, unit, address);
-	if (code == CTL_OK)
-		code = set_early_start(ctl, START_WITH_SOCKET);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_read_config(ctl));
+	CTL_TRY(open_port(ctl, unit, address));
+	CTL_TRY(set_early_start(ctl, START_WITH_SOCKET));
 	if (!port_serves(address, "/targets"))
 		return ctl_fail(CTL_FAILED, "the port does not reply at %s. See 'systemctl status raft-monitor.service " SOCKET_UNIT "'",
 				config_address_format(address).text);
@@ -129,14 +124,12 @@ static int turn_on(struct ctl *ctl, const struct systemd_unit *unit, struct conf
 static int turn_off(struct ctl *ctl, const struct systemd_unit *unit)
 {
 	ctl->changed = strcmp(unit->active_state, "inactive") != 0 || path_exists(string_format(ENABLED_LINK));
-	int code = units_run("systemctl", (const char *[]){"disable", "--quiet", "--now", SOCKET_UNIT, NULL});
-	if (code == CTL_OK)
-		code = units_run("systemctl", (const char *[]){"stop", "raft-monitor.service", NULL});
-	if (code == CTL_OK) /* A unit that stays failed would make `health` warn. A pattern also succeeds if no unit is loaded. */
-		code = units_run("systemctl", (const char *[]){"reset-failed", "raft-monitor.s*", NULL});
-	if (code == CTL_OK)
-		code = units_write_drop_in(SOCKET_UNIT, DROP_IN, "", &ctl->changed);
-	return code == CTL_OK ? set_early_start(ctl, "") : code;
+	CTL_TRY(units_run("systemctl", (const char *[]){"disable", "--quiet", "--now", SOCKET_UNIT, NULL}));
+	CTL_TRY(units_run("systemctl", (const char *[]){"stop", "raft-monitor.service", NULL}));
+	/* A unit that stays failed would make `health` warn. A pattern also succeeds if no unit is loaded. */
+	CTL_TRY(units_run("systemctl", (const char *[]){"reset-failed", "raft-monitor.s*", NULL}));
+	CTL_TRY(units_write_drop_in(SOCKET_UNIT, DROP_IN, "", &ctl->changed));
+	return set_early_start(ctl, "");
 }
 
 static int read_socket_unit(const struct ctl *ctl, struct systemd_unit *ret)
@@ -144,11 +137,12 @@ static int read_socket_unit(const struct ctl *ctl, struct systemd_unit *ret)
 	if (geteuid() != 0)
 		return ctl_fail(CTL_FAILED, "this command changes units of systemd. Run it as root");
 	const bool has_systemd = path_exists(string_format(UNITS_RUNTIME_FOLDER));
-	const int code = has_systemd ? systemd_read_unit(SOCKET_UNIT, ctl_deadline_us(ctl), ret) : CTL_OK;
-	if (code == CTL_OK && (!has_systemd || strcmp(ret->load_state, "not-found") == 0))
+	if (has_systemd)
+		CTL_TRY(systemd_read_unit(SOCKET_UNIT, ctl_deadline_us(ctl), ret));
+	if (!has_systemd || strcmp(ret->load_state, "not-found") == 0)
 		return ctl_fail(CTL_FAILED, "this command needs systemd and the unit " SOCKET_UNIT ". Without them, see \"A port for each "
 					    "program\" in raft-kv-metrics(7)");
-	return code;
+	return CTL_OK;
 }
 
 static void report(struct ctl *ctl, const struct config_listen *address)
@@ -173,14 +167,12 @@ int ctl_monitor(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "this command monitors the installed programs. Leave out --config");
 	if (ctl->options.off && (ctl->n_arguments > 0 || ctl->options.open_to_network))
 		return ctl_fail(CTL_USAGE, "--off takes no address, and no --open-to-network");
-	int code = ctl->options.off ? CTL_OK : choose_address(ctl, &address);
-	if (code == CTL_OK)
-		code = read_socket_unit(ctl, &unit);
-	if (code == CTL_OK)
-		code = ctl->options.off ? turn_off(ctl, &unit) : turn_on(ctl, &unit, &address);
-	if (code == CTL_OK)
-		report(ctl, &address);
-	return code;
+	if (!ctl->options.off)
+		CTL_TRY(choose_address(ctl, &address));
+	CTL_TRY(read_socket_unit(ctl, &unit));
+	CTL_TRY(ctl->options.off ? turn_off(ctl, &unit) : turn_on(ctl, &unit, &address));
+	report(ctl, &address);
+	return CTL_OK;
 }
 
 int ctl_serve_metrics(struct ctl *ctl)

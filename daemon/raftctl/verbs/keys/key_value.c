@@ -143,12 +143,12 @@ static int check_ttl(const char *ttl)
 static int check_ttls(const struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
-	int code = check_ttl(is(client, "expire") ? ctl->arguments[1] : ctl->options.ttl);
-	for (int at = 0; code == CTL_OK && is(client, "txn") && at < ctl->n_arguments;) {
+	CTL_TRY(check_ttl(is(client, "expire") ? ctl->arguments[1] : ctl->options.ttl));
+	for (int at = 0; is(client, "txn") && at < ctl->n_arguments;) {
 		int argument = next_operation(ctl, &at).ttl;
-		code = check_ttl(argument != 0 ? ctl->arguments[argument] : NULL);
+		CTL_TRY(check_ttl(argument != 0 ? ctl->arguments[argument] : NULL));
 	}
-	return code;
+	return CTL_OK;
 }
 
 static int check_delete(const struct ctl *ctl)
@@ -426,11 +426,11 @@ static int check_neighbours(struct key_value_client *client)
 	if (client->ctl->options.yes || size == 0 || size == KV_KEY_SIZE_MAX || prefix[size - 1] == '/')
 		return CTL_OK;
 	const struct fixed_string folder = string_format("%s/", prefix);
-	int code = line_client_count(&client->line, folder.text, &n_in_folder);
-	if (code == CTL_OK && n_in_folder > 0)
-		code = line_client_count(&client->line, prefix, &n_all);
-	if (code != CTL_OK || n_all <= n_in_folder)
-		return code;
+	CTL_TRY(line_client_count(&client->line, folder.text, &n_in_folder));
+	if (n_in_folder > 0)
+		CTL_TRY(line_client_count(&client->line, prefix, &n_all));
+	if (n_all <= n_in_folder)
+		return CTL_OK;
 	return ctl_fail(CTL_USAGE,
 			"the prefix has no slash at its end, so it also matches %" PRIu64 " %s outside the folder %s. Add the slash, or "
 			"add --yes to delete all of them. Nothing was changed",
@@ -552,17 +552,14 @@ static int run(struct key_value_client *client)
 		return line_client_reject_id();
 	if (ctl->options.id != 0 && !ctl->options.stale)
 		return ctl_fail(CTL_USAGE, "this command goes to the leader. Leave out --id, which only a stale read (-s) accepts");
-	int code = check_ttls(client);
-	if (code == CTL_OK)
-		code = is(client, "delete") ? check_delete(ctl) : read_input(client);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(check_ttls(client));
+	CTL_TRY(is(client, "delete") ? check_delete(ctl) : read_input(client));
 	if (ctl->options.dry_run)
 		return print_deletable(client);
 	if (is(client, "txn"))
 		return print_transaction(client);
-	if (is(client, "delete") && ctl->options.prefix && (code = check_neighbours(client)) != CTL_OK)
-		return code;
+	if (is(client, "delete") && ctl->options.prefix)
+		CTL_TRY(check_neighbours(client));
 	return is(client, "scan") || is(client, "range") ? print_range(client) : print_single(client);
 }
 

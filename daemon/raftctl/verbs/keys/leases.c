@@ -134,9 +134,7 @@ static int print_list(struct lease_client *client, const char *command, const ch
 static int run_change(struct lease_client *client, const char *command)
 {
 	const struct ctl *ctl = client->ctl;
-	int code = ask(client, command);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ask(client, command));
 	if (client->reply.kind == REPLY_MISMATCH)
 		return ctl_fail(CTL_NEGATIVE, "%s exists already, as a lease or as a key. Choose another name",
 				quote_argument(client, 0).text);
@@ -150,9 +148,7 @@ static int run_change(struct lease_client *client, const char *command)
 /* The first call sets *id. The anchor's revision does not identify a lease, because its value can be changed. */
 static int check_same_lease(struct lease_client *client, uint64_t *id)
 {
-	int code = ask(client, "inspect");
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ask(client, "inspect"));
 	if (client->reply.details.attributes.attachment != KV_ATTACH_ANCHOR)
 		return no_lease(client);
 	if (*id != 0 && *id != client->reply.details.lease)
@@ -231,20 +227,18 @@ static int print_leased_key(struct lease_client *client)
 
 static int run_show(struct lease_client *client, const char *command)
 {
-	int code = ask(client, command);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ask(client, command));
 	if (client->reply.details.attributes.attachment != KV_ATTACH_ANCHOR || client->reply.details.lease_left_ms == 0)
 		return no_lease(client);
 	begin_lease(client);
 	if (client->ctl->options.json)
 		json_begin_array(&client->json, "keys");
-	code = for_each(client, "lease keys", client->ctl->arguments[0], print_leased_key);
-	if (code == CTL_OK && client->ctl->options.json) {
+	CTL_TRY(for_each(client, "lease keys", client->ctl->arguments[0], print_leased_key));
+	if (client->ctl->options.json) {
 		json_end_array(&client->json);
 		ctl_json_end(&client->json);
 	}
-	return code;
+	return CTL_OK;
 }
 
 static int run_with_client(struct ctl *ctl, int (*run)(struct lease_client *client, const char *command), const char *command)

@@ -425,16 +425,14 @@ int ctl_lock(struct ctl *ctl)
 	const sigset_t deferred = command_signals();
 	bool has_command = ctl->program != NULL;
 	sigset_t before;
-	int code = ctl_check_key(lock.key);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(ctl_check_key(lock.key));
 	if (lock.value == NULL && !make_unique_value(&lock))
 		return ctl_fail(CTL_FAILED, "cannot get random bytes for the key's value: %s; give one with --value", strerror(errno));
 	void (*on_pipe)(int) = signal(SIGPIPE, SIG_IGN);
 	(void)sigprocmask(SIG_BLOCK, has_command ? &deferred : NULL, &before);
 	if (getpid() == 1)
 		handle_as_process_one();
-	code = acquire(&lock);
+	int code = acquire(&lock);
 	if (code == CTL_OK)
 		code = confirm_first(&lock);
 	if (code == CTL_OK) {

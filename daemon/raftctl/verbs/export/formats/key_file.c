@@ -241,10 +241,8 @@ static int read_text(struct key_file *file, const char *path)
 	int code = read_all(file, input);
 	if (!is_stdin)
 		(void)fclose(input); /* The file was only read, so an error does not matter. */
-	if (code == CTL_OK)
-		code = key_file_normalize(file);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(code);
+	CTL_TRY(key_file_normalize(file));
 	if (ends_with_failure(file))
 		return key_file_reject(file, NULL, "the raftctl command that wrote it has failed. Correct that error, and export again");
 	file->is_blank = strspn((const char *)file->text, " \t\n") == file->size;
@@ -253,10 +251,10 @@ static int read_text(struct key_file *file, const char *path)
 
 int key_file_read(struct key_file *file, const char *path)
 {
-	int code = file->format == KEY_FILE_DIRECTORY ? key_file_read_directory(file, path) : read_text(file, path);
-	if (code == CTL_OK && file->arrays != NULL)
+	CTL_TRY(file->format == KEY_FILE_DIRECTORY ? key_file_read_directory(file, path) : read_text(file, path));
+	if (file->arrays != NULL)
 		qsort(file->arrays->keys, file->arrays->n_keys, sizeof *file->arrays->keys, by_key);
-	return code == CTL_OK ? sort_keys(file) : code;
+	return sort_keys(file);
 }
 
 void key_file_free(struct key_file *file)

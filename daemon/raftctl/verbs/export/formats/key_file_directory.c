@@ -63,16 +63,16 @@ static int visit_file(struct directory_walk *walk, const FTSENT *entry)
 	if (entry->fts_info != FTS_F)
 		return key_file_reject(file, &key, "a socket, pipe or device cannot become a key. Move it out of the directory");
 	key.value.size = (size_t)entry->fts_statp->st_size;
-	int code = key_file_check_sizes(file, &key);
+	CTL_TRY(key_file_check_sizes(file, &key));
 	walk->n_files++;
 	walk->size += key.key.size + key.value.size;
-	if (code == CTL_OK && walk->size > KEY_FILE_SIZE_MAX)
+	if (walk->size > KEY_FILE_SIZE_MAX)
 		return key_file_too_large(file);
-	if (code != CTL_OK || !walk->reads_files)
-		return code;
+	if (!walk->reads_files)
+		return CTL_OK;
 	key.key = key_file_copy(file, key.key);
-	code = read_value(file, entry, &key);
-	return code == CTL_OK ? key_file_add(file, &key) : code;
+	CTL_TRY(read_value(file, entry, &key));
+	return key_file_add(file, &key);
 }
 
 static bool is_git_repository(const FTSENT *entry)
@@ -82,20 +82,19 @@ static bool is_git_repository(const FTSENT *entry)
 
 static int visit_tree(struct directory_walk *walk, FTS *tree)
 {
-	int code = CTL_OK;
-	for (FTSENT *entry; code == CTL_OK && (entry = fts_read(tree)) != NULL;) {
-		if (entry->fts_info == FTS_DNR || entry->fts_info == FTS_ERR || entry->fts_info == FTS_NS) {
-			code = fail_to_read(entry->fts_path, entry->fts_errno);
-		} else if (entry->fts_info == FTS_D && is_git_repository(entry)) {
+	for (FTSENT *entry; (entry = fts_read(tree)) != NULL;) {
+		if (entry->fts_info == FTS_DNR || entry->fts_info == FTS_ERR || entry->fts_info == FTS_NS)
+			return fail_to_read(entry->fts_path, entry->fts_errno);
+		if (entry->fts_info == FTS_D && is_git_repository(entry)) {
 			if (!walk->reads_files)
 				ctl_note("skipping the git repository %s", key_quote(bytes_of(entry->fts_path)).text);
 			(void)fts_set(tree, entry, FTS_SKIP);
 		} else if (entry->fts_info != FTS_D && entry->fts_info != FTS_DP) {
-			code = visit_file(walk, entry);
+			CTL_TRY(visit_file(walk, entry));
 		}
 	}
 	/* fts_read clears errno at the end of the tree. */
-	return code == CTL_OK && errno != 0 ? fail_to_read(walk->file->name, errno) : code;
+	return errno != 0 ? fail_to_read(walk->file->name, errno) : CTL_OK;
 }
 
 static int walk_directory(struct directory_walk *walk, char *root)
@@ -120,12 +119,10 @@ int key_file_read_directory(struct key_file *file, const char *path)
 		return ctl_fail(CTL_FAILED, "cannot open %s: %s", path, strerror(errno));
 	/* Even the first walk can run out of memory, because fts_read lists a whole folder at once. */
 	key_file_explain_memory(file, "has too many files");
-	int code = walk_directory(&survey, root);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(walk_directory(&survey, root));
 	(void)snprintf(extent, sizeof extent, "has %zu files with %zu MiB", survey.n_files, (survey.size + (1U << 20) - 1) >> 20);
 	key_file_explain_memory(file, extent);
-	code = walk_directory(&reading, root);
+	const int code = walk_directory(&reading, root);
 	file->size = reading.size;
 	file->is_blank = file->n_keys == 0;
 	return code;

@@ -175,20 +175,19 @@ static int read_expanding(struct env_parser *parser)
 static int read_unquoted(struct env_parser *parser)
 {
 	const char *end = parser->at;
-	int code = CTL_OK;
 	for (const char *c = parser->at; !is_comment_or_end(*c) || (*c == '#' && !is_blank(c[-1])); c++)
 		if (!is_blank(*c))
 			end = c + 1;
-	while (code == CTL_OK && parser->at < end) {
+	while (parser->at < end) {
 		if (is_at_last_backslash(parser) && !is_plainly_continued(parser)) {
 			if (parser->n_backslashes++ == 0)
 				parser->backslash_line = parser->line;
 			append(parser, parser->at++, 1);
 		} else {
-			code = read_expanding(parser);
+			CTL_TRY(read_expanding(parser));
 		}
 	}
-	return code;
+	return CTL_OK;
 }
 
 static int read_in_double_quotes(struct env_parser *parser)
@@ -236,16 +235,13 @@ static int read_assignment(struct env_parser *parser)
 			"a line must be NAME=VALUE or a comment that begins with #, and a name has only ASCII letters, digits and _.-/");
 	parser->at++;
 	skip_blanks(parser);
-	int code = is_at(parser, "\"") || is_at(parser, "'") ? read_quoted(parser) : read_unquoted(parser);
-	if (code == CTL_OK)
-		code = key_file_check_sizes(parser->file, key);
-	if (code != CTL_OK)
-		return code;
+	CTL_TRY(is_at(parser, "\"") || is_at(parser, "'") ? read_quoted(parser) : read_unquoted(parser));
+	CTL_TRY(key_file_check_sizes(parser->file, key));
 	if (!utf8_is_valid(key->value.data, key->value.size))
 		return reject(parser, "the value is not valid UTF-8. Save the file as UTF-8");
 	key->value = key_file_copy(parser->file, key->value);
-	code = key_file_add(parser->file, key);
-	return code == CTL_OK ? define_variable(parser) : code;
+	CTL_TRY(key_file_add(parser->file, key));
+	return define_variable(parser);
 }
 
 int key_file_parse_env(struct key_file *file)

@@ -163,16 +163,16 @@ static int read_foreign_entry(struct json_parser *parser, json_t *entry, struct 
 	key->is_skipped = lease.size > 0 && !line_word_is(&lease, "0");
 	parser->n_leased += key->is_skipped;
 	key->value = bytes_of(""); /* etcd omits an empty value, and Consul can write null. */
-	int code = read_bytes(file, key, entry, "key", parser->format == FORMAT_ETCD, &key->key);
-	if (code == CTL_OK && field(entry, "value") != NULL)
-		code = read_bytes(file, key, entry, "value", true, &key->value);
+	CTL_TRY(read_bytes(file, key, entry, "key", parser->format == FORMAT_ETCD, &key->key));
+	if (field(entry, "value") != NULL)
+		CTL_TRY(read_bytes(file, key, entry, "value", true, &key->value));
 	/* Words such as 8080 and true are valid base64, too. */
-	if (code == CTL_OK && parser->may_be_plain && !is_text(key->value))
+	if (parser->may_be_plain && !is_text(key->value))
 		return key_file_reject(
 			file, key,
 			"it is unclear whether the values are in base64, because this one does not decode to text. If they are, "
 			"add --format consul. If not, write {\"keys\": [{\"key\": KEY, \"value\": VALUE}]}");
-	return code;
+	return CTL_OK;
 }
 
 static int read_entry(struct json_parser *parser, json_t *entry, struct file_key *key)
@@ -183,10 +183,9 @@ static int read_entry(struct json_parser *parser, json_t *entry, struct file_key
 				       "an entry must be an object with \"key\" and \"value\"");
 	key->has_flags = parser->lists_flags || field(entry, "flags") != NULL;
 	parser->has_value |= find_member(entry, "value") != NULL;
-	int code = check_fields(file, key, entry, entry_fields[parser->format]);
-	if (code == CTL_OK)
-		code = parser->format == FORMAT_RAFTCTL ? read_own_entry(file, entry, key) : read_foreign_entry(parser, entry, key);
-	return code == CTL_OK ? read_number(file, key, entry, "flags", &key->flags) : code;
+	CTL_TRY(check_fields(file, key, entry, entry_fields[parser->format]));
+	CTL_TRY(parser->format == FORMAT_RAFTCTL ? read_own_entry(file, entry, key) : read_foreign_entry(parser, entry, key));
+	return read_number(file, key, entry, "flags", &key->flags);
 }
 
 /* The key and the value overwrite the entry's text, which is longer than both together. */
@@ -255,12 +254,11 @@ static int open_etcd_reply(struct json_parser *parser, json_t *root)
 	const struct key_file *file = parser->file;
 	uint64_t count = 0;
 	parser->format = FORMAT_ETCD;
-	int code = check_fields(file, NULL, root, NAMES("header", "kvs", "more", "count"));
-	if (code == CTL_OK)
-		code = read_number(file, NULL, root, "count", &count);
-	if (code == CTL_OK && (json_is_true(field(root, "more")) || (!parser->list.has_next && count > 0)))
+	CTL_TRY(check_fields(file, NULL, root, NAMES("header", "kvs", "more", "count")));
+	CTL_TRY(read_number(file, NULL, root, "count", &count));
+	if (json_is_true(field(root, "more")) || (!parser->list.has_next && count > 0))
 		return key_file_reject(file, NULL, "etcd has more keys than this file. Run 'etcdctl get' without --limit and --count-only");
-	return code;
+	return CTL_OK;
 }
 
 /* json_document_load_outline takes the first array for the list of entries, so no other field may be an array. */
@@ -296,11 +294,10 @@ static int open_document(struct json_parser *parser, json_t *root)
 static int read_entries(struct json_parser *parser)
 {
 	const struct key_file *file = parser->file;
-	int code = CTL_OK;
-	while (code == CTL_OK && parser->list.has_next)
-		code = add_next_entry(parser);
-	if (code != CTL_OK || file->n_keys == 0)
-		return code;
+	while (parser->list.has_next)
+		CTL_TRY(add_next_entry(parser));
+	if (file->n_keys == 0)
+		return CTL_OK;
 	if ((parser->format == FORMAT_ETCD || parser->may_be_plain) && !parser->has_value)
 		return key_file_reject(file, NULL, "no key has a value. %s",
 				       parser->may_be_plain ? "To store empty values, add --format consul"

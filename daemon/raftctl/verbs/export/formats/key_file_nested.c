@@ -58,12 +58,11 @@ static int add_value(struct nested_parser *parser, size_t path_size, struct byte
 static int add_members(struct nested_parser *parser, size_t path_size, json_t *container)
 {
 	uint8_t digits[LINE_U64_SIZE_MAX];
-	int code = CTL_OK;
-	for (size_t k = 0; code == CTL_OK && k < json_array_size(container); k++)
-		code = add_value(parser, path_size, (struct bytes){digits, line_write_u64(digits, k)}, json_array_get(container, k));
-	for (void *at = json_object_iter(container); code == CTL_OK && at != NULL; at = json_object_iter_next(container, at))
-		code = add_value(parser, path_size, bytes_of(json_object_iter_key(at)), json_object_iter_value(at));
-	return code;
+	for (size_t k = 0; k < json_array_size(container); k++)
+		CTL_TRY(add_value(parser, path_size, (struct bytes){digits, line_write_u64(digits, k)}, json_array_get(container, k)));
+	for (void *at = json_object_iter(container); at != NULL; at = json_object_iter_next(container, at))
+		CTL_TRY(add_value(parser, path_size, bytes_of(json_object_iter_key(at)), json_object_iter_value(at)));
+	return CTL_OK;
 }
 
 static bool is_list_of_keys(const json_t *root)

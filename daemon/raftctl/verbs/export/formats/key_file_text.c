@@ -271,14 +271,14 @@ static int parse_line(struct text_parser *parser, uint8_t *text, size_t len, uin
 int key_file_parse_text(struct key_file *file)
 {
 	struct text_parser parser = {.file = file};
-	int code = check_complete(file);
+	CTL_TRY(check_complete(file));
 	uint32_t number = 1;
 	file->has_ttls = true;
-	for (size_t start = 0, len; code == CTL_OK && start < file->size; start += len + 1) {
+	for (size_t start = 0, len; start < file->size; start += len + 1) {
 		len = line_length(file, start);
-		code = parse_line(&parser, file->text + start, len, number++);
+		CTL_TRY(parse_line(&parser, file->text + start, len, number++));
 	}
-	if (code == CTL_OK && parser.n_locks > 0)
+	if (parser.n_locks > 0)
 		ctl_note("skipping locks (hold lines), which belong to their clients: %zu", parser.n_locks);
-	return code;
+	return CTL_OK;
 }
