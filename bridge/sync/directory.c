@@ -1,11 +1,12 @@
-/* See directory.h. */
+/* Locks the directory of a sync, and prepares, selects and prunes its versions. */
 #include "bridge/sync/directory.h"
 
+#include "bridge/sync/tree.h"
 #include "common/base/clock.h"
 #include "common/files/atomic_file.h"
-#include "bridge/sync/tree.h"
 #include "common/files/text_file.h"
 #include "common/host/pause.h"
+#include "kv/format/limits.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,9 +1,9 @@
-/* See formats.h. Each function check_… returns what is wrong with a key, or NULL. */
+/* Turns keys into the contents of files. Each function check_… returns what is wrong with a key, or NULL. */
 #include "bridge/sync/formats.h"
 
 #include "common/base/assert.h"
 #include "common/base/utf8.h"
-#include "common/json/json.h"
+#include "common/json/writer.h"
 #include "kv/client/blocking/quoting.h"
 
 #include <ctype.h>

@@ -2,9 +2,9 @@
 #ifndef RAFT_KV_BRIDGE_SYNC_FORMATS_H
 #define RAFT_KV_BRIDGE_SYNC_FORMATS_H
 
-#include "common/host/files.h"
 #include "bridge/sync/keys.h"
 #include "bridge/sync/problem.h"
+#include "common/host/files.h"
 
 #define SYNC_ENV_FILE "env"
 #define SYNC_JSON_FILE "config.json"

@@ -1,9 +1,9 @@
-/* See hooks.h. */
+/* Runs the check and the other programs of a sync, within --command-timeout. */
 #include "bridge/sync/hooks.h"
 
+#include "bridge/sync/tree.h"
 #include "common/base/clock.h"
 #include "common/host/job.h"
-#include "bridge/sync/tree.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,8 +1,9 @@
-/* See identity.h. */
+/* Builds the name of a sync, and formats such names and keys for messages. */
 #include "bridge/sync/identity.h"
 
 #include "common/base/printable.h"
 #include "common/files/text_file.h"
+#include "common/host/shell_quote.h"
 #include "kv/client/blocking/quoting.h"
 
 #include <ctype.h>

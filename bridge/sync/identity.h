@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_SYNC_IDENTITY_H
 #define RAFT_KV_BRIDGE_SYNC_IDENTITY_H
 
-#include "common/host/files.h"
+#include "common/base/fixed_string.h"
 
 /* The fields have only printable ASCII, because they are printed to a terminal, and any client that can write the keys can set them. */
 struct sync_identity {

@@ -1,9 +1,10 @@
-/* See keys.h. */
+/* Keeps a copy of the keys of a prefix in memory. */
 #include "bridge/sync/keys.h"
 
 #include "common/base/assert.h"
 #include "common/base/hash.h"
 #include "common/host/fail.h"
+#include "kv/client/base/line.h"
 
 #include <search.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_BRIDGE_SYNC_KEYS_H
 #define RAFT_KV_BRIDGE_SYNC_KEYS_H
 
-#include "kv/client/base/line.h"
+#include "common/base/byte_slice.h"
 
 /* The name is the key without the prefix. A NUL follows it. */
 struct sync_entry {

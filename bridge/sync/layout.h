@@ -3,7 +3,7 @@
 #define RAFT_KV_BRIDGE_SYNC_LAYOUT_H
 
 #include "common/base/entry.h"
-#include "common/host/shell_quote.h"
+#include "common/base/fixed_string.h"
 #include "kv/format/http_layout.h"
 
 #include <string.h>

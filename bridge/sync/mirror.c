@@ -1,9 +1,9 @@
-/* See mirror.h. */
+/* Stages a state of the prefix, checks it, and switches the files to it. */
 #include "bridge/sync/mirror.h"
 
-#include "common/base/clock.h"
 #include "bridge/sync/hooks.h"
 #include "bridge/sync/sharing.h"
+#include "common/base/clock.h"
 #include "kv/client/blocking/quoting.h"
 
 #define DELETION_CONFIRMATIONS 5U

@@ -1,9 +1,9 @@
-/* See permissions.h. */
+/* Parses --owner and --mode into the permissions of the files. */
 #include "bridge/sync/permissions.h"
 
+#include "common/base/fixed_string.h"
 #include "common/config/config.h"
 #include "common/host/fail.h"
-#include "common/host/files.h"
 #include "kv/client/blocking/quoting.h"
 
 #include <grp.h>

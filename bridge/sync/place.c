@@ -1,4 +1,4 @@
-/* See place.h. */
+/* Opens the directory of a sync without letting the owner of a parent folder redirect it. */
 #include "bridge/sync/place.h"
 
 #include "common/files/atomic_file.h"

@@ -2,8 +2,8 @@
 #ifndef RAFT_KV_BRIDGE_SYNC_PLACE_H
 #define RAFT_KV_BRIDGE_SYNC_PLACE_H
 
-#include "common/host/files.h"
 #include "bridge/sync/problem.h"
+#include "common/base/fixed_string.h"
 
 struct sync_place {
 	int fd;

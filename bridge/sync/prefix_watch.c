@@ -1,9 +1,10 @@
-/* See prefix_watch.h. */
+/* Lists and watches a prefix through the bridge, and applies the changes to its copy in memory. */
 #include "bridge/sync/prefix_watch.h"
 
+#include "bridge/sync/settings.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
-#include "kv/format/http_layout.h"
+#include "kv/format/reserved_folder.h"
 
 #include <unistd.h>
 

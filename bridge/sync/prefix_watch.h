@@ -5,10 +5,10 @@
 #ifndef RAFT_KV_BRIDGE_SYNC_PREFIX_WATCH_H
 #define RAFT_KV_BRIDGE_SYNC_PREFIX_WATCH_H
 
-#include "kv/client/blocking/bridge_connection.h"
 #include "bridge/sync/keys.h"
 #include "bridge/sync/problem.h"
-#include "bridge/sync/settings.h"
+#include "kv/client/blocking/bridge_connection.h"
+#include "kv/client/blocking/bridge_settings.h"
 
 enum prefix_watch_state {
 	PREFIX_WATCH_LISTING,

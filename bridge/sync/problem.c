@@ -1,4 +1,4 @@
-/* See problem.h. */
+/* Records the reason why a step of sync has failed. */
 #include "bridge/sync/problem.h"
 
 #include <stdarg.h>

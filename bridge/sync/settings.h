@@ -4,7 +4,6 @@
 
 #include "bridge/sync/formats.h"
 #include "bridge/sync/permissions.h"
-#include "common/host/fail.h"
 #include "kv/client/blocking/bridge_settings.h"
 
 #define SYNC_TICK_MS 1000U /* Sync waits for the store at most this long before it attends to its other work. */

@@ -1,4 +1,4 @@
-/* See sharing.h. */
+/* Rejects a prefix whose keys an application can write. */
 #include "bridge/sync/sharing.h"
 
 #include "kv/client/blocking/bridge_connection.h"

@@ -1,4 +1,4 @@
-/* See tree.h. */
+/* Writes, compares, observes and removes the tree of files of one version. */
 #include "bridge/sync/tree.h"
 
 #include "common/base/hash.h"
@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fts.h>
+#include <stdio.h>
 #include <sys/inotify.h>
 #include <sys/stat.h>
 #include <unistd.h>

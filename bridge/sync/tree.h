@@ -2,9 +2,9 @@
 #ifndef RAFT_KV_BRIDGE_SYNC_TREE_H
 #define RAFT_KV_BRIDGE_SYNC_TREE_H
 
-#include "common/host/files.h"
 #include "bridge/sync/keys.h"
 #include "bridge/sync/permissions.h"
+#include "common/base/fixed_string.h"
 
 /* Creates a folder whatever the umask is, and gives the group to it and to all that is created in it. Returns 0 or a negative errno. */
 int sync_tree_create(const char *root, const struct sync_permissions *permissions) __attribute__((warn_unused_result));

@@ -1,4 +1,4 @@
-/* See fail.h. */
+/* Prints raftctl's errors, warnings and notes, and replaces the control characters in them. */
 #include "common/host/fail.h"
 
 #include "common/base/printable.h"

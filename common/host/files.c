@@ -1,4 +1,4 @@
-/* See files.h. */
+/* Builds paths, reads small files, and writes them atomically and durably. */
 #include "common/host/files.h"
 
 #include "common/files/atomic_file.h"

@@ -1,11 +1,11 @@
-/* See job.h. */
+/* Runs a command under a keeper process, and signals and reaps all its descendants. */
 #include "common/host/job.h"
 
+#include "common/base/clock.h"
 #include "common/base/fixed_string.h"
+#include "common/base/minmax.h"
 #include "common/files/text_file.h"
 #include "common/host/fail.h"
-#include "common/base/clock.h"
-#include "common/base/minmax.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* See progress.h. */
+/* Draws and clears the progress line on a terminal. */
 #include "common/host/progress.h"
 
 #include "common/base/clock.h"

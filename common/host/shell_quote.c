@@ -1,3 +1,4 @@
+/* Quotes a string as one word of a shell command. */
 #include "common/host/shell_quote.h"
 
 #include <string.h>

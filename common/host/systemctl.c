@@ -1,10 +1,10 @@
-/* See systemctl.h. */
+/* Runs systemctl and other programs for raftctl, and makes their changes of units and groups durable. */
 #include "common/host/systemctl.h"
 
+#include "common/base/assert.h"
 #include "common/host/child.h"
 #include "common/host/fail.h"
 #include "common/host/units.h"
-#include "common/base/assert.h"
 
 #include <errno.h>
 #include <fcntl.h>

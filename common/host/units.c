@@ -1,4 +1,4 @@
-/* See units.h. */
+/* Changes the groups and the drop-ins of this host, and records the reloads and restarts that are still owed. */
 #include "common/host/units.h"
 
 #include "common/base/clock.h"

@@ -1,10 +1,10 @@
-/* See port.h, and service/port.h. */
+/* Implements service/port.h with the clock, the bridge, the files and the systemd of a real host. */
 #include "bridge/sync/host/environment.h"
 
-#include "common/base/clock.h"
-#include "common/service/service.h"
 #include "bridge/sync/hooks.h"
+#include "common/base/clock.h"
 #include "common/host/systemd/query.h"
+#include "common/service/service.h"
 
 #include <inttypes.h>
 #include <poll.h>

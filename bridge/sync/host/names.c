@@ -1,6 +1,7 @@
-/* See names.h. */
+/* Derives the names of the units, the directory and the group of a connected service. */
 #include "bridge/sync/host/names.h"
 
+#include "bridge/sync/layout.h"
 #include "common/base/hash.h"
 #include "common/host/units.h"
 

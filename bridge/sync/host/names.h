@@ -2,9 +2,8 @@
 #ifndef RAFT_KV_BRIDGE_SYNC_HOST_NAMES_H
 #define RAFT_KV_BRIDGE_SYNC_HOST_NAMES_H
 
-#include "common/host/files.h"
-#include "bridge/sync/layout.h"
 #include "bridge/sync/permissions.h"
+#include "common/base/fixed_string.h"
 
 #define SYNC_ROOT "/var/lib/raft-sync"
 #define SYNC_UNIT_PREFIX "raft-sync@"

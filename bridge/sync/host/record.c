@@ -1,11 +1,12 @@
-/* See record.h. */
+/* Encodes, stores and decodes the record in which a sync reports its state. */
 #include "bridge/sync/host/record.h"
 
+#include "bridge/sync/identity.h"
+#include "bridge/sync/layout.h"
 #include "common/base/clock.h"
 #include "common/base/entry.h"
 #include "common/base/printable.h"
 #include "common/service/service.h"
-#include "bridge/sync/identity.h"
 #include "kv/client/blocking/quoting.h"
 
 #include <inttypes.h>

@@ -5,10 +5,13 @@
 #ifndef RAFT_KV_BRIDGE_SYNC_HOST_RECORD_H
 #define RAFT_KV_BRIDGE_SYNC_HOST_RECORD_H
 
-#include "kv/client/blocking/bridge_connection.h"
-#include "bridge/sync/layout.h"
 #include "bridge/sync/problem.h"
 #include "bridge/sync/settings.h"
+#include "common/base/byte_slice.h"
+#include "common/host/files.h"
+#include "kv/client/blocking/bridge_connection.h"
+#include "kv/client/blocking/bridge_settings.h"
+#include "kv/format/limits.h"
 
 /* A stored record from release 1.0 does not say whether its sync ran with --rolling. */
 enum sync_rolling { SYNC_ROLLING_UNKNOWN, SYNC_ROLLING_NO, SYNC_ROLLING_YES };

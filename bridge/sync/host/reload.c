@@ -1,4 +1,4 @@
-/* See reload.h. */
+/* Checks whether a unit suits --rolling, and restarts a service for `raftctl connect`. */
 #include "bridge/sync/host/reload.h"
 
 #include "bridge/sync/host/environment.h"

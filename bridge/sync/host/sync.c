@@ -1,11 +1,11 @@
 /* Runs a sync on a real host, as a service or for a single pass. */
 #include "bridge/sync/host/sync.h"
 
-#include "common/service/service.h"
 #include "bridge/sync/hooks.h"
 #include "bridge/sync/host/environment.h"
 #include "bridge/sync/service/care.h"
 #include "bridge/sync/service/loop.h"
+#include "common/service/service.h"
 
 #include <signal.h>
 #include <syslog.h>

@@ -1,7 +1,8 @@
-/* See target.h. */
+/* Attaches and detaches the target that records whether a service was stopped on purpose. */
 #include "bridge/sync/host/target.h"
 
 #include "bridge/sync/host/environment.h"
+#include "bridge/sync/layout.h"
 #include "bridge/sync/service/care.h"
 #include "common/host/systemd/query.h"
 #include "common/host/units.h"

@@ -1,8 +1,9 @@
-/* See turn_key.h. */
+/* Reads and changes the keys that hold the turn and the pass of a prefix. */
 #include "bridge/sync/host/turn_key.h"
 
-#include "common/base/assert.h"
 #include "bridge/sync/identity.h"
+#include "bridge/sync/layout.h"
+#include "common/base/assert.h"
 
 #include <inttypes.h>
 

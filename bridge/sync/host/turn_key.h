@@ -5,10 +5,11 @@
 #ifndef RAFT_KV_BRIDGE_SYNC_HOST_TURN_KEY_H
 #define RAFT_KV_BRIDGE_SYNC_HOST_TURN_KEY_H
 
-#include "kv/client/blocking/bridge_connection.h"
-#include "bridge/sync/layout.h"
+#include "bridge/sync/problem.h"
 #include "bridge/sync/service/port.h"
 #include "bridge/sync/settings.h"
+#include "common/base/fixed_string.h"
+#include "kv/client/blocking/bridge_connection.h"
 
 struct sync_turn_key {
 	const struct sync_settings *settings;

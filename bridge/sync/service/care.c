@@ -1,8 +1,8 @@
-/* See care.h. */
+/* Observes the unit of a service, stores the debt, and reloads or restarts the service. */
 #include "bridge/sync/service/care.h"
 
-#include "common/service/service.h"
 #include "bridge/sync/layout.h"
+#include "common/service/service.h"
 
 #include <syslog.h>
 

@@ -1,4 +1,4 @@
-/* See debt.h. The marker has a line for each field, with its name and its value. Readers ignore unknown names. */
+/* Encodes and decodes the marker of a debt. It has a line for each field, with its name and its value. Readers ignore unknown names. */
 #include "bridge/sync/service/debt.h"
 
 #include <stdio.h>

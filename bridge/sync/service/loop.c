@@ -28,11 +28,11 @@
  */
 #include "bridge/sync/service/loop.h"
 
-#include "common/base/assert.h"
-#include "common/service/service.h"
 #include "bridge/sync/service/rollout.h"
 #include "bridge/sync/service/server.h"
 #include "bridge/sync/service/status.h"
+#include "common/base/assert.h"
+#include "common/service/service.h"
 
 #include <syslog.h>
 

@@ -1,6 +1,6 @@
 /*
- * All that the loop needs from outside: the clock, the store, the files and systemd. ../host/port.c implements these functions for a real
- * host, and the unit tests link a simulated host instead. Any function that can fail may also block for a long time.
+ * All that the loop needs from outside: the clock, the store, the files and systemd. host/environment.c implements these functions for a
+ * real host, and the unit tests link a simulated host instead. Any function that can fail may also block for a long time.
  */
 #ifndef RAFT_KV_BRIDGE_SYNC_SERVICE_PORT_H
 #define RAFT_KV_BRIDGE_SYNC_SERVICE_PORT_H

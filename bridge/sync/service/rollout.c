@@ -1,10 +1,10 @@
-/* See rollout.h. */
+/* Takes and releases the turn of --rolling, and maintains the pass. */
 #include "bridge/sync/service/rollout.h"
 
-#include "common/base/assert.h"
-#include "common/service/service.h"
 #include "bridge/sync/layout.h"
 #include "bridge/sync/service/server.h"
+#include "common/base/assert.h"
+#include "common/service/service.h"
 
 #include <syslog.h>
 

@@ -1,9 +1,8 @@
-/* See server.h. */
+/* Records the failed steps of a running sync, and observes its service. */
 #include "bridge/sync/service/server.h"
 
 #include "common/base/minmax.h"
 #include "common/service/service.h"
-#include "bridge/sync/layout.h"
 
 #include <string.h>
 #include <syslog.h>

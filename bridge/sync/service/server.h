@@ -2,10 +2,12 @@
 #ifndef RAFT_KV_BRIDGE_SYNC_SERVICE_SERVER_H
 #define RAFT_KV_BRIDGE_SYNC_SERVICE_SERVER_H
 
-#include "bridge/sync/layout.h"
+#include "bridge/sync/problem.h"
 #include "bridge/sync/service/care.h"
 #include "bridge/sync/service/pace.h"
+#include "bridge/sync/service/port.h"
 #include "bridge/sync/service/rollout.h"
+#include "bridge/sync/settings.h"
 
 /* A step that has succeeded is all zeros. */
 struct sync_step {

@@ -1,6 +1,8 @@
-/* See status.h. The functions describe_… return CTL_OK, and leave the status alone, if they have nothing to report. */
+/* Composes the status line of a running sync. The functions describe_… return CTL_OK, and leave the status alone, if they have nothing
+ * to report. */
 #include "bridge/sync/service/status.h"
 
+#include "bridge/sync/layout.h"
 #include "bridge/sync/service/server.h"
 
 #include <inttypes.h>

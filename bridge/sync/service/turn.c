@@ -1,4 +1,4 @@
-/* See turn.h. */
+/* Decides when a host may switch its files under --rolling, and when it needs the turn. */
 #include "bridge/sync/service/turn.h"
 
 #define YIELD_MS 2000U /* Each waiting host looks at the turn at least once in this time. */

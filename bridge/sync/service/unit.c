@@ -1,4 +1,4 @@
-/* See unit.h. */
+/* Interprets the properties that systemd reports for a unit and its target. */
 #include "bridge/sync/service/unit.h"
 
 #include "bridge/sync/layout.h"

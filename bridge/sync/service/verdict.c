@@ -1,4 +1,4 @@
-/* See verdict.h. */
+/* Judges a service by the observations of its unit and by the debt. */
 #include "bridge/sync/service/verdict.h"
 
 #include "common/base/assert.h"

@@ -1,4 +1,4 @@
-/* See bus.h. */
+/* Opens a D-Bus connection to systemd in the way that systemctl does. */
 #include "common/host/systemd/bus.h"
 
 #include "common/base/clock.h"

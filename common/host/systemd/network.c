@@ -1,8 +1,7 @@
-/* See network.h. */
+/* Queries systemd-resolved and systemd-networkd on the system bus. */
 #include "common/host/systemd/network.h"
 
 #include "common/base/clock.h"
-#include "common/host/shell_quote.h"
 
 #include <net/if.h>
 #include <stdlib.h>

@@ -3,7 +3,7 @@
 #ifndef RAFT_KV_COMMON_HOST_SYSTEMD_NETWORK_H
 #define RAFT_KV_COMMON_HOST_SYSTEMD_NETWORK_H
 
-#include "common/host/shell_quote.h"
+#include "common/base/fixed_string.h"
 
 #include <net/if.h>
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-/* See properties.h. */
+/* Decodes the D-Bus properties of a unit into struct systemd_unit. */
 #include "common/host/systemd/properties.h"
 
 #include "common/base/minmax.h"

@@ -1,4 +1,4 @@
-/* See query.h. */
+/* Reads and lists units over D-Bus, and repeats a query that systemd has interrupted. */
 #include "common/host/systemd/query.h"
 
 #include "common/base/clock.h"

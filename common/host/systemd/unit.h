@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_COMMON_HOST_SYSTEMD_UNIT_H
 #define RAFT_KV_COMMON_HOST_SYSTEMD_UNIT_H
 
-#include "common/host/shell_quote.h"
+#include "common/base/fixed_string.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-/* See bridge_connection.h. */
+/* Connects to the bridge, sends it requests, and reads its replies line by line. */
 #include "kv/client/blocking/bridge_connection.h"
 
 #include "common/config/config.h"

@@ -5,7 +5,6 @@
 #ifndef RAFT_KV_KV_CLIENT_BLOCKING_BRIDGE_CONNECTION_H
 #define RAFT_KV_KV_CLIENT_BLOCKING_BRIDGE_CONNECTION_H
 
-#include "common/host/shell_quote.h"
 #include "kv/client/base/reply_line.h"
 #include "kv/client/blocking/bridge_settings.h"
 #include "kv/client/blocking/line_request.h"

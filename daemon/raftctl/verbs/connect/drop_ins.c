@@ -1,9 +1,11 @@
-/* See drop_ins.h. */
+/* Composes, reads and compares the two drop-ins of a connection. */
 #include "daemon/raftctl/verbs/connect/drop_ins.h"
 
 #include "bridge/sync/hooks.h"
+#include "bridge/sync/layout.h"
 #include "common/host/units.h"
 #include "install_paths.inc"
+#include "kv/client/base/line.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -1,6 +1,9 @@
 /* Shows the roster as text, as JSON, or as a file of metrics. */
 #include "daemon/raftctl/verbs/connect/list.h"
 
+#include "bridge/sync/host/turn_key.h"
+#include "bridge/sync/identity.h"
+#include "bridge/sync/layout.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/files/atomic_file.h"
@@ -9,8 +12,6 @@
 #include "daemon/raftctl/base/options.h"
 #include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/verbs/connect/roster.h"
-#include "bridge/sync/identity.h"
-#include "bridge/sync/host/turn_key.h"
 
 #include <inttypes.h>
 #include <search.h>

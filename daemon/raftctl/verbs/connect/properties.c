@@ -1,4 +1,4 @@
-/* See properties.h. */
+/* Checks the properties of a service before it is connected or disconnected. */
 #include "daemon/raftctl/verbs/connect/properties.h"
 
 #include "bridge/sync/host/reload.h"

@@ -1,9 +1,10 @@
-/* See roster.h. */
+/* Builds the table of connections from the records and turns in the store. */
 #include "daemon/raftctl/verbs/connect/roster.h"
 
 #include "bridge/sync/identity.h"
+#include "bridge/sync/layout.h"
 #include "bridge/sync/prefix_watch.h"
-#include "bridge/sync/host/turn_key.h"
+#include "kv/format/http_layout.h"
 
 #include <errno.h>
 #include <stdlib.h>

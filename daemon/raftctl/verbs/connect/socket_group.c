@@ -1,4 +1,4 @@
-/* See access.h. */
+/* Takes the groups of sync's unit, and checks that they may read the prefix. */
 #include "daemon/raftctl/verbs/connect/socket_group.h"
 
 #include "bridge/sync/prefix_watch.h"

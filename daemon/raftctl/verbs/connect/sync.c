@@ -1,11 +1,10 @@
 /* `raftctl sync` reads its command line, and runs the service or its single pass. */
 #include "bridge/sync/directory.h"
-#include "daemon/raftctl/verbs/connect/commands.h"
-
 #include "bridge/sync/host/names.h"
 #include "bridge/sync/host/reload.h"
 #include "bridge/sync/host/sync.h"
 #include "bridge/sync/host/target.h"
+#include "daemon/raftctl/verbs/connect/commands.h"
 #include "daemon/raftctl/verbs/connect/sync_options.h"
 
 #include <string.h>

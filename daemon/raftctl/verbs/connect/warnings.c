@@ -1,14 +1,15 @@
 /* The warnings of `health`. They come from systemd, so they also work without a quorum, and for connections that keep no record. */
-#include "daemon/raftctl/cluster/ask.h"
-
-#include "common/base/clock.h"
-#include "common/json/json.h"
 #include "daemon/raftctl/verbs/connect/warnings.h"
-#include "kv/client/blocking/bridge_connection.h"
+
 #include "bridge/sync/host/names.h"
+#include "bridge/sync/layout.h"
 #include "bridge/sync/service/status.h"
+#include "common/base/clock.h"
 #include "common/host/systemd/query.h"
 #include "common/host/units.h"
+#include "common/json/json.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "kv/client/blocking/bridge_connection.h"
 
 #include <glob.h>
 

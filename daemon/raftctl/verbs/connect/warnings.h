@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_CONNECT_WARNINGS_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_CONNECT_WARNINGS_H
 
-#include "common/json/json.h"
+#include "common/json/writer.h"
 #include "daemon/raftctl/cluster/ctl.h"
 
 /* Writes into `json`, or prints text if it is NULL. */

@@ -1,6 +1,7 @@
-/* See authors.h. */
+/* Fetches the list of credentials, and prints the author of a log entry from it. */
 #include "daemon/raftctl/verbs/export/authors.h"
 
+#include "common/json/json.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "kv/client/blocking/quoting.h"
 #include "kv/format/author.h"

@@ -5,8 +5,9 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_EXPORT_AUTHORS_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_EXPORT_AUTHORS_H
 
+#include "common/json/writer.h"
+#include "common/keys/keys.h"
 #include "common/keys/view.h"
-#include "common/json/json.h"
 #include "daemon/raftctl/cluster/ctl.h"
 
 /* Asks the member for its credentials. ret->list is NULL if it has none. The caller calls key_view_fini in any case. */

@@ -1,7 +1,8 @@
-/* See databases.h. */
+/* Finds the keys that a prefix covers in the Redis databases, and skips and reports the caches among them. */
 #include "daemon/raftctl/verbs/export/databases.h"
 
 #include "common/base/assert.h"
+#include "common/host/shell_quote.h"
 #include "kv/client/blocking/quoting.h"
 #include "kv/format/extended_app_table.h"
 

@@ -7,8 +7,10 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_EXPORT_DATABASES_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_EXPORT_DATABASES_H
 
+#include "common/base/byte_slice.h"
+#include "common/base/fixed_string.h"
 #include "daemon/raftctl/verbs/export/state_reader.h"
-#include "common/host/shell_quote.h"
+#include "kv/format/app_table.h"
 #include "kv/format/database.h"
 
 /* Returns the common start of the keys in the databases of this prefix and of all longer ones. It is "" if there can be no such databases,

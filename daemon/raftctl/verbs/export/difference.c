@@ -1,4 +1,4 @@
-/* See difference.h. */
+/* Compares the keys of a file with those of the store, and collects the changes. */
 #include "daemon/raftctl/verbs/export/difference.h"
 
 #include "common/host/pause.h"

@@ -4,9 +4,9 @@
  * Each operation has its own condition. If all changes fit into one transaction, that one is atomic: a conflict writes nothing, and the
  * comparison is repeated. Otherwise a conflict leaves out only its own key.
  */
+#include "common/host/progress.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/export/difference.h"
-#include "common/host/progress.h"
 #include "kv/format/operation_numbers.h"
 #include "kv/format/transaction.h"
 

@@ -4,12 +4,11 @@
  * All pages of a dump come from one state, which the member keeps while it continues to work. If the member drops that state or restarts,
  * the dump starts again. Nothing is printed before the dump is complete.
  */
+#include "common/base/clock.h"
 #include "daemon/raftctl/cluster/ask.h"
-
+#include "daemon/raftctl/offline/backup_file.h"
 #include "daemon/raftctl/verbs/export/commands.h"
 #include "daemon/raftctl/verbs/export/stored_key.h"
-#include "daemon/raftctl/offline/backup_file.h"
-#include "common/base/clock.h"
 #include "kv/client/base/line_details.h"
 #include "kv/client/blocking/quoting.h"
 #include "kv/protocol/backup.h"

@@ -5,12 +5,12 @@
  * text is deleted only after it was written.
  */
 #include "common/base/clock.h"
+#include "common/host/progress.h"
+#include "common/host/shell_quote.h"
 #include "daemon/raftctl/base/arguments.h"
+#include "daemon/raftctl/base/terminal.h"
 #include "daemon/raftctl/verbs/export/commands.h"
 #include "daemon/raftctl/verbs/export/difference.h"
-#include "common/host/files.h"
-#include "common/host/progress.h"
-#include "daemon/raftctl/base/terminal.h"
 #include "kv/client/blocking/quoting.h"
 
 #include <errno.h>

@@ -6,14 +6,13 @@
  * which are always the same, are printed at once. An export that is killed therefore leaves a truncated file, which the import rejects,
  * and not an empty one, which `import --delete --yes` would take for a prefix without keys.
  */
-#include "daemon/raftctl/base/arguments.h"
-
 #include "common/base/clock.h"
-#include "common/json/json.h"
-#include "daemon/raftctl/verbs/export/commands.h"
-#include "daemon/raftctl/local/replay.h"
-#include "daemon/raftctl/verbs/export/stored_key.h"
 #include "common/host/progress.h"
+#include "common/host/shell_quote.h"
+#include "daemon/raftctl/base/arguments.h"
+#include "daemon/raftctl/local/replay.h"
+#include "daemon/raftctl/verbs/export/commands.h"
+#include "daemon/raftctl/verbs/export/stored_key.h"
 #include "kv/store/changes.h"
 
 #include <errno.h>

@@ -3,17 +3,16 @@
  *
  * The log alone would not do, because only the store knows whether a conditional write took effect, or which keys have expired.
  */
+#include "common/base/assert.h"
+#include "common/host/progress.h"
+#include "common/host/shell_quote.h"
+#include "common/json/json.h"
 #include "daemon/raftctl/base/arguments.h"
 #include "daemon/raftctl/base/print.h"
-
-#include "common/base/assert.h"
-#include "common/json/json.h"
+#include "daemon/raftctl/local/replay.h"
 #include "daemon/raftctl/verbs/export/authors.h"
 #include "daemon/raftctl/verbs/export/commands.h"
 #include "daemon/raftctl/verbs/export/databases.h"
-#include "daemon/raftctl/local/replay.h"
-#include "daemon/raftctl/verbs/export/state_reader.h"
-#include "common/host/progress.h"
 #include "kv/client/blocking/quoting.h"
 #include "kv/format/operation_numbers.h"
 #include "kv/format/transaction.h"

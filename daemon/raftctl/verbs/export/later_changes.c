@@ -1,4 +1,4 @@
-/* See later_changes.h. */
+/* Marks the changes that would revert a later write, by the revisions of the keys and by the log. */
 #include "daemon/raftctl/verbs/export/later_changes.h"
 
 #include "daemon/raftctl/cluster/ask.h"

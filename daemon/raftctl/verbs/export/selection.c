@@ -1,4 +1,4 @@
-/* See selection.h. */
+/* Builds the selection of an import or an edit, and finds the next selected key. */
 #include "daemon/raftctl/verbs/export/selection.h"
 
 #include "common/host/fail.h"

@@ -1,4 +1,4 @@
-/* See side_keys.h. */
+/* Collects the side keys of release 0.6, and derives the flags and locks of other keys from them. */
 #include "daemon/raftctl/verbs/export/side_keys.h"
 
 #include "common/base/minmax.h"

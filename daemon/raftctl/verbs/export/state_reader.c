@@ -1,4 +1,4 @@
-/* See state_reader.h. */
+/* Iterates over the keys of one state, in pages from a member or from a snapshot of a local store. */
 #include "daemon/raftctl/verbs/export/state_reader.h"
 
 #include "common/base/bytes.h"

@@ -5,8 +5,8 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_EXPORT_STATE_READER_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_EXPORT_STATE_READER_H
 
-#include "daemon/raftctl/verbs/export/selection.h"
 #include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/verbs/export/selection.h"
 #include "kv/format/app_table.h"
 
 struct state_source {

@@ -1,4 +1,4 @@
-/* See stored_key.h. */
+/* Converts the items of the store into the keys of a file, and visits those that an export contains. */
 #include "daemon/raftctl/verbs/export/stored_key.h"
 
 struct stored_key stored_key_of(const struct kv_item *item, const struct side_keys *side_keys)

@@ -1,8 +1,9 @@
+/* Checks for `raftctl health` whether this host's bridge serves clients. */
 #include "daemon/raftctl/verbs/health/bridge_checks.h"
 
 #include "daemon/raftctl/cluster/ask.h"
-#include "kv/client/blocking/bridge_connection.h"
 #include "daemon/raftctl/verbs/health/redis_checks.h"
+#include "kv/client/blocking/bridge_connection.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,9 +1,9 @@
-/* See cluster_checks.h. */
+/* Compares the status of all members, and prints the warnings that follow from it. */
 #include "daemon/raftctl/verbs/health/cluster_checks.h"
 
 #include "daemon/raftctl/base/print.h"
-#include "daemon/raftctl/verbs/health/store_limits.h"
 #include "daemon/raftctl/local/hosts.h"
+#include "daemon/raftctl/verbs/health/store_limits.h"
 
 #include <inttypes.h>
 

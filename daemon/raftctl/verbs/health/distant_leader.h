@@ -2,7 +2,8 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_HEALTH_DISTANT_LEADER_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_HEALTH_DISTANT_LEADER_H
 
-#include "common/json/json.h"
+#include "common/json/writer.h"
+#include "daemon/raftctl/cluster/ctl.h"
 #include "daemon/raftctl/cluster/survey.h"
 
 /* The survey must cover all members. Prints text if `json` is NULL. */

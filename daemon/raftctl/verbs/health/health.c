@@ -2,23 +2,22 @@
  * raftctl health: prints the checks of /healthz and /readyz for every member, or only for the member of --id. The command asks the members'
  * client endpoints, so it works without metrics_listen.
  */
+#include "common/json/json.h"
 #include "daemon/raftctl/base/print.h"
-
+#include "daemon/raftctl/base/terminal.h"
 #include "daemon/raftctl/cluster/line_client.h"
+#include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/local/next_start.h"
 #include "daemon/raftctl/verbs/connect/warnings.h"
+#include "daemon/raftctl/verbs/health/bridge_checks.h"
 #include "daemon/raftctl/verbs/health/cluster_checks.h"
 #include "daemon/raftctl/verbs/health/commands.h"
 #include "daemon/raftctl/verbs/health/distant_leader.h"
-#include "daemon/raftctl/verbs/health/bridge_checks.h"
+#include "daemon/raftctl/verbs/health/quotas.h"
 #include "daemon/raftctl/verbs/health/sessions.h"
 #include "daemon/raftctl/verbs/health/unit_checks.h"
 #include "daemon/raftctl/verbs/repair/backup.h"
-#include "daemon/raftctl/local/key_list.h"
-#include "daemon/raftctl/cluster/survey.h"
-#include "daemon/raftctl/verbs/health/quotas.h"
-#include "daemon/raftctl/base/terminal.h"
-#include "common/json/json.h"
 #include "daemon/raftctl/verbs/services/problems.h"
 #include "kv/client/base/line.h"
 

@@ -1,4 +1,4 @@
-/* See quotas.h. */
+/* Checks the quotas of the members for `raftctl health`. */
 #include "daemon/raftctl/verbs/health/quotas.h"
 
 #include "kv/protocol/applications.h"

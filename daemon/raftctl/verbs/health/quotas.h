@@ -5,8 +5,9 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_HEALTH_QUOTAS_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_HEALTH_QUOTAS_H
 
+#include "common/json/writer.h"
+#include "daemon/raftctl/cluster/ctl.h"
 #include "daemon/raftctl/cluster/survey.h"
-#include "common/json/json.h"
 
 /* Asks the members that replied to the survey for their quotas. Reports the quotas that differ between the members or from this host's
  * raft.conf, and those that are full. Prints text if `json` is NULL. */

@@ -1,9 +1,11 @@
+/* Reports the problems of this host's Redis ports, and the rejected Redis commands, for `raftctl health`. */
 #include "daemon/raftctl/verbs/health/redis_checks.h"
 
 #include "common/base/minmax.h"
-#include "kv/client/blocking/bridge_connection.h"
+#include "common/json/json.h"
 #include "daemon/raftctl/cluster/diagnosis.h"
 #include "daemon/raftctl/local/hosts.h"
+#include "kv/client/blocking/bridge_connection.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,7 +1,7 @@
+/* Finds the HTTP sessions without a TTL, and reports them for `raftctl health`. */
 #include "daemon/raftctl/verbs/health/sessions.h"
 
 #include "daemon/raftctl/cluster/line_client.h"
-#include "daemon/raftctl/base/terminal.h"
 #include "kv/client/blocking/quoting.h"
 
 #define REPORTED_MAX 16U

@@ -2,7 +2,8 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_HEALTH_SESSIONS_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_HEALTH_SESSIONS_H
 
-#include "common/json/json.h"
+#include "common/json/writer.h"
+#include "daemon/raftctl/cluster/ctl.h"
 #include "daemon/raftctl/cluster/survey.h"
 
 /* Reports the first sessions without a TTL that hold a lock. Prints text if `json` is NULL. */

@@ -1,4 +1,4 @@
-/* See store_limits.h. */
+/* Compares the members' values of store_max. */
 #include "daemon/raftctl/verbs/health/store_limits.h"
 
 #include "common/base/minmax.h"

@@ -1,13 +1,15 @@
+/* Reports the units of raft-kv that have failed, keep restarting, or run a replaced program. */
 #include "daemon/raftctl/verbs/health/unit_checks.h"
 
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
-#include "daemon/raftctl/cluster/ask.h"
-#include "kv/client/blocking/bridge_connection.h"
-#include "daemon/raftctl/base/processes.h"
-#include "daemon/raftctl/local/hosts.h"
 #include "common/host/systemd/query.h"
 #include "common/host/units.h"
+#include "common/json/json.h"
+#include "daemon/raftctl/base/processes.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/local/hosts.h"
+#include "kv/client/blocking/bridge_connection.h"
 
 #include <stdlib.h>
 

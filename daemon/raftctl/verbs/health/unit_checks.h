@@ -3,7 +3,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_HEALTH_UNIT_CHECKS_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_HEALTH_UNIT_CHECKS_H
 
-#include "common/json/json.h"
+#include "common/json/writer.h"
 #include "daemon/raftctl/cluster/ctl.h"
 
 /* Prints text if `json` is NULL. Returns false if a unit fails the check. A query that systemd does not answer only prints an error. */

@@ -12,14 +12,12 @@
  *     INDEX TERM TIME EPOCH:NUMBER submitted SIZE
  *     INDEX TERM TIME - proposed SIZE
  */
-#include "daemon/raftctl/cluster/ask.h"
-
-#include "daemon/raftctl/base/dates.h"
-#include "daemon/raftctl/local/key_list.h"
-#include "daemon/raftctl/offline/data_directory.h"
-#include "daemon/raftctl/offline/other_program.h"
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
+#include "daemon/raftctl/base/dates.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/offline/data_directory.h"
+#include "daemon/raftctl/offline/other_program.h"
 #include "daemon/raftctl/verbs/inspect/commands.h"
 #include "daemon/replicator/untagged.h"
 #include "daemon/storage/storage.h"

@@ -1,18 +1,17 @@
 /* `raftctl monitor` opens, moves or closes this host's monitoring port, which is the unit raft-monitor.socket. */
-#include "daemon/monitor/serve.h"
-#include "daemon/raftctl/base/print.h"
-#include "daemon/raftctl/cluster/ask.h"
-
 #include "common/config/address.h"
-#include "common/json/json.h"
-#include "daemon/raftctl/local/port_address.h"
-#include "daemon/monitor/relay.h"
-#include "daemon/raftctl/verbs/inspect/commands.h"
-#include "daemon/raftctl/verbs/inspect/scrape_config.h"
-#include "daemon/monitor/targets.h"
-#include "daemon/raftctl/local/hosts.h"
 #include "common/host/systemd/query.h"
 #include "common/host/units.h"
+#include "common/json/json.h"
+#include "daemon/monitor/relay.h"
+#include "daemon/monitor/serve.h"
+#include "daemon/monitor/targets.h"
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/local/hosts.h"
+#include "daemon/raftctl/local/port_address.h"
+#include "daemon/raftctl/verbs/inspect/commands.h"
+#include "daemon/raftctl/verbs/inspect/scrape_config.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,10 +1,10 @@
-/* See scrape_config.h. */
+/* Prints the scrape configuration for Prometheus. */
 #include "daemon/raftctl/verbs/inspect/scrape_config.h"
 
 #include "common/config/address.h"
 #include "daemon/raftctl/cluster/ask.h"
-#include "daemon/raftctl/local/port_address.h"
 #include "daemon/raftctl/local/hosts.h"
+#include "daemon/raftctl/local/port_address.h"
 
 #include <string.h>
 #include <unistd.h>

@@ -2,13 +2,11 @@
  * raftctl status: asks every member for its status, and prints the replies as a table or as one JSON object.
  */
 #include "daemon/raftctl/base/print.h"
-
-#include "daemon/raftctl/cluster/line_client.h"
-#include "daemon/raftctl/local/hosts.h"
-#include "daemon/raftctl/cluster/survey.h"
-#include "daemon/raftctl/local/replay.h"
 #include "daemon/raftctl/base/terminal.h"
-#include "common/json/json.h"
+#include "daemon/raftctl/cluster/line_client.h"
+#include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/local/hosts.h"
+#include "daemon/raftctl/local/replay.h"
 #include "daemon/raftctl/verbs/inspect/commands.h"
 
 #include <inttypes.h>

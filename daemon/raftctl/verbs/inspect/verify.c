@@ -3,11 +3,10 @@
  * current one, and the one at the last log index at which every member records its hash (mark_index). The command ends when all copies
  * could be compared.
  */
+#include "common/base/clock.h"
 #include "daemon/raftctl/cluster/ask.h"
-
 #include "daemon/raftctl/verbs/inspect/commands.h"
 #include "daemon/raftctl/verbs/inspect/compare.h"
-#include "common/base/clock.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -6,14 +6,13 @@
  * second it asks for the member's events instead. Each poll costs a member one small request, and members do nothing extra unless the
  * command runs.
  */
-#include "daemon/raftctl/base/print.h"
-#include "daemon/raftctl/cluster/ask.h"
-
-#include "daemon/raftctl/base/terminal.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/base/role.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/base/terminal.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/verbs/inspect/commands.h"
 #include "kv/dashboard/catalogue.h"
 #include "kv/protocol/event_log.h"

@@ -2,19 +2,18 @@
  * raftctl get, inspect, scan, range, count, put, expire, ttl, delete and txn. The command line is turned into a request of the line
  * protocol, and the reply is printed.
  */
-#include "daemon/raftctl/base/arguments.h"
-#include "daemon/raftctl/base/print.h"
-
 #include "common/base/printable.h"
-#include "daemon/raftctl/cluster/line_client.h"
-#include "daemon/raftctl/base/dates.h"
 #include "common/host/files.h"
-#include "daemon/raftctl/base/terminal.h"
+#include "common/host/shell_quote.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/base/arguments.h"
+#include "daemon/raftctl/base/dates.h"
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/base/terminal.h"
+#include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/verbs/keys/commands.h"
 #include "kv/client/blocking/quoting.h"
 #include "kv/format/lock_conflict.h"
-#include "kv/store/store.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,13 +1,12 @@
 /* raftctl lease and raftctl locks. Both send requests of the line protocol. */
 #include "common/base/assert.h"
-#include "daemon/raftctl/base/arguments.h"
-#include "daemon/raftctl/base/print.h"
-#include "daemon/raftctl/cluster/ask.h"
-
 #include "common/base/clock.h"
 #include "common/json/json.h"
-#include "daemon/raftctl/cluster/line_client.h"
+#include "daemon/raftctl/base/arguments.h"
+#include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/base/terminal.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/verbs/keys/commands.h"
 #include "kv/catalog/names.h"
 #include "kv/client/blocking/quoting.h"

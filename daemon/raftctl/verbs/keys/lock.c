@@ -9,13 +9,12 @@
  * After a read has found the key, no other host can acquire the lock for seven seconds, even if the bridge or the network fails
  * (kv/client/engine/locks/lease.h). raftctl reads the key twice a second, and each successful read extends the job's deadlines.
  */
-#include "daemon/raftctl/base/arguments.h"
-
-#include "daemon/raftctl/verbs/keys/commands.h"
-#include "kv/client/blocking/bridge_connection.h"
-#include "common/host/job.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
+#include "common/host/job.h"
+#include "daemon/raftctl/base/arguments.h"
+#include "daemon/raftctl/verbs/keys/commands.h"
+#include "kv/client/blocking/bridge_connection.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -3,11 +3,10 @@
  *
  * The command is a client of the bridge on this host. After a restart of the bridge, it continues from the last position that it received.
  */
+#include "common/json/json.h"
 #include "daemon/raftctl/base/print.h"
-
 #include "daemon/raftctl/verbs/keys/commands.h"
 #include "kv/client/blocking/bridge_connection.h"
-#include "common/json/json.h"
 
 #include <errno.h>
 #include <stdio.h>

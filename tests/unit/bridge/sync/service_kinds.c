@@ -1,4 +1,4 @@
-/* See service_kinds.h. */
+/* Defines the kinds of service that the simulation runs. */
 #include "tests/unit/bridge/sync/service_kinds.h"
 
 #include "common/base/assert.h"

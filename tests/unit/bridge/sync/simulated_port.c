@@ -1,8 +1,7 @@
 /* The port of a simulated host. See simulated_site.h, and bridge/sync/service/port.h. */
-#include "tests/unit/bridge/sync/simulated_site.h"
-
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
+#include "tests/unit/bridge/sync/simulated_site.h"
 
 #define CONFIRM_MS 5000U
 #define REPLY_MS 15000U

@@ -1,10 +1,10 @@
-/* See simulated_site.h. */
+/* Runs the loops of the simulated hosts as coroutines, and checks sync's guarantees. */
 #include "tests/unit/bridge/sync/simulated_site.h"
 
+#include "bridge/sync/service/loop.h"
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
 #include "common/service/service.h"
-#include "bridge/sync/service/loop.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* See simulated_systemd.h. */
+/* Simulates the jobs and the states of one service under systemd. */
 #include "tests/unit/bridge/sync/simulated_systemd.h"
 
 #include "common/base/minmax.h"

@@ -1,5 +1,5 @@
 /* Single courses of a change, with sync's real loop on simulated hosts. */
-#include "bridge/sync/layout.h"
+#include "common/base/entry.h"
 #include "tests/unit/bridge/sync/scenario.h"
 
 static uint64_t time_change(struct site *site, uint64_t value)

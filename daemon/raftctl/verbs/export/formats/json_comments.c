@@ -1,6 +1,6 @@
 /* Removes what .NET, TypeScript and many editors allow in files of settings, but JSON does not. See json_document.h. */
-#include "daemon/raftctl/verbs/export/formats/json_document.h"
 #include "common/host/fail.h"
+#include "daemon/raftctl/verbs/export/formats/json_document.h"
 
 /* Returns the position after the string that begins at `at`. jansson reports a string that does not end in its line. */
 static char *skip_string(char *at)

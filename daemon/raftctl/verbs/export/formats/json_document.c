@@ -1,4 +1,4 @@
-/* See json_document.h. */
+/* Loads a JSON document with jansson, and recovers the text of its numbers and the lines of its entries. */
 #include "daemon/raftctl/verbs/export/formats/json_document.h"
 
 #include "common/base/minmax.h"

@@ -1,12 +1,12 @@
-/* See key_file.h. */
+/* Reads a file of keys, passes it to the parser of its format, and checks and sorts the keys. */
 #include "daemon/raftctl/verbs/export/formats/key_file.h"
 
 #include "common/base/minmax.h"
 #include "common/base/utf8.h"
 #include "common/files/text_file.h"
-#include "daemon/raftctl/base/dates.h"
 #include "common/host/fail.h"
 #include "common/host/progress.h"
+#include "daemon/raftctl/base/dates.h"
 #include "kv/client/blocking/quoting.h"
 #include "kv/format/database.h"
 

@@ -4,8 +4,8 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_VERBS_EXPORT_FORMATS_KEY_FILE_H
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_EXPORT_FORMATS_KEY_FILE_H
 
-#include "kv/client/base/line.h"
 #include "common/base/byte_slice.h"
+#include "kv/client/base/line.h"
 
 #include <stdio.h>
 

@@ -7,9 +7,9 @@
  * contents fill the memory. The second walk repeats those checks, because the directory may have changed.
  */
 #include "common/base/assert.h"
-#include "daemon/raftctl/verbs/export/formats/key_file.h"
 #include "common/host/fail.h"
 #include "common/host/files.h"
+#include "daemon/raftctl/verbs/export/formats/key_file.h"
 #include "kv/client/blocking/quoting.h"
 
 #include <errno.h>

@@ -5,8 +5,8 @@
  * warning. ${NAME} refers only to an earlier line, so that the result never depends on raftctl's own environment.
  */
 #include "common/base/utf8.h"
-#include "daemon/raftctl/verbs/export/formats/key_file.h"
 #include "common/host/fail.h"
+#include "daemon/raftctl/verbs/export/formats/key_file.h"
 #include "kv/client/blocking/quoting.h"
 
 #include <inttypes.h>

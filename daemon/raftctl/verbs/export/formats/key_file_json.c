@@ -13,9 +13,9 @@
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
 #include "common/base/utf8.h"
+#include "common/host/fail.h"
 #include "common/json/writer.h"
 #include "daemon/raftctl/verbs/export/formats/json_document.h"
-#include "common/host/fail.h"
 #include "kv/client/blocking/quoting.h"
 
 #include <stdlib.h>

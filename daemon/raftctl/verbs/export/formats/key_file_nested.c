@@ -1,8 +1,8 @@
 /*
  * Parses a JSON object of settings. The path of each string, number, Boolean or null becomes a key: {"db": {"hosts": ["a"]}} is db/hosts/0.
  */
-#include "daemon/raftctl/verbs/export/formats/json_document.h"
 #include "common/host/fail.h"
+#include "daemon/raftctl/verbs/export/formats/json_document.h"
 #include "kv/client/blocking/quoting.h"
 
 #include <stdlib.h>
