@@ -5,6 +5,7 @@
 #ifndef RAFT_KV_BRIDGE_SYNC_HOST_RECORD_H
 #define RAFT_KV_BRIDGE_SYNC_HOST_RECORD_H
 
+#include "bridge/sync/layout.h"
 #include "bridge/sync/problem.h"
 #include "bridge/sync/settings.h"
 #include "common/base/byte_slice.h"

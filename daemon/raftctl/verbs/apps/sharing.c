@@ -2,7 +2,6 @@
 #include "daemon/raftctl/verbs/apps/sharing.h"
 
 #include "bridge/sync/host/record.h"
-#include "bridge/sync/layout.h"
 #include "bridge/sync/sharing.h"
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/verbs/apps/databases.h"
