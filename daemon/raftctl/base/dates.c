@@ -1,4 +1,4 @@
-/* See dates.h. */
+/* Parses and formats the dates and points in history of the command line. */
 #include "daemon/raftctl/base/dates.h"
 
 #include "kv/client/base/line.h"

@@ -1,4 +1,4 @@
-/* See disk_read.h. */
+/* Runs a read in a child process, so that raftctl can give up on a disk that hangs. */
 #include "daemon/raftctl/base/disk_read.h"
 
 #include "common/base/clock.h"

@@ -1,4 +1,4 @@
-/* See options.h. */
+/* Builds the table of options from the rows of options.def. */
 #include "daemon/raftctl/base/options.h"
 
 #include "common/keys/invitation.h"

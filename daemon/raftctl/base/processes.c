@@ -1,4 +1,4 @@
-/* See processes.h. */
+/* Reads facts about another process from /proc. */
 #include "daemon/raftctl/base/processes.h"
 
 #include "common/files/text_file.h"

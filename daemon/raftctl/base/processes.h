@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_BASE_PROCESSES_H
 #define RAFT_KV_DAEMON_RAFTCTL_BASE_PROCESSES_H
 
-#include "common/host/shell_quote.h"
+#include "common/base/fixed_string.h"
 
 #include <stdbool.h>
 #include <sys/types.h>

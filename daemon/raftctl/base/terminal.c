@@ -1,4 +1,4 @@
-/* See terminal.h. */
+/* Fits lines to the width of the terminal, and formats durations. */
 #include "daemon/raftctl/base/terminal.h"
 
 #include <inttypes.h>

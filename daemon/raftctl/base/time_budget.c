@@ -1,4 +1,4 @@
-/* See time_budget.h. */
+/* Divides --timeout among the steps of `status` and `health`. */
 #include "daemon/raftctl/base/time_budget.h"
 
 #include "common/base/clock.h"

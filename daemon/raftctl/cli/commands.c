@@ -1,6 +1,7 @@
 /* Every command and subcommand of raftctl, in the order of the help. commands.h explains the fields. */
 #include "daemon/raftctl/cli/commands.h"
 
+#include "daemon/raftctl/cli/help.h"
 #include "daemon/raftctl/verbs/apps/commands.h"
 #include "daemon/raftctl/verbs/connect/commands.h"
 #include "daemon/raftctl/verbs/export/commands.h"
@@ -10,7 +11,6 @@
 #include "daemon/raftctl/verbs/members/commands.h"
 #include "daemon/raftctl/verbs/repair/commands.h"
 #include "daemon/raftctl/verbs/services/commands.h"
-#include "daemon/raftctl/cli/help.h"
 #include "daemon/raftctl/verbs/setup/commands.h"
 
 #include <limits.h>

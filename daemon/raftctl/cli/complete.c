@@ -6,7 +6,6 @@
  * :applications and :credentials.
  */
 #include "daemon/raftctl/cli/help.h"
-
 #include "daemon/raftctl/cli/parse.h"
 
 #include <string.h>

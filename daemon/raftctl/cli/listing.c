@@ -1,8 +1,7 @@
 /* raftctl help commands: the table of commands for programs. Its first entry has no name, and lists the options of all commands. */
+#include "common/json/json.h"
 #include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/cli/help.h"
-
-#include "common/json/json.h"
 
 /* Prints the name, the long options, the subcommands and the summary, with tabs between them. */
 static void print_line(const struct ctl_command *command)

@@ -1,4 +1,4 @@
-/* See suggest.h. */
+/* Finds the known name that is closest to a mistyped word. */
 #include "daemon/raftctl/cli/suggest.h"
 
 #include <ctype.h>

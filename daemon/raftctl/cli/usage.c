@@ -2,10 +2,10 @@
 #include "daemon/raftctl/cli/usage.h"
 
 #include "common/base/printable.h"
-#include "daemon/raftctl/cli/help.h"
-#include "daemon/raftctl/verbs/setup/join/token.h"
 #include "daemon/raftctl/base/password_text.h"
+#include "daemon/raftctl/cli/help.h"
 #include "daemon/raftctl/cli/suggest.h"
+#include "daemon/raftctl/verbs/setup/join/token.h"
 
 #include <string.h>
 #include <unistd.h>

@@ -6,10 +6,10 @@
  */
 #include "daemon/raftctl/cluster/ask.h"
 
-#include "daemon/raftctl/cluster/saved.h"
-#include "kv/client/links/membership.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
+#include "daemon/raftctl/cluster/saved.h"
+#include "kv/client/links/membership.h"
 
 #include <inttypes.h>
 #include <stdio.h>

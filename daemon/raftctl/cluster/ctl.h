@@ -2,10 +2,10 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_CTL_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_CTL_H
 
+#include "common/config/config.h"
 #include "common/host/fail.h"
 #include "daemon/raftctl/base/options.h"
 #include "daemon/raftctl/cluster/links.h"
-#include "common/config/config.h"
 #include "kv/protocol/admin.h"
 
 #include <stdio.h>

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_DIAGNOSIS_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_DIAGNOSIS_H
 
-#include "common/host/shell_quote.h"
+#include "common/base/fixed_string.h"
 #include "daemon/raftctl/cluster/ctl.h"
 
 #include <sys/types.h>

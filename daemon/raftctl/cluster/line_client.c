@@ -1,10 +1,9 @@
 #include "daemon/raftctl/cluster/line_client.h"
 
-#include "daemon/raftctl/cluster/ask.h"
-#include "kv/client/base/lock_text.h"
-
 #include "common/base/clock.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "kv/client/base/key_space.h"
+#include "kv/client/base/lock_text.h"
 
 #include <errno.h>
 #include <inttypes.h>

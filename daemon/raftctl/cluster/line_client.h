@@ -5,9 +5,8 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_LINE_CLIENT_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_LINE_CLIENT_H
 
-#include "kv/client/blocking/bridge_connection.h"
-#include "common/host/files.h"
 #include "daemon/raftctl/cluster/ctl.h"
+#include "kv/client/blocking/bridge_connection.h"
 #include "kv/client/line/line_protocol.h"
 
 struct line_client {

@@ -6,9 +6,9 @@
 #include "common/base/clock.h"
 #include "common/base/fixed_string.h"
 #include "common/host/pause.h"
+#include "common/host/progress.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/survey.h"
-#include "common/host/progress.h"
 
 #include <inttypes.h>
 #include <string.h>

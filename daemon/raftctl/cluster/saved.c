@@ -1,12 +1,12 @@
 /* See saved.h. */
 #include "daemon/raftctl/cluster/saved.h"
 
+#include "common/base/fixed_string.h"
 #include "daemon/raftctl/base/disk_read.h"
-#include "common/host/files.h"
 #include "daemon/raftctl/cluster/ask.h"
+#include "install_paths.inc"
 #include "kv/client/links/membership.h"
 #include "kv/client/links/saved_members.h"
-#include "install_paths.inc"
 
 #include <string.h>
 

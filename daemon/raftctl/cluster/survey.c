@@ -1,12 +1,12 @@
 /* See survey.h. */
 #include "daemon/raftctl/cluster/survey.h"
 
+#include "common/base/clock.h"
+#include "common/base/minmax.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/named_leaders.h"
 #include "daemon/raftctl/cluster/saved.h"
 #include "kv/client/links/member_connections.h"
-#include "common/base/clock.h"
-#include "common/base/minmax.h"
 
 #include <inttypes.h>
 

@@ -5,10 +5,10 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_SURVEY_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_SURVEY_H
 
-#include "daemon/raftctl/cluster/ctl.h"
 #include "common/base/role.h"
-#include "kv/status/status.h"
+#include "daemon/raftctl/cluster/ctl.h"
 #include "kv/protocol/replication.h"
+#include "kv/status/status.h"
 
 struct ctl_replication {
 	struct kv_replication table; /* The leader's table of followers. It is empty if the leader did not send it. */

@@ -2,12 +2,11 @@
  * Keeps a reinstalled host from creating a second cluster. Such a host has no trace of its cluster, but the other members keep connecting
  * to its peer port. raftctl listens there with a throwaway key, so their handshakes fail in a recognisable way, and no frame is exchanged.
  */
-#include "daemon/raftctl/local/start.h"
-
 #include "common/base/clock.h"
 #include "common/keys/guard.h"
 #include "common/transport/transport.h"
 #include "daemon/raftctl/local/keyfiles.h"
+#include "daemon/raftctl/local/start.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -1,8 +1,8 @@
 /* Generates the credentials of hosts, and writes each host's files. */
-#include "daemon/raftctl/local/conf_edit.h"
+#include "daemon/raftctl/local/hostfiles.h"
 
 #include "common/config/scan.h"
-#include "daemon/raftctl/local/hostfiles.h"
+#include "daemon/raftctl/local/conf_edit.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/local/keyfiles.h"

@@ -3,6 +3,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_LOCAL_HOSTFILES_H
 #define RAFT_KV_DAEMON_RAFTCTL_LOCAL_HOSTFILES_H
 
+#include "common/host/files.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/key_list.h"
 

@@ -1,10 +1,9 @@
 /* Finds out which members share a host, and which host is this one. */
 #include "daemon/raftctl/local/hosts.h"
 
-#include "daemon/raftctl/base/disk_read.h"
-#include "daemon/raftctl/cluster/ctl.h"
-#include "daemon/raftctl/local/listen.h"
 #include "common/base/assert.h"
+#include "daemon/raftctl/base/disk_read.h"
+#include "daemon/raftctl/local/listen.h"
 #include "install_paths.inc"
 
 #include <errno.h>

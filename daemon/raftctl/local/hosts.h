@@ -4,7 +4,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_LOCAL_HOSTS_H
 #define RAFT_KV_DAEMON_RAFTCTL_LOCAL_HOSTS_H
 
-#include "common/host/files.h"
+#include "common/base/fixed_string.h"
 #include "common/config/config.h"
 #include "common/transport/endpoint.h"
 

@@ -1,8 +1,8 @@
-/* See http_token.h. */
+/* Generates tokens for the HTTP gateways, and replaces those that may have come from a machine image. */
 #include "daemon/raftctl/local/http_token.h"
 
 #include "common/files/text_file.h"
-#include "daemon/raftctl/cluster/ctl.h"
+#include "common/host/fail.h"
 #include "common/host/units.h"
 #include "install_paths.inc"
 

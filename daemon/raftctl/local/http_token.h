@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_LOCAL_HTTP_TOKEN_H
 #define RAFT_KV_DAEMON_RAFTCTL_LOCAL_HTTP_TOKEN_H
 
-#include "common/host/shell_quote.h"
+#include "common/base/fixed_string.h"
 
 /* Returns random hexadecimal digits, in the form that raft-http.socket writes too. */
 int http_token_make(struct fixed_string *ret) __attribute__((warn_unused_result));

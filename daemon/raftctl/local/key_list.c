@@ -1,11 +1,11 @@
-/* See key_list.h. */
+/* Reads and changes the cluster's list of credentials, in the Raft log or in authorized_keys. */
 #include "daemon/raftctl/local/key_list.h"
 
+#include "common/base/clock.h"
 #include "common/host/pause.h"
 #include "daemon/raftctl/cluster/ask.h"
-#include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/local/keyfiles.h"
-#include "common/base/clock.h"
+#include "daemon/raftctl/offline/data_directory.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -7,8 +7,8 @@
 #define RAFT_KV_DAEMON_RAFTCTL_LOCAL_KEY_LIST_H
 
 #include "common/host/files.h"
-#include "daemon/raftctl/cluster/ctl.h"
 #include "common/keys/view.h"
+#include "daemon/raftctl/cluster/ctl.h"
 
 /* Each member that replied has one entry here, with its list of keys. */
 struct key_views {

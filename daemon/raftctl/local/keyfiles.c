@@ -1,9 +1,9 @@
-/* See keyfiles.h. */
+/* Reads and writes the private keys and authorized_keys beside raft.conf. */
 #include "daemon/raftctl/local/keyfiles.h"
 
+#include "common/base/assert.h"
 #include "common/base/printable.h"
 #include "common/host/fail.h"
-#include "common/base/assert.h"
 #include "common/transport/curve.h"
 
 #include <dirent.h>

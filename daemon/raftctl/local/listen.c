@@ -1,6 +1,7 @@
-/* See listen.h. */
+/* Chooses the setting `listen` for a new member, and warns if a member lacks it. */
 #include "daemon/raftctl/local/listen.h"
 
+#include "common/host/fail.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/nat.h"
 #include "kv/client/links/membership.h"

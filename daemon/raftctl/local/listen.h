@@ -6,7 +6,9 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_LOCAL_LISTEN_H
 #define RAFT_KV_DAEMON_RAFTCTL_LOCAL_LISTEN_H
 
-#include "daemon/raftctl/cluster/ctl.h"
+#include "common/base/fixed_string.h"
+#include "common/config/config.h"
+#include "kv/protocol/admin.h"
 
 #define LISTEN_ALL "::" /* A member accepts both IPv6 and IPv4 on this address. */
 #define LISTEN_ALL_IPV4 "0.0.0.0"

@@ -1,7 +1,8 @@
-/* See nat.h. */
+/* Finds the local address to which NAT forwards a public one, by connecting to the public address. */
 #include "daemon/raftctl/local/nat.h"
 
 #include "common/base/clock.h"
+#include "common/host/fail.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/listen.h"
 

@@ -5,8 +5,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_LOCAL_NAT_H
 #define RAFT_KV_DAEMON_RAFTCTL_LOCAL_NAT_H
 
-#include "common/host/shell_quote.h"
-#include "daemon/raftctl/cluster/ctl.h"
+#include "common/base/fixed_string.h"
 
 /* Returns true if the endpoint's host resolves, but not to an address of this host. */
 bool nat_is_needed(const char *endpoint);

@@ -1,14 +1,14 @@
 /* Checks whether a member on this host could start again with the host's present files, addresses and credentials. */
-#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/local/next_start.h"
 
-#include "daemon/raftctl/local/key_list.h"
-#include "daemon/raftctl/local/keyfiles.h"
-#include "daemon/raftctl/cluster/survey.h"
-#include "daemon/raftctl/base/disk_read.h"
 #include "common/transport/curve.h"
 #include "common/transport/endpoint.h"
 #include "common/transport/member_keys.h"
-#include "daemon/raftctl/local/next_start.h"
+#include "daemon/raftctl/base/disk_read.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/local/key_list.h"
+#include "daemon/raftctl/local/keyfiles.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,8 +1,9 @@
-/* See port_address.h. */
+/* Parses, tests and formats the addresses of the TCP ports for applications and metrics. */
 #include "daemon/raftctl/local/port_address.h"
 
 #include "common/config/address.h"
 #include "common/config/parse.h"
+#include "common/host/fail.h"
 
 #include <errno.h>
 #include <string.h>

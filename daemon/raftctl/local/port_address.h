@@ -2,8 +2,8 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_LOCAL_PORT_ADDRESS_H
 #define RAFT_KV_DAEMON_RAFTCTL_LOCAL_PORT_ADDRESS_H
 
-#include "daemon/raftctl/cluster/ctl.h"
-#include "common/host/shell_quote.h"
+#include "common/base/fixed_string.h"
+#include "common/config/config.h"
 
 struct port_kind {
 	uint16_t default_port;

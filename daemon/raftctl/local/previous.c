@@ -1,4 +1,4 @@
-/* See previous.h. */
+/* Inspects and saves the setup that a command is about to replace, and prints how to restore it. */
 #include "daemon/raftctl/local/previous.h"
 
 #include "daemon/raftctl/local/conf_file.h"

@@ -6,9 +6,11 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_LOCAL_PREVIOUS_H
 #define RAFT_KV_DAEMON_RAFTCTL_LOCAL_PREVIOUS_H
 
+#include "common/base/fixed_string.h"
 #include "common/config/config.h"
 #include "common/keys/keys.h"
-#include "common/host/files.h"
+
+#include <stdio.h>
 
 enum previous_kind {
 	PREVIOUS_NONE, /* The host has neither raft.conf nor authorized_keys. */

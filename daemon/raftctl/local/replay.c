@@ -1,11 +1,11 @@
-/* See replay.h. */
+/* Rebuilds a past state of the store by applying a member's committed log to a base. */
 #include "daemon/raftctl/local/replay.h"
 
 #include "common/host/pause.h"
+#include "common/host/progress.h"
 #include "daemon/raftctl/base/disk_read.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/confirmed_leader.h"
-#include "common/host/progress.h"
 
 #include <inttypes.h>
 #include <unistd.h>

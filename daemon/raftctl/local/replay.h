@@ -8,9 +8,9 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_LOCAL_REPLAY_H
 #define RAFT_KV_DAEMON_RAFTCTL_LOCAL_REPLAY_H
 
-#include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/base/dates.h"
 #include "daemon/raftctl/cluster/ctl.h"
+#include "daemon/raftctl/cluster/survey.h"
 #include "kv/store/store.h"
 
 /* This advice ends the messages about a history that may be too short. */

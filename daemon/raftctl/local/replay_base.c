@@ -4,14 +4,13 @@
  * The member keeps running, so its snapshot is read as a plain file, without opening its storage. The checksums of the blocks show if the
  * member removes the file in the meantime.
  */
-#include "daemon/raftctl/local/replay.h"
-
+#include "common/base/fixed_string.h"
 #include "common/base/minmax.h"
+#include "common/host/progress.h"
 #include "common/service/memory.h"
 #include "daemon/raft/snapshot_meta.h"
+#include "daemon/raftctl/local/replay.h"
 #include "daemon/raftctl/offline/backup_file.h"
-#include "daemon/raftctl/offline/data_directory.h"
-#include "common/host/progress.h"
 #include "daemon/storage/snapshots/snapshot.h"
 #include "kv/protocol/backup.h"
 #include "kv/store/snapshots/snapshot_stream.h"

@@ -1,4 +1,4 @@
-/* See revoked_host.h. */
+/* Looks for keys of a revoked host that are still valid. */
 #include "daemon/raftctl/local/revoked_host.h"
 
 #include "common/base/minmax.h"

@@ -2,14 +2,14 @@
 #include "daemon/raftctl/local/start.h"
 
 #include "common/base/clock.h"
+#include "common/host/systemctl.h"
+#include "common/host/systemd/query.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/saved.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/local/keyfiles.h"
 #include "daemon/raftctl/local/listen.h"
-#include "common/host/systemctl.h"
-#include "common/host/systemd/query.h"
 #include "kv/client/links/saved_members.h"
 
 #include <inttypes.h>

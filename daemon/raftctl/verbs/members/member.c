@@ -3,16 +3,14 @@
  *
  * A membership change is sent to the leader. The change is done when the leader shows it as committed.
  */
-#include "common/host/pause.h"
-#include "daemon/raftctl/base/print.h"
-#include "daemon/raftctl/cluster/ask.h"
-
-#include "daemon/raftctl/cluster/membership.h"
-#include "daemon/raftctl/cluster/survey.h"
-#include "daemon/raftctl/local/key_list.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
+#include "common/host/pause.h"
 #include "common/json/json.h"
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/cluster/membership.h"
+#include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/local/key_removal.h"
 #include "daemon/raftctl/verbs/members/commands.h"
 #include "kv/protocol/admin.h"

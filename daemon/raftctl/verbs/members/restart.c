@@ -4,21 +4,19 @@
  * when it stops. The first problem ends the command, and the remaining members keep running. The commands of several hosts take turns (see
  * restart_turn.h).
  */
+#include "common/base/clock.h"
+#include "common/base/minmax.h"
+#include "common/base/role.h"
+#include "common/host/files.h"
 #include "common/host/pause.h"
+#include "common/host/systemctl.h"
+#include "common/host/systemd/query.h"
 #include "daemon/raftctl/cluster/ask.h"
-
+#include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/local/next_start.h"
 #include "daemon/raftctl/verbs/members/commands.h"
 #include "daemon/raftctl/verbs/members/restart_turn.h"
 #include "daemon/raftctl/verbs/members/rolling.h"
-#include "daemon/raftctl/cluster/survey.h"
-#include "common/host/files.h"
-#include "common/host/systemctl.h"
-#include "common/host/systemd/query.h"
-#include "common/base/assert.h"
-#include "common/base/clock.h"
-#include "common/base/minmax.h"
-#include "common/base/role.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* See restart_turn.h. */
+/* Acquires and releases the key that lets only one host restart a member at a time. */
 #include "daemon/raftctl/verbs/members/restart_turn.h"
 
 #include "common/base/clock.h"

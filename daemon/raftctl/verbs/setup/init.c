@@ -2,11 +2,10 @@
  * raftctl init: writes raft.conf for a new cluster, or updates its members from a running cluster. The text and its comments come from the
  * sample or from the existing file. The new file is installed only if raftd would accept it.
  */
+#include "common/base/assert.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/local/conf_edit.h"
-
-#include "common/base/assert.h"
 #include "daemon/raftctl/local/conf_file.h"
 #include "daemon/raftctl/local/hostfiles.h"
 #include "daemon/raftctl/local/hosts.h"

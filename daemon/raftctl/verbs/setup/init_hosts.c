@@ -1,19 +1,19 @@
 /*
  * raftctl init for an existing cluster: --keys gives the cluster credentials, and --add writes the files of an additional host.
  */
+#include "daemon/raftctl/verbs/setup/init_hosts.h"
+
+#include "common/config/scan.h"
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/local/conf_edit.h"
-
 #include "daemon/raftctl/local/conf_file.h"
 #include "daemon/raftctl/local/hostfiles.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/local/key_steps.h"
-#include "daemon/raftctl/verbs/setup/init_hosts.h"
-#include "kv/client/links/membership.h"
-#include "common/config/scan.h"
 #include "daemon/raftctl/local/listen.h"
 #include "daemon/raftctl/local/previous.h"
+#include "kv/client/links/membership.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,17 +2,15 @@
  * raftctl key: shows and changes the credentials of a cluster. The list of public keys (key_list.h) decides who may connect. The folder
  * private/ holds this host's private keys. Each command prints the steps that the operator must take next.
  */
+#include "daemon/raftctl/verbs/setup/key.h"
+
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/local/key_list.h"
-
 #include "daemon/raftctl/local/key_removal.h"
 #include "daemon/raftctl/local/key_steps.h"
 #include "daemon/raftctl/offline/data_directory.h"
-#include "daemon/raftctl/local/keyfiles.h"
-#include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/verbs/setup/commands.h"
-#include "daemon/raftctl/verbs/setup/key.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,11 +2,10 @@
  * raftctl key new: makes a private key for this host. The members must learn a new key before it is used. So an existing key stays in use
  * until the operator moves the new key into its place.
  */
+#include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/key_list.h"
-
 #include "daemon/raftctl/local/key_steps.h"
 #include "daemon/raftctl/local/keyfiles.h"
-#include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/verbs/setup/key.h"
 
 #include <inttypes.h>

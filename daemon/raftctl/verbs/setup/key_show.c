@@ -1,11 +1,9 @@
 /* raftctl key show: prints the list of keys that may connect, and the keys of this host. */
-#include "daemon/raftctl/base/print.h"
-#include "daemon/raftctl/local/key_list.h"
-
-#include "daemon/raftctl/local/keyfiles.h"
 #include "common/base/minmax.h"
 #include "common/json/json.h"
-#include "common/base/minmax.h"
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/local/key_list.h"
+#include "daemon/raftctl/local/keyfiles.h"
 #include "daemon/raftctl/verbs/setup/key.h"
 
 #include <dirent.h>

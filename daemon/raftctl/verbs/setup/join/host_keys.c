@@ -1,8 +1,8 @@
-/* See host_keys.h. */
+/* Generates, saves and installs the keys of a host that joins. */
 #include "daemon/raftctl/verbs/setup/join/host_keys.h"
 
-#include "common/transport/curve.h"
 #include "common/host/fail.h"
+#include "common/transport/curve.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -6,8 +6,8 @@
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_SETUP_JOIN_HOST_KEYS_H
 
 #include "common/keys/invitation.h"
-#include "daemon/raftctl/verbs/setup/join/token.h"
 #include "daemon/raftctl/local/keyfiles.h"
+#include "daemon/raftctl/verbs/setup/join/token.h"
 
 struct host_keys {
 	struct fixed_string folder;   /* the folder of raft.conf */

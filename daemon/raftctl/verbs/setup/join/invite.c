@@ -2,23 +2,23 @@
  * raftctl invite: adds, lists and revokes invitations. It edits the leader's list of keys, and starts over if the list has changed
  * meanwhile. Only the command for the new host goes to stdout, so that it can be piped there.
  */
-#include "common/host/pause.h"
-#include "daemon/raftctl/base/print.h"
-#include "daemon/raftctl/cluster/ask.h"
-#include "daemon/raftctl/local/conf_file.h"
-#include "daemon/raftctl/local/hosts.h"
-#include "daemon/raftctl/local/key_list.h"
-#include "daemon/raftctl/verbs/setup/commands.h"
-#include "daemon/raftctl/verbs/setup/join/join.h"
-
 #include "common/base/minmax.h"
+#include "common/host/pause.h"
 #include "common/json/json.h"
 #include "common/transport/curve.h"
 #include "daemon/raftctl/base/dates.h"
+#include "daemon/raftctl/base/print.h"
+#include "daemon/raftctl/base/terminal.h"
+#include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/local/conf_edit.h"
+#include "daemon/raftctl/local/conf_file.h"
+#include "daemon/raftctl/local/hosts.h"
+#include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/local/keyfiles.h"
 #include "daemon/raftctl/local/listen.h"
-#include "daemon/raftctl/base/terminal.h"
+#include "daemon/raftctl/local/start.h"
+#include "daemon/raftctl/verbs/setup/commands.h"
+#include "daemon/raftctl/verbs/setup/join/join.h"
 #include "kv/client/base/line.h"
 
 #include <inttypes.h>

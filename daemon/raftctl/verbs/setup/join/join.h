@@ -6,10 +6,8 @@
 #define RAFT_KV_DAEMON_RAFTCTL_VERBS_SETUP_JOIN_JOIN_H
 
 #include "common/keys/invitation.h"
-#include "common/host/files.h"
-#include "daemon/raftctl/verbs/setup/join/token.h"
 #include "daemon/raftctl/cluster/ctl.h"
-#include "daemon/raftctl/local/start.h"
+#include "daemon/raftctl/verbs/setup/join/token.h"
 
 /* Reaching the cluster with a token (trade.c) --------------------------------------------------------- */
 

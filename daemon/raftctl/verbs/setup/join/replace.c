@@ -1,10 +1,9 @@
 /* raftctl invite --replace: removes a dead member, and decides which keys its host had. */
+#include "common/transport/endpoint.h"
 #include "daemon/raftctl/cluster/membership.h"
 #include "daemon/raftctl/local/key_list.h"
-#include "daemon/raftctl/verbs/setup/join/join.h"
-
-#include "common/transport/endpoint.h"
 #include "daemon/raftctl/local/revoked_host.h"
+#include "daemon/raftctl/verbs/setup/join/join.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* See token.h. */
+/* Encodes and parses the token with which a host joins. */
 #include "daemon/raftctl/verbs/setup/join/token.h"
 
 #include "common/base/bytes.h"

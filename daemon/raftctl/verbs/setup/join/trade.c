@@ -2,15 +2,14 @@
  * Trades an invitation for the keys of this host. An invitation may send no other request, not even the engine's search for the leader,
  * so this file uses the transport directly. It repeats the trade at all members until one of them gives a final answer.
  */
-#include "daemon/raftctl/cluster/ask.h"
-#include "daemon/raftctl/verbs/setup/join/join.h"
-
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/transport/curve.h"
 #include "common/transport/endpoint.h"
-#include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/base/terminal.h"
+#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/local/hosts.h"
+#include "daemon/raftctl/verbs/setup/join/join.h"
 
 #include <errno.h>
 #include <poll.h>
