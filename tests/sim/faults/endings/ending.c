@@ -1,3 +1,4 @@
+/* Implements the helpers that the tests at the end of a run share. */
 #include "tests/sim/faults/endings/ending.h"
 
 uint64_t ending_timeout_us(const struct sim *sim)

@@ -1,3 +1,4 @@
+/* Builds the Redis commands that name or return very many keys, for the tests of the codec. */
 #include "tests/unit/bridge/proxy/resp/long_commands.h"
 
 #include "common/base/minmax.h"

@@ -1,3 +1,4 @@
+/* Runs the bridge's Redis codec with one connection and an in-memory store, for the tests of the codec. */
 #include "tests/unit/bridge/proxy/resp/resp_world.h"
 
 #include "common/base/assert.h"
