@@ -1,17 +1,12 @@
-/* Locks, makes, checks and writes the raft.conf of this host. */
+/* Makes, checks and writes the raft.conf of this host. */
 #include "daemon/raftctl/local/conf_file.h"
 
 #include "common/config/scan.h"
-#include "common/host/pause.h"
-#include "daemon/raftctl/cluster/ask.h"
+#include "daemon/raftctl/local/conf_lock.h"
 #include "daemon/raftctl/local/hostfiles.h"
 #include "daemon/raftctl/local/previous.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <string.h>
-#include <sys/file.h>
-#include <unistd.h>
 
 /* The build turns packaging/raft.conf into this string. */
 static char sample[] =
@@ -68,46 +63,12 @@ int conf_write(const char *path, const struct file_text *text, struct config *re
 	return write_file(path, text, false, ret);
 }
 
-/* The lock is on the folder, because an edit replaces the file. */
-int conf_open_folder(const char *config_path)
-{
-	static int fd = -1;
-	if (fd < 0)
-		fd = open(path_beside(config_path, ".").text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	return fd;
-}
-
-static int cannot_change(const char *path)
-{
-	return ctl_fail(CTL_FAILED, "cannot change %s: %s%s", path, strerror(errno), errno == EACCES ? ". Run the command as root" : "");
-}
-
-static int take_lock(const struct ctl *ctl)
-{
-	const char *path = ctl->options.config_path;
-	const uint64_t deadline_us = ctl_deadline_us(ctl);
-	const int fd = conf_open_folder(path);
-	if (fd < 0)
-		return cannot_change(path);
-	while (flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK)
-		if (!ctl_pause(deadline_us))
-			return ctl_fail(CTL_FAILED, "another process is changing %s; try again. 'lslocks' shows who has locked its folder",
-					path);
-	return CTL_OK;
-}
-
-int conf_lock(const struct ctl *ctl)
-{
-	const char *path = ctl->options.config_path;
-	return access(path_beside(path, ".").text, W_OK) == 0 ? take_lock(ctl) : cannot_change(path);
-}
-
 /* A user who may not write the file succeeds if it is up to date. */
 int conf_update(const struct ctl *ctl, const struct conf_edit *edit, struct config *ret, struct file_text *ret_changes)
 {
 	const char *path = ctl->options.config_path;
 	CLEANUP(file_text_free) struct file_text text = {0};
-	CTL_TRY(take_lock(ctl));
+	CTL_TRY(conf_lock_if_allowed(ctl));
 	CTL_TRY(conf_edit_file(path, edit, &text, ret_changes));
 	if (ret_changes->len == 0 && edit->cluster_lines == NULL)
 		return CTL_OK;

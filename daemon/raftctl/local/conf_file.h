@@ -1,15 +1,9 @@
-/* Locks, makes, checks and writes the raft.conf of this host. */
+/* Makes, checks and writes the raft.conf of this host. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_LOCAL_CONF_FILE_H
 #define RAFT_KV_DAEMON_RAFTCTL_LOCAL_CONF_FILE_H
 
 #include "daemon/raftctl/cluster/ctl.h"
 #include "daemon/raftctl/local/conf_edit.h"
-
-/* Takes the lock that each edit of raft.conf holds from its first read on, and keeps it until raftctl exits. It waits for another command
- * for at most --timeout, and fails at once if this user cannot change the file. */
-int conf_lock(const struct ctl *ctl) __attribute__((warn_unused_result));
-/* Returns the descriptor of raft.conf's folder that conf_lock locks, or -1 with errno set. The caller must not close it. */
-int conf_open_folder(const char *config_path);
 
 /* Locks raft.conf, applies the edit, and writes the result if that changes the file. Only then *ret gets the parsed text. *ret_changes gets
  * one line for each changed member. */

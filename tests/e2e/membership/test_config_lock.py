@@ -5,6 +5,7 @@ import fcntl
 import os
 
 from namespaces.fresh_hosts import FreshHosts
+from namespaces.repairs import RECOVER, stop
 from cluster import wait_for
 
 FAILED = 4
@@ -13,8 +14,8 @@ TIMEOUT = ("--timeout", 2000)
 
 
 @contextlib.contextmanager
-def locked(host):
-    folder = os.open(host.path("/etc/raft"), os.O_RDONLY)
+def locked(host, name="."):
+    folder = os.open(host.path(f"/etc/raft/{name}"), os.O_RDONLY)
     try:
         fcntl.flock(folder, fcntl.LOCK_EX)
         yield
@@ -42,3 +43,15 @@ def test_no_command_edits_a_locked_raft_conf(env):
             assert config.read_bytes() == before
         first.expect("init", "--from-cluster")
         assert b"[member 2]" in config.read_bytes()
+
+
+def test_a_repair_needs_only_the_lock_that_no_other_user_can_take(env):
+    """Any user can lock /etc/raft, which must not prevent a recovery. A repair locks private/, so other edits must respect that lock."""
+    with FreshHosts(env) as hosts:
+        first = hosts.form(1)
+        with locked(first, "private"):
+            first.fails(FAILED, BUSY, "app", "listen", "--timeout", 100)
+        stop(first)
+        with locked(first):
+            first.expect(*RECOVER, "--yes", "--id", 1)
+        assert first.roles() == {1: "voter"}

@@ -14,6 +14,7 @@
 #include "daemon/raftctl/cluster/diagnosis.h"
 #include "daemon/raftctl/local/conf_edit.h"
 #include "daemon/raftctl/local/conf_file.h"
+#include "daemon/raftctl/local/conf_lock.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/port_address.h"
 #include "daemon/raftctl/verbs/apps/apps.h"

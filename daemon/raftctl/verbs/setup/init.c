@@ -7,6 +7,7 @@
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/local/conf_edit.h"
 #include "daemon/raftctl/local/conf_file.h"
+#include "daemon/raftctl/local/conf_lock.h"
 #include "daemon/raftctl/local/hostfiles.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/key_list.h"

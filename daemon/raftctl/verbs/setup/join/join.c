@@ -12,6 +12,7 @@
 #include "daemon/raftctl/cluster/ask.h"
 #include "daemon/raftctl/cluster/membership.h"
 #include "daemon/raftctl/local/conf_file.h"
+#include "daemon/raftctl/local/conf_lock.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/listen.h"
 #include "daemon/raftctl/local/previous.h"
