@@ -17,7 +17,7 @@ static int find_name(const char *path, const char *service)
 	if (file == NULL)
 		return errno == ENOENT ? -EPERM : -errno;
 	int r = -EPERM;
-	for (ssize_t size; r == -EPERM && (size = getline(&line, &capacity, file)) >= 0;) {
+	for (ssize_t size; r != -EILSEQ && (size = getline(&line, &capacity, file)) >= 0;) {
 		const bool is_text = strlen(line) == (size_t)size;
 		char *word = line + utf8_mark_size(line, (size_t)size);
 		word += strspn(word, " \t");
@@ -44,6 +44,6 @@ int allow_list_check(const char *folder, const char *application, const char *se
 	if (r == -EPERM)
 		return error_set(problem, r, "this application may not register this name; run 'raftctl service allow %s %s' on this host",
 				 application, service);
-	/* A file that is not text allows no name, so that an edit which was meant to remove one takes effect. */
+	/* A file that is not text allows no name. */
 	return r < 0 ? error_set(problem, r == -EILSEQ ? -EPERM : r, "raft-agent cannot read %s: %s", path, text_file_explain(r)) : 0;
 }

@@ -442,7 +442,7 @@ def test_applications(env):
         assert cluster.raftctl("service", "allow", "--off", "shop", "web").returncode == 0
         assert ids(get(shop, "health/service/web")) == ["blog", "main"]
 
-        for revoked, reread in ((b"web\0\n", lambda: agent.process.signal(signal.SIGHUP)), (b"# web\n", lambda: (agent.process.stop(), agent.start()))):
+        for revoked, reread in ((b"web\n\0\n", lambda: agent.process.signal(signal.SIGHUP)), (b"# web\n", lambda: (agent.process.stop(), agent.start()))):
             (agent.services / "blog.allow").write_bytes(b"web\n")
             register(blog, "web", ID="blog")
             (agent.services / "blog.allow").write_bytes(revoked)
