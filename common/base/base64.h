@@ -6,7 +6,8 @@
 
 /* Skips the line breaks that the base64 command adds. `out` may be the text itself. Returns false if the text is malformed.
  *
- * Nettle gets only the digits. It would skip spaces and accept "A===", but reject unused bits that are not zero. */
+ * This function checks the padding itself, because Nettle's rules differ from Go's. Nettle accepts spaces and "A===", and it rejects a
+ * last digit whose unused bits are not zero. */
 static inline bool base64_decode(const char *text, size_t len, uint8_t *out, size_t *ret_size)
 {
 	struct base64_decode_ctx decoder;

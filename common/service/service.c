@@ -1,5 +1,5 @@
 /*
- * See service.h. The only file of the project that includes systemd's headers.
+ * See service.h.
  *
  * The state below is the process's own: who it is and where its lines go. It is the one exception to the rule
  * against statics, since a log line must be possible where no object is at hand. All calls come from the process's main

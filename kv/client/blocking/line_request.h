@@ -7,7 +7,7 @@
 
 struct line_request {
 	const char *command;	   /* This text is sent unchanged, so it may have options and other words that need no quotes. */
-	const struct bytes *words; /* These words follow, and are quoted where necessary. A word whose data are NULL ends them. */
+	const struct bytes *words; /* These words follow, and are quoted where necessary. The last element has NULL as its data. */
 };
 
 /* Makes a request from its command and any number of words. The request is valid until the end of the enclosing block. */
