@@ -68,7 +68,7 @@ int conf_update(const struct ctl *ctl, const struct conf_edit *edit, struct conf
 {
 	const char *path = ctl->options.config_path;
 	CLEANUP(file_text_free) struct file_text text = {0};
-	CTL_TRY(conf_lock_if_allowed(ctl));
+	CTL_TRY(conf_lock(ctl));
 	CTL_TRY(conf_edit_file(path, edit, &text, ret_changes));
 	if (ret_changes->len == 0 && edit->cluster_lines == NULL)
 		return CTL_OK;

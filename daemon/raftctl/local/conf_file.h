@@ -5,8 +5,8 @@
 #include "daemon/raftctl/cluster/ctl.h"
 #include "daemon/raftctl/local/conf_edit.h"
 
-/* Locks raft.conf, applies the edit, and writes the result if that changes the file. Only then *ret gets the parsed text. *ret_changes gets
- * one line for each changed member. */
+/* Locks raft.conf, applies the edit, and writes the result if that changes the file. *ret gets the parsed text if the file was written.
+ * *ret_changes gets one line for each changed member. */
 int conf_update(const struct ctl *ctl, const struct conf_edit *edit, struct config *ret, struct file_text *ret_changes)
 	__attribute__((warn_unused_result));
 

@@ -1,19 +1,21 @@
 /*
- * Keeps two commands from editing raft.conf at once. A command takes the lock before it reads the file, and keeps it until raftctl exits.
+ * Keeps two commands from editing raft.conf at once. A command takes the lock before it reads the text that it edits, and keeps the lock
+ * until it ends.
  *
- * The lock is on folders, because an edit replaces the file. An edit locks the folder of raft.conf, and private/ if that exists. A repair
- * locks only private/ if it exists, because any user can lock the other folder and must not be able to prevent a repair.
+ * The lock is a file beside raft.conf that only its owner can open. Any user could lock raft.conf or its folder, and could so prevent a
+ * repair, or the first credentials of a new package.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_LOCAL_CONF_LOCK_H
 #define RAFT_KV_DAEMON_RAFTCTL_LOCAL_CONF_LOCK_H
 
 #include "daemon/raftctl/cluster/ctl.h"
 
-/* Waits for another command for at most --timeout. It fails at once if this user cannot change raft.conf. */
+/* Waits for another command for at most --timeout. A user who cannot create the lock file cannot replace raft.conf either, and goes on
+ * without the lock. */
 int conf_lock(const struct ctl *ctl) __attribute__((warn_unused_result));
-/* Works like conf_lock, but also succeeds for a user who can only read raft.conf. */
-int conf_lock_if_allowed(const struct ctl *ctl) __attribute__((warn_unused_result));
-/* Takes the lock for restore, recover or rejoin, and waits for it without a limit. */
-int conf_lock_for_repair(const char *config_path) __attribute__((warn_unused_result));
+/* Works like conf_lock, but fails for such a user. */
+int conf_lock_writable(const struct ctl *ctl) __attribute__((warn_unused_result));
+/* Deletes the lock file, if this process has the lock. The file that a killed command leaves does no harm. */
+void conf_unlock(const struct ctl *ctl);
 
 #endif

@@ -1,4 +1,4 @@
-"""Every command that edits raft.conf takes the lock on its folder, so that no edit overwrites another."""
+"""Every command that edits raft.conf takes its lock, so that no edit overwrites another."""
 
 import contextlib
 import fcntl
@@ -9,18 +9,18 @@ from namespaces.repairs import RECOVER, stop
 from cluster import wait_for
 
 FAILED = 4
-BUSY = "another process is changing /etc/raft/raft.conf"
+BUSY = "another raftctl is changing /etc/raft/raft.conf"
 TIMEOUT = ("--timeout", 2000)
 
 
 @contextlib.contextmanager
-def locked(host, name="."):
-    folder = os.open(host.path(f"/etc/raft/{name}"), os.O_RDONLY)
+def locked(host, name="raft.conf.lock", flags=os.O_CREAT):
+    fd = os.open(host.path(f"/etc/raft/{name}"), os.O_RDONLY | flags, 0o600)
     try:
-        fcntl.flock(folder, fcntl.LOCK_EX)
+        fcntl.flock(fd, fcntl.LOCK_EX)
         yield
     finally:
-        os.close(folder)
+        os.close(fd)
 
 
 def test_no_command_edits_a_locked_raft_conf(env):
@@ -43,15 +43,15 @@ def test_no_command_edits_a_locked_raft_conf(env):
             assert config.read_bytes() == before
         first.expect("init", "--from-cluster")
         assert b"[member 2]" in config.read_bytes()
+        assert "etc/raft/raft.conf.lock" not in first.files() | second.files()
 
 
-def test_a_repair_needs_only_the_lock_that_no_other_user_can_take(env):
-    """Any user can lock /etc/raft, which must not prevent a recovery. A repair locks private/, so other edits must respect that lock."""
+def test_a_lock_that_any_user_can_take_prevents_no_edit(env):
+    """Any user can lock /etc/raft and raft.conf. That must prevent neither the first credentials nor a recovery."""
     with FreshHosts(env) as hosts:
-        first = hosts.form(1)
-        with locked(first, "private"):
-            first.fails(FAILED, BUSY, "app", "listen", "--timeout", 100)
-        stop(first)
-        with locked(first):
-            first.expect(*RECOVER, "--yes", "--id", 1)
-        assert first.roles() == {1: "voter"}
+        host = hosts[1]
+        with locked(host, ".", 0), locked(host, "raft.conf", 0):
+            hosts.form(1)
+            stop(host)
+            host.expect(*RECOVER, "--yes", "--id", 1)
+        assert host.roles() == {1: "voter"}

@@ -254,7 +254,7 @@ int app_listen(struct app_command *command)
 	struct ctl *ctl = command->ctl;
 	change = (struct port_change){
 		.command = command, .ctl = ctl, .has_unit = config_is_installed(ctl->options.config_path) && app_has_systemd()};
-	CTL_TRY(conf_lock(ctl));
+	CTL_TRY(conf_lock_writable(ctl));
 	const int code = change_port(&change);
 	free(change.old_text.bytes);
 	free(change.new_text.bytes);

@@ -120,7 +120,7 @@ static int use_saved_members(struct ctl *ctl, const struct own_member *own)
 
 int new_cluster_open(struct ctl *ctl, struct own_member *ret)
 {
-	*ret = (struct own_member){.directory_lock = -1};
+	*ret = (struct own_member){.host_lock = -1, .directory_lock = -1};
 	if (ctl->options.yes && ctl->options.id == 0)
 		return ctl_fail(CTL_USAGE, "--yes needs --id N, so that a script which runs on every host creates only one cluster");
 	CTL_TRY(own_member_open(ctl, ret));

@@ -7,7 +7,6 @@
 #include "daemon/raftctl/cluster/saved.h"
 #include "daemon/raftctl/local/conf_edit.h"
 #include "daemon/raftctl/local/conf_file.h"
-#include "daemon/raftctl/local/conf_lock.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/start.h"
 #include "kv/client/links/membership.h"
@@ -18,6 +17,7 @@
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -66,6 +66,22 @@ static int choose_member(const struct ctl *ctl, struct own_member *own)
 
 /* Opening ---------------------------------------------------------------------------------------------- */
 
+/* The folder of the private keys is preferred, because no other user can open and lock it. */
+static int lock_host(const char *config_path, int *ret_fd)
+{
+	const struct fixed_string private_folder = path_beside(config_path, "private");
+	const struct fixed_string folder = path_exists(private_folder) ? private_folder : path_beside(config_path, ".");
+	*ret_fd = open(folder.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (*ret_fd >= 0 && flock(*ret_fd, LOCK_EX | LOCK_NB) == 0)
+		return CTL_OK;
+	if (*ret_fd >= 0 && errno == EWOULDBLOCK) {
+		ctl_note("waiting for another restore, recover or rejoin on this host to end");
+		if (flock(*ret_fd, LOCK_EX) == 0)
+			return CTL_OK;
+	}
+	return ctl_fail(CTL_FAILED, "cannot lock %s: %s", folder.text, strerror(errno));
+}
+
 /* A symbolic link must stay in place, so the directory that it leads to is the one to replace. */
 static struct fixed_string resolve(const char *path)
 {
@@ -100,10 +116,10 @@ static int read_directory(const struct ctl *ctl, struct own_member *own)
 
 int own_member_open(struct ctl *ctl, struct own_member *ret)
 {
-	*ret = (struct own_member){.directory_lock = -1};
+	*ret = (struct own_member){.host_lock = -1, .directory_lock = -1};
 	(void)setvbuf(stdout, NULL, _IOLBF, 0);
 	CTL_TRY(previous_check_permission(ctl->options.config_path));
-	CTL_TRY(conf_lock_for_repair(ctl->options.config_path));
+	CTL_TRY(lock_host(ctl->options.config_path, &ret->host_lock));
 	/* The command that held the lock may have changed the files. */
 	if (ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
@@ -128,6 +144,7 @@ void own_member_close(struct own_member *own)
 {
 	own->data.keys = keyring_free(own->data.keys);
 	unlock(&own->directory_lock);
+	unlock(&own->host_lock);
 }
 
 void own_member_list_addresses(const struct own_member *own, bool with_itself, struct census *ret)

@@ -20,10 +20,10 @@ struct own_member {
 	bool has_files;
 	bool is_unreadable;
 	struct ctl_data_summary data;
-	int directory_lock;
+	int host_lock, directory_lock;
 };
 
-/* Chooses the member, finishes an interrupted replacement of its directory, and reads the directory. Until raftctl exits, other such
+/* Chooses the member, finishes an interrupted replacement of its directory, and reads the directory. Until own_member_close, other such
  * commands on this host wait. Call own_member_close also after an error. */
 int own_member_open(struct ctl *ctl, struct own_member *ret) __attribute__((warn_unused_result));
 void own_member_close(struct own_member *own);

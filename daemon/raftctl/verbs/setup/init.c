@@ -370,8 +370,10 @@ static int run_init(struct ctl *ctl)
 	if (n_modes == 0 && ctl->n_arguments == 0)
 		return ctl_fail(CTL_USAGE, "init needs the number of members on this host, or the address of each host");
 	/* --from-cluster needs no write permission if the files are already up to date, so it is exempt from this check. */
-	if (!options->from_cluster && (previous_check_permission(options->config_path) != CTL_OK || conf_lock(ctl) != CTL_OK))
+	if (!options->from_cluster && previous_check_permission(options->config_path) != CTL_OK)
 		return CTL_FAILED;
+	if (!options->add)
+		CTL_TRY(conf_lock(ctl));
 	warn_of_unused_options(options);
 	files = (struct host_files){
 		.config_path = options->config_path, .cluster_name = ctl->config.cluster_name, .replace = options->force};

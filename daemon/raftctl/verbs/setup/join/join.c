@@ -536,7 +536,7 @@ static int run_join(struct ctl *ctl)
 		ctl->options.timeout_ms = START_TIMEOUT_MS;
 	CTL_TRY(read_token(ctl->arguments[0], &join.token));
 	CTL_TRY(previous_check_permission(ctl->options.config_path));
-	CTL_TRY(conf_lock(ctl));
+	CTL_TRY(conf_lock_writable(ctl));
 	int code = host_keys_open(ctl->options.config_path, &join.token, &join.keys);
 	if (code == CTL_OK)
 		code = join_cluster(&join);
