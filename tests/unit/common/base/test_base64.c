@@ -12,7 +12,7 @@ static void the_vectors_of_rfc_4648_decode_in_place(void **state)
 	(void)state;
 	for (size_t n = 0, size = 0; n < sizeof vectors / sizeof vectors[0]; n++) {
 		char text[9];
-		strcpy(text, vectors[n]);
+		memcpy(text, vectors[n], strlen(vectors[n]) + 1);
 		assert_true(base64_decode(text, strlen(text), (uint8_t *)text, &size));
 		assert_int_equal(size, n);
 		assert_memory_equal(text, "foobar", n);

@@ -9,16 +9,13 @@
 
 #include <cmocka.h>
 
-/* These sources of raftctl are included because unit tests do not link them. */
-#include "daemon/raftctl/base/disk_read.c"
-#include "common/host/fail.c"
-#include "common/host/progress.c"
-#include "common/host/files.c"
-#include "common/host/shell_quote.c"
-#include "daemon/raftctl/local/conf_edit.c"
-#include "daemon/raftctl/local/hosts.c"
-#include "daemon/raftctl/local/keyfiles.c"
-#include "daemon/raftctl/local/hostfiles.c"
+#include "daemon/raftctl/local/hostfiles.h"
+#include "daemon/raftctl/local/keyfiles.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 struct fixture {
 	char dir[64];
