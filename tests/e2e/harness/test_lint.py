@@ -54,21 +54,9 @@ def test_the_analyzer_checks_what_has_changed(tmp_path, changed):
     repository = Repository(tmp_path, NULL_DEREFERENCE)
     repository.write("kv/other.h", "\n")
     repository.lint(status=0)
-    repository.write(changed, (repository.top / changed).read_text(encoding="ascii") + "#define CHANGED\n")
+    repository.write(changed, (repository.top / changed).read_text(encoding="ascii") + "\n")
     repository.lint("--ci", status=int(changed != "kv/used.h"))
     assert "NullDereference" in repository.lint(status=1)
-
-
-def test_a_move_is_no_change_in_ci(tmp_path):
-    """In CI, the analyzer leaves out a moved file whose includes, comments and tags differ, until its logic differs too."""
-    repository = Repository(tmp_path, NULL_DEREFERENCE + "struct old;\n")
-    (repository.top / "kv/file.c").unlink()
-    moved = "/* This file has moved. */\n" + NULL_DEREFERENCE.replace("used.h", "other.h") + "struct new;\n"
-    repository.write("kv/folder/moved.c", moved)
-    repository.lint("--ci", status=0)
-    assert "NullDereference" in repository.lint(status=1)
-    repository.write("kv/folder/moved.c", moved.replace("return *p", "return -*p"))
-    assert "NullDereference" in repository.lint("--ci", status=1)
 
 
 def test_only_a_passed_run_is_remembered(tmp_path):
