@@ -20,6 +20,7 @@ enum request_frame {
 	N_FRAMES,
 };
 
+#define USER_LEN (2 * KEY_SIZE)
 #define TEXT_MAX 64u
 
 struct frame {
@@ -65,6 +66,25 @@ static bool receive(void *socket, struct frame frames[N_FRAMES])
 	return true;
 }
 
+/* A user id has one letter for each half of a key's bytes. It is decoded for every frame, and base64 would take 2,000 instructions for
+ * that. */
+static void format_user(const struct key *key, char user[USER_LEN])
+{
+	for (size_t k = 0; k < KEY_SIZE; k++) {
+		user[2 * k] = (char)('a' + (key->bytes[k] >> 4));
+		user[2 * k + 1] = (char)('a' + (key->bytes[k] & 15));
+	}
+}
+
+bool zap_parse_user(const char *user, struct key *ret)
+{
+	if (strlen(user) != USER_LEN)
+		return false;
+	for (size_t k = 0; k < KEY_SIZE; k++)
+		ret->bytes[k] = (uint8_t)(((user[2 * k] - 'a') * 16) + (user[2 * k + 1] - 'a'));
+	return true;
+}
+
 /* libzmq attaches the user id to each message of the connection. The id is the key as text, or empty without keys. */
 static void send_reply(void *socket, const struct frame *id, bool allowed, const char *user)
 {
@@ -93,13 +113,13 @@ static void *run(void *arg)
 	struct frame frames[N_FRAMES];
 
 	while (receive(zap->socket, frames)) {
-		char user[KEY_TEXT_SIZE] = "";
+		char user[USER_LEN + 1] = "";
 		bool allowed = strcmp(frames[FRAME_MECHANISM].text, "NULL") == 0;
 		if (strcmp(frames[FRAME_MECHANISM].text, "CURVE") == 0 && frames[FRAME_CREDENTIAL].size == KEY_SIZE) {
 			struct key key;
 			memcpy(key.bytes, frames[FRAME_CREDENTIAL].text, KEY_SIZE);
 			allowed = key_guard_allows(zap->guard, &key, zap_plain_address(frames[FRAME_ADDRESS].text));
-			(void)key_format(&key, user);
+			format_user(&key, user);
 		}
 		send_reply(zap->socket, &frames[FRAME_ID], allowed, user);
 	}

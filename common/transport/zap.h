@@ -24,4 +24,7 @@ struct zap *zap_join(struct zap *zap);
 /* Removes the "::ffff:" with which an IPv6 socket reports IPv4 addresses. */
 const char *zap_plain_address(const char *address);
 
+/* Decodes the User-Id of a message from a connection with keys. Returns false if the text is not such an id. */
+bool zap_parse_user(const char *user, struct key *ret);
+
 #endif

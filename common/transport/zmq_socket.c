@@ -379,7 +379,7 @@ const struct key *zmq_socket_sender_key(struct zmq_socket *socket)
 	const char *text = socket->sender_key_text;
 
 	raft_assert(socket->has_received && socket->kind == ZMQ_SOCKET_ROUTER);
-	if (text != NULL && !key_parse(text, strlen(text), &socket->sender_key))
+	if (text != NULL && !zap_parse_user(text, &socket->sender_key))
 		socket->sender_key = (struct key){0}; /* a key that nobody has */
 	return text != NULL ? &socket->sender_key : NULL;
 }
