@@ -57,6 +57,6 @@ int conf_lock_writable(const struct ctl *ctl)
 void conf_unlock(const struct ctl *ctl)
 {
 	if (has_lock)
-		(void)unlink(lock_path(ctl).text);
+		(void)file_remove(lock_path(ctl).text);
 	has_lock = false;
 }
