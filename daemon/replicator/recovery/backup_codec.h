@@ -6,8 +6,6 @@
 
 #include <stdio.h>
 
-#define BACKUP_BEGINNING_MAX (BACKUP_HEADER_SIZE + BACKUP_PART_HEADER_SIZE + BACKUP_SUMMARY_AT_CONFIG + RAFT_CONFIG_SIZE_MAX)
-
 /* Both functions return the number of bytes that they have written to `buf`. *checksum links each part to the previous one. */
 size_t backup_encode_beginning(const struct member_history *history, uint64_t *ret_checksum, uint8_t *buf);
 size_t backup_encode_part(const struct raft_entry *part, uint64_t *checksum, uint8_t *buf);
