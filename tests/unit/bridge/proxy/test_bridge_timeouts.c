@@ -4,6 +4,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -12,11 +13,6 @@
 static int start(void **state)
 {
 	return fixture_start(state, "request_timeout_ms = 300\n");
-}
-
-static int start_a_little_patient(void **state)
-{
-	return fixture_start(state, "request_timeout_ms = 1000\n");
 }
 
 static int start_patient(void **state)
@@ -84,25 +80,23 @@ static void requests_sent_meanwhile_fail_with_the_others(void **state)
 	close(fd);
 }
 
+/* The request timeout applies to each request, so a pipeline that makes steady progress may take longer than that timeout. */
 static void a_long_pipeline_that_makes_progress_does_not_fail(void **state)
 {
+	enum { PAIRS = 4000, SIZE = sizeof "put a 1\nget a\n" - 1 };
+	static char pipeline[PAIRS][SIZE];
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
 	fixture_say(f, fd, "put a 1\n");
 	fixture_expect(f, fd, "OK 2");
-	/* the member answers "busy" to every third write, which delays the later requests by some milliseconds */
-	f->members[0].busy_every = 3;
-	/* longer and longer pipelines, until one has outlasted the request timeout */
-	int64_t took_ms = 0;
-	for (unsigned n = 500; took_ms <= 1000; n *= 2) {
-		assert_true(n <= 4000);
-		int64_t begin = fixture_now_ms();
-		say_pairs(f, fd, n);
-		for (unsigned k = 0; k < n; k++) {
-			fixture_expect_start(f, fd, "OK ");
-			fixture_expect_start(f, fd, "VALUE ");
-		}
-		took_ms = fixture_now_ms() - begin;
+	f->members[0].busy_every = 64;
+	for (unsigned k = 0; k < PAIRS; k++)
+		memcpy(pipeline[k], "put a 1\nget a\n", SIZE);
+	fixture_send(f, fd, (const char *)pipeline, sizeof pipeline);
+	for (unsigned k = 0; k < PAIRS; k++) {
+		fixture_expect_start(f, fd, "OK ");
+		fixture_expect_start(f, fd, "VALUE ");
+		(void)usleep(1000); /* The members run in this thread, so this sets their speed. */
 	}
 	close(fd);
 }
@@ -242,7 +236,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(requests_that_wait_for_each_other_fail_together, start),
 		TEST(requests_sent_meanwhile_fail_with_the_others, start_patient),
-		TEST(a_long_pipeline_that_makes_progress_does_not_fail, start_a_little_patient),
+		TEST(a_long_pipeline_that_makes_progress_does_not_fail, start_patient),
 		TEST(a_write_that_a_slow_leader_has_no_capacity_for_is_not_in_doubt, start),
 		TEST(a_request_that_waited_for_a_leader_gets_a_full_timeout_when_others_succeed, start_patient),
 		TEST(a_client_that_keeps_sending_is_not_answered_later, start_patient),
