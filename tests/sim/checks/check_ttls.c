@@ -295,7 +295,7 @@ static struct evidence collect_evidence(const struct sim *sim, unsigned number)
 	const struct raft_config *config = replica_config_or_file(replica);
 	const struct sim_time *time = &sim->members[number].time;
 	uint64_t now_us = sim_clock_us(sim, number);
-	unsigned n_clocks = 0, n_heard = 0, n_right = 0;
+	unsigned n_clocks = 0, n_replies = 0, n_right = 0;
 	struct evidence evidence = {0};
 
 	for (const struct raft_config_member *listed = config->members; listed < config->members + config->n_members; listed++) {
@@ -304,7 +304,7 @@ static struct evidence collect_evidence(const struct sim *sim, unsigned number)
 		n_clocks += listed->role == RAFT_MEMBER_VOTER || listed->role == RAFT_MEMBER_JOINING;
 		if (listed->role != RAFT_MEMBER_VOTER || (!has_replied && listed->id != number + 1))
 			continue;
-		n_heard++;
+		n_replies += has_replied;
 		if (sim->members[listed->id - 1].clock.was_wrong || (has_replied && now_us - peer->reading.asked_us >= READING_US))
 			continue;
 		n_right++;
@@ -313,7 +313,7 @@ static struct evidence collect_evidence(const struct sim *sim, unsigned number)
 			evidence.delay_ms = max_u64(evidence.delay_ms, elapsed_ms(shown_ms, sim_clock_true_ms(sim)));
 		}
 	}
-	evidence.has_heard_quorum = n_heard > 1 || replica->status.n_voters < n_clocks || n_clocks == 1;
+	evidence.has_heard_quorum = n_replies > 0 || replica->status.n_voters < n_clocks || n_clocks == 1;
 	/* After a change of the members, the leader counts their clocks again only at its next poll. */
 	bool has_counted = time->config_index == replica->status.config_index && time->config_us <= replica->poll.asked_us;
 	evidence.has_right_quorum = has_counted && 2 * n_right > n_clocks;
