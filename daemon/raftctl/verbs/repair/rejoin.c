@@ -124,7 +124,7 @@ static int check_credentials(const struct census *census, const struct kv_member
 static int report_no_leader(const struct rejoin *rejoin)
 {
 	const struct ctl *ctl = rejoin->ctl;
-	if (rejoin->second_leader != NULL)
+	if (rejoin->leader != NULL && rejoin->second_leader != NULL)
 		return ctl_fail(CTL_FAILED,
 				"two clusters with the name %s have a leader: member %" PRIu64 " at %s, and member %" PRIu64
 				" at %s. Nothing "
