@@ -11,9 +11,9 @@
 #include <string.h>
 #include <syslog.h>
 
-/* A data directory of 1.0, a restore or a recovery has no record of backups. Its member waits this long for a report before it claims that
- * none exists, which covers weekly backups. */
-#define LEARNING_S (UINT64_C(8) * 86400)
+/* An older backup counts as none. The limit allows for weekly backups. A data directory of 1.0, a restore or a recovery has no record of
+ * backups, so its member waits this long for a report. */
+#define AGE_MAX_S (UINT64_C(8) * 86400)
 
 static uint64_t now_s(void)
 {
@@ -37,7 +37,7 @@ void backup_record_open(struct backup_record *record, const struct member *membe
 	if (!member->status.blank && read_record(record))
 		return;
 	record->last_s = 0;
-	record->complete_from_s = member->status.blank ? 0 : now_s() + LEARNING_S;
+	record->complete_from_s = member->status.blank ? 0 : now_s() + AGE_MAX_S;
 	record->is_unsaved = true;
 }
 
@@ -47,9 +47,9 @@ void backup_record_add(struct backup_record *record)
 	record->is_unsaved = true;
 }
 
-bool backup_record_is_empty(const struct backup_record *record)
+bool backup_record_is_overdue(const struct backup_record *record)
 {
-	return record->last_s == 0 && now_s() >= record->complete_from_s;
+	return now_s() > record->last_s + AGE_MAX_S && now_s() >= record->complete_from_s;
 }
 
 static void log_result(const struct backup_record *record, int r)

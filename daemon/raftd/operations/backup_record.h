@@ -19,8 +19,8 @@ struct backup_record {
 /* Reads the file. Call this once the replicator has opened the data directory. */
 void backup_record_open(struct backup_record *record, const struct member *member);
 void backup_record_add(struct backup_record *record);
-/* Returns true if this member would know of a backup, and knows of none. */
-bool backup_record_is_empty(const struct backup_record *record);
+/* Returns true if this member would know of a backup from the last eight days, and knows of none. */
+bool backup_record_is_overdue(const struct backup_record *record);
 void backup_record_tick(struct backup_record *record);
 /* Waits until the time of the last backup is written to its file. Call this before the data directory is unlocked. */
 void backup_record_close(struct backup_record *record);

@@ -89,14 +89,6 @@ const char *kv_load_result_name(int result)
 	return result >= 0 && (size_t)result < sizeof(names) / sizeof(names[0]) ? names[result] : NULL;
 }
 
-bool kv_snapshot_is_unused(const uint8_t *bytes, size_t size)
-{
-	/* Even one application makes the stream longer than that of a new store. */
-	return size >= KV_SNAPSHOT_HEADER_SIZE && get_le64(bytes + KV_SNAPSHOT_OFFSET_KEYS) == 0 &&
-	       get_le32(bytes + KV_SNAPSHOT_OFFSET_SESSIONS) == 0 &&
-	       size <= KV_SNAPSHOT_HEADER_SIZE + KV_SNAPSHOT_LEASES_SIZE_ATTRIBUTES + KV_EXTENDED_APPS_HEADER_SIZE + KV_SNAPSHOT_END_SIZE;
-}
-
 /* Choosing the next part to read -------------------------------------------------------------------------- */
 
 static void expect(struct kv_store_loader *loader, enum kv_snapshot_part part, uint8_t *bytes, size_t size)

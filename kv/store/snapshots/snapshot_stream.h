@@ -47,9 +47,6 @@ enum kv_load_result {
 };
 const char *kv_load_result_name(int result); /* "checksum" …, or NULL */
 
-/* Returns true if the first page of a stream shows no keys, sessions or applications, so that nobody has written to the store. */
-bool kv_snapshot_is_unused(const uint8_t *bytes, size_t size);
-
 struct kv_store_loader;
 
 struct kv_store_loader *kv_store_load_new(void); /* NULL: no memory */

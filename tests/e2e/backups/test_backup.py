@@ -330,6 +330,33 @@ def test_backup_keeps_the_newest_files(env):
             assert restored.member_status()[1]["identity"] not in (cluster.member_status()[1]["identity"], "0" * 16)
 
 
+def test_a_new_cluster_spares_the_backups_of_its_predecessor(env):
+    """A cluster is wiped and created again. Its backups succeed while it is empty, and they only ever replace each other."""
+    def back_up(nights):
+        for _ in range(nights):
+            done(cluster.raftctl("backup", "--keep", 2, directory))
+        return {path: path.read_bytes() for path in directory.iterdir()}
+
+    with Cluster(env, n_members=1) as cluster:
+        directory = pathlib.Path(cluster.dir, "backups")
+        directory.mkdir()
+        done(cluster.raftctl("put", "a", "1"))
+        old = back_up(2)
+        for path in old:
+            os.utime(path, (1, 1))
+        cluster.members[1].stop()
+        cluster.wipe(1)
+        cluster.members[1].start()
+        cluster.wait_leader()
+        (first,) = back_up(1).keys() - old.keys()
+        with Restored(env, 1, first) as restored:
+            assert not dump_lines(restored, 1)
+        for k in range(10):  # The new cluster's revisions overtake those of the old backups.
+            done(cluster.raftctl("put", "b", k))
+        left = back_up(3)
+        assert old.items() < left.items() and len(left) == 4 and first not in left, list(left)
+
+
 def test_backups_without_an_identity_are_kept(env):
     """A backup of 0.4 may be another cluster's, so --keep deletes none and says so."""
     with Cluster(env, n_members=1, name="stored") as cluster:
@@ -412,7 +439,7 @@ def test_backup_that_the_disk_has_changed_gets_no_name(env):
         assert not os.path.exists(file) and not os.path.exists(f"{file}.partial")
 
 
-def health_with_timer(cluster, *ages_h, enabled_h=1000, json_wanted=False, drop_in=""):
+def health_with_timer(cluster, *ages_h, enabled_h=1000, options=(), drop_in=""):
     """raftctl health on a host where the timer was enabled some hours ago, with backups of these ages. Its own mounts make it one."""
     script = """
         set -e
@@ -427,13 +454,13 @@ def health_with_timer(cluster, *ages_h, enabled_h=1000, json_wanted=False, drop_
         exec "$@"
     """
     namespace = unshare("--mount")
-    command = cluster.raftctl_command("health", *(["--json"] if json_wanted else []))
+    command = cluster.raftctl_command("health", *options)
     environ = os.environ | {"AGES": " ".join(map(str, ages_h)), "ENABLED": str(enabled_h), "DROP_IN": drop_in}
     return subprocess.run([*namespace, "sh", "-c", script, "sh", *command], capture_output=True, check=False, env=environ, timeout=DEADLINE_S)
 
 
 def test_health_says_when_backups_are_too_old(env):
-    """Only where the timer is enabled, and not before it had two days, or two hours if it is hourly."""
+    """Only where the timer is enabled, and not before it had two days, or two hours if it is hourly. Readiness does not depend on backups."""
     with Cluster(env, n_members=1, endpoints="tcp") as cluster:
         cluster.wait_leader()
         wait_for(lambda: cluster.raftctl("health").returncode == 0, "a healthy cluster")
@@ -457,7 +484,9 @@ def test_health_says_when_backups_are_too_old(env):
                                          (hourly + "OnCalendar=\nOnCalendar=daily", 3, False), ("#OnCalendar=hourly", 3, False)):
             result = health_with_timer(cluster, age, drop_in=drop_in)
             assert result.returncode == is_overdue == (b"should run hourly" in result.stdout), (drop_in, age, result)
-        result = health_with_timer(cluster, 50, json_wanted=True)
+        result = health_with_timer(cluster, 50, options=["--ready"])
+        assert result.returncode == 0 and b"backup" not in result.stdout, result
+        result = health_with_timer(cluster, 50, options=["--json"])
         found = json.loads(result.stdout)["backups"]
         assert result.returncode == 1 and found["fresh"] is False and found["age_seconds"] // 3600 == 50, result
 
@@ -508,7 +537,6 @@ def test_bad_backups_are_refused(env):
     """Damaged, cut, foreign files, a directory that is not empty or in use: refused, and nothing is written."""
     with Cluster(env, n_members=1) as cluster:
         file = f"{cluster.dir}/backup"
-        refused(cluster.raftctl("backup", file), "the store is empty")
         fill(cluster, 500)
         refused(cluster.raftctl("backup", f"{cluster.dir}/missing/backup"), "cannot create")
         for options in ([], ["--force"]):

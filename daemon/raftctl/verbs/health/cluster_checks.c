@@ -18,7 +18,7 @@ static bool lacks_backup(const struct survey *survey)
 
 static void print_backup_warning(const struct ctl *ctl)
 {
-	printf("backups: [!]none: the cluster has keys, but no member knows of a backup; ");
+	printf("backups: [!]none: the cluster has keys, but no member knows of a backup in the last eight days; ");
 	if (config_is_installed(ctl->options.config_path))
 		puts("on a member's host, run 'systemctl enable --now raft-backup.timer' and 'systemctl start raft-backup'");
 	else

@@ -19,7 +19,6 @@
 #include "daemon/raftctl/verbs/repair/commands.h"
 #include "daemon/raftctl/verbs/repair/restore_files.h"
 #include "kv/protocol/backup.h"
-#include "kv/store/snapshots/snapshot_stream.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -67,8 +66,6 @@ static int fetch_chunk(struct backup *backup, bool *ret_state_dropped)
 	size_t size = answer->size - KV_BACKUP_DATA_HEADER_SIZE;
 	backup->header.applied = answer->number;
 	backup->header.size = get_le64(answer->data);
-	if (backup->offset == 0 && kv_snapshot_is_unused(bytes, size))
-		return ctl_fail(CTL_FAILED, "the store is empty. There is nothing to back up");
 	if (size > backup->header.size - backup->offset || (size == 0 && backup->offset < backup->header.size))
 		return ctl_unreadable_answer();
 	backup->offset += size;

@@ -219,17 +219,11 @@ static void a_new_cluster_gets_databases_and_the_new_http_layout(void **state)
 	assert_true(stats.http_converted);
 	expect_table(&bench, &(struct kv_app_table){.has_databases = true});
 	assert_int_equal(kv_store_apps(bench.store)->version, 0);
-	struct bytes bytes = bytes_of(bench.store);
-	assert_true(kv_snapshot_is_unused(bytes.data, bytes.size));
-	free(bytes.data);
 
 	set_extended(&bench, &sample);
 	const uint64_t hash = kv_store_hash(bench.store);
 	(void)bench_apply(&bench, &start);
 	assert_int_equal(kv_store_hash(bench.store), hash);
-	bytes = bytes_of(bench.store);
-	assert_false(kv_snapshot_is_unused(bytes.data, bytes.size));
-	free(bytes.data);
 	bench_free(&bench);
 }
 
