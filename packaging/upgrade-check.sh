@@ -11,6 +11,9 @@ unset RAFT_CONFIG # raftctl must act on the installed cluster, whatever the call
 # minute, because the package manager may be a daemon.
 verdict=/run/raft-kv.upgrade
 
+with_outage="Or accept an outage: run \"systemctl stop 'raft@*'\" on all hosts, and install 2.0 everywhere. The packages restart nothing without a leader,
+so then run \"raftctl restart --rolling --bridge --force; systemctl start raft.target\" on all hosts."
+
 recent_verdict() {
 	[ -z "$(find "$verdict" -mmin -1 2>/dev/null)" ] || sed -n "s/^$PPID //p" "$verdict"
 }
@@ -57,7 +60,7 @@ check_release() {
 	reject <<-MESSAGE
 	raft-kv: this host runs version $installed, and 2.0 can share a cluster only with 1.1.
 	To keep serving clients, first upgrade all hosts to 1.1.
-	Or accept an outage: run "systemctl stop 'raft@*'" on all hosts, install 2.0 everywhere, and then run "systemctl start raft.target" there.
+	$with_outage
 	MESSAGE
 }
 
@@ -106,7 +109,7 @@ check_level() {
 	reject <<-MESSAGE
 	raft-kv: the cluster is at feature level $level, and 2.0 serves clients only from level 10. "raftctl status" names the members that hold it there.
 	Upgrade them to 1.1, and start or remove those that are down. If their raft.conf has feature_level_max, delete it, and run "systemctl reload 'raft@*'" there.
-	Or accept an outage: run "systemctl stop 'raft@*'" on all hosts, install 2.0 everywhere, and then run "systemctl start raft.target" there.
+	$with_outage
 	MESSAGE
 }
 

@@ -452,6 +452,7 @@ static int bridge_start(struct bridge *bridge)
 	if (r < 0)
 		return r;
 	struct monitor_sources sources = {.base = bridge->base,
+					  .sockets = &bridge->sockets,
 					  .config = &bridge->config,
 					  .clients = bridge->clients,
 					  .engine = bridge->engine,

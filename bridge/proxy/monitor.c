@@ -3,6 +3,7 @@
 
 #include "bridge/proxy/applications/app_socket.h"
 #include "bridge/proxy/connections/port.h"
+#include "bridge/proxy/sockets/sockets.h"
 #include "kv/client/links/member_connections.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
@@ -153,6 +154,9 @@ static void render_numbers(const struct monitor *monitor, struct metrics_text *t
 		{FAMILY(GAUGE, "connections", "Open client connections."), .number = clients.connections},
 		{FAMILY(GAUGE, "connections_limit", "Limit of raftkv_bridge_connections. Further connections are rejected."),
 		 .number = clients.connections_max},
+		{FAMILY(GAUGE, "port_closed", "1 while the bridge cannot open the TCP port of this setting in raft.conf."),
+		 monitor->sources.sockets->app_port_error != 0, "setting", "app_listen"},
+		{NULL, sockets_redis_port_is_closed(monitor->sources.sockets), "setting", "redis_listen"},
 		{FAMILY(COUNTER, "accepted_connections_total", "Connections accepted."), .number = clients.accepted},
 		{FAMILY(COUNTER, "closed_slow_connections_total",
 			"Connections closed because a client memory limit was reached."),

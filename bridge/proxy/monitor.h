@@ -6,12 +6,14 @@
 
 struct event_base;
 struct monitor;
+struct sockets;
 
 /* Not owned; they outlive the monitor. */
 struct monitor_sources {
 	struct event_base *base;
 	const struct config *config;
 	const struct bridge_clients *clients;
+	const struct sockets *sockets;
 	struct engine *engine;
 	const struct pool *pool;
 	const bool *stopping;

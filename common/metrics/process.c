@@ -4,7 +4,9 @@
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 
+#include <limits.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -30,6 +32,16 @@ uint64_t metrics_cpu_us(void)
 	       (uint64_t)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec);
 }
 
+/* The kernel appends " (deleted)" to /proc/self/exe once the file is unlinked. Testing st_nlink for 0 instead would miss a file with
+ * another hard link, or one on overlayfs. */
+static bool executable_is_replaced(void)
+{
+	static const char suffix[] = " (deleted)";
+	char path[PATH_MAX];
+	const ssize_t size = readlink("/proc/self/exe", path, sizeof path), suffix_size = sizeof suffix - 1;
+	return size > suffix_size && memcmp(path + size - suffix_size, suffix, sizeof suffix - 1) == 0;
+}
+
 void metrics_process(struct metrics_text *text, uint64_t started_us)
 {
 	static const struct metrics_family cpu = {"process_cpu_seconds_total", METRICS_COUNTER,
@@ -38,6 +50,8 @@ void metrics_process(struct metrics_text *text, uint64_t started_us)
 						     "Resident memory of the process, 0 where /proc is hidden."};
 	static const struct metrics_family start = {"process_start_time_seconds", METRICS_GAUGE,
 						    "When the process started, in seconds since 1970."};
+	static const struct metrics_family replaced = {"raftkv_executable_replaced", METRICS_GAUGE,
+						       "1 if the program's file was replaced or deleted after its start."};
 	uint64_t age_us = clock_us(CLOCK_MONOTONIC) - started_us;
 	/* By today's wall clock: an hour that was set meanwhile moves it. In whole seconds: nobody reads two clocks at the
 	 * same moment, and who watches for restarts takes every change for one. */
@@ -45,4 +59,5 @@ void metrics_process(struct metrics_text *text, uint64_t started_us)
 	metrics_single_seconds(text, &cpu, metrics_cpu_us());
 	metrics_single(text, &memory, metrics_resident_bytes());
 	metrics_single(text, &start, (wall_us - age_us + 500000u) / 1000000u);
+	metrics_single(text, &replaced, executable_is_replaced());
 }

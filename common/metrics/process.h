@@ -9,7 +9,7 @@
 uint64_t metrics_resident_bytes(void); /* 0: /proc is hidden by the sandbox */
 uint64_t metrics_cpu_us(void);	       /* user and system time */
 
-/* Three families by which dashboards know every process. started_us: when it began, by CLOCK_MONOTONIC. */
+/* Writes the metrics that every program has. started_us: when it began, by CLOCK_MONOTONIC. */
 void metrics_process(struct metrics_text *text, uint64_t started_us);
 
 #endif

@@ -374,6 +374,7 @@ static int server_open(struct server *server, struct wait *wait)
 	if (r != 0)
 		return fail_start(wait, "start-failed", r, message);
 	replica_set_lag_source(member->replicator, machine_lag_ms);
+	replica_set_level_guard(member->replicator, machine_holds_level);
 	member_refresh(member);
 	backup_record_open(&server->health.backups, member);
 	/* clients derive the cluster's id from its name */

@@ -1,7 +1,9 @@
 #include "daemon/raftd/state_machine.h"
 
 #include "common/base/assert.h"
+#include "common/base/byte_slice.h"
 #include "daemon/raftd/operations/manager.h"
+#include "kv/format/http_layout.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -195,6 +197,14 @@ static int restore_end(void *arg, bool success)
 uint64_t machine_lag_ms(void *arg, uint64_t time_ms)
 {
 	return kv_store_lag_ms(((struct machine *)arg)->member->store, time_ms);
+}
+
+/* A release whose programs have not passed their trial on some host must remain replaceable by the previous one. */
+bool machine_holds_level(void *arg)
+{
+	struct kv_value turn;
+	const struct bytes key = bytes_of(KV_RESTART_TURN_KEY);
+	return kv_store_get(((struct machine *)arg)->member->store, key.data, key.size, &turn);
 }
 
 const struct replicator_machine machine_functions = {

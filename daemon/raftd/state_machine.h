@@ -20,5 +20,6 @@ struct machine {
 /* The `arg` of these callbacks is a struct machine. */
 extern const struct replicator_machine machine_functions;
 uint64_t machine_lag_ms(void *arg, uint64_t time_ms); /* for replica_set_lag_source */
+bool machine_holds_level(void *arg);		      /* for replica_set_level_guard */
 
 #endif

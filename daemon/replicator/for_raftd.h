@@ -15,6 +15,12 @@ int replica_new_for_raftd(uint64_t id, const char *config_path, const struct rep
  */
 void replica_set_lag_source(struct replicator *replica, uint64_t (*lag_ms)(void *arg, uint64_t time_ms));
 
+/*
+ * A leader does not raise the feature level above RAFT_LEVEL_SERVED while `is_held` returns true. It asks only when it has applied the
+ * entries of all earlier leaders. The `arg` is the state machine's. Call this before the first replicator_process.
+ */
+void replica_set_level_guard(struct replicator *replica, bool (*is_held)(void *arg));
+
 /* Returns the log index of the latest configuration, which may be uncommitted. It is cheaper than copying the membership. */
 uint64_t replica_config_index(const struct replicator *replica);
 

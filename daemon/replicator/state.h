@@ -316,6 +316,8 @@ struct replica_membership {
 	struct replica_claim newer; /* a peer says that the cluster's level is too high for this program */
 	uint64_t missing_logged_us, too_old_logged_us, too_new_logged_us;
 	uint64_t held_since_us; /* since when this leader has waited for RAFT_LEVEL_SERVED, or has last logged that; 0: it does not wait */
+
+	bool (*level_guard)(void *arg); /* see replica_set_level_guard; NULL: the machine has none */
 };
 
 struct replica_connections {

@@ -15,7 +15,9 @@
 #define KV_HTTP_LAST_FOLDER KV_RESERVED_FOLDER "last/"
 #define KV_HTTP_SYNC_FOLDER KV_RESERVED_FOLDER "sync/"
 #define KV_HTTP_APPS_FOLDER KV_RESERVED_FOLDER "apps/"
-#define KV_HTTP_PREFIX_SIZE_MAX 255u /* The root follows the key prefix of the gateway's socket. */
+/* The lock of rolling restarts. While it exists, other hosts restart nothing, and raftd does not raise the feature level. */
+#define KV_RESTART_TURN_KEY KV_HTTP_SYNC_FOLDER "restart"
+#define KV_HTTP_PREFIX_SIZE_MAX 255u /* The longest key prefix of a gateway's socket that can precede KV_RESERVED_FOLDER in a key. */
 
 enum kv_http_folder {
 	KV_HTTP_ID,

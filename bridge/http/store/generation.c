@@ -11,7 +11,7 @@
 /* A call that needs no quorum waits this long for its check. If no quorum replies, such calls are not checked during the pause. */
 #define TIMEOUT_S 1
 #define PAUSE_MS 4000U
-#define OUTDATED_STATUS "it rejects its outdated token; see \"What a removal does\" in raft-kv-applications(7)"
+#define OUTDATED_STATUS "it rejects its outdated token; see \"After an application is removed\" in raft-kv-special-setups(7)"
 
 static const struct http_problem outdated_problem = {
 	403, "Permission denied: the token is from before the application was removed; get a new one with 'raftctl app http NAME'"};

@@ -306,7 +306,7 @@ static void update_app_port(struct bridge_clients *clients)
 		sockets->app_port_error = -fd;
 }
 
-static bool is_redis_port_closed(const struct sockets *sockets)
+bool sockets_redis_port_is_closed(const struct sockets *sockets)
 {
 	return sockets->redis_port != NULL && sockets->redis_port->fd < 0;
 }
@@ -324,7 +324,7 @@ static void retry_redis_port(struct bridge_clients *clients)
 
 static void schedule_open_retry(struct sockets *sockets)
 {
-	if (is_redis_port_closed(sockets) || sockets->app_port_error != 0)
+	if (sockets_redis_port_is_closed(sockets) || sockets->app_port_error != 0)
 		(void)event_add(&sockets->open_retry, &(struct timeval){.tv_sec = OPEN_PAUSE_S}); /* This fails only without memory. */
 }
 
@@ -334,7 +334,7 @@ static void on_open_retry(evutil_socket_t fd, short what, void *arg)
 	struct bridge_clients *clients = arg;
 	(void)fd;
 	(void)what;
-	if (is_redis_port_closed(clients->options.sockets))
+	if (sockets_redis_port_is_closed(clients->options.sockets))
 		retry_redis_port(clients);
 	sockets_reload(clients);
 }

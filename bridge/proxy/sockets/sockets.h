@@ -55,6 +55,8 @@ int sockets_open(struct sockets *sockets, const struct config *config, const cha
 bool sockets_serve(struct bridge_clients *clients, app_accept_fn *accept_app);
 /* Opens, moves or closes the applications' port after app_listen has changed. Established connections stay open. */
 void sockets_reload(struct bridge_clients *clients);
+/* Returns true if redis_listen is set, but its port could not be opened. */
+bool sockets_redis_port_is_closed(const struct sockets *sockets);
 void sockets_close(struct sockets *sockets); /* Closes the listening sockets. Call this after event_base_free. */
 
 /* clients_stop stops accepting connections and input. Requests that were already sent are served, and each connection is closed after its

@@ -1,6 +1,7 @@
 /* Tracks and raises the feature level that all members support. ../README.md, "The feature level", has the rules. */
 #include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
+#include "daemon/replicator/for_raftd.h"
 #include "daemon/replicator/members/members.h"
 
 #include <stdio.h>
@@ -206,11 +207,24 @@ static unsigned count_expected_voters(const struct raft_config *config)
 	return n;
 }
 
+void replica_set_level_guard(struct replicator *replica, bool (*is_held)(void *arg))
+{
+	replica->membership.level_guard = is_held;
+}
+
+static bool is_held_by_guard(const struct replicator *replica)
+{
+	return replica->membership.level_guard != NULL &&
+	       (replica->applied < replica->status.term_start || replica->membership.level_guard(replica->machine_arg));
+}
+
 static void raise_level(struct replicator *replica)
 {
 	struct raft_config raised = *replica_config(replica);
 
 	raised.level = level_of_all(replica, &raised);
+	if (is_held_by_guard(replica))
+		raised.level = (unsigned)min_u64(raised.level, RAFT_LEVEL_SERVED);
 	if (replica->status.config_pending || raised.level <= replica->level || replica_is_too_low(replica, raised.level) ||
 	    !replica_poll_allows_rise(replica))
 		return;

@@ -1,31 +1,45 @@
 # Prometheus alerts for raft-kv. "Monitor with Prometheus" in raft-kv-monitoring(7) explains the setup, and "Alerts" in
-# raft-kv-troubleshooting(7) says what to do about each alert.
+# raft-kv-troubleshooting(7) has more help for each alert.
 #
 # The targets of one cluster are those with the same job and the same label "cluster", which may be absent. A target that is down has no
 # metrics, so only its job tells what it is: the name begins with raft-kv, and ends in -bridge, -http or -agent unless the job has members.
 # The port of "raftctl monitor" gives each program such a job, and is itself a target of a job whose name begins with raft-monitor.
 #
-# The rules that a reboot of one host would trigger wait for five minutes.
+# The rules that a reboot of one host would trigger wait for at least five minutes. The order of the first three rules matters,
+# because later rules use their results.
 
 groups:
   - name: raft-kv
     rules:
-      - alert: RaftMemberDown
-        expr: up{job=~"raft-kv.*", job!~".*-(bridge|http|agent)"} == 0
+      - record: raftkv:up
+        # The label "address" names the target's host. It is the address of the monitoring port, or else the instance without its port.
+        expr: >-
+          label_replace(up{job=~"raft-monitor.*"} or up{job=~"raft-kv.*", instance=~".+/.+"}, "address", "$1", "instance", "([^/]*).*")
+          or on (job, cluster, instance) label_replace(up{job=~"raft-kv.*"}, "address", "$1", "instance", "(.*?)(:[0-9]+)?")
+
+      - alert: RaftHostDown
+        # A host without a bridge, a gateway or a monitoring port has no clients that these rules know of, so it raises only warnings. If a
+        # host was already down when Prometheus started, its monitoring port is its only target.
+        expr: >-
+          max by (cluster, address) (raftkv:up) == 0
+          and on (cluster, address) raftkv:up{job=~"raft-kv.*-(bridge|http)|raft-monitor.*"}
         for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "No program of raft-kv responds at {{ $labels.address }}"
+          description: "Check the host and its firewall. If it runs, see raftctl health and systemctl status 'raft*' there."
+
+      - record: raftkv:on_dead_host
+        # These targets raise no alerts of their own. Their rules wait a minute longer than RaftHostDown, so that it fires first.
+        expr: raftkv:up and on (cluster, address) ALERTS{alertname="RaftHostDown", alertstate="firing"}
+
+      - alert: RaftMemberDown
+        expr: up{job=~"raft-kv.*", job!~".*-(bridge|http|agent)"} == 0 unless on (job, cluster, instance) raftkv:on_dead_host
+        for: 6m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not respond"
           description: "Run systemctl status 'raft@*' on its host. Three members survive the loss of one, five the loss of two."
-
-      - alert: RaftMonitorDown
-        # The port lists its host's programs, so this is the only alert for a host that was already down when Prometheus started.
-        expr: up{job=~"raft-monitor.*"} == 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "The monitoring port {{ $labels.instance }} does not respond, so all programs of its host count as down"
-          description: "Check the host and its firewall. If it runs, see systemctl status raft-monitor.socket raft-monitor.service there."
 
       - alert: RaftNoLeader
         # A member that is down counts as 0. So does a member whose disk hangs, because it keeps naming a leader that has died. If no
@@ -110,6 +124,15 @@ groups:
           summary: "{{ $labels.instance }} has restarted at least {{ $value }} times in an hour"
           description: "Its journal says why it stops. Also look for the kernel's OOM killer in journalctl -k."
 
+      - alert: RaftRestartPending
+        # A program of 1.1 lacks the metric, and counts as old. The wait leaves time for the hosts to take their turns in an upgrade.
+        expr: count by (cluster, address) (raftkv:up == 1 unless on (job, cluster, instance) raftkv_executable_replaced == 0)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Programs at {{ $labels.address }} still run an executable that was replaced, or a release before 2.0"
+          description: "Upgrade that host's packages if they are older than 2.0. Otherwise, run raftctl restart --rolling --bridge there."
+
       - alert: RaftSlowDisk
         expr: histogram_quantile(0.99, rate(raftkv_sync_duration_seconds_bucket[5m])) > 0.1
         for: 10m
@@ -139,11 +162,13 @@ groups:
           description: "At the limit, clients get no new ones. raftctl health names the limit and the application."
 
       - alert: RaftBridgeOrGatewayDown
-        # The second part finds a target that is down most of the time, but never for five minutes in a row.
+        # The second part finds a target that is down most of the time, but never for six minutes in a row.
         expr: >-
-          up{job=~"raft-kv.*-(bridge|http)"} == 0
-          or avg_over_time(up{job=~"raft-kv.*-(bridge|http)"}[15m]) < 0.5 and changes(up{job=~"raft-kv.*-(bridge|http)"}[15m]) > 3
-        for: 5m
+          (
+            up{job=~"raft-kv.*-(bridge|http)"} == 0
+            or avg_over_time(up{job=~"raft-kv.*-(bridge|http)"}[15m]) < 0.5 and changes(up{job=~"raft-kv.*-(bridge|http)"}[15m]) > 3
+          ) unless on (job, cluster, instance) raftkv:on_dead_host
+        for: 6m
         labels: {severity: critical}
         annotations:
           summary: "The bridge or HTTP gateway {{ $labels.instance }} does not respond"
@@ -159,6 +184,14 @@ groups:
           summary: "The bridge {{ $labels.instance }} cannot serve its clients"
           description: "It reaches no leader, its requests time out, or it has too many connections. See journalctl -u raft-bridge there."
 
+      - alert: RaftPortClosed
+        expr: raftkv_bridge_port_closed == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The bridge {{ $labels.instance }} cannot open the port of {{ $labels.setting }}"
+          description: "Redis clients cannot reach it there. raftctl health on its host names the cause."
+
       - alert: RaftHttpOutage
         expr: raftkv_http_outage == 1
         for: 30s
@@ -168,8 +201,8 @@ groups:
           description: "Its clients get errors, and give up their locks. Run raftctl health on its host."
 
       - alert: RaftAgentDown
-        expr: up{job=~"raft-kv.*-agent"} == 0
-        for: 5m
+        expr: up{job=~"raft-kv.*-agent"} == 0 unless on (job, cluster, instance) raftkv:on_dead_host
+        for: 6m
         labels: {severity: warning}
         annotations:
           summary: "The agent {{ $labels.instance }} does not respond"
@@ -243,8 +276,8 @@ groups:
           description: "See journalctl -u raft-sync-metrics on that host. If the host is gone, enable raft-sync-metrics.timer beside another node exporter."
 
       - alert: RaftBackupTooOld
-        # A member forgets the time when it restarts, so the rule looks at earlier samples, too. The last line leaves out a cluster that was
-        # retired or has got other labels.
+        # A member forgets the time when it loses its data, so the rule looks at earlier samples, too. The last line leaves out a cluster that
+        # was retired or has got other labels.
         expr: >-
           time() - max by (job, cluster) (max_over_time(raftkv_last_backup_timestamp_seconds[2d])) > 2 * 86400
           and on (job, cluster) max_over_time(raftkv_last_backup_timestamp_seconds[1h])

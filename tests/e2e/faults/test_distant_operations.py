@@ -29,7 +29,7 @@ def advised_timeout():
 @pytest.mark.parametrize("k", [1, 3], ids=["leader", "follower"])
 def test_a_rolling_restart(hosts, k):
     """The rolling restart needs no --timeout, because an upgrade of the package passes none."""
-    assert f"member {k}: back" in hosts[k].expect("restart", "--rolling")
+    assert f"member {k}: back" in hosts[k].expect("restart", "--rolling", "--trial", "1ms")
 
 
 def test_a_rolling_restart_keeps_the_quorum(hosts):

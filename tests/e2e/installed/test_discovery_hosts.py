@@ -108,7 +108,7 @@ def list_web(host, *reasons):
 def check_shown_outputs(first, second, client):
     """Runs the page's commands from the installation to the drain. Those that the setup has already run print the same when they are repeated."""
     add, addresses, srv = recipe("Publish a service")
-    expect_shown("discovery-node", first.shell(recipe("Install the agent")[1]))
+    expect_shown("discovery-node", first.shell(recipe("Install the agent")[0]))
     expect_shown("discovery-added", first.shell(add))
     assert first.shell("stat --format '%a %G' /etc/raft/services/web.raftctl.json").split() == ["640", "raft-client"]
     list_web(client, "", "")

@@ -93,7 +93,7 @@ def test_a_gateway_that_rejects_its_token(host):
     host.shell("raftctl app remove billing; raftctl app add billing --prefix billing/")
     wait_for(lambda: "the token is from before" in write() and unit_lines(host), "a warning", interval=0.2)
     heading = re.search(r'\[!\]raft-http@billing.service: .*"(.*)"', host.raftctl("health"))[1]
-    host.shell(re.search(r"run `(raftctl .*?)`", manual.section("applications", heading))[1].replace("NAME", "billing"))
+    host.shell(re.search(r"run `(raftctl .*?)`", manual.section("special-setups", heading))[1].replace("NAME", "billing"))
     wait_for(lambda: write().strip() == "true", "a write", interval=0.2)
     assert not unit_lines(host)
 

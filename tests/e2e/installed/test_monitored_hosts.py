@@ -15,7 +15,7 @@ from shown_output import expect_shown, wait_shown
 CONFIG = "/etc/prometheus/prometheus.yml"
 NODE_JOB = "  - job_name: node\n    static_configs: [{targets: ['10.0.0.1:9100'], labels: {cluster: shop}}]\n"
 PROGRAMS = ["raft@{k}", "raft-bridge", "raft-http", "raft-agent"]
-DOWN_ALERTS = {"RaftMemberDown", "RaftBridgeOrGatewayDown", "RaftAgentDown", "RaftMonitorDown"}
+DOWN_ALERTS = {"RaftMemberDown", "RaftBridgeOrGatewayDown", "RaftAgentDown", "RaftHostDown"}
 
 
 def ask(monitor, path):
@@ -44,7 +44,7 @@ def expect_all_well(monitor, targets):
     def is_quiet():
         (group,) = ask(monitor, "rules")["groups"]
         evaluations.add(group["lastEvaluation"])
-        raised = [rule["name"] for rule in group["rules"] if rule["health"] != "ok" or rule["alerts"]]
+        raised = [rule["name"] for rule in group["rules"] if rule["health"] != "ok" or rule.get("alerts")]
         print("raised:", raised)
         return len(evaluations) > 1 and not raised
 
@@ -52,10 +52,10 @@ def expect_all_well(monitor, targets):
 
 
 def expect_down(monitor, expected):
-    """The alerts count while they are pending, because they fire only after five minutes."""
+    """The alerts count while they are pending, because they fire only after several minutes."""
     def raised():
         labels = [alert["labels"] for alert in ask(monitor, "alerts")["alerts"]]
-        return {(each["alertname"], each["instance"]) for each in labels if each["alertname"] in DOWN_ALERTS}
+        return {(each["alertname"], each.get("instance")) for each in labels if each["alertname"] in DOWN_ALERTS}
 
     wait_equal("the alerts", raised, expected)
 

@@ -154,7 +154,7 @@ def test_a_search_domain_that_hides_services_is_named(host):
     host.shell("resolvectl revert eth0; raftctl service resolver")
     use_resolved(host, f"DNS={SITE_SERVER}\nDomains=service.consul")
     assert "search domain service.consul" in host.run("raftctl", "service", "resolver", check=False).stderr
-    write(host, f"/run/systemd/system/{UNIT}.d/override.conf", recipe("Connect the resolver")[2])
+    write(host, f"/run/systemd/system/{UNIT}.d/override.conf", recipe("Short names", "raft-agent")[0])
     host.shell("systemctl daemon-reload; raftctl service resolver")
     assert resolves_both(host) and host.shell("resolvectl query --legend=no web").split()[1] == ADDRESS
 
@@ -166,8 +166,8 @@ def test_the_recipe_for_short_names(host, is_connected):
     use_resolved(host)
     if is_connected:
         host.raftctl("service", "resolver")
-    unit, steps = re.search(r"`systemctl edit (\S+)`(.*?)```", manual.section("discovery", "Connect the resolver"), re.S).groups()
-    write(host, f"/run/systemd/system/{unit}.service.d/override.conf", recipe("Connect the resolver")[2])
+    unit, steps = re.search(r"`systemctl edit (\S+)`(.*?)```", manual.section("raft-agent", "Short names"), re.S).groups()
+    write(host, f"/run/systemd/system/{unit}.service.d/override.conf", recipe("Short names", "raft-agent")[0])
     host.shell("\n".join(["systemctl daemon-reload", *re.findall(r"`(.+?)`", steps)]))
     host.shell("cp /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf")  # On a usual host, resolv.conf is a link to that file.
     assert getent(host, "web") == ADDRESS and resolves_both(host)

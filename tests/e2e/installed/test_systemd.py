@@ -395,7 +395,7 @@ def test_the_gateway_leaves_a_taken_port_alone():
             install(machine, package("raft-kv-http"))
             assert not opens_at_boot() and not is_listening(), "an upgrade keeps the socket disabled"
             machine.systemctl("start", "consul.service")
-            machine.run("sh", "-ec", manual.block("http", "Move from Consul", "disable --now"))
+            machine.run("sh", "-ec", manual.block("special-setups", "Move from Consul", "disable --now"))
             install(machine, package("raft-kv-http"))
             assert opens_at_boot() and machine.show("raft-http.socket", "ActiveState") == "active"
             assert machine.path("/etc/raft/private/http.token").read_bytes() == token
@@ -451,7 +451,6 @@ def test_the_timer_makes_backups_that_can_be_restored(env):
 def test_a_failed_backup_is_repeated_and_can_be_started_by_hand():
     """The service fails at once, a timer tries again and again, and systemctl start does not wait for that timer."""
     machine = healthy()
-    machine.run("raftctl", "put", "worth", "a backup")  # The service refuses to back up an empty store.
     units = machine.path("/run/systemd/system")
     drop_ins = {
         units / "raft-backup.service.d/fail.conf": "[Service]\nExecStartPre=/bin/false\n",

@@ -1,6 +1,7 @@
-"""Upgrades booted hosts from the previous release with apt, and rolls them back, while Patroni, connected services and Redis clients work.
+"""Upgrades booted hosts from the previous release with apt, and rolls them back under Patroni, connected services, a web site and Redis clients.
 
-Hosts 1 to 3 have the members. Host 4 is a client host, and is upgraded last. Host 1 has the primary of PostgreSQL, and host 4 its replica."""
+Hosts 1 to 3 have the members. Host 4 is a client host, and is upgraded last. Host 1 has the primary of PostgreSQL, and host 4 its replica.
+The web site runs on hosts 2 and 4."""
 
 import collections
 import itertools
@@ -17,6 +18,7 @@ from load import Load, Worker
 from manual import block
 from operating.app_port import ask
 from operating.releases import NEWEST_LEVEL, PREVIOUS, release_debs
+from third_party.web_sites import MANUAL_ADDRESS, SiteError, web_server
 
 OLD = PREVIOUS.version
 PIN = f"feature_level_max = {PREVIOUS.level}"
@@ -51,16 +53,27 @@ class Writer(Worker):
             self.errors[reply.decode().strip()] += 1
 
 
-class Writers(Load):
+class Clients(Load):
+    """Each worker has the time of each write in `acknowledged`, and counts its failed requests in `errors`."""
+
+    def wait_each(self):
+        for worker in self.workers:
+            goal = worker.requests + 20
+            eventually(lambda: self.check() or worker.requests >= goal, f"{type(worker).__name__} {worker.number} to write")
+
+    def longest_pause(self, since):
+        times = (list(worker.acknowledged.values()) for worker in self.workers)
+        return max(later - earlier for each in times for earlier, later in itertools.pairwise(each) if later > since)
+
+    def errors(self):
+        return dict(sum((worker.errors for worker in self.workers), collections.Counter()))
+
+
+class Writers(Clients):
     """One Redis client on each of the hosts."""
 
     def __init__(self, hosts):
         super().__init__(Writer, len(hosts), [str(host.path(SOCKET)) for host in hosts], None)
-
-    def wait_each(self):
-        for writer in self.workers:
-            goal = writer.requests + 20
-            eventually(lambda: self.check() or writer.requests >= goal, f"Redis client {writer.number} to write")
 
     def missing_on(self, host):
         keys, missing = [key for writer in self.workers for key in list(writer.acknowledged)], []
@@ -70,12 +83,58 @@ class Writers(Load):
                 missing += [key for key, value in zip(batch, ask(client, "MGET", *batch), strict=True) if value.content != key.encode()]
         return missing
 
-    def longest_pause(self, since):
-        times = (list(writer.acknowledged.values()) for writer in self.workers)
-        return max(later - earlier for each in times for earlier, later in itertools.pairwise(each) if later > since)
 
-    def errors(self):
-        return dict(sum((writer.errors for writer in self.workers), collections.Counter()))
+class Visitor(Worker):
+    """Logs in as a new user with each visit, and lets the site cache a page for that user."""
+
+    def __init__(self, site, number, history):
+        super().__init__(None, number, history)
+        self.site, self.acknowledged, self.errors = site, {}, collections.Counter()
+
+    def work(self):
+        users = (f"user-{self.number}-{n}" for n in itertools.count())
+        while not self.stopping.is_set():
+            # A request can fail if the bridge closes its connection for a restart. The web server then ends, and another one takes its place.
+            try:
+                with self.site.server_on(self.site.hosts[self.number]) as server:
+                    while not self.stopping.wait(0.1):
+                        self.visit(server, next(users))
+            except SiteError as error:
+                assert "ConnectionError" in str(error) and "Connection refused" not in str(error), error
+                self.errors["closed connection"] += 1
+
+    def visit(self, server, user):
+        session = server.ask("log_in", user)
+        assert server.ask("add", f"page:{user}", "page", None)
+        self.acknowledged[user, session] = time.monotonic()
+        self.requests += 1
+
+
+class WebSite(Clients):
+    """The manual's Django site has its sessions in database 0 and its cache in database 1. Carol logs in once, before the first upgrade."""
+
+    def __init__(self, member_host, hosts):
+        add, set_password, listen = block("web-site", "Move a web site", "app add").splitlines()
+        member_host.shell(f"cd /root\n{add}\n{set_password}")
+        for host in hosts:
+            host.shell(listen)
+        self.hosts, self.address = hosts, MANUAL_ADDRESS.replace("PASSWORD", member_host.shell("cat /root/shop.password").strip())
+        with self.server_on(hosts[0]) as server:
+            self.session = server.ask("log_in", "carol")
+        super().__init__(Visitor, len(hosts), self, None)
+
+    def server_on(self, host):
+        """The booted system has no Django, so the server uses only the host's network."""
+        return web_server(None, "django-redis", self.address, host.namespace.inside())
+
+    def expect_visits(self):
+        """Each host has the sessions and pages that the other one has stored. The cache is far from full, so it may evict nothing."""
+        for host, visitor in zip(self.hosts, reversed(self.workers), strict=True):
+            visits = list(visitor.acknowledged)
+            with self.server_on(host) as server:
+                assert server.ask("user", self.session) == "carol"
+                assert not [user for user, session in visits if server.ask("user", session) != user], "users were logged out"
+                assert server.ask("count", [f"page:{user}" for user, _ in visits]) == len(visits)
 
 
 def version_of(host, program):
@@ -117,6 +176,7 @@ class Upgrade(Site):
         self.client_host.shell(hosts[0].raftctl("invite", "--client"))
         super().__init__(hosts, [hosts[0], self.client_host])
         self.writers, self.locks = Writers(hosts), Locks(hosts[0], self.client_host)
+        self.web_site = WebSite(hosts[0], [hosts[1], self.client_host])
 
     def wait_level(self, level):
         """Waits until all members run the installed release, at this feature level."""
@@ -129,12 +189,13 @@ class Upgrade(Site):
         eventually(is_reached, f"all members to run {version} at level {level}")
 
     def replace_on_each_member(self, replace):
-        """The services must get a change, the Redis clients must write, and the locks must stay, in each mix of releases."""
+        """The services must get a change, the Redis clients and the site must write, and the locks must stay, in each mix of releases."""
         for host in self.members:
             said = replace(host)
             assert "did not finish" not in said, said
             self.shop.change()
             self.writers.wait_each()
+            self.web_site.wait_each()
             self.locks.check()
 
     def pinned_upgrade(self):
@@ -196,18 +257,22 @@ class Upgrade(Site):
 @pytest.mark.long
 @pytest.mark.timeout(1500)
 def test_upgrade_and_rollback_under_load(env):
-    """No stage loses an acknowledged write, an insert or a lock, demotes Patroni's primary unasked, or keeps a change from a connected service.
-    With the level pinned, the members return to the previous release. At the new level, that release keeps working on a client host."""
+    """No stage loses an acknowledged write, an insert, a session or a lock, demotes Patroni's primary unasked, or keeps a change from a connected
+    service. With the level pinned, the members return to the previous release. At the new level, that release keeps working on a client host."""
     with ServiceHosts() as world:
         site = Upgrade(world)
-        with site.inserts, site.writers as writers:
+        with site.inserts, site.writers as writers, site.web_site as web_site:
             for stage in site.pinned_upgrade, site.rollback, site.final_upgrade, site.work_on_the_old_host, site.client_host_upgrade:
                 writers.wait_each()
                 began = time.monotonic()
                 insert_pause = site.check(stage)
                 writers.wait_each()
                 assert not writers.missing_on(site.hosts[0]), f"{stage.__name__} lost acknowledged writes"
-                env.note(f"{stage.__name__.replace('_', ' ')} paused Redis for {writers.longest_pause(began):.2f} s and inserts for {insert_pause:.2f} s")
+                web_site.wait_each()
+                web_site.expect_visits()
+                env.note(f"{stage.__name__.replace('_', ' ')} paused Redis for {writers.longest_pause(began):.2f} s, "
+                         f"the site for {web_site.longest_pause(began):.2f} s, and inserts for {insert_pause:.2f} s")
         assert not writers.missing_on(site.client_host)
         site.hosts[0].raftctl("verify")
         env.note(f"{writers.requests()} Redis writes and {len(site.inserts.acknowledged)} inserts were acknowledged; Redis errors: {writers.errors()}")
+        env.note(f"{web_site.requests()} users logged in; errors of the site: {web_site.errors()}")

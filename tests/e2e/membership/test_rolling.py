@@ -32,9 +32,10 @@ def test_one_after_another_and_the_leader_last(env):
             load.wait_progress()
         assert result.returncode == 0, f"{result}"
         assert sorted(systemd.restarted()) == cluster.ids and systemd.restarted()[-1] == leader, f"{systemd.asked}"
-        assert systemd.asked[-1] == "try-restart raft-bridge.service", f"{systemd.asked}"
+        assert systemd.asked[-1] == "restart raft-bridge.service", f"{systemd.asked}"
         assert not set(before.values()) & set(pids(cluster).values())
         assert result.stdout.count(": back, ") == 5, f"{result.stdout}"
+        assert result.stdout.count("trial: passed") == 2 and result.stdout.split("trial: passed")[0].count(": back, ") == 1, f"{result.stdout}"
         cluster.wait_agreement()
         load.history.check(env)
         env.note(f"{load.requests()} requests, the longest {load.longest() * 1000:.0f} ms")
@@ -45,9 +46,9 @@ def test_output_on_a_host_with_one_member(env):
     with Cluster(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         systemd = Systemd(cluster)
-        systemd.units = {"raft@1.service": "active"}
+        systemd.units = {"raft@1.service": "active", "raft-bridge.service": "active"}
         cluster.raftctl("transfer", 2)
-        result = systemd.raftctl("restart", "--rolling", "--bridge")
+        result = systemd.raftctl("restart", "--rolling", "--bridge", "--trial", "1s")
         assert result.returncode == 0, f"{result}"
         # An election can make member 1 the leader again, before or after its restart.
         said = result.stdout.replace(", the leader; it transfers the leadership first", "").replace("back, leader", "back, follower")
@@ -55,7 +56,7 @@ def test_output_on_a_host_with_one_member(env):
 
 
 def test_dry_run_and_one_member(env):
-    """--dry-run restarts nobody and says whom it would; --id restarts that one; failed units are named and left alone."""
+    """--dry-run restarts nobody and says whom it would; --id restarts that one; a failed unit is named, too."""
     with Cluster(env, n_members=3) as cluster:
         systemd = Systemd(cluster)
         cluster.wait_leader()
@@ -67,7 +68,7 @@ def test_dry_run_and_one_member(env):
         assert result.returncode == 0 and systemd.restarted() == [2], f"{result}"
         systemd.units["raft@3.service"] = "failed"
         result = systemd.raftctl("restart", "--rolling", "--dry-run")
-        assert result.returncode == 0 and "raft@3.service has failed" in result.stderr, f"{result}"
+        assert result.returncode == 0 and "raft@3.service: is down, would start it" in result.stdout and systemd.restarted() == [2], f"{result}"
         systemd.units = {}
         assert "no member is running" in systemd.raftctl("restart", "--rolling").stdout
         assert systemd.raftctl("restart").returncode == USAGE
@@ -102,7 +103,7 @@ def test_a_restart_that_fills_the_store_stops_the_rest(env):
 
 @pytest.mark.faults
 def test_not_while_a_majority_would_be_lost(env):
-    """With one of three members down nobody else is restarted; --force does it; a unit that is just starting is waited for."""
+    """With one of three members down nobody else is restarted; --force does it."""
     with Cluster(env, n_members=3) as cluster:
         systemd = Systemd(cluster)
         leader = cluster.wait_leader()
@@ -114,10 +115,6 @@ def test_not_while_a_majority_would_be_lost(env):
         assert systemd.restarted() == [] and not any("bridge" in words for words in systemd.asked)
         result = systemd.raftctl("--id", other, "restart", "--rolling", "--force")
         assert result.returncode == 0 and systemd.restarted() == [other], f"{result}"
-        cluster.members[victim].start()
-        systemd.units[f"raft@{victim}.service"] = "activating"
-        result = systemd.raftctl("restart", "--rolling")
-        assert result.returncode == NEGATIVE and "is activating" in result.stderr, f"{result}"
 
 
 @pytest.mark.faults
@@ -174,7 +171,6 @@ def test_a_restart_that_systemd_refuses_is_none(env):
         cluster.wait_leader()
         before = pids(cluster)
         systemd.restart = lambda unit: 4
-        systemd.shown = ["active"] * 3
         result = systemd.raftctl("restart", "--rolling")
         assert pids(cluster) == before
         assert result.returncode == FAILED and ": back, " not in result.stdout, f"{result}"
@@ -185,10 +181,10 @@ def test_a_bridge_that_does_not_run_is_not_restarted(env):
     """Where the operator masked the bridge, which systemd refuses to restart, --bridge is content with the members."""
     with Cluster(env, n_members=1) as cluster:
         systemd = Systemd(cluster)
-        systemd.bridge = "inactive"
+        systemd.units["raft-bridge.service"] = "inactive"
         result = systemd.raftctl("restart", "--rolling", "--bridge")
         assert result.returncode == 0 and systemd.restarted() == [1], f"{result}"
-        assert "bridge: is not running" in result.stdout, f"{result}"
+        assert not any("bridge" in words for words in systemd.asked), f"{systemd.asked}"
 
 
 def test_not_with_a_pause_while_somebody_joins(env):

@@ -16,19 +16,27 @@ FAULT, END = 5, 25
 ALL_MEMBERS_DOWN = [f"RaftMemberDown warning {member}" for member in MEMBERS]
 
 
+def instance_of(network, target):
+    """The bridge, the gateway and the agent share a host, and each other target has its own."""
+    port = {"bridge": 7600, "agent": 7602, "gateway": 7603}.get(target)
+    return f"{network}-clients:{port}" if port else f"{network}-{target}"
+
+
 class Cluster:
     """The samples of a healthy cluster, whose leader is m1. It also has a bridge, a gateway, an agent, and a reporter of connected services."""
 
     def __init__(self, name, job="raft-kv", has_label=True, node_job="node", members=MEMBERS, network=None):
         self.name, self.members, self.samples = name, members, {}
         jobs = dict.fromkeys(members, job) | {"bridge": f"{job}-bridge", "gateway": f"{job}-http", "agent": f"{job}-agent", "node": node_job}
-        self.labels = {target: f'job="{job}",instance="{network or name}-{target}"' + f',cluster="{name}"' * has_label for target, job in jobs.items()}
+        self.labels = {target: f'job="{job}",instance="{instance_of(network or name, target)}"' + f',cluster="{name}"' * has_label
+                       for target, job in jobs.items()}
         for target in jobs:
-            self.set(target, {"up": 1}, start=0)
+            self.set(target, {"up": 1, "raftkv_executable_replaced": 0}, start=0)
         for member in members:
             self.set(member, {"raftkv_has_leader": 1, "raftkv_is_leader": int(member == "m1"), "raftkv_term": 1, "process_start_time_seconds": 0,
                               "raftkv_last_index": lambda minute: 100 * minute + 5, "raftkv_commit_index": lambda minute: 100 * minute}, start=0)
-        self.set("bridge", {"raftkv_bridge_has_leader": 1, "raftkv_bridge_connections": 9, "raftkv_bridge_connections_limit": 10}, start=0)
+        self.set("bridge", {"raftkv_bridge_has_leader": 1, "raftkv_bridge_connections": 9, "raftkv_bridge_connections_limit": 10,
+                            'raftkv_bridge_port_closed{setting="app_listen"}': 0}, start=0)
         self.set("gateway", {"raftkv_http_outage": 0}, start=0)
         self.set("agent", {"raftkv_agent_published": 1, 'raftkv_agent_local_instances{status="passing"}': 1}, start=0)
         self.set("node", {"raftkv_sync_listed_timestamp_seconds": lambda minute: 60 * minute}, start=0)
@@ -136,6 +144,7 @@ FAULTS = {
     "bridge cut off": (lambda cluster: cluster.set("bridge", {"raftkv_bridge_has_leader": 0}), ["RaftBridgeOutage critical bridge"]),
     "bridge stuck": (lambda cluster: cluster.set("bridge", {'raftkv_bridge_stuck{cause="slow"}': 1}), ["RaftBridgeOutage critical bridge"]),
     "bridge at its limit": (lambda cluster: cluster.set("bridge", {"raftkv_bridge_connections": 10}), ["RaftBridgeOutage critical bridge"]),
+    "closed port": (lambda cluster: cluster.set("bridge", {'raftkv_bridge_port_closed{setting="app_listen"}': 1}), ["RaftPortClosed critical bridge"]),
     "gateway down": (lambda cluster: cluster.stop("gateway"), ["RaftBridgeOrGatewayDown critical gateway"]),
     "gateway cut off": (lambda cluster: cluster.set("gateway", {"raftkv_http_outage": 1}), ["RaftHttpOutage critical gateway"]),
     "agent down": (lambda cluster: cluster.stop("agent"), ["RaftAgentDown warning agent"]),
@@ -159,7 +168,7 @@ def case(title, clusters, alerts, ever=False):
     firing = f"max_over_time({firing}[{END}m])" if ever else firing
     expected = []
     for name, severity, *target in map(str.split, alerts):
-        instance = "".join(f',instance="{clusters[0].name}-{each}"' for each in target)
+        instance = "".join(f',instance="{instance_of(clusters[0].name, each)}"' for each in target)
         expected.append({"labels": f'{{alertname="{name}",severity="{severity}"{instance}}}', "value": 1})
     # promtool does not print the name of a failed test, but it prints the expression with its comment.
     checks = [{"expr": f"count by (alertname, severity, instance) ({firing}) # {title}", "eval_time": f"{END}m", "exp_samples": expected}]
@@ -191,18 +200,90 @@ def test_each_fault_raises_its_alerts(evaluate, setup):
     evaluate(*cases)
 
 
+# Each form has the instance of a program, and the address of its host. The first three give each program a port of its own.
+ADDRESSES = {"own ports": ("10.0.0.{k}:760{n}", "10.0.0.{k}"), "IPv6": ("[fd00::{k}]:760{n}", "[fd00::{k}]"), "names": ("host{k}", "host{k}"),
+             "monitoring port": ("10.0.0.{k}:7700/{program}", "10.0.0.{k}:7700"), "tunnels": ("localhost:770{k}/{program}", "localhost:770{k}")}
+
+
+class Hosts(Cluster):
+    """A cluster whose three hosts have all programs. The targets of host 3 are m3, bridge3, gateway3, agent3, and perhaps port3."""
+
+    def __init__(self, name, form):
+        super().__init__(name)
+        instance, self.address = ADDRESSES[form]
+        self.targets = {k: f"m{k} bridge{k} gateway{k} agent{k}" for k in (1, 2, 3)}
+        jobs = {"m": "raft-kv", "bridge": "raft-kv-bridge", "gateway": "raft-kv-http", "agent": "raft-kv-agent"}
+        self.samples = {key: samples for key, samples in self.samples.items() if key[0] in MEMBERS}
+        for k in self.targets:
+            for n, (program, job) in enumerate(jobs.items()):
+                self.labels[f"{program}{k}"] = f'job="{job}",cluster="{name}",instance="{instance.format(k=k, n=n, program=program)}"'
+            if "/" in instance:
+                self.labels[f"port{k}"] = f'job="raft-monitor-{name}",cluster="{name}",instance="{self.address.format(k=k)}"'
+                self.targets[k] += f" port{k}"
+            self.set(self.targets[k], {"up": 1, "raftkv_executable_replaced": 0}, start=0)
+
+
+def host_case(title, hosts, alerts, neighbours=()):
+    """Returns a test in which exactly these alerts fire at any time. An alert is its name, its severity, and its host if it names one."""
+    expected = [{"labels": f'{{alertname="{name}",severity="{severity}",cluster="{hosts.name}"'
+                           + "".join(f',address="{hosts.address.format(k=k)}"' for k in host) + "}", "value": 1}
+                for name, severity, *host in map(str.split, alerts)]
+    firing = f'count by (alertname, severity, cluster, address) (max_over_time(ALERTS{{alertstate="firing"}}[{END}m])) # {title}'
+    return {"interval": "1m", "input_series": [series for cluster in (hosts, *neighbours) for series in cluster.series()],
+            "promql_expr_test": [{"expr": firing, "eval_time": f"{END}m", "exp_samples": expected}]}
+
+
+def lose_host(hosts):
+    """Prometheus scrapes the targets at different times, so it misses the bridge first."""
+    hosts.stop("bridge3")
+    hosts.stop(hosts.targets[3], start=FAULT + 1)
+    hosts.set("m1", {'raftkv_peer_silent{peer="3"}': 1})
+
+
+def lose_bridge_beside_crashes(hosts):
+    """The host seems dead for four minutes of five, which must not restart the wait of the bridge's alert."""
+    hosts.stop("bridge3")
+    for minute in range(FAULT, END, 5):
+        hosts.stop(hosts.targets[3], start=minute, minutes=4)
+    hosts.stop("gateway3", up=None)
+
+
+@pytest.mark.parametrize("form", ADDRESSES)
+def test_a_dead_host_raises_one_critical_alert(evaluate, form):
+    """A dead host's programs raise no alerts of their own. A dead program on a live host does, and a reboot raises nothing."""
+    faults = {"dead host": (lose_host, ["RaftHostDown critical 3", "RaftMemberNotHeard warning"]),
+              "reboot": (lambda hosts: hosts.stop(hosts.targets[3], minutes=5), []),
+              "dead bridge": (lambda hosts: hosts.stop("bridge3"), ["RaftBridgeOrGatewayDown critical"]),
+              "dead gateway and member": (lambda hosts: hosts.stop("gateway3 m3"), ["RaftBridgeOrGatewayDown critical", "RaftMemberDown warning"]),
+              "dead bridge beside crashes": (lose_bridge_beside_crashes, ["RaftBridgeOrGatewayDown critical"])}
+    cases = []
+    for title, (cause, alerts) in faults.items():
+        hosts = Hosts("billing", form)
+        cause(hosts)
+        cases.append(host_case(title, hosts, alerts, [Hosts("shop", form)]))
+    evaluate(*cases)
+
+
 def test_a_monitoring_port_that_never_replied_raises_alerts(evaluate):
     """A Prometheus that starts while a port is down learns of none of that host's programs. The port's own target raises the alerts."""
     cases = []
-    for title, lost, alerts in ("one host", "m3", []), ("all hosts", "m1 m2 m3", ["RaftNoLeader critical"]):
-        cluster = Cluster("billing")
-        cluster.stop(lost, up=None, start=0)
-        for member in MEMBERS:
-            port = f"{member}-port"
-            cluster.labels[port] = f'job="raft-monitor-billing",instance="billing-{port}",cluster="billing"'
-            cluster.set(port, {"up": int(member not in lost)}, start=0)
-        cases.append(case(title, [cluster, Cluster("shop")], alerts + [f"RaftMonitorDown warning {member}-port" for member in lost.split()]))
+    for title, lost, alerts in ("one host", [3], []), ("all hosts", [1, 2, 3], ["RaftNoLeader critical"]):
+        hosts = Hosts("billing", "monitoring port")
+        for k in lost:
+            hosts.stop(hosts.targets[k], up=None, start=0)
+            hosts.set(f"port{k}", {"up": 0}, start=0)
+        cases.append(host_case(title, hosts, alerts + [f"RaftHostDown critical {k}" for k in lost], [Cluster("shop")]))
     evaluate(*cases)
+
+
+def test_a_pending_restart_raises_an_alert(evaluate):
+    """A host whose programs were replaced, or lack the metric, has one warning after half an hour. A timely restart or a dead program has none."""
+    replaced = {"a:1": "1x40", "a:2": "1x40", "a:3": "0x40", "old:1": "stale", "restarted:1": "1x25 0x14", "down:1": "stale"}
+    series = [{"series": f'{metric}{{job="raft-kv",cluster="shop",instance="{instance}"}}', "values": values} for instance, samples in replaced.items()
+              for metric, values in (("raftkv_executable_replaced", samples), ("up", "0x40" if instance == "down:1" else "1x40"))]
+    checks = [{"expr": 'count by (address) (ALERTS{alertname="RaftRestartPending",alertstate="firing",severity="warning"})', "eval_time": at,
+               "exp_samples": [{"labels": f'{{address="{host}"}}', "value": 1} for host in hosts]} for at, hosts in (("29m", []), ("31m", ["a", "old"]))]
+    evaluate({"interval": "1m", "input_series": series, "promql_expr_test": checks})
 
 
 def test_planned_restarts_raise_nothing(evaluate):

@@ -71,6 +71,20 @@ def test_members_that_cannot_tell_cause_no_warning(cluster):
     assert warning(cluster, *NO_BACKUP)
 
 
+@pytest.mark.cluster(n_members=1)
+def test_an_old_backup_counts_as_none(cluster):
+    """A weekly backup causes no warning, but one that is nine days old does, until the next one is taken."""
+    member = cluster.members[1]
+    assert cluster.raftctl("put", "a", "1").returncode == 0
+    for days, is_old in (7, False), (9, True):
+        member.stop()
+        record_of(cluster, 1).write_text(f"{int(time.time()) - days * 86400} 0\n", encoding="ascii")
+        member.start()
+        assert ("in the last eight days" in warning(cluster, *NO_BACKUP)) == is_old
+    assert cluster.raftctl("backup", "-").returncode == 0
+    assert not warning(cluster, *NO_BACKUP)
+
+
 @pytest.mark.cluster(n_members=2)
 def test_health_warns_of_different_limits(cluster):
     """Only one member has loaded a new store_max, as on a host that has joined without the setting."""

@@ -94,11 +94,11 @@ def test_only_a_stored_backup_sets_the_metric(env):
 
 
 def test_an_old_backup_raises_an_alert():
-    """The alert fires two days after the last backup, and not earlier if the member restarts and forgets it."""
+    """The alert fires two days after the last backup, and not earlier if the member loses its data and forgets it."""
     rules = (EXAMPLES / "prometheus-alerts.yml").read_text(encoding="utf-8").partition("RaftBackupTooOld")[2]
     annotations = dict(re.findall(r'(summary|description): "(.*)"', rules)[:2])
     alert = {"exp_labels": {"severity": "warning", "job": "raft-kv"}, "exp_annotations": annotations}
-    # The test's clock begins in 1970, so the backup is taken on day 3. The member restarts an hour later.
+    # The test's clock begins in 1970, so the backup is taken on day 3. The member forgets it an hour later.
     series = [{"series": f'{BACKUP}{{job="raft-kv",instance="a"}}', "values": f"0x71 {72 * 3600} 0x60"}]
     checks = [{"eval_time": at, "alertname": "RaftBackupTooOld", "exp_alerts": alerts} for at, alerts in (("71h", [alert]), ("119h", []), ("122h", [alert]))]
     run_promtool([{"interval": "1h", "input_series": series, "alert_rule_test": checks}])
@@ -134,8 +134,8 @@ def test_an_agent_with_a_problem_raises_an_alert():
              "RaftAgentCopyOld": ("raftkv_agent_copy_age_seconds", 10, 11), "RaftAgentRejectsDefinition": ("raftkv_agent_rejected_files", 0, 1)}
     series = [{"series": f'{metric}{{job="raft-kv-agent",instance="{instance}"}}', "values": values}
               for metric, good, bad in rules.values()
-              for instance, values in (("a", f"{bad}x5"), ("b", f"{good}x5"), ("c", f"{good}x4 {bad}"))]
-    run_promtool([{"interval": "1m", "input_series": series, "alert_rule_test": [expect_alerts(name, "5m", "a") for name in rules]}], "1m")
+              for instance, values in (("a", f"{bad}x6"), ("b", f"{good}x6"), ("c", f"{good}x5 {bad}"))]
+    run_promtool([{"interval": "1m", "input_series": series, "alert_rule_test": [expect_alerts(name, "6m", "a") for name in rules]}], "1m")
 
 
 def test_a_missing_instance_raises_an_alert():

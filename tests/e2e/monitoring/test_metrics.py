@@ -107,7 +107,7 @@ def test_alerts_for_prometheus(env):
     for name, (labels, summary) in shown.items():
         advice = re.search(rf'alert: {name}\n.*?description: "(.*?)"\n', text, re.S)[1]
         alert = {"exp_labels": labels, "exp_annotations": {"summary": summary, "description": advice}}
-        expected.append({"eval_time": "5m", "alertname": name, "exp_alerts": [alert]})
+        expected.append({"eval_time": "6m" if name == "RaftMemberDown" else "5m", "alertname": name, "exp_alerts": [alert]})
     figures = {'up{job="raft-kv",instance="c"}': "0x40", 'raftkv_alarm{job="raft-kv",instance="a",alarm="disk_full"}': "1x40"}
     figures['raftkv_peer_silent{job="raft-kv",instance="a",peer="2"}'] = "1x40"
     figures['raftkv_http_outage{job="raft-kv-http",instance="a"}'] = "1x40"

@@ -4,6 +4,8 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import pathlib
+import shutil
 import socket
 import stat
 
@@ -12,6 +14,7 @@ import scrape
 from agent import Agent
 from deadline import DEADLINE_S
 from gateway import Gateway
+from operating.mixed_cluster import PROGRAMS, restart_with
 from operating.monitored_host import MonitoredHost
 
 JOBS = {"raft@1": "raft-kv", "raft@2": "raft-kv", "raft-bridge": "raft-kv-bridge", "raft-http@billing": "raft-kv-http", "raft-agent": "raft-kv-agent"}
@@ -56,6 +59,28 @@ def test_one_port_serves_all_programs(host):
     for path, status in ("/state.json", 421), ("/raft@1/state.json", 421), ("/raft@1/metrics", 200), ("/targets", 200):
         assert host.status_of(f"GET {path} HTTP/1.0\r\nHost: rebound.example\r\n\r\n") == status, path
     assert not os.stat(host.local_socket("raft/1")).st_mode & stat.S_IRWXO
+
+
+def test_programs_report_a_replaced_executable(host):
+    """Each program reports that a new file has taken its executable's name, also if the old file has another link. A restart ends that."""
+    def replaced():
+        return {unit for unit in JOBS if "\nraftkv_executable_replaced 0\n" not in host.get(f"/{unit}/metrics")[1]}
+
+    gateway = Gateway(host, wrapper=host.with_socket("raft-http@billing"))
+    agent = Agent(host, wrapper=host.with_socket("raft-agent"))
+    processes = [host.members[2], host.bridge, gateway.process, agent.process]
+    folder = pathlib.Path(host.dir, "programs")
+    folder.mkdir()
+    for name in PROGRAMS:
+        shutil.copy(host.program(name), folder)
+    restart_with(folder, *processes)
+    host.wait("all programs to be current", lambda: not replaced())
+    (folder / "raftd.old").hardlink_to(folder / "raftd")
+    for name in PROGRAMS:
+        shutil.copy(host.program(name), folder / "new").rename(folder / name)
+    host.wait("the replacement to be reported", lambda: replaced() == JOBS.keys() - {"raft@1"})
+    restart_with(folder, *processes)
+    host.wait("all programs to be current again", lambda: not replaced())
 
 
 def test_a_hung_or_dead_program_hides_no_other(host):

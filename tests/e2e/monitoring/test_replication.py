@@ -40,6 +40,7 @@ def test_a_member_whose_answers_are_lost(env):
         systemd.restart = restart_with_unknown_key
         result = systemd.raftctl("--timeout", 10000, "--id", lost, "restart", "--rolling")
         assert result.returncode == TIMEOUT and "its replies do not reach the leader" in result.stderr, result
+        assert cluster.raftctl("delete", ".raft-http/sync/restart").returncode == 0  # The turn would be the first reason.
         result = systemd.raftctl("--timeout", 5000, "--id", other, "restart", "--rolling")
         assert result.returncode == NEGATIVE and "no acknowledgement from 1." in result.stderr, result
         assert systemd.restarted() == [lost]

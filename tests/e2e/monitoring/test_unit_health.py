@@ -119,16 +119,17 @@ def test_a_closed_socket_of_systemd_fails(host):
 
 
 def test_a_replaced_program_is_a_warning(host, tmp_path):
-    """A package replaces a file by renaming a new one over it. Only the advice for a member protects the quorum."""
+    """A package replaces a file by renaming a new one over it. One command restarts all programs of the host."""
+    units = [GATEWAY, "raft@1.service", "raft-bridge.service", "raft-http@1.service", "raft-agent.service", "raft-sync@1.service", "raft-monitor.service"]
     program = shutil.copy(shutil.which("cat"), tmp_path / "program")
     with subprocess.Popen([program], stdin=subprocess.PIPE) as process:
-        set_units(host, dict.fromkeys([GATEWAY, "raft@1.service"], {"ActiveState": "active", "MainPID": ("u", process.pid)}))
+        set_units(host, dict.fromkeys(units, {"ActiveState": "active", "MainPID": ("u", process.pid)}))
         assert not marks(host)
         shutil.copy(program, tmp_path / "new").rename(program)
-        assert marks(host) == {GATEWAY: "!", "raft@1.service": "!"}
+        assert marks(host) == dict.fromkeys(units, "!")
         said = host.raftctl("health", "--timeout", "60000").stdout
-    assert f"{GATEWAY}: it still runs an old {program}, which was replaced; run 'systemctl try-restart {GATEWAY}'" in said, said
-    assert re.search(r"raft@1.service: .* run 'raftctl restart --rolling'", said), said
+    for unit in units:
+        assert f"{unit}: it still runs an old {program}, which was replaced; run 'raftctl restart --rolling --bridge'" in said, said
 
 
 def test_a_sandbox_without_a_bus_passes(host):

@@ -132,7 +132,8 @@ def test_debian_packages_are_reproducible():
     assert len(first) == 9 and first == second, f"{first}\n{second}"
 
 
-RESTART_SYNC = "systemctl try-restart --no-block raft-sync@*.service raft-monitor.service"
+RESTART = "raftctl restart --rolling --bridge"
+UPGRADING = "/run/raft-kv.restart"
 ENABLED = ["/etc/raft", "/etc/systemd", "/etc/systemd/system", "/etc/systemd/system/raft.target.wants"]
 ENABLED += ["/etc/systemd/system/raft.target.wants/raft@1.service"]
 DATA = [*ENABLED, "/var/lib/raft", "/var/lib/raft/1", "/var/lib/raft/1/log", "/var/lib/raft/2"]
@@ -169,8 +170,9 @@ def test_debian_scripts(env):
         status, calls, left, _ = scripts.run(script["postrm"], "upgrade", "9.0.0")
         assert status == 0 and calls == [] and left == DATA, f"{calls} {left}"
         status, calls, left, _ = scripts.run(script["postinst"], "configure", "0.2.0")
-        assert status == 0 and left == DATA and stops_or_restarts(calls) == [RESTART_SYNC], f"{calls} {left}"
-        assert calls[-3:] == ["systemctl --system daemon-reload", RESTART_SYNC, "raftctl restart --rolling --bridge"], f"{calls}"
+        assert status == 0 and left == DATA and stops_or_restarts(calls) == [], f"{calls} {left}"
+        assert calls[-2:] == ["systemctl --system daemon-reload", RESTART], f"{calls}"
+        assert scripts.run(script["postinst"], "triggered", "raft-kv-restart")[1][-1] == RESTART
         if os.path.exists("/usr/sbin/policy-rc.d"):
             scripts.policy = 101
             assert scripts.run(script["postinst"], "configure", "0.2.0")[1][-1] == "systemctl --system daemon-reload"
@@ -277,17 +279,15 @@ def test_debian_downgrade(env):
             above = f"""echo '{{"feature_level":{level + 1},"members":[{{"feature_level":{level + 1}}}]}}'"""
             none = """echo '{"feature_level":null,"members":[{"feature_level":null}]}'; exit 3"""
             assert refuses(above)
-            assert refuses("exit 3")
+            assert not refuses("exit 3") and not refuses(none), "the level is unknown"
             assert not refuses(f"""echo '{{"feature_level":{level},"members":[{{"feature_level":{level}}}]}}'""")
             assert not refuses("""echo '{"feature_level":1,"members":[{"feature_level":1}]}'""")
-            # Nothing in /var/lib/raft: raft.conf has put the data elsewhere, or there is none.
-            elsewhere = "rm -rf /var/lib/raft/*\n"
-            scripts.answers["raftctl"] = elsewhere + above
-            assert scripts.run(prerm, "upgrade", old)[0] == 1
-            scripts.answers["raftctl"] = elsewhere + none
-            assert scripts.run(prerm, "upgrade", old)[0] == 0
-            scripts.answers["raftctl"] = "mv /var/lib/raft /var/lib/disk; ln -s disk /var/lib/raft\n" + none
-            assert scripts.run(prerm, "upgrade", old)[0] == 1, "a symbolic link has hidden the data"
+            # A running member may keep its data elsewhere. A client host has none.
+            scripts.answers["raftctl"] = above
+            for prepare, is_active, status in (("rm -r /var/lib/raft/*", 0, 1), ("rm -r /var/lib/raft/*", 3, 0), ("mv /var/lib/raft /var/lib/disk; ln -s disk /var/lib/raft", 3, 1)):
+                scripts.answers["systemctl"] = f"exit {is_active}"
+                (directory / "host").write_text(f"{prepare}; sh {prerm} upgrade {old}", encoding="utf-8")
+                assert scripts.run(directory / "host")[0] == status, prepare
         # A setting that the older version rejects stops the downgrade, also where no member has data.
         scripts.answers["raftd"] = f'exec {os.path.abspath(env.bin)}/raftd "$@"'
         for status_answer in (f"""echo '{{"feature_level":{PREVIOUS.level}}}'""", "rm -rf /var/lib/raft/*; exit 3"):
@@ -309,7 +309,7 @@ def test_debian_downgrade_at_the_same_feature_level(env):
         assert n_tables == 1
         prerm.write_text(text, encoding="utf-8")
         scripts.answers["raftd"] = f'exec {os.path.abspath(env.bin)}/raftd "$@"'
-        scripts.answers["raftctl"] = "exit 3"  # The members are stopped, so the level of their data is unknown.
+        scripts.answers["raftctl"] = f"""echo '{{"feature_level":{level_of(own)}}}'"""
         for row in RELEASES:
             status, _, left, said = scripts.run(prerm, "upgrade", row.version)
             assert left == DATA and (status == 0) == (row.level == level_of(own)), f"{row}: {said}"
@@ -357,8 +357,16 @@ dpkg -i raft-kv_$V.deb
 expect 'after the rollback at the same feature level' "$(installed)" "$V install ok installed"
 dpkg -i raft-kv_9.0.0.deb
 
-! dpkg -i raft-kv_0.1.0.deb || { echo 'it was replaced by a version that cannot read its data'; exit 1; }
+mkdir /tmp/cluster
+cat >/tmp/cluster/raftctl <<'END'
+#!/bin/sh
+echo '{"feature_level":11}'
+END
+chmod +x /tmp/cluster/raftctl
+! PATH=/tmp/cluster:$PATH dpkg -i raft-kv_0.1.0.deb || { echo 'it was replaced by a version that cannot read its data'; exit 1; }
 expect 'after the downgrade' "$(installed)" '9.0.0 install ok installed'
+dpkg -i raft-kv_0.1.0.deb
+expect 'after the downgrade at an unknown level' "$(installed)" '0.1.0 install ok installed'
 
 dpkg -r raft-kv
 [ ! -e /usr/sbin/raftd ] || { echo 'the program is still there'; exit 1; }
@@ -431,9 +439,28 @@ def rpm_script(package, name, path):
     return path
 
 
+def run_postun(scripts, postun, unit="raft-bridge-ports.service", mark=""):
+    """Returns the calls at the end of an upgrade, after which this unit file is installed."""
+    units = "/usr/lib/systemd/system"
+    (scripts.directory / "upgrade").write_text(f"mount -t tmpfs units {units}; touch {units}/{unit}; sh {postun} 1", encoding="utf-8")
+    status, calls, left, said = scripts.run(scripts.directory / "upgrade", mark=mark)
+    assert status == 0 and set(left) - {mark} == set(DATA), f"{status} {calls} {left} {said}"
+    return calls
+
+
+def check_restart_by_an_add_on(scripts, postun):
+    """The package restarts the host only if it is upgraded without raft-kv."""
+    scripts.answers["raftctl"] = f"echo raftctl {makefile_version()}"
+    assert run_postun(scripts, postun) == ["raftctl --version", "systemctl daemon-reload", RESTART]
+    assert run_postun(scripts, postun, mark=UPGRADING) == []
+    # In a rollback, rpm removes this package before the newer raft-kv, whose units therefore still exist.
+    scripts.answers["raftctl"] = f"echo raftctl {PREVIOUS.version}"
+    assert run_postun(scripts, postun) == ["raftctl --version"]
+
+
 def check_rpm_scripts(directory, package):
     scripts = Scripts(directory)
-    name = {tag: rpm_script(package, tag, directory / tag) for tag in ("PREIN", "POSTIN", "PREUN", "POSTUN")}
+    name = {tag: rpm_script(package, tag, directory / tag) for tag in ("PREIN", "POSTIN", "PREUN", "POSTUN", "POSTTRANS")}
     status, calls, left, said = scripts.run(name["POSTIN"], "1")
     assert status == 0 and left == DATA and stops_or_restarts(calls) == [], f"{calls} {left} {said}"
     preset = "systemctl preset --preset-mode=enable-only raft.target raft-bridge.socket raft-bridge.service raft-backup.timer"
@@ -448,13 +475,12 @@ def check_rpm_scripts(directory, package):
     (directory / "saved").write_text(f"{saved}; sh {name['POSTIN']} 1", encoding="utf-8")
     status, calls, left, said = scripts.run(directory / "saved", mark=keys)
     assert status != 0 and calls == [] and "raft.conf again" not in said, f"no member may start with the package's raft.conf: {calls} {said}"
-    assert scripts.run(name["POSTIN"], "2")[1] == ["systemctl daemon-reload"]
+    _, calls, left, _ = scripts.run(name["POSTIN"], "2")
+    assert calls == ["systemctl daemon-reload"] and UPGRADING in left and scripts.run(name["POSTTRANS"], mark=UPGRADING)[2] == DATA
     assert scripts.run(name["PREUN"], "1")[:3] == (0, [], DATA)
-    units, restarts = "/usr/lib/systemd/system", [RESTART_SYNC, "raftctl restart --rolling --bridge"]
-    for unit, stops in (("raft-bridge-ports.service", []), ("of-1.1.service", ["systemctl stop raft-bridge-ports.service"])):
-        (directory / "upgrade").write_text(f"mount -t tmpfs units {units}; touch {units}/{unit}; sh {name['POSTUN']} 1", encoding="utf-8")
-        status, calls, left, said = scripts.run(directory / "upgrade")
-        assert (status, calls, left) == (0, stops + restarts, DATA), f"{status} {calls} {left} {said}"
+    assert run_postun(scripts, name["POSTUN"]) == [RESTART]
+    stop, others, restart = run_postun(scripts, name["POSTUN"], unit="of-1.1.service")
+    assert (stop, restart) == ("systemctl stop raft-bridge-ports.service", RESTART) and "raft-http.service" in others and "raft-agent.service" in others
     scripts.answers["raftctl"] = "exit 4"
     status, calls, left, said = scripts.run(name["POSTUN"], "1")
     assert status == 0 and "the rolling restart did not finish" in said, said
@@ -486,7 +512,7 @@ def check_rpm_scripts_of_the_gateway(directory, package):
         status, calls, left, said = scripts.run(directory / "beside")
         assert (status, calls) == (0, []) and "/etc/raft/private/http.token" in left and "raft-http.socket is disabled" in said, said
     assert scripts.run(preun, "1")[:2] == (0, [])
-    assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-http.service raft-http@*.service"]
+    check_restart_by_an_add_on(scripts, postun)
     assert scripts.run(preun, "0")[:2] == (0, ["systemctl stop raft-http.socket raft-http.service raft-http@*.socket raft-http@*.service"])
     check_taken_port_after_a_removal(scripts, post, "raft-http.socket")
 
@@ -502,7 +528,7 @@ def check_rpm_scripts_of_the_agent(directory, package):
     _, calls, _, said = scripts.run(directory / "beside")
     assert calls == [add_user] and "the agent is disabled" in said, said
     assert scripts.run(preun, "1")[:2] == (0, [])
-    assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-agent.service"]
+    check_restart_by_an_add_on(scripts, postun)
     assert scripts.run(preun, "0")[:2] == (0, ["raftctl service resolver --off", "systemctl kill --signal=USR1 raft-agent.service",
                                                "systemctl stop raft-agent.socket raft-agent.service", "systemctl reset-failed raft-agent.service"])
     link = "/etc/systemd/system/systemd-resolved.service.wants/raft-agent-resolver.service"

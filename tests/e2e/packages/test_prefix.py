@@ -1,4 +1,4 @@
-"""Tests `make install` with prefixes, as the installation guide describes it, and the counter example that it installs."""
+"""Tests `make install` with prefixes, as the manual describes it, and the counter example that it installs."""
 
 import os
 import pathlib
@@ -62,7 +62,7 @@ def test_an_installation_stays_below_its_prefix(account):
     raftctl knows that the host's units, if there are any, belong to another installation."""
     prefix = account.home / ".local"
     assert all(path.startswith(f"{prefix}/") for path in account.stage("PREFIX=~/.local"))
-    install = manual.block("installation", "Install from source", "make install")
+    install = manual.block("special-setups", "Install below another prefix", "make install")
     account.run(install)
     expect_paths(prefix, prefix / "etc/raft")
     config = prefix / "etc/raft/raft.conf"
@@ -108,7 +108,7 @@ class Counter(Process):
 
 def test_the_counter_works_as_its_comment_says(account):
     """The installed example builds with pkg-config and runs with its configuration file, in which only the ports and the data are moved."""
-    install, export = manual.commands("installation", "Install from source")
+    install, export = manual.commands("special-setups", "Install below another prefix")
     account.run(install.replace("make install", "make install-library"))
     examples, data = account.home / ".local" / EXAMPLES, str(account.home / "data")
     config = (examples / "counter.conf").read_text(encoding="ascii")

@@ -253,9 +253,10 @@ def test_a_stopped_cluster_is_upgraded():
             if host.k == 3:
                 wait_level(host, 6)
             before = host.read_config()
-            assert "did not finish" not in install_with_apt(host) and host.read_config() == before
-            assert host.show(f"raft@{host.k}", "ActiveState") == "inactive"
-            follow_advice(host, said, "systemctl start")
+            install_with_apt(host)
+            assert host.read_config() == before and host.show(f"raft@{host.k}", "ActiveState") == "inactive"
+            follow_advice(host, said, "raftctl restart")
+            assert "(deleted)" not in host.shell(f"readlink /proc/{host.show('raft-bridge', 'MainPID')}/exe")
         wait_level(hosts[0], NEWEST_LEVEL)
         for host in hosts:
             eventually(host.writes, "a write")

@@ -18,7 +18,7 @@ def test_ansible(cluster, agent):
     need_programs("ansible-playbook")
     pytest.importorskip("consul")
     gateway = Gateway(cluster, agent=agent)
-    register, remove = manual.blocks(manual.section("http", "Ansible"))
+    register, remove = manual.blocks(manual.section("special-setups", "Register a service with Ansible"))
     register += f"\n    port: {gateway.port}"
 
     def run_task(task):

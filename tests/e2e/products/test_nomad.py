@@ -59,7 +59,7 @@ job "web" {
 
 def start_nomad(host):
     """Gives Nomad the token only in the places that the manual names."""
-    recipe = dict(manual.rows(manual.section("http", "Application frameworks")))["Nomad"]
+    recipe = dict(manual.rows(manual.section("special-setups", "Application frameworks")))["Nomad"]
     token = host.shell("head -n 1 /etc/raft/private/http.token").strip()
     setting, block = re.search(r"Set `(\w+)` in the block `(\w+)`", recipe).groups()
     variables = dict.fromkeys(re.findall(r"`(\w+)` in Nomad's environment", recipe), token)

@@ -27,9 +27,9 @@ from shown_output import expect_shown
 from third_party.other_products import fetch, isolated, must, real_consul, run, running
 
 
-def recipe(heading, gateway, block=0):
+def recipe(heading, gateway, block=0, page="http"):
     """Returns a code block of the manual, with this gateway's address and token."""
-    text = manual.blocks(manual.section("http", heading))[block]
+    text = manual.blocks(manual.section(page, heading))[block]
     text = text.replace("127.0.0.1:8500", f"127.0.0.1:{gateway.port}").replace('"TOKEN"', f'"{gateway.token}"')
     return text.replace("$(head -n 1 /etc/raft/private/http.token)", gateway.token)
 
@@ -440,8 +440,8 @@ def test_move_from_consul(env):
     """The manual's commands move the names, keys and services of a running Consul, and a lock that was used there works afterwards."""
     program = conda_program("consul")
     with Cluster(env, n_members=1) as cluster:
-        names = re.search('"OPTIONS=(.*)"', manual.block("http", "Move from Consul", "OPTIONS"))[1].split()
-        edited = re.search(r"`systemctl edit ([^`]*)`", manual.section("http", "Move from Consul"))[1].split()
+        names = re.search('"OPTIONS=(.*)"', manual.block("special-setups", "Move from Consul", "OPTIONS"))[1].split()
+        edited = re.search(r"`systemctl edit ([^`]*)`", manual.section("special-setups", "Move from Consul"))[1].split()
         for unit in ("raft-http", "raft-http@", "raft-agent"):
             assert unit in edited, unit
             assert re.search(r"(?m)^ExecStart=.* \$OPTIONS$", (manual.ROOT / f"systemd/{unit}.service").read_text(encoding="utf-8")), unit
@@ -458,12 +458,12 @@ def test_move_from_consul(env):
         with real_consul(cluster, program, "-config-dir", folder) as port:
             services, checks = (json.loads(fetch(port, "GET", f"/v1/agent/{what}")[1]) for what in ("services", "checks"))
             assert all(fetch(port, "PUT", f"/v1/kv/{key}", value)[0] == 200 for key, value in keys.items())
-            shell(recipe("Move from Consul", gateway, 1), port)
-        expect_shown("http-consul-import", shell(recipe("Move from Consul", gateway, 3), gateway.port))
+            shell(recipe("Move from Consul", gateway, 1, page="special-setups"), port)
+        expect_shown("http-consul-import", shell(recipe("Move from Consul", gateway, 3, page="special-setups"), gateway.port))
         assert {key: value_of(gateway.get(key)) for key in keys} == keys
         assert shell("consul lock job echo done", gateway.port, CONSUL_HTTP_TOKEN_FILE=gateway.token_file) == "done\n"
 
-        copy, _, health = recipe("Move from Consul", gateway, 4).splitlines()
+        copy, _, health = recipe("Move from Consul", gateway, 4, page="special-setups").splitlines()
         shell(copy.replace("/etc/consul.d", str(folder)).replace("/etc/raft/services", str(agent.services)).replace("raft-agent", str(os.getgid())), gateway.port)
         agent.process.start()
         said = cluster.raftctl(*health.split()[1:]).stdout.decode()
@@ -482,7 +482,7 @@ def test_tls_proxy(env):
     with Cluster(env, n_members=1, sockets={"ci": {"prefix": "ci/", "path": "{dir}/ci.sock"}}) as cluster:
         gateway = Gateway(cluster, socket=f"{cluster.dir}/ci.sock")
         folder, (port,) = cluster.dir, free_ports(1)
-        server = recipe("A TLS proxy for remote clients", gateway).replace("listen 8501", f"listen 127.0.0.1:{port}")
+        server = recipe("A TLS proxy for remote clients", gateway, page="special-setups").replace("listen 8501", f"listen 127.0.0.1:{port}")
         server = with_certificate(server.replace("127.0.0.1:8510", f"127.0.0.1:{gateway.port}"), folder, "raft-http")
         paths = "".join(f"{use}_temp_path {folder}/{use};" for use in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         config = pathlib.Path(folder, "nginx.conf")
@@ -494,7 +494,7 @@ def test_tls_proxy(env):
 
         with running(cluster, "nginx", isolated(folder, nginx, "-e", "stderr", "-c", config)):
             wait_for(lambda: curl("a") == " 404", "nginx to serve", interval=0.1)
-            check = recipe("A TLS proxy for remote clients", gateway, 1).replace(":8501", f":{port}")
+            check = recipe("A TLS proxy for remote clients", gateway, 1, page="special-setups").replace(":8501", f":{port}")
             check += f" --cacert {folder}/raft-http.crt --resolve kv.example:{port}:127.0.0.1"
             expect_shown("http-proxy-leader", must(isolated(folder, "sh", "-ec", check)))
             value = "x" * (512 << 10)

@@ -44,10 +44,11 @@ def test_names_are_completed_as_by_systemctl(cluster, run_folder):
 
 
 def test_a_stopped_member_counts_only_with_a_job(cluster, run_folder):
-    """A rolling restart ignores a stopped member, but does not begin while one waits for its start."""
-    FakeBus(run_folder, None, lambda: [("raft@3.service", "inactive", 7), ("raft@2.service", "inactive", 7), ("raft@1.service", "inactive", 0)])
+    """A rolling restart ignores a member that is stopped or being stopped, but not one that waits for its start."""
+    units = [("raft@3.service", "deactivating", 7), ("raft@2.service", "inactive", 7), ("raft@1.service", "inactive", 0)]
+    FakeBus(run_folder, lambda _name: {"Result": "success"}, lambda: units)
     result = raftctl(cluster, run_folder, "restart", "--rolling", "--dry-run")
-    assert result.returncode == NEGATIVE and "raft@2.service is inactive" in result.stderr, result
+    assert (result.returncode, result.stdout) == (0, "raft@2.service: is down, would start it\n"), result
 
 
 @pytest.mark.parametrize("stage", ["handshake", "call"])

@@ -14,6 +14,7 @@ from deadline import DEADLINE_S
 from operating.app_port import PortCluster, ask
 from operating.applications import listed
 from resp import Connection
+from scrape import Metrics
 
 
 def warnings(cluster, key):
@@ -43,6 +44,20 @@ def test_health_warns_of_a_closed_port(env, setting):
             assert not closed_port(cluster, setting)
             cluster.bridge.stop()
             assert "the bridge is not running" in closed_port(cluster, setting)
+
+
+@pytest.mark.parametrize("setting", ["redis_listen", "app_listen"])
+def test_a_metric_shows_a_closed_port(env, setting):
+    """The metric is 1 only for the port that another program has taken, and only until the bridge gets it. A port that is off is not closed."""
+    def closed():
+        return [dict(labels)["setting"] for labels, value in Metrics(f"{cluster.dir}/bridge.metrics").family("raftkv_bridge_port_closed").items() if value]
+
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        settings = {setting: f"tcp://127.0.0.1:{other.getsockname()[1]}", "metrics_listen": "{dir}/bridge.metrics"}
+        with Cluster(env, n_members=1, bridge=settings) as cluster:
+            cluster.wait("the port to be reported", lambda: closed() == [setting])
+            other.close()
+            cluster.wait("the port to open", lambda: not closed())
 
 
 def test_health_warns_of_a_setting_without_effect(env):

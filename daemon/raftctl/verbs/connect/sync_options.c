@@ -9,7 +9,6 @@
 #define COMMAND_MS_DEFAULT 120000U
 #define TRIAL_MS_DEFAULT 30000U
 #define TRIAL_MS_MIN 1000U
-#define DURATION_MS_MAX (24U * 3600000U)
 
 static int read_format(const char *text, enum sync_format *ret)
 {
@@ -21,14 +20,6 @@ static int read_format(const char *text, enum sync_format *ret)
 		}
 	}
 	return ctl_fail(CTL_USAGE, "--format must be files, env or json");
-}
-
-static bool read_duration(const char *text, uint64_t min_ms, uint64_t *ret_ms)
-{
-	uint8_t kind = KV_DEADLINE_NONE;
-	bool is_duration =
-		line_read_ttl(&(struct bytes){(const uint8_t *)text, strlen(text)}, &kind, ret_ms) == NULL && kind == KV_DEADLINE_AFTER;
-	return is_duration && *ret_ms >= min_ms && *ret_ms <= DURATION_MS_MAX;
 }
 
 static int check_rolling(const struct sync_settings *settings)
@@ -57,9 +48,9 @@ int sync_settings_read(const struct ctl *ctl, const char *prefix, struct sync_se
 	CTL_TRY(ctl_check_prefix(prefix));
 	if (options->sync_format != NULL)
 		CTL_TRY(read_format(options->sync_format, &ret->format));
-	if (options->command_timeout != NULL && !read_duration(options->command_timeout, 1, &ret->command_ms))
+	if (options->command_timeout != NULL && !ctl_read_duration(options->command_timeout, 1, &ret->command_ms))
 		return ctl_fail(CTL_USAGE, "--command-timeout must be a time such as 30s or 10m, and at most a day");
-	if (options->trial != NULL && !read_duration(options->trial, TRIAL_MS_MIN, &ret->trial_ms))
+	if (options->trial != NULL && !ctl_read_duration(options->trial, TRIAL_MS_MIN, &ret->trial_ms))
 		return ctl_fail(CTL_USAGE, "--trial must be a time such as 30s or 10m, from a second to a day");
 	CTL_TRY(sync_permissions_read(options->owner, options->mode, &ret->permissions));
 	return ret->is_rolling ? check_rolling(ret) : CTL_OK;

@@ -6,6 +6,7 @@
 #include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/base/terminal.h"
 #include "daemon/raftctl/cluster/line_client.h"
+#include "daemon/raftctl/cluster/restart_turn.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/local/key_list.h"
 #include "daemon/raftctl/local/next_start.h"
@@ -192,16 +193,31 @@ static void write_json(const struct health_command *health, struct json *json)
 		json_bool(json, "keys_copy_outdated", true);
 }
 
+/* A host that keeps the turn stops all restarts, and the rise of the feature level. Returns false if its programs have failed. A failed
+ * member is only a warning here, because it has checks of its own. */
+static bool check_restart_turn(struct ctl *ctl, const struct survey *survey, struct json *json)
+{
+	struct restart_turn turn;
+	if (survey->leader == NULL || survey->leader->feature_level < RAFT_LEVEL_SERVED || !restart_turn_read(ctl, &turn) ||
+	    turn.revision == 0)
+		return true;
+	const bool is_failure = turn.has_failed && turn.member == 0;
+	if (json != NULL)
+		json_string(json, is_failure ? "restart_failed" : "restart_unfinished", restart_turn_describe(&turn).text);
+	else
+		ctl_print_text(stdout, "restart: [%c]unfinished: %s. " RESTART_TURN_ADVICE "\n", is_failure ? '-' : '!',
+			       restart_turn_describe(&turn).text);
+	return !is_failure;
+}
+
 /* Makes the checks that concern no single member, and prints text if `json` is NULL. Returns true if all of them pass. */
 static bool report_cluster_and_host(struct ctl *ctl, const struct survey *survey, struct json *json)
 {
-	if (!ctl->options.ready)
-		distant_leader_report(ctl, survey, json);
+	distant_leader_report(ctl, survey, json);
 	quotas_report(ctl, survey, json);
 	bool is_healthy = backups_report(ctl, json);
-	if (ctl->options.ready)
-		return is_healthy;
 	cluster_report_health(ctl, survey, json);
+	is_healthy &= check_restart_turn(ctl, survey, json);
 	is_healthy &= bridge_report_health(ctl, survey, json);
 	is_healthy &= services_report_health(ctl, json);
 	is_healthy &= units_report_health(ctl, json);
@@ -222,7 +238,7 @@ int ctl_health(struct ctl *ctl)
 					    "monitoring without root, use /readyz over HTTP; see raft-kv-monitoring(7)");
 	if (survey_take(ctl, &health.survey) != CTL_OK)
 		return CTL_FAILED;
-	bool whole_cluster = !ctl->options.live && ctl->options.id == 0, is_healthy;
+	bool whole_cluster = !ctl->options.live && !ctl->options.ready && ctl->options.id == 0, is_healthy;
 	if (whole_cluster && ctl->config.keyed_ports.n_ranges > 0)
 		health.keys = key_lists_compare(ctl);
 	if (!ctl->options.live)

@@ -61,10 +61,8 @@ static void warn_of_replaced_file(const struct systemd_unit *unit, struct json *
 	const struct fixed_string path = process_replaced_file((pid_t)unit->main_pid);
 	if (path.text[0] == '\0' || strcmp(unit->active_state, "active") != 0)
 		return;
-	const struct fixed_string advice = begins(unit->id, "raft@")
-						   ? string_format("'raftctl restart --rolling' on one host after another")
-						   : string_format("'systemctl try-restart %s'", unit->id);
-	(void)report(json, unit->id, true, string_format("it still runs an old %s, which was replaced; run %s", path.text, advice.text));
+	(void)report(json, unit->id, true,
+		     string_format("it still runs an old %s, which was replaced; run 'raftctl restart --rolling --bridge'", path.text));
 }
 
 static bool check_unit(const struct systemd_unit *unit, struct json *json)

@@ -4,6 +4,7 @@
 #include "daemon/raftctl/base/print.h"
 #include "daemon/raftctl/base/terminal.h"
 #include "daemon/raftctl/cluster/line_client.h"
+#include "daemon/raftctl/cluster/restart_turn.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/local/hosts.h"
 #include "daemon/raftctl/local/replay.h"
@@ -26,16 +27,18 @@ static void print_ids(const struct survey *survey, const char *introduction, con
 }
 
 /* Prints the feature level, and the members that keep it from rising. */
-static void print_level(const struct survey *survey, uint64_t level)
+static void print_level(struct ctl *ctl, const struct survey *survey, uint64_t level)
 {
 	bool is_old[RAFT_MEMBERS_MAX] = {0}, is_missing[RAFT_MEMBERS_MAX] = {0}, holds[RAFT_MEMBERS_MAX] = {0};
-	bool could_rise = false;
+	bool could_rise = false, is_supported = true;
+	struct restart_turn turn;
 	for (unsigned k = 0; k < survey->n_members; k++) {
 		const struct status_member *member = &survey->members[k];
 		is_missing[k] = !member->has_status;
 		is_old[k] = member->has_status && member->status.feature_level_known <= level;
 		holds[k] = member->has_status && member->status.feature_level_held != 0 && member->status.feature_level_held <= level;
 		could_rise |= member->has_status && !is_old[k];
+		is_supported &= member->has_status && !is_old[k] && !holds[k];
 	}
 	printf("feature level %" PRIu64, level);
 	if (level < RAFT_LEVEL_SERVED) {
@@ -45,6 +48,8 @@ static void print_level(const struct survey *survey, uint64_t level)
 		print_ids(survey, "; to raise it, start member", is_missing);
 	}
 	print_ids(survey, "; held by feature_level_max in raft.conf of member", holds);
+	if (is_supported && level >= RAFT_LEVEL_SERVED && restart_turn_read(ctl, &turn) && turn.revision != 0)
+		ctl_print_text(stdout, "; held because %s", restart_turn_describe(&turn).text);
 	printf("\n");
 }
 
@@ -299,7 +304,7 @@ static void print_table(struct ctl *ctl, const struct survey *survey, const stru
 	print_headline(config, survey);
 	print_tolerance(survey);
 	if (leader != NULL)
-		print_level(survey, leader->feature_level);
+		print_level(ctl, survey, leader->feature_level);
 	print_clocks(survey);
 	print_timeouts(survey, config->election_timeout_min_ms);
 	if (leader != NULL)

@@ -223,7 +223,7 @@ static int check_domains(const struct before *before)
 			: string_format("the search domains of the link %s, which its network manager or DHCP sets", domain.link);
 	return ctl_fail(CTL_FAILED,
 			"systemd-resolved has the search domain %s, and so does not ask the agent for the names in it. Remove it from %s. "
-			"To keep short names, see \"Connect the resolver\" in raft-kv-discovery(7)",
+			"To keep short names, see \"Short names\" in raft-agent(8)",
 			domain.name.text, remedy.text);
 }
 

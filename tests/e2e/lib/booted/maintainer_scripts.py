@@ -10,7 +10,7 @@ from deadline import DEADLINE_S
 from prerequisites import prepared
 
 # Stand-ins for these programs record their calls.
-FAKES = ("systemctl", "deb-systemd-helper", "deb-systemd-invoke", "systemd-sysusers", "raftctl", "systemd-tmpfiles", "journalctl")
+FAKES = ("systemctl", "deb-systemd-helper", "deb-systemd-invoke", "systemd-sysusers", "raftctl", "systemd-tmpfiles", "journalctl", "dpkg-trigger")
 PRELUDE = """
 set -e
 [ ! -e /usr/sbin/policy-rc.d ] || mount --bind "$FAKES/policy" /usr/sbin/policy-rc.d

@@ -271,7 +271,7 @@ HOST = [
     Row("raftctl reload --id 1",
         prepare="reset_host\nconfigure store_max ${PORT}MiB",
         check="""raftctl status --json | grep "store_max_bytes.:$((PORT << 20))," """),
-    Row("raftctl restart --rolling --bridge",
+    Row("raftctl restart --rolling --bridge --trial 1s",
         prepare="reset_host\nsystemctl show --property=InvocationID raft@{1,2,3} raft-bridge | grep . >$DIR/invocations",
         check="""systemctl is-active raft@{1,2,3} raft-bridge | grep -cx active | grep -x 4
                  ! systemctl show --property=InvocationID raft@{1,2,3} raft-bridge | grep -Ff $DIR/invocations"""),

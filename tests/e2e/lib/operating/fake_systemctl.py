@@ -11,18 +11,21 @@ from operating.fake_systemd_bus import FakeBus
 
 
 class Systemd:
-    """A thread that stands in for systemd. The members of the cluster are its units, or only the member `only`, as on a host of its own."""
+    """A thread that stands in for systemd. The members of the cluster are its units, or only the member `only`, as on a host of its own.
+
+    The bridge and any other unit that a test adds exist only as states."""
 
     def __init__(self, cluster, only=None):
         self.cluster = cluster
         self.dir = pathlib.Path(cluster.dir, f"systemd{only or ''}")
         self.dir.mkdir()
         self.units = {f"raft@{k}.service": "active" for k in cluster.ids if only in (None, k)}
-        self.bridge = "active"
+        self.units["raft-bridge.service"] = "active"
         self.asked = []
         self.shown = []  # the states that successive queries get for a unit that did not start
-        self.entered_us = 0  # the time at which each unit last became active
+        self.entered_us = {}  # the time at which each unit last became active
         self.restart = self.restart_member
+        self.restart_other = self.mark_started
         for pipe in ("asked", "answer"):
             os.mkfifo(self.dir / pipe)
         script = self.dir / "systemctl"
@@ -44,16 +47,19 @@ class Systemd:
         return [(unit, state, 0) for unit, state in self.units.items()]
 
     def read_unit(self, unit):
-        if unit == "raft-bridge.service":
-            return {"ActiveState": self.bridge}
-        return {"ActiveState": self.shown.pop(0), "ActiveEnterTimestampMonotonic": self.entered_us}
+        state = self.shown.pop(0) if self.shown else self.units[unit]
+        return {"ActiveState": state, "Result": "exit-code" if state == "failed" else "success", "ActiveEnterTimestampMonotonic": self.entered_us.get(unit, 0)}
+
+    def mark_started(self, unit):
+        self.units[unit], self.entered_us[unit] = "active", time.monotonic_ns() // 1000
+        return 0
 
     def restart_member(self, unit):
         member = self.cluster.members[int(unit.removeprefix("raft@").removesuffix(".service"))]
-        member.stop()
+        if member.running():
+            member.stop()
         member.start()
-        self.entered_us = time.monotonic_ns() // 1000
-        return 0
+        return self.mark_started(unit)
 
     def serve(self):
         while not self.stopping:
@@ -64,17 +70,18 @@ class Systemd:
                 return  # the test is over, and its directory was removed
             if not words:
                 continue
-            self.asked.append(" ".join(words[:2]))
+            self.asked.append(" ".join(words))
             code = 0
-            if words[0] == "restart":
-                code = self.restart(words[1])
-            elif words[0] == "try-restart" and self.bridge != "active":
-                code = 1  # "Unit raft-bridge.service is masked."
+            if "restart" in words:
+                code = (self.restart if words[-1].startswith("raft@") else self.restart_other)(words[-1])
             if code is not None:
                 with open(self.dir / "answer", "w", encoding="ascii") as pipe:
                     pipe.write(f"{code}\n")
 
     def raftctl_command(self, *arguments):
+        """A restart has next to no trial, unless the arguments ask for one."""
+        if "restart" in arguments and "--trial" not in arguments:
+            arguments += ("--trial", "1ms")
         return self.bus.inside("env", f"PATH={self.dir}:{os.environ['PATH']}", *self.cluster.raftctl_command(*arguments))
 
     def raftctl(self, *arguments):

@@ -1,6 +1,7 @@
 """Answers raftctl's queries about units, as systemd does on its private D-Bus socket."""
 
 import contextlib
+import fnmatch
 import pathlib
 import re
 import socket
@@ -62,7 +63,7 @@ def encode_reply(serial, signature, value):
 
 
 def read_call(stream):
-    """Returns the serial number, the object path and the method of the next call."""
+    """Returns the serial number, the object path, the method and the body of the next call."""
     body_size, serial, fields_size = struct.unpack("<4xIII", stream.read(16))
     data = stream.read(fields_size + -fields_size % 8 + body_size)
     fields, offset = {}, 0
@@ -72,7 +73,7 @@ def read_call(stream):
         start = offset + 4 + struct.calcsize(size_format)
         fields[code] = data[start:start + size].decode()
         offset = (start + size + 1 + 7) // 8 * 8
-    return serial, fields[PATH], fields[MEMBER]
+    return serial, fields[PATH], fields[MEMBER], data[len(data) - body_size:]
 
 
 def authenticate(stream):
@@ -114,11 +115,12 @@ class FakeBus:
                     stream.flush()
                     stream.read()
 
-    def answer(self, serial, path, method):
+    def answer(self, serial, path, method, body):
         if method == "ListUnitsByPatterns":
             if (units := self.list_units()) is None:
                 return b""
-            rows = [(name, "", "loaded", state, "", "", "/", job, "", "/") for name, state, job in units]
+            pattern = body[12:-1].decode()  # The call has no states and one pattern, so three lengths precede that.
+            rows = [(name, "", "loaded", state, "", "", "/", job, "", "/") for name, state, job in units if fnmatch.fnmatch(name, pattern)]
             return encode_reply(serial, "a(ssssssouso)", rows)
         assert method == "GetAll", method
         name = re.sub("_(..)", lambda match: chr(int(match[1], 16)), path.removeprefix("/org/freedesktop/systemd1/unit/"))

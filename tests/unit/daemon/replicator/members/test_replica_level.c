@@ -76,6 +76,37 @@ static void level_rises_when_the_last_member_is_replaced(void **state)
 	cluster_free(cluster);
 }
 
+#define HELD_AT 2000u
+
+static bool is_held_by_the_last_write(void *arg)
+{
+	return ((const struct node *)arg)->n_applied == HELD_AT;
+}
+
+/* A member that has just restarted finds the reason for the hold only at the end of a slow replay. */
+static void guard_holds_the_level_from_the_start(void **state)
+{
+	(void)state;
+	for (unsigned n = 1; n <= 3; n += 2) {
+		struct replica_cluster *cluster = start_at(n, 10);
+		for (unsigned k = 0; k < HELD_AT; k += 50)
+			cluster_write(cluster, cluster_leader(cluster), 50, 10);
+		cluster->turn_by_turn = true;
+		for (unsigned id = 1; id <= n; id++) {
+			cluster_node(cluster, id)->slow = true;
+			assert_int_equal(replace(cluster, id, 11), 0);
+			replica_set_level_guard(cluster_node(cluster, id)->replica, is_held_by_the_last_write);
+		}
+		cluster_run_ms(cluster, 2 * HELD_AT);
+		settle(cluster);
+		check_level(cluster, 10);
+		cluster_write(cluster, cluster_leader(cluster), 1, 10);
+		settle(cluster);
+		check_level(cluster, 11);
+		cluster_free(cluster);
+	}
+}
+
 /* The one that does not answer may be the one that knows the least. */
 static void member_that_is_down_keeps_the_level_down(void **state)
 {
@@ -668,6 +699,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(new_cluster_is_founded_at_the_level_of_the_oldest),
 		cmocka_unit_test(level_rises_when_the_last_member_is_replaced),
+		cmocka_unit_test(guard_holds_the_level_from_the_start),
 		cmocka_unit_test(member_that_is_down_keeps_the_level_down),
 		cmocka_unit_test(going_back_works_before_the_level_rose_and_is_refused_after),
 		cmocka_unit_test(member_that_went_back_while_cut_off_stops),
