@@ -16,9 +16,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/lib"))
 from environment import Env  # noqa: E402
 from operating.releases import numbers  # noqa: E402
 from stored.archives import FIRST_RELEASE  # noqa: E402
-from writers import agents, clusters, directories, exports, setups, syncs  # noqa: E402
+from writers import agents, clusters, directories, exports, lags, setups, syncs  # noqa: E402
 
-WRITERS = {"directories": directories, "clusters": clusters, "exports": exports, "agents": agents, "syncs": syncs, "setups": setups}
+WRITERS = {"directories": directories, "clusters": clusters, "exports": exports, "agents": agents, "syncs": syncs, "setups": setups, "lags": lags}
 HOST_NAME = "host1"
 
 

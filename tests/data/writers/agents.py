@@ -4,6 +4,7 @@ import pathlib
 
 from agent import Agent
 from cluster import Cluster, wait_for
+from operating.releases import numbers
 from stored import archives, views
 
 
@@ -31,6 +32,8 @@ def write(env, version):
         pathlib.Path(cluster.dir, "services").symlink_to(own.services)
         for agent in own, other:
             register(agent)
+            if numbers(version) >= (2, 0):  # The state folder has the checks of the host in a list of their own.
+                put(agent, "check/register", {"Name": "disk", "TTL": "24h", "Status": "passing"})
             wait_for(lambda: len(agent.request("GET", "/v1/agent/services").json()) == 7, "the agent to read its files")
         for instance in "mail", "queue":
             views.output(cluster, "service", "drain", instance, "--reason", "by raftctl")

@@ -9,6 +9,7 @@ from kvclient import Connection
 from operating.applications import app
 
 PASSWORD_DIGITS = {"before": "12", "after": "3"}  # A password repeats its digit 48 times.
+ENDED_DIGIT = {"before": "4", "after": "5"}
 
 
 def ask(client, *words):
@@ -67,7 +68,7 @@ def write_leases(client, name):
     ask(client, "txn", "inspect", name + b"/lease/long", "lease", "renew", name + b"/lease/long")
 
 
-def write_holder_rules(client, name):
+def write_holder_rules(client, name, level):
     """Makes the writes whose effect differs between the feature levels 7 and 8."""
     anchor, ended = name + b"/rules/endless", name + b"/rules/gone"
     ask(client, "lease", "grant", "-d", "5s", anchor, "never")
@@ -75,7 +76,8 @@ def write_holder_rules(client, name):
     ask(client, "update", anchor + b"/linger", "2")
     ask(client, "update", anchor, b"")
     ask(client, "txn", "lease", "grant", ended, "1h", "put", "-l", ended, ended + b"/a", "1", "put", "-l", ended, ended + b"/b", "1")
-    ask(client, "txn", "delete", ended, "update", ended + b"/a", "2", "put", "-t", "keep", ended + b"/b", "2")
+    naming = ("alive", ended) if level >= 11 else ()  # From level 11 on, a write must name the lease that it ends.
+    ask(client, "txn", *naming, "delete", ended, "update", ended + b"/a", "2", "put", "-t", "keep", ended + b"/b", "2")
 
 
 def write_rules_of_level_9(cluster, client, name):
@@ -105,13 +107,17 @@ def write_eviction(cluster, client, name):
     ask(client, "put", f"{folder}page", name)
 
 
+def add_password(cluster, name, digit):
+    password = pathlib.Path(cluster.dir, f"{digit}.password")
+    password.write_text(48 * digit + "\n", encoding="ascii")
+    password.chmod(0o600)
+    app(cluster, "password", name, password)
+
+
 def write_databases(cluster, name):
     """Gives the application its passwords, and writes a key into the databases 1 and 15 of the main socket."""
     for digit in PASSWORD_DIGITS[name]:
-        password = pathlib.Path(cluster.dir, f"{digit}.password")
-        password.write_text(48 * digit + "\n", encoding="ascii")
-        password.chmod(0o600)
-        app(cluster, "password", name, password)
+        add_password(cluster, name, digit)
     with Connection(cluster.socket) as redis:
         for command in (f"SELECT 1\r\nSET {name} 1\r\n", f"SELECT 15\r\nSET {name} 15\r\n"):
             redis.send(command.encode())
@@ -136,6 +142,23 @@ def write_rules_of_level_10(cluster, client, name):
     wait_for(has_read_an_overdue_key, "a read to come before the periodic removal")
 
 
+def write_rules_of_level_11(client, name):
+    """Takes a lock under a lease, and makes the writes that would end it below level 11. So a replay that does not protect locks loses it."""
+    folder = name + b"/protected/"
+    anchor, lock = folder + b"endless", folder + b"endless/lock"
+    ask(client, "lease", "grant", anchor, "never")
+    ask(client, "lease", "lock", anchor, lock, "mine")
+    ask(client, "put", folder + b"plain", "1")
+    for request in ("put", lock, "stolen"), ("delete", anchor), ("txn", "put", folder + b"partial", "1", "delete", lock):
+        assert client.ask(*request)[:2] == [b"ERR", b"locked"], request
+    assert ask(client, "delete", "-p", folder)[-1][-2:] == [b"spared", b"2"]
+
+
+def write_ended_password(cluster, name):
+    add_password(cluster, name, ENDED_DIGIT[name])
+    app(cluster, "password", name, "--off")
+
+
 def write_gateways(cluster, name, level):
     for socket in (cluster.socket, f"{cluster.dir}/app.sock"):
         write_http(cluster, name.decode(), socket, level)
@@ -153,6 +176,9 @@ def write_content(cluster, name, level, has_http):
         if level >= 7:
             access = "read" if name == b"before" else "write"
             app(cluster, "add", name.decode(), "--prefix", f"{name.decode()}/", "--quota", "1GiB", "--access", access, "--connections", 7)
+        if level >= 11:
+            write_rules_of_level_11(client, name)
+            write_ended_password(cluster, name.decode())
         if level >= 10:
             write_eviction(cluster, client, name.decode())
             write_databases(cluster, name.decode())
@@ -167,7 +193,7 @@ def write_content(cluster, name, level, has_http):
             holders.append(Connection(cluster.socket))
             ask(holders[-1], "hold", name + b"/held/soon", b"by a client")
         if level >= 7:
-            write_holder_rules(client, name)
+            write_holder_rules(client, name, level)
         if level >= 8:
             holders.append(write_rules_of_level_9(cluster, client, name))
         if level >= 7:

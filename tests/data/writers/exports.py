@@ -11,6 +11,8 @@ from writers.directories import level_of_name
 # Each file has the first feature level of its command, and that command. The JSON of 0.3 could not hold binary values.
 FILES = {"dump.txt": (1, "dump", "--id", 1), "scan.json": (4, "scan", "--json", ""),
          "export.txt": (6, "export", ""), "export.json": (6, "export", "--json", "")}
+# These exports say that they are meant to revert later changes. The backup gives a test a cluster that takes them for its own.
+UNDO_FILES = {"undo.txt": (), "undo.json": ("--json",)}
 
 
 def fill(cluster, level):
@@ -34,6 +36,11 @@ def write(env, version):
         for name, (first_level, *command) in FILES.items():
             if level >= first_level:
                 pathlib.Path(cluster.dir, name).write_bytes(views.output(cluster, *command))
+        if level >= 11:
+            for name, options in UNDO_FILES.items():
+                revision = cluster.member_status()[1]["applied"]
+                pathlib.Path(cluster.dir, name).write_bytes(views.output(cluster, "export", "--at", revision, *options, ""))
+            views.output(cluster, "backup", f"{cluster.dir}/backup")
         with views.gateways(cluster, level >= 6) as gateways:
             report = {"keys": views.keys(cluster, gateways, has_ttls=level >= 3)}
-        archives.pack("exports", version, cluster.dir, FILES, report)
+        archives.pack("exports", version, cluster.dir, [*FILES, *UNDO_FILES, "backup"], report)

@@ -1,8 +1,11 @@
 """Tests that raft-agent reads the folders of earlier releases (tests/data/agents)."""
 
+import shutil
+
 import pytest
 from agent import Agent
 from cluster import Launcher
+from operating.releases import numbers
 from stored import archives, views
 
 
@@ -36,8 +39,21 @@ def test_an_agent_reads_old_files(host, version):
     agent.boot()
     services, checks = views.own_services(agent)
     assert services == [service for service in before if service["ID"] not in ("cache", "queue")]
-    assert [check["Status"] for check in checks if check["Type"] == "ttl"] == ["critical"] * 3
+    assert [check["Status"] for check in checks if check["Type"] == "ttl"] == ["critical"] * (4 if numbers(version) >= (2, 0) else 3)
     for name in "cache", "queue":
         assert agent.request("PUT", "/v1/agent/service/register", {"Name": name}).status == 200
     assert drains(agent) == dict.fromkeys(["mail"] if version == "0.8" else ["mail", "queue"], "by raftctl")
+    host.finish()
+
+
+@pytest.mark.parametrize("version", [version for version in archives.versions("agents") if numbers(version) >= (2, 0)])
+def test_old_registrations_outlast_a_reboot(host, version):
+    """If the host reboots before the new agent has ever run, the state folder alone brings back all services, checks and drains."""
+    agent = Agent(host, "host1", "10.0.0.1", socket=f"{host.dir}/missing.sock", start=False)
+    services, checks = archives.unpack("agents", version, agent.dir)["own"]
+    shutil.rmtree(agent.dir / "run")
+    agent.start()
+    found_services, found_checks = views.own_services(agent)
+    assert views.as_reported(found_services, services) == services
+    assert [(check["CheckID"], check["Status"]) for check in found_checks] == [(check["CheckID"], "critical") for check in checks]
     host.finish()

@@ -9,7 +9,7 @@ from prerequisites import ROOT
 
 DATA = ROOT / "tests/data"
 SUFFIX = ".tar.xz"
-FIRST_RELEASE = {"clusters": (0, 1), "exports": (0, 1), "agents": (0, 8), "syncs": (0, 8), "setups": (0, 9)}
+FIRST_RELEASE = {"clusters": (0, 1), "exports": (0, 1), "agents": (0, 8), "syncs": (0, 8), "setups": (0, 9), "lags": (2, 0)}
 
 
 def versions(kind):
