@@ -3,6 +3,7 @@
 import os
 import pathlib
 import subprocess
+import tempfile
 
 from cluster import Cluster
 
@@ -39,10 +40,13 @@ class WallClocks(Cluster):
         subprocess.run(["cc", "-shared", "-fPIC", "-o", library, "-x", "c", "-"], input=WALL_CLOCK.encode(), check=True)
         preload = ["env", f"LD_PRELOAD={library}", "ASAN_OPTIONS=verify_asan_link_order=0"]
         for k, member in self.members.items():
-            member.command = [*preload, f"WALL_CLOCK={self.dir}/clock-{k}", *member.command]
+            member.command = [*preload, f"WALL_CLOCK={self.dir}/clocks/{k}", *member.command]
         self.set_clocks(*offsets)
 
     def set_clocks(self, *offsets):
-        for k, offset in zip(self.ids, offsets):
-            pathlib.Path(self.dir, "clock").write_text(str(round(offset * 1000)), encoding="ascii")
-            os.rename(f"{self.dir}/clock", f"{self.dir}/clock-{k}")
+        """Sets all clocks with one rename. A leader whose clock was set first would rightly take it for the only wrong one."""
+        folder = tempfile.mkdtemp(prefix="clocks-", dir=self.dir)
+        for k, offset in zip(self.ids, offsets, strict=True):
+            pathlib.Path(folder, str(k)).write_text(str(round(offset * 1000)), encoding="ascii")
+        os.symlink(folder, f"{self.dir}/clocks.new")
+        os.rename(f"{self.dir}/clocks.new", f"{self.dir}/clocks")
