@@ -97,11 +97,15 @@ static bool has_waited_long(const struct bridge_clients *clients, uint64_t now_m
 static void drop_abandoned_writes(struct bridge_clients *clients, uint64_t now_ms)
 {
 	const uint64_t outage_ms = engine_take_failover(clients->options.engine);
-	if (outage_ms == 0 || !has_waited_long(clients, now_ms))
+	if (outage_ms == 0)
 		return;
-	for (struct bridge_client *client = TAILQ_FIRST(&clients->all); client != NULL; client = TAILQ_NEXT(client, all))
-		if (client->codec_state.codec->resends && waits_since_ms(client) <= outage_ms && client_socket_has_left(client))
+	const bool is_long = has_waited_long(clients, now_ms);
+	for (struct bridge_client *client = TAILQ_FIRST(&clients->all); client != NULL; client = TAILQ_NEXT(client, all)) {
+		/* The end of a deep pipeline is read only when its first requests have timed out, so it seems to have just arrived. */
+		const bool has_waited = stream_has_timed_out(client->stream) || (is_long && waits_since_ms(client) <= outage_ms);
+		if (client->codec_state.codec->resends && has_waited && client_socket_has_left(client))
 			stream_drop_writes(client->stream);
+	}
 }
 
 void clients_resume(struct bridge_clients *clients, uint64_t now_ms)

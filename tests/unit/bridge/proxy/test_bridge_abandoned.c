@@ -16,14 +16,24 @@
 #define PIPELINE 10000U
 #define RESEND_AFTER_MS 500 /* as in bridge/proxy/connections/clients.c */
 
-static int start(void **state)
+static int start_with(void **state, const char *settings)
 {
-	int r = fixture_start(state, "request_timeout_ms = 60000\nredis_timeout_ms = 60000\n");
+	int r = fixture_start(state, settings);
 	int fd = fixture_connect(*state);
-	fixture_say(*state, fd, "SET n 0\r\n");
-	fixture_expect(*state, fd, "+OK\r");
+	fixture_say(*state, fd, "put n 0\n");
+	fixture_expect_start(*state, fd, "OK");
 	close(fd);
 	return r;
+}
+
+static int start(void **state)
+{
+	return start_with(state, "request_timeout_ms = 60000\nredis_timeout_ms = 60000\n");
+}
+
+static int start_with_default_timeout(void **state)
+{
+	return start_with(state, "request_timeout_ms = 60000\n");
 }
 
 static int send_pipeline(struct fixture *f)
@@ -163,6 +173,21 @@ static void a_leader_that_is_elected_later_gets_nothing(void **state)
 	expect_count(f, 0);
 }
 
+/* The bridge reads the end of a deep pipeline only when its first requests have timed out, so that end has not waited long. */
+static void the_successor_gets_nothing_that_follows_a_timeout(void **state)
+{
+	struct fixture *f = *state;
+	f->members[0].silent = true;
+	int fd = fixture_connect(f);
+	fixture_say(f, fd, "GET n\r\n");
+	fixture_expect_start(f, fd, "-NOMAJORITY ");
+	fixture_say(f, fd, INCR);
+	close(fd);
+	await_polls(f);
+	fixture_elect(f, 1);
+	expect_count(f, 0);
+}
+
 /* A client of a Unix socket that has only ended its input is still connected. */
 static void a_new_leader_gets_the_writes_of_waiting_clients_and_of_the_line_protocol(void **state)
 {
@@ -195,6 +220,8 @@ int main(void)
 		TEST(the_successor_of_a_dead_leader_gets_nothing),
 		TEST(the_successor_after_a_brief_interruption_gets_the_whole_pipeline),
 		TEST(a_leader_that_is_elected_later_gets_nothing),
+		cmocka_unit_test_setup_teardown(the_successor_gets_nothing_that_follows_a_timeout, start_with_default_timeout,
+						fixture_stop),
 		TEST(a_new_leader_gets_the_writes_of_waiting_clients_and_of_the_line_protocol),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
