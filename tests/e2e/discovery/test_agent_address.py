@@ -186,8 +186,8 @@ def test_temporary_ipv6_address(cluster, host):
 
 def test_check_that_connects_to_itself(cluster, host):
     """A check of a closed port fails even if the kernel picks that port as the source, which connects the socket to itself."""
+    agent = Agent(cluster, host=host)  # Its start needs source ports for DNS queries.
     host.shell("echo 40000 40000 >/proc/sys/net/ipv4/ip_local_port_range")
-    agent = Agent(cluster, host=host)
     agent.define("web", check={"tcp": "127.0.0.1:40000", "interval": "1s"})
     agent.wait_log("the check 'service:web' is")
     assert "is critical: TCP 127.0.0.1 port 40000: Connection refused" in agent.process.log_since_start()
