@@ -24,7 +24,8 @@ class Interceptor:
             threading.Thread(target=self.serve, args=(cluster, self.listener.accept()[0]), daemon=True).start()
 
     def serve(self, cluster, gateway):
-        with gateway, gateway.makefile("rb") as requests, cluster.connect() as bridge:
+        # A gateway also sends requests of its own, even while the cluster stops.
+        with contextlib.suppress(OSError), gateway, gateway.makefile("rb") as requests, cluster.connect() as bridge:
             for request in requests:
                 if self.before is not None and request.startswith(self.before[0]):
                     action, self.before = self.before[1], None
@@ -84,7 +85,7 @@ class Relay:
     def accept(self, listener, path):
         while True:
             gateway, bridge = listener.accept()[0], socket.socket(socket.AF_UNIX)
-            bridge.connect(path)
+            bridge.connect_ex(path)  # If the bridge has stopped, the first request fails and closes the gateway's connection.
             for direction in (self.pass_requests, self.pass_replies):
                 threading.Thread(target=direction, args=(gateway, bridge), daemon=True).start()
 
