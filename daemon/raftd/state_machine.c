@@ -199,7 +199,8 @@ uint64_t machine_lag_ms(void *arg, uint64_t time_ms)
 	return kv_store_lag_ms(((struct machine *)arg)->member->store, time_ms);
 }
 
-/* A release whose programs have not passed their trial on some host must remain replaceable by the previous one. */
+/* Blocks a rise of the feature level while a host holds the restart lock. That host's upgrade may still fail, and a higher level would
+ * prevent the rollback. */
 bool machine_holds_level(void *arg)
 {
 	struct kv_value turn;

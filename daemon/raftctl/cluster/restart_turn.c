@@ -8,7 +8,8 @@
 
 #define FAILED_MARK ":failed"
 
-/* Returns the reply. Its value, if it has one, is copied to *ret_value, because the words of a reply end with the client. */
+/* Sends one request, and returns the kind and revision of its reply. A value is copied to *ret_value, because the reply's buffer is freed
+ * on return. */
 static struct reply_line ask(struct ctl *ctl, const char *request, struct fixed_string *ret_value)
 {
 	CLEANUP(line_client_fini) struct line_client client;

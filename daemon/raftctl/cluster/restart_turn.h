@@ -1,13 +1,14 @@
 /*
- * The turn is a cluster-wide lock, which a host holds while it restarts its programs, and during their trial. It keeps several hosts
- * from passing the quorum check at the same moment, and it keeps raftd from raising the feature level.
+ * The restart lock, which messages and the manual call the turn, is a cluster-wide lock. A host holds it while it restarts its programs,
+ * and for a trial period in which they must not crash. It keeps several hosts from passing the quorum check at the same moment, and it
+ * keeps raftd from raising the feature level.
  *
- * The turn has no lease and no TTL, because a release that fails must not reach a second host, however long its repair takes. The key lies
+ * The lock has no lease and no TTL, because a release that fails must not reach a second host, however long its repair takes. The key lies
  * among the records of sync, which exports, gateways and sync leave out in every release that has them, and for which a full store has a
  * reserve.
  *
  * The value is MEMBER[:failed] while a member is restarted, and 0[:failed]:HOST/MACHINE_ID/ for the other programs. The raftctl of 1.1
- * understands the first form, and takes the second for a free turn, so a rollback can begin on any host.
+ * understands the first form, and takes the second for a free lock, so a rollback can begin on any host.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_RESTART_TURN_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_RESTART_TURN_H
@@ -27,12 +28,13 @@ struct restart_turn {
 
 /* The next two functions return false if the store has rejected the request or has not replied. */
 bool restart_turn_read(struct ctl *ctl, struct restart_turn *turn);
-/* Replaces the turn by `next`, unless the key has changed since it was read. *ret_is_written says which of the two has happened. */
+/* Writes `next` with a compare-and-swap on the revision in `turn`. *ret_is_written is false if the key has changed meanwhile. */
 bool restart_turn_write(struct ctl *ctl, struct restart_turn *turn, struct restart_turn next, bool *ret_is_written);
 /* Deletes the key, unless it has changed since it was written. Returns false if it may still exist unchanged. */
 bool restart_turn_give_back(struct ctl *ctl, const struct restart_turn *turn);
 
-/* Returns a text such as "the restart of member 3 has failed". It may contain control characters. */
+/* Returns a text such as "the restart of member 3 has failed". The host name in it comes from the store, so the caller must escape control
+ * characters when it prints the text. */
 struct fixed_string restart_turn_describe(const struct restart_turn *turn);
 
 #endif

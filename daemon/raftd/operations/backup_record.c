@@ -11,8 +11,8 @@
 #include <string.h>
 #include <syslog.h>
 
-/* An older backup counts as none. The limit allows for weekly backups. A data directory of 1.0, a restore or a recovery has no record of
- * backups, so its member waits this long for a report. */
+/* A backup is overdue after this time, which allows for weekly backups. A member has no record of earlier backups after an upgrade from
+ * 1.0, a restore or a recovery, so it then waits this long for a report. */
 #define AGE_MAX_S (UINT64_C(8) * 86400)
 
 static uint64_t now_s(void)

@@ -19,7 +19,8 @@ struct backup_record {
 /* Reads the file. Call this once the replicator has opened the data directory. */
 void backup_record_open(struct backup_record *record, const struct member *member);
 void backup_record_add(struct backup_record *record);
-/* Returns true if this member would know of a backup from the last eight days, and knows of none. */
+/* Returns true if no backup was reported in the last eight days. A member that may have missed earlier reports, as after a restore, first
+ * waits for that long. */
 bool backup_record_is_overdue(const struct backup_record *record);
 void backup_record_tick(struct backup_record *record);
 /* Waits until the time of the last backup is written to its file. Call this before the data directory is unlocked. */

@@ -193,8 +193,9 @@ static void write_json(const struct health_command *health, struct json *json)
 		json_bool(json, "keys_copy_outdated", true);
 }
 
-/* A host that keeps the turn stops all restarts, and the rise of the feature level. Returns false if its programs have failed. A failed
- * member is only a warning here, because it has checks of its own. */
+/* Reports a restart lock that is still held, because it blocks other restarts and a rise of the feature level. Returns false if the
+ * holder's restart of a program other than raftd has failed. A failed member is only a warning here, because members have their own checks.
+ * */
 static bool check_restart_turn(struct ctl *ctl, const struct survey *survey, struct json *json)
 {
 	struct restart_turn turn;

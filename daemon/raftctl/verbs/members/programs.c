@@ -51,7 +51,7 @@ static uint64_t member_of(const char *unit)
 	return sscanf(unit, "raft@%31[^.]", number) == 1 && config_parse_u64(number, 1, INT64_MAX, &id) ? id : 0;
 }
 
-/* Adds the units that match the pattern, and whose member is within the bounds. */
+/* Adds the units that match the pattern and have a member ID from member_min to member_max. Units other than raft@N have the ID 0. */
 static int add_matches(struct programs *programs, const char *pattern, uint64_t member_min, uint64_t member_max)
 {
 	struct systemd_unit_list list;

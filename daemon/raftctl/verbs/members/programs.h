@@ -25,10 +25,10 @@ struct programs {
 	size_t n;
 };
 
-/* An int result is an enum ctl_exit. After a failure, the error has already been printed. */
+/* The functions that return int print their own errors, and return an exit status of raftctl (enum ctl_exit). */
 
-/* Finds the members, or only the member `only_id` if that is not 0, and on request the other programs. Leaves out what is stopped. The
- * programs are in the order in which they are to restart. */
+/* Lists this host's units that are not stopped, in restart order: all members, or only member `only_id` if that is not 0, and then the
+ * other programs if `with_others` is set. */
 int programs_find(uint64_t only_id, bool with_others, struct programs *ret) __attribute__((warn_unused_result));
 void programs_free(struct programs *programs);
 

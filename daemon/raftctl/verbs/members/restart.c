@@ -1,8 +1,8 @@
 /*
  * raftctl restart --rolling: restarts the members that systemd runs on this host, one after another, and with --bridge then all other
  * programs. A member is restarted only while the cluster has a quorum without it (see rolling.h), and must then catch up. The first
- * problem ends the command, and the remaining programs keep running. The host holds the turn (see restart_turn.h) from its first restart
- * until all programs have passed their trial.
+ * problem ends the command, and the remaining programs keep running. The host holds the restart lock (see restart_turn.h) from its first
+ * restart until all programs have run for a trial period without crashing.
  */
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
@@ -27,7 +27,7 @@
 #define FIRST_WAIT_US 10000000u
 #define TURN_REPLY_MS 5000u
 
-/* A member of this host whose last restart has not succeeded comes first, because no other member would get the turn. */
+/* If the restart lock still names a member of this host, that member comes first, because the lock blocks all others. */
 static unsigned choose_next(struct restart *restart)
 {
 	restart_read_turn(restart);
@@ -140,7 +140,8 @@ static struct host_program *program_of(const struct restart *restart, uint64_t i
 	return program;
 }
 
-/* On a host with several members, the first is a canary: it must survive the trial period before the next one is restarted. */
+/* Restarts this host's members one at a time. After the first one, it waits for the trial period, so that a release that crashes stops only
+ * that member. */
 static int restart_members(struct restart *restart, uint64_t wait_us)
 {
 	for (bool is_first = true; restart->n > 0; is_first = false, wait_us = restart->program_us) {
@@ -177,8 +178,8 @@ static int restart_others(struct restart *restart, bool is_repair, uint64_t wait
 	return CTL_OK;
 }
 
-/* Starts the programs that are down. That needs neither the turn nor a quorum, because it can only help, and the cluster may have no leader
- * without them. Returns the exit status for a member that does not start. */
+/* Starts the programs that are down. That waits for neither the restart lock nor a quorum, because the cluster may have no leader without
+ * them. Returns the exit status for a member that does not start. */
 static int start_missing(struct restart *restart)
 {
 	int code = CTL_OK;
@@ -237,7 +238,7 @@ static int restart_host(struct restart *restart)
 	struct ctl *ctl = restart->ctl;
 	CTL_TRY(check_next_starts(restart));
 	CTL_TRY(ctl_connect(ctl, 0));
-	/* --id and --timeout concern the restarted programs, and not the requests for the turn. */
+	/* --id and --timeout apply to the restarted programs, and not to the requests for the restart lock. */
 	ctl->options.id = 0;
 	ctl->options.timeout_ms = TURN_REPLY_MS;
 	restart_refresh_view(restart);
@@ -248,7 +249,7 @@ static int restart_host(struct restart *restart)
 	const bool has_leader = restart_await_leader(restart, first_wait_us);
 	restart_read_turn(restart);
 	is_repair |= !has_leader || (!restart_holds_turn(restart) && restart_has_left_turn(restart));
-	/* --force takes no turn, but gives back the one that this host has left behind. */
+	/* --force does not acquire the restart lock. If an earlier restart on this host has left it held, this command releases it. */
 	if (ctl->options.force && !ctl->options.dry_run && restart_has_left_turn(restart))
 		restart->own_revision = restart->turn.revision;
 	if (is_repair)

@@ -15,7 +15,8 @@
 struct restart {
 	struct ctl *ctl;
 	struct rolling_view view;
-	uint64_t rejects_writes[RAFT_MEMBERS_MAX]; /* survey_rejects_writes for each member of the view */
+	/* For each of view.members, the alarm that would make it reject writes as leader, or 0. */
+	uint64_t rejects_writes[RAFT_MEMBERS_MAX];
 	uint64_t uptime_ms[RAFT_MEMBERS_MAX];
 	/* Members must reach this index, which the leader had committed when the wait began. 0: no leader was seen. */
 	uint64_t target;
@@ -26,7 +27,7 @@ struct restart {
 	uint64_t remaining_ids[RESTART_UNITS_MAX];
 	unsigned n;
 	struct restart_turn turn;
-	uint64_t turn_seen_us; /* when this command first read the turn's present revision */
+	uint64_t turn_seen_us; /* The time at which this command last saw the restart lock change. */
 	uint64_t own_revision; /* The revision at which this command acquired the restart lock, or 0 if it has not. */
 	unsigned n_turn_errors;
 };
@@ -37,7 +38,7 @@ struct restart {
 void restart_refresh_view(struct restart *restart);
 /* Returns the alarm that makes this member of the view reject writes while it leads, or 0. `member` may be NULL. */
 uint64_t restart_rejects_writes(const struct restart *restart, const struct rolling_member *member);
-/* From now on, a member counts as healthy only if it has what the leader has committed by the next refresh. */
+/* Resets `target`, so that the next refresh sets it to the leader's commit index. Only members that reach it count as healthy. */
 void restart_begin_wait(struct restart *restart);
 /* Returns false if the view has no leader after this time. */
 bool restart_await_leader(struct restart *restart, uint64_t wait_us);
@@ -51,12 +52,13 @@ void restart_read_turn(struct restart *restart);
 bool restart_holds_turn(const struct restart *restart);
 /* Returns true if the lock names this host or one of its members, as it does after a failed or interrupted restart here. */
 bool restart_has_left_turn(const struct restart *restart);
-/* Takes the turn for a member that is down, if it is free. The start of the last old member would otherwise let the level rise. */
+/* Tries once to acquire the restart lock before a member that is down is started. If that member is the last to be upgraded, the feature
+ * level would otherwise rise before its trial period has ended. */
 void restart_try_turn(struct restart *restart, uint64_t id);
-/* Takes the turn for this member, or for the other programs if `id` is 0. If a member is to stop, it first waits until the cluster can work
- * without it. The wait for another host's restart does not count towards wait_us. */
+/* Acquires the restart lock for this member, or for the other programs if `id` is 0. If a member is to stop, it first waits until the
+ * cluster has a quorum without it. The wait for another host's restart does not count towards wait_us. */
 int restart_await_turn(struct restart *restart, uint64_t id, bool stops_member, uint64_t wait_us) __attribute__((warn_unused_result));
-/* Gives the turn back if `code` is CTL_OK, and otherwise marks it as failed. Returns the command's exit status. */
+/* Releases the restart lock if `code` is CTL_OK, and otherwise keeps it and marks it as failed. Returns the command's exit status. */
 int restart_end_turn(struct restart *restart, int code) __attribute__((warn_unused_result));
 
 #endif

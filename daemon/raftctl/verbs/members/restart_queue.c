@@ -7,7 +7,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-/* After this many errors, raftctl concludes that the store cannot record the turn. A single one may be due to a change of the leader. */
+/* After this many failed requests for the restart lock, raftctl assumes that the store rejects writes, and restarts without the lock. A
+ * single failure can be due to an election. */
 #define TURN_ERRORS_MAX 3u
 
 void restart_read_turn(struct restart *restart)
@@ -24,7 +25,7 @@ void restart_read_turn(struct restart *restart)
 	}
 }
 
-/* Returns the turn for a restart of this member, or of this host's other programs if `id` is 0. */
+/* Returns the restart lock's value for this member, or for this host's other programs if `id` is 0. */
 static struct restart_turn turn_for(uint64_t id)
 {
 	return (struct restart_turn){.member = id, .host = id == 0 ? sync_own_name("") : string_format("%s", "")};
@@ -48,7 +49,7 @@ bool restart_has_left_turn(const struct restart *restart)
 	return has_left;
 }
 
-/* Returns true if the member works, and has run for as long as a trial. */
+/* Returns true if the member is healthy, and has been up for at least the trial period. */
 static bool has_recovered(const struct restart *restart, const struct rolling_member *member)
 {
 	const bool rejects_alone =
@@ -57,8 +58,9 @@ static bool has_recovered(const struct restart *restart, const struct rolling_me
 	       restart->uptime_ms[member - restart->view.members] >= restart->trial_ms;
 }
 
-/* A command takes over its host's turn only to repeat what that turn was for. Any host can see that a failed member has recovered or was
- * removed, but only their own host can judge the other programs. */
+/* Returns true if the restart lock blocks this restart. A lock from an earlier restart of the same programs does not block it. Neither does
+ * the lock of a member that was removed, or that failed and has recovered. Only their own host can see whether other programs have
+ * recovered. */
 static bool is_turn_of_other(const struct restart *restart, uint64_t id)
 {
 	const struct restart_turn *turn = &restart->turn;
@@ -70,8 +72,8 @@ static bool is_turn_of_other(const struct restart *restart, uint64_t id)
 	return holder != NULL && !(turn->has_failed && has_recovered(restart, holder));
 }
 
-/* Returns true if the restart may begin now. A store that rejects writes cannot record the turn, and a restart may be its repair. The
- * members then keep apart by the clock. */
+/* Returns true if the restart may begin now. A store that rejects writes cannot grant the lock, but may need a restart to recover. Each
+ * member then restarts in its own wall-clock time slot, and the other programs restart at once. */
 static bool take_turn(struct restart *restart, uint64_t id)
 {
 	bool is_taken;
@@ -93,7 +95,7 @@ void restart_try_turn(struct restart *restart, uint64_t id)
 		(void)take_turn(restart, id);
 }
 
-/* Explains why the member was not restarted: a missing leader, or too few healthy voters. */
+/* Prints why stopping the member is unsafe, and returns the exit status. */
 static int report_unsafe(const struct restart *restart, uint64_t id, const struct rolling_verdict *verdict)
 {
 	if (!verdict->led)
@@ -140,8 +142,8 @@ int restart_await_turn(struct restart *restart, uint64_t id, bool stops_member, 
 				restart_turn_describe(&restart->turn).text);
 	if (stops_member)
 		return report_unsafe(restart, id, &verdict);
-	/* Without a leader nobody can take the turn. A host whose members were down is being repaired, and continues. A client host must
-	 * stop, because the cause may be that the new release cannot talk to the cluster. */
+	/* Without a leader, no host can acquire the lock. A member's host continues, because this restart may repair the cluster. A client
+	 * host must stop, because the cause may be that the new release cannot talk to the cluster. */
 	if (restart->programs.all[0].member != 0)
 		return CTL_OK;
 	return ctl_fail(CTL_NEGATIVE, "the running programs were not restarted, because this host reaches no leader. See 'raftctl status'. "

@@ -173,7 +173,7 @@ static void a_leader_that_is_elected_later_gets_nothing(void **state)
 	expect_count(f, 0);
 }
 
-/* The bridge reads the end of a deep pipeline only when its first requests have timed out, so that end has not waited long. */
+/* A client disconnects after one request has timed out. Its next write must be dropped, although the bridge has only just read it. */
 static void the_successor_gets_nothing_that_follows_a_timeout(void **state)
 {
 	struct fixture *f = *state;

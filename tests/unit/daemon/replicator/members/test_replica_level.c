@@ -83,7 +83,8 @@ static bool is_held_by_the_last_write(void *arg)
 	return ((const struct node *)arg)->n_applied == HELD_AT;
 }
 
-/* A member that has just restarted finds the reason for the hold only at the end of a slow replay. */
+/* The entry that blocks the feature level is the last one in the log. A restarted leader must not raise the level while it is still
+ * applying the earlier entries. */
 static void guard_holds_the_level_from_the_start(void **state)
 {
 	(void)state;
