@@ -30,10 +30,20 @@ def make_hosts(cluster):
     return {k: Systemd(cluster, only=k) for k in cluster.ids}
 
 
-def launch(host):
-    process = host.cluster.launch(f"raftctl of {host.dir.name}", host.raftctl_command("restart", "--rolling"))
+def launch(host, *arguments):
+    process = host.cluster.launch(f"raftctl of {host.dir.name}", host.raftctl_command("restart", "--rolling", *arguments))
     process.may_exit = True
     return process
+
+
+def launch_with_late_leader(host):
+    """Restarts a whole host whose member is down. The leader is paused until raftctl's first poll of the members has ended."""
+    leader = host.cluster.members[host.cluster.wait_followed_leader()]
+    leader.pause()
+    command = launch(host, "--bridge")
+    wait_for(lambda: "is down" in command.log_since_start(), "raftctl to find the member that is down")
+    leader.resume()
+    return command
 
 
 def restarted(hosts):
@@ -205,6 +215,19 @@ def test_any_program_stops_the_other_hosts(cluster, has_member, fault):
     assert hosts[2].restarted() == [] and hosts[2].raftctl(*WHOLE_HOST).returncode == 0
 
 
+@pytest.mark.faults
+def test_a_repair_whose_first_poll_misses_the_leader(cluster):
+    """The host still finds its own failed turn, and does not give it back while the program that has failed stays down."""
+    host = make_hosts(cluster)[1]
+    assert cluster.raftctl("put", TURN, "1:failed").returncode == 0
+    cluster.members[1].stop()
+    host.units |= {"raft@1.service": "failed", "raft-bridge.service": "failed"}
+    host.restart_other = lambda _unit: 1
+    command = launch_with_late_leader(host)
+    assert command.process.wait(DEADLINE_S) == FAILED and "raft-bridge.service did not start" in command.log_since_start(), command.log_since_start()
+    assert b":failed" in cluster.raftctl("get", TURN).stdout
+
+
 def test_a_member_that_has_recovered(cluster):
     """Its failed turn frees the other hosts once it has run for a trial, as after a repair with systemctl, or without a leader."""
     hosts = make_hosts(cluster)
@@ -222,7 +245,9 @@ def test_force_gives_back_only_the_hosts_own_turn(cluster):
         assert hosts[k].raftctl(*WHOLE_HOST, "--force").returncode == 0 and cluster.raftctl("get", TURN).returncode == status
 
 
-def test_the_last_old_member_is_down(env):
+@pytest.mark.faults
+@pytest.mark.parametrize("is_leader_late", [False, True], ids=["prompt-leader", "late-leader"])
+def test_the_last_old_member_is_down(env, is_leader_late):
     """Its host takes the turn before it starts that member, so a bridge that fails there still finds the old level."""
     with Cluster(previous_environment(env), n_members=3) as cluster:
         hosts, turns = make_hosts(cluster), []
@@ -235,7 +260,8 @@ def test_the_last_old_member_is_down(env):
         hosts[3].units["raft@3.service"] = "failed"
         hosts[3].restart = lambda unit: turns.append(cluster.raftctl("get", TURN).stdout) or hosts[3].restart_member(unit)
         hosts[3].restart_other = lambda _unit: 1
-        assert hosts[3].raftctl(*WHOLE_HOST).returncode == FAILED and turns == [b"3"]
+        command = launch_with_late_leader(hosts[3]) if is_leader_late else launch(hosts[3], "--bridge")
+        assert command.process.wait(DEADLINE_S) == FAILED and turns == [b"3"], command.log_since_start()
         assert json.loads(cluster.raftctl("status", "--json").stdout)["feature_level"] == PREVIOUS.level
 
 

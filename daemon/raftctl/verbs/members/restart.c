@@ -25,6 +25,8 @@
 #define PROGRAM_TIMEOUT_US 120000000u
 /* Before the first restart, raftctl waits at most ten seconds for a healthy cluster. That is enough for an election to finish. */
 #define FIRST_WAIT_US 10000000u
+/* A host waits longer for a leader, because the members that are down on other hosts are started only after FIRST_WAIT_US. */
+#define LEADER_WAIT_US (2 * (uint64_t)FIRST_WAIT_US)
 #define TURN_REPLY_MS 5000u
 
 /* If the restart lock still names a member of this host, that member comes first, because the lock blocks all others. */
@@ -163,12 +165,13 @@ static int restart_members(struct restart *restart, uint64_t wait_us)
 
 /* systemd keeps the sockets open during a restart, so new clients wait. A program that had crashed before the command must pass only if
  * this host is repairing its failed restart. Otherwise one broken unit would stop the upgrade of all hosts. */
-static int restart_others(struct restart *restart, bool is_repair, uint64_t wait_us)
+static int restart_others(struct restart *restart, uint64_t wait_us)
 {
 	CTL_TRY(restart_await_turn(restart, 0, false, wait_us));
 	for (size_t k = 0; k < restart->programs.n; k++) {
 		struct host_program *program = &restart->programs.all[k];
-		if (program->member != 0 || !(program->state == PROGRAM_RUNNING || (program->state == PROGRAM_CRASHED && is_repair)))
+		const bool is_due = program->state == PROGRAM_RUNNING || (program->state == PROGRAM_CRASHED && restart->is_repair);
+		if (program->member != 0 || !is_due)
 			continue;
 		printf("%s: %s\n", program->unit, restart->ctl->options.dry_run ? "would restart" : "restarting");
 		(void)fflush(stdout);
@@ -178,9 +181,9 @@ static int restart_others(struct restart *restart, bool is_repair, uint64_t wait
 	return CTL_OK;
 }
 
-/* Starts the programs that are down. That waits for neither the restart lock nor a quorum, because the cluster may have no leader without
- * them. Returns the exit status for a member that does not start. */
-static int start_missing(struct restart *restart)
+/* Starts the programs that are down. If the restart lock cannot be acquired within wait_us, a member starts without it, because the cluster
+ * may need that member to elect a leader. Returns the exit status for a member that does not start. */
+static int start_missing(struct restart *restart, uint64_t wait_us)
 {
 	int code = CTL_OK;
 	for (size_t k = 0; k < restart->programs.n; k++) {
@@ -195,7 +198,7 @@ static int start_missing(struct restart *restart)
 			program_request_restart(program);
 			continue;
 		}
-		restart_try_turn(restart, program->member);
+		restart_try_turn(restart, program->member, wait_us);
 		if (program_restart(program, clock_us(CLOCK_MONOTONIC) + restart->program_us) != CTL_OK)
 			code = CTL_FAILED;
 	}
@@ -242,23 +245,22 @@ static int restart_host(struct restart *restart)
 	ctl->options.id = 0;
 	ctl->options.timeout_ms = TURN_REPLY_MS;
 	restart_refresh_view(restart);
+	const uint64_t wait_max_us = ctl->options.force ? 0 : restart->program_us;
+	const uint64_t first_wait_us = min_u64(wait_max_us, FIRST_WAIT_US);
+	const int start_code = start_missing(restart, first_wait_us);
+	const bool has_leader = restart_await_leader(restart, min_u64(wait_max_us, LEADER_WAIT_US));
 	restart_read_turn(restart);
-	bool is_repair = restart_has_left_turn(restart);
-	const int start_code = start_missing(restart);
-	const uint64_t first_wait_us = ctl->options.force ? 0 : min_u64(restart->program_us, FIRST_WAIT_US);
-	const bool has_leader = restart_await_leader(restart, first_wait_us);
-	restart_read_turn(restart);
-	is_repair |= !has_leader || (!restart_holds_turn(restart) && restart_has_left_turn(restart));
+	restart->is_repair |= !has_leader;
 	/* --force does not acquire the restart lock. If an earlier restart on this host has left it held, this command releases it. */
 	if (ctl->options.force && !ctl->options.dry_run && restart_has_left_turn(restart))
 		restart->own_revision = restart->turn.revision;
-	if (is_repair)
+	if (restart->is_repair)
 		CTL_TRY(start_code);
 	CTL_TRY(list_members(restart));
 	warn_of_last_rollback(restart);
 	CTL_TRY(restart_members(restart, has_leader ? first_wait_us : 0));
 	if (ctl->options.bridge)
-		CTL_TRY(restart_others(restart, is_repair, has_leader ? first_wait_us : 0));
+		CTL_TRY(restart_others(restart, has_leader ? first_wait_us : 0));
 	return run_trial(restart);
 }
 

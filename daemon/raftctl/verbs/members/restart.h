@@ -30,6 +30,9 @@ struct restart {
 	uint64_t turn_seen_us; /* The time at which this command last saw the restart lock change. */
 	uint64_t own_revision; /* The revision at which this command acquired the restart lock, or 0 if it has not. */
 	unsigned n_turn_errors;
+	/* An earlier restart on this host has left the restart lock held, or the cluster had no leader. The programs that were down before
+	 * the command must then start too. */
+	bool is_repair;
 };
 
 /* restart_view.c */
@@ -45,16 +48,16 @@ bool restart_await_leader(struct restart *restart, uint64_t wait_us);
 
 /* restart_queue.c */
 
-/* Reads the restart lock into restart->turn, if the cluster has a leader. Call restart_refresh_view afterwards: a status from before the
- * lock was taken would show the member that is being restarted as healthy. */
+/* Reads the restart lock into restart->turn, if the cluster has a leader, and updates restart->is_repair. Call restart_refresh_view
+ * afterwards: a status from before the lock was taken would show the member that is being restarted as healthy. */
 void restart_read_turn(struct restart *restart);
 /* Returns true if this command holds the lock, as of its last read or write of the key. */
 bool restart_holds_turn(const struct restart *restart);
 /* Returns true if the lock names this host or one of its members, as it does after a failed or interrupted restart here. */
 bool restart_has_left_turn(const struct restart *restart);
-/* Tries once to acquire the restart lock before a member that is down is started. If that member is the last to be upgraded, the feature
- * level would otherwise rise before its trial period has ended. */
-void restart_try_turn(struct restart *restart, uint64_t id);
+/* Tries to acquire the restart lock before a member that is down is started. If that member is the last to be upgraded, the feature level
+ * would otherwise rise before its trial period has ended. It waits up to wait_us for a leader, but does not wait for another holder. */
+void restart_try_turn(struct restart *restart, uint64_t id, uint64_t wait_us);
 /* Acquires the restart lock for this member, or for the other programs if `id` is 0. If a member is to stop, it first waits until the
  * cluster has a quorum without it. The wait for another host's restart does not count towards wait_us. */
 int restart_await_turn(struct restart *restart, uint64_t id, bool stops_member, uint64_t wait_us) __attribute__((warn_unused_result));

@@ -11,20 +11,6 @@
  * single failure can be due to an election. */
 #define TURN_ERRORS_MAX 3u
 
-void restart_read_turn(struct restart *restart)
-{
-	const uint64_t revision = restart->turn.revision;
-	if (rolling_find_leader(&restart->view) == NULL)
-		return;
-	if (!restart_turn_read(restart->ctl, &restart->turn))
-		restart->n_turn_errors++;
-	if (restart->turn.revision != revision) {
-		restart->n_turn_errors = 0;
-		restart->turn_seen_us = clock_us(CLOCK_MONOTONIC);
-		restart_begin_wait(restart);
-	}
-}
-
 /* Returns the restart lock's value for this member, or for this host's other programs if `id` is 0. */
 static struct restart_turn turn_for(uint64_t id)
 {
@@ -47,6 +33,21 @@ bool restart_has_left_turn(const struct restart *restart)
 	for (size_t k = 0; k < restart->programs.n; k++)
 		has_left |= is_turn_for(restart, restart->programs.all[k].member);
 	return has_left;
+}
+
+void restart_read_turn(struct restart *restart)
+{
+	const uint64_t revision = restart->turn.revision;
+	if (rolling_find_leader(&restart->view) == NULL)
+		return;
+	if (!restart_turn_read(restart->ctl, &restart->turn))
+		restart->n_turn_errors++;
+	if (restart->turn.revision != revision) {
+		restart->n_turn_errors = 0;
+		restart->turn_seen_us = clock_us(CLOCK_MONOTONIC);
+		restart_begin_wait(restart);
+	}
+	restart->is_repair |= !restart_holds_turn(restart) && restart_has_left_turn(restart);
 }
 
 /* Returns true if the member is healthy, and has been up for at least the trial period. */
@@ -88,11 +89,19 @@ static bool take_turn(struct restart *restart, uint64_t id)
 	return is_taken;
 }
 
-void restart_try_turn(struct restart *restart, uint64_t id)
+void restart_try_turn(struct restart *restart, uint64_t id, uint64_t wait_us)
 {
-	const bool can_take = rolling_find_leader(&restart->view) != NULL && rolling_find_member(&restart->view, id) != NULL;
-	if (can_take && !restart->ctl->options.force && !is_turn_of_other(restart, id))
-		(void)take_turn(restart, id);
+	const uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + wait_us;
+	if (restart->ctl->options.force || rolling_find_member(&restart->view, id) == NULL)
+		return;
+	do {
+		restart_read_turn(restart);
+		restart_refresh_view(restart);
+		if (is_turn_of_other(restart, id) || restart->n_turn_errors >= TURN_ERRORS_MAX)
+			return;
+		if (rolling_find_leader(&restart->view) != NULL && take_turn(restart, id))
+			return;
+	} while (ctl_pause(deadline_us));
 }
 
 /* Prints why stopping the member is unsafe, and returns the exit status. */
