@@ -101,7 +101,8 @@ static void drop_abandoned_writes(struct bridge_clients *clients, uint64_t now_m
 		return;
 	const bool is_long = has_waited_long(clients, now_ms);
 	for (struct bridge_client *client = TAILQ_FIRST(&clients->all); client != NULL; client = TAILQ_NEXT(client, all)) {
-		/* Requests that stayed unread in the socket until earlier ones timed out have too recent an arrival time. */
+		/* A request's age counts from when the bridge read it. A pipelined request may have waited in the socket much longer, while
+		 * earlier ones timed out. A connection that has had a timeout therefore always counts as having waited. */
 		const bool has_waited = stream_has_timed_out(client->stream) || (is_long && waits_since_ms(client) <= outage_ms);
 		if (client->codec_state.codec->resends && has_waited && client_socket_has_left(client))
 			stream_drop_writes(client->stream);

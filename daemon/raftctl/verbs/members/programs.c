@@ -51,7 +51,8 @@ static uint64_t member_of(const char *unit)
 	return sscanf(unit, "raft@%31[^.]", number) == 1 && config_parse_u64(number, 1, INT64_MAX, &id) ? id : 0;
 }
 
-/* Adds the units that match the pattern and have a member ID from member_min to member_max. Units other than raft@N have the ID 0. */
+/* Adds the systemd units whose names match the pattern. The range selects units raft@N by their member ID N. To select other units, pass
+ * 0 for both ends. */
 static int add_matches(struct programs *programs, const char *pattern, uint64_t member_min, uint64_t member_max)
 {
 	struct systemd_unit_list list;

@@ -25,7 +25,7 @@ struct programs {
 	size_t n;
 };
 
-/* The functions that return int print their own errors, and return an exit status of raftctl (enum ctl_exit). */
+/* On failure, the functions below that return int print an error message, and return the status with which raftctl should exit. */
 
 /* Lists this host's units that are not stopped, in restart order: all members, or only member `only_id` if that is not 0, and then the
  * other programs if `with_others` is set. */

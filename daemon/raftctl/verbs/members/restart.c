@@ -25,7 +25,8 @@
 #define PROGRAM_TIMEOUT_US 120000000u
 /* Before the first restart, raftctl waits at most ten seconds for a healthy cluster. That is enough for an election to finish. */
 #define FIRST_WAIT_US 10000000u
-/* A host waits longer for a leader, because the members that are down on other hosts are started only after FIRST_WAIT_US. */
+/* In a cluster without a leader, raftctl on other hosts waits up to FIRST_WAIT_US before it starts their failed members. The wait for a
+ * leader must outlast that delay and the election that follows. */
 #define LEADER_WAIT_US (2 * (uint64_t)FIRST_WAIT_US)
 #define TURN_REPLY_MS 5000u
 
@@ -46,7 +47,7 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 	for (;;) {
 		restart_refresh_view(restart);
 		const struct rolling_member *member = rolling_find_member(&restart->view, id);
-		if (rolling_is_healthy(&restart->view, id, restart->target)) {
+		if (rolling_is_healthy(&restart->view, id, restart->catch_up_index)) {
 			printf("member %" PRIu64 ": back, %s in term %" PRIu64 ", up to date at entry %" PRIu64 "\n", id,
 			       member->leads ? "leader" : "follower", member->term, member->applied);
 			return CTL_OK;
@@ -59,11 +60,11 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 			return ctl_fail(CTL_TIMEOUT,
 					"member %" PRIu64 " was restarted, but has not reached entry %" PRIu64
 					" in time: %s. See 'raftctl status'",
-					id, restart->target,
-					!member->replied		    ? "it does not reply"
-					: member->leader == 0		    ? "it knows no leader"
-					: member->applied < restart->target ? "it lags"
-									    : "its replies do not reach the leader");
+					id, restart->catch_up_index,
+					!member->replied			    ? "it does not reply"
+					: member->leader == 0			    ? "it knows no leader"
+					: member->applied < restart->catch_up_index ? "it lags"
+										    : "its replies do not reach the leader");
 	}
 }
 
@@ -241,7 +242,8 @@ static int restart_host(struct restart *restart)
 	struct ctl *ctl = restart->ctl;
 	CTL_TRY(check_next_starts(restart));
 	CTL_TRY(ctl_connect(ctl, 0));
-	/* --id and --timeout apply to the restarted programs, and not to the requests for the restart lock. */
+	/* The user's --id and --timeout select a member to restart and limit its restart. Requests for the restart lock must go to the
+	 * leader, with a timeout of their own. */
 	ctl->options.id = 0;
 	ctl->options.timeout_ms = TURN_REPLY_MS;
 	restart_refresh_view(restart);
@@ -251,7 +253,8 @@ static int restart_host(struct restart *restart)
 	const bool has_leader = restart_await_leader(restart, min_u64(wait_max_us, LEADER_WAIT_US));
 	restart_read_turn(restart);
 	restart->is_repair |= !has_leader;
-	/* --force does not acquire the restart lock. If an earlier restart on this host has left it held, this command releases it. */
+	/* A forced restart runs without the restart lock. It still repairs this host, so it releases a lock that an earlier restart here
+	 * has left held. */
 	if (ctl->options.force && !ctl->options.dry_run && restart_has_left_turn(restart))
 		restart->own_revision = restart->turn.revision;
 	if (restart->is_repair)

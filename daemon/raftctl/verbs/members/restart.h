@@ -15,20 +15,21 @@
 struct restart {
 	struct ctl *ctl;
 	struct rolling_view view;
-	/* For each of view.members, the alarm that would make it reject writes as leader, or 0. */
-	uint64_t rejects_writes[RAFT_MEMBERS_MAX];
+	/* A member with an alarm such as store_full rejects writes while it leads. This has each member's alarm, or 0 if it has none. */
+	uint64_t write_alarms[RAFT_MEMBERS_MAX];
 	uint64_t uptime_ms[RAFT_MEMBERS_MAX];
-	/* Members must reach this index, which the leader had committed when the wait began. 0: no leader was seen. */
-	uint64_t target;
-	uint64_t target_term;
+	/* A member has caught up when it has applied this index, which is the leader's commit index from the start of the wait. It is 0
+	 * until a leader has replied. */
+	uint64_t catch_up_index;
+	uint64_t catch_up_term;
 	uint64_t wait_began_us;
 	uint64_t program_us, trial_ms;
 	struct programs programs;
 	uint64_t remaining_ids[RESTART_UNITS_MAX];
 	unsigned n;
 	struct restart_turn turn;
-	uint64_t turn_seen_us; /* The time at which this command last saw the restart lock change. */
-	uint64_t own_revision; /* The revision at which this command acquired the restart lock, or 0 if it has not. */
+	uint64_t lock_changed_us; /* The wait for another host's restart times out if the restart lock stays unchanged for too long. */
+	uint64_t own_revision;	  /* The revision at which this command acquired the restart lock, or 0 if it has not. */
 	unsigned n_turn_errors;
 	/* An earlier restart on this host has left the restart lock held, or the cluster had no leader. The programs that were down before
 	 * the command must then start too. */
@@ -41,7 +42,7 @@ struct restart {
 void restart_refresh_view(struct restart *restart);
 /* Returns the alarm that makes this member of the view reject writes while it leads, or 0. `member` may be NULL. */
 uint64_t restart_rejects_writes(const struct restart *restart, const struct rolling_member *member);
-/* Resets `target`, so that the next refresh sets it to the leader's commit index. Only members that reach it count as healthy. */
+/* Starts a new wait for the members to catch up. They must apply the commit index that the leader reports in the next status poll. */
 void restart_begin_wait(struct restart *restart);
 /* Returns false if the view has no leader after this time. */
 bool restart_await_leader(struct restart *restart, uint64_t wait_us);
@@ -61,7 +62,8 @@ void restart_try_turn(struct restart *restart, uint64_t id, uint64_t wait_us);
 /* Acquires the restart lock for this member, or for the other programs if `id` is 0. If a member is to stop, it first waits until the
  * cluster has a quorum without it. The wait for another host's restart does not count towards wait_us. */
 int restart_await_turn(struct restart *restart, uint64_t id, bool stops_member, uint64_t wait_us) __attribute__((warn_unused_result));
-/* Releases the restart lock if `code` is CTL_OK, and otherwise keeps it and marks it as failed. Returns the command's exit status. */
+/* Releases the restart lock after a successful restart. After a failed one, the lock stays held and records the failure, so that no other
+ * host restarts. Returns raftctl's exit status. */
 int restart_end_turn(struct restart *restart, int code) __attribute__((warn_unused_result));
 
 #endif

@@ -44,18 +44,18 @@ void restart_read_turn(struct restart *restart)
 		restart->n_turn_errors++;
 	if (restart->turn.revision != revision) {
 		restart->n_turn_errors = 0;
-		restart->turn_seen_us = clock_us(CLOCK_MONOTONIC);
+		restart->lock_changed_us = clock_us(CLOCK_MONOTONIC);
 		restart_begin_wait(restart);
 	}
 	restart->is_repair |= !restart_holds_turn(restart) && restart_has_left_turn(restart);
 }
 
-/* Returns true if the member is healthy, and has been up for at least the trial period. */
+/* A member has recovered from a failed restart if it has caught up with the leader, and has run without a crash for the time of --trial. */
 static bool has_recovered(const struct restart *restart, const struct rolling_member *member)
 {
 	const bool rejects_alone =
 		restart_rejects_writes(restart, member) != 0 && restart_rejects_writes(restart, rolling_find_leader(&restart->view)) == 0;
-	return rolling_is_healthy(&restart->view, member->id, restart->target) && !rejects_alone &&
+	return rolling_is_healthy(&restart->view, member->id, restart->catch_up_index) && !rejects_alone &&
 	       restart->uptime_ms[member - restart->view.members] >= restart->trial_ms;
 }
 
@@ -104,8 +104,7 @@ void restart_try_turn(struct restart *restart, uint64_t id, uint64_t wait_us)
 	} while (ctl_pause(deadline_us));
 }
 
-/* Prints why stopping the member is unsafe, and returns the exit status. */
-static int report_unsafe(const struct restart *restart, uint64_t id, const struct rolling_verdict *verdict)
+static int report_quorum_risk(const struct restart *restart, uint64_t id, const struct rolling_verdict *verdict)
 {
 	if (!verdict->led)
 		return ctl_fail(CTL_NEGATIVE,
@@ -121,7 +120,7 @@ static int report_unsafe(const struct restart *restart, uint64_t id, const struc
 			"member %" PRIu64 " was not restarted: without it the cluster would have no quorum. %u of the other voters "
 			"must be up to date (entry %" PRIu64 "); %u are, %u do not reply, and the leader has no acknowledgement "
 			"from %u. See 'raftctl status'. --force restarts it anyway",
-			id, verdict->needed, restart->target, verdict->healthy, verdict->silent, verdict->unheard);
+			id, verdict->needed, restart->catch_up_index, verdict->healthy, verdict->silent, verdict->unheard);
 }
 
 int restart_await_turn(struct restart *restart, uint64_t id, bool stops_member, uint64_t wait_us)
@@ -133,11 +132,12 @@ int restart_await_turn(struct restart *restart, uint64_t id, bool stops_member, 
 	do {
 		restart_read_turn(restart);
 		restart_refresh_view(restart);
-		rolling_evaluate(&restart->view, id, restart->target, &verdict);
+		rolling_evaluate(&restart->view, id, restart->catch_up_index, &verdict);
 		is_blocked = is_turn_of_other(restart, id);
 		const bool is_safe = (stops_member ? verdict.can_restart : verdict.led) && !is_blocked;
-		const bool is_queued = is_blocked && !restart->turn.has_failed &&
-				       clock_us(CLOCK_MONOTONIC) < restart->turn_seen_us + restart->program_us + restart->trial_ms * 1000u;
+		const bool is_queued =
+			is_blocked && !restart->turn.has_failed &&
+			clock_us(CLOCK_MONOTONIC) < restart->lock_changed_us + restart->program_us + restart->trial_ms * 1000u;
 		if (restart->ctl->options.force || (is_safe && take_turn(restart, id)))
 			return CTL_OK;
 		if (is_queued && !is_announced)
@@ -150,7 +150,7 @@ int restart_await_turn(struct restart *restart, uint64_t id, bool stops_member, 
 		return ctl_fail(CTL_NEGATIVE, "this host does not get the turn, because %s. " RESTART_TURN_ADVICE,
 				restart_turn_describe(&restart->turn).text);
 	if (stops_member)
-		return report_unsafe(restart, id, &verdict);
+		return report_quorum_risk(restart, id, &verdict);
 	/* Without a leader, no host can acquire the lock. A member's host continues, because this restart may repair the cluster. A client
 	 * host must stop, because the cause may be that the new release cannot talk to the cluster. */
 	if (restart->programs.all[0].member != 0)

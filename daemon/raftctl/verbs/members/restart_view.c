@@ -26,7 +26,8 @@ static struct rolling_member describe(const struct ctl *ctl, const struct status
 				       .applied = status->applied};
 }
 
-/* Marks a follower as `unheard` if its match index is below restart->target, or if the leader has had no reply from it during this wait. */
+/* Marks a follower as `unheard` if its match index is below restart->catch_up_index, or if the leader has had no reply from it during this
+ * wait. */
 static void ask_leader(struct restart *restart, uint64_t leader)
 {
 	struct ctl_replication replication;
@@ -34,7 +35,7 @@ static void ask_leader(struct restart *restart, uint64_t leader)
 	for (unsigned k = 0; k < restart->view.n; k++) {
 		struct rolling_member *member = &restart->view.members[k];
 		const struct kv_follower *heard = ctl_heard_since(&replication, member->id, restart->wait_began_us);
-		member->unheard = member->id != leader && (heard == NULL || heard->match < restart->target);
+		member->unheard = member->id != leader && (heard == NULL || heard->match < restart->catch_up_index);
 	}
 }
 
@@ -45,13 +46,13 @@ void restart_refresh_view(struct restart *restart)
 	restart->view.n = survey.n;
 	for (unsigned k = 0; k < survey.n; k++) {
 		restart->view.members[k] = describe(restart->ctl, &survey.members[k]);
-		restart->rejects_writes[k] = survey_rejects_writes(&survey.members[k]);
+		restart->write_alarms[k] = survey_rejects_writes(&survey.members[k]);
 		restart->uptime_ms[k] = survey.members[k].status.uptime_ms;
 	}
 	const struct rolling_member *leader = rolling_find_leader(&restart->view);
-	if (leader != NULL && restart->target_term != leader->term) {
-		restart->target = leader->commit;
-		restart->target_term = leader->term;
+	if (leader != NULL && restart->catch_up_term != leader->term) {
+		restart->catch_up_index = leader->commit;
+		restart->catch_up_term = leader->term;
 	}
 	if (leader != NULL)
 		ask_leader(restart, leader->id);
@@ -59,13 +60,13 @@ void restart_refresh_view(struct restart *restart)
 
 uint64_t restart_rejects_writes(const struct restart *restart, const struct rolling_member *member)
 {
-	return member != NULL ? restart->rejects_writes[member - restart->view.members] : 0;
+	return member != NULL ? restart->write_alarms[member - restart->view.members] : 0;
 }
 
 void restart_begin_wait(struct restart *restart)
 {
-	restart->target = 0;
-	restart->target_term = 0;
+	restart->catch_up_index = 0;
+	restart->catch_up_term = 0;
 	restart->wait_began_us = clock_us(CLOCK_MONOTONIC);
 }
 

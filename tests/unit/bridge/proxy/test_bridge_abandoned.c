@@ -173,7 +173,8 @@ static void a_leader_that_is_elected_later_gets_nothing(void **state)
 	expect_count(f, 0);
 }
 
-/* A client disconnects after one request has timed out. Its next write must be dropped, although the bridge has only just read it. */
+/* After a timeout, a client sends a write and disconnects. It may retry that write on a new connection, so the bridge must not send it to
+ * the new leader. */
 static void the_successor_gets_nothing_that_follows_a_timeout(void **state)
 {
 	struct fixture *f = *state;
